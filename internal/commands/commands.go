@@ -89,6 +89,7 @@ type Handler struct {
 	fileDiff        fileDiffCache
 	transitions     serverEvents
 	changesTold     toldChanges
+	refusalLog      control.LogLimiter
 	doctor          *doctor.Doctor
 	carried         atomic.Pointer[Carried] // what another process has counted; nil: nothing
 }
@@ -204,7 +205,7 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 	command, force := forcedCommand(line)
 	s, reply := config.ParseControl(command)
 	if reply != nil {
-		if reply.Log != "" {
+		if reply.Log != "" && h.refusalLog.Allow() {
 			h.Log.Info(reply.Log, "peer", from)
 		}
 		io.WriteString(w, reply.Text)
@@ -212,7 +213,7 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 	}
 	b := bufio.NewWriterSize(w, 16<<10)
 	defer func() { _ = b.Flush() }() // the peer may have gone
-	if err := h.execute(ctx, request{Statement: s, by: "control " + from.String(), w: b, force: force}); err != nil {
+	if err := h.execute(ctx, request{Statement: s, by: "control " + from.String(), w: b, force: force}); err != nil && h.refusalLog.Allow() {
 		h.Log.Info("refused", "command", line, "peer", from, "err", err)
 	}
 }

@@ -84,6 +84,7 @@ type Server struct {
 	port     Port
 	conns    connLimiter
 	counters counters
+	warnings LogLimiter
 	serving  sync.WaitGroup
 	stop     sync.Once
 	stopped  chan struct{}
@@ -190,7 +191,9 @@ func (s *Server) finish() {
 func (s *Server) accept(ctx context.Context, l net.Listener) {
 	failed := func(err error) {
 		s.counters.accept.Add(1)
-		s.log.Warn("accept on the control port", "err", err)
+		if s.warnings.Allow() {
+			s.log.Warn("accept on the control port", "err", err)
+		}
 	}
 	for {
 		c, err := Accept(l, s.stopped, failed)
@@ -212,7 +215,9 @@ func (s *Server) admit(ctx context.Context, c stream) {
 	from := peerOf(c)
 	if from.Addr.IsValid() && !s.allow(from.Addr.Addr()) {
 		s.counters.denied.Add(1)
-		s.log.Warn("do_ctrl: not from there", "client", from.Addr.Addr())
+		if s.warnings.Allow() {
+			s.log.Warn("do_ctrl: not from there", "client", from.Addr.Addr())
+		}
 		c.Close()
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // httpGate is who may connect to an HTTPServer: whom the access list permits, as many as there are places. Whoever is
@@ -14,18 +13,9 @@ type httpGate struct {
 
 	denied, full, failed atomic.Uint64 // as in HTTPCounters
 
-	warnings Turns
+	warnings LogLimiter
 	places   chan struct{}
 	stopped  <-chan struct{}
-}
-
-// Turns let one warning pass each second: who knocks all the time is counted, and not written down each time.
-type Turns struct{ last atomic.Int64 }
-
-// Take reports whether a warning may pass now.
-func (t *Turns) Take() bool {
-	now := time.Now().Unix()
-	return t.last.Swap(now) != now
 }
 
 // gatedListener is a listener behind a gate.
@@ -39,7 +29,9 @@ func (l *gatedListener) Accept() (net.Conn, error) {
 	g := l.gate
 	failed := func(err error) {
 		g.failed.Add(1)
-		g.Log.Warn("accept on the "+g.What+" port", "err", err)
+		if g.warnings.Allow() {
+			g.Log.Warn("accept on the "+g.What+" port", "err", err)
+		}
 	}
 	for {
 		c, err := Accept(l.Listener, g.stopped, failed)
@@ -63,7 +55,7 @@ func (g *httpGate) admit(c net.Conn) bool {
 	from := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	if !g.Allow(from) {
 		g.denied.Add(1)
-		if g.warnings.Take() {
+		if g.warnings.Allow() {
 			g.Log.Warn(g.What+": not from there", "client", from)
 		}
 		return false

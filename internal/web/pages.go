@@ -110,7 +110,7 @@ func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *token)) 
 		t, status, err := s.whoAsks(r)
 		if err != nil {
 			s.badTokens.Add(1)
-			if s.warnings.Take() {
+			if s.warnings.Allow() {
 				s.opts.Log.Warn("web: refused", "client", r.RemoteAddr, "err", err)
 			}
 			refuse(w, status, err.Error())

@@ -87,7 +87,7 @@ type Server struct {
 	opts     Options
 	live     *live
 	settings atomic.Pointer[inForce]
-	warnings control.Turns // that somebody may not act
+	warnings control.LogLimiter // that somebody may not act
 
 	answers, actions, foreign, badTokens, crowded atomic.Uint64
 }

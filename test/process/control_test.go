@@ -165,3 +165,27 @@ func TestSilentControlPeers(t *testing.T) {
 		t.Error("the control port does not come back")
 	}
 }
+
+// A script that is refused again and again does not fill the log.
+func TestRefusedCommandsDoNotFloodTheLog(t *testing.T) {
+	t.Parallel()
+	d := serve(t, "{listen}", "{a}")
+	const tries = 100
+	for range tries {
+		d.ask("sevrers")
+		d.ask("server 9")
+	}
+	d.ask("acl 0 deny 127.0.0.0/8")
+	for range tries {
+		if reply, _ := rig.Ask(d.control, "pid"); len(reply) > 0 {
+			t.Fatalf("a denied peer got %q", reply)
+		}
+	}
+	d.Signal(syscall.SIGTERM)
+	d.ends(0)
+	for _, line := range []string{"ignoring command", "refused command=", "not from there"} {
+		if n := strings.Count(d.Stderr(), line); n == 0 || n > tries/2 {
+			t.Errorf("%d lines with %q for %d tries", n, line, tries)
+		}
+	}
+}
