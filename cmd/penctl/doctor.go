@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -44,7 +45,14 @@ func (r *request) bugReport(ctx context.Context, files []string, stdout, stderr 
 	}
 	var silent error
 	ask := func(ctx context.Context, words ...string) (reply []byte, err error) {
-		if reply, err = r.Ask(ctx, words...); err != nil {
+		reply, err = r.Ask(ctx, words...)
+		if err == nil && control.Refused(reply) {
+			// A single question may be refused, as by a node alone. pid is refused for want of a token only.
+			if pid, _ := r.Ask(ctx, "pid"); control.Refused(pid) {
+				err = errors.New(string(bytes.TrimSpace(pid)))
+			}
+		}
+		if err != nil {
 			silent = err
 		}
 		return reply, err

@@ -38,7 +38,7 @@ Sends a command to the control port of pen and prints the reply.
 
 ADDRESS is what pen -C has: HOST:PORT, [IPV6]:PORT, a bare PORT on this machine,
 or the /PATH of a Unix socket. Without it the environment variable PENCTL counts,
-or else /run/pen/ctl.
+or else /run/pen/ctl. A token of control_tokens is taken from PENCTL_TOKEN.
 
   -o FORMAT   json; table: for people, as on a terminal; text: as pen says it, as elsewhere
   -t SECONDS  give up when pen is silent for so long (30)
@@ -152,6 +152,7 @@ type request struct {
 
 func parse(args []string, preset string) (*request, error) {
 	r := new(request)
+	r.Token = strings.TrimSpace(os.Getenv("PENCTL_TOKEN")) // not an option: those show in ps
 	flags := flag.NewFlagSet("penctl", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.Usage = func() {}

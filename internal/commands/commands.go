@@ -89,6 +89,7 @@ type Handler struct {
 	fileDiff        fileDiffCache
 	transitions     serverEvents
 	changesTold     toldChanges
+	forbidden       atomic.Uint64
 	refusalLog      control.LogLimiter
 	doctor          *doctor.Doctor
 	carried         atomic.Pointer[Carried] // what another process has counted; nil: nothing
@@ -180,12 +181,15 @@ var words = map[string]word{
 }
 
 // word finds the command of a request.
-func (r request) word() word {
+func (r request) word() word { return words[r.name()] }
+
+// name is the word of a request, with the one after `cluster`.
+func (r request) name() string {
 	name := r.Keyword.Name
 	if name == "cluster" && len(r.Args) > 0 {
 		name += " " + r.Args[0].Text
 	}
-	return words[name]
+	return name
 }
 
 // arg returns an argument of the command, or nothing. That after `cluster` belongs to its name.
@@ -213,7 +217,12 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 	}
 	b := bufio.NewWriterSize(w, 16<<10)
 	defer func() { _ = b.Flush() }() // the peer may have gone
-	if err := h.execute(ctx, request{Statement: s, by: "control " + from.String(), w: b, force: force}); err != nil && h.refusalLog.Allow() {
+	r := request{Statement: s, by: "control " + cmp.Or(from.Name, from.String()), w: b, force: force}
+	err := h.authorize(from, r)
+	if err == nil {
+		err = h.execute(ctx, r)
+	}
+	if err != nil && h.refusalLog.Allow() {
 		h.Log.Info("refused", "command", line, "peer", from, "err", err)
 	}
 }

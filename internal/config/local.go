@@ -18,7 +18,8 @@ type Local struct {
 	Metrics      string // [host:]port for Prometheus; empty: none
 	Web          string // [host:]port of the page for browsers; empty: none
 	WebCert      string // certificate and key of that port in one file; empty: no TLS
-	Tokens       string // file with who may act by HTTP; empty: nobody
+	Tokens       string // file with the tokens for the control port and the page; empty: none
+	Anonymous    string // level of a TCP peer of the control port without a token; empty: all
 	User         string
 	Chroot       string
 	PidFile      string

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -45,6 +46,7 @@ var processKeywords = []Keyword{
 	wholePath(reloaded(startText("web_certificate", "FILE", TypePath, func(l *Local) *string { return &l.WebCert },
 		"certificate, chain and private key for web in one file: talk TLS there"))),
 	tokensKeyword,
+	anonymousKeyword(),
 	startText("user", "USER", TypeText, func(l *Local) *string { return &l.User },
 		"run as this user (option -u)"),
 	startText("chroot", "DIR", TypePath, func(l *Local) *string { return &l.Chroot },
@@ -72,9 +74,18 @@ var webKeyword = withDetails(
 
 var tokensKeyword = withDetails(
 	wholePath(reloaded(startText("control_tokens", "FILE", TypePath, func(l *Local) *string { return &l.Tokens },
-		"who may act on the page of web: a line for each, NAME LEVEL TOKEN"))),
+		"tokens for penctl and the page of web: a line for each, NAME LEVEL TOKEN"))),
 	"LEVEL is read, operate or all", "others must not be able to read the file",
 )
+
+func anonymousKeyword() Keyword {
+	k := reloaded(startText("control_anonymous", "LEVEL", TypeEnum, func(l *Local) *string { return &l.Anonymous },
+		"what the control port permits over TCP without a token; all if not said"))
+	k.Args[0].Among = []string{"none", "read", "operate", "all"}
+	k.Negatable = false // `no control_anonymous` would read as none, and mean all
+	k.reply = func(_ *Statement, _ *state.View, l *Local) string { return line(cmp.Or(l.Anonymous, "all")) }
+	return withDetails(k, "a Unix socket permits all to those who may open it")
+}
 
 var notifyServersKeyword = atStart(Keyword{
 	Name: "notify_servers", Kind: KindLocal,

@@ -151,6 +151,12 @@ func (s *Statement) Reply(v *state.View, l *Local) string {
 	return s.Keyword.reply(s, v, l)
 }
 
+// AsksValue reports whether the statement names a setting without a value, which asks for the present one.
+func (s *Statement) AsksValue() bool {
+	k := s.Keyword
+	return k.Kind != KindRead && k.reply != nil && !k.BareAllowed && !s.No && len(s.Args) == k.subjectArgs
+}
+
 // at is the place of an argument, or of the statement if there is none.
 func (s *Statement) at(i int) Pos {
 	pos := s.Pos

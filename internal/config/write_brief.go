@@ -103,6 +103,7 @@ func (w writer) startedWith(l *Local) {
 		{"web", l.Web},
 		{"web_certificate", l.WebCert},
 		{"control_tokens", l.Tokens},
+		{"control_anonymous", l.Anonymous},
 		{"user", l.User},
 		{"chroot", l.Chroot},
 		{"pid_file", l.PidFile},

@@ -28,6 +28,8 @@ type Client struct {
 	// Patience is how long the server may be silent. Zero is 30 s. Connecting
 	// has 5 s of it.
 	Patience time.Duration
+	// Token signs each command; empty: none.
+	Token string
 }
 
 // Ask sends one command, the words with spaces between them, and returns the
@@ -66,13 +68,13 @@ func (c Client) Copy(ctx context.Context, w io.Writer, words ...string) error {
 	case len(line) > MaxLine:
 		return errors.New("Overlong argument list") //nolint:staticcheck // the original's words
 	}
-	conn, err := c.connect(ctx)
+	conn, signed, err := c.connectFor(ctx, line)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	got, err := c.exchange(conn, line, w)
+	got, err := c.exchange(conn, signed, w)
 	if err == nil && !got.complete && !got.refused && !strings.HasPrefix(line, "exit") {
 		err = c.confirm(ctx)
 	}

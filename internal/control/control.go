@@ -3,7 +3,7 @@
 //
 // It promises that no peer can hold up another one, or the operator, for ever:
 // every wait has an end, every table a bound, and whoever is turned away is
-// counted. What the lines mean, and who may say which, is the handler's
+// counted. What the lines mean, and which level each needs, is the handler's
 // business; so are the words of the access lists.
 package control
 
@@ -40,6 +40,9 @@ type Peer struct {
 	// UID and PID of a peer on a Unix socket when it connected, or -1 where the
 	// system does not tell.
 	UID, PID int
+
+	Name  string // of its token; empty: it has none
+	Level Level  // what it may do; the handler enforces it
 }
 
 // String names the peer for logs and records.
@@ -84,6 +87,7 @@ type Server struct {
 	port     Port
 	conns    connLimiter
 	counters counters
+	access   atomic.Pointer[Access]
 	warnings LogLimiter
 	serving  sync.WaitGroup
 	stop     sync.Once
@@ -96,6 +100,7 @@ func New(o Options) *Server {
 	s := &Server{
 		handler: o.Handler, allow: o.Allow, takeover: o.Takeover, log: o.Log, port: Port{Inherited: o.Inherited}, stopped: make(chan struct{}),
 	}
+	s.SetAccess(Access{Anonymous: All})
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}

@@ -6,6 +6,7 @@ import "sync/atomic"
 type Counters struct {
 	Commands   uint64 // handed to the handler
 	Denied     uint64 // by the access list
+	BadTokens  uint64 // signed with a token that nobody has
 	Full       uint64 // closed at once: every place was being answered
 	Displaced  uint64 // idle, and lost the place to a newcomer
 	Silent     uint64 // sent nothing in time
@@ -19,7 +20,7 @@ type Counters struct {
 
 // counters are the live ones.
 type counters struct {
-	commands, denied, full, displaced, silent, unfinished, long, broken, slow, panics, accept atomic.Uint64
+	commands, denied, badTokens, full, displaced, silent, unfinished, long, broken, slow, panics, accept atomic.Uint64
 }
 
 // Counters may be called at any time, from any goroutine.
@@ -29,6 +30,6 @@ func (s *Server) Counters() Counters {
 		Commands: c.commands.Load(), Denied: c.denied.Load(), Full: c.full.Load(),
 		Displaced: c.displaced.Load(), Silent: c.silent.Load(), Unfinished: c.unfinished.Load(),
 		Long: c.long.Load(), Broken: c.broken.Load(), Slow: c.slow.Load(),
-		Panics: c.panics.Load(), Accept: c.accept.Load(),
+		Panics: c.panics.Load(), Accept: c.accept.Load(), BadTokens: c.badTokens.Load(),
 	}
 }

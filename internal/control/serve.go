@@ -20,7 +20,7 @@ const TakeoverLine = "takeover"
 func (s *Server) serve(ctx context.Context, p *connSlot, from Peer) {
 	defer s.conns.remove(p)
 	defer p.conn.Close()
-	line, err := readLine(p.conn)
+	line, err := s.readCommand(p.conn, &from)
 	if !s.conns.pin(p) {
 		return
 	}
@@ -34,10 +34,16 @@ func (s *Server) serve(ctx context.Context, p *connSlot, from Peer) {
 	case errors.Is(err, errUnfinished):
 		s.counters.unfinished.Add(1)
 		s.refuse(p.conn, err)
+	case errors.Is(err, errUnknownToken):
+		s.counters.badTokens.Add(1)
+		if s.warnings.Allow() {
+			s.log.Warn("refused", "peer", from, "err", err)
+		}
+		s.refuse(p.conn, err)
 	case err != nil:
 		s.counters.broken.Add(1)
 		return
-	case line.text == TakeoverLine && s.takeover != nil && from.UID >= 0:
+	case line.text == TakeoverLine && s.takeover != nil && from.UID >= 0 && from.Level == All:
 		_ = p.conn.SetDeadline(time.Time{})
 		s.takeover(ctx, from, p.conn.(*net.UnixConn))
 		return

@@ -62,6 +62,8 @@ func (d *daemon) controlMetrics(m metrics.Sink) {
 	m.Counter("control_denied", c.Denied, "Connections to the control port that control_acl denied.")
 	m.Counter("control_full", c.Full, "Connections to the control port closed because every place was being answered.")
 	m.Counter("control_displaced", c.Displaced, "Idle connections to the control port that gave way to a newcomer.")
+	m.Counter("control_bad_tokens", c.BadTokens, "Commands with a token that nobody has.")
+	m.Counter("control_forbidden", d.commands.Forbidden(), "Commands that need a higher level than their sender has.")
 	m.Counter("control_silent", c.Silent, "Connections to the control port that sent nothing in time.")
 	m.Counter("control_unfinished", c.Unfinished, "Connections to the control port that were still sending when the time was over.")
 	m.Counter("control_too_long", c.Long, "Commands that were too long.")

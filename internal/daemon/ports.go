@@ -1,12 +1,14 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"os"
 
 	"pen/internal/config"
+	"pen/internal/control"
 	"pen/internal/privileges"
 	"pen/internal/self"
 	"pen/internal/web"
@@ -18,6 +20,9 @@ import (
 func (d *daemon) openPorts(ctx context.Context, seed state.Command, local *config.Local, who *privileges.User) error {
 	view, err := d.state.View().Preview(seed)
 	if err != nil {
+		return err
+	}
+	if err := d.setAccess(local); err != nil {
 		return err
 	}
 	switch err := d.listenForControl(ctx, view, local); {
@@ -50,6 +55,17 @@ func (d *daemon) closePorts() {
 	_, _, _ = d.control.Close(), d.metrics.Close(), d.web.Close() // they never fail
 }
 
+// setAccess reads the tokens, and puts them in force with the level of peers that have none. After an error
+// the tokens of before stay, and the level counts all the same: a port must not stay open for a mistake in another file.
+func (d *daemon) setAccess(l *config.Local) error {
+	tokens, err := control.ReadTokens(l.Tokens)
+	if err != nil {
+		tokens = d.control.Tokens()
+	}
+	d.control.SetAccess(control.Access{Tokens: tokens, Anonymous: control.ParseLevel(cmp.Or(l.Anonymous, "all"))})
+	return err
+}
+
 // errRootControl is why there is no control port for root without -u.
 var errRootControl = errors.New("Won't open control port running as root; use -u to run as different user") //nolint:staticcheck // the original's words
 
@@ -72,7 +88,7 @@ func webSettings(l *config.Local, v *state.View) web.Settings {
 	if host, _, err := net.SplitHostPort(l.Web); err == nil {
 		names = append(names, host)
 	}
-	return web.Settings{Listen: here(l, l.Web), Restricted: restricted(v), Names: names, Certificate: l.WebCert, Tokens: l.Tokens}
+	return web.Settings{Listen: here(l, l.Web), Restricted: restricted(v), Names: names, Certificate: l.WebCert}
 }
 
 // errJailedSocket is why a control port that is a path stays where it is.
@@ -83,6 +99,12 @@ var errJailedSocket = errors.New("control port: a socket outside its jail is out
 func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func(*config.Local), notes []string) {
 	v, now := d.state.View(), d.local.Load()
 	to := *now
+	if err := d.setAccess(file); err != nil {
+		d.log.Warn("the tokens of before stay", "err", err)
+		notes = append(notes, err.Error()+"; the tokens of before stay")
+	} else {
+		to.Tokens = file.Tokens
+	}
 	if now.Control != file.Control {
 		err := errJailedSocket
 		if now.Chroot == "" || !isPath(file.Control) {
@@ -105,10 +127,11 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 	if err := d.web.Configure(ctx, webSettings(file, v)); err != nil {
 		notes = append(notes, err.Error()+"; the page for browsers stays as it was")
 	} else {
-		to.Web, to.WebCert, to.Tokens = file.Web, file.WebCert, file.Tokens
+		to.Web, to.WebCert = file.Web, file.WebCert
 	}
 	return func(l *config.Local) {
 		l.Control, l.Metrics, l.Web, l.WebCert, l.Tokens = to.Control, to.Metrics, to.Web, to.WebCert, to.Tokens
+		l.Anonymous = file.Anonymous
 	}, notes
 }
 

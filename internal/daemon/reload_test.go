@@ -78,7 +78,7 @@ func ask(d *daemon, command string) string {
 	var reply bytes.Buffer
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	d.commands.Handle(ctx, control.Peer{UID: -1}, command, &reply)
+	d.commands.Handle(ctx, control.Peer{UID: -1, Level: control.All}, command, &reply)
 	return reply.String()
 }
 

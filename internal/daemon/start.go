@@ -274,7 +274,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 		Collect: d.commands.CollectMetrics, Allow: d.permits, Inherited: d.predecessor.metricsSockets(), Log: d.log,
 	})
 	d.web = web.New(web.Options{
-		Node: d.commands, Metrics: d.metrics.ServeMetrics, Allow: d.permits, Inherited: d.predecessor.webSockets(), Log: d.log,
+		Node: d.commands, Metrics: d.metrics.ServeMetrics, Tokens: d.control.Tokens, Allow: d.permits, Inherited: d.predecessor.webSockets(), Log: d.log,
 	})
 	d.logs.Attach(d.proxy.SetHooks)
 	d.proxy.Dump(dumpOf(local))

@@ -59,6 +59,9 @@ func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) 
 	doubt("metrics", "", ownPort(l, l.Metrics))
 	doubt("web", "", ownPort(l, l.Web))
 	doubt("web", "", web.CheckFiles(webSettings(l, v)))
+	if _, err := control.ReadTokens(l.Tokens); err != nil {
+		all = append(all, config.Problem{Keyword: "control_tokens", Err: err})
+	}
 	if !self.Witness(l) {
 		if l.NotifyServers != "" {
 			doubt("notify_servers", "", program.Check(filepath.Join(l.Chroot, l.NotifyServers)))

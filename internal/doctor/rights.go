@@ -46,8 +46,8 @@ func unreadableFiles(m *machine) (all []Finding, err error) {
 	look(m.local.File, "a change in the file")
 	if m.local.Web != "" {
 		look(m.local.WebCert, "a renewed certificate")
-		look(m.local.Tokens, "a new or removed token")
 	}
+	look(m.local.Tokens, "a new or removed token")
 	for _, s := range m.view.Services {
 		look(s.TLS.Certificate, "a renewed certificate")
 		look(s.TLS.Key, "a renewed certificate")

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 
+	"pen/internal/control"
 	"pen/internal/facts"
 )
 
@@ -49,8 +50,8 @@ func (s *Server) pages() http.Handler {
 		}
 		answer(w, known)
 	})
-	mux.HandleFunc("POST /api/v1/token", s.withToken(func(w http.ResponseWriter, _ *http.Request, t *token) {
-		answer(w, map[string]string{"name": t.name, "level": t.level.String()})
+	mux.HandleFunc("POST /api/v1/token", s.withToken(func(w http.ResponseWriter, _ *http.Request, t *control.Token) {
+		answer(w, map[string]string{"name": t.Name, "level": t.Level.String()})
 	}))
 	mux.HandleFunc("POST /api/v1/preview", s.action(func(ctx context.Context, _ string, a facts.Action) (string, error) {
 		return s.opts.Node.Preview(ctx, a)
@@ -105,7 +106,7 @@ func refuse(w http.ResponseWriter, status int, why string) {
 }
 
 // withToken is for who has a token that permits to act.
-func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *token)) http.HandlerFunc {
+func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *control.Token)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		t, status, err := s.whoAsks(r)
 		if err != nil {
@@ -122,7 +123,7 @@ func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *token)) 
 
 // action does what a request asks for.
 func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) (string, error)) http.HandlerFunc {
-	return s.withToken(func(w http.ResponseWriter, r *http.Request, t *token) {
+	return s.withToken(func(w http.ResponseWriter, r *http.Request, t *control.Token) {
 		var a facts.Action
 		kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 		body := json.NewDecoder(http.MaxBytesReader(w, r.Body, bodySize))
@@ -141,7 +142,7 @@ func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) 
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), actionTime)
 		defer cancel()
-		text, err := do(ctx, t.name, a)
+		text, err := do(ctx, t.Name, a)
 		mayAnswer(w) // it may have taken longer than an answer does
 		if err != nil {
 			refuse(w, http.StatusConflict, err.Error())
@@ -161,8 +162,8 @@ var (
 )
 
 // whoAsks finds who has the token of a request, if it permits to act.
-func (s *Server) whoAsks(r *http.Request) (t *token, status int, err error) {
-	known := s.settings.Load().tokens
+func (s *Server) whoAsks(r *http.Request) (t *control.Token, status int, err error) {
+	known := s.opts.Tokens()
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	switch {
 	case !takesToken(r):
@@ -172,11 +173,11 @@ func (s *Server) whoAsks(r *http.Request) (t *token, status int, err error) {
 	case !strings.EqualFold(scheme, "Bearer") || text == "":
 		return nil, http.StatusUnauthorized, errNoToken
 	}
-	t = known.find(strings.TrimSpace(text))
+	t = known.Find(strings.TrimSpace(text))
 	if t == nil {
 		return nil, http.StatusUnauthorized, errBadToken
 	}
-	if t.level < Operate {
+	if t.Level < control.Operate {
 		return nil, http.StatusForbidden, errReadToken
 	}
 	return t, 0, nil

@@ -54,6 +54,8 @@ type Node interface {
 type Options struct {
 	Node    Node
 	Metrics http.HandlerFunc // answers Prometheus
+	// Tokens returns those in force. Nil: nobody may act.
+	Tokens func() control.Tokens
 	// Allow is asked about the address of every peer. Nil allows all.
 	Allow func(netip.Addr) bool
 	// Inherited are sockets that another process has opened.
@@ -67,7 +69,6 @@ type Settings struct {
 	Restricted  bool     // the access list has entries; else only loopback addresses are listened on
 	Names       []string // by which browsers may call this node, beside its addresses and the names of the certificate
 	Certificate string   // file with certificate and key; empty: no TLS
-	Tokens      string   // file; empty: nobody may act
 }
 
 // Counters tell what became of connections and requests since the start.
@@ -98,13 +99,15 @@ type inForce struct {
 	names  []string
 	tls    *tls.Config // nil: plain HTTP
 	cert   *tls.Certificate
-	tokens tokens
 }
 
 // New makes a server that listens nowhere yet. The caller closes it, or runs it.
 func New(o Options) *Server {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.Tokens == nil {
+		o.Tokens = func() control.Tokens { return nil }
 	}
 	s := &Server{opts: o}
 	s.settings.Store(&inForce{})
@@ -143,9 +146,7 @@ func read(want Settings) (f *inForce, err error) {
 	if want.Listen == "" {
 		return f, nil
 	}
-	if f.cert, err = readCertificate(want.Certificate); err == nil {
-		f.tokens, err = readTokens(want.Tokens)
-	}
+	f.cert, err = readCertificate(want.Certificate)
 	return f, err
 }
 

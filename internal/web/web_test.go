@@ -27,6 +27,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pen/internal/control"
 	"pen/internal/facts"
 )
 
@@ -100,8 +101,22 @@ func certificateFile(t *testing.T) string {
 // start runs a server until the test ends.
 func start(t *testing.T, want Settings, allow func(netip.Addr) bool) (*Server, fake) {
 	t.Helper()
+	return startWith(t, want, allow, someTokens(t))
+}
+
+func someTokens(t *testing.T) func() control.Tokens {
+	t.Helper()
+	all, err := control.ReadTokens(tokenFile(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() control.Tokens { return all }
+}
+
+func startWith(t *testing.T, want Settings, allow func(netip.Addr) bool, tokens func() control.Tokens) (*Server, fake) {
+	t.Helper()
 	node := fake{make(chan string, 1)}
-	s := New(Options{Node: node, Allow: allow, Metrics: func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "pen_x 1\n") }})
+	s := New(Options{Node: node, Tokens: tokens, Allow: allow, Metrics: func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "pen_x 1\n") }})
 	if want.Listen == "" {
 		want.Listen = "127.0.0.1:0"
 	}
@@ -200,7 +215,7 @@ func TestPageIsWhole(t *testing.T) {
 
 // TestOtherSites: what a page of another site can have a browser do is not answered.
 func TestOtherSites(t *testing.T) {
-	s, node := start(t, Settings{Names: []string{"pen1"}, Tokens: tokenFile(t)}, nil)
+	s, node := start(t, Settings{Names: []string{"pen1"}}, nil)
 	_, port, _ := net.SplitHostPort(s.Addr())
 	for _, tt := range []struct {
 		name    string
@@ -239,7 +254,7 @@ func TestOtherSites(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	s, node := start(t, Settings{Tokens: tokenFile(t)}, nil)
+	s, node := start(t, Settings{}, nil)
 	const json = "application/json"
 	for _, tt := range []struct {
 		name, path, body string
@@ -271,7 +286,7 @@ func TestTokens(t *testing.T) {
 	if status, _, _ := ask(t, s, "GET", "/api/v1/act", "", "Authorization", "Bearer "+operators); status != http.StatusMethodNotAllowed {
 		t.Errorf("GET acts: %d", status)
 	}
-	without, _ := start(t, Settings{}, nil)
+	without, _ := startWith(t, Settings{}, nil, nil)
 	if status, text, _ := ask(t, without, "POST", "/api/v1/act", `{}`, "Authorization", "Bearer "+operators); status != 403 || !strings.Contains(text, "only reads") {
 		t.Errorf("without tokens: %d %s", status, text)
 	}
@@ -301,7 +316,7 @@ func TestTokenIsTakenOverTLSOnly(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	s, node := start(t, Settings{Certificate: certificateFile(t), Tokens: tokenFile(t)}, nil)
+	s, node := start(t, Settings{Certificate: certificateFile(t)}, nil)
 	headers := []string{"Authorization", "Bearer " + operators, "Content-Type", "application/json", "Host", "pen.example", "Origin", "https://pen.example"}
 	if status, text, _ := ask(t, s, "POST", "/api/v1/act", `{"do":"drain"}`, headers...); status != 200 {
 		t.Errorf("by a name of the certificate: %d %s", status, text)
@@ -339,46 +354,24 @@ func TestWhoIsNotLetIn(t *testing.T) {
 }
 
 func TestFiles(t *testing.T) {
-	dir := t.TempDir()
-	for text, want := range map[string]string{
-		"oncall operate":                       "line 1: expected NAME LEVEL TOKEN",
-		"#\noncall root " + operators:          "line 2: expected read, operate or all",
-		"oncall operate 12345":                 "less than 20 characters",
-		strings.Repeat("# long\n", tokensSize): "more than",
-	} {
-		file := filepath.Join(dir, "tokens")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		err := CheckFiles(Settings{Listen: "1", Tokens: file})
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), operators) {
-			t.Errorf("%.30q: %v", text, err)
-		}
-	}
 	file := tokenFile(t)
-	if err := os.Chmod(file, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := CheckFiles(Settings{Listen: "1", Tokens: file}); !errors.Is(err, errPublicTokens) {
-		t.Errorf("for all to read: %v", err)
-	}
 	if err := CheckFiles(Settings{Listen: "1", Certificate: file}); err == nil {
 		t.Error("no certificate is in it")
 	}
 }
 
-// TestConfigureAgain: new tokens count at once, and a mistake changes nothing.
+// TestConfigureAgain: the port stays where it is, and a mistake changes nothing.
 func TestConfigureAgain(t *testing.T) {
 	s, _ := start(t, Settings{Listen: "127.0.0.1:0"}, nil)
 	at := s.Addr()
-	if err := s.Configure(t.Context(), Settings{Listen: "127.0.0.1:0", Tokens: tokenFile(t)}); err != nil || s.Addr() != at {
+	if err := s.Configure(t.Context(), Settings{Listen: "127.0.0.1:0"}); err != nil || s.Addr() != at {
 		t.Fatalf("%v, moved from %s to %s", err, at, s.Addr())
 	}
-	if err := s.Configure(t.Context(), Settings{Listen: "127.0.0.1:0", Tokens: "/nowhere"}); err == nil {
+	if err := s.Configure(t.Context(), Settings{Listen: "127.0.0.1:0", Certificate: "/nowhere"}); err == nil {
 		t.Error("no error without the file")
 	}
 	if status, _, _ := ask(t, s, "POST", "/api/v1/token", "", "Authorization", "Bearer "+operators); status != 200 {
-		t.Errorf("the tokens of before: %d", status)
+		t.Errorf("after a mistake: %d", status)
 	}
 	if err := s.Configure(t.Context(), Settings{}); err != nil || s.Addr() != "" {
 		t.Errorf("%v, still at %s", err, s.Addr())
@@ -533,14 +526,9 @@ func (d *deadlined) Write(b []byte) (int, error) {
 
 // TestSlowActionIsAnswered: who has asked for it hears what became of it.
 func TestSlowActionIsAnswered(t *testing.T) {
-	tokens := tokenFile(t)
+	tokens := someTokens(t)
 	synctest.Test(t, func(t *testing.T) {
-		s := New(Options{Node: slowNode{}, Metrics: http.NotFound})
-		f, err := read(Settings{Listen: "1", Tokens: tokens})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.settings.Store(f)
+		s := New(Options{Node: slowNode{}, Tokens: tokens, Metrics: http.NotFound})
 		r := httptest.NewRequest(http.MethodPost, "https://127.0.0.1/api/v1/act", strings.NewReader(`{"do":"transfer"}`))
 		r.Header.Set("Authorization", "Bearer "+operators)
 		r.Header.Set("Content-Type", "application/json")

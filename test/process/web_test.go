@@ -302,8 +302,8 @@ func TestReloadMovesWeb(t *testing.T) {
 	if may(at(1), first) || !may(at(1), second) {
 		t.Error("the second token does not count, or the first still does")
 	}
-	write(at(2), "short")
-	contains(t, "reload", d.ask("reload"), "less than 20 characters", "the page for browsers stays as it was")
+	write(at(1), "short")
+	contains(t, "reload", d.ask("reload"), "less than 20 characters", "the tokens of before stay")
 	if !may(at(1), second) {
 		t.Error("a mistake in the file has changed something")
 	}

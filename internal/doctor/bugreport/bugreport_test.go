@@ -41,7 +41,7 @@ func TestRedact(t *testing.T) {
 func TestReportHasNoSecrets(t *testing.T) {
 	dir := t.TempDir()
 	log := filepath.Join(dir, "pen.log")
-	if err := os.WriteFile(log, []byte("a line\ntoken "+hexKey+"\nurl=https://admin:pass1@10.0.0.1/\n"), 0o600); err != nil {
+	if err := os.WriteFile(log, []byte("a line\noncall operate pass1-0123456789abcdef\ntoken "+hexKey+"\nurl=https://admin:pass1@10.0.0.1/\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ask := func(_ context.Context, words ...string) ([]byte, error) {

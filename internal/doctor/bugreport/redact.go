@@ -11,8 +11,9 @@ var secrets = []*regexp.Regexp{
 	regexp.MustCompile(`(?im)((?:proxy-)?authorization:? *|(?:set-)?cookie: *)[^\r\n]+`),
 	regexp.MustCompile(`(?i)([a-z0-9_.-]*(?:passw(?:or)?d|passphrase|secret|token|api[-_]?key|auth_pass)["']?(?: *[=:] *| +)["']?)[^\s"'&,;]+`),
 	regexp.MustCompile(`(?i)(\b[a-z][a-z0-9+.-]*://)[^\s/@"']+@`),
-	regexp.MustCompile(`()\b[0-9a-fA-F]{64}\b`),                    // a cluster's key
-	regexp.MustCompile(`(^|[^A-Za-z0-9+/_-])[A-Za-z0-9+/_-]{43}=`), // the same in base64
+	regexp.MustCompile(`(?m)^([# \t]*\S+[ \t]+(?:read|operate|all)[ \t]+)\S{20,}`), // a line of control_tokens
+	regexp.MustCompile(`()\b[0-9a-fA-F]{64}\b`),                                    // a cluster's key
+	regexp.MustCompile(`(^|[^A-Za-z0-9+/_-])[A-Za-z0-9+/_-]{43}=`),                 // the same in base64
 }
 
 // Redact takes out what looks like a secret. Better a word too many than one that opens a door.

@@ -1,0 +1,124 @@
+package control
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// Level is what a peer may do. Each level permits what those before it do.
+type Level int
+
+// The levels.
+const (
+	None    Level = iota
+	Read          // ask
+	Operate       // take servers and nodes out and back, move the addresses, end connections
+	All
+)
+
+var levelNames = []string{"none", "read", "operate", "all"}
+
+// String is the level as files have it.
+func (l Level) String() string { return levelNames[l] }
+
+// ParseLevel is the reverse of String. An unknown word is None.
+func ParseLevel(word string) Level { return Level(max(slices.Index(levelNames, word), 0)) }
+
+// Token is a line of the file of control_tokens. Its text is not kept.
+type Token struct {
+	Name  string
+	Level Level
+	sum   [sha256.Size]byte
+}
+
+// Tokens are all of a file.
+type Tokens []Token
+
+// The bounds of the file with tokens.
+const (
+	tokensSize   = 64 << 10
+	shortestWord = 20 // characters of a token: nobody can try them all
+)
+
+var errPublicTokens = errors.New("others on this machine can read it: chmod o-rwx")
+
+// ReadTokens reads a file with a token in each line: NAME LEVEL TOKEN. Nothing but the word after the name tells what
+// it permits, and the name is what the log says of who has used it.
+func ReadTokens(file string) (Tokens, error) {
+	if file == "" {
+		return nil, nil
+	}
+	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // to open a pipe may take for ever
+		return nil, fmt.Errorf("control_tokens %s: not a regular file", file)
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, fmt.Errorf("control_tokens: %w", err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err == nil && runtime.GOOS != "windows" && info.Mode().Perm()&0o007 != 0 {
+		err = errPublicTokens
+	}
+	var text []byte
+	if err == nil {
+		text, err = io.ReadAll(io.LimitReader(f, tokensSize+1))
+	}
+	if err == nil && len(text) > tokensSize {
+		err = fmt.Errorf("more than %d bytes", tokensSize)
+	}
+	var all Tokens
+	if err == nil {
+		all, err = parseTokens(text)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("control_tokens %s: %w", file, err)
+	}
+	return all, nil
+}
+
+// parseTokens never quotes a line: it may have a token.
+func parseTokens(text []byte) (all Tokens, err error) {
+	lines := bufio.NewScanner(bytes.NewReader(text))
+	for n := 1; lines.Scan(); n++ {
+		words := strings.Fields(lines.Text())
+		if len(words) == 0 || words[0][0] == '#' {
+			continue
+		}
+		if len(words) != 3 {
+			return nil, fmt.Errorf("line %d: expected NAME LEVEL TOKEN", n)
+		}
+		level := ParseLevel(words[1])
+		if level == None {
+			return nil, fmt.Errorf("line %d: expected read, operate or all after the name", n)
+		}
+		if len(words[2]) < shortestWord {
+			return nil, fmt.Errorf("line %d: the token has less than %d characters: make one with `openssl rand -hex 24`", n, shortestWord)
+		}
+		if all.Find(words[2]) != nil {
+			return nil, fmt.Errorf("line %d: an earlier line has the same token", n)
+		}
+		all = append(all, Token{Name: words[0], Level: level, sum: sha256.Sum256([]byte(words[2]))})
+	}
+	return all, lines.Err()
+}
+
+// Find returns who has a token; nil: nobody. How long it takes tells nothing of the tokens.
+func (t Tokens) Find(text string) (found *Token) {
+	sum := sha256.Sum256([]byte(text))
+	for i := range t {
+		if hmac.Equal(sum[:], t[i].sum[:]) {
+			found = &t[i]
+		}
+	}
+	return found
+}
