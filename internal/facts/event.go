@@ -1,6 +1,9 @@
 package facts
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // The kinds of events.
 const (
@@ -29,6 +32,9 @@ func RefusalText(reason string) string {
 	if text := refusalTexts[reason]; text != "" {
 		return text
 	}
+	if strings.HasPrefix(reason, "http_") {
+		return "its HTTP request is malformed (" + reason + ")"
+	}
 	return reason
 }
 
@@ -50,6 +56,11 @@ var refusalTexts = map[string]string{
 	"tls_timeout":     "the TLS handshake took too long",
 	"tls_crowded":     "too many clients are in their TLS handshakes",
 	"tls_certificate": "there is no certificate",
+	"http_control":    "it sent binary data in place of HTTP, as TLS to a plain port does",
+	"http_version":    "it speaks neither HTTP/1.0 nor HTTP/1.1",
+	"http_large":      "the head of its request is too large",
+	"http_timeout":    "its request took too long",
+	"http_crowded":    "too many clients have yet to send their request",
 	"proxy_header":    "it sent no PROXY header, or a bad one",
 	"proxy_timeout":   "its PROXY header took too long",
 	"proxy_crowded":   "too many clients have yet to send their PROXY header",
