@@ -222,6 +222,9 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 	if err == nil {
 		err = h.execute(ctx, r)
 	}
+	if err == nil && from.Name != "" && h.levelFor(r) > control.Read {
+		h.Log.Info("asked for by a token", "name", from.Name, "command", line, "peer", from)
+	}
 	if err != nil && h.refusalLog.Allow() {
 		h.Log.Info("refused", "command", line, "peer", from, "err", err)
 	}
@@ -245,6 +248,9 @@ func (h *Handler) execute(ctx context.Context, r request) error {
 		}
 		if err != nil {
 			return replyError(r.w, err)
+		}
+		if r.Keyword.Kind == config.KindLocal && !r.AsksValue() { // logChanges sees the replicated ones only
+			h.Log.Info("settings changed", "by", shortBy(h.Author(r.by)), "change", r.Text)
 		}
 		if note != "" {
 			fmt.Fprintln(r.w, note)

@@ -10,9 +10,6 @@ import (
 func (h *Handler) authorize(from control.Peer, r request) error {
 	need := h.levelFor(r)
 	if from.Level >= need {
-		if from.Name != "" && need > control.Read {
-			h.Log.Info("asked for by a token", "name", from.Name, "command", r.Text, "peer", from)
-		}
 		return nil
 	}
 	h.forbidden.Add(1)

@@ -7,11 +7,11 @@ import (
 
 // The burst is for a person's typing mistakes. The interval keeps all ports together below one line a second.
 const (
-	logBurst    = 10
+	logBurst    = 5
 	logInterval = 10 * time.Second
 )
 
-// LogLimiter bounds the lines that peers can cause: ten at once, then one in ten seconds. The zero value is
+// LogLimiter bounds the lines that peers can cause: five at once, then one in ten seconds. The zero value is
 // ready, and safe for concurrent use.
 type LogLimiter struct {
 	mu     sync.Mutex // guards fullAt

@@ -136,6 +136,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		if d.restarting.Load() && !d.hasDropped() {
 			d.sdNotifier.SetPhase(systemd.PhaseReloading, "restarting with the new program")
 		} else {
+			d.logStop(ctx)
 			d.sdNotifier.SetPhase(systemd.PhaseStopping, "stopping")
 		}
 		d.node.shutdown(parts)
@@ -144,6 +145,15 @@ func (d *daemon) serve(ctx context.Context) error {
 	}
 	stop()
 	return group.Wait()
+}
+
+// logStop lets a reader of the log tell an orderly end from a crash.
+func (d *daemon) logStop(ctx context.Context) {
+	why := context.Cause(ctx).Error() // names the signal
+	if why == context.Canceled.Error() {
+		why = "asked to"
+	}
+	d.log.Info("pen stops", "why", why)
 }
 
 // drain lets connections finish for as long as drain_timeout allows.

@@ -189,3 +189,16 @@ func TestRefusedCommandsDoNotFloodTheLog(t *testing.T) {
 		}
 	}
 }
+
+func TestLogTellsLocalChangesAndTheEnd(t *testing.T) {
+	t.Parallel()
+	d := serve(t, "{listen}", "{a}")
+	d.ask("web_stats page.html")
+	d.ask("web_stats")
+	d.Signal(syscall.SIGTERM)
+	d.ends(0)
+	contains(t, "the log", d.Stderr(), `change="web_stats page.html"`, "pen stops", "terminated")
+	if n := strings.Count(d.Stderr(), "settings changed"); n != 1 {
+		t.Errorf("%d lines for one change and one question:\n%s", n, d.Stderr())
+	}
+}
