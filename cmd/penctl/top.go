@@ -68,6 +68,9 @@ func (r *request) page(ctx context.Context, before *facts.Node, now time.Time, f
 	if err != nil {
 		return nil, nil, err
 	}
+	if bytes.HasPrefix(reply, []byte(control.Refusal)) {
+		return nil, nil, fmt.Errorf("%s", bytes.TrimSpace(reply))
+	}
 	if control.Refused(reply) || json.Unmarshal(reply, &n) != nil {
 		return nil, nil, fmt.Errorf("%s runs a pen that top can not ask: %.80q", r.Addr, reply)
 	}

@@ -72,6 +72,9 @@ func TestEachCommandNeedsItsLevel(t *testing.T) {
 	contains(t, "events", d.penctlWith(tokenOf(control.Read), "events"), "oncall", "admin")
 	contains(t, "a mistyped token", d.penctlWith("x", "servers"), "nobody has this token")
 	contains(t, "counters", d.askAs(control.Read, "counters"), "control_bad_tokens 1\n", "control_forbidden 37\n") // with the pid that the start asks for
+	if got := d.penctlWith("", "top"); got != d.ask("facts") {
+		t.Errorf("top without a token says %q", got)
+	}
 	contains(t, "a report without a token", d.penctlWith("", "bugreport", d.dir+"/report"), "needs a token")
 }
 
