@@ -162,7 +162,8 @@ func (d *Doctor) tryWay(ctx context.Context, m *cluster.MemberStatus) (found []F
 	case err != nil:
 		return []Finding{{
 			What: fmt.Sprintf("%s is not reached at tcp port %d: %v", label(m), m.Addr.Port(), err),
-			Why:  "without that way one of the two can not lead the other, and the addresses may have nobody to take them", Mend: fmt.Sprintf(allow, from, "tcp"),
+			Why:  "without that way one of the two can not lead the other, and the addresses may have nobody to take them",
+			Mend: fmt.Sprintf("if %s is off or its pen hangs (penctl pid there tells), restart it; else ", label(m)) + fmt.Sprintf(allow, from, "tcp"),
 		}}, nil
 	}
 	if err := d.Cluster.PingPacket(m.ID.String()); err != nil {

@@ -73,7 +73,7 @@ func TestDoctorFindsWhatIsWrongInTheNetwork(t *testing.T) {
 	s.doctorFinds(t, "a switch that limits ARP", `pen2: pen[13] hears [0-3] of 4 announcements of this node`)
 	must(t, s.Unlimit())
 	must(t, s.CutPort(lab.Side{Nodes: s.Nodes[1:2]}, lab.Side{Nodes: s.Nodes[2:]}))
-	s.doctorFinds(t, "a port that is closed between two nodes", `pen2: pen3 is not reached at tcp port 7950: (.*\n)*pen3: pen2 is not reached at tcp port 7950: `)
+	s.doctorFinds(t, "a port that is closed between two nodes", `pen2: pen3 is not reached at tcp port 7950: (.*\n)*pen3: pen2 is not reached at tcp port 7950: .*\n.*\n  mend: if pen2 is off or`)
 	must(t, s.Heal())
 	s.doctorFinds(t, "all is mended", nothingToMend)
 }
