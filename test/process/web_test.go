@@ -39,6 +39,7 @@ func newBrowser(t testing.TB) *browser {
 	}
 	dir, port := rig.Dir(t), strconv.Itoa(rig.NewPort(t))
 	cmd := exec.Command(driver, "--port="+port)
+	cmd.Env = append(rig.Env(), "HOME="+dir, "TMPDIR="+dir) // what it writes goes with the test
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	group := rig.StartCmd(t, dir, cmd).Pid()
 	t.Cleanup(func() { _ = syscall.Kill(-group, syscall.SIGKILL) }) // with a browser that did not end
@@ -108,11 +109,15 @@ func threeServers(t *testing.T, port string) (told [][]string) {
 	d := place(t)
 	d.backend(0)
 	d.backend(2)
-	d.start("--web", port, "-r", "{listen}", "{a}", "{b}", "{c}")
+	d.start("--web", port, "-r", "-b", "3600", "{listen}", "{a}", "{b}", "{c}")
 	d.fetch(3)
 	d.fetch(4)
 	d.fetch(5) // one of them has met the server that is not there
 	d.ask("server 2 state drain")
+	// A client is done before pen has seen it close, and what is compared must not change between two looks.
+	if !rig.Eventually(rig.Patience, func() bool { return strings.Count(d.ask("servers"), " conn 0 ") == 3 }) {
+		t.Fatalf("connections stay:\n%s", d.ask("servers"))
+	}
 
 	table, err := exec.Command(rig.Penctl(t), "-o", "table", d.control, "servers").CombinedOutput()
 	if err != nil {
