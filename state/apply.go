@@ -57,6 +57,8 @@ func (d *viewDraft) apply(o Op) error {
 		return d.updateServerIP(u)
 	case UpdateHealth:
 		return d.updateHealth(u)
+	case SetRoute:
+		return d.setRoute(u)
 	case Timestamp, Request:
 		return nil // see Machine.Apply
 	}

@@ -55,7 +55,7 @@ func (o Timestamp) String() string { return "at " + o.Wall.Time().UTC().Format(t
 // the same.
 func isSetting(o Op, level Level) bool {
 	switch o.(type) {
-	case AddService, RemoveService, Set, SetServer, RemoveServer, AppendACL, ClearACL, SetNode, SetLevel:
+	case AddService, RemoveService, Set, SetServer, RemoveServer, AppendACL, ClearACL, SetNode, SetLevel, SetRoute:
 		return true
 	case AppendNamedACL, RemoveNamedACL:
 		return level >= 3

@@ -6,7 +6,7 @@ import "slices"
 func Ops(v *View) []Op { return Diff(New().View(), v) }
 
 // Diff returns operations that make the settings of one view into those of
-// another: services, their options and servers, access lists and global
+// another: services, their options, servers and routes, access lists and global
 // options. Marks of servers, client tables and the seed are left alone.
 func Diff(from, to *View) []Op {
 	var ops []Op
@@ -64,6 +64,9 @@ func diffService(from, to *Service) []Op {
 	}
 	for _, i := range []int{Emergency, Abuse} {
 		ops = append(ops, diffServer(to.Name, i, from.Server(i), to.Server(i))...)
+	}
+	for _, o := range diffRoutes(from, to) {
+		ops = append(ops, o)
 	}
 	return ops
 }

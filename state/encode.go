@@ -166,6 +166,11 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.down(&o.To)
 		c.bool(&o.Silent)
 	}),
+	opSetRoute: typedCodec(func(c *coder, o *SetRoute) {
+		c.text(&o.Service)
+		c.text(&o.Pattern)
+		c.text(&o.To)
+	}),
 	opSetLevel: typedCodec(func(c *coder, o *SetLevel) { c.uint32((*uint32)(&o.Level)) }),
 	opStamp:    typedCodec(func(c *coder, o *Timestamp) { c.int64((*int64)(&o.Wall)) }),
 	opSetClients: typedCodec(func(c *coder, o *SetClients) {

@@ -16,7 +16,7 @@ import "fmt"
 // servers, limits for each client and a queue, servers that start slowly, services that follow others,
 // health checks with their verdicts, see UpdateHealth, and what becomes of the clients of servers that
 // are down. A visit that is told late takes no newer server away from its client. Changes of access
-// lists with names are remembered.
+// lists with names are remembered. It has routes, TLS to servers, ALPN and answers without a server.
 type Level uint32
 
 // SetLevel raises the level. It never goes down: a lower one changes nothing.
@@ -35,13 +35,13 @@ func (o opcode) level() Level {
 	switch o {
 	case opSetLevel, opSetClients, opStamp, opRotateTickets, opAppendNamedACL, opRemoveNamedACL, opMove:
 		return 2
-	case opHealth:
+	case opHealth, opSetRoute:
 		return 3
 	}
 	return 1
 }
 
-// RequiredLevel is the level that operations need. Options, access lists and names of servers are not looked
+// RequiredLevel is the level that operations need. Options, access lists, routes and names of servers are not looked
 // at when they are applied, because what files ask for is worked out apart from any
 // cluster: who proposes a change to a cluster asks here first.
 func RequiredLevel(ops []Op) Level {
@@ -76,7 +76,7 @@ func requiredLevelOf(o Op) Level {
 // level comes before what needs it.
 func (v *View) checkLevel(o Op) error {
 	switch o.(type) {
-	case nil, SetLevel, AppendNamedACL, RemoveNamedACL:
+	case nil, SetLevel, AppendNamedACL, RemoveNamedACL, SetRoute:
 		return nil
 	}
 	need := o.op().level()

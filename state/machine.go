@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -228,7 +229,7 @@ func (d *viewDraft) writableService(name string) (*Service, error) {
 	}
 	if !d.copied[name] {
 		s := *d.view.Services[i]
-		s.Servers = slices.Clone(s.Servers)
+		s.Servers, s.Routes = slices.Clone(s.Servers), maps.Clone(s.Routes)
 		d.putService(i, &s)
 	}
 	return d.view.Services[i], nil

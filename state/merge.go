@@ -66,6 +66,7 @@ func mergeService(base, want, have *Service) *Service {
 	}
 	s.Emergency = mergeServer(base.Emergency, want.Emergency, have.Emergency)
 	s.Abuse = mergeServer(base.Abuse, want.Abuse, have.Abuse)
+	s.Routes = mergeRoutes(base, want, have)
 	s.moveNames(want)
 	return s
 }

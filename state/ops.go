@@ -179,6 +179,7 @@ const (
 	opRemoveNamedACL
 	opMove
 	opHealth
+	opSetRoute
 )
 
 func (AddService) op() opcode     { return opAddService }

@@ -87,6 +87,14 @@ const (
 	OptOnDown        Option = 63
 	OptSlowStart     Option = 64
 	OptFollow        Option = 65
+
+	OptALPN            Option = 66
+	OptServerTLS       Option = 67
+	OptServerTLSCAFile Option = 68
+	OptServerTLSName   Option = 69
+	OptRedirect        Option = 70
+	OptErrorPage       Option = 71
+	OptACMEDir         Option = 72
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -206,6 +214,14 @@ var options = [...]option{
 	OptOnDown:        enumOption("on_down", func(t optionTarget) *OnDown { return &t.OnDown }, "close", "keep"),
 	OptSlowStart:     rangeOption("slow_start", func(t optionTarget) *int { return &t.SlowStart }, 0, MaxSlowStart),
 	OptFollow:        textOption("follow", func(t optionTarget) *string { return &t.Follow }),
+
+	OptALPN:            textOption("ssl_alpn", func(t optionTarget) *string { return &t.ALPN }),
+	OptServerTLS:       enumOption("ssl_servers", func(t optionTarget) *ServerTLSMode { return &t.ServerTLS.Mode }, "off", "verify", "insecure"),
+	OptServerTLSCAFile: textOption("ssl_servers_ca_file", func(t optionTarget) *string { return &t.ServerTLS.CAFile }),
+	OptServerTLSName:   textOption("ssl_servers_name", func(t optionTarget) *string { return &t.ServerTLS.Name }),
+	OptRedirect:        rangeOption("redirect", func(t optionTarget) *int { return &t.HTTP.RedirectPort }, 0, math.MaxUint16),
+	OptErrorPage:       textOption("error_page", func(t optionTarget) *string { return &t.HTTP.ErrorPage }),
+	OptACMEDir:         textOption("acme_dir", func(t optionTarget) *string { return &t.HTTP.ACMEDir }),
 }
 
 func boolOption(name string, field func(optionTarget) *bool) option {

@@ -80,6 +80,10 @@ var anyOp = rapid.OneOf(
 	op(func(t *rapid.T) AppendNamedACL {
 		return AppendNamedACL{anyListName.Draw(t, "list"), ACLEntry{Permit: rapid.Bool().Draw(t, "permit"), Addr: anyAddr.Draw(t, "addr"), Mask: anyMask.Draw(t, "mask")}}
 	}),
+	op(func(t *rapid.T) SetRoute {
+		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "a..test"})
+		return SetRoute{Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to")}
+	}),
 	op(func(t *rapid.T) RemoveNamedACL { return RemoveNamedACL{anyListName.Draw(t, "list")} }),
 	op(func(t *rapid.T) ClearACL { return ClearACL{rapid.IntRange(-1, 10).Draw(t, "list")} }),
 	anyVisits, anyVisits, anyVisits,

@@ -98,6 +98,8 @@ type Settings struct {
 	Queue        Queue
 	SlowStart    int    // how long a server that is back takes until it has its share of new clients; from level 3 on
 	Follow       string // the service whose memory of clients counts first; empty: none; from level 3 on
+	ALPN         string // protocols for clients of TLS, the best first, with commas; empty: those of HTTP, if that is read; from level 3 on
+	ServerTLS    ServerTLS
 }
 
 // Health says how servers are checked, from level 3 on. Times are in milliseconds.
@@ -149,6 +151,11 @@ const NoList = -1
 type HTTP struct {
 	Heads     bool // they are read, and tell servers about clients
 	Forwarded Forwarded
+
+	// Answers for which no server is asked, from level 3 on.
+	RedirectPort int    // of HTTPS, to which clients without TLS are sent; 0: they are served
+	ErrorPage    string // file for clients that get no server; empty: none
+	ACMEDir      string // web root in which a client of ACME leaves its challenges; empty: none
 }
 
 // Forwarded says what becomes of what clients send in the headers that tell servers
@@ -195,6 +202,23 @@ type TLS struct {
 	OCSP        string // a response to staple; empty: none
 	SNIPath     string // a directory of certificates by name; empty: one for all
 }
+
+// ServerTLS says how the servers of a service are talked to over TLS, from level 3 on.
+type ServerTLS struct {
+	Mode   ServerTLSMode
+	CAFile string // authorities that their certificates may come from; empty: the system's
+	Name   string // that is asked for, and that certificates have to be for; empty: each server's address, as it was given
+}
+
+// ServerTLSMode says whether servers are talked to over TLS.
+type ServerTLSMode uint8
+
+// The values of ssl_servers.
+const (
+	ServerTLSOff      ServerTLSMode = iota
+	ServerTLSVerify                 // their certificates are verified
+	ServerTLSInsecure               // any certificate will do
+)
 
 // Global are the settings that belong to no service.
 type Global struct {

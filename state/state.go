@@ -124,6 +124,7 @@ type Service struct {
 	Servers   []Server
 	Emergency *Server // nil: none
 	Abuse     *Server // nil: none
+	Routes    Routes
 
 	clients *Table
 }

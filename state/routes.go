@@ -1,0 +1,176 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// MaxRoutes bounds the routes of one service.
+const MaxRoutes = 10_000
+
+// Routes send the clients of a service on to other services: names of these by patterns, which are
+// as ParsePattern returns them. They have no order.
+type Routes map[string]string
+
+// Patterns returns the patterns, sorted.
+func (r Routes) Patterns() []string { return slices.Sorted(maps.Keys(r)) }
+
+// SetRoute adds, changes or removes a route of a service, from level 3 on.
+type SetRoute struct {
+	Service string
+	Pattern string
+	To      string // empty: the route goes, if it is there
+}
+
+func (SetRoute) op() opcode { return opSetRoute }
+
+func (o SetRoute) String() string {
+	if o.To == "" {
+		return servicePrefix(o.Service) + "no route " + quoteText(o.Pattern)
+	}
+	return servicePrefix(o.Service) + "route " + quoteText(o.Pattern) + " " + quoteText(o.To)
+}
+
+// SplitPattern returns the name of a pattern and its path, which is empty or begins with a slash.
+func SplitPattern(pattern string) (name, prefix string) {
+	name, _, _ = strings.Cut(pattern, "/")
+	return name, pattern[len(name):]
+}
+
+// ParsePattern reads NAME[/PATH] and returns its one spelling: the name in lower case, without a
+// final dot or slash. NAME is a host name, "*." before one, or "*". What no client could ask for
+// is an error.
+func ParsePattern(text string) (string, error) {
+	if strings.Contains(text, "://") {
+		return "", errors.New("that is a URL: leave out what stands before the name")
+	}
+	name, prefix := SplitPattern(text)
+	name, prefix = strings.TrimSuffix(name, "."), strings.TrimSuffix(prefix, "/")
+	if err := checkPatternName(name); err != nil {
+		return "", err
+	}
+	if err := checkPatternPath(prefix); err != nil {
+		return "", err
+	}
+	return strings.ToLower(name) + prefix, nil
+}
+
+// Bounds of patterns, in bytes.
+const (
+	MaxHostName    = 253
+	maxHostLabel   = 63
+	maxPatternPath = 512
+)
+
+func checkPatternName(name string) error {
+	host := strings.TrimPrefix(name, "*.")
+	switch {
+	case name == "*":
+		return nil
+	case name == "":
+		return errors.New("it begins with a name, or with * for all names")
+	case strings.Contains(host, "*"):
+		return errors.New("* stands alone, or before the first dot as in *.example.com")
+	case strings.Contains(host, ":"):
+		return errors.New("names are compared without a port")
+	case strings.ContainsFunc(host, func(r rune) bool { return r > '~' }):
+		return errors.New("clients send such a name in its ASCII form, xn--...")
+	case len(name) > MaxHostName:
+		return fmt.Errorf("a name has %d characters at most", MaxHostName)
+	}
+	for label := range strings.SplitSeq(host, ".") {
+		if label == "" || len(label) > maxHostLabel || checkName(label) != nil {
+			return fmt.Errorf("a name has 1 to %d letters, digits, '-' and '_' before and after each dot", maxHostLabel)
+		}
+	}
+	return nil
+}
+
+func checkPatternPath(prefix string) error {
+	switch {
+	case prefix == "":
+	case strings.Contains(prefix, "*"):
+		return errors.New("a path has no *: it stands for all below it anyway")
+	case strings.ContainsFunc(prefix, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`?#%\"`, r) }):
+		return errors.New("a path has no query, and no characters that need a percent sign")
+	case prefix == "/" || path.Clean(prefix) != prefix:
+		return errors.New("a path has no //, /./ or /../")
+	case len(prefix) > maxPatternPath:
+		return fmt.Errorf("a path has %d characters at most", maxPatternPath)
+	}
+	return nil
+}
+
+func (d *viewDraft) setRoute(o SetRoute) error {
+	pattern, err := ParsePattern(o.Pattern)
+	if err = errors.Join(err, checkName(o.To)); err != nil {
+		return err
+	}
+	s, err := d.writableService(o.Service)
+	if err != nil {
+		return err
+	}
+	if s.Routes.set(pattern, o.To); len(s.Routes) > MaxRoutes {
+		return fmt.Errorf("%d routes are the most", MaxRoutes)
+	}
+	return nil
+}
+
+// set leaves nil where no route is left, as in a service that never had any.
+func (r *Routes) set(pattern, to string) {
+	switch {
+	case to == "":
+		if delete(*r, pattern); len(*r) == 0 {
+			*r = nil
+		}
+	case *r == nil:
+		*r = Routes{pattern: to}
+	default:
+		(*r)[pattern] = to
+	}
+}
+
+// diffRoutes returns what makes the routes of one service into those of another. Those that go
+// come first, to make room.
+func diffRoutes(from, to *Service) (ops []SetRoute) {
+	for _, pattern := range from.Routes.Patterns() {
+		if to.Routes[pattern] == "" {
+			ops = append(ops, SetRoute{Service: to.Name, Pattern: pattern})
+		}
+	}
+	for _, pattern := range to.Routes.Patterns() {
+		if service := to.Routes[pattern]; service != from.Routes[pattern] {
+			ops = append(ops, SetRoute{to.Name, pattern, service})
+		}
+	}
+	return ops
+}
+
+// mergeRoutes is Merge for the routes of a service.
+func mergeRoutes(base, want, have *Service) Routes {
+	merged := maps.Clone(have.Routes)
+	for _, o := range diffRoutes(base, want) {
+		merged.set(o.Pattern, o.To)
+	}
+	return merged
+}
+
+// RoutedTo returns the services to which a route of one that listens leads.
+func (v *View) RoutedTo() map[string]bool {
+	all := map[string]bool{}
+	for _, s := range v.Services {
+		for _, to := range s.Routes {
+			all[to] = all[to] || s.Listen.Text != ""
+		}
+	}
+	return all
+}
+
+// Serverless reports whether a service has no servers and needs none: it sends its clients on, or answers them itself.
+func (s *Service) Serverless() bool {
+	return len(s.Servers) == 0 && (len(s.Routes) > 0 || s.HTTP.RedirectPort != 0 || s.HTTP.ACMEDir != "" || s.Dummy)
+}

@@ -1,0 +1,53 @@
+package state
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestPatternsHaveOneSpelling(t *testing.T) {
+	for text, want := range map[string]string{
+		"WWW.Example.com.": "www.example.com", "*.example.com/": "*.example.com", "*/Api/v1/": "*/Api/v1", "*": "*", "10.0.0.1": "10.0.0.1",
+	} {
+		if got, err := ParsePattern(text); got != want || err != nil {
+			t.Errorf("ParsePattern(%q) = %q, %v; want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestPatternsThatCanNeverMatch(t *testing.T) {
+	for text, want := range map[string]string{
+		"/api": "begins with a name", "https://a.test": "URL", "a.test:443": "port", "a.*.test": "* stands alone", "*a.test": "* stands alone",
+		"a..test": "each dot", ".test": "each dot", "bücher.test": "xn--", "a.test/x/*": "no *", "a.test/x?y": "query", "a.test/%41": "percent",
+		"a.test//": "no //", "a.test/x/../y": "no //", strings.Repeat("a.", 130): "253",
+	} {
+		if _, err := ParsePattern(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("ParsePattern(%q): %v, want an error with %q", text, err, want)
+		}
+	}
+}
+
+func TestRoutesAreMergedOneByOne(t *testing.T) {
+	with := func(routes Routes) *View {
+		v, err := New().View().Preview(Command{Ops: diffService(&Service{}, &Service{Routes: routes})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	before := Routes{"same": "by-hand", "changed": "a", "deleted": "a", "typed": "a"}
+	base, file, have := with(Routes{"same": "a", "changed": "a", "deleted": "a"}), with(Routes{"same": "a", "changed": "b", "new": "a"}), with(before)
+	ops := Merge(base, file, have)
+	got, err := have.Preview(Command{Ops: ops})
+	if err != nil || RequiredLevel(ops) != 3 {
+		t.Fatalf("%v: level %d, %v; want level 3", ops, RequiredLevel(ops), err)
+	}
+	if d := cmp.Diff(Routes{"same": "by-hand", "changed": "b", "new": "a", "typed": "a"}, got.Services[0].Routes); d != "" {
+		t.Errorf("merged (-want +got):\n%s", d)
+	}
+	if d := cmp.Diff(before, have.Services[0].Routes); d != "" {
+		t.Errorf("the earlier view has changed:\n%s", d)
+	}
+}
