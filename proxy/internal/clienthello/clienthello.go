@@ -1,0 +1,108 @@
+// Package clienthello reads the server name from the first bytes of a TLS client (RFC 8446, 4.1.2;
+// RFC 6066, 3), without taking part in the handshake. Whether the rest is good is the server's matter.
+package clienthello
+
+import (
+	"io"
+	"slices"
+)
+
+// MaxSize is how many bytes are looked at. A hello with post-quantum keys has a tenth of that.
+const MaxSize = 20 << 10
+
+const (
+	recordHandshake     = 22
+	majorVersion        = 3
+	typeClientHello     = 1
+	extensionServerName = 0
+	typeHostName        = 0
+)
+
+// ServerName returns the name that a client asks for whose stream begins with b. Unless done, more
+// bytes are needed. There is no name in what is no TLS, or is longer than MaxSize. It allocates
+// only for a hello in several records.
+func ServerName(b []byte) (name []byte, done bool) {
+	var message reader
+	for stream := reader(b[:min(len(b), MaxSize)]); ; {
+		if len(stream) > 0 && stream[0] != recordHandshake || len(stream) > 1 && stream[1] != majorVersion {
+			return nil, true
+		}
+		stream.take(3)
+		fragment := stream.vector(2)
+		switch {
+		case fragment == nil:
+			return nil, len(b) >= MaxSize
+		case len(fragment) == 0:
+			return nil, true
+		case message == nil:
+			message = fragment
+		default:
+			message = append(message, fragment...)
+		}
+		rest := message
+		if rest.number(1) != typeClientHello {
+			return nil, true
+		}
+		if hello := rest.vector(3); hello != nil {
+			return nameIn(hello), true
+		}
+	}
+}
+
+// Read reads from a client until its name is known. It returns all that it has read, too.
+func Read(r io.Reader) (name, read []byte, err error) {
+	for {
+		read = slices.Grow(read, 2<<10)
+		n, err := r.Read(read[len(read):cap(read)])
+		read = read[:len(read)+n]
+		if name, done := ServerName(read); done {
+			return name, read, nil
+		}
+		if err != nil {
+			return nil, read, err
+		}
+	}
+}
+
+func nameIn(hello reader) []byte {
+	hello.take(2 + 32) // version, random
+	hello.vector(1)    // session
+	hello.vector(2)    // ciphers
+	hello.vector(1)    // compression
+	for extensions := hello.vector(2); len(extensions) > 0; {
+		kind, data := extensions.number(2), extensions.vector(2)
+		if kind != extensionServerName {
+			continue
+		}
+		for names := data.vector(2); len(names) > 0; {
+			if kind, name := names.number(1), names.vector(2); kind == typeHostName {
+				return name
+			}
+		}
+	}
+	return nil
+}
+
+// reader is what is left to read. After a read beyond its end it is nil, and so is all that it gives.
+type reader []byte
+
+// take returns the next n bytes. To append to them does not touch what follows.
+func (r *reader) take(n int) reader {
+	if n > len(*r) {
+		*r = nil
+		return nil
+	}
+	taken := (*r)[:n:n]
+	*r = (*r)[n:]
+	return taken
+}
+
+func (r *reader) number(size int) (n int) {
+	for _, c := range r.take(size) {
+		n = n<<8 | int(c)
+	}
+	return n
+}
+
+// vector returns bytes that stand behind their length, which has that size.
+func (r *reader) vector(size int) reader { return r.take(r.number(size)) }

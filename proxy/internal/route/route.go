@@ -1,0 +1,112 @@
+// Package route finds the service for the name and the path that a client asks for. A look-up does not
+// grow with the number of names, and allocates only for a path that is not in its plainest spelling.
+package route
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/hex"
+	"path"
+	"slices"
+	"strings"
+
+	"pen/state"
+)
+
+// Table has the routes of a service. It never changes.
+type Table struct {
+	exact    map[string]prefixes
+	wildcard map[string]prefixes // by what follows the *: ".example.com", or nothing
+}
+
+// prefixes are the routes of one name, the longest path first.
+type prefixes []prefix
+
+type prefix struct{ path, service string }
+
+// New makes routes ready for use.
+func New(routes state.Routes) *Table {
+	t := &Table{exact: map[string]prefixes{}, wildcard: map[string]prefixes{}}
+	patterns := routes.Patterns()
+	slices.SortFunc(patterns, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	for _, pattern := range patterns {
+		name, below := state.SplitPattern(pattern)
+		names := t.exact
+		if rest, ok := strings.CutPrefix(name, "*"); ok {
+			name, names = rest, t.wildcard
+		}
+		names[name] = append(names[name], prefix{below, routes[pattern]})
+	}
+	return t
+}
+
+// Find returns the service for a host name and a path without its query; empty: no route matches.
+// The name itself counts first, then the longest wildcard, then "*"; of each the longest path.
+//
+// Servers differ in what they make of percent signs, dots and double slashes. Where that would
+// decide between two services, the path is ambiguous.
+func (t *Table) Find(host, urlPath []byte) (service string, ambiguous bool) {
+	var room [state.MaxHostName]byte
+	host = canonicalHost(room[:0], host)
+	service = t.find(host, urlPath)
+	if bytes.IndexByte(urlPath, '%') < 0 && !bytes.Contains(urlPath, []byte("//")) && !bytes.Contains(urlPath, []byte("/.")) {
+		return service, false
+	}
+	decoded := unescape(urlPath)
+	return service, service != t.find(host, decoded) || service != t.find(host, []byte(path.Clean(string(decoded))))
+}
+
+func (t *Table) find(host, urlPath []byte) string {
+	if service := t.exact[string(host)].find(urlPath); service != "" {
+		return service
+	}
+	for i := 1; i < len(host); i++ {
+		if host[i] != '.' {
+			continue
+		}
+		if service := t.wildcard[string(host[i:])].find(urlPath); service != "" {
+			return service
+		}
+	}
+	return t.wildcard[""].find(urlPath)
+}
+
+// find compares whole segments: /api is no prefix of /apiary.
+func (all prefixes) find(urlPath []byte) string {
+	for _, p := range all {
+		n := len(p.path)
+		if n == 0 || len(urlPath) >= n && string(urlPath[:n]) == p.path && (len(urlPath) == n || urlPath[n] == '/') {
+			return p.service
+		}
+	}
+	return ""
+}
+
+// canonicalHost appends a name as patterns have it; nothing of one that is too long to be any.
+func canonicalHost(out, host []byte) []byte {
+	if host = bytes.TrimSuffix(host, []byte(".")); len(host) > state.MaxHostName {
+		return out
+	}
+	for _, c := range host {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+// unescape decodes what has a percent sign. Unlike package url it goes on after one that means nothing.
+func unescape(b []byte) []byte {
+	out := make([]byte, 0, len(b))
+	for len(b) > 0 {
+		if b[0] == '%' && len(b) >= 3 {
+			if longer, err := hex.AppendDecode(out, b[1:3]); err == nil {
+				out, b = longer, b[3:]
+				continue
+			}
+		}
+		out, b = append(out, b[0]), b[1:]
+	}
+	return out
+}
