@@ -113,7 +113,7 @@ func TestCommandsAreUnderstood(t *testing.T) {
 func TestWordsAndOptionsExist(t *testing.T) {
 	// Not ours: counters and fields of logs are compared in internal/daemon and proxy.
 	others := regexp.MustCompile(`^(stick_|virtual_|track_|advert_int|preempt_delay|notify_master|network_mode|proxy_protocol|postscreen|close_notify|ip_forward)`)
-	for _, page := range []string{"configuration.md", "cluster.md", "install.md", "../README.md"} {
+	for _, page := range []string{"configuration.md", "http.md", "cluster.md", "install.md", "../README.md"} {
 		for _, m := range regexp.MustCompile("`([^`\n]+)`").FindAllStringSubmatch(read(t, page), -1) {
 			word, _, _ := strings.Cut(strings.TrimPrefix(m[1], "no "), " ")
 			switch {

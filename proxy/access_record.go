@@ -95,6 +95,13 @@ const (
 	HeaderFailed                   // no PROXY header, or a bad one
 	HeaderTimeout                  // it took too long
 	HeaderCrowded                  // too many waited for theirs
+	NoRoute                        // for the name and path that the client has asked for
+	Misdirected                    // a request for another service than that of the handshake
+	ServiceFull                    // the service that a route leads to had no place
+	ACMECrowded                    // too many challenges were asked for
+	ACMEChallenge                  // one was answered
+	Redirected                     // to HTTPS
+	Rerouted                       // the client's next request is for another service
 	BadRequest                     // of HTTP
 	RequestTimeout                 // its head took too long
 	RequestCrowded                 // took too long for the number of those who waited
@@ -118,6 +125,8 @@ var causeNames = [causes]string{
 	ClientConnMax: "client_conn_max", ClientRate: "client_rate", ClientDenied: "denied", NoAbuseServer: "no_abuse_server", NoPort: "no_port", NoResources: "no_resources",
 	HandshakeFailed: "tls_handshake", HandshakeTimeout: "tls_timeout", HandshakeCrowded: "tls_crowded", NoCertificate: "tls_certificate",
 	HeaderFailed: "proxy_header", HeaderTimeout: "proxy_timeout", HeaderCrowded: "proxy_crowded",
+	NoRoute: "no_route", Misdirected: "misdirected", ServiceFull: "service_full", ACMECrowded: "acme_crowded",
+	ACMEChallenge: "acme", Redirected: "redirected", Rerouted: "rerouted",
 	BadRequest: "bad_request", RequestTimeout: "http_timeout", RequestCrowded: "http_crowded",
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed",
@@ -144,11 +153,10 @@ func (sel *selection) cause() Cause {
 	return NoServer
 }
 
-// rejections are the causes of clients that did not come through the handshake of TLS, or to it: they
-// were to say first for whom they come.
+// rejections are the causes of clients that did not come as far as a selection.
 const (
 	firstRejection = HandshakeFailed
-	rejections     = HeaderCrowded + 1 - firstRejection
+	rejections     = ACMECrowded + 1 - firstRejection
 )
 
 // reject counts a client that is sent away for one of them.

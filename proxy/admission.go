@@ -1,6 +1,9 @@
 package proxy
 
 import (
+	"maps"
+	"slices"
+
 	"pen/state"
 )
 
@@ -59,6 +62,7 @@ func (f *frontend) takePlace() bool {
 // What there is for services with a number of their own is theirs. The others have equal shares of the
 // rest: one of which all servers hang can not take the places of the next. The default conn_max is what
 // each can have at least, also beyond its share. Who finds no place free waits, as where descriptors lack.
+// One with routes has a share more for each service that they lead to: clients of HTTP/2 stay with it.
 func (o *Options) withConnLimits(view *state.View) *state.View {
 	left, open := o.maxConns(), 0
 	for _, sv := range view.Services {
@@ -76,12 +80,16 @@ func (o *Options) withConnLimits(view *state.View) *state.View {
 	for i, sv := range view.Services {
 		if sv.ConnMax == 0 {
 			own := *sv
-			own.ConnMax = share
+			own.ConnMax = min(share*(1+countTargets(sv)), o.maxConns())
 			sv = &own
 		}
 		sized.Services[i] = sv
 	}
 	return &sized
+}
+
+func countTargets(sv *state.Service) int {
+	return len(slices.Compact(slices.Sorted(maps.Values(sv.Routes))))
 }
 
 // maxConns is how many connections this node can have at once.

@@ -90,7 +90,7 @@ func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Rea
 		return "full"
 	case why == affinity.ByNoServer && f.anyServerFull():
 		return ServersFull.String()
-	case why == affinity.ByNoServer:
+	case why == affinity.ByNoServer && !f.config.Load().Serverless():
 		return refusedServers.String()
 	}
 	return ""

@@ -91,6 +91,9 @@ func (p *Proxy) Prepare(view *state.View) error {
 	if err := p.geoip.Prepare(view.Global.GeoIPDB); err != nil && p.base != nil {
 		return fmt.Errorf("geoip_db: %w", err)
 	} // at the start pen serves without, and Configure says so
+	if err := p.files.prepare(view); err != nil {
+		return err
+	}
 	certificates, err := p.prepareTLS(view)
 	if err != nil {
 		return err
@@ -186,10 +189,12 @@ func (p *Proxy) Configure(view *state.View) error {
 	var errs []error
 	for _, sv := range view.Services {
 		f := p.frontendFor(before[sv.Name], view, sv)
-		errs = append(errs, p.configureTLS(f, sv))
+		errs = append(errs, p.configureTLS(f, sv), p.files.configure(f, &sv.Settings))
 		after[sv.Name] = f
 	}
 	followEachOther(after)
+	configureRoutes(view, after)
+	p.files.sweep()
 	p.preparedCerts = nil
 	var used map[*listener]*frontend
 	if !p.closed {
@@ -199,7 +204,9 @@ func (p *Proxy) Configure(view *state.View) error {
 	}
 	p.frontends.Store(&after)
 	p.setTicketKeys(view)
+	routedTo := view.RoutedTo()
 	for _, f := range after {
+		f.routedTo.Store(routedTo[f.name] && !p.closed)
 		p.startBackground(f)
 		open := slices.Clone(f.listeners)
 		f.openListeners.Store(&open)

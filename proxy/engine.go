@@ -59,6 +59,10 @@ type engineShare struct {
 	localPorts localports.Ports
 	hooks      atomic.Pointer[Hooks] // who is told what passes; never nil
 	dump       atomic.Uint32         // a Dump
+	challenges challenges
+
+	draining   context.Context // ends when no more clients are wanted
+	beginDrain context.CancelFunc
 
 	mu           sync.Mutex // guards the rest
 	loggedSource netip.Addr // the source address that last could not be bound
@@ -66,6 +70,8 @@ type engineShare struct {
 
 func newEngineShare(opts *Options) *engineShare {
 	share := &engineShare{log: opts.Log, opts: opts, fileBudget: fileBudget{maxFiles: int64(opts.Files)}}
+	share.challenges.askOthers = opts.FindChallenge
+	share.draining, share.beginDrain = context.WithCancel(context.Background())
 	share.hooks.Store(&Hooks{})
 	share.localPorts.Current(time.Now()) // while there is no jail yet
 	return share

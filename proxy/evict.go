@@ -29,9 +29,9 @@ func (p *Proxy) runEviction(ctx context.Context, f *frontend) {
 		case <-f.fullSignal:
 		}
 		for before, calm := 0, 0; calm < evictionCalmSteps || p.engine.isFull(f); {
-			n := 0
+			n, unplaced := 0, int(f.unplaced.Swap(0))
 			if p.engine.isFull(f) {
-				n = p.engine.waitingClients(f)
+				n = p.engine.waitingClients(f) + unplaced
 			}
 			if calm++; n > 0 {
 				calm = 0
@@ -50,6 +50,12 @@ func (p *Proxy) runEviction(ctx context.Context, f *frontend) {
 			}
 		}
 	}
+}
+
+// wantPlace has room made for a client that has found none, and is in no backlog of f.
+func (f *frontend) wantPlace() {
+	f.unplaced.Add(1)
+	f.fullSignal.Send()
 }
 
 func (p *Proxy) warnFull(f *frontend, waiting int) {

@@ -55,7 +55,7 @@ func (h *healthMonitor) update() {
 	var rehearsed []checkedServer
 	for _, f := range *h.proxy.frontends.Load() {
 		cfg := f.config.Load()
-		serves := h.proxy.serving() && (len(f.listenersInUse()) > 0 || cfg.DirectLink != "") && h.mayRun(cfg)
+		serves := h.proxy.serving() && (f.hasClients() || cfg.DirectLink != "") && h.mayRun(cfg)
 		for i := range cfg.slots {
 			v := cfg.slots[i].server
 			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint
@@ -106,7 +106,7 @@ func (h *healthMonitor) plan(f *frontend, cfg *serviceConfig, v *server, check *
 	if err != nil {
 		host, port = address, ""
 	}
-	return health.Plan{
+	plan := health.Plan{
 		Check: check, Down: v.down.Load() != nil,
 		Interval: time.Duration(cfg.Health.Interval) * time.Millisecond, Timeout: time.Duration(cfg.Health.Timeout) * time.Millisecond,
 		Rise: cfg.Health.Rise, Fall: cfg.Health.Fall,
@@ -118,6 +118,10 @@ func (h *healthMonitor) plan(f *frontend, cfg *serviceConfig, v *server, check *
 			Open: func(eager bool) (*health.Socket, error) { return h.open(f, v, address, eager) },
 		},
 	}
+	if f.hasServerTLS() && address == v.String() {
+		f.checkOverTLS(plan.Server, v)
+	}
+	return plan
 }
 
 // dial connects for a check: as clients are connected, if it is to the port of the service.

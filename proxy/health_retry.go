@@ -184,7 +184,7 @@ func (p *Proxy) retriedServices() (all []*service) {
 		return nil
 	}
 	for _, f := range *p.frontends.Load() {
-		if len(f.listenersInUse()) > 0 {
+		if f.hasClients() {
 			all = append(all, f.service)
 		}
 	}
@@ -200,9 +200,14 @@ func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
 	defer p.engine.releaseFiles(1)
 	c := &netConn{engine: p.engine.goroutineEngine(), frontend: f}
 	conn, err := c.dial(ctx, v)
+	if client := f.serverTLS.Load(); err == nil && client != nil {
+		_, _ = conn.Write(localProxyHeader(f.settings.Load().ProxyOut)) // an error comes again
+		conn, err = f.tlsToServer(ctx, client, conn, v, nil)
+	}
 	switch {
 	case err == nil:
-		return conn.Close()
+		conn.Close()
+		return nil
 	case isResourceError(err), portTaken(err):
 		return localError{err}
 	}

@@ -15,7 +15,7 @@ type pendingResponses struct {
 	queue    []http1.Request // oldest first
 	unsure   bool            // nobody knows any more where answers begin
 	ended    bool            // no more come
-	reset    bool            // because the server was reset for a request that is none
+	reset    bool            // because the server was left, or reset for a request that is none
 	switched bool            // another protocol is spoken now
 }
 

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -22,7 +23,9 @@ const (
 
 // httpConn is a client's connection as requests and answers.
 type httpConn struct {
-	*netConn
+	*netConn            // changes with the service
+	entry     *frontend // where the client has come in
+	from      requester
 	requests  requests
 	responses *pendingResponses
 }
@@ -35,17 +38,74 @@ func httpSettings(settings *state.Settings) *state.HTTP {
 	return &settings.HTTP
 }
 
-func (c *netConn) newHTTPConn(settings *state.HTTP, secure bool) *httpConn {
-	h := &httpConn{netConn: c, responses: newPendingResponses()}
-	h.requests = requests{
-		src:            countingReader{newConnReader(c.conns[clientSide], false), c},
-		RequestParser:  http1.RequestParser{Rewriter: http1.Rewriter{Mode: settings.Forwarded, Client: c.client, Secure: secure}},
-		startHeadTimer: h.limitHeadTime, addPending: h.responses.add, waitSwitched: h.responses.waitAll, onHead: c.reportRequest,
-	}
-	c.mu.Lock()
-	c.betweenMessages = func() bool { return h.requests.idle.Load() && h.responses.exactly(0) }
-	c.mu.Unlock()
+func (c *netConn) newHTTPConn(entry *frontend, mode state.Forwarded) *httpConn {
+	h := &httpConn{entry: entry, from: c.requester(entry)}
+	h.requests.Rewriter = http1.Rewriter{Mode: mode, Client: c.client, Secure: h.from.secure}
+	h.requests.startHeadTimer = h.limitHeadTime
+	h.requests.stays = func(head []byte) bool { return entry.dispatch(h.from, head).service == h.frontend }
+	h.attach(c)
 	return h
+}
+
+// attach lets requests go by way of c from now on.
+func (h *httpConn) attach(c *netConn) {
+	q, responses := &h.requests, newPendingResponses()
+	h.netConn, h.responses = c, responses
+	q.src = countingReader{newConnReader(c.conns[clientSide], false), c}
+	q.addPending, q.waitSwitched, q.onHead = responses.add, responses.waitAll, c.reportRequest
+	c.mu.Lock()
+	c.betweenMessages = func() bool { return q.idle.Load() && responses.exactly(0) }
+	c.mu.Unlock()
+}
+
+// serve serves the client to its end.
+func (h *httpConn) serve(ctx context.Context) {
+	if !h.readFirstHead() || !h.findServer(ctx) {
+		h.release()
+		return
+	}
+	h.engine.work.Go(func() { // without the deep stack of a handshake
+		for rerouted := h.relay(); rerouted && h.findServer(ctx); {
+			rerouted = h.relay()
+		}
+		h.release()
+	})
+}
+
+// findServer connects for the request whose head is held. False: it was answered here, or can not be.
+func (h *httpConn) findServer(ctx context.Context) bool {
+	d := h.entry.dispatch(h.from, h.requests.out)
+	if d.service == nil {
+		h.setCause(d.cause)
+		h.sendLastResponse(h.ownResponse(ctx, h.entry, d), h.requests.Request)
+		return false
+	}
+	next, why := h.moveTo(d.service)
+	if why != causeUnset {
+		h.setCause(why)
+		h.sendLastResponse(d.service.refusalResponse(why), h.requests.Request)
+		return false
+	}
+	if next != h.netConn {
+		h.attach(next)
+		next.asked.Store(true)
+	}
+	_ = h.responses.add(h.requests.Request, nil) // the first one does not wait
+	if h.selectServer(ctx) {
+		return true
+	}
+	if h.frontend.explainsRefusal(h.entry, &h.selection) && !h.locked(&h.closed) {
+		h.sendLastResponse(h.frontend.refusalResponse(h.selection.cause()), h.requests.Request)
+	}
+	return false
+}
+
+// ownResponse counts a request that goes to no service, and returns its answer.
+func (c *netConn) ownResponse(ctx context.Context, entry *frontend, d destination) *http1.Response {
+	if entry.countAnswer(d.cause, c.client); d.response != nil {
+		return d.response
+	}
+	return c.engine.challenges.answer(ctx, entry, c.client, d.challenge)
 }
 
 // countingReader reads from the client and counts.
@@ -61,18 +121,17 @@ func (c countingReader) read(limit int) ([]byte, error) {
 	}
 	data, err := c.connReader.read()
 	c.c.read[clientSide].Add(uint64(len(data)))
-	c.c.active.Store(int64(time.Since(origin)))
+	c.c.touch()
 	return data, err
 }
 
 // limitHeadTime bounds the time for a head, and the number of those that are slow.
 func (h *httpConn) limitHeadTime() (over func() http1.Fault) {
-	f := h.frontend
-	limit := max(1, min(maxHandshakes, f.settings.Load().ConnMax/2))
+	c, f := h.netConn, h.frontend
 	el := f.readingHead.add(func() {
-		h.setCause(RequestCrowded)
-		h.reset()
-	}, limit)
+		c.setCause(RequestCrowded)
+		c.reset()
+	}, f.maxSlowClients())
 	_ = h.conns[clientSide].SetReadDeadline(time.Now().Add(h.engine.headTime))
 	return func() http1.Fault {
 		if f.readingHead.remove(el) {
@@ -86,11 +145,7 @@ func (h *httpConn) limitHeadTime() (over func() http1.Fault) {
 // readFirstHead reads the first head. Without one that is good, no server hears of the
 // client.
 func (h *httpConn) readFirstHead() bool {
-	_, err := h.requests.advance()
-	if err == nil {
-		err = h.responses.add(h.requests.Request, nil)
-	}
-	if err != nil {
+	if _, err := h.requests.advance(); err != nil {
 		h.frontend.logHint(expectsHTTP, h.client, httpHint(err, h.requests.in))
 		h.endRequests(err)
 		return false
@@ -100,27 +155,44 @@ func (h *httpConn) readFirstHead() bool {
 }
 
 // relay moves requests and answers until both streams have ended, or bytes after the
-// connection has turned to something else.
-func (h *httpConn) relay() {
+// connection has turned to something else. True: the server was left for a request that is not for it.
+func (h *httpConn) relay() (rerouted bool) {
 	var other sync.WaitGroup
 	h.requests.dst = h.conns[serverSide]
 	var switched bool
-	other.Go(func() { switched = h.relayRequests() })
+	other.Go(func() {
+		switch err := h.requests.run(); {
+		case errors.Is(err, errSwitched):
+			switched = true
+		case errors.Is(err, errRerouted):
+			rerouted = h.leaveServer()
+		default:
+			h.endRequests(err)
+		}
+	})
 	h.relayResponses()
 	other.Wait()
 	if switched {
 		h.netConn.relay()
 	}
+	if rerouted && h.locked(&h.endForwarded[clientSide]) { // the server was quicker
+		h.streamEnded(clientSide)
+		return false
+	}
+	return rerouted && h.responses.exactly(0) && !h.locked(&h.flushing)
 }
 
-// relayRequests passes requests on. True: the connection carries something else now.
-func (h *httpConn) relayRequests() bool {
-	err := h.requests.run()
-	if errors.Is(err, errSwitched) {
-		return true
+// leaveServer closes the server's side when all is answered. False: the answers end with the connection, and
+// a client sends again what got none.
+func (h *httpConn) leaveServer() bool {
+	if h.responses.wait(0); !h.responses.exactly(0) {
+		h.streamEnded(clientSide)
+		return false
 	}
-	h.endRequests(err)
-	return false
+	h.responses.markReset()
+	h.closeWrite(serverSide)
+	withoutTLS(h.conns[serverSide]).Close()
+	return true
 }
 
 // endRequests ends the requests of a client for a reason.
@@ -153,26 +225,28 @@ func (h *httpConn) rejectRequest(f http1.Fault) {
 		h.close() // it has not begun: a browser that connected in advance
 		return
 	}
-	text := f.ErrorResponse()
-	if text == "" || h.requests.flush() != nil || !h.waitResponses() {
+	response := f.ErrorResponse()
+	if response == nil || h.requests.flush() != nil || !h.waitResponses() {
 		h.reset()
 		return
 	}
-	h.sendLastResponse(text)
+	h.sendLastResponse(response, http1.Request{})
 }
 
-// sendLastResponse answers a client, and closes its connection.
-func (c *netConn) sendLastResponse(text string) {
+// sendLastResponse answers a request, and closes the connection.
+func (c *netConn) sendLastResponse(response *http1.Response, to http1.Request) {
 	client := c.conns[clientSide]
-	_ = client.SetDeadline(time.Now().Add(lastResponseTimeout))
-	n, err := io.WriteString(client, text)
+	_ = client.SetDeadline(time.Now().Add(lingerTimeout))
+	head, body := response.Wire(to)
+	n, err := io.WriteString(client, head+body)
 	c.sent.Add(uint64(n))
 	if err == nil {
 		if half, ok := client.(interface{ CloseWrite() error }); ok {
 			_ = half.CloseWrite()
 		}
 		// A close with bytes of its that nobody has read would take the answer away again.
-		_, _ = io.CopyN(io.Discard, client, lastResponseDiscard)
+		_ = client.SetDeadline(time.Now().Add(lastResponseTimeout))
+		_, _ = io.CopyN(io.Discard, c.raw, lastResponseDiscard)
 	}
 	c.close()
 }
@@ -226,10 +300,10 @@ func (h *httpConn) relayResponses() {
 // writeResponse passes bytes of answers on.
 func (h *httpConn) writeResponse(data []byte) bool {
 	h.read[serverSide].Add(uint64(len(data)))
-	h.onServerData(h.active.Swap(int64(time.Since(origin))))
+	h.onServerData(h.touch())
 	n, err := writeTo(h.conns[clientSide], data)
 	h.sent.Add(uint64(n))
-	h.active.Store(int64(time.Since(origin)))
+	h.touch()
 	return err == nil
 }
 

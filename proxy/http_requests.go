@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"sync/atomic"
@@ -24,6 +25,8 @@ type requests struct {
 	addPending func(r http1.Request, flush func() error) error
 	// onHead is told of each head as it goes out. nil: nobody is.
 	onHead func(head []byte)
+	// stays reports whether a further request is for the same server. nil: all are.
+	stays func(head []byte) bool
 	// waitSwitched waits for the answer to a request that offers another protocol, and tells
 	// whether that is spoken now.
 	waitSwitched func() bool
@@ -51,12 +54,18 @@ const idleBufSize = 4 << 10
 // errSwitched ends the requests of a connection that carries something else now.
 var errSwitched = errors.New("another protocol is spoken")
 
+// errRerouted ends them before one that is not for this server. Its head is in out.
+var errRerouted = errors.New("the next request is for another service")
+
 // run passes requests on, beginning with the one whose head was read first.
 func (q *requests) run() error {
 	for ev := http1.HeadRead; ; {
 		var err error
 		switch ev {
 		case http1.HeadRead:
+			if q.begun && q.stays != nil && !q.stays(q.out[q.headStart:]) {
+				return q.holdBack()
+			}
 			if q.onHead != nil {
 				q.onHead(q.out[q.headStart:])
 			}
@@ -80,6 +89,17 @@ func (q *requests) run() error {
 			return err
 		}
 	}
+}
+
+// holdBack sends what came before the last head, and makes that the first one.
+func (q *requests) holdBack() error {
+	head := bytes.Clone(q.out[q.headStart:])
+	q.out = q.out[:q.headStart]
+	if err := q.flush(); err != nil {
+		return err
+	}
+	q.out, q.headStart, q.begun, q.dst = head, 0, false, nil
+	return errRerouted
 }
 
 // sendRemaining sends what was read already of another protocol.

@@ -64,7 +64,7 @@ func (p *Proxy) keepIdlers(ctx context.Context, f *frontend) {
 // where nobody can come in, and no more than half the places.
 func (p *Proxy) idlersOf(f *frontend) int {
 	settings := f.settings.Load()
-	if settings.Idlers <= 0 || settings.Protocol != state.TCP || len(f.listenersInUse()) == 0 || !p.serving() {
+	if settings.Idlers <= 0 || settings.Protocol != state.TCP || !f.hasClients() || !p.serving() {
 		return 0
 	}
 	return min(settings.Idlers, settings.ConnMax/2)

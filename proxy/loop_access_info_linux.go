@@ -61,7 +61,7 @@ func (l *loop) reportClosed(c *conn, a *accessInfo) {
 func (c *conn) cause() Cause {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
-	case c.phase == phaseProxyHeader, c.phase == phaseDummyPage, c.phase == phaseRequest:
+	case c.phase == phaseProxyHeader, c.phase == phaseDummyPage, c.phase == phaseRequest, c.phase == phaseClientHello:
 		return ClientLeft
 	case c.server == nil:
 		return c.selection.cause()

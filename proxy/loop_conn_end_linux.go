@@ -148,6 +148,8 @@ func (l *loop) close(c *conn) {
 	switch {
 	case c.phase == phaseProxyHeader:
 		f.awaitingHeader.Add(-1)
+	case c.phase == phaseClientHello:
+		l.forgetClientHello(c)
 	case c.phase == phaseQueued:
 		l.leaveQueue(c)
 	case c.server == nil:

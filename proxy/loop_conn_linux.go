@@ -42,6 +42,8 @@ type phase uint8
 const (
 	phaseFree        phase = iota
 	phaseProxyHeader       // waits for the header that says for whom the client comes
+	phaseClientHello       // has no server: waits for the name that it asks for
+	phaseChallenge         // has no server: waits for the answer to a challenge of ACME
 	phaseRequest           // has no server: waits for the head of the first request
 	phaseNoFiles           // waits for a descriptor to connect with
 	phaseBacklogFull       // waits for room in the backlog of a server on a Unix socket
@@ -109,7 +111,7 @@ func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 			return
 		}
 	}
-	if f.tls.Load() != nil || l.engine.noLoops {
+	if f.needsGoroutines() || l.engine.noLoops {
 		l.handToGoroutines(l.engine.goroutinesCtx, f, fd, netip.AddrPortFrom(client, port), counts)
 		return
 	}
@@ -158,6 +160,15 @@ func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 		l.awaitRequest(c, heads, e, early)
 		return
 	}
+	if c.frontend.router.Load() != nil {
+		l.awaitClientHello(c, e, early)
+		return
+	}
+	l.selectServer(c, e, early)
+}
+
+// selectServer begins the way through the servers for a client whose bytes pass unseen.
+func (l *loop) selectServer(c *conn, e proxyproto.Addrs, early []byte) {
 	c.selection = c.frontend.startSelection(c.client, e.Client.Port(), l.stateTime)
 	n := 0
 	if len(early) > 0 || c.frontend.sendsProxyHeader() {
@@ -238,7 +249,7 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 	}
 	switch {
 	case c.phase == phaseLastAnswer:
-		l.discardRequests(c)
+		l.continueLastAnswer(c)
 	case c.phase >= phaseOpen:
 		if events&unix.EPOLLOUT != 0 {
 			h.flags |= writable
@@ -254,6 +265,8 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 		l.relay(c)
 	case c.phase == phaseProxyHeader && events&unix.EPOLLERR == 0:
 		l.readProxyHeader(c)
+	case c.phase == phaseClientHello:
+		l.readClientHello(c)
 	case c.phase == phaseRequest:
 		l.readFirstRequest(c)
 	case c.phase == phaseDummyPage:

@@ -5,7 +5,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/proxy/internal/http1"
 	"pen/state"
 )
 
@@ -24,9 +23,8 @@ func (l *loop) connectNext(c *conn) {
 		if !ok {
 			c.server = nil
 			if h := &c.half[clientSide]; h.is(speaksHTTP) {
-				if c.selection.hasWaited() {
-					l.setCause(c, c.selection.cause())
-					l.sendLastAnswer(c, http1.ServiceUnavailable)
+				if c.frontend.explainsRefusal(l.http.at(c.index).entry, &c.selection) {
+					l.refuseRequest(c, c.frontend, c.selection.cause())
 					return
 				}
 			} else if h.read > 0 || c.selection.hasWaited() {
@@ -48,6 +46,10 @@ func (l *loop) dial(c *conn) bool {
 	f := c.frontend
 	settings := f.settings.Load()
 	c.phase, c.lastActive = phaseConnecting, l.tick
+	if f.hasServerTLS() { // since the client came: nothing goes there in the clear
+		l.closeWithCause(c, NoServer)
+		return true
+	}
 	fd, err := l.openServerSocket(c, settings)
 	switch err {
 	case 0, unix.EINPROGRESS:

@@ -13,6 +13,7 @@ import (
 // httpState is what a loop knows of a connection as requests and answers. It goes away
 // when the connection turns to something else.
 type httpState struct {
+	entry     *frontend // where the client has come in
 	requests  http1.RequestParser
 	responses http1.ResponseParser
 	addrs     proxyproto.Addrs // for whom the client comes
@@ -24,6 +25,7 @@ type httpState struct {
 	headBegan time.Duration // since the engine's origin; after a fault when that was found. 0: no head is waited for
 	slow      *list.Element // in the service's readingHead, if the head takes long
 
+	unsent    [2]string // of the last answer: head and body
 	firstHead [2]uint32 // where the first head begins and ends in what goes to the server first
 	discarded uint32    // see discardRequests
 	fault     http1.Fault
@@ -31,6 +33,7 @@ type httpState struct {
 	begun      bool // the client has sent a head
 	incomplete bool // a request is on its way, and its end is not
 	maySwitch  bool // what comes after it depends on its answer
+	rerouted   bool // the request that is held back is not for this server, see reroute
 	switched   bool // another protocol is spoken now
 	unsure     bool // nobody knows any more where answers begin
 	ended      bool // no more answers come
@@ -59,7 +62,7 @@ func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *
 	h := s.at(c.index)
 	h.requests.Rewriter = http1.Rewriter{Mode: settings.Forwarded, Client: c.client}
 	h.responses.Pending = h
-	h.due, h.addrs = h.dueRoom[:0], addrs
+	h.entry, h.due, h.addrs = c.frontend, h.dueRoom[:0], addrs
 	c.half[clientSide].flags |= speaksHTTP
 	return h
 }
@@ -95,14 +98,14 @@ func (h *httpState) GiveUp() { h.unsure, h.maySwitch, h.due = true, false, h.due
 
 // mustWait reports whether the client's next request may not be looked at yet.
 func (h *httpState) mustWait() bool {
-	return h.fault != http1.FaultNone || h.switched ||
+	return h.fault != http1.FaultNone || h.switched || h.rerouted ||
 		!h.incomplete && !h.ended && (h.maySwitch || len(h.due) >= maxPipelined)
 }
 
 // awaitRequest lets c wait for its first request, of which something may be there already. No
 // server hears of the client before.
 func (l *loop) awaitRequest(c *conn, settings *state.HTTP, addrs proxyproto.Addrs, early []byte) {
-	if why, refused := c.frontend.refusesEarly(c.client); refused {
+	if why, refused := c.frontend.refusesUnheard(c.client); refused {
 		l.closeWithCause(c, why)
 		return
 	}
@@ -149,6 +152,10 @@ func (l *loop) takeFirstRequest(c *conn, h *httpState, in []byte) {
 	f.protocolHints[expectsHTTP].markValid()
 	l.wheel.remove(&l.conns, c)
 	c.phase = phaseConnecting
+	if !l.routeRequest(c, h, out[:h.firstHead[1]]) {
+		return
+	}
+	f = c.frontend
 	c.selection = f.startSelection(c.client, h.addrs.Client.Port(), l.stateTime)
 	if f.sendsProxyHeader() {
 		if !h.addrs.Local.IsValid() {
@@ -238,18 +245,13 @@ func (l *loop) onHeadTimer(c *conn) bool {
 
 // noteSlowHead puts c to those who have to go, the oldest first, when they are many.
 func (l *loop) noteSlowHead(c *conn, h *httpState) {
-	who, f := queuedConn{c.index, c.half[clientSide].gen}, c.frontend
-	limit := max(1, min(maxHandshakes, f.settings.Load().ConnMax/2))
-	h.slow = f.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {
-		l.post(func(l *loop) {
-			c := l.conns.at(who.index)
-			if c.half[clientSide].gen != who.gen || !c.half[clientSide].is(speaksHTTP) {
-				return
-			}
-			if h := l.http.at(who.index); h.slow != nil {
+	later := l.later(c)
+	h.slow = c.frontend.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {
+		later(func(c *conn) {
+			if h.slow != nil {
 				h.fault = http1.FaultCrowd
 				l.rejectRequest(c, h)
 			}
 		})
-	}, limit)
+	}, c.frontend.maxSlowClients())
 }

@@ -20,7 +20,7 @@ func (l *loop) isBetweenRequests(c *conn) bool {
 // nothing else, it is told why.
 func (l *loop) rejectRequest(c *conn, h *httpState) {
 	d, u := &c.half[clientSide], &c.half[serverSide]
-	text := h.fault.ErrorResponse()
+	response := h.fault.ErrorResponse()
 	if !h.rejected {
 		h.rejected = true
 		c.frontend.countFault(h.fault, c.client)
@@ -34,32 +34,38 @@ func (l *loop) rejectRequest(c *conn, h *httpState) {
 		h.headBegan = l.sinceOrigin() // of the wait for answers
 	}
 	if c.server == nil {
-		if text == "" {
+		if response == nil {
 			l.abort(c)
 			return
 		}
-		l.sendLastAnswer(c, text)
+		l.sendLastAnswer(c, response, http1.Request{})
 		return
 	}
 	last := 0 // answers that are due when the client is told
 	if h.incomplete {
 		last = 1
 	}
-	broken := h.unsure || text == "" || (d.flags|u.flags)&(readFailed|writeFailed) != 0
+	broken := h.unsure || response == nil || (d.flags|u.flags)&(readFailed|writeFailed) != 0
 	switch {
 	case !broken && (d.pending != nil || u.pending != nil || !h.ended && len(h.due) > last):
 		l.wheel.add(&l.conns, c, l.deadline(c))
 	case !broken && len(h.due) == last && h.responses.BetweenResponses():
-		l.sendLastAnswer(c, text)
+		l.sendLastAnswer(c, response, http1.Request{})
 	default:
 		d.flags |= readEnded | readFailed // the server must not take a part for the whole
 		l.flushAndClose(c, causeOfFault(h.fault))
 	}
 }
 
-// sendLastAnswer tells a client why its connection ends. A server that has a part of a request
+// refuseRequest tells a client that its request gets no server of f.
+func (l *loop) refuseRequest(c *conn, f *frontend, why Cause) {
+	l.setCause(c, why)
+	l.sendLastAnswer(c, f.refusalResponse(why), l.http.at(c.index).requests.Request)
+}
+
+// sendLastAnswer answers a request, and ends the connection. A server that has a part of a request
 // is reset.
-func (l *loop) sendLastAnswer(c *conn, text string) {
+func (l *loop) sendLastAnswer(c *conn, response *http1.Response, to http1.Request) {
 	h, d, u := l.http.at(c.index), &c.half[clientSide], &c.half[serverSide]
 	l.countTraffic(c)
 	if u.fd >= 0 {
@@ -72,19 +78,36 @@ func (l *loop) sendLastAnswer(c *conn, text string) {
 		l.dropPending(d) // no server was there for it
 	}
 	c.phase, c.lastActive = phaseLastAnswer, l.tick
-	n, _ := send(d.fd, l.buf[:copy(l.buf, text)])
-	if n > 0 && c.server != nil { // nobody else has chosen anything for the client
-		c.frontend.countTraffic(&c.selection, c.client, uint64(n), 0)
-	}
-	if a := l.accessInfos.at(c.index); a != nil {
-		a.sent += uint64(max(n, 0))
-	}
-	if n < len(text) {
-		l.close(c)
-		return
-	}
-	shutdown(d.fd)
+	h.unsent[0], h.unsent[1] = response.Wire(to)
 	l.wheel.add(&l.conns, c, l.deadline(c))
+	l.continueLastAnswer(c)
+}
+
+// continueLastAnswer sends as much of it as the client takes.
+func (l *loop) continueLastAnswer(c *conn) {
+	h, d := l.http.at(c.index), &c.half[clientSide]
+	for head, body := &h.unsent[0], &h.unsent[1]; len(*head)+len(*body) > 0; {
+		n := copy(l.buf, *head)
+		n += copy(l.buf[n:], *body)
+		n, err := send(d.fd, l.buf[:n])
+		if n < 0 {
+			if err != unix.EAGAIN {
+				l.close(c)
+			}
+			return
+		}
+		c.lastActive = l.tick
+		if c.server != nil { // nobody else has chosen anything for the client
+			c.frontend.countTraffic(&c.selection, c.client, uint64(n), 0)
+		}
+		if a := l.accessInfos.at(c.index); a != nil {
+			a.sent += uint64(n)
+		}
+		ofHead := min(n, len(*head))
+		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 {
+			shutdown(d.fd)
+		}
+	}
 	l.discardRequests(c)
 }
 

@@ -30,6 +30,9 @@ func (l *loop) relayHTTP(c *conn) {
 		l.rejectRequest(c, h)
 		return
 	}
+	if h.rerouted && l.reroute(c, h) {
+		return
+	}
 	l.timeHead(c, h)
 	l.endTurn(c, more)
 }
@@ -161,6 +164,11 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 	for ev := http1.HeadRead; ev != http1.NeedsMore && ev != http1.BodyFollows; {
 		begin, n := len(out), 0
 		out, n, ev, h.fault = h.requests.Next(out, in)
+		if ev == http1.HeadRead && h.begun && h.entry.dispatch(requester{addr: c.client}, out[begin:]).service != c.frontend {
+			h.requests.UnreadHead()
+			out, h.rerouted, d.flags = out[:begin], true, d.flags|heldBack
+			break
+		}
 		if in = in[n:]; h.fault != http1.FaultNone {
 			in = nil
 			break
@@ -170,8 +178,8 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 			l.onHead(c, h, out[begin:])
 		case http1.RequestEnd:
 			h.incomplete, h.maySwitch = false, h.requests.Request.MaySwitch() && len(h.due) > 0
-			// Who is told of requests wants the server, too: then only the first goes before it.
-			if h.mustWait() || len(out) >= bufferSize || l.onRequest != nil && c.server == nil {
+			// Only the first goes before there is a server: the next may be for another one.
+			if h.mustWait() || len(out) >= bufferSize || c.server == nil {
 				if len(in) > 0 {
 					d.flags |= heldBack
 				}

@@ -32,6 +32,7 @@ type loop struct {
 
 	conns            slab
 	queued           map[int32]*waitingClient // of conns
+	hellos           map[int32]awaitedHello   // of conns in phaseClientHello
 	flows            flows
 	pendingEvictions int      // datagrams that wait for room in other loops
 	packets          *packets // nil: none were carried yet
@@ -90,6 +91,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 		events: make([]unix.EpollEvent, maxEvents), buf: make([]byte, bufferSize),
 	}
 	l.conns.free, l.queued = noConn, map[int32]*waitingClient{}
+	l.hellos = map[int32]awaitedHello{}
 	l.liveness.withFD = l.withClientFD
 	l.updateClock()
 	l.wheel.init(l.tick)
@@ -286,5 +288,17 @@ func (l *loop) resumeReady() {
 			c.queued = false
 			l.relay(c)
 		}
+	}
+}
+
+// later returns a function by which other goroutines have the loop do something with c, unless that has ended.
+func (l *loop) later(c *conn) func(do func(*conn)) {
+	index, gen := c.index, c.half[clientSide].gen
+	return func(do func(*conn)) {
+		l.post(func(l *loop) {
+			if c := l.conns.at(index); c.half[clientSide].gen == gen {
+				do(c)
+			}
+		})
 	}
 }

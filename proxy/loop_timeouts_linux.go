@@ -18,6 +18,10 @@ func (c *conn) deadline() tick {
 		return 0 // see service.runQueue, and headDeadline
 	case phaseLastAnswer:
 		return c.lastActive + ticks(lastResponseTimeout)
+	case phaseClientHello:
+		return c.lastActive + ticks(handshakeGrace) // see onClientHelloTimer
+	case phaseChallenge:
+		return c.lastActive + ticks(2*challengeTimeout)
 	case phaseProxyHeader:
 		return c.lastActive + ticks(proxyHeaderTimeout)
 	case phaseConnecting, phaseBacklogFull:
@@ -79,7 +83,9 @@ func (l *loop) onTimer(c *conn) {
 		l.connectFailed(c, unix.ETIMEDOUT)
 	case c.phase == phaseProxyHeader && late:
 		l.reject(c, HeaderTimeout, os.ErrDeadlineExceeded)
-	case c.phase == phaseLastAnswer && late:
+	case c.phase == phaseClientHello && late:
+		l.onClientHelloTimer(c)
+	case (c.phase == phaseLastAnswer || c.phase == phaseChallenge) && late:
 		l.close(c)
 	case c.phase == phaseNoFiles && late:
 		c.frontend.noResources.Add(1)

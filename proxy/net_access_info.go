@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"sync/atomic"
 	"time"
 )
@@ -37,6 +36,7 @@ func (c *netConn) cause() Cause {
 	switch why := Cause(a.cause.Load()); {
 	case why != causeUnset:
 		return why
+	case c.multiplexed:
 	case c.server == nil || !c.open:
 		return ClientLeft
 	case a.endedFirst.Load() == serverSide+1:
@@ -58,8 +58,8 @@ func (c *netConn) reportClosed() {
 	a.received, a.sent = c.read[clientSide].Load(), c.sent.Load()
 	v := new(AccessRecord)
 	a.fillRecord(v, c.frontend, c.client, c.server, &c.selection, time.Now())
-	if conn, ok := c.conns[clientSide].(*tls.Conn); ok {
-		v.TLS = tlsInfoOf(conn.ConnectionState())
+	if c.clientTLS != nil {
+		v.TLS = tlsInfoOf(c.clientTLS.ConnectionState())
 	}
 	w.OnClose(v)
 }

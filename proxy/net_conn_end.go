@@ -54,7 +54,7 @@ func (c *netConn) streamEnded(from int) {
 // closeWrite tells one side that the other has said all.
 func (c *netConn) closeWrite(to int) {
 	c.mu.Lock()
-	told, side, bare := c.endForwarded[to], c.conns[to], c.raw
+	told, side, bare := c.endForwarded[to], c.conns[to], c.rawSide(to)
 	c.endForwarded[to] = true
 	c.mu.Unlock()
 	if told {
@@ -63,7 +63,7 @@ func (c *netConn) closeWrite(to int) {
 	if half, ok := side.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // it may be gone already
 	}
-	if half, ok := bare.(interface{ CloseWrite() error }); ok && to == clientSide && bare != side {
+	if half, ok := bare.(interface{ CloseWrite() error }); ok && bare != side {
 		_ = half.CloseWrite() // after the notice of TLS: this side has ended altogether
 	}
 }
@@ -90,7 +90,7 @@ func (c *netConn) flushAndClose(why Cause) {
 	case c.datagrams, c.idler, page, between && !open:
 		c.close()
 		return
-	case !open:
+	case !open, c.pooled:
 		c.reset()
 		return
 	}
@@ -118,16 +118,19 @@ func (c *netConn) startFlush(unheard ...int) {
 		}
 	}
 	c.mu.Unlock()
-	c.active.Store(int64(time.Since(origin)))
+	c.touch()
 	c.checkIdle()
 }
 
-// rawSide returns the connection to one side, without TLS. The caller holds mu.
+// rawSide returns the connection to one side, without TLS; nil: c has none. The caller holds mu.
 func (c *netConn) rawSide(side int) net.Conn {
-	if side == clientSide {
-		return c.raw
+	switch {
+	case side == serverSide:
+		return withoutTLS(c.conns[serverSide])
+	case c.passedOn:
+		return nil
 	}
-	return c.conns[serverSide]
+	return c.raw
 }
 
 // locked tells what is known of c, under its lock.
@@ -141,7 +144,7 @@ func (c *netConn) locked(what *bool) bool {
 // other side's stream gets a reset, when it has all that came before it.
 func (c *netConn) closeFinished() {
 	c.mu.Lock()
-	relayed := c.open && !c.closed && !c.datagrams && !c.idler
+	relayed := c.open && !c.closed && !c.datagrams && !c.idler && !c.pooled && !c.passedOn
 	streams := c.streamEnds
 	c.mu.Unlock()
 	if !relayed {
@@ -183,7 +186,7 @@ func (c *netConn) hasProgress() bool {
 		return false
 	}
 	c.unacked = left
-	c.active.Store(int64(time.Since(origin)))
+	c.touch()
 	return true
 }
 
@@ -199,8 +202,8 @@ func (c *netConn) flowFailed(err error) {
 // reset closes both sides at once, so that they learn that the stream was cut off.
 func (c *netConn) reset() {
 	c.mu.Lock()
-	for _, side := range []net.Conn{c.raw, c.conns[serverSide]} {
-		setResetOnClose(side)
+	for side := range c.conns {
+		setResetOnClose(c.rawSide(side))
 	}
 	c.closed = true // a server that answers now is reset, too
 	c.mu.Unlock()
@@ -216,6 +219,7 @@ func setResetOnClose(conn net.Conn) {
 
 // resetConn closes a connection with a reset.
 func resetConn(conn net.Conn) {
+	conn = withoutTLS(conn)
 	setResetOnClose(conn)
 	conn.Close()
 }
@@ -223,14 +227,15 @@ func resetConn(conn net.Conn) {
 // close closes both sides, or gives up connecting. Whoever serves c sees to the
 // rest.
 func (c *netConn) close() {
-	c.cancel()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	// The client's bare connection: the close of TLS may wait for it.
-	for _, side := range []net.Conn{c.raw, c.conns[serverSide]} {
-		if side != nil {
-			side.Close()
+	if !c.passedOn {
+		c.cancel()
+	}
+	for side := range c.conns {
+		if bare := c.rawSide(side); bare != nil { // the close of TLS may wait
+			bare.Close()
 		}
 	}
 }
@@ -252,8 +257,7 @@ func (c *netConn) release() {
 	e, f := c.engine, c.frontend
 	c.reportClosed()
 	e.debugConn("closed", f, c.number, c.client, slog.Attr{})
-	f.connNumbers.release(c.number)
-	e.dismiss(f)
+	c.releasePlace()
 	e.remove(c)
 	if peer, ok := c.raw.(*udpPeer); ok {
 		close(peer.released)
@@ -265,6 +269,21 @@ func (c *netConn) release() {
 		e.onEnd()
 	}
 	e.connFreed(f)
+}
+
+// releasePlace gives back the place of c, and the descriptors that go with it.
+func (c *netConn) releasePlace() {
+	f := c.frontend
+	if c.lender != nil {
+		c.lender.Send()
+		return
+	}
+	f.connNumbers.release(c.number)
+	if c.passedOn {
+		f.conns.Add(-1) // the descriptors have gone with the client
+	} else {
+		c.engine.dismiss(f)
+	}
 }
 
 // evict ends c for another connection.

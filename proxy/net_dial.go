@@ -18,14 +18,28 @@ import (
 var systemKeepalive = net.KeepAliveConfig{Enable: true, Idle: -1, Interval: -1, Count: -1}
 
 // dialSelected connects to the server that was chosen for the client, for as long as that one
-// has patience with it.
+// has patience with it, and says all that comes before the client's bytes.
 func (c *netConn) dialSelected(ctx context.Context, v *server) (net.Conn, error) {
 	if c.selection.stage == doubting {
 		limited, cancel := context.WithTimeout(ctx, c.selection.patience(c.frontend.settings.Load()))
 		defer cancel()
 		ctx = limited
 	}
-	return c.dial(ctx, v)
+	conn, err := c.dial(ctx, v)
+	if err != nil || c.datagrams {
+		return conn, err
+	}
+	client := c.frontend.serverTLS.Load()
+	switch {
+	case !c.idler:
+		c.sendProxyHeader(conn)
+	case client != nil:
+		_, _ = conn.Write(localProxyHeader(c.frontend.settings.Load().ProxyOut)) // an error comes again
+	}
+	if client == nil {
+		return conn, nil
+	}
+	return c.frontend.tlsToServer(ctx, client, conn, v, c.serverProtocols)
 }
 
 // dial connects to v.

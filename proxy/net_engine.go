@@ -132,6 +132,9 @@ func (e *netEngine) enterStandby() {
 	e.standby = true
 	for c := range e.conns {
 		c.setCause(NodeStandsBy)
+		if c.pooled {
+			continue // ends with its client, who must not take that for an answer
+		}
 		if c.reset(); !c.idler {
 			c.frontend.resetByStandby.Add(1)
 		}

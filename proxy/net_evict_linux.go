@@ -28,7 +28,7 @@ func (e *netEvictor) add(c *netConn) {
 func (c *netConn) isOpen() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.open && !c.closed
+	return (c.open || c.multiplexed) && !c.closed
 }
 
 // idleFor is for how long nothing has moved on c.
@@ -67,7 +67,7 @@ func (e *netEvictor) evictUnresponsive(f *frontend, n int) {
 	}
 	e.liveness.forgetOld(now)
 	for _, c := range e.engine.someConns(maxEvictionScan - len(e.liveness.probing)) {
-		if (f == nil || c.frontend == f) && c.client.IsValid() && !c.idler && !c.datagrams && c.isOpen() &&
+		if (f == nil || c.frontend == f) && c.client.IsValid() && !c.idler && !c.pooled && !c.datagrams && c.isOpen() &&
 			c.idleFor() >= c.frontend.silence && e.liveness.shouldProbe(c, c.idleFor(), now) {
 			e.liveness.probe(c, now)
 		}

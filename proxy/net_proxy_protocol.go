@@ -1,14 +1,12 @@
 package proxy
 
 import (
-	"crypto/tls"
 	"net"
 	"net/netip"
 	"time"
 
-	"pen/proxy/internal/proxyproto"
-
 	"pen/proxy/internal/certs"
+	"pen/proxy/internal/proxyproto"
 )
 
 // readProxyHeader reads the header that a connection has to begin with, if it has to. False: it
@@ -39,7 +37,7 @@ func (c *netConn) readProxyHeader() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a.Known() {
-		c.addrs, c.client = a, a.Client.Addr()
+		c.addrs, c.client, c.accessInfo.port = a, a.Client.Addr(), a.Client.Port()
 	}
 	if len(rest) > 0 {
 		c.conns[clientSide] = &prefixedConn{Conn: c.raw, prefix: rest}
@@ -75,19 +73,23 @@ func (p *prefixedConn) CloseWrite() error {
 // again with the client's first byte.
 func (c *netConn) sendProxyHeader(server net.Conn) {
 	f := c.frontend
-	if c.datagrams || !f.sendsProxyHeader() {
+	if !f.sendsProxyHeader() {
 		return
 	}
-	a := c.addrs
-	if !a.Known() {
-		a = proxyproto.Addrs{Client: addrPortOf(c.raw.RemoteAddr()), Local: addrPortOf(c.raw.LocalAddr())}
-	}
 	var fields []byte
-	if secure, ok := c.conns[clientSide].(*tls.Conn); ok {
-		s := secure.ConnectionState()
+	if c.clientTLS != nil {
+		s := c.clientTLS.ConnectionState()
 		fields = proxyproto.TLSFields(&s, certs.CipherName(s.CipherSuite))
 	}
-	_, _ = server.Write(proxyproto.Append(nil, f.settings.Load().ProxyOut, a, fields))
+	_, _ = server.Write(proxyproto.Append(nil, f.settings.Load().ProxyOut, c.clientAddrs(), fields))
+}
+
+// clientAddrs are those of the client's connection, as a header has told them or as they are.
+func (c *netConn) clientAddrs() proxyproto.Addrs {
+	if c.addrs.Known() || c.raw == nil {
+		return c.addrs
+	}
+	return proxyproto.Addrs{Client: addrPortOf(c.raw.RemoteAddr()), Local: addrPortOf(c.raw.LocalAddr())}
 }
 
 // addrPortOf is the address of one end of a connection; invalid for a Unix socket.

@@ -23,8 +23,7 @@ func (c *netConn) nextServer(ctx context.Context) (target, bool) {
 // waitInQueue waits until a server has a place. False: the client has gone, or the connection is over.
 func (c *netConn) waitInQueue(ctx context.Context) (queueResult, bool) {
 	results := make(chan queueResult, 1)
-	_, port := peerOf(c.raw)
-	w := &waitingClient{client: c.client, port: port, selection: c.selection}
+	w := &waitingClient{client: c.client, port: c.accessInfo.port, selection: c.selection}
 	w.resume = func(r queueResult) bool { results <- r; return true }
 	if !c.frontend.enqueue(w) {
 		c.selection.refusal = refusedQueueFull

@@ -35,7 +35,7 @@ func newConnReader(conn net.Conn, datagrams bool) *connReader {
 	switch {
 	case datagrams: // an empty one is no end
 	case c.transport != nil:
-		c.raw = c.transport.raw
+		c.raw = c.transport.stopWaiting()
 	default:
 		c.raw = rawOf(conn)
 	}
@@ -142,6 +142,14 @@ func transportOf(conn net.Conn) *tlsTransport {
 	}
 	tt, _ := secure.NetConn().(*tlsTransport)
 	return tt
+}
+
+// withoutTLS returns the connection itself, or what its TLS runs over.
+func withoutTLS(conn net.Conn) net.Conn {
+	if tt := transportOf(conn); tt != nil {
+		return tt.Conn
+	}
+	return conn
 }
 
 // writeTo writes to one side of a connection.

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/netip"
 	"sync"
@@ -9,9 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"pen/proxy/internal/certs"
-	"pen/proxy/internal/http1"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/wait"
 	"pen/state"
 )
 
@@ -27,18 +27,26 @@ type netConn struct {
 	idler      bool               // has no client
 	cancel     context.CancelFunc // ends a connect under way
 	raw        net.Conn           // the client's, without TLS
+	clientTLS  *tls.Conn          // nil: it talks plain
 	accessInfo netAccessInfo
+
+	serverProtocols []string    // offered to a server by ALPN
+	pooled          bool        // has a server alone, for the requests of a client of HTTP/2
+	lender          wait.Signal // gets back the place of that client, if c has none of its own
 
 	read   [2]atomic.Uint64 // bytes read from each side
 	sent   atomic.Uint64    // bytes written to the client
+	asked  atomic.Bool      // a request waits that was read before the client was passed on to c
 	active atomic.Int64     // when bytes moved last, in nanoseconds since origin
 
-	mu     sync.Mutex // guards the rest
-	conns  [2]net.Conn
-	server *server // being connected to or connected; nil: none
-	open   bool    // the server has answered
-	page   bool    // the client gets the page, see serveDummyPage
-	closed bool
+	mu          sync.Mutex // guards the rest
+	conns       [2]net.Conn
+	server      *server // being connected to or connected; nil: none
+	open        bool    // the server has answered
+	page        bool    // the client gets the page, see serveDummyPage
+	closed      bool
+	multiplexed bool // has a client of HTTP/2 alone
+	passedOn    bool // the client is another netConn's by now, see moveTo
 
 	streamEnds      [2]streamEnd // from each side
 	endForwarded    [2]bool      // sides that have seen the end of the other's stream
@@ -61,8 +69,11 @@ type netConn struct {
 // origin is what moments are counted from: the wall clock may be set.
 var origin = time.Now()
 
+// touch notes that bytes move, and returns when they did before.
+func (c *netConn) touch() int64 { return c.active.Swap(int64(time.Since(origin))) }
+
 // startConn takes a client in. The first choice is made at once, so that attempts
-// under way are counted before the next client is accepted; with TLS and HTTP it is
+// under way are counted before the next client is accepted; with TLS, HTTP and routes it is
 // made after the handshake and the first head.
 func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, counts *clientCounts) {
 	allocGCBallast()
@@ -76,7 +87,7 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 	c.accessInfo.enabled = e.hooks.Load().OnClose != nil
 	if peer, ok := conn.(*udpPeer); ok {
 		peer.conn, c.datagrams = c, true
-		c.active.Store(int64(time.Since(origin)))
+		c.touch()
 	}
 	if tcp, ok := conn.(*net.TCPConn); ok && !f.settings.Load().NoDelay {
 		_ = tcp.SetNoDelay(false)
@@ -86,18 +97,8 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 		c.reset()
 	}
 	t, heads := f.tls.Load(), httpSettings(f.settings.Load())
-	if t != nil || heads != nil || f.expectsProxyHeader(client) {
-		e.work.Go(func() {
-			relay := c.handshake(ctx, t, heads, port)
-			if relay == nil {
-				c.release()
-				return
-			}
-			e.work.Go(func() { // without the deep stack of a handshake
-				defer c.release()
-				relay()
-			})
-		})
+	if t != nil || heads != nil || f.expectsProxyHeader(client) || f.router.Load() != nil && !c.datagrams {
+		e.work.Go(func() { c.hearClient(ctx, t, heads) })
 		return
 	}
 	if !c.datagrams && f.settings.Load().Dummy {
@@ -117,51 +118,17 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 		}
 		if c.connect(ctx, tg, ok) {
 			c.relay()
+		} else if c.selection.hasWaited() {
+			c.reset()
 		}
 	})
 }
 
-// handshake finds a server for a client that has to say something before it is chosen:
-// for whom it comes, hello in the sense of TLS, the head of a request. Until then nobody
-// hears of it. It returns what carries it then; nil: nothing.
-func (c *netConn) handshake(ctx context.Context, t *certs.Store, heads *state.HTTP, port uint16) (relay func()) {
-	f := c.frontend
-	if !c.readProxyHeader() || c.addrs.Known() && !c.admitNamedClient() {
-		return nil
-	}
-	if why, refused := f.refusesEarly(c.client); refused {
-		c.setCause(why)
-		return nil
-	}
-	if t != nil && !c.terminateTLS(ctx, t) {
-		return nil
-	}
-	if c.frontend.settings.Load().Dummy {
-		c.serveDummyPage()
-		return nil
-	}
-	relay = c.relay
-	if heads != nil {
-		h := c.newHTTPConn(heads, t != nil)
-		if !h.readFirstHead() {
-			return nil
-		}
-		relay = h.relay
-	}
-	if c.addrs.Known() {
-		port = c.addrs.Client.Port()
-		c.accessInfo.port = port
-	}
-	now := c.engine.opts.Clock.At(time.Now())
-	c.selection = f.startSelection(c.client, port, now)
+// selectServer makes the first choice, and connects.
+func (c *netConn) selectServer(ctx context.Context) bool {
+	c.selection = c.frontend.startSelection(c.client, c.accessInfo.port, c.engine.opts.Clock.At(time.Now()))
 	tg, ok := c.nextServer(ctx)
-	if !c.connect(ctx, tg, ok) {
-		if c.selection.hasWaited() && heads != nil && !c.locked(&c.closed) {
-			c.sendLastResponse(http1.ServiceUnavailable)
-		}
-		return nil
-	}
-	return relay
+	return c.connect(ctx, tg, ok)
 }
 
 // connect goes through the servers until one answers.
@@ -179,11 +146,8 @@ func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
 				f.connected(tg.server, now)
 			}
 			c.accessInfo.connected = c.accessInfo.elapsed(time.Now())
-			if !c.idler {
-				c.sendProxyHeader(conn)
-			}
 			c.engine.connFreed(f)
-			c.active.Store(int64(time.Since(origin)))
+			c.touch()
 			c.checkIdle()
 			return true
 		}
@@ -206,9 +170,6 @@ func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
 		}
 	}
 	c.noteNoServer(ctx)
-	if c.selection.hasWaited() && httpSettings(f.settings.Load()) == nil {
-		c.reset()
-	}
 	return false
 }
 
@@ -254,7 +215,7 @@ func (c *netConn) pump(from int) {
 			}
 			c.dumpData(from, data)
 			c.read[from].Add(uint64(n))
-			last := c.active.Swap(int64(time.Since(origin)))
+			last := c.touch()
 			if from == clientSide {
 				c.reportRequest(data)
 			} else {
@@ -274,7 +235,7 @@ func (c *netConn) pump(from int) {
 				c.markBroken(1 - from)
 				return
 			}
-			c.active.Store(int64(time.Since(origin)))
+			c.touch()
 		}
 		in.release()
 		if err != nil {
@@ -305,7 +266,7 @@ func (c *netConn) stats() ConnStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	st := ConnStats{
-		Slot: c.number, DownFD: descriptor(c.raw), UpFD: descriptor(c.conns[serverSide]),
+		Slot: c.number, DownFD: descriptor(c.raw), UpFD: descriptor(c.rawSide(serverSide)),
 		Client: -1, Server: state.None, State: StateConnecting, Idler: c.idler, client: c.client,
 		Quiet: max(time.Since(origin)-time.Duration(c.active.Load()), 0),
 	}
@@ -317,7 +278,7 @@ func (c *netConn) stats() ConnStats {
 		st.Server = c.server.index
 	}
 	switch {
-	case c.open:
+	case c.open, c.multiplexed:
 		st.State = StateConnected
 	case c.page:
 		st.State = stateDummyPage

@@ -12,7 +12,7 @@ func (c *netConn) serverConn(v *server) net.Conn {
 	if c.server != v || !c.open || c.closed || c.datagrams || v.path != "" {
 		return nil
 	}
-	return c.conns[serverSide]
+	return c.rawSide(serverSide)
 }
 
 func (c *netConn) probeServer(v *server) {

@@ -20,7 +20,7 @@ func (c *netConn) checkIdle() {
 		c.timer.Stop()
 		c.timer = nil
 	}
-	open, winding := c.open && !c.closed, c.flushing
+	open, winding := (c.open || c.multiplexed) && !c.closed, c.flushing
 	if winding {
 		idle = lingerTimeout
 	}
@@ -30,7 +30,7 @@ func (c *netConn) checkIdle() {
 	}
 	if open && !late {
 		next := time.Duration(0)
-		if !winding {
+		if !winding && c.open {
 			next = c.onSilence(quiet)
 		}
 		if idle > 0 && (next == 0 || idle-quiet < next) {
@@ -83,7 +83,7 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 // notePatience notes that the client has waited for the server's first byte for too long, if so. It returns
 // how long that takes yet; 0: there is no need to look again. The caller holds mu.
 func (c *netConn) notePatience(quiet time.Duration) time.Duration {
-	if c.waitNoted || c.read[serverSide].Load() > 0 || c.read[clientSide].Load() == 0 && !c.server.greets.Load() {
+	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.greets.Load() {
 		return 0
 	}
 	if left := c.server.patience(c.frontend.silence) - quiet; left > 0 {
@@ -95,13 +95,16 @@ func (c *netConn) notePatience(quiet time.Duration) time.Duration {
 	return 0
 }
 
+// clientSpoke reports whether the server has something to answer.
+func (c *netConn) clientSpoke() bool { return c.read[clientSide].Load() > 0 || c.asked.Load() }
+
 // onServerData notes that the server has sent something, after nothing had moved since last.
 func (c *netConn) onServerData(last int64) {
 	if at := c.active.Load(); c.accessInfo.first.CompareAndSwap(0, at) {
 		c.mu.Lock()
 		c.clearOverdue()
 		c.mu.Unlock()
-		c.frontend.noteAnswer(c.server, time.Duration(at-last), c.read[clientSide].Load() > 0, c.engine.opts.Clock.At(time.Now()))
+		c.frontend.noteAnswer(c.server, time.Duration(at-last), c.clientSpoke(), c.engine.opts.Clock.At(time.Now()))
 	}
 }
 

@@ -71,6 +71,9 @@ func tlsHint(err error) (hint string) {
 	return ""
 }
 
+// silentClientHint is what to think of a client that says nothing where routes wait for its name.
+const silentClientHint = "they wait for the server to speak first, as with SMTP or MySQL; route is for TLS and HTTP"
+
 // proxyHeaderHint is what to think of a sender of proxy_in without a PROXY header.
 func proxyHeaderHint(err error) (hint string) {
 	if errors.Is(err, proxyproto.ErrMissing) {

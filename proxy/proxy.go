@@ -15,7 +15,7 @@
 // proxy learns about them goes back through Options.Propose.
 //
 // On Linux the bytes are moved by event loops (loop_linux.go), elsewhere, and where
-// clients talk TLS, by goroutines (net_relay.go).
+// TLS is talked, by goroutines (net_relay.go).
 package proxy
 
 import (
@@ -77,6 +77,9 @@ type Options struct {
 	// has the clients; nil: nobody is. It must not wait: data paths call it.
 	OnServerTransition func(ServerTransition)
 
+	// FindChallenge asks the other nodes for the answer to a challenge of ACME, see Proxy.Challenge; nil: there are none.
+	FindChallenge func(ctx context.Context, service, token string) []byte
+
 	// Inherited are listening sockets that another process has opened. They are used before new ones are made.
 	Inherited Sockets
 
@@ -101,6 +104,7 @@ type Proxy struct {
 	prepared map[listenAddr]*listener
 	// preparedCerts are those that Prepare has read and Configure may use.
 	preparedCerts map[certsKey]*certs.Store
+	files         *serviceFiles
 	acls          *acl.Lists      // of the newest view
 	geoip         *acl.Countries  // of countries
 	closed        bool            // no listener is opened any more
@@ -120,13 +124,20 @@ type Proxy struct {
 // settings in force, and the listeners that feed it.
 type frontend struct {
 	*service
-	settings atomic.Pointer[state.Settings]
-	tls      atomic.Pointer[certs.Store] // nil: clients talk plain
+	settings  atomic.Pointer[state.Settings]
+	tls       atomic.Pointer[certs.Store]  // nil: clients talk plain
+	serverTLS atomic.Pointer[certs.Client] // nil: servers do
+
+	router    atomic.Pointer[router]         // nil: it has no routes
+	routedTo  atomic.Bool                    // by a service that listens
+	errorPage atomic.Pointer[http1.Response] // nil: none
+	acmeDir   atomic.Pointer[string]         // nil: none
+	fileLog   logLimiter                     // of warnings about these two
 
 	idlers idlers
 
 	handshakes     slowClients
-	rejected       [rejections]atomic.Uint64 // clients that did not come through the handshake, or said not for whom they come
+	rejected       [rejections]atomic.Uint64 // clients that did not come as far as a selection
 	lastRejected   [rejections]lastRefused
 	awaitingHeader atomic.Int64                // clients whose header has not come
 	readingHead    slowClients                 // heads of HTTP that clients take their time for
@@ -151,6 +162,7 @@ type frontend struct {
 	limitLog     logLimiter
 
 	fullSignal wait.Signal   // gets something when there is no place for a client; room for one
+	unplaced   atomic.Int64  // such clients that are in no backlog, since the last look
 	saturated  atomic.Uint64 // times that clients had to wait for a place
 	fullLog    logLimiter    // of warnings that they do
 
@@ -176,7 +188,7 @@ func New(opts Options) *Proxy {
 	if opts.Log == nil {
 		opts.Log = mute
 	}
-	p := &Proxy{opts: opts, log: opts.Log, prepared: map[listenAddr]*listener{}, ticketCheck: wait.NewSignal()}
+	p := &Proxy{opts: opts, log: opts.Log, files: newServiceFiles(), prepared: map[listenAddr]*listener{}, ticketCheck: wait.NewSignal()}
 	p.frontends.Store(&map[string]*frontend{})
 	p.geoip = acl.NewCountries(opts.Log)
 	p.engine = newEngine(p)
@@ -226,10 +238,11 @@ func (p *Proxy) startBackground(f *frontend) {
 }
 
 // Drain stops accepting clients and returns when no connection is left or ctx
-// has ended. Connections that stand are not touched.
+// has ended. Connections that stand are not touched, but that clients of HTTP/2 are told to make new ones.
 func (p *Proxy) Drain(ctx context.Context) {
 	p.closeListeners()
 	p.wakeIdlers()
+	p.engine.beginDrain()
 	p.engine.waitIdle(ctx)
 }
 
@@ -257,6 +270,7 @@ func (p *Proxy) closeListeners() {
 	}
 	for _, f := range *p.frontends.Load() {
 		f.openListeners.Store(nil)
+		f.routedTo.Store(false)
 		for _, ln := range f.listeners {
 			p.engine.retire(ln)
 		}

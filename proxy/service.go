@@ -79,6 +79,7 @@ type serviceConfig struct {
 	retriesFailed bool              // servers that have failed are tried, see retrier
 	check         *health.Check     // of all servers; nil: none
 	verdicts      *verdicts
+	protocols     []string // see clientProtocols
 }
 
 // serverSlot is a slot of the list of servers and the server in it.
@@ -123,6 +124,7 @@ func (s *service) configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	s.affinity.Configure(sv)
 	cfg := &serviceConfig{Service: sv, acls: l, algorithm: balance.MethodOf(&sv.Settings), equalWeights: true, check: configureCheck(s.log, sv), verdicts: &s.verdicts}
 	cfg.retriesFailed = s.retrier != nil && sv.Protocol == state.TCP && sv.DirectLink == "" && (!sv.Transparent || sv.Source.IsValid()) && sv.Health.Check != "none"
+	cfg.protocols = clientProtocols(&sv.Settings, view.Level())
 	servers := s.existingServers(old)
 	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
 	duplicates := map[uint64]uint64{}

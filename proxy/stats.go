@@ -285,6 +285,11 @@ func (p *Proxy) Stats(service string) ServiceStats {
 	for r := HeaderFailed; r <= HeaderCrowded && !f.settings.Load().ProxyIn.None(); r++ {
 		st.Refused[r.String()] = f.rejected[r-firstRejection].Load()
 	}
+	for i := range f.rejected {
+		if n := f.rejected[i].Load(); n > 0 {
+			st.Refused[(firstRejection + Cause(i)).String()] = n
+		}
+	}
 	for r := http1.FaultNone + 1; r < http1.Faults; r++ {
 		if n := f.faults[r].Load(); n > 0 || httpSettings(f.settings.Load()) != nil {
 			st.Refused[r.String()] = n

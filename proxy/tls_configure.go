@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"time"
 
@@ -26,30 +25,6 @@ func CheckTLS(sv *state.Service) error {
 		return nil
 	}
 	return certs.Check(sv, nil)
-}
-
-// TLSFault is what is wrong with the files of a service that uses TLS.
-type TLSFault = certs.Fault
-
-// InspectTLS looks at all files that a service's settings ask for, those of names included,
-// and tells what CheckTLS passes over because there are clients that can be served without.
-func InspectTLS(sv *state.Service) []TLSFault { return certs.Inspect(sv) }
-
-// ReloadTLS reads the files of all certificates again that have changed. What is
-// no good stays as it was, and the error says what and why. Otherwise changed files
-// are noticed by themselves, within a second of a client's coming.
-func (p *Proxy) ReloadTLS() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var errs []error
-	for _, f := range *p.frontends.Load() {
-		if t := f.tls.Load(); t != nil {
-			for _, err := range t.Reload() {
-				errs = append(errs, fmt.Errorf("service %s: %w", f.name, err))
-			}
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // CanKeepTLS reports whether a service that uses TLS can do so as these settings ask where

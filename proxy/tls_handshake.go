@@ -2,16 +2,18 @@ package proxy
 
 import (
 	queue "container/list"
-	"context"
 	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"pen/proxy/internal/certs"
+	"pen/proxy/internal/http2"
+	"pen/state"
 )
 
 // Bounds of handshakes.
@@ -31,6 +33,11 @@ type slowClients struct {
 	timer *time.Timer
 
 	crowded atomic.Uint64 // that had to go
+}
+
+// maxSlowClients is how many of them f bears.
+func (f *frontend) maxSlowClients() int {
+	return max(1, min(maxHandshakes, f.settings.Load().ConnMax/2))
 }
 
 type slowClient struct {
@@ -118,15 +125,15 @@ func (c cpuLimiter) release() { <-c }
 // to close, whatever comes of it.
 func (c *netConn) tlsHandshake(t *certs.Store, bare net.Conn) (*tls.Conn, error) {
 	f := c.frontend
-	limit := max(1, min(maxHandshakes, f.settings.Load().ConnMax/2))
-	el := f.handshakes.add(c.reset, limit)
+	el := f.handshakes.add(c.reset, f.maxSlowClients())
 	under := newTLSTransport(bare, c.engine.handshakeCPU)
+	under.protocols = f.config.Load().protocols
 	_ = bare.SetDeadline(time.Now().Add(handshakeTimeout))
 	conn := tls.Server(under, t.Config)
 	under.cpu.acquire()
 	err := conn.Handshake()
 	under.cpu.release()
-	under.handshakeDone()
+	under.cpu = nil
 	if f.handshakes.remove(el) {
 		return nil, errCrowded
 	}
@@ -134,6 +141,21 @@ func (c *netConn) tlsHandshake(t *certs.Store, bare net.Conn) (*tls.Conn, error)
 		return nil, err
 	}
 	return conn, bare.SetDeadline(time.Time{})
+}
+
+var httpProtocols = []string{http2.Protocol, "http/1.1"}
+
+// clientProtocols are those that clients may choose by ALPN. HTTP/2 is offered unasked only at a state level
+// at which an operator can turn it off.
+func clientProtocols(settings *state.Settings, level state.Level) []string {
+	switch {
+	case settings.Dummy:
+	case settings.ALPN != "":
+		return strings.Split(settings.ALPN, ",")
+	case settings.HTTP.Heads && level >= 3:
+		return httpProtocols
+	}
+	return nil
 }
 
 var errCrowded = errors.New("too slow while many wait")
@@ -157,7 +179,7 @@ func timedOut(err error) bool {
 }
 
 // terminateTLS ends a client's TLS. False: it has not come through the handshake.
-func (c *netConn) terminateTLS(ctx context.Context, t *certs.Store) bool {
+func (c *netConn) terminateTLS(t *certs.Store) bool {
 	f := c.frontend
 	conn, err := c.tlsHandshake(t, c.conns[clientSide])
 	if err != nil {
@@ -168,7 +190,7 @@ func (c *netConn) terminateTLS(ctx context.Context, t *certs.Store) bool {
 	}
 	f.protocolHints[expectsTLS].markValid()
 	c.mu.Lock()
-	c.conns[clientSide] = conn
+	c.conns[clientSide], c.clientTLS = conn, conn
 	c.mu.Unlock()
 	return true
 }

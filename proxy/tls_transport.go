@@ -12,13 +12,14 @@ import (
 	"time"
 )
 
-// tlsTransport is what a client's TLS runs over. During the handshake it takes turns with
-// others. Then it reads what is there and does not wait for more, so that who waits
+// tlsTransport is what TLS runs over. During a client's handshake it takes turns with
+// others. For a connReader it reads what is there and does not wait for more, so that who waits
 // need not hold a buffer; and it puts records together that are written at once.
 type tlsTransport struct {
 	net.Conn
-	cpu cpuLimiter      // nil: the handshake is over
-	raw syscall.RawConn // nil: reads wait
+	cpu       cpuLimiter      // nil: the handshake is over
+	raw       syscall.RawConn // nil: reads wait
+	protocols []string
 
 	// What waitReadable has read: it needs some place for that anyway.
 	scratch [512]byte
@@ -65,10 +66,15 @@ func (tt *tlsTransport) Read(b []byte) (n int, err error) {
 // behind all that a slow client has yet to take, and without it that would look cut off.
 func (tt *tlsTransport) SetWriteDeadline(time.Time) error { return nil }
 
-// handshakeDone ends the handshake.
-func (tt *tlsTransport) handshakeDone() {
-	tt.cpu = nil
-	tt.raw = rawOf(tt.Conn)
+// Protocols are those that the client may choose.
+func (tt *tlsTransport) Protocols() []string { return tt.protocols }
+
+// stopWaiting lets reads return at once from now on, where the system can. It returns what to wait for instead.
+func (tt *tlsTransport) stopWaiting() syscall.RawConn {
+	if tt.raw == nil {
+		tt.raw = rawOf(tt.Conn)
+	}
+	return tt.raw
 }
 
 // readNow reads what is there. Package tls goes on after an error that says that
@@ -172,7 +178,7 @@ func (tt *tlsTransport) BeforeTicket(version uint16) {
 // beginning of a stream are small.
 const maxSingleRecord = 1 << 10
 
-// writeSecure writes to a client with one call what may be several records.
+// writeSecure writes with one call what may be several records.
 func (tt *tlsTransport) writeSecure(conn net.Conn, data []byte) (int, error) {
 	if len(data) <= maxSingleRecord {
 		return conn.Write(data)

@@ -81,7 +81,8 @@ func wired(t *testing.T, below func(net.Conn) net.Conn) (server, client *tls.Con
 	tt.cpu.acquire()
 	err = server.Handshake()
 	tt.cpu.release()
-	tt.handshakeDone()
+	tt.cpu = nil
+	tt.stopWaiting()
 	if err != nil {
 		t.Fatal(err)
 	}

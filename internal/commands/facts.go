@@ -106,7 +106,7 @@ func (s *clusterStatus) facts(l *config.Local) *facts.Cluster {
 func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 	figures := h.Proxy.Stats(s.Name)
 	f := facts.Service{
-		Name: s.Name, Listen: h.listenText(s), Protocol: protocolName(s), State: serviceState(&figures),
+		Name: s.Name, Listen: h.listenText(s), Protocol: protocolName(s), State: serviceState(&figures), Serverless: s.Serverless(),
 		Connections: figures.Used, Limit: figures.Limit, Waiting: figures.Waiting, Queued: figures.Queued, QueuePlaces: s.Queue.Places,
 		Clients: s.Clients().Len(), Accepted: figures.Accepted, Refused: map[string]uint64{}, Servers: []facts.Server{},
 	}
@@ -143,13 +143,13 @@ const emergencyAlone = "served by the emergency server alone"
 // servedText says how a service is served.
 func servedText(f *facts.Service, emergency bool) string {
 	switch all := len(f.Servers); {
-	case all == 0 && !emergency:
+	case all == 0 && !emergency && !f.Serverless:
 		return "has no server"
 	case f.Usable == 0 && emergency:
 		return emergencyAlone
 	case f.Usable == 0 && all == 1:
 		return "not served: its server gets no clients"
-	case f.Usable == 0:
+	case f.Usable == 0 && !f.Serverless:
 		return fmt.Sprintf("not served: none of %d servers gets clients", all)
 	case f.State == "full":
 		return fmt.Sprintf("full: %d of %d connections are taken", f.Connections, f.Limit)
@@ -171,7 +171,7 @@ func problems(n *facts.Node, c *clusterStatus) []facts.Problem {
 	for i := range n.Services {
 		s := &n.Services[i]
 		switch {
-		case s.Usable == 0 || s.State == "refusing":
+		case s.Usable == 0 && !s.Serverless || s.State == "refusing":
 			text := s.Text
 			if at := slices.IndexFunc(s.Servers, isBroken); at >= 0 {
 				text += fmt.Sprintf("; server %s %s", s.Servers[at].Label(), s.Servers[at].Text)

@@ -40,9 +40,9 @@ type Checker struct {
 	// Fits reports whether this process can do what the settings ask for; nil:
 	// not checked.
 	Fits func(*state.View) error
-	// TLS tells what keeps this machine from talking TLS as a service asks, by the words that
-	// name the files; nil: not checked.
-	TLS func(*state.Service) []Problem
+	// Files tells what is wrong on this machine with the files of a service, certificates above
+	// all, by the words that name them; nil: not checked.
+	Files func(*state.Service) []Problem
 	// Transparent tells what this machine lacks to connect from the addresses of a
 	// service's clients; nil: not checked.
 	Transparent func(*state.Service) []error

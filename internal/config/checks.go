@@ -46,6 +46,8 @@ func positionsOf(statements []Statement) map[position]Pos {
 			}
 		case p.word == "acl" && len(s.Args) > 0:
 			p = listPosition(s.Args[0].list())
+		case p.word == "route" && len(s.Args) > 0:
+			p.word += " " + s.pattern()
 		case s.Keyword.Repeatable:
 			p.index = seen[p.word]
 			seen[p.word]++
@@ -71,6 +73,16 @@ func (c *checks) errorf(at position, what string, args ...any) {
 
 func (c *checks) warnf(at position, what string, args ...any) {
 	c.add(SeverityWarning, at, what, args...)
+}
+
+// noEffect warns of those options that are set, since they do nothing without something else.
+func (c *checks) noEffect(s *state.Service, without string, options ...state.Option) {
+	d := state.Defaults()
+	for _, o := range options {
+		if s.Get(o) != d.Get(o) {
+			c.warnf(position{s.Name, o.String(), 0}, "%v has no effect without %s", o, without)
+		}
+	}
 }
 
 func (c *checks) run(statements []Statement) {
@@ -118,11 +130,15 @@ func (c *checks) services() {
 		c.proxyHeader(s)
 		c.resolve(s)
 		c.tls(s)
+		c.serverTLS(s)
+		c.files(s)
 		c.direct(s)
 		c.health(s)
 		c.clientLimits(s)
 		c.queue(s)
 		c.http(s)
+		c.answers(s)
+		c.routes(s)
 		c.transparent(s)
 		c.localPorts(s)
 		c.reachability(s)
@@ -133,12 +149,23 @@ func (c *checks) services() {
 	c.lists()
 }
 
+// files looks at the files that a service names.
+func (c *checks) files(s *state.Service) {
+	if c.Files == nil || c.broken {
+		return
+	}
+	for _, p := range c.Files(s) {
+		c.add(p.severity(), position{s.Name, p.Keyword, 0}, "%v", p.Err)
+	}
+}
+
 // listeners finds two that wait at one place.
 func (c *checks) listeners() {
+	routed := c.View.RoutedTo()
 	for i, s := range c.View.Services {
 		at := position{s.Name, "listen", 0}
 		if s.Listen.Text == "" {
-			if len(s.Servers) > 0 && c.Listening() {
+			if len(s.Servers) > 0 && c.Listening() && !routed[s.Name] {
 				c.warnf(at, "servers but no listener")
 			}
 			continue
@@ -174,7 +201,7 @@ func covers(a, b netip.Addr) bool {
 }
 
 func (c *checks) servers(s *state.Service) {
-	if len(s.Servers) == 0 && s.Listen.Text != "" && !c.broken && !s.Dummy {
+	if len(s.Servers) == 0 && s.Listen.Text != "" && !c.broken && !s.Serverless() && s.HTTP.ErrorPage == "" {
 		c.warnf(position{s.Name, "listen", 0}, "no servers: clients will be closed")
 	}
 	type target struct {

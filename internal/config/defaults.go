@@ -36,7 +36,7 @@ func (k *Keyword) isServiceSetting() bool { return k.PerService && k.Kind == Kin
 
 // canBeDefault reports whether services can share what the word sets.
 func (k *Keyword) canBeDefault() bool {
-	return k.isServiceSetting() && k.Name != "listen" && k.Name != "server"
+	return k.isServiceSetting() && k.Name != "listen" && k.Name != "server" && k.Name != "route"
 }
 
 // beginService returns what a service begins with.
@@ -69,5 +69,5 @@ func (d *serviceDefaults) mention(name string) bool {
 var defaultsKeyword = Keyword{
 	Name: "defaults", Kind: KindRead, Contexts: InFile, NotOriginal: true,
 	Help:    "the lines up to the next `service` are for all services after them",
-	details: []string{"a service's own lines overrule them; listen and server stand in services only"},
+	details: []string{"a service's own lines overrule them; listen, server and route stand in services only"},
 }

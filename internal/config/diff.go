@@ -60,6 +60,8 @@ func Subjects(o state.Op) string {
 		return named(o.Service, slotName(o.Index))
 	case state.RemoveServer:
 		return named(o.Service, slotName(o.Index))
+	case state.SetRoute:
+		return named(o.Service, "route "+o.Pattern)
 	case state.AddService:
 		return named(o.Service, "")
 	case state.RemoveService:
@@ -116,7 +118,7 @@ func serviceLines(s *state.Service) (all []settingLine) {
 		line = strings.TrimSuffix(line, "\n")
 		words := strings.Fields(strings.TrimPrefix(line, "no "))
 		what := words[0]
-		if what == "server" {
+		if what == "server" || what == "route" {
 			what += " " + words[1]
 		}
 		all = append(all, settingLine{before + line, s.Name + "/" + what})

@@ -72,9 +72,12 @@ func (s *Statement) slots(known map[settingKey]assignment) func(func(settingKey,
 					return
 				}
 			}
-		case name == "acl", name == "service", name == "ssl_option", s.Keyword.Repeatable:
+		case name == "acl", name == "service", name == "ssl_option", s.Keyword.Repeatable && name != "route":
 		default:
 			at := settingKey{word: name}
+			if name == "route" {
+				at.word += " " + s.pattern()
+			}
 			if s.Keyword.PerService {
 				at.service = s.Service
 			}

@@ -3,22 +3,9 @@ package config
 import "pen/state"
 
 // followKeyword lets a service use the memory of another one.
-var followKeyword = Keyword{
-	Name: "follow", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-	Args:    []Arg{{Name: "SERVICE", Type: TypeService}},
-	Help:    "give clients the machine that they have in another service",
-	details: []string{"if that has no server here, or it is down or taken out, the client is treated as without follow"},
-	ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-		switch {
-		case s.No:
-			return []state.Op{set(s, state.OptFollow, state.Text(""))}, nil
-		case len(s.Args) == 0:
-			return nil, nil
-		}
-		return []state.Op{set(s, state.OptFollow, state.Text(s.Args[0].Text))}, nil
-	},
-	reply: queryReply(func(s *state.Settings) string { return s.Follow }),
-}
+var followKeyword = withHelpLines(
+	textKeyword(state.OptFollow, Arg{Name: "SERVICE", Type: TypeService}, "give clients the machine that they have in another service"),
+	"if that has no server here, or it is down or taken out, the client is treated as without follow")
 
 // follow looks whether there is somebody to follow.
 func (c *checks) follow(s *state.Service) {

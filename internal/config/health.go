@@ -32,18 +32,7 @@ var healthKeywords = []Keyword{
 	notOriginal(number(state.OptHealthRise, count(1, 1000), "checks in a row that a server which is down has to pass")),
 	notOriginal(number(state.OptHealthFall, count(1, 1000), "checks in a row that a server has to fail until it is down")),
 	withNone(0, notOriginal(number(state.OptHealthPort, Arg{Name: "PORT", Type: TypeInt, Min: 1, Max: 65535}, "port that the checks connect to, if it is not the server's"))),
-	{
-		Name: "health_host", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args: []Arg{{Name: "NAME", Type: TypeHost}},
-		Help: "name of the servers in HTTP and TLS, which their certificate has to be for",
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			if !s.No && len(s.Args) == 0 {
-				return nil, nil
-			}
-			return []state.Op{set(s, state.OptHealthHost, state.Text(strings.Join(s.texts(0), "")))}, nil
-		},
-		reply: queryReply(func(s *state.Settings) string { return s.Health.Host }),
-	},
+	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in HTTP and TLS, which their certificate has to be for"),
 	withHelpLines(enumWord(state.OptHealthAllDown, allDownWays, "what becomes of clients when all servers fail their checks"),
 		"serve: they get servers as if there were no checks", "refuse: they are sent away, unless there is an emergency server"),
 	withHelpLines(enumWord(state.OptOnDown, onDownWays, "what becomes of connections to a server whose machine or port is gone"),
@@ -167,13 +156,7 @@ func (c *checks) health(s *state.Service) {
 	}
 	check, err := health.ParseText(h.Check)
 	if h.Check == "" || err != nil || check.None() {
-		for _, o := range []state.Option{
-			state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown,
-		} {
-			if s.Get(o) != d.Get(o) {
-				c.warnf(position{s.Name, o.String(), 0}, "%v has no effect without health", o)
-			}
-		}
+		c.noEffect(s, "health", state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown)
 		return
 	}
 	at := position{s.Name, "health", 0}

@@ -16,7 +16,7 @@ var (
 
 // The rows refer to functions that refer to the table, so it is filled here.
 func init() {
-	for _, rows := range [][]Keyword{selectionKeywords, healthKeywords, trafficKeywords, clientLimitKeywords, queueKeywords, proxyKeywords, tlsKeywords, httpKeywords, directKeywords, serverKeywords, listKeywords, processKeywords, logKeywords, clusterKeywords, queryKeywords, unsupportedKeywords} {
+	for _, rows := range [][]Keyword{selectionKeywords, healthKeywords, trafficKeywords, clientLimitKeywords, queueKeywords, proxyKeywords, tlsKeywords, serverTLSKeywords, httpKeywords, answerKeywords, directKeywords, serverKeywords, listKeywords, processKeywords, logKeywords, clusterKeywords, queryKeywords, unsupportedKeywords} {
 		for i := range rows {
 			table = append(table, &rows[i])
 		}
@@ -59,6 +59,7 @@ var selectionKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptSlowStart, Arg{Name: "SECONDS", Type: TypeInt, Min: 1, Max: state.MaxSlowStart},
 		"how long a server that is back takes until it has its whole share of new clients"))),
 	followKeyword,
+	routeKeyword,
 	listKeyword(state.OptClientACL, state.OptClientList, "access list that says who may use the service"),
 }
 

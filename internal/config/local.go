@@ -35,6 +35,8 @@ type Local struct {
 	// Programs are those that this node's file and command line name as health checks. No other
 	// is run, whatever the state says.
 	Programs []string
+	// PublicFiles are likewise the error pages and directories of challenges that clients get to read.
+	PublicFiles []string
 
 	// Filed has what files said about settings that matter only at start
 	// (control, user, ...): the line, by word. Write saves those and no others:

@@ -18,7 +18,7 @@ func (l *Local) MergeFile(before, want *Local) {
 	mergeLines(&l.Log, before.Log, want.Log)
 	mergeLines(&l.AccessLog, before.AccessLog, want.AccessLog)
 	mergeLines(&l.AccessJSON, before.AccessJSON, want.AccessJSON)
-	l.Filed, l.Programs = want.Filed, want.Programs
+	l.Filed, l.Programs, l.PublicFiles = want.Filed, want.Programs, want.PublicFiles
 }
 
 func mergeLines[T comparable](now *T, before, want T) {

@@ -117,7 +117,7 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 	}
 	e := &environment{
 		ctx: ctx, resolve: resolveAll(ctx, p.Resolve, statements), now: p.Now,
-		level: p.View.Level(), allowUnresolved: p.AllowUnresolved,
+		view: p.View, allowUnresolved: p.AllowUnresolved,
 		blacklist:   func(name string) int { return d.service(name).blacklist },
 		port:        func(name string) uint16 { return d.service(name).port },
 		servers:     d.servers,

@@ -34,10 +34,10 @@ func (c *CommandLine) overridingOptions() map[string]*Statement {
 
 // replacesEarlier reports whether the last statement about this takes the place of all before it,
 // wherever they stand. What matters only at the start, -e and -B come after the file;
-// servers and access lists are made of many.
+// servers, routes and access lists are made of many.
 func (s *Statement) replacesEarlier() bool {
 	switch s.Keyword.Name {
-	case "acl", "emergency", "abuse", "include", "server", "service":
+	case "acl", "emergency", "abuse", "include", "route", "server", "service":
 		return false
 	}
 	return (s.Keyword.Kind == KindReplicated || s.Keyword.Kind == KindLocal) && !s.Keyword.StartOnly && (s.No || s.Keyword.BareAllowed || len(s.Args) > 0)

@@ -95,7 +95,7 @@ func setPair(op *state.SetServer, key string, value Value, e *environment) error
 		op.Fields |= e.takeOutForever(server, e.blacklist(op.Service))
 	case "enable":
 		op.Fields |= e.takeOut(server, 0, 0)
-		if e.level >= 3 {
+		if e.view.Level() >= 3 {
 			op.Fields |= state.FieldState // ready
 		}
 	case "hard":
@@ -130,7 +130,7 @@ func setPair(op *state.SetServer, key string, value Value, e *environment) error
 // relative to the service's blacklist time, as in the original.
 func (e *environment) takeOut(server *state.Server, seconds, blacklist int) state.ServerFields {
 	now := state.At(e.now)
-	switch old := e.level < 3; {
+	switch old := e.view.Level() < 3; {
 	case seconds <= 0 && old:
 		return state.FieldFailedAt
 	case seconds <= 0:
@@ -145,7 +145,7 @@ func (e *environment) takeOut(server *state.Server, seconds, blacklist int) stat
 
 // takeOutForever takes a server out until somebody brings it back.
 func (e *environment) takeOutForever(server *state.Server, blacklist int) state.ServerFields {
-	if e.level < 3 {
+	if e.view.Level() < 3 {
 		server.FailedAt = state.Forever - state.Time(max(blacklist, 0))*1000
 		return state.FieldFailedAt
 	}

@@ -66,7 +66,7 @@ type environment struct {
 	ctx     context.Context
 	resolve Resolver
 	now     time.Time
-	level   state.Level // of the state that the operations are for
+	view    *state.View // the state that the operations are for
 
 	// allowUnresolved says that a name without an address is no error: what it stands for has
 	// none yet.
@@ -90,7 +90,7 @@ func (s *Statement) Ops(ctx context.Context, r Resolver, v *state.View, now time
 		r = SystemResolver
 	}
 	e := &environment{
-		ctx: ctx, resolve: r, now: now, level: v.Level(),
+		ctx: ctx, resolve: r, now: now, view: v,
 		blacklist: func(name string) int { return serviceOr(v, name).Blacklist },
 		port:      func(name string) uint16 { return serviceOr(v, name).Listen.Addr.Port() },
 		servers: func(name string) int {

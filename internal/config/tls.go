@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"pen/state"
 )
@@ -66,6 +67,26 @@ var tlsKeywords = []Keyword{
 	},
 	inOriginal(fileKeyword(state.OptTLSOCSP, "FILE", "OCSP response in DER to hand out with the certificate")),
 	inOriginal(fileKeyword(state.OptTLSSNIPath, "DIR", "directory of certificates by name: NAME.crt, NAME.key")),
+	alpnKeyword(),
+}
+
+// maxProtocolName is the most that ALPN has room for.
+const maxProtocolName = 255
+
+func alpnKeyword() Keyword {
+	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText}, "protocols that clients of TLS may choose, the best first: h2,http/1.1")
+	k.details = []string{"without it these two where there is http, and none elsewhere"}
+	k.check = func(s *Statement) *Error {
+		for _, list := range s.texts(0) {
+			for name := range strings.SplitSeq(list, ",") {
+				if name == "" || len(name) > maxProtocolName {
+					return &Error{Pos: s.at(0), What: fmt.Sprintf("%q for ssl_alpn", list), Want: "names of protocols with commas between them"}
+				}
+			}
+		}
+		return nil
+	}
+	return k
 }
 
 var (
@@ -85,7 +106,7 @@ func fileKeyword(o state.Option, arg, help string) Keyword {
 				return nil, nil
 			}
 			if !s.No {
-				name = absPath(s.path(s.Args[0].Text))
+				name = s.file()
 			}
 			return []state.Op{set(s, o, state.Text(name))}, nil
 		},
@@ -98,6 +119,9 @@ func fileKeyword(o state.Option, arg, help string) Keyword {
 	}
 	return k
 }
+
+// file is the path that the last argument names.
+func (s *Statement) file() string { return absPath(s.path(s.Args[len(s.Args)-1].Text)) }
 
 // absPath makes a path independent of the working directory: it is saved, and read
 // by other nodes.
@@ -144,18 +168,11 @@ func tlsOptionRefuse(s *Statement) *Reply {
 	return nil
 }
 
-// tls looks at TLS: at what does not go together, and at the files.
+// tls looks at TLS: at what does not go together.
 func (c *checks) tls(s *state.Service) {
 	t := s.TLS
 	if t.Certificate == "" {
-		for _, o := range []state.Option{
-			state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSOCSP, state.OptTLSSNIPath,
-		} {
-			d := state.Defaults()
-			if s.Get(o) != d.Get(o) {
-				c.warnf(position{s.Name, o.String(), 0}, "%v has no effect without ssl_certificate", o)
-			}
-		}
+		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN)
 		return
 	}
 	at := position{s.Name, "ssl_certificate", 0}
@@ -165,10 +182,9 @@ func (c *checks) tls(s *state.Service) {
 	if t.Client != state.ClientCertificateOff && t.CAFile == "" && t.CAPath == "" {
 		c.warnf(position{s.Name, "ssl_client_certificate", 0}, "clients' certificates may be of any authority that this system trusts: name yours with ssl_ca_file")
 	}
-	if c.TLS == nil || c.broken {
-		return
-	}
-	for _, p := range c.TLS(s) {
-		c.add(p.severity(), position{s.Name, p.Keyword, 0}, "%v", p.Err)
+	for protocol := range strings.SplitSeq(s.ALPN, ",") {
+		if s.HTTP.Heads && !among(protocol, []string{"", "h2", "http/1.1", "http/1.0"}) {
+			c.errorf(position{s.Name, "ssl_alpn", 0}, "ssl_alpn %s: a service with http speaks h2 and http/1.1", protocol)
+		}
 	}
 }

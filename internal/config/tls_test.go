@@ -42,7 +42,12 @@ func TestCheckOfTLS(t *testing.T) {
 			"error: read /c: no such file or directory",
 	} {
 		statements := read(t, rest+text+"\n")
-		check := Checker{TLS: func(*state.Service) []Problem { return []Problem{{Keyword: "ssl_certificate", Err: bad}} }}
+		check := Checker{Files: func(s *state.Service) []Problem {
+			if s.TLS.Certificate == "" {
+				return nil
+			}
+			return []Problem{{Keyword: "ssl_certificate", Err: bad}}
+		}}
 		var got []string
 		for _, f := range check.Examine(plan(t, statements), statements) {
 			got = append(got, f.Severity+": "+f.What)

@@ -233,15 +233,21 @@ func (w writer) extensions(s *state.Service) {
 	w.text("follow", s.Follow)
 	w.textOr("slow_start", s.SlowStart != 0, strconv.Itoa(s.SlowStart))
 	w.tls(&s.TLS)
+	w.text("ssl_alpn", s.ALPN)
+	w.serverTLS(&s.ServerTLS)
 	w.text("dsr_if", s.DirectLink)
 	w.line("tarpit_acl %v", s.Tarpit)
 	w.line("http_forwarded %s", forwardings[s.HTTP.Forwarded])
+	w.answers(&s.HTTP)
 	w.health(&s.Health)
 	w.clientLimits(&s.Settings)
 	w.queue(&s.Queue)
 	w.line("on_down %s", onDownWays[s.OnDown])
 	w.spec("emergency", s.Emergency)
 	w.spec("abuse", s.Abuse)
+	for _, route := range routeLines(s) {
+		w.line("%s", route)
+	}
 }
 
 func (w writer) tls(t *state.TLS) {

@@ -15,9 +15,9 @@ import (
 // user or gone into its jail, can not read it again: then the certificate stays as it
 // is, and that is no reason to refuse everything else in the file.
 
-// inspectTLS tells all that is wrong with a service's certificates.
-func inspectTLS(s *state.Service) (all []config.Problem) {
-	for _, f := range proxy.InspectTLS(s) {
+// inspectFiles tells all that is wrong with a service's certificates and other files.
+func inspectFiles(s *state.Service) (all []config.Problem) {
+	for _, f := range proxy.InspectFiles(s) {
 		all = append(all, config.Problem{Keyword: f.Option.String(), Err: f.Err, Warning: f.Warning})
 	}
 	return all
@@ -32,10 +32,19 @@ func servesTLS(s *state.Service) []config.Problem {
 	return nil
 }
 
-// checkTLS is inspectTLS for settings that are read again.
-func (d *daemon) checkTLS(s *state.Service) []config.Problem {
-	return slices.DeleteFunc(inspectTLS(s), func(f config.Problem) bool {
-		return f.Keyword == state.OptTLSCertificate.String() && d.notReadable(f.Err) && d.proxy.CanKeepTLS(s)
+// checkFiles is inspectFiles for settings that are read again.
+func (d *daemon) checkFiles(s *state.Service) []config.Problem {
+	return slices.DeleteFunc(inspectFiles(s), func(f config.Problem) bool {
+		was := d.state.View().Service(s.Name)
+		switch f.Keyword {
+		case state.OptTLSCertificate.String():
+			return d.notReadable(f.Err) && d.proxy.CanKeepTLS(s)
+		case state.OptServerTLSCAFile.String():
+			return d.notReadable(f.Err) && was != nil && was.ServerTLS == s.ServerTLS
+		case state.OptErrorPage.String():
+			return d.notReadable(f.Err) && was != nil && was.HTTP.ErrorPage == s.HTTP.ErrorPage
+		}
+		return false
 	})
 }
 
@@ -50,11 +59,11 @@ func (d *daemon) checkCertificates(before, after *state.View) error {
 		}
 		known := map[string]bool{}
 		if old != nil {
-			for _, f := range d.checkTLS(old) {
+			for _, f := range d.checkFiles(old) {
 				known[f.Err.Error()] = true
 			}
 		}
-		for _, f := range d.checkTLS(s) {
+		for _, f := range d.checkFiles(s) {
 			if !f.Warning && !known[f.Err.Error()] {
 				errs = append(errs, fmt.Errorf("%s: %w", f.Keyword, f.Err))
 			}
@@ -63,11 +72,11 @@ func (d *daemon) checkCertificates(before, after *state.View) error {
 	return errors.Join(errs...)
 }
 
-// reloadTLS reads certificates again. The notes are about those that can not be read any
+// reloadFiles reads certificates and error pages again. The notes are about those that can not be read any
 // more.
-func (d *daemon) reloadTLS() (notes []string, err error) {
+func (d *daemon) reloadFiles() (notes []string, err error) {
 	var errs []error
-	for _, err := range splitErrors(d.proxy.ReloadTLS()) {
+	for _, err := range splitErrors(d.proxy.ReloadFiles()) {
 		if !d.notReadable(err) {
 			errs = append(errs, err)
 			continue

@@ -38,7 +38,7 @@ func newChecker(judge func([]config.Problem) []config.Problem) config.Checker {
 			idle = self.Witness(l)
 			return judge(clusterProblems(l))
 		},
-		TLS:         unless(&idle, inspectTLS),
+		Files:       unless(&idle, inspectFiles),
 		Transparent: unless(&idle, checkTransparent),
 		Ports: func(s *state.Service) (listener, connections error) {
 			if idle {
@@ -232,8 +232,8 @@ func (d *daemon) checkStart(plan *config.Plan, statements []config.Statement) er
 	c := newChecker(unchanged)
 	c.Logs = nil  // who can not write a log serves all the same, see logs.Clients
 	c.Needs = nil // what is not there is found soon enough
-	if c.TLS = servesTLS; self.Witness(&plan.Local) {
-		c.TLS = nil
+	if c.Files = servesTLS; self.Witness(&plan.Local) {
+		c.Files = nil
 	}
 	for _, f := range c.Examine(plan, statements) {
 		if f.Severity == config.SeverityError {
@@ -259,7 +259,7 @@ func errorsAddedBy(now, then *state.View, local config.Local) error {
 func (d *daemon) checkReload(plan *config.Plan, statements []config.Statement) error {
 	c := config.Checker{Logs: d.checkNewLogs}
 	if d.hasListeners() {
-		c.TLS = d.checkTLS // the files are read again, too
+		c.Files = d.checkFiles // the files are read again, too
 	}
 	anywhere := *plan
 	anywhere.Local.Self = netip.AddrPort{}

@@ -217,6 +217,7 @@ func (d *daemon) applyLocal(l config.Local) {
 	if d.proxy != nil {
 		d.proxy.Dump(dumpOf(&l))
 		d.proxy.AllowPrograms(l.Programs)
+		d.proxy.AllowPublicFiles(l.PublicFiles)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -110,6 +111,8 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 			switch {
 			case what == reach.Query && m.reachMonitor != nil:
 				return m.reachMonitor.Answer(ctx)
+			case strings.HasPrefix(what, challengeQuery):
+				return answerChallengeQuery(d.proxy, what), nil
 			case what == vipQuery:
 				return []byte(vipsText(*m.fileVIPs.Load())), nil
 			}

@@ -49,6 +49,8 @@ type node interface {
 	dropPorts([]vip.Port)
 	// sharesClients reports whether another node has clients at the same time, or is about to take them over.
 	sharesClients() bool
+	// findChallenge returns the answer to a challenge of ACME that another node has, or nothing.
+	findChallenge(ctx context.Context, service, token string) []byte
 	// mayForward tells what direct server return may do now.
 	mayForward() (packets, answers bool)
 
@@ -123,6 +125,8 @@ func (alone) apply(configure func() error) error { return configure() }
 func (alone) dropPorts([]vip.Port) {}
 
 func (alone) sharesClients() bool { return false }
+
+func (alone) findChallenge(context.Context, string, string) []byte { return nil }
 
 func (alone) mayForward() (packets, answers bool) { return true, true }
 

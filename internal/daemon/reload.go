@@ -78,7 +78,7 @@ func (d *daemon) takeFile(ctx context.Context, by string, statements []config.St
 		return nil, err
 	}
 	d.lastLocal = plan.Local
-	if notes, err = d.reloadTLS(); err != nil {
+	if notes, err = d.reloadFiles(); err != nil {
 		return nil, err
 	}
 	change, words, more := d.node.fileRead(plan, before)
@@ -243,6 +243,9 @@ func (d *daemon) Include(ctx context.Context, by, file string) error {
 		return config.HideForeign(err)
 	}
 	for i := range statements {
+		if statements[i].NamesPublicFile() {
+			return fmt.Errorf("%s: %s can stand only in this node's own file, or on its command line", statements[i].Pos, statements[i].Keyword.Name)
+		}
 		if statements[i].NamesProgram() {
 			return fmt.Errorf("%s: %s can name a program only in this node's own file, or on its command line", statements[i].Pos, statements[i].Keyword.Name)
 		}

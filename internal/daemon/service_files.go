@@ -32,6 +32,8 @@ func hiddenFromService(l *config.Local, v *state.View) (all []config.Problem) {
 	doubt("", "cluster_key", l.ClusterKey)
 	for _, s := range v.Services {
 		doubt(s.Name, state.OptTLSCertificate.String(), s.TLS.Certificate)
+		doubt(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)
+		doubt(s.Name, state.OptErrorPage.String(), s.HTTP.ErrorPage)
 		if s.TLS.Key != s.TLS.Certificate {
 			doubt(s.Name, state.OptTLSKey.String(), s.TLS.Key)
 		}

@@ -279,6 +279,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	d.logs.Attach(d.proxy.SetHooks)
 	d.proxy.Dump(dumpOf(local))
 	d.proxy.AllowPrograms(local.Programs)
+	d.proxy.AllowPublicFiles(local.PublicFiles)
 	defer d.closePorts()
 	if err := d.openPorts(ctx, seed, local, who); err != nil {
 		return err
@@ -352,7 +353,7 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	o := proxy.Options{
 		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), MaxConns: connsForMemory(memoryLimit()),
 		Virtual: virtual(local), Standby: len(local.VIPs) > 0, Rehearse: true,
-		Shared: d.node.sharesClients, OnServerTransition: d.onServerTransition,
+		Shared: d.node.sharesClients, OnServerTransition: d.onServerTransition, FindChallenge: d.node.findChallenge,
 	}
 	d.predecessor.inherit(&o)
 	return o

@@ -66,9 +66,10 @@ type Service struct {
 	Name        string            `json:"name"`
 	Listen      string            `json:"listen"` // empty: it does not
 	Protocol    string            `json:"protocol"`
-	State       string            `json:"state"`  // open, full, refusing
-	Text        string            `json:"text"`   // how it is served, in words
-	Usable      int               `json:"usable"` // servers that get clients
+	State       string            `json:"state"`      // open, full, refusing
+	Text        string            `json:"text"`       // how it is served, in words
+	Usable      int               `json:"usable"`     // servers that get clients
+	Serverless  bool              `json:"serverless"` // it needs none: it has routes, or answers by itself
 	Connections int               `json:"connections"`
 	Limit       int               `json:"connections_max"`
 	Waiting     int               `json:"waiting"` // clients who wait to be accepted

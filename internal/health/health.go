@@ -39,6 +39,8 @@ type Server struct {
 	Address string
 	// Host is its name for HTTP and TLS. A certificate has to be for it.
 	Host string
+	// Secure says that Dial has made a handshake of TLS, and judged the certificate.
+	Secure bool
 	// UDP says that its service carries datagrams.
 	UDP bool
 	// Args and Env are what a program is run with.

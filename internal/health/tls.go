@@ -25,6 +25,9 @@ func (tlsHandshake) talk(ctx context.Context, c *conn, s *Server) error {
 
 // handshake makes one over c. protocol is what is spoken then; empty: nothing.
 func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Conn, error) {
+	if s.Secure {
+		return c, nil
+	}
 	asked := false
 	settings := &tls.Config{
 		ServerName: s.Host,

@@ -106,7 +106,7 @@ function draw(svg, connects, failures) {
 // The top: what an operator wants to know first.
 
 function showNow(n) {
-  const broken = n.services.filter((s) => s.usable === 0 || s.state !== "open");
+  const broken = n.services.filter((s) => (s.usable === 0 && !s.serverless) || s.state !== "open");
   const severe = n.problems.some((p) => p.severe);
   let problems = n.problems;
   let text = "Clients are served";

@@ -23,11 +23,11 @@ func (t *Store) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 				return nil, err
 			}
 			if l != nil {
-				return observed(l.withTicketKeys(t.keys), hello.Conn), nil
+				return forConn(l.withTicketKeys(t.keys), hello), nil
 			}
 		}
 	}
-	return observed(t.main.latest(t, "").withTicketKeys(t.keys), hello.Conn), nil
+	return forConn(t.main.latest(t, "").withTicketKeys(t.keys), hello), nil
 }
 
 // certForName returns the certificate of a file name in the directory of names, nil if

@@ -293,7 +293,7 @@ func (b *bundle) setClientCAs(authorities []caCert) {
 	b.authorities = x509.NewCertPool()
 	h := sha256.New()
 	for _, a := range authorities {
-		if a.notForClients {
+		if !a.trust.allows(clientAuth) {
 			continue
 		}
 		b.authorities.AddCert(a.Certificate)

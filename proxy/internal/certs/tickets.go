@@ -1,8 +1,6 @@
 package certs
 
 import (
-	"crypto/tls"
-	"net"
 	"sync/atomic"
 
 	"pen/state"
@@ -32,25 +30,4 @@ func (r *Tickets) Set(all []state.TicketKey) bool {
 	}
 	r.now.Store(k)
 	return true
-}
-
-// TicketObserver is a connection that wants to know when a session ticket is written to it.
-type TicketObserver interface {
-	// BeforeTicket is called when the next record that is written is a ticket of that version
-	// of TLS, or ends with one.
-	BeforeTicket(version uint16)
-}
-
-// observed returns the configuration for a connection.
-func observed(cfg *tls.Config, conn net.Conn) *tls.Config {
-	o, ok := conn.(TicketObserver)
-	if !ok {
-		return cfg
-	}
-	own := cfg.Clone()
-	own.WrapSession = func(cs tls.ConnectionState, ss *tls.SessionState) ([]byte, error) {
-		o.BeforeTicket(cs.Version)
-		return cfg.WrapSession(cs, ss)
-	}
-	return own
 }

@@ -11,7 +11,7 @@ import (
 // caCert is a certificate that others may come from.
 type caCert struct {
 	*x509.Certificate
-	notForClients bool // its own settings say that it is none for clients
+	trust trustSettings
 }
 
 // parseAuthority reads a block of a PEM file. OpenSSL's own form, TRUSTED CERTIFICATE, has
@@ -29,11 +29,9 @@ func parseAuthority(b *pem.Block) (a caCert, err error) {
 	if a.Certificate, err = x509.ParseCertificate(certificate.FullBytes); err != nil || len(rest) == 0 {
 		return a, err
 	}
-	var settings trustSettings
-	if rest, err = asn1.Unmarshal(rest, &settings); err == nil && len(rest) > 0 {
+	if rest, err = asn1.Unmarshal(rest, &a.trust); err == nil && len(rest) > 0 {
 		err = errors.New("there is something behind its trust settings")
 	}
-	a.notForClients = !settings.allowClients()
 	return a, err
 }
 
@@ -44,12 +42,16 @@ type trustSettings struct {
 	Reject []asn1.ObjectIdentifier `asn1:"optional,omitempty,tag:0"`
 }
 
-// allowClients reports whether certificates of TLS clients may come from there, as OpenSSL
-// decides it: a refusal comes first, and where something is named nothing else counts.
-func (s *trustSettings) allowClients() bool {
-	return !slices.ContainsFunc(s.Reject, isForClients) && (s.Trust == nil || slices.ContainsFunc(s.Trust, isForClients))
-}
+// What a certificate may be for.
+var (
+	serverAuth = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 1}
+	clientAuth = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 2}
+	anyUse     = asn1.ObjectIdentifier{2, 5, 29, 37, 0}
+)
 
-func isForClients(use asn1.ObjectIdentifier) bool {
-	return use.Equal(asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 2}) || use.Equal(asn1.ObjectIdentifier{2, 5, 29, 37, 0})
+// allows reports whether certificates for a use may come from there, as OpenSSL
+// decides it: a refusal comes first, and where something is named nothing else counts.
+func (s *trustSettings) allows(use asn1.ObjectIdentifier) bool {
+	covers := func(named asn1.ObjectIdentifier) bool { return named.Equal(use) || named.Equal(anyUse) }
+	return !slices.ContainsFunc(s.Reject, covers) && (s.Trust == nil || slices.ContainsFunc(s.Trust, covers))
 }

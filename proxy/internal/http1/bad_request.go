@@ -1,6 +1,6 @@
 package http1
 
-import "strconv"
+import "net/http"
 
 // Fault is why a request is refused and the client's connection ended: for what it sent, or did not send.
 type Fault uint8
@@ -20,6 +20,7 @@ const (
 	FaultEncoding         // of the transfer, other than chunked
 	FaultChunk            // no chunk where one should be
 	FaultTrailer          // a field that must be in the head
+	FaultTarget           // no name to redirect to, or a path that would take one route or another
 	FaultLarge            // a head or trailer beyond MaxHeadSize
 	FaultTime             // a head took too long
 	FaultCrowd            // took too long for the number of those who wait
@@ -32,16 +33,16 @@ func (f Fault) String() string {
 		FaultNone: "http_none", FaultLine: "http_line", FaultVersion: "http_version", FaultField: "http_field", FaultFold: "http_fold",
 		FaultLineEnd: "http_line_end", FaultControl: "http_control", FaultHost: "http_host", FaultConnection: "http_connection",
 		FaultLength: "http_length", FaultEncoding: "http_encoding", FaultChunk: "http_chunk", FaultTrailer: "http_trailer",
-		FaultLarge: "http_large", FaultTime: "http_timeout", FaultCrowd: "http_crowded",
+		FaultTarget: "http_target", FaultLarge: "http_large", FaultTime: "http_timeout", FaultCrowd: "http_crowded",
 	}[f]
 }
 
 // Error lets a fault travel as an error.
 func (f Fault) Error() string { return f.String() }
 
-// ErrorResponse is what a client is told: 400, or the status that says it better. Empty: nothing.
-func (f Fault) ErrorResponse() string {
-	status, why := "400 Bad Request", [...]string{
+// ErrorResponse is what a client is told: 400, or the status that says it better. nil: nothing.
+func (f Fault) ErrorResponse() *Response {
+	status, why := http.StatusBadRequest, [...]string{
 		FaultLine:       "no request line METHOD TARGET HTTP/1.1",
 		FaultField:      "a line of the head is not NAME: VALUE",
 		FaultFold:       "a value goes on in the next line",
@@ -53,6 +54,7 @@ func (f Fault) ErrorResponse() string {
 		FaultEncoding:   "Transfer-Encoding is not chunked",
 		FaultChunk:      "a chunk of the body does not begin or end as it should",
 		FaultTrailer:    "a field after the body belongs in the head",
+		FaultTarget:     "it is not certain which host and path are meant",
 		FaultVersion:    "HTTP/1.0 and HTTP/1.1 are spoken here",
 		FaultLarge:      "the head is too large",
 		FaultTime:       "the head took too long",
@@ -60,21 +62,14 @@ func (f Fault) ErrorResponse() string {
 	}[f]
 	switch f {
 	case FaultVersion:
-		status = "505 HTTP Version Not Supported"
+		status = http.StatusHTTPVersionNotSupported
 	case FaultLarge:
-		status = "431 Request Header Fields Too Large"
+		status = http.StatusRequestHeaderFieldsTooLarge
 	case FaultTime:
-		status = "408 Request Timeout"
+		status = http.StatusRequestTimeout
 	}
 	if why == "" {
-		return ""
+		return nil
 	}
-	return lastResponse(status, why)
-}
-
-// ServiceUnavailable is what a client is told for which there is no server.
-var ServiceUnavailable = lastResponse("503 Service Unavailable", "all servers are busy")
-
-func lastResponse(status, why string) string {
-	return "HTTP/1.1 " + status + "\r\nContent-Type: text/plain\r\nContent-Length: " + strconv.Itoa(len(why)+1) + "\r\nConnection: close\r\n\r\n" + why + "\n"
+	return TextResponse(status, why)
 }

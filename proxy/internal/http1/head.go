@@ -420,6 +420,9 @@ func trailer(fields []byte) Fault {
 	}
 }
 
+// MayBeTrailer reports whether a field of that name may follow a body.
+func MayBeTrailer(name []byte) bool { return isToken(name) && kindOf(name) == otherField }
+
 // parseLength reads a number of bytes: digits, and nothing else.
 func parseLength(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 18 {

@@ -104,6 +104,9 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 	}
 }
 
+// UnreadHead takes back the head that Next has just read: it will be given again.
+func (p *RequestParser) UnreadHead() { *p = RequestParser{Rewriter: p.Rewriter} }
+
 // BetweenRequests reports whether the next byte begins a request, or goes on with its head.
 func (p *RequestParser) BetweenRequests() bool { return p.stage == atRequest }
 

@@ -1,0 +1,91 @@
+package config
+
+import (
+	"slices"
+	"strconv"
+
+	"pen/state"
+)
+
+const httpsPort = 443
+
+// answerKeywords say what clients of HTTP are told without a server.
+var answerKeywords = []Keyword{
+	{
+		Name: "redirect", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
+		Args: []Arg{{Name: "TO", Type: TypeEnum, Among: []string{"https"}}, {Name: "PORT", Type: TypeInt, Min: 1, Max: 65535, Optional: true}},
+		Help: "send clients without TLS to the same URL with https",
+		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
+			port := httpsPort
+			switch {
+			case s.No:
+				port = 0
+			case len(s.Args) == 0:
+				return nil, nil
+			case len(s.Args) > 1:
+				port = s.Args[1].Int
+			}
+			return []state.Op{set(s, state.OptRedirect, state.Int(port))}, nil
+		},
+		reply: queryReply(func(s *state.Settings) string { return redirectText(s.HTTP.RedirectPort) }),
+	},
+	publicFileKeyword(state.OptErrorPage, "FILE", "page for clients that get no server", Arg{Name: "STATUS", Type: TypeEnum, Among: []string{"503"}}),
+	publicFileKeyword(state.OptACMEDir, "DIR", "answer challenges of ACME from DIR/.well-known/acme-challenge of any node"),
+}
+
+// publicFileKeyword names what clients get to read. Who can reach the control port must not be able to
+// have files sent to him. The path is the last argument.
+func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword {
+	k := fileKeyword(o, arg, help)
+	k.Args = slices.Concat(before, k.Args)
+	k.details = append(k.details, "it counts only where this node's file or command line names it")
+	k.check = func(s *Statement) *Error {
+		if s.context == InControl && len(s.Args) > 0 {
+			return &Error{Pos: s.Pos, What: o.String() + ": the control port can not name what clients get to read", Want: "that line in the file, and a reload"}
+		}
+		return nil
+	}
+	k.set = func(s *Statement, l *Local) {
+		if len(s.Args) > 0 && !among(s.file(), l.PublicFiles) {
+			l.PublicFiles = append(slices.Clip(l.PublicFiles), s.file())
+		}
+	}
+	return k
+}
+
+// NamesPublicFile reports whether a statement names a file or directory that clients would get to read.
+func (s *Statement) NamesPublicFile() bool {
+	var l Local
+	s.Set(&l)
+	return len(l.PublicFiles) > 0
+}
+
+func redirectText(port int) string {
+	switch port {
+	case 0:
+		return ""
+	case httpsPort:
+		return "https"
+	}
+	return "https " + strconv.Itoa(port)
+}
+
+func (w writer) answers(h *state.HTTP) {
+	w.text("redirect", redirectText(h.RedirectPort))
+	w.textOr("error_page", h.ErrorPage != "", "503 "+h.ErrorPage)
+	w.text("acme_dir", h.ACMEDir)
+}
+
+// answers finds those that nobody would get.
+func (c *checks) answers(s *state.Service) {
+	redirect := position{s.Name, "redirect", 0}
+	switch {
+	case s.Listen.Text == "":
+		c.noEffect(s, "listen: the service that listens answers challenges", state.OptACMEDir)
+	case !s.HTTP.Heads:
+		c.noEffect(s, "http", state.OptErrorPage, state.OptACMEDir)
+		if s.HTTP.RedirectPort != 0 {
+			c.errorf(redirect, "redirect needs http")
+		}
+	}
+}

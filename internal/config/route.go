@@ -1,0 +1,103 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"pen/state"
+)
+
+var routePattern = Arg{Name: "NAME[/PATH]", Type: TypeText}
+
+// routeKeyword sends clients on to other services.
+var routeKeyword = Keyword{
+	Name: "route", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Repeatable: true,
+	Args:   []Arg{routePattern, {Name: "SERVICE", Type: TypeService}},
+	NoArgs: []Arg{routePattern},
+	Help:   "send clients that ask for a name to another service",
+	details: []string{
+		"with http by Host and path, else by the name in the TLS handshake",
+		"the name itself counts first, then the longest *.example.com, then *; of each the longest path",
+	},
+	check: func(s *Statement) *Error {
+		if len(s.Args) == 0 {
+			return nil
+		}
+		if _, err := state.ParsePattern(s.Args[0].Text); err != nil {
+			return &Error{Pos: s.at(0), What: fmt.Sprintf("route %q can never match: %v", s.Args[0].Text, err)}
+		}
+		return nil
+	},
+	ops: func(s *Statement, e *environment) ([]state.Op, error) {
+		switch {
+		case len(s.Args) == 0:
+			return nil, nil
+		case s.No && s.context == InControl && serviceOr(e.view, s.Service).Routes[s.pattern()] == "":
+			return nil, notFoundError(fmt.Errorf("no route %s", s.pattern()))
+		}
+		return []state.Op{state.SetRoute{Service: s.Service, Pattern: s.pattern(), To: strings.Join(s.texts(1), "")}}, nil
+	},
+	reply: func(s *Statement, v *state.View, _ *Local) string {
+		if len(s.Args) > 0 {
+			return ""
+		}
+		return line(strings.Join(routeLines(serviceOr(v, s.Service)), "\n"))
+	},
+}
+
+// pattern is that of a statement `route`, in its one spelling.
+func (s *Statement) pattern() string {
+	pattern, _ := state.ParsePattern(s.Args[0].Text) // it was checked
+	return pattern
+}
+
+func routeLines(s *state.Service) (all []string) {
+	for _, pattern := range s.Routes.Patterns() {
+		all = append(all, "route "+pattern+" "+s.Routes[pattern])
+	}
+	return all
+}
+
+// routes finds those that no client can take, or that lead where it can not be served.
+func (c *checks) routes(s *state.Service) {
+	for _, pattern := range s.Routes.Patterns() {
+		at, to := position{s.Name, "route " + pattern, 0}, c.View.Service(s.Routes[pattern])
+		name, path := state.SplitPattern(pattern)
+		_, noAddress := netip.ParseAddr(name)
+		switch {
+		case to == nil:
+			c.errorf(at, "%s: there has to be a service %s", at.word, s.Routes[pattern])
+		case !connects(s) || !connects(to):
+			c.errorf(at, "%s: routes are between services of TCP, without dsr_if and dummy", at.word)
+		case path != "" && !s.HTTP.Heads:
+			c.errorf(at, "%s can never match: a path is seen only with http, and behind TLS only with ssl_certificate", at.word)
+		case noAddress == nil && !s.HTTP.Heads:
+			c.errorf(at, "%s can never match: clients of TLS send no address as a name; route * takes them", at.word)
+		case s.Listen.Text == "":
+			c.warnf(at, "%s has no effect without listen: a client takes one route, not a second one from there", at.word)
+		default:
+			c.routeTarget(at, s, to)
+		}
+	}
+}
+
+// routeTarget finds what a service wants of its clients, and those of a route do not get.
+func (c *checks) routeTarget(at position, from, to *state.Service) {
+	unopened := !from.HTTP.Heads && from.TLS.Certificate == ""
+	switch {
+	case unopened && (to.TLS.Certificate != "" || to.HTTP.Heads || to.ServerTLS.Mode != state.ServerTLSOff):
+		c.errorf(at, "%s: without http and ssl_certificate here TLS passes unopened, so service %s can not have http, ssl_certificate or ssl_servers", at.word, to.Name)
+	case to.TLS.Client > from.TLS.Client:
+		c.errorf(at, "%s would pass by ssl_client_certificate of service %s: only the service that listens talks TLS", at.word, to.Name)
+	case to.HTTP.Heads && !from.HTTP.Heads:
+		c.errorf(at, "%s would pass by http of service %s: only the service that listens reads requests", at.word, to.Name)
+	case to.Listen.Text == "" && to.TLS.Certificate != "" && to.TLS != from.TLS:
+		c.warnf(at, "%s: ssl_certificate of service %s has no effect: put it into ssl_sni_path of the service that listens", at.word, to.Name)
+	case len(to.Servers) == 0 && to.Emergency == nil && !to.Serverless() && to.HTTP.ErrorPage == "" && !c.broken:
+		c.warnf(at, "%s: service %s has no servers", at.word, to.Name)
+	}
+}
+
+// connects reports whether a service makes a connection to a server for each client.
+func connects(s *state.Service) bool { return s.Protocol == state.TCP && !Direct(s) && !s.Dummy }

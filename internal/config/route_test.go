@@ -1,0 +1,48 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+const shopService = "service shop\nserver 0 address 10.0.0.1 port 80\n"
+
+func TestRoutesAndAnswersAreReadAndWritten(t *testing.T) {
+	first := planned(t, "listen 80\nhttp\nroute Shop.test./a/ shop\nroute * shop\nroute old.test shop\nno route OLD.test\nredirect https 8443\nacme_dir /acme\nssl_alpn h2\n"+
+		shopService+"error_page 503 /sorry.html\nssl_servers verify\nssl_servers_name inner.test\nssl_servers_ca_file /ca.pem\n")
+	equal(t, "routes", routeLines(first.View.Services[0]), []string{"route * shop", "route shop.test/a shop"})
+	equal(t, "public files", first.Local.PublicFiles, []string{"/acme", "/sorry.html"})
+	again := planned(t, writtenPlan(t, first))
+	for i, s := range first.View.Services {
+		if got := again.View.Services[i]; got.HTTP != s.HTTP || got.ServerTLS != s.ServerTLS || got.ALPN != s.ALPN || len(got.Routes) != len(s.Routes) {
+			t.Errorf("written and read: %+v, want %+v", got, s)
+		}
+	}
+}
+
+func TestCheckOfRoutes(t *testing.T) {
+	for text, want := range map[string]string{
+		"route a.test shop\n" + shopService:                                       "",
+		"http\nroute a.test/x shop\nroute * shop\n" + shopService:                 "",
+		"http\nredirect https\n":                                                  "",
+		"redirect https\n":                                                        "2 error: redirect needs http",
+		"route a.test shpo\n":                                                     "2 error: route a.test: there has to be a service shpo",
+		"route a.test/x shop\n" + shopService:                                     "2 error: route a.test/x can never match",
+		"route 10.0.0.10 shop\n" + shopService:                                    "2 error: route 10.0.0.10 can never match",
+		"route * shop\n" + shopService + "protocol udp\n":                         "2 error: route *: routes are between services of TCP",
+		"route * shop\n" + shopService + "ssl_certificate /c\n":                   "2 error: route *: without http and ssl_certificate here TLS passes unopened",
+		"route * shop\n" + shopService + "route b.test default\n":                 "5 warning: service shop: route b.test has no effect without listen",
+		"route a.test default\nroute A.test shop\n" + shopService:                 "3 warning: route a.test is set twice",
+		"http\nroute * shop\n" + shopService + "ssl_client_certificate require\n": "3 error: route * would pass by ssl_client_certificate",
+	} {
+		statements := read(t, "listen 8080\n"+text)
+		got := ""
+		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+			got += fmt.Sprintf("%d %s: %s\n", f.Line, f.Severity, f.What)
+		}
+		if !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}

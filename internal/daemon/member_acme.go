@@ -1,0 +1,39 @@
+package daemon
+
+import (
+	"context"
+	"strings"
+	"sync"
+
+	"pen/proxy"
+)
+
+// challengeQuery asks a node for a challenge of ACME; the service and the token follow. A program such as
+// certbot runs on any node, and the authority asks the holder.
+const challengeQuery = "acme-challenge "
+
+// findChallenge asks all other nodes at once, and takes the first answer.
+func (m *member) findChallenge(ctx context.Context, service, token string) (answer []byte) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var asking sync.WaitGroup
+	var first sync.Once
+	for _, other := range m.node.Status().Members {
+		if other.Self || !other.Alive {
+			continue
+		}
+		asking.Go(func() {
+			if text, err := m.node.Query(ctx, other.ID.String(), challengeQuery+service+" "+token); err == nil && len(text) > 0 {
+				first.Do(func() { answer = text })
+				cancel()
+			}
+		})
+	}
+	asking.Wait()
+	return answer
+}
+
+func answerChallengeQuery(p *proxy.Proxy, query string) []byte {
+	service, token, _ := strings.Cut(strings.TrimPrefix(query, challengeQuery), " ")
+	return p.Challenge(service, token)
+}

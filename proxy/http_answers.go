@@ -1,0 +1,68 @@
+package proxy
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"unicode/utf8"
+
+	"pen/proxy/internal/files"
+	"pen/proxy/internal/http1"
+)
+
+// What clients of HTTP are told that get no server.
+var (
+	noRoute     = http1.TextResponse(http.StatusNotFound, "nothing is served under this name and path")
+	misdirected = http1.TextResponse(http.StatusMisdirectedRequest, "this name needs a connection of its own")
+	forbidden   = http1.TextResponse(http.StatusForbidden, "this is not served to your address")
+	overLimit   = http1.TextResponse(http.StatusTooManyRequests, "too many connections from your address")
+	serversBusy = http1.TextResponse(http.StatusServiceUnavailable, "all servers are busy")
+	serversAway = http1.TextResponse(http.StatusServiceUnavailable, "no server is available")
+)
+
+// refusalResponse is what a client is told that gets no server of f.
+func (f *frontend) refusalResponse(why Cause) *http1.Response {
+	switch page := f.errorPage.Load(); {
+	case why == ClientDenied, why == NoAbuseServer:
+		return forbidden
+	case why == ClientConnMax, why == ClientRate:
+		return overLimit
+	case page != nil:
+		return page
+	case why == NoServer, why == ConnectFailed:
+		return serversAway
+	}
+	return serversBusy
+}
+
+// explainsRefusal reports whether a client of HTTP/1 that gets no server of f is told so. Otherwise it is
+// closed, as by the original.
+func (f *frontend) explainsRefusal(entry *frontend, sel *selection) bool {
+	return sel.hasWaited() || f != entry || f.errorPage.Load() != nil
+}
+
+const maxErrorPage = 256 << 10
+
+// readErrorPage makes an answer of a file.
+func readErrorPage(name string) (*http1.Response, error) {
+	body, err := files.Read(name, maxErrorPage)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.HasPrefix(body, []byte("HTTP/1.")) {
+		return nil, fmt.Errorf("%s begins with the head of an answer: remove all up to the first empty line", name)
+	}
+	kind := http.DetectContentType(body)
+	switch strings.ToLower(filepath.Ext(name)) {
+	case ".html", ".htm":
+		kind = "text/html" // which may name its own charset
+		if utf8.Valid(body) {
+			kind += "; charset=utf-8"
+		}
+	case ".json":
+		kind = "application/json"
+	}
+	return &http1.Response{Status: http.StatusServiceUnavailable, ContentType: kind, Body: string(body)}, nil
+}

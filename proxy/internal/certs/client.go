@@ -1,0 +1,75 @@
+package certs
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+
+	"pen/state"
+)
+
+// Client is how servers are talked to over TLS. The zero value trusts nobody.
+type Client struct {
+	set      state.ServerTLS
+	roots    *x509.CertPool
+	sessions tls.ClientSessionCache
+}
+
+// NewClient reads the authorities that the settings name, or the system's.
+func NewClient(set state.ServerTLS) (*Client, error) {
+	c := &Client{set: set, sessions: tls.NewLRUClientSessionCache(state.MaxServers)}
+	if set.Mode == state.ServerTLSInsecure {
+		return c, nil
+	}
+	var err error
+	if c.roots, err = serverAuthorities(set.CAFile); err != nil {
+		return nil, fmt.Errorf("authorities for servers: %w", err)
+	}
+	return c, nil
+}
+
+func serverAuthorities(file string) (*x509.CertPool, error) {
+	if file == "" {
+		return x509.SystemCertPool()
+	}
+	all, faults, err := readAuthorities(file)
+	if err = cmp.Or(err, errors.Join(faults...)); err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	for _, a := range all {
+		if a.trust.allows(serverAuth) {
+			pool.AddCert(a.Certificate)
+		}
+	}
+	return pool, nil
+}
+
+// Config is for a handshake with the server at an address, which was given as host.
+func (c *Client) Config(host, address string, protocols []string) *tls.Config {
+	cfg := &tls.Config{
+		ServerName: cmp.Or(c.set.Name, host), RootCAs: c.roots, InsecureSkipVerify: c.set.Mode == state.ServerTLSInsecure,
+		MinVersion: tls.VersionTLS12, NextProtos: protocols,
+	}
+	if c.roots == nil {
+		cfg.RootCAs = x509.NewCertPool()
+	}
+	if c.sessions != nil {
+		cfg.ClientSessionCache = serverSessions{c.sessions, address + " "}
+	}
+	return cfg
+}
+
+// serverSessions keeps the sessions of servers apart that have one name.
+type serverSessions struct {
+	all    tls.ClientSessionCache
+	prefix string
+}
+
+func (s serverSessions) Get(name string) (*tls.ClientSessionState, bool) {
+	return s.all.Get(s.prefix + name)
+}
+
+func (s serverSessions) Put(name string, cs *tls.ClientSessionState) { s.all.Put(s.prefix+name, cs) }

@@ -1,0 +1,51 @@
+package http1
+
+import (
+	"net/http"
+	"strconv"
+)
+
+// Response is an answer for which no server was asked. It never changes.
+type Response struct {
+	Status      int
+	ContentType string
+	Location    string // empty: none
+	Body        string
+}
+
+// TextResponse is one with a line of text.
+func TextResponse(status int, text string) *Response {
+	return &Response{Status: status, ContentType: "text/plain", Body: text + "\n"}
+}
+
+// Wire returns it as the last answer of a connection, to a request. The body is not copied.
+func (r *Response) Wire(to Request) (head, body string) {
+	head = "HTTP/1.1 " + strconv.Itoa(r.Status) + " " + http.StatusText(r.Status) + "\r\n"
+	if r.Location != "" {
+		head += "Location: " + r.Location + "\r\n"
+	}
+	head += "Content-Type: " + r.ContentType + "\r\nContent-Length: " + strconv.Itoa(len(r.Body)) + "\r\nConnection: close\r\n\r\n"
+	if to.method == headMethod {
+		return head, ""
+	}
+	return head, r.Body
+}
+
+// RedirectToHTTPS sends a client to the same target at a port of HTTPS; nil: it has named no host.
+func RedirectToHTTPS(t *Target, port int) *Response {
+	if !t.hasValidHost() {
+		return nil
+	}
+	url := "https://" + string(t.Host)
+	if port != 443 {
+		url += ":" + strconv.Itoa(port)
+	}
+	url += string(t.Path) + string(t.Query)
+	status := http.StatusPermanentRedirect // keeps method and body, but old clients do not know it
+	if t.IsRead() {
+		status = http.StatusMovedPermanently
+	}
+	r := TextResponse(status, "this is served by HTTPS")
+	r.Location = url
+	return r
+}

@@ -1,0 +1,77 @@
+package http1
+
+import (
+	"bytes"
+	"iter"
+	"net/netip"
+)
+
+// Target is what a request asks for. Its bytes are those of the head.
+type Target struct {
+	Method []byte
+	Host   []byte // without a port; empty: none is named
+	Path   []byte // begins with a slash; empty: there is none, as with CONNECT
+	Query  []byte // with its question mark
+}
+
+// TargetOf reads a head that a RequestParser has passed on.
+func TargetOf(head []byte) (t Target) {
+	method, rest, _ := bytes.Cut(head, space)
+	uri, _, _ := bytes.Cut(rest, space)
+	for name, value := range Fields(head) {
+		if equalFold(name, "Host") {
+			t.Host = value
+			break
+		}
+	}
+	if uri[0] != '/' {
+		_, absolute, ok := bytes.Cut(uri, []byte("://"))
+		if uri = nil; ok {
+			t.Host, uri = cutBefore(absolute, "/?#")
+		}
+	}
+	_, port := cutBefore(t.Host[bytes.IndexByte(t.Host, ']')+1:], ":")
+	t.Method, t.Host = method, t.Host[:len(t.Host)-len(port)]
+	t.Path, t.Query = cutBefore(uri, "?#")
+	return t
+}
+
+// cutBefore cuts b before the first of some characters.
+func cutBefore(b []byte, chars string) (before, rest []byte) {
+	if i := bytes.IndexAny(b, chars); i >= 0 {
+		return b[:i], b[i:]
+	}
+	return b, nil
+}
+
+// Fields are the names and values in a head that a RequestParser has passed on.
+func Fields(head []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) {
+		_, rest, _ := bytes.Cut(head, crlf)
+		for {
+			var line []byte
+			line, rest, _ = bytes.Cut(rest, crlf)
+			name, value, ok := bytes.Cut(line, []byte(":"))
+			if !ok || !yield(name, bytes.Trim(value, " \t")) {
+				return
+			}
+		}
+	}
+}
+
+// IsRead reports whether the method is GET or HEAD.
+func (t *Target) IsRead() bool { return string(t.Method) == "GET" || string(t.Method) == "HEAD" }
+
+// hasValidHost reports whether the host is a name or an address, and would be nothing else in a URL.
+func (t *Target) hasValidHost() bool {
+	if n := len(t.Host); n > 2 && t.Host[0] == '[' && t.Host[n-1] == ']' {
+		a, err := netip.ParseAddr(string(t.Host[1 : n-1]))
+		return err == nil && a.Is6() && a.Zone() == ""
+	}
+	for _, c := range t.Host {
+		if !isAlphanumeric(c) && c != '-' && c != '_' && c != '.' {
+			return false
+		}
+	}
+	return len(t.Host) > 0
+}

@@ -1,0 +1,141 @@
+package http2
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"pen/proxy/internal/http1"
+)
+
+const (
+	// serverIdleTime is less than the five seconds after which many servers close a connection: a request
+	// that meets such a close can not always be sent again.
+	serverIdleTime = 4 * time.Second
+	flushTime      = 50 * time.Millisecond // for which a piece of a slow answer waits for the next
+)
+
+// Dialer connects to the servers of a service.
+type Dialer interface {
+	// Dial returns a connection for HTTP/1.1 or for gRPC, or else what the client is told. ctx is that of
+	// the request that has need of it.
+	Dial(ctx context.Context, grpc bool) (net.Conn, *http1.Response)
+	// Sending is told of each head that is about to go out on such a connection.
+	Sending(conn net.Conn, head []byte)
+}
+
+// Upstream has the connections of one client to the servers of one service. They are never used for
+// another client: servers may have been told whose they are.
+type Upstream struct {
+	dialer    Dialer
+	scheme    string
+	web, grpc *http.Transport
+}
+
+// NewUpstream returns one that has so many connections of HTTP/1.1 at most; further requests wait. secure
+// says that they have TLS. Who has dialed them closes them when the client is gone.
+func NewUpstream(d Dialer, maxConns int, secure bool) *Upstream {
+	u := &Upstream{dialer: d, scheme: "http", web: newTransport(d, maxConns, false), grpc: newTransport(d, 1, true)}
+	if secure {
+		u.scheme = "https"
+	}
+	return u
+}
+
+// requestContext is the key of a request's own context: that of a dial does not end with it.
+type requestContext struct{}
+
+// refusal carries what a client is told through package http.
+type refusal struct{ *http1.Response }
+
+func (r refusal) Error() string { return http.StatusText(r.Status) }
+
+func newTransport(d Dialer, maxConns int, grpc bool) *http.Transport {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, response := d.Dial(ctx.Value(requestContext{}).(context.Context), grpc)
+		if response != nil {
+			return nil, refusal{response}
+		}
+		return conn, nil
+	}
+	t := &http.Transport{
+		DialContext: dial, DialTLSContext: dial, DisableCompression: true, MaxResponseHeaderBytes: http1.MaxHeadSize,
+		MaxConnsPerHost: maxConns, MaxIdleConnsPerHost: maxConns, IdleConnTimeout: serverIdleTime,
+	}
+	if grpc {
+		t.Protocols, t.HTTP2 = onlyHTTP2(), &http.HTTP2Config{MaxReceiveBufferPerStream: streamWindow}
+	}
+	return t
+}
+
+var badGateway = http1.TextResponse(http.StatusBadGateway, "the server gave no answer that can be passed on")
+
+// forward passes a request on, with the fields of its rewritten head, and the answer back.
+func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) {
+	proxy := httputil.ReverseProxy{
+		Transport: u.web, FlushInterval: flushTime, BufferPool: buffers{}, ErrorLog: silent,
+		Rewrite: func(p *httputil.ProxyRequest) {
+			p.Out.URL, p.Out.Header = u.urlOf(r), headerOf(head)
+			p.Out.Trailer = r.Trailer // gets its values when the body ends, and a copy would not
+		},
+		ModifyResponse: func(*http.Response) error {
+			w.Header()["Content-Type"] = nil // or package http would guess one where the server names none
+			return nil
+		},
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			response := badGateway
+			if refused, ok := errors.AsType[refusal](err); ok {
+				response = refused.Response
+			}
+			respond(w, response)
+		},
+	}
+	if isGRPC(r) { // an error is a head that ends its stream, so that must not be flushed ahead
+		proxy.Transport, proxy.FlushInterval = u.grpc, 0
+	}
+	ctx := httptrace.WithClientTrace(context.WithValue(r.Context(), requestContext{}, r.Context()), &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) { u.dialer.Sending(info.Conn, head) },
+	})
+	proxy.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// isGRPC reports whether a request is a call of gRPC. One of gRPC-Web is not: that works over HTTP/1.1.
+func isGRPC(r *http.Request) bool {
+	rest, ok := strings.CutPrefix(r.Header.Get("Content-Type"), "application/grpc")
+	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
+}
+
+// urlOf keeps the target of a request as the client has spelled it. The host only names the pool.
+func (u *Upstream) urlOf(r *http.Request) *url.URL {
+	to := *r.URL
+	to.Scheme, to.Host = u.scheme, "localhost:1"
+	if path, _, _ := strings.Cut(r.RequestURI, "?"); !strings.HasPrefix(path, "//") { // would be taken for a host
+		to.Opaque = path
+	}
+	return &to
+}
+
+func headerOf(head []byte) http.Header {
+	h := http.Header{}
+	for name, value := range http1.Fields(head) {
+		h.Add(string(name), string(value))
+	}
+	return h
+}
+
+// buffers are those through which answers are copied.
+type buffers struct{}
+
+type buffer [32 << 10]byte
+
+var bufferPool = sync.Pool{New: func() any { return new(buffer) }}
+
+func (buffers) Get() []byte  { return bufferPool.Get().(*buffer)[:] }
+func (buffers) Put(b []byte) { bufferPool.Put((*buffer)(b)) }

@@ -1,0 +1,109 @@
+package proxy
+
+import (
+	"container/list"
+
+	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/clienthello"
+	"pen/proxy/internal/proxyproto"
+)
+
+// Where TLS passes unopened and there are routes, the client's hello is held until its name is known. It has the
+// bounds of a handshake.
+
+// awaitedHello is what a loop knows of a connection in phaseClientHello.
+type awaitedHello struct {
+	addrs proxyproto.Addrs
+	slow  *list.Element // in the service's handshakes, if it takes long
+}
+
+// awaitClientHello lets c wait for its hello, of which something may be there already.
+func (l *loop) awaitClientHello(c *conn, addrs proxyproto.Addrs, early []byte) {
+	if why, refused := c.frontend.refusesUnheard(c.client); refused {
+		l.closeWithCause(c, why)
+		return
+	}
+	c.phase, c.lastActive = phaseClientHello, l.tick
+	l.hellos[c.index] = awaitedHello{addrs: addrs}
+	l.wheel.add(&l.conns, c, c.deadline())
+	l.keepPartialHeader(c, copy(l.buf, early))
+	l.readClientHello(c)
+}
+
+// readClientHello reads what has come of it.
+func (l *loop) readClientHello(c *conn) {
+	h, n := &c.half[clientSide], 0
+	if h.pending != nil {
+		n = copy(l.buf, h.pending.data())
+	}
+	for {
+		if name, done := clienthello.ServerName(l.buf[:n]); done {
+			l.routeClientHello(c, name, l.buf[:n])
+			return
+		}
+		m, err := recv(h.fd, l.buf[n:clienthello.MaxSize])
+		switch {
+		case m < 0 && err == unix.EAGAIN:
+			l.keepPartialHeader(c, n)
+			return
+		case m <= 0:
+			l.close(c)
+			return
+		case l.dump != DumpOff:
+			l.dumpData(c, clientSide, l.buf[n:n+m])
+		}
+		n += m
+	}
+}
+
+// routeClientHello sends c to the service of a name, with all that was read of it.
+func (l *loop) routeClientHello(c *conn, name, early []byte) {
+	addrs := l.hellos[c.index].addrs
+	l.forgetClientHello(c)
+	l.wheel.remove(&l.conns, c)
+	if h := &c.half[clientSide]; h.pending != nil {
+		l.dropPending(h)
+	}
+	c.phase = phaseConnecting
+	c.frontend.protocolHints[expectsTLS].markValid()
+	to, _ := c.frontend.serviceFor(c.client, name, nil)
+	if to == nil {
+		l.flushAndClose(c, c.frontend.reject(NoRoute, c.client))
+	} else if why := l.moveTo(c, to); why != causeUnset {
+		l.flushAndClose(c, why)
+	} else {
+		l.selectServer(c, addrs, early)
+	}
+}
+
+func (l *loop) forgetClientHello(c *conn) {
+	if slow := l.hellos[c.index].slow; slow != nil {
+		c.frontend.handshakes.remove(slow)
+	}
+	delete(l.hellos, c.index)
+}
+
+// onClientHelloTimer looks after a hello that takes long: when such are many, the oldest go before their time.
+func (l *loop) onClientHelloTimer(c *conn) {
+	f, end := c.frontend, c.lastActive+ticks(handshakeTimeout)
+	if l.tick >= end {
+		if c.half[clientSide].pending == nil {
+			f.logHint(expectsTLS, c.client, silentClientHint)
+		}
+		l.closeWithCause(c, f.reject(HandshakeTimeout, c.client))
+		return
+	}
+	l.wheel.add(&l.conns, c, end)
+	if hello := l.hellos[c.index]; hello.slow == nil {
+		later := l.later(c)
+		hello.slow = f.handshakes.addBegun(l.engine.timeOf(c.lastActive), func() {
+			later(func(c *conn) {
+				if c.phase == phaseClientHello {
+					l.flushAndClose(c, f.reject(HandshakeCrowded, c.client))
+				}
+			})
+		}, f.maxSlowClients())
+		l.hellos[c.index] = hello
+	}
+}

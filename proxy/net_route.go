@@ -1,0 +1,173 @@
+package proxy
+
+import (
+	"context"
+	"time"
+
+	"pen/proxy/internal/certs"
+	"pen/proxy/internal/clienthello"
+	"pen/proxy/internal/http2"
+	"pen/state"
+)
+
+// hearClient serves a client that has to say something before a server is chosen: for whom it comes, hello in
+// the sense of TLS, the head of a request. Until then no server hears of it.
+func (c *netConn) hearClient(ctx context.Context, t *certs.Store, heads *state.HTTP) {
+	if !c.greet(t) {
+		c.release()
+		return
+	}
+	switch {
+	case c.frontend.settings.Load().Dummy:
+		c.serveDummyPage()
+		c.release()
+	case heads == nil:
+		c.serveStream(ctx)
+	case t != nil && c.clientTLS.ConnectionState().NegotiatedProtocol == http2.Protocol:
+		c.onFreshStack(func() { c.serveHTTP2(ctx, heads) })
+	default:
+		c.newHTTPConn(c.frontend, heads.Forwarded).serve(ctx)
+	}
+}
+
+// greet takes the PROXY header and makes the handshake of TLS, where there are such. False: the client is sent away.
+func (c *netConn) greet(t *certs.Store) bool {
+	if !c.readProxyHeader() || c.addrs.Known() && !c.admitNamedClient() {
+		return false
+	}
+	if why, refused := c.frontend.refusesUnheard(c.client); refused {
+		c.setCause(why)
+		return false
+	}
+	return t == nil || c.terminateTLS(t)
+}
+
+// onFreshStack serves c to its end on another goroutine: the stack of a handshake stays as deep as it was.
+func (c *netConn) onFreshStack(serve func()) {
+	c.engine.work.Go(func() {
+		defer c.release()
+		serve()
+	})
+}
+
+// serveStream serves a client whose bytes pass unseen.
+func (c *netConn) serveStream(ctx context.Context) {
+	next, why := c.routeStream()
+	if why != causeUnset {
+		c.setCause(why)
+		c.reset()
+		c.release()
+		return
+	}
+	if next.clientTLS != nil {
+		if protocol := next.clientTLS.ConnectionState().NegotiatedProtocol; protocol != "" {
+			next.serverProtocols = []string{protocol}
+		}
+	}
+	if next.selectServer(ctx) {
+		next.onFreshStack(next.relay)
+		return
+	}
+	if next.selection.hasWaited() {
+		next.reset()
+	}
+	next.release()
+}
+
+// routeStream is moveTo for the service of the name in the client's TLS.
+func (c *netConn) routeStream() (*netConn, Cause) {
+	f := c.frontend
+	if f.router.Load() == nil {
+		return c, causeUnset
+	}
+	name, why := c.serverName()
+	if why != causeUnset {
+		return nil, why
+	}
+	to, _ := f.serviceFor(c.client, name, nil)
+	if to == nil {
+		return nil, f.reject(NoRoute, c.client)
+	}
+	return c.moveTo(to)
+}
+
+// serverName is the name in the client's TLS. If that passes unopened, the hello is read and put back.
+func (c *netConn) serverName() ([]byte, Cause) {
+	if c.clientTLS != nil {
+		return []byte(c.clientTLS.ConnectionState().ServerName), causeUnset
+	}
+	f, conn := c.frontend, c.conns[clientSide]
+	slow := f.handshakes.add(c.reset, f.maxSlowClients())
+	_ = conn.SetReadDeadline(time.Now().Add(handshakeTimeout))
+	name, early, err := clienthello.Read(conn)
+	_ = conn.SetReadDeadline(time.Time{})
+	switch {
+	case f.handshakes.remove(slow):
+		return nil, f.reject(HandshakeCrowded, c.client)
+	case timedOut(err):
+		return nil, f.reject(HandshakeTimeout, c.client)
+	case err != nil:
+		return nil, ClientLeft
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.conns[clientSide] = &prefixedConn{Conn: conn, prefix: early}
+	return name, causeUnset
+}
+
+// moveTo returns the client's connection as one of a service, without a server. If that is another one
+// than c, this is released: others rely on a netConn having one service and one server for life. With a cause
+// all stays as it is.
+func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
+	if to == c.frontend && !c.open {
+		return c, causeUnset
+	}
+	counts, why := to.admitRouted(c.client, time.Now())
+	if why != causeUnset {
+		return nil, why
+	}
+	next := c.sibling(to)
+	next.number, _ = to.connNumbers.acquire()
+	next.counts, next.cancel, next.raw, next.conns[clientSide] = counts, c.cancel, c.raw, c.conns[clientSide]
+	if !c.open { // there is nothing to tell of c alone
+		next.accessInfo.start, c.accessInfo.enabled = c.accessInfo.start, false
+		next.read[clientSide].Store(c.read[clientSide].Load())
+	}
+	c.mu.Lock()
+	ended := c.closed || c.flushing
+	c.passedOn = true
+	c.mu.Unlock()
+	if !c.engine.add(next, nil) || ended {
+		next.setCause(c.cause())
+		next.reset()
+	}
+	c.setCause(Rerouted)
+	c.release()
+	return next, causeUnset
+}
+
+// sibling begins a connection of a service for the client of c. The caller gives it a place, and releases it.
+func (c *netConn) sibling(f *frontend) *netConn {
+	next := &netConn{engine: c.engine, frontend: f, client: c.client, addrs: c.addrs, clientTLS: c.clientTLS}
+	next.accessInfo.accessInfo = accessInfo{start: time.Now(), port: c.accessInfo.port}
+	next.accessInfo.enabled = c.accessInfo.enabled
+	next.touch()
+	if c.engine.onBegin != nil {
+		c.engine.onBegin()
+	}
+	return next
+}
+
+// requester is the client as one who sends requests to an entry. Over HTTP/2 browsers use a connection for all
+// names of its certificate; and a client's certificate was judged for the name of the handshake alone.
+func (c *netConn) requester(entry *frontend) requester {
+	r := requester{addr: c.client, secure: c.clientTLS != nil}
+	if !r.secure {
+		return r
+	}
+	s, settings := c.clientTLS.ConnectionState(), &entry.settings.Load().TLS
+	if s.NegotiatedProtocol == http2.Protocol && s.ServerName != "" || settings.Client != state.ClientCertificateOff && settings.SNIPath != "" {
+		r.boundTo = []byte(s.ServerName)
+	}
+	return r
+}

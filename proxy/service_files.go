@@ -1,0 +1,133 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"pen/proxy/internal/certs"
+	"pen/proxy/internal/files"
+	"pen/proxy/internal/http1"
+	"pen/state"
+)
+
+// serviceFiles are the files of services beside their certificates. They are read when the settings first
+// name them, and at a reload.
+type serviceFiles struct {
+	serverTLS  files.Cache[state.ServerTLS, *certs.Client]
+	errorPages files.Cache[string, *http1.Response]
+	public     []string // see AllowPublicFiles
+}
+
+func newServiceFiles() *serviceFiles {
+	s := &serviceFiles{}
+	s.serverTLS.Load, s.errorPages.Load = certs.NewClient, readErrorPage
+	return s
+}
+
+// FileFault is what is wrong with a file of a service.
+type FileFault = certs.Fault
+
+// InspectFiles looks at all files that a service's settings name, and also tells what CheckTLS passes
+// over because there are clients that can be served without.
+func InspectFiles(sv *state.Service) []FileFault {
+	all := certs.Inspect(sv)
+	if sv.ServerTLS.Mode != state.ServerTLSOff {
+		if _, err := certs.NewClient(sv.ServerTLS); err != nil {
+			all = append(all, FileFault{Option: state.OptServerTLSCAFile, Err: err})
+		}
+	}
+	if sv.HTTP.ErrorPage != "" {
+		if _, err := readErrorPage(sv.HTTP.ErrorPage); err != nil {
+			all = append(all, FileFault{Option: state.OptErrorPage, Err: err})
+		}
+	}
+	if dir := sv.HTTP.ACMEDir; dir != "" {
+		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+			all = append(all, FileFault{Option: state.OptACMEDir, Warning: true, Err: fmt.Errorf("%s is no directory: this node has no challenges of its own", dir)})
+		}
+	}
+	return all
+}
+
+// AllowPublicFiles says which error pages and directories of challenges clients may get to read: the settings
+// are those of all nodes, and this node's own operator has named these.
+func (p *Proxy) AllowPublicFiles(names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.files.public = names
+	for _, f := range *p.frontends.Load() {
+		p.files.publish(f, &f.settings.Load().HTTP)
+	}
+}
+
+// ReloadFiles reads the files of all services again. What is no good stays as it was, and the error says
+// what and why. Changed certificates are also noticed by themselves, within a second of a client's coming.
+func (p *Proxy) ReloadFiles() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	errs := slices.Concat(p.files.serverTLS.Reload(), p.files.errorPages.Reload())
+	for _, f := range *p.frontends.Load() {
+		errs = append(errs, p.files.configure(f, f.settings.Load()))
+		if t := f.tls.Load(); t != nil {
+			for _, err := range t.Reload() {
+				errs = append(errs, fmt.Errorf("service %s: %w", f.name, err))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// prepare reads what view needs, while this process still may.
+func (s *serviceFiles) prepare(view *state.View) error {
+	for _, sv := range view.Services {
+		if sv.HTTP.ErrorPage != "" {
+			_, _ = s.errorPages.Get(sv.HTTP.ErrorPage) // clients are served without, and publish says so
+		}
+		if sv.ServerTLS.Mode == state.ServerTLSOff {
+			continue
+		}
+		if _, err := s.serverTLS.Get(sv.ServerTLS); err != nil {
+			return withServiceName(sv, err)
+		}
+	}
+	return nil
+}
+
+// configure gives a service what its settings name. After an error it trusts no server.
+func (s *serviceFiles) configure(f *frontend, settings *state.Settings) (err error) {
+	s.publish(f, &settings.HTTP)
+	var client *certs.Client
+	if settings.ServerTLS.Mode != state.ServerTLSOff {
+		if client, err = s.serverTLS.Get(settings.ServerTLS); err != nil {
+			client, err = &certs.Client{}, fmt.Errorf("service %s: %w", f.name, err)
+		}
+	}
+	f.serverTLS.Store(client)
+	return err
+}
+
+// publish gives a service those of its files that clients may read.
+func (s *serviceFiles) publish(f *frontend, settings *state.HTTP) {
+	var dir *string
+	if slices.Contains(s.public, settings.ACMEDir) {
+		dir = &settings.ACMEDir
+	}
+	f.acmeDir.Store(dir)
+	var page *http1.Response
+	if slices.Contains(s.public, settings.ErrorPage) {
+		var err error
+		if page, err = s.errorPages.Get(settings.ErrorPage); err != nil && f.fileLog.allow(time.Now(), shortageLogEvery) {
+			f.log.Warn("cannot read the error page", "service", f.name, "err", err)
+		}
+	}
+	f.errorPage.Store(page)
+}
+
+// sweep forgets the files that no service names any more.
+func (s *serviceFiles) sweep() {
+	s.serverTLS.Sweep()
+	s.errorPages.Sweep()
+}

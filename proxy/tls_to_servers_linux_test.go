@@ -1,0 +1,96 @@
+package proxy
+
+import (
+	"bufio"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"pen/proxy/internal/certs/certtest"
+	"pen/state"
+)
+
+// verify has a service talk TLS to servers that an authority knows as inner.test.
+func (s *stand) verify(service string, root *certtest.Cert) {
+	s.t.Helper()
+	s.apply(state.SetLevel{Level: 3},
+		state.Set{Service: service, Option: state.OptServerTLS, Value: state.Int(int(state.ServerTLSVerify))},
+		state.Set{Service: service, Option: state.OptServerTLSName, Value: state.Text("inner.test")},
+		state.Set{Service: service, Option: state.OptServerTLSCAFile, Value: state.Text(certtest.WriteFile(s.t, s.t.TempDir(), "ca.pem", root.PEM()))})
+}
+
+func answerOK(c *tls.Conn) {
+	for in := bufio.NewReader(c); ; {
+		if _, err := http.ReadRequest(in); err != nil {
+			return
+		}
+		io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+	}
+}
+
+func TestTLSToServersCarriesStreamsAndTheirEnds(t *testing.T) {
+	root := certtest.NewAuthority(t, "root", nil)
+	s := newStand(t, Options{}, tlsBackend(t, root.Issue("inner.test"), echoTLS))
+	s.verify("", root)
+	c, data := s.dial(), random(3<<20)
+	go func() {
+		c.Write(data)
+		c.CloseWrite()
+	}()
+	if got := all(t, c); got != string(data) {
+		t.Errorf("%d bytes came back, want the %d that were sent", len(got), len(data))
+	}
+}
+
+func TestServersThatFailTheHandshakeGetNothing(t *testing.T) {
+	root, stranger := certtest.NewAuthority(t, "root", nil), certtest.NewAuthority(t, "stranger", nil)
+	never := func(*tls.Conn) { t.Error("a server with a bad certificate came through the handshake") }
+	s := newWeb(t, Options{}, tlsBackend(t, stranger.Issue("inner.test"), never), tlsBackend(t, root.Issue("other.test"), never),
+		site(t, "plain"), tlsBackend(t, root.Issue("inner.test"), answerOK))
+	s.verify("", root)
+	s.answers("x/", 200)
+	s.set(state.OptHealthInterval, state.Int(50))
+	slots := s.frontend("").config.Load().slots
+	for _, check := range []string{"http /", "https /", "tcp"} {
+		s.set(state.OptHealth, state.Text(check))
+		for i, want := range []string{"unknown authority", "not inner.test", "speaks no TLS"} {
+			eventually(t, check+": "+want, func() bool { return strings.Contains(slots[i].server.downNow().Reason, want) })
+		}
+		good := slots[3].server
+		before := good.checks.Load()
+		eventually(t, check+" passed", func() bool { return good.checks.Load() > before+2 && good.answer.Load() == answered })
+	}
+}
+
+func TestInsecureTakesAnyCertificateAndPassesALPNOn(t *testing.T) {
+	s := newSafe(t, Options{}, tlsBackend(t, certtest.NewAuthority(t, "self", nil), func(c *tls.Conn) {
+		fmt.Fprint(c, c.ConnectionState().ServerName, " ", c.ConnectionState().NegotiatedProtocol)
+	}))
+	s.set(state.OptServerTLS, state.Int(int(state.ServerTLSInsecure)))
+	s.text(state.OptServerTLSName, "inner.test")
+	s.text(state.OptALPN, "pop3,imap")
+	cfg := s.client()
+	cfg.NextProtos = []string{"imap"}
+	if got, want := all(t, s.connect(cfg)), "inner.test imap"; got != want {
+		t.Errorf("the server has seen %q, want %q", got, want)
+	}
+}
+
+func TestNothingGoesInTheClearAfterTLSWasTurnedOn(t *testing.T) {
+	root := certtest.NewAuthority(t, "root", nil)
+	s := newWeb(t, Options{}, site(t, "own"))
+	early := s.answers("x/", 200)
+	s.route("*/safe", "safe", tlsBackend(t, root.Issue("inner.test"), answerOK))
+	s.verify("safe", root)
+	io.WriteString(early, requestFor("x/safe"))
+	if got, n := all(t, early), s.frontend("safe").serverStats()[0].Attempts; got != "" || n != 0 {
+		t.Errorf("a client from before: %q after %d connects, want a close and none", got, n)
+	}
+	c := s.answers("x/safe", 200)
+	if got := ask(t, c, bufio.NewReader(c), requestFor("x/")); got != "own / 0" {
+		t.Errorf("back at the plain server: %q", got)
+	}
+}
