@@ -59,11 +59,15 @@ func (m *member) seedNewCluster(ctx context.Context) {
 }
 
 // seedCluster makes this node's file the settings of the cluster, unless another
-// node's was quicker.
+// node's was quicker. A file with words of level 3 raises the level at once: no older program could
+// start with it, and until all nodes were heard clients would be served without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
 	c, err := m.file.seed(m.fileSettingsView, "start")
 	if err != nil {
 		return err
+	}
+	if need := state.RequiredLevel(c.Ops); need >= 3 && need > m.node.View().Level() {
+		c.Ops = append(c.Ops, state.SetLevel{Level: need})
 	}
 	res, err := m.node.Propose(ctx, c)
 	return errors.Join(err, res.Err)

@@ -36,13 +36,6 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 			hash.Value = usual.Get(hash.Option)
 			ops = append(ops, hash)
 		}
-		for _, o := range state.Options() {
-			later := state.Set{Service: s.Name, Option: o, Value: s.Get(o)}
-			if o >= state.OptHealth && unsettled && later.Value != usual.Get(o) && !f.supportsSetting(later) {
-				later.Value = usual.Get(o)
-				ops = append(ops, later)
-			}
-		}
 		for i := range s.Servers {
 			named := state.SetServer{Service: s.Name, Index: i, Fields: state.FieldName, Server: state.Server{Name: s.Servers[i].Name}}
 			if unsettled && named.Server.Name != "" && !f.supportsSetting(named) {

@@ -126,11 +126,11 @@ func TestAYoungClusterGetsTheLimitsOfNewServices(t *testing.T) {
 	}
 }
 
-// TestAYoungClusterGetsTheNamesOfServers, and their checks: not before all nodes can read them.
+// TestAYoungClusterGetsTheNamesOfServers: not before all nodes can read them.
 func TestAYoungClusterGetsTheNamesOfServers(t *testing.T) {
 	machine := newMemory(t)
 	f := &fileSettings{state: machine, member: &memberSettings{known: func() bool { return false }}}
-	plan, err := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80 name web1\nhealth http /\nhealth_port 81\n")
+	plan, err := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80 name web1\n")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,9 +144,6 @@ func TestAYoungClusterGetsTheNamesOfServers(t *testing.T) {
 		}
 		if got := machine.View().Services[0].Servers[0].Name; got != want {
 			t.Errorf("at level %d: name %q, want %q", machine.View().Level(), got, want)
-		}
-		if got := machine.View().Services[0].Health; (got.Check != "") != (want != "") || (got.Port != 0) != (want != "") {
-			t.Errorf("at level %d: health %+v", machine.View().Level(), got)
 		}
 		machine.Apply(state.Command{Ops: []state.Op{state.SetLevel{Level: state.NewestLevel}}})
 	}

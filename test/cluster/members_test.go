@@ -198,3 +198,15 @@ func TestServicesOfANewClusterHaveHashMachine(t *testing.T) {
 	s.ask(t, holder, "service", "web")
 	matches(t, "a service that is added", s.same(t, "diff"), "service web hash machine ")
 }
+
+// Settings that keep data from going out in the clear do not wait for a node that is set up later.
+func TestNewClusterHasItsWholeFileWhileANodeIsMissing(t *testing.T) {
+	s := prepare(t)
+	var err error
+	s.Cluster, err = s.NewCluster(rig.Bin(t), "service safe", "listen 8080", "ssl_servers verify")
+	must(t, err)
+	must(t, s.Start(s.Nodes[:2]...))
+	if got := s.ask(t, s.holder(t), "service", "safe", "ssl_servers"); got != "verify" {
+		t.Errorf("ssl_servers: got %q, want verify", got)
+	}
+}
