@@ -2,8 +2,11 @@ package proxy
 
 import (
 	"context"
+	"errors"
+	"syscall"
 	"time"
 
+	"pen/internal/health"
 	"pen/proxy/internal/wait"
 	"pen/state"
 )
@@ -22,6 +25,26 @@ func (s *service) noteTry(v *server, err error) {
 	v.failedTries.Add(1)
 	if v.conns.Load() > 0 {
 		s.gone.Send()
+	}
+}
+
+// noteCheckConnect is noteTry for the connect of a check. That another port than the clients' accepts
+// or refuses says nothing about theirs.
+func (s *service) noteCheckConnect(v *server, asClient bool, err error) {
+	if asClient || err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+		s.noteTry(v, err)
+	}
+}
+
+// noteCheckWithoutConnect lets the result of a program or a datagram stand for a connect: nobody
+// connects to a server that is down by those. If it has only answered wrongly, it answers the probes.
+func (s *service) noteCheckWithoutConnect(v *server, r health.Result) {
+	cfg := s.config.Load()
+	if cfg.check == nil || cfg.Protocol != state.TCP || cfg.check.Program() == "" && cfg.check.Network(false) == "tcp" {
+		return
+	}
+	if r.Err != nil || v.failedAt.Load() == 0 { // else the retrier counts
+		s.noteTry(v, r.Err)
 	}
 }
 

@@ -126,6 +126,27 @@ func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 	}
 }
 
+// TestEveryCheckFindsAServerGone: the port is a well-known one, since checks connect to those in another
+// way than to one that the system gives out.
+func TestEveryCheckFindsAServerGone(t *testing.T) {
+	if !inOwnNetwork(t) {
+		return
+	}
+	for _, check := range []string{"tcp", "http /", "redis", "udp a b", "exec /bin/false"} {
+		t.Run(check, func(t *testing.T) {
+			s := newStand(t, Options{}, "127.0.0.1:80")
+			s.AllowPrograms([]string{"/bin/false"})
+			s.checked(check)
+			v := s.frontend("").config.Load().slots[0].server
+			eventually(t, "tries that fail", func() bool { return v.failedTries.Load() >= 2 })
+			if check == "http /" {
+				backend(t, "127.0.0.1:80", name("no HTTP"))
+				eventually(t, "a wrong answer to end the row", func() bool { return v.failedTries.Load() == 0 })
+			}
+		})
+	}
+}
+
 // TestAServerThatEndsKeepsItsConnections: it takes no new ones, and serves those that it has.
 func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 	s := newStand(t, Options{})

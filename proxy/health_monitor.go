@@ -133,9 +133,8 @@ func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, networ
 	settings := f.settings.Load()
 	asClient := network == "tcp" && settings.Protocol == state.TCP && address == v.String()
 	conn, err := h.connect(ctx, f, v, network, address, asClient)
-	if unable := isResourceError(err) || portTaken(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" &&
-		(asClient || err != nil && !errors.Is(err, syscall.ECONNREFUSED)) { // another port that refuses says nothing
-		f.noteTry(v, err)
+	if unable := isResourceError(err) || portTaken(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
+		f.noteCheckConnect(v, asClient, err)
 	}
 	switch {
 	case err == nil:
@@ -209,6 +208,7 @@ func (h *healthMonitor) note(k checkedServer, r health.Result) {
 	if r.Rehearsal {
 		return
 	}
+	s.noteCheckWithoutConnect(v, r)
 	now := s.reporter.clock.At(time.Now())
 	old := v.down.Load()
 	switch {

@@ -34,12 +34,14 @@ func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool)
 		}
 		return portTaken(e)
 	})
+	asClient := settings.Protocol == state.TCP && address == v.String()
 	if e == 0 && !other {
 		s := &health.Socket{FD: int(fd), Close: func() {
 			closeFD(fd)
 			engine.releaseFiles(1)
 		}}
-		if settings.Protocol == state.TCP && address == v.String() {
+		s.Tried = func(err error) { f.noteCheckConnect(v, asClient, err) }
+		if asClient {
 			s.First = localProxyHeader(settings.ProxyOut)
 		}
 		return s, nil
@@ -51,6 +53,7 @@ func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool)
 	case isResourceError(e), portTaken(e):
 		return nil, unableToCheck(e)
 	}
+	f.noteCheckConnect(v, asClient, e)
 	return nil, e
 }
 

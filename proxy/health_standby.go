@@ -55,6 +55,7 @@ func (h *healthMonitor) rehearsal(f *frontend, cfg *serviceConfig, v *server) he
 	p := h.plan(f, cfg, v, justConnect)
 	p.Rehearsal, p.Timeout = true, retryTimeout
 	if dial := p.Server.Dial; cfg.Protocol == state.UDP {
+		p.Server.Open = nil // every connect has to come through here
 		p.Server.Dial = func(ctx context.Context, network string) (net.Conn, error) {
 			c, err := dial(ctx, network)
 			if errors.Is(err, syscall.ECONNREFUSED) { // its machine answers, and a datagram would prove no more

@@ -56,6 +56,23 @@ func TestStandbyConnects(t *testing.T) {
 	}
 }
 
+// TestStandbyReachesServersOfUDP: a machine that refuses TCP at their port is there.
+func TestStandbyReachesServersOfUDP(t *testing.T) {
+	if !inOwnNetwork(t) {
+		return
+	}
+	s := newStand(t, Options{Standby: true, Rehearse: true})
+	s.set(state.OptProtocol, state.Int(int(state.UDP)))
+	s.server(0, "127.0.0.1:514", nil)
+	eventually(t, "a connect of the standby", func() bool {
+		_, known := s.LastCheck("", 0)
+		return known
+	})
+	if passed, _ := s.LastCheck("", 0); !passed {
+		t.Error("it is not reached")
+	}
+}
+
 // TestAnyUnanswered: clients wait for a server that accepts nobody.
 func TestAnyUnanswered(t *testing.T) {
 	a := newPage(t, "A")

@@ -52,6 +52,8 @@ type Socket struct {
 	FD    int
 	First []byte // sent before anything else
 	Close func()
+	// Tried is told what has come of the connect, when the check is over; nil: nobody is.
+	Tried func(error)
 }
 
 // Errors that callers tell apart from those of a server that is ill.

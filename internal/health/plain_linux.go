@@ -122,7 +122,7 @@ func (m *Monitor[K]) lookAtPlain() {
 			left = append(left, c)
 			continue
 		}
-		c.Close()
+		c.finish(err)
 		m.conclude(c.watch, err)
 	}
 	clear(p.all[len(left):])
@@ -144,6 +144,17 @@ func (m *Monitor[K]) conclude(w *watch[K], err error) {
 		m.report(w.key, r)
 	}
 	m.ended(w)
+}
+
+// finish ends a check that has come to err.
+func (x *exchange) finish(err error) {
+	x.Close()
+	if x.connected {
+		err = nil
+	}
+	if x.Tried != nil {
+		x.Tried(err)
+	}
 }
 
 // proceed does what is possible now.
