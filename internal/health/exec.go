@@ -6,25 +6,35 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"syscall"
 	"time"
 
 	"pen/internal/program"
 )
 
-// maxPrograms bounds how many run at once, for all who check.
+// maxPrograms bounds how many run at once, for all monitors.
 const maxPrograms = 32
 
 var programs = make(chan struct{}, maxPrograms)
 
+// awaitTurn waits until the check may begin, for patience at most. That is not the server's time: a
+// program that had only the rest of it would fail for a server that is well.
+func (c *Check) awaitTurn(ctx context.Context, patience time.Duration) (done func(), err error) {
+	if c.file == "" {
+		return func() {}, nil
+	}
+	select {
+	case programs <- struct{}{}:
+		return func() { <-programs }, nil
+	case <-ctx.Done():
+	case <-time.After(patience):
+	}
+	return nil, fmt.Errorf("%w: %d programs run already", ErrUnable, maxPrograms)
+}
+
 // runProgram asks a program: exit status 0 is well, and the first line that it says is the
 // reason otherwise.
 func runProgram(ctx context.Context, file string, s *Server) error {
-	select {
-	case programs <- struct{}{}:
-		defer func() { <-programs }()
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %d programs run already", ErrUnable, maxPrograms)
-	}
 	said, began := &firstLine{}, time.Now()
 	err := program.Run(ctx, &program.Command{File: file, Args: s.Args, Env: s.Env, Output: said})
 	switch exit, ended := errors.AsType[*exec.ExitError](err); {
@@ -32,6 +42,8 @@ func runProgram(ctx context.Context, file string, s *Server) error {
 		return nil
 	case ctx.Err() != nil:
 		return failed("the program did not end in %s, and was killed", seconds(time.Since(began)))
+	case isShortage(err):
+		return errors.Join(ErrUnable, err)
 	case !ended:
 		return mismatch("the program can not be run: %s", err)
 	case len(said.text) > 0:
@@ -39,6 +51,16 @@ func runProgram(ctx context.Context, file string, s *Server) error {
 	default:
 		return failed("%s, without a word", exit)
 	}
+}
+
+// isShortage reports whether this machine has no process, memory or descriptor for a program just now,
+// or its file is being written.
+func isShortage(err error) bool {
+	switch no, _ := errors.AsType[syscall.Errno](err); no {
+	case syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ETXTBSY:
+		return true
+	}
+	return false
 }
 
 // firstLine keeps the beginning of the first line that is not empty.

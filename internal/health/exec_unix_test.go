@@ -4,9 +4,12 @@ package health
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -45,5 +48,49 @@ func TestProgramIsAsked(t *testing.T) {
 	check, _ := ParseText("exec /nowhere/look")
 	if err := check.Run(t.Context(), &Server{}); err == nil || !strings.Contains(err.Error(), "the program can not be run") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestProgramThatHasWaitedHasItsWholeTime: the wait for one of the places is not the server's fault.
+func TestProgramThatHasWaitedHasItsWholeTime(t *testing.T) {
+	for range maxPrograms {
+		programs <- struct{}{}
+	}
+	results := make(chan Result, 1)
+	m := NewMonitor(func(_ int, r Result) {
+		select {
+		case results <- r:
+		default:
+		}
+	})
+	const limit = 200 * time.Millisecond
+	m.Set(map[int]Plan{0: {Check: must("exec /bin/sleep"), Server: &Server{Args: []string{"600"}}, Interval: limit, Timeout: limit}})
+	var run sync.WaitGroup
+	t.Cleanup(run.Wait)
+	run.Go(func() { m.Run(t.Context()) })
+	time.Sleep(limit / 2) // others run for so long
+	freed := time.Now()
+	for range maxPrograms {
+		<-programs
+	}
+	if r := <-results; time.Since(freed) < limit {
+		t.Errorf("%v; it may take %v", r.Err, limit)
+	}
+}
+
+func TestShortageSaysNothingAboutTheServer(t *testing.T) {
+	var usual syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &usual); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: usual.Max}); err != nil {
+		t.Fatal(err)
+	}
+	got := must("exec /bin/sh").Run(t.Context(), &Server{})
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &usual); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(got, ErrUnable) {
+		t.Errorf("without descriptors: got %v, want %v", got, ErrUnable)
 	}
 }

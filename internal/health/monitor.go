@@ -236,9 +236,13 @@ func (m *Monitor[K]) start(ctx context.Context, w *watch[K]) {
 
 // check asks one server, and draws the conclusions.
 func (m *Monitor[K]) check(ctx context.Context, w *watch[K]) {
-	limited, cancel := context.WithTimeout(ctx, w.now.Timeout)
-	err := w.now.Check.Run(limited, w.now.Server)
-	cancel()
+	done, err := w.now.Check.awaitTurn(ctx, w.now.Timeout)
+	if err == nil {
+		limited, cancel := context.WithTimeout(ctx, w.now.Timeout)
+		err = w.now.Check.Run(limited, w.now.Server)
+		cancel()
+		done()
+	}
 	if r, counts := m.judge(w, err); counts {
 		m.report(w.key, r)
 	}

@@ -52,7 +52,7 @@ func Run(ctx context.Context, c *Command) error {
 		return err
 	}
 	resetOOMScore(cmd.Process.Pid)
-	if err = cmd.Wait(); errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil {
+	if err = cmd.Wait(); errors.Is(err, exec.ErrWaitDelay) {
 		return nil // it has ended well, and left something behind that keeps its output open
 	}
 	return err

@@ -68,6 +68,24 @@ func TestProgramIsKilledWithItsGroup(t *testing.T) {
 	}
 }
 
+// cancelAtOutput ends a context soon after a program says something.
+type cancelAtOutput context.CancelFunc
+
+func (cancel cancelAtOutput) Write(b []byte) (int, error) {
+	time.AfterFunc(outputDelay/2, cancel)
+	return len(b), nil
+}
+
+func TestProgramThatLeavesAChildHasEndedWell(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	// The child speaks when the program is gone, until nobody listens.
+	file := script(t, `{ while kill -0 $$ 2>&-; do sleep 0.1; done; while echo; do sleep 0.1; done; } &`)
+	if err := Run(ctx, &Command{File: file, Output: cancelAtOutput(cancel)}); err != nil {
+		t.Error(err)
+	}
+}
+
 // runs reports whether there is such a process; one that has ended and that nobody waits for
 // does not run.
 func runs(pid int) bool {
