@@ -88,7 +88,8 @@ var said = []struct {
 	{"postgres", script{hears: true, says: "E\x00\x00\x00\x19SFATAL\x00C57P03\x00Mwait\x00\x00"}, `PostgreSQL error "57P03": "wait"`},
 	{"postgres", script{hears: true, says: "E\xff\xff\xff\xff"}, `the answer is not PostgreSQL: "E\xff\xff\xff\xff"`},
 	{"redis", script{hears: true, says: "-LOADING Redis is loading\r\n"}, `Redis says "LOADING Redis is loading"`},
-	{"redis", script{hears: true, says: "-ERR unknown command\r\n"}, "the server speaks Redis or POP3 at this port, not Redis"},
+	{"redis", script{hears: true, says: "-ERR max number of clients reached\r\n"}, `Redis says "ERR max number of clients reached"`},
+	{"redis", script{says: "+OK ready\r\n"}, "the server speaks POP3 at this port, not Redis"},
 	{"redis", script{hears: true, says: strings.Repeat("x", 1<<20)}, `the answer is not Redis: "xxx`},
 	{"ldap", script{hears: true, says: "\x30\x84\x00\x00\x00\x10\x02\x01\x01\x61\x84\x00\x00\x00\x07\x0a\x01\x00\x04\x00\x04\x00"}, ""},
 	{"ldap", script{hears: true, says: "\x30\x0f\x02\x01\x01\x61\x0a\x0a\x01\x33\x04\x00\x04\x03wow"}, `LDAP result 51 (busy) "wow"`},
@@ -175,4 +176,16 @@ func FuzzAnswers(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestShortTimeoutsAreToldAsTheyAreSet(t *testing.T) {
+	for limit, want := range map[time.Duration]string{30 * time.Millisecond: "0.03 s", 250 * time.Millisecond: "0.25 s", 1140 * time.Millisecond: "1.14 s"} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			if err := must("redis").Run(ctx, scripted(script{keeps: true})); err == nil || err.Error() != "accepted, no answer in "+want {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		})
+	}
 }

@@ -122,7 +122,15 @@ func (c *conn) explain(err error, took time.Duration) string {
 
 // seconds is a time as people say it: "0.5 s".
 func seconds(d time.Duration) string {
-	return strconv.FormatFloat(d.Round(100*time.Millisecond).Seconds(), 'f', -1, 64) + " s"
+	return strconv.FormatFloat(float64(d.Round(10*time.Millisecond).Milliseconds())/1000, 'f', -1, 64) + " s"
+}
+
+// allowed is the time that a check had which began then. How late its end was noticed is of no interest.
+func allowed(ctx context.Context, began time.Time) time.Duration {
+	if end, ok := ctx.Deadline(); ok {
+		return min(time.Since(began), end.Sub(began))
+	}
+	return time.Since(began)
 }
 
 // innermost is the cause without the addresses that package net puts before it: who reads it

@@ -41,7 +41,7 @@ func runProgram(ctx context.Context, file string, s *Server) error {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return failed("the program did not end in %s, and was killed", seconds(time.Since(began)))
+		return failed("the program did not end in %s, and was killed", seconds(allowed(ctx, began)))
 	case isShortage(err):
 		return errors.Join(ErrUnable, err)
 	case !ended:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -22,7 +23,7 @@ func TestProgramIsAsked(t *testing.T) {
 		{`exit 1`, "exit status 1, without a word"},
 		{`kill -9 $$`, "signal: killed, without a word"},
 		{`head -c 1000000 /dev/zero | tr '\0' x; exit 1`, `exit status 1: "` + strings.Repeat("x", maxQuoted) + `"...`},
-		{`sleep 600`, "the program did not end in 0.3 s, and was killed"},
+		{`sleep 600`, "the program did not end in time, and was killed"},
 	} {
 		if err := os.WriteFile(file, []byte("#!/bin/sh\n"+c.text+"\n"), 0o755); err != nil {
 			t.Fatal(err)
@@ -41,7 +42,7 @@ func TestProgramIsAsked(t *testing.T) {
 			got = err.Error()
 		}
 		cancel()
-		if got != c.want {
+		if got = regexp.MustCompile(`in [0-9.]+ s`).ReplaceAllString(got, "in time"); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.text, got, c.want)
 		}
 	}

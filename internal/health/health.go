@@ -83,7 +83,7 @@ func (c *Check) Run(ctx context.Context, s *Server) error {
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		return ErrUnable
 	}
-	return explain(err, answers, time.Since(began))
+	return explain(err, answers, allowed(ctx, began))
 }
 
 // Network is what servers of a service that carries datagrams, or streams, are connected to with:

@@ -116,7 +116,7 @@ func (m *Monitor[K]) lookAtPlain() {
 			done, err = c.proceed(p.rest, took)
 		}
 		if !done && took >= c.now.Timeout {
-			done, err = true, c.giveUp(p.rest, took)
+			done, err = true, c.giveUp(p.rest, c.now.Timeout)
 		}
 		if !done {
 			left = append(left, c)

@@ -16,8 +16,8 @@ func (redis) talk(_ context.Context, c *conn, _ *Server) error {
 	switch {
 	case bytes.HasPrefix(line, []byte("+PONG")), bytes.HasPrefix(line, []byte("-NOAUTH")), bytes.HasPrefix(line, []byte("-NOPERM")):
 		return nil
-	case bytes.HasPrefix(line, []byte("-")) && !bytes.HasPrefix(line, []byte("-ERR")):
-		return failed("Redis says %s", quote(line[1:])) // LOADING, MASTERDOWN, MISCONF, DENIED
+	case bytes.HasPrefix(line, []byte("-")):
+		return failed("Redis says %s", quote(line[1:])) // LOADING, MASTERDOWN, MISCONF, DENIED, too many clients
 	case len(line) == 0:
 		return err
 	}
