@@ -283,7 +283,7 @@ func (m *Monitor[K]) judge(w *watch[K], err error) (r Result, counts bool) {
 		m.figures.Failed++
 	}
 	r.Err = err
-	if r.Changed = w.changes(err != nil); r.Changed {
+	if r.Changed = w.changes(err); r.Changed {
 		w.Down = !w.Down
 	}
 	r.Down, r.Rehearsal = w.Down, w.Rehearsal
@@ -292,8 +292,8 @@ func (m *Monitor[K]) judge(w *watch[K], err error) (r Result, counts bool) {
 
 // changes notes a result, and reports whether it is the last that was missing to think otherwise of
 // the server.
-func (w *watch[K]) changes(failed bool) bool {
-	if failed != w.failed {
+func (w *watch[K]) changes(err error) bool {
+	if failed := err != nil; failed != w.failed {
 		w.failed, w.row = failed, 0
 	}
 	w.row++
@@ -301,7 +301,7 @@ func (w *watch[K]) changes(failed bool) bool {
 	if w.Down {
 		need = w.Rise
 	}
-	return w.inDoubt() && w.row >= need
+	return w.inDoubt() && (w.row >= need || errors.Is(err, errStandby))
 }
 
 // queue is a heap of servers, the one first that is due first.

@@ -210,6 +210,18 @@ func TestAThousandServersWithoutABurst(t *testing.T) {
 	})
 }
 
+func TestAStandbyOfADatabaseIsDownAtOnce(t *testing.T) {
+	watching(t, func(f *fleet) {
+		p := everySecond
+		p.Check, p.Server = must("postgres primary"), scripted(script{hears: true, says: "D\x00\x00\x00\x05t"})
+		f.Set(map[int]Plan{0: p})
+		synctest.Wait()
+		if got, want := f.happened(), []string{"0 down=true a standby, not the primary"}; !slices.Equal(got, want) {
+			t.Errorf("after one check: got %q, want %q", got, want)
+		}
+	})
+}
+
 func TestChecksUnderWayHaveABound(t *testing.T) {
 	watching(t, func(f *fleet) {
 		for i := range 2000 {

@@ -55,7 +55,7 @@ func (p postgres) follow(w io.Writer, r *bufio.Reader) error {
 			if bytes.HasSuffix(message, []byte("f")) {
 				return nil
 			}
-			return failed("a standby, not the primary")
+			return errStandby
 		case 'S', 'K', 'N', 'T', 'C', 'v':
 		default:
 			return errNotPostgres
@@ -91,6 +91,9 @@ func postgresError(message []byte) (code string, text []byte) {
 	}
 	return code, text
 }
+
+// errStandby needs no second check: it is no accident, and clients' writes would fail meanwhile.
+var errStandby = failed("a standby, not the primary")
 
 var errNotPostgres = errors.New("not PostgreSQL")
 
