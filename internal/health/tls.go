@@ -66,18 +66,33 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 	return nil, failed("TLS handshake: %s", strings.ReplaceAll(err.Error(), "tls: ", ""))
 }
 
+// started is what the clock said when this process began.
+var started = time.Now()
+
+// outOfDate tells why a certificate does not count, if that is so both by the clock and by the time that has
+// passed since the start. A clock that jumps would take all servers out, and one that was wrong at the
+// start may have been set since.
+func outOfDate(c *x509.Certificate, now, steady time.Time) error {
+	switch {
+	case !steady.Before(c.NotBefore) && !steady.After(c.NotAfter):
+	case now.After(c.NotAfter):
+		return failed("its certificate expired on %s", c.NotAfter.UTC().Format(time.DateOnly))
+	case now.Before(c.NotBefore):
+		return failed("its certificate counts from %s on", c.NotBefore.UTC().Format(time.DateTime))
+	}
+	return nil
+}
+
 // validity tells why every client would refuse the certificate.
 func validity(chain []*x509.Certificate, host string) error {
 	if len(chain) == 0 {
 		return nil
 	}
-	own, now := chain[0], time.Now()
-	switch {
-	case now.After(own.NotAfter):
-		return failed("its certificate expired on %s", own.NotAfter.UTC().Format(time.DateOnly))
-	case now.Before(own.NotBefore):
-		return failed("its certificate counts from %s on", own.NotBefore.UTC().Format(time.DateTime))
-	case host != "" && own.VerifyHostname(host) != nil:
+	own := chain[0]
+	if err := outOfDate(own, time.Now(), started.Add(time.Since(started))); err != nil {
+		return err
+	}
+	if host != "" && own.VerifyHostname(host) != nil {
 		return failed("its certificate is for %s, not for %s", namesOf(own), host)
 	}
 	return nil
