@@ -28,6 +28,7 @@ type kind struct {
 	majority    bool          // only where there are three
 	pair        bool          // only where there are two
 	anew        bool          // the cluster after it is another one
+	retimes     bool          // nodes have other heartbeat timeouts in its round
 	stays       when          // the address does not move
 	served      when          // clients are answered whose servers can be reached
 	// do begins it; what it returns ends it.
@@ -132,8 +133,9 @@ var kinds = []kind{
 	{name: "claimed by a stranger", weight: 4, majority: true, stays: always, do: func(p *play, _ strike, _ int) (func() error, error) {
 		return nil, p.Claim()
 	}},
-	{name: "server hung", weight: 8, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, do: (*play).hang},
-	{name: "server frozen", weight: 6, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, do: (*play).freezeServer},
+	{name: "server hung", weight: 6, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, do: (*play).hang},
+	{name: "timing changed", weight: 4, least: 200 * ms, most: 1500 * ms, first: true, retimes: true, do: (*play).retime},
+	{name: "server frozen", weight: 4, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, do: (*play).freezeServer},
 	{name: "server hung for long", weight: 1, alone: true, stays: always, served: always, do: (*play).hangLong},
 	{name: "server frozen for long", weight: 2, alone: true, stays: always, served: always, do: (*play).freezeServerLong},
 	{name: "name lost", weight: 8, least: 20 * ms, most: 500 * ms, aimed: true, first: true, stays: standby, served: standby, do: (*play).loseName},

@@ -148,6 +148,10 @@ func (p *play) forget() { p.judge.forget() }
 
 // round lets the faults of a round happen, and says what must not have been.
 func (p *play) round(r round) (wrong []string) {
+	retimes := r.strikes[0].kind.retimes
+	if retimes {
+		defer p.allowSlowTiming()()
+	}
 	from := time.Now()
 	wrong = p.strikeAll(r)
 	healed := time.Now()
@@ -156,6 +160,11 @@ func (p *play) round(r round) (wrong []string) {
 		return append(wrong, err.Error(), notWell)
 	}
 	well := time.Now()
+	if retimes {
+		if err := p.restoreTiming(); err != nil {
+			return append(wrong, err.Error(), notWell)
+		}
+	}
 	if r.strikes[0].kind.anew {
 		if err := p.settle(); err != nil {
 			return append(wrong, err.Error())
