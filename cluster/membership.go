@@ -33,10 +33,10 @@ func (n *raftNode) updateMembership(ctx context.Context) {
 		f = n.core.raft.AddVoter(s.ID, s.Address, 0, time.Second)
 	}
 	if err := n.core.await(ctx, f); err != nil {
-		n.log.Warn("raft membership change failed", "member", s.ID, "addr", s.Address, "err", err)
+		n.log.Warn("raft membership change failed", "member", n.label(string(s.ID)), "id", s.ID, "addr", s.Address, "err", err)
 		return
 	}
-	n.log.Info("members changed", "member", s.ID, "addr", s.Address, "change", what)
+	n.log.Info("members changed", "member", n.label(string(s.ID)), "id", s.ID, "addr", s.Address, "change", what)
 	n.signalChange()
 }
 

@@ -57,7 +57,7 @@ func (n *Node) readRelease(ctx context.Context, s transport.Stream) {
 	}
 	term := binary.BigEndian.Uint64(b[len(releaseMagic)+32:])
 	if !slices.ContainsFunc(n.mux.Keys(), func(k transport.Key) bool { return hmac.Equal(b, releaseMessage(k, s.Hello.Node, s.Hello.Boot, term)) }) {
-		n.log.Warn("invalid release message", "member", s.Hello.Node, "addr", s.Hello.Addr)
+		n.log.Warn("invalid release message", "member", cmp.Or(s.Hello.Name, s.Hello.Node.String()), "addr", s.Hello.Addr)
 		return
 	}
 	if k := n.core.Load(); k != nil {

@@ -65,7 +65,7 @@ func (u *unsavedClients) receive(from transport.Hello, b []byte) {
 		err = errors.New("there is more in it than clients")
 	}
 	if err != nil {
-		u.log.Warn("invalid list of clients of the holder before", "member", from.Node, "err", err)
+		u.log.Warn("invalid list of clients of the holder before", "member", from.Name, "id", from.Node, "err", err)
 		return
 	}
 	u.mu.Lock()

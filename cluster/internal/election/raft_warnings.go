@@ -44,6 +44,7 @@ var (
 	expectedWarnings = []string{
 		errVoteTooEarly.Error(), errInFallback.Error(), "appendEntries rejected, sending older logs", "failed to get previous log", "duplicate requestVote from",
 		"peer has newer term, stopping replication", "rejecting vote request since", "clearing log suffix", "refused: closed: shutting down", "failed to flush response", errResigned.Error(), errNotLeader.Error(),
+		"heartbeat timeout reached",
 	}
 	shutdownWarnings = []string{"use of closed network connection", "transport shutdown", "failed to decode incoming command", "raft is already shutdown", os.ErrClosed.Error()}
 )
