@@ -346,6 +346,7 @@ func TestNetASourceThatCannotBeHadIsLeftOut(t *testing.T) {
 
 func TestNetARetiredListenerServesWhoCameBefore(t *testing.T) {
 	s := newNetStand(t, backend(t, loopback, echo))
+	exchange(t, s.dial(), "it accepts") // or it would be closed at once
 	c := s.dial()
 	s.engine.retire(s.at)
 	exchange(t, c, "still here")

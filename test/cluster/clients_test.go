@@ -145,7 +145,7 @@ func (s *suite) withNames(t *testing.T) string {
 	resolver := filepath.Join(dir, "resolv.conf")
 	must(t, os.WriteFile(resolver, []byte("nameserver "+s.Servers[0].Addr.String()+"\noptions timeout:1 attempts:1\n"), 0o644))
 	script := fmt.Sprintf("#!/bin/sh\nexec unshare -m sh -c 'mount --bind %s /etc/resolv.conf && exec %s \"$@\"' pen \"$@\"\n", resolver, rig.Pen(t))
-	must(t, os.WriteFile(filepath.Join(dir, "pen"), []byte(script), 0o755))
+	must(t, rig.WriteProgram(filepath.Join(dir, "pen"), []byte(script)))
 	return dir
 }
 

@@ -72,7 +72,7 @@ start)
 	echo $! >%[1]s ;;
 esac
 `, pid, m.user, caps, start)
-	must(t, os.WriteFile(m.at("system/bin/systemctl"), []byte(text), 0o755))
+	must(t, rig.WriteProgram(m.at("system/bin/systemctl"), []byte(text)))
 	t.Cleanup(func() {
 		text, _ := os.ReadFile(pid)
 		if n, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
@@ -89,6 +89,6 @@ esac
 func (m *machine) python() string {
 	file := m.at("python")
 	text := fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s %s \"exec /usr/bin/python3 $*\"\n", m.Namespace, strings.Join(m.door(), " "))
-	must(m.site.t, os.WriteFile(file, []byte(text), 0o755))
+	must(m.site.t, rig.WriteProgram(file, []byte(text)))
 	return file
 }

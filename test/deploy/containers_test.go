@@ -78,7 +78,7 @@ events_logger = "file"
 ! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified
 HOME=%[1]s CONTAINERS_CONF=%[1]s/containers.conf exec podman --root %[1]s/store --runroot %[1]s/running --tmpdir %[1]s/podman.tmp --storage-driver vfs "$@"
 `, s.Dir)
-	must(t, os.WriteFile(e.path, []byte(script), 0o755))
+	must(t, rig.WriteProgram(e.path, []byte(script)))
 
 	build := filepath.Join(s.Dir, "build")
 	for _, dir := range []string{"image", "home/run/pen", "home/var/lib/pen", "deploy"} {
@@ -87,7 +87,7 @@ HOME=%[1]s CONTAINERS_CONF=%[1]s/containers.conf exec podman --root %[1]s/store 
 	for from, to := range map[string]string{filepath.Join(s.bin, "pen"): "image", filepath.Join(s.bin, "penctl"): "image", files + "/passwd": "deploy", files + "/group": "deploy"} {
 		b, err := os.ReadFile(from)
 		must(t, err)
-		must(t, os.WriteFile(filepath.Join(build, to, filepath.Base(from)), b, 0o755))
+		must(t, rig.WriteProgram(filepath.Join(build, to, filepath.Base(from)), b))
 	}
 	giveCapabilities(t, filepath.Join(build, "image/pen"))
 	_, last, _ := strings.Cut(string(file(t, "Dockerfile")), "\nFROM scratch\n")

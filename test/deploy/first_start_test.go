@@ -91,7 +91,7 @@ func (m *machine) installed(uid int) {
 	rig.WriteFile(t, m.at("system/etc"), "passwd", "root:x:0:0::/:/bin/sh\n"+user)
 	rig.WriteFile(t, m.at("system/etc"), "group", fmt.Sprintf("root:x:0:\npen:x:%d:\n", uid))
 	script := func(name, text string) {
-		must(t, os.WriteFile(m.at("system/bin/"+name), []byte("#!/bin/sh\n"+text), 0o755))
+		must(t, rig.WriteProgram(m.at("system/bin/"+name), []byte("#!/bin/sh\n"+text)))
 	}
 	script("systemctl", "echo \"$@\" >"+m.at("systemctl")+"\n")
 	script("ssh", "case $1 in\n"+m.hosts()+"*) exit 255;;\nesac\n")
@@ -111,7 +111,7 @@ func (m *machine) hosts() string {
 func (m *machine) door() []string {
 	file := m.at("door")
 	text := fmt.Sprintf("#!/bin/sh\nset -e\nmount --bind %s/system/etc /etc\nmount --bind %[1]s/system/run /run\nPATH=%[1]s/system/bin:%s:$PATH\nexec sh -c \"$1\"\n", m.Dir, m.site.bin)
-	must(m.site.t, os.WriteFile(file, []byte(text), 0o755))
+	must(m.site.t, rig.WriteProgram(file, []byte(text)))
 	return []string{"unshare", "--mount", file}
 }
 

@@ -102,7 +102,7 @@ func TestFromAnInstallationByHand(t *testing.T) {
 	for _, name := range []string{"pen", "penctl"} {
 		program, err := os.ReadFile(filepath.Join(released, name))
 		must(t, err)
-		must(t, os.WriteFile(filepath.Join(m.dir, name), program, 0o755))
+		must(t, rig.WriteProgram(filepath.Join(m.dir, name), program))
 	}
 	m.types("dpkg -P pen; install /mnt/pen /mnt/penctl /usr/local/bin; install -m 644 /mnt/pen.service /etc/systemd/system; useradd -r pen")
 	m.types("mkdir /etc/pen; printf 'listen 127.0.0.2:80\nserver 0 address 127.0.0.3 port 80\n' >/etc/pen/pen.conf; systemctl daemon-reload; systemctl enable --now pen")

@@ -52,7 +52,7 @@ func (d *upgradable) install(from string) {
 
 func (d *upgradable) installText(text string) {
 	d.t.Helper()
-	if err := os.WriteFile(d.program+".new", []byte(text), 0o755); err != nil {
+	if err := rig.WriteProgram(d.program+".new", []byte(text)); err != nil {
 		d.t.Fatal(err)
 	}
 	if err := os.Rename(d.program+".new", d.program); err != nil {

@@ -159,6 +159,14 @@ func WriteFile(t testing.TB, dir, name, text string) string {
 	return path
 }
 
+// WriteProgram writes a file that can be run at once. A process that another test starts meanwhile would
+// have it open for writing, and the kernel would call it busy.
+func WriteProgram(path string, content []byte) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, content, 0o755)
+}
+
 // AsRoot adds to a command line what lets the control port open for root.
 func AsRoot(args ...string) []string {
 	if os.Geteuid() == 0 {
