@@ -163,6 +163,7 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 			d.predecessor.refuse(err)
 		}
 	}()
+	d.logOutput.SetPreface(func() { d.log.Info("pen starts", "version", d.version, "file", c.Line.Local.File) })
 	d.sdNotifier = systemd.NewNotifier(d.log)
 	d.logs = logs.NewClients(d.log, c.Stderr, func(file string) error { return commands.CheckNotDataDir(d.local.Load().DataDir, file) })
 	plan, err := d.firstPlan(ctx, c, file)
@@ -312,6 +313,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	if err := d.detach(parent); err != nil {
 		return err
 	}
+	d.logOutput.SetPreface(func() {}) // this line says as much
 	d.log.Info("pen serves", "version", d.version, "file", d.file.line.Local.File)
 	serving()
 	return d.serve(ctx)

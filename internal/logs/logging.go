@@ -33,6 +33,8 @@ type Output struct {
 	sink   atomic.Pointer[sink]
 	direct sink      // to the writer, while who logs waits
 	queue  *logQueue // that run serves: the writer's, or syslog's
+
+	preface atomic.Pointer[func()] // nil: there is none, or it was said
 }
 
 // sink takes one message, which is one line without its end. The bytes are its
@@ -53,6 +55,10 @@ func NewOutput(w io.Writer, debug int) *Output {
 
 // SetLevel changes what is logged, from now on.
 func (l *Output) SetLevel(n int) { l.level.Set(levelOf(n)) }
+
+// SetPreface has say called before the next message, once. It may log. So a start that fails
+// with one line, or has nothing to say, says no more.
+func (l *Output) SetPreface(say func()) { l.preface.Store(&say) }
 
 // setSink sends what is logged from now on elsewhere.
 func (l *Output) setSink(s sink) { l.sink.Store(&s) }
@@ -108,6 +114,9 @@ func (h *lineHandler) Enabled(_ context.Context, level slog.Level) bool {
 }
 
 func (h *lineHandler) Handle(_ context.Context, r slog.Record) error {
+	if say := h.output.preface.Swap(nil); say != nil {
+		(*say)()
+	}
 	line := appendText(make([]byte, 0, 256), r.Message)
 	line = append(line, h.attrs...)
 	r.Attrs(func(a slog.Attr) bool {

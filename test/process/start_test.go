@@ -161,3 +161,13 @@ func TestBackgroundWithRelativePaths(t *testing.T) {
 		t.Errorf("pid file after the end: %v", err)
 	}
 }
+
+func TestFirstLineOfTheLogNamesVersionAndFile(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	file := rig.WriteFile(t, d.dir, "conf", "# without servers there is a warning\n")
+	d.start("-F", file, "{listen}")
+	first, rest, _ := strings.Cut(d.Stderr(), "\n")
+	contains(t, "the first line", first, "version=", "file="+file)
+	contains(t, "the rest", rest, "no servers")
+}
