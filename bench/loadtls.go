@@ -21,6 +21,7 @@ type secureLoad struct {
 	request []byte // as in load
 
 	ops, bytes, failures atomic.Uint64
+	standing             atomic.Int64 // connections of clients that stay, which have had an answer
 
 	mu      sync.Mutex // guards the rest
 	latency histogram
@@ -63,6 +64,9 @@ func (l *secureLoad) run(ctx context.Context) (outcome, error) {
 	for i := range l.job.Conns {
 		clients.Go(func() { l.client(ctx, i) })
 	}
+	if err := l.awaitAll(ctx); err != nil {
+		return outcome{}, err
+	}
 	if err := rest(ctx, l.job.Warm); err != nil {
 		return outcome{}, err
 	}
@@ -92,6 +96,16 @@ func (l *secureLoad) run(ctx context.Context) (outcome, error) {
 	done.First = l.first
 	done.P50, done.P99 = l.latency.quantile(0.5), l.latency.quantile(0.99)
 	return done, nil
+}
+
+// awaitAll waits until all clients that stay are connected: their handshakes are not the cost of a request.
+func (l *secureLoad) awaitAll(ctx context.Context) error {
+	for l.job.Mode == requestsTLS && l.standing.Load() < int64(l.job.Conns) && l.failures.Load() <= maxFailures {
+		if err := rest(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (l *secureLoad) now() outcome {
@@ -157,6 +171,13 @@ func (l *secureLoad) stay(ctx context.Context, i int) error {
 		return err
 	}
 	defer c.Close()
+	if err := l.ask(c); err != nil {
+		return err
+	}
+	l.standing.Add(1)
+	if err := l.awaitAll(ctx); err != nil {
+		return err
+	}
 	for ctx.Err() == nil {
 		begun := time.Now()
 		if err := l.ask(c); err != nil {
