@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,7 +39,7 @@ func (u *memberUpgrade) begin() bool {
 func (u *memberUpgrade) wait(why error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.reason = why.Error()
+	u.reason = strings.ReplaceAll(why.Error(), "\n", "; ") // it is one line of `cluster`
 }
 
 func (u *memberUpgrade) giveUp() {
@@ -103,19 +104,36 @@ func (d *daemon) runUpgrade(ctx context.Context, m *member) {
 	}
 	tick := time.NewTicker(upgradeRetry)
 	defer tick.Stop()
+	refused := false
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		err := d.tryRestart(ctx, m)
-		if err == nil {
+		var err error
+		if refused, err = d.retryRestart(ctx, m, refused); err == nil {
 			return
 		}
-		if why := d.UpgradeWaits(); why != err.Error() {
-			d.log.Info("upgrade waits", "why", err)
-		}
+		before := d.UpgradeWaits()
 		d.upgrade.wait(err)
+		if why := d.UpgradeWaits(); why != before {
+			d.log.Info("upgrade waits", "why", why)
+		}
 	}
+}
+
+// retryRestart is tryRestart after a wait, which may have lasted for days: program and file are checked
+// again when the node's turn has come. A node whose last check was refused asks for no permit until one
+// passes, since that would keep the others waiting.
+func (d *daemon) retryRestart(ctx context.Context, m *member, wasRefused bool) (refused bool, err error) {
+	if !wasRefused {
+		if err := m.node.RequestRestart(ctx); err != nil {
+			return false, err
+		}
+	}
+	if err := d.checkProgram(ctx); err != nil {
+		return true, err
+	}
+	return false, d.tryRestart(ctx, m) // with a fresh permit: a check can outlast one
 }

@@ -213,3 +213,28 @@ func TestUpgradeTogether(t *testing.T) {
 	t.Log("upgrades have waited: ", waits)
 	s.well(t)
 }
+
+// A file that was good when the upgrade was asked for has a mistake when the node's turn comes.
+func TestUpgradeThatWaitsChecksAgain(t *testing.T) {
+	rig.Long(t)
+	s := begin(t)
+	others := s.others(s.holder(t))
+	n, away := others[0], others[1]
+	says := func(want string) {
+		t.Helper()
+		if !rig.Eventually(time.Minute, func() bool { return strings.Contains(s.ask(t, n, "cluster"), want) }) {
+			t.Fatalf("want %q in\n%s", want, s.ask(t, n, "cluster"))
+		}
+	}
+	s.Pen(away).Signal(syscall.SIGTERM)
+	s.Pen(away).Wait(rig.Patience)
+	says("2 of 3 alive")
+	matches(t, "upgrade", s.ask(t, n, "upgrade"), "^upgrade waits")
+	rig.WriteFile(t, n.Dir, "pen.cfg", s.Config+"lissen 81\n")
+	must(t, s.Start(away))
+	says("lissen")
+	rig.WriteFile(t, n.Dir, "pen.cfg", s.Config)
+	if !rig.Eventually(time.Minute, func() bool { return strings.Count(s.Pen(n).Log(), "pen serves") == 2 }) {
+		t.Error("no restart with the mended file")
+	}
+}
