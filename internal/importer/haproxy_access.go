@@ -2,6 +2,7 @@ package importer
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"pen/internal/config"
@@ -37,11 +38,41 @@ func actionOf(s *statement) (action string, rest []word) {
 	return s.arg(i), s.words[i+1:]
 }
 
-// clientList are the entries of the access list that a section asks for; none: it asks for none.
-func (p *proxy) clientList() (entries [][]string, from config.Pos) {
+// stages are the sets of rules that a client passes one after the other. To be accepted ends only
+// the stage.
+var stages = []string{"tcp-request connection", "tcp-request session", "tcp-request content", "block", "http-request"}
+
+// clientList are the entries of the access list that sections ask for together; none: they ask for
+// none. Stages that only refuse come first, and one with exceptions can follow them.
+func clientList(sections ...*proxy) (entries [][]string, from config.Pos) {
+	var last [][]string
+	for _, p := range slices.Compact(sections) {
+		for _, stage := range stages {
+			rules := slices.DeleteFunc(slices.Clone(p.access), func(s *statement) bool { return !strings.HasPrefix(s.text(0), stage) })
+			more, understood := p.stageList(rules)
+			switch {
+			case len(more) == 0:
+				continue
+			case !slices.ContainsFunc(more, func(e []string) bool { return e[0] == "permit" }):
+				entries = append(entries, more...)
+			case last == nil:
+				last = more
+			default:
+				for _, s := range understood {
+					p.h.notes.add(missing, s.at, s.subject(2), "a service has one access list, which has the rules that count first: work these into it")
+				}
+			}
+			from = understood[0].at
+		}
+	}
+	return append(entries, last...), from
+}
+
+// stageList are the entries for the rules of one stage, and the rules that they stand for.
+func (p *proxy) stageList(all []*statement) (entries [][]string, understood []*statement) {
 	var rules []addressRule
-	var understood []*statement
-	for _, s := range p.access {
+	var exceptions []*statement // that are lost
+	for _, s := range all {
 		action, rest := actionOf(s)
 		for len(rest) > 1 && (rest[0].text == "deny_status" || rest[0].text == "status") {
 			rest = rest[2:]
@@ -49,7 +80,14 @@ func (p *proxy) clientList() (entries [][]string, from config.Pos) {
 		r := addressRule{permit: action == "accept" || action == "allow"}
 		if (r.permit || refuses[action]) && p.condition(&r, rest) {
 			rules, understood = append(rules, r), append(understood, s)
+			if !r.permit {
+				p.lostExceptions(exceptions)
+				exceptions = nil
+			}
 			continue
+		}
+		if r.permit {
+			exceptions = append(exceptions, s)
 		}
 		p.lostRule(s, action, rest)
 	}
@@ -60,10 +98,19 @@ func (p *proxy) clientList() (entries [][]string, from config.Pos) {
 			p.lostRule(s, action, rest)
 			continue
 		}
-		from = s.at
 		p.carryRule(s)
 	}
-	return entries, from
+	if !slices.ContainsFunc(rules, func(r addressRule) bool { return !r.permit }) {
+		return nil, nil
+	}
+	return entries, understood
+}
+
+// lostExceptions tells of rules that let some in whom a later rule refuses.
+func (p *proxy) lostExceptions(rules []*statement) {
+	for _, s := range rules {
+		p.h.notes.add(missing, s.at, s.subject(2), "the access list knows addresses alone, and refuses also those whom this let in: change the list")
+	}
 }
 
 var refuses = words("reject deny silent-drop tarpit")
@@ -103,6 +150,8 @@ func (p *proxy) lostRule(s *statement, action string, rest []word) {
 		text = "name the balancers in front of pen in an access list, and that list in proxy_in"
 	case !refuses[action]:
 		text = noChange
+	case strings.Contains(on, "src "):
+		text = "everybody gets through now: write the addresses as `acl` lines, and name that list in `client_acl`"
 	}
 	p.h.notes.add(missing, s.at, subject, text)
 }

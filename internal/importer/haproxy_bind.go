@@ -14,6 +14,7 @@ type listener struct {
 	listen string
 	port   int
 	tls    bool
+	v6only bool
 	lines  []line // settings that belong to it
 }
 
@@ -32,6 +33,7 @@ func (p *proxy) listeners() (all []listener) {
 		for address := range strings.SplitSeq(s.arg(1), ",") {
 			for _, l := range p.addresses(s, address) {
 				l.from, l.tls, l.lines = s, options.tls, options.lines
+				l.v6only = strings.HasPrefix(l.listen, ":::") && strings.Contains(s.text(2), "v6only")
 				all = append(all, l)
 			}
 			if len(all) > state.MaxServices { // of the rest none would be taken
@@ -39,7 +41,13 @@ func (p *proxy) listeners() (all []listener) {
 			}
 		}
 	}
-	return joinFamilies(all)
+	all = p.joinFamilies(all)
+	for _, l := range all {
+		if l.v6only {
+			p.h.notes.add(missing, l.from.at, "v6only", "::: takes clients of IPv4, too: name an IPv6 address in `listen`")
+		}
+	}
+	return all
 }
 
 // addresses reads one address, with as many ports as it has.
@@ -72,12 +80,16 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 }
 
 // joinFamilies makes one listener of those on all IPv4 and on all IPv6 addresses.
-func joinFamilies(all []listener) []listener {
+func (p *proxy) joinFamilies(all []listener) []listener {
 	for i := 0; i < len(all); i++ {
 		port, isAny := strings.CutPrefix(all[i].listen, "*:")
 		six := slices.IndexFunc(all, func(l listener) bool { return l.listen == ":::"+port })
 		if isAny && six >= 0 && all[six].tls == all[i].tls {
-			all[min(i, six)].listen = ":::" + port
+			first, second := &all[min(i, six)], &all[max(i, six)]
+			if !slices.EqualFunc(first.lines, second.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) }) {
+				p.h.notes.add(missing, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
+			}
+			first.listen, first.v6only = ":::"+port, false
 			all = slices.Delete(all, max(i, six), max(i, six)+1)
 		}
 	}
@@ -136,14 +148,11 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			verify = map[string]string{"required": "require", "optional": "request"}[value]
 		case "ciphers":
 			say("ssl_ciphers", value)
-		case "ssl-min-ver", "ssl-max-ver":
+		case "ssl-min-ver", "ssl-max-ver", "no-tlsv12", "force-tlsv13", "no-tlsv13", "force-tlsv12":
 			if versions := tlsVersions(option, value); versions != "" {
 				say("ssl_option", versions)
 			}
-		case "no-tlsv12", "force-tlsv13":
-			say("ssl_option", "no_tlsv1.2")
-		case "no-tlsv13", "force-tlsv12":
-			say("ssl_option", "no_tlsv1.3")
+		case "v6only": // see listeners
 		case "accept-proxy":
 			say("proxy_in", "0")
 			h.notes.add(needless, s.at, option, "as with haproxy, everybody is believed; better name the balancers in front in an access list, and that list in proxy_in")
@@ -194,9 +203,9 @@ var bindMissing = map[string]string{
 // spoken anyway.
 func tlsVersions(option, version string) string {
 	switch {
-	case option == "ssl-min-ver" && version == "TLSv1.3":
+	case option == "ssl-min-ver" && version == "TLSv1.3", option == "no-tlsv12", option == "force-tlsv13":
 		return "no_tlsv1.2"
-	case option == "ssl-max-ver" && version == "TLSv1.2":
+	case option == "ssl-max-ver" && version == "TLSv1.2", option == "no-tlsv13", option == "force-tlsv12":
 		return "no_tlsv1.3"
 	}
 	return ""

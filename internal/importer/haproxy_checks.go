@@ -33,6 +33,9 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 			h.notes.add(missing, o.at, "port", "all servers of a service are checked at one port, or each at its own")
 			c.port = 0
 		}
+		if o.checked && (o.interval != b.interval || o.rise != b.rise || o.fall != b.fall) {
+			h.notes.add(missing, o.at, "inter, rise, fall", checkedAlike)
+		}
 	}
 	for _, o := range checkOptions {
 		if from := back.get(o.option); from != nil {
@@ -64,6 +67,9 @@ func (h *haproxy) request(c *check, back *proxy, from *statement, b backendServe
 	case "http":
 		h.httpCheck(c, back, from, b)
 	case "tcp":
+		if h.connectRules(c, back) {
+			c.words = []string{"tls"}
+		}
 		for _, rule := range back.checkRules {
 			text := rule.text(1)
 			switch {
@@ -82,7 +88,43 @@ func (h *haproxy) request(c *check, back *proxy, from *statement, b backendServe
 	}
 }
 
-var hostHeader = regexp.MustCompile(`(?i)Host:\s*([^\s:]+)`)
+// connectRules takes the port from the rule `connect`, and reports whether that asks for TLS.
+func (h *haproxy) connectRules(c *check, back *proxy) (tls bool) {
+	connected := false
+	for _, rule := range back.checkRules {
+		if rule.arg(1) != "connect" {
+			continue
+		}
+		if connected {
+			h.notes.add(missing, rule.at, rule.subject(2), lostCheck)
+			continue
+		}
+		connected = true
+		for i := 2; i < len(rule.words); i++ {
+			port, err := strconv.Atoi(rule.arg(i + 1))
+			switch option := rule.arg(i); {
+			case option == "ssl":
+				tls = true
+			case option == "port" && err == nil:
+				c.port = port
+				i++
+			case option == "sni":
+				i++
+				c.host = rule.arg(i)
+			case option != "default" && option != "linger":
+				h.notes.add(missing, rule.at, rule.subject(2), lostCheck)
+			}
+		}
+	}
+	return tls
+}
+
+const plainRequest = "a check sends no body, and of your headers only Host: if the servers need more, `health exec` can ask a program of yours"
+
+var (
+	hostHeader  = regexp.MustCompile(`(?i)Host:\s*([^\s:]+)`)
+	otherHeader = regexp.MustCompile(`[A-Za-z]:`)
+)
 
 // httpCheck reads `option httpchk [METHOD] [URI] [VERSION]` and the http-check rules.
 func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendServer) {
@@ -96,12 +138,15 @@ func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendSer
 		if m := hostHeader.FindStringSubmatch(from.text(4)); m != nil {
 			c.host = m[1]
 		}
+		if otherHeader.MatchString(hostHeader.ReplaceAllString(from.text(4), "")) {
+			h.notes.add(missing, from.at, from.subject(2), plainRequest)
+		}
 	}
 	kind := "http"
-	if b.tls || b.checkTLS {
+	if h.connectRules(c, back) || b.tls || b.checkTLS {
 		kind = "https"
 	}
-	var expect []string
+	var status, body []string
 	for _, rule := range back.checkRules {
 		h.carry(rule.at)
 		switch rule.arg(1) {
@@ -115,15 +160,22 @@ func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendSer
 				case "hdr":
 					if strings.EqualFold(value, "host") {
 						c.host = rule.arg(i + 2)
+					} else {
+						h.notes.add(missing, rule.at, rule.subject(2), plainRequest)
 					}
+				case "body", "body-lf", "uri-lf":
+					h.notes.add(missing, rule.at, rule.subject(2), plainRequest)
 				}
 			}
 		case "expect":
-			words, ok := expectation(rule)
-			if !ok {
+			switch words, ok := expectation(rule); {
+			case ok && words[0] == "body" && body == nil:
+				body = words
+			case ok && words[0] != "body" && status == nil:
+				status = words
+			default:
 				h.notes.add(missing, rule.at, rule.subject(3), lostCheck)
 			}
-			expect = words
 		case "connect", "comment", "send-state":
 		default:
 			h.notes.add(missing, rule.at, rule.subject(2), lostCheck)
@@ -132,6 +184,7 @@ func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendSer
 	if c.host == "localhost" {
 		c.host = ""
 	}
+	expect := slices.Concat(status, body)
 	c.words = append([]string{kind, method, path}, expect...)
 	if method == "GET" {
 		c.words = append([]string{kind, path}, expect...)

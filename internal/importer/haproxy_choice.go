@@ -69,7 +69,7 @@ func inOrder(servers []backendServer) bool {
 			v.backup, v.prio = false, next
 			next++
 		}
-		servers[i].weight = noWeight
+		weigh([]*server{&servers[i].server}, false)
 	}
 	regular[0].prio = 1
 	return true

@@ -83,7 +83,7 @@ func (h *haproxy) tlsDefaults(lines []line) []line {
 		lines = append(lines, line{s.at, []string{"ssl_ciphers", s.arg(1)}})
 	}
 	if s := h.global.get("ssl-default-bind-options"); s != nil && !says("ssl_option") {
-		for i := 1; i+1 < len(s.words); i++ {
+		for i := 1; i < len(s.words); i++ {
 			if versions := tlsVersions(s.arg(i), s.arg(i+1)); versions != "" {
 				lines = append(lines, line{s.at, []string{"ssl_option", versions}})
 			}

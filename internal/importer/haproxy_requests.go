@@ -17,6 +17,9 @@ func (p *proxy) httpRequest(s *statement) {
 		p.note(missing, s.at, s.subject(2), noRates)
 	case strings.HasPrefix(action, "capture"), strings.HasPrefix(action, "set-log-level"):
 		p.note(needless, s.at, s.subject(2), noLog)
+	case action == "use-service" && s.arg(2) == "prometheus-exporter":
+		p.h.notes.add(missing, s.at, s.arg(2), "`metrics PORT` gives figures to Prometheus, under other names")
+		p.stats = true
 	case action == "return":
 		p.note(missing, s.at, s.subject(2), noAnswer)
 	default:

@@ -35,6 +35,8 @@ var serverTreatments = merged(
 	lost("pen knows no TLS towards servers: use plain connections in a network that you trust, or leave TLS to the servers, without `ssl` at `bind`",
 		"sni", "check-sni", "crt", "ca-file", "verifyhost", "alpn", "npn"),
 	lost("no program on the server tells pen how it is: take it out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
+	lost("servers get the protocol that clients speak: pen translates none", "proto"),
+	lost("a server is checked at its own address", "addr"),
 	lost(noCookie, "cookie"),
 	lost(noAnswer, "redir"),
 	lost("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
@@ -42,10 +44,10 @@ var serverTreatments = merged(
 	lost("connections stay when a server fails its checks, or is back: `penctl server NAME close` ends them", "on-marked-down", "on-marked-up"),
 	unneeded(byItself, "fastinter", "downinter", "init-addr", "resolve-prefer", "resolve-net", "resolve-opts",
 		"check-send-proxy", "no-check-send-proxy", "stick", "non-stick", "no-agent-check", "init-state"),
-	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "proto", "ws", "verify", "ciphers", "ciphersuites",
+	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "verify", "ciphers", "ciphersuites",
 		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
 		"ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt", "check-alpn", "check-proto", "crl-file", "log-proto", "guid", "interface", "pool-conn-name",
-		"hash-key", "log-bufsize", "curves", "sigalgs", "client-sigalgs", "proxy-v2-options", "usesrc"),
+		"hash-key", "log-bufsize", "curves", "sigalgs", "client-sigalgs", "proxy-v2-options"),
 )
 
 // backendServers are the servers of a section, with what its default-server lines say.
@@ -165,9 +167,7 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 		case "weight":
 			number(&b.weight)
 		case "maxconn":
-			if number(&b.max); b.max > 0 {
-				say(missing, "maxconn of servers", "clients do not wait while a server has room: they get the next one; when all are full they are closed, or wait with `queue N` and `queue_timeout SECONDS`")
-			}
+			number(&b.max)
 		case "backup":
 			b.backup = true
 		case "disabled":
@@ -203,6 +203,8 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			say(missing, option, serverTreatments["sni"].text)
 		case "source":
 			p.set["source"] = &statement{at: s.at, words: []word{{text: "source"}, {text: value}}}
+		case "usesrc":
+			p.set["source"] = &statement{at: s.at, words: []word{{text: "source"}, {}, {text: option}, {text: value}}}
 		case "slowstart":
 			at := s.at
 			at.Column = options[i].column

@@ -75,13 +75,14 @@ func (h *haproxy) backendOf(p *proxy) *proxy {
 			others = append(others, s.arg(1))
 		}
 	}
-	if len(p.servers) > 0 {
+	if len(p.servers) > 0 && name == "" {
 		return p
 	}
 	if name == "" && len(others) == 1 {
 		name = others[0]
+		p.note(missing, p.backends[0].at, p.backends[0].subject(2), "everybody gets these servers now, whatever the condition: `client_acl` keeps clients out")
 	}
-	if b := h.byName[name]; b != nil && len(b.servers) > 0 {
+	if b := h.byName[name]; b != nil && len(b.servers) > 0 && b.set["disabled"] == nil {
 		return b
 	}
 	return nil
@@ -103,15 +104,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) bool {
 		p.leaveOut(missing, noServer)
 		return false
 	}
-	entries, from := p.clientList()
-	if back != p {
-		more, at := back.clientList()
-		if len(entries) == 0 {
-			entries, from = more, at
-		} else if len(more) > 0 {
-			h.notes.add(missing, at, "", "a service has one access list, and has that of the frontend")
-		}
-	}
+	entries, from := clientList(p, back)
 	list := ""
 	if len(entries) > 0 {
 		list = listName(p.name)
@@ -124,6 +117,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) bool {
 		common.say(from, "client_acl", list)
 	}
 	h.settings(&common, p, back)
+	h.queue(&common, p, back, servers)
 	h.choice(&common, back, servers, to.clustered())
 	h.proxyHeaders(&common, servers)
 	h.checks(&common, back, servers)
@@ -220,6 +214,9 @@ func (h *haproxy) clientLog(to *setup, used map[*proxy]bool) {
 		if target == "stdout" || target == "stderr" || strings.HasPrefix(target, "fd@") {
 			to.head = append(to.head, line{s.at, []string{"foreground"}}, line{s.at, []string{"access_log", "stderr"}})
 			return
+		}
+		if host, _, _ := splitAddress(target); !strings.HasPrefix(host, "/") && !strings.HasPrefix(host, "127.") && host != "localhost" && host != "::1" {
+			h.notes.add(missing, s.at, s.subject(2), "pen writes to the syslog of this machine: let that forward the lines")
 		}
 		to.head = append(to.head, line{s.at, []string{"access_log", "syslog"}})
 		return

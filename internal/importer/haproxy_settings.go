@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -28,9 +29,12 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 	}
 	if from := back.get("source"); from != nil {
 		address, _, _ := splitAddress(from.arg(1))
-		if len(from.words) > 3 && from.arg(2) == "usesrc" {
+		switch foreign := from.arg(2) == "usesrc"; {
+		case foreign && strings.HasPrefix(from.arg(3), "client"):
 			s.say(from.at, "transparent")
-		} else if address != "0.0.0.0" && address != "" {
+		case foreign:
+			h.notes.add(missing, from.at, "usesrc", "servers see an address of this machine, see `source`, or with `transparent` the client's")
+		case address != "0.0.0.0" && address != "":
 			s.say(from.at, "source", address)
 		}
 	}
@@ -47,6 +51,33 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 			if one.http() {
 				h.notes.add(needless, one.set["mode"].at, "mode http", "requests of one connection go to one server")
 			}
+		}
+	}
+}
+
+// longestQueue stands for the queue of haproxy, which is bounded by maxconn alone.
+const longestQueue = 10000
+
+// queue lets clients wait while all servers are full.
+func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
+	i := slices.IndexFunc(servers, func(b backendServer) bool { return b.max > 0 })
+	if i < 0 {
+		return
+	}
+	places := longestQueue
+	if from := p.get("maxconn"); from != nil {
+		if n, _ := strconv.Atoi(from.arg(1)); n > 0 {
+			places = min(n, places)
+		}
+	}
+	s.say(servers[i].at, "queue", strconv.Itoa(places))
+	if p.http() && back.http() {
+		h.notes.add(missing, servers[i].at, "maxconn of servers", "`max` counts connections, also idle ones, where haproxy counts requests: raise it")
+	}
+	for _, name := range []string{"timeout queue", "timeout connect"} {
+		if seconds, from := h.duration(back, name); seconds > 0 {
+			s.say(from.at, "queue_timeout", strconv.Itoa(seconds))
+			return
 		}
 	}
 }

@@ -19,11 +19,11 @@ const (
 	noAnswer       = "pen answers no requests: let a web server do it"
 	noFilter       = "pen does not judge requests, so they get through now: let the servers refuse them"
 	noAuth         = "pen asks for no passwords, so everybody gets through now: let the servers ask"
-	noRates        = "pen does not limit rates: nftables can, with `limit rate` and `ct count`"
+	noRates        = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
 	noCookie       = "pen knows a client by its address, so clients behind one address share a server"
 	noErrorPages   = "clients for whom there is no server are closed; a server that you name with `emergency` can show a page"
 	noMail         = "pen sends no mail: raise alarms with `metrics` or `notify`"
-	noStats        = "`penctl servers` shows that, and `metrics` gives it to Prometheus"
+	noStats        = "`web PORT` and `penctl servers` show that, and `metrics` gives it to Prometheus"
 	byUnit         = "the service of systemd does that"
 	byItself       = "pen does that by itself"
 	notNeeded      = "pen has no need of it"
@@ -66,7 +66,7 @@ func settingName(s *statement) string {
 // words counts.
 var proxyWords = merged(
 	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "log", "cookie", "disabled", "hash-type",
-		"timeout connect", "timeout client", "timeout server", "timeout tunnel", "timeout check",
+		"timeout connect", "timeout client", "timeout server", "timeout tunnel", "timeout check", "timeout queue",
 		"stick on", "stick match", "stick store-request",
 		"option forwardfor", "option httpchk", "option allbackups",
 		"option tcpka", "option srvtcpka", "option httplog", "option tcplog", "option httpslog",
@@ -106,7 +106,7 @@ var proxyWords = merged(
 		"compression", "filter", "http-send-name-header", "unique-id-header", "unique-id-format", "option originalto"),
 	lost(noFilter, "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit", "rspdeny", "rspideny"),
 	lost(noRates, "rate-limit"),
-	lost(noAnswer, "monitor-uri", "monitor", "monitor-net"),
+	lost("the port of `web` has /healthz and /readyz", "monitor-uri", "monitor", "monitor-net"),
 	lost(noErrorPages, "errorloc", "errorloc302", "errorloc303", "errorfiles", "http-error"),
 	lost(noCookie, "appsession", "persist", "stick store-response", "stick"),
 	lost(noMail, "email-alert"),
@@ -123,7 +123,7 @@ var proxyWords = merged(
 		"option h1-case-adjust-bogus-server", "option disable-h2-upgrade", "option http-restrict-req-hdr-names", "option idle-close-on-response",
 		"option checkcache", "option http-drop-request-trailers", "option http-drop-response-trailers",
 		"http-reuse", "timeout http-request", "timeout http-keep-alive", "max-keep-alive-queue", "retry-on", "option httpslog"),
-	unneeded(notNeeded, "timeout queue", "timeout client-fin", "timeout server-fin", "timeout client-hs", "timeout tarpit", "description", "id", "fullconn", "bind-process", "guid", "option abortonclose", "option nolinger", "option independent-streams",
+	unneeded(notNeeded, "timeout client-fin", "timeout server-fin", "timeout client-hs", "timeout tarpit", "description", "id", "fullconn", "bind-process", "guid", "option abortonclose", "option nolinger", "option independent-streams",
 		"max-session-srv-conns", "clitcpka-cnt", "clitcpka-idle", "clitcpka-intvl", "srvtcpka-cnt", "srvtcpka-idle", "srvtcpka-intvl",
 		"load-server-state-from-file", "server-state-file-name", "external-check", "hash-balance-factor", "hash-preserve-affinity"),
 )

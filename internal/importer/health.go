@@ -23,6 +23,8 @@ type check struct {
 // lostCheck is for checks without an equal.
 const lostCheck = "there is no such check, so a server that it kept out gets clients now: `health exec` can ask a program of yours"
 
+const checkedAlike = "all servers of a service are checked alike: as the first one"
+
 // say adds the lines of `health` to a service.
 func (c *check) say(s *service) {
 	if len(c.words) == 0 {

@@ -1,6 +1,8 @@
 package importer
 
 import (
+	"strings"
+
 	"pen/internal/config"
 )
 
@@ -70,6 +72,8 @@ func (k *keepalived) section(b *block) {
 			}
 			k.say(t.severity, s, s.subject(1), t.text)
 		}
+	case "global_defs":
+		k.globalDefs(b)
 	case "virtual_server_group":
 		k.carry(b.at)
 	default:
@@ -81,6 +85,21 @@ func (k *keepalived) section(b *block) {
 	}
 }
 
+// globalDefs are no loss, but for those by which somebody is told of a failure.
+func (k *keepalived) globalDefs(b *block) {
+	k.notes.add(needless, b.at, b.arg(0), notNeeded)
+	for _, s := range b.inner {
+		switch name := s.arg(0); {
+		case name == "notification_email":
+			k.say(missing, s, name, noMail)
+		case strings.Contains(name, "notify_fifo"), strings.HasSuffix(name, "_script"), name == "enable_traps", strings.HasPrefix(name, "enable_snmp"):
+			k.say(missing, s, s.subject(1), "`metrics` and `notify` tell of changes")
+		default:
+			k.say(needless, s, "", notNeeded)
+		}
+	}
+}
+
 const (
 	unknownKeepalived = "not known here: look up in the manual of keepalived what it does, and whether it is needed"
 	oneNode           = "all addresses are on one node, and move together"
@@ -89,7 +108,6 @@ const (
 )
 
 var keepalivedSections = merged(
-	unneeded("pen has its own ways: `metrics` and `notify` tell of changes", "global_defs"),
 	unneeded(notNeeded, "net_namespace", "net_namespace_ipvs", "namespace_with_ipsets", "instance", "use_pid_dir", "linkbeat_use_polling", "linkbeat_interfaces", "process_names",
 		"SSL", "garp_group", "vrrp_version", "child_wait_time", "config_save_dir", "local_address_group"),
 	lost("a process of somebody else does not move the address: let a program run `penctl cluster drain`", "vrrp_track_process", "vrrp_track_file", "track_file", "bfd_instance"),

@@ -29,7 +29,7 @@ func (k *keepalived) checks(s *service, b *block) {
 			if !isCheck(c) {
 				continue
 			}
-			one, ok := k.check(c)
+			one, ok := k.check(c, b, w)
 			if strconv.Itoa(one.port) == w.arg(2) { // the server's own
 				one.port = 0
 			}
@@ -39,10 +39,10 @@ func (k *keepalived) checks(s *service, b *block) {
 			case first == nil:
 				first = &one
 				k.rest(c)
-			case slices.Equal(first.words, one.words) && first.port == one.port:
+			case slices.Equal(first.words, one.words) && first.port == one.port && first.host == one.host:
 				k.rest(c)
 			default:
-				k.say(missing, c, c.arg(0), "all servers of a service are checked alike: as the first one")
+				k.say(missing, c, c.arg(0), checkedAlike)
 			}
 		}
 	}
@@ -62,8 +62,11 @@ func (k *keepalived) rest(b *block) {
 	}
 }
 
-// check reads one.
-func (k *keepalived) check(b *block) (c check, ok bool) {
+// inheritedByChecks are the words of a check that may stand in the blocks around it.
+var inheritedByChecks = words("virtualhost connect_timeout retry")
+
+// check reads one, with what the blocks around it say, outermost first.
+func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
 	c.at = b.at
 	switch b.arg(0) {
 	case "TCP_CHECK":
@@ -79,13 +82,28 @@ func (k *keepalived) check(b *block) (c check, ok bool) {
 	default:
 		return c, false
 	}
+	for _, outer := range around {
+		for _, w := range outer.inner {
+			if inheritedByChecks[w.arg(0)] && outer != b {
+				k.checkWords(&c, []*block{w})
+				k.carry(w.at)
+			}
+		}
+	}
 	k.checkWords(&c, b.inner)
 	return c, true
 }
 
+// wordsOfOneCheck say to which kind of check they belong.
+var wordsOfOneCheck = map[string]string{"path": "http", "status_code": "http", "name": "dns"}
+
 func (k *keepalived) checkWords(c *check, words []*block) {
 	asked := false
 	for _, w := range words {
+		if !strings.HasPrefix(c.words[0], wordsOfOneCheck[w.arg(0)]) {
+			k.say(missing, w, w.subject(1), unknownKeepalived)
+			continue
+		}
 		switch w.arg(0) {
 		case "url", "host":
 			if asked {
@@ -108,6 +126,16 @@ func (k *keepalived) checkWords(c *check, words []*block) {
 			c.port, _ = strconv.Atoi(w.arg(1))
 		case "connect_timeout":
 			c.timeout = k.seconds(w)
+		case "retry", "nb_get_retry":
+			if n, err := strconv.ParseUint(w.arg(1), 10, 16); err != nil {
+				k.notes.mistake(w.pos(1), "%s %q is no number", w.arg(0), w.arg(1))
+			} else {
+				c.fall = min(int(n)+1, 1000)
+			}
+		case "delay_before_retry", "warmup", "alpha", "http_protocol", "enable_sni", "helo_name", "fast_recovery", "log_all_failures":
+			k.say(needless, w, w.arg(0), byItself)
+		default:
+			k.say(missing, w, w.subject(1), "the check goes without that: `health exec` can ask a program of yours")
 		}
 	}
 }

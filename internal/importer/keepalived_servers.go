@@ -9,13 +9,13 @@ import (
 
 // virtualWords are the words of a virtual_server that need no code.
 var virtualWords = merged(
-	unneeded(byItself, "delay_before_retry", "retry", "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "retry_on_failure", "lvs_method", "smtp_alert_off",
-		"no_smtp_alert", "connect_timeout", "snet_timeout"),
+	unneeded(byItself, "delay_before_retry", "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "retry_on_failure", "lvs_method", "smtp_alert_off",
+		"no_smtp_alert", "snet_timeout"),
 	lost(noMail, "smtp_alert"),
 	lost("a service goes on as long as one server is there", "quorum", "quorum_up", "quorum_down"),
 	lost("clients are known by their whole address", "persistence_granularity", "persistence_engine"),
 	lost("pen changes no packets on their way", "flag-1", "flag-2", "flag-3", "sh-port", "sh-fallback", "mh-port", "mh-fallback"),
-	unneeded(notNeeded, "ops", "ip_family", "inhibit_on_failure", "virtualhost", "hashed", "nat_mask"),
+	unneeded(notNeeded, "ops", "ip_family", "inhibit_on_failure", "hashed", "nat_mask"),
 )
 
 // virtualServer takes a service of the kernel's balancer (LVS) over.
@@ -90,7 +90,7 @@ func (k *keepalived) virtualSettings(b *block, s *service) (direct bool) {
 			k.realServer(s, w)
 		default:
 			t, ok := virtualWords[w.arg(0)]
-			if isCheck(w) {
+			if isCheck(w) || inheritedByChecks[w.arg(0)] {
 				continue // each server has those that count for it
 			}
 			if !ok {
@@ -129,6 +129,8 @@ func (k *keepalived) protocol(s *service, w *block) {
 	k.carry(w.at)
 }
 
+var schedulers = words("rr wrr lc wlc sed nq sh mh")
+
 // method says which server a client gets.
 func (k *keepalived) method(s *service, method, persistent *block, direct bool) {
 	if persistent != nil {
@@ -152,8 +154,11 @@ func (k *keepalived) method(s *service, method, persistent *block, direct bool) 
 	}
 	if persistent != nil {
 		s.say(persistent.at, "tracking", cmp.Or(persistent.arg(1), "360"))
-	} else if name != "sh" {
+	} else if name != "sh" && name != "mh" {
 		s.say(method.at, "roundrobin")
+	}
+	if name != "" && !schedulers[name] {
+		k.notes.add(missing, method.at, method.subject(2), "clients are spread over all servers now: `prio` uses them one after the other")
 	}
 	switch name {
 	case "lc", "wlc", "sed", "nq", "fo", "ovf", "":
@@ -201,7 +206,7 @@ func (k *keepalived) realServer(s *service, b *block) {
 		case "notify_up", "notify_down":
 			k.say(missing, w, w.subject(1), "`notify_servers` names one program for all servers, run as FILE SERVICE N up|down REASON")
 		default:
-			if isCheck(w) {
+			if isCheck(w) || inheritedByChecks[w.arg(0)] {
 				continue
 			}
 			t, ok := virtualWords[w.arg(0)]

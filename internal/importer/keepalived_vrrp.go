@@ -2,6 +2,7 @@ package importer
 
 import (
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,6 +138,9 @@ func (k *keepalived) address(i *instance, s *block) {
 	}
 }
 
+// ownCheck matches a script that looks whether the balancer of this machine works.
+var ownCheck = regexp.MustCompile(`haproxy|nginx|127\.0\.0\.1|localhost|(^|[^a-z])pen(ctl)?([^a-z]|$)`)
+
 // script says what becomes of a check whose failure moves the address.
 func (k *keepalived) script(b *block) {
 	text := ""
@@ -145,8 +149,7 @@ func (k *keepalived) script(b *block) {
 			text = strings.ToLower(s.text(1))
 		}
 	}
-	own := slices.ContainsFunc([]string{"haproxy", "pen", "127.0.0.1", "localhost", "nginx"}, func(w string) bool { return strings.Contains(text, w) })
-	if own || len(b.inner) == 0 {
+	if ownCheck.MatchString(text) || len(b.inner) == 0 {
 		k.say(needless, b, "vrrp_script", "pen gives the address away when it fails, or reaches no server or no client")
 		return
 	}

@@ -62,6 +62,7 @@ type server struct {
 	weight     int // or noWeight
 	prio       int
 	maintained bool // gets no clients until somebody says so
+	drained    bool // gets only those that it knows
 }
 
 func (s *setup) clustered() bool { return len(s.vips) > 0 }
@@ -122,6 +123,7 @@ func (s *server) words(number int) []string {
 	pair(s.prio > 0, "prio", s.prio)
 	pair(s.name != "", "name", s.name)
 	pair(s.maintained, "state", "maint")
+	pair(s.drained && !s.maintained, "state", "drain")
 	return words
 }
 
@@ -152,7 +154,7 @@ func (s *setup) withoutItself(notes *Notes) {
 		return o
 	}
 	for _, o := range s.services {
-		o.servers = slices.DeleteFunc(o.servers, func(v server) bool {
+		o.servers = slices.DeleteFunc(slices.Clone(o.servers), func(v server) bool { // the services of a group share theirs
 			itself := at(&v)
 			if itself != nil {
 				notes.add(missing, v.at, "server", fmt.Sprintf("line %d listens there, and pen does not connect to itself: let the service of that line listen where the clients come", itself.at.Line))

@@ -16,7 +16,7 @@ func weigh(servers []*server, on bool) {
 	for _, v := range servers {
 		switch {
 		case !on:
-			v.weight = noWeight
+			v.drained, v.weight = v.weight == 0, noWeight
 		case v.weight == noWeight:
 			v.weight = 1
 		}
