@@ -15,7 +15,7 @@ import (
 	"pen/test/rig"
 )
 
-// TestAnsible runs the playbook for three nodes of a lab, then once more, which changes nothing.
+// TestAnsible runs the playbook for three nodes of a lab, then for two of them, which changes nothing.
 func TestAnsible(t *testing.T) {
 	rig.Long(t)
 	for _, program := range []string{"ansible-playbook", "setpriv"} {
@@ -33,9 +33,10 @@ func TestAnsible(t *testing.T) {
 	must(t, os.Mkdir(inventory, 0o755))
 	rig.WriteFile(t, inventory, "1.yml", string(file(t, "ansible/inventory.yml")))
 	rig.WriteFile(t, inventory, "2", hosts.String())
-	play := func() string {
+	play := func(more ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "ansible-playbook", "-i", inventory, "-e", "ansible_connection=local pen_become=false", filepath.Join(files, "ansible/site.yml"))
+		cmd.Args = append(cmd.Args, more...)
 		cmd.Env = append(os.Environ(), "HOME="+s.Dir, "LC_ALL=C.UTF-8", "PATH="+s.bin+":"+os.Getenv("PATH"))
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -45,7 +46,7 @@ func TestAnsible(t *testing.T) {
 	}
 	play()
 	s.answers(address, "web")
-	if out := play(); strings.Count(out, "changed=0") != len(s.nodes) {
+	if out := play("--limit", "!"+s.nodes[0].Name); strings.Count(out, "changed=0") != len(s.nodes)-1 {
 		t.Errorf("the second time something changes:\n%s", out)
 	}
 }

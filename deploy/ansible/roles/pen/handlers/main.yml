@@ -1,8 +1,12 @@
-# One node after the other: the address moves, and clients are served.
+# One node after the other: the address moves, and clients are served. systemctl returns before the
+# node is back in the cluster. If it does not get there, the others may need the new key first.
 - name: Restart
-  ansible.builtin.systemd:
-    name: pen
-    state: restarted
+  ansible.builtin.shell: |
+    systemctl restart pen || exit
+    for second in $(seq 30); do
+      sleep 1
+      if penctl /run/pen/ctl cluster json | grep -q '"quorum": true'; then break; fi
+    done
   throttle: 1
   when: not pen_started.changed
 

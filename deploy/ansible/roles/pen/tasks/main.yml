@@ -19,7 +19,18 @@
 - name: Look who has the key
   ansible.builtin.stat:
     path: /etc/pen/cluster.key
-  register: pen_key_file
+    get_checksum: false
+  register: pen_key_files
+  loop: "{{ pen_nodes }}"
+  delegate_to: "{{ item }}"
+  run_once: true
+  ignore_unreachable: true
+
+- name: Make no second key
+  ansible.builtin.fail:
+    msg: No node that answers has a key, and one that does not answer may have it.
+  when: not pen_key_nodes and pen_key_files.results | selectattr('stat', 'undefined') | list
+  run_once: true
 
 # A node that is new gets the key of the others. If there is none the first one makes it, with the
 # owner and mode that the service needs.
@@ -64,7 +75,11 @@
     enabled: true
   register: pen_started
 
-- name: Wait until all nodes are there
+# A node that runs with another key or other peers has no quorum before that.
+- name: Take key and file over
+  ansible.builtin.meta: flush_handlers
+
+- name: Wait for a quorum
   ansible.builtin.command: penctl /run/pen/ctl cluster json
   register: pen_state
   until: pen_state.rc == 0 and (pen_state.stdout | from_json).quorum
