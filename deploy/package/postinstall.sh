@@ -39,7 +39,7 @@ byhand() {
 	[ -n "$found" ] || return 1
 	say "there is an installation by hand, which goes on and comes before this one:$found" \
 		"to move over to the package, with the same settings and state:"
-	printf '\n  /usr/bin/pen --check -F %s && rm%s && systemctl daemon-reload && systemctl try-restart pen\n\n' $conf "$found" >&2
+	printf '\n  /usr/bin/pen --check -F %s && rm%s && hash -r && systemctl daemon-reload && systemctl try-restart pen\n\n' $conf "$found" >&2
 }
 
 # forbidden asks the administrator's policy, as invoke-rc.d does.
@@ -49,21 +49,27 @@ forbidden() {
 	[ $? = 101 ]
 }
 
+# bounded keeps a program that hangs from holding the lock of the package manager.
+bounded() { timeout --verbose --signal KILL --foreground 60 "$@"; }
+
 # upgrade changes the program of the service that runs. It never stops a node that is needed.
 upgrade() {
 	if forbidden; then
 		say "policy-rc.d forbids to restart services: the old program runs on"
-	elif ! answer=$(/usr/bin/pen --version 2>&1); then
+	elif ! answer=$(bounded /usr/bin/pen --version 2>&1); then
 		say "the old program runs on: the new one does not start on this machine: $answer" \
 			"install the package again, or the one before"
-	elif ! report=$(/usr/bin/pen --check -F $conf 2>&1); then
+	elif ! report=$(bounded /usr/bin/pen --check -F $conf 2>&1); then
 		say "the old program runs on: the new one finds errors in $conf:" "$report" \
 			"when they are mended: penctl $socket upgrade"
 	elif answer=$(/usr/bin/penctl $socket upgrade 2>&1); then
 		[ -z "$answer" ] || say "$answer"
+	elif [ $? != 1 ]; then # no refusal, so nothing is known of this node
+		say "no answer to the upgrade, and nothing is restarted: $answer" \
+			"say upgrade on its control port, or when it can be spared: systemctl restart pen"
 	elif /usr/bin/penctl $socket help 2>/dev/null | grep -qw upgrade; then
 		say "the old program runs on: $answer"
-	elif /usr/bin/penctl $socket cluster >/dev/null 2>&1; then
+	elif /usr/bin/penctl $socket cluster >/dev/null 2>&1 || [ $? != 1 ]; then
 		say "the old program runs on, for the other nodes may be restarting as well. When they are ready:" \
 			"systemctl restart pen"
 	else

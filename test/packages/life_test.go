@@ -53,6 +53,7 @@ func TestLife(t *testing.T) {
 	m.types("rm /usr/sbin/policy-rc.d")
 	m.types("cd /usr/bin; mv pen whole; printf '#!/bin/sh\necho damaged; exit 3\n' >pen; chmod +x pen; /var/lib/dpkg/info/pen.postinst configure 1; mv whole pen",
 		"does not start on this machine: damaged", "!errors in")
+	m.types("mv /run/pen/ctl /run/pen/other; /var/lib/dpkg/info/pen.postinst configure 1; mv /run/pen/other /run/pen/ctl", "nothing is restarted")
 	m.types(pid, third)
 
 	m.types("kill $(cat /run/clients)")
@@ -116,7 +117,7 @@ func TestFromAnInstallationByHand(t *testing.T) {
 	m.types(install)
 	_, line, _ := strings.Cut(out, "\n\n  ")
 	line, _, _ = strings.Cut(line, "\n")
-	m.types(line)
+	m.types("penctl --version && " + line + " && penctl --version")
 	m.types("systemctl show -P ExecStart pen; /mnt/self ask 127.0.0.2:80; ls /usr/local/bin", "path=/usr/bin/pen ", "!penctl")
 	m.types("systemctl is-enabled pen", "enabled")
 
