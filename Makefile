@@ -13,6 +13,7 @@ build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
 
 install: ## programs, manual pages, completions and the systemd unit below PREFIX (/usr/local)
+	[ -x bin/pen ] || $(MAKE) build
 	deploy/install.sh install
 
 uninstall: ## takes them away again

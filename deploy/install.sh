@@ -21,8 +21,8 @@ esac
 
 for program in pen penctl penlog penlogd mergelogs; do put 755 "$BIN/$program" "bin/$program"; done
 for page in docs/man/*.[15]; do put 644 "$page" "share/man/man${page##*.}/${page##*/}"; done
-for page in README.md CHANGELOG.md LICENSE docs/*.md; do put 644 "$page" "share/doc/pen/$page"; done
-for file in deploy/examples/*.conf deploy/single.conf; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
+for page in README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png; do put 644 "$page" "share/doc/pen/$page"; done
+for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
 
 complete() { # SHELL PATH...
 	"$PEN" --completion "$1" >"$made/completion"
@@ -39,7 +39,7 @@ put 644 "$made/unit" lib/systemd/system/pen.service
 put 644 deploy/sysusers.conf lib/sysusers.d/pen.conf
 
 if [ "$1" = uninstall ]; then
-	for dir in examples docs .; do rmdir "$DESTDIR$PREFIX/share/doc/pen/$dir" 2>/dev/null || true; done
+	for dir in examples docs ''; do rmdir "$DESTDIR$PREFIX/share/doc/pen/$dir" 2>/dev/null || true; done
 elif [ -z "$DESTDIR" ] && [ -e /etc/systemd/system/pen.service ]; then
 	echo "systemd goes on with /etc/systemd/system/pen.service. To use the new unit:" >&2
 	echo "  rm /etc/systemd/system/pen.service && systemctl daemon-reload" >&2

@@ -13,29 +13,13 @@ SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 MAINTAINER=${MAINTAINER:-$(git log -1 --format='%cn <%ce>')}
 export SOURCE_DATE_EPOCH MAINTAINER
 
-# What comes between two releases sorts between them: 1.2.0 < 1.2.0+5.g0a1b2c3 < 1.2.1.
-# The classic pen ended with 0.34.1, so what comes before any release of ours is 0.35~DATE.
-made=$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d.%H%M%S)
-plain=${VERSION#v}
-case $plain in
-[0-9]*.[0-9]*-[0-9]*-g*)
-	count=${plain#*-} release=${plain%%-*}
-	PACKAGE_VERSION=$release+$(echo "$count" | tr - .)
-	APK_VERSION=${release}_p${count%%-*} ;;
-[0-9]*.[0-9]*-*) # a candidate: 1.2.0-rc1
-	PACKAGE_VERSION=$(echo "$plain" | sed 's/-/~/; s/-/./g')
-	APK_VERSION=$(echo "$plain" | sed 's/-\([a-z]*[0-9]*\).*/_\1/') ;;
-[0-9]*.[0-9]*) PACKAGE_VERSION=$plain APK_VERSION=$plain ;;
-unknown) echo "packages need a version: make packages VERSION=1.2.0" >&2; exit 1 ;;
-*)
-	PACKAGE_VERSION=0.35~$made.$(echo "$plain" | tr - .)
-	APK_VERSION=0.35_pre${made%.*}_p${made#*.} ;;
-esac
+versions=$(deploy/package/version.sh "$VERSION" "$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d.%H%M%S)")
+PACKAGE_VERSION=${versions% *} APK_VERSION=${versions#* }
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 out=${OUT:-bin/packages}
-rm -rf "$out"
+rm -f "$out"/pen_*.deb "$out"/pen-[0-9]*.rpm "$out"/pen_*.apk # so that pen_* names one version
 mkdir -p "$out"
 here=$(go env GOHOSTARCH)
 

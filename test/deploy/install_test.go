@@ -35,7 +35,7 @@ func TestInstallFromAClone(t *testing.T) {
 		return string(out)
 	}
 	run(dir, "git", "-c", "safe.directory=*", "clone", "-q", "--depth", "1", "file://"+root, clone)
-	run(clone, "make", "-s", "build", "install", "PREFIX="+prefix)
+	run(clone, "make", "-s", "install", "PREFIX="+prefix)
 	if err := os.Rename(clone, clone+".gone"); err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestInstallFromAClone(t *testing.T) {
 
 	run(clone+".gone", "make", "-s", "uninstall", "PREFIX="+prefix)
 	_ = filepath.WalkDir(prefix, func(path string, d fs.DirEntry, _ error) error {
-		if !d.IsDir() {
+		if !d.IsDir() || d.Name() == "pen" {
 			t.Errorf("left after uninstall: %s", path)
 		}
 		return nil

@@ -87,7 +87,7 @@ func TestContents(t *testing.T) {
 		"usr/bin/pen", "usr/bin/penctl", "usr/bin/penlog", "usr/bin/penlogd", "usr/bin/mergelogs",
 		"usr/lib/systemd/system/pen.service", "usr/lib/sysusers.d/pen.conf", "etc/logrotate.d/pen",
 		"usr/share/man/man1/pen.1.gz", "usr/share/man/man5/pen.conf.5.gz", "usr/share/doc/pen/copyright",
-		"usr/share/doc/pen/examples/three.conf", "usr/share/bash-completion/completions/penctl",
+		"usr/share/doc/pen/examples/three.conf", "usr/share/doc/pen/examples/alerts.yml", "usr/share/bash-completion/completions/penctl",
 	} {
 		for name, list := range lists {
 			if !strings.Contains(list, file+"\n") {
@@ -114,7 +114,11 @@ func TestContents(t *testing.T) {
 func TestSameBytes(t *testing.T) {
 	dir := packages(t)
 	again := t.TempDir()
+	other := rig.WriteFile(t, again, "other.deb", "")
 	must(t, pack(again, "v1.0.0", "deb rpm apk"))
+	if _, err := os.Stat(other); err != nil {
+		t.Errorf("what was in the directory is gone: %v", err)
+	}
 	files, err := filepath.Glob(filepath.Join(dir, "old/*"))
 	must(t, err)
 	if len(files) != 3 {
@@ -128,5 +132,29 @@ func TestSameBytes(t *testing.T) {
 		if !bytes.Equal(a, b) {
 			t.Errorf("%s differs when it is made again", filepath.Base(file))
 		}
+	}
+}
+
+// A later commit is an upgrade to the package manager.
+func TestVersionsSortAsCommits(t *testing.T) {
+	need(t, "dpkg")
+	before := "0.34.1-2"
+	for _, c := range []struct{ described, apk string }{
+		{"0a1b2c3", "0.35_pre20260102_p030405"},
+		{"v1.2.0-rc1", "1.2.0_rc1"},
+		{"v1.2.0-rc1-5-g0a1b2c3", "1.2.0_rc1_p5"},
+		{"v1.2.0-rc.2", "1.2.0_rc2"},
+		{"v1.2.0", "1.2.0"},
+		{"v1.2.0-dirty", "1.2.0_p0"},
+		{"v1.2.0-5-g0a1b2c3", "1.2.0_p5"},
+		{"v1.2.0-12-g0a1b2c3-dirty", "1.2.0_p12"},
+		{"1.2.1", "1.2.1"},
+	} {
+		deb, apk, _ := strings.Cut(strings.TrimSpace(run(t, "../../deploy/package/version.sh", c.described, "20260102.030405")), " ")
+		if apk != c.apk {
+			t.Errorf("%s for apk: got %s, want %s", c.described, apk, c.apk)
+		}
+		run(t, "dpkg", "--compare-versions", before, "lt", deb)
+		before = deb
 	}
 }
