@@ -15,3 +15,8 @@
   throttle: 1
   when: not pen_started.changed
   changed_when: true
+  # A node that has just restarted refuses until it has caught up.
+  register: pen_reloaded
+  until: pen_reloaded.rc == 0
+  retries: 10
+  delay: 1

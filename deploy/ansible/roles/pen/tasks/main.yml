@@ -23,7 +23,6 @@
   register: pen_key_files
   loop: "{{ pen_nodes }}"
   delegate_to: "{{ item }}"
-  run_once: true
   ignore_unreachable: true
 
 - name: Make no second key
