@@ -13,15 +13,16 @@ type haproxy struct {
 	env        environment
 	conditions conditions
 
-	defaults map[string]*proxy // by name
-	base     *proxy            // the defaults that count now
-	global   *proxy            // what stands in `global`
-	now      *proxy            // the section that is read; nil: one whose lines are ignored
-	ignored  string            // that one
-	proxies  []*proxy
-	byName   map[string]*proxy // those that have servers to give: backend and listen
-	peers    []config.Pos
-	nodes    []string // addresses in a section `peers`
+	defaults  map[string]*proxy // by name
+	base      *proxy            // the defaults that count now
+	global    *proxy            // what stands in `global`
+	now       *proxy            // the section that is read; nil: one whose lines are ignored
+	ignored   string            // that one
+	proxies   []*proxy
+	byName    map[string]*proxy // those that have servers to give: backend and listen
+	listNames map[string]bool   // of the access lists in the new file
+	peers     []config.Pos
+	nodes     []string // addresses in a section `peers`
 
 	lines   []config.Pos        // that say something
 	carried map[config.Pos]bool // lines that are in the new file
@@ -30,7 +31,7 @@ type haproxy struct {
 func newHaproxy(n *Notes, lookup func(string) (string, bool)) *haproxy {
 	h := &haproxy{
 		notes: n, env: environment{set: map[string]string{}, lookup: lookup},
-		defaults: map[string]*proxy{}, byName: map[string]*proxy{}, carried: map[config.Pos]bool{},
+		defaults: map[string]*proxy{}, byName: map[string]*proxy{}, listNames: map[string]bool{}, carried: map[config.Pos]bool{},
 	}
 	h.base = &proxy{h: h, set: map[string]*statement{}}
 	h.global = &proxy{h: h, kind: "global", set: map[string]*statement{}}

@@ -160,9 +160,15 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			say("backlog", value)
 		case "maxconn":
 			say("conn_max", value)
-		case "alpn", "npn", "proto":
-			if strings.Contains(value, "h2") || strings.Contains(value, "h3") {
-				h.notes.add(missing, s.at, option+" "+value, "clients speak HTTP/1.1 with pen, which all browsers do; for gRPC let the servers end TLS")
+		case "alpn":
+			say("ssl_alpn", value)
+		case "no-alpn":
+			if p.http() {
+				say("ssl_alpn", "http/1.1")
+			}
+		case "npn", "proto":
+			if strings.Contains(value, "h2") {
+				h.notes.add(missing, s.at, option+" "+value, "clients choose HTTP/2 in the handshake of TLS: see `ssl_alpn`")
 			}
 		case "crl-file", "crt-ignore-err", "ca-ignore-err", "generate-certificates", "ca-sign-file", "strict-sni", "accept-netscaler-cip", "namespace", "interface",
 			"mode", "user", "group", "uid", "gid":

@@ -8,7 +8,7 @@ import (
 
 // globalWords are the words of the section global.
 var globalWords = merged(
-	kept("log", "ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "hard-stop-after"),
+	kept("log", "ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after"),
 	unneeded("`conn_max` limits the connections of a service; without it the limit follows from the memory and open files of the node",
 		"maxconn", "ulimit-n", "maxsslconn", "fd-hard-limit", "maxpipes"),
 	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "chroot", "pidfile", "master-worker", "mworker-max-reloads", "setcap", "unix-bind", "wait-on-reload", "grace"),
@@ -17,7 +17,7 @@ var globalWords = merged(
 		"nogetaddrinfo", "spread-checks", "max-spread-checks", "busy-polling", "numa-cpu-mapping", "no-memory-trimming", "tune", "profiling.tasks", "profiling.memory",
 		"server-state-base", "server-state-file", "strict-limits", "quiet", "debug", "zero-warning", "close-spread-time", "warn-blocked-traffic-after"),
 	unneeded("TLS 1.2 and 1.3 are spoken with good settings", "ssl-default-bind-ciphersuites", "ssl-default-bind-curves", "ssl-dh-param-file", "ssl-default-server-ciphers",
-		"ssl-default-server-ciphersuites", "ssl-default-server-options", "ssl-default-server-curves", "ssl-server-verify", "ssl-engine", "ssl-mode-async", "ssl-load-extra-files",
+		"ssl-default-server-ciphersuites", "ssl-default-server-options", "ssl-default-server-curves", "ssl-engine", "ssl-mode-async", "ssl-load-extra-files",
 		"ssl-load-extra-del-ext", "ssl-skip-self-issued-ca", "issuers-chain-path", "ssl-security-level", "ssl-propquery", "ssl-provider", "ssl-provider-path",
 		"ssl-default-bind-sigalgs", "ssl-default-bind-client-sigalgs"),
 	unneeded(noLog, "log-send-hostname", "log-tag", "localpeer"),

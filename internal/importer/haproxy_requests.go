@@ -1,6 +1,9 @@
 package importer
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // httpRequest takes a rule about requests over, where pen has something like it.
 func (p *proxy) httpRequest(s *statement) {
@@ -47,6 +50,8 @@ func (p *proxy) oldHeader(s *statement) {
 	p.header(s, name)
 }
 
+var plainRedirect = regexp.MustCompile(`redirect( code \d+)? scheme https( code \d+)?( (if ! ?|unless )\{ ssl_fc \})?$`)
+
 // redirect takes a redirection: one that sends everybody from HTTP to HTTPS means that nobody is
 // served without TLS.
 func (p *proxy) redirect(s *statement) {
@@ -58,6 +63,9 @@ func (p *proxy) redirect(s *statement) {
 	toHTTPS := strings.Contains(text, "scheme https") || strings.Contains(text, "location https://") || strings.Contains(text, "prefix https://")
 	if toHTTPS && (!conditional || strings.Contains(condition, "ssl_fc") || strings.Contains(condition, "dst_port")) {
 		p.redirects = append(p.redirects, s)
+		if !plainRedirect.MatchString(text) {
+			p.note(missing, s.at, "redirect", "`redirect https [PORT]` sends all clients without TLS to the same URL: `route` and `acme_dir` make exceptions, a web server does the rest")
+		}
 		return
 	}
 	p.note(missing, s.at, "redirect", noAnswer)

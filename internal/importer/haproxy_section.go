@@ -23,6 +23,8 @@ type proxy struct {
 	lists         map[string][]*statement // acl, by name
 	access        []*statement            // who may connect, in order
 	backends      []*statement            // use_backend
+	rules         []backendRule           // those of them that become routes
+	inFile        bool                    // something of it is in the new file
 	redirects     []*statement            // to https
 	checkRules    []*statement            // http-check and tcp-check
 	stats         bool                    // gives the page of statistics
@@ -124,7 +126,11 @@ func (p *proxy) note(s severity, at config.Pos, subject, text string) {
 
 // used says what there is to say about a section of which something is in the new file.
 func (p *proxy) used() {
+	p.inFile = true
 	p.h.carry(p.at)
+	for _, s := range p.redirects {
+		p.h.carry(s.at)
+	}
 	for _, n := range p.notes {
 		p.h.notes.add(n.severity, n.at, n.subject, n.text)
 	}

@@ -9,11 +9,11 @@ import (
 // backendServer is a server line with the options that count for it.
 type backendServer struct {
 	server
+	serverTLS
 	from        *statement
 	destination string // port as it was written: nothing, a number, or +N and -N
 	backup      bool
 	proxyOut    string // version of the PROXY protocol
-	tls         bool
 	checked     bool
 	checkTLS    bool
 	resolved    bool // looked up again and again
@@ -32,10 +32,11 @@ var serverValued = words("addr agent-addr agent-inter agent-port agent-send alpn
 
 // serverTreatments say what becomes of the options that need no code.
 var serverTreatments = merged(
-	lost("pen knows no TLS towards servers: use plain connections in a network that you trust, or leave TLS to the servers, without `ssl` at `bind`",
-		"sni", "check-sni", "crt", "ca-file", "verifyhost", "alpn", "npn"),
+	lost("pen shows servers no certificate, and reads no lists of revoked ones", "crt", "crl-file"),
+	lost("`health_host` is the name in checks", "check-sni"),
+	lost("with `http` servers get HTTP/1.1, and HTTP/2 for gRPC", "alpn", "npn"),
 	lost("no program on the server tells pen how it is: take it out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
-	lost("servers get the protocol that clients speak: pen translates none", "proto"),
+	lost("servers get what clients send, or with `http` HTTP/1.1 and gRPC", "proto"),
 	lost("a server is checked at its own address", "addr"),
 	lost(noCookie, "cookie"),
 	lost(noAnswer, "redir"),
@@ -44,9 +45,9 @@ var serverTreatments = merged(
 	lost("connections stay when a server fails its checks, or is back: `penctl server NAME close` ends them", "on-marked-down", "on-marked-up"),
 	unneeded(byItself, "fastinter", "downinter", "init-addr", "resolve-prefer", "resolve-net", "resolve-opts",
 		"check-send-proxy", "no-check-send-proxy", "stick", "non-stick", "no-agent-check", "init-state"),
-	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "verify", "ciphers", "ciphersuites",
+	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "ciphers", "ciphersuites",
 		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
-		"ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt", "check-alpn", "check-proto", "crl-file", "log-proto", "guid", "interface", "pool-conn-name",
+		"ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt", "check-alpn", "check-proto", "log-proto", "guid", "interface", "pool-conn-name",
 		"hash-key", "log-bufsize", "curves", "sigalgs", "client-sigalgs", "proxy-v2-options"),
 )
 
@@ -200,7 +201,14 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			b.resolved = true
 		case "ssl":
 			b.tls = true
-			say(missing, option, serverTreatments["sni"].text)
+		case "verify":
+			b.verify = value
+		case "ca-file":
+			b.caFile = value
+		case "verifyhost":
+			b.verifyHost = value
+		case "sni":
+			b.sni = value
 		case "source":
 			p.set["source"] = &statement{at: s.at, words: []word{{text: "source"}, {text: value}}}
 		case "usesrc":

@@ -11,7 +11,6 @@ import (
 // backend.
 func (h *haproxy) services(to *setup) {
 	h.globalLines(to)
-	used := map[*proxy]bool{}
 	for _, p := range h.proxies {
 		if p.kind == "backend" {
 			continue
@@ -22,30 +21,25 @@ func (h *haproxy) services(to *setup) {
 			p.leaveOut(needless, "is disabled")
 		case p.set["mode"] != nil && p.set["mode"].arg(1) != "tcp" && p.set["mode"].arg(1) != "http":
 			p.leaveOut(missing, "pen carries connections, of HTTP, too, and UDP; this is something else")
-		case back == nil && p.stats:
+		case back != nil || len(p.rules) > 0 || len(p.redirects) > 0:
+			h.serve(to, p, back)
+		case p.stats && len(p.backends) == 0:
 			p.leaveOut(needless, noStats)
-		case back == nil && len(p.redirects) > 0:
-			p.leaveOut(missing, sentToHTTPS)
-		case back == nil:
-			p.leaveOut(missing, noServer)
+		case len(p.backends) > 0:
+			p.leaveOut(missing, noServer+"; "+noRules)
 		default:
-			if used[p] = h.serve(to, p, back); used[p] {
-				used[back] = true
-			}
+			p.leaveOut(missing, noServer)
 		}
 	}
 	for _, p := range h.proxies {
-		if p.kind == "backend" && !used[p] {
+		if p.kind == "backend" && !p.inFile {
 			p.leaveOut(missing, "servers that no service of the new file has")
 		}
 	}
-	h.clientLog(to, used)
+	h.clientLog(to)
 }
 
 const noServer = "no server is there for all who come, so nobody listens there: give it a service with `listen` and `server` if it is needed"
-
-const sentToHTTPS = "clients are sent to https there, and pen answers no requests: nobody listens at that address until you give it a service, " +
-	"with a web server that redirects"
 
 // leaveOut says once about all lines of a section why they are not in the new file.
 func (p *proxy) leaveOut(s severity, why string) {
@@ -56,7 +50,7 @@ func (p *proxy) leaveOut(s severity, why string) {
 }
 
 // backendOf finds the section with the servers that a frontend's clients get: its own, or those
-// for which there is no condition. Conditions are a loss.
+// for which there is no condition. Conditions become routes, or are a loss.
 func (h *haproxy) backendOf(p *proxy) *proxy {
 	name := ""
 	if s := p.get("default_backend"); s != nil {
@@ -69,8 +63,11 @@ func (h *haproxy) backendOf(p *proxy) *proxy {
 			h.carry(s.at)
 			break // the rules after it are never asked
 		}
+		if p.routeRule(s) {
+			continue
+		}
 		p.note(missing, s.at, "use_backend", noRules)
-		p.lostConditions(s.words[2:])
+		p.lostConditions(s.words[min(2, len(s.words)):])
 		if !slices.Contains(others, s.arg(1)) {
 			others = append(others, s.arg(1))
 		}
@@ -78,10 +75,15 @@ func (h *haproxy) backendOf(p *proxy) *proxy {
 	if len(p.servers) > 0 && name == "" {
 		return p
 	}
-	if name == "" && len(others) == 1 {
+	if name == "" && len(others) == 1 && len(p.rules) == 0 {
 		name = others[0]
 		p.note(missing, p.backends[0].at, p.backends[0].subject(2), "everybody gets these servers now, whatever the condition: `client_acl` keeps clients out")
 	}
+	return h.backend(name)
+}
+
+// backend is the section of that name, if it has servers to give.
+func (h *haproxy) backend(name string) *proxy {
 	if b := h.byName[name]; b != nil && len(b.servers) > 0 && b.set["disabled"] == nil {
 		return b
 	}
@@ -97,56 +99,84 @@ func (p *proxy) lostConditions(condition []word) {
 	}
 }
 
-// serve makes the services of a frontend and its backend. It reports whether there is a server.
-func (h *haproxy) serve(to *setup, p, back *proxy) bool {
-	servers := back.backendServers()
-	if len(servers) == 0 {
-		p.leaveOut(missing, noServer)
-		return false
+// serve makes the services of a frontend. back has the servers for clients that take no route, or is nil.
+func (h *haproxy) serve(to *setup, p, back *proxy) {
+	listeners, redirects := p.listeners(), p.redirects
+	var common service
+	var servers []backendServer
+	var targets []*service
+	switch {
+	case len(listeners) == 0:
+		p.leaveOut(missing, "nothing is left on which pen could listen")
+		return
+	case len(p.rules) > 0:
+		common, targets = h.routed(to, p, back, listeners[0].port)
+	case back != nil:
+		servers, redirects = back.backendServers(), slices.Concat(redirects, back.redirects)
+		h.restrict(to, &common, p, back)
+		h.balance(to, &common, p, back, servers)
+		back.used()
+	default:
+		h.restrict(to, &common, p)
 	}
-	entries, from := clientList(p, back)
-	list := ""
-	if len(entries) > 0 {
-		list = listName(p.name)
-		for _, e := range entries {
-			to.head = append(to.head, line{from, append([]string{"acl", list}, e...)})
-		}
-	}
-	common := service{at: p.at}
-	if list != "" {
-		common.say(from, "client_acl", list)
-	}
-	h.settings(&common, p, back)
-	h.queue(&common, p, back, servers)
-	h.choice(&common, back, servers, to.clustered())
-	h.proxyHeaders(&common, servers)
-	h.checks(&common, back, servers)
-
-	redirects := slices.Concat(p.redirects, back.redirects)
-	listeners := p.listeners()
+	routes := false
 	for _, l := range listeners {
-		if !l.tls && len(redirects) > 0 {
-			for _, s := range redirects {
-				h.notes.add(missing, s.at, "redirect", sentToHTTPS)
-			}
-			h.notes.add(missing, l.from.at, "bind "+l.listen, sentToHTTPS)
-			continue
-		}
-		for _, s := range redirects {
-			h.carry(s.at)
-		}
-		s := common
-		s.name, s.at, s.listen = p.name, l.from.at, l.listen
+		s := &service{name: p.name, at: l.from.at, listen: l.listen, lines: slices.Concat(common.lines, h.withTLS(l))}
 		if len(listeners) > 1 && l.port > 0 {
 			s.name = fmt.Sprintf("%s-%d", p.name, l.port)
 		}
-		s.lines = slices.Concat(common.lines, h.withTLS(l))
-		h.addServers(&s, l, servers, back)
-		to.serve(&s, "bind "+l.listen, h.notes)
+		switch {
+		case !l.tls && len(redirects) > 0:
+			s.lines = slices.DeleteFunc(s.lines, func(l line) bool { return !aboutClients[l.words[0]] })
+			s.say(redirects[0].at, "http")
+			s.say(redirects[0].at, "redirect", "https")
+		case len(targets) > 0:
+			s.routes, routes = common.routes, true
+		case len(servers) > 0:
+			h.addServers(s, l.port, servers, back)
+		default:
+			h.notes.add(missing, l.from.at, "bind "+l.listen, noServer)
+			continue
+		}
+		if s.says("ssl_alpn") && p.http() { // else servers would get HTTP/2
+			s.readRequests()
+		}
+		to.serve(s, "bind "+l.listen, h.notes)
+	}
+	for _, s := range targets {
+		if routes {
+			to.serve(s, "backend "+s.name, h.notes)
+		} else {
+			h.notes.add(missing, s.at, "backend "+s.name, "all clients of a frontend are sent to https, and none to these servers")
+		}
 	}
 	p.used()
-	back.used()
-	return true
+}
+
+// aboutClients are the words that a service without servers has a use for.
+var aboutClients = words("client_acl proxy_in conn_max backlog")
+
+// restrict gives a service the access list that sections ask for.
+func (h *haproxy) restrict(to *setup, s *service, sections ...*proxy) {
+	entries, from := clientList(sections...)
+	if len(entries) == 0 {
+		return
+	}
+	list := unique(h.listNames, listName(sections[0].name))
+	for _, e := range entries {
+		to.head = append(to.head, line{from, append([]string{"acl", list}, e...)})
+	}
+	s.say(from, "client_acl", list)
+}
+
+// balance says how the clients of a frontend get to the servers of a backend.
+func (h *haproxy) balance(to *setup, s *service, p, back *proxy, servers []backendServer) {
+	h.settings(s, p, back)
+	h.queue(s, p, back, servers)
+	h.choice(s, back, servers, to.clustered())
+	h.proxyHeaders(s, servers)
+	h.tlsToServers(s, servers)
+	h.checks(s, back, servers)
 }
 
 // withTLS are the lines of a listener with those that TLS needs. Without a certificate it would be
@@ -166,16 +196,16 @@ func (h *haproxy) withTLS(l listener) []line {
 
 // addServers gives a service its servers; the first one for emergencies is for those who find no
 // other.
-func (h *haproxy) addServers(s *service, l listener, servers []backendServer, back *proxy) {
+func (h *haproxy) addServers(s *service, port int, servers []backendServer, back *proxy) {
 	regular := slices.ContainsFunc(servers, func(b backendServer) bool { return !b.backup })
 	for i := range servers {
 		b := servers[i]
 		switch sign := strings.TrimLeft(b.destination, "+-"); {
 		case b.destination == "":
-			b.port = l.port
+			b.port = port
 		case sign != b.destination:
 			offset, _ := strconv.Atoi(b.destination)
-			b.port = l.port + offset
+			b.port = port + offset
 		default:
 			b.port, _ = strconv.Atoi(b.destination)
 		}
@@ -194,10 +224,10 @@ func (h *haproxy) addServers(s *service, l listener, servers []backendServer, ba
 }
 
 // clientLog writes down clients where haproxy does.
-func (h *haproxy) clientLog(to *setup, used map[*proxy]bool) {
+func (h *haproxy) clientLog(to *setup) {
 	for _, p := range h.proxies {
 		s := p.set["log"]
-		if !used[p] || s == nil {
+		if !p.inFile || s == nil {
 			continue
 		}
 		if s.arg(1) == "global" {

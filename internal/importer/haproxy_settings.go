@@ -48,15 +48,16 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 	if http, too := p.http(), back.http(); http || too {
 		h.forwarded(s, p, back)
 		for _, one := range []*proxy{p, back} {
-			if one.http() {
+			if one.http() && len(p.rules) == 0 {
 				h.notes.add(needless, one.set["mode"].at, "mode http", "requests of one connection go to one server")
 			}
 		}
 	}
 }
 
-// longestQueue stands for the queue of haproxy, which is bounded by maxconn alone.
-const longestQueue = 10000
+// longestQueue stands for the queue of haproxy, which is bounded by maxconn alone. Who waits takes
+// a place of conn_max, which may be as small as 500.
+const longestQueue = 250
 
 // queue lets clients wait while all servers are full.
 func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
@@ -67,10 +68,11 @@ func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
 	places := longestQueue
 	if from := p.get("maxconn"); from != nil {
 		if n, _ := strconv.Atoi(from.arg(1)); n > 0 {
-			places = min(n, places)
+			places = min((n+1)/2, places)
 		}
 	}
 	s.say(servers[i].at, "queue", strconv.Itoa(places))
+	h.notes.add(needless, servers[i].at, "maxconn of servers", "`queue` says how many clients may wait while all are full")
 	if p.http() && back.http() {
 		h.notes.add(missing, servers[i].at, "maxconn of servers", "`max` counts connections, also idle ones, where haproxy counts requests: raise it")
 	}

@@ -13,15 +13,14 @@ type treatment struct {
 
 // What is said about several words is the same text, so that it is said once.
 const (
-	noRules = "pen gives each address one list of servers, whatever is asked for: give these servers an address or a port of their own, " +
-		"or keep haproxy for this"
+	noRules        = "`route NAME[/PATH] SERVICE` goes by names and the beginning of paths: say it with these, or give these servers a port of their own"
 	noChange       = "pen changes neither requests nor answers: let the servers do it"
-	noAnswer       = "pen answers no requests: let a web server do it"
+	noAnswer       = "pen itself answers only for `redirect https`, `acme_dir` and `error_page`: let a web server do the rest"
 	noFilter       = "pen does not judge requests, so they get through now: let the servers refuse them"
 	noAuth         = "pen asks for no passwords, so everybody gets through now: let the servers ask"
 	noRates        = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
 	noCookie       = "pen knows a client by its address, so clients behind one address share a server"
-	noErrorPages   = "clients for whom there is no server are closed; a server that you name with `emergency` can show a page"
+	noErrorPages   = "with `http`, `error_page 503 FILE` is for clients that get no server: the page alone, without the head of HTTP"
 	noMail         = "pen sends no mail: raise alarms with `metrics` or `notify`"
 	noStats        = "`web PORT` and `penctl servers` show that, and `metrics` gives it to Prometheus"
 	byUnit         = "the service of systemd does that"

@@ -28,7 +28,7 @@ func (c translation) run(t *testing.T, file, head, tail string) {
 func TestNoSilentLossOfHaproxy(t *testing.T) {
 	const checked = "server b 10.0.0.2:80 check; "
 	for _, c := range []translation{
-		{"queue", "mode tcp; server b 10.0.0.2:80 maxconn 9; timeout queue 7s; maxconn 300", []string{"queue 300\n", "queue_timeout 7\n", "!warning"}},
+		{"queue", "mode tcp; server b 10.0.0.2:80 maxconn 9; timeout queue 7s; maxconn 300", []string{"queue 150\n", "queue_timeout 7\n", "!warning"}},
 		{"queue as long as a connect", "server b 10.0.0.2:80 maxconn 9; timeout connect 4s", []string{"queue_timeout 4\n"}},
 		{"accept ends one stage", "tcp-request connection accept if { src 10.0.0.0/8 }; http-request deny if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16", "!permit 10.0.0.0/8", "!warning"}},
 		{"two stages refuse", "http-request deny unless { src 10.0.0.0/8 }; tcp-request connection reject if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16\nacl web permit 10.0.0.0/8", "!warning"}},

@@ -50,6 +50,14 @@ type service struct {
 	lines   []line
 	servers []server
 	backup  *server
+	routes  []route
+}
+
+// route leads to a service, whose name is not known before the file is written.
+type route struct {
+	at      config.Pos
+	pattern string
+	to      *service
 }
 
 // server is one of a service.
@@ -72,13 +80,25 @@ func (s *service) say(at config.Pos, words ...string) {
 	s.lines = append(s.lines, line{at, words})
 }
 
+func (s *service) says(word string) bool {
+	return slices.ContainsFunc(s.lines, func(l line) bool { return l.words[0] == word })
+}
+
+// readRequests gives a service `http`. What clients say of themselves stays, as without it.
+func (s *service) readRequests() {
+	if !s.says("http") {
+		s.say(s.at, "http")
+		s.say(s.at, "http_forwarded", "keep")
+	}
+}
+
 // serve adds a service, unless its place is taken or there are as many as pen has.
 func (s *setup) serve(o *service, subject string, notes *Notes) {
 	if len(s.services) >= state.MaxServices {
 		notes.add(missing, o.at, subject, fmt.Sprintf("%d services are the most, and each address and port is one", state.MaxServices))
 		return
 	}
-	if at, taken := s.listens(o); taken {
+	if at, taken := s.listens(o); taken && o.listen != "" {
 		notes.add(missing, o.at, subject, fmt.Sprintf("the service of line %d listens there already", at.Line))
 		return
 	}
@@ -162,5 +182,5 @@ func (s *setup) withoutItself(notes *Notes) {
 			return itself != nil
 		})
 	}
-	s.services = slices.DeleteFunc(s.services, func(o *service) bool { return len(o.servers) == 0 })
+	s.services = slices.DeleteFunc(s.services, func(o *service) bool { return len(o.servers)+len(o.routes) == 0 && !o.says("redirect") })
 }

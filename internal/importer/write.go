@@ -3,6 +3,7 @@ package importer
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,7 +27,16 @@ func (s *setup) write(out io.Writer, notes *Notes) error {
 	names := map[string]bool{}
 	for _, service := range s.services {
 		service.name = unique(names, config.PlainServiceName(service.name))
+	}
+	for _, service := range s.services {
 		w.service(service, s.clustered())
+		for _, r := range service.routes {
+			if slices.Contains(s.services, r.to) {
+				w.add(service.name, line{r.at, []string{"route", r.pattern, r.to.name}})
+			} else {
+				notes.add(missing, r.at, "use_backend", "its servers are not in the new file, so its clients take another route")
+			}
+		}
 	}
 	_, err := w.draft.WriteTo(out)
 	return err
@@ -57,7 +67,9 @@ func (w *writer) service(s *service, clustered bool) {
 	if port, bare := isBare(listen); bare && !clustered && !strings.HasPrefix(listen, "::") {
 		listen = port // with virtual addresses that would be on those alone
 	}
-	w.add(s.name, line{s.at, []string{"listen", listen}})
+	if listen != "" {
+		w.add(s.name, line{s.at, []string{"listen", listen}})
+	}
 	for _, l := range s.lines {
 		w.add(s.name, l)
 	}

@@ -1,0 +1,52 @@
+package importer
+
+import (
+	"cmp"
+	"strings"
+)
+
+// serverTLS are the options of a server that say how it is talked to.
+type serverTLS struct {
+	tls                             bool
+	verify, caFile, verifyHost, sni string
+}
+
+// tlsToServers has a service talk to all its servers as to the first one.
+func (h *haproxy) tlsToServers(s *service, servers []backendServer) {
+	if len(servers) == 0 {
+		return
+	}
+	b := servers[0]
+	for _, o := range servers {
+		if (o.tls || b.tls) && o.serverTLS != b.serverTLS {
+			h.notes.add(missing, o.at, "ssl", "`ssl_servers` is for all servers of a service: they are talked to as the first one")
+		}
+	}
+	if !b.tls {
+		return
+	}
+	name, fixed := strings.CutPrefix(strings.TrimSuffix(b.sni, ")"), "str(")
+	if !fixed {
+		name = ""
+	}
+	if name = cmp.Or(b.verifyHost, name); name != "" {
+		s.say(b.at, "ssl_servers_name", name)
+	}
+	if b.sni != "" && b.sni != "str("+name+")" {
+		h.notes.add(missing, b.at, "sni", "servers are asked for one name, that of `ssl_servers_name`")
+	}
+	if global := h.global.get("ssl-server-verify"); global != nil {
+		b.verify = cmp.Or(b.verify, global.arg(1))
+	}
+	if b.verify == "none" {
+		s.say(b.at, "ssl_servers", "insecure")
+		return
+	}
+	s.say(b.at, "ssl_servers", "verify")
+	if b.caFile != "" && b.caFile != "@system-ca" {
+		s.say(b.at, "ssl_servers_ca_file", h.file("ca-base", b.caFile))
+	}
+	if name == "" {
+		h.notes.add(missing, b.at, "ssl", "a server's certificate has to be for its address now, or for the name that you give in `ssl_servers_name`")
+	}
+}
