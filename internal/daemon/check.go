@@ -69,12 +69,16 @@ func unless[A, R any](idle *bool, f func(A) R) func(A) R {
 	}
 }
 
+// checkAsService in the environment tells --check that it runs as the user of the next start: what it
+// may not read is an error. An option would be refused by an older program, on the way back.
+const checkAsService = "PEN_CHECK_AS_SERVICE"
+
 // privilegesAsWarnings is for who checks a file, and need not have the privileges of the process
 // that will use it.
 func privilegesAsWarnings(all []config.Problem) []config.Problem {
 	for i := range all {
 		_, lacks := errors.AsType[*vip.CapabilityError](all[i].Err)
-		denied := errors.Is(all[i].Err, fs.ErrPermission) && os.Geteuid() != 0
+		denied := errors.Is(all[i].Err, fs.ErrPermission) && os.Geteuid() != 0 && os.Getenv(checkAsService) == ""
 		if lacks || denied || errors.Is(all[i].Err, direct.ErrCapability) {
 			all[i].Warning = true
 		}

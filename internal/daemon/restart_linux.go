@@ -46,6 +46,7 @@ func (d *daemon) checkProgram(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, d.program, append(slices.Clone(os.Args[1:]), "--check")...)
+	cmd.Env = append(cmd.Environ(), checkAsService+"=1")
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	switch {

@@ -264,6 +264,12 @@ func (s *site) upgrades() {
 	t := s.t
 	t.Helper()
 	last := s.holder(s.nodes...)
+	must(t, os.Chmod(last.at("etc/cluster.key"), 0))
+	out, err := last.Run(t.Context(), "sh", "-c", fmt.Sprintf("PATH=%s:$PATH; %s", s.bin, strings.Join(last.here("penctl /run/pen/ctl upgrade"), " ")))
+	if got := fmt.Sprint(out, err); !strings.Contains(got, "permission denied") || !strings.Contains(got, "this node goes on") {
+		t.Fatalf("upgrade with a key that the service can not read: %s", got)
+	}
+	must(t, os.Chmod(last.at("etc/cluster.key"), 0o640))
 	for _, m := range append(s.others(last), last) {
 		m.types("penctl /run/pen/ctl cluster")
 		m.stop()
