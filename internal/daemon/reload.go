@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -77,6 +78,7 @@ func (d *daemon) takeFile(ctx context.Context, by string, statements []config.St
 	if err := d.mergeFile(ctx, by, fresh, plan, statements); err != nil {
 		return nil, err
 	}
+	overruled := overruledByOptions(d.file.line, &d.lastLocal, &plan.Local)
 	d.lastLocal = plan.Local
 	if notes, err = d.reloadFiles(); err != nil {
 		return nil, err
@@ -89,13 +91,23 @@ func (d *daemon) takeFile(ctx context.Context, by string, statements []config.St
 	movePorts(&now)
 	d.applyLocal(now)
 	d.change.Unlock()
-	notes = append(append(notes, more...), stay...)
+	notes = slices.Concat(notes, more, stay, overruled)
 	if words = append(now.NeedsRestart(&plan.Local), words...); len(words) > 0 {
 		notes = append(notes, strings.Join(words, ", ")+": as before until pen is started again")
 		notes = append(notes, nextStartErrors(&plan.Local, words)...)
 		d.log.Warn("the file has changed what counts only at the start", "words", words)
 	}
 	return notes, nil
+}
+
+// overruledByOptions tells which changes of the file do not count, now or after a restart.
+func overruledByOptions(line *config.CommandLine, last, now *config.Local) (notes []string) {
+	for _, word := range slices.Sorted(maps.Keys(now.Filed)) {
+		if now.Filed[word] != last.Filed[word] && line.Says(word) && !config.Lookup(word).Repeatable {
+			notes = append(notes, word+": the command line of pen has it, too, and overrules the file")
+		}
+	}
+	return notes
 }
 
 // unresolvedIn tells which names of the file have no address.

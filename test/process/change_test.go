@@ -188,6 +188,8 @@ func TestReloadTellsWhatWaits(t *testing.T) {
 	d.ask("include " + rig.WriteFile(t, d.dir, "more", "metrics 9200\n"))
 	d.ask("write " + d.dir + "/saved")
 	holds(t, filepath.Join(d.dir, "saved"), "metrics 9200\n")
+	rig.WriteFile(t, d.dir, "conf", "control "+d.dir+"/other\n")
+	contains(t, "reload", d.ask("reload"), "control: the command line of pen has it")
 }
 
 // The ports for the operator and for Prometheus are where the file says when it is read again. Who
