@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"pen/internal/privileges"
+	"pen/internal/program"
 	"pen/internal/takeover"
 
 	"golang.org/x/sys/unix"
@@ -95,7 +96,7 @@ func (d *daemon) outsideHint() string {
 		}
 		args = append(args, os.Args[i])
 	}
-	return fmt.Sprintf("; start it as root: %s --takeover %s", strings.Join(args, " "), local.Control)
+	return "; start it as root: " + program.CommandLine(append(args, "--takeover", local.Control)...)
 }
 
 // child is the new process, as long as it is nobody's successor.

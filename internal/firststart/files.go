@@ -20,11 +20,14 @@ import (
 type files struct {
 	path  string
 	text  string
-	key   bool // one is needed
+	key   string // as the file names it; empty: none is needed
 	check func(context.Context, *config.CommandLine) config.Report
 
 	made []string // what is there now and was not before
 }
+
+// keyIsBeside reports whether the key is in the directory of the file. One elsewhere is not made here.
+func (f *files) keyIsBeside() bool { return filepath.Base(f.key) == f.key }
 
 // write makes both files beside their place, looks at them there as a start would, and gives them
 // their names only if that finds no error. What is there already keeps its name and its content.
@@ -90,15 +93,15 @@ func (f *files) fill(draft string) (names []string, err error) {
 	}
 	defer root.Close()
 	disk := &durable.Disk{Root: root}
-	if f.key {
-		old, at := filepath.Join(filepath.Dir(f.path), keyName), filepath.Join(draft, keyName)
+	if f.keyIsBeside() {
+		old, at := filepath.Join(filepath.Dir(f.path), f.key), filepath.Join(draft, f.key)
 		switch err := os.Link(old, at); {
 		case errors.Is(err, fs.ErrNotExist):
-			names = append(names, keyName)
+			names = append(names, f.key)
 			if err := disk.Create(at, func(w io.Writer) error { _, err := cluster.GenerateKey().WriteTo(w); return err }); err != nil {
 				return nil, err
 			}
-			if err := protect(root); err != nil {
+			if err := protect(root, f.key); err != nil {
 				return nil, err
 			}
 		case err != nil:
@@ -112,8 +115,8 @@ func (f *files) fill(draft string) (names []string, err error) {
 	return append(names, name), root.Chmod(name, 0o644) // it has no secret, and the service reads it
 }
 
-func protect(root *os.Root) error {
-	key, err := root.Open(keyName)
+func protect(root *os.Root, name string) error {
+	key, err := root.Open(name)
 	if err != nil {
 		return err
 	}

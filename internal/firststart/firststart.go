@@ -77,8 +77,11 @@ func Run(ctx context.Context, cfg Config) error {
 		if err != nil {
 			return err
 		}
-		f := &files{path: file, text: text, key: line.Says("cluster"), check: cfg.Check}
+		f := &files{path: file, text: text, key: settings(line).ClusterKey, check: cfg.Check}
 		report, err := f.write(ctx)
+		if errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("%w: run this as root, or name another file with -F", err)
+		}
 		if err != nil {
 			return err
 		}

@@ -231,3 +231,18 @@ func TestNothingThatIsThereChanges(t *testing.T) {
 		t.Errorf("left: %v", left)
 	}
 }
+
+func TestTheKeyThatIsNamedIsCopied(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the commands are for a POSIX shell")
+	}
+	for key, want := range map[string]string{"shop.key": " shop.key | ssh", "/srv/shop.key": " srv/shop.key | ssh", "a$b": " 'a$b' | ssh"} {
+		d := newDesk(t, "--cluster-key", key, "--peers", "10.0.0.11,10.0.0.12,10.0.0.13", "80", "10.0.1.1")
+		if err := Run(t.Context(), d.cfg); err != nil {
+			t.Fatal(err)
+		}
+		if got := d.out.String(); !strings.Contains(got, want) || strings.Contains(got, keyName) {
+			t.Errorf("want %q and no other key in\n%s", want, got)
+		}
+	}
+}

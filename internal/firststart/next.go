@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"pen/internal/config"
+	"pen/internal/program"
 )
 
 // serviceUser is who the unit runs pen as.
@@ -17,10 +18,12 @@ const serviceUser = "pen"
 func (d *dialog) tellNext(f *files, peers []config.Peer) {
 	start, control := startCommand(f.path)
 	fmt.Fprintf(d.out, "\nWritten: %s. Start pen:\n\n  %s\n", strings.Join(f.made, " and "), start)
-	dir, names := filepath.Dir(f.path), filepath.Base(f.path)
-	if f.key {
-		names += " " + keyName
+	dir, names := filepath.Dir(f.path), []string{filepath.Base(f.path), f.key}
+	if filepath.IsAbs(f.key) {
+		dir, names = "/", []string{strings.TrimPrefix(f.path, "/"), strings.TrimPrefix(f.key, "/")}
 	}
+	dir = program.CommandLine(dir)
+	there := program.CommandLine(fmt.Sprintf("mkdir -p %s && tar -C %[1]s -x && %s", dir, start))
 	others := 0
 	for _, p := range peers {
 		if d.isOwn(p.Addr.Addr()) {
@@ -29,10 +32,10 @@ func (d *dialog) tellNext(f *files, peers []config.Peer) {
 		if others++; others == 1 {
 			fmt.Fprint(d.out, "\nThe other nodes need the same two files. Install pen there, then type here (whoever\nhas the key can join, so let it travel by ssh only):\n\n")
 		}
-		fmt.Fprintf(d.out, "  tar -C %s -c %s | ssh root@%s 'mkdir -p %[1]s && tar -C %[1]s -x && %[4]s'\n", dir, names, p.Addr.Addr(), start)
+		fmt.Fprintf(d.out, "  tar -C %s -c %s | ssh root@%s %s\n", dir, program.CommandLine(names...), p.Addr.Addr(), there)
 	}
 	what := "servers"
-	if f.key {
+	if f.key != "" {
 		what = "cluster"
 	}
 	fmt.Fprintf(d.out, "\nSee how it is:\n\n  penctl %s %s\n", control, what)
@@ -42,6 +45,7 @@ func (d *dialog) tellNext(f *files, peers []config.Peer) {
 // where it can be asked.
 func startCommand(file string) (start, control string) {
 	const socket = "/run/pen/ctl"
+	file = program.CommandLine(file)
 	_, err := os.Stat("/run/systemd/system") // as sd_booted(3)
 	switch {
 	case err == nil && file == DefaultFile:

@@ -342,11 +342,11 @@ func TestTakeoverOfAJail(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.control = filepath.Join(d.dir, "ctl")
-	args := d.expand([]string{"-f", "-C", "{control}", "-u", "nobody", "-j", jail, "-p", "/pid", "{listen}", "{a}"})
+	args := d.expand([]string{"-f", "-C", "{control}", "-u", "nobody", "-j", jail, "-p", "/pid", "--health", "http /", "{listen}", "{a}"})
 	d.Process = rig.Start(t, d.dir, rig.Pen(t), args...)
 	d.answers()
 	first, kept := d.Process, d.hold(2)
-	contains(t, "upgrade", d.ask("upgrade"), "in the jail "+jail, "start it as root: ", " --takeover "+d.control)
+	contains(t, "upgrade", d.ask("upgrade"), "in the jail "+jail, "start it as root: ", " --health 'http /' ", " --takeover "+d.control)
 
 	second := rig.Start(t, d.dir, rig.Pen(t), append([]string{"--takeover", d.control}, args...)...)
 	if !rig.Eventually(rig.Patience, func() bool {
