@@ -118,6 +118,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	_ = conn.Send(takeover.Message{Kind: takeover.Yours, Conns: d.connsLeft()})
 	d.log.Info("another process has taken over; this one ends with its last connection", "pid", s.pid, "version", s.version)
 	d.successor.Store(s)
+	d.control.Leave() // before the answer: the next command is for the new process
 	d.end()
 	return s, nil
 }
@@ -240,7 +241,6 @@ func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool 
 	if s == nil {
 		return false
 	}
-	d.control.Leave()
 	stopFront()
 	d.proxy.Leave()
 	defer s.conn.Close()
