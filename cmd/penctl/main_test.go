@@ -42,6 +42,8 @@ var answers = map[string]string{
 
 	"server 1 state drain":  "",
 	"server 1":              "1 addr 10.0.0.1 port 80 conn 7 max 0 hard 0 weight 0 prio 0 sx 0 rx 0 state drain\n",
+	"server 2":              "2 addr 10.0.0.2 port 80 conn 0 max 0\nfigures of a, which stands by; b holds the address\n",
+	"server 3":              "3 addr 10.0.0.3 port 80 conn 0 max 0\nfigures of b, which holds the address\n",
 	"service mail server 0": "0 addr 10.0.0.1 port 80 conn 0 max 0 hard 0 weight 0 prio 0 sx 0 rx 0 state up\n",
 }
 

@@ -61,6 +61,10 @@ func (r *request) connections(ctx context.Context) (int, error) {
 	if m == nil {
 		return 0, errors.New(strings.TrimSpace(string(reply)))
 	}
+	// Only the holder's figures are all there are.
+	if _, note, _ := strings.Cut(strings.TrimSpace(string(reply)), "\n"); note != "" && (strings.Contains(note, "\n") || !strings.HasSuffix(note, ", which holds the address")) {
+		return 0, fmt.Errorf("the number of connections is not known: %s", note)
+	}
 	return strconv.Atoi(string(m[1]))
 }
 
@@ -75,6 +79,11 @@ func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 		case err != nil && (over || ctx.Err() != nil):
 			return err
 		case err != nil: // the node may be back in time
+			left = -1
+			if r.format != "json" && !terminal && now.Sub(told) >= tellEvery {
+				fmt.Fprintln(w, err)
+				told = now
+			}
 		case r.format == "json":
 			if left == 0 || over {
 				_ = json.NewEncoder(w).Encode(object{"connections": left})

@@ -1,20 +1,35 @@
 package commands
 
 import (
+	"maps"
 	"strconv"
+	"strings"
 
 	"pen/internal/metrics"
 	"pen/proxy"
 )
 
 // Counters go on where a process takes the place of another: what the other one has counted, and still counts
-// for the connections that it has, is added. Gauges are this process's own.
+// for the connections that it has, is added. Gauges are this process's own, but for the connections of
+// servers: somebody may wait for the last one.
 
 // Carried are the counters of another process, by names that Figures makes.
 type Carried map[string]uint64
 
 // Carry makes c what is added from now on.
 func (h *Handler) Carry(c Carried) { h.carried.Store(&c) }
+
+// openConns ends the names of the servers' connections in Carried.
+const openConns = "/open"
+
+// DropCarriedConns is for when the other process has ended, and its connections with it.
+func (h *Handler) DropCarriedConns() {
+	if c := h.carried.Load(); c != nil {
+		rest := maps.Clone(*c)
+		maps.DeleteFunc(rest, func(name string, _ uint64) bool { return strings.HasSuffix(name, openConns) })
+		h.Carry(rest)
+	}
+}
 
 // Figures are all counters as they are told now.
 func (h *Handler) Figures() Carried {
@@ -85,6 +100,9 @@ func serverCounters(f *proxy.ServerStats) map[string]*uint64 {
 }
 
 func noteServer(all Carried, server string, f *proxy.ServerStats) {
+	if f.Conns > 0 {
+		all[server+openConns] = uint64(f.Conns)
+	}
 	for name, n := range serverCounters(f) {
 		if *n > 0 {
 			all[server+name] = *n
@@ -95,6 +113,7 @@ func noteServer(all Carried, server string, f *proxy.ServerStats) {
 // carryServer adds what another process has counted of a server.
 func (h *Handler) carryServer(server string, f *proxy.ServerStats) {
 	if c := h.carried.Load(); c != nil {
+		f.Conns += int((*c)[server+openConns])
 		for name, n := range serverCounters(f) {
 			*n += (*c)[server+name]
 		}

@@ -6,7 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
 
 	"pen/internal/config"
 )
@@ -35,6 +39,40 @@ func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 	_, _ = r.w.Write(reply) // the peer may have gone
 	fmt.Fprintf(r.w, "figures of %s, which holds the address\n", s.name(s.Holder))
 	return true
+}
+
+// connsInReply finds how many connections a server has, or how many were closed.
+var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
+
+// countOnOthers passes a command about a server on to the living nodes of a cluster without a virtual
+// address, which all have clients. It returns the sum of their connections, and who has not told them.
+func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
+	if r.forwarded || h.Node == nil || h.Holding().VIP {
+		return 0, nil
+	}
+	s := h.clusterStatus()
+	var mu sync.Mutex // guards the results
+	var asking sync.WaitGroup
+	for i := range s.Members {
+		m := &s.Members[i]
+		if m.Self || !m.Alive || m.Role == "witness" {
+			continue
+		}
+		asking.Go(func() {
+			reply, err := h.Node.Query(ctx, m.ID.String(), queryHolder+h.Author(r.by)+"\n"+r.Text)
+			mu.Lock()
+			defer mu.Unlock()
+			if found := connsInReply.FindSubmatch(reply); err == nil && found != nil {
+				n, _ := strconv.Atoi(string(found[1]))
+				conns += n
+			} else {
+				silent = append(silent, s.nameOf(m))
+			}
+		})
+	}
+	asking.Wait()
+	slices.Sort(silent)
+	return conns, silent
 }
 
 // answerFor answers what another node was asked. Nothing that changes settings comes this

@@ -44,15 +44,23 @@ func (h *Handler) server(ctx context.Context, r request) error {
 	if s := r.service.Server(i); i < 0 || s == nil || *s == (state.Server{}) {
 		return replyError(r.w, fmt.Errorf("there is no server %s in service %s; the word servers tells which there are", r.arg(0), r.service.Name))
 	}
+	if h.forwardToHolder(ctx, r) {
+		return nil
+	}
+	elsewhere, silent := h.countOnOthers(ctx, r)
 	if r.Acts("close") {
-		if h.forwardToHolder(ctx, r) {
-			return nil
-		}
 		n := h.Proxy.CloseServer(r.Service, i)
 		h.Log.Info("connections of a server closed", "service", r.service.Name, "server", i, "connections", n, "by", r.by)
-		fmt.Fprintf(r.w, "closed %d\n", n)
+		fmt.Fprintf(r.w, "closed %d\n", n+elsewhere)
 	} else {
-		h.serverLines(r.service).write(r.w, i)
+		lines := h.serverLines(r.service)
+		if i < len(lines.figures) {
+			lines.figures[i].Conns += elsewhere
+		}
+		lines.write(r.w, i)
+	}
+	if len(silent) > 0 {
+		fmt.Fprintf(r.w, "figures of some nodes: no answer from %s\n", strings.Join(silent, ", "))
 	}
 	h.tellWhose(r.w)
 	return nil

@@ -283,6 +283,7 @@ func (d *daemon) succeed(ctx context.Context) error {
 			return fmt.Errorf("takeover: the other process goes on: %w", err)
 		case err != nil:
 			p.conns.Store(0)
+			d.commands.DropCarriedConns()
 			close(p.gone)
 			d.log.Info("the process before this one has ended", "pid", p.pid)
 			return nil

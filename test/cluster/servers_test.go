@@ -3,6 +3,8 @@
 package cluster
 
 import (
+	"bufio"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -34,6 +36,34 @@ func TestAnyNodeTellsOfServersAndClients(t *testing.T) {
 			t.Errorf("%s: %s", n.Name, s.ask(t, n, "servers"))
 		}
 	}
+	matches(t, "a server on a standby", s.ask(t, standby, "server", "web2"), `figures of .*, which holds the address$`)
 	matches(t, "close", s.ask(t, standby, "server", "web2", "close"), `^closed 0\nfigures of .*, which holds the address$`)
 	s.ask(t, holder, "server", "web2", "enable")
+}
+
+// Without a virtual address each node has clients, and who waits for a server waits for all of them.
+func TestConnectionsOfAServerOnAllNodes(t *testing.T) {
+	s := prepare(t, "no server 2", "no server 1")
+	s.file(t, strings.Replace(s.Config, "vip "+lab.VIP.String()+"/24\n", "", 1), s.Nodes...)
+	must(t, s.Start(s.Nodes...))
+	for _, n := range s.Nodes {
+		if !rig.Eventually(3*rig.Patience, func() bool {
+			c, err := s.Connect(fmt.Sprintf("%s:%d", n.Addr, lab.Port), rig.Patience)
+			if err != nil {
+				return false
+			}
+			t.Cleanup(func() { c.Close() })
+			return get(c, bufio.NewReader(c)) == nil
+		}) {
+			t.Fatalf("%s does not serve", n.Name)
+		}
+	}
+	got := ""
+	if !rig.Eventually(rig.Patience, func() bool {
+		got, _ = s.Ask(t.Context(), s.Nodes[0], "server", "0")
+		return strings.Contains(got, " conn 3 ")
+	}) {
+		t.Fatalf("got %q, want 3 connections", got)
+	}
+	matches(t, "close", s.ask(t, s.Nodes[0], "server", "0", "close"), `^closed 3$`)
 }

@@ -408,3 +408,20 @@ func TestUpgradeTellsTheServiceManager(t *testing.T) {
 	syscall.Kill(pid, syscall.SIGTERM)
 	hears("STOPPING=1\nSTATUS=stopping")
 }
+
+// Who waits for a server waits for the connections of the old process, too, as long as that lives.
+func TestWaitAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	file := rig.WriteFile(t, d.dir, "pen.conf", strings.Join(d.expand([]string{
+		"listen {listen}", "server 0 address " + hostOf(d.backendAddr(0)) + " port " + portOf(d.backendAddr(0)), "",
+	}), "\n"))
+	d.backend(0)
+	u := upgradableAt(t, d, file)
+	d.hold(2)
+	old := u.pid()
+	u.upgrade()
+	contains(t, "server 0", d.ask("server 0"), " conn 1 ")
+	syscall.Kill(old, syscall.SIGKILL)
+	contains(t, "wait", u.penctl("server", "0", "wait", "60"), "0 connections left")
+}
