@@ -8,9 +8,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
+	"net/textproto"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"pen/state"
 )
@@ -154,15 +158,12 @@ func TestHTTP2RoutesAndTheirFailures(t *testing.T) {
 }
 
 func TestHTTP2RequestsAtOnceMeetOneServer(t *testing.T) {
-	var arrived, asking sync.WaitGroup
+	var arrived sync.WaitGroup
 	arrived.Add(maxPooledConns)
 	together := func(http.ResponseWriter, *http.Request) { arrived.Done(); arrived.Wait() }
 	s := newSafeWeb(t, webServer(t, together)[0], webServer(t, together)[0])
 	b := s.browser()
-	for range maxPooledConns {
-		asking.Go(func() { b.gets("localhost/", "200") })
-	}
-	asking.Wait()
+	b.getsAtOnce(maxPooledConns, "localhost/", "200")
 	if st := s.frontend("").serverStats(); st[0].Attempts > 0 && st[1].Attempts > 0 {
 		t.Errorf("%d and %d connects, want all at one server", st[0].Attempts, st[1].Attempts)
 	}
@@ -178,12 +179,7 @@ func TestHTTP2RequestsShareThePlacesThatThereAre(t *testing.T) {
 	} {
 		s := newSafeWeb(t, site(t, "own"))
 		s.apply(limit)
-		b := s.browser()
-		var asking sync.WaitGroup
-		for range 100 {
-			asking.Go(func() { b.gets("localhost/", "200 own") })
-		}
-		asking.Wait()
+		s.browser().getsAtOnce(100, "localhost/", "200 own")
 	}
 }
 
@@ -225,4 +221,113 @@ func TestHTTP2RequestThatIsUnderWay(t *testing.T) {
 			s.holds("", 0)
 		})
 	}
+}
+
+// getsAtOnce is gets, n times at once.
+func (b browser) getsAtOnce(n int, url, want string) {
+	var asking sync.WaitGroup
+	for range n {
+		asking.Go(func() { b.gets(url, want) })
+	}
+	asking.Wait()
+}
+
+func TestHTTP2RequestThatKillsItsWorkerIsRepeatedOnce(t *testing.T) {
+	var arrived sync.WaitGroup
+	var killed atomic.Int32
+	arrived.Add(maxPooledConns)
+	b := newSafeWeb(t, webServer(t, func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/fatal" {
+			killed.Add(1)
+			panic(http.ErrAbortHandler)
+		}
+		arrived.Done()
+		arrived.Wait()
+	})...).browser()
+	b.getsAtOnce(maxPooledConns, "localhost/", "200")
+	b.gets("localhost/fatal", "502")
+	if n := killed.Load(); n > 2 {
+		t.Errorf("sent %d times, want 2 at most", n)
+	}
+}
+
+func TestHTTP2AnswerBeforeTheEndOfAnUpload(t *testing.T) {
+	b := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+		http.ReadRequest(bufio.NewReader(c))
+		io.WriteString(c, "HTTP/1.1 413 Too Large\r\nConnection: close\r\nContent-Length: 9000\r\n\r\n"+strings.Repeat("x", 9000))
+	})).browser()
+	data := make([]byte, 8<<20)
+	for range 50 {
+		request, _ := http.NewRequest(http.MethodPut, "https://localhost/", bytes.NewReader(data))
+		r, err := b.RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := all(t, r.Body); r.StatusCode != http.StatusRequestEntityTooLarge || len(got) != 9000 {
+			t.Fatalf("%s with %d bytes, want 413 with 9000", r.Status, len(got))
+		}
+		r.Body.Close()
+	}
+}
+
+// newLimitedWeb has a server with a max, of which clients of HTTP/1 have taken some places.
+func newLimitedWeb(t *testing.T, limit, taken int) *safe {
+	s := newSafeWeb(t, site(t, "own"))
+	s.apply(state.SetServer{Fields: state.FieldSoft, Server: state.Server{Soft: limit}})
+	for range taken {
+		c := s.connect(s.client())
+		t.Cleanup(func() { c.Close() })
+		ask(t, c, bufio.NewReader(c), requestFor("localhost/"))
+	}
+	return s
+}
+
+func TestHTTP2ClientOfAFullServerUsesWhatItHas(t *testing.T) {
+	newLimitedWeb(t, 4, 3).browser().getsAtOnce(100, "localhost/", "200 own")
+}
+
+func TestHTTP2RequestsDoNotQueueOneAfterTheOther(t *testing.T) {
+	s := newLimitedWeb(t, 1, 1)
+	s.set(state.OptQueue, state.Int(10))
+	s.set(state.OptQueueTimeout, state.Int(100))
+	s.browser().getsAtOnce(100, "localhost/", "503")
+	if n := s.frontend("").refused[refusedQueueTimeout].Load(); n > 50 {
+		t.Errorf("queue_timeout was waited for %d times in a row, want about 2", n)
+	}
+}
+
+func TestHTTP2FirstHeadHasItsTime(t *testing.T) {
+	s := newSafeWeb(t, site(t, "own"))
+	s.engine.goroutines.headTime = 50 * time.Millisecond
+	c := s.connect(&tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
+	defer c.Close()
+	const settings, partOfHeaders = "\x00\x00\x00\x04\x00\x00\x00\x00\x00", "\x00\x00\x40\x01\x05\x00\x00\x00\x01\x82"
+	io.WriteString(c, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"+settings+partOfHeaders)
+	s.holds("", 0)
+}
+
+// The race detector is the judge, unless the process ends.
+func TestHTTP2ClientLeavesDuringEarlyHints(t *testing.T) {
+	hints := "HTTP/1.1 103 Early Hints\r\n"
+	for i := range 500 {
+		hints += fmt.Sprintf("Link-%d: x\r\n", i)
+	}
+	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+		http.ReadRequest(bufio.NewReader(c))
+		io.WriteString(c, strings.Repeat(hints+"\r\n", 20))
+		io.Copy(io.Discard, c)
+	}))
+	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
+		Got1xxResponse: func(int, textproto.MIMEHeader) error { return io.EOF },
+	})
+	for range 30 {
+		b := s.browser()
+		request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "https://localhost/", nil)
+		if r, err := b.RoundTrip(request); err == nil {
+			r.Body.Close()
+			t.Fatalf("%s, want hints", r.Status)
+		}
+		b.Close()
+	}
+	s.holds("", 0)
 }

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -23,8 +24,8 @@ var (
 )
 
 // refusalResponse is what a client is told that gets no server of f.
-func (f *frontend) refusalResponse(why Cause) *http1.Response {
-	switch page := f.errorPage.Load(); {
+func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
+	switch page := cmp.Or(f.errorPage.Load(), entry.errorPage.Load()); {
 	case why == ClientDenied, why == NoAbuseServer:
 		return forbidden
 	case why == ClientConnMax, why == ClientRate:

@@ -60,6 +60,10 @@ func TestErrorPageInsteadOfAClose(t *testing.T) {
 		if head, body := s.lastAnswer("HEAD / HTTP/1.0\r\n\r\n"); head == "" || body != "" {
 			t.Errorf("HEAD: %q and %d bytes, want a head alone", head, len(body))
 		}
+		s.route("routed.test", "routed", refusing(t))
+		if _, body := s.lastAnswer(requestFor("routed.test/")); body != page {
+			t.Errorf("a service without a page: %.40q, want that of its entry", body)
+		}
 		for _, text := range []string{"new", "HTTP/1.0 503 with a head\r\n\r\n"} {
 			os.WriteFile(file, []byte(text), 0o644)
 			err := s.ReloadFiles()

@@ -83,7 +83,7 @@ func (h *httpConn) findServer(ctx context.Context) bool {
 	next, why := h.moveTo(d.service)
 	if why != causeUnset {
 		h.setCause(why)
-		h.sendLastResponse(d.service.refusalResponse(why), h.requests.Request)
+		h.sendLastResponse(d.service.refusalResponse(h.entry, why), h.requests.Request)
 		return false
 	}
 	if next != h.netConn {
@@ -95,7 +95,7 @@ func (h *httpConn) findServer(ctx context.Context) bool {
 		return true
 	}
 	if h.frontend.explainsRefusal(h.entry, &h.selection) && !h.locked(&h.closed) {
-		h.sendLastResponse(h.frontend.refusalResponse(h.selection.cause()), h.requests.Request)
+		h.sendLastResponse(h.frontend.refusalResponse(h.entry, h.selection.cause()), h.requests.Request)
 	}
 	return false
 }

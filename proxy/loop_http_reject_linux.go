@@ -60,7 +60,8 @@ func (l *loop) rejectRequest(c *conn, h *httpState) {
 // refuseRequest tells a client that its request gets no server of f.
 func (l *loop) refuseRequest(c *conn, f *frontend, why Cause) {
 	l.setCause(c, why)
-	l.sendLastAnswer(c, f.refusalResponse(why), l.http.at(c.index).requests.Request)
+	h := l.http.at(c.index)
+	l.sendLastAnswer(c, f.refusalResponse(h.entry, why), h.requests.Request)
 }
 
 // sendLastAnswer answers a request, and ends the connection. A server that has a part of a request

@@ -28,7 +28,6 @@ const (
 	maxFrame     = 16 << 10
 	streamWindow = 256 << 10 // what is held of one body; less than that of all, so that one does not stall the others
 	connWindow   = 1 << 20
-	prefaceTime  = 10 * time.Second
 	idleTime     = 75 * time.Second // without a request; with HTTP/1 it is the server who ends that
 )
 
@@ -39,6 +38,10 @@ type Server struct {
 	Dispatch func(ctx context.Context, head []byte) (*Upstream, *http1.Response)
 	// OnFault is told of each request that is refused for its form.
 	OnFault func(http1.Fault)
+	// HeadTime is how long the client may take until its first request.
+	HeadTime time.Duration
+	// OnBegin is called when that is waited for no more.
+	OnBegin func()
 
 	requests atomic.Int32 // under way
 }
@@ -53,7 +56,7 @@ func (s *Server) Serve(draining context.Context, conn net.Conn) {
 	defer closed()
 	srv := &http.Server{
 		Protocols: onlyHTTP2(), ErrorLog: silent, DisableGeneralOptionsHandler: true,
-		MaxHeaderBytes: http1.MaxHeadSize, ReadHeaderTimeout: prefaceTime, IdleTimeout: idleTime,
+		MaxHeaderBytes: http1.MaxHeadSize, ReadHeaderTimeout: s.HeadTime, IdleTimeout: idleTime,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrame,
 			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow,
@@ -73,7 +76,14 @@ func (s *Server) Serve(draining context.Context, conn net.Conn) {
 		}
 	}
 	_ = srv.Serve(&oneConn{conn: conn}) // returns when it has handed conn to a goroutine
-	<-begun
+	draining, dismiss := context.WithCancel(draining)
+	defer dismiss()
+	select {
+	case <-begun:
+	case <-time.After(s.HeadTime):
+		dismiss()
+	}
+	s.OnBegin()
 	select {
 	case <-open.Done():
 	case <-draining.Done():

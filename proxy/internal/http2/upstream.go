@@ -19,6 +19,7 @@ const (
 	// serverIdleTime is less than the five seconds after which many servers close a connection: a request
 	// that meets such a close can not always be sent again.
 	serverIdleTime = 4 * time.Second
+	maxSends       = 4                     // of a request whose connections close without an answer
 	flushTime      = 50 * time.Millisecond // for which a piece of a slow answer waits for the next
 )
 
@@ -26,7 +27,7 @@ const (
 type Dialer interface {
 	// Dial returns a connection for HTTP/1.1 or for gRPC, or else what the client is told. ctx is that of
 	// the request that has need of it.
-	Dial(ctx context.Context, grpc bool) (net.Conn, *http1.Response)
+	Dial(ctx context.Context, arrived time.Time, grpc bool) (net.Conn, *http1.Response)
 	// Sending is told of each head that is about to go out on such a connection.
 	Sending(conn net.Conn, head []byte)
 }
@@ -49,8 +50,13 @@ func NewUpstream(d Dialer, maxConns int, secure bool) *Upstream {
 	return u
 }
 
-// requestContext is the key of a request's own context: that of a dial does not end with it.
-type requestContext struct{}
+// requester is the request for which a dial is made. The context of a dial does not end with it.
+type requester struct {
+	ctx     context.Context
+	arrived time.Time
+}
+
+type requesterKey struct{}
 
 // refusal carries what a client is told through package http.
 type refusal struct{ *http1.Response }
@@ -59,7 +65,8 @@ func (r refusal) Error() string { return http.StatusText(r.Status) }
 
 func newTransport(d Dialer, maxConns int, grpc bool) *http.Transport {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		conn, response := d.Dial(ctx.Value(requestContext{}).(context.Context), grpc)
+		from := ctx.Value(requesterKey{}).(requester)
+		conn, response := d.Dial(from.ctx, from.arrived, grpc)
 		if response != nil {
 			return nil, refusal{response}
 		}
@@ -97,13 +104,42 @@ func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) 
 			respond(w, response)
 		},
 	}
+	ctx, giveUp := context.WithCancel(context.WithValue(r.Context(), requesterKey{}, requester{r.Context(), time.Now()}))
+	defer giveUp()
+	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { u.dialer.Sending(info.Conn, head) }}
 	if isGRPC(r) { // an error is a head that ends its stream, so that must not be flushed ahead
 		proxy.Transport, proxy.FlushInterval = u.grpc, 0
+	} else {
+		trace.GetConn = u.limitSends(giveUp)
 	}
-	ctx := httptrace.WithClientTrace(context.WithValue(r.Context(), requestContext{}, r.Context()), &httptrace.ClientTrace{
-		GotConn: func(info httptrace.GotConnInfo) { u.dialer.Sending(info.Conn, head) },
-	})
-	proxy.ServeHTTP(w, r.WithContext(ctx))
+	proxy.ServeHTTP(interimWriter{w}, r.WithContext(httptrace.WithClientTrace(ctx, trace)))
+}
+
+// interimWriter has package http copy the fields of a 1xx, which it does only to take a length out. Otherwise
+// it may still read them, after a client's reset, while they are cleared for the next head: that ends the process.
+type interimWriter struct{ http.ResponseWriter }
+
+func (w interimWriter) WriteHeader(status int) {
+	if status < http.StatusOK {
+		w.Header()["Content-Length"] = nil
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w interimWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// limitSends returns what is called before each try of a request. Package http tries again until a new
+// connection has failed, so a request that crashes a server's worker would go through all that are idle.
+func (u *Upstream) limitSends(giveUp func()) func(string) {
+	tries := 0
+	return func(string) {
+		if tries++; tries > 1 {
+			u.web.CloseIdleConnections()
+		}
+		if tries > maxSends {
+			giveUp()
+		}
+	}
 }
 
 // isGRPC reports whether a request is a call of gRPC. One of gRPC-Web is not: that works over HTTP/1.1.

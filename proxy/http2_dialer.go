@@ -1,0 +1,245 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"pen/proxy/internal/http1"
+	"pen/proxy/internal/wait"
+)
+
+const (
+	maxPooledConns = 32                    // of one client to the servers of one service
+	browserConns   = 6                     // as many as a browser makes with HTTP/1
+	placePoll      = 50 * time.Millisecond // how often a request looks whether a full service has a place
+)
+
+// poolSize is how many connections a client may have to the servers of f. Where they have limits, one client
+// must not fill its own and be sent to another.
+func (f *frontend) poolSize() int {
+	cfg, n := f.config.Load(), maxPooledConns
+	for i := range cfg.slots {
+		if limit := cfg.slots[i].soft; limit > 0 {
+			n = min(n, limit, browserConns)
+		}
+	}
+	if limit := cfg.ClientLimits.ConnMax; limit > 0 {
+		n = min(n, limit)
+	}
+	return n
+}
+
+// http2Dialer connects a client of HTTP/2 to the servers of a service.
+type http2Dialer struct {
+	client  *http2Client
+	service *frontend
+	// turn has something while a connect may begin. A new client sends many requests at once, and they must
+	// not get a server each, nor all reach for a server's last place.
+	turn wait.Signal
+	open atomic.Int32
+	last atomic.Pointer[dialOutcome]
+}
+
+// dialOutcome is how a connect has ended: with a server, with a refusal, or not yet.
+type dialOutcome struct {
+	server  *server
+	refusal *http1.Response
+	at      time.Time // of the refusal
+}
+
+func (h *http2Client) newDialer(f *frontend) *http2Dialer {
+	d := &http2Dialer{client: h, service: f, turn: wait.NewSignal()}
+	d.last.Store(&dialOutcome{})
+	d.turn.Send()
+	return d
+}
+
+// Dial connects as for any client of the service. While it waits, the request gets any other connection of its
+// client that becomes free.
+func (d *http2Dialer) Dial(request context.Context, arrived time.Time, grpc bool) (net.Conn, *http1.Response) {
+	select {
+	case <-d.turn:
+	case <-request.Done():
+		return nil, serversBusy
+	}
+	passTurn := sync.OnceFunc(d.turn.Send)
+	defer passTurn()
+	f, last := d.service, d.last.Load()
+	end := arrived.Add(time.Duration(f.settings.Load().Queue.Timeout) * time.Millisecond)
+	if last.at.After(end) { // or each would begin to wait when the one before it has ended
+		return nil, last.refusal
+	}
+	if last.server != nil && f.poolSize() == maxPooledConns {
+		passTurn()
+	}
+	for last.server != nil && d.open.Load() > 0 && d.serversFull(last.server) && time.Now().Before(end) {
+		if !wait.Sleep(request, placePoll) {
+			return nil, serversBusy
+		}
+	}
+	conn, why := d.connect(request, end, grpc)
+	if conn != nil {
+		d.last.Store(&dialOutcome{server: conn.c.server})
+		return conn, nil
+	}
+	refusal := f.refusalResponse(d.client.frontend, why)
+	if request.Err() == nil {
+		d.last.Store(&dialOutcome{refusal: refusal, at: time.Now()})
+	}
+	return nil, refusal
+}
+
+// serversFull reports whether it is their max that keeps the servers from taking a client of own.
+func (d *http2Dialer) serversFull(own *server) (full bool) {
+	cfg, now := d.service.config.Load(), d.client.engine.opts.Clock.At(time.Now())
+	for i := range cfg.slots {
+		slot, sel := &cfg.slots[i], selection{index: int16(i), remembered: int16(own.index)}
+		if !cfg.isEligible(slot, &sel, canonicalAddr(d.client.client), now, noHangFilter) {
+			continue
+		}
+		if full = slot.server.conns.Load() >= sel.connLimit(slot); !full {
+			break
+		}
+	}
+	return full
+}
+
+// connect returns a connection, or why there is none.
+func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool) (*http2ServerConn, Cause) {
+	h := d.client
+	if request.Err() != nil || !h.addWork() {
+		return nil, ClientLeft
+	}
+	c := d.takePlace(request, end)
+	if c == nil {
+		h.work.Done()
+		return nil, ServiceFull
+	}
+	ctx, cancel := context.WithCancel(h.ctx)
+	c.cancel = cancel
+	if grpc { // with both, no client can have a server fail the handshake
+		c.serverProtocols = httpProtocols
+	}
+	d.open.Add(1)
+	release := sync.OnceFunc(func() {
+		c.release()
+		d.open.Add(-1)
+		h.work.Done()
+	})
+	if !c.engine.add(c, nil) || !c.selectServer(ctx) {
+		release()
+		return nil, c.selection.cause()
+	}
+	context.AfterFunc(ctx, release)
+	return &http2ServerConn{Conn: c.conns[serverSide], c: c, end: release, ended: ctx.Done(), grpc: grpc}, causeUnset
+}
+
+// Sending tells who wants to know of requests.
+func (*http2Dialer) Sending(conn net.Conn, head []byte) {
+	if server, ok := conn.(*http2ServerConn); ok {
+		server.c.reportRequest(head)
+	}
+}
+
+// addWork counts a connection to a server, unless the client has gone.
+func (h *http2Client) addWork() bool {
+	h.poolsMu.Lock()
+	defer h.poolsMu.Unlock()
+	if h.ctx.Err() != nil {
+		return false
+	}
+	h.work.Add(1)
+	return true
+}
+
+// takePlace returns a connection that has a place of the service; nil: none was free before end, or
+// the request is over.
+func (d *http2Dialer) takePlace(request context.Context, end time.Time) *netConn {
+	h, f := d.client, d.service
+	var own wait.Signal
+	if f == h.frontend {
+		own = h.ownPlace
+	}
+	for first := true; first || time.Now().Before(end); first = false {
+		select {
+		case <-own:
+			return h.pooledConn(f, h.number, own)
+		default:
+		}
+		if h.engine.admit(f) == shortOfNothing {
+			number, _ := f.connNumbers.acquire()
+			return h.pooledConn(f, number, nil)
+		}
+		if first {
+			f.wantPlace()
+		}
+		if !wait.Sleep(request, placePoll) {
+			return nil
+		}
+	}
+	f.reject(ServiceFull, h.client)
+	return nil
+}
+
+func (h *http2Client) pooledConn(f *frontend, number int, lender wait.Signal) *netConn {
+	c := h.sibling(f)
+	c.pooled, c.number, c.lender = true, number, lender
+	if f.sendsProxyHeader() {
+		c.addrs = h.clientAddrs()
+	}
+	return c
+}
+
+// http2ServerConn is a server's side as package http2 gets it. It counts what passes.
+type http2ServerConn struct {
+	net.Conn
+	end   func()
+	ended <-chan struct{}
+	grpc  bool
+	reset atomic.Bool // a write was told so, and reads are not told again
+	c     *netConn
+}
+
+func (s *http2ServerConn) Read(b []byte) (int, error) {
+	n, err := s.Conn.Read(b)
+	switch {
+	case n > 0:
+		s.c.dumpData(serverSide, b[:n])
+		s.c.read[serverSide].Add(uint64(n))
+		s.c.sent.Add(uint64(n))
+		s.c.onServerData(s.c.touch())
+	case s.reset.Load():
+		s.c.setCause(ServerReset)
+		err = syscall.ECONNRESET
+	case errors.Is(err, io.EOF):
+		s.c.setCause(ServerClosed)
+	case !errors.Is(err, net.ErrClosed):
+		s.c.setCause(ServerReset)
+	}
+	return n, err
+}
+
+func (s *http2ServerConn) Write(b []byte) (int, error) {
+	s.c.dumpData(clientSide, b)
+	s.c.read[clientSide].Add(uint64(len(b)))
+	s.c.touch()
+	n, err := writeTo(s.Conn, b)
+	if err != nil && !s.grpc {
+		// A server that refuses an upload has answered and closed, and at this error package http would drop
+		// the answer. Its reader comes to the end, too, and closes.
+		s.reset.Store(errors.Is(err, syscall.ECONNRESET))
+		<-s.ended
+	}
+	return n, err
+}
+
+func (s *http2ServerConn) Close() error {
+	s.end() // at once: the next connection may need the place
+	return nil
+}
