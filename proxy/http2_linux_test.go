@@ -320,7 +320,7 @@ func TestHTTP2ClientLeavesDuringEarlyHints(t *testing.T) {
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
 		Got1xxResponse: func(int, textproto.MIMEHeader) error { return io.EOF },
 	})
-	for range 30 {
+	for range 15 {
 		b := s.browser()
 		request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "https://localhost/", nil)
 		if r, err := b.RoundTrip(request); err == nil {

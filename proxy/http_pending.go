@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"sync"
 
 	"pen/proxy/internal/http1"
@@ -104,7 +105,7 @@ func (p *pendingResponses) Oldest() (http1.Request, bool) {
 func (p *pendingResponses) Pop(switched bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.queue = p.queue[:copy(p.queue, p.queue[1:])]
+	p.queue = slices.Delete(p.queue, 0, min(1, len(p.queue))) // a timer may have given up since Oldest
 	p.switched = switched
 	p.changed.Broadcast()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/wait"
 	"pen/state"
 )
 
@@ -185,7 +186,7 @@ func (h *httpConn) relay() (rerouted bool) {
 // leaveServer closes the server's side when all is answered. False: the answers end with the connection, and
 // a client sends again what got none.
 func (h *httpConn) leaveServer() bool {
-	if h.responses.wait(0); !h.responses.exactly(0) {
+	if !h.responses.exactly(0) && !h.awaitAnswers() {
 		h.streamEnded(clientSide)
 		return false
 	}
@@ -193,6 +194,28 @@ func (h *httpConn) leaveServer() bool {
 	h.closeWrite(serverSide)
 	withoutTLS(h.conns[serverSide]).Close()
 	return true
+}
+
+// awaitAnswers reports whether all that is due gets its answer. Once the client has ended its stream, that has
+// the time of a head: a server that hangs has to hear of the end.
+func (h *httpConn) awaitAnswers() bool {
+	left, stop := watchEnd(h.raw)
+	defer stop()
+	waiting, answered := context.WithCancel(context.Background())
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		select {
+		case <-waiting.Done():
+		case <-left:
+			if wait.Sleep(waiting, h.engine.headTime) {
+				h.responses.GiveUp()
+			}
+		}
+	})
+	h.responses.wait(0)
+	answered()
+	watch.Wait()
+	return h.responses.exactly(0)
 }
 
 // endRequests ends the requests of a client for a reason.

@@ -188,7 +188,7 @@ func (l *loop) headDeadline(h *httpState) tick {
 	switch {
 	case h.fault != http1.FaultNone:
 		wait = responseTimeout
-	case h.slow == nil:
+	case h.slow == nil && !h.rerouted:
 		wait = min(wait, handshakeGrace)
 	}
 	return l.engine.tickAt(l.engine.origin.Add(h.headBegan+wait)) + 1
@@ -198,7 +198,8 @@ func (l *loop) headDeadline(h *httpState) tick {
 // not take what comes before it, the rest is not read, and the client can do nothing about that.
 func (l *loop) timeHead(c *conn, h *httpState) {
 	d := &c.half[clientSide]
-	switch begun := h.unparsed != nil && d.pending == nil && d.flags&(heldBack|readEnded) == 0 && h.requests.BetweenRequests(); {
+	abandoned := h.rerouted && d.is(peerEnded) // a server that hangs has to hear of that
+	switch begun := abandoned || h.unparsed != nil && d.pending == nil && d.flags&(heldBack|readEnded) == 0 && h.requests.BetweenRequests(); {
 	case begun && h.headBegan == 0:
 		h.headBegan = l.sinceOrigin()
 		l.wheel.add(&l.conns, c, l.deadline(c))
@@ -228,6 +229,12 @@ func (l *loop) onHeadTimer(c *conn) bool {
 			return false
 		}
 		h.GiveUp()
+	case h.rerouted:
+		if since >= l.engine.goroutines.headTime {
+			l.dropRerouted(c, h)
+			l.queueTurn(c)
+		}
+		return false
 	case since >= l.engine.goroutines.headTime:
 		if !h.begun && h.unparsed == nil {
 			c.frontend.logHint(expectsHTTP, c.client, httpHint(os.ErrDeadlineExceeded, nil))

@@ -59,10 +59,7 @@ func (l *loop) reroute(c *conn, h *httpState) bool {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
 	case h.unsure || h.ended || c.phase != phaseOpen:
-		// The answers end with the connection. A client sends again what got none.
-		l.pool.release(h.unparsed)
-		h.unparsed, h.rerouted = nil, false
-		d.flags = d.flags&^heldBack | readEnded
+		l.dropRerouted(c, h) // the answers end with the connection
 		return false
 	case len(h.due) > 0 || !h.responses.BetweenResponses() || d.pending != nil || u.pending != nil,
 		(d.flags|u.flags)&(readFailed|writeFailed) != 0:
@@ -80,6 +77,15 @@ func (l *loop) reroute(c *conn, h *httpState) bool {
 	d.read = held
 	l.takeFirstRequest(c, h, in)
 	return true
+}
+
+// dropRerouted ends the client's stream before the request that is held back. It sends again what got no answer.
+func (l *loop) dropRerouted(c *conn, h *httpState) {
+	d := &c.half[clientSide]
+	l.pool.release(h.unparsed)
+	h.headDone(c.frontend)
+	h.unparsed, h.rerouted = nil, false
+	d.flags = d.flags&^heldBack | readEnded
 }
 
 // leaveServer closes the server's side of c between two requests.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
@@ -237,5 +238,20 @@ func TestEndedTLSIsRoutedByItsName(t *testing.T) {
 		if got := all(t, s.connect(&tls.Config{ServerName: host, InsecureSkipVerify: true})); got != want {
 			t.Errorf("%q: %q, want %q", host, got, want)
 		}
+	}
+}
+
+func TestClientLeavesWhileARequestIsHeldBack(t *testing.T) {
+	for _, noLoops := range []bool{false, true} {
+		s := newStill(t, Options{Loops: 1}, 0)
+		s.engine.noLoops, s.engine.goroutines.headTime = noLoops, 500*time.Millisecond
+		s.set(state.OptHTTP, state.Bool(true))
+		s.start()
+		s.route("*/hangs", "hangs", backend(t, loopback, func(c duplex) { io.Copy(io.Discard, c) }))
+		c := s.dial()
+		io.WriteString(c, requestFor("x/hangs")+requestFor("x/other"))
+		c.CloseWrite()
+		all(t, c)
+		s.holds("hangs", 0)
 	}
 }
