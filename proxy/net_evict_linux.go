@@ -67,7 +67,8 @@ func (e *netEvictor) evictUnresponsive(f *frontend, n int) {
 	}
 	e.liveness.forgetOld(now)
 	for _, c := range e.engine.someConns(maxEvictionScan - len(e.liveness.probing)) {
-		if (f == nil || c.frontend == f) && c.client.IsValid() && !c.idler && !c.pooled && !c.datagrams && c.isOpen() &&
+		// Until it is open, a PROXY header may change its client.
+		if (f == nil || c.frontend == f) && c.isOpen() && c.client.IsValid() && !c.idler && !c.pooled && !c.datagrams &&
 			c.idleFor() >= c.frontend.silence && e.liveness.shouldProbe(c, c.idleFor(), now) {
 			e.liveness.probe(c, now)
 		}
