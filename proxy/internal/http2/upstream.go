@@ -91,6 +91,9 @@ func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) 
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL, p.Out.Header = u.urlOf(r), headerOf(head)
 			p.Out.Trailer = r.Trailer // gets its values when the body ends, and a copy would not
+			if isGRPC(r) {
+				allowReplay(p.Out)
+			}
 		},
 		ModifyResponse: func(*http.Response) error {
 			w.Header()["Content-Type"] = nil // or package http would guess one where the server names none

@@ -1,0 +1,113 @@
+package http2
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"sync"
+)
+
+// maxReplay is how much of a call may have gone to a server for it to be sent again.
+const maxReplay = 64 << 10
+
+var errNoReplay = errors.New("too much of the body is sent")
+
+// allowReplay lets package http send a request again that a server has not begun with. Servers of gRPC renew
+// their connections by GOAWAY, and rely on that for the calls that cross it.
+func allowReplay(r *http.Request) {
+	if r.Body == nil || len(r.Trailer) > 0 { // those would be written while the next try reads them
+		return
+	}
+	body := &replayBody{src: r.Body}
+	r.Body, _ = body.rewind()
+	r.GetBody = body.rewind
+}
+
+// replayBody keeps the beginning of a body.
+type replayBody struct {
+	src io.Reader
+
+	mu      sync.Mutex // guards the rest
+	reader  *replayReader
+	kept    []byte
+	dropped bool          // kept is not the beginning any more
+	err     error         // comes after kept
+	reading chan struct{} // closed when the read under way is over; nil: there is none
+}
+
+// rewind returns the body from its beginning. The reader before it gets no more.
+func (b *replayBody) rewind() (io.ReadCloser, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.dropped {
+		return nil, errNoReplay
+	}
+	b.reader = &replayReader{replayBody: b, closed: make(chan struct{})}
+	return b.reader, nil
+}
+
+// fill reads more. It has a goroutine, which ends with the client's stream at the latest: a try
+// has to end while the client is silent, and leave the stream to the next.
+func (b *replayBody) fill() {
+	buf := buffers{}.Get()
+	defer buffers{}.Put(buf)
+	n, err := b.src.Read(buf)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	close(b.reading)
+	b.kept, b.err, b.reading = append(b.kept, buf[:n]...), err, nil
+}
+
+// replayReader is the body for one try.
+type replayReader struct {
+	*replayBody
+	closed chan struct{}
+	over   bool // guarded by mu, like offset
+	offset int  // in kept
+}
+
+func (r *replayReader) Read(p []byte) (int, error) {
+	for {
+		n, more, err := r.take(p)
+		if more == nil {
+			return n, err
+		}
+		select {
+		case <-more:
+		case <-r.closed:
+		}
+	}
+}
+
+// take is Read, but returns what to wait for instead of waiting.
+func (r *replayReader) take(p []byte) (n int, more <-chan struct{}, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.over, r.reader != r:
+		return 0, nil, http.ErrBodyReadAfterClose
+	case r.offset < len(r.kept):
+		n = copy(p, r.kept[r.offset:])
+		r.offset += n
+		return n, nil, nil
+	case r.err != nil:
+		return 0, nil, r.err
+	case r.offset > maxReplay:
+		r.kept, r.offset, r.dropped = r.kept[:0], 0, true
+	}
+	if r.reading == nil {
+		r.reading = make(chan struct{})
+		go r.fill()
+	}
+	return 0, r.reading, nil
+}
+
+func (r *replayReader) Close() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.over {
+		r.over = true
+		close(r.closed)
+	}
+	return nil
+}
