@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -37,6 +38,9 @@ func (f *frontend) tlsToServer(ctx context.Context, client *certs.Client, bare n
 func explainHandshake(err error) string {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return "the server speaks no TLS at this port"
+	}
+	if wrong, ok := errors.AsType[x509.HostnameError](err); ok { // package x509 says that last, where `servers` cuts it off
+		return "certificate is not for " + wrong.Host + " (see ssl_servers_name)"
 	}
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		// The names in it are the server's words.

@@ -56,7 +56,7 @@ func TestServersThatFailTheHandshakeGetNothing(t *testing.T) {
 	slots := s.frontend("").config.Load().slots
 	for _, check := range []string{"http /", "https /", "tcp"} {
 		s.set(state.OptHealth, state.Text(check))
-		for i, want := range []string{"unknown authority", "not inner.test", "speaks no TLS"} {
+		for i, want := range []string{"unknown authority", "not for inner.test", "speaks no TLS"} {
 			eventually(t, check+": "+want, func() bool { return strings.Contains(slots[i].server.downNow().Reason, want) })
 		}
 		good := slots[3].server

@@ -32,6 +32,9 @@ func Read(webRoot, token string) ([]byte, error) {
 		return nil, fs.ErrNotExist
 	}
 	root, err := os.OpenRoot(webRoot) // no link on the way leads out of it
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.New("no such directory; with chroot it is looked for inside the jail")
+	}
 	if err != nil {
 		return nil, err
 	}

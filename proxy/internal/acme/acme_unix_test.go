@@ -28,6 +28,9 @@ func TestOnlySmallPlainFilesAreRead(t *testing.T) {
 			t.Errorf("Read(%q) = %q, want an error", token, got)
 		}
 	}
+	if _, err := Read(in("missing"), "a-Z_9"); err == nil || errors.Is(err, os.ErrNotExist) {
+		t.Errorf("without the web root: %v, want an error that is worth telling", err)
+	}
 	if got, err := Read(linked, "a-Z_9"); err == nil {
 		t.Errorf("by a link out of the web root: %q, want an error", got)
 	}
