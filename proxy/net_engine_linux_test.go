@@ -346,7 +346,9 @@ func TestNetASourceThatCannotBeHadIsLeftOut(t *testing.T) {
 
 func TestNetARetiredListenerServesWhoCameBefore(t *testing.T) {
 	s := newNetStand(t, backend(t, loopback, echo))
-	exchange(t, s.dial(), "it accepts") // or it would be closed at once
+	first := s.dial()
+	exchange(t, first, "it accepts") // or it would be closed at once
+	first.Close()
 	c := s.dial()
 	s.engine.retire(s.at)
 	exchange(t, c, "still here")
