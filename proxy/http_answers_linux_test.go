@@ -46,7 +46,7 @@ func TestRedirectLeavesOutChallengesAndRoutes(t *testing.T) {
 }
 
 func TestErrorPageInsteadOfAClose(t *testing.T) {
-	onEachEngine(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, s *stand) {
 		page := strings.Repeat("<p>back soon</p>", maxErrorPage/16)
 		file := certtest.WriteFile(t, t.TempDir(), "503.html", []byte(page))
 		s.set(state.OptErrorPage, state.Text(file))

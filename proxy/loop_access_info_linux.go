@@ -52,6 +52,9 @@ func (l *loop) reportClosed(c *conn, a *accessInfo) {
 	}
 	if l.onClose != nil {
 		a.fillRecord(&l.recordBuf, c.frontend, c.client, c.server, &c.selection, l.now)
+		if secure := l.clientTLS(c); secure != nil {
+			l.recordBuf.TLS = tlsInfoOf(secure.ConnectionState())
+		}
 		l.onClose(&l.recordBuf)
 	}
 	*a = accessInfo{}

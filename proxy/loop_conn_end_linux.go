@@ -14,6 +14,9 @@ func (l *loop) finishOrHalfClose(c *conn) {
 		l.closeWhenFlushed(c)
 		return
 	}
+	if u.delivered() && !l.sendCloseNotify(c) {
+		return
+	}
 	if d.delivered() && u.delivered() {
 		l.close(c)
 		return
@@ -93,7 +96,7 @@ func (l *loop) closeWhenFlushed(c *conn) {
 	if c.phase != phaseClosing {
 		c.phase, c.lastActive = phaseClosing, l.tick
 	}
-	waits := false
+	waits := c.half[serverSide].streamEnd() == streamFinished && !l.sendCloseNotify(c)
 	for side := range c.half {
 		from, to := &c.half[side], &c.half[1-side]
 		if to.is(writeFailed) {
@@ -163,6 +166,9 @@ func (l *loop) close(c *conn) {
 		l.releaseBuffer(c)
 	}
 	l.uncountClient(c)
+	if c.half[clientSide].is(speaksTLS) {
+		delete(l.secure, c.index)
+	}
 	if c.half[clientSide].is(speaksHTTP) {
 		l.closeHTTP(c)
 	}

@@ -78,6 +78,7 @@ const (
 	spoke                             // something was read from it
 	waitNoted                         // of the client: it has waited for an answer in vain, see noteWait
 	speaksHTTP                        // of the client: its requests are read, see httpState
+	speaksTLS                         // of the client, see loopTLS
 	heldBack                          // of the client: requests of its were read that may not go on yet
 )
 
@@ -111,22 +112,17 @@ func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 			return
 		}
 	}
-	if f.needsGoroutines() || l.engine.noLoops {
+	if f.tls.Load() != nil || f.leadsToServerTLS() || l.engine.noLoops {
 		l.handToGoroutines(l.engine.goroutinesCtx, f, fd, netip.AddrPortFrom(client, port), counts)
 		return
 	}
 	l.engine.conns.Add(1)
 	f.accepted.Add(1)
-	c := l.conns.alloc()
 	number, _ := f.connNumbers.acquire()
-	c.frontend, c.number, c.client = f, int32(number), client
-	c.phase = phaseConnecting
-	c.half[serverSide].fd = -1
-	c.half[clientSide].fd, c.half[clientSide].flags = fd, writable
+	c := l.newConn(f, fd, client, number, counts)
 	if ln.path != "" {
 		c.half[clientSide].flags |= readUntilEAGAIN
 	}
-	c.setCounted(counts)
 	l.openAccessInfo(c, port)
 	gen := c.half[clientSide].gen
 	if proxied {
@@ -134,11 +130,27 @@ func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 	} else {
 		l.beginConnect(c, proxyproto.Addrs{Client: netip.AddrPortFrom(client, port)}, nil)
 	}
+	l.watchClient(c, gen)
+}
+
+// newConn makes the connection of a client that has its place.
+func (l *loop) newConn(f *frontend, fd int32, client netip.Addr, number int, counts *clientCounts) *conn {
+	c := l.conns.alloc()
+	c.frontend, c.number, c.client = f, int32(number), client
+	c.phase = phaseConnecting
+	c.half[serverSide].fd = -1
+	c.half[clientSide].fd, c.half[clientSide].flags = fd, writable
+	c.setCounted(counts)
+	return c
+}
+
+// watchClient registers the client of a new connection, unless that has come to nothing since it had gen.
+func (l *loop) watchClient(c *conn, gen uint32) {
 	if c.half[clientSide].gen != gen {
-		return // it came to nothing
+		return
 	}
 	if err := l.watch(c, clientSide); err != 0 {
-		f.noResources.Add(1)
+		c.frontend.noResources.Add(1)
 		l.closeWithCause(c, NoResources)
 	}
 }

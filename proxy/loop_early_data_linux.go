@@ -53,7 +53,7 @@ func (l *loop) buildFirstData(c *conn, a proxyproto.Addrs, early []byte) int {
 func (l *loop) appendEarlyData(c *conn) {
 	h := &c.half[clientSide]
 	pd := h.pending
-	if pd == nil || h.read > 0 || pd.to == len(pd.buf) || !c.frontend.sendsProxyHeader() {
+	if pd == nil || h.is(spoke) || pd.to == len(pd.buf) || !c.frontend.sendsProxyHeader() {
 		return
 	}
 	n, err := recv(h.fd, pd.buf[pd.to:])

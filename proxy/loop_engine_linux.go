@@ -31,6 +31,7 @@ type engine struct {
 	netEvictor    netEvictor      // likewise, which may give way to others
 
 	loops       atomic.Pointer[[]*loop] // while they run
+	lastLoop    atomic.Uint32           // that got a client from the goroutines
 	listeners   atomic.Pointer[map[int32]*listener]
 	conns       atomic.Int64
 	flowCount   atomic.Int64 // of datagrams; each has a local port

@@ -60,7 +60,7 @@ func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *
 		*part = new([chunkSize]httpState)
 	}
 	h := s.at(c.index)
-	h.requests.Rewriter = http1.Rewriter{Mode: settings.Forwarded, Client: c.client}
+	h.requests.Rewriter = http1.Rewriter{Mode: settings.Forwarded, Client: c.client, Secure: c.half[clientSide].is(speaksTLS)}
 	h.responses.Pending = h
 	h.entry, h.due, h.addrs = c.frontend, h.dueRoom[:0], addrs
 	c.half[clientSide].flags |= speaksHTTP
@@ -161,7 +161,7 @@ func (l *loop) takeFirstRequest(c *conn, h *httpState, in []byte) {
 		if !h.addrs.Local.IsValid() {
 			h.addrs.Local = l.localOf(d.fd)
 		}
-		header := proxyproto.Append(l.buf[:0], f.settings.Load().ProxyOut, h.addrs, nil)
+		header := proxyproto.Append(l.buf[:0], f.settings.Load().ProxyOut, h.addrs, tlsFields(l.clientTLS(c)))
 		h.firstHead[0] += uint32(len(header))
 		h.firstHead[1] += uint32(len(header))
 		out = append(header, out...)

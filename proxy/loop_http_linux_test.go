@@ -20,22 +20,44 @@ import (
 	"time"
 	"unsafe"
 
+	"pen/proxy/internal/certs/certtest"
 	"pen/proxy/internal/http1"
 	"pen/state"
 )
 
 // onEachEngine runs a test with requests that loops read, and with those that goroutines read,
-// as they do with TLS. The servers are made anew for each.
+// as on other systems. The servers are made anew for each.
 func onEachEngine(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *stand)) {
-	for _, name := range []string{"loops", "goroutines"} {
+	onEngines(t, servers, test, "loops", "goroutines")
+}
+
+// alsoOverTLS is onEachEngine, and the same with clients that talk TLS.
+func alsoOverTLS(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *stand)) {
+	onEngines(t, servers, test, "loops", "goroutines", "loops TLS", "goroutines TLS")
+}
+
+func onEngines(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *stand), names ...string) {
+	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			s := newStill(t, Options{Loops: 2}, 0, servers(t)...)
-			s.engine.noLoops = name == "goroutines"
+			s.engine.noLoops = strings.HasPrefix(name, "goroutines")
+			if s.dialsTLS = strings.HasSuffix(name, "TLS"); s.dialsTLS {
+				s.apply(state.SetLevel{Level: 2})
+				s.text(certtest.WriteFile(t, t.TempDir(), "cert.pem", certtest.NewAuthority(t, "localhost", nil).Both()))
+			}
 			s.set(state.OptHTTP, state.Bool(true))
 			s.start()
 			test(t, s)
 		})
 	}
+}
+
+// forwarded is what servers are told of the clients that dial makes.
+func (s *stand) forwarded() string {
+	if s.dialsTLS {
+		return strings.Replace(local, "http", "https", 1)
+	}
+	return local
 }
 
 func mirrors(t *testing.T) []string { return []string{backend(t, loopback, mirror)} }
@@ -149,7 +171,7 @@ func TestHTTPClientsAndServersOfPackageHTTP(t *testing.T) {
 
 // TestHTTPHeadsInPieces: whichever way they are cut, and as large as they may be with what is added.
 func TestHTTPHeadsInPieces(t *testing.T) {
-	onEachEngine(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
 		s.apply(state.SetLevel{Level: 3})
 		s.set(state.OptForwarded, state.Int(int(state.ForwardedAppend)))
 		c := s.dial()
@@ -161,7 +183,7 @@ func TestHTTPHeadsInPieces(t *testing.T) {
 				io.WriteString(c, rest[:min(step, len(rest))])
 				runtime.Gosched()
 			}
-			if got, want := hear(t, in, ""), head+local+"\r\n"; got != want {
+			if got, want := hear(t, in, ""), head+s.forwarded()+"\r\n"; got != want {
 				t.Errorf("head %d: got %d bytes, want %d", i, len(got), len(want))
 			}
 		}
@@ -208,7 +230,7 @@ func TestHTTPSlowHeadAfterOthers(t *testing.T) {
 
 // TestHTTPEmptyLineInPiecesBeginsNoHead: some old clients send one after a body.
 func TestHTTPEmptyLineInPiecesBeginsNoHead(t *testing.T) {
-	onEachEngine(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
 		c := s.dial()
 		in := bufio.NewReader(c)
 		post := "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n"
@@ -216,7 +238,7 @@ func TestHTTPEmptyLineInPiecesBeginsNoHead(t *testing.T) {
 		eventually(t, "this might be one", s.hurries)
 		io.WriteString(c, "\n")
 		eventually(t, "it is none", func() bool { return !s.hurries() })
-		if got := ask(t, c, in, post+"\r\na"); got != post+local+"\r\na" {
+		if got := ask(t, c, in, post+"\r\na"); got != post+s.forwarded()+"\r\na" {
 			t.Errorf("the next one: %q", got)
 		}
 	})
@@ -272,7 +294,7 @@ func TestHTTPToTheEndOfTheConnection(t *testing.T) {
 			c.Write(page)
 		}
 	}
-	onEachEngine(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *stand) {
 		for _, half := range []bool{false, true} {
 			c := s.dial()
 			io.WriteString(c, "GET / HTTP/1.0\r\n\r\n")
@@ -327,7 +349,7 @@ func TestHTTPIdleClientsAreCheap(t *testing.T) {
 
 // TestHTTPClientsThatLeaveInTheMiddle: nothing of them is left, wherever that was.
 func TestHTTPClientsThatLeaveInTheMiddle(t *testing.T) {
-	onEachEngine(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
 		get := "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 		for _, sent := range []string{
 			"", "GET", get, get + "GET", get + get, "POST / HTTP/1.1\r\nContent-Length: 500000\r\n\r\nabc",
@@ -338,7 +360,7 @@ func TestHTTPClientsThatLeaveInTheMiddle(t *testing.T) {
 				io.WriteString(c, sent)
 				time.Sleep(2 * time.Millisecond)
 				if reset {
-					c.(*net.TCPConn).SetLinger(0)
+					setResetOnClose(c)
 				}
 				c.Close()
 				eventually(t, fmt.Sprintf("%q is closed, reset %v", sent, reset), func() bool { return s.Stats("").Used == 0 })
@@ -400,7 +422,7 @@ func TestHTTPBodiesAreSpliced(t *testing.T) {
 // TestHTTPStreamsOfAllSorts: pipelined requests with bodies of all sizes, cut anywhere, reach the
 // server byte for byte, but for what is added, and so do its answers the client.
 func TestHTTPStreamsOfAllSorts(t *testing.T) {
-	onEachEngine(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
 		for seed := range uint64(2) {
 			r := rand.New(rand.NewPCG(seed, 4))
 			var sent []byte
@@ -422,7 +444,7 @@ func TestHTTPStreamsOfAllSorts(t *testing.T) {
 					body = chunks + "0\r\n\r\n"
 				}
 				sent = append(sent, head+"\r\n"+body...)
-				want = append(want, head+local+"\r\n"+body)
+				want = append(want, head+s.forwarded()+"\r\n"+body)
 			}
 			c := s.dial()
 			go func() {

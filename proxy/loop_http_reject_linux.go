@@ -90,7 +90,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 	for head, body := &h.unsent[0], &h.unsent[1]; len(*head)+len(*body) > 0; {
 		n := copy(l.buf, *head)
 		n += copy(l.buf[n:], *body)
-		n, err := send(d.fd, l.buf[:n])
+		n, err := l.send(c, d, l.buf[:n])
 		if n < 0 {
 			if err != unix.EAGAIN {
 				l.close(c)
@@ -106,6 +106,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 		}
 		ofHead := min(n, len(*head))
 		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 {
+			l.sendCloseNotify(c) // the answer has a length, so it need not be waited for
 			shutdown(d.fd)
 		}
 	}

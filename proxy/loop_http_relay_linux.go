@@ -134,7 +134,7 @@ func (l *loop) readRequests(c *conn, h *httpState) []byte {
 	if h.unparsed != nil {
 		held = copy(l.buf, h.unparsed.data())
 	}
-	n, err := recv(d.fd, l.buf[held:])
+	n, err := l.recv(c, d, l.buf[held:])
 	if n <= 0 {
 		d.noteReadResult(n, err)
 		return nil
@@ -164,7 +164,7 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 	for ev := http1.HeadRead; ev != http1.NeedsMore && ev != http1.BodyFollows; {
 		begin, n := len(out), 0
 		out, n, ev, h.fault = h.requests.Next(out, in)
-		if ev == http1.HeadRead && h.begun && h.entry.dispatch(requester{addr: c.client}, out[begin:]).service != c.frontend {
+		if ev == http1.HeadRead && h.begun && h.entry.dispatch(l.requester(c), out[begin:]).service != c.frontend {
 			h.requests.UnreadHead()
 			out, h.rerouted, d.flags = out[:begin], true, d.flags|heldBack
 			break

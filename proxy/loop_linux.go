@@ -33,6 +33,7 @@ type loop struct {
 	conns            slab
 	queued           map[int32]*waitingClient // of conns
 	hellos           map[int32]awaitedHello   // of conns in phaseClientHello
+	secure           map[int32]*loopTLS       // of conns whose client speaksTLS
 	flows            flows
 	pendingEvictions int      // datagrams that wait for room in other loops
 	packets          *packets // nil: none were carried yet
@@ -91,7 +92,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 		events: make([]unix.EpollEvent, maxEvents), buf: make([]byte, bufferSize),
 	}
 	l.conns.free, l.queued = noConn, map[int32]*waitingClient{}
-	l.hellos = map[int32]awaitedHello{}
+	l.hellos, l.secure = map[int32]awaitedHello{}, map[int32]*loopTLS{}
 	l.liveness.withFD = l.withClientFD
 	l.updateClock()
 	l.wheel.init(l.tick)

@@ -65,7 +65,7 @@ func (l *loop) pump(c *conn, side int) bool {
 
 // copy moves what one read gives through a buffer. It returns how much that was.
 func (l *loop) copy(c *conn, src, dst *half, buf []byte) int {
-	n, err := recv(src.fd, buf)
+	n, err := l.recv(c, src, buf)
 	if n <= 0 {
 		src.noteReadResult(n, err)
 		return 0
@@ -85,7 +85,7 @@ func (l *loop) copy(c *conn, src, dst *half, buf []byte) int {
 	if n < len(buf) {
 		src.shortRead()
 	}
-	if l.deliver(c, src, dst, buf[:n]) && n == bufferSize && !src.is(noSplice) {
+	if l.deliver(c, src, dst, buf[:n]) && n == bufferSize && !src.is(noSplice) && !c.half[clientSide].is(speaksTLS) {
 		src.flags |= useSplice
 	}
 	return n
@@ -101,7 +101,7 @@ func (l *loop) deliver(c *conn, src, dst *half, data []byte) bool {
 		setFlag(dst.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
 	}
 	dst.flags |= written
-	m, err := send(dst.fd, data)
+	m, err := l.send(c, dst, data)
 	switch {
 	case m == len(data):
 		return true
@@ -153,7 +153,7 @@ func (l *loop) flush(c *conn, src, dst *half) bool {
 		if pd.pipe != nil {
 			n, err = splice(pd.pipe.r, dst.fd, pd.to-pd.from)
 		} else {
-			n, err = send(dst.fd, pd.buf[pd.from:pd.to])
+			n, err = l.send(c, dst, pd.buf[pd.from:pd.to])
 		}
 		switch {
 		case n > 0:

@@ -24,7 +24,7 @@ func (l *loop) moveTo(c *conn, to *frontend) Cause {
 
 // routeRequest moves c, which has no server, to the service that a request is for. False: it is answered here.
 func (l *loop) routeRequest(c *conn, h *httpState, head []byte) bool {
-	d := h.entry.dispatch(requester{addr: c.client}, head)
+	d := h.entry.dispatch(l.requester(c), head)
 	if d.service != nil {
 		why := l.moveTo(c, d.service)
 		if why != causeUnset {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A client that uses TLS is accepted by a loop and served by goroutines: there the
-// cryptography dominates. The engine owns both. Places, slots, descriptors and
+// A client that uses TLS is accepted by a loop and handed to goroutines, which can wait
+// in a handshake. The engine owns both. Places, slots, descriptors and
 // connections are counted once, for all.
 
 // newGoroutineEngine returns the half of the engine that ends TLS.
@@ -19,6 +19,7 @@ func newGoroutineEngine(e *engine) *netEngine {
 	n.onFree = e.connFreed
 	n.onBegin = func() { e.conns.Add(1) }
 	n.onEnd = e.connClosed
+	n.toLoop = e.handToLoop
 	e.netEvictor.engine, n.onHalfClosed = n, e.netEvictor.add
 	return n
 }

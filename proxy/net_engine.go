@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"pen/state"
 )
 
 // netEngine moves bytes with a goroutine for each direction, through Go's own
@@ -36,6 +38,9 @@ type netEngine struct {
 	onFree       func(*frontend)
 	onBegin      func() // a connection that nobody has accepted
 	onEnd        func()
+
+	// toLoop offers a client of HTTP/1 after its handshake, and reports whether a loop takes it. nil: there are none.
+	toLoop func(*netConn, *state.HTTP) bool
 
 	ready chan struct{} // closed when it serves for the first time
 

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"crypto/tls"
 	"net"
 	"net/netip"
 	"time"
@@ -76,12 +77,16 @@ func (c *netConn) sendProxyHeader(server net.Conn) {
 	if !f.sendsProxyHeader() {
 		return
 	}
-	var fields []byte
-	if c.clientTLS != nil {
-		s := c.clientTLS.ConnectionState()
-		fields = proxyproto.TLSFields(&s, certs.CipherName(s.CipherSuite))
+	_, _ = server.Write(proxyproto.Append(nil, f.settings.Load().ProxyOut, c.clientAddrs(), tlsFields(c.clientTLS)))
+}
+
+// tlsFields are what a header says of a client's TLS; nothing if it talks plain.
+func tlsFields(conn *tls.Conn) []byte {
+	if conn == nil {
+		return nil
 	}
-	_, _ = server.Write(proxyproto.Append(nil, f.settings.Load().ProxyOut, c.clientAddrs(), fields))
+	s := conn.ConnectionState()
+	return proxyproto.TLSFields(&s, certs.CipherName(s.CipherSuite))
 }
 
 // clientAddrs are those of the client's connection, as a header has told them or as they are.

@@ -25,6 +25,7 @@ func (c *netConn) hearClient(ctx context.Context, t *certs.Store, heads *state.H
 		c.serveStream(ctx)
 	case t != nil && c.clientTLS.ConnectionState().NegotiatedProtocol == http2.Protocol:
 		c.onFreshStack(func() { c.serveHTTP2(ctx, heads) })
+	case t != nil && c.engine.toLoop != nil && c.engine.toLoop(c, heads):
 	default:
 		c.newHTTPConn(c.frontend, heads.Forwarded).serve(ctx)
 	}

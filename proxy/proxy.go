@@ -14,8 +14,8 @@
 // servers and the tables of known clients come from package state, and what the
 // proxy learns about them goes back through Options.Propose.
 //
-// On Linux the bytes are moved by event loops (loop_linux.go), elsewhere, and where
-// TLS is talked, by goroutines (net_relay.go).
+// On Linux the bytes are moved by event loops (loop_linux.go), elsewhere, and for
+// most of TLS, by goroutines (net_relay.go).
 package proxy
 
 import (

@@ -55,10 +55,10 @@ func newRouter(routes state.Routes, all map[string]*frontend, old *router) *rout
 // hasClients reports whether clients can come to f, by a listener or by a route.
 func (f *frontend) hasClients() bool { return len(f.listenersInUse()) > 0 || f.routedTo.Load() }
 
-// needsGoroutines reports whether a client of f may meet TLS, which loops do not speak.
-func (f *frontend) needsGoroutines() bool {
+// leadsToServerTLS reports whether a client of f may get a server that talks TLS, which takes goroutines.
+func (f *frontend) leadsToServerTLS() bool {
 	r := f.router.Load()
-	return f.tls.Load() != nil || f.hasServerTLS() || r != nil && r.serverTLS
+	return f.hasServerTLS() || r != nil && r.serverTLS
 }
 
 // refusesUnheard is refusesEarly for an entry. That its own servers are down is no reason where

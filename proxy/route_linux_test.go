@@ -61,7 +61,7 @@ func (s *stand) answers(url string, want int) duplex {
 }
 
 func TestEachRequestTakesItsRoute(t *testing.T) {
-	onEachEngine(t, func(t *testing.T) []string { return []string{site(t, "own")} }, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, func(t *testing.T) []string { return []string{site(t, "own")} }, func(t *testing.T, s *stand) {
 		s.route("a.test", "a", site(t, "a"))
 		s.route("a.test/api", "api", site(t, "api"))
 		told := make(chan string, 10)
@@ -89,7 +89,7 @@ func TestEachRequestTakesItsRoute(t *testing.T) {
 }
 
 func TestPipelinedRequestsForSeveralServices(t *testing.T) {
-	onEachEngine(t, noServers, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, noServers, func(t *testing.T, s *stand) {
 		s.route("*/a", "a", site(t, "a"))
 		s.route("*/b", "b", site(t, "b"))
 		var sent strings.Builder
@@ -113,9 +113,32 @@ func TestPipelinedRequestsForSeveralServices(t *testing.T) {
 	})
 }
 
+func TestNoRequestPassesUnreadBehindAPROXYHeader(t *testing.T) {
+	arrived, answer := make(chan struct{}), make(chan struct{})
+	s := newWeb(t, Options{}, webServer(t, func(http.ResponseWriter, *http.Request) { close(arrived); <-answer })...)
+	s.route("*/b", "b", backend(t, loopback, func(c duplex) {
+		bufio.NewReader(oneByOne{c}).ReadString('\n')
+		mirror(c)
+	}))
+	s.apply(state.Set{Service: "b", Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV1))})
+	c := s.dial()
+	io.WriteString(c, requestFor("x/")+requestFor("x/b"))
+	<-arrived
+	countTraffic(s.engine, s.frontend("")) // now nothing counts as read
+	io.WriteString(c, requestFor("x/b/last"))
+	close(answer)
+	in := bufio.NewReader(c)
+	hear(t, in, "")
+	for range 2 {
+		if got := hear(t, in, ""); !strings.Contains(got, local) {
+			t.Errorf("the server got %q", got)
+		}
+	}
+}
+
 func TestAnswerThatEndsTheConnectionIsTheLast(t *testing.T) {
 	const answer = "HTTP/1.0 200 OK\r\n\r\nto the end"
-	onEachEngine(t, noServers, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, noServers, func(t *testing.T, s *stand) {
 		s.route("old.test", "old", backend(t, loopback, func(c duplex) {
 			http.ReadRequest(bufio.NewReader(c))
 			io.WriteString(c, answer)
@@ -132,7 +155,7 @@ func TestAnswerThatEndsTheConnectionIsTheLast(t *testing.T) {
 }
 
 func TestLimitsAreThoseOfTheServiceThatIsReached(t *testing.T) {
-	onEachEngine(t, noServers, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, noServers, func(t *testing.T, s *stand) {
 		for _, service := range []string{"small", "strict", "closed", "open"} {
 			s.route("*/"+service, service, site(t, service))
 		}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
@@ -29,8 +30,9 @@ type stand struct {
 	machine *state.Machine
 	mu      sync.Mutex // one change at a time
 	*Proxy
-	stop  func() error // ends Run
-	conns int          // connection slots, if not as in the state, where they are never few
+	stop     func() error // ends Run
+	dialsTLS bool
+	conns    int // connection slots, if not as in the state, where they are never few
 }
 
 // view returns the view that the proxy should have.
@@ -152,7 +154,26 @@ func (s *stand) server(i int, at string, more func(*state.SetServer)) {
 }
 
 // dial connects as a client.
-func (s *stand) dial() duplex { return dial(s.t, s.Address("")) }
+func (s *stand) dial() duplex {
+	c := dial(s.t, s.Address(""))
+	if s.dialsTLS {
+		return duplexTLS{c, tls.Client(c, &tls.Config{InsecureSkipVerify: true})}
+	}
+	return c
+}
+
+// duplexTLS is a duplex that talks TLS.
+type duplexTLS struct {
+	duplex
+	secure *tls.Conn
+}
+
+func (d duplexTLS) SetLinger(n int) error       { return d.duplex.(*net.TCPConn).SetLinger(n) }
+func (d duplexTLS) Read(b []byte) (int, error)  { return d.secure.Read(b) }
+func (d duplexTLS) Write(b []byte) (int, error) { return d.secure.Write(b) }
+func (d duplexTLS) CloseWrite() error {
+	return errors.Join(d.secure.CloseWrite(), d.duplex.CloseWrite())
+}
 
 // duplex is a stream that can be closed by halves.
 type duplex interface {

@@ -1,0 +1,73 @@
+package proxy
+
+import (
+	"bufio"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"testing"
+)
+
+// onlyNotices is a connection whose own end is an error, so that TLS over it ends well only by its notice.
+type onlyNotices struct{ net.Conn }
+
+func (c onlyNotices) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+func TestTLSInALoopGivesASlowReaderAllAndThenNotice(t *testing.T) {
+	want := "HTTP/1.0 200 OK\r\n\r\n" + string(random(16<<20))
+	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+		http.ReadRequest(bufio.NewReader(c))
+		io.WriteString(c, want)
+	}))
+	bare := s.dial()
+	bare.SetReadBuffer(128 << 10)
+	c := tls.Client(onlyNotices{bare}, s.client())
+	io.WriteString(c, requestFor("x/"))
+	eventually(t, "records wait in the loop", func() bool {
+		conns, _ := matchingConns(s.engine, s.frontend(""), func(c *ConnStats) bool { return c.PendingDown == 1 }, 1)
+		return len(conns) == 1 && len(s.engine.goroutines.allConns()) == 0
+	})
+	if got := all(t, c); got != want {
+		t.Errorf("got %d bytes, want the %d that were sent", len(got), len(want))
+	}
+	c.Close()
+	s.holds("", 0)
+}
+
+func TestTLSInALoopThatEndsWithinARecordIsAReset(t *testing.T) {
+	ended := make(chan error, 1)
+	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+		io.WriteString(c, "H")
+		_, err := io.ReadAll(c)
+		ended <- err
+	}))
+	bare := s.dial()
+	c := tls.Client(bare, s.client())
+	io.WriteString(c, requestFor("x/"))
+	c.Read(make([]byte, 1))
+	bare.Write([]byte{23, 3, 3, 0, 100, 1, 2, 3})
+	bare.CloseWrite()
+	if err := <-ended; err == nil {
+		t.Error("the server has seen a clean end")
+	}
+}
+
+func TestStandbyFindsClientsOnTheirWayToALoop(t *testing.T) {
+	s := newSafeWeb(t, mirrors(t)...)
+	for range 100 {
+		c := s.connect(s.client())
+		s.Standby()
+		if n := s.Stats("").Used; n != 0 {
+			t.Fatalf("%d connections at a standby", n)
+		}
+		c.Close()
+		s.engine.activate()
+	}
+}
