@@ -175,3 +175,12 @@ func TestCheckOfAFileThatIsNotThere(t *testing.T) {
 		t.Errorf("got %v", r)
 	}
 }
+
+func TestLimitsAreComparedOnlyWithAConnMaxThatWasGiven(t *testing.T) {
+	for given, want := range map[string]int{"": 0, "conn_max 500\n": 3} {
+		statements := read(t, given+"listen 8080\nserver 0 address 10.0.0.1 port 80 max 9\nqueue 1000\nidlers 300\nclient_conn_max 600\n")
+		if got := (Checker{}).Examine(plan(t, statements), statements); len(got) != want {
+			t.Errorf("%q: %v, want %d warnings", given, got, want)
+		}
+	}
+}

@@ -230,6 +230,12 @@ func (c *checks) servers(s *state.Service) {
 	}
 }
 
+// hasConnMax reports whether a service has a number of places, and does not leave that to each node. In a plan for
+// a new machine it has the default of old ones until it starts.
+func (c *checks) hasConnMax(s *state.Service) bool {
+	return s.ConnMax > 0 && !slices.Contains(c.DefaultLimits, state.Set{Service: s.Name, Option: state.OptConnMax, Value: state.Int(0)})
+}
+
 // mentions reports whether any statement was about that.
 func (c *checks) mentions(at position) bool { _, said := c.positions[at]; return said }
 
@@ -342,7 +348,7 @@ func (c *checks) modes(s *state.Service) {
 	}
 	if at := (position{s.Name, "idlers", 0}); s.Idlers > 0 && s.Protocol == state.UDP {
 		c.warnf(at, "idlers has no effect on datagrams")
-	} else if most := s.ConnMax / 2; s.ConnMax > 0 && s.Idlers > most {
+	} else if most := s.ConnMax / 2; c.hasConnMax(s) && s.Idlers > most {
 		c.warnf(at, "idlers %d: no more than %d are made, half of conn_max", s.Idlers, most)
 	}
 	if s.Timeout < 1 {

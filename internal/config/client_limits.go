@@ -75,7 +75,7 @@ func (c *checks) clientLimits(s *state.Service) {
 		}
 	case Direct(s):
 		c.warnf(position{s.Name, "dsr_if", 0}, "client_conn_max and client_rate have no effect with dsr_if: connections are the servers' own")
-	case s.ConnMax > 0 && l.ConnMax >= s.ConnMax:
+	case c.hasConnMax(s) && l.ConnMax >= s.ConnMax:
 		c.warnf(position{s.Name, "client_conn_max", 0}, "client_conn_max %d: one client can take all %d connections of the service", l.ConnMax, s.ConnMax)
 	}
 }

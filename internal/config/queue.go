@@ -32,7 +32,7 @@ func (c *checks) queue(s *state.Service) {
 		c.warnf(at, "queue has no effect with dsr_if: connections are the servers' own")
 	case !full:
 		c.warnf(at, "queue has no effect: no server has a max, so none is ever full")
-	case s.ConnMax > 0 && s.Queue.Places >= s.ConnMax:
+	case c.hasConnMax(s) && s.Queue.Places >= s.ConnMax:
 		c.warnf(at, "queue %d: who waits needs one of the %d places of conn_max, too", s.Queue.Places, s.ConnMax)
 	}
 }
