@@ -134,6 +134,9 @@ func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 	for i := range n.Services {
 		s := &n.Services[i]
 		fmt.Fprintf(w, "\n%s  %s  %s: %d of %d connections%s, %d known clients\n", s.Name, cmp.Or(s.Listen, "-"), s.Text, s.Connections, s.Limit, newClients(n, before, s), s.Clients)
+		if len(s.Servers) == 0 {
+			continue
+		}
 		t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 		fmt.Fprintln(t, "  SERVER\tNAME\tADDRESS\tSTATE\tCONN\tFIRST BYTE\tSENT\tRECEIVED")
 		for j := range s.Servers {
