@@ -94,7 +94,7 @@ func (d *daemon) takeFile(ctx context.Context, by string, statements []config.St
 	notes = slices.Concat(notes, more, stay, overruled)
 	if words = append(now.NeedsRestart(&plan.Local), words...); len(words) > 0 {
 		notes = append(notes, strings.Join(words, ", ")+": as before until pen is started again")
-		notes = append(notes, nextStartErrors(&plan.Local, words)...)
+		notes = slices.Concat(notes, whyRestart(words), nextStartErrors(&plan.Local, words))
 		d.log.Warn("the file has changed what counts only at the start", "words", words)
 	}
 	return notes, nil

@@ -180,7 +180,8 @@ func TestReloadTellsWhatWaits(t *testing.T) {
 	conf := rig.WriteFile(t, d.dir, "conf", "blacklist 17\n")
 	d.start("-F", conf, "{listen}", "{a}")
 	rig.WriteFile(t, d.dir, "conf", "blacklist 17\npid_file /run/x.pid\nallow_exit\n")
-	if got, want := d.ask("reload"), "pid_file, allow_exit: as before until pen is started again\n"; got != want {
+	if got, want := d.ask("reload"), "pid_file, allow_exit: as before until pen is started again\n"+
+		"pid_file: whoever has started pen goes by it\nallow_exit: only who starts pen decides what may end it, and whom it tells\n"; got != want {
 		t.Errorf("reload says %q, want %q", got, want)
 	}
 	d.ask("write " + d.dir + "/saved")
