@@ -105,6 +105,7 @@ func TestHTTP2HasTheRulesOfHTTP1(t *testing.T) {
 		"X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: https\r\n\r\n",
 		"User-Agent", "", "Cookie", "a=1; b=2", "Forwarded", "for=x", "X-Forwarded-For", "10.6.6.6", "X_Forwarded_For", "10.6.6.6")
 	b.gets("localhost/", "400 ", "Transfer_Encoding", "chunked")
+	b.gets("localhost/", "431 ", "Cookie", strings.Repeat("x", 100<<10))
 	b.gets("localhost/?a b", "400 ")
 	b.gets("localhost//x", "200 GET //x HTTP/1.1\r\n")
 }

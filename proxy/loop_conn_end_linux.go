@@ -56,6 +56,7 @@ func (l *loop) flushAndClose(c *conn, why Cause) {
 	case phaseOpen:
 	case phaseRequest:
 		if between {
+			l.sendCloseNotify(c)
 			l.close(c)
 		} else {
 			l.abort(c)

@@ -134,6 +134,7 @@ func (l *loop) readFirstRequest(c *conn) {
 		}
 	}
 	if c.phase == phaseRequest && d.is(readEnded) {
+		l.sendCloseNotify(c)
 		l.close(c)
 	}
 }

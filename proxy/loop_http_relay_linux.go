@@ -75,7 +75,7 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 			l.deliver(c, src, dst, out)
 		}
 	}
-	if src.is(peerEnded) && h.mustWait() {
+	if h.mustWait() && (src.is(peerEnded) || src.is(speaksTLS) && src.is(readable)) { // TLS may end before its socket
 		l.readEnd(c, h)
 	}
 	return false

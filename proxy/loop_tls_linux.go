@@ -18,6 +18,7 @@ type loopTLS struct {
 	// heldByte says that the last byte that was encrypted counts as not sent, until the socket has taken all
 	// records. So whoever waits for pending data waits for them, too.
 	heldByte bool
+	readErr  error // has ended what the client sends; package tls would tell some only once
 }
 
 // openTLS lets the client's side of c go by way of a TLS whose handshake is over.
@@ -62,7 +63,7 @@ func (l *loop) send(c *conn, h *half, b []byte) (int, errno) {
 
 // sendCloseNotify tells a client of TLS, once, that it has had all. False: it has yet to take that.
 func (l *loop) sendCloseNotify(c *conn) bool {
-	if !c.half[clientSide].is(speaksTLS) {
+	if c.half[clientSide].flags&(speaksTLS|writeFailed) != speaksTLS {
 		return true
 	}
 	s := l.secure[c.index]
@@ -76,21 +77,23 @@ func (s *loopTLS) recv(h *half, b []byte) (n int, _ errno) {
 		h.flags |= readUntilEAGAIN // whether that was within a record, only package tls can tell
 	}
 	s.socket.drained, s.socket.thorough = false, h.is(readUntilEAGAIN)
-	var err error
+	err := s.readErr
 	for m := 0; n < len(b) && err == nil; n += m {
 		m, err = s.conn.Read(b[n:])
 	}
-	switch later := err == nil || errors.Is(err, os.ErrDeadlineExceeded); {
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		s.readErr = err
+		h.flags |= readUntilEAGAIN // it comes after the data
+	}
+	switch {
 	case n > 0:
-		if !later {
-			h.flags |= readUntilEAGAIN // the error comes again
-		}
 		return n, 0
-	case later:
+	case s.readErr == nil:
 		return -1, unix.EAGAIN
 	case errors.Is(err, io.EOF):
 		return 0, 0
 	}
+	resetOnClose(h.fd) // the socket is well, and what was for the client is dropped
 	return -1, unix.ECONNRESET
 }
 

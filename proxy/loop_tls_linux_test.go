@@ -3,6 +3,7 @@ package proxy
 import (
 	"bufio"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -14,7 +15,7 @@ type onlyNotices struct{ net.Conn }
 
 func (c onlyNotices) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if err == io.EOF {
+	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
 	return n, err
@@ -69,5 +70,17 @@ func TestStandbyFindsClientsOnTheirWayToALoop(t *testing.T) {
 		}
 		c.Close()
 		s.engine.activate()
+	}
+}
+
+func TestTLSInALoopEndsByItsNoticeAlone(t *testing.T) {
+	s := newSafeWeb(t, backend(t, loopback, func(c duplex) { io.ReadAll(c) }))
+	for _, sent := range []string{"", "GET / HTTP/1.1\r\nUpgrade: unanswered\r\n\r\n"} {
+		c := tls.Client(onlyNotices{s.dial()}, s.client())
+		io.WriteString(c, sent)
+		c.CloseWrite()
+		if got := all(t, c); got != "" {
+			t.Errorf("after %q: got %q, want the notice alone", sent, got)
+		}
 	}
 }

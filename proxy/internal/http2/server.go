@@ -24,11 +24,12 @@ const Protocol = "h2"
 
 // Bounds of one client.
 const (
-	maxStreams   = 128
-	maxFrame     = 16 << 10
-	streamWindow = 256 << 10 // what is held of one body; less than that of all, so that one does not stall the others
-	connWindow   = 1 << 20
-	idleTime     = 75 * time.Second // without a request; with HTTP/1 it is the server who ends that
+	maxStreams    = 128
+	maxHeaderList = 4 * http1.MaxHeadSize // beyond it package http ends the connection; up to it the parser answers 431
+	maxFrame      = 16 << 10
+	streamWindow  = 256 << 10 // what is held of one body; less than that of all, so that one does not stall the others
+	connWindow    = 1 << 20
+	idleTime      = 75 * time.Second // without a request; with HTTP/1 it is the server who ends that
 )
 
 // Server serves one connection. Its functions are called by many goroutines at once.
@@ -56,7 +57,7 @@ func (s *Server) Serve(draining context.Context, conn net.Conn) {
 	defer closed()
 	srv := &http.Server{
 		Protocols: onlyHTTP2(), ErrorLog: silent, DisableGeneralOptionsHandler: true,
-		MaxHeaderBytes: http1.MaxHeadSize, ReadHeaderTimeout: s.HeadTime, IdleTimeout: idleTime,
+		MaxHeaderBytes: maxHeaderList, ReadHeaderTimeout: s.HeadTime, IdleTimeout: idleTime,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrame,
 			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow,
