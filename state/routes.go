@@ -78,7 +78,7 @@ func checkPatternName(name string) error {
 	case strings.Contains(host, ":"):
 		return errors.New("names are compared without a port")
 	case strings.ContainsFunc(host, func(r rune) bool { return r > '~' }):
-		return errors.New("clients send such a name in its ASCII form, xn--...")
+		return errors.New("clients send such a name in its ASCII form, which begins with xn--")
 	case len(name) > MaxHostName:
 		return fmt.Errorf("a name has %d characters at most", MaxHostName)
 	}
