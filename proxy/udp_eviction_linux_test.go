@@ -37,12 +37,11 @@ func TestEachQuestionIsAnsweredWhenAllPlacesAreTaken(t *testing.T) {
 			for range 4 {
 				all.Go(func() {
 					for range 300 {
-						c := newCaller(t, at)
+						c := newCaller(t, at) // stays open: a port that comes again would be a conversation, which is spared first
 						c.say("x")
 						if c.hear(5*time.Second) != "a x" {
 							lost.Add(1)
 						}
-						c.Close()
 					}
 				})
 			}
