@@ -55,7 +55,13 @@ func (b *Backend) Start() {
 	b.t.Helper()
 	b.Stop()
 	lc := net.ListenConfig{Control: reuseAddr}
-	ln, err := lc.Listen(context.Background(), b.network(), b.Addr)
+	var ln net.Listener
+	var err error
+	// A process that another test has forked keeps the listener before this one until its exec.
+	Eventually(Patience, func() bool {
+		ln, err = lc.Listen(context.Background(), b.network(), b.Addr)
+		return err == nil
+	})
 	if err != nil {
 		b.t.Fatalf("backend %s: %v", b.Name, err)
 	}
