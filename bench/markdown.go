@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+
+	"pen/bench/internal/markdown"
 )
 
 // What stands between the markers is written by this program; the rest of the
@@ -27,7 +29,7 @@ func replaceBetween(document []byte, text string) ([]byte, error) {
 	var out bytes.Buffer
 	out.Write(before)
 	out.WriteString(beginMarker)
-	out.WriteString("\n" + strings.TrimSpace(text) + "\n\n")
+	out.WriteString("\n" + markdown.Wrap(strings.TrimSpace(text)) + "\n\n")
 	out.WriteString(endMarker)
 	out.Write(after)
 	return out.Bytes(), nil

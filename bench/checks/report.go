@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/bench/internal/markdown"
 )
 
 // results are all that was measured.
@@ -49,7 +51,7 @@ func (r *results) String() string {
 	for _, c := range r.contenders {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", c.name, middle(c.cpu), most(c.waits[1]), most(c.waits[0]))
 	}
-	return b.String()
+	return markdown.Wrap(b.String())
 }
 
 // most are the median of some times and what all but one of a hundred keep below, in microseconds.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/bench/internal/markdown"
 )
 
 // What stands between the markers is written by this program; the rest of the
@@ -35,7 +37,7 @@ func marked(path, text string) ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("%s: no line %q after the first", path, strings.TrimSpace(endMarker))
 	}
-	return slices.Concat(before, []byte(beginMarker+"\n"+strings.TrimSpace(text)+"\n\n"+endMarker), after), nil
+	return slices.Concat(before, []byte(beginMarker+"\n"+markdown.Wrap(strings.TrimSpace(text))+"\n\n"+endMarker), after), nil
 }
 
 // String is the measured part of the document, in Markdown.
