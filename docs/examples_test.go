@@ -132,7 +132,7 @@ func TestWordsAndOptionsExist(t *testing.T) {
 
 // TestLinksLeadSomewhere follows the links to files and chapters.
 func TestLinksLeadSomewhere(t *testing.T) {
-	for _, file := range append(pages(t), "../CHANGELOG.md", "../CONTRIBUTING.md", "../test/chaos/README.md", "../test/differential/README.md") {
+	for _, file := range append(pages(t), "../CHANGELOG.md", "../CONTRIBUTING.md", "../SECURITY.md", "../bench/README.md", "../test/chaos/README.md", "../test/differential/README.md") {
 		for _, m := range regexp.MustCompile(`\]\(([^)]+)\)`).FindAllStringSubmatch(read(t, file), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
@@ -176,18 +176,5 @@ func TestHeadlinesAreMeasured(t *testing.T) {
 	}
 	if found < 5 {
 		t.Errorf("got %d figures, want 5 at least", found)
-	}
-}
-
-// TestLinesAreWrapped at 100 characters, where that can be: not in tables, examples
-// and what programs write.
-func TestLinesAreWrapped(t *testing.T) {
-	for _, page := range append(pages(t), "../CHANGELOG.md", "../CONTRIBUTING.md") {
-		text := regexp.MustCompile("(?s)<!-- begin.*?<!-- end|```.*?```").ReplaceAllString(read(t, page), "")
-		for line := range strings.Lines(text) {
-			if len([]rune(line)) > 101 && !strings.HasPrefix(strings.TrimSpace(line), "|") {
-				t.Errorf("%s: a line has more than 100 characters: %s", page, line)
-			}
-		}
 	}
 }

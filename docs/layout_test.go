@@ -1,0 +1,75 @@
+package docs_test
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+// unwrapped are the files whose prose may be wider than 100 characters.
+var unwrapped = []string{"cluster/DESIGN.md", "proxy/DESIGN.md", "vip/DESIGN.md"}
+
+// markdownFiles lists the project's documents, relative to its root.
+func markdownFiles(t *testing.T) (files []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && name != "." && (d.Name()[0] == '.' || slices.Contains([]string{"bin", "testdata", "vendor"}, d.Name())):
+			return fs.SkipDir
+		case path.Ext(name) == ".md":
+			files = append(files, name)
+		}
+		return nil
+	})
+	if err != nil || !slices.Contains(files, "docs/install.md") {
+		t.Fatalf("got %q, %v, want all documents", files, err)
+	}
+	return files
+}
+
+// TestLinesAreWrapped at 100 characters, except in tables and code blocks.
+func TestLinesAreWrapped(t *testing.T) {
+	for _, file := range markdownFiles(t) {
+		if slices.Contains(unwrapped, file) {
+			continue
+		}
+		// Operators copy indented commands, so only the listings for developers may be wider.
+		listings := path.Base(file) == "DESIGN.md" || strings.HasPrefix(file, "test/")
+		fenced := false
+		for i, line := range strings.Split(read(t, "../"+file), "\n") {
+			switch text := strings.TrimSpace(line); {
+			case strings.HasPrefix(text, "```"):
+				fenced = !fenced
+			case fenced, strings.HasPrefix(text, "|"), listings && strings.HasPrefix(line, "    "):
+			case utf8.RuneCountInString(line) > 100:
+				t.Errorf("%s:%d: got %d characters, want 100 at most", file, i+1, utf8.RuneCountInString(line))
+			}
+		}
+	}
+}
+
+// TestTablesAreWhole: each has a head, and as many cells in every row as there.
+func TestTablesAreWhole(t *testing.T) {
+	table := regexp.MustCompile(`(?m)(^ *\|.*\n)+`)
+	bars := func(row string) int { return strings.Count(row, "|") - strings.Count(row, `\|`) }
+	for _, page := range pages(t) {
+		for _, text := range table.FindAllString(read(t, page), -1) {
+			rows := slices.Collect(strings.Lines(text))
+			if len(rows) < 2 || !strings.Contains(rows[1], "| ---") {
+				t.Errorf("%s: a table has no head: %s", page, rows[0])
+			}
+			for _, row := range rows {
+				if got, want := bars(row)-1, bars(rows[0])-1; got != want {
+					t.Errorf("%s: got %d cells, want %d: %s", page, got, want, row)
+				}
+			}
+		}
+	}
+}
