@@ -178,3 +178,16 @@ func TestHeadlinesAreMeasured(t *testing.T) {
 		t.Errorf("got %d figures, want 5 at least", found)
 	}
 }
+
+// TestLongOptionsExist looks up those that the pages name outside of a command line.
+func TestLongOptionsExist(t *testing.T) {
+	known := section(t, "man/pen.1", "OPTIONS") + section(t, "man/pen.conf.5", "WORDS")
+	const docker = "--cap-add --cap-drop --network"
+	for _, page := range pages(t) {
+		for _, m := range regexp.MustCompile("`(--[a-z-]+)").FindAllStringSubmatch(read(t, page), -1) {
+			if !names(known, m[1]) && !names(docker, m[1]) {
+				t.Errorf("%s: the program has no option %s", page, m[1])
+			}
+		}
+	}
+}
