@@ -29,7 +29,7 @@ func (b *fileBudget) admit(f *frontend) shortage {
 	if !b.reserveFiles(FilesPerConn) {
 		return shortOfFiles
 	}
-	if !f.takePlace() {
+	if !f.tryAcquire() {
 		b.releaseFiles(FilesPerConn)
 		return shortOfConns
 	}
@@ -41,14 +41,14 @@ func (b *fileBudget) isFull(f *frontend) bool {
 	return f.conns.Load() >= int64(f.settings.Load().ConnMax) || b.filesLeft() < FilesPerConn
 }
 
-// dismiss gives back what admit took.
-func (b *fileBudget) dismiss(f *frontend) {
+// releaseAdmission gives back what admit took.
+func (b *fileBudget) releaseAdmission(f *frontend) {
 	f.conns.Add(-1)
 	b.releaseFiles(FilesPerConn)
 }
 
-// takePlace takes one of the places of f, if there is one.
-func (f *frontend) takePlace() bool {
+// tryAcquire takes one of the places of f, if there is one.
+func (f *frontend) tryAcquire() bool {
 	if f.conns.Add(1) <= int64(f.settings.Load().ConnMax) {
 		return true
 	}

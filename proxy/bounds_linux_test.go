@@ -175,7 +175,7 @@ func TestALackOfDescriptorsIsNeverTakenForOneOfPlaces(t *testing.T) {
 	}
 	s.engine.releaseFiles(2)
 	for want, how := range map[shortage]func() func(){
-		shortOfNothing: func() func() { return func() { l.engine.dismiss(f) } },
+		shortOfNothing: func() func() { return func() { l.engine.releaseAdmission(f) } },
 		shortOfFiles:   func() func() { s.engine.reserveFiles(2); return func() { s.engine.releaseFiles(2) } },
 		shortOfConns:   func() func() { f.pending.Add(1 << 20); return func() { f.pending.Add(-1 << 20) } },
 	} {

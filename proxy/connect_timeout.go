@@ -11,9 +11,9 @@ func connectTimeout(settings *state.Settings) time.Duration {
 	return time.Duration(max(settings.Timeout, 1)) * time.Second
 }
 
-// patience is how long the connect to the server chosen may take.
-func (sel *selection) patience(settings *state.Settings) time.Duration {
-	if sel.stage == doubting {
+// connectTimeout is how long the connect to the server chosen may take.
+func (sel *selection) connectTimeout(settings *state.Settings) time.Duration {
+	if sel.stage == tryingMarked {
 		return min(connectTimeout(settings), retryTimeout)
 	}
 	return connectTimeout(settings)

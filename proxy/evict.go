@@ -17,7 +17,7 @@ const (
 	evictionInterval  = 250 * time.Millisecond
 	maxEvictionScan   = 1024             // looked at by a loop in one step
 	reprobeAfter      = 30 * time.Second // until somebody who has answered is asked again
-	evictionCalmSteps = 12               // steps in which nobody waited, after which all is well
+	evictionIdleSteps = 12               // steps in which nobody waited, after which all is well
 )
 
 // runEviction makes room at f whenever clients wait for it, until ctx ends.
@@ -28,20 +28,20 @@ func (p *Proxy) runEviction(ctx context.Context, f *frontend) {
 			return
 		case <-f.fullSignal:
 		}
-		for before, calm := 0, 0; calm < evictionCalmSteps || p.engine.isFull(f); {
+		for before, idle := 0, 0; idle < evictionIdleSteps || p.engine.isFull(f); {
 			n, unplaced := 0, int(f.unplaced.Swap(0))
 			if p.engine.isFull(f) {
 				n = p.engine.waitingClients(f) + unplaced
 			}
-			if calm++; n > 0 {
-				calm = 0
+			if idle++; n > 0 {
+				idle = 0
 				if before == 0 {
 					f.saturated.Add(1)
 				}
 				p.engine.evictConns(f, n)
 				p.warnFull(f, n)
 			}
-			if calm == evictionCalmSteps {
+			if idle == evictionIdleSteps {
 				p.engine.stopEviction()
 			}
 			before = n

@@ -24,8 +24,8 @@ func (v *server) isUnconfirmed() bool {
 	return failedAt != 0 && v.confirmedFailure.Load() != failedAt
 }
 
-// doubtMarks is for a node that gets the clients now.
-func (s *service) doubtMarks() {
+// unconfirmMarks is for a node that gets the clients now.
+func (s *service) unconfirmMarks() {
 	now := s.reporter.clock.At(time.Now())
 	for slot := range s.config.Load().allSlots() {
 		slot.server.confirmedFailure.Store(0)
@@ -84,11 +84,11 @@ func (s *service) blacklist(v *server, reason error, now state.Time) {
 // logFailure tells the log of a failure. A server that goes on failing is a line now and
 // then.
 func (s *service) logFailure(v *server, wentDown bool, reason error) {
-	count, since, due := v.failureLog.recordFailure(time.Now())
+	count, since, shouldLog := v.failureLog.recordFailure(time.Now())
 	switch {
 	case wentDown:
 		s.log.Warn("blacklisting server", "service", s.name, v.attrs(), "err", reason)
-	case !due:
+	case !shouldLog:
 	case count == 1:
 		s.log.Warn("connecting to server failed", "service", s.name, v.attrs(), "err", reason)
 	default:

@@ -21,7 +21,7 @@ type failureLog struct {
 const failureLogReset = 10 * time.Minute
 
 // recordFailure counts a failure. due tells that the log is to be told.
-func (f *failureLog) recordFailure(now time.Time) (count int, since time.Time, due bool) {
+func (f *failureLog) recordFailure(now time.Time) (count int, since time.Time, shouldLog bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.count == 0 || now.Sub(f.last) > failureLogReset {
@@ -29,24 +29,24 @@ func (f *failureLog) recordFailure(now time.Time) (count int, since time.Time, d
 	}
 	f.count++
 	f.last = now
-	if due = f.loggedAt.IsZero() || now.Sub(f.since) >= max(2*f.loggedAt.Sub(f.since), shortageLogEvery); due {
+	if shouldLog = f.loggedAt.IsZero() || now.Sub(f.since) >= max(2*f.loggedAt.Sub(f.since), shortageLogEvery); shouldLog {
 		f.loggedAt = now
 	}
-	return f.count, f.since, due
+	return f.count, f.since, shouldLog
 }
 
 // recordSuccess notes a success and reports whether the log is to hear of it. Without a blacklist
 // time failures and successes may come by turns, all the time: then the row goes on, and
 // there is a line for each that told of failures.
-func (f *failureLog) recordSuccess(now time.Time, ends bool) (due bool) {
+func (f *failureLog) recordSuccess(now time.Time, ends bool) (shouldLog bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if ends {
 		f.count = 0
 		return true
 	}
-	if due = f.loggedAt.After(f.recoveryLoggedAt); due {
+	if shouldLog = f.loggedAt.After(f.recoveryLoggedAt); shouldLog {
 		f.recoveryLoggedAt = now
 	}
-	return due
+	return shouldLog
 }

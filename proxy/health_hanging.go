@@ -128,7 +128,7 @@ func (v *server) isHanging() bool { return v.hangingSeenAt.Load() > v.lastFirstB
 func (h hangFilter) accepts(v *server) bool {
 	return v.unanswered.Load() <= h.maxUnanswered &&
 		(v.connects.Load() <= h.maxConnects || state.Time(v.lastAccept.Load()) > h.notAcceptingSince) &&
-		(h.now == 0 || !v.isHanging() || v.isTrialDue(h.now))
+		(h.now == 0 || !v.isHanging() || v.needsTrial(h.now))
 }
 
 // isAvailable reports whether a regular server could be had for a new client now.

@@ -52,7 +52,7 @@ func (h *healthMonitor) update() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	plans := map[checkedServer]health.Plan{}
-	var rehearsed []checkedServer
+	var onStandby []checkedServer
 	for _, f := range *h.proxy.frontends.Load() {
 		cfg := f.config.Load()
 		serves := h.proxy.serving() && (f.hasClients() || cfg.DirectLink != "") && h.mayRun(cfg)
@@ -60,7 +60,7 @@ func (h *healthMonitor) update() {
 			v := cfg.slots[i].server
 			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint
 			v.watched.Store(watched)
-			if cfg.check == nil && v.dismissDown() {
+			if cfg.check == nil && v.clearDown() {
 				f.reporter.queue(v)
 				if f.noteTransition(v, "is not checked any more") {
 					f.log.Info("server is up", "service", f.name, v.attrs(), "why", "it is not checked any more")
@@ -69,16 +69,16 @@ func (h *healthMonitor) update() {
 			switch key := (checkedServer{f.service, v}); {
 			case watched:
 				plans[key] = h.plan(f, cfg, v, cfg.check)
-			case h.proxy.opts.Rehearse && !h.proxy.serving() && cfg.canRehearse() && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint:
-				plans[key] = h.rehearsal(f, cfg, v)
-				rehearsed = append(rehearsed, key)
+			case h.proxy.opts.Rehearse && !h.proxy.serving() && cfg.canCheckOnStandby() && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint:
+				plans[key] = h.standbyPlan(f, cfg, v)
+				onStandby = append(onStandby, key)
 			default:
 				v.answer.Store(notAsked)
 			}
 		}
 		f.weighVerdicts()
 	}
-	slowDown(plans, rehearsed)
+	slowDown(plans, onStandby)
 	h.monitor.Set(plans)
 }
 
@@ -133,7 +133,7 @@ func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, networ
 	settings := f.settings.Load()
 	asClient := network == "tcp" && settings.Protocol == state.TCP && address == v.String()
 	conn, err := h.connect(ctx, f, v, network, address, asClient)
-	if unable := isResourceError(err) || portTaken(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
+	if unable := isResourceError(err) || isPortInUse(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
 		f.noteCheckConnect(v, asClient, err)
 	}
 	switch {
@@ -148,7 +148,7 @@ func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, networ
 			_, err = conn.Write(localProxyHeader(settings.ProxyOut))
 		}
 		return conn, err
-	case isResourceError(err), portTaken(err):
+	case isResourceError(err), isPortInUse(err):
 		err = unableToCheck(err)
 	}
 	engine.releaseFiles(1)
@@ -230,7 +230,7 @@ func (h *healthMonitor) note(k checkedServer, r health.Result) {
 		return
 	}
 	v.sync.mu.Lock()
-	v.sync.insisted = false
+	v.sync.resent = false
 	v.sync.mu.Unlock()
 	s.reporter.queue(v)
 	reason := "passes its health checks"
@@ -361,14 +361,14 @@ func (v *server) downNow() state.Down {
 	return state.Down{}
 }
 
-// dismissDown forgets that v fails its health checks, as there are none any more.
-func (v *server) dismissDown() bool {
+// clearDown forgets that v fails its health checks, as there are none any more.
+func (v *server) clearDown() bool {
 	n := &v.sync
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := v.down.Swap(nil)
 	if d != nil {
-		n.dismissed = d.Since
+		n.cleared = d.Since
 	}
 	return d != nil
 }
@@ -378,7 +378,7 @@ func (v *server) dismissDown() bool {
 // see different things, and would contradict each other for ever.
 func (v *server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
 	v.sync.stateDown, v.sync.knowsDown = d.Since, !marked.ambiguous
-	if d.Since != 0 && d.Since == v.sync.dismissed && !v.watched.Load() {
+	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
 		return false // the state is about to hear of it
 	}
 	if !v.watched.Load() && (v.down.Load() == nil) != (d.Since == 0) {
@@ -386,8 +386,8 @@ func (v *server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
 	}
 	switch {
 	case v.watched.Load():
-		outdated = !v.sync.insisted && v.sync.lacksDown(v.downNow())
-		v.sync.insisted = v.sync.insisted || outdated
+		outdated = !v.sync.resent && v.sync.lacksDown(v.downNow())
+		v.sync.resent = v.sync.resent || outdated
 		return outdated
 	case d.Since == 0:
 		v.down.Store(nil)

@@ -32,8 +32,8 @@ type failureSync struct {
 	proposedRecover state.Time // the mark that our last state.ClearFailed takes away, likewise
 	stateDown       state.Time // since when the newest view says that it fails its health checks
 	knowsDown       bool       // the state has room for that: it is of level 3
-	dismissed       state.Time // the same of a server that was not checked any more
-	insisted        bool       // the state was told again what it has been told otherwise
+	cleared         state.Time // the same of a server that was not checked any more
+	resent          bool       // the state was told again what it has been told otherwise
 	stateSilent     state.Time // since when the newest view says that it answers nobody
 	proposedSilent  state.Time // what we last said about that, until its echo is seen
 	toldSilence     bool       // there is such an echo to come
@@ -111,7 +111,7 @@ func (fr *failureReporter) queue(v *server) {
 // at most.
 func (fr *failureReporter) run(ctx context.Context) {
 	for {
-		wait := fr.reportDue(ctx)
+		wait := fr.reportPending(ctx)
 		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
@@ -127,15 +127,15 @@ func (fr *failureReporter) run(ctx context.Context) {
 	}
 }
 
-// reportDue tells about the servers whose turn it is and returns how long to wait
+// reportPending tells about the servers whose turn it is and returns how long to wait
 // for the next: long, if ctx has ended.
-func (fr *failureReporter) reportDue(ctx context.Context) time.Duration {
+func (fr *failureReporter) reportPending(ctx context.Context) time.Duration {
 	wait := time.Hour
 	if fr.reporting.Lock(ctx) != nil {
 		return wait
 	}
 	defer fr.reporting.Unlock()
-	for _, v := range fr.takeQueue() {
+	for _, v := range fr.drainQueue() {
 		v.sync.mu.Lock()
 		rest := reportEvery - time.Since(v.sync.lastReport)
 		v.sync.mu.Unlock()
@@ -154,14 +154,14 @@ func (fr *failureReporter) reportAll(ctx context.Context) {
 		return
 	}
 	defer fr.reporting.Unlock()
-	for _, v := range fr.takeQueue() {
+	for _, v := range fr.drainQueue() {
 		if !fr.report(ctx, v) {
 			fr.requeue(v)
 		}
 	}
 }
 
-func (fr *failureReporter) takeQueue() []*server {
+func (fr *failureReporter) drainQueue() []*server {
 	fr.mu.Lock()
 	defer fr.mu.Unlock()
 	list := fr.queued

@@ -47,7 +47,7 @@ type retrier struct {
 // retryState is when a server that has failed is tried.
 type retryState struct {
 	next              time.Time
-	doubted           bool       // its mark is not confirmed, so the next try is the first that counts
+	unconfirmed       bool       // its mark is not confirmed, so the next try is the first that counts
 	markAtEnd         state.Time // the mark that was tried when its time was over
 	markWhenAllFailed state.Time // the mark that it had when all servers had failed
 }
@@ -77,7 +77,7 @@ func (r *retrier) run(ctx context.Context) {
 		case <-r.wake:
 		case <-timer.C:
 		}
-		if next := r.startDue(ctx, time.Now()); next.IsZero() {
+		if next := r.startScheduled(ctx, time.Now()); next.IsZero() {
 			timer.Stop()
 		} else {
 			timer.Reset(max(time.Until(next), retryTick))
@@ -85,8 +85,8 @@ func (r *retrier) run(ctx context.Context) {
 	}
 }
 
-// startDue begins what is due, and tells when the next is; zero: nothing has failed.
-func (r *retrier) startDue(ctx context.Context, now time.Time) (next time.Time) {
+// startScheduled begins what is due, and tells when the next is; zero: nothing has failed.
+func (r *retrier) startScheduled(ctx context.Context, now time.Time) (next time.Time) {
 	at, before := r.clock.At(now), r.failed
 	r.failed = map[*server]*retryState{}
 	first := 0 // tries of marks that are not confirmed
@@ -108,8 +108,8 @@ func (r *retrier) startDue(ctx context.Context, now time.Time) (next time.Time) 
 				rs = &retryState{next: now.Add(rand.N(pause))}
 			}
 			r.failed[v] = rs
-			if doubted := cfg.clearsOnRecovery() && v.isUnconfirmed(); doubted != rs.doubted {
-				if rs.doubted = doubted; doubted {
+			if unconfirmed := cfg.clearsOnRecovery() && v.isUnconfirmed(); unconfirmed != rs.unconfirmed {
+				if rs.unconfirmed = unconfirmed; unconfirmed {
 					rs.next = now.Add(time.Duration(first/retriesPerTick) * retryTick)
 					first++
 				}
@@ -118,17 +118,17 @@ func (r *retrier) startDue(ctx context.Context, now time.Time) (next time.Time) 
 				rs.markWhenAllFailed = failedAt
 			}
 			left := time.Duration(failedAt+state.Time(cfg.Blacklist)*1000-at) * time.Millisecond
-			due := rs.next
+			startAt := rs.next
 			switch {
 			case left > 0 && !cfg.clearsOnRecovery() && rs.markWhenAllFailed != failedAt:
-				due = now.Add(left)
+				startAt = now.Add(left)
 			case left <= 0 && rs.markAtEnd != failedAt:
-				due = now
+				startAt = now
 			}
-			if !due.After(now) {
-				if due = now.Add(retryTick); r.running.Add(1) <= maxRetries {
+			if !startAt.After(now) {
+				if startAt = now.Add(retryTick); r.running.Add(1) <= maxRetries {
 					rs.next = now.Add(pause - rand.N(pause/5))
-					if due = rs.next; left <= 0 {
+					if startAt = rs.next; left <= 0 {
 						rs.markAtEnd = failedAt
 					}
 					r.tries.Go(func() { r.retry(ctx, s, v, failedAt, left <= 0) })
@@ -136,8 +136,8 @@ func (r *retrier) startDue(ctx context.Context, now time.Time) (next time.Time) 
 					r.running.Add(-1)
 				}
 			}
-			if next.IsZero() || due.Before(next) {
-				next = due
+			if next.IsZero() || startAt.Before(next) {
+				next = startAt
 			}
 		}
 	}
@@ -148,11 +148,11 @@ func (r *retrier) startDue(ctx context.Context, now time.Time) (next time.Time) 
 func (r *retrier) retry(ctx context.Context, s *service, v *server, failedAt state.Time, final bool) {
 	defer r.running.Add(-1)
 	cfg := s.config.Load()
-	patience := connectTimeout(&cfg.Settings)
+	timeout := connectTimeout(&cfg.Settings)
 	if !final {
-		patience = min(patience, retryTimeout)
+		timeout = min(timeout, retryTimeout)
 	}
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := r.connect(limited, s, v)
 	if _, unable := errors.AsType[localError](err); unable || ctx.Err() != nil {
@@ -208,7 +208,7 @@ func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
 	case err == nil:
 		conn.Close()
 		return nil
-	case isResourceError(err), portTaken(err):
+	case isResourceError(err), isPortInUse(err):
 		return localError{err}
 	}
 	return plainError(err)

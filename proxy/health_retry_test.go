@@ -291,17 +291,17 @@ func TestAnotherNodesFailureIsConfirmedOnce(t *testing.T) {
 		client := netip.MustParseAddr("10.0.0.0")
 		sel := w.startSelection(client, 4711, w.now)
 		tg, ok := w.nextServer(&sel, client, w.now)
-		if !ok || tg.server.index != 1 || sel.patience(&w.config.Load().Settings) != retryTimeout {
-			t.Fatalf("got %+v with patience %v, want B for %v", tg, sel.patience(&w.config.Load().Settings), retryTimeout)
+		if !ok || tg.server.index != 1 || sel.connectTimeout(&w.config.Load().Settings) != retryTimeout {
+			t.Fatalf("got %+v with patience %v, want B for %v", tg, sel.connectTimeout(&w.config.Load().Settings), retryTimeout)
 		}
 		w.goes(retryTimeout + retryTick)
 		w.failed(tg.server, errRefused, w.now)
-		if tg, ok = w.nextServer(&sel, client, w.now); !ok || tg.server.index != 2 || sel.patience(&w.config.Load().Settings) <= retryTimeout {
-			t.Errorf("got %+v with patience %v, want C for as long as a connect may take", tg, sel.patience(&w.config.Load().Settings))
+		if tg, ok = w.nextServer(&sel, client, w.now); !ok || tg.server.index != 2 || sel.connectTimeout(&w.config.Load().Settings) <= retryTimeout {
+			t.Errorf("got %+v with patience %v, want C for as long as a connect may take", tg, sel.connectTimeout(&w.config.Load().Settings))
 		}
 		w.visits("10.0.0.3", "C")
 		w.goes(2 * retryInterval)
-		w.doubtMarks() // the clients went away and came back
+		w.unconfirmMarks() // the clients went away and came back
 		w.retrier.wakeUp()
 		w.tried()
 		w.goes(retryTick)

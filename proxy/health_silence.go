@@ -33,7 +33,7 @@ type silence struct {
 	silent        atomic.Pointer[state.Down] // since when it answers nobody, and why; nil: it is not known to be silent
 	lastFirstByte atomic.Int64               // state.Time of the last first byte on a connection
 	silentTriedAt atomic.Int64               // state.Time at which a client was let try it
-	greets        atomic.Bool                // it speaks first
+	speaksFirst   atomic.Bool                // it speaks first
 	firstByteTime atomic.Int64               // microseconds until its first byte, a running mean; 0: there was none
 	slowest       atomic.Int64               // the longest such time lately, in nanoseconds
 	slowAt        atomic.Int64               // state.Time at which an answer took about as long
@@ -44,9 +44,9 @@ type silence struct {
 	endedAt state.Time   // when it was silent last
 }
 
-// patience is how long a client has to wait for v until that counts. A server whose answers take
+// answerTimeout is how long a client has to wait for v until that counts. A server whose answers take
 // long is not silent.
-func (v *silence) patience(least time.Duration) time.Duration {
+func (v *silence) answerTimeout(least time.Duration) time.Duration {
 	return max(least, min(2*time.Duration(v.slowest.Load()), maxPatience))
 }
 
@@ -54,8 +54,8 @@ func (v *silence) patience(least time.Duration) time.Duration {
 // client had said something before.
 func (s *service) noteAnswer(v *server, waited time.Duration, spoke bool, now state.Time) {
 	v.lastFirstByte.Store(int64(now))
-	if greets := !spoke && waited < s.silence; greets != v.greets.Load() {
-		v.greets.Store(greets)
+	if speaksFirst := !spoke && waited < s.silence; speaksFirst != v.speaksFirst.Load() {
+		v.speaksFirst.Store(speaksFirst)
 	}
 	if v.anyWaiting.Load() || v.silent.Load() != nil || waited >= s.silence/2 || v.wasSlow(now) {
 		s.noteLateAnswer(v, waited, now)
@@ -103,7 +103,7 @@ func (v *silence) wasSlow(now state.Time) bool {
 	return v.slowest.Load() != 0 && now-state.Time(v.slowAt.Load()) > slowMemory
 }
 
-// noteWait notes that a client has waited for v in vain since that moment, for as long as patience.
+// noteWait notes that a client has waited for v in vain since that moment, for as long as answerTimeout.
 func (s *service) noteWait(v *server, client netip.Addr, since, now state.Time) {
 	answered := state.Time(v.lastFirstByte.Load())
 	if answered == 0 || since+looseClock < answered {
@@ -117,7 +117,7 @@ func (s *service) noteWait(v *server, client netip.Addr, since, now state.Time) 
 	enough := len(v.waiting) >= silentClients
 	v.mu.Unlock()
 	if enough {
-		s.markSilent(v, fmt.Sprintf("accepted, no answer to %d clients in %.3g s", silentClients, v.patience(s.silence).Seconds()), now)
+		s.markSilent(v, fmt.Sprintf("accepted, no answer to %d clients in %.3g s", silentClients, v.answerTimeout(s.silence).Seconds()), now)
 	}
 }
 
@@ -193,8 +193,8 @@ func (cfg *serviceConfig) isSilent(v *server) bool {
 	return cfg.Blacklist > 0 && v.silent.Load() != nil
 }
 
-// isTrialDue reports whether the next client tries v although that answers nobody.
-func (v *silence) isTrialDue(now state.Time) bool {
+// needsTrial reports whether the next client tries v although that answers nobody.
+func (v *silence) needsTrial(now state.Time) bool {
 	return now-state.Time(v.silentTriedAt.Load()) >= silentRetry
 }
 
@@ -205,7 +205,7 @@ func (cfg *serviceConfig) maySend(v *server, now state.Time) bool {
 		return true
 	}
 	last := v.silentTriedAt.Load()
-	return v.isTrialDue(now) && v.silentTriedAt.CompareAndSwap(last, int64(now))
+	return v.needsTrial(now) && v.silentTriedAt.CompareAndSwap(last, int64(now))
 }
 
 // silentNow says since when v answers nobody, and why.

@@ -59,7 +59,7 @@ func TestAServerIsSilent(t *testing.T) {
 	if got := w.serverStats()[1].FirstByte; got != time.Millisecond {
 		t.Errorf("its answers take %v: those of the time in which it hung count", got)
 	}
-	if got := w.at(1).patience(w.silence); got != w.silence {
+	if got := w.at(1).answerTimeout(w.silence); got != w.silence {
 		t.Errorf("clients have to wait %v for it to be silent", got)
 	}
 }
@@ -125,12 +125,12 @@ func TestSlowAnswersAreShown(t *testing.T) {
 	if got := w.serverStats()[1].FirstByte; got != 8*time.Second {
 		t.Errorf("got %v", got)
 	}
-	if got := w.at(1).patience(w.silence); got != 16*time.Second {
+	if got := w.at(1).answerTimeout(w.silence); got != 16*time.Second {
 		t.Errorf("clients have to wait %v for it to be silent", got)
 	}
 	w.now += slowMemory + 1
 	w.answers(1, time.Millisecond)
-	if got := w.at(1).patience(w.silence); got != w.silence {
+	if got := w.at(1).answerTimeout(w.silence); got != w.silence {
 		t.Errorf("later: clients have to wait %v for it to be silent", got)
 	}
 }

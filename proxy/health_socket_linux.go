@@ -32,7 +32,7 @@ func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool)
 		if other = port != 0; !other {
 			fd, e = openSocket(to, eager)
 		}
-		return portTaken(e)
+		return isPortInUse(e)
 	})
 	asClient := settings.Protocol == state.TCP && address == v.String()
 	if e == 0 && !other {
@@ -50,7 +50,7 @@ func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool)
 	switch {
 	case other:
 		return nil, nil
-	case isResourceError(e), portTaken(e):
+	case isResourceError(e), isPortInUse(e):
 		return nil, unableToCheck(e)
 	}
 	f.noteCheckConnect(v, asClient, e)

@@ -18,9 +18,9 @@ import (
 // clients to a server that has died since; to forget them would take health_fall checks to find out
 // what this node has known all the time.
 
-// rehearsalInterval lies between two checks of a server by a standby; more, if there are so many
+// standbyCheckInterval lies between two checks of a server by a standby; more, if there are so many
 // that they need a pause between them.
-const rehearsalInterval = 10 * time.Second
+const standbyCheckInterval = 10 * time.Second
 
 // What the last check of a server by this node has come to.
 const (
@@ -39,14 +39,14 @@ var justConnect = func() *health.Check {
 	return c
 }()
 
-// canRehearse reports whether a node without the clients can ask the servers as the one that has them:
+// canCheckOnStandby reports whether a node without the clients can ask the servers as the one that has them:
 // from the address of a client, or one that only the other has, it can not.
-func (cfg *serviceConfig) canRehearse() bool {
+func (cfg *serviceConfig) canCheckOnStandby() bool {
 	return cfg.DirectLink == "" && !cfg.Source.IsValid() && !cfg.Transparent
 }
 
-// rehearsal is how a server is asked by a node that may not have the clients.
-func (h *healthMonitor) rehearsal(f *frontend, cfg *serviceConfig, v *server) health.Plan {
+// standbyPlan is how a server is asked by a node that may not have the clients.
+func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) health.Plan {
 	if cfg.check != nil && cfg.check.Program() == "" {
 		p := h.plan(f, cfg, v, cfg.check)
 		p.Rehearsal = true
@@ -72,7 +72,7 @@ func (h *healthMonitor) rehearsal(f *frontend, cfg *serviceConfig, v *server) he
 func slowDown(plans map[checkedServer]health.Plan, these []checkedServer) {
 	for _, key := range these {
 		p := plans[key]
-		p.Interval = max(p.Interval, rehearsalInterval, time.Duration(len(these))*health.RehearsalPause)
+		p.Interval = max(p.Interval, standbyCheckInterval, time.Duration(len(these))*health.RehearsalPause)
 		plans[key] = p
 	}
 }
@@ -98,7 +98,7 @@ func (p *Proxy) TryServer(ctx context.Context, service string, server int) error
 	if slot == nil || !slot.usable {
 		return health.ErrUnable
 	}
-	plan := p.health.rehearsal(f, cfg, slot.server)
+	plan := p.health.standbyPlan(f, cfg, slot.server)
 	err := plan.Check.Run(ctx, plan.Server)
 	if !errors.Is(err, health.ErrUnable) {
 		slot.server.checks.Add(1)

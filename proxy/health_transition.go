@@ -34,7 +34,7 @@ type transitions struct {
 
 // transitionHook is who is told. nil is nobody.
 type transitionHook struct {
-	tell    func(ServerTransition) // nil: nobody
+	notify  func(ServerTransition) // nil: nobody
 	serving func() bool            // this node has clients
 	shared  func() bool            // and another has some, or takes them over; nil: none does
 }
@@ -77,8 +77,8 @@ func (s *service) noteTransition(v *server, reason string) bool {
 		to = 1
 	}
 	t.counts[to].Add(1)
-	if s.transitionHook != nil && s.transitionHook.tell != nil {
-		s.transitionHook.tell(ServerTransition{
+	if s.transitionHook != nil && s.transitionHook.notify != nil {
+		s.transitionHook.notify(ServerTransition{
 			Service: s.name, Server: v.index, Name: v.name(), Address: v.String(), Down: down, Reason: reason,
 		})
 	}

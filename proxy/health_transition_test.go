@@ -26,7 +26,7 @@ func newObserved(t *testing.T, servers int) *observed {
 	t.Helper()
 	w := &observed{world: newWorld(t, servers), serving: true}
 	w.service.log = slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: slog.LevelInfo}))
-	w.transitionHook = &transitionHook{serving: func() bool { return w.serving }, tell: func(c ServerTransition) {
+	w.transitionHook = &transitionHook{serving: func() bool { return w.serving }, notify: func(c ServerTransition) {
 		w.changes = append(w.changes, fmt.Sprintf("%s %s down=%v %s", serverName(c.Server), c.Address, c.Down, c.Reason))
 	}}
 	w.apply(state.SetLevel{Level: 3})

@@ -116,7 +116,7 @@ func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool)
 	if request.Err() != nil || !h.addWork() {
 		return nil, ClientLeft
 	}
-	c := d.takePlace(request, end)
+	c := d.awaitAdmission(request, end)
 	if c == nil {
 		h.work.Done()
 		return nil, ServiceFull
@@ -158,9 +158,9 @@ func (h *http2Client) addWork() bool {
 	return true
 }
 
-// takePlace returns a connection that has a place of the service; nil: none was free before end, or
+// awaitAdmission returns a connection that has a place of the service; nil: none was free before end, or
 // the request is over.
-func (d *http2Dialer) takePlace(request context.Context, end time.Time) *netConn {
+func (d *http2Dialer) awaitAdmission(request context.Context, end time.Time) *netConn {
 	h, f := d.client, d.service
 	var own wait.Signal
 	if f == h.frontend {

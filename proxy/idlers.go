@@ -134,7 +134,7 @@ func (e *netEngine) addIdler(ctx context.Context, f *frontend) bool {
 	sel := f.selectForIdler(now)
 	tg, ok := f.nextServer(&sel, noClient, now)
 	if !ok {
-		e.dismiss(f)
+		e.releaseAdmission(f)
 		return false
 	}
 	number, _ := f.connNumbers.acquire()

@@ -54,7 +54,7 @@ func (l *loop) accept(ln *listener) {
 			l.startConn(ln, f, fd)
 			continue
 		}
-		l.engine.dismiss(f)
+		l.engine.releaseAdmission(f)
 		switch err {
 		case unix.EAGAIN:
 			ln.resume(l.engine)
@@ -83,7 +83,7 @@ func (l *loop) acceptRemaining(ln *listener, f *frontend) bool {
 	for l.engine.admit(f) == shortOfNothing {
 		fd, err := accept(ln.fd, &l.addr)
 		if err != 0 {
-			l.engine.dismiss(f)
+			l.engine.releaseAdmission(f)
 			l.requestAccept(f) // the successor may have missed the place
 			return false
 		}

@@ -20,7 +20,7 @@ type awaitedHello struct {
 
 // awaitClientHello lets c wait for its hello, of which something may be there already.
 func (l *loop) awaitClientHello(c *conn, addrs proxyproto.Addrs, early []byte) {
-	if why, refused := c.frontend.refusesUnheard(c.client); refused {
+	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
 		l.closeWithCause(c, why)
 		return
 	}

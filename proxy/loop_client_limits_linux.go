@@ -16,7 +16,7 @@ func (l *loop) refuseConn(f *frontend, fd int32, client netip.Addr, port uint16,
 	}
 	resetOnClose(fd)
 	closeFD(fd)
-	l.engine.dismiss(f)
+	l.engine.releaseAdmission(f)
 }
 
 // admitNamedClient counts a connection for the client that its header has named. False: it has

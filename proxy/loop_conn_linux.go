@@ -197,20 +197,20 @@ func (l *loop) selectServer(c *conn, e proxyproto.Addrs, early []byte) {
 // countTraffic adds what c has carried to the counters of its server and client.
 func (l *loop) countTraffic(c *conn) {
 	d, u := &c.half[clientSide], &c.half[serverSide]
-	owed := uint32(u.pending.size())
-	if c.phase < phaseOpen || c.server == nil || d.read == 0 && u.read == 0 && owed == u.pendingAtCount {
+	unsent := uint32(u.pending.size())
+	if c.phase < phaseOpen || c.server == nil || d.read == 0 && u.read == 0 && unsent == u.pendingAtCount {
 		return // what was read before there is a server counts for the one that gets it
 	}
 	c.server.sent.Add(d.read)
 	c.server.received.Add(u.read)
 	// What the client has been sent is what was read for it, less what waits.
-	sent := u.read + uint64(u.pendingAtCount) - uint64(owed)
+	sent := u.read + uint64(u.pendingAtCount) - uint64(unsent)
 	c.frontend.countTraffic(&c.selection, c.client, sent, d.read)
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.sent += sent
 		a.received += d.read
 	}
-	d.read, u.read, u.pendingAtCount = 0, 0, owed
+	d.read, u.read, u.pendingAtCount = 0, 0, unsent
 }
 
 // stats returns the figures of c.

@@ -21,20 +21,20 @@ func (l *loop) startDummyPage(c *conn, early int) {
 
 // sendDummyPage answers who has said something, and closes. What else it sends at once is
 // read first: left unread it would make the close a reset, which overtakes the page.
-func (l *loop) sendDummyPage(c *conn, heard int) {
+func (l *loop) sendDummyPage(c *conn, received int) {
 	fd, why := c.half[clientSide].fd, ClientLeft
 	n, err := recv(fd, l.buf)
 	for ; n > 0; n, err = recv(fd, l.buf) {
 		if l.dump != DumpOff {
 			l.dumpData(c, clientSide, l.buf[:n])
 		}
-		if heard += n; heard >= turnBudget {
+		if received += n; received >= turnBudget {
 			break
 		}
 	}
-	if heard > 0 {
-		c.frontend.countTraffic(&c.selection, c.client, 0, uint64(heard))
-		c.half[clientSide].read = uint64(heard) // for the access info
+	if received > 0 {
+		c.frontend.countTraffic(&c.selection, c.client, 0, uint64(received))
+		c.half[clientSide].read = uint64(received) // for the access info
 		if a := l.accessInfos.at(c.index); a != nil {
 			a.sent = uint64(len(dummyPage))
 		}

@@ -26,7 +26,7 @@ func (e *engine) handToLoop(c *netConn, heads *state.HTTP) bool {
 // adopt goes on with a client whose TLS stands.
 func (l *loop) adopt(from *netConn, heads *state.HTTP) {
 	f := from.frontend
-	fd, counts, why := l.takeSocket(from)
+	fd, counts, why := l.detachSocket(from)
 	if why != causeUnset {
 		from.setCause(why)
 		from.reset()
@@ -48,8 +48,8 @@ func (l *loop) adopt(from *netConn, heads *state.HTTP) {
 	l.watchClient(c, gen)
 }
 
-// takeSocket takes a client from the goroutines and from their poller, and returns where it is counted. With a cause it stays theirs.
-func (l *loop) takeSocket(c *netConn) (fd int32, counts *clientCounts, why Cause) {
+// detachSocket takes a client from the goroutines and from their poller, and returns where it is counted. With a cause it stays theirs.
+func (l *loop) detachSocket(c *netConn) (fd int32, counts *clientCounts, why Cause) {
 	switch {
 	case l.stop:
 		return -1, nil, ShutDown

@@ -181,7 +181,7 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 	}
 	f := ln.frontend.Load()
 	slot := f.config.Load().slot(r.Server)
-	if slot == nil || !slot.usable || slot.server.String() != r.Address || !f.takePlace() {
+	if slot == nil || !slot.usable || slot.server.String() != r.Address || !f.tryAcquire() {
 		return false
 	}
 	if !l.reserveFlowResources() {

@@ -19,8 +19,8 @@ type httpState struct {
 	addrs     proxyproto.Addrs // for whom the client comes
 	unparsed  *pendingData     // read from the client: the beginning of a head, or see heldBack
 
-	due     []http1.Request // whose answers are to come, oldest first
-	dueRoom [4]http1.Request
+	pending      []http1.Request // whose answers are to come, oldest first
+	pendingArray [4]http1.Request
 
 	headBegan time.Duration // since the engine's origin; after a fault when that was found. 0: no head is waited for
 	slow      *list.Element // in the service's readingHead, if the head takes long
@@ -62,7 +62,7 @@ func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *
 	h := s.at(c.index)
 	h.requests.Rewriter = http1.Rewriter{Mode: settings.Forwarded, Client: c.client, Secure: c.half[clientSide].is(speaksTLS)}
 	h.responses.Pending = h
-	h.entry, h.due, h.addrs = c.frontend, h.dueRoom[:0], addrs
+	h.entry, h.pending, h.addrs = c.frontend, h.pendingArray[:0], addrs
 	c.half[clientSide].flags |= speaksHTTP
 	return h
 }
@@ -80,32 +80,32 @@ func (l *loop) closeHTTP(c *conn) {
 
 // Oldest returns the request whose answer comes next.
 func (h *httpState) Oldest() (http1.Request, bool) {
-	if len(h.due) == 0 {
+	if len(h.pending) == 0 {
 		return http1.Request{}, false
 	}
-	return h.due[0], true
+	return h.pending[0], true
 }
 
 // Pop takes out the oldest request.
 func (h *httpState) Pop(switched bool) {
-	h.due = h.due[:copy(h.due, h.due[1:])]
+	h.pending = h.pending[:copy(h.pending, h.pending[1:])]
 	h.switched = switched
-	h.maySwitch = h.maySwitch && len(h.due) > 0
+	h.maySwitch = h.maySwitch && len(h.pending) > 0
 }
 
 // GiveUp notes that the rest of what the server sends can not be told apart.
-func (h *httpState) GiveUp() { h.unsure, h.maySwitch, h.due = true, false, h.due[:0] }
+func (h *httpState) GiveUp() { h.unsure, h.maySwitch, h.pending = true, false, h.pending[:0] }
 
 // mustWait reports whether the client's next request may not be looked at yet.
 func (h *httpState) mustWait() bool {
 	return h.fault != http1.FaultNone || h.switched || h.rerouted ||
-		!h.incomplete && !h.ended && (h.maySwitch || len(h.due) >= maxPipelined)
+		!h.incomplete && !h.ended && (h.maySwitch || len(h.pending) >= maxPipelined)
 }
 
 // awaitRequest lets c wait for its first request, of which something may be there already. No
 // server hears of the client before.
 func (l *loop) awaitRequest(c *conn, settings *state.HTTP, addrs proxyproto.Addrs, early []byte) {
-	if why, refused := c.frontend.refusesUnheard(c.client); refused {
+	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
 		l.closeWithCause(c, why)
 		return
 	}
@@ -114,7 +114,7 @@ func (l *loop) awaitRequest(c *conn, settings *state.HTTP, addrs proxyproto.Addr
 	h.headBegan = l.sinceOrigin()
 	if len(early) > 0 {
 		d.read, d.flags = uint64(len(early)), d.flags|spoke
-		l.takeFirstRequest(c, h, early)
+		l.dispatchFirstRequest(c, h, early)
 	}
 	if c.phase == phaseRequest {
 		d.flags |= readable
@@ -130,7 +130,7 @@ func (l *loop) readFirstRequest(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	for c.phase == phaseRequest && d.flags&(readable|readEnded) == readable {
 		if in := l.readRequests(c, h); len(in) > 0 {
-			l.takeFirstRequest(c, h, in)
+			l.dispatchFirstRequest(c, h, in)
 		}
 	}
 	if c.phase == phaseRequest && d.is(readEnded) {
@@ -139,8 +139,8 @@ func (l *loop) readFirstRequest(c *conn) {
 	}
 }
 
-// takeFirstRequest looks for a server when the first head of c is there.
-func (l *loop) takeFirstRequest(c *conn, h *httpState, in []byte) {
+// dispatchFirstRequest looks for a server when the first head of c is there.
+func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 	f, d := c.frontend, &c.half[clientSide]
 	out := l.parseRequests(c, h, in)
 	if !h.begun {

@@ -12,7 +12,7 @@ import (
 // nothing is under way.
 func (l *loop) isBetweenRequests(c *conn) bool {
 	h := l.http.at(c.index)
-	return h.unparsed == nil && !h.incomplete && !h.unsure && h.fault == http1.FaultNone && len(h.due) == 0
+	return h.unparsed == nil && !h.incomplete && !h.unsure && h.fault == http1.FaultNone && len(h.pending) == 0
 }
 
 // rejectRequest goes on with the end of a connection for a fault of the client. What it has
@@ -47,9 +47,9 @@ func (l *loop) rejectRequest(c *conn, h *httpState) {
 	}
 	broken := h.unsure || response == nil || (d.flags|u.flags)&(readFailed|writeFailed) != 0
 	switch {
-	case !broken && (d.pending != nil || u.pending != nil || !h.ended && len(h.due) > last):
+	case !broken && (d.pending != nil || u.pending != nil || !h.ended && len(h.pending) > last):
 		l.wheel.add(&l.conns, c, l.deadline(c))
-	case !broken && len(h.due) == last && h.responses.BetweenResponses():
+	case !broken && len(h.pending) == last && h.responses.BetweenResponses():
 		l.sendLastAnswer(c, response, http1.Request{})
 	default:
 		d.flags |= readEnded | readFailed // the server must not take a part for the whole

@@ -177,7 +177,7 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 		case http1.HeadRead:
 			l.onHead(c, h, out[begin:])
 		case http1.RequestEnd:
-			h.incomplete, h.maySwitch = false, h.requests.Request.MaySwitch() && len(h.due) > 0
+			h.incomplete, h.maySwitch = false, h.requests.Request.MaySwitch() && len(h.pending) > 0
 			// Only the first goes before there is a server: the next may be for another one.
 			if h.mustWait() || len(out) >= bufferSize || c.server == nil {
 				if len(in) > 0 {
@@ -204,7 +204,7 @@ func (l *loop) onHead(c *conn, h *httpState, head []byte) {
 	}
 	h.begun, h.incomplete = true, true
 	if !h.unsure {
-		h.due = append(h.due, h.requests.Request)
+		h.pending = append(h.pending, h.requests.Request)
 	}
 	if l.onRequest != nil && c.server != nil {
 		l.reportRequest(c, head)

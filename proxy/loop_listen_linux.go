@@ -55,7 +55,9 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 	standing := e.standby.Load()
 	bind := ln.bind
 	if at.udp {
-		bind = func(rivals []*listener, standing bool) error { return ln.bindUDP(e.loopCount(), rivals, standing) }
+		bind = func(overlapping []*listener, standing bool) error {
+			return ln.bindUDP(e.loopCount(), overlapping, standing)
+		}
 	}
 	inherited, err := ln.inherit(e.opts.Inherited)
 	if !inherited {
@@ -63,7 +65,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 	}
 	if errors.Is(err, unix.EADDRINUSE) && at.path == "" {
 		e.closeDrainingOn(at.addr.Port())
-		err = bind(rivalsOf(at, others), standing)
+		err = bind(overlappingListeners(at, others), standing)
 	}
 	if err != nil {
 		return nil, err
@@ -83,7 +85,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 // port while both agree to share it, which is for a moment and with ourselves
 // alone: nobody else can come between. On a node that stands by nobody is
 // answered, from the first moment on.
-func (ln *listener) bind(rivals []*listener, standing bool) (err error) {
+func (ln *listener) bind(overlapping []*listener, standing bool) (err error) {
 	domain := unix.AF_UNIX
 	if ln.path == "" {
 		domain = unix.AF_INET6
@@ -114,7 +116,7 @@ func (ln *listener) bind(rivals []*listener, standing bool) (err error) {
 	if err = ln.prepareBind(fd, domain); err != nil {
 		return err
 	}
-	defer sharePort(ln.fd, rivals)()
+	defer sharePort(ln.fd, overlapping)()
 	if err = unix.Bind(fd, socketAddress(ln.addr)); err != nil {
 		return err
 	}
@@ -173,24 +175,24 @@ func (ln *listener) unlink() {
 	ln.file = nil // another one may get its number
 }
 
-// rivalsOf returns the listeners of ours on the same port.
-func rivalsOf(at listenAddr, all map[listenAddr]*listener) (rivals []*listener) {
+// overlappingListeners returns the listeners of ours on the same port.
+func overlappingListeners(at listenAddr, all map[listenAddr]*listener) (overlapping []*listener) {
 	for other, ln := range all {
 		if other.path == "" && other.udp == at.udp && other.addr.Port() == at.addr.Port() {
-			rivals = append(rivals, ln)
+			overlapping = append(overlapping, ln)
 		}
 	}
-	return rivals
+	return overlapping
 }
 
-// sharePort lets fd have the port of the rivals until the function that it returns
+// sharePort lets fd have the port of overlapping listeners until the function that it returns
 // is called.
-func sharePort(fd int32, rivals []*listener) (stop func()) {
+func sharePort(fd int32, overlapping []*listener) (stop func()) {
 	settings := func(on bool) {
-		for _, r := range rivals {
+		for _, r := range overlapping {
 			setFlag(r.fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, on)
 		}
-		if len(rivals) > 0 {
+		if len(overlapping) > 0 {
 			setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, on)
 		}
 	}

@@ -61,7 +61,7 @@ func (l *loop) reroute(c *conn, h *httpState) bool {
 	case h.unsure || h.ended || c.phase != phaseOpen:
 		l.dropRerouted(c, h) // the answers end with the connection
 		return false
-	case len(h.due) > 0 || !h.responses.BetweenResponses() || d.pending != nil || u.pending != nil,
+	case len(h.pending) > 0 || !h.responses.BetweenResponses() || d.pending != nil || u.pending != nil,
 		(d.flags|u.flags)&(readFailed|writeFailed) != 0:
 		return false
 	}
@@ -75,7 +75,7 @@ func (l *loop) reroute(c *conn, h *httpState) bool {
 	l.leaveServer(c)
 	l.openAccessInfo(c, h.addrs.Client.Port())
 	d.read = held
-	l.takeFirstRequest(c, h, in)
+	l.dispatchFirstRequest(c, h, in)
 	return true
 }
 

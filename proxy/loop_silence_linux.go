@@ -15,7 +15,7 @@ func (c *conn) silenceDeadline() tick {
 	case c.phase == phaseOpen && (d.flags&(written|responseOverdue) == 0 || d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed)):
 		return c.lastActive + ticks(c.frontend.silence)
 	case c.awaitsAnswer():
-		return c.lastActive + ticks(c.server.patience(c.frontend.silence))
+		return c.lastActive + ticks(c.server.answerTimeout(c.frontend.silence))
 	}
 	return 0
 }
@@ -24,7 +24,7 @@ func (c *conn) silenceDeadline() tick {
 // it waits in vain.
 func (c *conn) awaitsAnswer() bool {
 	d := &c.half[clientSide]
-	return (c.phase == phaseOpen || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.greets.Load())
+	return (c.phase == phaseOpen || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.speaksFirst.Load())
 }
 
 // onSilence notes that nothing has moved on c for too long. A client whose stream has
@@ -33,7 +33,7 @@ func (c *conn) awaitsAnswer() bool {
 // and to nobody before.
 func (l *loop) onSilence(c *conn) {
 	d := &c.half[clientSide]
-	if c.awaitsAnswer() && c.lastActive+ticks(c.server.patience(c.frontend.silence)) <= l.tick {
+	if c.awaitsAnswer() && c.lastActive+ticks(c.server.answerTimeout(c.frontend.silence)) <= l.tick {
 		d.flags |= waitNoted
 		c.frontend.noteWait(c.server, c.client, l.stateTime-state.Time(l.quietFor(c).Milliseconds()), l.stateTime)
 	}

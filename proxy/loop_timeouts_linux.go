@@ -25,7 +25,7 @@ func (c *conn) deadline() tick {
 	case phaseProxyHeader:
 		return c.lastActive + ticks(proxyHeaderTimeout)
 	case phaseConnecting, phaseBacklogFull:
-		return c.lastActive + ticks(c.selection.patience(settings))
+		return c.lastActive + ticks(c.selection.connectTimeout(settings))
 	case phaseNoFiles:
 		return c.lastActive + ticks(connectTimeout(settings))
 	case phaseClosing:

@@ -76,7 +76,7 @@ func (s *loopTLS) recv(h *half, b []byte) (n int, _ errno) {
 	if h.is(peerEnded) {
 		h.flags |= readUntilEAGAIN // whether that was within a record, only package tls can tell
 	}
-	s.socket.drained, s.socket.thorough = false, h.is(readUntilEAGAIN)
+	s.socket.drained, s.socket.untilEAGAIN = false, h.is(readUntilEAGAIN)
 	err := s.readErr
 	for m := 0; n < len(b) && err == nil; n += m {
 		m, err = s.conn.Read(b[n:])
@@ -120,11 +120,11 @@ func (s *loopTLS) send(b []byte) (int, errno) {
 // loopSocket is what a loopTLS runs over. It never waits: package tls goes on after a read that has timed out,
 // but not after such a write.
 type loopSocket struct {
-	net.Conn // what it was before, for its addresses
-	fd       int32
-	drained  bool   // a short read has shown that there is no more
-	thorough bool   // that proves nothing
-	unsent   []byte // records that the socket has not taken
+	net.Conn    // what it was before, for its addresses
+	fd          int32
+	drained     bool   // a short read has shown that there is no more
+	untilEAGAIN bool   // that proves nothing
+	unsent      []byte // records that the socket has not taken
 }
 
 // maxUnsent is room for one write of a loop, and for what package tls answers by itself meanwhile.
@@ -137,7 +137,7 @@ func (s *loopSocket) Read(b []byte) (int, error) {
 	n, err := recv(s.fd, b)
 	switch {
 	case n >= 0:
-		s.drained = n < len(b) && !s.thorough
+		s.drained = n < len(b) && !s.untilEAGAIN
 		return n, eofIfEmpty(n, nil)
 	case err == unix.EAGAIN:
 		return 0, os.ErrDeadlineExceeded

@@ -29,7 +29,7 @@ func (e *netEngine) admitConn(ctx context.Context, f *frontend, conn net.Conn) {
 		w.OnClose(v)
 	}
 	resetConn(conn)
-	e.dismiss(f)
+	e.releaseAdmission(f)
 }
 
 // admitNamedClient counts a connection for the client that its header has named. False: it has

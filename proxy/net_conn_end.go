@@ -54,10 +54,10 @@ func (c *netConn) streamEnded(from int) {
 // closeWrite tells one side that the other has said all.
 func (c *netConn) closeWrite(to int) {
 	c.mu.Lock()
-	told, side, bare := c.endForwarded[to], c.conns[to], c.rawSide(to)
+	forwarded, side, bare := c.endForwarded[to], c.conns[to], c.rawSide(to)
 	c.endForwarded[to] = true
 	c.mu.Unlock()
-	if told {
+	if forwarded {
 		return
 	}
 	if half, ok := side.(interface{ CloseWrite() error }); ok {
@@ -108,10 +108,10 @@ func (c *netConn) flushAndClose(why Cause) {
 
 // startFlush lets c end when what is in hand has been delivered, or nobody takes it. Nothing
 // more is read from these sides.
-func (c *netConn) startFlush(unheard ...int) {
+func (c *netConn) startFlush(sides ...int) {
 	c.mu.Lock()
 	c.flushing = true
-	for _, side := range unheard {
+	for _, side := range sides {
 		c.readClosed[side] = true
 		if conn := c.rawSide(side); conn != nil {
 			_ = conn.SetReadDeadline(expiredDeadline)
@@ -282,7 +282,7 @@ func (c *netConn) releasePlace() {
 	if c.passedOn {
 		f.conns.Add(-1) // the descriptors have gone with the client
 	} else {
-		c.engine.dismiss(f)
+		c.engine.releaseAdmission(f)
 	}
 }
 

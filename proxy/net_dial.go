@@ -20,8 +20,8 @@ var systemKeepalive = net.KeepAliveConfig{Enable: true, Idle: -1, Interval: -1, 
 // dialSelected connects to the server that was chosen for the client, for as long as that one
 // has patience with it, and says all that comes before the client's bytes.
 func (c *netConn) dialSelected(ctx context.Context, v *server) (net.Conn, error) {
-	if c.selection.stage == doubting {
-		limited, cancel := context.WithTimeout(ctx, c.selection.patience(c.frontend.settings.Load()))
+	if c.selection.stage == tryingMarked {
+		limited, cancel := context.WithTimeout(ctx, c.selection.connectTimeout(c.frontend.settings.Load()))
 		defer cancel()
 		ctx = limited
 	}
@@ -56,13 +56,13 @@ func (c *netConn) dial(ctx context.Context, v *server) (conn net.Conn, err error
 	}
 	v.portRotation.Connect(c.engine.localPorts.Current(time.Now()), time.Now(), v.conns.Load(), func(port uint16) bool {
 		conn, err = c.dialFrom(ctx, v, settings, port)
-		return portTaken(err)
+		return isPortInUse(err)
 	})
 	return conn, err
 }
 
-// portTaken reports whether a connect failed for its local port, or for want of one.
-func portTaken(err error) bool {
+// isPortInUse reports whether a connect failed for its local port, or for want of one.
+func isPortInUse(err error) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL)
 }
 

@@ -163,7 +163,7 @@ func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
 		}
 		conn, err := ln.Accept()
 		if err == nil && e.isStandby() {
-			e.dismiss(f)
+			e.releaseAdmission(f)
 			f.resetByStandby.Add(1)
 			resetConn(conn)
 			continue
@@ -173,7 +173,7 @@ func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
 			e.admitConn(ctx, f, conn)
 			continue
 		}
-		e.dismiss(f)
+		e.releaseAdmission(f)
 		if ln.retired.Load() || ctx.Err() != nil {
 			break
 		}

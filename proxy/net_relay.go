@@ -46,7 +46,7 @@ type netConn struct {
 	page        bool    // the client gets the page, see serveDummyPage
 	closed      bool
 	multiplexed bool // has a client of HTTP/2 alone
-	passedOn    bool // the client is another netConn's or a loop's by now, see moveTo and takeSocket
+	passedOn    bool // the client is another netConn's or a loop's by now, see moveTo and detachSocket
 
 	streamEnds      [2]streamEnd // from each side
 	endForwarded    [2]bool      // sides that have seen the end of the other's stream
@@ -98,7 +98,7 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 	}
 	t, heads := f.tls.Load(), httpSettings(f.settings.Load())
 	if t != nil || heads != nil || f.expectsProxyHeader(client) || f.router.Load() != nil && !c.datagrams {
-		e.work.Go(func() { c.hearClient(ctx, t, heads) })
+		e.work.Go(func() { c.serveInspected(ctx, t, heads) })
 		return
 	}
 	if !c.datagrams && f.settings.Load().Dummy {
@@ -163,7 +163,7 @@ func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
 			}
 			c.setCause(NoResources)
 			return false
-		case portTaken(err):
+		case isPortInUse(err):
 			f.noLocalPort(&c.selection, tg.server, plainError(err))
 		default:
 			f.failed(tg.server, plainError(err), now)

@@ -10,10 +10,10 @@ import (
 	"pen/state"
 )
 
-// hearClient serves a client that has to say something before a server is chosen: for whom it comes, hello in
+// serveInspected serves a client that has to say something before a server is chosen: for whom it comes, hello in
 // the sense of TLS, the head of a request. Until then no server hears of it.
-func (c *netConn) hearClient(ctx context.Context, t *certs.Store, heads *state.HTTP) {
-	if !c.greet(t) {
+func (c *netConn) serveInspected(ctx context.Context, t *certs.Store, heads *state.HTTP) {
+	if !c.handshakeClient(t) {
 		c.release()
 		return
 	}
@@ -31,12 +31,12 @@ func (c *netConn) hearClient(ctx context.Context, t *certs.Store, heads *state.H
 	}
 }
 
-// greet takes the PROXY header and makes the handshake of TLS, where there are such. False: the client is sent away.
-func (c *netConn) greet(t *certs.Store) bool {
+// handshakeClient takes the PROXY header and makes the handshake of TLS, where there are such. False: the client is sent away.
+func (c *netConn) handshakeClient(t *certs.Store) bool {
 	if !c.readProxyHeader() || c.addrs.Known() && !c.admitNamedClient() {
 		return false
 	}
-	if why, refused := c.frontend.refusesUnheard(c.client); refused {
+	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
 		c.setCause(why)
 		return false
 	}

@@ -20,8 +20,8 @@ func (c *netConn) checkIdle() {
 		c.timer.Stop()
 		c.timer = nil
 	}
-	open, winding := (c.open || c.multiplexed) && !c.closed, c.flushing
-	if winding {
+	open, flushing := (c.open || c.multiplexed) && !c.closed, c.flushing
+	if flushing {
 		idle = lingerTimeout
 	}
 	late := open && idle > 0 && quiet >= idle
@@ -30,7 +30,7 @@ func (c *netConn) checkIdle() {
 	}
 	if open && !late {
 		next := time.Duration(0)
-		if !winding && c.open {
+		if !flushing && c.open {
 			next = c.onSilence(quiet)
 		}
 		if idle > 0 && (next == 0 || idle-quiet < next) {
@@ -40,17 +40,17 @@ func (c *netConn) checkIdle() {
 			c.timer = time.AfterFunc(next, c.checkIdle)
 		}
 	}
-	parted := c.idleHalfClosed
+	halfClosed := c.idleHalfClosed
 	c.mu.Unlock()
 	switch {
-	case late && winding:
+	case late && flushing:
 		c.reset()
 	case late:
 		c.flushAndClose(Idle)
-	case winding:
-	case parted && hasSocketError(c.raw): // nobody reads there who would notice
+	case flushing:
+	case halfClosed && hasSocketError(c.raw): // nobody reads there who would notice
 		c.markBroken(clientSide)
-	case parted && c.engine.onHalfClosed != nil:
+	case halfClosed && c.engine.onHalfClosed != nil:
 		c.engine.onHalfClosed(c)
 	}
 }
@@ -58,10 +58,10 @@ func (c *netConn) checkIdle() {
 // onSilence does for c what (*loop).onSilence does. It returns when to look again; 0: there is no
 // need. The caller holds mu.
 func (c *netConn) onSilence(quiet time.Duration) time.Duration {
-	patience := c.notePatience(quiet)
+	timeout := c.checkAnswerTimeout(quiet)
 	silent := !c.unanswered && c.read[serverSide].Load() == 0
 	if c.datagrams || !silent && c.streamEnds[clientSide] == streamOpen {
-		return patience
+		return timeout
 	}
 	if left := c.frontend.silence - quiet; left > 0 {
 		return left
@@ -71,7 +71,7 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 		c.frontend.addUnanswered(c.server, 1)
 	}
 	if c.streamEnds[clientSide] == streamOpen {
-		return patience
+		return timeout
 	}
 	if !c.idleHalfClosed {
 		c.idleHalfClosed = true
@@ -80,13 +80,13 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 	return c.frontend.silence
 }
 
-// notePatience notes that the client has waited for the server's first byte for too long, if so. It returns
+// checkAnswerTimeout notes that the client has waited for the server's first byte for too long, if so. It returns
 // how long that takes yet; 0: there is no need to look again. The caller holds mu.
-func (c *netConn) notePatience(quiet time.Duration) time.Duration {
-	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.greets.Load() {
+func (c *netConn) checkAnswerTimeout(quiet time.Duration) time.Duration {
+	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.speaksFirst.Load() {
 		return 0
 	}
-	if left := c.server.patience(c.frontend.silence) - quiet; left > 0 {
+	if left := c.server.answerTimeout(c.frontend.silence) - quiet; left > 0 {
 		return left
 	}
 	c.waitNoted = true

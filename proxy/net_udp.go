@@ -253,7 +253,7 @@ func (e *netEngine) evict(ctx context.Context, f *frontend, but *netConn) bool {
 func (c *netConn) dialFlow(ctx context.Context, v *server, settings *state.Settings) (conn net.Conn, err error) {
 	for range localports.MaxTries {
 		conn, err = c.dialFrom(ctx, v, settings, 0)
-		if !errors.Is(err, syscall.EAGAIN) && !portTaken(err) {
+		if !errors.Is(err, syscall.EAGAIN) && !isPortInUse(err) {
 			return c.withDatagramHeader(conn, settings), err
 		}
 		if !c.engine.evict(ctx, c.frontend, c) {

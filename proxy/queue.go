@@ -250,11 +250,11 @@ func (s *service) expireQueue(now time.Time) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	cfg := s.config.Load()
-	patience := time.Duration(cfg.Queue.Timeout) * time.Millisecond
+	timeout := time.Duration(cfg.Queue.Timeout) * time.Millisecond
 	emergency := cfg.emergency != nil && cfg.emergency.usable && !cfg.serves(s.reporter.clock.At(now))
 	for e := q.clients.Front(); e != nil; e = q.clients.Front() {
 		w := e.Value.(*waitingClient)
-		switch left := patience - now.Sub(w.since); {
+		switch left := timeout - now.Sub(w.since); {
 		case s.refusing.Load():
 			q.giveUp(w, refusedAllDown)
 		case left > 0 && !emergency:

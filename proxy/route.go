@@ -61,9 +61,9 @@ func (f *frontend) leadsToServerTLS() bool {
 	return f.hasServerTLS() || r != nil && r.serverTLS
 }
 
-// refusesUnheard is refusesEarly for an entry. That its own servers are down is no reason where
+// refusesAtAccept is refusesEarly for an entry. That its own servers are down is no reason where
 // a client may get another service, or an answer.
-func (f *frontend) refusesUnheard(client netip.Addr) (Cause, bool) {
+func (f *frontend) refusesAtAccept(client netip.Addr) (Cause, bool) {
 	if (f.dispatches() || f.errorPage.Load() != nil) && !f.denies(client) {
 		return causeUnset, false
 	}
@@ -153,7 +153,7 @@ func (f *frontend) countAnswer(why Cause, client netip.Addr) {
 func (f *frontend) admitRouted(client netip.Addr, now time.Time) (*clientCounts, Cause) {
 	f.accepted.Add(1)
 	counts, why := f.admitClient(client, now)
-	if why != causeUnset || f.takePlace() {
+	if why != causeUnset || f.tryAcquire() {
 		return counts, why
 	}
 	if counts != nil {

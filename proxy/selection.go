@@ -31,10 +31,10 @@ var noClient netip.Addr
 type stage uint8
 
 const (
-	chosen    stage = iota // nothing tried: index is the first choice
-	doubting               // the first choice is being tried although it is marked, see isDoubted
-	scanning               // the first choice was tried
-	exhausted              // nothing follows what is being tried
+	chosen       stage = iota // nothing tried: index is the first choice
+	tryingMarked              // the first choice is being tried although it is marked, see ignoresMark
+	scanning                  // the first choice was tried
+	exhausted                 // nothing follows what is being tried
 )
 
 // choiceOrigin is what made the first choice.
@@ -198,8 +198,8 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 
 // attempt begins an attempt at a server that may be tried for the client, and at which a place is taken.
 func (s *service) attempt(cfg *serviceConfig, sel *selection, v *server, now state.Time) target {
-	if cfg.isDoubted(sel, v, now) {
-		sel.stage = doubting
+	if cfg.ignoresMark(sel, v, now) {
+		sel.stage = tryingMarked
 		v.retriedFailure.Store(v.failedAt.Load())
 	}
 	return s.countAttempt(sel, cfg.Source, v, now)

@@ -23,7 +23,7 @@ import (
 //	!mayStay       a flow that is at the server       -      -      -      yes      (3)   (3)     (3)
 //
 //	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark
-//	(2) unless this node has yet to confirm the mark, see isDoubted
+//	(2) unless this node has yet to confirm the mark, see ignoresMark
 //	(3) unless all servers have failed
 //	(4) but for one client in silentRetry, see maySend
 //
@@ -39,7 +39,7 @@ func (cfg *serviceConfig) isSkipped(v *server, now state.Time) bool {
 // or its mark is doubted.
 func (cfg *serviceConfig) isSkippedBy(sel *selection, v *server, now state.Time) bool {
 	switch {
-	case cfg.isDoubted(sel, v, now):
+	case cfg.ignoresMark(sel, v, now):
 		return false
 	case sel.isReturning() && v.operatorState() == state.Drain && !v.isDisabled(now):
 		return cfg.hasFailed(v, now)
@@ -47,9 +47,9 @@ func (cfg *serviceConfig) isSkippedBy(sel *selection, v *server, now state.Time)
 	return cfg.isSkipped(v, now)
 }
 
-// isDoubted reports whether a client tries the server that it has although that is marked: this node has
+// ignoresMark reports whether a client tries the server that it has although that is marked: this node has
 // yet to confirm the mark.
-func (cfg *serviceConfig) isDoubted(sel *selection, v *server, now state.Time) bool {
+func (cfg *serviceConfig) ignoresMark(sel *selection, v *server, now state.Time) bool {
 	return sel.isReturning() && cfg.retriesFailed && cfg.clearsOnRecovery() && v.isUnconfirmed() &&
 		!cfg.mayBeTakenOut(v, now) && !cfg.isDown(v) && cfg.hasFailed(v, now)
 }
@@ -61,7 +61,7 @@ func (sel *selection) isReturning() bool {
 
 // hasFailed reports whether v is left alone for what is known of it.
 func (cfg *serviceConfig) hasFailed(v *server, now state.Time) bool {
-	return cfg.isDown(v) || cfg.isMarked(v, now) || cfg.isSilent(v) && !v.isTrialDue(now)
+	return cfg.isDown(v) || cfg.isMarked(v, now) || cfg.isSilent(v) && !v.needsTrial(now)
 }
 
 // isMarked reports whether v is left alone for a failed connect.

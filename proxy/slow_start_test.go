@@ -159,7 +159,7 @@ func TestANewHolderGoesOnWithTheSlowStart(t *testing.T) {
 		w.pass(30 * time.Second)
 		w.apply(mark(2))
 		w.pass(time.Second)
-		w.doubtMarks()
+		w.unconfirmMarks()
 		serving = true
 		v := w.config.Load().slots[2].server
 		w.newClients(0)

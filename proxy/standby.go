@@ -7,7 +7,7 @@ package proxy
 // nothing but a Standby under way.
 func (p *Proxy) Serve() {
 	for _, f := range *p.frontends.Load() {
-		f.doubtMarks()
+		f.unconfirmMarks()
 	}
 	p.engine.activate()
 	p.ticketCheck.Send()

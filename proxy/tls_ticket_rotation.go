@@ -19,8 +19,8 @@ const (
 	ticketRetry      = 5 * time.Second // and tries again
 )
 
-// ticketDue tells when there has to be a new key.
-func ticketDue(all []state.TicketKey) state.Time {
+// nextKeyRotation tells when there has to be a new key.
+func nextKeyRotation(all []state.TicketKey) state.Time {
 	if len(all) == 0 {
 		return 0
 	}
@@ -34,9 +34,9 @@ func (p *Proxy) runTicketRotation(ctx context.Context) {
 	var without time.Time // since when proposing has failed
 	for {
 		var look <-chan time.Time
-		if p.talksTLS() {
+		if p.usesTLS() {
 			look = time.After(ticketCheckEvery)
-			if all := p.tickets(); p.serving() && p.opts.Clock.At(time.Now()) >= ticketDue(all) {
+			if all := p.tickets(); p.serving() && p.opts.Clock.At(time.Now()) >= nextKeyRotation(all) {
 				if without = p.noteRotation(without, p.proposeTicketKey(ctx, all)); !without.IsZero() {
 					look = time.After(ticketRetry)
 				}
@@ -105,7 +105,7 @@ func (p *Proxy) setTicketKeys(view *state.View) {
 	p.ticketCheck.Send()
 }
 
-func (p *Proxy) talksTLS() bool {
+func (p *Proxy) usesTLS() bool {
 	for _, f := range *p.frontends.Load() {
 		if f.tls.Load() != nil {
 			return true

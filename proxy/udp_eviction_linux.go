@@ -27,7 +27,7 @@ const maxClientShare = 4
 // admitFlow makes room for a client and opens a flow for its datagram.
 func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	f := n.frontend
-	if f.takePlace() {
+	if f.tryAcquire() {
 		if l.reserveFlowResources() || l.replaceOldest() {
 			l.openFlow(n, data)
 			return

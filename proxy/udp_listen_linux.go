@@ -26,7 +26,7 @@ func (ln *listener) socket(l *loop) int32 {
 // client's port to the same one. The first is bound alone, so that a port that
 // somebody else has is noticed, also a second pen; only then it is shared. Rivals
 // are as for bind.
-func (ln *listener) bindUDP(n int, rivals []*listener, standing bool) (err error) {
+func (ln *listener) bindUDP(n int, overlapping []*listener, standing bool) (err error) {
 	ln.domain = unix.AF_INET6
 	if ln.addr.Addr().Is4() {
 		ln.domain = unix.AF_INET
@@ -51,7 +51,7 @@ func (ln *listener) bindUDP(n int, rivals []*listener, standing bool) (err error
 		if err := ln.prepareUDP(fd, standing); err != nil {
 			return err
 		}
-		if i > 0 || len(rivals) > 0 {
+		if i > 0 || len(overlapping) > 0 {
 			setFlag(int32(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, true)
 		}
 		if err := unix.Bind(fd, at); err != nil {

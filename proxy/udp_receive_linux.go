@@ -17,8 +17,8 @@ const (
 	// floodAfter is how long datagrams may wait in the listener all the time until the
 	// new among them are dropped, so that the known ones are not; and it is over
 	// when nothing was dropped for so long as calm.
-	floodAfter = 10 * time.Millisecond
-	floodCalm  = time.Second
+	floodAfter    = 10 * time.Millisecond
+	floodCooldown = time.Second
 )
 
 // floodState is what a loop knows of the pressure at a listener.
@@ -40,7 +40,7 @@ func (flood *floodState) noteLeftover(now time.Time) bool {
 		return false
 	}
 	news := !now.Before(flood.until)
-	flood.until = now.Add(floodCalm)
+	flood.until = now.Add(floodCooldown)
 	return news
 }
 
@@ -78,7 +78,7 @@ func (l *loop) receive(ln *listener) {
 				fresh++
 			case droppedNewFlow:
 				f.droppedFlood.Add(1)
-				flood.until = l.now.Add(floodCalm)
+				flood.until = l.now.Add(floodCooldown)
 			}
 		}
 		if got == 0 && n == batchSize {

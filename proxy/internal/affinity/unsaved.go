@@ -25,12 +25,12 @@ func (at *Table) Unsaved(now state.Time, most int) (visits []state.Visit, left i
 // Adopt takes over what Unsaved has returned on the node that had the clients before, at the
 // time told. A client that has been seen later keeps what it has. The rest is in the overlay
 // then: it counts at once, and is carried into the table.
-func (at *Table) Adopt(visits []state.Visit, told, now state.Time) {
+func (at *Table) Adopt(visits []state.Visit, sentAt, now state.Time) {
 	for _, v := range visits {
 		if v.Server <= state.KeepServer || v.Server >= state.MaxServers || v.Server == state.None {
 			continue
 		}
-		used := min(told-state.Time(v.Ago)*1000, now)
+		used := min(sentAt-state.Time(v.Ago)*1000, now)
 		if !expired(used, now, int(at.tracking.Load())) {
 			at.adopt(v.Client, v.Server, used, now)
 		}

@@ -74,7 +74,7 @@ type Params struct {
 // is nothing to choose from. Whether the server is full or its access list lets
 // the client in is not asked here. It depends on nothing but its arguments.
 func Pick(q Params, n int, at func(int) Server) int {
-	r := newRota(&q, n, at)
+	r := newSlowStartFilter(&q, n, at)
 	switch q.Method {
 	case Prio:
 		return pickPrio(r, n, at)
@@ -89,7 +89,7 @@ func Pick(q Params, n int, at func(int) Server) int {
 }
 
 // pickPrio takes the smallest prio number; of equal ones the lowest index.
-func pickPrio(r rota, n int, at func(int) Server) int {
+func pickPrio(r slowStartFilter, n int, at func(int) Server) int {
 	best, prio := state.None, 0
 	for i := range n {
 		c := at(i)
@@ -104,7 +104,7 @@ func pickPrio(r rota, n int, at func(int) Server) int {
 // the lowest index. Weight 0 is never chosen. The division is the original's: it
 // makes loads equal that differ by less than a 256th of a connection. A server that is
 // starting is as loaded as if it had its share.
-func pickWeight(r rota, n int, at func(int) Server) int {
+func pickWeight(r slowStartFilter, n int, at func(int) Server) int {
 	best, load := state.None, int64(0)
 	for i := range n {
 		c := at(i)
@@ -120,7 +120,7 @@ func pickWeight(r rota, n int, at func(int) Server) int {
 
 // pickRoundRobin takes the next available index after last, going round; last itself
 // comes last.
-func pickRoundRobin(last int, r rota, n int, at func(int) Server) int {
+func pickRoundRobin(last int, r slowStartFilter, n int, at func(int) Server) int {
 	for step := range n {
 		i := (last + 1 + step) % n
 		if c := at(i); c.available() && !r.passes(&c) {
@@ -182,7 +182,7 @@ func rendezvous(client uint64, equal, starting bool, n int, at func(int) Server)
 // pickCompat is the original's formula on a little-endian machine. n counts
 // every slot, and nothing is asked about the server but that it is not retired:
 // instead of a retired one the next by index is taken.
-func pickCompat(q Params, r rota, n int, at func(int) Server) int {
+func pickCompat(q Params, r slowStartFilter, n int, at func(int) Server) int {
 	if n == 0 {
 		return state.None
 	}

@@ -31,15 +31,15 @@ func NextStep(now, duration state.Time) state.Time {
 // steps are those that the server has.
 func (c *Server) steps() uint64 { return uint64(Steps - c.Held) }
 
-// A rota leaves servers that are starting out of as many choices as steps are held. With the
+// A slowStartFilter leaves servers that are starting out of as many choices as steps are held. With the
 // original's hash it does so for as many clients, always the same: its formula has no weights.
-// The zero rota leaves out nobody.
-type rota struct {
+// The zero slowStartFilter leaves out nobody.
+type slowStartFilter struct {
 	most uint64 // steps of the available server that has most
 	turn uint64
 }
 
-func newRota(q *Params, n int, at func(int) Server) (r rota) {
+func newSlowStartFilter(q *Params, n int, at func(int) Server) (r slowStartFilter) {
 	if !q.Starting || q.Method == Hash {
 		return r
 	}
@@ -55,6 +55,6 @@ func newRota(q *Params, n int, at func(int) Server) (r rota) {
 }
 
 // passes reports whether it is not the turn of a server.
-func (r rota) passes(c *Server) bool {
+func (r slowStartFilter) passes(c *Server) bool {
 	return c.steps() < r.most && mix(r.turn+c.Key)>>32*r.most >= c.steps()<<32
 }

@@ -33,7 +33,7 @@ func (c *cache) shouldLog(name string, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.badCertLog, func(_ string, last time.Time) bool { return now.Sub(last) >= badCertLogEvery })
-	if _, told := c.badCertLog[name]; told || len(c.badCertLog) >= maxCachedCerts {
+	if _, logged := c.badCertLog[name]; logged || len(c.badCertLog) >= maxCachedCerts {
 		return false
 	}
 	if c.badCertLog == nil {

@@ -227,8 +227,8 @@ func (w *watchedCert) reloadIfChanged(t *Store, name string) error {
 	return nil
 }
 
-func (t *Store) logWarnings(doubts []error) {
-	for _, err := range doubts {
+func (t *Store) logWarnings(warnings []error) {
+	for _, err := range warnings {
 		t.log.Warn("certificate", "service", t.service, "err", err)
 	}
 }

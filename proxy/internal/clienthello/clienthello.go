@@ -27,7 +27,7 @@ func ServerName(b []byte) (name []byte, done bool) {
 		if len(stream) > 0 && stream[0] != recordHandshake || len(stream) > 1 && stream[1] != majorVersion {
 			return nil, true
 		}
-		stream.take(3)
+		stream.readBytes(3)
 		fragment := stream.vector(2)
 		switch {
 		case fragment == nil:
@@ -65,10 +65,10 @@ func Read(r io.Reader) (name, read []byte, err error) {
 }
 
 func nameIn(hello reader) []byte {
-	hello.take(2 + 32) // version, random
-	hello.vector(1)    // session
-	hello.vector(2)    // ciphers
-	hello.vector(1)    // compression
+	hello.readBytes(2 + 32) // version, random
+	hello.vector(1)         // session
+	hello.vector(2)         // ciphers
+	hello.vector(1)         // compression
 	for extensions := hello.vector(2); len(extensions) > 0; {
 		kind, data := extensions.number(2), extensions.vector(2)
 		if kind != extensionServerName {
@@ -86,8 +86,8 @@ func nameIn(hello reader) []byte {
 // reader is what is left to read. After a read beyond its end it is nil, and so is all that it gives.
 type reader []byte
 
-// take returns the next n bytes. To append to them does not touch what follows.
-func (r *reader) take(n int) reader {
+// readBytes returns the next n bytes. To append to them does not touch what follows.
+func (r *reader) readBytes(n int) reader {
 	if n > len(*r) {
 		*r = nil
 		return nil
@@ -98,11 +98,11 @@ func (r *reader) take(n int) reader {
 }
 
 func (r *reader) number(size int) (n int) {
-	for _, c := range r.take(size) {
+	for _, c := range r.readBytes(size) {
 		n = n<<8 | int(c)
 	}
 	return n
 }
 
 // vector returns bytes that stand behind their length, which has that size.
-func (r *reader) vector(size int) reader { return r.take(r.number(size)) }
+func (r *reader) vector(size int) reader { return r.readBytes(r.number(size)) }

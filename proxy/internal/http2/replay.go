@@ -68,7 +68,7 @@ type replayReader struct {
 
 func (r *replayReader) Read(p []byte) (int, error) {
 	for {
-		n, more, err := r.take(p)
+		n, more, err := r.tryRead(p)
 		if more == nil {
 			return n, err
 		}
@@ -79,8 +79,8 @@ func (r *replayReader) Read(p []byte) (int, error) {
 	}
 }
 
-// take is Read, but returns what to wait for instead of waiting.
-func (r *replayReader) take(p []byte) (n int, more <-chan struct{}, err error) {
+// tryRead is Read, but returns what to wait for instead of waiting.
+func (r *replayReader) tryRead(p []byte) (n int, more <-chan struct{}, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {

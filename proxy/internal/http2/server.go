@@ -77,12 +77,12 @@ func (s *Server) Serve(draining context.Context, conn net.Conn) {
 		}
 	}
 	_ = srv.Serve(&oneConn{conn: conn}) // returns when it has handed conn to a goroutine
-	draining, dismiss := context.WithCancel(draining)
-	defer dismiss()
+	draining, drain := context.WithCancel(draining)
+	defer drain()
 	select {
 	case <-begun:
 	case <-time.After(s.HeadTime):
-		dismiss()
+		drain()
 	}
 	s.OnBegin()
 	select {
