@@ -17,8 +17,8 @@ import (
 // followedEvents is how many events are looked at each time: more do not happen in a second.
 const followedEvents = "1000"
 
-// takeFollow takes -f from `events -f [N]`. It is done here: the control port answers once.
-func (r *request) takeFollow() {
+// cutFollowFlag takes -f from `events -f [N]`. It is done here: the control port answers once.
+func (r *request) cutFollowFlag() {
 	words := strings.Fields(strings.Join(r.words, " "))
 	if len(words) > 1 && words[0] == "events" && slices.Contains(words, "-f") {
 		r.words, r.follow = slices.DeleteFunc(words, func(w string) bool { return w == "-f" }), true

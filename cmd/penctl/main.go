@@ -158,7 +158,7 @@ func parse(args []string, preset string) (*request, error) {
 	flags.Usage = func() {}
 	flags.BoolVar(&r.version, "version", false, "")
 	flags.Func("o", "", r.setFormat)
-	flags.Func("t", "", r.setPatience)
+	flags.Func("t", "", r.setTimeout)
 	if err := flags.Parse(args); err != nil || r.version {
 		return r, err
 	}
@@ -171,8 +171,8 @@ func parse(args []string, preset string) (*request, error) {
 		return nil, errors.New("an address and a command are needed")
 	}
 	r.Addr, r.words = r.words[0], r.words[1:]
-	r.takeFollow()
-	return r, r.takeWait()
+	r.cutFollowFlag()
+	return r, r.cutWaitArgs()
 }
 
 func isAddress(word string) bool {
@@ -187,7 +187,7 @@ func (r *request) setFormat(value string) error {
 	return nil
 }
 
-func (r *request) setPatience(value string) error {
+func (r *request) setTimeout(value string) error {
 	n, err := strconv.ParseUint(value, 10, 31)
 	if err != nil || n == 0 {
 		return errors.New("expected a number of seconds")

@@ -82,7 +82,7 @@ func accessListTable(w io.Writer, reply object, _ time.Time) bool {
 		fmt.Fprintf(t, "%s\t%v\n", entry, e["hits"])
 	}
 	_ = t.Flush() // into memory
-	return note(w, reply)
+	return writeNote(w, reply)
 }
 
 func connectionTable(w io.Writer, reply object, _ time.Time) bool {
@@ -94,17 +94,17 @@ func connectionTable(w io.Writer, reply object, _ time.Time) bool {
 	fmt.Fprintln(t, "CONNECTION\tSERVICE\tCLIENT\tSERVER\tSTATE\tQUIET FOR\tWAITS")
 	for _, c := range conns {
 		fmt.Fprintf(t, "%v\t%v\t%v\t%v\t%s\t%s\t%s\n", c["connection"], c["service"], c["client"], c["server"],
-			strings.ReplaceAll(text(c["state"]), "_", " "), span(c["quiet"]), owed(c))
+			strings.ReplaceAll(text(c["state"]), "_", " "), span(c["quiet"]), pendingText(c))
 	}
 	_ = t.Flush() // into memory
 	if more := count(reply["more"]); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
-	return note(w, reply)
+	return writeNote(w, reply)
 }
 
-// owed tells for whom bytes wait that he does not take.
-func owed(c object) string {
+// pendingText tells for whom bytes wait that he does not take.
+func pendingText(c object) string {
 	switch {
 	case c["client_owed"] != nil:
 		return size(c["client_owed"]) + " for the client"
@@ -173,10 +173,10 @@ func serverTable(w io.Writer, reply object, now time.Time) bool {
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
 	_ = t.Flush() // into memory
-	return note(w, reply)
+	return writeNote(w, reply)
 }
 
-func note(w io.Writer, reply object) bool {
+func writeNote(w io.Writer, reply object) bool {
 	if n, ok := reply["note"].(string); ok {
 		fmt.Fprintf(w, "\n%s\n", n)
 	}
@@ -240,7 +240,7 @@ func serviceTable(w io.Writer, reply object, _ time.Time) bool {
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
 	_ = t.Flush() // into memory
-	return note(w, reply)
+	return writeNote(w, reply)
 }
 
 func clientTable(w io.Writer, reply object, _ time.Time) bool {
@@ -254,5 +254,5 @@ func clientTable(w io.Writer, reply object, _ time.Time) bool {
 			fmt.Fprintf(w, "  %s\n", line)
 		}
 	}
-	return note(w, reply)
+	return writeNote(w, reply)
 }

@@ -18,9 +18,9 @@ const (
 	tellEvery = 10 * time.Second
 )
 
-// takeWait takes `wait SECONDS` from the end of a command about a server. It is done here: the
+// cutWaitArgs takes `wait SECONDS` from the end of a command about a server. It is done here: the
 // node that is asked may end meanwhile, and whoever gives up leaves the server as it is.
-func (r *request) takeWait() error {
+func (r *request) cutWaitArgs() error {
 	words := strings.Fields(strings.Join(r.words, " "))
 	n := len(words)
 	about := words

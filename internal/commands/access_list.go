@@ -35,6 +35,6 @@ func (h *Handler) accessList(ctx context.Context, r request) error {
 		fmt.Fprintf(r.w, "acl %v %s hits %d\n", name, config.EntryText(e), n)
 	}
 	fmt.Fprintf(r.w, "acl %v others hits %d\n", name, others)
-	h.tellWhose(r.w)
+	h.writeStandbyNote(r.w)
 	return nil
 }

@@ -65,14 +65,14 @@ func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
 		p.line += fmt.Sprint(" ", a.Seconds)
 		until = " for " + facts.Span(int64(a.Seconds))
 	}
-	p.sentence = fmt.Sprintf("Server %s gets no new clients%s; %s. %s", server.Label(), until, do.clients, goOn(server.Connections))
+	p.sentence = fmt.Sprintf("Server %s gets no new clients%s; %s. %s", server.Label(), until, do.clients, openConnsText(server.Connections))
 	if server.Condition.GetsClients() && service.Usable == 1 {
 		p.sentence += fmt.Sprintf(" It is the only server of %s that gets clients now: nobody else can be served.", service.Name)
 	}
 	return p, nil
 }
 
-func goOn(connections int) string {
+func openConnsText(connections int) string {
 	switch connections {
 	case 0:
 		return "It has no connection now."

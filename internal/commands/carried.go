@@ -45,11 +45,11 @@ func (h *Handler) Figures() Carried {
 	for _, s := range h.State.View().Services {
 		h.serviceMetrics(s, note(s.Name+"/"))
 		for i, f := range h.serverStats(s.Name) {
-			noteServer(all, s.Name+"/"+strconv.Itoa(i), &f)
+			addServerCounters(all, s.Name+"/"+strconv.Itoa(i), &f)
 		}
 		emergency, abuse := h.specialStats(s.Name)
-		noteServer(all, s.Name+"/emergency", &emergency)
-		noteServer(all, s.Name+"/abuse", &abuse)
+		addServerCounters(all, s.Name+"/emergency", &emergency)
+		addServerCounters(all, s.Name+"/abuse", &abuse)
 	}
 	return all
 }
@@ -99,7 +99,7 @@ func serverCounters(f *proxy.ServerStats) map[string]*uint64 {
 	}
 }
 
-func noteServer(all Carried, server string, f *proxy.ServerStats) {
+func addServerCounters(all Carried, server string, f *proxy.ServerStats) {
 	if f.Conns > 0 {
 		all[server+openConns] = uint64(f.Conns)
 	}

@@ -68,7 +68,7 @@ func (h *Handler) client(ctx context.Context, r request) error {
 			fmt.Fprintf(r.w, "connection %d service %s server %s state %s%s\n", c.Slot, s.Name, slotText(c.Server), connText(&c), waitText(&c))
 		}
 	}
-	h.tellWhose(r.w)
+	h.writeStandbyNote(r.w)
 	return nil
 }
 

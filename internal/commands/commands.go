@@ -88,7 +88,7 @@ type Handler struct {
 	rehearsalClient *rehearsalClient
 	fileDiff        fileDiffCache
 	transitions     serverEvents
-	changesTold     toldChanges
+	changeCursor    changeLogCursor
 	forbidden       atomic.Uint64
 	refusalLog      control.LogLimiter
 	doctor          *doctor.Doctor
@@ -288,7 +288,7 @@ func (h *Handler) change(ctx context.Context, r request) (note string, err error
 		return "", err
 	}
 	more := config.Weights(view, ops)
-	return weighedToo(more), h.Change(ctx, r.by, append(ops, more...), r.Set, r.force)
+	return otherWeightsText(more), h.Change(ctx, r.by, append(ops, more...), r.Set, r.force)
 }
 
 // flushTimeout is how long a report or a planned change waits for what was

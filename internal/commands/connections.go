@@ -43,7 +43,7 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	} else {
 		h.writeConnections(r, services, match)
 	}
-	h.tellWhose(r.w)
+	h.writeStandbyNote(r.w)
 	return nil
 }
 

@@ -30,7 +30,7 @@ func (h *Handler) servers(_ context.Context, r request) error {
 			lines.write(r.w, i)
 		}
 	}
-	h.tellWhose(r.w)
+	h.writeStandbyNote(r.w)
 	return nil
 }
 
@@ -62,11 +62,11 @@ func (h *Handler) server(ctx context.Context, r request) error {
 	if len(silent) > 0 {
 		fmt.Fprintf(r.w, "figures of some nodes: no answer from %s\n", strings.Join(silent, ", "))
 	}
-	h.tellWhose(r.w)
+	h.writeStandbyNote(r.w)
 	return nil
 }
 
-func (h *Handler) tellWhose(w *bufio.Writer) {
+func (h *Handler) writeStandbyNote(w *bufio.Writer) {
 	if whose := h.standbyNote(); whose != "" {
 		fmt.Fprintln(w, whose)
 	}
@@ -264,9 +264,9 @@ func whyText(err error) string {
 	return text[:min(len(text), enough)]
 }
 
-// weighedToo tells of which servers a command has changed the weight although it does not
+// otherWeightsText tells of which servers a command has changed the weight although it does not
 // name them.
-func weighedToo(ops []state.Op) string {
+func otherWeightsText(ops []state.Op) string {
 	const some = 8
 	var names []string
 	for _, o := range ops {

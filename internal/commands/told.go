@@ -22,8 +22,8 @@ const (
 	refusalLogEvery = 2 * time.Second
 	refusalLogAgain = time.Minute
 
-	// changesLogged are the most lines for what has changed while this node was away.
-	changesLogged = 5
+	// maxMissedChanges are the most lines for what has changed while this node was away.
+	maxMissedChanges = 5
 )
 
 // hasOwnLine has the reasons of which the data plane tells the log itself, now and then.
@@ -32,19 +32,19 @@ var hasOwnLine = map[string]bool{"client_conn_max": true, "client_rate": true, "
 // refusalKind is a reason of a service.
 type refusalKind struct{ service, reason string }
 
-// toldRefusal is what the log knows of it.
-type toldRefusal struct {
+// loggedRefusal is what the log knows of it.
+type loggedRefusal struct {
 	count uint64
 	at    time.Time
 }
 
 // logRefusals tells of clients who were turned away, until ctx ends. refused is who was, by service and reason.
 func logRefusals(ctx context.Context, log *slog.Logger, refused func() []facts.Event) {
-	told := map[refusalKind]toldRefusal{}
+	logged := map[refusalKind]loggedRefusal{}
 	for {
 		select {
 		case <-time.After(ticks.Until(refusalLogEvery)):
-			logRefusal(log, refused(), told, time.Now())
+			logRefusal(log, refused(), logged, time.Now())
 		case <-ctx.Done():
 			return
 		}
@@ -52,35 +52,35 @@ func logRefusals(ctx context.Context, log *slog.Logger, refused func() []facts.E
 }
 
 // logRefusal tells of one reason: the one of which the log has been silent for longest.
-func logRefusal(log *slog.Logger, refused []facts.Event, told map[refusalKind]toldRefusal, now time.Time) {
+func logRefusal(log *slog.Logger, refused []facts.Event, logged map[refusalKind]loggedRefusal, now time.Time) {
 	var next facts.Event
-	var last toldRefusal
+	var last loggedRefusal
 	for _, e := range refused {
 		kind := refusalKind{e.Service, e.Why}
-		t := told[kind]
+		t := logged[kind]
 		if e.Count < t.count { // the service is a new one of that name
-			t = toldRefusal{at: t.at}
-			told[kind] = t
+			t = loggedRefusal{at: t.at}
+			logged[kind] = t
 		}
 		if hasOwnLine[e.Why] || e.Count == t.count || now.Sub(t.at) < refusalLogAgain || next.Count > 0 && !t.at.Before(last.at) {
 			continue
 		}
 		next, last = e, t
 	}
-	if len(told) > len(refused) { // services are gone
-		maps.DeleteFunc(told, func(k refusalKind, _ toldRefusal) bool {
+	if len(logged) > len(refused) { // services are gone
+		maps.DeleteFunc(logged, func(k refusalKind, _ loggedRefusal) bool {
 			return !slices.ContainsFunc(refused, func(e facts.Event) bool { return k == refusalKind{e.Service, e.Why} })
 		})
 	}
 	if next.Count == 0 {
 		return
 	}
-	told[refusalKind{next.Service, next.Why}] = toldRefusal{next.Count, now}
+	logged[refusalKind{next.Service, next.Why}] = loggedRefusal{next.Count, now}
 	log.Warn("clients are refused", "service", next.Service, "why", facts.RefusalText(next.Why), "client", next.Client, "count", next.Count-last.count)
 }
 
-// toldChanges is up to where the log knows the changes of settings.
-type toldChanges struct {
+// changeLogCursor is up to where the log knows the changes of settings.
+type changeLogCursor struct {
 	sync.Mutex // guards the rest
 	begun      bool
 	last       state.Change // the newest of them
@@ -89,18 +89,18 @@ type toldChanges struct {
 // logChanges tells what has changed in the settings since the last call.
 func (h *Handler) logChanges(v *state.View) {
 	all := v.Changes()
-	h.changesTold.Lock()
-	defer h.changesTold.Unlock()
-	before := h.changesTold.last
+	h.changeCursor.Lock()
+	defer h.changeCursor.Unlock()
+	before := h.changeCursor.last
 	if len(all) > 0 {
-		h.changesTold.last = all[len(all)-1]
+		h.changeCursor.last = all[len(all)-1]
 	}
-	if !h.changesTold.begun {
-		h.changesTold.begun = h.Ready() == nil
+	if !h.changeCursor.begun {
+		h.changeCursor.begun = h.Ready() == nil
 		return
 	}
 	first := len(all) // the clocks of nodes differ: later is what stands behind
-	for first > 0 && (all[first-1].Time != before.Time || all[first-1].By != before.By) && len(all)-first < changesLogged {
+	for first > 0 && (all[first-1].Time != before.Time || all[first-1].By != before.By) && len(all)-first < maxMissedChanges {
 		first--
 	}
 	for i := range all[first:] {

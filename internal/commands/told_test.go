@@ -67,7 +67,7 @@ func TestRefusalsAreFewLines(t *testing.T) {
 
 func TestRefusalsOfANewServiceAreTold(t *testing.T) {
 	var log bytes.Buffer
-	told := map[refusalKind]toldRefusal{}
+	told := map[refusalKind]loggedRefusal{}
 	now := time.Now()
 	for _, count := range []uint64{0, 7, 7, 2} { // of another service with the name, at last
 		logRefusal(logTo(&log), []facts.Event{{Service: "web", Why: "denied", Count: count}}, told, now)
@@ -134,7 +134,7 @@ msg="settings changed" by=file change="server 1 port 83"
 		change("file", port(1000+n))
 	}
 	h.NoteView()
-	if n := strings.Count(log.String(), "\n"); n != changesLogged || !strings.Contains(log.String(), "port 1099") {
-		t.Errorf("%d lines for 100 changes at once, want the last %d:\n%s", n, changesLogged, log.String())
+	if n := strings.Count(log.String(), "\n"); n != maxMissedChanges || !strings.Contains(log.String(), "port 1099") {
+		t.Errorf("%d lines for 100 changes at once, want the last %d:\n%s", n, maxMissedChanges, log.String())
 	}
 }

@@ -203,7 +203,7 @@ func (a *arguments) add(word string, args ...Value) {
 // foo_bar and foo_bar V.
 func (a *arguments) long(arg string) {
 	name, value, given := strings.Cut(arg, "=")
-	if a.programOption(name, value, given) {
+	if a.parseProgramOption(name, value, given) {
 		return
 	}
 	word, no := strings.ReplaceAll(name, "-", "_"), false
@@ -233,8 +233,8 @@ func (a *arguments) long(arg string) {
 	a.strict("--"+name, word, no, value)
 }
 
-// programOption are the long options that are no words.
-func (a *arguments) programOption(name, value string, given bool) bool {
+// parseProgramOption are the long options that are no words.
+func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 	switch name {
 	case "check":
 		a.Check = true

@@ -107,8 +107,8 @@ func enums(context Context) map[string][]string {
 	return all
 }
 
-// takesFile lists the options after which a file name stands.
-func takesFile() []string {
+// fileOptions lists the options after which a file name stands.
+func fileOptions() []string {
 	all := []string{"--import"}
 	for _, k := range table {
 		if worthCompleting(k, InArgs) && len(k.Args) > 0 && k.Args[0].Type == TypePath {
@@ -151,7 +151,7 @@ func completeBash() string {
 	for _, name := range sortedKeys(values) {
 		fmt.Fprintf(&b, "\t--%s) COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", dashed(name), strings.Join(values[name], " "))
 	}
-	fmt.Fprintf(&b, "\t%s) COMPREPLY=($(compgen -f -- \"$cur\")); return ;;\n", strings.Join(takesFile(), "|"))
+	fmt.Fprintf(&b, "\t%s) COMPREPLY=($(compgen -f -- \"$cur\")); return ;;\n", strings.Join(fileOptions(), "|"))
 	b.WriteString("\tesac\n")
 	fmt.Fprintf(&b, "\tif [[ $cur == -* ]]; then\n\t\tCOMPREPLY=($(compgen -W '%s' -- \"$cur\"))\n\telse\n\t\tCOMPREPLY=($(compgen -A hostname -- \"$cur\"))\n\tfi\n}\n",
 		strings.Join(append(texts(longOptions()), texts(shortOptions())...), " "))
@@ -188,7 +188,7 @@ func completeZsh() string {
 	for _, name := range sortedKeys(values) {
 		fmt.Fprintf(&b, "\t--%s) compadd %s; return ;;\n", dashed(name), strings.Join(values[name], " "))
 	}
-	fmt.Fprintf(&b, "\t%s) _files; return ;;\n\tesac\n", strings.Join(takesFile(), "|"))
+	fmt.Fprintf(&b, "\t%s) _files; return ;;\n\tesac\n", strings.Join(fileOptions(), "|"))
 	b.WriteString("\tif [[ ${words[CURRENT]} == -* ]]; then\n\t\t_describe option options\n\telse\n\t\t_hosts\n\tfi\n}\n")
 	b.WriteString("_pen_commands() {\n")
 	list("commands", controlKeywords())

@@ -113,7 +113,7 @@ func (c Client) connectFor(ctx context.Context, line string) (net.Conn, string, 
 // challenge asks the server for a nonce.
 func (c Client) challenge(ctx context.Context, conn net.Conn) (string, error) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	conn.SetDeadline(time.Now().Add(c.patience()))
+	conn.SetDeadline(time.Now().Add(c.timeout()))
 	if _, err := fmt.Fprintln(conn, challengeLine); err != nil {
 		return "", fmt.Errorf("send command: %w", err)
 	}

@@ -63,7 +63,7 @@ func (l *limited) Write(b []byte) (int, error) {
 func (c Client) Copy(ctx context.Context, w io.Writer, words ...string) error {
 	line := strings.Join(words, " ")
 	switch {
-	case strings.ContainsFunc(line, func(r rune) bool { return r < 0x80 && ends(byte(r)) }):
+	case strings.ContainsFunc(line, func(r rune) bool { return r < 0x80 && isLineEnd(byte(r)) }):
 		return errors.New("a command is one line")
 	case len(line) > MaxLine:
 		return errors.New("Overlong argument list") //nolint:staticcheck // the original's words
@@ -105,7 +105,7 @@ func (c Client) confirm(ctx context.Context) error {
 	return nil
 }
 
-func (c Client) patience() time.Duration {
+func (c Client) timeout() time.Duration {
 	if c.Patience > 0 {
 		return c.Patience
 	}
@@ -118,7 +118,7 @@ func (c Client) connect(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := net.Dialer{Timeout: min(connectTime, c.patience())}
+	dialer := net.Dialer{Timeout: min(connectTime, c.timeout())}
 	conn, err := dialer.DialContext(ctx, network, addr)
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return nil, fmt.Errorf("getaddrinfo: %w", err)
@@ -160,14 +160,14 @@ type reply struct {
 
 // exchange sends the line and copies the reply, as long as something happens.
 func (c Client) exchange(conn net.Conn, line string, w io.Writer) (got reply, err error) {
-	conn.SetDeadline(time.Now().Add(c.patience()))
+	conn.SetDeadline(time.Now().Add(c.timeout()))
 	if _, err := conn.Write(append([]byte(line), endMarker)); err != nil {
 		return got, fmt.Errorf("send command: %w", err)
 	}
 	buf := make([]byte, chunkSize)
 	first := true
 	for {
-		conn.SetDeadline(time.Now().Add(c.patience()))
+		conn.SetDeadline(time.Now().Add(c.timeout()))
 		n, err := conn.Read(buf)
 		piece := buf[:n]
 		if n > 0 {
@@ -184,7 +184,7 @@ func (c Client) exchange(conn net.Conn, line string, w io.Writer) (got reply, er
 		case errors.Is(err, io.EOF):
 			return got, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return got, fmt.Errorf("no reply from %s within %v", c.Addr, c.patience())
+			return got, fmt.Errorf("no reply from %s within %v", c.Addr, c.timeout())
 		default:
 			return got, fmt.Errorf("read reply: %w", err)
 		}

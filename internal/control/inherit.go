@@ -11,9 +11,9 @@ import (
 // another.
 type Sockets map[string]int
 
-// take makes a listener of a socket that another process has opened; nil: there is none. The socket
+// inheritListener makes a listener of a socket that another process has opened; nil: there is none. The socket
 // belongs to the listener then.
-func (s Sockets) take(name string) (net.Listener, error) {
+func (s Sockets) inheritListener(name string) (net.Listener, error) {
 	fd, ok := s[name]
 	if !ok {
 		return nil, nil

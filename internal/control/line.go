@@ -38,7 +38,7 @@ func readLine(c net.Conn) (command, error) {
 	)
 	for {
 		m, err := c.Read(buf[n:])
-		if i := slices.IndexFunc(buf[n:n+m], ends); i >= 0 {
+		if i := slices.IndexFunc(buf[n:n+m], isLineEnd); i >= 0 {
 			return command{string(buf[:n+i]), buf[n+i] == endMarker}, nil
 		}
 		if m > 0 {
@@ -75,4 +75,4 @@ type command struct {
 // original it is one of the bytes that end a line.
 const endMarker = 0
 
-func ends(b byte) bool { return b == '\n' || b == '\r' || b == 0 }
+func isLineEnd(b byte) bool { return b == '\n' || b == '\r' || b == 0 }

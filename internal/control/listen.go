@@ -16,7 +16,7 @@ func open(ctx context.Context, a Address, inherited Sockets) ([]net.Listener, er
 	if a.Path == "" {
 		return listenTCP(ctx, a.TCP, inherited)
 	}
-	l, err := inherited.take(unixName(a.Path))
+	l, err := inherited.inheritListener(unixName(a.Path))
 	if l == nil && err == nil {
 		l, err = listenUnix(ctx, a.Path)
 	}
@@ -88,7 +88,7 @@ func listenOnce(ctx context.Context, addrs []netip.AddrPort, inherited Sockets) 
 		config net.ListenConfig
 	)
 	for _, a := range addrs {
-		l, err := inherited.take(tcpName(netip.AddrPortFrom(a.Addr(), port)))
+		l, err := inherited.inheritListener(tcpName(netip.AddrPortFrom(a.Addr(), port)))
 		if l == nil && err == nil {
 			l, err = config.Listen(ctx, network(a.Addr()), netip.AddrPortFrom(a.Addr(), port).String())
 		}

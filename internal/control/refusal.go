@@ -17,10 +17,10 @@ func Refused(reply []byte) bool {
 	reply = bytes.TrimSuffix(reply, []byte("\n"))
 	first, _, _ := bytes.Cut(reply, []byte("\n"))
 	last := reply[bytes.LastIndexByte(reply, '\n')+1:]
-	return refusedLine(string(first)) || strings.HasPrefix(string(last), Refusal)
+	return isRefusalLine(string(first)) || strings.HasPrefix(string(last), Refusal)
 }
 
-func refusedLine(line string) bool {
+func isRefusalLine(line string) bool {
 	for _, known := range []struct{ prefix, suffix string }{
 		{Refusal, ""},
 		{"do_cmd: ignoring ", ""},

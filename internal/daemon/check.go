@@ -55,7 +55,7 @@ func newChecker(judge func([]config.Problem) []config.Problem) config.Checker {
 			}
 			return nil
 		},
-		Fits: unless(&idle, fits),
+		Fits: unless(&idle, checkFileLimit),
 	}
 }
 
@@ -203,9 +203,9 @@ func checkSelfAddr(l *config.Local) error {
 	return err
 }
 
-// fits raises the limit of open files as far as the settings need and tells
+// checkFileLimit raises the limit of open files as far as the settings need and tells
 // whether that is enough.
-func fits(v *state.View) error {
+func checkFileLimit(v *state.View) error {
 	limit, err := raiseFiles(filesOf(v))
 	if err != nil {
 		return err

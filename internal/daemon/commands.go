@@ -25,7 +25,7 @@ func (d *daemon) Changeable(forced bool) error { return d.node.changeable(forced
 
 // ReopenLogs opens the logs of clients again.
 func (d *daemon) ReopenLogs(ctx context.Context) error {
-	d.reopenThere()
+	d.reopenPredecessorLogs()
 	return d.logs.Reopen(ctx)
 }
 

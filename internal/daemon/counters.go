@@ -15,7 +15,7 @@ func (d *daemon) Counters(m metrics.Sink) {
 	m.Gauge("process_descriptors_max", d.files.forTraffic(len(view.Services)), "File descriptors that connections may use.")
 	m.Gauge("process_pipes", held.Pipes, "Pipes in use for bulk.")
 	m.Gauge("process_buffers", held.Buffers, "Buffers held for peers that do not read.")
-	if n, ok := d.connsThere(); ok {
+	if n, ok := d.predecessorConns(); ok {
 		m.Gauge("process_before_connections", n, "Connections that the process before this one still has, after an upgrade.")
 	}
 	d.directTotalMetrics(m)

@@ -111,7 +111,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	group.Go(func() error { return d.reconcile(parts) })
 	group.Go(func() error { d.commands.Run(parts); return nil })
 	group.Go(func() error { return d.signals(parts) })
-	group.Go(func() error { return d.succeed(parts) })
+	group.Go(func() error { return d.runAsSuccessor(parts) })
 	if m, ok := d.node.(*member); ok {
 		group.Go(func() error { d.runUpgrade(parts, m); return nil })
 	}

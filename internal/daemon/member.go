@@ -47,7 +47,7 @@ type member struct {
 	direct *direct.Forwarder
 
 	notify         *notify.Program // nil: nobody to tell
-	told           string          // what notify was told last; owned by roleChanged
+	notifiedRole   string          // what notify was told last; owned by roleChanged
 	vip            *vip.VIP        // nil: nothing to hold, and none of what follows
 	holder         holder.Holder
 	fallback       *holder.Fallback

@@ -40,8 +40,8 @@ func (m *member) roleChanged(before, now holder.Role) {
 	case now.State == holder.Idle && !before.Since.IsZero():
 		m.log.Info("the addresses are not held any more", "term", now.Term, "held", time.Since(before.Since).Round(time.Millisecond))
 	}
-	if word := now.String(); word != "" && word != m.told && m.notify != nil {
-		m.told = word
+	if word := now.String(); word != "" && word != m.notifiedRole && m.notify != nil {
+		m.notifiedRole = word
 		m.notify.SetRole(word, now.Term)
 	}
 	select {

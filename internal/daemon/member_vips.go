@@ -44,7 +44,7 @@ func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 	m.fileVIPs.Store(&file.VIPs)
 	ctx, cancel := context.WithTimeout(m.holds, vipQueryTimeout)
 	defer cancel()
-	missing, err := m.takeVIPs(ctx)
+	missing, err := m.switchToFileVIPs(ctx)
 	switch {
 	case err != nil:
 		return err.Error(), true
@@ -69,7 +69,7 @@ func (m *member) followVIPs(ctx context.Context) {
 		case <-again:
 		}
 		again = nil
-		missing, err := m.takeVIPs(ctx)
+		missing, err := m.switchToFileVIPs(ctx)
 		if err != nil {
 			m.log.Error("virtual addresses stay as they are", "err", err)
 		}
@@ -79,8 +79,8 @@ func (m *member) followVIPs(ctx context.Context) {
 	}
 }
 
-// takeVIPs changes to the addresses of this node's file, or returns the nodes that do not have them.
-func (m *member) takeVIPs(ctx context.Context) (missing []string, err error) {
+// switchToFileVIPs changes to the addresses of this node's file, or returns the nodes that do not have them.
+func (m *member) switchToFileVIPs(ctx context.Context) (missing []string, err error) {
 	m.vipChange.Lock()
 	defer m.vipChange.Unlock()
 	want, now := *m.fileVIPs.Load(), m.local.Load().VIPs

@@ -32,7 +32,7 @@ func (d *daemon) onServerTransition(t proxy.ServerTransition) {
 	case state.Abuse:
 		server = "abuse"
 	}
-	d.serversNotifier.Tell(notify.ServerChange{
+	d.serversNotifier.Enqueue(notify.ServerChange{
 		Service: t.Service, Server: server, Name: t.Name, Address: t.Address, Down: t.Down, Reason: t.Reason,
 	})
 }

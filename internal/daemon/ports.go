@@ -74,12 +74,12 @@ func (d *daemon) listenForControl(ctx context.Context, v *state.View, l *config.
 	if l.Control != "" && os.Geteuid() == 0 && l.User == "" {
 		return errRootControl
 	}
-	return d.control.Listen(ctx, here(l, l.Control), restricted(v))
+	return d.control.Listen(ctx, localAddress(l, l.Control), restricted(v))
 }
 
 // listenForMetrics does so with the port for Prometheus.
 func (d *daemon) listenForMetrics(ctx context.Context, v *state.View, l *config.Local) error {
-	return d.metrics.Listen(ctx, here(l, l.Metrics), restricted(v))
+	return d.metrics.Listen(ctx, localAddress(l, l.Metrics), restricted(v))
 }
 
 // webSettings are those of the port for browsers.
@@ -88,7 +88,7 @@ func webSettings(l *config.Local, v *state.View) web.Settings {
 	if host, _, err := net.SplitHostPort(l.Web); err == nil {
 		names = append(names, host)
 	}
-	return web.Settings{Listen: here(l, l.Web), Restricted: restricted(v), Names: names, Certificate: l.WebCert}
+	return web.Settings{Listen: localAddress(l, l.Web), Restricted: restricted(v), Names: names, Certificate: l.WebCert}
 }
 
 // errJailedSocket is why a control port that is a path stays where it is.

@@ -68,8 +68,8 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 		return nil, fmt.Errorf("takeover: %w: expected the Unix socket on which pen answers, see the word control", err)
 	}
 	// What is sent before that could be taken for a part of the line.
-	conn.Patience(handoverPatience)
-	defer conn.Patience(0)
+	conn.SetTimeout(handoverPatience)
+	defer conn.SetTimeout(0)
 	m, fds, err := conn.Receive()
 	takeover.CloseAll(fds)
 	switch {
@@ -93,8 +93,8 @@ func (p *predecessor) refuse(err error) {
 
 // ask gets the sockets and the state.
 func (p *predecessor) ask(version string, local *config.Local) error {
-	p.conn.Patience(handoverPatience)
-	defer p.conn.Patience(0)
+	p.conn.SetTimeout(handoverPatience)
+	defer p.conn.SetTimeout(0)
 	if err := p.conn.Send(takeover.Message{Kind: takeover.Request, Version: version, PID: os.Getpid(), DataDir: local.DataDir}); err != nil {
 		return fmt.Errorf("takeover: %w", err)
 	}
@@ -208,8 +208,8 @@ func (d *daemon) awaitTurn() error {
 		return nil
 	}
 	d.closeUnwanted()
-	p.conn.Patience(handoverPatience)
-	defer p.conn.Patience(0)
+	p.conn.SetTimeout(handoverPatience)
+	defer p.conn.SetTimeout(0)
 	if err := p.conn.Send(takeover.Message{Kind: takeover.Ready}); err != nil {
 		return fmt.Errorf("takeover: %w", err)
 	}
@@ -233,7 +233,7 @@ func (d *daemon) awaitTurn() error {
 			p.flows, p.flowSockets = append(p.flows, flows...), append(p.flowSockets, fds...)
 		default:
 			takeover.CloseAll(fds)
-			d.hearPredecessor(m)
+			d.readPredecessor(m)
 		}
 	}
 }
@@ -249,9 +249,9 @@ func (d *daemon) closeUnwanted() {
 	}
 }
 
-// succeed begins to accept, says so, and then hears what the other process learns and counts until that
+// runAsSuccessor begins to accept, says so, and then hears what the other process learns and counts until that
 // has ended.
-func (d *daemon) succeed(ctx context.Context) error {
+func (d *daemon) runAsSuccessor(ctx context.Context) error {
 	p := d.predecessor
 	if p == nil {
 		return nil
@@ -296,21 +296,21 @@ func (d *daemon) succeed(ctx context.Context) error {
 			close(p.yours)
 			d.log.Info("took over", "from", p.pid, "conns_left_there", m.Conns)
 		default:
-			d.hearPredecessor(m)
+			d.readPredecessor(m)
 		}
 	}
 }
 
-// reopenThere has the process before this one open its logs again: it writes to them until its last
+// reopenPredecessorLogs has the process before this one open its logs again: it writes to them until its last
 // connection has ended.
-func (d *daemon) reopenThere() {
+func (d *daemon) reopenPredecessorLogs() {
 	if p := d.predecessor; p != nil && isClosed(p.yours) {
 		_ = p.conn.Send(takeover.Message{Kind: takeover.Reopen}) // it may have ended
 	}
 }
 
-// connsThere is how many connections the process before this one has; false: there was none.
-func (d *daemon) connsThere() (int64, bool) {
+// predecessorConns is how many connections the process before this one has; false: there was none.
+func (d *daemon) predecessorConns() (int64, bool) {
 	if d.predecessor == nil {
 		return 0, false
 	}
@@ -333,8 +333,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// hearPredecessor takes what the other process has learned and counted.
-func (d *daemon) hearPredecessor(m takeover.Message) {
+// readPredecessor takes what the other process has learned and counted.
+func (d *daemon) readPredecessor(m takeover.Message) {
 	switch m.Kind {
 	case takeover.Figures:
 		d.predecessor.conns.Store(int64(m.Conns))

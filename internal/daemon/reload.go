@@ -46,7 +46,7 @@ func (d *daemon) Reload(ctx context.Context, by string) (told []string, err erro
 		return nil, err
 	}
 	before, local := d.node.latest(ctx), d.local.Load()
-	notes, err := d.takeFile(ctx, by, d.file.line.WithoutOverridden(statements))
+	notes, err := d.applyFile(ctx, by, d.file.line.WithoutOverridden(statements))
 	if err != nil {
 		return nil, err
 	}
@@ -62,9 +62,9 @@ func (d *daemon) Reload(ctx context.Context, by string) (told []string, err erro
 // keepsState reports whether what was changed by hand is there after a restart, or on other nodes.
 func keepsState(l *config.Local) bool { return l.DataDir != "" || l.Clustered() }
 
-// takeFile brings the statements of a file into force, as one command, and then what is read with them.
+// applyFile brings the statements of a file into force, as one command, and then what is read with them.
 // The notes are about what stays as it was.
-func (d *daemon) takeFile(ctx context.Context, by string, statements []config.Statement) (notes []string, err error) {
+func (d *daemon) applyFile(ctx context.Context, by string, statements []config.Statement) (notes []string, err error) {
 	fresh := d.file.fresh()
 	fresh.Resolve, fresh.AllowUnresolved = resolveOnce(config.SystemResolver), true // names of the command line are not what is read again
 	plan, err := fresh.Plan(ctx, d.file.line.With(statements))

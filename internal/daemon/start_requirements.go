@@ -188,7 +188,7 @@ func ownPort(l *config.Local, text string) error {
 	if text == "" {
 		return nil
 	}
-	a, err := control.Resolve(context.Background(), here(l, text))
+	a, err := control.Resolve(context.Background(), localAddress(l, text))
 	if err != nil {
 		return err
 	}
@@ -203,9 +203,9 @@ func ownPort(l *config.Local, text string) error {
 	return err
 }
 
-// here is where this node listens for its operator and for Prometheus. In a cluster the file
+// localAddress is where this node listens for its operator and for Prometheus. In a cluster the file
 // is the same on all nodes, so the address of any of them stands for each one's own.
-func here(l *config.Local, text string) string {
+func localAddress(l *config.Local, text string) string {
 	i := strings.LastIndexByte(text, ':')
 	if !l.Clustered() || i < 0 {
 		return text

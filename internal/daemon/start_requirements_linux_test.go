@@ -163,12 +163,12 @@ func TestTheAddressOfAPeerIsEachNodesOwn(t *testing.T) {
 		"":                  "",
 		"/run/pen/ctl":      "/run/pen/ctl",
 	} {
-		if got := here(l, text); got != want {
+		if got := localAddress(l, text); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
 	l.Cluster = ""
-	if got := here(l, "10.0.0.12:9100"); got != "10.0.0.12:9100" {
+	if got := localAddress(l, "10.0.0.12:9100"); got != "10.0.0.12:9100" {
 		t.Errorf("alone: got %s", got)
 	}
 }

@@ -40,11 +40,11 @@ type successor struct {
 
 // takeoverHandler answers processes that ask on the control port.
 func (d *daemon) takeoverHandler() func(context.Context, control.Peer, *net.UnixConn) {
-	return d.takeoverAsked
+	return d.serveTakeover
 }
 
-// takeoverAsked is what a process gets that was started from outside and asks on the control port.
-func (d *daemon) takeoverAsked(ctx context.Context, from control.Peer, c *net.UnixConn) {
+// serveTakeover is what a process gets that was started from outside and asks on the control port.
+func (d *daemon) serveTakeover(ctx context.Context, from control.Peer, c *net.UnixConn) {
 	conn, err := takeover.Own(c)
 	if err != nil {
 		d.log.Error("takeover", "err", err)
@@ -82,7 +82,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 		}
 	}()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })()
-	conn.Patience(handoverPatience)
+	conn.SetTimeout(handoverPatience)
 	m, err := receive(conn, takeover.Request)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	if _, err := receive(conn, takeover.Ready); err != nil {
 		return nil, err
 	}
-	if err := d.stepAside(s); err != nil {
+	if err := d.yieldListeners(s); err != nil {
 		return nil, err
 	}
 	// From here on the other one serves.
@@ -123,9 +123,9 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	return s, nil
 }
 
-// stepAside stops accepting and lets the other process begin. If it does not, this one accepts again; who
+// yieldListeners stops accepting and lets the other process begin. If it does not, this one accepts again; who
 // came meanwhile has waited.
-func (d *daemon) stepAside(s *successor) error {
+func (d *daemon) yieldListeners(s *successor) error {
 	flows, sockets := d.proxy.Pause()
 	err := d.sendFigures(s)
 	for len(flows) > 0 && err == nil {
@@ -140,7 +140,7 @@ func (d *daemon) stepAside(s *successor) error {
 		err = s.conn.Send(takeover.Message{Kind: takeover.Serve})
 	}
 	if err == nil {
-		s.conn.Patience(serveTimeout)
+		s.conn.SetTimeout(serveTimeout)
 		_, err = receive(s.conn, takeover.Serving)
 	}
 	if err != nil {
@@ -226,7 +226,7 @@ func (d *daemon) sendLearned(s *successor) error {
 
 // connsLeft is how many connections this process has, and the one before it.
 func (d *daemon) connsLeft() int {
-	there, _ := d.connsThere()
+	there, _ := d.predecessorConns()
 	return d.proxy.ConnsLeft() + int(there)
 }
 
@@ -257,7 +257,7 @@ func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool 
 			}
 		}
 	}()
-	go d.hearSuccessor(ctx, s)
+	go d.readSuccessor(ctx, s)
 	tick := time.NewTicker(figuresEvery)
 	defer tick.Stop()
 	for ended := false; !ended; {
@@ -278,9 +278,9 @@ func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool 
 	return true
 }
 
-// hearSuccessor opens logs again when the successor was told to, until that has ended.
-func (d *daemon) hearSuccessor(ctx context.Context, s *successor) {
-	s.conn.Patience(0)
+// readSuccessor opens logs again when the successor was told to, until that has ended.
+func (d *daemon) readSuccessor(ctx context.Context, s *successor) {
+	s.conn.SetTimeout(0)
 	for {
 		m, fds, err := s.conn.Receive()
 		takeover.CloseAll(fds)

@@ -41,10 +41,10 @@ func (*predecessor) inherit(*proxy.Options)                       {}
 func (*predecessor) controlSockets() control.Sockets              { return nil }
 func (*predecessor) metricsSockets() control.Sockets              { return nil }
 func (*predecessor) webSockets() control.Sockets                  { return nil }
-func (d *daemon) reopenThere()                                    {}
-func (d *daemon) connsThere() (int64, bool)                       { return 0, false }
+func (d *daemon) reopenPredecessorLogs()                          {}
+func (d *daemon) predecessorConns() (int64, bool)                 { return 0, false }
 func (d *daemon) awaitTurn() error                                { return nil }
-func (d *daemon) succeed(context.Context) error                   { return nil }
+func (d *daemon) runAsSuccessor(context.Context) error            { return nil }
 func (d *daemon) awaitOwnership(context.Context)                  {}
 func (d *daemon) retire(context.Context, context.CancelFunc) bool { return false }
 

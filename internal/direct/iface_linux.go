@@ -121,7 +121,7 @@ func (l *iface) handle(f *frameHandler, n int) {
 
 // probeServers asks servers where they are. It reports whether one does not answer any more.
 func (l *iface) probeServers(now time.Time) (lost bool) {
-	return l.neighbours.sendDue(now, func(addr netip.Addr, to mac) {
+	return l.neighbours.sendRequests(now, func(addr netip.Addr, to mac) {
 		var asked net.HardwareAddr // nil: everybody
 		if to != (mac{}) {
 			asked = to[:]

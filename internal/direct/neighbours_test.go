@@ -16,7 +16,7 @@ func TestServersThatDoNotAnswerArePassedBy(t *testing.T) {
 		var last mac
 		run := func(d time.Duration, answer bool) (lost bool) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
-				lost = n.sendDue(time.Now(), func(a netip.Addr, to mac) {
+				lost = n.sendRequests(time.Now(), func(a netip.Addr, to mac) {
 					asked++
 					last = to
 				}) || lost
@@ -77,7 +77,7 @@ func TestManyServersAreAskedInTurn(t *testing.T) {
 		asked := map[netip.Addr]int{}
 		for range 40 {
 			before := len(asked)
-			n.sendDue(time.Now(), func(a netip.Addr, _ mac) { asked[a]++ })
+			n.sendRequests(time.Now(), func(a netip.Addr, _ mac) { asked[a]++ })
 			if len(asked)-before > maxRequests {
 				t.Fatalf("%d questions in one go", len(asked)-before)
 			}

@@ -87,7 +87,7 @@ func (r *Refresher) Retry(host string) { r.unresolved[host] = true }
 func (r *Refresher) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := r.watch()
-		next := r.runDue(ctx, time.Now())
+		next := r.refreshExpired(ctx, time.Now())
 		var timer <-chan time.Time
 		if !next.IsZero() {
 			timer = time.After(time.Until(next))
@@ -100,9 +100,9 @@ func (r *Refresher) Run(ctx context.Context) {
 	}
 }
 
-// runDue does what is due, and returns when to come again; never, if no service wants
+// refreshExpired does what is due, and returns when to come again; never, if no service wants
 // it.
-func (r *Refresher) runDue(ctx context.Context, now time.Time) (next time.Time) {
+func (r *Refresher) refreshExpired(ctx context.Context, now time.Time) (next time.Time) {
 	v := r.view()
 	wanted := map[uint32]bool{}
 	for _, s := range v.Services {

@@ -88,7 +88,7 @@ func (d *Doctor) tryAnnouncements(ctx context.Context) (r Report) {
 	s := d.status()
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Alive && m.Role != "witness" && m.Role != "absent" {
-			all = append(all, &trial{name: label(m), ask: d.asking(m)})
+			all = append(all, &trial{name: label(m), ask: d.queryFunc(m)})
 		}
 	}
 	if len(all) < 2 {
@@ -124,7 +124,7 @@ func (d *Doctor) tryAnnouncements(ctx context.Context) (r Report) {
 	return r
 }
 
-func (d *Doctor) asking(m *cluster.MemberStatus) func(context.Context, string) ([]byte, error) {
+func (d *Doctor) queryFunc(m *cluster.MemberStatus) func(context.Context, string) ([]byte, error) {
 	if m.Self {
 		return d.Answer
 	}

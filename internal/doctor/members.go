@@ -69,7 +69,7 @@ func (d *Doctor) examineNode(ctx context.Context) Report {
 	var ways Report
 	for _, m := range d.others() {
 		all.Go(func() {
-			found, err := d.tryWay(ctx, m)
+			found, err := d.probePath(ctx, m)
 			mu.Lock()
 			defer mu.Unlock()
 			ways.add(d.nodeName(), "way to "+label(m), found, err)
@@ -135,8 +135,8 @@ func selfOf(s *cluster.NodeStatus) *cluster.MemberStatus {
 // wayPatience is for one question on a network that works. A node that was asked itself has to answer in three seconds.
 const wayPatience = time.Second
 
-// tryWay tries connections, packets and large answers, from here to another node.
-func (d *Doctor) tryWay(ctx context.Context, m *cluster.MemberStatus) (found []Finding, err error) {
+// probePath tries connections, packets and large answers, from here to another node.
+func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found []Finding, err error) {
 	ask := func(what string) error {
 		ctx, cancel := context.WithTimeout(ctx, wayPatience)
 		defer cancel()

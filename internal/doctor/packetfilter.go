@@ -21,7 +21,7 @@ func fullConntrack(m *machine) ([]Finding, error) {
 		return nil, nil // nothing is tracked
 	}
 	most, errMost := m.number("sys/net/netfilter/nf_conntrack_max")
-	if err := errors.Join(err, errMost); err != nil || !nearly(count, most) {
+	if err := errors.Join(err, errMost); err != nil || !isNearLimit(count, most) {
 		return nil, err
 	}
 	return []Finding{{
@@ -49,7 +49,7 @@ func firewallDrops(m *machine) (all []Finding, err error) {
 			}
 			all = append(all, Finding{
 				What: fmt.Sprintf("the firewall drops what comes to %s port %d of %s (chain %s)", protocol, d.Port.Port, d.Addr, d.Chain),
-				Why:  m.portMatters(d.Port.Port),
+				Why:  m.blockedPortEffect(d.Port.Port),
 				Mend: fmt.Sprintf("nft insert rule %s %s dport %d accept, and the same where your firewall keeps its rules", d.Chain, protocol, d.Port.Port),
 			})
 		}
@@ -58,7 +58,7 @@ func firewallDrops(m *machine) (all []Finding, err error) {
 	return all, nil
 }
 
-func (m *machine) portMatters(port uint16) string {
+func (m *machine) blockedPortEffect(port uint16) string {
 	if me, err := self.Of(m.local); err == nil && m.local.Clustered() && me.Addr.Port() == port {
 		return "the nodes can not talk to each other, and none may hold the address"
 	}

@@ -74,7 +74,7 @@ func fewOpenFiles(m *machine) ([]Finding, error) {
 		wanted += proxy.FilesPerConn * max(s.ConnMax, state.Defaults().ConnMax)
 	}
 	switch {
-	case nearly(len(open), limit):
+	case isNearLimit(len(open), limit):
 		return []Finding{{
 			What: fmt.Sprintf("%d of %d files and connections are open", len(open), limit),
 			Why:  "when all are, new clients wait", Mend: mend,
@@ -101,5 +101,5 @@ func (m *machine) openFilesLimit() (int, error) {
 	return 0, errors.New("no limit of open files in /proc/self/limits")
 }
 
-// nearly tells that less than a fifth is left.
-func nearly(used, limit int) bool { return limit > 0 && used > limit-limit/5 }
+// isNearLimit tells that less than a fifth is left.
+func isNearLimit(used, limit int) bool { return limit > 0 && used > limit-limit/5 }

@@ -20,7 +20,7 @@ func Lock(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := TakeLock(f, dir); err != nil {
+	if err := AcquireLock(f, dir); err != nil {
 		f.Close()
 		return nil, err
 	}
@@ -37,8 +37,8 @@ func OpenLock(dir string) (*os.File, error) {
 	return f, err
 }
 
-// TakeLock is the second half of Lock.
-func TakeLock(f *os.File, dir string) error {
+// AcquireLock is the second half of Lock.
+func AcquireLock(f *os.File, dir string) error {
 	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		pid, _ := io.ReadAll(io.NewSectionReader(f, 0, 32))
@@ -54,7 +54,7 @@ func TakeLock(f *os.File, dir string) error {
 	return nil
 }
 
-// Unlock lets another process take the directory. The file stays open, for TakeLock.
+// Unlock lets another process take the directory. The file stays open, for AcquireLock.
 func Unlock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }
 
 func syncDir(root *os.Root) error {

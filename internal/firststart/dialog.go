@@ -41,8 +41,8 @@ func (d *dialog) introduce() {
 	fmt.Fprintln(d.out)
 }
 
-// again reports whether other answers could help.
-func (d *dialog) again() bool { return len(d.given) > 0 }
+// canRetry reports whether other answers could help.
+func (d *dialog) canRetry() bool { return len(d.given) > 0 }
 
 // complete is the command line with all that a file needs.
 func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {

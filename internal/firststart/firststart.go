@@ -89,10 +89,10 @@ func Run(ctx context.Context, cfg Config) error {
 			return err
 		}
 		if report.OK() {
-			d.tellNext(f, settings(line).Peers)
+			d.printNextSteps(f, settings(line).Peers)
 			return nil
 		}
-		if !d.again() {
+		if !d.canRetry() {
 			return errNothing
 		}
 		fmt.Fprint(cfg.Out, "\nNothing was written. Once more; Enter keeps an answer.\n\n")

@@ -14,8 +14,8 @@ import (
 // serviceUser is who the unit runs pen as.
 const serviceUser = "pen"
 
-// tellNext prints what to type now: here, and for the other nodes.
-func (d *dialog) tellNext(f *files, peers []config.Peer) {
+// printNextSteps prints what to type now: here, and for the other nodes.
+func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
 	start, control := startCommand(f.path)
 	fmt.Fprintf(d.out, "\nWritten: %s. Start pen:\n\n  %s\n", strings.Join(f.made, " and "), start)
 	dir, names := filepath.Dir(f.path), []string{filepath.Base(f.path), f.key}

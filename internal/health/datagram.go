@@ -46,7 +46,7 @@ func (d dns) talk(_ context.Context, c *conn, _ *Server) error {
 	if err != nil {
 		return err
 	}
-	return d.judge(c, id, answer)
+	return d.evaluate(c, id, answer)
 }
 
 func (d dns) question(id uint16) ([]byte, error) {
@@ -73,8 +73,8 @@ func readDNS(c *conn) ([]byte, error) {
 	return b, err
 }
 
-// judge looks at the head alone: a name server may answer with another one's address.
-func (d dns) judge(c *conn, id uint16, answer []byte) error {
+// evaluate looks at the head alone: a name server may answer with another one's address.
+func (d dns) evaluate(c *conn, id uint16, answer []byte) error {
 	var p dnsmessage.Parser
 	h, err := p.Start(answer)
 	if err != nil || !h.Response || h.ID != id {

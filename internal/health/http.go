@@ -40,7 +40,7 @@ func (h httpRequest) talk(ctx context.Context, c *conn, s *Server) error {
 		wire = t
 	}
 	_, _ = wire.Write(h.request(s))
-	return h.judge(c, bufio.NewReader(wire))
+	return h.evaluate(c, bufio.NewReader(wire))
 }
 
 // request is what is sent.
@@ -65,8 +65,8 @@ func (h httpRequest) host(s *Server) string {
 	return host
 }
 
-// judge reads the answer. c is the connection below, which knows what came first.
-func (h httpRequest) judge(c *conn, r *bufio.Reader) error {
+// evaluate reads the answer. c is the connection below, which knows what came first.
+func (h httpRequest) evaluate(c *conn, r *bufio.Reader) error {
 	answer, err := readAnswer(r, h.method)
 	if err != nil {
 		return h.noAnswer(c, err)

@@ -135,7 +135,7 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 		}
 	}
 	m.spread(begin)
-	m.look()
+	m.wakeUp()
 }
 
 // spread has the first of these checked at once, and the others one after the other, but within
@@ -160,8 +160,8 @@ func (m *Monitor[K]) Figures() Figures {
 	return m.figures
 }
 
-// look wakes Run.
-func (m *Monitor[K]) look() {
+// wakeUp wakes Run.
+func (m *Monitor[K]) wakeUp() {
 	select {
 	case m.wake <- struct{}{}:
 	default:
@@ -181,8 +181,8 @@ func (m *Monitor[K]) Run(ctx context.Context) {
 		case <-m.wake:
 		case <-timer.C:
 		}
-		m.lookAtPlain()
-		due, wait := m.takeDue()
+		m.pollPlain()
+		due, wait := m.popExpired()
 		for _, w := range due {
 			m.start(ctx, w)
 		}
@@ -201,9 +201,9 @@ func (m *Monitor[K]) Run(ctx context.Context) {
 // thousand times.
 const pace = 10 * time.Millisecond
 
-// takeDue returns the servers whose turn it is, and how long it is until the next. 0: only the end of
+// popExpired returns the servers whose turn it is, and how long it is until the next. 0: only the end of
 // a check, or somebody's wish, can bring more.
-func (m *Monitor[K]) takeDue() (due []*watch[K], wait time.Duration) {
+func (m *Monitor[K]) popExpired() (due []*watch[K], wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
@@ -243,11 +243,11 @@ func (m *Monitor[K]) check(ctx context.Context, w *watch[K]) {
 		cancel()
 		done()
 	}
-	if r, counts := m.judge(w, err); counts {
+	if r, counts := m.evaluate(w, err); counts {
 		m.report(w.key, r)
 	}
 	m.ended(w)
-	m.look()
+	m.wakeUp()
 }
 
 // ended says when the next check of a server is due.
@@ -266,9 +266,9 @@ func (m *Monitor[K]) ended(w *watch[K]) {
 	heap.Push(&m.next, w)
 }
 
-// judge notes a result. It does not count if it says nothing about the server, or if nobody wants
+// evaluate notes a result. It does not count if it says nothing about the server, or if nobody wants
 // to know any more.
-func (m *Monitor[K]) judge(w *watch[K], err error) (r Result, counts bool) {
+func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if w.ended {

@@ -56,7 +56,7 @@ func loginMySQL(c *conn, r *bufio.Reader) error {
 		case 0x00:
 			return mysqlWorks(c, r)
 		case 0xff:
-			if code, _ := mysqlError(answer); refusesStranger(code) {
+			if code, _ := mysqlError(answer); isAuthError(code) {
 				return nil
 			}
 			return mysqlRefusal(answer)
@@ -81,9 +81,9 @@ func mysqlWorks(c *conn, r *bufio.Reader) error {
 	return nil
 }
 
-// refusesStranger reports whether an error is about the one who logs in: a password, a right,
+// isAuthError reports whether an error is about the one who logs in: a password, a right,
 // TLS, a locked or expired account.
-func refusesStranger(code int) bool {
+func isAuthError(code int) bool {
 	switch code {
 	case 1044, 1045, 1251, 1698, 1820, 1862, 3118, 3159, 4151:
 		return true

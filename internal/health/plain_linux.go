@@ -53,7 +53,7 @@ func (m *Monitor[K]) startPlain(w *watch[K]) bool {
 	switch {
 	case err != nil:
 		m.conclude(w, err)
-		m.look()
+		m.wakeUp()
 		return true
 	case x == nil:
 		return false
@@ -90,8 +90,8 @@ func (c *Check) begin(s *Server) (*exchange, error) {
 	return x, nil
 }
 
-// lookAtPlain goes on with what is under way, and ends what has its answer or no more time.
-func (m *Monitor[K]) lookAtPlain() {
+// pollPlain goes on with what is under way, and ends what has its answer or no more time.
+func (m *Monitor[K]) pollPlain() {
 	p := &m.plain
 	if len(p.all) == 0 {
 		return
@@ -116,7 +116,7 @@ func (m *Monitor[K]) lookAtPlain() {
 			done, err = c.proceed(p.rest, took)
 		}
 		if !done && took >= c.now.Timeout {
-			done, err = true, c.giveUp(p.rest, c.now.Timeout)
+			done, err = true, c.timeoutError(p.rest, c.now.Timeout)
 		}
 		if !done {
 			left = append(left, c)
@@ -131,12 +131,12 @@ func (m *Monitor[K]) lookAtPlain() {
 
 // conclude draws the conclusions of a check. News may take their time to be told.
 func (m *Monitor[K]) conclude(w *watch[K], err error) {
-	r, counts := m.judge(w, err)
+	r, counts := m.evaluate(w, err)
 	if counts && r.Changed {
 		m.checks.Go(func() {
 			m.report(w.key, r)
 			m.ended(w)
-			m.look()
+			m.wakeUp()
 		})
 		return
 	}
@@ -184,7 +184,7 @@ func (x *exchange) proceed(r *bufio.Reader, took time.Duration) (done bool, err 
 	if len(x.in) == 0 && x.end == nil {
 		return false, nil
 	}
-	return x.judge(r, took)
+	return x.evaluate(r, took)
 }
 
 // send writes what the socket takes. Who has left may have said why before.
@@ -227,13 +227,13 @@ func (x *exchange) receive() {
 	}
 }
 
-// judge looks at what has come. It is not done if more is needed.
-func (x *exchange) judge(r *bufio.Reader, took time.Duration) (done bool, err error) {
+// evaluate looks at what has come. It is not done if more is needed.
+func (x *exchange) evaluate(r *bufio.Reader, took time.Duration) (done bool, err error) {
 	for {
 		past := &replay{left: x.in, end: x.end}
 		c := &conn{Conn: past}
 		r.Reset(c)
-		err = x.http.judge(c, r)
+		err = x.http.evaluate(c, r)
 		if !past.short {
 			return true, explain(err, c, took)
 		}
@@ -244,8 +244,8 @@ func (x *exchange) judge(r *bufio.Reader, took time.Duration) (done bool, err er
 	}
 }
 
-// giveUp tells what was missing when the time was over.
-func (x *exchange) giveUp(r *bufio.Reader, took time.Duration) error {
+// timeoutError tells what was missing when the time was over.
+func (x *exchange) timeoutError(r *bufio.Reader, took time.Duration) error {
 	if !x.connected {
 		return explain(context.DeadlineExceeded, nil, took)
 	}
@@ -253,7 +253,7 @@ func (x *exchange) giveUp(r *bufio.Reader, took time.Duration) error {
 		return nil
 	}
 	x.end = os.ErrDeadlineExceeded
-	_, err := x.judge(r, took)
+	_, err := x.evaluate(r, took)
 	return err
 }
 

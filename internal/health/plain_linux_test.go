@@ -41,7 +41,7 @@ func ask(t *testing.T, check *Check, s *Server, all int) string {
 	r := bufio.NewReader(nil)
 	for done := false; !done; {
 		if x.connected && len(x.out) == 0 && len(x.in) == all && all >= 0 {
-			err = x.giveUp(r, 2*time.Second)
+			err = x.timeoutError(r, 2*time.Second)
 			break
 		}
 		events := int16(unix.POLLIN)
@@ -105,7 +105,7 @@ func TestPlainConnects(t *testing.T) {
 		}
 	}
 	x := &exchange{}
-	if got := x.giveUp(nil, time.Second).Error(); got != "no answer in 1 s" {
+	if got := x.timeoutError(nil, time.Second).Error(); got != "no answer in 1 s" {
 		t.Errorf("nobody answers: %q", got)
 	}
 }

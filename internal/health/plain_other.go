@@ -7,5 +7,5 @@ type plainChecks[K comparable] struct{}
 
 func (plainChecks[K]) any() bool                  { return false }
 func (plainChecks[K]) close()                     {}
-func (m *Monitor[K]) lookAtPlain()                {}
+func (m *Monitor[K]) pollPlain()                  {}
 func (m *Monitor[K]) startPlain(_ *watch[K]) bool { return false }

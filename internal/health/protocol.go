@@ -18,8 +18,8 @@ var beginnings = []struct{ begin, name string }{
 	{"RFB ", "VNC"},
 }
 
-// speaks tells what it is that has sent these first bytes; empty: nobody knows.
-func speaks(head []byte) string {
+// detectProtocol tells what it is that has sent these first bytes; empty: nobody knows.
+func detectProtocol(head []byte) string {
 	for _, p := range beginnings {
 		if bytes.HasPrefix(head, []byte(p.begin)) {
 			return p.name
@@ -36,7 +36,7 @@ func speaks(head []byte) string {
 
 // notProtocol is for an answer that is none of the protocol that was spoken.
 func (c *conn) notProtocol(wanted string) error {
-	switch name := speaks(c.head); name {
+	switch name := detectProtocol(c.head); name {
 	case "", wanted:
 		if c.end != nil {
 			return c.end

@@ -54,7 +54,7 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case plain:
-		if name := speaks(c.head); name != "" && name != "TLS" {
+		if name := detectProtocol(c.head); name != "" && name != "TLS" {
 			return nil, mismatch("the server speaks %s without TLS at this port", name)
 		}
 		return nil, mismatch("the server speaks no TLS at this port: %s", quote(c.head))

@@ -38,8 +38,8 @@ func newHaproxy(n *Notes, lookup func(string) (string, bool)) *haproxy {
 	return h
 }
 
-// carry notes that the new file has what a line says.
-func (h *haproxy) carry(at config.Pos) { h.carried[lineOf(at)] = true }
+// markTranslated notes that the new file has what a line says.
+func (h *haproxy) markTranslated(at config.Pos) { h.carried[lineOf(at)] = true }
 
 // line takes a line over into its section.
 func (h *haproxy) line(s *statement) {
@@ -80,13 +80,13 @@ func (h *haproxy) finish(to *setup) {
 	}
 	for _, at := range h.peers {
 		if to.clustered() {
-			h.carry(at)
+			h.markTranslated(at)
 		} else {
 			h.notes.add(missing, at, "peers", "nodes that share their clients are a cluster: see cluster.md, and import keepalived.conf as well")
 		}
 	}
 	for _, at := range h.lines {
-		if !h.carried[at] && !h.notes.said(at) {
+		if !h.carried[at] && !h.notes.hasNote(at) {
 			h.notes.add(needless, at, "", "no effect on the services of the new file")
 		}
 	}

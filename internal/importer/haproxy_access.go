@@ -98,7 +98,7 @@ func (p *proxy) stageList(all []*statement) (entries [][]string, understood []*s
 			p.lostRule(s, action, rest)
 			continue
 		}
-		p.carryRule(s)
+		p.markRuleTranslated(s)
 	}
 	if !slices.ContainsFunc(rules, func(r addressRule) bool { return !r.permit }) {
 		return nil, nil
@@ -115,15 +115,15 @@ func (p *proxy) lostExceptions(rules []*statement) {
 
 var refuses = words("reject deny silent-drop tarpit")
 
-// carryRule notes that the new file has a rule, with the lists that it names.
-func (p *proxy) carryRule(s *statement) {
-	p.h.carry(s.at)
+// markRuleTranslated notes that the new file has a rule, with the lists that it names.
+func (p *proxy) markRuleTranslated(s *statement) {
+	p.h.markTranslated(s.at)
 	if s.arg(0) == "http-request" {
 		p.h.notes.add(needless, s.at, s.subject(2), "whom an access list denies is closed, and gets no page; `abuse` can name a server for him")
 	}
 	for _, w := range s.words {
 		for _, list := range p.lists[strings.TrimPrefix(w.text, "!")] {
-			p.h.carry(list.at)
+			p.h.markTranslated(list.at)
 		}
 	}
 }

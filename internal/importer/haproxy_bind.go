@@ -24,7 +24,7 @@ func (p *proxy) bind(s *statement) { p.binds = append(p.binds, s) }
 // listeners are all places where a section waits for clients.
 func (p *proxy) listeners() (all []listener) {
 	for _, s := range p.binds {
-		p.h.carry(s.at)
+		p.h.markTranslated(s.at)
 		if len(s.words) < 2 {
 			p.h.notes.mistake(s.pos(0), "bind without an address")
 			continue

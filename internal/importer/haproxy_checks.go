@@ -49,7 +49,7 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 	if b.destination == "3306" && c.words[0] == "tcp" { // it blocks those who only connect
 		c.words = []string{"mysql"}
 	}
-	h.pace(&c, back, b)
+	h.checkTiming(&c, back, b)
 	c.say(s)
 }
 
@@ -74,9 +74,9 @@ func (h *haproxy) request(c *check, back *proxy, from *statement, b backendServe
 			text := rule.text(1)
 			switch {
 			case strings.HasPrefix(text, "connect"), strings.HasPrefix(text, "comment"):
-				h.carry(rule.at)
+				h.markTranslated(rule.at)
 			case strings.HasPrefix(text, "send PING"), strings.Contains(text, "+PONG"):
-				h.carry(rule.at)
+				h.markTranslated(rule.at)
 				c.words = []string{"redis"}
 			default:
 				h.notes.add(missing, rule.at, "tcp-check", lostCheck)
@@ -148,7 +148,7 @@ func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendSer
 	}
 	var status, body []string
 	for _, rule := range back.checkRules {
-		h.carry(rule.at)
+		h.markTranslated(rule.at)
 		switch rule.arg(1) {
 		case "send":
 			for i := 2; i+1 < len(rule.words); i++ {
@@ -215,8 +215,8 @@ func expectation(rule *statement) ([]string, bool) {
 	return nil, false
 }
 
-// pace reads how often and how long it is asked.
-func (h *haproxy) pace(c *check, back *proxy, b backendServer) {
+// checkTiming reads how often and how long it is asked.
+func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 	seconds := func(at *statement, text string) float64 {
 		n, err := parseMicroseconds(text)
 		if err != nil {

@@ -42,7 +42,7 @@ func (h *haproxy) globalWord(s *statement) {
 		if _, known := h.env.value(s.arg(1)); !known || name == "setenv" {
 			h.env.set[s.arg(1)] = s.arg(2)
 		}
-		h.carry(s.at)
+		h.markTranslated(s.at)
 	case t.take != nil:
 		t.take(h.global, s)
 	default:

@@ -75,7 +75,7 @@ func (p *proxy) routeRule(s *statement) bool {
 	if c.narrowed {
 		p.note(missing, s.at, "use_backend", "a route matches whole parts of names and paths, so /api is not /apiary: add a `route` for what else is meant")
 	}
-	p.carryRule(s)
+	p.markRuleTranslated(s)
 	return true
 }
 
@@ -215,7 +215,7 @@ func (h *haproxy) routed(to *setup, p, others *proxy, port int) (front service, 
 			made[r.to] = h.target(to, p, r.to, port)
 			targets = append(targets, made[r.to])
 		}
-		if p.http() && !front.says("http") {
+		if p.http() && !front.hasKeyword("http") {
 			h.forwarded(&front, p, r.to)
 		}
 		front.routes = append(front.routes, route{r.from.at, r.name + r.path, made[r.to]})
@@ -238,7 +238,7 @@ func (h *haproxy) target(to *setup, p, back *proxy, port int) *service {
 		}
 	}
 	h.balance(to, s, p, back, servers)
-	if s.says("http") && !p.http() {
+	if s.hasKeyword("http") && !p.http() {
 		h.notes.add(missing, back.at, "option forwardfor", "only the service that listens reads requests: give it `http`")
 	}
 	s.lines = slices.DeleteFunc(s.lines, func(l line) bool { return ofListeners[l.words[0]] })

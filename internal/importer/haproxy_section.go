@@ -45,14 +45,14 @@ func (h *haproxy) section(s *statement) {
 	switch kind {
 	case "global":
 		h.now = h.global
-		h.carry(s.at)
+		h.markTranslated(s.at)
 	case "defaults":
 		h.now = h.inherit(s, &proxy{h: h, set: map[string]*statement{}})
 		h.base = h.now
 		if name != "" && name != "from" {
 			h.defaults[name] = h.now
 		}
-		h.carry(s.at)
+		h.markTranslated(s.at)
 	case "listen", "frontend", "backend":
 		if name == "" {
 			h.notes.mistake(s.pos(0), "%s without a name", kind)
@@ -127,9 +127,9 @@ func (p *proxy) note(s severity, at config.Pos, subject, text string) {
 // used says what there is to say about a section of which something is in the new file.
 func (p *proxy) used() {
 	p.inFile = true
-	p.h.carry(p.at)
+	p.h.markTranslated(p.at)
 	for _, s := range p.redirects {
-		p.h.carry(s.at)
+		p.h.markTranslated(s.at)
 	}
 	for _, n := range p.notes {
 		p.h.notes.add(n.severity, n.at, n.subject, n.text)
@@ -141,7 +141,7 @@ func (p *proxy) used() {
 func (p *proxy) get(name string) *statement {
 	s := p.set[name]
 	if s != nil {
-		p.h.carry(s.at)
+		p.h.markTranslated(s.at)
 	}
 	return s
 }

@@ -54,10 +54,10 @@ var serverTreatments = merged(
 // backendServers are the servers of a section, with what its default-server lines say.
 func (p *proxy) backendServers() (all []backendServer) {
 	for _, at := range p.defaultFrom {
-		p.h.carry(at)
+		p.h.markTranslated(at)
 	}
 	for _, s := range p.servers {
-		p.h.carry(s.at)
+		p.h.markTranslated(s.at)
 		first, count := 2, 1
 		prefix := ""
 		if s.arg(0) == "server-template" {

@@ -60,7 +60,7 @@ func (h *haproxy) backendOf(p *proxy) *proxy {
 	for _, s := range p.backends {
 		if len(s.words) == 2 && !strings.Contains(s.arg(1), "%[") {
 			name = s.arg(1)
-			h.carry(s.at)
+			h.markTranslated(s.at)
 			break // the rules after it are never asked
 		}
 		if p.routeRule(s) {
@@ -138,7 +138,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 			h.notes.add(missing, l.from.at, "bind "+l.listen, noServer)
 			continue
 		}
-		if s.says("ssl_alpn") && p.http() { // else servers would get HTTP/2
+		if s.hasKeyword("ssl_alpn") && p.http() { // else servers would get HTTP/2
 			s.readRequests()
 		}
 		to.serve(s, "bind "+l.listen, h.notes)
@@ -231,7 +231,7 @@ func (h *haproxy) clientLog(to *setup) {
 			continue
 		}
 		if s.arg(1) == "global" {
-			h.carry(s.at)
+			h.markTranslated(s.at)
 			if s = h.global.get("log"); s == nil {
 				continue
 			}

@@ -86,7 +86,7 @@ var proxyWords = merged(
 			p.servers = append(p.servers, &statement{at: s.at, words: []word{{text: "server"}, {text: "dispatch"}, {text: s.arg(1), column: s.pos(1).Column}}})
 		}},
 		"stats":                  {take: func(p *proxy, s *statement) { p.stats = true; p.note(needless, s.at, "stats", noStats) }},
-		"enabled":                {take: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.carry(s.at) }},
+		"enabled":                {take: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
 		"no":                     {take: (*proxy).switchOff},
 		"contimeout":             {take: renamed("timeout", "connect")},
 		"clitimeout":             {take: renamed("timeout", "client")},

@@ -31,19 +31,19 @@ func readKeepalived(s *source, to *setup, notes *Notes) {
 	}
 	k.cluster()
 	for _, at := range p.lines {
-		if !k.carried[at] && !notes.said(at) {
+		if !k.carried[at] && !notes.hasNote(at) {
 			notes.add(needless, at, "", "no effect on the new file")
 		}
 	}
 }
 
-func (k *keepalived) carry(at config.Pos) { k.carried[lineOf(at)] = true }
+func (k *keepalived) markTranslated(at config.Pos) { k.carried[lineOf(at)] = true }
 
-// carryAll notes that the new file has a block with all that is in it.
-func (k *keepalived) carryAll(b *block) {
-	k.carry(b.at)
+// markBlockTranslated notes that the new file has a block with all that is in it.
+func (k *keepalived) markBlockTranslated(b *block) {
+	k.markTranslated(b.at)
 	for _, inner := range b.inner {
-		k.carryAll(inner)
+		k.markBlockTranslated(inner)
 	}
 }
 
@@ -75,7 +75,7 @@ func (k *keepalived) section(b *block) {
 	case "global_defs":
 		k.globalDefs(b)
 	case "virtual_server_group":
-		k.carry(b.at)
+		k.markTranslated(b.at)
 	default:
 		t, ok := keepalivedSections[b.arg(0)]
 		if !ok {

@@ -54,8 +54,8 @@ func (k *keepalived) checks(s *service, b *block) {
 
 // rest carries the lines of a check of which nothing has been said.
 func (k *keepalived) rest(b *block) {
-	if !k.notes.said(b.at) {
-		k.carry(b.at)
+	if !k.notes.hasNote(b.at) {
+		k.markTranslated(b.at)
 	}
 	for _, inner := range b.inner {
 		k.rest(inner)
@@ -86,7 +86,7 @@ func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
 		for _, w := range outer.inner {
 			if inheritedByChecks[w.arg(0)] && outer != b {
 				k.checkWords(&c, []*block{w})
-				k.carry(w.at)
+				k.markTranslated(w.at)
 			}
 		}
 	}
@@ -147,6 +147,6 @@ func (k *keepalived) seconds(w *block) float64 {
 		k.notes.mistake(w.pos(1), "%s %q, expected seconds up to 3600", w.arg(0), w.arg(1))
 		return 0
 	}
-	k.carry(w.at)
+	k.markTranslated(w.at)
 	return max(n, 0.1)
 }

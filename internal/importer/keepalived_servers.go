@@ -31,7 +31,7 @@ func (k *keepalived) virtualServer(b *block) {
 			return
 		}
 	}
-	k.carry(b.at)
+	k.markTranslated(b.at)
 	s := &service{at: b.at}
 	direct := k.virtualSettings(b, s)
 	for _, a := range addresses {
@@ -64,7 +64,7 @@ func (k *keepalived) group(b *block) (all [][2]string) {
 			k.notes.add(missing, s.at, s.subject(2), "pen listens on addresses and ports: name them with `listen`")
 			continue
 		}
-		k.carry(s.at)
+		k.markTranslated(s.at)
 		all = append(all, [2]string{s.arg(0), s.arg(1)})
 	}
 	return all
@@ -99,8 +99,8 @@ func (k *keepalived) virtualSettings(b *block, s *service) (direct bool) {
 			k.say(t.severity, w, w.subject(1), t.text)
 		}
 	}
-	k.carry(kind.at)
-	k.carry(method.at)
+	k.markTranslated(kind.at)
+	k.markTranslated(method.at)
 	switch strings.ToUpper(kind.arg(1)) {
 	case "DR":
 		s.say(kind.at, "dsr_if", "auto")
@@ -126,7 +126,7 @@ func (k *keepalived) protocol(s *service, w *block) {
 		k.notes.add(missing, w.at, w.subject(2), "pen balances TCP and UDP")
 		return
 	}
-	k.carry(w.at)
+	k.markTranslated(w.at)
 }
 
 var schedulers = words("rr wrr lc wlc sed nq sh mh")
@@ -134,7 +134,7 @@ var schedulers = words("rr wrr lc wlc sed nq sh mh")
 // method says which server a client gets.
 func (k *keepalived) method(s *service, method, persistent *block, direct bool) {
 	if persistent != nil {
-		k.carry(persistent.at)
+		k.markTranslated(persistent.at)
 	}
 	name := method.arg(1)
 	if method == persistent || method.arg(0) == "virtual_server" {
@@ -184,7 +184,7 @@ func (k *keepalived) realServer(s *service, b *block) {
 		k.notes.mistake(b.pos(1), "%s %s, expected an address and a port", b.arg(0), b.text(1))
 		return
 	}
-	k.carry(b.at)
+	k.markTranslated(b.at)
 	server := server{at: b.at, address: b.arg(1), port: int(port), weight: noWeight}
 	if b.arg(0) == "sorry_server" {
 		s.backup = &server
@@ -199,10 +199,10 @@ func (k *keepalived) realServer(s *service, b *block) {
 				continue
 			}
 			server.weight = n
-			k.carry(w.at)
+			k.markTranslated(w.at)
 		case "uthreshold":
 			server.max, _ = strconv.Atoi(w.arg(1))
-			k.carry(w.at)
+			k.markTranslated(w.at)
 		case "notify_up", "notify_down":
 			k.say(missing, w, w.subject(1), "`notify_servers` names one program for all servers, run as FILE SERVICE N up|down REASON")
 		default:

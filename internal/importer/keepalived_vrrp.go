@@ -36,7 +36,7 @@ var instanceWords = merged(
 )
 
 func (k *keepalived) instance(b *block) {
-	k.carry(b.at)
+	k.markTranslated(b.at)
 	i := &instance{block: b}
 	k.instances = append(k.instances, i)
 	if k.to.at == (config.Pos{}) {
@@ -45,7 +45,7 @@ func (k *keepalived) instance(b *block) {
 	for _, s := range b.inner { // where the addresses are may stand behind them
 		if s.arg(0) == "interface" {
 			i.link = s.arg(1)
-			k.carry(s.at)
+			k.markTranslated(s.at)
 		}
 	}
 	for _, s := range b.inner {
@@ -61,27 +61,27 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 			return
 		}
 		*to = n
-		k.carry(s.at)
+		k.markTranslated(s.at)
 	}
 	switch s.arg(0) {
 	case "interface":
 	case "state":
 		i.state = strings.ToUpper(s.arg(1))
-		k.carry(s.at)
+		k.markTranslated(s.at)
 	case "priority":
 		number(&i.priority)
 	case "nopreempt":
 		i.delay = -1
-		k.carry(s.at)
+		k.markTranslated(s.at)
 	case "preempt_delay":
 		if seconds, err := strconv.ParseFloat(s.arg(1), 64); err != nil || seconds < 0 || seconds > 1000 {
 			k.notes.mistake(s.pos(1), "preempt_delay %q, expected seconds up to 1000", s.arg(1))
 		} else if i.delay >= 0 {
 			i.delay = int(seconds + 0.999)
-			k.carry(s.at)
+			k.markTranslated(s.at)
 		}
 	case "virtual_ipaddress", "virtual_ipaddress_excluded":
-		k.carry(s.at)
+		k.markTranslated(s.at)
 		for _, address := range s.inner {
 			k.address(i, address)
 		}
@@ -89,13 +89,13 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 		k.node(s, 1)
 		k.to.own = s.arg(1)
 	case "unicast_peer":
-		k.carry(s.at)
+		k.markTranslated(s.at)
 		k.to.others = true
 		for _, peer := range s.inner {
 			k.node(peer, 0)
 		}
 	case "track_script":
-		k.carryAll(s) // what it runs is told where it is defined
+		k.markBlockTranslated(s) // what it runs is told where it is defined
 	default:
 		t, ok := instanceWords[s.arg(0)]
 		if !ok {
@@ -111,7 +111,7 @@ func (k *keepalived) node(s *block, i int) {
 		k.notes.mistake(s.pos(i), "%q is no address", s.text(i))
 		return
 	}
-	k.carry(s.at)
+	k.markTranslated(s.at)
 	k.to.nodes = append(k.to.nodes, s.arg(i))
 }
 
@@ -132,7 +132,7 @@ func (k *keepalived) address(i *instance, s *block) {
 			v.link = s.arg(n + 1)
 		}
 	}
-	k.carry(s.at)
+	k.markTranslated(s.at)
 	if !slices.ContainsFunc(k.to.vips, func(o vip) bool { return o.prefix.Addr() == prefix.Addr() }) {
 		k.to.vips = append(k.to.vips, v)
 	}

@@ -85,8 +85,8 @@ func (n *Notes) mistake(at config.Pos, format string, args ...any) {
 	n.add(mistake, at, "", fmt.Sprintf(format, args...))
 }
 
-// said reports whether there is a note about a line.
-func (n *Notes) said(at config.Pos) bool { return n.lines[lineOf(at)] }
+// hasNote reports whether there is a note about a line.
+func (n *Notes) hasNote(at config.Pos) bool { return n.lines[lineOf(at)] }
 
 // Complete reports whether all that the source asks for is in the new file.
 func (n *Notes) Complete() bool {

@@ -80,13 +80,13 @@ func (s *service) say(at config.Pos, words ...string) {
 	s.lines = append(s.lines, line{at, words})
 }
 
-func (s *service) says(word string) bool {
+func (s *service) hasKeyword(word string) bool {
 	return slices.ContainsFunc(s.lines, func(l line) bool { return l.words[0] == word })
 }
 
 // readRequests gives a service `http`. What clients say of themselves stays, as without it.
 func (s *service) readRequests() {
-	if !s.says("http") {
+	if !s.hasKeyword("http") {
 		s.say(s.at, "http")
 		s.say(s.at, "http_forwarded", "keep")
 	}
@@ -182,5 +182,5 @@ func (s *setup) withoutItself(notes *Notes) {
 			return itself != nil
 		})
 	}
-	s.services = slices.DeleteFunc(s.services, func(o *service) bool { return len(o.servers)+len(o.routes) == 0 && !o.says("redirect") })
+	s.services = slices.DeleteFunc(s.services, func(o *service) bool { return len(o.servers)+len(o.routes) == 0 && !o.hasKeyword("redirect") })
 }

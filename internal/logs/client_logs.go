@@ -426,7 +426,7 @@ func (t syslogTarget) Write(lines []byte) (lost int, err error) {
 	return lost, err
 }
 
-func (t syslogTarget) Hurry(time.Time) {}
+func (t syslogTarget) SetDeadline(time.Time) {}
 
 func (t syslogTarget) Close() error {
 	t.disconnect()

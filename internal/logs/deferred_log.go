@@ -40,9 +40,9 @@ func (d *deferredTarget) Write(lines []byte) (lost int, err error) {
 	return (*to).Write(lines)
 }
 
-func (d *deferredTarget) Hurry(end time.Time) {
+func (d *deferredTarget) SetDeadline(end time.Time) {
 	if to := d.to.Load(); to != nil {
-		(*to).Hurry(end)
+		(*to).SetDeadline(end)
 	}
 }
 

@@ -84,7 +84,7 @@ func (s *Server) pages() http.Handler {
 // moment's figures, and holds no lock. Other servers may give the figures by it, too.
 func (s *Server) ServeMetrics(w http.ResponseWriter, r *http.Request) {
 	var b bytes.Buffer
-	s.look(r.Context(), &b)
+	s.scrape(r.Context(), &b)
 	s.answers.Add(1)
 	h := w.Header()
 	h.Set("Content-Type", ContentType)
@@ -93,7 +93,7 @@ func (s *Server) ServeMetrics(w http.ResponseWriter, r *http.Request) {
 	_, _ = b.WriteTo(w) // the peer may have gone
 }
 
-func (s *Server) look(ctx context.Context, b *bytes.Buffer) {
+func (s *Server) scrape(ctx context.Context, b *bytes.Buffer) {
 	s.collecting.Lock()
 	defer s.collecting.Unlock()
 	var set Set

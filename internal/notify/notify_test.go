@@ -255,9 +255,9 @@ func TestProgramForServersIsTold(t *testing.T) {
 	ctx, end := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
-	n.Tell(ServerChange{Service: "web", Server: "1", Name: "web1", Address: "10.0.0.1:80", Down: true, Reason: "$(id) \x00\n\"503\""})
+	n.Enqueue(ServerChange{Service: "web", Server: "1", Name: "web1", Address: "10.0.0.1:80", Down: true, Reason: "$(id) \x00\n\"503\""})
 	logged(t, log, "exit status 1")
-	n.Tell(ServerChange{Service: "web", Server: "1", Name: "web1", Address: "10.0.0.1:80", Reason: "answers again"})
+	n.Enqueue(ServerChange{Service: "web", Server: "1", Name: "web1", Address: "10.0.0.1:80", Reason: "answers again"})
 	text := logged(t, log, "msg=notified")
 	end()
 	if err := <-ended; err != nil {

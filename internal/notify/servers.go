@@ -63,8 +63,8 @@ func NewServers(file string, log *slog.Logger) *Servers {
 	return n
 }
 
-// Tell says that a server has gone down or come back. It never waits for the program.
-func (n *Servers) Tell(c ServerChange) {
+// Enqueue says that a server has gone down or come back. It never waits for the program.
+func (n *Servers) Enqueue(c ServerChange) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	key := serverOf{c.Service, c.Server}
@@ -126,7 +126,7 @@ func (n *Servers) Run(ctx context.Context) error {
 			n.giveUp()
 			return nil
 		case any:
-			n.tell(ending, c)
+			n.deliver(ending, c)
 			continue
 		case ended:
 			return nil
@@ -138,8 +138,8 @@ func (n *Servers) Run(ctx context.Context) error {
 	}
 }
 
-// tell runs the program for a change, and counts.
-func (n *Servers) tell(ctx context.Context, c ServerChange) {
+// deliver runs the program for a change, and counts.
+func (n *Servers) deliver(ctx context.Context, c ServerChange) {
 	ctx, cancel := context.WithTimeout(ctx, n.limit)
 	defer cancel()
 	ok := n.notify(ctx, c)

@@ -59,14 +59,14 @@ func server(i int, down bool, reason string) ServerChange {
 // TestBurstsArePutTogether: while the program runs, only the last state of each server counts.
 func TestBurstsArePutTogether(t *testing.T) {
 	telling(t, func(n *Servers, told func() []string, _ func()) {
-		n.Tell(server(0, true, "first"))
+		n.Enqueue(server(0, true, "first"))
 		synctest.Wait() // the program runs
 		for i := range 100 {
-			n.Tell(server(0, i%2 == 1, "flaps"))
-			n.Tell(server(1, i%2 == 0, "flaps"))
+			n.Enqueue(server(0, i%2 == 1, "flaps"))
+			n.Enqueue(server(1, i%2 == 0, "flaps"))
 		}
-		n.Tell(server(2, true, "refused"))
-		n.Tell(server(1, true, "stays away"))
+		n.Enqueue(server(2, true, "refused"))
+		n.Enqueue(server(1, true, "stays away"))
 		if got := n.Figures().Waiting; got != 2 {
 			t.Errorf("%d wait, want 2", got)
 		}
@@ -74,7 +74,7 @@ func TestBurstsArePutTogether(t *testing.T) {
 		if got := told(); !slices.Equal(got, want) {
 			t.Errorf("told %q, want %q", got, want)
 		}
-		n.Tell(server(1, false, "answers"))
+		n.Enqueue(server(1, false, "answers"))
 		if got, want := told(), []string{"web 1 false answers"}; !slices.Equal(got, want) {
 			t.Errorf("told %q, want %q", got, want)
 		}
@@ -86,16 +86,16 @@ func TestBurstsArePutTogether(t *testing.T) {
 
 func TestWhatWaitsToBeToldHasABound(t *testing.T) {
 	telling(t, func(n *Servers, _ func() []string, _ func()) {
-		n.Tell(server(-1, true, ""))
+		n.Enqueue(server(-1, true, ""))
 		synctest.Wait()
 		for i := range maxWaiting + 7 {
-			n.Tell(server(i, true, ""))
+			n.Enqueue(server(i, true, ""))
 		}
 		if got, want := n.Figures(), (ServerFigures{Waiting: maxWaiting, Dropped: 7}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		for i := range maxWaiting {
-			n.Tell(server(i, false, ""))
+			n.Enqueue(server(i, false, ""))
 		}
 		if got := n.Figures().Waiting; got != 0 {
 			t.Errorf("%d wait, want none", got)
@@ -107,7 +107,7 @@ func TestWhatWaitsToBeToldHasABound(t *testing.T) {
 func TestTheEndTellsWhatItCan(t *testing.T) {
 	telling(t, func(n *Servers, told func() []string, end func()) {
 		for i := range 10 {
-			n.Tell(server(i, true, ""))
+			n.Enqueue(server(i, true, ""))
 		}
 		synctest.Wait()
 		began := time.Now()

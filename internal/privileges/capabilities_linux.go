@@ -64,15 +64,15 @@ func Needed(l *config.Local, v *state.View) capabilities {
 	return c
 }
 
-// A Lack is a capability that the settings need and the process does not have.
-type Lack struct{ Name, Word string }
+// A MissingCapability is a capability that the settings need and the process does not have.
+type MissingCapability struct{ Name, Word string }
 
 // Missing are those of Needed that this process does not have.
-func Missing(l *config.Local, v *state.View) (all []Lack) {
+func Missing(l *config.Local, v *state.View) (all []MissingCapability) {
 	now := cap.GetProc()
 	for _, k := range Needed(l, v) {
 		if has, err := now.GetFlag(cap.Effective, k.value); err == nil && !has {
-			all = append(all, Lack{strings.ToUpper(k.value.String()), k.word})
+			all = append(all, MissingCapability{strings.ToUpper(k.value.String()), k.word})
 		}
 	}
 	return all

@@ -17,11 +17,11 @@ func (capabilities) String() string { return "" }
 
 func Needed(*config.Local, *state.View) capabilities { return nil }
 
-// A Lack is a capability that the settings need and the process does not have.
-type Lack struct{ Name, Word string }
+// A MissingCapability is a capability that the settings need and the process does not have.
+type MissingCapability struct{ Name, Word string }
 
 // Missing returns nil: nothing is needed.
-func Missing(*config.Local, *state.View) []Lack { return nil }
+func Missing(*config.Local, *state.View) []MissingCapability { return nil }
 
 func (capabilities) keepOverSetuid() error { return nil }
 

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// startAlone starts a program that inherits nothing. What a service manager hands over
+// startIsolated starts a program that inherits nothing. What a service manager hands over
 // (descriptors, systemd's AmbientCapabilities) is for this process.
-func startAlone(cmd *exec.Cmd) error {
+func startIsolated(cmd *exec.Cmd) error {
 	// What Go opens is closed anyway. Before Linux 5.11 there is no such call.
 	_ = unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
 	// The new process has the ambient capabilities of the thread that makes it, and the thread

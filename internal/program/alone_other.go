@@ -4,4 +4,4 @@ package program
 
 import "os/exec"
 
-func startAlone(cmd *exec.Cmd) error { return cmd.Start() }
+func startIsolated(cmd *exec.Cmd) error { return cmd.Start() }

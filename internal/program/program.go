@@ -48,7 +48,7 @@ func Run(ctx context.Context, c *Command) error {
 	end.Close()
 	defer input.Close()
 	cmd.Stdin = input
-	if err = startAlone(cmd); err != nil {
+	if err = startIsolated(cmd); err != nil {
 		return err
 	}
 	resetOOMScore(cmd.Process.Pid)

@@ -129,8 +129,8 @@ func (r *Monitor) setKeepReason(why string) {
 	}
 }
 
-// isDue reports whether it is time to try, and notes that.
-func (r *Monitor) isDue() bool {
+// shouldTry reports whether it is time to try, and notes that.
+func (r *Monitor) shouldTry() bool {
 	if time.Until(r.nextQuery) > 0 {
 		return false
 	}
@@ -144,7 +144,7 @@ func (r *Monitor) checkAsStandby(ctx context.Context) {
 	r.setKeepReason("")
 	r.holdingSince, r.missedSince = time.Time{}, time.Time{}
 	r.Neighbours.SetTasks(vip.ProbeTasks{WatchHolder: r.separateLink})
-	if !r.isDue() {
+	if !r.shouldTry() {
 		return
 	}
 	if r.isolated = r.isolated && !r.Neighbours.HolderAnswers(); r.isolated {
@@ -196,7 +196,7 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 		r.setKeepReason("")
 		return
 	}
-	if !r.isDue() {
+	if !r.shouldTry() {
 		return
 	}
 	mine := r.ownReachability(ctx, failed, deaf, quickPatience)
@@ -219,7 +219,7 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 		return
 	}
 	// Servers that were gone for everybody may have come back between the two looks, and some are far.
-	if gain != r.ownReachability(ctx, failed, r.isIsolated(), to.patience(mine.Unreached)).missingHere(to) {
+	if gain != r.ownReachability(ctx, failed, r.isIsolated(), to.probeTimeout(mine.Unreached)).missingHere(to) {
 		return
 	}
 	why := fmt.Sprintf("%s; %s does", gain, cmp.Or(to.Name, to.Addr.Addr().String()))

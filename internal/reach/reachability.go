@@ -16,9 +16,9 @@ type reachability struct {
 	Unreached []string `json:"unreached,omitempty"` // services of which none did
 }
 
-// patience is how long to try what another node has reached before it counts as out of reach: not
+// probeTimeout is how long to try what another node has reached before it counts as out of reach: not
 // all servers are near.
-func (r reachability) patience(services []string) time.Duration {
+func (r reachability) probeTimeout(services []string) time.Duration {
 	longest := 0
 	for i, s := range r.Reached {
 		if i < len(r.Took) && slices.Contains(services, s) {

@@ -34,7 +34,7 @@ func ClientText(s Object) (lines []string) {
 	default:
 		say("would get server %v now, %s", s["next"], reasons[why])
 	}
-	if line := inTheWay(s); line != "" {
+	if line := refusalText(s); line != "" {
 		say("%s", line)
 	}
 	if s["refused"] != nil {
@@ -59,8 +59,8 @@ func serverSpeed(s Object) string {
 	return line
 }
 
-// inTheWay tells what refuses the client now.
-func inTheWay(s Object) string {
+// refusalText tells what refuses the client now.
+func refusalText(s Object) string {
 	switch why := Text(s["refusal"]); why {
 	case "nothing":
 		return "nothing refuses it"

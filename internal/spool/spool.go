@@ -31,15 +31,15 @@ const (
 	keepBuffer = 1 << 20
 )
 
-// Target is where lines go. One goroutine uses it, but for Hurry.
+// Target is where lines go. One goroutine uses it, but for SetDeadline.
 type Target interface {
 	// Write writes lines, each with its end, and tells how many of them are lost
 	// and why.
 	Write(lines []byte) (lost int, err error)
 
-	// Hurry gives a write that is under way, or comes yet, until end where it can be
+	// SetDeadline gives a write that is under way, or comes yet, until end where it can be
 	// interrupted.
-	Hurry(end time.Time)
+	SetDeadline(end time.Time)
 
 	Close() error
 }
@@ -172,7 +172,7 @@ func (s *Spool) swap(before []byte) (lines []byte, over bool) {
 func (s *Spool) Close(end time.Time) {
 	s.once.Do(func() {
 		close(s.closing)
-		s.to.Hurry(end)
+		s.to.SetDeadline(end)
 	})
 }
 

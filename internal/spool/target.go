@@ -117,8 +117,8 @@ func rest(lines []byte, n int) []byte {
 	return lines[n : n+bytes.IndexByte(lines[n:], '\n')+1]
 }
 
-// Hurry works for pipes. Nothing interrupts a write to a disk.
-func (t *file) Hurry(end time.Time) {
+// SetDeadline works for pipes. Nothing interrupts a write to a disk.
+func (t *file) SetDeadline(end time.Time) {
 	if t.f != nil {
 		_ = t.f.SetWriteDeadline(end)
 	}
@@ -159,6 +159,6 @@ func (t datagrams) Write(lines []byte) (lost int, err error) {
 	return lost, err
 }
 
-func (t datagrams) Hurry(time.Time) {}
+func (t datagrams) SetDeadline(time.Time) {}
 
 func (t datagrams) Close() error { return t.conn.Close() }

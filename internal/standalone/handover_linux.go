@@ -83,7 +83,7 @@ func (s *Store) Attach() error {
 	if s.files == nil || !s.detached || s.closed {
 		return nil
 	}
-	if err := durable.TakeLock(s.files.lock, s.files.dir); err != nil {
+	if err := durable.AcquireLock(s.files.lock, s.files.dir); err != nil {
 		return err
 	}
 	s.detached, s.damaged, s.lastRepair = false, errNotAttached, time.Time{}

@@ -212,7 +212,7 @@ func (s *Store) Run(ctx context.Context) error {
 		if ticks%durableIndexEvery == 0 {
 			s.saveDurableIndex()
 		}
-		if pause--; pause > 0 || !s.snapshotDue() {
+		if pause--; pause > 0 || !s.needsSnapshot() {
 			continue
 		}
 		if err := s.rotate(); err != nil {
@@ -243,8 +243,8 @@ func (s *Store) saveDurableIndex() {
 	}
 }
 
-// snapshotDue reports whether it is time for a snapshot.
-func (s *Store) snapshotDue() bool {
+// needsSnapshot reports whether it is time for a snapshot.
+func (s *Store) needsSnapshot() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.files == nil || s.detached || s.closed || s.damaged != nil {

@@ -166,8 +166,8 @@ func (w streamWriter) Write(b []byte) (sent int, err error) {
 // Stream returns a writer that sends what is written to it as messages of a kind.
 func (c *Conn) Stream(kind Kind) io.Writer { return streamWriter{c, kind} }
 
-// Patience is how long each message may be waited for from now on; 0: for ever.
-func (c *Conn) Patience(d time.Duration) {
+// SetTimeout is how long each message may be waited for from now on; 0: for ever.
+func (c *Conn) SetTimeout(d time.Duration) {
 	var until time.Time
 	if d > 0 {
 		until = time.Now().Add(d)

@@ -61,7 +61,7 @@ func hostOf(host string) string {
 }
 
 // isOwn reports whether a browser may call this node so. An address can not be made to lead elsewhere.
-func (f *inForce) isOwn(host string) bool {
+func (f *loadedSettings) isOwn(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true
 	}
@@ -99,8 +99,8 @@ func sameOrigin(r *http.Request) bool {
 	return true
 }
 
-// takesToken reports whether nobody on the way can read what a peer sends.
-func takesToken(r *http.Request) bool {
+// isConfidential reports whether nobody on the way can read what a peer sends.
+func isConfidential(r *http.Request) bool {
 	if r.TLS != nil {
 		return true
 	}

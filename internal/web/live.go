@@ -90,7 +90,7 @@ func (l *live) run(ctx context.Context) {
 			size := 0
 			for i := range l.feeds {
 				if turn%l.feeds[i].every == 0 {
-					size += l.tell(ctx, i)
+					size += l.broadcast(ctx, i)
 				}
 			}
 			select {
@@ -112,9 +112,9 @@ func (l *live) forget() {
 	}
 }
 
-// tell takes a look for a feed and hands it to all. It waits for nobody: who is slow gets the newest when he is
+// broadcast takes a look for a feed and hands it to all. It waits for nobody: who is slow gets the newest when he is
 // ready.
-func (l *live) tell(ctx context.Context, i int) (size int) {
+func (l *live) broadcast(ctx context.Context, i int) (size int) {
 	text, err := json.Marshal(l.feeds[i].look(ctx))
 	if err != nil { // a mistake of ours; the page says that nothing comes
 		return 0
@@ -128,8 +128,8 @@ func (l *live) tell(ctx context.Context, i int) (size int) {
 	return len(text)
 }
 
-// news writes what a browser does not have yet, as server-sent events.
-func (l *live) news(b *bytes.Buffer, seen []int) {
+// writeUpdates writes what a browser does not have yet, as server-sent events.
+func (l *live) writeUpdates(b *bytes.Buffer, seen []int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, f := range l.latest {
@@ -158,7 +158,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	out := http.NewResponseController(w)
 	b, seen := bytes.NewBufferString("retry: 1000\n\n"), make([]int, len(s.live.feeds))
-	s.live.news(b, seen) // what the others have
+	s.live.writeUpdates(b, seen) // what the others have
 	for {
 		mayAnswer(w)
 		if _, err := b.WriteTo(w); err != nil || out.Flush() != nil {
@@ -170,7 +170,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 		case <-s.Stopped():
 			return
 		case <-c:
-			s.live.news(b, seen)
+			s.live.writeUpdates(b, seen)
 		}
 	}
 }

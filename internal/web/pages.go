@@ -108,7 +108,7 @@ func refuse(w http.ResponseWriter, status int, why string) {
 // withToken is for who has a token that permits to act.
 func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *control.Token)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		t, status, err := s.whoAsks(r)
+		t, status, err := s.authorize(r)
 		if err != nil {
 			s.badTokens.Add(1)
 			if s.warnings.Allow() {
@@ -161,12 +161,12 @@ var (
 	errReadToken = errors.New("this token may only read")
 )
 
-// whoAsks finds who has the token of a request, if it permits to act.
-func (s *Server) whoAsks(r *http.Request) (t *control.Token, status int, err error) {
+// authorize finds who has the token of a request, if it permits to act.
+func (s *Server) authorize(r *http.Request) (t *control.Token, status int, err error) {
 	known := s.opts.Tokens()
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	switch {
-	case !takesToken(r):
+	case !isConfidential(r):
 		return nil, http.StatusForbidden, errExposed
 	case len(known) == 0:
 		return nil, http.StatusForbidden, errNoTokens

@@ -87,14 +87,14 @@ type Server struct {
 	*control.HTTPServer
 	opts     Options
 	live     *live
-	settings atomic.Pointer[inForce]
+	settings atomic.Pointer[loadedSettings]
 	warnings control.LogLimiter // that somebody may not act
 
 	answers, actions, foreign, badTokens, crowded atomic.Uint64
 }
 
-// inForce are settings with the files read.
-type inForce struct {
+// loadedSettings are settings with the files read.
+type loadedSettings struct {
 	listen string
 	names  []string
 	tls    *tls.Config // nil: plain HTTP
@@ -110,13 +110,13 @@ func New(o Options) *Server {
 		o.Tokens = func() control.Tokens { return nil }
 	}
 	s := &Server{opts: o}
-	s.settings.Store(&inForce{})
+	s.settings.Store(&loadedSettings{})
 	s.live = newLive(
 		feed{every: 1, look: func(ctx context.Context) any { return o.Node.Facts(ctx) }},
 		feed{every: 5, name: "events", look: s.events},
 	)
 	s.HTTPServer = control.NewHTTPServer(control.HTTPOptions{
-		What: "web", Handler: s.guard(s.pages()), Places: MaxPeers, IdleTime: idleTime, Allow: o.Allow, Inherited: o.Inherited, Wrap: s.speakTLS, Log: o.Log,
+		What: "web", Handler: s.guard(s.pages()), Places: MaxPeers, IdleTime: idleTime, Allow: o.Allow, Inherited: o.Inherited, Wrap: s.wrapTLS, Log: o.Log,
 	})
 	return s
 }
@@ -141,8 +141,8 @@ func (s *Server) Configure(ctx context.Context, want Settings) error {
 }
 
 // read reads the files that settings name, if they are needed.
-func read(want Settings) (f *inForce, err error) {
-	f = &inForce{listen: want.Listen, names: want.Names}
+func read(want Settings) (f *loadedSettings, err error) {
+	f = &loadedSettings{listen: want.Listen, names: want.Names}
 	if want.Listen == "" {
 		return f, nil
 	}
@@ -176,8 +176,8 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// speakTLS does so where there is a certificate at that moment.
-func (s *Server) speakTLS(c net.Conn) net.Conn {
+// wrapTLS does so where there is a certificate at that moment.
+func (s *Server) wrapTLS(c net.Conn) net.Conn {
 	dropVanished(c.(syscall.Conn))
 	if config := s.settings.Load().tls; config != nil {
 		return tls.Server(c, config)

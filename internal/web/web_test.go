@@ -309,7 +309,7 @@ func TestTokenIsTakenOverTLSOnly(t *testing.T) {
 		{"10.0.0.1:80", "10.0.0.2:5", &tls.ConnectionState{}, true},
 	} {
 		r := (&http.Request{RemoteAddr: tt.from, TLS: tt.tls}).WithContext(local(tt.at))
-		if got := takesToken(r); got != tt.want {
+		if got := isConfidential(r); got != tt.want {
 			t.Errorf("%+v: got %v", tt, got)
 		}
 	}
@@ -485,7 +485,7 @@ func TestWhoComesLaterWaitsForNothing(t *testing.T) {
 		go l.run(ctx)
 		has := func() bool {
 			var b bytes.Buffer
-			l.news(&b, []int{0})
+			l.writeUpdates(&b, []int{0})
 			return b.Len() > 0
 		}
 		first := l.add()

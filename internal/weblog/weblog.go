@@ -28,18 +28,18 @@ func splitRequest(line []byte) (before, request, after []byte, ok bool) {
 
 // Recent is the last requests that pen has told of, by datagrams.
 type Recent struct {
-	all  []told
+	all  []loggedRequest
 	next int // where the next one goes, in the place of the oldest
 }
 
-type told struct {
+type loggedRequest struct {
 	client  string
 	server  netip.Addr
 	request string
 }
 
 // NewRecent remembers at most this many requests.
-func NewRecent(most int) *Recent { return &Recent{all: make([]told, 0, most)} }
+func NewRecent(most int) *Recent { return &Recent{all: make([]loggedRequest, 0, most)} }
 
 // Add notes what pen tells: "+ CLIENT SERVER REQUEST".
 func (r *Recent) Add(line []byte) error {
@@ -51,7 +51,7 @@ func (r *Recent) Add(line []byte) error {
 	if err != nil {
 		return fmt.Errorf("no line of pen: %w", err)
 	}
-	t := told{string(f[1]), server.Unmap(), key(f[3])}
+	t := loggedRequest{string(f[1]), server.Unmap(), key(f[3])}
 	if len(r.all) < cap(r.all) {
 		r.all = append(r.all, t)
 		return nil

@@ -86,7 +86,7 @@ func (h *handler) Execute(_ []string, requests <-chan svc.ChangeRequest, tell ch
 		case <-alive.C:
 			h.stillPending()
 		case r := <-requests:
-			if h.asked(r) {
+			if h.handleRequest(r) {
 				stop()
 			}
 		}
@@ -97,9 +97,9 @@ func (h *handler) run(ctx context.Context, serving chan<- struct{}, ended chan<-
 	ended <- h.serve(ctx, func() { close(serving) })
 }
 
-// asked answers a request and tells whether it is to stop. There is no pause: a
+// handleRequest answers a request and tells whether it is to stop. There is no pause: a
 // balancer that accepts nobody is one that its clients find broken.
-func (h *handler) asked(r svc.ChangeRequest) (stop bool) {
+func (h *handler) handleRequest(r svc.ChangeRequest) (stop bool) {
 	switch r.Cmd {
 	case svc.Stop, svc.Shutdown:
 		h.enter(svc.StopPending)
