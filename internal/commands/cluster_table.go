@@ -1,0 +1,178 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"text/tabwriter"
+	"time"
+
+	"pen/cluster"
+)
+
+// clusterTable answers `cluster`.
+func (h *Handler) clusterTable(_ context.Context, r request) error {
+	return h.statusAndFile().writeText(r.w)
+}
+
+// writeText writes the status for people. What this node has not heard lately is
+// marked with how old it is.
+func (s *clusterStatus) writeText(w io.Writer) error {
+	fmt.Fprintf(w, "cluster %s, seen from %s: %s\n", s.Cluster, s.name(s.Self.String()), s.quorum())
+	fmt.Fprintf(w, "%s\n", s.holderText())
+	fmt.Fprintf(w, "%s\n", s.movesText())
+	fmt.Fprintf(w, "%s\n", s.replicationText())
+	fmt.Fprintf(w, "%s\n", s.level())
+	if s.UpgradeWaits != "" {
+		fmt.Fprintf(w, "upgrade waits: %s\n", s.UpgradeWaits)
+	}
+	fmt.Fprintln(w)
+	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(t, "NODE\tROLE\tSTATE\tADDRESS\tPRIO\tAPPLIED\tLAG\tELIGIBLE\tVERSION\tFILE")
+	for i := range s.Members {
+		m := &s.Members[i]
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\t%s\t%s\n", s.tableName(m), m.Role, s.stateOf(m), m.Addr, m.Priority,
+			m.Applied, m.Lag, eligibleText(m), cmp.Or(m.Version, "-"), s.fileOf(m))
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	return s.writeWarnings(w)
+}
+
+func (s *clusterStatus) quorum() string {
+	switch {
+	case s.NotMemberReason != "":
+		return "NOT PART OF THE CLUSTER: " + s.NotMemberReason
+	case s.Voters == 0:
+		return "not formed yet, " + cmp.Or(s.JoinWaitReason, "waiting for a majority of the peers")
+	case !s.Quorum && s.Alone != nil && s.Alone.Holder:
+		return fmt.Sprintf("no quorum (fallback), %d of %d alive: nothing can be changed", s.LiveVoters, s.Voters)
+	case !s.Quorum && s.Alone != nil:
+		return fmt.Sprintf("no quorum (fallback), %d of %d alive: nothing can be changed; %s", s.LiveVoters, s.Voters, s.Alone.Why)
+	case !s.Quorum:
+		return fmt.Sprintf("no quorum, %d of %d alive: nothing can be changed, and the address is not held here", s.LiveVoters, s.Voters)
+	}
+	return fmt.Sprintf("quorum, %d of %d alive", s.LiveVoters, s.Voters)
+}
+
+// holderText tells who has the address, since when and for how long it is certain.
+func (s *clusterStatus) holderText() string {
+	if s.NotMemberReason != "" {
+		return "holder unknown here; a node that is a member knows it"
+	}
+	var was string
+	for i := range s.Members {
+		m := &s.Members[i]
+		switch {
+		case m.Holding && !m.Alive:
+			was = fmt.Sprintf("holder unknown; it was %s, last heard %s", s.nameOf(m), s.ago(m.Heard))
+			continue
+		case !m.Holding:
+			continue
+		}
+		text := fmt.Sprintf("holder %s since %s", s.nameOf(m), s.ago(m.HoldingSince))
+		if m.Self && m.Fallback {
+			return text + fmt.Sprintf(", HOLDER(fallback): %s", s.Alone.Why)
+		}
+		if m.Fallback {
+			return text + fmt.Sprintf(", HOLDER(fallback), heard %s", s.ago(m.Heard))
+		}
+		if m.Self {
+			return text + fmt.Sprintf(", lease for %d ms, term %d", max(s.Lease.Until.Sub(s.Now).Milliseconds(), 0), s.Term)
+		}
+		return text + fmt.Sprintf(", term %d, heard %s", s.Term, s.ago(m.Heard))
+	}
+	if was != "" {
+		return was
+	}
+	if !s.Quorum && s.Voters > 0 {
+		return fmt.Sprintf("holder unknown: this node holds nothing, and hears no majority that might; term %d", s.Term)
+	}
+	if s.Leader != "" {
+		return fmt.Sprintf("holder none; leader %s, term %d", s.name(s.Leader), s.Term)
+	}
+	return fmt.Sprintf("holder none, leader none, term %d", s.Term)
+}
+
+func (s *clusterStatus) movesText() string {
+	text, m := fmt.Sprintf("moves %d", s.LeaderChanges), s.LastChange
+	if s.LeaderChanges == 0 {
+		text += " since this node started"
+	}
+	if m.To == "" {
+		return text
+	}
+	// Also from before this node started, as far as the leader has told.
+	return text + fmt.Sprintf(", the last from %s to %s %s in term %d: %s", s.formerName(m.From), s.formerName(m.To), s.ago(m.At), m.Term, cmp.Or(m.Reason, "unknown"))
+}
+
+// replicationText tells what would be forgotten if the holder died now.
+func (s *clusterStatus) replicationText() string {
+	text := fmt.Sprintf("clients %d", s.Clients)
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Holding && m.Alive {
+			text += fmt.Sprintf(", not replicated %d", m.Unreplicated)
+			if m.Unreplicated > 0 {
+				text += fmt.Sprintf(", the oldest for %s", m.UnreplicatedAge.Round(time.Millisecond))
+			}
+			if !m.Self {
+				text += fmt.Sprintf(" (%s's figures)", s.nameOf(m))
+			}
+		}
+	}
+	return text
+}
+
+func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
+	switch {
+	case s.NotMemberReason != "" && m.Self:
+		return "not in the cluster"
+	case s.NotMemberReason != "":
+		return "unknown here"
+	case m.Holding && m.Alive && m.Fallback:
+		return "HOLDER(fallback)"
+	case m.Holding && m.Alive:
+		return "HOLDER(quorum)"
+	case !m.Alive && m.Heard.IsZero():
+		return "silent"
+	case !m.Alive:
+		return "silent for " + s.span(m.Heard)
+	case m.Role == "absent":
+		return "not in the cluster"
+	case m.Leader:
+		return "leader"
+	}
+	return "standby"
+}
+
+func eligibleText(m *cluster.MemberStatus) string {
+	switch {
+	case m.Eligible:
+		return "yes"
+	case m.Capacity > 0 && !m.Drained:
+		return "partly: " + m.Why
+	}
+	return "no: " + cmp.Or(m.Why, "unknown")
+}
+
+func (s *clusterStatus) fileOf(m *cluster.MemberStatus) string {
+	switch own := s.self().Digest; {
+	case m.Digest == 0 || own == 0:
+		return "unknown"
+	case m.Digest != own:
+		return "DIFFERS"
+	case s.DiffersFromFile:
+		return "same, settings differ"
+	}
+	return "same"
+}
+
+// tableName is a node's name in the table; the one that was asked has a star.
+func (s *clusterStatus) tableName(m *cluster.MemberStatus) string {
+	if m.Self {
+		return s.nameOf(m) + "*"
+	}
+	return s.nameOf(m)
+}

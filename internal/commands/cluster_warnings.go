@@ -1,0 +1,113 @@
+package commands
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"pen/cluster"
+)
+
+func (s *clusterStatus) writeWarnings(w io.Writer) error {
+	lines := s.warnings()
+	if len(lines) == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(w, "\n%s\n", strings.Join(lines, "\n"))
+	return err
+}
+
+// warnings are what stands below the table.
+func (s *clusterStatus) warnings() (lines []string) {
+	if v := s.Address; v != nil {
+		if v.Err != "" {
+			lines = append(lines, "address: "+v.Err)
+		}
+		if v.KeepReason != "" {
+			lines = append(lines, "address: it stays here: "+v.KeepReason)
+		}
+		if v.Held && !v.Fences.NFT {
+			lines = append(lines, "address: no kernel lease: nf_tables is missing")
+		}
+		if v.Held && !v.Fences.Guard {
+			lines = append(lines, "address: the guard does not answer")
+		}
+		lines = append(lines, v.interferenceText()...)
+		for _, c := range v.Conflicts {
+			lines = append(lines, fmt.Sprintf("address: %s was claimed by %s on %s, %d times, last %s", c.Addr, c.MAC, c.Link, c.Count, s.ago(c.Last)))
+		}
+	}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Heartbeat != 0 && s.self().Heartbeat != m.Heartbeat {
+			lines = append(lines, fmt.Sprintf("%s has another timing: %s instead of %s; the smallest counts", s.nameOf(m), m.Heartbeat, s.self().Heartbeat))
+		}
+	}
+	if s.Forced > 0 {
+		lines = append(lines, fmt.Sprintf("forced changes that the cluster has not agreed on yet: %d", s.Forced))
+	}
+	return append(lines, s.refusedText()...)
+}
+
+// interferenceText tells how often others have changed what is this node's.
+func (v *vipStatus) interferenceText() (lines []string) {
+	for _, m := range []struct {
+		times uint64
+		text  string
+	}{
+		{v.Readded, "removed by others and added again"},
+		{v.Repaired, "nftables rules changed by others and made again"},
+		{v.GuardEnds, "guard ended and replaced"},
+		{v.Losses, "carrier lost"},
+	} {
+		if m.times > 0 {
+			lines = append(lines, fmt.Sprintf("address: %s, %d times since this node started", m.text, m.times))
+		}
+	}
+	return lines
+}
+
+// refusedText tells who was not let in for a reason that somebody has to mend. The
+// others are in the JSON.
+func (s *clusterStatus) refusedText() (lines []string) {
+	for _, r := range s.Refused {
+		switch r.Reason {
+		case cluster.Closed, cluster.Itself, cluster.TooMany, cluster.Busy, cluster.TooSlow:
+			continue
+		}
+		if !s.resolved(r) {
+			lines = append(lines, fmt.Sprintf("refused %v (last %s)", r, s.ago(r.Last)))
+		}
+	}
+	return lines
+}
+
+// resolvedAfter is how long nothing must have been refused: who is refused tries again
+// several times a second.
+const resolvedAfter = 10 * time.Second
+
+// resolved tells of a refusal that is over: who was at that address is a member now, and
+// what was to be done there would harm it.
+func (s *clusterStatus) resolved(r cluster.Refusal) bool {
+	return s.Now.Sub(r.Last) > resolvedAfter && s.NotMemberReason == "" && slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool {
+		return m.Addr.Addr() == r.Peer && m.Alive && m.Role != "absent"
+	})
+}
+
+// warnLastHolder tells that a drained node keeps the addresses, because nobody else can have
+// them.
+func (s *clusterStatus) warnLastHolder(w io.Writer) {
+	most := 0 // that the drained ones could hold
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Drained {
+			most = max(most, m.Capacity)
+		}
+	}
+	if slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool {
+		return m.Eligible || !m.Drained && m.Capacity > 0 && m.Capacity >= most
+	}) {
+		return
+	}
+	fmt.Fprintln(w, "drained, but no other node can hold the addresses now, so the holder keeps them: undrain another one before you stop it")
+}
