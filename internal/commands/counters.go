@@ -50,7 +50,7 @@ func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 		m.Counter("clients_forgotten", s.ForgottenClients, "Clients with limits that were let in uncounted, or forgotten too early, because there were too many.")
 	}
 	if v.Health.Check != "" {
-		m.Gauge("refusing", refusing(s), "Whether clients are turned away because all servers fail their health checks.")
+		m.Gauge("refusing", int(metrics.Bool(s.Refusing)), "Whether clients are turned away because all servers fail their health checks.")
 	}
 	m.Counter("connections_lost_server", s.LostServer, "Connections ended because their server was gone, see on_down.")
 	m.Counter("failovers", s.Failovers, "Connects that moved on to another server.")
@@ -76,13 +76,6 @@ func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	})
 	m.Counter("clients_unrecorded", s.Unrecorded, "Visits of clients who were served but will not be remembered.")
 	m.Counter("clients_retried", s.Retried, "Records of clients that had to be written again.")
-}
-
-func refusing(s proxy.ServiceStats) int {
-	if s.Refusing {
-		return 1
-	}
-	return 0
 }
 
 // serverStats are the figures of a service's servers, with what was sent on to them.

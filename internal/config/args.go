@@ -306,12 +306,7 @@ func (a *arguments) strict(option, word string, no bool, value string) {
 }
 
 func printableLine(s string) bool {
-	for i := range len(s) {
-		if s[i] < ' ' || s[i] == 0x7f {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
 
 // addStatements adds statements, and follows what later options build upon.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -105,7 +106,7 @@ _describe() { local -a all=("${(@P)2}"); print -l -- "${(@)all%%:*}" }
 
 func proposed(t *testing.T, words string, got, want []string, not string) {
 	t.Helper()
-	has := func(w string) bool { return among(w, got) }
+	has := func(w string) bool { return slices.Contains(got, w) }
 	for _, w := range want {
 		if !has(w) {
 			t.Errorf("%q: got %q, want %q among them", words, got, w)

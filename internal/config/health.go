@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -85,7 +86,7 @@ func checkHealth(s *Statement) *Error {
 }
 
 func nearestCheck(word string) string {
-	if among(word, checkNames()) {
+	if slices.Contains(checkNames(), word) {
 		return ""
 	}
 	return nearest(word, checkNames())
@@ -96,7 +97,7 @@ func allowProgram(s *Statement, l *Local) {
 	if s.No || len(s.Args) == 0 || s.context == InControl {
 		return
 	}
-	if c, err := health.Parse(s.texts(0)); err == nil && c.Program() != "" && !among(c.Program(), l.Programs) {
+	if c, err := health.Parse(s.texts(0)); err == nil && c.Program() != "" && !slices.Contains(l.Programs, c.Program()) {
 		l.Programs = append(l.Programs[:len(l.Programs):len(l.Programs)], c.Program())
 	}
 }
@@ -171,7 +172,7 @@ func (c *checks) health(s *state.Service) {
 	if name == "tcp" && h.Port == 0 && (usesPort(s, 3306) || usesPort(s, 33060)) {
 		c.warnf(at, "MySQL counts connections that end before a login, and then blocks this node's address, which is that of all clients: use health mysql")
 	}
-	if h.Host != "" && !among(name, []string{"http", "https", "tls"}) {
+	if h.Host != "" && !slices.Contains([]string{"http", "https", "tls"}, name) {
 		c.warnf(position{s.Name, "health_host", 0}, "health_host has no effect on health %s", name)
 	}
 }

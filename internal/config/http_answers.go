@@ -46,7 +46,7 @@ func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword 
 		return nil
 	}
 	k.set = func(s *Statement, l *Local) {
-		if len(s.Args) > 0 && !among(s.file(), l.PublicFiles) {
+		if len(s.Args) > 0 && !slices.Contains(l.PublicFiles, s.file()) {
 			l.PublicFiles = append(slices.Clip(l.PublicFiles), s.file())
 		}
 	}

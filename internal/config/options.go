@@ -192,7 +192,7 @@ func unsupportedOption(reason string) func(*arguments, string) {
 
 func tlsProtocol(a *arguments, v string) {
 	protocols := []string{"ssl23", "ssl2", "ssl3", "tls1"}
-	if !among(v, protocols) {
+	if !slices.Contains(protocols, v) {
 		a.misuse = true
 		a.fail("", fmt.Sprintf("%q", v), oneOf(protocols))
 		return

@@ -76,14 +76,7 @@ func leadingInt(s string) (n, used int) {
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-func isNumber(s string) bool {
-	for i := range len(s) {
-		if !isDigit(s[i]) {
-			return false
-		}
-	}
-	return s != ""
-}
+func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
 // oneOf lists words for a message: "a, b or c".
 func oneOf(words []string) string {
@@ -149,11 +142,4 @@ func checkText(word, text string) error {
 }
 
 // printable reports whether a text can be part of a line.
-func printable(s string) bool {
-	for i := range len(s) {
-		if s[i] <= ' ' || s[i] == 0x7f {
-			return false
-		}
-	}
-	return true
-}
+func printable(s string) bool { return printableLine(s) && !strings.Contains(s, " ") }

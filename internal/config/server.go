@@ -250,14 +250,7 @@ func lenientPairs(words []field) []Value {
 	return kept
 }
 
-func isServerKey(key string) bool {
-	for _, k := range serverKeys {
-		if k == key {
-			return true
-		}
-	}
-	return false
-}
+func isServerKey(key string) bool { return slices.Contains(serverKeys, key) }
 
 // strictPairs takes pairs only as they should be.
 func (r *parser) strictPairs(words []field) []Value {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -264,7 +265,7 @@ func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 			r.fail(w.column, fmt.Sprintf("%q for %s", w.text, what), a.want(), "")
 		}
 	case TypeEnum:
-		if !among(w.text, a.Among) {
+		if !slices.Contains(a.Among, w.text) {
 			r.fail(w.column, fmt.Sprintf("%q for %s", w.text, what), a.want(), nearest(w.text, a.Among))
 		}
 	case TypeListen:
@@ -348,15 +349,6 @@ func plainName(text string, longest int) bool {
 		}
 	}
 	return len(text) <= longest
-}
-
-func among(word string, words []string) bool {
-	for _, w := range words {
-		if w == word {
-			return true
-		}
-	}
-	return false
 }
 
 func strictInt(text string) (int, bool) {

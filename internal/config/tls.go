@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"pen/state"
@@ -44,7 +45,7 @@ var tlsKeywords = []Keyword{
 		Help:    "speak TLS 1.3 alone with no_tlsv1.2, 1.2 alone with no_tlsv1.3",
 		details: []string{"the last one counts", "no_sslv2, no_sslv3, no_tlsv1, no_tlsv1.1 and cipher_server_preference say what is so anyway"},
 		check: func(s *Statement) *Error {
-			if s.No || len(s.Args) == 0 || among(s.Args[0].Text, tlsOptions) {
+			if s.No || len(s.Args) == 0 || slices.Contains(tlsOptions, s.Args[0].Text) {
 				return nil
 			}
 			word := s.Args[0].Text
@@ -162,7 +163,7 @@ func tlsOptionOps(s *Statement, _ *environment) ([]state.Op, error) {
 
 // tlsOptionRefuse ignores what the original ignores.
 func tlsOptionRefuse(s *Statement) *Reply {
-	if !s.No && (len(s.Args) == 0 || !among(s.Args[0].Text, tlsOptions)) {
+	if !s.No && (len(s.Args) == 0 || !slices.Contains(tlsOptions, s.Args[0].Text)) {
 		return &Reply{Log: "ssl_option: expected " + oneOf(tlsOptions)}
 	}
 	return nil
@@ -183,7 +184,7 @@ func (c *checks) tls(s *state.Service) {
 		c.warnf(position{s.Name, "ssl_client_certificate", 0}, "clients' certificates may be of any authority that this system trusts: name yours with ssl_ca_file")
 	}
 	for protocol := range strings.SplitSeq(s.ALPN, ",") {
-		if s.HTTP.Heads && !among(protocol, []string{"", "h2", "http/1.1", "http/1.0"}) {
+		if s.HTTP.Heads && !slices.Contains([]string{"", "h2", "http/1.1", "http/1.0"}, protocol) {
 			c.errorf(position{s.Name, "ssl_alpn", 0}, "ssl_alpn %s: a service with http speaks h2 and http/1.1", protocol)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"strings"
 
 	"pen/internal/config"
 	"pen/internal/control"
@@ -107,7 +108,7 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 	}
 	if now.Control != file.Control {
 		err := errJailedSocket
-		if now.Chroot == "" || !isPath(file.Control) {
+		if now.Chroot == "" || !strings.HasPrefix(file.Control, "/") {
 			err = d.listenForControl(ctx, v, file)
 		}
 		if err != nil {
@@ -134,5 +135,3 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 		l.Anonymous = file.Anonymous
 	}, notes
 }
-
-func isPath(text string) bool { return text != "" && text[0] == '/' }
