@@ -175,6 +175,7 @@ func parse(args []string, preset string) (*request, error) {
 	return r, r.cutWaitArgs()
 }
 
+// isAddress reports whether a word names a control port: by a path, a port, or a host and a port.
 func isAddress(word string) bool {
 	return strings.ContainsAny(word, ":/") || strings.Trim(word, "0123456789") == ""
 }

@@ -67,6 +67,7 @@ func (r *request) printTable(ctx context.Context, w io.Writer) (ok bool, err err
 	return !control.Refused(reply), err
 }
 
+// accessListTable draws the entries of a list, and reports whether the reply has any.
 func accessListTable(w io.Writer, reply object, _ time.Time) bool {
 	entries, _ := reply["entries"].([]object)
 	if len(entries) == 0 {
@@ -85,6 +86,7 @@ func accessListTable(w io.Writer, reply object, _ time.Time) bool {
 	return writeNote(w, reply)
 }
 
+// connectionTable draws connections, and reports whether the reply has any.
 func connectionTable(w io.Writer, reply object, _ time.Time) bool {
 	conns, _ := reply["connections"].([]object)
 	if len(conns) == 0 {
@@ -103,7 +105,7 @@ func connectionTable(w io.Writer, reply object, _ time.Time) bool {
 	return writeNote(w, reply)
 }
 
-// pendingText tells for whom bytes wait that he does not take.
+// pendingText names the side that does not read the bytes that wait for it.
 func pendingText(c object) string {
 	switch {
 	case c["client_owed"] != nil:
@@ -114,7 +116,8 @@ func pendingText(c object) string {
 	return "-"
 }
 
-// eventTable tells the time of day, and the day where it is another one.
+// eventTable draws events with the time of day, and the day where it is another one. It
+// reports whether the reply has any that can be read.
 func eventTable(w io.Writer, reply object, now time.Time) bool {
 	events, _ := reply["events"].([]object)
 	for _, e := range events {
@@ -134,6 +137,7 @@ func eventTable(w io.Writer, reply object, now time.Time) bool {
 	return len(events) > 0
 }
 
+// serverTable draws servers, and reports whether the reply has any with a state.
 func serverTable(w io.Writer, reply object, now time.Time) bool {
 	servers, _ := reply["servers"].([]object)
 	if len(servers) == 0 || servers[0]["state"] == nil {
@@ -219,6 +223,7 @@ func missing(s object) string {
 	return "no address"
 }
 
+// serviceTable draws services, and reports whether the reply has any with a protocol.
 func serviceTable(w io.Writer, reply object, _ time.Time) bool {
 	services, _ := reply["services"].([]object)
 	if len(services) == 0 || services[0]["protocol"] == nil {
@@ -243,6 +248,7 @@ func serviceTable(w io.Writer, reply object, _ time.Time) bool {
 	return writeNote(w, reply)
 }
 
+// clientTable draws what services know of a client, and reports whether the reply has any.
 func clientTable(w io.Writer, reply object, _ time.Time) bool {
 	services, _ := reply["services"].([]object)
 	if len(services) == 0 {

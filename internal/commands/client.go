@@ -147,7 +147,7 @@ func (h *Handler) writeSpeed(w *bufio.Writer, s *state.Service, server int) {
 	}
 }
 
-// waitText tells since when nothing has moved on a connection, and who does not take what is there for him.
+// waitText tells since when nothing has moved on a connection, and which side does not read what waits for it.
 func waitText(c *proxy.ConnStats) string {
 	text := fmt.Sprintf(" quiet %d", int64(c.Quiet/time.Second))
 	if c.PendingDown > 0 {

@@ -87,8 +87,8 @@ func (s *clusterStatus) refusedText() (lines []string) {
 // several times a second.
 const resolvedAfter = 10 * time.Second
 
-// resolved tells of a refusal that is over: who was at that address is a member now, and
-// what was to be done there would harm it.
+// resolved reports whether a refusal is over: the node at that address is a member now, and what
+// was to be done there would harm it.
 func (s *clusterStatus) resolved(r cluster.Refusal) bool {
 	return s.Now.Sub(r.Last) > resolvedAfter && s.NotMemberReason == "" && slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool {
 		return m.Addr.Addr() == r.Peer && m.Alive && m.Role != "absent"

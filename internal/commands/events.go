@@ -285,7 +285,8 @@ func (h *Handler) NoteView() {
 	}
 }
 
-// isDown tells how a server is for nodes without clients.
+// isDown reports whether a server is down by the state, which is all that nodes without clients
+// know.
 func isDown(s *state.Service, srv *state.Server) bool {
 	return srv.Down.Since != 0 || s.Blacklist > 0 && (srv.FailedAt != 0 || srv.Silent.Since != 0)
 }

@@ -19,7 +19,7 @@ const askFacts = "facts"
 // holderPatience is how long who looks at a standby waits for the holder's figures.
 const holderPatience = 500 * time.Millisecond
 
-// Facts are what this node knows. The services of a standby are the holder's, who has the connections, if he answers in time.
+// Facts are what this node knows. The services of a standby are the holder's, which has the connections, if it answers in time.
 func (h *Handler) Facts(ctx context.Context) *facts.Node {
 	n, s := h.ownFacts()
 	if h.Node == nil {

@@ -24,7 +24,8 @@ type fileDiffCache struct {
 // there also when the disk does not answer.
 const fileDiffTimeout = time.Second
 
-// differsFromFile looks, or tells what the last look has found when that takes long.
+// differsFromFile reports whether the settings differ from the file. When the comparison takes
+// long, the result of the last one counts.
 func (h *Handler) differsFromFile() bool {
 	if !h.fileDiff.comparing.TryLock() {
 		return h.fileDiff.last.Load()
@@ -42,7 +43,8 @@ func (h *Handler) differsFromFile() bool {
 	return h.fileDiff.last.Load()
 }
 
-// compareFile asks no name server. A file that does not read is for a reload to tell.
+// compareFile reports whether the settings differ from the file, and asks no name server. A file
+// that does not read is for a reload to tell.
 func (h *Handler) compareFile() bool {
 	anywhere := netip.MustParseAddr("192.0.2.0")
 	seed, err := h.FileSettings(context.Background(), func(context.Context, string) (netip.Addr, error) { return anywhere, nil })

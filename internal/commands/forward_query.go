@@ -19,7 +19,8 @@ import (
 // node has them that holds the address.
 const queryHolder = "holder "
 
-// forwardToHolder lets the holder answer a question that only he can answer. False: this node does.
+// forwardToHolder passes on a question that only the holder can answer, and reports whether that
+// was done. If not, this node answers.
 func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 	if r.forwarded || h.Node == nil {
 		return false

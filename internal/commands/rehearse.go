@@ -73,6 +73,7 @@ func planRehearsal(s *clusterStatus, wish string) (r rehearsal, err error) {
 	}, nil
 }
 
+// matchesName reports whether name is the member's name, address or id.
 func matchesName(m *cluster.MemberStatus, name string) bool {
 	return m.Name == name || m.Addr.String() == name || m.Addr.Addr().String() == name || m.ID.String() == name
 }
@@ -219,6 +220,7 @@ func (h *Handler) waitHolds(ctx context.Context, node string) error {
 	return nil
 }
 
+// holds reports whether the member at that address is the holder.
 func (h *Handler) holds(node string) bool {
 	p := h.clusterStatus()
 	return slices.ContainsFunc(p.Members, func(s cluster.MemberStatus) bool { return s.Holding && s.Addr.String() == node })

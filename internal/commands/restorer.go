@@ -126,8 +126,9 @@ func (r *restorer) restore(ctx context.Context, all []batch) (done int, goesOn b
 	return j.done, goesOn, err
 }
 
-// awaitChange waits for a change that was given up while it was being made: to forget a
-// million clients takes longer on a busy machine than a change usually may.
+// awaitChange waits for a change that was given up while it was being made: to forget a million
+// clients takes longer on a busy machine than a change usually may. It reports whether the change
+// was made.
 func awaitChange(ctx context.Context, s interface{ View() *state.View }, by string, err error) bool {
 	late, given := errors.AsType[*cluster.ProposeError](err)
 	if !given || late.Outcome == cluster.NotApplied {

@@ -233,7 +233,7 @@ func (a *arguments) long(arg string) {
 	a.strict("--"+name, word, no, value)
 }
 
-// parseProgramOption are the long options that are no words.
+// parseProgramOption reads a long option that is no keyword, and reports whether name is one.
 func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 	switch name {
 	case "check":
@@ -305,6 +305,7 @@ func (a *arguments) strict(option, word string, no bool, value string) {
 	a.addStatements(r.statements...)
 }
 
+// printableLine reports whether s is free of ASCII's control characters.
 func printableLine(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
 }

@@ -55,7 +55,7 @@ func (w writer) clientLimits(s *state.Settings) {
 	w.textOr("client_exempt_acl", !s.ClientLimits.Exempt.None(), s.ClientLimits.Exempt.String())
 }
 
-// clientLimits finds what has no effect, and lists that would let everybody have what he likes.
+// clientLimits finds what has no effect, and lists that would let every client have what it likes.
 func (c *checks) clientLimits(s *state.Service) {
 	l, d := &s.ClientLimits, state.Defaults()
 	exempt := position{s.Name, "client_exempt_acl", 0}

@@ -76,6 +76,7 @@ func escapeControl(message string) string {
 	return b.String()
 }
 
+// isControlChar reports whether r has to be escaped in a message.
 func isControlChar(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsPrint(r) }
 
 // Errors are all mistakes that one reading found, in the order of the text.

@@ -237,8 +237,8 @@ func (f *fileParser) next(lines *bufio.Reader) (string, error) {
 	return text, err
 }
 
-// checkCR looks for a CR within a line, which ends none: in a comment it hides what
-// follows.
+// checkCR looks for a CR within a line, which ends none: in a comment it hides what follows. It
+// reports whether the line can be parsed.
 func (f *fileParser) checkCR(line string) bool {
 	start, rest, found := strings.Cut(line, "\r")
 	if !found {

@@ -30,6 +30,7 @@ func (c *checks) follow(s *state.Service) {
 	}
 }
 
+// sharesMachine reports whether two services have a server on the same machine.
 func sharesMachine(s, other *state.Service) bool {
 	here := machinesOf(s)
 	for machine := range machinesOf(other) {

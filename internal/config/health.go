@@ -177,6 +177,7 @@ func (c *checks) health(s *state.Service) {
 	}
 }
 
+// usesPort reports whether a server of s has that port.
 func usesPort(s *state.Service, port uint16) bool {
 	for i := range s.Servers {
 		if s.Servers[i].Port == port {

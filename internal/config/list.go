@@ -20,6 +20,7 @@ func (v Value) list() state.List {
 	return state.Numbered(v.Int)
 }
 
+// namesList reports whether text begins as the name of an access list does, not as a number.
 func namesList(text string) bool {
 	if text == "" {
 		return false

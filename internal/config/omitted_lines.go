@@ -81,6 +81,7 @@ func omittedLinesOf(s *state.Service, l *Local) omittedLines {
 	return o
 }
 
+// omits reports whether a line is left out of the file that is written.
 func (o omittedLines) omits(line string) bool {
 	word, _, _ := strings.Cut(strings.TrimPrefix(line, "no "), " ")
 	switch {
@@ -92,5 +93,5 @@ func (o omittedLines) omits(line string) bool {
 	return true
 }
 
-// omitsList tells the same of an empty access list.
+// omitsList reports whether an empty access list is left out.
 func (o omittedLines) omitsList(name string) bool { return o.hasFile && !o.subjects["/acl "+name] }

@@ -209,6 +209,7 @@ func bareHost(text string) (host, rest string) {
 	return text[:i], text[i:]
 }
 
+// isAddr reports whether text is a literal IP address.
 func isAddr(text string) bool {
 	_, err := netip.ParseAddr(text)
 	return err == nil

@@ -306,6 +306,7 @@ func (p *planDraft) service(name string) *serviceDraft {
 	return o
 }
 
+// exists reports whether a service is there after the statements so far.
 func (p *planDraft) exists(name string) bool {
 	return !slices.Contains(p.gone, name) && (p.services[name] != nil || p.view.Service(name) != nil)
 }

@@ -92,7 +92,7 @@ func queryReply(value func(*state.Settings) string) func(*Statement, *state.View
 }
 
 // proxyHeader looks at the PROXY protocol: at what it can not be, and at lists that
-// let everybody say who he is.
+// let every client say who it is.
 func (c *checks) proxyHeader(s *state.Service) {
 	if s.Protocol == state.UDP && s.ProxyOut == state.ProxyV1 {
 		c.errorf(position{s.Name, "proxy_out", 0}, "proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2")

@@ -20,6 +20,7 @@ func relocateKeyPath(text, from, to string) string {
 	return word + " " + abs
 }
 
+// sameDir reports whether two paths lead to one directory.
 func sameDir(a, b string) bool { return a == b || canonicalPath(a) == canonicalPath(b) }
 
 // forFile is l for a configuration file of another name.

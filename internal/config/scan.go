@@ -74,8 +74,10 @@ func leadingInt(s string) (n, used int) {
 	return int(int32(wide)), i
 }
 
+// isDigit reports whether c is a decimal digit.
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
+// isNumber reports whether s is one or more decimal digits.
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
 // oneOf lists words for a message: "a, b or c".

@@ -178,6 +178,7 @@ func (s *Statement) onlyTakesOut() bool {
 	return true
 }
 
+// isServerAct reports whether key is an action on a server.
 func isServerAct(key string) bool { return slices.Contains(serverActs, key) }
 
 // serverRefuse ignores what the original ignores.
@@ -250,6 +251,7 @@ func lenientPairs(words []field) []Value {
 	return kept
 }
 
+// isServerKey reports whether key is a setting of a server.
 func isServerKey(key string) bool { return slices.Contains(serverKeys, key) }
 
 // strictPairs takes pairs only as they should be.
@@ -328,6 +330,7 @@ func suggestKey(key string, keys []string) string {
 	return nearest(key, keys)
 }
 
+// isHole reports whether words begin with what stands for the address of an empty slot.
 func isHole(words []field) bool {
 	return len(words) >= 1+holeWords && words[0].text == "address" && words[1].text == holeMark &&
 		words[2].text == "address" && words[3].text == "family"

@@ -158,7 +158,7 @@ func (s *Server) Close() error {
 }
 
 // Leave is Close for a server whose sockets another process has: it goes on with them, and with the file
-// of a Unix socket. Who had come before is still answered here: to him there is one pen, and it did not stop.
+// of a Unix socket. A client that had come before is still answered here: to it there is one pen, and it did not stop.
 func (s *Server) Leave() {
 	s.left.Store(true)
 	s.port.leave()

@@ -50,7 +50,7 @@ func (l *gatedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// admit gives a connection a place, if it may have one.
+// admit gives a connection a place, and reports whether it may have one.
 func (g *httpGate) admit(c net.Conn) bool {
 	from := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	if !g.Allow(from) {

@@ -75,4 +75,5 @@ type command struct {
 // original it is one of the bytes that end a line.
 const endMarker = 0
 
+// isLineEnd reports whether b ends a command.
 func isLineEnd(b byte) bool { return b == '\n' || b == '\r' || b == 0 }

@@ -20,6 +20,7 @@ func Refused(reply []byte) bool {
 	return isRefusalLine(string(first)) || strings.HasPrefix(string(last), Refusal)
 }
 
+// isRefusalLine reports whether a line of a reply says that the command was refused.
 func isRefusalLine(line string) bool {
 	for _, known := range []struct{ prefix, suffix string }{
 		{Refusal, ""},
@@ -51,7 +52,7 @@ func (r *RefusalDetector) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Refused tells what Refused would tell of the whole reply.
+// Refused reports whether the whole reply is a refusal, as the function of that name would.
 func (r *RefusalDetector) Refused() bool {
 	if len(r.tail) < verdictSize {
 		return Refused(append(bytes.Clone(r.head), r.tail...))

@@ -232,9 +232,9 @@ func dumpOf(l *config.Local) proxy.Dump {
 	return proxy.DumpHex
 }
 
-// permits is the control port's access list. While the list has no entries,
-// which permits everybody, the control port is for this machine alone: it may
-// have been emptied to be filled anew.
+// permits reports whether the control port's access list lets a in. While the list has no entries,
+// which permits everybody, the control port is for this machine alone: it may have been emptied to
+// be filled anew.
 func (d *daemon) permits(a netip.Addr) bool {
 	v := d.state.View()
 	if !restricted(v) {

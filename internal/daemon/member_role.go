@@ -24,8 +24,9 @@ func (m *member) mayHold() bool {
 	return !m.node.View().Drained(m.node.ID())
 }
 
-// sharesClients is so in a cluster without virtual addresses, and while they move: this node still has
-// clients, and the new leader already tries the servers for them.
+// sharesClients reports whether another node has clients too: in a cluster without virtual
+// addresses, and while they move. This node still has clients then, and the new leader already
+// tries the servers for them.
 func (m *member) sharesClients() bool {
 	leader, _ := m.node.Leader()
 	return m.vip == nil || leader != "" && leader != m.node.ID()

@@ -324,6 +324,7 @@ func (d *daemon) attachState() error {
 	return nil
 }
 
+// isClosed reports whether c is closed, without waiting.
 func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:

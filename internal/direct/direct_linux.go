@@ -257,6 +257,7 @@ func (f *Forwarder) reconcile(now time.Time) {
 	f.setErr(errors.Join(errs...))
 }
 
+// sameNames reports whether both have the same services in the same order.
 func sameNames(a, b []Service) bool {
 	return slices.EqualFunc(a, b, func(a, b Service) bool { return a.Name == b.Name })
 }

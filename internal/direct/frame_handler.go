@@ -178,6 +178,7 @@ type rateLimiter struct {
 // tarpitRate is for answers of the tarpit on one link.
 const tarpitRate = 1000
 
+// allow reports whether the rate permits another answer, and counts it.
 func (r *rateLimiter) allow() bool {
 	now := time.Now()
 	r.left = min(tarpitRate, r.left+now.Sub(r.last).Seconds()*tarpitRate)

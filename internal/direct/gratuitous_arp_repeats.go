@@ -18,6 +18,7 @@ type announcement struct {
 	next time.Time
 }
 
+// shouldSend reports whether addr is to be announced now, and notes that.
 func (g *garpSchedule) shouldSend(addr netip.Addr, now time.Time) bool {
 	if *g == nil {
 		*g = garpSchedule{}

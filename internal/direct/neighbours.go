@@ -82,8 +82,9 @@ func (n *neighbours) learn(a netip.Addr, m mac) (news bool) {
 	return e.macWord.Swap(word)&known == 0
 }
 
-// sendRequests returns the questions to ask now, and whether a server has become unreachable.
-// A server that is known is asked where it is; only when it does not answer everybody is.
+// sendRequests asks for the servers whose turn it is, and reports whether one has become
+// unreachable. A server that is known is asked where it is; only when it does not answer everybody
+// is.
 func (n *neighbours) sendRequests(now time.Time, ask func(addr netip.Addr, to mac)) (lost bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -101,5 +101,5 @@ func (m *machine) openFilesLimit() (int, error) {
 	return 0, errors.New("no limit of open files in /proc/self/limits")
 }
 
-// isNearLimit tells that less than a fifth is left.
+// isNearLimit reports whether less than a fifth is left.
 func isNearLimit(used, limit int) bool { return limit > 0 && used > limit-limit/5 }

@@ -15,7 +15,7 @@ type Node struct {
 	Started   time.Time `json:"started"`
 	Version   string    `json:"version"`
 	Name      string    `json:"node"`              // of the node that was asked
-	FiguresOf string    `json:"figures_of"`        // the node whose connections and counters those of the services are: the holder, if he answers
+	FiguresOf string    `json:"figures_of"`        // the node whose connections and counters those of the services are: the holder, if it answers
 	Cluster   *Cluster  `json:"cluster,omitempty"` // nil: the node stands alone
 	Problems  []Problem `json:"problems"`          // the worst first
 	Services  []Service `json:"services"`

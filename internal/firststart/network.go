@@ -42,6 +42,7 @@ func (d *dialog) networkOf(peers ...config.Peer) *network {
 	return nil
 }
 
+// isOwn reports whether a is an address of this machine.
 func (d *dialog) isOwn(a netip.Addr) bool {
 	return slices.ContainsFunc(d.networks, func(n network) bool { return n.prefix.Addr() == a })
 }

@@ -116,6 +116,7 @@ func (h httpRequest) noAnswer(c *conn, err error) error {
 	return c.notProtocol("HTTP")
 }
 
+// accepts reports whether a status passes the check.
 func (h httpRequest) accepts(status int) bool {
 	for _, r := range h.statuses {
 		if r.from <= status && status <= r.to {

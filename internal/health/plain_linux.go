@@ -38,6 +38,7 @@ type exchange struct {
 	end       error // why no more comes
 }
 
+// any reports whether a check is under way.
 func (p *plainChecks[K]) any() bool { return len(p.all) > 0 }
 
 func (p *plainChecks[K]) close() {
@@ -47,7 +48,7 @@ func (p *plainChecks[K]) close() {
 	p.all = nil
 }
 
-// startPlain begins a check, if it is of this kind.
+// startPlain begins a check if it is of this kind, and reports whether it has dealt with it.
 func (m *Monitor[K]) startPlain(w *watch[K]) bool {
 	x, err := w.now.Check.begin(w.now.Server)
 	switch {

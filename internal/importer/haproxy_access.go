@@ -156,7 +156,7 @@ func (p *proxy) lostRule(s *statement, action string, rest []word) {
 	p.h.notes.add(missing, s.at, subject, text)
 }
 
-// condition reads the condition of a rule, if it is about addresses alone.
+// condition reads the condition of a rule, and reports whether it is about addresses alone.
 func (p *proxy) condition(r *addressRule, words []word) bool {
 	if len(words) == 0 {
 		r.all = true
@@ -202,7 +202,7 @@ func (p *proxy) condition(r *addressRule, words []word) bool {
 	return positive+negative > 0 && (negative == 0 && joined == positive-1 || positive == 0 && joined == 0)
 }
 
-// addList adds the addresses of a named acl.
+// addList adds the addresses of a named acl. It reports whether that has nothing else.
 func (p *proxy) addList(r *addressRule, name string) bool {
 	if name == "LOCALHOST" {
 		r.sources = append(r.sources, netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128"))
@@ -216,7 +216,7 @@ func (p *proxy) addList(r *addressRule, name string) bool {
 	return len(p.lists[name]) > 0
 }
 
-// addSources reads `src ADDRESS...`.
+// addSources reads `src ADDRESS...`. It reports whether the words have that form.
 func (r *addressRule) addSources(words []word) bool {
 	if len(words) < 2 || words[0].text != "src" {
 		return false

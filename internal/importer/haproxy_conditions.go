@@ -25,7 +25,7 @@ func (c *conditions) met() bool {
 	return true
 }
 
-// directive carries a line out that begins with a dot.
+// directive carries out a line that begins with a dot, and reports whether s is one.
 func (c *conditions) directive(h *haproxy, s *statement) bool {
 	name := s.arg(0)
 	if !strings.HasPrefix(name, ".") {
@@ -65,8 +65,8 @@ func (c *conditions) end(h *haproxy) {
 	c.open = nil
 }
 
-// holds evaluates a condition. What depends on the build of haproxy can not be known here, and
-// counts as true.
+// holds reports whether a condition is true. What depends on the build of haproxy can not be known
+// here, and counts as true.
 func (h *haproxy) holds(s *statement) bool {
 	text := strings.ReplaceAll(s.text(1), " ", "")
 	inner, not := strings.CutPrefix(text, "!")

@@ -26,10 +26,12 @@ func (a pattern) intersect(b pattern) (both pattern, ok bool) {
 	return b, a.covers(b)
 }
 
+// covers reports whether a matches every request that b matches.
 func (a pattern) covers(b pattern) bool {
 	return nameCovers(a.name, b.name) && strings.HasPrefix(b.path+"/", a.path+"/")
 }
 
+// nameCovers reports whether a matches every name that b matches.
 func nameCovers(a, b string) bool { return a == b || a[0] == '*' && strings.HasSuffix(b, a[1:]) }
 
 // backendRule is one pattern of a use_backend line.
@@ -58,7 +60,8 @@ func withoutOrder(rules []backendRule) (all []backendRule) {
 	return all
 }
 
-// routeRule takes a use_backend line over if its condition is about names and paths alone.
+// routeRule translates a use_backend line whose condition is about names and paths alone, and
+// reports whether s is one.
 func (p *proxy) routeRule(s *statement) bool {
 	to := p.h.backend(s.arg(1))
 	if to == nil || s.arg(2) != "if" {

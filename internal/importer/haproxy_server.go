@@ -110,7 +110,7 @@ func templateStart(text string) int {
 	return n
 }
 
-// serverAddress reads where a server is.
+// serverAddress reads where a server is. It reports whether pen can use the address.
 func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	host, port, ok := splitAddress(s.arg(i))
 	switch {

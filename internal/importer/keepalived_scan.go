@@ -226,6 +226,7 @@ func (s *source) isHaproxy() bool {
 	return s.beginsLine("global", "defaults", "listen", "frontend", "backend")
 }
 
+// beginsLine reports whether a line begins with one of the words.
 func (s *source) beginsLine(words ...string) bool {
 	for _, line := range s.lines {
 		first, _, _ := strings.Cut(strings.TrimSpace(line)+" ", " ")

@@ -73,6 +73,7 @@ type server struct {
 	drained    bool // gets only those that it knows
 }
 
+// clustered reports whether the new file is that of a cluster.
 func (s *setup) clustered() bool { return len(s.vips) > 0 }
 
 // say adds a line to the service.
@@ -80,6 +81,7 @@ func (s *service) say(at config.Pos, words ...string) {
 	s.lines = append(s.lines, line{at, words})
 }
 
+// hasKeyword reports whether a line of the service begins with word.
 func (s *service) hasKeyword(word string) bool {
 	return slices.ContainsFunc(s.lines, func(l line) bool { return l.words[0] == word })
 }
@@ -147,6 +149,7 @@ func (s *server) words(number int) []string {
 	return words
 }
 
+// isPath reports whether the server is a Unix socket.
 func (s *server) isPath() bool { return strings.HasPrefix(s.address, "/") }
 
 // spec is the server as one word, for `emergency`.

@@ -58,4 +58,5 @@ func number(s string) string {
 	return s
 }
 
+// isDigit reports whether c is a decimal digit.
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }

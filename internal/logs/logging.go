@@ -186,4 +186,5 @@ func appendText(line []byte, s string) []byte {
 	return append(line, q[1:len(q)-1]...)
 }
 
+// unsafeRune reports whether r must not stand in a line of the log as it is.
 func unsafeRune(r rune) bool { return r == unicode.ReplacementChar || !unicode.IsPrint(r) }

@@ -34,7 +34,8 @@ func newSyslog(dial func() (net.Conn, error)) *Syslog {
 // ConnectSyslog reaches the system's log daemon where it usually is.
 func ConnectSyslog() *Syslog { return newSyslog(dialSyslog) }
 
-// send tries twice: the log daemon may have been started anew.
+// send tries twice: the log daemon may have been started anew. It reports whether the message was
+// written.
 func (s *Syslog) send(m message, end time.Time) bool {
 	for range 2 {
 		if !s.connect(m.at) {
@@ -77,6 +78,7 @@ func severity(l slog.Level) int {
 	return 7
 }
 
+// connect dials where that is needed, and reports whether there is a connection.
 func (s *Syslog) connect(now time.Time) bool {
 	if s.conn != nil {
 		return true

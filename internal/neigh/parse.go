@@ -48,8 +48,8 @@ func (m Message) Claims() bool { return m.Sender.IsValid() && !m.Sender.IsUnspec
 // 5227, or a solicitation of duplicate address detection. Such a frame claims nothing.
 func (m Message) Probes() bool { return !m.Reply && m.Sender.IsUnspecified() }
 
-// parseARP reads the fixed form of Ethernet and IPv4 only: other lengths are none of our
-// business.
+// parseARP reads the fixed form of Ethernet and IPv4 only: other lengths are none of our business.
+// It reports whether b is a request or a reply.
 func (m *Message) parseARP(b []byte) bool {
 	const ipv4ByEthernet = 0x0001_0800_06_04
 	if len(b) < 28 || binary.BigEndian.Uint64(b)>>16 != ipv4ByEthernet {
@@ -61,6 +61,7 @@ func (m *Message) parseARP(b []byte) bool {
 	return m.Reply || op == arp.OperationRequest
 }
 
+// parseNDP reads a neighbour solicitation or advertisement, and reports whether b is one.
 func (m *Message) parseNDP(b []byte) bool {
 	// Extension headers do not occur in neighbour discovery (RFC 6980), and a hop
 	// limit below 255 would come from elsewhere than this segment.

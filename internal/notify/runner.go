@@ -28,8 +28,8 @@ func newRunner(file string, log *slog.Logger) runner {
 	return runner{file: file, log: log, limit: notifyTime, last: notifyLast}
 }
 
-// run runs the program once, until it or ctx ends. The log tells about what it was, and also more where
-// it tells how that went.
+// run runs the program once, until it or ctx ends. The log tells about what it was, and also more
+// where it tells how that went. It reports whether the program has succeeded.
 func (r *runner) run(ctx context.Context, args, env []string, about []any, more ...any) (ok bool) {
 	out := &lines{log: r.log.With(about...)}
 	began := time.Now()

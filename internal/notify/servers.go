@@ -162,6 +162,7 @@ func (n *Servers) giveUp() {
 	n.log.Warn("changes of servers not told: the process ends", "program", n.file, "changes", left)
 }
 
+// runFor runs the program for one change, and reports whether it has succeeded.
 func (n *Servers) runFor(ctx context.Context, c ServerChange) bool {
 	word := "up"
 	if c.Down {

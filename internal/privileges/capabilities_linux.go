@@ -92,6 +92,7 @@ func rawCapabilities(v *state.View) capabilities {
 	return nil
 }
 
+// needsRoot reports whether l has a port below from, the first unprivileged one.
 func needsRoot(l state.Listen, from int) bool {
 	return l.Addr.IsValid() && l.Addr.Port() != 0 && int(l.Addr.Port()) < from
 }
@@ -212,6 +213,7 @@ func setCapabilities(now, want *cap.Set) error {
 	return nil
 }
 
+// sameCapabilities reports whether two sets are equal.
 func sameCapabilities(a, b *cap.Set) bool {
 	diff, err := a.Cf(b)
 	return err == nil && diff == 0

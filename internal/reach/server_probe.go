@@ -153,6 +153,7 @@ func (p *Probe) probeService(ctx context.Context, s *probedService, patience tim
 	}
 }
 
+// canProbe reports whether the servers of s can be tried without a client.
 func canProbe(s *state.Service) bool {
 	_, ok := config.CanProbeServers(s)
 	return ok

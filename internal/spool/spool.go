@@ -75,8 +75,8 @@ func New(to Target, counts *Counts, tell func(error)) *Spool {
 	}
 }
 
-// Put takes a line, which includes its end, or drops it and counts that. It never
-// waits. False: the spool is closed, and has a successor or none.
+// Put queues a line, which includes its end, or drops it and counts that. It never waits. It
+// reports whether the spool is open: a closed one has a successor or none.
 func (s *Spool) Put(line []byte) bool {
 	s.mu.Lock()
 	if s.closed {

@@ -54,7 +54,7 @@ func openFile(name string, create int) (Target, error) {
 	if info, err := os.Stat(name); err == nil {
 		switch mode := info.Mode(); {
 		case mode&os.ModeNamedPipe != 0:
-			// Who also reads a pipe does not wait for a reader when he opens it, and
+			// To open a pipe for reading too does not wait for a reader, and
 			// gets no error when the reader leaves.
 			flags = os.O_RDWR
 			t.maxWrite = MaxLine

@@ -112,8 +112,8 @@ func (l *live) forget() {
 	}
 }
 
-// broadcast takes a look for a feed and hands it to all. It waits for nobody: who is slow gets the newest when he is
-// ready.
+// broadcast collects the facts of a feed and hands them to all browsers. It waits for none: a slow
+// one gets the newest when it is ready.
 func (l *live) broadcast(ctx context.Context, i int) (size int) {
 	text, err := json.Marshal(l.feeds[i].look(ctx))
 	if err != nil { // a mistake of ours; the page says that nothing comes

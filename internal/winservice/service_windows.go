@@ -97,7 +97,7 @@ func (h *handler) run(ctx context.Context, serving chan<- struct{}, ended chan<-
 	ended <- h.serve(ctx, func() { close(serving) })
 }
 
-// handleRequest answers a request and tells whether it is to stop. There is no pause: a
+// handleRequest answers a request and reports whether it is to stop. There is no pause: a
 // balancer that accepts nobody is one that its clients find broken.
 func (h *handler) handleRequest(r svc.ChangeRequest) (stop bool) {
 	switch r.Cmd {
