@@ -134,6 +134,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 			s.routes, routes = common.routes, true
 		case len(servers) > 0:
 			h.addServers(s, l.port, servers, back)
+			s.limitQueue() // a bind may have a maxconn of its own
 		default:
 			h.notes.add(missing, l.from.at, "bind "+l.listen, noServer)
 			continue

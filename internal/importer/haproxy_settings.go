@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"pen/state"
 )
 
 // settings are those of a frontend and its backend that say how connections are treated.
@@ -55,23 +57,14 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 	}
 }
 
-// longestQueue stands for the queue of haproxy, which is bounded by maxconn alone. Who waits takes
-// a place of conn_max, which may be as small as 500.
-const longestQueue = 250
-
-// queue lets clients wait while all servers are full.
+// queue lets clients wait while all servers are full. That of haproxy is bounded by maxconn alone.
 func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
 	i := slices.IndexFunc(servers, func(b backendServer) bool { return b.max > 0 })
 	if i < 0 {
 		return
 	}
-	places := longestQueue
-	if from := p.get("maxconn"); from != nil {
-		if n, _ := strconv.Atoi(from.arg(1)); n > 0 {
-			places = min((n+1)/2, places)
-		}
-	}
-	s.say(servers[i].at, "queue", strconv.Itoa(places))
+	s.say(servers[i].at, "queue", strconv.Itoa(state.MaxQueue))
+	s.limitQueue()
 	h.notes.add(needless, servers[i].at, "maxconn of servers", "`queue` says how many clients may wait while all are full")
 	if p.http() && back.http() {
 		h.notes.add(missing, servers[i].at, "maxconn of servers", "`max` counts connections, also idle ones, where haproxy counts requests: raise it")
@@ -80,6 +73,20 @@ func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
 		if seconds, from := h.duration(back, name); seconds > 0 {
 			s.say(from.at, "queue_timeout", strconv.Itoa(seconds))
 			return
+		}
+	}
+}
+
+// limitQueue gives the queue half of conn_max, where the service has both: a client that waits takes
+// one of its places.
+func (s *service) limitQueue() {
+	i := slices.IndexFunc(s.lines, func(l line) bool { return l.words[0] == "queue" })
+	for _, l := range s.lines {
+		if i < 0 || l.words[0] != "conn_max" {
+			continue
+		}
+		if n, _ := strconv.Atoi(l.words[1]); n > 0 {
+			s.lines[i].words = []string{"queue", strconv.Itoa(min(n-n/2, state.MaxQueue))}
 		}
 	}
 }
