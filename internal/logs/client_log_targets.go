@@ -134,6 +134,7 @@ func openLogFile(name string) (spool.Target, error) {
 	}
 }
 
+// errNoSyslog is for systems without one, and jails without a way to it.
 var errNoSyslog = errors.New("the system's log can not be reached: in a jail set access_log syslog at the start, or name a file")
 
 // syslogTarget sends each line as a message of its own.

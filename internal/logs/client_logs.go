@@ -276,7 +276,6 @@ func (c *clientLog) put(line []byte) {
 	}
 }
 
-// errNoSyslog is for systems without one, and jails without a way to it.
 // EachCount tells how many lines were written and lost, for the logs that are in use, or were.
 func (c *Clients) EachCount(tell func(log string, written, lost uint64)) {
 	for _, g := range []*clientLog{&c.request, &c.access} {
