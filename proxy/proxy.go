@@ -144,6 +144,7 @@ type frontend struct {
 	faults         [http1.Faults]atomic.Uint64 // clients whose requests had them
 	lastFaulty     [http1.Faults]lastRefused
 	protocolHints  [protocolCount]protocolHints
+	finalDotLog    logLimiter
 
 	openListeners  atomic.Pointer[listenerList] // whom to tell of a place that is free; nil: nobody
 	lastAccepted   atomic.Pointer[listener]     // where a client was taken in last, if there are several

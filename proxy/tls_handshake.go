@@ -128,12 +128,18 @@ func (c *netConn) tlsHandshake(t *certs.Store, bare net.Conn) (*tls.Conn, error)
 	el := f.handshakes.add(c.reset, f.maxSlowClients())
 	under := newTLSTransport(bare, c.engine.handshakeCPU)
 	under.protocols = f.config.Load().protocols
+	under.hello = helloCopies.Get().(*helloCopy)
 	_ = bare.SetDeadline(time.Now().Add(handshakeTimeout))
 	conn := tls.Server(under, t.Config)
 	under.cpu.acquire()
 	err := conn.Handshake()
 	under.cpu.release()
-	under.cpu = nil
+	if err != nil && under.hello.hasFinalDot() {
+		err = errFinalDot
+		f.logFinalDot(c.client)
+	}
+	under.hello.release()
+	under.cpu, under.hello = nil, nil
 	if f.handshakes.remove(el) {
 		return nil, errCrowded
 	}

@@ -18,6 +18,7 @@ import (
 type tlsTransport struct {
 	net.Conn
 	cpu       cpuLimiter      // nil: the handshake is over
+	hello     *helloCopy      // nil: the same
 	raw       syscall.RawConn // nil: reads wait
 	protocols []string
 
@@ -54,6 +55,7 @@ func (tt *tlsTransport) Read(b []byte) (n int, err error) {
 		tt.cpu.release()
 		defer tt.cpu.acquire()
 		n, err = tt.Conn.Read(b)
+		tt.hello.add(b[:n])
 	case tt.raw == nil:
 		n, err = tt.Conn.Read(b)
 	default:
