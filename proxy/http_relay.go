@@ -16,10 +16,8 @@ import (
 
 // Bounds of heads, and of what comes after a fault.
 const (
-	headTimeout         = 10 * time.Second // for one, all in all
-	responseTimeout     = 10 * time.Second // for the answers that are due when a fault is found
-	lastResponseTimeout = 2 * time.Second  // for the client to take the last answer
-	lastResponseDiscard = 1 << 20          // of its that are thrown away meanwhile
+	headTimeout     = 10 * time.Second // for one, all in all
+	responseTimeout = 10 * time.Second // for the answers that are due when a fault is found
 )
 
 // httpConn is a client's connection as requests and answers.
@@ -68,6 +66,9 @@ func (h *httpConn) serve(ctx context.Context) {
 	h.engine.work.Go(func() { // without the deep stack of a handshake
 		for rerouted := h.relay(); rerouted && h.findServer(ctx); {
 			rerouted = h.relay()
+		}
+		if h.answeredEarly() {
+			h.lingerAfterAnswer()
 		}
 		h.release()
 	})
@@ -267,9 +268,7 @@ func (c *netConn) sendLastResponse(response *http1.Response, to http1.Request) {
 		if half, ok := client.(interface{ CloseWrite() error }); ok {
 			_ = half.CloseWrite()
 		}
-		// A close with bytes of its that nobody has read would take the answer away again.
-		_ = client.SetDeadline(time.Now().Add(lastResponseTimeout))
-		_, _ = io.CopyN(io.Discard, c.raw, lastResponseDiscard)
+		c.discardRequests()
 	}
 	c.close()
 }

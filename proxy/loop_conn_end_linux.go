@@ -108,6 +108,10 @@ func (l *loop) closeWhenFlushed(c *conn) {
 		}
 		waits = waits || from.pending != nil || from.flags&(readable|readEnded) == readable || unackedBytes(to.fd) != 0
 	}
+	if !waits && l.answeredEarly(c) {
+		l.lingerAfterAnswer(c)
+		return
+	}
 	if !waits || !l.hasProgress(c) && l.tick >= c.deadline() {
 		l.abort(c)
 		return

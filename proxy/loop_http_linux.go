@@ -25,10 +25,11 @@ type httpState struct {
 	headBegan time.Duration // since the engine's origin; after a fault when that was found. 0: no head is waited for
 	slow      *list.Element // in the service's readingHead, if the head takes long
 
-	unsent    [2]string // of the last answer: head and body
-	firstHead [2]uint32 // where the first head begins and ends in what goes to the server first
-	discarded uint32    // see discardRequests
-	fault     http1.Fault
+	unsent     [2]string // of the last answer: head and body
+	firstHead  [2]uint32 // where the first head begins and ends in what goes to the server first
+	discarded  uint32    // of the current discardStep
+	discardEnd tick      // of the lingering close; 0: it has not begun
+	fault      http1.Fault
 
 	begun      bool // the client has sent a head
 	incomplete bool // a request is on its way, and its end is not

@@ -113,19 +113,46 @@ func (l *loop) continueLastAnswer(c *conn) {
 	l.discardRequests(c)
 }
 
-// discardRequests throws away what a client still sends that has had its last answer: a close
-// with bytes of its that nobody has read would take the answer away again.
+// answeredEarly reports whether the server has answered in full and broken off while the client
+// still sends its request.
+func (l *loop) answeredEarly(c *conn) bool {
+	if c.half[clientSide].flags&(speaksHTTP|readEnded|writeFailed) != speaksHTTP {
+		return false
+	}
+	h := l.http.at(c.index)
+	return h.incomplete && h.ended && !h.unsure && len(h.pending) == 0
+}
+
+// lingerAfterAnswer closes a connection that was answeredEarly, and whose answer is delivered.
+func (l *loop) lingerAfterAnswer(c *conn) {
+	l.closeHalf(&c.half[serverSide])
+	l.sendCloseNotify(c)
+	shutdown(c.half[clientSide].fd)
+	c.phase, c.lastActive = phaseLastAnswer, l.tick
+	l.wheel.add(&l.conns, c, l.deadline(c))
+	l.discardRequests(c)
+}
+
+// discardRequests reads from a client that has had its last answer, until it closes or its time is
+// over: see discardTimeout.
 func (l *loop) discardRequests(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
-	for h.discarded < lastResponseDiscard {
+	if h.discardEnd == 0 {
+		h.discardEnd = l.tick + ticks(l.engine.goroutines.discardTime)
+	}
+	for left := turnBudget; left > 0; {
 		n, err := recv(d.fd, l.buf)
 		if n < 0 && err == unix.EAGAIN {
 			return
 		}
-		if n <= 0 {
-			break
+		if n <= 0 || l.tick >= h.discardEnd {
+			l.close(c)
+			return
 		}
-		h.discarded += uint32(n)
+		if h.discarded += uint32(n); h.discarded >= discardStep {
+			h.discarded, c.lastActive = 0, l.tick
+		}
+		left -= n
 	}
-	l.close(c)
+	l.queueTurn(c)
 }

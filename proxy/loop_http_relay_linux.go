@@ -5,7 +5,8 @@ import "pen/proxy/internal/http1"
 // relayHTTP is relay for a connection whose requests are read.
 func (l *loop) relayHTTP(c *conn) {
 	if c.phase == phaseLastAnswer {
-		return // it had more to do before that
+		l.continueLastAnswer(c)
+		return
 	}
 	h := l.http.at(c.index)
 	d, u := &c.half[clientSide], &c.half[serverSide]

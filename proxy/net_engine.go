@@ -28,7 +28,8 @@ type netEngine struct {
 	*engineShare
 	handshakeCPU cpuLimiter // of handshakes
 
-	headTime time.Duration // as the constant, less in tests
+	headTime    time.Duration // as the constant, less in tests
+	discardTime time.Duration // discardTimeout, less in tests
 
 	// onHalfClosed is told of a connection whose client has ended his stream, and on which nothing
 	// moves; it may be told again. onFree, began and ended are called when there may be a place
@@ -61,7 +62,7 @@ func newNetEngine(share *engineShare) *netEngine {
 		engineShare: share, standby: share.opts.Standby,
 		listeners: map[*netListener]bool{}, conns: map[*netConn]bool{},
 		ready:        make(chan struct{}),
-		handshakeCPU: make(cpuLimiter, runtime.NumCPU()), headTime: headTimeout,
+		handshakeCPU: make(cpuLimiter, runtime.NumCPU()), headTime: headTimeout, discardTime: discardTimeout,
 	}
 }
 
