@@ -196,6 +196,16 @@ func (h *http2Client) pooledConn(f *frontend, number int, lender wait.Signal) *n
 	return c
 }
 
+// IsStale reports whether the server has closed a connection that Dial has returned.
+func (d *http2Dialer) IsStale(conn net.Conn) bool {
+	s := conn.(*http2ServerConn)
+	stale := hasPeerEnded(withoutTLS(s.Conn))
+	if stale {
+		s.c.setCause(ServerClosed)
+	}
+	return stale
+}
+
 // http2ServerConn is a server's side as package http2 gets it. It counts what passes.
 type http2ServerConn struct {
 	net.Conn

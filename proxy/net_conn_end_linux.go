@@ -28,3 +28,16 @@ func undelivered(conn net.Conn, _ time.Time) (yes bool) {
 	}
 	return yes
 }
+
+// hasPeerEnded reports whether the peer of a connection has ended its stream, or the connection is closed.
+func hasPeerEnded(conn net.Conn) (yes bool) {
+	raw := rawOf(conn)
+	if raw == nil {
+		return false
+	}
+	err := raw.Control(func(fd uintptr) {
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+		yes = n > 0
+	})
+	return yes || err != nil
+}

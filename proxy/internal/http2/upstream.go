@@ -30,6 +30,8 @@ type Dialer interface {
 	Dial(ctx context.Context, arrived time.Time, grpc bool) (net.Conn, *http1.Response)
 	// Sending is told of each head that is about to go out on such a connection.
 	Sending(conn net.Conn, head []byte)
+	// IsStale reports whether the server has closed such a connection.
+	IsStale(conn net.Conn) bool
 }
 
 // Upstream has the connections of one client to the servers of one service. They are never used for
@@ -114,6 +116,9 @@ func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) 
 		proxy.Transport, proxy.FlushInterval = u.grpc, 0
 	} else {
 		trace.GetConn = u.limitSends(giveUp)
+		if !isRepeatable(r) {
+			proxy.Transport, trace.GotConn = staleRetrier{u, head}, nil
+		}
 	}
 	proxy.ServeHTTP(interimWriter{w}, r.WithContext(httptrace.WithClientTrace(ctx, trace)))
 }

@@ -1,0 +1,69 @@
+package http2
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
+)
+
+// staleRetrier is the transport of one request that package http would not repeat. It passes over a kept
+// connection that its server has closed unnoticed. That is found before a byte is written, so the
+// request is still sent once at most.
+type staleRetrier struct {
+	upstream *Upstream
+	head     []byte
+}
+
+// isRepeatable reports whether package http itself sends a request again whose connection was stale.
+func isRepeatable(r *http.Request) bool {
+	return r.ContentLength == 0 && (r.Method == http.MethodGet || r.Method == http.MethodHead)
+}
+
+// RoundTrip tries until a connection is not stale; limitSends bounds that.
+func (s staleRetrier) RoundTrip(r *http.Request) (*http.Response, error) {
+	for {
+		body := &attemptBody{src: r.Body}
+		attempt := r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+			GotConn: func(info httptrace.GotConnInfo) { body.stale.Store(s.closeIfStale(info)) },
+		}))
+		if r.Body != nil {
+			attempt.Body = body
+		}
+		response, err := s.upstream.web.RoundTrip(attempt)
+		if err == nil || !body.stale.Load() {
+			return response, err
+		}
+	}
+}
+
+// closeIfStale reports whether it has closed the connection. If not, the head goes out on it.
+func (s staleRetrier) closeIfStale(info httptrace.GotConnInfo) bool {
+	if info.Reused && s.upstream.dialer.IsStale(info.Conn) {
+		info.Conn.Close()
+		return true
+	}
+	s.upstream.dialer.Sending(info.Conn, s.head)
+	return false
+}
+
+// attemptBody keeps an attempt on a stale connection from reading or closing the body.
+type attemptBody struct {
+	src   io.ReadCloser
+	stale atomic.Bool
+}
+
+func (b *attemptBody) Read(p []byte) (int, error) {
+	if b.stale.Load() {
+		return 0, net.ErrClosed
+	}
+	return b.src.Read(p)
+}
+
+func (b *attemptBody) Close() error {
+	if b.stale.Load() {
+		return nil
+	}
+	return b.src.Close()
+}
