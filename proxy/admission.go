@@ -47,7 +47,7 @@ func (b *fileBudget) releaseAdmission(f *frontend) {
 	b.releaseFiles(FilesPerConn)
 }
 
-// tryAcquire takes one of the places of f, if there is one.
+// tryAcquire acquires a place of f, and reports whether there was one.
 func (f *frontend) tryAcquire() bool {
 	if f.conns.Add(1) <= int64(f.settings.Load().ConnMax) {
 		return true

@@ -74,7 +74,7 @@ func (f *frontend) limitsOfClients() clientlimit.Limits {
 	return clientlimit.Limits{Conns: l.ConnMax, Burst: l.Rate.N, Span: time.Duration(l.Rate.Seconds) * time.Second}
 }
 
-// previewLimits tells whether a client would be turned away now because it has reached a limit.
+// previewLimits reports whether a client would be turned away now because it has reached a limit.
 func (f *frontend) previewLimits(client netip.Addr) Cause {
 	counts := f.countedClients(client)
 	if counts == nil {

@@ -12,7 +12,7 @@ import (
 // and after all bytes of it. Whatever else ends a connection, a peer that breaks off
 // or pen itself, is no end of a stream: then who has not seen one gets a reset, so that
 // it does not take a part for the whole. Before that it gets what is in hand for it,
-// as long as it takes some of it within lingering.
+// as long as it takes some of it within lingerTimeout.
 
 // The two sides of a connection.
 const (

@@ -15,7 +15,8 @@ type fileBudget struct {
 	inUse    atomic.Int64
 }
 
-// reserveFiles sets n descriptors aside, unless that would leave too few for others.
+// reserveFiles sets n descriptors aside, unless that would leave too few for others. It reports
+// whether it did.
 func (b *fileBudget) reserveFiles(n int64) bool {
 	for {
 		used := b.inUse.Load()

@@ -184,7 +184,7 @@ func (fr *failureReporter) requeue(v *server) {
 	fr.queued = append(fr.queued, v)
 }
 
-// report proposes what the state does not know about v. False: it could not.
+// report proposes what the state does not know about v. It reports whether it could.
 func (fr *failureReporter) report(ctx context.Context, v *server) bool {
 	v.sync.queued.Store(false) // from here on, a change queues it again
 	c, ok := fr.command(v)

@@ -106,7 +106,7 @@ func (p *Proxy) TryServer(ctx context.Context, service string, server int) error
 	return err
 }
 
-// LastCheck tells whether the last check of a server by this node was passed, if there was one.
+// LastCheck reports whether the last check of a server by this node was passed, if there was one.
 func (p *Proxy) LastCheck(service string, server int) (passed, known bool) {
 	f := p.frontend(service)
 	if f == nil {

@@ -147,7 +147,7 @@ func (*http2Dialer) Sending(conn net.Conn, head []byte) {
 	}
 }
 
-// addWork counts a connection to a server, unless the client has gone.
+// addWork counts a connection to a server, unless the client has gone. It reports whether it did.
 func (h *http2Client) addWork() bool {
 	h.poolsMu.Lock()
 	defer h.poolsMu.Unlock()

@@ -74,7 +74,8 @@ func (h *httpConn) serve(ctx context.Context) {
 	})
 }
 
-// findServer connects for the request whose head is held. False: it was answered here, or can not be.
+// findServer connects for the request whose head is held. It reports whether it did; if not, the
+// request was answered here, or can not be.
 func (h *httpConn) findServer(ctx context.Context) bool {
 	d := h.entry.dispatch(h.from, h.requests.out)
 	if d.service == nil {
@@ -144,8 +145,8 @@ func (h *httpConn) limitHeadTime() (over func() http1.Fault) {
 	}
 }
 
-// readFirstHead reads the first head. Without one that is good, no server hears of the
-// client.
+// readFirstHead reads the first head. Without one that is good, no server hears of the client. It
+// reports whether there is one.
 func (h *httpConn) readFirstHead() bool {
 	if _, err := h.requests.advance(); err != nil {
 		h.frontend.logHint(expectsHTTP, h.client, httpHint(err, h.requests.in))
@@ -156,8 +157,9 @@ func (h *httpConn) readFirstHead() bool {
 	return true
 }
 
-// relay moves requests and answers until both streams have ended, or bytes after the
-// connection has turned to something else. True: the server was left for a request that is not for it.
+// relay moves requests and answers until both streams have ended, or bytes after the connection has
+// turned to something else. It reports whether the server was left for a request that is not for
+// it.
 func (h *httpConn) relay() (rerouted bool) {
 	var other sync.WaitGroup
 	h.requests.dst = h.conns[serverSide]
@@ -184,8 +186,8 @@ func (h *httpConn) relay() (rerouted bool) {
 	return rerouted && h.responses.exactly(0) && !h.locked(&h.flushing)
 }
 
-// leaveServer closes the server's side when all is answered. False: the answers end with the connection, and
-// a client sends again what got none.
+// leaveServer closes the server's side when all is answered. It reports whether it did; if not, the
+// answers end with the connection, and a client sends again what got none.
 func (h *httpConn) leaveServer() bool {
 	if !h.responses.exactly(0) && !h.awaitAnswers() {
 		h.streamEnded(clientSide)
@@ -226,7 +228,7 @@ func (h *httpConn) endRequests(err error) {
 	switch {
 	case unsent:
 		h.markBroken(serverSide)
-		// What the server still has to say, listen delivers. It ends, because nobody is there.
+		// What the server still has to say, relayResponses delivers. It ends, because nobody is there.
 	case faulty:
 		h.rejectRequest(f)
 	case h.locked(&h.readClosed[clientSide]): // we do not want more
@@ -273,9 +275,9 @@ func (c *netConn) sendLastResponse(response *http1.Response, to http1.Request) {
 	c.close()
 }
 
-// waitResponses waits until all answers are there. False: that does not come about, or is
-// not certain. A request of which the server has only a part gets none from it: it is
-// reset, so that it does not take it for whole.
+// waitResponses waits until all answers are there. It reports whether that is certain. A request of
+// which the server has only a part gets none from it: it is reset, so that it does not take it for
+// whole.
 func (h *httpConn) waitResponses() bool {
 	late := time.AfterFunc(responseTimeout, h.responses.GiveUp)
 	defer late.Stop()
@@ -288,7 +290,7 @@ func (h *httpConn) waitResponses() bool {
 	h.mu.Lock()
 	resetConn(h.conns[serverSide])
 	h.mu.Unlock()
-	h.responses.wait(0) // until listen has ended
+	h.responses.wait(0) // until relayResponses has ended
 	return h.responses.exactly(1)
 }
 
@@ -303,7 +305,7 @@ func (h *httpConn) relayResponses() {
 		data, err := c.read()
 		if len(data) > 0 && !h.writeResponse(data) {
 			h.markBroken(clientSide)
-			return // what the client still has to say, ask delivers
+			return // what the client still has to say, requests.run delivers
 		}
 		// Only now: whoever waits for an answer may write to the client when it is there.
 		if follow.Parse(data) {
@@ -319,7 +321,7 @@ func (h *httpConn) relayResponses() {
 	}
 }
 
-// writeResponse passes bytes of answers on.
+// writeResponse passes bytes of answers on. It reports whether the client took them.
 func (h *httpConn) writeResponse(data []byte) bool {
 	h.read[serverSide].Add(uint64(len(data)))
 	h.onServerData(h.touch())

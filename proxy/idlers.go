@@ -125,7 +125,7 @@ func (e *netEngine) addIdlers(ctx context.Context, f *frontend, n int) {
 	}
 }
 
-// addIdler begins one. False: not now.
+// addIdler begins one. It reports whether it could.
 func (e *netEngine) addIdler(ctx context.Context, f *frontend) bool {
 	if e.admit(f) != shortOfNothing {
 		return false

@@ -14,7 +14,7 @@ const (
 // logLimiter keeps a warning from coming too often. The zero value has never warned.
 type logLimiter struct{ last atomic.Pointer[time.Time] }
 
-// allow tells one caller in each span of time that it is its turn.
+// allow reports whether the caller may log: one does in each span of time.
 func (l *logLimiter) allow(now time.Time, span time.Duration) bool {
 	last := l.last.Load()
 	if last != nil && now.Sub(*last) < span {

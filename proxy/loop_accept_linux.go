@@ -92,7 +92,7 @@ func (l *loop) acceptRemaining(ln *listener, f *frontend) bool {
 	return ln.hasBacklog()
 }
 
-// reserveOrSuspend takes a place for the next client. False: there is none, and the
+// reserveOrSuspend takes a place for the next client. It reports whether there was one; if not, the
 // listener is suspended.
 func (l *loop) reserveOrSuspend(ln *listener, f *frontend) bool {
 	if l.engine.admit(f) == shortOfNothing {

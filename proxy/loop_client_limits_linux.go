@@ -19,8 +19,8 @@ func (l *loop) refuseConn(f *frontend, fd int32, client netip.Addr, port uint16,
 	l.engine.releaseAdmission(f)
 }
 
-// admitNamedClient counts a connection for the client that its header has named. False: it has
-// reached its limit, and the connection is over.
+// admitNamedClient counts a connection for the client that its header has named. It reports whether
+// the client is within its limit; if not, the connection is over.
 func (l *loop) admitNamedClient(c *conn) bool {
 	counts, why := c.frontend.admitClient(c.client, l.now)
 	if why != causeUnset {

@@ -40,8 +40,8 @@ func (l *loop) connectNext(c *conn) {
 	}
 }
 
-// dial begins to connect to c.server. False means that this came to nothing,
-// has been noted, and that the next server is to be tried.
+// dial begins to connect to c.server, and reports whether c is dealt with. If not, the failure has
+// been noted, and the next server is to be tried.
 func (l *loop) dial(c *conn) bool {
 	f := c.frontend
 	settings := f.settings.Load()

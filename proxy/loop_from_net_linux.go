@@ -11,7 +11,8 @@ import (
 // A client of HTTP/1 comes back to a loop when its handshake is over, before it has a server. Place, number and
 // descriptors stay taken. Until the loop has it, it is the goroutines': so a standby finds it with one or the other.
 
-// handToLoop gives c away, unless goroutines have to serve it. The caller leaves it alone then.
+// handToLoop gives c away, unless goroutines have to serve it, and reports whether it did. The
+// caller leaves it alone then.
 func (e *engine) handToLoop(c *netConn, heads *state.HTTP) bool {
 	loops := e.runningLoops()
 	if ahead, ok := withoutTLS(c.clientTLS).(*prefixedConn); ok && len(ahead.prefix) > 0 {

@@ -128,7 +128,7 @@ func (l *loop) free() {
 	l.pool.pipes = nil
 }
 
-// post has f run by the loop soon. False: the loop has ended, and f never runs.
+// post has f run by the loop soon. It reports whether f will run: not if the loop has ended.
 func (l *loop) post(f func(*loop)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,6 +1,6 @@
 package proxy
 
-// enqueue lets a client wait until a server has a place. False: there is no place for it in the queue.
+// enqueue lets a client wait until a server has a place. It reports whether the queue had room.
 func (l *loop) enqueue(c *conn) bool {
 	f, h := c.frontend, &c.half[clientSide]
 	c.server = nil

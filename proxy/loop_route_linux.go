@@ -22,7 +22,8 @@ func (l *loop) moveTo(c *conn, to *frontend) Cause {
 	return causeUnset
 }
 
-// routeRequest moves c, which has no server, to the service that a request is for. False: it is answered here.
+// routeRequest moves c, which has no server, to the service that a request is for. It reports
+// whether it did; if not, the request is answered here.
 func (l *loop) routeRequest(c *conn, h *httpState, head []byte) bool {
 	d := h.entry.dispatch(l.requester(c), head)
 	if d.service != nil {

@@ -12,7 +12,7 @@ func probeServerFD(fd int) {
 	setFDKeepalive(fd, probeKeepalive)
 }
 
-// endProbeFD tells whether nobody has answered, and asks no more.
+// endProbeFD reports whether nobody has answered, and asks no more.
 func endProbeFD(fd int, asked time.Duration, keepalive bool) (unanswered bool) {
 	unanswered = keepaliveResult(fd, asked) == probeUnanswered
 	setFDKeepalive(fd, defaultKeepalive)

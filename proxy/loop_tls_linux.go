@@ -61,7 +61,8 @@ func (l *loop) send(c *conn, h *half, b []byte) (int, errno) {
 	return send(h.fd, b)
 }
 
-// sendCloseNotify tells a client of TLS, once, that it has had all. False: it has yet to take that.
+// sendCloseNotify tells a client of TLS, once, that it has had all. It reports whether nothing is
+// left to send.
 func (l *loop) sendCloseNotify(c *conn) bool {
 	if c.half[clientSide].flags&(speaksTLS|writeFailed) != speaksTLS {
 		return true

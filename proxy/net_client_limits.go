@@ -32,8 +32,8 @@ func (e *netEngine) admitConn(ctx context.Context, f *frontend, conn net.Conn) {
 	e.releaseAdmission(f)
 }
 
-// admitNamedClient counts a connection for the client that its header has named. False: it has
-// reached its limit, and the connection is over.
+// admitNamedClient counts a connection for the client that its header has named. It reports whether
+// the client is within its limit; if not, the connection is over.
 func (c *netConn) admitNamedClient() bool {
 	counts, why := c.frontend.admitClient(c.client, time.Now())
 	if why != causeUnset {

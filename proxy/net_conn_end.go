@@ -133,7 +133,7 @@ func (c *netConn) rawSide(side int) net.Conn {
 	return c.raw
 }
 
-// locked tells what is known of c, under its lock.
+// locked reports whether a flag of c is set, under its lock.
 func (c *netConn) locked(what *bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -163,7 +163,7 @@ func (c *netConn) closeFinished() {
 }
 
 // waitDelivered returns when one side has taken what was written to it, or is gone, or when
-// rest has given it up.
+// checkIdle has given it up.
 func (c *netConn) waitDelivered(side int) {
 	c.startFlush()
 	begun := time.Now()

@@ -31,7 +31,7 @@ type netEngine struct {
 	headTime    time.Duration // as the constant, less in tests
 	discardTime time.Duration // discardTimeout, less in tests
 
-	// onHalfClosed is told of a connection whose client has ended his stream, and on which nothing
+	// onHalfClosed is told of a connection whose client has ended its stream, and on which nothing
 	// moves; it may be told again. onFree, began and ended are called when there may be a place
 	// again at a service, when a connection has begun that no listener has accepted, and when any
 	// has gone. nil: the listeners here are told, and nobody.
@@ -159,8 +159,8 @@ func (e *netEngine) isStandby() bool {
 // buffersInUse returns the pipes and buffers in use, of which this engine has none.
 func (e *netEngine) buffersInUse() (pipes, buffers int) { return 0, 0 }
 
-// add takes a connection in, and has serve serve it unless that is nil. False: the engine does not
-// serve.
+// add takes a connection in, and has serve serve it unless that is nil. It reports whether the
+// engine serves.
 func (e *netEngine) add(c *netConn, serve func()) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

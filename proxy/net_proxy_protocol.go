@@ -10,8 +10,8 @@ import (
 	"pen/proxy/internal/proxyproto"
 )
 
-// readProxyHeader reads the header that a connection has to begin with, if it has to. False: it
-// did not come, and the client is sent away.
+// readProxyHeader reads the header that a connection has to begin with, if it has to. It reports
+// whether the client may go on; if not, it is sent away.
 func (c *netConn) readProxyHeader() bool {
 	f := c.frontend
 	if !f.expectsProxyHeader(c.client) {

@@ -124,14 +124,14 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 	})
 }
 
-// selectServer makes the first choice, and connects.
+// selectServer makes the first choice, and connects. It reports whether a server has accepted.
 func (c *netConn) selectServer(ctx context.Context) bool {
 	c.selection = c.frontend.startSelection(c.client, c.accessInfo.port, c.engine.opts.Clock.At(time.Now()))
 	tg, ok := c.nextServer(ctx)
 	return c.connect(ctx, tg, ok)
 }
 
-// connect goes through the servers until one answers.
+// connect goes through the servers until one answers. It reports whether one did.
 func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
 	f, clock := c.frontend, c.engine.opts.Clock
 	for ; ok; tg, ok = c.nextServer(ctx) {
@@ -180,7 +180,8 @@ func (c *netConn) setServer(v *server) {
 }
 
 // setConnected notes the connection to the server, unless c was closed meanwhile. The server has
-// accepted then, and must not take that for a client who has said all.
+// accepted then, and must not take that for a client who has said all. It reports whether c is
+// still open.
 func (c *netConn) setConnected(conn net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

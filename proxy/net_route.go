@@ -31,7 +31,8 @@ func (c *netConn) serveInspected(ctx context.Context, t *certs.Store, heads *sta
 	}
 }
 
-// handshakeClient takes the PROXY header and makes the handshake of TLS, where there are such. False: the client is sent away.
+// handshakeClient takes the PROXY header and makes the handshake of TLS, where there are such. It
+// reports whether the client may go on; if not, it is sent away.
 func (c *netConn) handshakeClient(t *certs.Store) bool {
 	if !c.readProxyHeader() || c.addrs.Known() && !c.admitNamedClient() {
 		return false

@@ -225,8 +225,8 @@ func (c *netConn) mayStay(now state.Time) bool {
 	return v == nil || !open || c.frontend.mayStay(v, now)
 }
 
-// evict ends the flow of f that was used longest ago, and returns when it has given back what
-// it had. False: there is none but one.
+// evict ends the flow of f that was used longest ago, and returns when it has given back what it
+// had. It reports whether it did: the only flow stays.
 func (e *netEngine) evict(ctx context.Context, f *frontend, but *netConn) bool {
 	var oldest *netConn
 	for _, c := range e.connsOf(f) {

@@ -23,7 +23,8 @@ func (f *frontend) trustsProxyHeader(peer netip.Addr) bool {
 }
 
 // reserveHeaderWait takes a place among those whose header has not come. It is for half of all
-// connections: who does not go on must not keep the others out.
+// connections: who does not go on must not keep the others out. It reports whether there was a
+// place.
 func (f *frontend) reserveHeaderWait() bool {
 	if f.awaitingHeader.Add(1) <= max(1, int64(f.settings.Load().ConnMax)/2) {
 		return true

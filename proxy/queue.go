@@ -99,7 +99,7 @@ func (s *service) nextRegularServer(cfg *serviceConfig, sel *selection, client n
 	return target{}, false
 }
 
-// enqueue lets a client wait. False: there is no place in the queue.
+// enqueue lets a client wait. It reports whether the queue had room.
 func (s *service) enqueue(w *waitingClient) bool {
 	q := &s.queue
 	q.mu.Lock()
@@ -120,14 +120,15 @@ func (s *service) enqueue(w *waitingClient) bool {
 	return true
 }
 
-// leaveQueue takes out a client that has gone. False: it was taken out already, and resume was called.
+// leaveQueue takes out a client that has gone. It reports whether it was still queued; if not,
+// resume was called.
 func (s *service) leaveQueue(w *waitingClient) bool {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	return s.queue.remove(w)
 }
 
-// remove takes a client out. The caller holds mu.
+// remove takes a client out. The caller holds mu. It reports whether the client was queued.
 func (q *clientQueue) remove(w *waitingClient) bool {
 	if w.place == nil {
 		return false

@@ -82,7 +82,7 @@ func (f *frontend) countFault(why http1.Fault, client netip.Addr) {
 }
 
 // lastRefused is the client that was turned away last. Loops write it at the same time: who finds another one
-// writing leaves it at that, since he came at the same moment.
+// writing leaves it at that, since it came at the same moment.
 type lastRefused struct {
 	turn      atomic.Uint32 // odd while somebody writes
 	at        atomic.Int64  // in nanoseconds

@@ -148,7 +148,7 @@ func (f *frontend) countAnswer(why Cause, client netip.Addr) {
 }
 
 // admitRouted takes a place of f for a connection that a route leads here, and counts it as its client's.
-// With a cause nothing is taken. Nobody waits for a place: he would hold one of the entry meanwhile, and so
+// With a cause nothing is taken. Nobody waits for a place: it would hold one of the entry meanwhile, and so
 // one full service would fill all.
 func (f *frontend) admitRouted(client netip.Addr, now time.Time) (*clientCounts, Cause) {
 	f.accepted.Add(1)

@@ -260,7 +260,7 @@ func (cfg *serviceConfig) tryReserve(slot *serverSlot, sel *selection, client ne
 	return cfg.isEligible(slot, sel, client, now, hangFilter) && cfg.maySend(slot.server, now) && cfg.tryReserveFor(slot, sel)
 }
 
-// isEligible is tryReserve without taking anything.
+// isEligible reports whether tryReserve would succeed.
 func (cfg *serviceConfig) isEligible(slot *serverSlot, sel *selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
 	if !slot.usable || cfg.isSkippedBy(sel, slot.server, now) || sel.idler && cfg.isSilent(slot.server) {
 		return false
@@ -286,7 +286,7 @@ func (sel *selection) connLimit(slot *serverSlot) int64 {
 	return int64(slot.soft)
 }
 
-// tryReserveFor takes a place at the server sel.index if there is one.
+// tryReserveFor takes a place at the server sel.index if there is one. It reports whether it did.
 func (cfg *serviceConfig) tryReserveFor(slot *serverSlot, sel *selection) bool {
 	took := slot.server.reserve(sel.connLimit(slot))
 	sel.sawFull = sel.sawFull || !took

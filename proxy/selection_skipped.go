@@ -74,7 +74,7 @@ func (cfg *serviceConfig) isMarked(v *server, now state.Time) bool {
 }
 
 // mayBeTakenOut reports whether an operator wants v to be left alone, or may want it: before state level 3
-// his mark looks like any other.
+// an operator's mark looks like any other.
 func (cfg *serviceConfig) mayBeTakenOut(v *server, now state.Time) bool {
 	return v.isTakenOut(now) || v.hasOperatorMark() && cfg.hasFailed(v, now)
 }

@@ -88,8 +88,8 @@ func (id serverKey) key() uint64 {
 	return balance.AddrKey(id.addr)
 }
 
-// reserve takes a place if fewer than limit are taken. A burst of callers never
-// gets more places than there are.
+// reserve takes a place if fewer than limit are taken. A burst of callers never gets more places
+// than there are. It reports whether it got one.
 func (v *server) reserve(limit int64) bool {
 	for {
 		n := v.conns.Load()

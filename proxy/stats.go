@@ -23,7 +23,7 @@ type ServerStats struct {
 	FailedAt state.Time // of the failure for which clients pass it by; 0: none
 	Down     state.Down // since when it fails its health checks, and why
 	Silent   state.Down // since when it takes connections and answers nobody, and why
-	OutUntil state.Time // an operator has taken it out until then; 0: he has not
+	OutUntil state.Time // an operator has taken it out until then; 0: none has
 	Skipped  bool       // clients pass it by now, for whatever reason
 	Share    int        // percent of its share of new clients that it gets; less than 100 while it is starting slowly
 	Checks   uint64     // tries by pen itself while it was marked
@@ -187,7 +187,7 @@ func (p *Proxy) Connection(service string, slot int) (ConnStats, bool) {
 	return ConnStats{Slot: slot, DownFD: -1, UpFD: -1}, true
 }
 
-// CloseConnection closes the connection in a slot at once. False: there is none.
+// CloseConnection closes the connection in a slot at once. It reports whether there was one.
 func (p *Proxy) CloseConnection(service string, slot int) bool {
 	f := p.frontend(service)
 	if f == nil {

@@ -29,7 +29,7 @@ const (
 // out.
 type slowClients struct {
 	mu    sync.Mutex // guards the rest
-	byAge queue.List // of *handshake
+	byAge queue.List // of *slowClient
 	timer *time.Timer
 
 	crowded atomic.Uint64 // that had to go
@@ -46,7 +46,7 @@ type slowClient struct {
 	evicted atomic.Bool // had to go
 }
 
-// add adds a handshake, of which there should be most. leave ends it from
+// add adds a handshake, of which there should be limit at most. leave ends it from
 // outside.
 func (s *slowClients) add(leave func(), limit int) *queue.Element {
 	return s.addBegun(time.Now(), leave, limit)
@@ -82,7 +82,7 @@ func (s *slowClients) remove(el *queue.Element) (gone bool) {
 	return gone
 }
 
-// evict makes the slow ones go while there are more than most, and comes back when
+// evict makes the slow ones go while there are more than limit, and comes back when
 // the next one is slow. The caller holds mu.
 func (s *slowClients) evict(limit int) {
 	for s.byAge.Len() > limit {
@@ -184,7 +184,7 @@ func timedOut(err error) bool {
 	return ok && ne.Timeout()
 }
 
-// terminateTLS ends a client's TLS. False: it has not come through the handshake.
+// terminateTLS ends a client's TLS. It reports whether the handshake has succeeded.
 func (c *netConn) terminateTLS(t *certs.Store) bool {
 	f := c.frontend
 	conn, err := c.tlsHandshake(t, c.conns[clientSide])

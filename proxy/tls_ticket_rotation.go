@@ -19,7 +19,7 @@ const (
 	ticketRetry      = 5 * time.Second // and tries again
 )
 
-// nextKeyRotation tells when there has to be a new key.
+// nextKeyRotation returns when there has to be a new key.
 func nextKeyRotation(all []state.TicketKey) state.Time {
 	if len(all) == 0 {
 		return 0

@@ -71,7 +71,7 @@ func (l *loop) awaitsReply(index int32) bool {
 	return !l.flows.at(index).replied && l.conns.at(index).lastActive+ticks(replyTimeout) > l.tick
 }
 
-// reserveFlowResources takes what the machine has for a flow. False: it has run out.
+// reserveFlowResources takes what the machine has for a flow. It reports whether there was enough.
 func (l *loop) reserveFlowResources() bool {
 	if !l.engine.reserveFiles(filesPerFlow) {
 		return false
@@ -98,7 +98,7 @@ func (l *loop) replaceFlow(f *frontend, index int32) {
 }
 
 // replaceOldest ends the flow that was used longest ago, whatever its service, and keeps what the
-// machine gave it. False: the loop has none.
+// machine gave it. It reports whether the loop had one.
 func (l *loop) replaceOldest() bool {
 	index, ok := l.flows.oldest(&l.conns, noConn)
 	if ok {
@@ -165,7 +165,7 @@ type evictionRequest struct {
 	share          int
 }
 
-// requestEviction has other loops fulfil a request. False: none can be asked.
+// requestEviction has other loops fulfil a request. It reports whether one could be asked.
 func (l *loop) requestEviction(w *evictionRequest) bool {
 	if l.pendingEvictions >= maxPendingEvictions || len(l.engine.runningLoops()) < 2 {
 		return false
@@ -178,7 +178,8 @@ func (l *loop) requestEviction(w *evictionRequest) bool {
 	return true
 }
 
-// forwardEviction gives a request to the next loop from an index on. False: there is none.
+// forwardEviction gives a request to the next loop from an index on. It reports whether there was
+// one.
 func (e *engine) forwardEviction(w *evictionRequest, next int) bool {
 	loops := e.runningLoops()
 	for i := next; i < len(loops); i++ {

@@ -59,7 +59,7 @@ func (l *loop) openFlow(n *flowRequest, data []byte) {
 	l.forward(c, data)
 }
 
-// connectFlow finds a server for a flow and connects its socket. False: there is none.
+// connectFlow finds a server for a flow and connects its socket. It reports whether there was one.
 func (l *loop) connectFlow(c *conn) bool {
 	f := c.frontend
 	for {
@@ -124,8 +124,8 @@ func (l *loop) newFlowSocket(c *conn, v *server) (int32, errno) {
 	return fd, 0
 }
 
-// forward sends a datagram to the server of a flow. False: the server is known
-// to be away, the flow is over, and the datagram has not been sent.
+// forward sends a datagram to the server of a flow. It reports whether the flow goes on; if not,
+// the server is known to be away, and the datagram has not been sent.
 func (l *loop) forward(c *conn, data []byte) bool {
 	if l.dump != DumpOff {
 		l.dumpData(c, clientSide, data)

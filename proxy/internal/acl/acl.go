@@ -38,7 +38,7 @@ func (l *Lists) Compile(view *state.View, g *Countries) *Lists {
 	return next
 }
 
-// Permits answers as (*state.View).Permits does, without the walk.
+// Permits reports whether a client is permitted, as (*state.View).Permits does, without the walk.
 func (l *Lists) Permits(which state.List, client netip.Addr) bool {
 	n := which.Number
 	switch {

@@ -59,7 +59,7 @@ func (cc *clientCounterTable) add(slot int, owner uint64, d clientCounters, fres
 	o.add(d)
 }
 
-// addIf adds d if the slot's counters are the client's.
+// addIf adds d if the slot's counters are the client's. It reports whether they are.
 func (cc *clientCounterTable) addIf(slot int, owner uint64, d clientCounters) bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()

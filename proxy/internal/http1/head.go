@@ -467,7 +467,7 @@ func lower(c byte) byte {
 	return c
 }
 
-// equalFold compares without regard to case, in ASCII alone: to others a sign of
+// equalFold reports whether two names are equal but for case, in ASCII alone: to others a sign of
 // Unicode is no letter.
 func equalFold(b []byte, s string) bool {
 	if len(b) != len(s) {

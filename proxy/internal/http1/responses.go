@@ -49,7 +49,7 @@ type responseHead struct {
 	last      kind // of the field before
 }
 
-// Parse looks at what the server has sent. True: the connection carries another
+// Parse looks at what the server has sent. It reports whether the connection carries another
 // protocol from somewhere in it on.
 func (p *ResponseParser) Parse(b []byte) bool {
 	for len(b) > 0 && p.stage != untilClose {

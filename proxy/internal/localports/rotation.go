@@ -57,7 +57,7 @@ func (p *Rotation) needsRotation(r *Range, at time.Time, established int64) bool
 	return p.thisMinute > 0 && (p.thisMinute+p.lastMinute > few || established > int64(few))
 }
 
-// rotate tries our ports by turns. False: none could be had. Then the system chooses for a
+// rotate tries our ports by turns, and reports whether it got one. If not, the system chooses for a
 // while: without timestamps nobody gets a port that waits.
 func (p *Rotation) rotate(r *Range, established int64, try func(port uint16) (taken bool)) bool {
 	for range min(MaxTries, len(r.rotation)) {

@@ -26,7 +26,7 @@ func (m Mutex) Lock(ctx context.Context) error {
 // Unlock frees it.
 func (m Mutex) Unlock() { <-m }
 
-// Signal wakes who looks after something: once, however often it is sent before he looks.
+// Signal wakes a goroutine: once, however often it is sent before that receives.
 type Signal chan struct{}
 
 // NewSignal returns one that was not sent.
@@ -40,7 +40,7 @@ func (s Signal) Send() {
 	}
 }
 
-// Sleep waits for d, and returns false if ctx ended meanwhile.
+// Sleep waits for d, and reports whether ctx has lasted that long.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
