@@ -14,8 +14,8 @@ import (
 // A server may accept and never answer: its kernel accepts for a process that hangs. Clients
 // show that. It is silent when several of them, from different addresses, have said something
 // and waited for silenceTimeout, while it has answered nobody, though it has answered others
-// before. Then clients pass it by, but for one in a while, and the first answer ends that: of
-// its own, or to somebody who waits still. A connect proves nothing.
+// before. Then clients pass it by, but for one in a while, and the first answer ends that: to
+// that one, or to somebody who waits still. A connect proves nothing.
 //
 // Where servers never answer, because the protocol knows no answers, none is silent. One whose
 // answers are slow has more time.
