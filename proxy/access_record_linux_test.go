@@ -93,6 +93,9 @@ func planes(t *testing.T, servers func(t *testing.T) []string, test func(t *test
 }
 
 func TestVisitsTellHowTheyEnded(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	part := make(chan func(duplex), 1) // what the server does
 	servers := func(t *testing.T) []string {
 		return []string{backend(t, loopback, func(c duplex) { (<-part)(c) })}
@@ -193,6 +196,9 @@ func TestVisitsTellOfFailoverAndLimits(t *testing.T) {
 }
 
 func TestFlowsAreVisits(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newUDP(t, Options{Loops: 2}, 0, datagrams(t, loopback, called("a")))
 	w := &seen{t: t}
 	s.SetHooks(Hooks{OnClose: w.visit, OnRequest: w.request})

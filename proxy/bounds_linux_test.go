@@ -101,6 +101,9 @@ func TestMoreSlotsAtRunTime(t *testing.T) {
 }
 
 func TestPendingMaxLetsClientsWait(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newStand(t, Options{}, silent(t))
 	s.set(state.OptPendingMax, state.Int(2))
 	s.set(state.OptTimeout, state.Int(1))

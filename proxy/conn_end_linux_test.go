@@ -368,6 +368,9 @@ func TestHTTPBetweenRequestsIsClosedCleanly(t *testing.T) {
 
 // A process that ends waits a moment for who is slow, and no longer.
 func TestTheEndDoesNotWaitForWhoTakesNothing(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	eitherWay(t, func(c duplex) { c.Write(make([]byte, 32<<20)) }, func(t *testing.T, r road) {
 		c := r.dial()
 		eventually(t, "held up", func() bool {
@@ -388,6 +391,9 @@ func TestTheEndDoesNotWaitForWhoTakesNothing(t *testing.T) {
 
 // A client that reads slowly is not idle, though nothing passes through pen meanwhile.
 func TestSlowReadersAreNotIdle(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	want := 3 << 20
 	serve := func(c duplex) { c.Write(make([]byte, want)) }
 	test := func(t *testing.T, r road) {

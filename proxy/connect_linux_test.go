@@ -76,6 +76,9 @@ func silent(t testing.TB) string {
 }
 
 func TestConnectTimeout(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	dead := silent(t)
 	s := newStand(t, Options{}, dead, dead, backend(t, loopback, echo))
 	s.set(state.OptTimeout, state.Int(1))
@@ -214,6 +217,9 @@ func crowded(t *testing.T) (path string, fd int) {
 }
 
 func TestUnixServerWhoseBacklogStaysFullFails(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	path, _ := crowded(t)
 	s := newStand(t, Options{}, backend(t, loopback, name("other")), path) // round robin begins at 1
 	s.set(state.OptTimeout, state.Int(1))
@@ -347,6 +353,9 @@ func TestSocketOptions(t *testing.T) {
 // A client on a Unix socket that has closed altogether still gets its words
 // through to a server that takes its time.
 func TestUnixClientThatHasClosedIsHeard(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	heard := make(chan string, 1)
 	good := backend(t, loopback, func(c duplex) {
 		b, _ := io.ReadAll(c)

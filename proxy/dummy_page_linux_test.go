@@ -91,6 +91,9 @@ func TestDummyKnowsWhoIsDenied(t *testing.T) {
 }
 
 func TestDummyAndIdleTimeout(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newStand(t, Options{})
 	s.set(state.OptDummy, state.Bool(true))
 	s.set(state.OptIdle, state.Int(1))

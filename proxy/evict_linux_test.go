@@ -129,6 +129,9 @@ func vanish(t *testing.T, c syscall.Conn) {
 // Somebody has just said something when it vanishes, and others come at once, as when a wireless
 // network starts again.
 func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	enginesAfter(t, 2*time.Second, 2, func(t *testing.T, s *stand) {
 		gone, open := s.dial(), s.dial()
 		asks(t, gone, greet)
@@ -146,6 +149,9 @@ func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
 
 // When nobody waits any more, nobody is asked each second.
 func TestTheSurveyEnds(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	bothEngines(t, 2, func(t *testing.T, s *stand) {
 		gone, open := s.dial(), s.dial()
 		asks(t, gone, greet)

@@ -9,6 +9,9 @@ import (
 
 // TestAllDownRefuses: nobody is served then, over TLS neither, and the first server that is well ends it.
 func TestAllDownRefuses(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	refused := func(s *stand) {
 		t.Helper()
 		c := s.dial()

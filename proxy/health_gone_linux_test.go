@@ -69,10 +69,7 @@ func (m *machine) in(f func()) {
 // TestConnectionsOfAMachineThatIsGoneAreReset: loops and goroutines tell their clients, who would hang for
 // minutes, but only where there is another server.
 func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
-	if !inOwnNetwork(t) {
-		return
-	}
-	m := newMachine(t)
+	t.Parallel()
 	for _, tt := range []struct {
 		name             string
 		tls, keep, alone bool
@@ -84,6 +81,10 @@ func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 		{name: "alone", alone: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if !inOwnNetwork(t) {
+				return
+			}
+			m := newMachine(t)
 			var s *stand
 			var safely *tls.Config
 			if tt.tls {

@@ -247,6 +247,9 @@ func TestChecksOfManyServersGiveTheirFilesBack(t *testing.T) {
 
 // TestServerWhoseNameDoesNotResolve: it is out, and the others are checked and serve.
 func TestServerWhoseNameDoesNotResolve(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	a, b := newPage(t, "A"), newPage(t, "B")
 	s := newStand(t, Options{}, a.at, b.at)
 	s.apply(state.SetServer{Index: 2, Fields: state.FieldAddress | state.FieldPort, Server: state.Server{Address: state.Address{Host: "gone.example"}, Port: 80}})

@@ -362,6 +362,9 @@ func TestHTTPFaultInABody(t *testing.T) {
 }
 
 func TestHTTPSlowHeads(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	heard := make(chan struct{}, 10)
 	s := newStill(t, Options{}, 4, backend(t, loopback, func(duplex) { heard <- struct{}{} }))
 	s.set(state.OptHTTP, state.Bool(true))
@@ -452,6 +455,9 @@ func TestHTTPStandbyWhileConnectionsTurn(t *testing.T) {
 }
 
 func TestHTTPIdleConnectionIsClosed(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newWeb(t, Options{}, backend(t, loopback, mirror))
 	s.set(state.OptIdle, state.Int(1))
 	c := s.dial()

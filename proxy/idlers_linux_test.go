@@ -58,6 +58,9 @@ func spread(t *testing.T, want int, servers ...*waiting) {
 }
 
 func TestIdlersAreOpenedReplacedAndLowered(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	a, b := newWaiting(t), newWaiting(t)
 	s := newStand(t, Options{}, a.at, b.at)
 	s.idlers(4)
@@ -113,6 +116,9 @@ func TestIdlersAreForNoClient(t *testing.T) {
 }
 
 func TestIdlersKeepToTheLimits(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	a, b := newWaiting(t), newWaiting(t)
 	s := newStand(t, Options{}, a.at)
 	s.server(0, a.at, func(op *state.SetServer) { op.Fields |= state.FieldSoft; op.Server.Soft = 3 })
@@ -129,6 +135,9 @@ func TestIdlersKeepToTheLimits(t *testing.T) {
 }
 
 func TestIdlersLeaveAServerThatIsRetired(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	a, b := newWaiting(t), newWaiting(t)
 	s := newStand(t, Options{}, a.at, b.at)
 	s.idlers(2)
@@ -154,6 +163,9 @@ func TestIdlersOfADeadServer(t *testing.T) {
 }
 
 func TestNoIdlersAtAStandby(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	a := newWaiting(t)
 	s := newStand(t, Options{Standby: true}, a.at)
 	s.idlers(3)

@@ -207,6 +207,9 @@ func (s *stand) hurries() bool {
 // TestHTTPSlowHeadAfterOthers: its time begins with its first byte, and what was asked before
 // is answered first.
 func TestHTTPSlowHeadAfterOthers(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	sideBySide(t, []string{"loops", "goroutines"}, func(t *testing.T, name string) {
 		s := newStill(t, Options{}, 0, backend(t, loopback, mirror))
 		s.engine.noLoops, s.engine.goroutines.headTime = name == "goroutines", 3*time.Second

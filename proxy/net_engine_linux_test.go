@@ -169,6 +169,9 @@ func TestNetWithoutAServerTheClientIsClosed(t *testing.T) {
 }
 
 func TestNetASilentServerTimesOut(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newNetStand(t, backend(t, loopback, name("one")), full(t))
 	s.setup(state.Set{Option: state.OptTimeout, Value: state.Int(1)})
 	begun := time.Now()
@@ -235,6 +238,9 @@ func TestNetClientsBeyondTheLimitWaitAndAreServed(t *testing.T) {
 }
 
 func TestNetIdleConnectionsAreClosed(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newNetStand(t, backend(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")

@@ -267,6 +267,9 @@ func TestOfOthersAHeaderIsData(t *testing.T) {
 }
 
 func TestWithoutAHeaderTrustedPeersAreSentAway(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	eachWay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("127.0.0.1")
 		bad := []string{"GET / HTTP/1.0\r\n\r\n", "PROXY nonsense\r\n", "", "PROXY TCP4 192.0.2.7", v2Mark + "\x21\x11\xff\xff", "PROXY UNKNOWN" + strings.Repeat(" ", 200)}

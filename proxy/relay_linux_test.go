@@ -394,6 +394,9 @@ func TestFastclose(t *testing.T) {
 }
 
 func TestIdleTimeout(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newStand(t, Options{}, backend(t, loopback, echo))
 	quiet, busy := s.dial(), s.dial()
 	exchange(t, quiet, "a")
@@ -420,6 +423,9 @@ func TestIdleTimeout(t *testing.T) {
 }
 
 func TestIdleTimeoutOfHalfClosed(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newStand(t, Options{}, backend(t, loopback, func(c duplex) {
 		io.Copy(io.Discard, c) // to the end of the client's stream, and then nothing
 		<-t.Context().Done()

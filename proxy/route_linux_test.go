@@ -242,6 +242,9 @@ func TestUnopenedTLSIsRoutedByItsName(t *testing.T) {
 }
 
 func TestSlowHellosGiveWay(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newSmall(t, Options{}, 4)
 	s.route("*", "any", backend(t, loopback, echo))
 	for range 4 {

@@ -178,6 +178,9 @@ func TestTLSStandbyResetsBothSides(t *testing.T) {
 }
 
 func TestTLSIdleConnectionIsClosed(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newSafe(t, Options{}, backend(t, loopback, echo))
 	s.set(state.OptIdle, state.Int(1))
 	c := s.connect(s.client())
@@ -401,6 +404,9 @@ func TestTLSTicketKeyIsProposedOnce(t *testing.T) {
 
 // A handshake has five seconds, and nobody is sent away before.
 func TestTLSHandshakesHaveFiveSeconds(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newSafe(t, Options{}, backend(t, loopback, echo))
 	began := time.Now()
 	silent, slow := s.dial(), s.dial()
@@ -419,6 +425,9 @@ func TestTLSHandshakesHaveFiveSeconds(t *testing.T) {
 
 // Who does not go on with its handshake does not keep others out.
 func TestTLSSlowHandshakes(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newSafe(t, Options{Loops: 2}, backend(t, loopback, echo))
 	s.leave(20)
 	s.set(state.OptIdle, state.Int(60))

@@ -245,6 +245,9 @@ func TestReplyLiftsTheMark(t *testing.T) {
 }
 
 func TestIdleFlowsEnd(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	s := newUDP(t, Options{}, 0, datagrams(t, loopback, called("a")))
 	if got := idleTimeout(&s.machine.View().Service("").Settings); got != flowIdle {
 		t.Errorf("flows last %v by default", got)

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -256,30 +254,6 @@ func TestVirtualAddressThatIsNotThere(t *testing.T) {
 	for _, a := range []netip.Addr{away4, away6} {
 		exchange(t, dial(t, on(a, "80")), "hello")
 	}
-}
-
-// inOwnNetwork runs the test once more in a network of its own, in another process.
-// There it returns true.
-func inOwnNetwork(t *testing.T) bool {
-	t.Helper()
-	const child = "PEN_TEST_OWN_NETWORK"
-	if os.Getenv(child) == t.Name() {
-		if err := loopbackUp(); err != nil {
-			t.Fatal("loopback: ", err)
-		}
-		return true
-	}
-	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	cmd.Env = append(os.Environ(), child+"="+t.Name())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	out, err := cmd.CombinedOutput()
-	switch {
-	case errors.Is(err, syscall.EPERM) && os.Getenv("PEN_CI") != "1":
-		t.Skip("needs root for a network of its own: ", err)
-	case err != nil:
-		t.Errorf("%v\n%s", err, out)
-	}
-	return false
 }
 
 // addAddress gives the loopback another address.

@@ -478,7 +478,11 @@ func same(t *testing.T, sent string, seed uint64) bool {
 // closed.
 func TestHTTPFiftyThousandHeads(t *testing.T) {
 	passed, clean := 0, 0
-	for seed := range uint64(50000) {
+	heads := 50000
+	if testing.Short() {
+		heads = 10000
+	}
+	for seed := range uint64(heads) {
 		r := fuzzed{rand.New(rand.NewPCG(seed, 1))}
 		sent := ""
 		for range 1 + r.IntN(3) {
@@ -498,9 +502,9 @@ func TestHTTPFiftyThousandHeads(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d passed, %d closed", passed, 50000-passed)
-	if passed < 20000 || passed > 45000 {
-		t.Errorf("%d of 50000 passed: that proves little", passed)
+	t.Logf("%d passed, %d closed", passed, heads-passed)
+	if passed < heads*4/10 || passed > heads*9/10 {
+		t.Errorf("%d of %d passed: that proves little", passed, heads)
 	}
 }
 
