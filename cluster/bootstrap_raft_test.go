@@ -192,6 +192,7 @@ func TestBootstrapThatForgot(t *testing.T) {
 
 // TestRecoveryDiesAtEveryStep: the next start goes on with it, alone, with the state.
 func TestRecoveryDiesAtEveryStep(t *testing.T) {
+	t.Parallel()
 	everyStep(t, func(t *testing.T, f func(*testing.T)) { f(t) }, func(t *testing.T, at int) int {
 		c := newTestCluster(t, 1)
 		c.start(0)

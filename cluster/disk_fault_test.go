@@ -59,6 +59,7 @@ func (d *sickDisk) heal() {
 // another node has the lease, never two at once, and changes are committed; it has the clients
 // that could not be. When the disk works again the node follows by itself.
 func TestDiskOfTheHolder(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		harm func(*sickDisk)
 		want string
@@ -68,6 +69,7 @@ func TestDiskOfTheHolder(t *testing.T) {
 		"read-only": {func(d *sickDisk) { d.fail(syscall.EROFS) }, "disk read-only: "},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			testDiskOfTheHolder(t, c.harm, c.want)
 		})
 	}
@@ -156,6 +158,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 
 // TestDiskOfAll: where no other could lead, the holder stays, and ends in order.
 func TestDiskOfAll(t *testing.T) {
+	t.Parallel()
 	disks := [2]*sickDisk{{}, {}}
 	c := newTestCluster(t, 2)
 	c.opened = func(i int, n *Node) { n.store.Health.Inject = disks[i].under }

@@ -35,6 +35,7 @@ func TestWaitsFor(t *testing.T) {
 // TestWaitingIsTold: a node that is alone, and one that the others do not list, say so in
 // the log and in their status, until they take part.
 func TestWaitingIsTold(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	var log lockedBuffer
 	c.log = slog.New(slog.NewTextHandler(&log, nil))

@@ -50,12 +50,18 @@ type testNode struct {
 	done chan error
 }
 
+// givenPorts are those that twinPort has chosen. One whose node is down looks free to a parallel test.
+var givenPorts sync.Map
+
 // twinPort is free for TCP and UDP, and below those that the kernel gives to connections:
 // a node that starts again would find it taken.
 func twinPort(t testing.TB) uint16 {
 	t.Helper()
 	for range 100 {
 		at := fmt.Sprint("127.0.0.1:", 10000+rand.N(22000))
+		if _, given := givenPorts.LoadOrStore(at, true); given {
+			continue
+		}
 		l, err := net.Listen("tcp", at)
 		if err != nil {
 			continue
@@ -302,13 +308,13 @@ func TestExactlyOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for i, n := range c.nodes {
 		all.Go(func() {
-			for k := 0; ; k++ {
+			for k := range 1 << 14 {
 				select {
 				case <-stop:
 					return
 				default:
 				}
-				what := i<<12 | k
+				what := i<<14 | k
 				_, err := n.Propose(context.Background(), permit(what))
 				mu.Lock()
 				var pe *ProposeError

@@ -245,6 +245,7 @@ func TestCurrent(t *testing.T) {
 
 // TestMessages: errors for people say which, why and what to do.
 func TestMessages(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	for i := range 3 {
 		c.start(i)

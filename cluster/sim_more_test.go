@@ -101,9 +101,10 @@ func TestSimPromises(t *testing.T) {
 			w.dur *= 2
 		}
 		t.Run(w.name, func(t *testing.T) {
+			longIf(t, w.breaks)
 			t.Parallel()
 			wiped, joined := 0, 0
-			for k := range 5 {
+			for k := range searches {
 				a := trial(t, w.weather)
 				wiped, joined = wiped+a.wiped, joined+a.joined
 				switch {
@@ -115,7 +116,7 @@ func TestSimPromises(t *testing.T) {
 					continue // there was hardly a leader in this one who could let them in
 				case w.wipes && !w.breaks && (wiped < 10 || joined < 10):
 					t.Errorf("%d disks wiped, %d changes of members", wiped, joined)
-				case w.breaks && a.overlap == 0 && k < 4:
+				case w.breaks && a.overlap == 0 && k < searches-1:
 					continue
 				case w.breaks && a.overlap == 0:
 					t.Error("no overlap seen")

@@ -390,6 +390,27 @@ func simFactor() int {
 	return max(n, 1)
 }
 
+// searches bounds the trials in which a broken rule has to show as two leases at once. Raft
+// draws its own timeouts, so each trial is another one, and many show nothing.
+const searches = 30
+
+// longIf leaves a simulation to the long run. That is the place of variants, and of rules
+// that are broken on purpose, which take many minutes of virtual time to show.
+func longIf(t *testing.T, long bool) {
+	t.Helper()
+	if long && testing.Short() {
+		t.Skip("long: left out by go test -short")
+	}
+}
+
+// stormTime is how long faults are drawn: in a short run a quarter of the time.
+func stormTime(d time.Duration) time.Duration {
+	if testing.Short() {
+		return d / 4
+	}
+	return d
+}
+
 func trial(t *testing.T, w weather) *figures {
 	var a figures
 	real := time.Now()
@@ -411,6 +432,7 @@ func TestSimDeaths(t *testing.T) {
 		} {
 			w := weather{name: fmt.Sprintf("hb %v, deaths, %q", hb, signal), hb: hb, signal: signal, dur: 2 * time.Minute}
 			t.Run(w.name, func(t *testing.T) {
+				longIf(t, hb < 200*ms)
 				t.Parallel()
 				a := trial(t, w)
 				if a.overlap > 0 || len(a.gap) < a.deaths-simFactor() || a.deaths < 20 {
@@ -434,7 +456,7 @@ func TestSimFaults(t *testing.T) {
 		{name: "fast", hb: 100 * ms, signal: "released"},
 		{name: "storm, longest lease", hb: 200 * ms, storm: 100, tune: func(e *election.State) { e.TestLease = e.HB }},
 	} {
-		w.faults, w.dur = true, 4*time.Minute
+		w.faults, w.dur = true, stormTime(4*time.Minute)
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
 			a := trial(t, w)
@@ -471,16 +493,17 @@ func TestSimSlowDisk(t *testing.T) {
 
 // TestSimControls breaks the rules on purpose. The checker must see it.
 func TestSimControls(t *testing.T) {
-	for _, w := range []weather{
+	for i, w := range []weather{
 		{name: "lease of 1.5 timeouts", tune: func(e *election.State) { e.TestLease = e.HB * 3 / 2 }},
 		{name: "a restarted voter is not silent", awake: true, storm: 100, tune: func(e *election.State) { e.TestLease = e.HB }},
 		{name: "no voter's rule", tune: func(e *election.State) { e.TestNoVoteRule = true; e.TestLease = e.HB }},
 	} {
 		w.hb, w.faults, w.dur = 200*ms, true, 4*time.Minute
 		t.Run(w.name, func(t *testing.T) {
+			longIf(t, i > 0)
 			t.Parallel()
 			var a *figures
-			for range 5 {
+			for range searches {
 				if a = trial(t, w); a.overlap > 0 {
 					return
 				}

@@ -84,8 +84,9 @@ func TestSimTimeouts(t *testing.T) {
 			w.dur *= 2
 		}
 		t.Run(w.name, func(t *testing.T) {
+			longIf(t, w.name != "often" && !w.released)
 			t.Parallel()
-			for range 5 {
+			for range searches {
 				a := trial(t, w.weather)
 				switch {
 				case w.breaks && a.overlap > 0:

@@ -152,6 +152,7 @@ func TestLogOnAFullDisk(t *testing.T) {
 	for _, faults := range []error{syscall.ENOSPC, syscall.EIO} {
 		for _, effect := range []bool{false, true} {
 			t.Run(fmt.Sprint(faults, effect), func(t *testing.T) {
+				t.Parallel()
 				dir := t.TempDir()
 				h := NewHealth(dir, quiet())
 				var n atomic.Int64
