@@ -102,11 +102,17 @@ func TestEachLoadGetsSomethingDone(t *testing.T) {
 			if c.Load.secure() {
 				serve = serveTLSHere
 			}
-			done, err := loadHere(t, loadJob{
+			job := loadJob{
 				Mode: c.Load, Target: serve(t, c.Backend), Conns: min(c.Conns, 8),
 				FirstClient: firstClient, Clients: 4, Warm: 20 * time.Millisecond, Time: 80 * time.Millisecond,
 				Watch: []int{os.Getpid()},
-			})
+			}
+			done, err := loadHere(t, job)
+			// On a busy machine one handshake can take longer than that.
+			for err == nil && done.Failures == 0 && (c.bulk() && done.Bytes == 0 || !c.bulk() && done.Ops == 0) && job.Time < 5*time.Second {
+				job.Time *= 4
+				done, err = loadHere(t, job)
+			}
 			if err != nil {
 				t.Fatal(err)
 			}
