@@ -20,19 +20,7 @@ import (
 // boxes is a lab with so many nodes, of which the list names only some at first.
 func boxes(t *testing.T, nodes int, peers string, more ...string) *suite {
 	t.Helper()
-	rig.NeedRoot(t)
-	bin := rig.Bin(t)
-	l, err := lab.New(lab.Config{Nodes: nodes})
-	must(t, err)
-	t.Cleanup(func() { must(t, l.Close()) })
-	c, err := l.NewCluster(bin, more...)
-	must(t, err)
-	s := &suite{l, c, t}
-	t.Cleanup(func() {
-		if t.Failed() {
-			s.confess(t)
-		}
-	})
+	s := prepareOf(t, lab.Config{Nodes: nodes}, more...)
 	s.list(t, peers, s.Nodes...)
 	return s
 }

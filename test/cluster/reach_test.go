@@ -30,6 +30,7 @@ func TestHolderWithoutServers(t *testing.T) {
 // TestStandbyWithoutServers: a node that stands by finds out that it is cut off from the servers, and does
 // not take over where another can.
 func TestStandbyWithoutServers(t *testing.T) {
+	rig.Long(t)
 	s := begin(t)
 	first := s.holder(t)
 	cut, other := s.others(first)[0], s.others(first)[1]

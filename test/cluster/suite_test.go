@@ -56,9 +56,7 @@ func prepare(t *testing.T, more ...string) *suite {
 func prepareOf(t *testing.T, size lab.Config, more ...string) *suite {
 	t.Helper()
 	rig.NeedRoot(t)
-	if testing.Short() {
-		t.Parallel()
-	}
+	rig.ParallelUnlessLong(t)
 	bin := rig.Bin(t)
 	l, err := lab.New(size)
 	must(t, err)

@@ -168,6 +168,7 @@ func (s *suite) until(t testing.TB, line string) {
 // Three nodes that are told in the same second restart one after the other, the holder too, and the address is
 // served all the time.
 func TestUpgradeTogether(t *testing.T) {
+	rig.Long(t)
 	s := begin(t)
 	starts := func(n *lab.Node) int { return strings.Count(s.Pen(n).Log(), "pen serves") }
 	var told sync.WaitGroup
@@ -183,7 +184,7 @@ func TestUpgradeTogether(t *testing.T) {
 	}
 	told.Wait()
 	waits := map[string]bool{}
-	if !rig.Eventually(3*time.Minute, func() bool {
+	allDone := func() bool {
 		away, done := 0, 0
 		for _, n := range s.Nodes {
 			text, err := s.Ask(t.Context(), n, "cluster")
@@ -202,9 +203,14 @@ func TestUpgradeTogether(t *testing.T) {
 			t.Errorf("%d nodes are away at once", away)
 		}
 		return done == len(s.Nodes)
-	}) {
-		for _, n := range s.Nodes {
-			t.Errorf("%s has started %d times", n.Name, starts(n))
+	}
+	// Without the rests of rig.Eventually: a node is away for a moment only.
+	for end := time.Now().Add(3 * time.Minute); !allDone(); time.Sleep(3 * time.Millisecond) {
+		if time.Now().After(end) {
+			for _, n := range s.Nodes {
+				t.Errorf("%s has started %d times", n.Name, starts(n))
+			}
+			break
 		}
 	}
 	if len(waits) == 0 {

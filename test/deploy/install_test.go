@@ -17,7 +17,7 @@ import (
 // TestInstallFromAClone does what the page about the installation says, as somebody who has
 // only the address of the repository, and uses the result elsewhere.
 func TestInstallFromAClone(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a compiler would cost the clusters of other tests their leases.
 	_, err := os.Stat("../../.git")
 	rig.Need(t, err == nil, "a checkout by git")
 	root, err := filepath.Abs("../..")
@@ -35,6 +35,9 @@ func TestInstallFromAClone(t *testing.T) {
 		return string(out)
 	}
 	run(dir, "git", "-c", "safe.directory=*", "clone", "-q", "--depth", "1", "file://"+root, clone)
+	if testing.Short() { // make builds with -trimpath, for which nothing is in the build cache
+		must(t, os.CopyFS(filepath.Join(clone, "bin"), os.DirFS(rig.Bin(t))))
+	}
 	run(clone, "make", "-s", "install", "PREFIX="+prefix)
 	if err := os.Rename(clone, clone+".gone"); err != nil {
 		t.Fatal(err)

@@ -42,9 +42,7 @@ type machine struct {
 func settle(t *testing.T, nodes int, sample string, u unit) *site {
 	t.Helper()
 	rig.NeedRoot(t)
-	if testing.Short() {
-		t.Parallel()
-	}
+	rig.ParallelUnlessLong(t)
 	s := &site{t: t, bin: rig.Bin(t), unit: u}
 	var err error
 	s.Lab, err = lab.New(lab.Config{Nodes: nodes})

@@ -20,14 +20,7 @@ var (
 	self   = flag.Bool("self", false, "run the original on both sides, to test the sessions themselves")
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	// The sessions wait for processes most of the time.
-	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		flag.Set("test.parallel", "4")
-	}
-	os.Exit(rig.Main(m))
-}
+func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
 // TestSessions runs each session of testdata on both sides.
 func TestSessions(t *testing.T) {

@@ -93,6 +93,7 @@ var alone = []string{
 }
 
 func TestDirectServerReturn(t *testing.T) {
+	t.Parallel()
 	s := newSegment(t, "p")
 	n := s.pen("p", alone...)
 	n.reaches(2)
@@ -146,6 +147,7 @@ func TestDirectServerReturn(t *testing.T) {
 // file again.
 // A server that answers ARP may still be ill.
 func TestHealthChecksOfADirectService(t *testing.T) {
+	t.Parallel()
 	s := newSegment(t, "p")
 	look := rig.WriteFile(t, s.dir, "look", fmt.Sprintf("#!/bin/sh\n[ \"$2 $3 $4\" = '1 10.9.0.22 %d' ]\n", port))
 	if err := os.Chmod(look, 0o755); err != nil {
@@ -166,6 +168,7 @@ func TestHealthChecksOfADirectService(t *testing.T) {
 }
 
 func TestADirectServiceComesBack(t *testing.T) {
+	t.Parallel()
 	s := newSegment(t, "p")
 	n := s.pen("p", "listen 127.0.0.1:7070", "server 0 address 127.0.0.1 port 1",
 		"service d", "dsr_if eth0", fmt.Sprintf("listen %s:%d", address4, port), "server 0 address 10.9.0.21")
@@ -272,6 +275,7 @@ func (n *node) refused(t *testing.T) {
 }
 
 func TestTarpitHoldsAClient(t *testing.T) {
+	t.Parallel()
 	s := newSegment(t, "p")
 	n := s.pen("p", append([]string{"acl dark permit 10.9.0.64/27", "acl dark permit fd09:0:0:0:1::/80", "tarpit_acl dark"}, alone...)...)
 	n.reaches(2)
@@ -316,6 +320,7 @@ func stateOf(t *testing.T, c net.Conn) (state uint8) {
 // In a cluster the holder forwards, and nobody else. Connections do not notice that
 // another node has taken over: nothing about them was at the one that died.
 func TestDirectInACluster(t *testing.T) {
+	t.Parallel()
 	pens := []string{"p1", "p2", "p3"}
 	s := newSegment(t, pens...)
 	key := rig.WriteFile(t, s.dir, "key", s.run(rig.Pen(t), "--genkey"))

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +33,9 @@ func client4(i int) string { return fmt.Sprintf("10.9.0.%d", 101+i) }
 
 // serverEnv has the name of the server that this test binary shall be.
 const serverEnv = "PEN_DIRECT_SERVER"
+
+// segments counts those made, so that each has names of its own.
+var segments atomic.Int32
 
 func TestMain(m *testing.M) {
 	if name := os.Getenv(serverEnv); name != "" {
@@ -108,7 +112,7 @@ func newSegment(t testing.TB, pens ...string) *segment {
 	rig.NeedRoot(t)
 	_, err := exec.LookPath("ip")
 	rig.Need(t, err == nil, "iproute2")
-	s := &segment{t: t, prefix: fmt.Sprintf("dsr-%d-", os.Getpid()), dir: rig.Dir(t)}
+	s := &segment{t: t, prefix: fmt.Sprintf("dsr-%d-%d-", os.Getpid(), segments.Add(1)), dir: rig.Dir(t)}
 	s.add("b")
 	s.in("b", "ip", "link", "add", "br0", "type", "bridge")
 	s.in("b", "ip", "link", "set", "br0", "up")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -68,11 +69,11 @@ func Pen(t testing.TB) string { return filepath.Join(Bin(t), "pen") }
 // Penctl returns the path of our penctl.
 func Penctl(t testing.TB) string { return filepath.Join(Bin(t), "penctl") }
 
-// Main runs the tests and removes what Bin has built. TestMain calls it. In a short run
-// more tests run side by side than there are processors: they wait most of the time.
+// Main runs the tests and removes what Bin has built. TestMain calls it. More
+// tests run side by side than there are processors: they wait most of the time.
 func Main(m *testing.M) int {
 	flag.Parse()
-	if f := flag.Lookup("test.parallel"); testing.Short() && f.Value.String() == f.DefValue {
+	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
 		flag.Set("test.parallel", "4")
 	}
 	code := m.Run()
@@ -91,6 +92,22 @@ func Long(t testing.TB) {
 	if testing.Short() {
 		t.Skip("long: left out by go test -short")
 	}
+	longTests.Store(t.Name(), true)
+}
+
+// longTests has the names of the tests that have called Long.
+var longTests sync.Map
+
+// ParallelUnlessLong lets a test run beside others, unless it or its top-level test has
+// called Long: those measure time or make load, and have the machine to themselves.
+func ParallelUnlessLong(t *testing.T) {
+	top, _, _ := strings.Cut(t.Name(), "/")
+	for _, name := range []string{top, t.Name()} {
+		if _, long := longTests.Load(name); long {
+			return
+		}
+	}
+	t.Parallel()
 }
 
 // Need skips the test if something that this machine may lack is missing. With

@@ -119,14 +119,18 @@ func (p *Process) Stderr() string { return p.err.String() }
 
 // Eventually waits until cond holds and tells whether it did within d.
 func Eventually(d time.Duration, cond func() bool) bool {
-	for end := time.Now().Add(d); ; {
+	for began := time.Now(); ; {
+		asked := time.Now()
 		if cond() {
 			return true
 		}
-		if time.Now().After(end) {
+		if time.Since(began) > d {
 			return false
 		}
-		time.Sleep(3 * time.Millisecond)
+		// Many conditions start a program. Asked without rest, they would take the
+		// processors from the nodes that they wait for.
+		rest := min(10*time.Since(asked), time.Since(began)/4, 150*time.Millisecond)
+		time.Sleep(max(rest, 3*time.Millisecond))
 	}
 }
 
