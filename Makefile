@@ -7,7 +7,7 @@ FUZZTIME ?= 10s
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-long race trials lint vet peers fuzz bench bench-failover bench-checks chaos clean
+.PHONY: build install uninstall demo try test test-long race simulations trials lint vet peers fuzz bench bench-failover bench-checks chaos clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -30,19 +30,21 @@ demo: build ## a cluster of three nodes, whose holder is killed before your eyes
 try: build ## one node at work: three servers, six clients, one failure
 	go run ./test/try
 
-# Failures that are few and happen once are named at the end.
-GOTEST = go run $(GOTESTSUM) --format standard-quiet --rerun-fails-max-failures=12 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race
-RETRY = $(GOTEST) --rerun-fails=1
-
 test: peers ## every package, in some minutes; what takes long is left to test-long
-	.ci/with-programs .ci/short $(if $(PEN_CI),$(RETRY),$(GOTEST))
+	.ci/with-programs .ci/short
 
-test-long: peers lint race trials ## all that must hold before a change is merged
+test-long: peers lint race simulations trials ## all that must hold before a change is merged
+
+# Failures that are few and happen once are named at the end.
+RETRY = go run $(GOTESTSUM) --format standard-quiet --rerun-fails=1 --rerun-fails-max-failures=12 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race
 
 race: ## the packages of the program in full, under the race detector (needs a C compiler); one at a time, for many tests look at the clock; those that fail run once more if they are few, and are named
-	CGO_ENABLED=1 .ci/with-programs $(RETRY) --packages "$$(go list ./... | grep -v '^pen/test/')" -- -race -timeout 20m -p 1
+	CGO_ENABLED=1 .ci/with-programs $(RETRY) --packages "$$(go list ./... | grep -v '^pen/test/')" -- -race -timeout 20m -p 1 -parallel 4
 
-trials: ## the tests of whole programs in full, likewise; the programs are those that are shipped
+simulations: ## what skips under the race detector, in full: clusters in virtual time, a million clients
+	go test -p 1 -parallel 8 ./cluster ./state
+
+trials: ## the tests of whole programs in full, rerun as in race; the programs are those that are shipped
 	.ci/with-programs $(RETRY) --packages ./test/... -- -timeout 20m -p 1
 
 .PHONY: audit
