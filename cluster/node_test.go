@@ -343,7 +343,8 @@ func TestExactlyOnce(t *testing.T) {
 	all.Wait()
 	c.start(h)
 	c.propose(c.holder(), 0xffff)
-	await(t, "all agree", 10*time.Second, func() bool {
+	// With a fast disk the node that has started again has thousands of changes to apply.
+	await(t, "all agree", time.Minute, func() bool {
 		a, b, d := len(entries(c.nodes[0])), len(entries(c.nodes[1])), len(entries(c.nodes[2]))
 		return a == b && b == d
 	})

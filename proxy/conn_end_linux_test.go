@@ -291,26 +291,28 @@ func TestWhatIsCutOffDoesNotLookComplete(t *testing.T) {
 	for way, end := range ways {
 		t.Run(way, func(t *testing.T) {
 			part := random(100 << 10)
-			got := make(chan upload, 10)
-			serve := func(c duplex) {
-				c.Write(part)
-				data, err := io.ReadAll(c)
-				got <- upload{data, err}
-			}
-			test := func(t *testing.T, r road) {
-				c := r.dial()
-				c.Write(part)
-				if _, err := io.ReadFull(c, make([]byte, len(part))); err != nil {
-					t.Fatal(err)
+			sideBySide(t, allRoads, func(t *testing.T, name string) {
+				got := make(chan upload, 10)
+				serve := func(c duplex) {
+					c.Write(part)
+					data, err := io.ReadAll(c)
+					got <- upload{data, err}
 				}
-				eventually(t, "the server has it", func() bool { return r.Servers("")[0].Sent >= uint64(len(part)) })
-				end(r)
-				cut(t, "the client", c)
-				if h := <-got; !bytes.Equal(h.data, part) || !errors.Is(h.err, syscall.ECONNRESET) {
-					t.Errorf("the server got %d bytes, then %v; want %d and a reset", len(h.data), h.err, len(part))
+				test := func(t *testing.T, r road) {
+					c := r.dial()
+					c.Write(part)
+					if _, err := io.ReadFull(c, make([]byte, len(part))); err != nil {
+						t.Fatal(err)
+					}
+					eventually(t, "the server has it", func() bool { return r.Servers("")[0].Sent >= uint64(len(part)) })
+					end(r)
+					cut(t, "the client", c)
+					if h := <-got; !bytes.Equal(h.data, part) || !errors.Is(h.err, syscall.ECONNRESET) {
+						t.Errorf("the server got %d bytes, then %v; want %d and a reset", len(h.data), h.err, len(part))
+					}
 				}
-			}
-			sideBySide(t, allRoads, func(t *testing.T, name string) { onRoad(t, name, serve, test) })
+				onRoad(t, name, serve, test)
+			})
 		})
 	}
 }

@@ -63,6 +63,7 @@ func (d *daemon) nginx(t *testing.T, at string) {
 func (d *daemon) nginxWith(t *testing.T, at, listening, answer string) {
 	t.Helper()
 	file := rig.WriteFile(t, d.dir, "nginx.conf", fmt.Sprintf(`daemon off;
+master_process off; # a worker would outlive a master that is killed
 pid %[1]s/nginx.pid;
 error_log stderr;
 events {}
