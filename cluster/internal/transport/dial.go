@@ -71,7 +71,7 @@ func (m *Mux) useNewKey(before, now *identity) {
 
 // dialAs proves one of the keys.
 func (m *Mux) dialAs(ctx context.Context, as *identity, to netip.AddrPort, p Purpose) (*muxConn, error) {
-	conn, err := m.network.Dial(ctx, m.localAddr, to)
+	conn, err := m.connect(ctx, to, p)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ type osNetwork struct{}
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5}
 
 func (osNetwork) Listen(at netip.AddrPort) (net.Listener, error) {
-	l := net.ListenConfig{KeepAliveConfig: keepAlive}
+	l := net.ListenConfig{KeepAliveConfig: keepAlive, Control: retransmitLinearly}
 	l.SetMultipathTCP(false)
 	return l.Listen(context.Background(), "tcp", at.String())
 }
@@ -48,7 +48,7 @@ func (osNetwork) ListenPacket(at netip.AddrPort) (net.PacketConn, error) {
 }
 
 func (osNetwork) Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
-	d := net.Dialer{KeepAliveConfig: keepAlive}
+	d := net.Dialer{KeepAliveConfig: keepAlive, Control: retransmitLinearly}
 	d.SetMultipathTCP(false)
 	if from.IsValid() && from.Is4() == to.Addr().Unmap().Is4() {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))

@@ -112,19 +112,14 @@ func (m *Host) Dial(ctx context.Context, to netip.AddrPort, p transport.Purpose)
 			return ctx.Err()
 		}
 	}
-	if err := sleep(there); err != nil {
-		return transport.Stream{}, err
-	}
-	if lost(m.place, place) {
-		<-ctx.Done()
-		return transport.Stream{}, ctx.Err()
-	}
-	if err := sleep(back); err != nil {
-		return transport.Stream{}, err
-	}
-	if lost(place, m.place) {
-		<-ctx.Done()
-		return transport.Stream{}, ctx.Err()
+	// What is lost is tried again as often as a Mux does.
+	for pause := there + back; ; pause = m.Hello.Heartbeat/2 + there + back {
+		if err := sleep(pause); err != nil {
+			return transport.Stream{}, err
+		}
+		if !lost(m.place, place) && !lost(place, m.place) {
+			break
+		}
 	}
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
