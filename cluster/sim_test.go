@@ -47,6 +47,8 @@ type weather struct {
 	retimes  int  // some node gets another timeout every so many ms; 0: never
 	released bool // the last node knows nothing of that
 	forgets  bool // a disk has the newest timeout alone
+
+	script func(*sim) // what happens; nil: sim.play draws it from the above
 }
 
 type figures struct {
@@ -168,6 +170,9 @@ func simulate(t *testing.T, seed int64, w weather) figures {
 	if w.storm == 0 {
 		w.storm = 5000
 	}
+	if w.script == nil {
+		w.script = (*sim).play
+	}
 	s := &sim{t: t, w: w, net: memnet.New(seed)}
 	inBubble(t, func(t *testing.T) {
 		s.t = t
@@ -180,7 +185,7 @@ func simulate(t *testing.T, seed int64, w weather) figures {
 		for i := range simNodes {
 			s.start(i, &found)
 		}
-		s.play()
+		w.script(s)
 		for i := range simNodes {
 			if s.nodes[i] != nil {
 				s.kill(i, false)

@@ -53,6 +53,8 @@ type Elector struct {
 	candidacy       candidacy       // of the last time that this node stood, and of the next
 	voteWantedAt    time.Time       // when another last needed the vote of this node, which holds without a quorum
 
+	votesInRaft atomic.Int32 // requests for a vote or a pre-vote that raft here is deciding on
+
 	DelayedVotes, DroppedVotes atomic.Int64 // votes that had to wait, votes that did not leave
 }
 
@@ -274,7 +276,8 @@ func (e *Elector) check() (wait time.Duration, ask bool) {
 // poll asks the others and stands if a majority says yes.
 func (e *Elector) poll(ctx context.Context) {
 	r := e.Raft.Load()
-	yes := e.pollMajority(ctx, r)
+	// Raft may be writing a vote to a slow disk: to stand right after it would depose who got it.
+	yes := e.pollMajority(ctx, r) && e.votesInRaft.Load() == 0
 	e.mu.Lock()
 	term := r.CurrentTerm()
 	// It may stand already: the leader of before has told it to.

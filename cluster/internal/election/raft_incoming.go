@@ -170,7 +170,7 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) b
 		}
 		t.elector.onTransferRequest()
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
-		t.handleVote(rpc)
+		t.handleVote(rpc, from.node)
 		return true
 	}
 	return t.deliver(rpc)

@@ -184,7 +184,14 @@ func (t *Transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress, q *ra
 	if !t.elector.awaitVoteAllowed(t.stopped) {
 		return errVoteTooEarly
 	}
-	return t.retryStale(func() error { return t.quick.RequestPreVote(id, t.dialTarget(id, a), q, p) })
+	ask := func() error { return t.quick.RequestPreVote(id, t.dialTarget(id, a), q, p) }
+	sent := time.Now()
+	err := t.retryStale(ask)
+	if err == nil && p.Granted && time.Since(sent) > PromiseTime/2 && t.elector.isCandidateFor(q.Term) {
+		err = t.retryStale(ask) // the grant may be too old to bind the voter, see preVotes
+	}
+	p.Granted = err == nil && p.Granted && t.elector.isCandidateFor(q.Term) && t.elector.acceptPreVote()
+	return err
 }
 
 var errResigned = errors.New("this node has resigned")
@@ -310,12 +317,14 @@ func (t *Transport) deliver(rpc raft.RPC) bool {
 
 // handleVote holds a request back until this node may vote, and looks again before the
 // vote leaves: a heartbeat may have been acknowledged in between.
-func (t *Transport) handleVote(rpc raft.RPC) {
+func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
 	term, index := candidateLogEntry(rpc.Command)
 	if !t.elector.awaitFallbackEnd(term, index, t.stopped) || !t.elector.awaitVoteAllowed(t.stopped) {
 		rpc.Respond(nil, errVoteTooEarly)
 		return
 	}
+	t.elector.votesInRaft.Add(1)
+	defer t.elector.votesInRaft.Add(-1)
 	answer := make(chan raft.RPCResponse, 1)
 	if !t.deliver(raft.RPC{Command: rpc.Command, RespChan: answer}) {
 		rpc.Respond(nil, raft.ErrTransportShutdown)
@@ -323,7 +332,10 @@ func (t *Transport) handleVote(rpc raft.RPC) {
 	}
 	select {
 	case a := <-answer:
-		if v, ok := a.Response.(*raft.RequestVoteResponse); ok {
+		switch v := a.Response.(type) {
+		case *raft.RequestPreVoteResponse:
+			v.Granted = v.Granted && t.elector.confirmPreVote(candidate)
+		case *raft.RequestVoteResponse:
 			if !v.Granted {
 				t.elector.onVoteRefused()
 			} else if !t.elector.confirmVote() {

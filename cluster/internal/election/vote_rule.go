@@ -35,6 +35,7 @@ type State struct {
 	pollAfter     time.Time // after a no
 	promisedTo    string    // the last yes that was given
 	promisedUntil time.Time
+	preVotes      preVotes
 
 	lastVote   time.Time // when a vote or a yes last left this node
 	inFallback bool      // this node holds without a quorum, see enterFallback
@@ -174,7 +175,8 @@ func (e *State) beginPoll() { e.polling = true }
 func (e *State) endPoll(now time.Time, yes bool) bool {
 	e.polling = false
 	// The silence is looked at again: the leader may have spoken meanwhile.
-	if yes && !now.Before(later(later(e.silenceStart.Add(e.HB), e.voteAllowedAt()), e.promisedUntil)) {
+	earliest := later(later(e.silenceStart.Add(e.HB), e.voteAllowedAt()), e.promisedUntil)
+	if yes && !now.Before(earliest) && e.preVotes.stand(now, false) {
 		e.silenceStart = now
 		return true
 	}
@@ -208,7 +210,9 @@ func (e *State) recordVote(now time.Time) bool {
 }
 
 // clearPromise ends the last yes: nothing came of it.
-func (e *State) clearPromise() { e.promisedTo, e.promisedUntil = "", time.Time{} }
+func (e *State) clearPromise() {
+	e.promisedTo, e.promisedUntil, e.preVotes.grantedUntil = "", time.Time{}, time.Time{}
+}
 
 // restartTimer begins the silence anew: a vote was granted, or this node leads.
 func (e *State) restartTimer(now time.Time) { e.silenceStart = now }

@@ -1,0 +1,36 @@
+package election
+
+import (
+	"testing"
+	"time"
+)
+
+func TestGrantedPreVoteKeepsFromStanding(t *testing.T) {
+	start := time.Now()
+	s, now := newState(start, 200*time.Millisecond, 0), start.Add(time.Second)
+	if !s.preVotes.grant(now, "b") {
+		t.Fatal("no pre-vote from a node that does not stand")
+	}
+	if s.endPoll(now, true) {
+		t.Error("it stands against the node that has its pre-vote")
+	}
+	if now = now.Add(PromiseTime); !s.endPoll(now, true) {
+		t.Error("it does not stand although nothing came of the pre-vote")
+	}
+	if s.preVotes.grant(now, "b") {
+		t.Error("it grants a pre-vote against itself")
+	}
+	if !s.preVotes.grant(now.Add(PromiseTime), "b") {
+		t.Error("it grants none although nothing came of standing")
+	}
+}
+
+func TestCrossingPreVotesLeaveOneCandidate(t *testing.T) {
+	var a, b preVotes
+	now := time.Now()
+	a.grant(now, "b")
+	b.grant(now, "a")
+	if better, worse := a.stand(now, true), b.stand(now, false); !better || worse {
+		t.Errorf("the better one stands: %v, the worse one: %v", better, worse)
+	}
+}
