@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
-	"pen/cluster/internal/ident"
 	"pen/state"
 )
 
@@ -41,81 +38,4 @@ func (n *Node) setDrained(ctx context.Context, by, node string, drained bool) er
 		return fmt.Errorf("%s %s: %w", what, m.label(), err)
 	}
 	return nil
-}
-
-// findMember is find for what only a member can do.
-func (n *Node) findMember(node string) (MemberStatus, error) {
-	if n.core.Load() == nil {
-		return MemberStatus{}, errNotMember
-	}
-	return n.find(node)
-}
-
-// find returns the one member with that name, id or address.
-func (n *Node) find(node string) (MemberStatus, error) {
-	all := n.Status().Members
-	var found []MemberStatus
-	for _, m := range all {
-		if !m.ID.IsZero() && m.is(node) {
-			found = append(found, m)
-		}
-	}
-	// What a box was before it was wiped is no member any more.
-	if now := slices.DeleteFunc(slices.Clone(found), func(m MemberStatus) bool { return m.Role == roleAbsent }); len(now) == 1 {
-		found = now
-	}
-	switch {
-	case len(found) == 1:
-		return found[0], nil
-	case len(found) > 1:
-		return MemberStatus{}, fmt.Errorf("%q could be %s: give the address with its port, or the id", node, labels(found, true))
-	case len(all) == 0:
-		return MemberStatus{}, fmt.Errorf("no member is called %q: this node is not part of a cluster yet", node)
-	}
-	return MemberStatus{}, fmt.Errorf("no member is called %q: there are %s", node, labels(all, false))
-}
-
-func (m MemberStatus) is(node string) bool {
-	return m.ID.String() == node || m.Name == node || m.Addr.String() == node || m.Addr.Addr().String() == node
-}
-
-// label is a member for people.
-func (m MemberStatus) label() string {
-	switch {
-	case !m.Addr.IsValid():
-		return cmp.Or(m.Name, m.ID.String())
-	case m.Name == "":
-		return m.Addr.Addr().String()
-	}
-	return m.Name + " (" + m.Addr.Addr().String() + ")"
-}
-
-func labels(all []MemberStatus, whole bool) string {
-	var names []string
-	for _, m := range all {
-		if whole {
-			names = append(names, cmp.Or(m.Name, "?")+" ("+m.Addr.String()+", "+m.ID.String()+")")
-			continue
-		}
-		names = append(names, m.label())
-	}
-	return strings.Join(names, ", ")
-}
-
-// label is a member, by its id, for people.
-func (n *Node) label(id string) string {
-	for _, m := range n.Status().Members {
-		if m.ID.String() == id {
-			return m.label()
-		}
-	}
-	return id
-}
-
-// named is the name of a node as far as it is known. It is called with mu held.
-func (n *Node) named(id ident.ID) string {
-	if id == n.mux.Hello().Node {
-		return n.cfg.Node
-	}
-	return n.peers[id].hello.Name
 }

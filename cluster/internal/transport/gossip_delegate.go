@@ -1,0 +1,143 @@
+package transport
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"pen/cluster/internal/ident"
+)
+
+// gossipDelegate is what memberlist calls. It holds locks of its own then, so
+// nothing here waits, logs or calls it.
+type gossipDelegate struct{ g *Gossip }
+
+func (d gossipDelegate) NodeMeta(int) []byte                  { return d.g.localMeta() }
+func (d gossipDelegate) GetBroadcasts(int, int) [][]byte      { return nil }
+func (d gossipDelegate) LocalState(bool) []byte               { return nil }
+func (d gossipDelegate) MergeRemoteState([]byte, bool)        {}
+func (d gossipDelegate) NotifyAlive(n *memberlist.Node) error { return d.g.checkNode(n) }
+func (d gossipDelegate) NotifyJoin(n *memberlist.Node)        { d.g.onNodeEvent(n, Alive) }
+func (d gossipDelegate) NotifyUpdate(n *memberlist.Node)      { d.g.onNodeEvent(n, Alive) }
+func (d gossipDelegate) NotifyLeave(n *memberlist.Node)       { d.g.onNodeEvent(n, Dead) }
+
+func (d gossipDelegate) NotifyConflict(existing, other *memberlist.Node) {
+	m, err := memberFrom(existing)
+	if err != nil {
+		return
+	}
+	d.g.mu.Lock()
+	defer d.g.mu.Unlock()
+	d.g.queueEvent(event{Member: m, rival: nodeAddr(other)})
+}
+
+func (d gossipDelegate) NotifyMsg(b []byte) {
+	if boot, ok := bytes.CutPrefix(b, []byte(bye)); ok && len(boot) == len(ident.ID{}) {
+		d.g.onBye(ident.ID(boot))
+	}
+}
+
+// onBye notes that a process said good-bye.
+func (g *Gossip) onBye(boot ident.ID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id, m := range g.members {
+		if m.Boot != boot {
+			continue
+		}
+		m.bye = true
+		g.members[id] = m
+		if m.State == Dead {
+			m.State = Left
+			g.setMember(m)
+		}
+	}
+}
+
+// localMeta is what this node tells about itself.
+func (g *Gossip) localMeta() []byte {
+	h := g.mux.Hello()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return metadata{hello: h, meta: g.meta}.encode()
+}
+
+// onNodeEvent takes in what memberlist says about another node.
+func (g *Gossip) onNodeEvent(n *memberlist.Node, state MemberState) {
+	m, err := memberFrom(n)
+	if err != nil || m.ID == g.mux.Hello().Node {
+		return // it was let in, so it has no error
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	old := g.members[m.ID]
+	m.bye = old.bye && old.Boot == m.Boot && state == Dead
+	if m.bye {
+		state = Left
+	}
+	m.State = state
+	g.setMember(m)
+}
+
+// setMember is how a member is from now on.
+func (g *Gossip) setMember(m Member) {
+	now := time.Now()
+	old, known := g.members[m.ID]
+	m.Since = now
+	if known && old.State == m.State {
+		m.Since = old.Since
+	}
+	g.members[m.ID] = m
+	g.forgetReplaced(now)
+	if !known || old.State != m.State {
+		g.queueEvent(event{Member: m})
+	}
+	close(g.changed)
+	g.changed = make(chan struct{})
+}
+
+// forgetReplaced forgets nodes that are gone for good. A wiped machine comes back with
+// another id at the same address.
+func (g *Gossip) forgetReplaced(now time.Time) {
+	self := g.mux.Hello().Addr
+	for id, o := range g.members {
+		switch {
+		case o.State == Alive:
+		case o.Addr == self, g.aliveAt(o.Addr), !slices.Contains(g.peers, o.Addr) && now.Sub(o.Since) > deadKept:
+			delete(g.members, id)
+		}
+	}
+}
+
+func (g *Gossip) queueEvent(e event) {
+	if len(g.events) < membersMax {
+		g.events = append(g.events, e)
+	}
+	g.wake()
+}
+
+// checkNode tells why a node can not be a member, nil if it can.
+func (g *Gossip) checkNode(n *memberlist.Node) error {
+	m, err := memberFrom(n)
+	if err != nil {
+		return err
+	}
+	h := g.mux.Hello()
+	if m.ID == h.Node {
+		return nil // memberlist sorts out what others remember of us
+	}
+	if refused := h.CheckCompatible(Hello{
+		Min: h.Min, Max: h.Max, Cluster: h.Cluster, Formation: m.Formation, Generation: m.Generation, Node: m.ID, Boot: m.Boot, StateVersion: m.StateVersion,
+	}); refused != nil {
+		return refused
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if _, known := g.members[m.ID]; !known && len(g.members) >= membersMax {
+		return fmt.Errorf("%d members are enough", membersMax)
+	}
+	return nil
+}

@@ -1,0 +1,202 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pen/cluster/internal/election"
+)
+
+// Run is the node's life: it bootstraps or joins the cluster and takes part in it
+// until ctx ends. It returns nil then; any error is news. It is called once.
+//
+// What AnnounceRelease and Transfer have begun is told to the others before it returns,
+// so that they need not wait for silence.
+func (n *Node) Run(stop context.Context) error {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stop))
+	defer cancel(nil)
+	defer context.AfterFunc(stop, func() {
+		n.flushReleases()
+		n.gossip.Bye() // the port closes at once: that tells the others more than words
+		cancel(context.Canceled)
+	})()
+	var all sync.WaitGroup
+	fail := func(f func(context.Context) error) {
+		all.Go(func() {
+			if err := f(ctx); err != nil && ctx.Err() == nil {
+				cancel(err)
+			}
+		})
+	}
+	fail(n.mux.Run)
+	fail(n.gossip.Run)
+	all.Go(func() { n.bootstrap.serve(ctx) })
+	all.Go(func() { n.proposeForced(ctx) })
+	all.Go(func() { n.forgetTimeout(ctx) })
+	fail(n.takePart)
+	all.Go(func() { n.joinWaitLoop(ctx) })
+	<-ctx.Done()
+	close(n.stopped)
+	all.Wait()
+	n.closeOnce()
+	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return nil
+}
+
+// flushReleases lets what is on its way get out, for a heartbeat timeout at most:
+// later the others find the silence by themselves.
+func (n *Node) flushReleases() {
+	c := n.core.Load()
+	if c == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), n.Heartbeat())
+	defer cancel()
+	err := n.poll(ctx, transferPoll, n.Heartbeat(), os.ErrDeadlineExceeded, func() (bool, error) { return n.transferring.CompareAndSwap(false, true), nil })
+	if err != nil { // a transfer is under way
+		return
+	}
+	defer n.transferring.Store(false)
+	c.peers.awaitReleases(ctx)
+}
+
+func (n *Node) closeOnce() {
+	n.mu.Lock()
+	closed := n.closed
+	n.closed = true
+	n.mu.Unlock()
+	if c := n.core.Load(); c != nil && c.stuck.Load() {
+		return // closing would wait for the same write
+	}
+	if !closed {
+		n.store.Close()
+	}
+}
+
+// Close gives up what Open has opened. Run must have returned, if it was called.
+func (n *Node) Close() error {
+	n.closeOnce()
+	return n.mux.Close()
+}
+
+// recentEntries of the log are kept in memory: batches of visits have up to
+// 100 KiB.
+const recentEntries = 32
+
+// takePart bootstraps a cluster or joins one, then takes part in it.
+func (n *Node) takePart(ctx context.Context) error {
+	if err := n.bootstrap.run(ctx); err != nil {
+		return err
+	}
+	p := n.bootstrap.nodeMeta()
+	n.mux.SetFormation(p.Formation, p.Generation)
+	err := n.prepareDisk(ctx, n.bootstrapRaft, n.adoptGeneration, n.resetMembership) // the last of a recovery that has not ended
+	var c *raftCore
+	if err == nil {
+		c, err = n.startRaft(ctx, n.startupSilence)
+	}
+	for err == nil {
+		r := n.withRaft(c).runRaft(ctx)
+		if r == nil {
+			return nil
+		}
+		n.store.Health.Reset()
+		if r.done == nil {
+			err = n.prepareDisk(ctx, n.adoptGeneration)
+		} else if err = n.beginRecovery(*r); err == nil {
+			err = n.prepareDisk(ctx, n.resetMembership)
+		}
+		if err == nil {
+			n.mu.Lock()
+			for id, p := range n.peers {
+				p.peerReport = peerReport{} // of the others of before
+				n.peers[id] = p
+			}
+			n.mu.Unlock()
+			c, err = n.startRaft(ctx, n.bootstrap.nodeMeta().Heartbeat) // as after a start
+		}
+		if r.done != nil {
+			r.done <- err
+		}
+	}
+	return err
+}
+
+// prepareDisk does to the disk what a life of raft begins with. A disk that takes nothing
+// does not keep this node from ending: nothing leaves it yet.
+func (n *Node) prepareDisk(ctx context.Context, steps ...func() error) error {
+	defer context.AfterFunc(ctx, n.store.Health.Close)()
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startRaft begins a life of raft, silent for as long as that.
+func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, error) {
+	// Raft looks at the last entries for each heartbeat to each follower.
+	recent, err := raft.NewLogCache(recentEntries, n.store.Log)
+	if err != nil {
+		return nil, err
+	}
+	p, self := n.bootstrap.nodeMeta(), n.peerList.Load().self
+	c := coreConfig{
+		id: p.Node.String(), self: n.cfg.Self, rank: election.Rank{Witness: self.Witness, Priority: self.Priority}, hb: n.Heartbeat(), startupSilence: quiet,
+		streams: n.streams, fsm: n.fsm, logs: recent, stable: n.store.Log, snaps: n.store.Snapshots, log: n.log, addrOf: n.addrOf, health: n.store.Health, requestRestart: n.triggerRaftRestart,
+		leaseRenewed: n.leaseRenewed,
+	}
+	if before := n.core.Load(); before != nil {
+		c.before = before.elector
+	}
+	k, err := newRaftCore(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	k.peers.peers, k.peers.report, k.peers.onReport, k.peers.onForwarded = n.peerAddrs, n.report, n.onReport, n.serveForwarded
+	k.peers.onQuery, k.peers.unsaved = n.serveQuery, &n.unsaved
+	k.peers.onRemoved = n.onRemoved
+	if n.core.Swap(k) == nil {
+		close(n.joined)
+	}
+	k.elector.SetTimeout(n.Heartbeat()) // it may have changed meanwhile
+	n.signalChange()
+	return k, nil
+}
+
+// runRaft takes part until ctx ends, or until somebody asks for a recovery or a later
+// generation is to be taken up: raft has ended then.
+func (n *raftNode) runRaft(ctx context.Context) *recovery {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	var all sync.WaitGroup
+	var wanted *recovery
+	all.Go(func() {
+		select {
+		case r := <-n.recoveries:
+			wanted = &r
+			end()
+		case <-n.restartRaft:
+			wanted = &recovery{}
+			end()
+		case <-ctx.Done():
+		}
+	})
+	all.Go(func() { n.leaderLoop(ctx) })
+	all.Go(func() { n.catchUpLoop(ctx) })
+	all.Go(func() { n.commitNotifyLoop(ctx) })
+	all.Go(func() { n.watchRaft(ctx) })
+	all.Go(func() { n.serveReleases(ctx) })
+	all.Go(func() { n.watchDisk(ctx) })
+	n.core.run(ctx)
+	all.Wait()
+	return wanted
+}
