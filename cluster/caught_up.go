@@ -38,8 +38,8 @@ func (n *raftNode) catchUpLoop(ctx context.Context) {
 	}
 }
 
-// catchUp lets a new leader apply what those before it have left. Then it knows
-// how far that is, and tells the others. False: it has to be tried again.
+// catchUp lets a new leader apply what those before it have left, and tells the others how far
+// that is. It reports whether that is done; if not, it has to be tried again.
 func (n *raftNode) catchUp(ctx context.Context) bool {
 	term := n.core.raft.CurrentTerm()
 	n.mu.Lock()

@@ -284,7 +284,8 @@ func (e Evidence) heardText(hb time.Duration) string {
 	return "the other node is heard by " + e.Path
 }
 
-// keepsAddress tells which of two that hold keeps the address. Both come to the same end.
+// keepsAddress reports whether this node keeps the address where both hold it. Both come to the
+// same end.
 func (e Evidence) keepsAddress(rival FallbackStatus, hb time.Duration) bool {
 	incumbent := e.Holds == HoldsIncumbent
 	switch {

@@ -158,7 +158,7 @@ func (n *Node) updateLeader(c *raftCore) {
 	n.mu.Lock()
 	addr, id := c.raft.LeaderWithID()
 	m := LeaderChange{To: string(id), At: time.Now(), Term: c.raft.CurrentTerm()}
-	if m.To != c.id && c.elector.InFallback() { // raft here learns late that he is gone
+	if m.To != c.id && c.elector.InFallback() { // raft here learns late that it is gone
 		m.To = ""
 	}
 	begun := m.To == c.id && n.leaders.own.Term != m.Term

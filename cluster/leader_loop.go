@@ -50,8 +50,8 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 	}
 }
 
-// applyTransferPolicy transfers the address if another should have it. A leader that can not
-// hold it does so at once: nobody has it meanwhile.
+// applyTransferPolicy transfers the address if another should have it, and reports whether to look
+// again soon. A leader that can not hold it does so at once: nobody has it meanwhile.
 func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	p := &n.transferPolicy
 	// What is not applied yet may say that this node is not drained any more.
@@ -111,7 +111,8 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 }
 
 // importStandaloneState makes the state of the single node that this one was the cluster's, where
-// an older version has bootstrapped it without, and did not come to that. See bootstrapRaft.
+// an older version has bootstrapped it without, and did not come to that. It reports whether that
+// is done. See bootstrapRaft.
 func (n *raftNode) importStandaloneState(ctx context.Context) bool {
 	if n.machine.View().Index == 0 {
 		// Raft takes no state before it has applied who the members are.

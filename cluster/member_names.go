@@ -22,7 +22,7 @@ func (n *Node) find(node string) (MemberStatus, error) {
 	all := n.Status().Members
 	var found []MemberStatus
 	for _, m := range all {
-		if !m.ID.IsZero() && m.is(node) {
+		if !m.ID.IsZero() && m.isCalled(node) {
 			found = append(found, m)
 		}
 	}
@@ -41,7 +41,7 @@ func (n *Node) find(node string) (MemberStatus, error) {
 	return MemberStatus{}, fmt.Errorf("no member is called %q: there are %s", node, labels(all, false))
 }
 
-func (m MemberStatus) is(node string) bool {
+func (m MemberStatus) isCalled(node string) bool {
 	return m.ID.String() == node || m.Name == node || m.Addr.String() == node || m.Addr.Addr().String() == node
 }
 

@@ -56,7 +56,7 @@ type Config struct {
 	BeforeTransfer func(context.Context)
 	// Unsaved returns visits of clients that this node has not proposed, or of which it does
 	// not know yet that they are committed. Another node gets them with the word that the
-	// address is free, see TakeUnsaved; nil: there are none.
+	// address is free, see ConsumeUnsaved; nil: there are none.
 	Unsaved func() state.Command
 	Log     *slog.Logger
 

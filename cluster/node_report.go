@@ -158,10 +158,9 @@ func (n *Node) report() nodeReport {
 	return o
 }
 
-// onReport takes what another node says of itself. Whoever has the key could say
-// anything: what people will read is made fit for that.
-//
-// True: from now on this one counts with no longer heartbeat timeout of it than the report has.
+// onReport notes what another node says of itself. Whoever has the key could say anything: what
+// people will read is made fit for that. It reports whether this node counts from now on with no
+// longer heartbeat timeout of the other than the report has.
 func (n *Node) onReport(h transport.Hello, o nodeReport) (counts bool) {
 	o.Why = transport.ReasonText(o.Why)
 	if o.Leadership != nil {

@@ -38,7 +38,7 @@ func (n *Node) Run(stop context.Context) error {
 	all.Go(func() { n.bootstrap.serve(ctx) })
 	all.Go(func() { n.proposeForced(ctx) })
 	all.Go(func() { n.forgetTimeout(ctx) })
-	fail(n.takePart)
+	fail(n.joinAndRun)
 	all.Go(func() { n.joinWaitLoop(ctx) })
 	<-ctx.Done()
 	close(n.stopped)
@@ -59,7 +59,7 @@ func (n *Node) flushReleases() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), n.Heartbeat())
 	defer cancel()
-	err := n.poll(ctx, transferPoll, n.Heartbeat(), os.ErrDeadlineExceeded, func() (bool, error) { return n.transferring.CompareAndSwap(false, true), nil })
+	err := n.waitUntil(ctx, transferPoll, n.Heartbeat(), os.ErrDeadlineExceeded, func() (bool, error) { return n.transferring.CompareAndSwap(false, true), nil })
 	if err != nil { // a transfer is under way
 		return
 	}
@@ -90,8 +90,8 @@ func (n *Node) Close() error {
 // 100 KiB.
 const recentEntries = 32
 
-// takePart bootstraps a cluster or joins one, then takes part in it.
-func (n *Node) takePart(ctx context.Context) error {
+// joinAndRun bootstraps a cluster or joins one, then takes part in it.
+func (n *Node) joinAndRun(ctx context.Context) error {
 	if err := n.bootstrap.run(ctx); err != nil {
 		return err
 	}

@@ -68,8 +68,8 @@ func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, fo
 	return nil
 }
 
-// sendRemoval tells a node that it was removed, for as long as there is a peer connection to it and
-// ctx has not ended. False: there is none, and the node does not know.
+// sendRemoval tells a node that it was removed, for as long as there is a peer connection to it
+// and ctx has not ended. It reports whether there was one: without it the node does not know.
 func (p *peerConns) sendRemoval(ctx context.Context, id string, r removal) bool {
 	for {
 		p.mu.Lock()

@@ -196,8 +196,8 @@ func (n *Node) missingFromLeader() bool {
 	return false
 }
 
-// isReplaced tells of a node that is silent and no member that a member lives at its
-// address: its disk was wiped, and what was there before does not come again.
+// isReplaced reports whether a member lives at the address of a node that is silent and no member:
+// its disk was wiped, and what was there before does not come again.
 func isReplaced(g transport.Member, members []MemberStatus) bool {
 	return g.State != transport.Alive && slices.ContainsFunc(members, func(m MemberStatus) bool {
 		return m.Role != roleAbsent && m.ID != g.ID && m.Addr == g.Addr

@@ -80,14 +80,14 @@ func (n *raftNode) completeLog(ctx context.Context, to string, term uint64) erro
 	case err != nil:
 		return err
 	}
-	return n.poll(ctx, time.Millisecond, n.Heartbeat(), errors.New("its log did not catch up in time"), func() (bool, error) {
+	return n.waitUntil(ctx, time.Millisecond, n.Heartbeat(), errors.New("its log did not catch up in time"), func() (bool, error) {
 		return n.core.elector.LogOf(to, term).Index >= n.core.raft.LastIndex(), nil
 	})
 }
 
 // awaitLeader waits until the successor is known to lead in a later term.
 func (n *Node) awaitLeader(ctx context.Context, to string, term uint64) error {
-	return n.poll(ctx, leaderRetry, 2*n.Heartbeat(), ErrNoLeader, func() (bool, error) {
+	return n.waitUntil(ctx, leaderRetry, 2*n.Heartbeat(), ErrNoLeader, func() (bool, error) {
 		leader, now := n.Leader()
 		if leader == "" || now <= term {
 			return false, nil
@@ -99,9 +99,9 @@ func (n *Node) awaitLeader(ctx context.Context, to string, term uint64) error {
 	})
 }
 
-// poll looks each time whether something is done. Late is the error when that takes longer
+// waitUntil looks each time whether something is done. Late is the error when that takes longer
 // than most.
-func (n *Node) poll(ctx context.Context, each, most time.Duration, late error, done func() (bool, error)) error {
+func (n *Node) waitUntil(ctx context.Context, each, most time.Duration, late error, done func() (bool, error)) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, most, late)
 	defer cancel()
 	look := time.NewTicker(each)

@@ -73,8 +73,8 @@ func (u *unsavedClients) receive(from transport.Hello, b []byte) {
 	u.command, u.at = c, time.Now()
 }
 
-// take returns what was handed over lately, once.
-func (u *unsavedClients) take() state.Command {
+// consume returns what was handed over lately, once.
+func (u *unsavedClients) consume() state.Command {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	c := u.command
@@ -84,7 +84,7 @@ func (u *unsavedClients) take() state.Command {
 	return c
 }
 
-// TakeUnsaved returns what Config.Unsaved has said on the node that held the address before this
+// ConsumeUnsaved returns what Config.Unsaved has said on the node that held the address before this
 // one, as far as it could still say so. It has no operations if there is nothing, or if it was
 // returned already.
-func (n *Node) TakeUnsaved() state.Command { return n.unsaved.take() }
+func (n *Node) ConsumeUnsaved() state.Command { return n.unsaved.consume() }

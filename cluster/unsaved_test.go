@@ -29,20 +29,20 @@ func TestUnsavedClientsAreTakenOnce(t *testing.T) {
 		u.receive(transport.Hello{}, bytes(visitOf(1)))
 		u.receive(transport.Hello{}, bytes(visitOf(2)))
 		u.receive(transport.Hello{}, nil) // of a node of the first version, or one that has nothing to say
-		if got := u.take(); !reflect.DeepEqual(got, visitOf(2)) {
+		if got := u.consume(); !reflect.DeepEqual(got, visitOf(2)) {
 			t.Errorf("taken %v, want the latest", got)
 		}
-		if got := u.take(); len(got.Ops) > 0 {
+		if got := u.consume(); len(got.Ops) > 0 {
 			t.Errorf("taken again: %v", got)
 		}
 		u.receive(transport.Hello{}, bytes(visitOf(1)))
 		time.Sleep(unsavedAge + 1)
-		if got := u.take(); len(got.Ops) > 0 {
+		if got := u.consume(); len(got.Ops) > 0 {
 			t.Errorf("taken after %v: %v", unsavedAge, got)
 		}
 		for _, b := range [][]byte{[]byte("?"), make([]byte, unsavedMax+1), bytes(state.Command{Ops: []state.Op{state.ClearACL{}}})} {
 			u.receive(transport.Hello{}, b)
-			if got := u.take(); len(got.Ops) > 0 {
+			if got := u.consume(); len(got.Ops) > 0 {
 				t.Errorf("taken %v of %d bytes", got, len(b))
 			}
 		}

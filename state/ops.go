@@ -65,8 +65,8 @@ type RemoveServer struct {
 }
 
 // MarkFailed marks a server as failed at the time that the sender saw it fail, by the
-// sender's clock: so he knows his own news again when it comes back to him, even
-// if the state's time is ahead of his. A later mark stays. It does nothing if the
+// sender's clock: so it knows its own news again when it comes back to it, even
+// if the state's time is ahead of its own. A later mark stays. It does nothing if the
 // slot no longer holds that address: the news is about another server.
 type MarkFailed struct {
 	Service string

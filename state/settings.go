@@ -81,7 +81,7 @@ type Settings struct {
 	Source      netip.Addr // local address of connections to servers; invalid: the kernel's choice
 	Transparent bool       // that address is the client's, if there is no Source
 	TLS         TLS
-	ProxyOut    ProxyHeader // what servers are told about the client before his first byte
+	ProxyOut    ProxyHeader // what servers are told about the client before its first byte
 	ProxyIn     List        // those who say for whom they come, and have to; number NoList: nobody
 	Resolve     int         // how often servers' names are looked up again; 0: when they are given
 	// DirectLink is the interface on which packets go on to servers that answer clients

@@ -68,10 +68,10 @@ func (v *VIP) addressStep(event bool) time.Duration {
 	if v.checkRequested {
 		next = min(next, rest)
 	}
-	if at, ok := v.announces.due(); ok {
+	if at, ok := v.announces.nextSendTime(); ok {
 		next = min(next, time.Until(at))
 	}
-	if at, ok := v.defence.due(); ok {
+	if at, ok := v.defence.nextSendTime(); ok {
 		next = min(next, time.Until(at))
 	}
 	return max(next, 0)
@@ -386,7 +386,7 @@ func (v *VIP) announce(answering bool) {
 		v.burstBegun = false
 		return
 	}
-	if _, running := v.announces.due(); f.addressesUp && (restart || !running || !v.burstBegun) {
+	if _, running := v.announces.nextSendTime(); f.addressesUp && (restart || !running || !v.burstBegun) {
 		v.announces.burst(now)
 	}
 	v.burstBegun = f.addressesUp

@@ -25,8 +25,8 @@ func (d *defence) claim(now time.Time) {
 	}
 }
 
-// due is when the next announcement is to be sent. False: never.
-func (d *defence) due() (time.Time, bool) { return d.next, !d.next.IsZero() }
+// nextSendTime is when the next announcement is to be sent. False: never.
+func (d *defence) nextSendTime() (time.Time, bool) { return d.next, !d.next.IsZero() }
 
 // fire reports whether one is due.
 func (d *defence) fire(now time.Time) bool {

@@ -64,6 +64,7 @@ func DroppedPorts(link string, ports []Port) (all []DroppedPort, err error) {
 
 var familyNames = map[nftables.TableFamily]string{nftables.TableFamilyINet: "inet", nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"}
 
+// filters reports whether tables of that family see packets to the address.
 func filters(f nftables.TableFamily, a netip.Addr) bool {
 	return f == nftables.TableFamilyINet || f == nftables.TableFamilyIPv4 && a.Is4() || f == nftables.TableFamilyIPv6 && a.Is6()
 }

@@ -47,8 +47,8 @@ func (s *schedule) withProbe(now time.Time) bool { return now.Sub(s.start) >= an
 // stop announces nothing more, and lets the next burst begin at once.
 func (s *schedule) stop() { *s = schedule{} }
 
-// due is when the next announcement is to be sent. False: never.
-func (s *schedule) due() (time.Time, bool) {
+// nextSendTime is when the next announcement is to be sent. False: never.
+func (s *schedule) nextSendTime() (time.Time, bool) {
 	if s.start.IsZero() {
 		return time.Time{}, false
 	}
@@ -72,7 +72,7 @@ func (s *schedule) fire(now time.Time) bool {
 		*s = schedule{start: now}
 	}
 	for {
-		at, ok := s.due()
+		at, ok := s.nextSendTime()
 		if !ok || at.After(now) {
 			return some
 		}

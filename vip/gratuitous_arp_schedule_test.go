@@ -16,7 +16,7 @@ func follow(s *schedule, until time.Time, start time.Time, at map[time.Duration]
 	}
 	slices.Sort(events)
 	for {
-		next, ok := s.due()
+		next, ok := s.nextSendTime()
 		if len(events) > 0 && (!ok || !start.Add(events[0]).After(next)) {
 			time.Sleep(time.Until(start.Add(events[0])))
 			at[events[0]]()
@@ -68,7 +68,7 @@ func TestAnnouncements(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var s schedule
-				if _, ok := s.due(); ok {
+				if _, ok := s.nextSendTime(); ok {
 					t.Error("something is due before the claim")
 				}
 				start := time.Now()
@@ -92,7 +92,7 @@ func TestFirstSecondIsNoFlood(t *testing.T) {
 		var s schedule
 		var frames []time.Time
 		s.burst(time.Now())
-		for at, _ := s.due(); len(frames) < 20; at, _ = s.due() {
+		for at, _ := s.nextSendTime(); len(frames) < 20; at, _ = s.nextSendTime() {
 			time.Sleep(time.Until(at))
 			s.fire(time.Now())
 			frames = append(frames, time.Now())

@@ -158,7 +158,7 @@ func (g *guard) run() {
 	}
 }
 
-// wait returns true when there is something to look at.
+// wait waits, and reports whether there is something to look at.
 func (g *guard) wait() bool {
 	timeout := -1
 	if deadline := g.nextDeadline(); deadline != 0 {

@@ -242,7 +242,7 @@ func (g *guardSupervisor) maybeActing() bool { return g.overdue() || g.lapsed > 
 
 func (g *guardSupervisor) overdue() bool { return g.deadline != 0 && bootTime() >= g.deadline }
 
-// isStuck reports a guard that has let an order wait for too long.
+// isStuck reports whether the guard has let an order wait for too long.
 func (g *guardSupervisor) isStuck() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

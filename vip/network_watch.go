@@ -115,8 +115,8 @@ type probeSeries struct {
 	whole, over time.Time // beginning and end of the last one
 }
 
-// due reports whether a probe is to be sent now.
-func (p *probeSeries) due(now time.Time, every time.Duration) bool {
+// shouldProbe reports whether a probe is to be sent now.
+func (p *probeSeries) shouldProbe(now time.Time, every time.Duration) bool {
 	if every != p.interval {
 		*p = probeSeries{interval: every}
 	}

@@ -311,7 +311,7 @@ func (n *NetworkWatch) sendProbes(e ProbeTasks, now time.Time) {
 	send := false
 	switch {
 	case e.Probe > 0:
-		send = n.series.due(now, e.Probe)
+		send = n.series.shouldProbe(now, e.Probe)
 	default:
 		n.series.stop()
 		if !e.Beacon {

@@ -43,7 +43,7 @@ func TestSeriesOfProbes(t *testing.T) {
 		free := -1
 		for ms := 0; ms < 2000 && free < 0; ms += 10 {
 			now := begin.Add(time.Duration(ms) * time.Millisecond)
-			if p.due(now, time.Duration(every)*time.Millisecond) {
+			if p.shouldProbe(now, time.Duration(every)*time.Millisecond) {
 				sent = append(sent, ms)
 			}
 			if p.free(now, time.Time{}) {
@@ -60,7 +60,7 @@ func TestSeriesOfProbes(t *testing.T) {
 		if p.free(end.Add(freeFor), time.Time{}) {
 			t.Error("free, and that is too long ago")
 		}
-		if p.due(end, time.Millisecond); p.free(end, time.Time{}) {
+		if p.shouldProbe(end, time.Millisecond); p.free(end, time.Time{}) {
 			t.Error("a series of another pace counts")
 		}
 	}
@@ -71,11 +71,11 @@ func TestALateSeriesWaitsForWhatHasCome(t *testing.T) {
 	at := func(ms int) time.Time { return time.Unix(1000, 0).Add(time.Duration(ms) * time.Millisecond) }
 	var p probeSeries
 	for _, ms := range []int{0, 100, 200, 900, 905} {
-		if p.due(at(ms), 100*time.Millisecond); p.free(at(ms), time.Time{}) {
+		if p.shouldProbe(at(ms), 100*time.Millisecond); p.free(at(ms), time.Time{}) {
 			t.Errorf("free after %d ms", ms)
 		}
 	}
-	if p.due(at(910), 100*time.Millisecond); !p.free(at(910), time.Time{}) || p.free(at(910), at(201)) {
+	if p.shouldProbe(at(910), 100*time.Millisecond); !p.free(at(910), time.Time{}) || p.free(at(910), at(201)) {
 		t.Error("want it free after 910 ms, if nobody has answered")
 	}
 }

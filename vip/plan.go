@@ -202,8 +202,9 @@ func makePlan(targets []target, links []link, have []kernelAddr, hold bool) plan
 	return p
 }
 
-// needsRenewal asks the kernel's own count of the rest, so no clock of ours is
-// needed. An address that somebody made permanent is stale too.
+// needsRenewal reports whether the lifetime of an address has to be renewed. It asks the kernel's
+// own count of the rest, so no clock of ours is needed. An address that somebody made permanent is
+// stale too.
 func needsRenewal(k kernelAddr) bool {
 	return k.Valid > uint32(lifetime/time.Second) || k.Valid <= uint32((lifetime-renewal)/time.Second)
 }

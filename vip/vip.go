@@ -235,8 +235,7 @@ func tableName(cluster string) string {
 	return fmt.Sprintf("pen_%s_%08x", plain[:min(len(plain), longest)], sum)
 }
 
-// equalMAC is for the addresses of frames and links, which are nil on links
-// without one.
+// equalMAC reports whether two hardware addresses are the same. They are nil on links without one.
 func equalMAC(a, b net.HardwareAddr) bool { return len(a) > 0 && string(a) == string(b) }
 
 // errorText is for errors that are compared, or are absent.

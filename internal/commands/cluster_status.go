@@ -58,7 +58,7 @@ type vipStatus struct {
 
 func (h *Handler) clusterStatus() *clusterStatus {
 	v, self := h.State.View(), h.Holding()
-	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), Settled: self.Role.Settled(), Alone: self.Fallback}
+	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), Settled: self.Role.KnowsSettings(), Alone: self.Fallback}
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}

@@ -153,7 +153,7 @@ func (m *member) openVIP(local *config.Local) {
 // connect introduces what carries clients' bytes.
 func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
 	m.proxy, m.direct, m.holder.Traffic = p, f, p
-	m.holder.BeforeServe = func() { p.AdoptUnsaved(m.node.TakeUnsaved()) }
+	m.holder.BeforeServe = func() { p.AdoptUnsaved(m.node.ConsumeUnsaved()) }
 	if m.vip == nil {
 		return
 	}
@@ -305,7 +305,7 @@ func (m *member) shutdown(ctx context.Context) {
 
 // ready tells why the settings of the cluster are not known here yet.
 func (m *member) ready() error {
-	if m.roles.Role().Settled() {
+	if m.roles.Role().KnowsSettings() {
 		return nil
 	}
 	select {

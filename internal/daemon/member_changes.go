@@ -24,7 +24,7 @@ func (m *member) changeable(forced bool) error {
 		alone, _, _ = m.fallback.Status()
 	}
 	switch {
-	case !m.roles.Role().Settled():
+	case !m.roles.Role().KnowsSettings():
 		return m.ready()
 	case forced && !alone && m.node.Status().Quorum:
 		return errQuorum

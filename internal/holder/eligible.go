@@ -35,7 +35,7 @@ func (r Readiness) notReadyReason() string {
 		return "stopping"
 	case r.Role.State == Leaving:
 		return "ending its last term"
-	case !r.Role.Settled():
+	case !r.Role.KnowsSettings():
 		return "it does not know the settings yet"
 	case r.Listeners != nil:
 		return r.Listeners.Error()

@@ -79,8 +79,8 @@ func (r Role) Next(e Event, term uint64, at time.Time) Role {
 	return r
 }
 
-// Settled reports whether the node knows the settings of the cluster.
-func (s State) Settled() bool { return s != Joining }
+// KnowsSettings reports whether the node knows the settings of the cluster.
+func (s State) KnowsSettings() bool { return s != Joining }
 
 // Holds reports whether the addresses are this node's, or about to be.
 func (s State) Holds() bool { return s == Taking || s == Holding }

@@ -2,7 +2,7 @@
 // and who should have the addresses; and it keeps raft to that, on both sides of what it sends.
 //
 // The rules are in vote_rule.go, where State.voteAllowedAt is when a vote may leave this node and
-// State.pollDue when the silence of the leader is long enough to stand, and in lease_rule.go, where
+// State.nextPollTime when the silence of the leader is long enough to stand, and in lease_rule.go, where
 // State.renewLease is how long the lease lasts. Elector gives them time and a lock. Who should have
 // the addresses is in preference.go and capacity.go; raft_transport.go and raft_incoming.go keep
 // raft to the rules.
@@ -266,7 +266,7 @@ func (e *Elector) check() (wait time.Duration, ask bool) {
 		e.expiryTimer.Reset(silent)
 		return ticks.Until(5 * e.Timeout()), false
 	}
-	if wait = e.State.pollDue(before).Sub(now); wait > 0 {
+	if wait = e.State.nextPollTime(before).Sub(now); wait > 0 {
 		return min(wait, e.Timeout()), false
 	}
 	e.State.beginPoll()
@@ -293,8 +293,8 @@ func (e *Elector) poll(ctx context.Context) {
 	e.WakeLoop()
 }
 
-// pollMajority asks all voters at once. It does not wait for the leader that is
-// missed when the answers of the others have decided.
+// pollMajority asks all voters at once, and reports whether a majority said yes. It does not wait
+// for the leader that is missed when the answers of the others have decided.
 func (e *Elector) pollMajority(ctx context.Context, r *raft.Raft) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*e.Timeout())
 	var asking sync.WaitGroup

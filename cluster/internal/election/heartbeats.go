@@ -140,7 +140,7 @@ func (h *heartbeatSender) beat() {
 		h.mu.Unlock()
 		return
 	}
-	all := h.dueFollowers(now)
+	all := h.nextTargets(now)
 	if h.idle = len(h.to) == 0; !h.idle {
 		h.next.Reset(ticks.Until(h.period()))
 	}
@@ -155,12 +155,12 @@ func (h *heartbeatSender) beat() {
 	}
 }
 
-// dueFollowers are the followers that get a heartbeat now. It is called with mu held.
+// nextTargets are the followers that get a heartbeat now. It is called with mu held.
 //
 // A quorum needs the answers of half of the others. While all of them answer, one half
 // gets every other heartbeat, and the other half those between: the lease moves on as
-// often, and of two that notice the silence of a leader one has just heard him.
-func (h *heartbeatSender) dueFollowers(now time.Time) (all []*heartbeatTarget) {
+// often, and of two that notice the silence of a leader one has just heard it.
+func (h *heartbeatSender) nextTargets(now time.Time) (all []*heartbeatTarget) {
 	h.count++
 	others := h.voters() - 1
 	steady := others > 0 && others%2 == 0 && len(h.to) == others

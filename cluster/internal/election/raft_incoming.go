@@ -114,7 +114,7 @@ func (t *Transport) serveConn(c *trackedConn) {
 	}
 }
 
-// liveness reports whether what arrives on a stream shows that its sender is alive now.
+// liveness finds out whether what arrives on a stream shows that its sender is alive now.
 // The kernel of a dead process still delivers what was sent before, as soon as the
 // network lets it: after a silence the first words may be that. They count again when
 // more have followed for a heartbeat.
@@ -123,6 +123,7 @@ type liveness struct {
 	resumed time.Time // when it broke its last silence
 }
 
+// observe notes that something has arrived, and reports whether it is a sign of life.
 func (l *liveness) observe(now time.Time, hb time.Duration) bool {
 	if now.Sub(l.last) > 3*hb {
 		l.resumed = now
@@ -134,9 +135,8 @@ func (l *liveness) observe(now time.Time, hb time.Duration) bool {
 // errWrongSender answers who asks in the name of another.
 var errWrongSender = errors.New("asked in the name of another node")
 
-// handleRPC looks at one request of a node. It is called once at a time for each
-// stream, as raft answers before it reads on. The stream is of no use any more if
-// the request names another node.
+// handleRPC looks at one request of a node, and reports whether the stream is of further use. It
+// is called once at a time for each stream, as raft answers before it reads on.
 func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) bool {
 	h := rpc.Command.(raft.WithRPCHeader).GetRPCHeader()
 	if string(h.ID) != from.node {
@@ -176,9 +176,10 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) b
 	return t.deliver(rpc)
 }
 
-// installSnapshot gives a snapshot to raft, which removes its log then. Where the log went on
-// beyond the snapshot raft 1.8.0 keeps believing that it does: it refuses what comes
-// next, and gets the same snapshot again and again. A new life reads what is there.
+// installSnapshot gives a snapshot to raft, and reports whether the stream is of further use. Raft
+// removes its log then. Where the log went on beyond the snapshot raft 1.8.0 keeps believing that
+// it does: it refuses what comes next, and gets the same snapshot again and again. A new life
+// reads what is there.
 func (t *Transport) installSnapshot(rpc raft.RPC, last uint64) bool {
 	answer := make(chan raft.RPCResponse, 1)
 	if !t.deliver(raft.RPC{Command: rpc.Command, Reader: rpc.Reader, RespChan: answer}) {

@@ -304,7 +304,7 @@ func (t *Transport) heartbeat(rpc raft.RPC, from *trackedConn) {
 	t.deliver(rpc)
 }
 
-// deliver gives a request to raft.
+// deliver gives a request to raft, and reports whether raft took it before its end.
 func (t *Transport) deliver(rpc raft.RPC) bool {
 	select {
 	case t.rpcs <- rpc:

@@ -63,7 +63,7 @@ func (s *sparePool) Refill(ctx context.Context, to netip.AddrPort, pause time.Du
 			case <-ctx.Done():
 				return
 			}
-			// Who takes one is in a hurry, and a handshake takes time from him.
+			// Who takes one is in a hurry, and a handshake would delay it.
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():

@@ -41,8 +41,8 @@ func (e *Elector) Timing() *Timing {
 	return &Timing{Change: e.State.change, Heartbeat: e.State.HB, Raft: e.raftHB}
 }
 
-// RecordTiming takes over what another node has reported. True: from now on this node counts with no longer
-// timeout of that one.
+// RecordTiming notes what another node has reported, and reports whether this node counts with no
+// longer timeout of that one from now on.
 func (e *Elector) RecordTiming(from transport.Hello, t Timing) bool {
 	if min(t.Heartbeat, t.Raft) <= 0 || max(t.Heartbeat, t.Raft) > time.Hour {
 		return false

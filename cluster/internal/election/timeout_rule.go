@@ -15,8 +15,8 @@ type Timing struct {
 	Raft time.Duration `json:"raft_ns"`
 }
 
-// toldTimeout is what another node has said of its timeout.
-type toldTimeout struct {
+// peerTimeout is what another node has said of its timeout.
+type peerTimeout struct {
 	process ident.ID // that has said it in a report; zero: there is only a hello
 	change  uint64
 	raft    time.Duration
@@ -84,7 +84,7 @@ func (e *State) pairTimeout(other string, holds bool) time.Duration {
 	return max(e.HB, e.timeoutOf(other))
 }
 
-// recordTiming notes the timeout in a report. False: a later one is known.
+// recordTiming notes the timeout in a report, and reports whether it is the latest one.
 func (e *State) recordTiming(now time.Time, id string, process ident.ID, t Timing) bool {
 	told := e.told[id]
 	if told.process == process && t.Change < told.change {

@@ -10,9 +10,9 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// await waits as long as look, which is called with mu held, says: it looks again when the
-// time is over that it gave, and when the rule may have opened early. False: that took too
-// long, or this node ends.
+// await waits as long as look, which is called with mu held, says: it looks again when the time is
+// over that it gave, and when the rule may have opened early. It reports whether the wait was over
+// in time, and before this node ends.
 func (e *Elector) await(down <-chan struct{}, most time.Duration, look func() time.Duration) bool {
 	for start := time.Now(); ; {
 		e.mu.Lock()
@@ -36,8 +36,8 @@ func (e *Elector) await(down <-chan struct{}, most time.Duration, look func() ti
 	}
 }
 
-// awaitVoteAllowed waits until a vote may leave this node. It gives up when the request is
-// so old that it could depose a later leader.
+// awaitVoteAllowed waits until a vote may leave this node, and reports whether it may. It gives up
+// when the request is so old that it could depose a later leader.
 func (e *Elector) awaitVoteAllowed(down <-chan struct{}) bool {
 	return e.await(down, 2*e.Timeout(), func() time.Duration {
 		wait := time.Until(e.State.voteAllowedAt())
@@ -48,9 +48,9 @@ func (e *Elector) awaitVoteAllowed(down <-chan struct{}) bool {
 	})
 }
 
-// awaitFallbackEnd waits, for a node that needs this one's vote, until this node does not
-// hold alone. Only one that knows more can lead instead of this node; the others
-// hear no at once, for this node to stand.
+// awaitFallbackEnd waits, for a node that needs this one's vote, until this node does not hold
+// alone, and reports whether that is so. Only one that knows more can lead instead of this node;
+// the others hear no at once, for this node to stand.
 func (e *Elector) awaitFallbackEnd(term, index uint64, down <-chan struct{}) bool {
 	if !e.InFallback() {
 		return true
@@ -86,7 +86,7 @@ func (e *Elector) AwaitRelease(ctx context.Context, term uint64, until time.Time
 	return ctx.Err()
 }
 
-// confirmVote is the way out of a vote.
+// confirmVote reports whether a vote that raft has granted may still leave this node.
 func (e *Elector) confirmVote() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -45,7 +45,7 @@ type State struct {
 	confirmed   map[string]*knownTimeouts // what others know of that, who have confirmed some
 
 	timeouts map[string]time.Duration // heartbeat timeouts of the others
-	told     map[string]toldTimeout   // and how they are known
+	told     map[string]peerTimeout   // and how they are known
 	acks     map[string]ack
 	ownLease Lease
 
@@ -60,7 +60,7 @@ func newState(now time.Time, hb, quiet time.Duration) *State {
 	return &State{
 		HB: hb, startedAt: now, startupSilence: quiet, silenceStart: now,
 		change: 1, ownTimeouts: knownTimeouts{least: hb, greatest: hb}, confirmed: map[string]*knownTimeouts{},
-		timeouts: map[string]time.Duration{}, told: map[string]toldTimeout{}, acks: map[string]ack{},
+		timeouts: map[string]time.Duration{}, told: map[string]peerTimeout{}, acks: map[string]ack{},
 	}
 }
 
@@ -70,9 +70,9 @@ func (e *State) maxLease(promise time.Duration) time.Duration {
 	return e.leaseOf(promise) + promise/40 + time.Millisecond
 }
 
-// onLeaderContact notes a sign of life of a leader. One of an older term than raft's can
-// not be acknowledged any more, so it does not count. False: it must not be
-// acknowledged, since this node holds without a quorum.
+// onLeaderContact notes a sign of life of a leader, and reports whether raft may answer it: not
+// while this node holds without a quorum. One of an older term than raft's can not be acknowledged
+// any more, so it does not count.
 func (e *State) onLeaderContact(now time.Time, from string, term, current uint64) bool {
 	if e.inFallback {
 		return false
@@ -94,9 +94,9 @@ func (e *State) onLeaderContact(now time.Time, from string, term, current uint64
 	return true
 }
 
-// enterFallback begins to hold without a quorum. From now on nothing of this node helps
-// another to lead: no vote, no yes, no acknowledgement. It is refused while another
-// may have a lease, and when a vote has just left: then there may be a quorum.
+// enterFallback begins to hold without a quorum, and reports whether it could. From now on nothing
+// of this node helps another to lead: no vote, no yes, no acknowledgement. It is refused while
+// another may have a lease, and when a vote has just left: then there may be a quorum.
 func (e *State) enterFallback(now time.Time) bool {
 	switch {
 	case e.inFallback:
@@ -161,9 +161,9 @@ func (e *State) onLeaderDeath(from string) {
 	e.silenceStart = earlier(e.silenceStart, e.leaseUntil.Add(-e.HB))
 }
 
-// pollDue is when this node should ask the others to let it stand, with so many
+// nextPollTime is when this node should ask the others to let it stand, with so many
 // nodes before it in rank.
-func (e *State) pollDue(before int) time.Time {
+func (e *State) nextPollTime(before int) time.Time {
 	at := e.silenceStart.Add(e.HB + time.Duration(before)*rankDelay)
 	return later(later(at, e.voteAllowedAt()), later(e.promisedUntil, e.pollAfter))
 }
@@ -186,7 +186,7 @@ func (e *State) endPoll(now time.Time, yes bool) bool {
 	return false
 }
 
-// answerPoll is the voter's side of the question. The rule is open; better tells
+// answerPoll reports whether this voter says yes to a poll, and notes the promise. Better tells
 // that this node comes before the one that asks.
 func (e *State) answerPoll(now time.Time, to string, better bool) bool {
 	switch {
@@ -199,7 +199,7 @@ func (e *State) answerPoll(now time.Time, to string, better bool) bool {
 	return true
 }
 
-// recordVote notes that a vote leaves, unless it must not any more.
+// recordVote reports whether a vote may leave, and notes that it does.
 func (e *State) recordVote(now time.Time) bool {
 	if e.inFallback || now.Before(e.voteAllowedAt()) {
 		return false

@@ -98,8 +98,8 @@ func TestWhenToAsk(t *testing.T) {
 		}, 730},
 	} {
 		e := testRules()
-		if c.do(e); since(e.pollDue(c.before)) != c.want {
-			t.Errorf("%s: due at %d, want %d", c.name, since(e.pollDue(c.before)), c.want)
+		if c.do(e); since(e.nextPollTime(c.before)) != c.want {
+			t.Errorf("%s: due at %d, want %d", c.name, since(e.nextPollTime(c.before)), c.want)
 		}
 	}
 }

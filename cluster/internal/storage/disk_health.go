@@ -14,7 +14,7 @@ import (
 	"pen/internal/durable"
 )
 
-// Health is what is known of the disk under a node's log and ballot.
+// Health is what is known of the disk under a node's log and hard state.
 //
 // Raft must not see a write fail: it dies of a term that can not be kept, and
 // forgets what it had cut off when an entry can not be kept. So a write that fails

@@ -44,8 +44,8 @@ func (m *Mux) acceptLoop(ctx context.Context, serving *sync.WaitGroup) error {
 	}
 }
 
-// admitConn counts a connection in. Where its address or the strangers have their
-// share already, the oldest of them has to go: an honest handshake takes
+// admitConn counts a connection in, and reports whether it is admitted. Where its address or the
+// strangers have their share already, the oldest of them has to go: an honest handshake takes
 // milliseconds, so it is hardly ever the oldest.
 func (m *Mux) admitConn(c *rawConn) bool {
 	share := m.quotaKey(c.addr)

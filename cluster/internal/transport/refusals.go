@@ -148,7 +148,7 @@ func (r Reason) level() slog.Level {
 	return slog.LevelWarn
 }
 
-// isNoise is what anybody can make us note.
+// isNoise reports whether anybody can cause that refusal, without the key.
 func (r Reason) isNoise() bool {
 	switch r {
 	case NotTLS, NoCertificate, TooSlow, TooMuch, TooMany, BadPacket, Closed, Itself:
