@@ -34,14 +34,14 @@ var clusterKeywords = []Keyword{
 		},
 	}),
 	asClusterKeyword(Keyword{
-		Name: "peers",
+		Name: "peers", Reloaded: true,
 		Args: []Arg{{Name: "PEER", Type: TypePeers}},
 		Help: "the addresses of all nodes, this one's too; the same list on each node",
 		details: []string{
 			fmt.Sprintf("blanks or commas between them, at most %d; port %d if not said; IPv6 in brackets when something follows", MaxPeers, DefaultClusterPort),
 			"of the nodes that could hold the addresses the one with the greatest prio goes first; 0 if not said",
 			"a witness votes and never holds an address",
-			"a reload takes the list of the file over, too; this node's own address stays",
+			"this node's own address changes only at a restart",
 		},
 		set: setPeers,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
@@ -49,12 +49,13 @@ var clusterKeywords = []Keyword{
 		},
 	}),
 	asClusterKeyword(Keyword{
-		Name: "vip", Repeatable: true,
+		Name: "vip", Repeatable: true, Reloaded: true,
 		Args: []Arg{{Name: "ADDRESS", Type: TypeVIP}},
 		Help: "address that one node of the cluster holds; each line adds one",
 		details: []string{
 			"LEN is that of its subnet; without dev the interface is the one that has the subnet",
 			"where there is one, a listener with a port alone is on these addresses and on no other",
+			"a change counts when all nodes have read it; to add the first or remove the last takes a restart",
 		},
 		set:   addVIP,
 		reply: vipReply,
@@ -72,20 +73,19 @@ var clusterKeywords = []Keyword{
 		},
 	}),
 	asClusterKeyword(Keyword{
-		Name:    "timing",
+		Name: "timing", Reloaded: true,
 		Args:    []Arg{{Name: "PACE", Type: TypeEnum, Among: paces()}},
 		Help:    "after how long without a sign a node is taken for dead: 100, 200, 500 or 1000 ms [lan]",
-		details: []string{"the same on all nodes; a reload takes the one of the file over"},
+		details: []string{"the same on all nodes"},
 		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Heartbeat = timingOf(v.Text) }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(paceOf(l.Timing()))
 		},
 	}),
 	asClusterKeyword(Keyword{
-		Name:    "preempt",
-		Args:    []Arg{{Name: "never|SECONDS", Type: TypePreempt}},
-		Help:    "how long a node of a greater prio has to be ready before it takes over [never]",
-		details: []string{"a reload takes the one of the file over, too"},
+		Name: "preempt", Reloaded: true,
+		Args: []Arg{{Name: "never|SECONDS", Type: TypePreempt}},
+		Help: "how long a node of a greater prio has to be ready before it takes over [never]",
 		set: func(s *Statement, l *Local) {
 			setIfGiven(s, func(v Value) { l.Preempt = time.Duration(v.Int) * time.Second })
 		},
