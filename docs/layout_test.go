@@ -11,9 +11,6 @@ import (
 	"unicode/utf8"
 )
 
-// unwrapped are the files whose prose may be wider than 100 characters.
-var unwrapped = []string{"cluster/DESIGN.md", "proxy/DESIGN.md", "vip/DESIGN.md"}
-
 // markdownFiles lists the project's documents, relative to its root.
 func markdownFiles(t *testing.T) (files []string) {
 	t.Helper()
@@ -37,9 +34,6 @@ func markdownFiles(t *testing.T) (files []string) {
 // TestLinesAreWrapped at 100 characters, except in tables and code blocks.
 func TestLinesAreWrapped(t *testing.T) {
 	for _, file := range markdownFiles(t) {
-		if slices.Contains(unwrapped, file) {
-			continue
-		}
 		// Operators copy indented commands, so only the listings for developers may be wider.
 		listings := path.Base(file) == "DESIGN.md" || strings.HasPrefix(file, "test/")
 		fenced := false
