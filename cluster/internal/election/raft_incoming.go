@@ -169,6 +169,12 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) b
 			return true
 		}
 		t.elector.onTransferRequest()
+		// A successor stands as soon as it hears the release. Told again once it has won, raft
+		// would give up the new term, and nobody may vote for a heartbeat timeout.
+		if r := t.elector.Raft.Load(); r != nil && r.State() != raft.Follower {
+			rpc.Respond(&raft.TimeoutNowResponse{}, nil)
+			return true
+		}
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
 		t.handleVote(rpc, from.node)
 		return true
