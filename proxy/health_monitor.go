@@ -200,16 +200,14 @@ func localProxyHeader(version state.ProxyHeader) []byte {
 // HealthChecks are the figures of the health checks of all services.
 func (p *Proxy) HealthChecks() health.Figures { return p.health.monitor.Figures() }
 
-// note draws the conclusions of a check.
-func (h *healthMonitor) note(k checkedServer, r health.Result) {
-	s, v := k.service, k.server
-	v.checks.Add(1)
-	v.noteAnswer(r.Err)
-	if r.Rehearsal {
-		return
+// recordVerdict marks a server as down or up after a check, and reports whether the check counts. One
+// that ends after the server has ceased to be watched does not: no later one would take its mark away.
+func (v *server) recordVerdict(r health.Result, now state.Time) bool {
+	v.sync.mu.Lock()
+	defer v.sync.mu.Unlock()
+	if !v.watched.Load() {
+		return false
 	}
-	s.noteCheckWithoutConnect(v, r)
-	now := s.reporter.clock.At(time.Now())
 	old := v.down.Load()
 	switch {
 	case r.Down && r.Err != nil:
@@ -221,6 +219,23 @@ func (h *healthMonitor) note(k checkedServer, r health.Result) {
 		v.down.Store(&state.Down{Since: since, Reason: reason[:min(len(reason), state.MaxReason)]})
 	case !r.Down && old != nil:
 		v.down.Store(nil)
+	}
+	return true
+}
+
+// note draws the conclusions of a check.
+func (h *healthMonitor) note(k checkedServer, r health.Result) {
+	s, v := k.service, k.server
+	v.checks.Add(1)
+	v.noteAnswer(r.Err)
+	if r.Rehearsal {
+		return
+	}
+	s.noteCheckWithoutConnect(v, r)
+	now := s.reporter.clock.At(time.Now())
+	old := v.down.Load()
+	if !v.recordVerdict(r, now) {
+		return
 	}
 	s.weighVerdicts()
 	if r.Err == nil {
