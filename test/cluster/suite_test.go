@@ -39,7 +39,7 @@ type suite struct {
 
 // begin builds a lab with a cluster in it that serves. Without the hash only the
 // replicated table can tell where a client belongs.
-func begin(t *testing.T, more ...string) *suite {
+func begin(t testing.TB, more ...string) *suite {
 	t.Helper()
 	s := prepare(t, append([]string{"no hash"}, more...)...)
 	must(t, s.Start(s.Nodes...))
@@ -48,15 +48,17 @@ func begin(t *testing.T, more ...string) *suite {
 }
 
 // prepare builds the lab and writes the files.
-func prepare(t *testing.T, more ...string) *suite {
+func prepare(t testing.TB, more ...string) *suite {
 	t.Helper()
 	return prepareOf(t, lab.Config{}, more...)
 }
 
-func prepareOf(t *testing.T, size lab.Config, more ...string) *suite {
+func prepareOf(t testing.TB, size lab.Config, more ...string) *suite {
 	t.Helper()
 	rig.NeedRoot(t)
-	rig.ParallelUnlessLong(t)
+	if test, ok := t.(*testing.T); ok {
+		rig.ParallelUnlessLong(test)
+	}
 	bin := rig.Bin(t)
 	l, err := lab.New(size)
 	must(t, err)
