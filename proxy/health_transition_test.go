@@ -49,6 +49,7 @@ func (w *observed) told(want ...string) {
 // checked is a result of the health checks of server i.
 func (w *observed) checked(i int, err error) {
 	v := w.config.Load().slots[i].server
+	v.watched.Store(true)
 	(&healthMonitor{}).note(checkedServer{w.service, v}, health.Result{Err: err, Down: err != nil, Changed: (v.down.Load() == nil) == (err != nil)})
 }
 

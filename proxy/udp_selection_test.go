@@ -33,6 +33,7 @@ func TestAnAnsweredCheckEndsTheMarkOfAFlow(t *testing.T) {
 			v := w.config.Load().slots[0].server
 			w.flowFailed(v, errRefused, w.now)
 			w.pass(c.after)
+			v.watched.Store(true)
 			(&healthMonitor{}).note(checkedServer{w.service, v}, health.Result{Err: c.err})
 			if lifted := v.failedAt.Load() == 0; lifted != c.lifted {
 				t.Errorf("%s at port %d, %v after %v: lifted %v, want %v", c.check, c.port, c.err, c.after, lifted, c.lifted)
