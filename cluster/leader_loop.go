@@ -207,10 +207,11 @@ func (n *raftNode) transferCriteria() (s election.TransferCriteria, why string) 
 // HasBetterHolder reports whether the addresses should go to another node rather than come
 // here, now that this one leads: one that can hold more than SetCapacity has said, or
 // as many where this node should not have them. Who did not take them a moment ago
-// does not count.
+// does not count, and nobody does after a wait in vain: a node's last report outlives it
+// by a second or more.
 func (n *Node) HasBetterHolder() bool {
 	c := n.core.Load()
-	if c == nil {
+	if c == nil || n.transferPolicy.NobodyReady.Load() == c.raft.CurrentTerm() {
 		return false
 	}
 	s, _ := n.withRaft(c).transferCriteria()
@@ -258,5 +259,11 @@ func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
 		},
 	}
 	capacity, _ := n.capacityOf(best)
-	return w.Run(ctx, election.Candidate{ID: best, Capacity: capacity})
+	to := w.Run(ctx, election.Candidate{ID: best, Capacity: capacity})
+	if to == "" {
+		n.transferPolicy.NobodyReady.Store(term)
+	} else {
+		n.transferPolicy.NobodyReady.Store(0)
+	}
+	return to
 }

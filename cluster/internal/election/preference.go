@@ -3,6 +3,7 @@ package election
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,6 +13,9 @@ type TransferPolicy struct {
 	preemptorSince time.Time
 	NotBefore      time.Time // nothing is transferred before
 	LargerSince    time.Time // since when another could hold more than this node, which holds some
+
+	// NobodyReady is the term in which the last SuccessorWait has found nobody; zero: it has found somebody.
+	NobodyReady atomic.Uint64
 
 	mu         sync.Mutex           // guards what follows
 	retryAfter map[string]time.Time // who did not take it, and until when it is not asked again; another need not wait
