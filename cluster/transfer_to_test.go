@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"net/netip"
 	"testing"
 	"time"
+
+	"pen/cluster/internal/transport/lan"
 )
 
 // TestGiveAway: a holder names who can do more. All show why, and know that the next such
@@ -31,18 +34,43 @@ func TestGiveAway(t *testing.T) {
 				t.Errorf("node %d gives the address to one that is impaired, or without having it", i)
 			}
 		}
-		heir := c.nodes[to]
+		successor := c.nodes[to]
 		await(t, "it is not eligible", 5*time.Second, func() bool {
-			for _, m := range heir.Status().Members {
+			for _, m := range successor.Status().Members {
 				if m.ID == c.nodes[was].Status().Self {
 					return !m.Eligible && m.Why == "reaches no server of service web"
 				}
 			}
 			return false
 		})
-		if err := heir.Transfer(t.Context(), ""); err != nil {
+		if err := successor.Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		await(t, "the third one leads", 5*time.Second, func() bool { return c.nodes[3-was-to].Lease().Valid })
+	})
+}
+
+// The last report of a node that has lost its power says for a while that it would do better.
+func TestImpairedLeaderDoesNotWaitForASilentNode(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c, network := newTestCluster(t, 3), lan.New()
+		c.lan = network
+		for i := range 3 {
+			c.start(i)
+		}
+		at := c.holder()
+		await(t, "three members", 10*time.Second, c.members(3))
+		c.allEligible(at)
+		c.nodes[(at+1)%3].SetEligible(false, "no carrier")
+		time.Sleep(time.Second)
+		gone := c.peers[(at+2)%3].Addr.Addr()
+		network.Partition(func(a, b netip.Addr) bool { return a == gone || b == gone })
+		c.propose(at, 1)
+		leader := c.nodes[at]
+		leader.SetImpaired("reaches no server of service web")
+		if !leader.HasBetterHolder() {
+			t.Fatal("the other node is not even waited for")
+		}
+		await(t, "the leader may hold the address", c.hb*3/2, func() bool { return !leader.HasBetterHolder() })
 	})
 }
