@@ -1,12 +1,9 @@
 package vip
 
 import (
-	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -36,93 +33,12 @@ type kernelAddr struct {
 
 const forever = ^uint32(0)
 
-// proto marks our addresses (IFA_PROTO, since Linux 5.18): the letter p. Values
-// above 3 are free for anybody.
-const proto = 'p'
-
-// labelOf marks our IPv4 addresses where proto is not known. A label has room
-// for 15 bytes and begins with the interface's name. Empty: no room.
-func labelOf(link string) string {
-	if l := link + ":pen"; len(l) <= 15 {
-		return l
-	}
-	return ""
-}
-
-// isOurs reports whether a process of ours has added the address. For want of any mark
-// (IPv6, or a long name, on an old kernel) the unusual form of it has to do: a
-// host's own, about to end, deprecated.
-func (k kernelAddr) isOurs() bool {
-	if k.Proto != 0 {
-		return k.Proto == proto
-	}
-	if k.Prefix.Addr().Is4() && strings.HasSuffix(k.Label, ":pen") {
-		return true
-	}
-	return k.Prefix.IsSingleIP() && k.Preferred == 0 && k.Valid <= uint32(lifetime/time.Second)
-}
-
 // A target is an address and the interface where it should be.
 type target struct {
 	Addr netip.Addr
 	Link string
 
 	index int // of the interface, where it was last seen; 0: nowhere
-}
-
-// resolve finds the interface of each address: the one that was named, or the
-// one that has the longest subnet with the address in it.
-func resolve(addresses []Address, links []link, have []kernelAddr) ([]target, error) {
-	var errs []error
-	targets := make([]target, 0, len(addresses))
-	for _, a := range addresses {
-		t := target{Addr: a.Prefix.Addr(), Link: a.Link}
-		if t.Link == "" {
-			found, err := subnetOf(a, links, have)
-			if err != nil {
-				errs = append(errs, err)
-				continue
-			}
-			t.Link = found
-		}
-		i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
-		switch {
-		case i < 0:
-			errs = append(errs, fmt.Errorf("vip %v: no interface %s", a, t.Link))
-		case !links[i].Ethernet:
-			errs = append(errs, fmt.Errorf("vip %v: %s is not an Ethernet interface", a, t.Link))
-		}
-		targets = append(targets, t)
-	}
-	return targets, errors.Join(errs...)
-}
-
-func subnetOf(a Address, links []link, have []kernelAddr) (string, error) {
-	ip := a.Prefix.Addr()
-	longest, names := -1, []string(nil)
-	for _, k := range have {
-		if k.isOurs() || k.Prefix.IsSingleIP() || !k.Prefix.Contains(ip) || k.Prefix.Bits() < longest {
-			continue
-		}
-		i := slices.IndexFunc(links, func(l link) bool { return l.Index == k.Link && l.Ethernet })
-		if i < 0 {
-			continue
-		}
-		if k.Prefix.Bits() > longest {
-			longest, names = k.Prefix.Bits(), nil
-		}
-		if !slices.Contains(names, links[i].Name) {
-			names = append(names, links[i].Name)
-		}
-	}
-	switch len(names) {
-	case 0:
-		return "", fmt.Errorf("vip %v: no interface has a subnet with this address; say dev INTERFACE", a)
-	case 1:
-		return names[0], nil
-	}
-	slices.Sort(names)
-	return "", fmt.Errorf("vip %v: %s have a subnet with this address; say dev INTERFACE", a, strings.Join(names, " and "))
 }
 
 // lacksSubnetAddress reports whether the machine has no address of its own on an interface in the subnet
@@ -134,29 +50,6 @@ func lacksSubnetAddress(vip netip.Prefix, on link, have []kernelAddr) bool {
 	return !slices.ContainsFunc(have, func(k kernelAddr) bool {
 		return k.Link == on.Index && !k.isOurs() && !k.Prefix.IsSingleIP() && k.Prefix.Contains(vip.Addr())
 	})
-}
-
-// checkForeign finds the targets that somebody else has configured on this machine,
-// on whatever interface: the kernel would answer for them always.
-func checkForeign(targets []target, links []link, have []kernelAddr) error {
-	var errs []error
-	for _, t := range targets {
-		for _, k := range have {
-			if k.Prefix.Addr() != t.Addr || k.isOurs() {
-				continue
-			}
-			where := fmt.Sprintf("interface %d", k.Link)
-			if i := slices.IndexFunc(links, func(l link) bool { return l.Index == k.Link }); i >= 0 {
-				where = links[i].Name
-			}
-			how := "permanently"
-			if k.Valid != forever {
-				how = fmt.Sprintf("for %d s, not by pen", k.Valid)
-			}
-			errs = append(errs, fmt.Errorf("vip %v: %s has %v %s; a virtual address must not be configured by others", t.Addr, where, k.Prefix, how))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // A plan leads from what the kernel has to what it should have.
@@ -207,27 +100,4 @@ func makePlan(targets []target, links []link, have []kernelAddr, hold bool) plan
 // stale too.
 func needsRenewal(k kernelAddr) bool {
 	return k.Valid > uint32(lifetime/time.Second) || k.Valid <= uint32((lifetime-renewal)/time.Second)
-}
-
-// timeout is what an element gets: never past the lease's end, although the
-// kernel rounds up.
-func timeout(left, lease, tick time.Duration) time.Duration {
-	t := (min(left, lease) - tick).Truncate(time.Millisecond)
-	return max(t, 0)
-}
-
-// conflict notes a claim, and reports whether it is news.
-func (s *State) conflict(on string, addr netip.Addr, mac string, now time.Time) bool {
-	i := slices.IndexFunc(s.Conflicts, func(c Conflict) bool { return c.Addr == addr && c.Link == on && c.MAC == mac })
-	c := Conflict{Addr: addr, Link: on, MAC: mac, First: now}
-	news := i < 0 || now.Sub(s.Conflicts[i].Last) > time.Minute
-	rest := slices.Clone(s.Conflicts)
-	if i >= 0 {
-		c = rest[i]
-		rest = slices.Delete(rest, i, i+1)
-	}
-	c.Last = now
-	c.Count++
-	s.Conflicts = append(rest[max(0, len(rest)-maxConflicts+1):], c)
-	return news
 }

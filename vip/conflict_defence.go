@@ -1,6 +1,10 @@
 package vip
 
-import "time"
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
 
 // defenceInterval is the shortest time between two announcements against a claim: two
 // machines that both believe in themselves must not flood everybody's network.
@@ -43,24 +47,18 @@ func (d *defence) fire(now time.Time) bool {
 // stop forgets what was to come, but not when the last one was.
 func (d *defence) stop() { d.next, d.more = time.Time{}, false }
 
-// A logLimiter lets a line of the log through once in a while, however often there is
-// reason for it: what others do to us must not fill a disk. The zero value is
-// ready.
-type logLimiter struct {
-	last    time.Time
-	pending int // out since then
-}
-
-// logInterval is the shortest time between two lines.
-const logInterval = time.Second
-
-// allow reports whether to speak, and how often there was reason since it last did.
-func (l *logLimiter) allow(now time.Time) (times int, ok bool) {
-	l.pending++
-	if !l.last.IsZero() && now.Sub(l.last) < logInterval {
-		return 0, false
+// conflict notes a claim, and reports whether it is news.
+func (s *State) conflict(on string, addr netip.Addr, mac string, now time.Time) bool {
+	i := slices.IndexFunc(s.Conflicts, func(c Conflict) bool { return c.Addr == addr && c.Link == on && c.MAC == mac })
+	c := Conflict{Addr: addr, Link: on, MAC: mac, First: now}
+	news := i < 0 || now.Sub(s.Conflicts[i].Last) > time.Minute
+	rest := slices.Clone(s.Conflicts)
+	if i >= 0 {
+		c = rest[i]
+		rest = slices.Delete(rest, i, i+1)
 	}
-	times = l.pending
-	l.last, l.pending = now, 0
-	return times, true
+	c.Last = now
+	c.Count++
+	s.Conflicts = append(rest[max(0, len(rest)-maxConflicts+1):], c)
+	return news
 }

@@ -1,6 +1,11 @@
 package vip
 
-import "slices"
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // relocate finds the interfaces of the targets again. One that was named is known
 // by its name, whatever now has it. One that was found by the subnet stays the
@@ -27,4 +32,59 @@ func relocate(addresses []Address, targets []target, links []link, have []kernel
 		}
 	}
 	return next
+}
+
+// resolve finds the interface of each address: the one that was named, or the
+// one that has the longest subnet with the address in it.
+func resolve(addresses []Address, links []link, have []kernelAddr) ([]target, error) {
+	var errs []error
+	targets := make([]target, 0, len(addresses))
+	for _, a := range addresses {
+		t := target{Addr: a.Prefix.Addr(), Link: a.Link}
+		if t.Link == "" {
+			found, err := subnetOf(a, links, have)
+			if err != nil {
+				errs = append(errs, err)
+				continue
+			}
+			t.Link = found
+		}
+		i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
+		switch {
+		case i < 0:
+			errs = append(errs, fmt.Errorf("vip %v: no interface %s", a, t.Link))
+		case !links[i].Ethernet:
+			errs = append(errs, fmt.Errorf("vip %v: %s is not an Ethernet interface", a, t.Link))
+		}
+		targets = append(targets, t)
+	}
+	return targets, errors.Join(errs...)
+}
+
+func subnetOf(a Address, links []link, have []kernelAddr) (string, error) {
+	ip := a.Prefix.Addr()
+	longest, names := -1, []string(nil)
+	for _, k := range have {
+		if k.isOurs() || k.Prefix.IsSingleIP() || !k.Prefix.Contains(ip) || k.Prefix.Bits() < longest {
+			continue
+		}
+		i := slices.IndexFunc(links, func(l link) bool { return l.Index == k.Link && l.Ethernet })
+		if i < 0 {
+			continue
+		}
+		if k.Prefix.Bits() > longest {
+			longest, names = k.Prefix.Bits(), nil
+		}
+		if !slices.Contains(names, links[i].Name) {
+			names = append(names, links[i].Name)
+		}
+	}
+	switch len(names) {
+	case 0:
+		return "", fmt.Errorf("vip %v: no interface has a subnet with this address; say dev INTERFACE", a)
+	case 1:
+		return names[0], nil
+	}
+	slices.Sort(names)
+	return "", fmt.Errorf("vip %v: %s have a subnet with this address; say dev INTERFACE", a, strings.Join(names, " and "))
 }

@@ -3,11 +3,13 @@ package vip
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"sync"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
@@ -118,4 +120,54 @@ func (l *linkSocket) close() {
 		_ = c.Close() // nothing was written that could be lost
 	}
 	l.wg.Wait()
+}
+
+// enableTimestamps makes the kernel note when each frame came: this process may have been
+// frozen since, or slow.
+func enableTimestamps(c *packet.Conn) (syscall.RawConn, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var failed error
+	err = raw.Control(func(fd uintptr) {
+		failed = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)
+	})
+	if err := errors.Join(err, failed); err != nil {
+		return nil, fmt.Errorf("times of frames: %w", err)
+	}
+	return raw, nil
+}
+
+// receive reads one frame, and for how long it has been waiting.
+func receive(raw syscall.RawConn, b, oob []byte) (n int, age time.Duration, err error) {
+	var oobn int
+	ended := raw.Read(func(fd uintptr) bool {
+		n, oobn, _, _, err = unix.Recvmsg(int(fd), b, oob, unix.MSG_DONTWAIT)
+		return !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR)
+	})
+	if err = errors.Join(ended, err); err != nil {
+		return 0, 0, err
+	}
+	return n, ageOf(oob[:oobn], time.Now()), nil
+}
+
+// ageOf reads the kernel's time of a frame. It is on the wall clock; where that
+// has been set in between, the frame counts as new.
+func ageOf(oob []byte, now time.Time) time.Duration {
+	const longest = time.Hour
+	messages, err := unix.ParseSocketControlMessage(oob)
+	if err != nil {
+		return 0
+	}
+	for _, m := range messages {
+		if m.Header.Level != unix.SOL_SOCKET || m.Header.Type != unix.SCM_TIMESTAMPNS || len(m.Data) < int(unsafe.Sizeof(unix.Timespec{})) {
+			continue
+		}
+		at := (*unix.Timespec)(unsafe.Pointer(&m.Data[0])) //nolint:gosec // the kernel's own form, and long enough
+		if age := time.Duration(now.UnixNano() - at.Nano()); age > 0 && age < longest {
+			return age
+		}
+	}
+	return 0
 }

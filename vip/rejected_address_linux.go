@@ -22,26 +22,6 @@ const (
 	rejectedTTL = time.Hour
 )
 
-// addAddress adds or renews an address, and remembers what the kernel says. have is what the
-// kernel had before.
-func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
-	if to.Addr.Is4() {
-		// The scope of an address that is there stays as it is.
-		scope := scopeOn(to.Link.Name)
-		if was, had := v.scopes[to.Addr]; had && was != scope {
-			_ = deleteAddress(kernelAddr{Prefix: netip.PrefixFrom(to.Addr, to.Addr.BitLen()), Link: to.Link.Index})
-		}
-		v.scopes[to.Addr] = scope
-	}
-	if err := v.recordAddResult(to.Addr, replaceAddress(to, lifetime)); err != nil {
-		return err
-	}
-	if err := v.addSubnetRoute(to, have); err != nil {
-		v.log.Warn("clients in the subnet of the address may get no answers", "vip", to.Addr, "err", err)
-	}
-	return nil
-}
-
 // recordAddResult remembers what the kernel has said of an address.
 func (v *VIP) recordAddResult(addr netip.Addr, err error) error {
 	if err != nil {

@@ -20,7 +20,6 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
-	"strings"
 	"time"
 )
 
@@ -209,30 +208,6 @@ type CapabilityError struct{ Addresses, Capability, For string }
 func (e *CapabilityError) Error() string {
 	return fmt.Sprintf("vip %s: needs the capability %s %s: run as root, or let the service manager give it (AmbientCapabilities=%[2]s)",
 		e.Addresses, e.Capability, e.For)
-}
-
-// tableName is the name of our nftables tables. Characters that nft's own
-// language can not have in a name are replaced, and then a sum keeps two names
-// apart that became alike.
-func tableName(cluster string) string {
-	if cluster == "" {
-		return "pen"
-	}
-	const longest = 32
-	plain := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' {
-			return r
-		}
-		return '_'
-	}, cluster)
-	if plain == cluster && len(plain) <= longest {
-		return "pen_" + plain
-	}
-	var sum uint32 = 2166136261 // FNV-1a
-	for _, b := range []byte(cluster) {
-		sum = (sum ^ uint32(b)) * 16777619
-	}
-	return fmt.Sprintf("pen_%s_%08x", plain[:min(len(plain), longest)], sum)
 }
 
 // equalMAC reports whether two hardware addresses are the same. They are nil on links without one.

@@ -1,0 +1,38 @@
+package vip
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// tableName is the name of our nftables tables. Characters that nft's own
+// language can not have in a name are replaced, and then a sum keeps two names
+// apart that became alike.
+func tableName(cluster string) string {
+	if cluster == "" {
+		return "pen"
+	}
+	const longest = 32
+	plain := strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' {
+			return r
+		}
+		return '_'
+	}, cluster)
+	if plain == cluster && len(plain) <= longest {
+		return "pen_" + plain
+	}
+	var sum uint32 = 2166136261 // FNV-1a
+	for _, b := range []byte(cluster) {
+		sum = (sum ^ uint32(b)) * 16777619
+	}
+	return fmt.Sprintf("pen_%s_%08x", plain[:min(len(plain), longest)], sum)
+}
+
+// timeout is what an element gets: never past the lease's end, although the
+// kernel rounds up.
+func timeout(left, lease, tick time.Duration) time.Duration {
+	t := (min(left, lease) - tick).Truncate(time.Millisecond)
+	return max(t, 0)
+}
