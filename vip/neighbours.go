@@ -1,10 +1,8 @@
 package vip
 
 import (
-	"net"
 	"net/netip"
 	"slices"
-	"time"
 )
 
 // maxNeighbours bounds what is remembered of the others on a network.
@@ -59,46 +57,4 @@ func (n *neighbours) next() {
 	if i := slices.IndexFunc(n.all, func(o neighbour) bool { return o.answers }); i > 0 {
 		n.all[0], n.all[i] = n.all[i], n.all[0]
 	}
-}
-
-// addressProbers are machines that ask for an address of ours before they take it. Who hears
-// that it is in use stops; who goes on does not hear it.
-type addressProbers struct {
-	all []addressProber
-}
-
-type addressProber struct {
-	mac        string
-	probeTimes [probeTimes]time.Time // of its last probes
-}
-
-const (
-	maxAddressProbers = 8
-	// probeSpan is what three probes of a node take that is about to take the address,
-	// of an earlier version, too. It is shorter than three beacons.
-	probeSpan = 1200 * time.Millisecond
-)
-
-// recordProbe takes a probe, and reports whether it is one too many.
-func (a *addressProbers) recordProbe(mac net.HardwareAddr, at time.Time) bool {
-	name := mac.String()
-	i := slices.IndexFunc(a.all, func(o addressProber) bool { return o.mac == name })
-	if i < 0 {
-		if len(a.all) == maxAddressProbers {
-			a.all = a.all[1:]
-		}
-		a.all = append(a.all, addressProber{mac: name})
-		i = len(a.all) - 1
-	}
-	t := &a.all[i].probeTimes
-	copy(t[:], t[1:])
-	t[probeTimes-1] = at
-	return !t[0].IsZero() && at.Sub(t[0]) <= probeSpan
-}
-
-// forget is called at each claim of a machine. One that has the address asks beside its
-// claims; one that had it a moment ago may want it back.
-func (a *addressProbers) forget(mac net.HardwareAddr) {
-	name := mac.String()
-	a.all = slices.DeleteFunc(a.all, func(o addressProber) bool { return o.mac == name })
 }

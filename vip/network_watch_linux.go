@@ -1,10 +1,8 @@
 package vip
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -14,8 +12,6 @@ import (
 	"time"
 
 	"pen/internal/neigh"
-
-	"github.com/vishvananda/netlink"
 )
 
 // A NetworkWatch looks at the segment of the addresses: whether the gateway answers,
@@ -257,109 +253,3 @@ func (n *NetworkWatch) onFrame(on string, frame []byte, age time.Duration) {
 		}
 	}
 }
-
-// onAddressProbe notes that another machine wants one of the addresses. Of two that ask at the
-// same time the one with the lower address of its interface goes on (RFC 5227 2.1.1
-// knows only that both see a conflict). It is called with mu held.
-func (n *NetworkWatch) onAddressProbe(on string, mac net.HardwareAddr, at time.Time) {
-	if n.tasks.Probe > 0 {
-		i := slices.IndexFunc(n.ownLinks, func(l link) bool { return l.Name == on })
-		if i >= 0 && bytes.Compare(mac, n.ownLinks[i].MAC) < 0 {
-			n.claimed, n.by = at, mac
-			wake(n.wakeup)
-		}
-	}
-	if n.addressProbers.recordProbe(mac, at) {
-		n.repliesUnheardAt = at
-	}
-}
-
-// askGateway asks the gateway, when it is time: everybody at first, then the machine
-// that has answered.
-func (n *NetworkWatch) askGateway(e ProbeTasks, now time.Time) {
-	n.mu.Lock()
-	if !e.Gateway || !n.gatewayAddr.IsValid() {
-		n.replies, n.gatewayMAC = gatewayReplies{}, nil
-		n.mu.Unlock()
-		return
-	}
-	if now.Before(n.replies.nextRequest().Add(-gatewayRetry / 10)) {
-		n.mu.Unlock()
-		return
-	}
-	if n.replies.next(now) {
-		n.gatewayMAC = nil
-		if n.noRouter {
-			n.neighbours.next()
-			n.gatewayAddr = n.neighbours.current()
-		}
-	}
-	ask, at := n.gatewayAddr, n.gatewayMAC
-	n.mu.Unlock()
-	l := n.sockets[n.gatewayLink.Name]
-	if l == nil {
-		return
-	}
-	if !ask.Is4() {
-		at = nil
-	}
-	_ = l.send(neigh.Request(n.gatewayLink.MAC, askFrom(n.gatewayLink, n.kernelAddrs, ask), ask, at)) // what is not sent is not answered
-}
-
-// sendProbes asks for the addresses.
-func (n *NetworkWatch) sendProbes(e ProbeTasks, now time.Time) {
-	send := false
-	switch {
-	case e.Probe > 0:
-		send = n.series.shouldProbe(now, e.Probe)
-	default:
-		n.series.stop()
-		if !e.Beacon {
-			n.beacon = now // the first one is not beside the first announcements
-		}
-		if e.Beacon && now.Sub(n.beacon) >= beaconEvery {
-			n.beacon, send = now, true
-		}
-	}
-	n.mu.Lock()
-	n.free = n.series.free(now, n.claimed)
-	n.mu.Unlock()
-	if !send {
-		return
-	}
-	for _, t := range n.set.Load().targets {
-		l := n.sockets[t.Link]
-		if l != nil {
-			_ = l.send(neigh.Request(l.link.MAC, netip.Addr{}, t.Addr, nil)) // nobody answers then
-		}
-	}
-}
-
-// readRoutes lists the default routes, and those others that lead over a router.
-func readRoutes() (all, others []route, err error) {
-	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		found, err := dumpParsed(func() ([]netlink.Route, error) { return netlink.RouteList(nil, family) })
-		if err != nil {
-			return nil, nil, fmt.Errorf("list routes: %w", err)
-		}
-		for _, r := range found {
-			to := &all
-			if r.Dst != nil && !r.Dst.IP.IsUnspecified() {
-				to = &others
-			}
-			hops := []*netlink.NexthopInfo{{LinkIndex: r.LinkIndex, Gw: r.Gw}}
-			if len(r.MultiPath) > 0 {
-				hops = r.MultiPath
-			}
-			for _, h := range hops {
-				if gw, ok := netip.AddrFromSlice(h.Gw); ok && len(*to) < maxRoutes {
-					*to = append(*to, route{h.LinkIndex, gw.Unmap(), r.Priority})
-				}
-			}
-		}
-	}
-	return all, others, nil
-}
-
-// maxRoutes bounds what is looked at where a router has the routes of the world.
-const maxRoutes = 64

@@ -1,0 +1,105 @@
+package vip
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+)
+
+// A Gateway is who has to answer.
+type Gateway struct {
+	Addr netip.Addr // invalid: the router of the default route on the interface of the addresses
+	None bool       // nobody is asked, and that counts as an answer
+}
+
+// String is what the configuration says.
+func (g Gateway) String() string {
+	switch {
+	case g.None:
+		return "none"
+	case g.Addr.IsValid():
+		return g.Addr.String()
+	}
+	return "auto"
+}
+
+// gatewayReplies is the questions to the gateway and its answers.
+type gatewayReplies struct {
+	asked, answered, steadySince time.Time
+	unanswered                   int // in a row
+}
+
+// onReply notes an answer.
+func (g *gatewayReplies) onReply(at time.Time) {
+	if !at.After(g.answered) {
+		return
+	}
+	if at.Sub(g.answered) > maxSteadyGap {
+		g.steadySince = at
+	}
+	g.answered, g.unanswered = at, 0
+}
+
+// nextRequest is when to ask the next time: a lost question is soon made up for, but who is
+// gone is not asked more often than who is there, as some switches count.
+func (g *gatewayReplies) nextRequest() time.Time {
+	if g.isWaiting() && g.unanswered < maxGatewayRetries {
+		return g.asked.Add(gatewayRetry)
+	}
+	return g.asked.Add(askEvery)
+}
+
+// isWaiting reports whether the last question has no answer.
+func (g *gatewayReplies) isWaiting() bool { return !g.asked.IsZero() && g.answered.Before(g.asked) }
+
+// next begins another question. It reports whether the last one was lost.
+func (g *gatewayReplies) next(now time.Time) (lost bool) {
+	if lost = g.isWaiting(); lost {
+		g.unanswered++
+	}
+	g.asked = now
+	return lost
+}
+
+// route is a default route.
+type route struct {
+	Link    int
+	Gateway netip.Addr
+	Metric  int
+}
+
+// ErrNoGateway says that `auto` finds no router to ask.
+var ErrNoGateway = errors.New("gateway auto: no default route on the interface of the address: name a router with the word gateway")
+
+// gatewayOf finds whom to ask on which link: what was named, or the router of the
+// best default route on the link of an address.
+func gatewayOf(g Gateway, targets []target, links []link, routes []route) (on link, addr netip.Addr, err error) {
+	var best *route
+	for _, t := range targets {
+		for _, l := range links {
+			if l.Name != t.Link {
+				continue
+			}
+			if g.Addr.IsValid() {
+				if t.Addr.Is4() == g.Addr.Is4() || len(targets) == 1 {
+					return l, g.Addr, nil
+				}
+				continue
+			}
+			for i := range routes {
+				r := &routes[i]
+				if r.Link == l.Index && r.Gateway.Is4() == t.Addr.Is4() && (best == nil || r.Metric < best.Metric) {
+					best, on = r, l
+				}
+			}
+		}
+	}
+	switch {
+	case best != nil:
+		return on, best.Gateway, nil
+	case g.Addr.IsValid():
+		return on, addr, fmt.Errorf("gateway %v: no interface to ask it on", g.Addr)
+	}
+	return on, addr, ErrNoGateway
+}
