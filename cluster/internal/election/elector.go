@@ -9,10 +9,8 @@
 package election
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,71 +54,6 @@ type Elector struct {
 	votesInRaft atomic.Int32 // requests for a vote or a pre-vote that raft here is deciding on
 
 	DelayedVotes, DroppedVotes atomic.Int64 // votes that had to wait, votes that did not leave
-}
-
-// Poll is what a node asks before it stands: is your rule open, too?
-type Poll struct {
-	From      string `json:"from"`
-	Rank      Rank   `json:"rank"`
-	LastIndex uint64 `json:"index"` // how far its log reaches
-	LastTerm  uint64 `json:"term"`
-	Holds     bool   `json:"holds,omitempty"` // it has the address, without a quorum
-}
-
-// candidacy is why this node stands for leader.
-type candidacy struct {
-	transferReason string // the reason that came with a release to this node
-	byGuard        bool   // a guard has said the last release
-	reason         string
-	afterTerm      uint64 // the term in which it stood
-	at             time.Time
-}
-
-// candidacyReason is the reason to stand now. It is called with mu held.
-func (e *Elector) candidacyReason() string {
-	r := e.State
-	switch {
-	case r.leaderTerm == 0:
-		return ChangeStart
-	case r.releasedTerm >= r.leaderTerm && e.candidacy.transferReason != "":
-		return e.candidacy.transferReason
-	case r.releasedTerm >= r.leaderTerm && e.candidacy.byGuard:
-		return ChangeGuard
-	case r.releasedTerm >= r.leaderTerm:
-		return ChangeReleased
-	case r.deadTerm >= r.leaderTerm:
-		return ChangeDead
-	}
-	return ChangeTimeout
-}
-
-// recordCandidacy notes that this node is a candidate in the term after this one. It is called
-// with mu held.
-func (e *Elector) recordCandidacy(after uint64) {
-	e.candidacy.reason, e.candidacy.afterTerm, e.candidacy.at = e.candidacyReason(), after, time.Now()
-}
-
-// onTransferRequest notes that the leader of before wants this node to lead.
-func (e *Elector) onTransferRequest() {
-	r := e.Raft.Load()
-	if r == nil || r.State() != raft.Follower { // it stands already
-		return
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.recordCandidacy(r.CurrentTerm())
-	e.candidacy.reason = cmp.Or(e.candidacy.transferReason, ChangeTransfer)
-}
-
-// LeadershipReason is why this node leads in that term.
-func (e *Elector) LeadershipReason(term uint64) string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	c := e.candidacy
-	if c.reason == "" || term <= c.afterTerm || time.Since(c.at) > 2*e.Timeout() {
-		return ChangeRaftTimer
-	}
-	return c.reason
 }
 
 // New makes an elector that is silent for so long at first.
@@ -273,112 +206,6 @@ func (e *Elector) check() (wait time.Duration, ask bool) {
 	return e.Timeout() / 20, true
 }
 
-// poll asks the others and stands if a majority says yes.
-func (e *Elector) poll(ctx context.Context) {
-	r := e.Raft.Load()
-	// Raft may be writing a vote to a slow disk: to stand right after it would depose who got it.
-	yes := e.pollMajority(ctx, r) && e.votesInRaft.Load() == 0
-	e.mu.Lock()
-	term := r.CurrentTerm()
-	// It may stand already: the leader of before has told it to.
-	stand := e.State.endPoll(time.Now(), yes) && r.State() == raft.Follower
-	if stand {
-		e.recordCandidacy(term)
-	}
-	e.mu.Unlock()
-	if stand {
-		e.log.Debug("standing for leader", "term", term+1)
-		e.StartElection()
-	}
-	e.WakeLoop()
-}
-
-// pollMajority asks all voters at once, and reports whether a majority said yes. It does not wait
-// for the leader that is missed when the answers of the others have decided.
-func (e *Elector) pollMajority(ctx context.Context, r *raft.Raft) bool {
-	ctx, cancel := context.WithTimeout(ctx, 2*e.Timeout())
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	defer cancel()
-	e.mu.Lock()
-	missing := e.State.leader
-	e.mu.Unlock()
-	all := Voters(r)
-	q := Poll{From: e.id, Rank: e.OwnRank(), Holds: e.InFallback()}
-	q.LastIndex, q.LastTerm = lastLogEntry(r)
-	type reply struct {
-		yes, counts bool
-	}
-	replies := make(chan reply, len(all))
-	need, open, possible := len(all)/2+1, 0, 0
-	for _, id := range all {
-		switch id {
-		case e.id:
-			need--
-			continue
-		default:
-			open++
-			if id != missing {
-				possible++
-			}
-		}
-		asking.Go(func() {
-			yes, err := e.SendPoll(ctx, id, q)
-			replies <- reply{err == nil && yes, id != missing}
-		})
-	}
-	var grace <-chan time.Time // what the missed leader has left when the others are not enough
-	for need > 0 && open > 0 {
-		if need > possible && grace == nil {
-			grace = time.After(PromiseTime / 2)
-		}
-		select {
-		case a := <-replies:
-			open--
-			if a.yes {
-				need--
-			}
-			if a.counts {
-				possible--
-			}
-		case <-grace:
-			return false
-		}
-	}
-	return need <= 0
-}
-
-// lastLogEntry tells how far the log reaches. Raft votes for nobody whose log reaches
-// less far than its own.
-func lastLogEntry(r *raft.Raft) (index, term uint64) {
-	stats := r.Stats()
-	index, _ = strconv.ParseUint(stats["last_log_index"], 10, 64)
-	term, _ = strconv.ParseUint(stats["last_log_term"], 10, 64)
-	return index, term
-}
-
-// SetFallback begins or ends to hold without a quorum, and reports whether it is so now.
-func (e *Elector) SetFallback(on bool) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if on {
-		return e.State.enterFallback(time.Now())
-	}
-	if e.State.inFallback {
-		e.State.leaveFallback()
-		e.voteWantedAt = time.Time{}
-		e.signalVoteRule()
-	}
-	return true
-}
-
-// InFallback reports whether this node holds without a quorum.
-func (e *Elector) InFallback() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.State.inFallback
-}
-
 // candidateLogEntry is how far the log of one reaches who wants to be elected.
 func candidateLogEntry(command any) (term, index uint64) {
 	switch q := command.(type) {
@@ -389,16 +216,3 @@ func candidateLogEntry(command any) (term, index uint64) {
 	}
 	return 0, 0
 }
-
-// The reasons of moves. A transfer that the leader has decided on says why after
-// a colon, as in "transfer: drained".
-const (
-	ChangeTransfer  = "transfer"
-	ChangeReleased  = "released by the holder" // which has stopped
-	ChangeGuard     = "released by the guard"  // of a process that was killed
-	ChangeDead      = "process gone"
-	ChangeTimeout   = "silent"
-	ChangeStart     = "start" // the new leader had heard of none since it started
-	ChangeRaftTimer = "raft's own timer"
-	ChangeFallback  = "fallback: without a quorum" // nobody was elected
-)

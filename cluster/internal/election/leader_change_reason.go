@@ -1,0 +1,77 @@
+package election
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// The reasons of moves. A transfer that the leader has decided on says why after
+// a colon, as in "transfer: drained".
+const (
+	ChangeTransfer  = "transfer"
+	ChangeReleased  = "released by the holder" // which has stopped
+	ChangeGuard     = "released by the guard"  // of a process that was killed
+	ChangeDead      = "process gone"
+	ChangeTimeout   = "silent"
+	ChangeStart     = "start" // the new leader had heard of none since it started
+	ChangeRaftTimer = "raft's own timer"
+	ChangeFallback  = "fallback: without a quorum" // nobody was elected
+)
+
+// candidacy is why this node stands for leader.
+type candidacy struct {
+	transferReason string // the reason that came with a release to this node
+	byGuard        bool   // a guard has said the last release
+	reason         string
+	afterTerm      uint64 // the term in which it stood
+	at             time.Time
+}
+
+// candidacyReason is the reason to stand now. It is called with mu held.
+func (e *Elector) candidacyReason() string {
+	r := e.State
+	switch {
+	case r.leaderTerm == 0:
+		return ChangeStart
+	case r.releasedTerm >= r.leaderTerm && e.candidacy.transferReason != "":
+		return e.candidacy.transferReason
+	case r.releasedTerm >= r.leaderTerm && e.candidacy.byGuard:
+		return ChangeGuard
+	case r.releasedTerm >= r.leaderTerm:
+		return ChangeReleased
+	case r.deadTerm >= r.leaderTerm:
+		return ChangeDead
+	}
+	return ChangeTimeout
+}
+
+// recordCandidacy notes that this node is a candidate in the term after this one. It is called
+// with mu held.
+func (e *Elector) recordCandidacy(after uint64) {
+	e.candidacy.reason, e.candidacy.afterTerm, e.candidacy.at = e.candidacyReason(), after, time.Now()
+}
+
+// onTransferRequest notes that the leader of before wants this node to lead.
+func (e *Elector) onTransferRequest() {
+	r := e.Raft.Load()
+	if r == nil || r.State() != raft.Follower { // it stands already
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.recordCandidacy(r.CurrentTerm())
+	e.candidacy.reason = cmp.Or(e.candidacy.transferReason, ChangeTransfer)
+}
+
+// LeadershipReason is why this node leads in that term.
+func (e *Elector) LeadershipReason(term uint64) string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := e.candidacy
+	if c.reason == "" || term <= c.afterTerm || time.Since(c.at) > 2*e.Timeout() {
+		return ChangeRaftTimer
+	}
+	return c.reason
+}

@@ -1,0 +1,119 @@
+package election
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Poll is what a node asks before it stands: is your rule open, too?
+type Poll struct {
+	From      string `json:"from"`
+	Rank      Rank   `json:"rank"`
+	LastIndex uint64 `json:"index"` // how far its log reaches
+	LastTerm  uint64 `json:"term"`
+	Holds     bool   `json:"holds,omitempty"` // it has the address, without a quorum
+}
+
+// poll asks the others and stands if a majority says yes.
+func (e *Elector) poll(ctx context.Context) {
+	r := e.Raft.Load()
+	// Raft may be writing a vote to a slow disk: to stand right after it would depose who got it.
+	yes := e.pollMajority(ctx, r) && e.votesInRaft.Load() == 0
+	e.mu.Lock()
+	term := r.CurrentTerm()
+	// It may stand already: the leader of before has told it to.
+	stand := e.State.endPoll(time.Now(), yes) && r.State() == raft.Follower
+	if stand {
+		e.recordCandidacy(term)
+	}
+	e.mu.Unlock()
+	if stand {
+		e.log.Debug("standing for leader", "term", term+1)
+		e.StartElection()
+	}
+	e.WakeLoop()
+}
+
+// pollMajority asks all voters at once, and reports whether a majority said yes. It does not wait
+// for the leader that is missed when the answers of the others have decided.
+func (e *Elector) pollMajority(ctx context.Context, r *raft.Raft) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*e.Timeout())
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	e.mu.Lock()
+	missing := e.State.leader
+	e.mu.Unlock()
+	all := Voters(r)
+	q := Poll{From: e.id, Rank: e.OwnRank(), Holds: e.InFallback()}
+	q.LastIndex, q.LastTerm = lastLogEntry(r)
+	type reply struct {
+		yes, counts bool
+	}
+	replies := make(chan reply, len(all))
+	need, open, possible := len(all)/2+1, 0, 0
+	for _, id := range all {
+		switch id {
+		case e.id:
+			need--
+			continue
+		default:
+			open++
+			if id != missing {
+				possible++
+			}
+		}
+		asking.Go(func() {
+			yes, err := e.SendPoll(ctx, id, q)
+			replies <- reply{err == nil && yes, id != missing}
+		})
+	}
+	var grace <-chan time.Time // what the missed leader has left when the others are not enough
+	for need > 0 && open > 0 {
+		if need > possible && grace == nil {
+			grace = time.After(PromiseTime / 2)
+		}
+		select {
+		case a := <-replies:
+			open--
+			if a.yes {
+				need--
+			}
+			if a.counts {
+				possible--
+			}
+		case <-grace:
+			return false
+		}
+	}
+	return need <= 0
+}
+
+// lastLogEntry tells how far the log reaches. Raft votes for nobody whose log reaches
+// less far than its own.
+func lastLogEntry(r *raft.Raft) (index, term uint64) {
+	stats := r.Stats()
+	index, _ = strconv.ParseUint(stats["last_log_index"], 10, 64)
+	term, _ = strconv.ParseUint(stats["last_log_term"], 10, 64)
+	return index, term
+}
+
+// AnswerPoll reports whether this node would vote for the one that asks. Like a vote
+// the answer is held back until the rule is open.
+func (e *Elector) AnswerPoll(q Poll, down <-chan struct{}) bool {
+	r := e.Raft.Load()
+	if r == nil || !e.awaitFallbackEnd(q.LastTerm, q.LastIndex, down) || !e.awaitVoteAllowed(down) || r.State() == raft.Leader || e.DiskStuck != nil && e.DiskStuck() {
+		return false
+	}
+	index, term := lastLogEntry(r)
+	if term > q.LastTerm || term == q.LastTerm && index > q.LastIndex {
+		return false
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.State.answerPoll(time.Now(), q.From, !q.Holds && !e.outranksLocked(q.From, q.Rank))
+}
