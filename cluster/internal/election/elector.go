@@ -205,14 +205,3 @@ func (e *Elector) check() (wait time.Duration, ask bool) {
 	e.State.beginPoll()
 	return e.Timeout() / 20, true
 }
-
-// candidateLogEntry is how far the log of one reaches who wants to be elected.
-func candidateLogEntry(command any) (term, index uint64) {
-	switch q := command.(type) {
-	case *raft.RequestVoteRequest:
-		return q.LastLogTerm, q.LastLogIndex
-	case *raft.RequestPreVoteRequest:
-		return q.LastLogTerm, q.LastLogIndex
-	}
-	return 0, 0
-}

@@ -205,3 +205,78 @@ func (t *Transport) installSnapshot(rpc raft.RPC, last uint64) bool {
 		return false
 	}
 }
+
+// heartbeat is called beside raft's main loop, which may be waiting for the
+// disk. What could change raft's term or state nevertheless goes there: raft's
+// own fast path would race with the votes it handles.
+func (t *Transport) heartbeat(rpc raft.RPC, from *trackedConn) {
+	q := rpc.Command.(*raft.AppendEntriesRequest)
+	if !t.elector.onLeaderContact(from.node, from.process, q.Term) {
+		rpc.Respond(nil, errInFallback)
+		return
+	}
+	r, beat := t.elector.Raft.Load(), t.heartbeatHandler.Load()
+	if r != nil && beat != nil && r.State() == raft.Follower && r.CurrentTerm() == q.Term {
+		(*beat)(rpc)
+		return
+	}
+	t.deliver(rpc)
+}
+
+// deliver gives a request to raft, and reports whether raft took it before its end.
+func (t *Transport) deliver(rpc raft.RPC) bool {
+	select {
+	case t.rpcs <- rpc:
+		return true
+	case <-t.stopped:
+		rpc.Respond(nil, raft.ErrTransportShutdown)
+		return false
+	}
+}
+
+// handleVote holds a request back until this node may vote, and looks again before the
+// vote leaves: a heartbeat may have been acknowledged in between.
+func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
+	term, index := candidateLogEntry(rpc.Command)
+	if !t.elector.awaitFallbackEnd(term, index, t.stopped) || !t.elector.awaitVoteAllowed(t.stopped) {
+		rpc.Respond(nil, errVoteTooEarly)
+		return
+	}
+	t.elector.votesInRaft.Add(1)
+	defer t.elector.votesInRaft.Add(-1)
+	answer := make(chan raft.RPCResponse, 1)
+	if !t.deliver(raft.RPC{Command: rpc.Command, RespChan: answer}) {
+		rpc.Respond(nil, raft.ErrTransportShutdown)
+		return
+	}
+	select {
+	case a := <-answer:
+		switch v := a.Response.(type) {
+		case *raft.RequestPreVoteResponse:
+			v.Granted = v.Granted && t.elector.confirmPreVote(candidate)
+		case *raft.RequestVoteResponse:
+			if !v.Granted {
+				t.elector.onVoteRefused()
+			} else if !t.elector.confirmVote() {
+				a = raft.RPCResponse{Error: errVoteTooEarly}
+			}
+		}
+		if a.Response == nil && a.Error == nil {
+			a.Error = errVoteTooEarly
+		}
+		rpc.Respond(a.Response, a.Error)
+	case <-t.stopped:
+		rpc.Respond(nil, raft.ErrTransportShutdown)
+	}
+}
+
+// candidateLogEntry is how far the log of one reaches who wants to be elected.
+func candidateLogEntry(command any) (term, index uint64) {
+	switch q := command.(type) {
+	case *raft.RequestVoteRequest:
+		return q.LastLogTerm, q.LastLogIndex
+	case *raft.RequestPreVoteRequest:
+		return q.LastLogTerm, q.LastLogIndex
+	}
+	return 0, 0
+}

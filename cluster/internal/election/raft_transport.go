@@ -1,13 +1,10 @@
 package election
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/netip"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +12,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
 	"pen/internal/yield"
 )
@@ -287,163 +283,9 @@ func (p *pipeline) run() {
 	}
 }
 
-// heartbeat is called beside raft's main loop, which may be waiting for the
-// disk. What could change raft's term or state nevertheless goes there: raft's
-// own fast path would race with the votes it handles.
-func (t *Transport) heartbeat(rpc raft.RPC, from *trackedConn) {
-	q := rpc.Command.(*raft.AppendEntriesRequest)
-	if !t.elector.onLeaderContact(from.node, from.process, q.Term) {
-		rpc.Respond(nil, errInFallback)
-		return
-	}
-	r, beat := t.elector.Raft.Load(), t.heartbeatHandler.Load()
-	if r != nil && beat != nil && r.State() == raft.Follower && r.CurrentTerm() == q.Term {
-		(*beat)(rpc)
-		return
-	}
-	t.deliver(rpc)
-}
-
-// deliver gives a request to raft, and reports whether raft took it before its end.
-func (t *Transport) deliver(rpc raft.RPC) bool {
-	select {
-	case t.rpcs <- rpc:
-		return true
-	case <-t.stopped:
-		rpc.Respond(nil, raft.ErrTransportShutdown)
-		return false
-	}
-}
-
-// handleVote holds a request back until this node may vote, and looks again before the
-// vote leaves: a heartbeat may have been acknowledged in between.
-func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
-	term, index := candidateLogEntry(rpc.Command)
-	if !t.elector.awaitFallbackEnd(term, index, t.stopped) || !t.elector.awaitVoteAllowed(t.stopped) {
-		rpc.Respond(nil, errVoteTooEarly)
-		return
-	}
-	t.elector.votesInRaft.Add(1)
-	defer t.elector.votesInRaft.Add(-1)
-	answer := make(chan raft.RPCResponse, 1)
-	if !t.deliver(raft.RPC{Command: rpc.Command, RespChan: answer}) {
-		rpc.Respond(nil, raft.ErrTransportShutdown)
-		return
-	}
-	select {
-	case a := <-answer:
-		switch v := a.Response.(type) {
-		case *raft.RequestPreVoteResponse:
-			v.Granted = v.Granted && t.elector.confirmPreVote(candidate)
-		case *raft.RequestVoteResponse:
-			if !v.Granted {
-				t.elector.onVoteRefused()
-			} else if !t.elector.confirmVote() {
-				a = raft.RPCResponse{Error: errVoteTooEarly}
-			}
-		}
-		if a.Response == nil && a.Error == nil {
-			a.Error = errVoteTooEarly
-		}
-		rpc.Respond(a.Response, a.Error)
-	case <-t.stopped:
-		rpc.Respond(nil, raft.ErrTransportShutdown)
-	}
-}
-
 // StartElection makes raft a candidate at once.
 func (t *Transport) StartElection(id string) {
 	answer := make(chan raft.RPCResponse, 1)
 	h := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(t.LocalAddr())}
 	t.deliver(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: h}, RespChan: answer})
-}
-
-// streamLayer gives raft's transports their streams.
-type streamLayer struct {
-	streams   transport.Streams
-	self      netip.AddrPort
-	elector   *Elector
-	stopped   chan struct{}
-	SparePool *sparePool
-
-	mu    sync.Mutex
-	conns map[net.Conn]bool // open ones; nil after the end
-}
-
-// Dial connects to the node of that id, and to no other that is at its address.
-func (l *streamLayer) Dial(a raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	id, at, _ := strings.Cut(string(a), idSeparator)
-	to, err := netip.ParseAddrPort(at)
-	if err != nil {
-		return nil, err
-	}
-	if c := l.SparePool.get(to, id); c != nil {
-		return c, nil
-	}
-	// The dial must not outlast the request: heartbeats wait for it.
-	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, 3*l.elector.Timeout()))
-	defer cancel()
-	c, err := l.dialNode(ctx, to)
-	if err != nil {
-		return nil, err
-	}
-	if c.node != id {
-		c.Close()
-		return nil, fmt.Errorf("%s is not there: at %s there is another node now, %s", id, to, c.node)
-	}
-	return c, nil
-}
-
-func (l *streamLayer) dialNode(ctx context.Context, to netip.AddrPort) (*trackedConn, error) {
-	s, err := l.streams.Dial(ctx, to, transport.PurposeRaft)
-	if err != nil {
-		return nil, err
-	}
-	l.elector.RecordPeer(s.Hello)
-	return l.track(s)
-}
-
-// Accept is never used: see connListener.
-func (l *streamLayer) Accept() (net.Conn, error) {
-	<-l.stopped
-	return nil, net.ErrClosed
-}
-
-func (l *streamLayer) track(s transport.Stream) (*trackedConn, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.conns == nil {
-		s.Close()
-		return nil, net.ErrClosed
-	}
-	l.conns[s.Conn] = true
-	return &trackedConn{s.Conn, l, s.Hello.Node.String(), s.Hello.Boot}, nil
-}
-
-func (l *streamLayer) closeAll() {
-	l.mu.Lock()
-	conns := l.conns
-	l.conns = nil
-	l.mu.Unlock()
-	for c := range conns {
-		c.Close()
-	}
-}
-
-func (l *streamLayer) Close() error   { return nil }
-func (l *streamLayer) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.self) }
-
-// trackedConn is a stream that the layer closes at the end.
-type trackedConn struct {
-	net.Conn
-	layer   *streamLayer
-	node    string // who has proved itself at the other end
-	process ident.ID
-}
-
-func (c *trackedConn) Close() error {
-	c.layer.mu.Lock()
-	delete(c.layer.conns, c.Conn)
-	c.layer.mu.Unlock()
-	return c.Conn.Close()
 }
