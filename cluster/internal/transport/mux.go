@@ -143,17 +143,6 @@ func (m *Mux) listen(at netip.AddrPort) error {
 	return err
 }
 
-// Key is the one that all peers know, as far as this node has heard.
-func (m *Mux) Key() Key { return m.identity.Load().key }
-
-// Keys are all that count, the newest first.
-func (m *Mux) Keys() (all []Key) {
-	for _, id := range m.identities {
-		all = append(all, id.key)
-	}
-	return all
-}
-
 // Addr is the address that the port has.
 func (m *Mux) Addr() netip.AddrPort { return addrPort(m.tcp.Addr()) }
 

@@ -1,0 +1,64 @@
+package transport
+
+import "strconv"
+
+// Reason says why a connection was refused.
+type Reason uint8
+
+// The reasons. Their numbers are on the wire.
+const (
+	WrongKey       Reason = 1  // the peer has another cluster key
+	OtherCluster   Reason = 2  // the same key, another cluster's name
+	OtherVersion   Reason = 3  // no protocol in common
+	DuplicateNode  Reason = 4  // two live processes with one node id
+	OtherFormation Reason = 5  // the same name, bootstrapped or recovered apart
+	Itself         Reason = 6  // a node that called itself
+	NotTLS         Reason = 7  // something else speaks there
+	NoCertificate  Reason = 8  // TLS, but nobody we know
+	BadHello       Reason = 9  // the key is right, the hello is not
+	TooSlow        Reason = 10 // no hello in time
+	TooMuch        Reason = 11 // more bytes than a handshake has
+	TooMany        Reason = 12 // more connections than one peer may have
+	Busy           Reason = 13 // nobody took the connection in time
+	Closed         Reason = 14 // gone before it said who it is
+	BadPacket      Reason = 15 // a packet that was not sealed with our key for our cluster
+
+	reasonEnd Reason = 16
+)
+
+var reasons = [...]string{
+	WrongKey: "wrong key", OtherCluster: "other cluster", OtherVersion: "incompatible version", DuplicateNode: "duplicate node id",
+	OtherFormation: "other formation", Itself: "itself", NotTLS: "not tls", NoCertificate: "no certificate", BadHello: "bad hello", TooSlow: "too slow",
+	TooMuch: "too much", TooMany: "too many", Busy: "busy", Closed: "closed", BadPacket: "bad packet",
+}
+
+func (r Reason) String() string {
+	if int(r) < len(reasons) && reasons[r] != "" {
+		return reasons[r]
+	}
+	return "reason " + strconv.Itoa(int(r))
+}
+
+// MarshalText makes documents and logs show what String shows.
+func (r Reason) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// RefusedError is the error of Dial when the two ends found that they must not
+// talk. Any other error means that the peer was not reached, see Mux.Dial.
+type RefusedError struct {
+	Reason Reason
+	Detail string // what differs
+	ByPeer bool   // it was the peer who refused
+	Hello  Hello  // of the peer, if it came that far
+}
+
+func (e *RefusedError) Error() string {
+	s := "refused"
+	if e.ByPeer {
+		s = "refused by the peer"
+	}
+	s += ": " + e.Reason.String()
+	if e.Detail != "" {
+		s += ": " + e.Detail
+	}
+	return s
+}
