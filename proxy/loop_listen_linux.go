@@ -2,10 +2,8 @@ package proxy
 
 import (
 	"errors"
-	"net"
 	"net/netip"
 	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -336,16 +334,4 @@ func (ln *listener) close(e *engine) {
 		closeFD(fd)
 	}
 	e.releaseFiles(int64(len(ln.sockets()) - 1))
-}
-
-// zoneID returns the number of an IPv6 zone.
-func zoneID(zone string) uint32 {
-	if zone == "" {
-		return 0
-	}
-	if i, err := net.InterfaceByName(zone); err == nil {
-		return uint32(i.Index)
-	}
-	n, _ := strconv.ParseUint(zone, 10, 32)
-	return uint32(n)
 }

@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"net"
+	"strconv"
 	"sync"
 	"time"
 )
@@ -30,4 +32,16 @@ func (z *zones) index(zone string, now time.Time) uint32 {
 		z.ids[zone] = id
 	}
 	return id
+}
+
+// zoneID returns the number of an IPv6 zone.
+func zoneID(zone string) uint32 {
+	if zone == "" {
+		return 0
+	}
+	if i, err := net.InterfaceByName(zone); err == nil {
+		return uint32(i.Index)
+	}
+	n, _ := strconv.ParseUint(zone, 10, 32)
+	return uint32(n)
 }
