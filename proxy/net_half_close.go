@@ -1,0 +1,44 @@
+package proxy
+
+import "pen/state"
+
+// streamEnded passes the end of a stream on, and cuts off the other one where that is wished.
+func (c *netConn) streamEnded(from int) {
+	c.mu.Lock()
+	good := c.streamEnds[from] == streamOpen
+	if good {
+		c.streamEnds[from] = streamFinished
+	}
+	c.mu.Unlock()
+	if !good {
+		return // nobody was there to write to, so this may be the end of a part
+	}
+	c.accessInfo.endedFirst.CompareAndSwap(0, int32(from)+1)
+	c.closeWrite(1 - from)
+	fast := state.FastcloseDown
+	if from == serverSide {
+		fast = state.FastcloseUp
+	}
+	if c.frontend.settings.Load().Fastclose&fast != 0 {
+		c.flushAndClose(causeUnset)
+	} else if from == clientSide {
+		c.checkIdle() // the server may be silent
+	}
+}
+
+// closeWrite tells one side that the other has said all.
+func (c *netConn) closeWrite(to int) {
+	c.mu.Lock()
+	forwarded, side, bare := c.endForwarded[to], c.conns[to], c.rawSide(to)
+	c.endForwarded[to] = true
+	c.mu.Unlock()
+	if forwarded {
+		return
+	}
+	if half, ok := side.(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite() // it may be gone already
+	}
+	if half, ok := bare.(interface{ CloseWrite() error }); ok && bare != side {
+		_ = half.CloseWrite() // after the notice of TLS: this side has ended altogether
+	}
+}
