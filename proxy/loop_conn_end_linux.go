@@ -178,18 +178,3 @@ func (l *loop) endFlows(ln *listener) {
 		}
 	})
 }
-
-func (l *loop) evictFlow(index int32) {
-	c := l.conns.at(index)
-	c.frontend.evicted.Add(1)
-	l.closeWithCause(c, Evicted)
-}
-
-// evict ends a connection for another one. Both sides are told that it was cut off.
-func (l *loop) evict(c *conn) {
-	c.frontend.evicted.Add(1)
-	for _, h := range c.half {
-		resetOnClose(h.fd)
-	}
-	l.closeWithCause(c, Evicted)
-}

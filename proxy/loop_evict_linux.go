@@ -122,3 +122,12 @@ func (l *loop) withClientFD(t queuedConn, f func(fd int)) bool {
 	}
 	return there
 }
+
+// evict ends a connection for another one. Both sides are told that it was cut off.
+func (l *loop) evict(c *conn) {
+	c.frontend.evicted.Add(1)
+	for _, h := range c.half {
+		resetOnClose(h.fd)
+	}
+	l.closeWithCause(c, Evicted)
+}

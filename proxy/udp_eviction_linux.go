@@ -239,3 +239,64 @@ func (l *loop) cancelEviction(w *evictionRequest, room bool) {
 		w.frontend.conns.Add(-1)
 	}
 }
+
+// evictionCandidate returns the flow that has to leave for one of the client's, if any is
+// there: the client's own oldest if it has as many as most, else the oldest of
+// those that are no conversation, else the oldest. See oldestOf.
+func (fs *flows) evictionCandidate(cr *serviceFlows, client [16]byte, limit int, waits func(index int32) bool) (int32, bool) {
+	if cr == nil {
+		return 0, false
+	}
+	if tn := cr.clients[client]; tn != nil && tn.count >= limit {
+		return fs.oldestOf(&tn.flows, byClient, waits), true
+	}
+	for i := range cr.lists {
+		if index := fs.oldestOf(&cr.lists[i], byUse, waits); index != noConn {
+			return index, true
+		}
+	}
+	return 0, false
+}
+
+// maxSpared is how many flows that wait for an answer are passed over for one that does not: loops
+// and servers may be late, and whoever comes next must not take the place of a question that is
+// being answered.
+const maxSpared = 16
+
+// oldestOf returns the flow of a list that was used longest ago and does not wait for an answer. If
+// the oldest ones all do, it is the oldest; noConn: the list is empty.
+func (fs *flows) oldestOf(list *flowList, which int, waits func(index int32) bool) int32 {
+	index := list.oldest
+	for range maxSpared {
+		if index == noConn {
+			break
+		}
+		if !waits(index) {
+			return index
+		}
+		index = fs.at(index).links[which].newer
+	}
+	return list.oldest
+}
+
+// oldest returns the flow of all services that was used longest ago, but for the newest:
+// first of those that are no conversation.
+func (fs *flows) oldest(conns *slab, newest int32) (index int32, ok bool) {
+	for i := range 2 {
+		for _, cr := range fs.services {
+			if at := cr.lists[i].oldest; at != noConn && at != newest && (!ok || conns.at(at).lastActive < conns.at(index).lastActive) {
+				index, ok = at, true
+			}
+		}
+		if ok {
+			break
+		}
+	}
+	return index, ok
+}
+
+func (l *loop) evictFlow(index int32) {
+	c := l.conns.at(index)
+	c.frontend.evicted.Add(1)
+	l.closeWithCause(c, Evicted)
+}
