@@ -163,18 +163,3 @@ func (l *loop) closeHalf(h *half) {
 	h.fd = -1
 	h.gen++
 }
-
-// flowFailed ends a flow whose server is away, and counts that as a connect that failed.
-func (l *loop) flowFailed(c *conn, err errno) {
-	c.frontend.flowFailed(c.server, err, l.stateTime)
-	l.closeWithCause(c, ServerUnreachable)
-}
-
-// endFlows ends all flows of a listener.
-func (l *loop) endFlows(ln *listener) {
-	l.conns.all(func(c *conn) {
-		if c.phase == phaseFlow && l.flows.at(c.index).listener == ln {
-			l.closeWithCause(c, ListenerClosed)
-		}
-	})
-}

@@ -132,12 +132,6 @@ func (p *Proxy) Leave() {
 	p.health.monitor.Set(nil) // the other one looks after the servers
 }
 
-// watchFlow has the loop told of what the server of a flow sends.
-func (l *loop) watchFlow(c *conn) errno {
-	l.event = unix.EpollEvent{Events: unix.EPOLLIN, Fd: c.index<<1 | serverSide, Pad: int32(c.half[serverSide].gen)}
-	return epollAdd(l.epoll, c.half[serverSide].fd, &l.event)
-}
-
 func (l *loop) recordFlow(c *conn) FlowRecord {
 	fl := l.flows.at(c.index)
 	return FlowRecord{

@@ -147,15 +147,6 @@ func (c *netConn) hasProgress() bool {
 	return true
 }
 
-// flowFailed ends a flow. Whatever is wrong has been said by the server's side.
-func (c *netConn) flowFailed(err error) {
-	if serverUnreachable(err) {
-		c.setCause(ServerUnreachable)
-		c.frontend.flowFailed(c.server, plainError(err), c.engine.opts.Clock.At(time.Now()))
-	}
-	c.close()
-}
-
 // reset closes both sides at once, so that they learn that the stream was cut off.
 func (c *netConn) reset() {
 	c.mu.Lock()

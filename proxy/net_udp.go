@@ -290,3 +290,12 @@ func (h *behindHeader) Write(b []byte) (int, error) {
 	}
 	return max(n-len(h.header), 0), err
 }
+
+// flowFailed ends a flow. Whatever is wrong has been said by the server's side.
+func (c *netConn) flowFailed(err error) {
+	if serverUnreachable(err) {
+		c.setCause(ServerUnreachable)
+		c.frontend.flowFailed(c.server, plainError(err), c.engine.opts.Clock.At(time.Now()))
+	}
+	c.close()
+}

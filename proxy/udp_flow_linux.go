@@ -213,3 +213,24 @@ func (l *loop) packetBuffers() *packets {
 	}
 	return l.packets
 }
+
+// flowFailed ends a flow whose server is away, and counts that as a connect that failed.
+func (l *loop) flowFailed(c *conn, err errno) {
+	c.frontend.flowFailed(c.server, err, l.stateTime)
+	l.closeWithCause(c, ServerUnreachable)
+}
+
+// endFlows ends all flows of a listener.
+func (l *loop) endFlows(ln *listener) {
+	l.conns.all(func(c *conn) {
+		if c.phase == phaseFlow && l.flows.at(c.index).listener == ln {
+			l.closeWithCause(c, ListenerClosed)
+		}
+	})
+}
+
+// watchFlow has the loop told of what the server of a flow sends.
+func (l *loop) watchFlow(c *conn) errno {
+	l.event = unix.EpollEvent{Events: unix.EPOLLIN, Fd: c.index<<1 | serverSide, Pad: int32(c.half[serverSide].gen)}
+	return epollAdd(l.epoll, c.half[serverSide].fd, &l.event)
+}
