@@ -159,3 +159,12 @@ func (l *loop) dropPending(h *half) {
 	l.pool.release(h.pending)
 	h.pending = nil
 }
+
+// buffersInUse returns how many pipes and buffers are in use.
+func (e *engine) buffersInUse() (pipes, buffers int) {
+	for _, l := range e.runningLoops() {
+		pipes += int(l.pool.usedPipes.Load())
+		buffers += int(l.pool.heldBuffers.Load())
+	}
+	return pipes, buffers
+}

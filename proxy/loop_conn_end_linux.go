@@ -163,3 +163,5 @@ func (l *loop) closeHalf(h *half) {
 	h.fd = -1
 	h.gen++
 }
+
+func (c *loopConn) endByOperator() { c.loop.flushAndClose(c.conn, ClosedByOperator) }

@@ -6,7 +6,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/proxy/internal/proxyproto"
-	"pen/state"
 )
 
 // conn is one client's connection with all that is known about it. An idle one
@@ -192,50 +191,6 @@ func (l *loop) selectServer(c *conn, e proxyproto.Addrs, early []byte) {
 	}
 	l.readEarlyData(c, n)
 	l.connectNext(c)
-}
-
-// countTraffic adds what c has carried to the counters of its server and client.
-func (l *loop) countTraffic(c *conn) {
-	d, u := &c.half[clientSide], &c.half[serverSide]
-	unsent := uint32(u.pending.size())
-	if c.phase < phaseOpen || c.server == nil || d.read == 0 && u.read == 0 && unsent == u.pendingAtCount {
-		return // what was read before there is a server counts for the one that gets it
-	}
-	c.server.sent.Add(d.read)
-	c.server.received.Add(u.read)
-	// What the client has been sent is what was read for it, less what waits.
-	sent := u.read + uint64(u.pendingAtCount) - uint64(unsent)
-	c.frontend.countTraffic(&c.selection, c.client, sent, d.read)
-	if a := l.accessInfos.at(c.index); a != nil {
-		a.sent += sent
-		a.received += d.read
-	}
-	d.read, u.read, u.pendingAtCount = 0, 0, unsent
-}
-
-// stats returns the figures of c.
-func (c *conn) stats() ConnStats {
-	st := ConnStats{
-		Slot: int(c.number), DownFD: int(c.half[clientSide].fd), UpFD: int(c.half[serverSide].fd),
-		PendingDown: c.half[serverSide].pending.size(), PendingUp: c.half[clientSide].pending.size(),
-		Client: -1, Server: state.None, State: StateConnecting, client: c.client,
-	}
-	if c.server != nil {
-		st.Server = c.server.index
-	}
-	if c.phase >= phaseOpen && c.server != nil {
-		st.State = StateConnected
-	}
-	if c.phase == phaseDummyPage {
-		st.State = stateDummyPage
-	}
-	if c.half[serverSide].is(readEnded) {
-		st.State |= StateServerClosed
-	}
-	if c.half[clientSide].is(readEnded) {
-		st.State |= StateClientClosed
-	}
-	return st
 }
 
 // handleEvent deals with what epoll reports of one side of a connection.

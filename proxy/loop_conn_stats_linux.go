@@ -1,34 +1,10 @@
 package proxy
 
-import "time"
+import (
+	"time"
 
-// callTimeout is how long figures wait for the loops.
-const callTimeout = 100 * time.Millisecond
-
-// callLoops runs f in every loop and returns the answers. A loop that does not
-// answer in time is left out: figures come late or not at all, never torn.
-func callLoops[T any](e *engine, f func(*loop) T) []T {
-	loops := e.runningLoops()
-	answers := make(chan T, len(loops))
-	asked := 0
-	for _, l := range loops {
-		if l.post(func(l *loop) { answers <- f(l) }) {
-			asked++
-		}
-	}
-	late := time.NewTimer(callTimeout)
-	defer late.Stop()
-	all := make([]T, 0, asked)
-	for range asked {
-		select {
-		case a := <-answers:
-			all = append(all, a)
-		case <-late.C:
-			return all
-		}
-	}
-	return all
-}
+	"pen/state"
+)
 
 // eachConn calls do for every connection of f in the loop.
 func (l *loop) eachConn(f *frontend, do func(*conn)) {
@@ -63,29 +39,48 @@ func (c *loopConn) stats() ConnStats {
 	return st
 }
 
-func (c *loopConn) countTraffic()  { c.loop.countTraffic(c.conn) }
-func (c *loopConn) endByOperator() { c.loop.flushAndClose(c.conn, ClosedByOperator) }
+func (c *loopConn) countTraffic() { c.loop.countTraffic(c.conn) }
 
-// resetTimers looks at the timers of f's connections anew, after the settings that
-// they depend on have changed.
-func (e *engine) resetTimers(f *frontend) {
-	for _, l := range e.runningLoops() {
-		l.post(func(l *loop) {
-			l.eachConn(f, func(c *conn) {
-				if t := l.deadline(c); t != 0 && c.phase != phaseNoFiles && c.phase != phaseBacklogFull {
-					l.wheel.add(&l.conns, c, t)
-				}
-			})
-		})
+// stats returns the figures of c.
+func (c *conn) stats() ConnStats {
+	st := ConnStats{
+		Slot: int(c.number), DownFD: int(c.half[clientSide].fd), UpFD: int(c.half[serverSide].fd),
+		PendingDown: c.half[serverSide].pending.size(), PendingUp: c.half[clientSide].pending.size(),
+		Client: -1, Server: state.None, State: StateConnecting, client: c.client,
 	}
-	e.goroutines.resetTimers(f)
+	if c.server != nil {
+		st.Server = c.server.index
+	}
+	if c.phase >= phaseOpen && c.server != nil {
+		st.State = StateConnected
+	}
+	if c.phase == phaseDummyPage {
+		st.State = stateDummyPage
+	}
+	if c.half[serverSide].is(readEnded) {
+		st.State |= StateServerClosed
+	}
+	if c.half[clientSide].is(readEnded) {
+		st.State |= StateClientClosed
+	}
+	return st
 }
 
-// buffersInUse returns how many pipes and buffers are in use.
-func (e *engine) buffersInUse() (pipes, buffers int) {
-	for _, l := range e.runningLoops() {
-		pipes += int(l.pool.usedPipes.Load())
-		buffers += int(l.pool.heldBuffers.Load())
+// countTraffic adds what c has carried to the counters of its server and client.
+func (l *loop) countTraffic(c *conn) {
+	d, u := &c.half[clientSide], &c.half[serverSide]
+	unsent := uint32(u.pending.size())
+	if c.phase < phaseOpen || c.server == nil || d.read == 0 && u.read == 0 && unsent == u.pendingAtCount {
+		return // what was read before there is a server counts for the one that gets it
 	}
-	return pipes, buffers
+	c.server.sent.Add(d.read)
+	c.server.received.Add(u.read)
+	// What the client has been sent is what was read for it, less what waits.
+	sent := u.read + uint64(u.pendingAtCount) - uint64(unsent)
+	c.frontend.countTraffic(&c.selection, c.client, sent, d.read)
+	if a := l.accessInfos.at(c.index); a != nil {
+		a.sent += sent
+		a.received += d.read
+	}
+	d.read, u.read, u.pendingAtCount = 0, 0, unsent
 }

@@ -128,32 +128,6 @@ func (l *loop) free() {
 	l.pool.pipes = nil
 }
 
-// post has f run by the loop soon. It reports whether f will run: not if the loop has ended.
-func (l *loop) post(f func(*loop)) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.ended {
-		return false
-	}
-	l.posted = append(l.posted, f)
-	if len(l.posted) == 1 {
-		one := [8]byte{0: 1, 7: 1} // some number, in either byte order
-		_, _ = unix.Write(int(l.wakeup), one[:])
-	}
-	return true
-}
-
-// runPosted runs what was posted.
-func (l *loop) runPosted() {
-	l.mu.Lock()
-	posted := l.posted
-	l.posted = nil
-	l.mu.Unlock()
-	for _, f := range posted {
-		f(l)
-	}
-}
-
 // run is the loop. It returns when it is told to stop, which is when nobody is accepted
 // any more, after closing all its connections.
 func (l *loop) run() (err error) {
@@ -289,17 +263,5 @@ func (l *loop) resumeReady() {
 			c.queued = false
 			l.relay(c)
 		}
-	}
-}
-
-// later returns a function by which other goroutines have the loop do something with c, unless that has ended.
-func (l *loop) later(c *conn) func(do func(*conn)) {
-	index, gen := c.index, c.half[clientSide].gen
-	return func(do func(*conn)) {
-		l.post(func(l *loop) {
-			if c := l.conns.at(index); c.half[clientSide].gen == gen {
-				do(c)
-			}
-		})
 	}
 }

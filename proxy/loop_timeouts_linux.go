@@ -110,3 +110,18 @@ func (l *loop) onTimer(c *conn) {
 		l.wheel.add(&l.conns, c, t)
 	}
 }
+
+// resetTimers looks at the timers of f's connections anew, after the settings that
+// they depend on have changed.
+func (e *engine) resetTimers(f *frontend) {
+	for _, l := range e.runningLoops() {
+		l.post(func(l *loop) {
+			l.eachConn(f, func(c *conn) {
+				if t := l.deadline(c); t != 0 && c.phase != phaseNoFiles && c.phase != phaseBacklogFull {
+					l.wheel.add(&l.conns, c, t)
+				}
+			})
+		})
+	}
+	e.goroutines.resetTimers(f)
+}

@@ -1,0 +1,73 @@
+package proxy
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// post has f run by the loop soon. It reports whether f will run: not if the loop has ended.
+func (l *loop) post(f func(*loop)) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ended {
+		return false
+	}
+	l.posted = append(l.posted, f)
+	if len(l.posted) == 1 {
+		one := [8]byte{0: 1, 7: 1} // some number, in either byte order
+		_, _ = unix.Write(int(l.wakeup), one[:])
+	}
+	return true
+}
+
+// runPosted runs what was posted.
+func (l *loop) runPosted() {
+	l.mu.Lock()
+	posted := l.posted
+	l.posted = nil
+	l.mu.Unlock()
+	for _, f := range posted {
+		f(l)
+	}
+}
+
+// later returns a function by which other goroutines have the loop do something with c, unless that has ended.
+func (l *loop) later(c *conn) func(do func(*conn)) {
+	index, gen := c.index, c.half[clientSide].gen
+	return func(do func(*conn)) {
+		l.post(func(l *loop) {
+			if c := l.conns.at(index); c.half[clientSide].gen == gen {
+				do(c)
+			}
+		})
+	}
+}
+
+// callTimeout is how long figures wait for the loops.
+const callTimeout = 100 * time.Millisecond
+
+// callLoops runs f in every loop and returns the answers. A loop that does not
+// answer in time is left out: figures come late or not at all, never torn.
+func callLoops[T any](e *engine, f func(*loop) T) []T {
+	loops := e.runningLoops()
+	answers := make(chan T, len(loops))
+	asked := 0
+	for _, l := range loops {
+		if l.post(func(l *loop) { answers <- f(l) }) {
+			asked++
+		}
+	}
+	late := time.NewTimer(callTimeout)
+	defer late.Stop()
+	all := make([]T, 0, asked)
+	for range asked {
+		select {
+		case a := <-answers:
+			all = append(all, a)
+		case <-late.C:
+			return all
+		}
+	}
+	return all
+}
