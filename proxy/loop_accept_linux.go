@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/proxyproto"
 )
 
 // How long accepting pauses when the system has no descriptors or memory left:
@@ -176,5 +179,60 @@ func (l *loop) endBackoffs() {
 			i--
 			l.accept(n.ln)
 		}
+	}
+}
+
+// startConn takes a client in, for which there is a place, and looks for a server.
+func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
+	client, port := l.addr.peer()
+	var counts *clientCounts
+	proxied := f.expectsProxyHeader(client)
+	if !proxied {
+		var over Cause
+		if counts, over = f.admitClient(client, l.now); over != causeUnset {
+			l.refuseConn(f, fd, client, port, over)
+			return
+		}
+	}
+	if f.tls.Load() != nil || f.leadsToServerTLS() || l.engine.noLoops {
+		l.handToGoroutines(l.engine.goroutinesCtx, f, fd, netip.AddrPortFrom(client, port), counts)
+		return
+	}
+	l.engine.conns.Add(1)
+	f.accepted.Add(1)
+	number, _ := f.connNumbers.acquire()
+	c := l.newConn(f, fd, client, number, counts)
+	if ln.path != "" {
+		c.half[clientSide].flags |= readUntilEAGAIN
+	}
+	l.openAccessInfo(c, port)
+	gen := c.half[clientSide].gen
+	if proxied {
+		l.awaitProxyHeader(c)
+	} else {
+		l.beginConnect(c, proxyproto.Addrs{Client: netip.AddrPortFrom(client, port)}, nil)
+	}
+	l.watchClient(c, gen)
+}
+
+// newConn makes the connection of a client that has its place.
+func (l *loop) newConn(f *frontend, fd int32, client netip.Addr, number int, counts *clientCounts) *conn {
+	c := l.conns.alloc()
+	c.frontend, c.number, c.client = f, int32(number), client
+	c.phase = phaseConnecting
+	c.half[serverSide].fd = -1
+	c.half[clientSide].fd, c.half[clientSide].flags = fd, writable
+	c.setCounted(counts)
+	return c
+}
+
+// watchClient registers the client of a new connection, unless that has come to nothing since it had gen.
+func (l *loop) watchClient(c *conn, gen uint32) {
+	if c.half[clientSide].gen != gen {
+		return
+	}
+	if err := l.watch(c, clientSide); err != 0 {
+		c.frontend.noResources.Add(1)
+		l.closeWithCause(c, NoResources)
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"net/netip"
 
 	"golang.org/x/sys/unix"
-
-	"pen/proxy/internal/proxyproto"
 )
 
 // conn is one client's connection with all that is known about it. An idle one
@@ -97,100 +95,6 @@ func (l *loop) watch(c *conn, side int) errno {
 	h := &c.half[side]
 	l.event = unix.EpollEvent{Events: connEvents, Fd: c.index<<1 | int32(side), Pad: int32(h.gen)}
 	return epollAdd(l.epoll, h.fd, &l.event)
-}
-
-// startConn takes a client in, for which there is a place, and looks for a server.
-func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
-	client, port := l.addr.peer()
-	var counts *clientCounts
-	proxied := f.expectsProxyHeader(client)
-	if !proxied {
-		var over Cause
-		if counts, over = f.admitClient(client, l.now); over != causeUnset {
-			l.refuseConn(f, fd, client, port, over)
-			return
-		}
-	}
-	if f.tls.Load() != nil || f.leadsToServerTLS() || l.engine.noLoops {
-		l.handToGoroutines(l.engine.goroutinesCtx, f, fd, netip.AddrPortFrom(client, port), counts)
-		return
-	}
-	l.engine.conns.Add(1)
-	f.accepted.Add(1)
-	number, _ := f.connNumbers.acquire()
-	c := l.newConn(f, fd, client, number, counts)
-	if ln.path != "" {
-		c.half[clientSide].flags |= readUntilEAGAIN
-	}
-	l.openAccessInfo(c, port)
-	gen := c.half[clientSide].gen
-	if proxied {
-		l.awaitProxyHeader(c)
-	} else {
-		l.beginConnect(c, proxyproto.Addrs{Client: netip.AddrPortFrom(client, port)}, nil)
-	}
-	l.watchClient(c, gen)
-}
-
-// newConn makes the connection of a client that has its place.
-func (l *loop) newConn(f *frontend, fd int32, client netip.Addr, number int, counts *clientCounts) *conn {
-	c := l.conns.alloc()
-	c.frontend, c.number, c.client = f, int32(number), client
-	c.phase = phaseConnecting
-	c.half[serverSide].fd = -1
-	c.half[clientSide].fd, c.half[clientSide].flags = fd, writable
-	c.setCounted(counts)
-	return c
-}
-
-// watchClient registers the client of a new connection, unless that has come to nothing since it had gen.
-func (l *loop) watchClient(c *conn, gen uint32) {
-	if c.half[clientSide].gen != gen {
-		return
-	}
-	if err := l.watch(c, clientSide); err != 0 {
-		c.frontend.noResources.Add(1)
-		l.closeWithCause(c, NoResources)
-	}
-}
-
-// beginConnect looks for a server for a client of whom we know who it is. early is what it
-// has sent already, as far as it was read.
-func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
-	if a := l.accessInfos.at(c.index); a != nil {
-		a.port = e.Client.Port()
-	}
-	if len(early) > 0 && l.dump != DumpOff {
-		l.dumpData(c, clientSide, early)
-	}
-	if c.frontend.settings.Load().Dummy {
-		l.startDummyPage(c, len(early))
-		return
-	}
-	if heads := httpSettings(c.frontend.settings.Load()); heads != nil {
-		l.awaitRequest(c, heads, e, early)
-		return
-	}
-	if c.frontend.router.Load() != nil {
-		l.awaitClientHello(c, e, early)
-		return
-	}
-	l.selectServer(c, e, early)
-}
-
-// selectServer begins the way through the servers for a client whose bytes pass unseen.
-func (l *loop) selectServer(c *conn, e proxyproto.Addrs, early []byte) {
-	c.selection = c.frontend.startSelection(c.client, e.Client.Port(), l.stateTime)
-	n := 0
-	if len(early) > 0 || c.frontend.sendsProxyHeader() {
-		n = l.buildFirstData(c, e, early)
-		c.half[clientSide].read = uint64(len(early))
-		if len(early) > 0 {
-			c.half[clientSide].flags |= spoke
-		}
-	}
-	l.readEarlyData(c, n)
-	l.connectNext(c)
 }
 
 // handleEvent deals with what epoll reports of one side of a connection.

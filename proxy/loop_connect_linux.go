@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )
 
@@ -211,4 +212,43 @@ func (l *loop) connectError(c *conn, err errno) {
 	default:
 		l.connectFailed(c, err)
 	}
+}
+
+// beginConnect looks for a server for a client of whom we know who it is. early is what it
+// has sent already, as far as it was read.
+func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
+	if a := l.accessInfos.at(c.index); a != nil {
+		a.port = e.Client.Port()
+	}
+	if len(early) > 0 && l.dump != DumpOff {
+		l.dumpData(c, clientSide, early)
+	}
+	if c.frontend.settings.Load().Dummy {
+		l.startDummyPage(c, len(early))
+		return
+	}
+	if heads := httpSettings(c.frontend.settings.Load()); heads != nil {
+		l.awaitRequest(c, heads, e, early)
+		return
+	}
+	if c.frontend.router.Load() != nil {
+		l.awaitClientHello(c, e, early)
+		return
+	}
+	l.selectServer(c, e, early)
+}
+
+// selectServer begins the way through the servers for a client whose bytes pass unseen.
+func (l *loop) selectServer(c *conn, e proxyproto.Addrs, early []byte) {
+	c.selection = c.frontend.startSelection(c.client, e.Client.Port(), l.stateTime)
+	n := 0
+	if len(early) > 0 || c.frontend.sendsProxyHeader() {
+		n = l.buildFirstData(c, e, early)
+		c.half[clientSide].read = uint64(len(early))
+		if len(early) > 0 {
+			c.half[clientSide].flags |= spoke
+		}
+	}
+	l.readEarlyData(c, n)
+	l.connectNext(c)
 }
