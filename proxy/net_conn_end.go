@@ -240,3 +240,11 @@ func (c *netConn) evict() {
 	c.setCause(Evicted)
 	c.reset()
 }
+
+func (c *netConn) endByOperator() {
+	if c.locked(&c.flushing) {
+		c.reset()
+		return
+	}
+	c.flushAndClose(ClosedByOperator)
+}

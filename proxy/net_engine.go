@@ -2,12 +2,10 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"runtime"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"pen/state"
@@ -229,25 +227,4 @@ func (e *netEngine) visit(f *frontend, look func(visitedConn, *visitResult)) []v
 		look(c, &r)
 	}
 	return []visitResult{r}
-}
-
-func (c *netConn) endByOperator() {
-	if c.locked(&c.flushing) {
-		c.reset()
-		return
-	}
-	c.flushAndClose(ClosedByOperator)
-}
-
-// resetTimers looks at the timers of f's connections anew.
-func (e *netEngine) resetTimers(f *frontend) {
-	for _, c := range e.connsOf(f) {
-		c.checkIdle()
-	}
-}
-
-// isResourceError reports whether err means that this system has run out of something.
-func isResourceError(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) ||
-		errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM)
 }

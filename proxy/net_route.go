@@ -1,80 +1,12 @@
 package proxy
 
 import (
-	"context"
 	"time"
 
-	"pen/proxy/internal/certs"
 	"pen/proxy/internal/clienthello"
 	"pen/proxy/internal/http2"
 	"pen/state"
 )
-
-// serveInspected serves a client that has to say something before a server is chosen: for whom it comes, hello in
-// the sense of TLS, the head of a request. Until then no server hears of it.
-func (c *netConn) serveInspected(ctx context.Context, t *certs.Store, heads *state.HTTP) {
-	if !c.handshakeClient(t) {
-		c.release()
-		return
-	}
-	switch {
-	case c.frontend.settings.Load().Dummy:
-		c.serveDummyPage()
-		c.release()
-	case heads == nil:
-		c.serveStream(ctx)
-	case t != nil && c.clientTLS.ConnectionState().NegotiatedProtocol == http2.Protocol:
-		c.onFreshStack(func() { c.serveHTTP2(ctx, heads) })
-	case t != nil && c.engine.toLoop != nil && c.engine.toLoop(c, heads):
-	default:
-		c.newHTTPConn(c.frontend, heads.Forwarded).serve(ctx)
-	}
-}
-
-// handshakeClient takes the PROXY header and makes the handshake of TLS, where there are such. It
-// reports whether the client may go on; if not, it is sent away.
-func (c *netConn) handshakeClient(t *certs.Store) bool {
-	if !c.readProxyHeader() || c.addrs.Known() && !c.admitNamedClient() {
-		return false
-	}
-	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
-		c.setCause(why)
-		return false
-	}
-	return t == nil || c.terminateTLS(t)
-}
-
-// onFreshStack serves c to its end on another goroutine: the stack of a handshake stays as deep as it was.
-func (c *netConn) onFreshStack(serve func()) {
-	c.engine.work.Go(func() {
-		defer c.release()
-		serve()
-	})
-}
-
-// serveStream serves a client whose bytes pass unseen.
-func (c *netConn) serveStream(ctx context.Context) {
-	next, why := c.routeStream()
-	if why != causeUnset {
-		c.setCause(why)
-		c.reset()
-		c.release()
-		return
-	}
-	if next.clientTLS != nil {
-		if protocol := next.clientTLS.ConnectionState().NegotiatedProtocol; protocol != "" {
-			next.serverProtocols = []string{protocol}
-		}
-	}
-	if next.selectServer(ctx) {
-		next.onFreshStack(next.relay)
-		return
-	}
-	if next.selection.hasWaited() {
-		next.reset()
-	}
-	next.release()
-}
 
 // routeStream is moveTo for the service of the name in the client's TLS.
 func (c *netConn) routeStream() (*netConn, Cause) {

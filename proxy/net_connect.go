@@ -1,0 +1,84 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+)
+
+// selectServer makes the first choice, and connects. It reports whether a server has accepted.
+func (c *netConn) selectServer(ctx context.Context) bool {
+	c.selection = c.frontend.startSelection(c.client, c.accessInfo.port, c.engine.opts.Clock.At(time.Now()))
+	tg, ok := c.nextServer(ctx)
+	return c.connect(ctx, tg, ok)
+}
+
+// connect goes through the servers until one answers. It reports whether one did.
+func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
+	f, clock := c.frontend, c.engine.opts.Clock
+	for ; ok; tg, ok = c.nextServer(ctx) {
+		c.setServer(tg.server)
+		f.connecting(&c.selection, tg.server, c.client, clock.At(time.Now()))
+		conn, err := c.dialSelected(ctx, tg.server)
+		now := clock.At(time.Now())
+		if err == nil && c.setConnected(conn) {
+			if c.datagrams {
+				f.flowPlaced(tg.server) // nobody has answered yet
+			} else {
+				f.connected(tg.server, now)
+			}
+			c.accessInfo.connected = c.accessInfo.elapsed(time.Now())
+			c.engine.connFreed(f)
+			c.touch()
+			c.checkIdle()
+			return true
+		}
+		c.setServer(nil)
+		switch {
+		case ctx.Err() != nil || err == nil:
+			f.cancelAttempt(tg.server)
+			return false
+		case isResourceError(err):
+			f.cancelAttempt(tg.server)
+			if !c.idler {
+				f.noResources.Add(1)
+			}
+			c.setCause(NoResources)
+			return false
+		case isPortInUse(err):
+			f.noLocalPort(&c.selection, tg.server, plainError(err))
+		default:
+			f.failed(tg.server, plainError(err), now)
+		}
+	}
+	c.noteNoServer(ctx)
+	return false
+}
+
+func (c *netConn) setServer(v *server) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.server = v
+}
+
+// setConnected notes the connection to the server, unless c was closed meanwhile. The server has
+// accepted then, and must not take that for a client who has said all. It reports whether c is
+// still open.
+func (c *netConn) setConnected(conn net.Conn) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		resetConn(conn)
+		return false
+	}
+	c.conns[serverSide], c.open = conn, true
+	return true
+}
+
+// isResourceError reports whether err means that this system has run out of something.
+func isResourceError(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) ||
+		errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM)
+}
