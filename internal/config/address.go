@@ -45,37 +45,6 @@ func checkHost(host string) error {
 	return nil
 }
 
-// suggestHost finds the host in what people write where one is expected alone: with its
-// port, in brackets, as a URL, with the length of its subnet. None is "".
-func suggestHost(text string) (what, host, port string) {
-	_, rest, url := strings.Cut(text, "://")
-	if !url {
-		rest = text
-	}
-	rest, _, subnet := strings.Cut(rest, "/")
-	host = rest
-	if inside, after, found := strings.Cut(rest, "]"); found && rest[0] == '[' {
-		host, port = inside[1:], strings.TrimPrefix(after, ":")
-	} else if strings.Count(rest, ":") == 1 {
-		host, port, _ = strings.Cut(rest, ":")
-	}
-	_, numeric := inet.ParseAddr(host)
-	if _, ok := servicePort(port); port != "" && !ok || checkHost(host) != nil || subnet && !url && !numeric {
-		return "", "", ""
-	}
-	switch {
-	case url:
-		what = "is a URL"
-	case subnet:
-		what = "is a subnet"
-	case port != "":
-		what = "has its port with it, which has a word of its own"
-	default:
-		what = "has brackets, which belong only where a port follows"
-	}
-	return fmt.Sprintf("address %q %s", text, what), host, port
-}
-
 // lookup finds the address of a host, literal or by the resolver. It is invalid for a
 // name without one where that is no error.
 func (e *environment) lookup(host string) (netip.Addr, error) {

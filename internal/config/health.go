@@ -85,13 +85,6 @@ func checkHealth(s *Statement) *Error {
 	return nil
 }
 
-func nearestCheck(word string) string {
-	if slices.Contains(checkNames(), word) {
-		return ""
-	}
-	return nearest(word, checkNames())
-}
-
 // allowProgram notes that this node's own settings name a program: the state is everybody's.
 func allowProgram(s *Statement, l *Local) {
 	if s.No || len(s.Args) == 0 || s.context == InControl {

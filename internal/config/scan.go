@@ -89,45 +89,6 @@ func oneOf(words []string) string {
 	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
-// nearest is the candidate that was probably meant, or nothing.
-func nearest(word string, candidates []string) string {
-	best, least := "", 1+min(2, len(word)/2)
-	for _, c := range candidates {
-		d := distance(word, c)
-		if d < least || d == least && best != "" && !strings.HasPrefix(best, word) && strings.HasPrefix(c, word) {
-			best, least = c, d
-		}
-	}
-	return best
-}
-
-// distance counts the letters to insert, delete, replace or swap with their
-// neighbour until a is b.
-func distance(a, b string) int {
-	if len(a) > 64 || len(b) > 64 {
-		return len(a) + len(b)
-	}
-	before, above, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range above {
-		above[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			row[j] = min(above[j]+1, row[j-1]+1, above[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-		before, above, row = above, row, before
-	}
-	return above[len(b)]
-}
-
 // checkText says why a text can not be the argument of word in a file, where a
 // line has an end, blanks separate and '#' begins a comment.
 func checkText(word, text string) error {

@@ -313,23 +313,6 @@ func (r *parser) keys() []string {
 	return serverKeys
 }
 
-// otherKeywords are what people type who come from elsewhere.
-var otherKeywords = map[string]string{
-	"down": "disable", "off": "disable", "stop": "disable",
-	"up": "enable", "on": "enable", "start": "enable",
-	"drain": "state drain", "leave": "state leave", "maint": "state maint", "ready": "state ready",
-	"kill": "close", "shutdown": "close",
-}
-
-// suggestKey is what was probably meant.
-func suggestKey(key string, keys []string) string {
-	other := otherKeywords[key]
-	if first, _, _ := strings.Cut(other, " "); slices.Contains(keys, first) {
-		return other
-	}
-	return nearest(key, keys)
-}
-
 // isHole reports whether words begin with what stands for the address of an empty slot.
 func isHole(words []field) bool {
 	return len(words) >= 1+holeWords && words[0].text == "address" && words[1].text == holeMark &&
@@ -395,18 +378,6 @@ func (r *parser) pair(key string, value field) int {
 		r.fail(value.column, fmt.Sprintf("%s %q", key, value.text), r.pairWant(key), "")
 	}
 	return n
-}
-
-// suggestAddress leads on from an address that can be none to what was probably meant.
-func suggestAddress(text string, err error) (what, hint string) {
-	what, host, port := suggestHost(text)
-	switch {
-	case host == "":
-		return err.Error(), ""
-	case port != "":
-		host += " port " + port
-	}
-	return what, host
 }
 
 func checkServerHost(host string) error {

@@ -133,45 +133,6 @@ func (r *parser) statement(text string, words []field) *Statement {
 	return s
 }
 
-// word finds a word that may stand here, or says what was probably meant.
-func (r *parser) word(w field, no bool) *Keyword {
-	keyword := lookup(w.text, r.context)
-	switch {
-	case keyword == nil:
-		e := r.mistake(w.column, fmt.Sprintf("unknown word %q", w.text), "", nearest(strings.ToLower(w.text), r.names(no)))
-		if r.separated(w.text) {
-			e = r.mistake(w.column, fmt.Sprintf("%q", w.text), "words with blanks between them and no other signs", "")
-		}
-		e.foreign = e.Hint == ""
-		r.addError(e)
-	case keyword.Contexts&r.context == 0:
-		r.fail(w.column, keyword.misplaced(), "", "")
-		return nil
-	case no && !keyword.Negatable:
-		r.fail(w.column, fmt.Sprintf("there is no %q", "no "+keyword.Name), "", "")
-		return nil
-	}
-	return keyword
-}
-
-// separated reports whether a text is a word of the language with signs that a spreadsheet, or
-// the habit of another language, puts round or behind it.
-func (r *parser) separated(text string) bool {
-	parts := strings.FieldsFunc(text, func(c rune) bool { return strings.ContainsRune("\"',;=:“”„‘’", c) })
-	return len(parts) > 0 && parts[0] != text && lookup(strings.ToLower(parts[0]), r.context) != nil
-}
-
-// names are the words that may stand here.
-func (r *parser) names(no bool) []string {
-	var all []string
-	for _, k := range table {
-		if k.Contexts&r.context != 0 && (k.Negatable || !no) {
-			all = append(all, k.Name)
-		}
-	}
-	return all
-}
-
 // args reads the arguments of a statement.
 func (r *parser) args(s *Statement, word field, words []field) {
 	args := s.Keyword.Args

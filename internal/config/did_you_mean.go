@@ -1,0 +1,154 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"pen/internal/inet"
+)
+
+// word finds a word that may stand here, or says what was probably meant.
+func (r *parser) word(w field, no bool) *Keyword {
+	keyword := lookup(w.text, r.context)
+	switch {
+	case keyword == nil:
+		e := r.mistake(w.column, fmt.Sprintf("unknown word %q", w.text), "", nearest(strings.ToLower(w.text), r.names(no)))
+		if r.separated(w.text) {
+			e = r.mistake(w.column, fmt.Sprintf("%q", w.text), "words with blanks between them and no other signs", "")
+		}
+		e.foreign = e.Hint == ""
+		r.addError(e)
+	case keyword.Contexts&r.context == 0:
+		r.fail(w.column, keyword.misplaced(), "", "")
+		return nil
+	case no && !keyword.Negatable:
+		r.fail(w.column, fmt.Sprintf("there is no %q", "no "+keyword.Name), "", "")
+		return nil
+	}
+	return keyword
+}
+
+// separated reports whether a text is a word of the language with signs that a spreadsheet, or
+// the habit of another language, puts round or behind it.
+func (r *parser) separated(text string) bool {
+	parts := strings.FieldsFunc(text, func(c rune) bool { return strings.ContainsRune("\"',;=:“”„‘’", c) })
+	return len(parts) > 0 && parts[0] != text && lookup(strings.ToLower(parts[0]), r.context) != nil
+}
+
+// names are the words that may stand here.
+func (r *parser) names(no bool) []string {
+	var all []string
+	for _, k := range table {
+		if k.Contexts&r.context != 0 && (k.Negatable || !no) {
+			all = append(all, k.Name)
+		}
+	}
+	return all
+}
+
+// nearest is the candidate that was probably meant, or nothing.
+func nearest(word string, candidates []string) string {
+	best, least := "", 1+min(2, len(word)/2)
+	for _, c := range candidates {
+		d := distance(word, c)
+		if d < least || d == least && best != "" && !strings.HasPrefix(best, word) && strings.HasPrefix(c, word) {
+			best, least = c, d
+		}
+	}
+	return best
+}
+
+// distance counts the letters to insert, delete, replace or swap with their
+// neighbour until a is b.
+func distance(a, b string) int {
+	if len(a) > 64 || len(b) > 64 {
+		return len(a) + len(b)
+	}
+	before, above, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	for j := range above {
+		above[j] = j
+	}
+	for i := 1; i <= len(a); i++ {
+		row[0] = i
+		for j := 1; j <= len(b); j++ {
+			cost := 1
+			if a[i-1] == b[j-1] {
+				cost = 0
+			}
+			row[j] = min(above[j]+1, row[j-1]+1, above[j-1]+cost)
+			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+				row[j] = min(row[j], before[j-2]+1)
+			}
+		}
+		before, above, row = above, row, before
+	}
+	return above[len(b)]
+}
+
+// otherKeywords are what people type who come from elsewhere.
+var otherKeywords = map[string]string{
+	"down": "disable", "off": "disable", "stop": "disable",
+	"up": "enable", "on": "enable", "start": "enable",
+	"drain": "state drain", "leave": "state leave", "maint": "state maint", "ready": "state ready",
+	"kill": "close", "shutdown": "close",
+}
+
+// suggestKey is what was probably meant.
+func suggestKey(key string, keys []string) string {
+	other := otherKeywords[key]
+	if first, _, _ := strings.Cut(other, " "); slices.Contains(keys, first) {
+		return other
+	}
+	return nearest(key, keys)
+}
+
+// suggestAddress leads on from an address that can be none to what was probably meant.
+func suggestAddress(text string, err error) (what, hint string) {
+	what, host, port := suggestHost(text)
+	switch {
+	case host == "":
+		return err.Error(), ""
+	case port != "":
+		host += " port " + port
+	}
+	return what, host
+}
+
+// suggestHost finds the host in what people write where one is expected alone: with its
+// port, in brackets, as a URL, with the length of its subnet. None is "".
+func suggestHost(text string) (what, host, port string) {
+	_, rest, url := strings.Cut(text, "://")
+	if !url {
+		rest = text
+	}
+	rest, _, subnet := strings.Cut(rest, "/")
+	host = rest
+	if inside, after, found := strings.Cut(rest, "]"); found && rest[0] == '[' {
+		host, port = inside[1:], strings.TrimPrefix(after, ":")
+	} else if strings.Count(rest, ":") == 1 {
+		host, port, _ = strings.Cut(rest, ":")
+	}
+	_, numeric := inet.ParseAddr(host)
+	if _, ok := servicePort(port); port != "" && !ok || checkHost(host) != nil || subnet && !url && !numeric {
+		return "", "", ""
+	}
+	switch {
+	case url:
+		what = "is a URL"
+	case subnet:
+		what = "is a subnet"
+	case port != "":
+		what = "has its port with it, which has a word of its own"
+	default:
+		what = "has brackets, which belong only where a port follows"
+	}
+	return fmt.Sprintf("address %q %s", text, what), host, port
+}
+
+func nearestCheck(word string) string {
+	if slices.Contains(checkNames(), word) {
+		return ""
+	}
+	return nearest(word, checkNames())
+}
