@@ -1,10 +1,6 @@
 package config
 
-import (
-	"strings"
-
-	"pen/state"
-)
+import "pen/state"
 
 // clientLimitKeywords say how much of a service one client may have.
 var clientLimitKeywords = []Keyword{
@@ -16,35 +12,6 @@ var clientLimitKeywords = []Keyword{
 		func(text string) error { _, err := state.ParsePrefixLengths(text); return err }, Arg{Name: "IPV4"}, Arg{Name: "IPV6"}),
 		"24 56: a whole /24 of IPv4, or /56 of IPv6, is one client; without it 32 64"),
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients without client_conn_max and client_rate"))),
-}
-
-// parsedKeyword is a word of a text with a form of its own.
-func parsedKeyword(o state.Option, negatable bool, help string, parse func(string) error, args ...Arg) Keyword {
-	return Keyword{
-		Name: o.String(), Kind: KindReplicated, Negatable: negatable, PerService: true, NotOriginal: true, Args: args, Help: help,
-		check: func(s *Statement) *Error {
-			text := strings.Join(s.texts(0), " ")
-			if s.No || text == "" {
-				return nil
-			}
-			if err := parse(text); err != nil {
-				return &Error{Pos: s.at(0), What: o.String() + ": " + err.Error()}
-			}
-			return nil
-		},
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			if !s.No && len(s.Args) == 0 {
-				return nil, nil
-			}
-			return []state.Op{set(s, o, state.Text(strings.Join(s.texts(0), " ")))}, nil
-		},
-		reply: queryReply(func(s *state.Settings) string {
-			if text := s.Get(o).String(); text != "" {
-				return text
-			}
-			return "off"
-		}),
-	}
 }
 
 func (w writer) clientLimits(s *state.Settings) {

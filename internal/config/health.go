@@ -45,16 +45,6 @@ var (
 	onDownWays  = []string{"close", "keep"}
 )
 
-// enumWord is a word with one of several values.
-func enumWord(o state.Option, among []string, help string) Keyword {
-	return Keyword{
-		Name: o.String(), Kind: KindReplicated, PerService: true, NotOriginal: true, Help: help,
-		Args:  []Arg{{Name: "HOW", Type: TypeEnum, Among: among}},
-		ops:   func(s *Statement, _ *environment) ([]state.Op, error) { return enumOps(s, o, among), nil },
-		reply: queryReply(func(s *state.Settings) string { return among[s.Get(o).Int()] }),
-	}
-}
-
 // checkLines are the kinds of checks, a line each.
 func checkLines() (lines []string) {
 	for _, k := range health.Kinds() {
@@ -100,21 +90,6 @@ func (s *Statement) NamesProgram() bool {
 	var l Local
 	s.Set(&l)
 	return len(l.Programs) > 0 || l.NotifyServers != ""
-}
-
-// milliseconds is a word of seconds that may have a fraction.
-func milliseconds(o state.Option, help string) Keyword {
-	return Keyword{
-		Name: o.String(), Kind: KindReplicated, PerService: true, NotOriginal: true, Help: help,
-		Args: []Arg{{Name: "SECONDS", Type: TypeSeconds, Min: state.MinHealthTime, Max: state.MaxHealthTime}},
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			if len(s.Args) == 0 {
-				return nil, nil
-			}
-			return []state.Op{set(s, o, state.Int(s.Args[0].Int))}, nil
-		},
-		reply: queryReply(func(s *state.Settings) string { return inSeconds(s.Get(o).Int()) }),
-	}
 }
 
 // parseSeconds reads a number of seconds with a fraction, and gives milliseconds.

@@ -29,9 +29,6 @@ var httpKeywords = []Keyword{
 
 var forwardings = []string{"remove", "append", "keep"}
 
-// withHelpLines gives a word lines that help says of it alone.
-func withHelpLines(k Keyword, lines ...string) Keyword { k.details = lines; return k }
-
 // http finds what does not go together with the reading of heads.
 func (c *checks) http(s *state.Service) {
 	d := state.Defaults()

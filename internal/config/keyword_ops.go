@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"pen/state"
 )
@@ -190,19 +189,5 @@ func specKeyword(name string, index int, help string) Keyword {
 			}
 			return line(specOf(service.Server(index)).String())
 		},
-	}
-}
-
-// textKeyword is a word with one argument, or none.
-func textKeyword(o state.Option, arg Arg, help string) Keyword {
-	return Keyword{
-		Name: o.String(), Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Args: []Arg{arg}, Help: help,
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			if !s.No && len(s.Args) == 0 {
-				return nil, nil
-			}
-			return []state.Op{set(s, o, state.Text(strings.Join(s.texts(0), "")))}, nil
-		},
-		reply: queryReply(func(s *state.Settings) string { return s.Get(o).Text() }),
 	}
 }

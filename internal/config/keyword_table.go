@@ -156,70 +156,8 @@ var listKeywords = []Keyword{
 	notOriginal(number(state.OptDrainTimeout, seconds(0), "how long connections may finish when pen is asked to end")),
 }
 
-func seconds(low int) Arg     { return Arg{Name: "SECONDS", Type: TypeInt, Min: low, Max: maxInt} }
-func count(low, high int) Arg { return Arg{Name: "N", Type: TypeInt, Min: low, Max: high} }
-
-// onOff is a word that turns a setting of a service on, and `no` off.
-func onOff(o state.Option, help string) Keyword {
-	return Keyword{
-		Name: o.String(), Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: !o.Global(), Help: help,
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			return []state.Op{set(s, o, state.Bool(!s.No))}, nil
-		},
-	}
-}
-
-// number is a word with one number, which it tells when there is none.
-func number(o state.Option, arg Arg, help string) Keyword {
-	return Keyword{
-		Name: o.String(), Kind: KindReplicated, PerService: !o.Global(), Args: []Arg{arg}, Help: help,
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			if len(s.Args) == 0 {
-				return nil, nil
-			}
-			return []state.Op{set(s, o, state.Int(s.Args[0].Int))}, nil
-		},
-		reply: func(s *Statement, v *state.View, _ *Local) string {
-			if n := valueOf(s, v, o); !arg.Auto || n != 0 {
-				return lineInt(n)
-			}
-			return line(auto)
-		},
-	}
-}
-
 // maxConns is the most that the state takes for conn_max.
 const maxConns = 16_000_000
-
-// withMaximum answers the control port when a number is beyond what can be; the
-// original tried, and ended itself.
-func withMaximum(k Keyword) Keyword {
-	high := k.Args[0].Max
-	k.reject = func(s *Statement) *Reply {
-		if len(s.Args) == 0 || s.Args[0].Int <= high {
-			return nil
-		}
-		return errorReply("%s: %d is more than %d", s.Keyword.Name, s.Args[0].Int, high)
-	}
-	return k
-}
-
-// onlyGrows takes a number as it is at start; later a smaller one does nothing,
-// as in the original.
-func onlyGrows(o state.Option, k Keyword) Keyword {
-	ops := k.ops
-	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
-		least := 1
-		if e.setting != nil {
-			least = e.setting(s.Service, o) + 1
-		}
-		if len(s.Args) > 0 && s.Args[0].Int < least && !s.isAuto() {
-			return nil, nil
-		}
-		return ops(s, e)
-	}
-	return k
-}
 
 // auto is the word for a number that each node finds for itself.
 const auto = "auto"
@@ -227,17 +165,4 @@ const auto = "auto"
 // isAuto reports whether the statement leaves its number to each node.
 func (s *Statement) isAuto() bool {
 	return len(s.Args) > 0 && s.Keyword.Args[0].Auto && s.Args[0].Text == auto
-}
-
-// withoutReply takes the answer away.
-func withoutReply(k Keyword) Keyword { k.reply = nil; return k }
-
-// notOriginal marks a word that the original does not have.
-func notOriginal(k Keyword) Keyword { k.NotOriginal = true; return k }
-
-func set(s *Statement, o state.Option, v state.Value) state.Op {
-	if o.Global() {
-		return state.Set{Option: o, Value: v}
-	}
-	return state.Set{Service: s.Service, Option: o, Value: v}
 }

@@ -140,12 +140,6 @@ func startText(name, arg string, t Type, field func(*Local) *string, help string
 	})
 }
 
-// withDetails says more in the help of this word alone.
-func withDetails(k Keyword, more ...string) Keyword {
-	k.details = more
-	return k
-}
-
 // wholePath is for files that are read again from wherever pen is.
 func wholePath(k Keyword) Keyword {
 	k.check = func(s *Statement) *Error {

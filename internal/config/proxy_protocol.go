@@ -1,10 +1,6 @@
 package config
 
-import (
-	"strconv"
-
-	"pen/state"
-)
+import "pen/state"
 
 // proxyKeywords are about the PROXY protocol: a header before a connection's first
 // byte says for whom it comes.
@@ -27,70 +23,6 @@ var proxyKeywords = []Keyword{
 
 var proxyHeaders = []string{"off", "v1", "v2"}
 
-// withNotes adds to what help says of the word alone.
-func withNotes(k Keyword, more ...string) Keyword { k.details = more; return k }
-
-// withNone gives a word of a number a `no`, which is the number none, and has it
-// answer questions alone.
-func withNone(none int, k Keyword) Keyword {
-	o := optionNamed(k.Name)
-	k = withNo(k, o, none)
-	k.reply = queryReply(func(s *state.Settings) string {
-		if n := s.Get(o).Int(); n != none {
-			return strconv.Itoa(n)
-		}
-		return "off"
-	})
-	return k
-}
-
-// withNoList does that to a word of an access list, which has a number or a name.
-func withNoList(number, name state.Option, k Keyword) Keyword {
-	k = withNo(k, number, state.NoList)
-	k.reply = queryReply(func(s *state.Settings) string {
-		if list := s.Get(name).String(); list != "" {
-			return list
-		}
-		if n := s.Get(number).Int(); n != state.NoList {
-			return strconv.Itoa(n)
-		}
-		return "off"
-	})
-	return k
-}
-
-// withNo gives a word a `no` that sets the option to none.
-func withNo(k Keyword, o state.Option, none int) Keyword {
-	ops := k.ops
-	k.Negatable = true
-	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
-		if s.No {
-			return []state.Op{set(s, o, state.Int(none))}, nil
-		}
-		return ops(s, e)
-	}
-	return k
-}
-
-func optionNamed(name string) state.Option {
-	for _, o := range state.Options() {
-		if o.String() == name {
-			return o
-		}
-	}
-	panic("config: no option " + name)
-}
-
-// queryReply answers a statement without arguments.
-func queryReply(value func(*state.Settings) string) func(*Statement, *state.View, *Local) string {
-	return func(s *Statement, v *state.View, _ *Local) string {
-		if s.No || len(s.Args) > 0 {
-			return ""
-		}
-		return line(value(settings(s, v)))
-	}
-}
-
 // proxyHeader looks at the PROXY protocol: at what it can not be, and at lists that
 // let every client say who it is.
 func (c *checks) proxyHeader(s *state.Service) {
@@ -111,12 +43,4 @@ func (c *checks) proxyHeader(s *state.Service) {
 func (w writer) proxyHeader(s *state.Settings) {
 	w.textOr("proxy_out", s.ProxyOut != state.ProxyOff, proxyHeaders[s.ProxyOut])
 	w.textOr("proxy_in", !s.ProxyIn.None(), s.ProxyIn.String())
-}
-
-// textOr writes "word text", or "no word" if it is off.
-func (w writer) textOr(word string, on bool, text string) {
-	if !on {
-		text = ""
-	}
-	w.text(word, text)
 }

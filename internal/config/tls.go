@@ -95,32 +95,6 @@ var (
 	tlsOptions         = []string{"no_sslv2", "no_sslv3", "no_tlsv1", "no_tlsv1.1", "no_tlsv1.2", "no_tlsv1.3", "cipher_server_preference"}
 )
 
-// fileKeyword is the name of a file or directory, or none.
-func fileKeyword(o state.Option, arg, help string) Keyword {
-	k := Keyword{
-		Name: o.String(), Kind: KindReplicated, Negatable: true, PerService: !o.Global(), NotOriginal: true,
-		Args: []Arg{{Name: arg, Type: TypePath}}, Help: help,
-		details: []string{"a relative path begins beside the file that names it"},
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			name := ""
-			if !s.No && len(s.Args) == 0 {
-				return nil, nil
-			}
-			if !s.No {
-				name = s.file()
-			}
-			return []state.Op{set(s, o, state.Text(name))}, nil
-		},
-		reply: func(s *Statement, v *state.View, _ *Local) string {
-			if s.No || len(s.Args) > 0 {
-				return ""
-			}
-			return line(textOf(s, v, o))
-		},
-	}
-	return k
-}
-
 // file is the path that the last argument names.
 func (s *Statement) file() string { return absPath(s.path(s.Args[len(s.Args)-1].Text)) }
 
@@ -131,18 +105,6 @@ func absPath(path string) string {
 		return abs
 	}
 	return path
-}
-
-// inOriginal marks a word that the original has.
-func inOriginal(k Keyword) Keyword { k.NotOriginal = false; return k }
-
-func enumOps(s *Statement, o state.Option, words []string) []state.Op {
-	for i, word := range words {
-		if len(s.Args) > 0 && s.Args[0].Text == word {
-			return []state.Op{set(s, o, state.Int(i))}
-		}
-	}
-	return nil
 }
 
 func tlsOptionOps(s *Statement, _ *environment) ([]state.Op, error) {

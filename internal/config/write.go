@@ -307,3 +307,11 @@ func (w writer) start(l *Local) {
 		}
 	}
 }
+
+// textOr writes "word text", or "no word" if it is off.
+func (w writer) textOr(word string, on bool, text string) {
+	if !on {
+		text = ""
+	}
+	w.text(word, text)
+}
