@@ -144,3 +144,20 @@ func (r Report) WriteJSON(w io.Writer) error {
 	out.SetIndent("", "  ")
 	return out.Encode(r)
 }
+
+// Problem is something that only the running system knows about a configuration,
+// and the word that it is about.
+type Problem struct {
+	Service string // empty: it is about none
+	Keyword string
+	Index   int // which one of several, as of vip; from 0
+	Err     error
+	Warning bool // it can start all the same
+}
+
+func (p *Problem) severity() string {
+	if p.Warning {
+		return SeverityWarning
+	}
+	return SeverityError
+}

@@ -436,3 +436,9 @@ func (c *checks) limits() {
 		c.errorf(position{state.DefaultService, "conn_max", 0}, "%v", err)
 	}
 }
+
+func (c *checks) addProblems(all []Problem) {
+	for _, p := range all {
+		c.add(p.severity(), position{service: p.Service, word: p.Keyword, index: p.Index}, "%v", p.Err)
+	}
+}

@@ -7,23 +7,6 @@ import (
 	"pen/state"
 )
 
-// Problem is something that only the running system knows about a configuration,
-// and the word that it is about.
-type Problem struct {
-	Service string // empty: it is about none
-	Keyword string
-	Index   int // which one of several, as of vip; from 0
-	Err     error
-	Warning bool // it can start all the same
-}
-
-func (p *Problem) severity() string {
-	if p.Warning {
-		return SeverityWarning
-	}
-	return SeverityError
-}
-
 // cluster looks at what the configuration says of a cluster.
 func (c *checks) cluster() {
 	l := &c.Local
@@ -41,12 +24,6 @@ func (c *checks) cluster() {
 		return
 	}
 	c.addProblems(c.Cluster(l))
-}
-
-func (c *checks) addProblems(all []Problem) {
-	for _, p := range all {
-		c.add(p.severity(), position{service: p.Service, word: p.Keyword, index: p.Index}, "%v", p.Err)
-	}
 }
 
 // notClustered finds words that mean nothing without a cluster.

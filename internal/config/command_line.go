@@ -369,35 +369,3 @@ func refusal(text, answer string) Statement {
 		Keyword: &Keyword{Kind: KindIgnored, reply: func(*Statement, *state.View, *Local) string { return answer }},
 	}
 }
-
-// With puts the statements of the command line and those of the file into the
-// order in which they are carried out at start. As in the original a file comes
-// after the options, and the positional words, -e and -B after the file. What
-// matters only at start is an exception: there the command line wins. The other one
-// is a file that was not written by people, see WithoutOverridden.
-func (c *CommandLine) With(file []Statement) []Statement {
-	first, last := c.aroundFile()
-	all := append(first, c.WithoutOverridden(file)...)
-	all = append(all, last...)
-	return append(all, c.positional...)
-}
-
-// ForReload is the order of a file that is read again: it comes last.
-func (c *CommandLine) ForReload(file []Statement) []Statement {
-	first, last := c.aroundFile()
-	all := append(first, last...)
-	all = append(all, c.positional...)
-	return append(all, c.WithoutOverridden(file)...)
-}
-
-// aroundFile are the options that come before the file at start, and those after it.
-func (c *CommandLine) aroundFile() (first, last []Statement) {
-	for _, s := range c.Statements {
-		if s.Keyword.StartOnly || s.Keyword.Name == "emergency" || s.Keyword.Name == "abuse" {
-			last = append(last, s)
-		} else {
-			first = append(first, s)
-		}
-	}
-	return first, last
-}

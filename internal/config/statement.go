@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"time"
 
 	"pen/state"
@@ -173,4 +174,24 @@ func (s *Statement) texts(i int) []string {
 		all = append(all, s.Args[i].Text)
 	}
 	return all
+}
+
+// path is a relative path as its text means it.
+func (s *Statement) path(text string) string {
+	if s.dir == "" || s.dir == "." || filepath.IsAbs(text) {
+		return text
+	}
+	return filepath.Join(s.dir, text)
+}
+
+// file is the path that the last argument names.
+func (s *Statement) file() string { return absPath(s.path(s.Args[len(s.Args)-1].Text)) }
+
+// absPath makes a path independent of the working directory: it is saved, and read
+// by other nodes.
+func absPath(path string) string {
+	if abs, err := filepath.Abs(path); err == nil && path != "" {
+		return abs
+	}
+	return path
 }

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -94,18 +93,6 @@ var (
 	clientCertificates = []string{"off", "request", "require"}
 	tlsOptions         = []string{"no_sslv2", "no_sslv3", "no_tlsv1", "no_tlsv1.1", "no_tlsv1.2", "no_tlsv1.3", "cipher_server_preference"}
 )
-
-// file is the path that the last argument names.
-func (s *Statement) file() string { return absPath(s.path(s.Args[len(s.Args)-1].Text)) }
-
-// absPath makes a path independent of the working directory: it is saved, and read
-// by other nodes.
-func absPath(path string) string {
-	if abs, err := filepath.Abs(path); err == nil && path != "" {
-		return abs
-	}
-	return path
-}
 
 func tlsOptionOps(s *Statement, _ *environment) ([]state.Op, error) {
 	versions := state.TLSAny
