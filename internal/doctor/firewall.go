@@ -1,9 +1,7 @@
 package doctor
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,23 +11,6 @@ import (
 	"pen/state"
 	"pen/vip"
 )
-
-// fullConntrack finds that the kernel's table of connections has hardly room.
-func fullConntrack(m *machine) ([]Finding, error) {
-	count, err := m.number("sys/net/netfilter/nf_conntrack_count")
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // nothing is tracked
-	}
-	most, errMost := m.number("sys/net/netfilter/nf_conntrack_max")
-	if err := errors.Join(err, errMost); err != nil || !isNearLimit(count, most) {
-		return nil, err
-	}
-	return []Finding{{
-		What: fmt.Sprintf("the kernel tracks %d connections of at most %d (conntrack)", count, most),
-		Why:  "when the table is full, packets of new clients are dropped without a word",
-		Mend: fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 4*most),
-	}}, nil
-}
 
 // firewallDrops finds rules of this machine that let nobody come to a service, or to the port of the cluster.
 func firewallDrops(m *machine) (all []Finding, err error) {

@@ -1,0 +1,87 @@
+package doctor
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+// A Finding is something that somebody should mend.
+type Finding struct {
+	Check string `json:"check"`          // the name of the check
+	Node  string `json:"node,omitempty"` // where it was found; empty: the node stands alone
+	What  string `json:"what"`           // what is wrong
+	Why   string `json:"why"`            // why that matters
+	Mend  string `json:"mend"`           // the command, or what else to do
+}
+
+// A Report is what was found, by whom, and what nobody could look at.
+type Report struct {
+	Nodes    []string  `json:"nodes"` // who has looked; one without a name stands alone
+	Checks   int       `json:"checks"`
+	Findings []Finding `json:"findings"`
+	Unknown  []string  `json:"unknown"` // what could not be looked at, and why
+}
+
+// add takes in what a check has found.
+func (r *Report) add(node, check string, found []Finding, err error) {
+	for _, f := range found {
+		f.Check, f.Node = check, cmp.Or(f.Node, node)
+		r.Findings = append(r.Findings, f)
+	}
+	if err != nil {
+		r.Unknown = append(r.Unknown, strings.TrimSpace(node+" "+check)+": "+err.Error())
+	}
+}
+
+// Write tells it to people: each finding with the nodes where it is so, why it matters and what mends it, and at the end how
+// much was looked at.
+func (r Report) Write(w io.Writer) {
+	all := r.byFinding()
+	for _, f := range all {
+		where := f.Node
+		if where != "" {
+			where += ": "
+		}
+		fmt.Fprintf(w, "%s%s\n  why:  %s\n  mend: %s\n", where, f.What, f.Why, f.Mend)
+	}
+	for _, u := range r.Unknown {
+		fmt.Fprintf(w, "not looked at: %s\n", u)
+	}
+	where := ""
+	if names := strings.Join(r.Nodes, ", "); names != "" {
+		where = " on " + names
+	}
+	switch n := len(all); n {
+	case 0:
+		fmt.Fprintf(w, "nothing to mend: %d checks%s\n", r.Checks, where)
+	case 1:
+		fmt.Fprintf(w, "1 thing to mend: %d checks%s\n", r.Checks, where)
+	default:
+		fmt.Fprintf(w, "%d things to mend: %d checks%s\n", n, r.Checks, where)
+	}
+}
+
+// byFinding has what was found on several nodes once, with all their names.
+func (r Report) byFinding() (all []Finding) {
+	for _, f := range r.Findings {
+		i := slices.IndexFunc(all, func(o Finding) bool { return o.What == f.What && o.Mend == f.Mend })
+		if i < 0 {
+			all = append(all, f)
+			continue
+		}
+		all[i].Node += ", " + f.Node
+	}
+	return all
+}
+
+// WriteJSON tells it to programs.
+func (r Report) WriteJSON(w io.Writer) error {
+	r.Findings, r.Unknown = append([]Finding{}, r.Findings...), append([]string{}, r.Unknown...) // not null
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return e.Encode(r)
+}
