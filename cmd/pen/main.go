@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"pen/cluster"
 	"pen/internal/config"
 	"pen/internal/daemon"
 	"pen/internal/privileges"
@@ -114,23 +113,6 @@ func check(ctx context.Context, line *config.CommandLine) int {
 		write = report.WriteJSON
 	}
 	if err := write(os.Stdout); err != nil || !report.OK() {
-		return failed
-	}
-	return ok
-}
-
-// genkey prints a key. A file that the shell has made for it is closed first to all who
-// must not have it.
-func genkey(out *os.File) int {
-	info, err := out.Stat()
-	if err == nil && info.Mode().IsRegular() && info.Size() == 0 {
-		err = cluster.ProtectKey(out)
-	}
-	if err == nil {
-		_, err = cluster.GenerateKey().WriteTo(out)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "print a key:", err)
 		return failed
 	}
 	return ok

@@ -1,0 +1,25 @@
+package main
+
+import (
+	"fmt"
+	"os"
+
+	"pen/cluster"
+)
+
+// genkey prints a key. A file that the shell has made for it is closed first to all who
+// must not have it.
+func genkey(out *os.File) int {
+	info, err := out.Stat()
+	if err == nil && info.Mode().IsRegular() && info.Size() == 0 {
+		err = cluster.ProtectKey(out)
+	}
+	if err == nil {
+		_, err = cluster.GenerateKey().WriteTo(out)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "print a key:", err)
+		return failed
+	}
+	return ok
+}

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"pen/internal/control"
+	"pen/internal/doctor/bugreport"
+)
+
+// bugReport writes a file for who shall find out what is wrong.
+func (r *request) bugReport(ctx context.Context, files []string, stdout, stderr io.Writer) int {
+	name := ""
+	if len(files) > 0 {
+		name, files = files[0], files[1:]
+	} else {
+		host, _ := os.Hostname()
+		name = fmt.Sprintf("pen-report-%s-%s.tar.gz", host, time.Now().Format("20060102-150405"))
+	}
+	var silent error
+	ask := func(ctx context.Context, words ...string) (reply []byte, err error) {
+		reply, err = r.Ask(ctx, words...)
+		if err == nil && control.Refused(reply) {
+			// A single question may be refused, as by a node alone. pid is refused for want of a token only.
+			if pid, _ := r.Ask(ctx, "pid"); control.Refused(pid) {
+				err = errors.New(string(bytes.TrimSpace(pid)))
+			}
+		}
+		if err != nil {
+			silent = err
+		}
+		return reply, err
+	}
+	if err := bugreport.Write(ctx, name, ask, files); err != nil {
+		fmt.Fprintf(stderr, "penctl: bugreport: %v\n", err)
+		return unreachable
+	}
+	has := "what pen says of itself, its settings, and the log of two days"
+	if silent != nil {
+		fmt.Fprintf(stderr, "pen does not answer: %v\n", silent)
+		has = "the log of two days, and the network of this machine"
+	}
+	fmt.Fprintf(stdout, "%s has %s.\nKeys and passwords were removed; names and addresses are in it. Look at it before you give it away.\n", name, has)
+	return done
+}
