@@ -16,7 +16,7 @@ import (
 
 // The state's level rises when every member, and every listed node, was heard
 // lately and says that it knows the new one: a node that is away may come back
-// with an older program. It waits for a day after that, see level_delay.go, or until
+// with an older program. It waits for a day after that, see state_level_delay.go, or until
 // an operator says so. From then on a program that does not know it is refused
 // at the handshake, and at its own start by its metadata.
 
