@@ -182,3 +182,67 @@ func (m membership) countWithout(gone raft.ServerID) (voters, living int) {
 	}
 	return voters, living
 }
+
+// nextFor is the change for a node that is heard.
+func (m membership) nextFor(h peer) (memberChange, raft.Server, string) {
+	want := raft.Server{ID: raft.ServerID(h.hello.Node.String()), Address: raft.ServerAddress(h.hello.Addr.String())}
+	i := m.server(string(want.ID))
+	if i < 0 && (!m.listed(h.hello.Addr) || h.isRemoved()) || string(want.ID) == m.self {
+		return changeNone, want, ""
+	}
+	taken := slices.IndexFunc(m.servers, func(s raft.Server) bool { return s.Address == want.Address && s.ID != want.ID })
+	switch {
+	case taken >= 0:
+		old := m.servers[taken]
+		if _, lives := m.alive[parseID(old.ID)]; lives || string(old.ID) == m.self || !m.hasQuorumWithout(old.ID) {
+			return changeNone, want, ""
+		}
+		return changeRemove, old, "its disk was replaced"
+	case i < 0:
+		return changeAddLearner, want, "it is new"
+	case m.servers[i].Address != want.Address && m.servers[i].Suffrage == raft.Voter:
+		return changeAddVoter, want, "its address changed"
+	case m.servers[i].Suffrage != raft.Voter && h.Applied+learnerLag >= m.last:
+		return changeAddVoter, want, "it has caught up"
+	}
+	return changeNone, want, ""
+}
+
+// learnerLag is how many entries a new node may be behind when it gets its vote.
+const learnerLag = 64
+
+// isRemoved reports whether a node is out because somebody has said so: until it is
+// started again.
+func (h peer) isRemoved() bool {
+	return h.RemovedBy != "" || !h.removed.IsZero() && h.removed == h.hello.Boot
+}
+
+// thirdVoterBlocked reports whether a third vote would be given while one of the two that
+// vote now would hold the address without a quorum: with the third the other is one.
+func (n *Node) thirdVoterBlocked(servers []raft.Server, third raft.ServerID, alive map[ident.ID]peer) bool {
+	n.mu.Lock()
+	falls, told := n.fallbackEnabled, n.thirdVoterWarned
+	n.mu.Unlock()
+	voting, who := 0, n.cfg.Node
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if s.ID == third {
+			return false // its address changes, nothing else
+		}
+		voting++
+		if h, ok := alive[parseID(s.ID)]; !falls && ok && h.FallbackEnabled {
+			falls, who = true, h.hello.Name
+		}
+	}
+	falls = falls && voting == 2
+	if falls && !told {
+		n.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too",
+			"member", who)
+	}
+	n.mu.Lock()
+	n.thirdVoterWarned = falls
+	n.mu.Unlock()
+	return falls
+}
