@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/ident"
-	"pen/cluster/internal/transport"
 	"pen/internal/yield"
 	"pen/state"
 )
@@ -271,105 +269,4 @@ func raftErrorText(err error) string {
 		return "the leader is stopping"
 	}
 	return err.Error()
-}
-
-// untilLeaderChange gives a context that ends when another node than that one is
-// known to lead: a leader that is frozen still takes connections, and would be
-// waited for to the end.
-func (n *Node) untilLeaderChange(ctx context.Context, id string) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
-		tick := time.NewTicker(n.Heartbeat()) // changes may be told late when there are many
-		defer tick.Stop()
-		for {
-			changed := n.Changed()
-			if now, _ := n.Leader(); now != "" && now != id {
-				cancel(errLeaderChanged)
-				return
-			}
-			select {
-			case <-changed:
-			case <-tick.C:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return ctx, func() { cancel(nil) }
-}
-
-// forward sends a change to the leader and waits for what it says. Sent tells that
-// the leader may have it.
-func (n *Node) forward(ctx context.Context, id string, a raft.ServerAddress, c forwardedRequest, b []byte) (r forwardedResult, sent bool, err error) {
-	to, ok := n.addrOf(id)
-	if !ok {
-		if to, err = netip.ParseAddrPort(string(a)); err != nil {
-			return r, false, err
-		}
-	}
-	s, err := n.dialLeader(ctx, id, to)
-	if err != nil {
-		return r, false, err
-	}
-	defer s.Close()
-	stop := context.AfterFunc(ctx, func() { s.Close() })
-	defer stop()
-	if err := sendMessage(s, message{Forwarded: &c}, b); err != nil {
-		return r, true, fmt.Errorf("the leader can not be told: %w", err)
-	}
-	m, _, err := receiveMessage(s, 0)
-	switch {
-	case errors.Is(context.Cause(ctx), errLeaderChanged):
-		return r, true, errLeaderChanged
-	case ctx.Err() != nil:
-		return r, true, errors.New("the leader did not answer in time")
-	case err != nil:
-		return r, true, fmt.Errorf("the leader did not answer: %w", err)
-	case m.Reply == nil || m.Reply.Change == nil:
-		return r, true, errors.New("invalid reply of the leader")
-	}
-	return *m.Reply.Change, true, nil
-}
-
-// dialLeader opens a stream for a change. A leader that lives says hello within a
-// heartbeat timeout.
-func (n *Node) dialLeader(ctx context.Context, id string, to netip.AddrPort) (transport.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(n.Heartbeat(), minDialTimeout))
-	defer cancel()
-	s, err := n.streams.Dial(ctx, to, transport.PurposePeer)
-	switch {
-	case err == nil && s.Hello.Node.String() != id:
-		s.Close()
-		return transport.Stream{}, fmt.Errorf("the leader is not at %s: another node is", to)
-	case err == nil:
-		return s, nil
-	case errors.Is(context.Cause(ctx), errLeaderChanged):
-		return transport.Stream{}, errLeaderChanged
-	case ctx.Err() != nil || transport.IsTimeout(err):
-		return transport.Stream{}, fmt.Errorf("the leader, at %s, does not answer", to)
-	}
-	return transport.Stream{}, fmt.Errorf("the leader can not be reached: %w", err)
-}
-
-// serveForwarded answers a change that another node has sent. It goes no further.
-func (n *Node) serveForwarded(ctx context.Context, s transport.Stream, m message, b []byte) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	var r forwardedResult
-	c := n.core.Load()
-	switch {
-	case c == nil || c.raft.State() != raft.Leader:
-		r.Err, r.Again = errNotLeading.Error(), true
-	case n.staleReason() != "":
-		r.Err = n.errStale().Error()
-	case m.Forwarded.Transfer, m.Forwarded.Remove, m.Forwarded.Restart:
-		err := n.withRaft(c).doAsLeader(ctx, *m.Forwarded)
-		if r.Done = err == nil; err != nil {
-			r.Err, r.Again = err.Error(), errors.Is(err, errNotLeading)
-		}
-	default:
-		r = c.proposeAsLeader(ctx, b)
-	}
-	s.SetWriteDeadline(time.Now().Add(proposeTimeout))
-	_ = sendMessage(s, message{Reply: &reply{Change: &r}}, nil)
 }
