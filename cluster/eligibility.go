@@ -71,3 +71,22 @@ func (n *Node) isPossibleHolder(id string) bool {
 	h := n.lastReport(id)
 	return n.isAlive(h) && !h.hello.Witness
 }
+
+// capacityOf tells how many of the addresses a node could hold, and why not all.
+func (n *Node) capacityOf(id string) (election.Capacity, string) {
+	if n.View().Drained(id) {
+		return election.Capacity{}, "drained"
+	}
+	if c := n.core.Load(); c != nil && id == c.id {
+		o := n.report()
+		return o.capacity(), o.Why
+	}
+	h := n.lastReport(id)
+	switch {
+	case !n.isAlive(h):
+		return election.Capacity{}, "it does not answer"
+	case h.hello.Witness:
+		return election.Capacity{}, "witness"
+	}
+	return h.capacity(), h.Why
+}

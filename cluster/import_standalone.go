@@ -2,10 +2,16 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"path/filepath"
+	"time"
 
+	"github.com/hashicorp/raft"
+
+	"pen/cluster/internal/storage"
 	"pen/internal/standalone"
 	"pen/state"
 )
@@ -54,4 +60,29 @@ func stateSummary(v *state.View) string {
 		entries += len(l.Entries)
 	}
 	return fmt.Sprintf("%d services with %d servers, %d clients, %d acl entries, %d commands", len(v.Services), servers, clients, entries, v.Index)
+}
+
+// importStandaloneState makes the state of the single node that this one was the cluster's, where
+// an older version has bootstrapped it without, and did not come to that. It reports whether that
+// is done. See bootstrapRaft.
+func (n *raftNode) importStandaloneState(ctx context.Context) bool {
+	if n.machine.View().Index == 0 {
+		// Raft takes no state before it has applied who the members are.
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if n.core.await(short, n.core.raft.Barrier(time.Second)) != nil {
+			return false // it is tried again
+		}
+		meta, state := &raft.SnapshotMeta{Version: 1, Size: int64(len(n.standaloneState.bytes))}, io.NopCloser(bytes.NewReader(n.standaloneState.bytes))
+		err := n.core.await(ctx, raftFuture(func() error { return n.core.raft.Restore(meta, state, 10*time.Second) }))
+		if err != nil {
+			n.log.Error("the state of the single node is not in the cluster yet", "err", err)
+			return false
+		}
+		n.log.Info("the state of the single node is the cluster's now", "state", n.standaloneState.what)
+	}
+	if err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) { p.ImportPending = false }); err != nil {
+		n.log.Warn("node.json could not be written", "err", err)
+	}
+	return true
 }

@@ -1,17 +1,14 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/raft"
 
-	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
 )
@@ -80,26 +77,6 @@ func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error
 	return nil
 }
 
-// chooseSuccessor is who gets the address: that node or, where none is named, the best one.
-// Whoever can hold less would give it back. Only who ends takes what there is.
-func (n *raftNode) chooseSuccessor(to string) (string, error) {
-	s, _ := n.transferCriteria()
-	if s.MustMove = true; n.exiting.Load() {
-		s.Own = election.Capacity{}
-	}
-	if to == "" {
-		best := n.successor()
-		if !s.Prefers(best.Capacity) {
-			return "", ErrNoCandidate
-		}
-		return best.ID, nil
-	}
-	if c, why := n.capacityOf(to); !s.Prefers(c) {
-		return "", errors.New(cmp.Or(why, "not eligible"))
-	}
-	return to, nil
-}
-
 // transferErrorText says what raft says, to people.
 func (n *raftNode) transferErrorText(to string, err error) error {
 	switch {
@@ -135,12 +112,4 @@ func (n *Node) TransferTo(ctx context.Context, to ident.ID, why string) error {
 	}
 	n.withRaft(c).recordCapacityMove(term)
 	return nil
-}
-
-// MoveCooldownEnd is until when addresses that are held stay where they are, although another
-// node could do more with them: they have moved for that lately.
-func (n *Node) MoveCooldownEnd() time.Time {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.capacityMoves.CooldownEnd()
 }

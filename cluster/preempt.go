@@ -1,0 +1,11 @@
+package cluster
+
+import "pen/cluster/internal/election"
+
+// preemptor is what this node, which leads, sees of another.
+func (n *raftNode) preemptor(id string) election.Preemptor {
+	last := n.core.raft.LastIndex()
+	h := n.lastReport(id)
+	above := h.heard() && h.rank().Compare(n.core.elector.OwnRank()) < 0
+	return election.Preemptor{ID: id, Since: h.eligibleSince, Ready: above && !h.eligibleSince.IsZero() && h.Applied+learnerLag >= last && n.core.peers.connected(id)}
+}

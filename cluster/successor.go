@@ -1,0 +1,88 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"pen/cluster/internal/election"
+)
+
+// chooseSuccessor is who gets the address: that node or, where none is named, the best one.
+// Whoever can hold less would give it back. Only who ends takes what there is.
+func (n *raftNode) chooseSuccessor(to string) (string, error) {
+	s, _ := n.transferCriteria()
+	if s.MustMove = true; n.exiting.Load() {
+		s.Own = election.Capacity{}
+	}
+	if to == "" {
+		best := n.successor()
+		if !s.Prefers(best.Capacity) {
+			return "", ErrNoCandidate
+		}
+		return best.ID, nil
+	}
+	if c, why := n.capacityOf(to); !s.Prefers(c) {
+		return "", errors.New(cmp.Or(why, "not eligible"))
+	}
+	return to, nil
+}
+
+// successorMaxLag is how many entries a successor may be behind: it has to get them before
+// it can lead, and nobody has the address meanwhile.
+const successorMaxLag = 1024
+
+// successor is the node that should have the address if this one should not: of those
+// that can hold most the one that can take it over at once, and has the best rank.
+// The zero candidate is nobody.
+func (n *raftNode) successor() election.Candidate {
+	return n.successorExcept(func(string, time.Time) bool { return false })
+}
+
+// successorExcept is the best one of those that are not to be left alone now.
+func (n *raftNode) successorExcept(not func(id string, now time.Time) bool) (best election.Candidate) {
+	last, now := n.core.raft.LastIndex(), time.Now()
+	for _, id := range election.Voters(n.core.raft) {
+		if id == n.core.id || not(id, now) {
+			continue
+		}
+		c, _ := n.capacityOf(id)
+		if c.IsZero() {
+			continue
+		}
+		h := n.lastReport(id)
+		slow := h.Applied+successorMaxLag < last || !n.core.peers.connected(id)
+		o := election.Candidate{ID: id, Capacity: c, Lagging: slow, Rank: h.rank()}
+		if best.ID == "" || o.Compare(best) < 0 {
+			best = o
+		}
+	}
+	return best
+}
+
+// readySuccessor waits until a node can take over the address that this leader can not
+// hold, and returns it; empty: none for now. Changes of the state go on until then.
+func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
+	term, last := n.core.raft.CurrentTerm(), n.core.raft.LastIndex()
+	isReady := func(id string) bool {
+		return n.core.elector.LogOf(id, term).Index >= last && n.core.elector.AckedWithin(id, n.Heartbeat())
+	}
+	w := election.SuccessorWait{
+		Moment:  n.Heartbeat() / 8,
+		Timeout: n.Heartbeat(),
+		Leads:   func() bool { return n.core.elector.Lease().Valid },
+		IsReady: isReady,
+		Other: func() election.Candidate {
+			return n.successorExcept(func(id string, now time.Time) bool { return !isReady(id) || n.transferPolicy.InBackoff(id, now) })
+		},
+	}
+	capacity, _ := n.capacityOf(best)
+	to := w.Run(ctx, election.Candidate{ID: best, Capacity: capacity})
+	if to == "" {
+		n.transferPolicy.NobodyReady.Store(term)
+	} else {
+		n.transferPolicy.NobodyReady.Store(0)
+	}
+	return to
+}
