@@ -78,3 +78,13 @@ func (n *Node) setCaughtUp() {
 		close(n.caughtUp)
 	}
 }
+
+// ApplyLag is how many entries are committed and not applied here.
+func (n *Node) ApplyLag() uint64 {
+	c := n.core.Load()
+	if c == nil {
+		return 0
+	}
+	agreed, applied := c.raft.CommitIndex(), c.raft.AppliedIndex()
+	return max(agreed, applied) - applied
+}

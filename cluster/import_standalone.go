@@ -86,3 +86,11 @@ func (n *raftNode) importStandaloneState(ctx context.Context) bool {
 	}
 	return true
 }
+
+// ImportedStandalone reports whether this node has bootstrapped the cluster just now, with the state
+// of the single node that it was. See Joined.
+func (n *Node) ImportedStandalone() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.bootstrapped && n.standaloneState != nil
+}

@@ -210,3 +210,17 @@ func (n *Node) LeaseRenewed() <-chan struct{} { return n.leaseRenewed }
 
 // SetDigest says what Config.Digest is from now on: the file was read again.
 func (n *Node) SetDigest(digest uint64) { n.digest.Store(digest) }
+
+// ID is this node's id, as the state knows it.
+func (n *Node) ID() string { return n.bootstrap.nodeMeta().Node.String() }
+
+// Leader is who leads as far as this node knows, and the newest term that it
+// knows of. During an election that is nobody.
+func (n *Node) Leader() (id string, term uint64) {
+	c := n.core.Load()
+	if c == nil {
+		return "", 0
+	}
+	_, leader := c.raft.LeaderWithID()
+	return string(leader), c.raft.CurrentTerm()
+}

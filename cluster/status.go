@@ -265,3 +265,11 @@ func (n *Node) addrTaken(id ident.ID, at netip.AddrPort) bool {
 	}
 	return false
 }
+
+// RefusedTotal counts those who were not let in since the start.
+func (n *Node) RefusedTotal() (all uint64) {
+	for _, count := range n.mux.RefusedTotal() {
+		all += count
+	}
+	return all
+}

@@ -86,3 +86,30 @@ func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
 	}
 	return to
 }
+
+// HasSuccessor reports whether another node leads by now, in a later term than that. It
+// does not wait for raft, which may wait for its disk here.
+func (n *Node) HasSuccessor(term uint64) bool {
+	c := n.core.Load()
+	if c == nil {
+		return false
+	}
+	leader, now := n.Leader()
+	return leader != "" && leader != c.id && now > term || c.elector.HasSuccessor(term)
+}
+
+// SuccessorHolds reports whether the one that leads in a later term than that says that it holds
+// the addresses, too.
+func (n *Node) SuccessorHolds(term uint64) bool {
+	if !n.HasSuccessor(term) {
+		return false
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, p := range n.peers {
+		if p.Leadership != nil && p.Leadership.Term > term && p.Holder != nil && p.Holder.Holding && n.isAlive(p.peerReport) {
+			return true
+		}
+	}
+	return false
+}
