@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"os"
 	"sync"
 	"time"
 
@@ -48,23 +47,6 @@ func (n *Node) Run(stop context.Context) error {
 		return err
 	}
 	return nil
-}
-
-// flushReleases lets what is on its way get out, for a heartbeat timeout at most:
-// later the others find the silence by themselves.
-func (n *Node) flushReleases() {
-	c := n.core.Load()
-	if c == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), n.Heartbeat())
-	defer cancel()
-	err := n.waitUntil(ctx, transferPoll, n.Heartbeat(), os.ErrDeadlineExceeded, func() (bool, error) { return n.transferring.CompareAndSwap(false, true), nil })
-	if err != nil { // a transfer is under way
-		return
-	}
-	defer n.transferring.Store(false)
-	c.peers.awaitReleases(ctx)
 }
 
 func (n *Node) closeOnce() {

@@ -149,21 +149,3 @@ func (n *Node) ReleaseConns() []ReleaseConn {
 	}
 	return all
 }
-
-// AnnounceRelease says that this node does not answer for the address any more, and
-// will not in that term. It opens its vote and tells the others, who need not
-// wait for the end of the lease then.
-func (n *Node) AnnounceRelease(term uint64) {
-	c := n.core.Load()
-	if c == nil {
-		return
-	}
-	n.mu.Lock()
-	w := n.lastTransfer
-	n.mu.Unlock()
-	if w.Term != term {
-		w = election.Release{Term: term}
-	}
-	c.elector.OnRelease(w, false)
-	c.peers.broadcastRelease(w)
-}
