@@ -191,23 +191,6 @@ func (n *Node) Chown(uid, gid int) error {
 	return nil
 }
 
-// Lease is this node's lease as it is now. Until moves on without notice.
-func (n *Node) Lease() election.Lease {
-	c := n.core.Load()
-	if c == nil || n.newerGeneration.Load() != 0 {
-		return election.Lease{}
-	}
-	l := c.elector.Lease()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	l.CaughtUp = l.Term != 0 && n.leaders.own.Term == l.Term && n.leaders.own.Applied > 0
-	return l
-}
-
-// LeaseRenewed has something when Until of the lease has moved on since it was last read. It
-// is for one reader.
-func (n *Node) LeaseRenewed() <-chan struct{} { return n.leaseRenewed }
-
 // SetDigest says what Config.Digest is from now on: the file was read again.
 func (n *Node) SetDigest(digest uint64) { n.digest.Store(digest) }
 
