@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"os"
-
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
@@ -11,19 +9,6 @@ import (
 // ID is 128 random bits: of a node, as long as its data directory lives. The zero ID is
 // none.
 type ID = ident.ID
-
-// Key is what the nodes of a cluster share and nobody else knows.
-type Key = transport.Key
-
-// GenerateKey makes a new key.
-func GenerateKey() Key { return transport.GenerateKey() }
-
-// ProtectKey closes the file of a key to all but its owner and the service.
-func ProtectKey(f *os.File) error { return transport.ProtectKey(f) }
-
-// ReadKey reads a key from a file that others can not read, and the one before it, if that still
-// counts.
-func ReadKey(path string) (key, old Key, err error) { return transport.ReadKey(path) }
 
 // Refusal is what happened with one address for one reason.
 type Refusal = transport.Refusal
