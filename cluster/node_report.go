@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -93,35 +91,6 @@ func (n *Node) SetHolderStatus(h HolderStatus) {
 // capacity is what a report says of it.
 func (n nodeReport) capacity() election.Capacity {
 	return election.Capacity{All: n.Eligible, Addresses: n.Capacity}
-}
-
-// addrOf returns the newest address of a node.
-func (n *Node) addrOf(id string) (netip.AddrPort, bool) {
-	at := n.lastReport(id).hello.Addr
-	return at, at.IsValid()
-}
-
-// peerAddrs are the addresses to be connected with.
-func (n *Node) peerAddrs() []netip.AddrPort {
-	var all []netip.AddrPort
-	add := func(a netip.AddrPort) {
-		if a.IsValid() && a != n.cfg.Self && !slices.Contains(all, a) {
-			all = append(all, a)
-		}
-	}
-	for _, p := range n.peerList.Load().peers {
-		add(p.Addr)
-	}
-	if c := n.core.Load(); c != nil {
-		for _, s := range c.raft.GetConfiguration().Configuration().Servers {
-			if a, ok := n.addrOf(string(s.ID)); ok {
-				add(a)
-			} else if a, err := netip.ParseAddrPort(string(s.Address)); err == nil {
-				add(a)
-			}
-		}
-	}
-	return all
 }
 
 // report is what this node says of itself.
