@@ -6,7 +6,6 @@ import (
 	"iter"
 	"log/slog"
 	"math"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -250,47 +249,6 @@ func (cfg *serviceConfig) allSlots() iter.Seq[*serverSlot] {
 // usable reports whether index i is a regular server that is there.
 func (cfg *serviceConfig) usable(i int) bool {
 	return i >= 0 && i < len(cfg.slots) && cfg.slots[i].usable
-}
-
-// pickParamsFor is the question which server a client gets whom nobody knows.
-func (cfg *serviceConfig) pickParamsFor(client netip.Addr, port uint16) balance.Params {
-	q := balance.Params{Method: cfg.algorithm, Client: client, EqualWeights: cfg.equalWeights, Machines: cfg.machines}
-	if cfg.RoundRobin {
-		q.Port = port
-	}
-	return q
-}
-
-// pickServer makes the choice that q asks for. Unless it is taken, it stays whose turn it is.
-func (s *service) pickServer(cfg *serviceConfig, q balance.Params, now state.Time, taken bool) int {
-	hangFilter := s.hangFilterFor(cfg, q.Client, now)
-	if q.Starting = s.isStarting(cfg, now); q.Starting {
-		q.Turn = s.startingTurn.Load()
-		if taken {
-			q.Turn = s.startingTurn.Add(1)
-		}
-	}
-	at := func(i int) balance.Server {
-		slot := &cfg.slots[i]
-		c := balance.Server{
-			Usable: slot.usable, Skipped: cfg.isSkipped(slot.server, now) || !hangFilter.accepts(slot.server),
-			Weight: slot.weight, Prio: slot.prio, Key: slot.key,
-			Conns: slot.server.conns.Load(),
-		}
-		if cfg.SlowStart > 0 {
-			s.notePresence(cfg, slot.server, now)
-			c.Held = cfg.heldSteps(slot.server, now)
-		}
-		return c
-	}
-	for {
-		last := s.lastRoundRobin.Load()
-		q.Last = int(last)
-		i := balance.Pick(q, len(cfg.slots), at)
-		if q.Method != balance.RoundRobin || i == state.None || !taken || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
-			return i
-		}
-	}
 }
 
 // refusalCounts returns how many clients found no server, by reason.
