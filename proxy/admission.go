@@ -1,5 +1,7 @@
 package proxy
 
+import "net/netip"
+
 // Who may come in: each connection has a place of its service, which has conn_max of them, and
 // descriptors of this process. Both are taken before a client is accepted, whichever engine
 // carries it, so that nobody is accepted in vain. Who finds no place waits, and evict.go makes room.
@@ -47,4 +49,47 @@ func (f *frontend) tryAcquire() bool {
 	}
 	f.conns.Add(-1)
 	return false
+}
+
+// denies reports whether there is nothing for the client here, whatever it says.
+func (s *service) denies(client netip.Addr) bool {
+	cfg := s.config.Load()
+	return cfg.abuse == nil && !cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
+}
+
+// refuses reports whether a client is turned away because all servers fail their health checks. One that
+// is for the abuse server still gets that.
+func (s *service) refuses(client netip.Addr) bool {
+	if !s.refusing.Load() {
+		return false
+	}
+	cfg := s.config.Load()
+	return cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
+}
+
+// refusesEarly reports whether a client gets no server, whatever it says, and counts it: before it costs
+// a handshake.
+func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
+	sel := selection{refusal: refusedACL}
+	if !s.denies(client) {
+		sel.refusal = refusedAllDown
+		if !s.refuses(client) {
+			return causeUnset, false
+		}
+	}
+	if sel.refusal == refusedACL {
+		cfg := s.config.Load()
+		cfg.acls.Admit(cfg.ClientACL, canonicalAddr(client)) // for the count
+	}
+	s.countRefusal(sel.refusal, client)
+	return sel.cause(), true
+}
+
+// refusesAtAccept is refusesEarly for an entry. That its own servers are down is no reason where
+// a client may get another service, or an answer.
+func (f *frontend) refusesAtAccept(client netip.Addr) (Cause, bool) {
+	if (f.dispatches() || f.errorPage.Load() != nil) && !f.denies(client) {
+		return causeUnset, false
+	}
+	return f.refusesEarly(client)
 }

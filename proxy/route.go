@@ -61,15 +61,6 @@ func (f *frontend) leadsToServerTLS() bool {
 	return f.hasServerTLS() || r != nil && r.serverTLS
 }
 
-// refusesAtAccept is refusesEarly for an entry. That its own servers are down is no reason where
-// a client may get another service, or an answer.
-func (f *frontend) refusesAtAccept(client netip.Addr) (Cause, bool) {
-	if (f.dispatches() || f.errorPage.Load() != nil) && !f.denies(client) {
-		return causeUnset, false
-	}
-	return f.refusesEarly(client)
-}
-
 // dispatches reports whether it matters to f what a client asks for.
 func (f *frontend) dispatches() bool {
 	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.settings.Load().HTTP.RedirectPort != 0

@@ -121,40 +121,6 @@ func (s *service) selectForIdler(now state.Time) selection {
 	return selection{clientSlot: -1, index: int16(at), remembered: state.None, idler: true}
 }
 
-// denies reports whether there is nothing for the client here, whatever it says.
-func (s *service) denies(client netip.Addr) bool {
-	cfg := s.config.Load()
-	return cfg.abuse == nil && !cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
-}
-
-// refuses reports whether a client is turned away because all servers fail their health checks. One that
-// is for the abuse server still gets that.
-func (s *service) refuses(client netip.Addr) bool {
-	if !s.refusing.Load() {
-		return false
-	}
-	cfg := s.config.Load()
-	return cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
-}
-
-// refusesEarly reports whether a client gets no server, whatever it says, and counts it: before it costs
-// a handshake.
-func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
-	sel := selection{refusal: refusedACL}
-	if !s.denies(client) {
-		sel.refusal = refusedAllDown
-		if !s.refuses(client) {
-			return causeUnset, false
-		}
-	}
-	if sel.refusal == refusedACL {
-		cfg := s.config.Load()
-		cfg.acls.Admit(cfg.ClientACL, canonicalAddr(client)) // for the count
-	}
-	s.countRefusal(sel.refusal, client)
-	return sel.cause(), true
-}
-
 // countRefusal counts a client that gets no server.
 func (s *service) countRefusal(why refusal, client netip.Addr) {
 	s.refused[why].Add(1)
