@@ -23,8 +23,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -260,72 +258,9 @@ func (p *Proxy) Flush(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// closeListeners closes every listener for good.
-func (p *Proxy) closeListeners() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = true
-	for at, ln := range p.prepared {
-		p.engine.retire(ln)
-		delete(p.prepared, at)
-	}
-	for _, f := range *p.frontends.Load() {
-		f.openListeners.Store(nil)
-		f.routedTo.Store(false)
-		for _, ln := range f.listeners {
-			p.engine.retire(ln)
-		}
-		f.listeners = nil
-	}
-}
-
 // Country returns the two letters of the country that an address is in, or nothing
 // if that is not known here.
 func (p *Proxy) Country(a netip.Addr) string { return p.geoip.Country(a.Unmap()).String() }
-
-// Address returns where a service really listens ("127.0.0.1:34567", a path),
-// or nothing; several places are separated by commas. It differs from what was
-// asked for where the port was 0.
-func (p *Proxy) Address(name string) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	f := p.frontend(name)
-	if f == nil {
-		return ""
-	}
-	var all []string
-	for _, ln := range f.listeners {
-		all = append(all, ln.String())
-	}
-	return strings.Join(all, ",")
-}
-
-// listenerList are listeners in the order of their places.
-type listenerList []*listener
-
-// listenersInUse returns the listeners that feed f.
-func (f *frontend) listenersInUse() listenerList {
-	if listenerList := f.openListeners.Load(); listenerList != nil {
-		return *listenerList
-	}
-	return nil
-}
-
-// nextListener returns which of the listeners is the first to get a place: the one behind that
-// where a client was taken in last. So clients that wait at several get places by turns.
-func (f *frontend) nextListener(open listenerList) int {
-	if len(open) < 2 {
-		return 0
-	}
-	return slices.Index(open, f.lastAccepted.Load()) + 1
-}
-
-// noteAccept notes where a client was taken in.
-func (f *frontend) noteAccept(ln *listener) {
-	if len(f.listenersInUse()) > 1 {
-		f.lastAccepted.Store(ln)
-	}
-}
 
 // frontend returns the front of a service, or nil. The empty name means the
 // default service.
