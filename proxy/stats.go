@@ -187,30 +187,9 @@ func (p *Proxy) Connection(service string, slot int) (ConnStats, bool) {
 	return ConnStats{Slot: slot, DownFD: -1, UpFD: -1}, true
 }
 
-// CloseConnection closes the connection in a slot at once. It reports whether there was one.
-func (p *Proxy) CloseConnection(service string, slot int) bool {
-	f := p.frontend(service)
-	if f == nil {
-		return false
-	}
-	all, _ := endConns(p.engine, f, inSlot(slot))
-	return all > 0
-}
-
 // inSlot matches the connection in a slot.
 func inSlot(slot int) func(*ConnStats) bool {
 	return func(c *ConnStats) bool { return c.Slot == slot }
-}
-
-// CloseServer ends all connections that clients have to the server of that index, and
-// tells how many there were.
-func (p *Proxy) CloseServer(service string, index int) int {
-	f := p.frontend(service)
-	if f == nil {
-		return 0
-	}
-	_, clients := endConns(p.engine, f, func(c *ConnStats) bool { return c.Server == index })
-	return clients
 }
 
 // MatchingConnections returns at most so many of the connections of a service that match, in the order of their
@@ -223,16 +202,6 @@ func (p *Proxy) MatchingConnections(service string, match func(*ConnStats) bool,
 	conns, all = matchingConns(p.engine, f, func(c *ConnStats) bool { return !c.Idler && match(c) }, limit)
 	slices.SortFunc(conns, func(a, b ConnStats) int { return a.Slot - b.Slot })
 	return conns, all
-}
-
-// CloseConnections ends the connections of clients that match, and tells how many there were.
-func (p *Proxy) CloseConnections(service string, match func(*ConnStats) bool) int {
-	f := p.frontend(service)
-	if f == nil {
-		return 0
-	}
-	_, clients := endConns(p.engine, f, func(c *ConnStats) bool { return !c.Idler && match(c) })
-	return clients
 }
 
 // Recent is the part of Stats that tells of the clients which the replicated table does
