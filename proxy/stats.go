@@ -280,3 +280,51 @@ func (p *Proxy) GeoIP() GeoIPStats { return p.geoip.Stats() }
 
 // CheckGeoIP tells why a file is no database of countries.
 func CheckGeoIP(file string) error { return acl.CheckCountries(file) }
+
+// refusalCounts returns how many clients found no server, by reason.
+func (s *service) refusalCounts() map[string]uint64 {
+	counts := make(map[string]uint64, refusals)
+	for r := range refusals {
+		if n := s.refused[r].Load(); n > 0 || r < refusedQueueFull || s.config.Load().Queue.Places > 0 {
+			counts[r.String()] = n
+		}
+	}
+	return counts
+}
+
+// recordingFailures returns how many visits of clients will not be remembered, and how
+// many proposals had to be made again.
+func (s *service) recordingFailures() (unrecorded, retried uint64) {
+	unrecorded, retried = s.affinity.FailureCounts()
+	return unrecorded, retried + s.reporter.failures.Load()
+}
+
+// serverStats returns the figures of the regular servers, in order.
+func (s *service) serverStats() []ServerStats {
+	cfg := s.config.Load()
+	stats, now := make([]ServerStats, len(cfg.slots)), s.reporter.clock.At(time.Now())
+	for i := range cfg.slots {
+		s.notePresence(cfg, cfg.slots[i].server, now)
+		stats[i] = cfg.stats(&cfg.slots[i], now)
+	}
+	return stats
+}
+
+// specialStats returns the figures of the emergency and the abuse server.
+func (s *service) specialStats() (emergency, abuse ServerStats) {
+	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
+	if cfg.emergency != nil {
+		emergency = cfg.stats(cfg.emergency, now)
+	}
+	if cfg.abuse != nil {
+		abuse = cfg.stats(cfg.abuse, now)
+	}
+	return emergency, abuse
+}
+
+func (cfg *serviceConfig) stats(slot *serverSlot, now state.Time) ServerStats {
+	st := slot.server.stats()
+	st.Skipped = cfg.isSkipped(slot.server, now) || cfg.isSilent(slot.server)
+	st.Share = cfg.sharePercent(slot.server, now)
+	return st
+}
