@@ -1,10 +1,6 @@
 package proxy
 
-import (
-	"time"
-
-	"pen/state"
-)
+import "time"
 
 // How connections end, whoever carries them.
 //
@@ -36,15 +32,3 @@ const lingerTimeout = 10 * time.Second
 // exitFlushTimeout is how long a process that ends waits for what is in hand to be taken, all in all:
 // meanwhile nobody serves in its place.
 const exitFlushTimeout = time.Second
-
-// flowIdle is how long a flow lasts without traffic where idle_timeout says nothing:
-// nobody ever says that it is over.
-const flowIdle = 60 * time.Second
-
-// idleTimeout returns how long a connection may be idle; 0: for ever.
-func idleTimeout(settings *state.Settings) time.Duration {
-	if settings.Protocol == state.UDP && settings.Idle <= 0 {
-		return flowIdle
-	}
-	return time.Duration(max(settings.Idle, 0)) * time.Second
-}
