@@ -43,3 +43,23 @@ func (p *Proxy) AnyFailedSince(since time.Time) bool {
 	}
 	return false
 }
+
+// unansweredAfter is how long a server may let clients wait that connect, while it accepts nobody,
+// until it is worth a look whether it is still reached.
+const unansweredAfter = state.Time(100)
+
+// AnyUnanswered reports whether connects of clients to a server are under way, and it has accepted
+// none for some time. It has not failed yet: that takes as long as a client may wait.
+func (p *Proxy) AnyUnanswered() bool {
+	now := p.opts.Clock.At(time.Now())
+	for _, f := range *p.frontends.Load() {
+		cfg := f.config.Load()
+		for i := range cfg.slots {
+			v := cfg.slots[i].server
+			if v.connects.Load() > 0 && now-state.Time(v.lastAccept.Load()) >= unansweredAfter {
+				return true
+			}
+		}
+	}
+	return false
+}
