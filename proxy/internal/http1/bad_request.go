@@ -1,0 +1,141 @@
+package http1
+
+import "bytes"
+
+// requestLine reads METHOD SP TARGET SP VERSION and reports whether that is HTTP/1.0.
+func (r *Request) requestLine(line []byte) (target []byte, old bool, f Fault) {
+	name, rest, ok := bytes.Cut(line, space)
+	target, version, ok2 := bytes.Cut(rest, space)
+	if !ok || !ok2 || !isToken(name) || len(target) == 0 || bytes.IndexByte(target, '\t') >= 0 {
+		return nil, false, FaultLine
+	}
+	switch string(version) {
+	case "HTTP/1.1":
+	case "HTTP/1.0":
+		old = true
+	default:
+		if bytes.HasPrefix(version, []byte("HTTP/")) {
+			return nil, false, FaultVersion
+		}
+		return nil, false, FaultLine
+	}
+	switch string(name) {
+	case "HEAD":
+		r.method = headMethod
+	case "CONNECT":
+		r.method = connectMethod
+	}
+	return target, old, FaultNone
+}
+
+var space = []byte(" ")
+
+// fieldOf reads NAME ":" VALUE.
+func fieldOf(line []byte) (fieldLine, Fault) {
+	if line[0] == ' ' || line[0] == '\t' {
+		return fieldLine{}, FaultFold
+	}
+	name, value, ok := bytes.Cut(line, []byte(":"))
+	if !ok || !isToken(name) {
+		return fieldLine{}, FaultField
+	}
+	return fieldLine{kindOf(name), bytes.Trim(value, " \t")}, FaultNone
+}
+
+// seenFields are what was there in a head.
+type seenFields struct {
+	host         bool
+	hostName     []byte
+	encoded      bool
+	proto        bool
+	forwardedFor bool // it was there
+	clients      bool // and named some, which go on with ours in one line
+}
+
+// addField takes in what a field says about the request.
+func (r *Request) addField(field fieldLine, seen *seenFields) Fault {
+	switch field.kind {
+	case lengthField:
+		n, ok := parseLength(field.value)
+		if r.length != noLength || !ok {
+			return FaultLength
+		}
+		r.length = n
+	case encodingField:
+		if seen.encoded || !equalFold(field.value, "chunked") {
+			return FaultEncoding
+		}
+		seen.encoded, r.chunked = true, true
+	case lengthVariant:
+		return FaultLength
+	case encodingVariant:
+		return FaultEncoding
+	case hostField:
+		if seen.host {
+			return FaultHost
+		}
+		seen.host, seen.hostName = true, field.value
+	case connectionField:
+		// What is named here is taken away by the next proxy on the way.
+		for name := range bytes.SplitSeq(field.value, []byte(",")) {
+			switch kindOf(bytes.Trim(name, " \t")) {
+			case lengthField, encodingField, hostField, forField, protoField, forVariant, protoVariant:
+				return FaultConnection
+			}
+		}
+	case upgradeField:
+		r.Upgrade = r.Upgrade || !offersHTTP(field.value)
+	}
+	return FaultNone
+}
+
+// validate looks at the fields together.
+func (r *Request) validate(target []byte, old bool, seen *seenFields) Fault {
+	switch {
+	case seen.host && target[0] != '/' && !sameHost(target, seen.hostName):
+		return FaultHost
+	case r.chunked && (old || r.length != noLength):
+		return FaultLength
+	case r.method == connectMethod && (r.chunked || r.length > 0):
+		return FaultLength
+	}
+	r.length = max(r.length, 0)
+	return FaultNone
+}
+
+// sameHost reports whether a target that may be a URI is at the host that the field names. Which of
+// the two counts, servers and the programs behind them do not agree on.
+func sameHost(target, host []byte) bool {
+	_, rest, absolute := bytes.Cut(target, []byte("://"))
+	if !absolute {
+		return true
+	}
+	if i := bytes.IndexAny(rest, "/?#"); i >= 0 {
+		rest = rest[:i]
+	}
+	port := []byte(":80")
+	return equalFold(bytes.TrimSuffix(rest, port), string(bytes.TrimSuffix(host, port)))
+}
+
+// trailer looks at what follows the last chunk of a body: fields, and an empty line.
+// Some servers put them to those of the head, so what must not be forged there must
+// not be here.
+func trailer(fields []byte) Fault {
+	for {
+		line, rest, _ := bytes.Cut(fields, crlf)
+		if len(line) == 0 {
+			return FaultNone
+		}
+		field, fault := fieldOf(line)
+		switch {
+		case fault != FaultNone:
+			return fault
+		case field.kind != otherField:
+			return FaultTrailer
+		}
+		fields = rest
+	}
+}
+
+// MayBeTrailer reports whether a field of that name may follow a body.
+func MayBeTrailer(name []byte) bool { return isToken(name) && kindOf(name) == otherField }

@@ -1,0 +1,175 @@
+package http1
+
+import (
+	"bytes"
+	"strings"
+)
+
+const (
+	forwardedFor     = "X-Forwarded-For"
+	forwardedProto   = "X-Forwarded-Proto"
+	contentLength    = "Content-Length"
+	transferEncoding = "Transfer-Encoding"
+)
+
+// fieldLine is a line of a head.
+type fieldLine struct {
+	kind  kind
+	value []byte
+}
+
+// kind is a field that matters here.
+type kind uint8
+
+const (
+	otherField kind = iota
+	lengthField
+	encodingField
+	hostField
+	connectionField
+	upgradeField
+	settingsField // of HTTP/2, beside an offer of it
+	forField
+	protoField
+	forVariant // as seen by servers that know no difference between these names
+	protoVariant
+	lengthVariant
+	encodingVariant // and those above
+)
+
+type named struct {
+	name string
+	kind kind
+}
+
+var kinds = [...]named{
+	{contentLength, lengthField},
+	{transferEncoding, encodingField},
+	{"Host", hostField},
+	{"Connection", connectionField},
+	{"Upgrade", upgradeField},
+	{"HTTP2-Settings", settingsField},
+	{forwardedFor, forField},
+	{forwardedProto, protoField},
+}
+
+var variants = [...]named{
+	{forwardedFor, forVariant},
+	{forwardedProto, protoVariant},
+	{contentLength, lengthVariant},
+	{transferEncoding, encodingVariant},
+}
+
+// kindLengths has a bit for the length of each name of a kind: most fields need no other look.
+var kindLengths = func() (all uint32) {
+	for _, k := range kinds {
+		all |= 1 << len(k.name)
+	}
+	return all
+}()
+
+// kindOf knows a field by its name.
+func kindOf(name []byte) kind {
+	if len(name) >= 32 || kindLengths>>len(name)&1 == 0 {
+		return otherField
+	}
+	for i := range kinds {
+		if k := &kinds[i]; len(k.name) == len(name) && equalFold(name, k.name) {
+			return k.kind
+		}
+	}
+	for i := range variants {
+		if t := &variants[i]; sameCGIName(name, t.name) {
+			return t.kind
+		}
+	}
+	return otherField
+}
+
+// sameCGIName reports whether a server that passes fields on as variables of the
+// environment may take one name for the other: it has '_' for each sign that is no
+// letter or digit.
+func sameCGIName(name []byte, other string) bool {
+	if len(name) != len(other) {
+		return false
+	}
+	for i, c := range name {
+		if !isAlphanumeric(c) {
+			c = '-'
+		}
+		if lower(c) != lower(other[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+// offersHTTP reports whether an offer of other protocols has one in which there would
+// be requests again, of which no head is seen here.
+func offersHTTP(protocols []byte) bool {
+	for p := range bytes.SplitSeq(protocols, []byte(",")) {
+		p, _, _ = bytes.Cut(bytes.Trim(p, " \t"), []byte("/"))
+		if equalFold(p, "h2c") || equalFold(p, "h2") || equalFold(p, "HTTP") || equalFold(p, "TLS") {
+			return true
+		}
+	}
+	return false
+}
+
+// parseLength reads a number of bytes: digits, and nothing else.
+func parseLength(b []byte) (int64, bool) {
+	if len(b) == 0 || len(b) > 18 {
+		return 0, false
+	}
+	n := int64(0)
+	for _, c := range b {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		n = n*10 + int64(c-'0')
+	}
+	return n, true
+}
+
+// tokenBytes are those of a token of RFC 9110, 5.6.2.
+var tokenBytes = func() (all [256]bool) {
+	for c := range all {
+		all[c] = isAlphanumeric(byte(c)) || c < 0x80 && strings.IndexByte("!#$%&'*+-.^_`|~", byte(c)) >= 0
+	}
+	return all
+}()
+
+// isToken reports whether b is one.
+func isToken(b []byte) bool {
+	for _, c := range b {
+		if !tokenBytes[c] {
+			return false
+		}
+	}
+	return len(b) > 0
+}
+
+func isAlphanumeric(c byte) bool {
+	return '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+}
+
+func lower(c byte) byte {
+	if 'A' <= c && c <= 'Z' {
+		c += 'a' - 'A'
+	}
+	return c
+}
+
+// equalFold reports whether two names are equal but for case, in ASCII alone: to others a sign of
+// Unicode is no letter.
+func equalFold(b []byte, s string) bool {
+	if len(b) != len(s) {
+		return false
+	}
+	for i := range b {
+		if lower(b[i]) != lower(s[i]) {
+			return false
+		}
+	}
+	return true
+}

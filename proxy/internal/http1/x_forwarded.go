@@ -1,0 +1,71 @@
+package http1
+
+import (
+	"bytes"
+	"net/netip"
+
+	"pen/state"
+)
+
+// Rewriter says what becomes of the headers that tell a server about its client.
+type Rewriter struct {
+	Mode   state.Forwarded
+	Client netip.Addr // invalid: it has no address
+	Secure bool       // it uses TLS
+}
+
+// keepsField reports whether a field goes on to the server as it is.
+func (h *Rewriter) keepsField(field fieldLine, seen *seenFields) bool {
+	switch field.kind {
+	case upgradeField:
+		return !offersHTTP(field.value) // which leaves the client with HTTP/1
+	case settingsField:
+		return false
+	case forField:
+		seen.forwardedFor = true
+		seen.clients = seen.clients || h.Mode == state.ForwardedAppend && len(field.value) > 0
+		return h.Mode == state.ForwardedKeep
+	case protoField:
+		seen.proto = true
+		return h.Mode != state.ForwardedRemove
+	case forVariant, protoVariant:
+		return h.Mode == state.ForwardedKeep
+	}
+	return true
+}
+
+// appendForwarded appends what the server is told about its client. The fields are those of the
+// head: who was named in them goes first.
+func (h *Rewriter) appendForwarded(out, fields []byte, seen *seenFields) []byte {
+	if h.Mode == state.ForwardedRemove || !seen.proto {
+		out = append(out, forwardedProto+": http"...)
+		if h.Secure {
+			out = append(out, 's')
+		}
+		out = append(out, crlf...)
+	}
+	if h.Mode == state.ForwardedKeep && seen.forwardedFor || !seen.clients && !h.Client.IsValid() {
+		return out
+	}
+	out = append(out, forwardedFor+": "...)
+	begin := len(out)
+	for seen.clients {
+		var line []byte
+		if line, fields, _ = bytes.Cut(fields, crlf); len(line) == 0 {
+			break
+		}
+		if field, _ := fieldOf(line); field.kind == forField && len(field.value) > 0 {
+			if len(out) > begin {
+				out = append(out, ", "...)
+			}
+			out = append(out, field.value...)
+		}
+	}
+	if h.Client.IsValid() {
+		if len(out) > begin {
+			out = append(out, ", "...)
+		}
+		out = h.Client.Unmap().WithZone("").AppendTo(out)
+	}
+	return append(out, crlf...)
+}
