@@ -1,11 +1,18 @@
 package certs
 
 import (
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/asn1"
 	"encoding/pem"
 	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
+
+	"pen/proxy/internal/files"
 )
 
 // caCert is a certificate that others may come from.
@@ -54,4 +61,110 @@ var (
 func (s *trustSettings) allows(use asn1.ObjectIdentifier) bool {
 	covers := func(named asn1.ObjectIdentifier) bool { return named.Equal(use) || named.Equal(anyUse) }
 	return !slices.ContainsFunc(s.Reject, covers) && (s.Trust == nil || slices.ContainsFunc(s.Trust, covers))
+}
+
+// authorities reads the certificates that clients' ones may come from. None at
+// all, where some are asked for, is an error.
+func (src *sources) authorities() (all []caCert, faults []error, err error) {
+	file, dir := src.caFile, src.caPath
+	if src.named {
+		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+			file, dir = src.defaultCAFile, src.defaultCAPath
+		}
+	}
+	if file != "" {
+		if all, faults, err = readAuthorities(file); err != nil {
+			return nil, nil, err
+		}
+	}
+	if dir != "" {
+		some, more, err := readDirectory(dir)
+		if err != nil {
+			return nil, nil, err
+		}
+		all, faults = append(all, some...), append(faults, more...)
+	}
+	if len(all) > maxAuthorities {
+		return nil, nil, fmt.Errorf("%d certificates of authorities, %d are the most", len(all), maxAuthorities)
+	}
+	return all, faults, nil
+}
+
+// readDirectory reads every file of a directory that has certificates in it.
+func readDirectory(dir string) (all []caCert, faults []error, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, nil, files.Error(dir, err)
+	}
+	if len(entries) > maxAuthorities {
+		return nil, nil, fmt.Errorf("read %s: has %d files, %d are the most", dir, len(entries), maxAuthorities)
+	}
+	for _, e := range entries {
+		name := filepath.Join(dir, e.Name())
+		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		some, more, err := readAuthorities(name)
+		if err != nil && !errors.Is(err, errNoCertificates) {
+			return nil, nil, err
+		}
+		all, faults = append(all, some...), append(faults, more...)
+	}
+	switch {
+	case len(all) > 0:
+		return all, faults, nil
+	case len(faults) > 0:
+		return nil, nil, errors.Join(faults...)
+	}
+	return nil, nil, fmt.Errorf("read %s: no file in it has a certificate", dir)
+}
+
+var errNoCertificates = errors.New("has no PEM block CERTIFICATE")
+
+// readAuthorities reads a file. The faults are there beside an error, too.
+func readAuthorities(name string) (all []caCert, faults []error, err error) {
+	text, faults, err := readPEM(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	for b, rest := pem.Decode(text); b != nil; b, rest = pem.Decode(rest) {
+		if b.Type != "CERTIFICATE" && b.Type != "TRUSTED CERTIFICATE" {
+			continue
+		}
+		a, err := parseAuthority(b)
+		if err != nil {
+			return nil, faults, fmt.Errorf("authority %s: certificate %d: %w", name, len(all)+1, err)
+		}
+		all = append(all, a)
+	}
+	switch {
+	case len(all) > 0:
+		return all, faults, nil
+	case len(faults) > 0:
+		return nil, faults, &unreadableFile{errors.Join(faults...)}
+	}
+	return nil, nil, fmt.Errorf("authority %s: %w", name, missingCertReason(text))
+}
+
+// unreadableFile is a file without a certificate because of its faults.
+type unreadableFile struct{ error }
+
+func (*unreadableFile) Is(target error) bool { return target == errNoCertificates }
+
+// setClientCAs makes authorities those that clients' certificates may come from. If none of
+// them is for clients, no certificate is good.
+func (b *bundle) setClientCAs(authorities []caCert) {
+	if len(authorities) == 0 {
+		return
+	}
+	b.authorities = x509.NewCertPool()
+	h := sha256.New()
+	for _, a := range authorities {
+		if !a.trust.allows(clientAuth) {
+			continue
+		}
+		b.authorities.AddCert(a.Certificate)
+		h.Write(a.Raw)
+	}
+	h.Sum(b.trust[:0])
 }

@@ -2,14 +2,9 @@ package certs
 
 import (
 	queue "container/list"
-	"errors"
-	"fmt"
 	"maps"
-	"os"
 	"sync"
 	"time"
-
-	"pen/proxy/internal/files"
 )
 
 const (
@@ -94,15 +89,4 @@ func (c *cache) all() map[string]*watchedCert {
 		all[name] = el.Value.(*cachedCert).cert
 	}
 	return all
-}
-
-func isDirectory(name string) error {
-	info, err := os.Stat(name)
-	switch {
-	case err != nil:
-		return files.Error(name, err)
-	case !info.IsDir():
-		return fmt.Errorf("read %s: %w", name, errors.New("is no directory"))
-	}
-	return nil
 }

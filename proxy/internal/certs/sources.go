@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -196,112 +195,6 @@ func missingCertReason(text []byte) error {
 
 func countPEM(b []byte, kind string) int { return bytes.Count(b, []byte("-----BEGIN "+kind+"-----")) }
 
-// authorities reads the certificates that clients' ones may come from. None at
-// all, where some are asked for, is an error.
-func (src *sources) authorities() (all []caCert, faults []error, err error) {
-	file, dir := src.caFile, src.caPath
-	if src.named {
-		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-			file, dir = src.defaultCAFile, src.defaultCAPath
-		}
-	}
-	if file != "" {
-		if all, faults, err = readAuthorities(file); err != nil {
-			return nil, nil, err
-		}
-	}
-	if dir != "" {
-		some, more, err := readDirectory(dir)
-		if err != nil {
-			return nil, nil, err
-		}
-		all, faults = append(all, some...), append(faults, more...)
-	}
-	if len(all) > maxAuthorities {
-		return nil, nil, fmt.Errorf("%d certificates of authorities, %d are the most", len(all), maxAuthorities)
-	}
-	return all, faults, nil
-}
-
-// readDirectory reads every file of a directory that has certificates in it.
-func readDirectory(dir string) (all []caCert, faults []error, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, nil, files.Error(dir, err)
-	}
-	if len(entries) > maxAuthorities {
-		return nil, nil, fmt.Errorf("read %s: has %d files, %d are the most", dir, len(entries), maxAuthorities)
-	}
-	for _, e := range entries {
-		name := filepath.Join(dir, e.Name())
-		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
-			continue
-		}
-		some, more, err := readAuthorities(name)
-		if err != nil && !errors.Is(err, errNoCertificates) {
-			return nil, nil, err
-		}
-		all, faults = append(all, some...), append(faults, more...)
-	}
-	switch {
-	case len(all) > 0:
-		return all, faults, nil
-	case len(faults) > 0:
-		return nil, nil, errors.Join(faults...)
-	}
-	return nil, nil, fmt.Errorf("read %s: no file in it has a certificate", dir)
-}
-
-var errNoCertificates = errors.New("has no PEM block CERTIFICATE")
-
-// readAuthorities reads a file. The faults are there beside an error, too.
-func readAuthorities(name string) (all []caCert, faults []error, err error) {
-	text, faults, err := readPEM(name)
-	if err != nil {
-		return nil, nil, err
-	}
-	for b, rest := pem.Decode(text); b != nil; b, rest = pem.Decode(rest) {
-		if b.Type != "CERTIFICATE" && b.Type != "TRUSTED CERTIFICATE" {
-			continue
-		}
-		a, err := parseAuthority(b)
-		if err != nil {
-			return nil, faults, fmt.Errorf("authority %s: certificate %d: %w", name, len(all)+1, err)
-		}
-		all = append(all, a)
-	}
-	switch {
-	case len(all) > 0:
-		return all, faults, nil
-	case len(faults) > 0:
-		return nil, faults, &unreadableFile{errors.Join(faults...)}
-	}
-	return nil, nil, fmt.Errorf("authority %s: %w", name, missingCertReason(text))
-}
-
-// unreadableFile is a file without a certificate because of its faults.
-type unreadableFile struct{ error }
-
-func (*unreadableFile) Is(target error) bool { return target == errNoCertificates }
-
-// setClientCAs makes authorities those that clients' certificates may come from. If none of
-// them is for clients, no certificate is good.
-func (b *bundle) setClientCAs(authorities []caCert) {
-	if len(authorities) == 0 {
-		return
-	}
-	b.authorities = x509.NewCertPool()
-	h := sha256.New()
-	for _, a := range authorities {
-		if !a.trust.allows(clientAuth) {
-			continue
-		}
-		b.authorities.AddCert(a.Certificate)
-		h.Write(a.Raw)
-	}
-	h.Sum(b.trust[:0])
-}
-
 // completeChain adds to the chain of the file what is missing of it and known, up to
 // but not including the root.
 func (b *bundle) completeChain(authorities []caCert) {
@@ -316,33 +209,4 @@ func (b *bundle) completeChain(authorities []caCert) {
 		last = authorities[i].Certificate
 		b.certificate.Certificate = append(b.certificate.Certificate, last.Raw)
 	}
-}
-
-// readOCSP reads an OCSP response.
-func readOCSP(name string) ([]byte, error) {
-	b, err := files.Read(name, maxOCSP)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkOCSP(b); err != nil {
-		return nil, fmt.Errorf("OCSP response %s: %w", name, err)
-	}
-	return b, nil
-}
-
-// checkOCSP looks at the outside of an OCSP response (RFC 6960, 4.2.1): whether
-// it is one, and an answer. What is in it is for the client, who can check it.
-func checkOCSP(b []byte) error {
-	var response struct {
-		Status asn1.Enumerated
-		Bytes  asn1.RawValue `asn1:"optional,explicit,tag:0"`
-	}
-	rest, err := asn1.Unmarshal(b, &response)
-	switch {
-	case err != nil || len(rest) > 0:
-		return errors.New("is not a DER-encoded OCSP response")
-	case response.Status != 0:
-		return fmt.Errorf("OCSP responder error %d", response.Status)
-	}
-	return nil
 }

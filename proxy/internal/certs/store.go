@@ -9,10 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"pen/proxy/internal/files"
 	"pen/state"
@@ -143,116 +142,13 @@ func Check(sv *state.Service, held *tls.Certificate) error {
 	return err
 }
 
-// checkEvery is how often files are looked at, at most.
-const checkEvery = time.Second
-
-// watchedCert is a certificate and the files it comes from.
-type watchedCert struct {
-	sources sources
-	loaded  atomic.Pointer[loadedCert]
-	removed atomic.Bool // the certificate of a name was taken away
-
-	mu        sync.Mutex // held by the one who looks at the files
-	checked   time.Time
-	badStamps []files.Stamp // of files that were no good
-}
-
-// load reads the files for the first time.
-func (w *watchedCert) load(t *Store, name string) error {
-	w.checked = time.Now()
-	stamps := w.sources.stamps()
-	b, err := w.sources.load()
-	if err != nil {
-		return err
+func isDirectory(name string) error {
+	info, err := os.Stat(name)
+	switch {
+	case err != nil:
+		return files.Error(name, err)
+	case !info.IsDir():
+		return fmt.Errorf("read %s: %w", name, errors.New("is no directory"))
 	}
-	t.logWarnings(slices.Concat(b.warnings, b.faults, b.unknown))
-	if t.set.Client != state.ClientCertificateOff && b.authorities == nil {
-		t.log.Warn("no CA set for client certificates: any CA trusted by this system is accepted", "service", t.service)
-	}
-	l := t.newLoadedCert(b, name)
-	if !b.fromFallback { // otherwise the files are to be tried again
-		l.stamps = stamps
-	}
-	w.loaded.Store(l)
 	return nil
-}
-
-// latest returns the certificate as the files are now, or were a second ago. What is
-// no good changes nothing. Only one handshake at a time looks, the others do not
-// wait for it.
-func (w *watchedCert) latest(t *Store, name string) *loadedCert {
-	if !w.mu.TryLock() {
-		return w.loaded.Load()
-	}
-	defer w.mu.Unlock()
-	l := w.loaded.Load()
-	if now := time.Now(); now.Sub(w.checked) >= checkEvery {
-		w.checked = now
-		if err := w.reloadIfChanged(t, name); err != nil {
-			t.log.Warn("a changed certificate is no good: the one before stays in use", "service", t.service, "err", err)
-		}
-		l = w.loaded.Load()
-	}
-	return l
-}
-
-// reloadIfChanged reads the files again if they have changed. The caller holds mu.
-func (w *watchedCert) reloadIfChanged(t *Store, name string) error {
-	old := w.loaded.Load()
-	stamps := w.sources.stamps()
-	if w.sources.named && stamps[0].Missing() {
-		w.removed.Store(true)
-		return nil
-	}
-	if files.Same(stamps, old.stamps) || files.Same(stamps, w.badStamps) {
-		return nil
-	}
-	b, err := w.sources.load()
-	if err == nil {
-		err = errors.Join(append(b.faults, b.unknown...)...) // who writes the file may not be done
-	}
-	if err != nil {
-		w.badStamps = stamps
-		return err
-	}
-	if b.certificate.OCSPStaple == nil && w.sources.ocsp != "" && string(b.certificate.Certificate[0]) == string(old.leaf) {
-		b.certificate.OCSPStaple = old.config.Certificates[0].OCSPStaple // until there is a better one
-	}
-	t.logWarnings(b.warnings)
-	l := t.newLoadedCert(b, name)
-	l.stamps = stamps
-	w.loaded.Store(l)
-	w.badStamps = nil
-	t.log.Info("certificate read again", "service", t.service, "file", w.sources.certificate)
-	return nil
-}
-
-func (t *Store) logWarnings(warnings []error) {
-	for _, err := range warnings {
-		t.log.Warn("certificate", "service", t.service, "err", err)
-	}
-}
-
-// Reload reads all files again that have changed, and tells what is no good.
-func (t *Store) Reload() (errs []error) {
-	if t.main == nil {
-		return []error{ErrNoCertificate}
-	}
-	if err := t.main.reload(t, ""); err != nil {
-		errs = append(errs, err)
-	}
-	for name, w := range t.certsByName.all() {
-		if err := w.reload(t, name); err != nil {
-			errs = append(errs, err)
-		}
-	}
-	return errs
-}
-
-// reload looks at the files now, also at those that were no good before.
-func (w *watchedCert) reload(t *Store, name string) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.checked, w.badStamps = time.Now(), nil
-	return w.reloadIfChanged(t, name)
 }

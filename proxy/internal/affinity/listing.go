@@ -1,0 +1,90 @@
+package affinity
+
+import (
+	"iter"
+	"net/netip"
+
+	"pen/state"
+)
+
+// Client has the figures of one known client on this node.
+type Client struct {
+	Slot     int // in the client table; -1: it has none yet
+	Client   netip.Addr
+	Server   int // remembered: an index, or state.None and its like
+	Used     state.Time
+	Connects uint64
+	Sent     uint64 // bytes written to the client
+	Received uint64 // bytes read from it
+
+	Choice Choice // of that server
+}
+
+// All returns the known clients, those of the table in slot order, then
+// those that have no slot yet (Slot is -1) in the order in which they came last.
+// Of all clients it copies those that are in the overlay.
+func (at *Table) All(now state.Time) iter.Seq[Client] {
+	return func(yield func(Client) bool) {
+		recent, order := at.snapshot()
+		tracking := int(at.tracking.Load())
+		for e := range at.table.Load().All() {
+			c := Client{Slot: e.Slot, Client: e.Client, Server: e.Server, Used: e.Used}
+			r, changed := recent[e.Client]
+			if changed {
+				c.Server, c.Used = r.server, r.used
+				delete(recent, e.Client)
+			}
+			if expired(c.Used, now, tracking) {
+				continue
+			}
+			var t clientCounters
+			if !changed || !r.fresh {
+				t = at.counters.get(e.Slot, fingerprint(e.Client))
+			}
+			t.add(r.counters)
+			if !yield(c.with(t)) {
+				return
+			}
+		}
+		for _, client := range order {
+			r, ok := recent[client]
+			if !ok || expired(r.used, now, tracking) {
+				continue
+			}
+			c := Client{Slot: -1, Client: client, Server: r.server, Used: r.used}
+			if !yield(c.with(r.counters)) {
+				return
+			}
+		}
+	}
+}
+
+func (c Client) with(t clientCounters) Client {
+	c.Connects, c.Sent, c.Received, c.Choice = t.connects, t.sent, t.received, t.got
+	return c
+}
+
+// Find returns the figures of one client. False: nobody remembers it.
+func (at *Table) Find(client netip.Addr, now state.Time) (c Client, known bool) {
+	c = Client{Slot: -1, Client: client, Server: state.None}
+	at.mu.Lock()
+	i, recent := at.index[client]
+	var n overlayEntry
+	if recent {
+		n = *at.entry(i)
+	}
+	at.mu.Unlock()
+	var t clientCounters
+	e, there := at.lookup(client, now)
+	if there {
+		c.Slot, c.Server, c.Used = e.Slot, e.Server, e.Used
+		if !recent || !n.fresh {
+			t = at.counters.get(e.Slot, fingerprint(client))
+		}
+	}
+	if recent = recent && !expired(n.used, now, int(at.tracking.Load())); recent {
+		c.Server, c.Used = n.server, n.used
+		t.add(n.counters)
+	}
+	return c.with(t), there || recent
+}

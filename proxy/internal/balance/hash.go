@@ -1,0 +1,142 @@
+package balance
+
+import (
+	"encoding/binary"
+	"math/bits"
+	"net/netip"
+
+	"pen/state"
+)
+
+// pickHash takes the winner of a weighted rendezvous: each server draws a
+// number for this client, which depends on nothing but the two, and the best
+// draw wins. So all nodes agree, and when a server goes only its own clients
+// move. A server of twice the weight wins twice as often.
+func pickHash(q Params, n int, at func(int) Server) int {
+	if q.Machines != nil {
+		return q.Machines.pick(hashClient(q.Client, q.Port), q.EqualWeights, q.Starting, at)
+	}
+	return rendezvous(hashClient(q.Client, q.Port), q.EqualWeights, q.Starting, n, at)
+}
+
+// hashClient hashes a client, with its port unless that is 0.
+func hashClient(client netip.Addr, port uint16) uint64 {
+	h := HashAddr(client)
+	if port != 0 {
+		h = mix(h ^ uint64(port))
+	}
+	return h
+}
+
+// rendezvous lets the servers draw for what stands for the client. With equal their
+// weights are all alike, but for what is held of them while some are starting.
+func rendezvous(client uint64, equal, starting bool, n int, at func(int) Server) int {
+	best := state.None
+	var cost, weight uint64
+	for i := range n {
+		c := at(i)
+		w := c.weight(equal)
+		if w == 0 || !c.available() {
+			continue
+		}
+		if starting {
+			w *= c.steps()
+		}
+		// The draw is an exponential variable with rate w, here -log2(u)/w. Two
+		// of them are compared crosswise: a/v < b/w is a*w < b*v. With equal
+		// weights the logarithm changes nothing about who is first.
+		u := mix(client + c.Key)
+		draw := ^u
+		if !equal || starting {
+			draw = minusLog2(u)
+		}
+		if best == state.None || lessProduct(draw, weight, cost, w) {
+			best, cost, weight = i, draw, w
+		}
+	}
+	return best
+}
+
+// pickCompat is the original's formula on a little-endian machine. n counts
+// every slot, and nothing is asked about the server but that it is not retired:
+// instead of a retired one the next by index is taken.
+func pickCompat(q Params, r slowStartFilter, n int, at func(int) Server) int {
+	if n == 0 {
+		return state.None
+	}
+	first := int(compatValue(q.Client, q.Port) % uint32(n))
+	for step := range n {
+		i := (first + step) % n
+		if c := at(i); c.Usable && !r.passes(&c) {
+			return i
+		}
+	}
+	return state.None
+}
+
+func compatValue(client netip.Addr, port uint16) uint32 {
+	switch {
+	case client.Is4():
+		o := client.As4()
+		return binary.LittleEndian.Uint32(o[:]) ^ uint32(bits.ReverseBytes16(port))
+	case client.IsValid():
+		return uint32(client.As16()[15])
+	}
+	return 0
+}
+
+// AddrKey stands for a server's address when hashing, alike on all nodes.
+func AddrKey(a netip.AddrPort) uint64 { return mix(HashAddr(a.Addr()) ^ uint64(a.Port())) }
+
+// PathKey stands for a server on a Unix socket, likewise (FNV-1a).
+func PathKey(path string) uint64 {
+	h := uint64(14695981039346656037)
+	for i := range len(path) {
+		h = (h ^ uint64(path[i])) * 1099511628211
+	}
+	return mix(h)
+}
+
+// HashAddr hashes an address; the same on every machine and in every process.
+func HashAddr(a netip.Addr) uint64 {
+	b := a.As16()
+	return mix(mix(binary.BigEndian.Uint64(b[:8])) ^ binary.BigEndian.Uint64(b[8:]))
+}
+
+// mix is the finalizer of splitmix64: every bit of x moves half of the result.
+func mix(x uint64) uint64 {
+	x += 0x9e3779b97f4a7c15
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+// minusLog2 returns -log2(u) of the fraction u = (x+1)/2^64, in units of 2^-32.
+// It uses integers only: floating point may differ between processors in the
+// last place, and then two nodes would disagree.
+func minusLog2(x uint64) uint64 {
+	if x++; x == 0 {
+		return 0 // u is 1
+	}
+	zeros := bits.LeadingZeros64(x)
+	m := x << zeros // the mantissa, 1 <= m < 2 in units of 2^-63
+	var log uint64
+	for range 32 {
+		hi, lo := bits.Mul64(m, m) // m*m in units of 2^-126
+		log <<= 1
+		if hi>>63 == 1 { // 2 <= m*m
+			log |= 1
+			m = hi
+		} else {
+			m = hi<<1 | lo>>63
+		}
+	}
+	return uint64(zeros+1)<<32 - log
+}
+
+// lessProduct reports whether a*b < c*d.
+func lessProduct(a, b, c, d uint64) bool {
+	h1, l1 := bits.Mul64(a, b)
+	h2, l2 := bits.Mul64(c, d)
+	return h1 < h2 || h1 == h2 && l1 < l2
+}
