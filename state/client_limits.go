@@ -69,12 +69,3 @@ func parseCount(text string, most int) (int, bool) {
 	n, err := strconv.Atoi(text)
 	return n, err == nil && n >= 1 && n <= most && strconv.Itoa(n) == text
 }
-
-// Queue is for clients that come while all servers have as many as they may, from level 3 on.
-type Queue struct {
-	Places  int // 0: there is no queue
-	Timeout int // how long a client waits, in milliseconds
-}
-
-// MaxQueue bounds the places: who waits behind so many gets no answer in time anyway.
-const MaxQueue = 100_000

@@ -227,13 +227,11 @@ type Global struct {
 	GeoIPDB      string // a database of countries by address; each node has its own under that name; empty: none
 }
 
-// Defaults are the settings of a new service.
-func Defaults() Settings {
-	return Settings{
-		Timeout: 3, Blacklist: 30, ClientsMax: 2048, ConnMax: 500, PendingMax: 100,
-		AcceptMax: 100, Backlog: 500, NoDelay: true, ProxyIn: Numbered(NoList), Tarpit: Numbered(NoList),
-		Health:       Health{Interval: 1000, Timeout: 1000, Rise: 1, Fall: 2},
-		ClientLimits: ClientLimits{Prefix: PrefixLengths{32, 64}, Exempt: Numbered(NoList)},
-		Queue:        Queue{Timeout: 30_000},
-	}
+// Queue is for clients that come while all servers have as many as they may, from level 3 on.
+type Queue struct {
+	Places  int // 0: there is no queue
+	Timeout int // how long a client waits, in milliseconds
 }
+
+// MaxQueue bounds the places: who waits behind so many gets no answer in time anyway.
+const MaxQueue = 100_000

@@ -1,0 +1,56 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// MaxNodes is how many nodes can be set at once.
+const MaxNodes = 64
+
+// SetNode changes what the state knows of a node of the cluster. A node is drained
+// until it is set again, whether it is there or not.
+type SetNode struct {
+	Node    string // its id
+	Drained bool
+}
+
+func (SetNode) op() opcode { return opSetNode }
+
+func (o SetNode) String() string {
+	if o.Drained {
+		return "drain " + quoteText(o.Node)
+	}
+	return "undrain " + quoteText(o.Node)
+}
+
+// Drained reports whether a node shall not hold the address.
+func (v *View) Drained(node string) bool {
+	_, found := slices.BinarySearch(v.drained, node)
+	return found
+}
+
+func (d *viewDraft) setNode(o SetNode) error {
+	if o.Node == "" {
+		return errors.New("it has no name")
+	}
+	if err := checkName(o.Node); err != nil {
+		return err
+	}
+	i, found := slices.BinarySearch(d.view.drained, o.Node)
+	switch {
+	case found == o.Drained:
+		return nil
+	case !o.Drained:
+		if d.view.drained = slices.Delete(slices.Clone(d.view.drained), i, i+1); len(d.view.drained) == 0 {
+			d.view.drained = nil // as in a state that never had any
+		}
+	case len(d.view.drained) == MaxNodes:
+		return fmt.Errorf("%d drained nodes are the most", MaxNodes)
+	default:
+		d.view.drained = slices.Insert(slices.Clone(d.view.drained), i, o.Node)
+	}
+	d.changed = true
+	return nil
+}
