@@ -1,15 +1,9 @@
 package health
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
-	"strconv"
-	"syscall"
 	"time"
 )
 
@@ -63,93 +57,4 @@ func (c *conn) Read(b []byte) (int, error) {
 func (c *conn) Write(b []byte) (int, error) {
 	_, _ = c.Conn.Write(b)
 	return len(b), nil
-}
-
-// failure is an error that is told as it is.
-type failure struct {
-	text  string
-	cause error
-}
-
-func (f *failure) Error() string { return f.text }
-func (f *failure) Unwrap() error { return f.cause }
-
-func failed(format string, args ...any) error { return &failure{fmt.Sprintf(format, args...), nil} }
-
-// mismatch is why a check can never succeed.
-func mismatch(format string, args ...any) error {
-	return &failure{fmt.Sprintf(format, args...), ErrMismatch}
-}
-
-// explain puts an error into words. c is the connection, nil if there was none; took is how
-// long was waited.
-func explain(err error, c *conn, took time.Duration) error {
-	if err == nil || errors.Is(err, ErrUnable) {
-		return err
-	}
-	if f, ok := errors.AsType[*failure](err); ok {
-		return f
-	}
-	return &failure{c.explain(err, took), err}
-}
-
-func (c *conn) explain(err error, took time.Duration) string {
-	accepted := c != nil && !c.datagrams
-	began := accepted && c.came > 0
-	wait := seconds(took)
-	timeout, _ := errors.AsType[net.Error](err)
-	switch {
-	case errors.Is(err, errTooLong):
-		return errTooLong.Error()
-	case timeout != nil && timeout.Timeout(), errors.Is(err, context.DeadlineExceeded):
-		switch {
-		case began:
-			return "the answer began, and did not end in " + wait
-		case accepted:
-			return "accepted, no answer in " + wait
-		}
-		return "no answer in " + wait
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		if began {
-			return "closed in the middle of the answer"
-		}
-		return "accepted, then closed without an answer"
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return "connection refused"
-	}
-	return innermost(err).Error()
-}
-
-// seconds is a time as people say it: "0.5 s".
-func seconds(d time.Duration) string {
-	return strconv.FormatFloat(float64(d.Round(10*time.Millisecond).Milliseconds())/1000, 'f', -1, 64) + " s"
-}
-
-// allowed is the time that a check had which began then. How late its end was noticed is of no interest.
-func allowed(ctx context.Context, began time.Time) time.Duration {
-	if end, ok := ctx.Deadline(); ok {
-		return min(time.Since(began), end.Sub(began))
-	}
-	return time.Since(began)
-}
-
-// innermost is the cause without the addresses that package net puts before it: who reads it
-// knows the server.
-func innermost(err error) error {
-	if op, ok := errors.AsType[*net.OpError](err); ok {
-		err = op.Err
-	}
-	if call, ok := errors.AsType[*os.SyscallError](err); ok {
-		err = call.Err
-	}
-	return err
-}
-
-// quote is what a server has sent, for a line of text.
-func quote[T string | []byte](what T) string {
-	b := bytes.TrimRight([]byte(what), "\r\n")
-	if len(b) > maxQuoted {
-		return strconv.QuoteToASCII(string(b[:maxQuoted])) + "..."
-	}
-	return strconv.QuoteToASCII(string(b))
 }

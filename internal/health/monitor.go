@@ -3,7 +3,6 @@ package health
 import (
 	"container/heap"
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -41,10 +40,6 @@ const firstPause = 2 * time.Millisecond
 // RehearsalPause lies between them where nobody waits for the verdicts. The interval should have room for
 // as many of these as there are servers.
 const RehearsalPause = 20 * time.Millisecond
-
-// doubt is how much earlier the next check comes while the last ones say otherwise than what is
-// thought of the server.
-const doubt = 4
 
 // A Monitor watches servers, each of which has a key. Its checks are spread over the interval.
 // It goes by the time that passes, not by the clock on the wall.
@@ -85,9 +80,6 @@ type watch[K comparable] struct {
 	failed bool // the last result
 	row    int  // how many in a row were like it
 }
-
-// inDoubt reports whether the last result speaks against what is thought of the server.
-func (w *watch[K]) inDoubt() bool { return !w.Rehearsal && w.row > 0 && w.failed != w.Down }
 
 // NewMonitor returns one that tells report of each result. Of one server it tells one at a
 // time, and it waits for report.
@@ -264,44 +256,6 @@ func (m *Monitor[K]) ended(w *watch[K]) {
 	}
 	w.due, w.late = w.began.Add(pause), false
 	heap.Push(&m.next, w)
-}
-
-// evaluate notes a result. It does not count if it says nothing about the server, or if nobody wants
-// to know any more.
-func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if w.ended {
-		return r, false
-	}
-	if errors.Is(err, ErrUnable) {
-		m.figures.Unable++
-		return r, false
-	}
-	m.figures.Checks++
-	if err != nil {
-		m.figures.Failed++
-	}
-	r.Err = err
-	if r.Changed = w.changes(err); r.Changed {
-		w.Down = !w.Down
-	}
-	r.Down, r.Rehearsal = w.Down, w.Rehearsal
-	return r, true
-}
-
-// changes notes a result, and reports whether it is the last that was missing to think otherwise of
-// the server.
-func (w *watch[K]) changes(err error) bool {
-	if failed := err != nil; failed != w.failed {
-		w.failed, w.row = failed, 0
-	}
-	w.row++
-	need := w.Fall
-	if w.Down {
-		need = w.Rise
-	}
-	return w.inDoubt() && (w.row >= need || errors.Is(err, errStandby))
 }
 
 // queue is a heap of servers, the one first that is due first.

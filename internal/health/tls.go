@@ -113,8 +113,3 @@ func namesOf(c *x509.Certificate) string {
 	}
 	return quote([]byte(strings.Join(names, ", "))) + more
 }
-
-// tcp is a connect and nothing more.
-type tcp struct{}
-
-func (tcp) talk(context.Context, *conn, *Server) error { return nil }
