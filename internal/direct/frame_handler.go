@@ -86,19 +86,6 @@ func (f *frameHandler) reply(rt *routeTable, k *packet, b []byte) (action, []byt
 	return replyFrame, append(b, frame...)
 }
 
-// tarpit accepts connections to addresses of nobody.
-func (f *frameHandler) tarpit(rt *routeTable, frame []byte, k *packet, b []byte, answers bool, now time.Time) (action, []byte) {
-	if !answers || !k.isSYN() || !rt.inTarpit(k.dst) || rt.local[k.src] {
-		return drop, b
-	}
-	if !f.tarpitLimit.allow() {
-		f.totals.tarpitLimited.Add(1)
-		return drop, b
-	}
-	f.totals.tarpitConns.Add(1)
-	return replyFrame, appendSYNACK(b, rt.mac, frame, *k)
-}
-
 // forward makes the frame one for a server.
 func (f *frameHandler) forward(rt *routeTable, frame []byte, k *packet, packets bool, now time.Time) action {
 	if mac(frame[:6]) != rt.mac {
@@ -167,25 +154,4 @@ func (f *frameHandler) selectServer(rt *routeTable, k *packet, packets bool, now
 		return nil, false
 	}
 	return &r.servers[i], k.kind == icmpError
-}
-
-// rateLimiter bounds how often something is done in a second, and in a burst.
-type rateLimiter struct {
-	left float64
-	last time.Time
-}
-
-// tarpitRate is for answers of the tarpit on one link.
-const tarpitRate = 1000
-
-// allow reports whether the rate permits another answer, and counts it.
-func (r *rateLimiter) allow() bool {
-	now := time.Now()
-	r.left = min(tarpitRate, r.left+now.Sub(r.last).Seconds()*tarpitRate)
-	r.last = now
-	if r.left < 1 {
-		return false
-	}
-	r.left--
-	return true
 }

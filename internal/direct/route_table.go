@@ -122,16 +122,6 @@ func (rt *routeTable) answersFor(a netip.Addr) bool {
 	return slices.ContainsFunc(rt.routes[a], func(r *route) bool { return r.answer })
 }
 
-// inTarpit reports whether an address is one of the tarpit's: permitted by a list, and nobody's.
-func (rt *routeTable) inTarpit(a netip.Addr) bool {
-	if rt.routes[a] != nil || rt.local[a] || !a.IsValid() || a.IsUnspecified() || a.IsMulticast() || a == limitedBroadcast {
-		return false
-	}
-	return slices.ContainsFunc(rt.tarpit, func(permits func(netip.Addr) bool) bool { return permits(a) })
-}
-
-var limitedBroadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
-
 // newRouteTable puts together what one link has to know. local are the addresses of this
 // machine and of all servers.
 func newRouteTable(ourMAC mac, services []*service, local map[netip.Addr]bool) *routeTable {

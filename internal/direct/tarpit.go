@@ -3,6 +3,8 @@ package direct
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
+	"time"
 )
 
 // ethernet puts a header at the end of b, which is returned, as all that appends here does.
@@ -88,3 +90,47 @@ func checksum(b []byte, more uint32) uint16 {
 	}
 	return ^uint16(s)
 }
+
+// tarpit accepts connections to addresses of nobody.
+func (f *frameHandler) tarpit(rt *routeTable, frame []byte, k *packet, b []byte, answers bool, now time.Time) (action, []byte) {
+	if !answers || !k.isSYN() || !rt.inTarpit(k.dst) || rt.local[k.src] {
+		return drop, b
+	}
+	if !f.tarpitLimit.allow() {
+		f.totals.tarpitLimited.Add(1)
+		return drop, b
+	}
+	f.totals.tarpitConns.Add(1)
+	return replyFrame, appendSYNACK(b, rt.mac, frame, *k)
+}
+
+// rateLimiter bounds how often something is done in a second, and in a burst.
+type rateLimiter struct {
+	left float64
+	last time.Time
+}
+
+// tarpitRate is for answers of the tarpit on one link.
+const tarpitRate = 1000
+
+// allow reports whether the rate permits another answer, and counts it.
+func (r *rateLimiter) allow() bool {
+	now := time.Now()
+	r.left = min(tarpitRate, r.left+now.Sub(r.last).Seconds()*tarpitRate)
+	r.last = now
+	if r.left < 1 {
+		return false
+	}
+	r.left--
+	return true
+}
+
+// inTarpit reports whether an address is one of the tarpit's: permitted by a list, and nobody's.
+func (rt *routeTable) inTarpit(a netip.Addr) bool {
+	if rt.routes[a] != nil || rt.local[a] || !a.IsValid() || a.IsUnspecified() || a.IsMulticast() || a == limitedBroadcast {
+		return false
+	}
+	return slices.ContainsFunc(rt.tarpit, func(permits func(netip.Addr) bool) bool { return permits(a) })
+}
+
+var limitedBroadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
