@@ -96,9 +96,9 @@ func (l *loop) onClientHelloTimer(c *conn) {
 	}
 	l.wheel.add(&l.conns, c, end)
 	if hello := l.hellos[c.index]; hello.slow == nil {
-		later := l.later(c)
+		post := l.posterFor(c)
 		hello.slow = f.handshakes.addBegun(l.engine.timeOf(c.lastActive), func() {
-			later(func(c *conn) {
+			post(func(c *conn) {
 				if c.phase == phaseClientHello {
 					l.flushAndClose(c, f.reject(HandshakeCrowded, c.client))
 				}

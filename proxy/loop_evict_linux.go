@@ -65,10 +65,10 @@ func (e *engine) stopEviction() {
 // halfClosedConns returns those whose client has ended its stream, and on which nothing has
 // moved since for long.
 func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
-	for _, t := range l.halfClosedQueue.evictable(func(t queuedConn) entryState {
+	for _, t := range l.halfClosedQueue.evictable(func(t connRef) entryState {
 		c := l.conns.at(t.index)
 		switch {
-		case !l.isSameClient(t):
+		case !l.isStillOpen(t):
 			return entryClosed
 		case f != nil && c.frontend != f, c.lastActive+ticks(c.frontend.silence) > l.tick:
 			return entryBusy
@@ -79,7 +79,7 @@ func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
 		active := c.lastActive
 		all = append(all, evictionTarget{time.Duration(l.tick-active) * tickLength, func() {
 			l.post(func(l *loop) {
-				if l.isSameClient(t) && c.lastActive == active {
+				if l.isStillOpen(t) && c.lastActive == active {
 					l.evict(c)
 				}
 			})
@@ -90,7 +90,7 @@ func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
 
 // evictUnresponsive ends up to n connections whose client does not answer, and asks others.
 func (l *loop) evictUnresponsive(f *frontend, n int) {
-	gone := l.liveness.unresponsiveConns(n, func(t queuedConn) bool { return f == nil || l.conns.at(t.index).frontend == f }, l.now)
+	gone := l.liveness.unresponsiveConns(n, func(t connRef) bool { return f == nil || l.conns.at(t.index).frontend == f }, l.now)
 	for _, t := range gone {
 		l.evict(l.conns.at(t.index))
 	}
@@ -108,15 +108,15 @@ func (l *loop) evictUnresponsive(f *frontend, n int) {
 		if c.phase != phaseOpen || f != nil && c.frontend != f || !c.client.IsValid() || c.lastActive+ticks(c.frontend.silence) > l.tick {
 			continue
 		}
-		if t := (queuedConn{c.index, c.half[clientSide].gen}); l.liveness.shouldProbe(t, time.Duration(l.tick-c.lastActive)*tickLength, l.now) {
+		if t := (connRef{c.index, c.half[clientSide].gen}); l.liveness.shouldProbe(t, time.Duration(l.tick-c.lastActive)*tickLength, l.now) {
 			l.liveness.probe(t, l.now)
 		}
 	}
 }
 
 // withClientFD is for the liveness check.
-func (l *loop) withClientFD(t queuedConn, f func(fd int)) bool {
-	there := l.isSameClient(t)
+func (l *loop) withClientFD(t connRef, f func(fd int)) bool {
+	there := l.isStillOpen(t)
 	if there {
 		f(int(l.conns.at(t.index).half[clientSide].fd))
 	}

@@ -254,9 +254,9 @@ func (l *loop) onHeadTimer(c *conn) bool {
 
 // noteSlowHead puts c to those who have to go, the oldest first, when they are many.
 func (l *loop) noteSlowHead(c *conn, h *httpState) {
-	later := l.later(c)
+	post := l.posterFor(c)
 	h.slow = c.frontend.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {
-		later(func(c *conn) {
+		post(func(c *conn) {
 			if h.slow != nil {
 				h.fault = http1.FaultCrowd
 				l.rejectRequest(c, h)

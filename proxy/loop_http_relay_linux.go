@@ -77,13 +77,13 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 		}
 	}
 	if h.mustWait() && (src.is(peerEnded) || src.is(speaksTLS) && src.is(readable)) { // TLS may end before its socket
-		l.readEnd(c, h)
+		l.checkClientLeft(c, h)
 	}
 	return false
 }
 
-// readEnd looks whether a client that has to wait for an answer has left: the server is to know.
-func (l *loop) readEnd(c *conn, h *httpState) {
+// checkClientLeft looks whether a client that has to wait for an answer has left: the server is to know.
+func (l *loop) checkClientLeft(c *conn, h *httpState) {
 	d := &c.half[clientSide]
 	if socketError(d.fd) != 0 { // which would be behind what is not read
 		d.flags |= readEnded | readFailed | writeFailed

@@ -43,17 +43,17 @@ type loop struct {
 	requests         []byte // as they go on to a server, see parseRequests
 	wheel            timerWheel
 	pool             pool
-	ready            []queuedConn // connections that used up their budget
-	readyNext        []queuedConn // the other of two slices that take turns
+	ready            []connRef // connections that used up their budget
+	readyNext        []connRef // the other of two slices that take turns
 	acceptQueue      []*listener
 	acceptSpare      []*listener
 	backoffs         []acceptBackoff
 
 	drainingListeners []drainingListener
 
-	halfClosedQueue evictionQueue[queuedConn] // who gives way first when all places are taken
-	liveness        livenessCheck[queuedConn] // and after them who does not answer
-	evictionCursor  int32                     // the place where that goes on
+	halfClosedQueue evictionQueue[connRef] // who gives way first when all places are taken
+	liveness        livenessCheck[connRef] // and after them who does not answer
+	evictionCursor  int32                  // the place where that goes on
 
 	// Who is told what passes, in this turn, and room for that.
 	onRequest  func(*Request)
@@ -69,8 +69,8 @@ type loop struct {
 	done chan struct{} // closed when the loop has ended
 }
 
-// queuedConn is a connection that has more to do, as it was then.
-type queuedConn struct {
+// connRef is a connection that has more to do, as it was then.
+type connRef struct {
 	index int32
 	gen   uint32
 }
@@ -223,8 +223,8 @@ func (l *loop) waitTimeout() time.Duration {
 	if len(l.drainingListeners) > 0 && (wait < 0 || wait > backlogDrainEvery) {
 		wait = backlogDrainEvery
 	}
-	for _, acceptBackoff := range l.backoffs {
-		if left := max(acceptBackoff.until.Sub(l.now), time.Millisecond); wait < 0 || left < wait {
+	for _, b := range l.backoffs {
+		if left := max(b.until.Sub(l.now), time.Millisecond); wait < 0 || left < wait {
 			wait = left
 		}
 	}

@@ -34,8 +34,8 @@ func (l *loop) drainBacklog(ln *listener, f *frontend) {
 // acceptFromDraining takes in who waits at retired listeners as places become free, and
 // closes those where nobody waits, or where they have waited for too long.
 func (l *loop) acceptFromDraining() {
-	l.closeDraining(func(lv drainingListener) bool {
-		return !l.acceptRemaining(lv.ln, lv.frontend) || !l.now.Before(lv.until)
+	l.closeDraining(func(dl drainingListener) bool {
+		return !l.acceptRemaining(dl.ln, dl.frontend) || !l.now.Before(dl.until)
 	})
 }
 
@@ -43,14 +43,14 @@ func (l *loop) acceptFromDraining() {
 func (l *loop) closeDraining(done func(drainingListener) bool) {
 	all := l.drainingListeners
 	l.drainingListeners = nil
-	for _, lv := range all {
-		if !done(lv) {
-			l.drainingListeners = append(l.drainingListeners, lv)
+	for _, dl := range all {
+		if !done(dl) {
+			l.drainingListeners = append(l.drainingListeners, dl)
 			continue
 		}
-		lv.ln.close(l.engine)
-		lv.frontend.draining.Add(-1)
-		for _, next := range lv.frontend.listenersInUse() {
+		dl.ln.close(l.engine)
+		dl.frontend.draining.Add(-1)
+		for _, next := range dl.frontend.listenersInUse() {
 			next.resume(l.engine)
 		}
 		l.engine.connClosed()
@@ -60,7 +60,7 @@ func (l *loop) closeDraining(done func(drainingListener) bool) {
 // closeDrainingOn closes retired listeners on a port that is wanted again.
 func (e *engine) closeDrainingOn(port uint16) {
 	callLoops(e, func(l *loop) struct{} {
-		l.closeDraining(func(lv drainingListener) bool { return lv.ln.path == "" && localAddress(int(lv.ln.fd)).Port() == port })
+		l.closeDraining(func(dl drainingListener) bool { return dl.ln.path == "" && localAddress(int(dl.ln.fd)).Port() == port })
 		return struct{}{}
 	})
 }

@@ -50,20 +50,20 @@ func (ln *listener) String() string { return ln.name }
 func (e *engine) open(at listenAddr, settings *state.Settings, others map[listenAddr]*listener) (*listener, error) {
 	ln := &listener{listenAddr: at, fd: -1, backlog: settings.Backlog, noDelay: settings.NoDelay}
 	ln.virtual = at.path == "" && e.opts.isVirtual(at.addr.Addr())
-	standing := e.standby.Load()
+	standby := e.standby.Load()
 	bind := ln.bind
 	if at.udp {
-		bind = func(overlapping []*listener, standing bool) error {
-			return ln.bindUDP(e.loopCount(), overlapping, standing)
+		bind = func(overlapping []*listener, standby bool) error {
+			return ln.bindUDP(e.loopCount(), overlapping, standby)
 		}
 	}
 	inherited, err := ln.inherit(e.opts.Inherited)
 	if !inherited {
-		err = bind(nil, standing)
+		err = bind(nil, standby)
 	}
 	if errors.Is(err, unix.EADDRINUSE) && at.path == "" {
 		e.closeDrainingOn(at.addr.Port())
-		err = bind(overlappingListeners(at, others), standing)
+		err = bind(overlappingListeners(at, others), standby)
 	}
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 // port while both agree to share it, which is for a moment and with ourselves
 // alone: nobody else can come between. On a node that stands by nobody is
 // answered, from the first moment on.
-func (ln *listener) bind(overlapping []*listener, standing bool) (err error) {
+func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 	domain := unix.AF_UNIX
 	if ln.path == "" {
 		domain = unix.AF_INET6
@@ -119,7 +119,7 @@ func (ln *listener) bind(overlapping []*listener, standing bool) (err error) {
 		return err
 	}
 	ln.dropping = false
-	_ = ln.dropInKernel(standing) // applyStandby tries again, and says so
+	_ = ln.dropInKernel(standby) // applyStandby tries again, and says so
 	if err = unix.Listen(fd, ln.backlog); err != nil {
 		return err
 	}
@@ -306,7 +306,7 @@ func (e *engine) retire(ln *listener) {
 	loops := e.runningLoops()
 	var left atomic.Int32
 	left.Store(int32(len(loops)) + 1)
-	bye := func(l *loop) {
+	release := func(l *loop) {
 		if l != nil && ln.udp {
 			l.endFlows(ln)
 		}
@@ -319,10 +319,10 @@ func (e *engine) retire(ln *listener) {
 		}
 		ln.close(e)
 	}
-	bye(nil)
+	release(nil)
 	for _, l := range loops {
-		if !l.post(bye) {
-			bye(nil)
+		if !l.post(release) {
+			release(nil)
 		}
 	}
 }

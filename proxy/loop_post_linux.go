@@ -33,7 +33,7 @@ func (l *loop) runPosted() {
 }
 
 // later returns a function by which other goroutines have the loop do something with c, unless that has ended.
-func (l *loop) later(c *conn) func(do func(*conn)) {
+func (l *loop) posterFor(c *conn) func(do func(*conn)) {
 	index, gen := c.index, c.half[clientSide].gen
 	return func(do func(*conn)) {
 		l.post(func(l *loop) {

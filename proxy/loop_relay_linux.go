@@ -34,7 +34,7 @@ func (l *loop) endTurn(c *conn, more bool) {
 func (l *loop) queueTurn(c *conn) {
 	if !c.queued {
 		c.queued = true
-		l.ready = append(l.ready, queuedConn{c.index, c.half[clientSide].gen})
+		l.ready = append(l.ready, connRef{c.index, c.half[clientSide].gen})
 	}
 }
 

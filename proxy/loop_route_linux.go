@@ -47,10 +47,10 @@ func (l *loop) routeRequest(c *conn, h *httpState, head []byte) bool {
 func (l *loop) awaitChallenge(c *conn, h *httpState, token string) {
 	c.phase, c.lastActive = phaseChallenge, l.tick
 	l.wheel.add(&l.conns, c, c.deadline())
-	later, entry, client := l.later(c), h.entry, c.client
+	post, entry, client := l.posterFor(c), h.entry, c.client
 	l.engine.goroutines.work.Go(func() {
 		response := l.engine.challenges.answer(l.engine.goroutinesCtx, entry, client, token)
-		later(func(c *conn) { l.sendLastAnswer(c, response, h.requests.Request) })
+		post(func(c *conn) { l.sendLastAnswer(c, response, h.requests.Request) })
 	})
 }
 

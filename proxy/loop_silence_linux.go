@@ -47,7 +47,7 @@ func (l *loop) onSilence(c *conn) {
 	if d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed) {
 		d.flags |= idleHalfClosed
 		setFDKeepalive(int(d.fd), halfClosedKeepalive)
-		l.halfClosedQueue.add(queuedConn{c.index, d.gen}, l.isSameClient)
+		l.halfClosedQueue.add(connRef{c.index, d.gen}, l.isStillOpen)
 	}
 }
 
@@ -71,9 +71,9 @@ func (l *loop) onServerData(c *conn) {
 	}
 }
 
-// isSameClient reports whether a connection is still there, and its client still gone or
+// isStillOpen reports whether a connection is still there, and its client still gone or
 // waiting.
-func (l *loop) isSameClient(t queuedConn) bool {
+func (l *loop) isStillOpen(t connRef) bool {
 	c := l.conns.at(t.index)
 	return c.phase == phaseOpen && c.half[clientSide].gen == t.gen
 }

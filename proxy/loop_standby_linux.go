@@ -142,8 +142,8 @@ func (l *loop) resetNewClients(ln *listener, f *frontend) {
 
 // resetAll resets all connections of the loop, and who waits at listeners of it.
 func (l *loop) resetAll() {
-	for _, lv := range l.drainingListeners {
-		lv.ln.resetBacklog(&l.addr, maxBacklog)
+	for _, dl := range l.drainingListeners {
+		dl.ln.resetBacklog(&l.addr, maxBacklog)
 	}
 	l.closeDraining(func(drainingListener) bool { return true })
 	var clients, servers []int32
@@ -171,17 +171,17 @@ func (h *half) detach(fds []int32) []int32 {
 // closeAll closes descriptors in about that order. A close takes the kernel some ten
 // microseconds, and all clients may be in one loop; so every CPU takes part.
 func closeAll(fds []int32) {
-	const some = 64
+	const batch = 64
 	var next atomic.Int64
 	var wg sync.WaitGroup
-	for range min(runtime.NumCPU(), (len(fds)+some-1)/some) {
+	for range min(runtime.NumCPU(), (len(fds)+batch-1)/batch) {
 		wg.Go(func() {
 			for {
-				from := int(next.Add(some)) - some
+				from := int(next.Add(batch)) - batch
 				if from >= len(fds) {
 					return
 				}
-				for _, fd := range fds[from:min(from+some, len(fds))] {
+				for _, fd := range fds[from:min(from+batch, len(fds))] {
 					closeFD(fd)
 				}
 			}

@@ -64,7 +64,7 @@ func (l *loop) detachSocket(c *netConn) (fd int32, counts *clientCounts, why Cau
 		fd = int32(dup)
 		return err
 	})
-	c.passedOn, c.released, counts = err == nil, err == nil, c.counts
+	c.handedOver, c.released, counts = err == nil, err == nil, c.counts
 	c.mu.Unlock()
 	if err != nil {
 		return -1, nil, NoResources

@@ -47,7 +47,7 @@ type netConn struct {
 	page        bool    // the client gets the page, see serveDummyPage
 	closed      bool
 	multiplexed bool // has a client of HTTP/2 alone
-	passedOn    bool // the client is another netConn's or a loop's by now, see moveTo and detachSocket
+	handedOver  bool // the client is another netConn's or a loop's by now, see moveTo and detachSocket
 
 	streamEnds      [2]streamEnd // from each side
 	endForwarded    [2]bool      // sides that have seen the end of the other's stream

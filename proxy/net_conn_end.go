@@ -84,7 +84,7 @@ func (c *netConn) rawSide(side int) net.Conn {
 	switch {
 	case side == serverSide:
 		return withoutTLS(c.conns[serverSide])
-	case c.passedOn:
+	case c.handedOver:
 		return nil
 	}
 	return c.raw
@@ -101,7 +101,7 @@ func (c *netConn) locked(what *bool) bool {
 // other side's stream gets a reset, when it has all that came before it.
 func (c *netConn) closeFinished() {
 	c.mu.Lock()
-	relayed := c.open && !c.closed && !c.datagrams && !c.idler && !c.pooled && !c.passedOn
+	relayed := c.open && !c.closed && !c.datagrams && !c.idler && !c.pooled && !c.handedOver
 	streams := c.streamEnds
 	c.mu.Unlock()
 	if !relayed {
@@ -178,7 +178,7 @@ func (c *netConn) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	if !c.passedOn {
+	if !c.handedOver {
 		c.cancel()
 	}
 	for side := range c.conns {
@@ -227,7 +227,7 @@ func (c *netConn) releasePlace() {
 		return
 	}
 	f.connNumbers.release(c.number)
-	if c.passedOn {
+	if c.handedOver {
 		f.conns.Add(-1) // the descriptors have gone with the client
 	} else {
 		c.engine.releaseAdmission(f)

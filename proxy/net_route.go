@@ -69,7 +69,7 @@ func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 	}
 	c.mu.Lock()
 	ended := c.closed || c.flushing
-	c.passedOn = true
+	c.handedOver = true
 	c.mu.Unlock()
 	if !c.engine.add(next, nil) || ended {
 		next.setCause(c.cause())

@@ -227,10 +227,10 @@ func (c *netConn) mayStay(now state.Time) bool {
 
 // evict ends the flow of f that was used longest ago, and returns when it has given back what it
 // had. It reports whether it did: the only flow stays.
-func (e *netEngine) evict(ctx context.Context, f *frontend, but *netConn) bool {
+func (e *netEngine) evict(ctx context.Context, f *frontend, except *netConn) bool {
 	var oldest *netConn
 	for _, c := range e.connsOf(f) {
-		if c.datagrams && c != but && (oldest == nil || c.active.Load() < oldest.active.Load()) {
+		if c.datagrams && c != except && (oldest == nil || c.active.Load() < oldest.active.Load()) {
 			oldest = c
 		}
 	}

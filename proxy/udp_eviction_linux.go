@@ -20,9 +20,9 @@ func (l *loop) maxFlows() int64 {
 	return math.MaxInt64
 }
 
-// maxClientShare: who has one part in so many of all places, or more, gets another
+// clientShareDivisor: who has one part in so many of all places, or more, gets another
 // one only by giving up one of its own, when all are taken.
-const maxClientShare = 4
+const clientShareDivisor = 4
 
 // admitFlow makes room for a client and opens a flow for its datagram.
 func (l *loop) admitFlow(n *flowRequest, data []byte) {
@@ -39,14 +39,14 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 		return
 	}
 	share := f.settings.Load().ConnMax / l.engine.loopCount()
-	cr := l.flows.ofService(f)
-	index, ok := l.flows.evictionCandidate(cr, n.key.client, max(share/maxClientShare, 1), l.awaitsReply)
-	if cr == nil || cr.count < share {
+	sf := l.flows.ofService(f)
+	index, ok := l.flows.evictionCandidate(sf, n.key.client, max(share/clientShareDivisor, 1), l.awaitsReply)
+	if sf == nil || sf.count < share {
 		// Another loop has more than its share. Here nobody who talks ends for that.
 		if (!ok || l.isProtected(index, n.key.client)) && l.requestEviction(&evictionRequest{flowRequest: *n, data: data, share: share}) {
 			return
 		}
-		l.engine.askEviction(f, l, share)
+		l.engine.evictSurplusElsewhere(f, l, share)
 	}
 	if !ok {
 		f.droppedFull.Add(1)
@@ -119,9 +119,9 @@ func (l *loop) evictForPort(c *conn) bool {
 	return ok
 }
 
-// askEviction has another loop end a flow of f, if it has more than its share. One
+// evictSurplusElsewhere has another loop end a flow of f, if it has more than its share. One
 // such request is under way at a time.
-func (e *engine) askEviction(f *frontend, from *loop, share int) {
+func (e *engine) evictSurplusElsewhere(f *frontend, from *loop, share int) {
 	if !f.evictionAsked.CompareAndSwap(false, true) {
 		return
 	}
@@ -143,11 +143,11 @@ func (e *engine) askEviction(f *frontend, from *loop, share int) {
 
 // surplusFlow returns the flow of f that can best be spared, if the loop has more than its share.
 func (l *loop) surplusFlow(f *frontend, share int) (int32, bool) {
-	cr := l.flows.ofService(f)
-	if cr == nil || cr.count <= share {
+	sf := l.flows.ofService(f)
+	if sf == nil || sf.count <= share {
 		return 0, false
 	}
-	return l.flows.evictionCandidate(cr, [16]byte{}, 1, l.awaitsReply)
+	return l.flows.evictionCandidate(sf, [16]byte{}, 1, l.awaitsReply)
 }
 
 // maxPendingEvictions is how many datagrams of a loop wait for room that others make.
@@ -166,12 +166,12 @@ type evictionRequest struct {
 }
 
 // requestEviction has other loops fulfil a request. It reports whether one could be asked.
-func (l *loop) requestEviction(w *evictionRequest) bool {
+func (l *loop) requestEviction(req *evictionRequest) bool {
 	if l.pendingEvictions >= maxPendingEvictions || len(l.engine.runningLoops()) < 2 {
 		return false
 	}
-	w.data, w.from = bytes.Clone(w.data), l
-	if !l.engine.forwardEviction(w, 0) {
+	req.data, req.from = bytes.Clone(req.data), l
+	if !l.engine.forwardEviction(req, 0) {
 		return false
 	}
 	l.pendingEvictions++
@@ -180,10 +180,10 @@ func (l *loop) requestEviction(w *evictionRequest) bool {
 
 // forwardEviction gives a request to the next loop from an index on. It reports whether there was
 // one.
-func (e *engine) forwardEviction(w *evictionRequest, next int) bool {
+func (e *engine) forwardEviction(req *evictionRequest, next int) bool {
 	loops := e.runningLoops()
 	for i := next; i < len(loops); i++ {
-		if loops[i] != w.from && loops[i].post(func(l *loop) { l.handleEviction(w, i+1) }) {
+		if loops[i] != req.from && loops[i].post(func(l *loop) { l.handleEviction(req, i+1) }) {
 			return true
 		}
 	}
@@ -191,67 +191,67 @@ func (e *engine) forwardEviction(w *evictionRequest, next int) bool {
 }
 
 // handleEviction ends a flow for a request if one can be spared here.
-func (l *loop) handleEviction(w *evictionRequest, next int) {
+func (l *loop) handleEviction(req *evictionRequest, next int) {
 	granted := false
-	if w.lacksResources {
+	if req.lacksResources {
 		granted = l.replaceOldest()
-	} else if index, ok := l.surplusFlow(w.frontend, w.share); ok {
-		l.replaceFlow(w.frontend, index)
+	} else if index, ok := l.surplusFlow(req.frontend, req.share); ok {
+		l.replaceFlow(req.frontend, index)
 		granted = true
 	}
-	if !granted && l.engine.forwardEviction(w, next) {
+	if !granted && l.engine.forwardEviction(req, next) {
 		return
 	}
-	if !w.from.post(func(l *loop) { l.onEvictionDone(w, granted) }) {
-		l.cancelEviction(w, granted)
+	if !req.from.post(func(l *loop) { l.onEvictionDone(req, granted) }) {
+		l.cancelEviction(req, granted)
 	}
 }
 
 // onEvictionDone deals with a datagram for which room was made, or could not be made.
-func (l *loop) onEvictionDone(w *evictionRequest, room bool) {
+func (l *loop) onEvictionDone(req *evictionRequest, room bool) {
 	l.pendingEvictions--
-	index, known := l.flows.find(&w.key)
+	index, known := l.flows.find(&req.key)
 	switch {
-	case known || w.listener.retired.Load() || l.engine.standby.Load():
-		l.cancelEviction(w, room)
+	case known || req.listener.retired.Load() || l.engine.standby.Load():
+		l.cancelEviction(req, room)
 		if known {
-			l.forward(l.conns.at(index), w.data)
+			l.forward(l.conns.at(index), req.data)
 		}
 	case room:
-		l.openFlow(&w.flowRequest, w.data)
+		l.openFlow(&req.flowRequest, req.data)
 	default:
-		l.cancelEviction(w, false)
-		if index, ok := l.flows.evictionCandidate(l.flows.ofService(w.frontend), w.key.client, 1, l.awaitsReply); ok && !w.lacksResources {
-			l.replaceFlow(w.frontend, index)
-			l.openFlow(&w.flowRequest, w.data)
+		l.cancelEviction(req, false)
+		if index, ok := l.flows.evictionCandidate(l.flows.ofService(req.frontend), req.key.client, 1, l.awaitsReply); ok && !req.lacksResources {
+			l.replaceFlow(req.frontend, index)
+			l.openFlow(&req.flowRequest, req.data)
 			return
 		}
-		w.frontend.droppedFull.Add(1)
+		req.frontend.droppedFull.Add(1)
 	}
 }
 
 // cancelEviction gives back what a request has got so far.
-func (l *loop) cancelEviction(w *evictionRequest, room bool) {
+func (l *loop) cancelEviction(req *evictionRequest, room bool) {
 	if room {
 		l.releaseFlowResources()
 	}
-	if room || w.lacksResources {
-		w.frontend.conns.Add(-1)
+	if room || req.lacksResources {
+		req.frontend.conns.Add(-1)
 	}
 }
 
 // evictionCandidate returns the flow that has to leave for one of the client's, if any is
 // there: the client's own oldest if it has as many as most, else the oldest of
 // those that are no conversation, else the oldest. See oldestOf.
-func (fs *flows) evictionCandidate(cr *serviceFlows, client [16]byte, limit int, waits func(index int32) bool) (int32, bool) {
-	if cr == nil {
+func (fs *flows) evictionCandidate(sf *serviceFlows, client [16]byte, limit int, waits func(index int32) bool) (int32, bool) {
+	if sf == nil {
 		return 0, false
 	}
-	if tn := cr.clients[client]; tn != nil && tn.count >= limit {
-		return fs.oldestOf(&tn.flows, byClient, waits), true
+	if cf := sf.clients[client]; cf != nil && cf.count >= limit {
+		return fs.oldestOf(&cf.flows, byClient, waits), true
 	}
-	for i := range cr.lists {
-		if index := fs.oldestOf(&cr.lists[i], byUse, waits); index != noConn {
+	for i := range sf.lists {
+		if index := fs.oldestOf(&sf.lists[i], byUse, waits); index != noConn {
 			return index, true
 		}
 	}
@@ -281,10 +281,10 @@ func (fs *flows) oldestOf(list *flowList, which int, waits func(index int32) boo
 
 // oldest returns the flow of all services that was used longest ago, but for the newest:
 // first of those that are no conversation.
-func (fs *flows) oldest(conns *slab, newest int32) (index int32, ok bool) {
+func (fs *flows) oldest(conns *slab, except int32) (index int32, ok bool) {
 	for i := range 2 {
-		for _, cr := range fs.services {
-			if at := cr.lists[i].oldest; at != noConn && at != newest && (!ok || conns.at(at).lastActive < conns.at(index).lastActive) {
+		for _, sf := range fs.services {
+			if at := sf.lists[i].oldest; at != noConn && at != except && (!ok || conns.at(at).lastActive < conns.at(index).lastActive) {
 				index, ok = at, true
 			}
 		}

@@ -134,7 +134,7 @@ func (l *loop) forward(c *conn, data []byte) bool {
 	if header := l.flows.at(c.index).header; header == nil {
 		_, err = send(c.half[serverSide].fd, data)
 	} else {
-		err = l.packetBuffers().sendBehind(header, data, c.half[serverSide].fd)
+		err = l.packetBuffers().sendWithHeader(header, data, c.half[serverSide].fd)
 	}
 	switch {
 	case err == 0:

@@ -26,7 +26,7 @@ func (ln *listener) socket(l *loop) int32 {
 // client's port to the same one. The first is bound alone, so that a port that
 // somebody else has is noticed, also a second pen; only then it is shared. Rivals
 // are as for bind.
-func (ln *listener) bindUDP(n int, overlapping []*listener, standing bool) (err error) {
+func (ln *listener) bindUDP(n int, overlapping []*listener, standby bool) (err error) {
 	ln.domain = unix.AF_INET6
 	if ln.addr.Addr().Is4() {
 		ln.domain = unix.AF_INET
@@ -48,7 +48,7 @@ func (ln *listener) bindUDP(n int, overlapping []*listener, standing bool) (err 
 			return err
 		}
 		ln.udpSockets = append(ln.udpSockets, int32(fd))
-		if err := ln.prepareUDP(fd, standing); err != nil {
+		if err := ln.prepareUDP(fd, standby); err != nil {
 			return err
 		}
 		if i > 0 || len(overlapping) > 0 {
@@ -64,14 +64,14 @@ func (ln *listener) bindUDP(n int, overlapping []*listener, standing bool) (err 
 			}
 		}
 	}
-	ln.fd, ln.dropping = ln.udpSockets[0], standing
+	ln.fd, ln.dropping = ln.udpSockets[0], standby
 	ln.name = localAddress(int(ln.fd)).String()
 	return nil
 }
 
 // prepareUDP sets what a socket must have before it is bound. On a node that
 // stands by, nothing may come in from the first moment on.
-func (ln *listener) prepareUDP(fd int, standing bool) error {
+func (ln *listener) prepareUDP(fd int, standby bool) error {
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) != nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) // as much as there is
 	}
@@ -87,7 +87,7 @@ func (ln *listener) prepareUDP(fd int, standing bool) error {
 			return err
 		}
 	}
-	if standing {
+	if standby {
 		return setDropFilter(fd, true)
 	}
 	return nil

@@ -21,7 +21,7 @@ func (l *loop) addrsOf(n *flowRequest) proxyproto.Addrs {
 
 // behind is the key of a flow whose datagrams come from a balancer, which may send those of many clients
 // from one port. The balancer is in it as a number: two that speak for the same port of a client are told apart.
-func (k flowKey) behind(client netip.AddrPort) flowKey {
+func (k flowKey) viaProxy(client netip.AddrPort) flowKey {
 	sender := balance.HashAddr(netip.AddrFrom16(k.client)) + uint64(k.port)*0x9e3779b97f4a7c15
 	return flowKey{
 		client: client.Addr().As16(), port: uint32(client.Port()), local: k.local,

@@ -39,9 +39,9 @@ func (flood *floodState) noteLeftover(now time.Time) bool {
 	if now.Sub(flood.since) < floodAfter {
 		return false
 	}
-	news := !now.Before(flood.until)
+	began := !now.Before(flood.until)
 	flood.until = now.Add(floodCooldown)
-	return news
+	return began
 }
 
 // receive takes in datagrams that wait at a listener. Known clients have theirs
@@ -61,7 +61,7 @@ func (l *loop) receive(ln *listener) {
 	if n := ln.filtered.Load(); n != flood.filtered {
 		flood.filtered, flood.overruns = n, l.overruns(sock) // what a filter drops was not meant for us
 	}
-	behind := !f.settings.Load().ProxyIn.None()
+	proxyIn := !f.settings.Load().ProxyIn.None()
 	flooded, limit := l.now.Before(flood.until), maxNewFlows
 	if flooded {
 		limit = maxNewFlowsFlood
@@ -73,7 +73,7 @@ func (l *loop) receive(ln *listener) {
 			return
 		}
 		for i := range n {
-			switch l.datagram(ln, f, p, i, behind, !flooded || fresh < limit) {
+			switch l.handleDatagram(ln, f, p, i, proxyIn, !flooded || fresh < limit) {
 			case newFlow:
 				fresh++
 			case droppedNewFlow:
@@ -104,9 +104,9 @@ const (
 )
 
 // datagram deals with datagram i. A flow whose server is blacklisted or gone is placed
-// again, and so is one whose server turns out to be away. behind: some come from balancers that say
+// again, and so is one whose server turns out to be away. proxyIn: some come from balancers that say
 // whose they are.
-func (l *loop) datagram(ln *listener, f *frontend, p *packets, i int, behind, may bool) datagramResult {
+func (l *loop) handleDatagram(ln *listener, f *frontend, p *packets, i int, proxyIn, mayOpen bool) datagramResult {
 	client, port, scope := p.sender(i)
 	if port == 0 {
 		return existingFlow // nobody can answer that
@@ -116,13 +116,13 @@ func (l *loop) datagram(ln *listener, f *frontend, p *packets, i int, behind, ma
 		key.local = p.local(i)
 	}
 	data, named := p.data(i), proxyproto.Addrs{}
-	if sender := netip.AddrFrom16(client); behind && f.trustsProxyHeader(sender) {
+	if sender := netip.AddrFrom16(client); proxyIn && f.trustsProxyHeader(sender) {
 		var ok bool
 		if named, data, ok = f.readDatagramHeader(sender, data); !ok {
 			return existingFlow
 		}
 		if named.Known() {
-			key = key.behind(named.Client)
+			key = key.viaProxy(named.Client)
 		}
 	}
 	moved := false
@@ -138,7 +138,7 @@ func (l *loop) datagram(ln *listener, f *frontend, p *packets, i int, behind, ma
 		}
 		moved = true
 	}
-	if !moved && !may {
+	if !moved && !mayOpen {
 		return droppedNewFlow
 	}
 	if !moved {

@@ -31,8 +31,8 @@ type packets struct {
 	extra [batchSize]controlMessage
 	from  controlMessage // of what is sent
 
-	behind      unix.Msghdr // a datagram that begins with a header
-	behindParts [2]unix.Iovec
+	headerMsg  unix.Msghdr // a datagram that begins with a header
+	headerIovs [2]unix.Iovec
 
 	bufs  []byte
 	named bool // the headers to receive with are for names
@@ -123,16 +123,16 @@ func (p *packets) reply(fd int32, n int, to *unix.RawSockaddrInet6, size uint32,
 	return bytes, dropped
 }
 
-// sendBehind sends a datagram on a connected socket that begins with a header.
-func (p *packets) sendBehind(header, data []byte, fd int32) errno {
+// sendWithHeader sends a datagram on a connected socket that begins with a header.
+func (p *packets) sendWithHeader(header, data []byte, fd int32) errno {
 	for i, part := range [][]byte{header, data} {
-		p.behindParts[i].Base = unsafe.SliceData(part)
-		p.behindParts[i].SetLen(len(part))
+		p.headerIovs[i].Base = unsafe.SliceData(part)
+		p.headerIovs[i].SetLen(len(part))
 	}
-	p.behind.Iov = &p.behindParts[0]
-	p.behind.SetIovlen(len(p.behindParts))
-	_, err := retrySyscall(unix.SYS_SENDMSG, uintptr(fd), uintptr(unsafe.Pointer(&p.behind)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, 0, 0, 0)
-	p.behindParts[1].Base = nil
+	p.headerMsg.Iov = &p.headerIovs[0]
+	p.headerMsg.SetIovlen(len(p.headerIovs))
+	_, err := retrySyscall(unix.SYS_SENDMSG, uintptr(fd), uintptr(unsafe.Pointer(&p.headerMsg)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, 0, 0, 0)
+	p.headerIovs[1].Base = nil
 	return err
 }
 

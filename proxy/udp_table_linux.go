@@ -88,38 +88,38 @@ func (fs *flows) add(index int32, f *frontend, key flowKey) *flow {
 	if fs.parts[index/chunkSize] == nil {
 		fs.parts[index/chunkSize] = new([chunkSize]flow)
 	}
-	cr := fs.services[f]
-	if cr == nil {
+	sf := fs.services[f]
+	if sf == nil {
 		none := flowList{noConn, noConn}
-		cr = &serviceFlows{frontend: f, lists: [2]flowList{none, none}, clients: map[[16]byte]*clientFlows{}}
-		fs.services[f] = cr
+		sf = &serviceFlows{frontend: f, lists: [2]flowList{none, none}, clients: map[[16]byte]*clientFlows{}}
+		fs.services[f] = sf
 	}
-	tn := cr.clients[key.client]
-	if tn == nil {
-		tn = &clientFlows{flows: flowList{noConn, noConn}}
-		cr.clients[key.client] = tn
+	cf := sf.clients[key.client]
+	if cf == nil {
+		cf = &clientFlows{flows: flowList{noConn, noConn}}
+		sf.clients[key.client] = cf
 	}
 	fl := fs.at(index)
-	*fl = flow{key: key, service: cr, client: tn}
-	cr.count++
-	tn.count++
+	*fl = flow{key: key, service: sf, client: cf}
+	sf.count++
+	cf.count++
 	fs.table[key] = index
-	fs.append(&cr.lists[0], byUse, index)
-	fs.append(&tn.flows, byClient, index)
+	fs.append(&sf.lists[0], byUse, index)
+	fs.append(&cf.flows, byClient, index)
 	return fl
 }
 
 // remove forgets the flow at a place.
 func (fs *flows) remove(index int32) {
 	fl := fs.at(index)
-	cr, tn := fl.service, fl.client
+	sf, cf := fl.service, fl.client
 	fs.unlink(fl.list(), byUse, index)
-	fs.unlink(&tn.flows, byClient, index)
-	if tn.count--; tn.count == 0 {
-		delete(cr.clients, fl.key.client)
+	fs.unlink(&cf.flows, byClient, index)
+	if cf.count--; cf.count == 0 {
+		delete(sf.clients, fl.key.client)
 	}
-	if cr.count--; cr.count == 0 {
-		delete(fs.services, cr.frontend)
+	if sf.count--; sf.count == 0 {
+		delete(fs.services, sf.frontend)
 	}
 	delete(fs.table, fl.key)
 	*fl = flow{}
@@ -128,16 +128,16 @@ func (fs *flows) remove(index int32) {
 // touch notes that the client of a flow has sent something.
 func (fs *flows) touch(index int32) {
 	fl := fs.at(index)
-	tn := fl.client
+	cf := fl.client
 	fl.replied = false
 	if prove := fl.answered && !fl.twoWay; prove || fl.list().newest != index {
 		fs.unlink(fl.list(), byUse, index)
 		fl.twoWay = fl.twoWay || prove
 		fs.append(fl.list(), byUse, index)
 	}
-	if tn.flows.newest != index {
-		fs.unlink(&tn.flows, byClient, index)
-		fs.append(&tn.flows, byClient, index)
+	if cf.flows.newest != index {
+		fs.unlink(&cf.flows, byClient, index)
+		fs.append(&cf.flows, byClient, index)
 	}
 }
 
@@ -149,27 +149,27 @@ func (fl *flow) list() *flowList {
 	return &fl.service.lists[0]
 }
 
-func (fs *flows) append(ch *flowList, which int, index int32) {
+func (fs *flows) append(list *flowList, which int, index int32) {
 	links := &fs.at(index).links[which]
-	links.older, links.newer = ch.newest, noConn
-	if ch.newest != noConn {
-		fs.at(ch.newest).links[which].newer = index
+	links.older, links.newer = list.newest, noConn
+	if list.newest != noConn {
+		fs.at(list.newest).links[which].newer = index
 	} else {
-		ch.oldest = index
+		list.oldest = index
 	}
-	ch.newest = index
+	list.newest = index
 }
 
-func (fs *flows) unlink(ch *flowList, which int, index int32) {
+func (fs *flows) unlink(list *flowList, which int, index int32) {
 	links := fs.at(index).links[which]
 	if links.older != noConn {
 		fs.at(links.older).links[which].newer = links.newer
 	} else {
-		ch.oldest = links.newer
+		list.oldest = links.newer
 	}
 	if links.newer != noConn {
 		fs.at(links.newer).links[which].older = links.older
 	} else {
-		ch.newest = links.older
+		list.newest = links.older
 	}
 }
