@@ -10,20 +10,20 @@ import (
 	"pen/proxy/internal/proxyproto"
 )
 
-// How long accepting pauses when the system has no descriptors or memory left:
-// a little at first, then twice as long each time, up to the most.
+// Bounds of the pause in accepting when the system is out of descriptors or memory. The pause
+// doubles from the minimum to the maximum.
 const (
 	minAcceptPause = 5 * time.Millisecond
 	maxAcceptPause = 100 * time.Millisecond
 )
 
-// accept takes in the clients that wait at a listener, as many as there are
-// places for and AcceptMax allows.
+// accept accepts the clients waiting at a listener, as many as the connection limits and AcceptMax
+// allow.
 //
-// Without a place, the listener is taken out of the epoll set of every loop, so
-// that nothing spins, and who waits goes on waiting in the backlog. From then
-// on whoever gives a place back looks after the listener itself, see requestAccept; it
-// goes back into the sets when nobody waits any more.
+// At a limit the listener is suspended: it leaves the epoll set of every loop, so that no loop
+// spins, and clients stay in the backlog. From then on the loop that frees capacity accepts the
+// next client itself, see requestAccept. The listener returns to the epoll sets once its backlog is
+// empty.
 func (l *loop) accept(ln *listener) {
 	if l.engine.paused.Load() {
 		return
@@ -42,7 +42,7 @@ func (l *loop) accept(ln *listener) {
 	}
 	if f.draining.Load() > 0 {
 		ln.suspend(l.engine)
-		if f.draining.Load() > 0 { // if not, nobody else would end the suspension
+		if f.draining.Load() > 0 { // rechecked: if draining just ended, resume was missed
 			return
 		}
 	}
@@ -61,7 +61,7 @@ func (l *loop) accept(ln *listener) {
 		switch err {
 		case unix.EAGAIN:
 			ln.resume(l.engine)
-			l.requestAccept(f) // while this one looked, another may have missed the place
+			l.requestAccept(f) // our reservation may have blocked another listener
 			return
 		case unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM:
 			l.backOff(ln, f, err)
@@ -71,13 +71,13 @@ func (l *loop) accept(ln *listener) {
 			ln.suspend(l.engine)
 			return
 		}
-		// Whatever else went wrong, went wrong with that client.
+		// Any other error concerns only that client.
 	}
-	l.requestAccept(f) // nobody will tell us of those who are left
+	l.requestAccept(f) // epoll does not report a suspended listener's backlog
 }
 
-// acceptRemaining takes in who waits at a listener that is about to be closed, as far
-// as there are places. It reports whether somebody still waits.
+// acceptRemaining accepts from the backlog of a listener that is about to be closed, as far as the
+// limits allow. It reports whether clients are still waiting.
 func (l *loop) acceptRemaining(ln *listener, f *frontend) bool {
 	if l.engine.standby.Load() {
 		ln.resetBacklog(&l.addr, maxBacklog)
@@ -87,7 +87,7 @@ func (l *loop) acceptRemaining(ln *listener, f *frontend) bool {
 		fd, err := accept(ln.fd, &l.addr)
 		if err != 0 {
 			l.engine.releaseAdmission(f)
-			l.requestAccept(f) // the successor may have missed the place
+			l.requestAccept(f) // our reservation may have blocked the new listener
 			return false
 		}
 		l.startConn(ln, f, fd)
@@ -95,28 +95,28 @@ func (l *loop) acceptRemaining(ln *listener, f *frontend) bool {
 	return ln.hasBacklog()
 }
 
-// reserveOrSuspend takes a place for the next client. It reports whether there was one; if not, the
-// listener is suspended.
+// reserveOrSuspend reserves capacity for the next client and reports whether it succeeded. If not,
+// the listener is suspended.
 func (l *loop) reserveOrSuspend(ln *listener, f *frontend) bool {
 	if l.engine.admit(f) == shortOfNothing {
 		return true
 	}
 	ln.suspend(l.engine)
 	f.fullSignal.Send()
-	// A place that was given back before that was seen would be forgotten.
+	// Try again: capacity freed before the suspension became visible would go unnoticed.
 	switch l.engine.admit(f) {
 	case shortOfNothing:
 		return true
 	case shortOfFiles:
-		// Descriptors may come from another service, which does not look here.
+		// Another service may free descriptors, and it does not resume this listener.
 		l.backOff(ln, f, unix.EMFILE)
 	}
 	return false
 }
 
-// requestAccept remembers that clients of f may be waiting for a place that is free now.
-// They are looked after at the end of the turn, because the caller may be in
-// the middle of anything.
+// requestAccept schedules an accept on the suspended listeners of f, because capacity has been
+// freed. The accept runs at the end of the turn, since the caller may be in the middle of an
+// operation.
 func (l *loop) requestAccept(f *frontend) {
 	open := f.listenersInUse()
 	first := f.nextListener(open)
@@ -127,14 +127,14 @@ func (l *loop) requestAccept(f *frontend) {
 	}
 }
 
-// queueAccept has the clients that wait at a listener taken in at the end of the turn.
+// queueAccept schedules an accept on ln for the end of the turn.
 func (l *loop) queueAccept(ln *listener) {
 	if !slices.Contains(l.acceptQueue, ln) {
 		l.acceptQueue = append(l.acceptQueue, ln)
 	}
 }
 
-// resumeAccept accepts at the listeners that requestAccept has named.
+// resumeAccept runs the accepts that queueAccept has scheduled.
 func (l *loop) resumeAccept() {
 	queue := l.acceptQueue
 	l.acceptQueue, l.acceptSpare = l.acceptSpare[:0], queue
@@ -143,14 +143,14 @@ func (l *loop) resumeAccept() {
 	}
 }
 
-// acceptBackoff is a listener that waits for the system.
+// acceptBackoff is a listener that is paused for lack of system resources.
 type acceptBackoff struct {
 	ln    *listener
 	until time.Time
 }
 
-// backOff suspends a listener for a while, because something has run out that this
-// proxy does not give back alone.
+// backOff suspends a listener for a while. A resource has run out that others share, so no event
+// announces that it is available again.
 func (l *loop) backOff(ln *listener, f *frontend, err errno) {
 	ln.suspend(l.engine)
 	for i := range l.backoffs {
@@ -182,7 +182,8 @@ func (l *loop) endBackoffs() {
 	}
 }
 
-// startConn takes a client in, for which there is a place, and looks for a server.
+// startConn sets up an admitted client: it applies the per-client limits, hands the client to the
+// goroutine engine if TLS is involved, and otherwise starts to connect it.
 func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 	client, port := l.addr.peer()
 	var counts *clientCounts
@@ -215,7 +216,7 @@ func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 	l.watchClient(c, gen)
 }
 
-// newConn makes the connection of a client that has its place.
+// newConn allocates the connection of an admitted client.
 func (l *loop) newConn(f *frontend, fd int32, client netip.Addr, number int, counts *clientCounts) *conn {
 	c := l.conns.alloc()
 	c.frontend, c.number, c.client = f, int32(number), client
@@ -226,7 +227,8 @@ func (l *loop) newConn(f *frontend, fd int32, client netip.Addr, number int, cou
 	return c
 }
 
-// watchClient registers the client of a new connection, unless that has come to nothing since it had gen.
+// watchClient adds the client socket of a new connection to epoll, unless the connection has been
+// closed since it had generation gen.
 func (l *loop) watchClient(c *conn, gen uint32) {
 	if c.half[clientSide].gen != gen {
 		return

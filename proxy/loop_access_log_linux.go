@@ -1,12 +1,12 @@
 package proxy
 
-// accessInfos lie beside the slab of a loop, by the same places. Without anybody who
-// is told of visits there are none.
+// accessInfos holds the access log data of a loop's connections, indexed like the slab. Nothing is
+// allocated unless an OnClose hook is set.
 type accessInfos struct {
 	parts []*[chunkSize]accessInfo
 }
 
-// at returns the access info of the connection at a place, nil if it has none.
+// at returns the access info of the connection at index, or nil if it has none.
 func (a *accessInfos) at(index int32) *accessInfo {
 	if int(index/chunkSize) >= len(a.parts) {
 		return nil
@@ -18,7 +18,7 @@ func (a *accessInfos) at(index int32) *accessInfo {
 	return &part[index%chunkSize]
 }
 
-// openAccessInfo opens access info for a connection, if somebody will be told.
+// openAccessInfo starts the access info of a connection, if an OnClose hook is set.
 func (l *loop) openAccessInfo(c *conn, port uint16) {
 	if l.onClose == nil {
 		return
@@ -41,8 +41,8 @@ func (l *loop) noteFirstByte(c *conn) {
 	}
 }
 
-// reportClosed tells of a connection that is being closed; what it has carried is in the
-// access info already.
+// reportClosed passes the access record of a closing connection to the OnClose hook. The caller has
+// already counted the traffic.
 func (l *loop) reportClosed(c *conn, a *accessInfo) {
 	if a.cause == causeUnset {
 		a.cause = c.cause()
@@ -60,7 +60,7 @@ func (l *loop) reportClosed(c *conn, a *accessInfo) {
 	*a = accessInfo{}
 }
 
-// cause is why c ends, as its state shows.
+// cause derives from the state of c why it ends.
 func (c *conn) cause() Cause {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
@@ -80,7 +80,7 @@ func (c *conn) cause() Cause {
 	return ClientClosed
 }
 
-// reportRequest tells what a client has sent.
+// reportRequest passes data from the client to the OnRequest hook.
 func (l *loop) reportRequest(c *conn, data []byte) {
 	l.requestBuf = Request{
 		At: l.now, Client: canonicalAddr(c.client), Server: c.server.addr.Addr(), Path: c.server.path,

@@ -6,13 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pendingData is what was read from one side and not taken by the other: in a buffer,
-// or in a pipe that splice filled. A way has one only while it is blocked.
+// pendingData is data read from one side and not yet written to the other: in a buffer, or in a
+// pipe that splice filled. A direction has one only while it is blocked.
 type pendingData struct {
 	buf  []byte // all of it goes back to the pool
 	from int    // the bytes are buf[from:to]
 	to   int
-	pipe *pipe // instead of buf; holds to bytes
+	pipe *pipe // instead of buf; to is then the number of bytes in it
 }
 
 // size returns how many bytes there are; nil has none.
@@ -23,25 +23,24 @@ func (pd *pendingData) size() int {
 	return pd.to - pd.from
 }
 
-// pipe is a pipe that is empty whenever nobody holds it.
+// pipe is a pipe for splice. It is empty while in the pool.
 type pipe struct{ r, w int32 }
 
-// Sizes and bounds of what a loop keeps at hand.
+// Sizes and limits of a loop's pool.
 const (
 	bufferSize   = 64 << 10
 	pipeSize     = 256 << 10
 	pipesMax     = 128 // in use by one loop at once; beyond them bytes are copied
-	pipesSpare   = 16  // kept for the next
+	pipesSpare   = 16  // kept for reuse
 	buffersSpare = 16  // of each size
-	smallSpare   = 128 // of the smallest, which connects under way hold for a moment
+	smallSpare   = 128 // of the smallest size, which holds early data during a connect
 )
 
 // bufferSizes are the sizes of buffers, so that a few bytes that a slow reader
 // left do not cost 64 KiB.
 var bufferSizes = [...]int{earlyDataSize, 4 << 10, 16 << 10, bufferSize}
 
-// pool is a loop's store of buffers and pipes. Figures of what is in use are
-// read by others.
+// pool is a loop's store of buffers and pipes. Other goroutines read the atomic counters.
 type pool struct {
 	buffers     [len(bufferSizes)][][]byte
 	freePending []*pendingData
@@ -74,7 +73,7 @@ func (pd *pendingData) data() []byte { return pd.buf[pd.from:pd.to] }
 
 func (p *pool) buffer(size int) []byte {
 	p.heldBuffers.Add(1)
-	if size > bufferSize { // a head as large as may be, and what was added to it
+	if size > bufferSize { // an HTTP head of maximum size, plus added fields
 		return make([]byte, size)
 	}
 	i := 0
@@ -89,7 +88,7 @@ func (p *pool) buffer(size int) []byte {
 	return make([]byte, bufferSizes[i])
 }
 
-// release takes back pending data and its buffer; a pipe has been seen to.
+// release returns pd and its buffer to the pool. The caller has already returned any pipe.
 func (p *pool) release(pd *pendingData) {
 	if pd.buf != nil {
 		p.heldBuffers.Add(-1)
@@ -126,7 +125,7 @@ func (l *loop) getPipe() *pipe {
 		l.engine.releaseFiles(2)
 		return nil
 	}
-	// Refused beyond the user's share of pipe memory; a small one does too.
+	// Fails beyond the user's limit on pipe memory; the default size works too.
 	_, _ = unix.FcntlInt(uintptr(fds[1]), unix.F_SETPIPE_SZ, pipeSize)
 	p.openPipes.Add(1)
 	p.usedPipes.Add(1)
@@ -151,7 +150,7 @@ func (l *loop) closePipe(pi *pipe) {
 	l.engine.releaseFiles(2)
 }
 
-// dropPending forgets what a half holds.
+// dropPending discards the pending data of a half.
 func (l *loop) dropPending(h *half) {
 	if h.pending.pipe != nil {
 		l.putPipe(h.pending.pipe, false)

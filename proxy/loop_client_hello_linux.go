@@ -9,16 +9,16 @@ import (
 	"pen/proxy/internal/proxyproto"
 )
 
-// Where TLS passes unopened and there are routes, the client's hello is held until its name is known. It has the
-// bounds of a handshake.
+// With TLS passthrough and routes, the ClientHello is buffered until its server name (SNI) is
+// known. The limits for TLS handshakes apply to this wait.
 
-// awaitedHello is what a loop knows of a connection in phaseClientHello.
+// awaitedHello is the state of a connection in phaseClientHello.
 type awaitedHello struct {
 	addrs proxyproto.Addrs
-	slow  *list.Element // in the service's handshakes, if it takes long
+	slow  *list.Element // entry in the service's handshakes, once it is slow
 }
 
-// awaitClientHello lets c wait for its hello, of which something may be there already.
+// awaitClientHello makes c wait for its ClientHello. early is what has been read of it already.
 func (l *loop) awaitClientHello(c *conn, addrs proxyproto.Addrs, early []byte) {
 	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
 		l.closeWithCause(c, why)
@@ -31,7 +31,7 @@ func (l *loop) awaitClientHello(c *conn, addrs proxyproto.Addrs, early []byte) {
 	l.readClientHello(c)
 }
 
-// readClientHello reads what has come of it.
+// readClientHello reads the available part of the ClientHello, and routes c once it is complete.
 func (l *loop) readClientHello(c *conn) {
 	h, n := &c.half[clientSide], 0
 	if h.pending != nil {
@@ -57,7 +57,7 @@ func (l *loop) readClientHello(c *conn) {
 	}
 }
 
-// routeClientHello sends c to the service of a name, with all that was read of it.
+// routeClientHello moves c to the service for the server name. early is all that was read so far.
 func (l *loop) routeClientHello(c *conn, name, early []byte) {
 	addrs := l.hellos[c.index].addrs
 	l.forgetClientHello(c)
@@ -84,7 +84,8 @@ func (l *loop) forgetClientHello(c *conn) {
 	delete(l.hellos, c.index)
 }
 
-// onClientHelloTimer looks after a hello that takes long: when such are many, the oldest go before their time.
+// onClientHelloTimer handles a slow ClientHello. It times out after handshakeTimeout; if too many
+// are slow, the oldest are closed earlier.
 func (l *loop) onClientHelloTimer(c *conn) {
 	f, end := c.frontend, c.lastActive+ticks(handshakeTimeout)
 	if l.tick >= end {

@@ -6,7 +6,8 @@ import (
 	"pen/state"
 )
 
-// refuseConn resets a client that was just accepted and has reached its limit, before it costs anything.
+// refuseConn resets a just accepted client that is over its limit, before anything is allocated for
+// it.
 func (l *loop) refuseConn(f *frontend, fd int32, client netip.Addr, port uint16, why Cause) {
 	f.accepted.Add(1)
 	if l.onClose != nil {
@@ -19,8 +20,8 @@ func (l *loop) refuseConn(f *frontend, fd int32, client netip.Addr, port uint16,
 	l.engine.releaseAdmission(f)
 }
 
-// admitNamedClient counts a connection for the client that its header has named. It reports whether
-// the client is within its limit; if not, the connection is over.
+// admitNamedClient applies the per-client limits to the client named in the PROXY header. It
+// reports whether the client is within them; if not, c is closed.
 func (l *loop) admitNamedClient(c *conn) bool {
 	counts, why := c.frontend.admitClient(c.client, l.now)
 	if why != causeUnset {
@@ -32,7 +33,7 @@ func (l *loop) admitNamedClient(c *conn) bool {
 	return true
 }
 
-// setCounted notes where the client of c is counted.
+// setCounted records which clientCounts table counts c.
 func (c *conn) setCounted(counts *clientCounts) {
 	h := &c.half[clientSide]
 	h.flags &^= countMarkBits
@@ -41,10 +42,10 @@ func (c *conn) setCounted(counts *clientCounts) {
 	}
 }
 
-// countedIn returns the mark of where the client of c is counted; 0: nowhere.
+// countedIn returns the mark of the clientCounts table that counts c; 0: none.
 func (c *conn) countedIn() uint8 { return uint8(c.half[clientSide].flags >> countMarkShift) }
 
-// countClient counts a connection that has begun before its client had limits.
+// countClient counts a connection that was opened before per-client limits were configured.
 func (c *loopConn) countClient() {
 	if counts := c.frontend.countedClients(c.client); counts != nil && c.phase != phaseProxyHeader && c.countedIn() != counts.mark {
 		counts.count(c.client)
@@ -52,7 +53,7 @@ func (c *loopConn) countClient() {
 	}
 }
 
-// uncountClient counts a connection no more that ends.
+// uncountClient removes a closing connection from its client's count.
 func (l *loop) uncountClient(c *conn) {
 	mark := c.countedIn()
 	if mark == 0 {

@@ -2,8 +2,8 @@ package proxy
 
 import "log/slog"
 
-// flushAndClose ends a connection that its peers have not ended. Nothing more is read from
-// them; each gets what is in hand for it.
+// flushAndClose closes a connection on pen's initiative. It stops reading from both peers, and
+// first delivers the data that is already buffered.
 func (l *loop) flushAndClose(c *conn, why Cause) {
 	l.setCause(c, why)
 	between := c.half[clientSide].is(speaksHTTP) && l.isBetweenRequests(c)
@@ -35,8 +35,8 @@ func (l *loop) flushAndClose(c *conn, why Cause) {
 	l.closeWhenFlushed(c)
 }
 
-// abort closes a connection at once. Who has not seen the end of the other side's
-// stream gets a reset.
+// abort closes a connection at once. A peer that has not received the other side's complete stream
+// gets a reset.
 func (l *loop) abort(c *conn) {
 	for side := range c.half {
 		if h := &c.half[side]; h.fd >= 0 && c.phase != phaseFlow && c.half[1-side].streamEnd() != streamFinished {
@@ -46,8 +46,8 @@ func (l *loop) abort(c *conn) {
 	l.close(c)
 }
 
-// closeWhenFlushed ends a connection of which a stream was cut off, when what had come of it has
-// been delivered: a reset would overtake that.
+// closeWhenFlushed aborts a connection with a broken stream once the buffered data has been
+// delivered and acknowledged: an earlier reset would discard that data.
 func (l *loop) closeWhenFlushed(c *conn) {
 	if c.phase != phaseClosing {
 		c.phase, c.lastActive = phaseClosing, l.tick
@@ -74,8 +74,8 @@ func (l *loop) closeWhenFlushed(c *conn) {
 	l.wheel.add(&l.conns, c, l.tick+1)
 }
 
-// hasProgress reports whether the peers of c have taken something since the last look that
-// was in their sockets' buffers. That counts as use of the connection.
+// hasProgress reports whether the number of unacknowledged bytes in c's sockets has changed since
+// the last call. That counts as activity.
 func (l *loop) hasProgress(c *conn) bool {
 	left := uint32(unackedBytes(c.half[clientSide].fd) + unackedBytes(c.half[serverSide].fd))
 	last := &c.half[clientSide].pendingAtCount
@@ -86,22 +86,22 @@ func (l *loop) hasProgress(c *conn) bool {
 	return true
 }
 
-// setCause notes why a connection is about to be closed, if that does not show in it.
+// setCause records why c is about to be closed, where its state does not show it.
 func (l *loop) setCause(c *conn, why Cause) {
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.cause = why
 	}
 }
 
-// closeWithCause closes a connection for a cause that does not show in it.
+// closeWithCause closes c and records the cause for the access log.
 func (l *loop) closeWithCause(c *conn, why Cause) {
 	l.setCause(c, why)
 	l.close(c)
 }
 
-// close ends a connection whatever state it is in and frees all that it has. The
-// place at the server comes first: a client that sees the end and comes back at
-// once must not find it taken by itself.
+// close closes a connection in any phase and frees all its resources. The server's connection count
+// is released before the sockets are closed: a client that reconnects at once must not find the
+// server full because of its own old connection.
 func (l *loop) close(c *conn) {
 	f := c.frontend
 	l.countTraffic(c)

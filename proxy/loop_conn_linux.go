@@ -6,8 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// conn is one client's connection with all that is known about it. An idle one
-// costs nothing but this.
+// conn is the state of one client connection. An idle connection needs no other memory.
 type conn struct {
 	frontend  *frontend
 	server    *server // being connected to or connected; nil: none yet
@@ -16,21 +15,22 @@ type conn struct {
 	selection selection
 
 	index      int32  // in the slab
-	next, prev int32  // neighbours in the wheel; next also chains free places
+	next, prev int32  // neighbours in the wheel; next also links the free list
 	number     int32  // number of the connection within its service
-	lastActive tick   // last moved bytes, or began to connect
-	timerSlot  uint16 // list of the wheel that it is in, counted from 1; 0: none
+	lastActive tick   // when data last moved, or the connect began
+	timerSlot  uint16 // 1 + its slot in the timer wheel; 0: none
 	phase      phase
-	queued     bool // is among those that did not finish their turn
+	queued     bool // is in loop.ready
 }
 
-// half is one side of a connection, and the way from it to the other side.
+// half is one side of a connection: its socket, and the stream from it to the other side. Variables
+// call the client's half d (downstream) and the server's half u (upstream).
 type half struct {
 	fd             int32  // -1: none
-	gen            uint32 // changes when fd does, so that old events are known as such
+	gen            uint32 // generation: changes with fd, to detect stale events
 	flags          flags
-	pendingAtCount uint32       // of the server's half: size of pending at the last countTraffic; of the client's: see hasProgress
-	pending        *pendingData // read from here and not taken by the other side
+	pendingAtCount uint32       // server half: pending.size() at the last countTraffic; client half: see hasProgress
+	pending        *pendingData // read from this side, not yet written to the other
 	read           uint64       // bytes read from here since the last countTraffic
 }
 
@@ -38,48 +38,49 @@ type phase uint8
 
 const (
 	phaseFree        phase = iota
-	phaseProxyHeader       // waits for the header that says for whom the client comes
-	phaseClientHello       // has no server: waits for the name that it asks for
-	phaseChallenge         // has no server: waits for the answer to a challenge of ACME
+	phaseProxyHeader       // waits for the PROXY header
+	phaseClientHello       // has no server: waits for the TLS server name
+	phaseChallenge         // has no server: waits for an ACME challenge lookup
 	phaseRequest           // has no server: waits for the head of the first request
 	phaseNoFiles           // waits for a descriptor to connect with
 	phaseBacklogFull       // waits for room in the backlog of a server on a Unix socket
-	phaseDummyPage         // has no server: waits for the client to say something, see dummyPage
-	phaseQueued            // has no server: waits until one has a place
+	phaseDummyPage         // has no server: waits for client data, see dummyPage
+	phaseQueued            // has no server: waits in the queue for a free one
 	phaseConnecting
 	phaseOpen
-	phaseClosing    // one side broke; what came from it is still delivered
-	phaseLastAnswer // has been told why it ends, see sendLastAnswer
-	phaseFlow       // datagrams; there is a socket to the server alone, see flow
+	phaseClosing    // one side failed; its buffered data is still delivered
+	phaseLastAnswer // pen sends its own HTTP response, see sendLastAnswer
+	phaseFlow       // UDP: has only a socket to the server, see flow
 )
 
-// flags say what is known about a half.
+// flags hold the state of a half.
 type flags uint32
 
 const (
 	readable        flags = 1 << iota // there may be something to read
 	writable                          // writing may succeed
-	peerEnded                         // the peer has ended: what can be read now is the rest
-	readUntilEAGAIN                   // a short read proves nothing: read until there is no more
-	readEnded                         // the end of the stream, or an error, was read
-	endForwarded                      // and the other side knows
+	peerEnded                         // the peer has sent FIN: no new data will arrive
+	readUntilEAGAIN                   // a short read does not mean that the socket is drained
+	readEnded                         // EOF or an error was read
+	endForwarded                      // the EOF was passed on to the other side
 	writeFailed                       // writing failed for good
-	readFailed                        // the stream was cut off: reading failed, or it is not wanted any more, see flushAndClose
+	readFailed                        // reading failed or was given up, see flushAndClose
 	useSplice                         // reads fill the buffer: splice
 	noSplice                          // can not be spliced
 	written                           // has been written to
 	noDelay                           // has TCP_NODELAY, or need not have it
 	hasUrgentData                     // there was urgent data, which can not be spliced
-	responseOverdue                   // of the client: the server has been silent for too long, see onSilence
-	idleHalfClosed                    // of the client: its stream has ended, and nothing has moved for long
+	responseOverdue                   // client: the server's first byte is overdue, see onSilence
+	idleHalfClosed                    // client: half-closed, and idle for long
 	spoke                             // something was read from it
-	waitNoted                         // of the client: it has waited for an answer in vain, see noteWait
-	speaksHTTP                        // of the client: its requests are read, see httpState
-	speaksTLS                         // of the client, see loopTLS
-	heldBack                          // of the client: requests of its were read that may not go on yet
+	waitNoted                         // client: its unanswered wait was reported, see noteWait
+	speaksHTTP                        // client: its requests are parsed, see httpState
+	speaksTLS                         // client: see loopTLS
+	heldBack                          // client: buffered requests may not be forwarded yet
 )
 
-// The highest two flags of the client's half are the mark of the clientCounts in which it is counted; 0: none.
+// The top two flag bits of the client's half hold the mark of the clientCounts table that counts
+// the connection; 0: none.
 const (
 	countMarkShift       = 30
 	countMarkBits  flags = countMarks << countMarkShift
@@ -87,10 +88,10 @@ const (
 
 func (h *half) is(f flags) bool { return h.flags&f != 0 }
 
-// connEvents is what a connection is registered for, once.
+// connEvents are the epoll events of a connection's socket. They are registered once.
 const connEvents = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLPRI | unix.EPOLLET
 
-// watch registers one side of a connection.
+// watch adds one side of a connection to epoll.
 func (l *loop) watch(c *conn, side int) errno {
 	h := &c.half[side]
 	l.event = unix.EpollEvent{Events: connEvents, Fd: c.index<<1 | int32(side), Pad: int32(h.gen)}
@@ -110,8 +111,8 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 			h.flags |= peerEnded
 		}
 		if events&(unix.EPOLLERR|unix.EPOLLPRI) != 0 {
-			// An error is behind the last byte. And reading stops at urgent
-			// data, though there may be more behind it.
+			// A socket error is returned only after the last byte, and a read stops at urgent data
+			// even if more follows.
 			h.flags |= readUntilEAGAIN
 		}
 		if events&unix.EPOLLPRI != 0 {
@@ -148,7 +149,7 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 		}
 	case side == clientSide:
 		if events&unix.EPOLLERR != 0 && h.read == 0 && !hasInput(h.fd) {
-			l.close(c) // the client has gone before it had a server, and has said nothing
+			l.close(c) // the client left before it had a server, and sent nothing
 		}
 	case events&(unix.EPOLLERR|unix.EPOLLHUP) != 0:
 		l.connectError(c, socketError(h.fd))
@@ -157,8 +158,8 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 	}
 }
 
-// peerGone deals with an error on a side whose stream had ended: nobody is left there
-// to write to. A hang-up is one too, if it is not of our making.
+// peerGone handles an error or hang-up on a side that has already sent EOF: it can no longer be
+// written to. A hang-up caused by our own shutdown is no failure.
 func (l *loop) peerGone(c *conn, side int) {
 	if h := &c.half[side]; !c.half[1-side].is(endForwarded) || socketError(h.fd) != 0 {
 		h.flags |= readFailed | writeFailed

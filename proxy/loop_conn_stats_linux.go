@@ -15,7 +15,7 @@ func (l *loop) eachConn(f *frontend, do func(*conn)) {
 	})
 }
 
-// visit looks at the connections of f in every loop, and at those of goroutines.
+// visit calls look for each connection of f, in every loop and in the goroutine engine.
 func (e *engine) visit(f *frontend, look func(visitedConn, *visitResult)) []visitResult {
 	return append(callLoops(e, func(l *loop) (r visitResult) {
 		here := &loopConn{loop: l}
@@ -27,7 +27,7 @@ func (e *engine) visit(f *frontend, look func(visitedConn, *visitResult)) []visi
 	}), e.goroutines.visit(f, look)...)
 }
 
-// loopConn is a connection that is visited.
+// loopConn is a loop's connection as a visitedConn.
 type loopConn struct {
 	loop *loop
 	*conn
@@ -41,7 +41,7 @@ func (c *loopConn) stats() ConnStats {
 
 func (c *loopConn) countTraffic() { c.loop.countTraffic(c.conn) }
 
-// stats returns the figures of c.
+// stats returns the statistics of c.
 func (c *conn) stats() ConnStats {
 	st := ConnStats{
 		Slot: int(c.number), DownFD: int(c.half[clientSide].fd), UpFD: int(c.half[serverSide].fd),
@@ -66,16 +66,16 @@ func (c *conn) stats() ConnStats {
 	return st
 }
 
-// countTraffic adds what c has carried to the counters of its server and client.
+// countTraffic adds the bytes relayed since the last call to the counters of c's server and client.
 func (l *loop) countTraffic(c *conn) {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	unsent := uint32(u.pending.size())
 	if c.phase < phaseOpen || c.server == nil || d.read == 0 && u.read == 0 && unsent == u.pendingAtCount {
-		return // what was read before there is a server counts for the one that gets it
+		return // early data is counted for the server that gets it
 	}
 	c.server.sent.Add(d.read)
 	c.server.received.Add(u.read)
-	// What the client has been sent is what was read for it, less what waits.
+	// Sent to the client: what was read from the server, less what is still buffered.
 	sent := u.read + uint64(u.pendingAtCount) - uint64(unsent)
 	c.frontend.countTraffic(&c.selection, c.client, sent, d.read)
 	if a := l.accessInfos.at(c.index); a != nil {

@@ -9,8 +9,8 @@ import (
 	"pen/state"
 )
 
-// connectNext goes through the servers until one is being connected to, and closes
-// the connection if there is none left.
+// connectNext tries servers until a connect is in progress or the client is queued. It closes the
+// connection if no server is left.
 func (l *loop) connectNext(c *conn) {
 	for {
 		tg, ok, mustWait := c.frontend.nextServerOrWait(&c.selection, c.client, l.stateTime)
@@ -29,7 +29,7 @@ func (l *loop) connectNext(c *conn) {
 					return
 				}
 			} else if h.read > 0 || c.selection.hasWaited() {
-				resetOnClose(h.fd) // something that it sent is lost
+				resetOnClose(h.fd) // what the client sent is lost
 			}
 			l.close(c)
 			return
@@ -41,13 +41,13 @@ func (l *loop) connectNext(c *conn) {
 	}
 }
 
-// dial begins to connect to c.server, and reports whether c is dealt with. If not, the failure has
-// been noted, and the next server is to be tried.
+// dial starts a connect to c.server. It returns false if that failed at once: the failure has been
+// recorded, and the caller must try the next server.
 func (l *loop) dial(c *conn) bool {
 	f := c.frontend
 	settings := f.settings.Load()
 	c.phase, c.lastActive = phaseConnecting, l.tick
-	if f.hasServerTLS() { // since the client came: nothing goes there in the clear
+	if f.hasServerTLS() { // enabled since the accept: send no plaintext
 		l.closeWithCause(c, NoServer)
 		return true
 	}
@@ -59,7 +59,7 @@ func (l *loop) dial(c *conn) bool {
 		l.wheel.add(&l.conns, c, l.tick+1)
 		return true
 	case unix.EAGAIN:
-		if c.server.path == "" { // no port for the address, says connect(2)
+		if c.server.path == "" { // no free local port, see connect(2)
 			f.noLocalPort(&c.selection, c.server, err)
 			return false
 		}
@@ -108,8 +108,8 @@ func (l *loop) openServerSocket(c *conn, settings *state.Settings) (fd int32, er
 	return fd, err
 }
 
-// openServerSocketFrom is openServerSocket from a local port; 0: the kernel's choice. Where there is something
-// to write already, that is done as soon as the server has answered.
+// openServerSocketFrom is openServerSocket from a given local port; 0: the kernel chooses. If
+// client data is already buffered, it is sent along with the end of the TCP handshake.
 func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint16) (int32, errno) {
 	v, eager := c.server, c.half[clientSide].pending != nil
 	family := unix.AF_UNIX
@@ -125,14 +125,14 @@ func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint
 	}
 	if family != unix.AF_UNIX {
 		if eager {
-			// The last packet of the handshake waits for the first bytes. Without
-			// any, a server that speaks first would wait as well.
+			// Delay the handshake's final ACK so that it carries the first data. Without data to
+			// send, this would stall a server that speaks first.
 			setFlag(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, false)
 		}
 		if settings.Keepalive {
 			setFlag(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, true)
 		}
-		setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true) // see localports.Rotation; and so it is in no listener's way
+		setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true) // see localports.Rotation; also blocks no listener's bind
 		if err := l.bindLocal(fd, family, c, v, port); err != 0 {
 			closeFD(fd)
 			return -1, err
@@ -148,10 +148,10 @@ func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint
 	return fd, err
 }
 
-// connected is called when the server has answered the connect.
+// connected is called when the connect has succeeded.
 func (l *loop) connected(c *conn) {
 	if l.isSelfConnect(c.half[serverSide].fd, c.server) {
-		resetOnClose(c.half[serverSide].fd) // the port is the server's
+		resetOnClose(c.half[serverSide].fd) // no TIME_WAIT on the server's own port
 		l.connectFailed(c, unix.ECONNREFUSED)
 		return
 	}
@@ -182,26 +182,26 @@ func (l *loop) connected(c *conn) {
 	l.relay(c)
 }
 
-// isSelfConnect reports whether a socket that is connected to a server on this machine is at the server's
-// own address. Where nobody listens, that is what comes of a connect from the very port that it goes to.
+// isSelfConnect reports whether the socket is connected to itself. That happens when a server on
+// this machine is not listening and the source port happens to be the server's port.
 func (l *loop) isSelfConnect(fd int32, v *server) bool {
 	return v.path == "" && l.engine.localPorts.Current(l.now).IsUsable(v.addr.Port()) && l.localOf(fd) == v.addr
 }
 
-// connectFailed is called when the server has refused the connect or not answered it.
-// The next server is tried; the client's bytes are still in its socket.
+// connectFailed is called when the connect was refused or timed out. It tries the next server; none
+// of the client's data has been lost.
 func (l *loop) connectFailed(c *conn, err errno) {
 	l.wheel.remove(&l.conns, c)
 	l.closeHalf(&c.half[serverSide])
 	c.frontend.failed(c.server, err, l.stateTime)
 	c.server = nil
 	l.connectNext(c)
-	// The place of the attempt is taken again unless there was no server left,
-	// and then close has seen to those who wait for it.
+	// No requestAccept is needed: the next attempt counts against pending_max again, and if no
+	// server was left, close has called it.
 }
 
-// connectError deals with an error on a connect. A reset is none of the connect's: the
-// server had answered, and then thought better of it.
+// connectError handles a socket error during a connect. A reset is not a failed connect: the server
+// accepted the connection and then closed it.
 func (l *loop) connectError(c *conn, err errno) {
 	switch err {
 	case unix.ECONNRESET, unix.EPIPE:
@@ -214,8 +214,9 @@ func (l *loop) connectError(c *conn, err errno) {
 	}
 }
 
-// beginConnect looks for a server for a client of whom we know who it is. early is what it
-// has sent already, as far as it was read.
+// beginConnect continues with a client whose address is known: it serves the dummy page, waits for
+// an HTTP request or a ClientHello, or selects a server. early is the data read from the client so
+// far.
 func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.port = e.Client.Port()
@@ -238,7 +239,7 @@ func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 	l.selectServer(c, e, early)
 }
 
-// selectServer begins the way through the servers for a client whose bytes pass unseen.
+// selectServer starts server selection for a client whose data is relayed unparsed.
 func (l *loop) selectServer(c *conn, e proxyproto.Addrs, early []byte) {
 	c.selection = c.frontend.startSelection(c.client, e.Client.Port(), l.stateTime)
 	n := 0

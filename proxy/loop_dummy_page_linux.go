@@ -2,8 +2,8 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// startDummyPage takes a client in who gets the page, as soon as it says something. So many
-// bytes of that were read already.
+// startDummyPage sets up a client that gets the dummy page as soon as it sends something. early is
+// the number of bytes already read from it.
 func (l *loop) startDummyPage(c *conn, early int) {
 	f := c.frontend
 	c.phase, c.lastActive = phaseDummyPage, l.tick
@@ -19,8 +19,8 @@ func (l *loop) startDummyPage(c *conn, early int) {
 	l.sendDummyPage(c, early)
 }
 
-// sendDummyPage answers who has said something, and closes. What else it sends at once is
-// read first: left unread it would make the close a reset, which overtakes the page.
+// sendDummyPage sends the page and closes, if the client has sent something. Available input is
+// read first: unread data would turn the close into a reset, which could discard the page.
 func (l *loop) sendDummyPage(c *conn, received int) {
 	fd, why := c.half[clientSide].fd, ClientLeft
 	n, err := recv(fd, l.buf)

@@ -5,7 +5,7 @@ func (l *loop) dumpData(c *conn, side int, data []byte) {
 	l.dump.log(l.engine.log, c.frontend, int(c.number), c.client, side, data)
 }
 
-// sideOf tells which of its sides a half is.
+// sideOf returns clientSide or serverSide for a half of c.
 func (c *conn) sideOf(h *half) int {
 	if h == &c.half[serverSide] {
 		return serverSide

@@ -2,20 +2,16 @@ package proxy
 
 import "pen/proxy/internal/proxyproto"
 
-// What a client has sent before its server is there goes out with the end of that handshake,
-// behind the header that the server may want.
+// Early data is what a client sends before its server is connected. It goes out with the final ACK
+// of the TCP handshake with the server, after the PROXY header if there is one.
 
-// earlyDataSize is how much of what a client has sent already is read before its
-// server is connected to.
+// earlyDataSize is how much early data is read before the connect.
 const earlyDataSize = 1 << 10
 
-// readEarlyData reads what the client has sent with the handshake, if anything. It would
-// be read a moment later anyway; read now, it can go out to the server together
-// with the end of that handshake, which saves both a packet. Until then it is
-// held, whichever server it goes to in the end. The client is not being watched
-// yet: that begins with a report of what there is to read. The first n bytes of the
-// buffer go before. Who is told of requests wants each in one piece, and with the
-// server: then nothing is read yet.
+// readEarlyData reads what the client has already sent, and buffers it after the first n bytes of
+// l.buf for whichever server accepts. Sending it with the end of the TCP handshake saves a packet.
+// The client is not in epoll yet; adding it will report any remaining input. With an OnRequest hook
+// nothing is read, because the hook needs each request in one piece, together with its server.
 func (l *loop) readEarlyData(c *conn, n int) {
 	h := &c.half[clientSide]
 	if n < earlyDataSize && l.onRequest == nil {
@@ -33,9 +29,9 @@ func (l *loop) readEarlyData(c *conn, n int) {
 	}
 }
 
-// buildFirstData puts what goes to the server first to the beginning of the loop's buffer:
-// the header, if servers want one, and what the client has sent already. It returns
-// the length of both together. What came early lies anywhere in the first half.
+// buildFirstData writes the first bytes for the server to the start of l.buf, and returns their
+// length: the PROXY header, if configured, followed by early. early may lie anywhere in the first
+// half of l.buf.
 func (l *loop) buildFirstData(c *conn, a proxyproto.Addrs, early []byte) int {
 	b := l.buf[bufferSize/2 : bufferSize/2]
 	if c.frontend.sendsProxyHeader() {
@@ -47,9 +43,8 @@ func (l *loop) buildFirstData(c *conn, a proxyproto.Addrs, early []byte) int {
 	return copy(l.buf, append(b, early...))
 }
 
-// appendEarlyData adds what the client has sent by now to the header for its server, which
-// goes out next: so both go together. Where some of it goes with the header anyway,
-// nothing would be saved.
+// appendEarlyData appends what the client has sent during the connect to the buffered PROXY header,
+// so that both go out in one write. It does nothing if client data is buffered already.
 func (l *loop) appendEarlyData(c *conn) {
 	h := &c.half[clientSide]
 	pd := h.pending
@@ -68,8 +63,8 @@ func (l *loop) appendEarlyData(c *conn) {
 	}
 }
 
-// reportEarlyData tells what the client had sent with its header. What is held before that is
-// the header for the server.
+// reportEarlyData passes the data that came with the client's PROXY header to the OnRequest hook.
+// It skips the outgoing PROXY header, which precedes that data in the buffer.
 func (l *loop) reportEarlyData(c *conn) {
 	if h := &c.half[clientSide]; h.pending != nil && h.read > 0 {
 		pd := h.pending

@@ -12,30 +12,30 @@ import (
 	"pen/proxy/internal/wait"
 )
 
-// engine is the data plane's half that moves bytes: event loops.
+// engine is the Linux engine: it runs the event loops, and a netEngine for TLS.
 type engine struct {
 	*engineShare
-	origin time.Time // of ticks
+	origin time.Time // start of tick 1
 
-	standby   atomic.Bool // accepts nobody
-	standbyMu sync.Mutex  // held while that changes
+	standby   atomic.Bool // no clients are accepted
+	standbyMu sync.Mutex  // held while standby changes
 
-	paused  atomic.Bool   // who connects waits in the queues, see Pause
+	paused  atomic.Bool   // new clients wait in the backlog, see Pause
 	serving chan struct{} // closed when the loops run
 
-	drainTimeout time.Duration // as the constant, less in tests
-	noLoops      bool          // goroutines serve every client, as one with TLS; only in tests
+	drainTimeout time.Duration // backlogDrainTimeout, less in tests
+	noLoops      bool          // tests only: the goroutine engine serves every client
 
 	goroutines    *netEngine      // for clients that speak TLS
-	goroutinesCtx context.Context // of those; set before the loops run
-	netEvictor    netEvictor      // likewise, which may give way to others
+	goroutinesCtx context.Context // their context; set before the loops run
+	netEvictor    netEvictor      // evicts their connections
 
 	loops       atomic.Pointer[[]*loop] // while they run
-	lastLoop    atomic.Uint32           // that got a client from the goroutines
+	lastLoop    atomic.Uint32           // round-robin counter of handToLoop
 	listeners   atomic.Pointer[map[int32]*listener]
 	conns       atomic.Int64
-	flowCount   atomic.Int64 // of datagrams; each has a local port
-	emptied     wait.Signal  // gets something when the last connection ends
+	flowCount   atomic.Int64 // UDP flows; each uses a local port
+	emptied     wait.Signal  // signalled when the last connection ends
 	zones       zones
 	flowBuffers flowBuffers
 
@@ -113,8 +113,8 @@ func (e *engine) run(ctx context.Context) error {
 	return err
 }
 
-// stopAccepting accepts nobody any more. Who comes is not answered, tries again, and may meet the
-// next process.
+// stopAccepting stops accepting for good. New clients get no reply, so they retransmit and may
+// reach the next process.
 func (e *engine) stopAccepting() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
@@ -122,7 +122,7 @@ func (e *engine) stopAccepting() {
 	for _, ln := range *e.listeners.Load() {
 		ln.mu.Lock()
 		ln.unregister(e)
-		_ = ln.dropInKernel(true) // or it waits, and is reset in a moment
+		_ = ln.dropInKernel(true) // on failure new clients are reset shortly
 		ln.mu.Unlock()
 	}
 }

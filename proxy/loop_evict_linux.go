@@ -7,7 +7,7 @@ import (
 
 // waitingClients returns how many clients wait at the listeners of f.
 func (e *engine) waitingClients(f *frontend) (n int) {
-	// The loops close listeners, so there none is closed meanwhile.
+	// Run on a loop: only loops close listeners, so none is closed meanwhile.
 	for _, some := range callLoops(e, func(l *loop) (n int) {
 		if l.index > 0 {
 			return 0
@@ -24,14 +24,15 @@ func (e *engine) waitingClients(f *frontend) (n int) {
 	return n
 }
 
-// evictionTarget is a connection that gives way to another one.
+// evictionTarget is a connection that may be evicted to admit a new client.
 type evictionTarget struct {
 	idleFor time.Duration // for how long nothing has moved
 	evict   func()
 }
 
-// evictConns ends up to n connections of f that are of no use any more. Where descriptors lack
-// and not places, those of any service will do.
+// evictConns evicts up to n connections of f that are probably dead: first idle half-closed ones,
+// longest idle first, then those whose client does not answer keepalive probes. If the shortage is
+// of descriptors rather than conn_max, connections of any service qualify.
 func (e *engine) evictConns(f *frontend, n int) {
 	if f.conns.Load() < int64(f.settings.Load().ConnMax) {
 		f = nil
@@ -54,7 +55,7 @@ func (e *engine) evictConns(f *frontend, n int) {
 	e.netEvictor.evictUnresponsive(f, n)
 }
 
-// stopEviction ends what evictConns has begun: nobody waits any more.
+// stopEviction stops the probes that evictConns started, because no client is waiting any more.
 func (e *engine) stopEviction() {
 	for _, l := range e.runningLoops() {
 		l.post(func(l *loop) { l.liveness.stop() })
@@ -62,8 +63,8 @@ func (e *engine) stopEviction() {
 	e.netEvictor.stopEviction()
 }
 
-// halfClosedConns returns those whose client has ended its stream, and on which nothing has
-// moved since for long.
+// halfClosedConns returns the connections of f (nil: any service) whose client has half-closed and
+// that have been idle for long.
 func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
 	for _, t := range l.halfClosedQueue.evictable(func(t connRef) entryState {
 		c := l.conns.at(t.index)
@@ -88,7 +89,8 @@ func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
 	return all
 }
 
-// evictUnresponsive ends up to n connections whose client does not answer, and asks others.
+// evictUnresponsive evicts up to n connections whose client has not answered keepalive probes, and
+// starts probing others.
 func (l *loop) evictUnresponsive(f *frontend, n int) {
 	gone := l.liveness.unresponsiveConns(n, func(t connRef) bool { return f == nil || l.conns.at(t.index).frontend == f }, l.now)
 	for _, t := range gone {
@@ -114,7 +116,8 @@ func (l *loop) evictUnresponsive(f *frontend, n int) {
 	}
 }
 
-// withClientFD is for the liveness check.
+// withClientFD calls f with the client's descriptor, for livenessCheck. It reports whether the
+// connection is still open.
 func (l *loop) withClientFD(t connRef, f func(fd int)) bool {
 	there := l.isStillOpen(t)
 	if there {
@@ -123,7 +126,7 @@ func (l *loop) withClientFD(t connRef, f func(fd int)) bool {
 	return there
 }
 
-// evict ends a connection for another one. Both sides are told that it was cut off.
+// evict resets both sides of a connection to make room for another one.
 func (l *loop) evict(c *conn) {
 	c.frontend.evicted.Add(1)
 	for _, h := range c.half {

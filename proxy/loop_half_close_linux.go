@@ -2,8 +2,9 @@ package proxy
 
 import "pen/state"
 
-// finishOrHalfClose looks whether a connection, on which at least one stream has ended, is
-// done with, and passes on what has ended.
+// finishOrHalfClose is called when at least one direction of c has ended. It closes c if both are
+// done or one has failed. Otherwise it forwards the EOF as a half-close, and then closes c if
+// tcp_fastclose is set for that side.
 func (l *loop) finishOrHalfClose(c *conn) {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	if (d.flags|u.flags)&(readFailed|writeFailed) != 0 {
@@ -29,10 +30,10 @@ func (l *loop) finishOrHalfClose(c *conn) {
 	}
 }
 
-// delivered reports whether everything that came from a half has been delivered.
+// delivered reports whether h has reached EOF and all its data has been forwarded.
 func (h *half) delivered() bool { return h.flags&(readEnded|heldBack) == readEnded && h.pending == nil }
 
-// streamEnd is what became of the stream from a half.
+// streamEnd returns the state of the stream read from h.
 func (h *half) streamEnd() streamEnd {
 	switch {
 	case h.flags&(readFailed|writeFailed) != 0:

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sockets returns the sockets of all listeners. They are the proxy's: who wants to keep one makes its own.
+// Sockets returns the sockets of all listeners. The proxy still owns them: the caller must
+// duplicate any that it keeps.
 func (p *Proxy) Sockets() Sockets {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -25,7 +26,8 @@ func (p *Proxy) Sockets() Sockets {
 	return all
 }
 
-// inherit makes the listener of sockets that another process has opened. False: there are none.
+// inherit sets the listener up with the sockets that the previous process passed on. It reports
+// whether there were any.
 func (ln *listener) inherit(from Sockets) (bool, error) {
 	name := ln.handoverName()
 	fds := from[name]
@@ -41,7 +43,7 @@ func (ln *listener) inherit(from Sockets) (bool, error) {
 	}
 	ln.name = localAddress(fds[0]).String()
 	if !ln.udp {
-		ln.backlog, ln.noDelay = 0, !ln.noDelay // so that both are set anew
+		ln.backlog, ln.noDelay = 0, !ln.noDelay // makes attachListener set both again
 		return true, nil
 	}
 	ln.domain = unix.AF_INET6
@@ -71,9 +73,9 @@ func (p *Proxy) CloseInherited() {
 // Serving is closed when Run accepts clients.
 func (p *Proxy) Serving() <-chan struct{} { return p.engine.serving }
 
-// Pause stops accepting, for a moment: who connects waits in the queue of the listener, datagrams in the
-// buffer of the socket. Connections that stand go on. It returns the flows of UDP, which stand still as
-// well, with their sockets.
+// Pause stops accepting temporarily: new clients wait in the listeners' backlogs, and datagrams in
+// the socket buffers. Established connections continue. UDP flows are paused too, and are returned
+// with their sockets.
 func (p *Proxy) Pause() (flows []FlowRecord, sockets []int) {
 	e := p.engine
 	e.paused.Store(true)
@@ -106,7 +108,7 @@ func (p *Proxy) Resume() {
 	callLoops(e, func(l *loop) struct{} {
 		l.conns.all(func(c *conn) {
 			if c.phase == phaseFlow && c.server != nil && c.half[serverSide].fd >= 0 {
-				_ = l.watchFlow(c) // whose socket was watched a moment ago
+				_ = l.watchFlow(c) // it was in epoll before the pause
 			}
 		})
 		return struct{}{}
@@ -118,8 +120,8 @@ func (p *Proxy) Resume() {
 	}
 }
 
-// Leave ends a pause for good: another process has the listeners and the flows now. They are closed here,
-// and nobody notices.
+// Leave ends a pause for good: another process now has the listeners and the flows. This process
+// closes its copies, which clients do not notice.
 func (p *Proxy) Leave() {
 	p.mu.Lock()
 	for _, ln := range p.listeners() {
@@ -129,7 +131,7 @@ func (p *Proxy) Leave() {
 	}
 	p.mu.Unlock()
 	p.closeListeners()
-	p.health.monitor.Set(nil) // the other one looks after the servers
+	p.health.monitor.Set(nil) // the new process checks the servers
 }
 
 func (l *loop) recordFlow(c *conn) FlowRecord {
@@ -142,9 +144,9 @@ func (l *loop) recordFlow(c *conn) FlowRecord {
 	}
 }
 
-// Adopt goes on with flows of another process. It is called while Run runs and before anybody is
-// accepted, see Options.Paused. Of a flow that has no place here, or whose server is another one by now,
-// the socket is closed: its client gets a new one with the next datagram.
+// Adopt takes over the flows of another process. Call it while Run runs and before any client is
+// accepted, see Options.Paused. A flow that exceeds a limit here, or whose slot now has another
+// server, is closed: its client gets a new flow with the next datagram.
 func (p *Proxy) Adopt(flows []FlowRecord, sockets []int) error {
 	if len(flows) != len(sockets) {
 		return fmt.Errorf("%d flows with %d sockets", len(flows), len(sockets))
@@ -168,7 +170,8 @@ func (p *Proxy) Adopt(flows []FlowRecord, sockets []int) error {
 	return nil
 }
 
-// adoptFlow is openFlow for one that has its server and its socket already.
+// adoptFlow is openFlow for a flow that already has a server and a socket. It reports whether it
+// took ownership of fd.
 func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 	if ln == nil || ln.frontend.Load() == nil || len(r.Sender) > int(unsafe.Sizeof(unix.RawSockaddrInet6{})) {
 		return false
@@ -200,7 +203,7 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 	c.selection = f.reselect(c.client, uint16(r.Port), l.stateTime)
 	if l.watchFlow(c) != 0 {
 		l.close(c)
-		return true // and the socket with it
+		return true // close has closed fd
 	}
 	l.wheel.add(&l.conns, c, c.deadline())
 	return true

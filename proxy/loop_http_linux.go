@@ -10,38 +10,38 @@ import (
 	"pen/state"
 )
 
-// httpState is what a loop knows of a connection as requests and answers. It goes away
-// when the connection turns to something else.
+// httpState is the HTTP/1 state of a connection in a loop. It is dropped when the connection
+// switches to another protocol.
 type httpState struct {
-	entry     *frontend // where the client has come in
+	entry     *frontend // the service that accepted the client
 	requests  http1.RequestParser
 	responses http1.ResponseParser
-	addrs     proxyproto.Addrs // for whom the client comes
-	unparsed  *pendingData     // read from the client: the beginning of a head, or see heldBack
+	addrs     proxyproto.Addrs // the client's addresses, from a PROXY header if any
+	unparsed  *pendingData     // client input: a partial head, or see heldBack
 
-	pending      []http1.Request // whose answers are to come, oldest first
+	pending      []http1.Request // requests awaiting a response, oldest first
 	pendingArray [4]http1.Request
 
-	headBegan time.Duration // since the engine's origin; after a fault when that was found. 0: no head is waited for
-	slow      *list.Element // in the service's readingHead, if the head takes long
+	headBegan time.Duration // start of the wait for a head, or time of a fault, since engine.origin; 0: none
+	slow      *list.Element // entry in the service's readingHead, once the head is slow
 
-	unsent     [2]string // of the last answer: head and body
-	firstHead  [2]uint32 // where the first head begins and ends in what goes to the server first
-	discarded  uint32    // of the current discardStep
-	discardEnd tick      // of the lingering close; 0: it has not begun
+	unsent     [2]string // head and body of pen's own response, see sendLastAnswer
+	firstHead  [2]uint32 // start and end of the first head in the client's pending data
+	discarded  uint32    // bytes of the current discardStep
+	discardEnd tick      // end of the lingering close; 0: it has not begun
 	fault      http1.Fault
 
 	begun      bool // the client has sent a head
-	incomplete bool // a request is on its way, and its end is not
-	maySwitch  bool // what comes after it depends on its answer
-	rerouted   bool // the request that is held back is not for this server, see reroute
-	switched   bool // another protocol is spoken now
-	unsure     bool // nobody knows any more where answers begin
-	ended      bool // no more answers come
+	incomplete bool // a request is only partly forwarded
+	maySwitch  bool // a pending request may switch protocols
+	rerouted   bool // the held-back request is for another service, see reroute
+	switched   bool // the protocol has been switched
+	unsure     bool // response boundaries are no longer known
+	ended      bool // the server sends no more responses
 	rejected   bool // the fault is counted
 }
 
-// httpStates lie beside the slab of a loop, by the same places.
+// httpStates holds the HTTP state of a loop's connections, indexed like the slab.
 type httpStates struct {
 	parts []*[chunkSize]httpState
 }
@@ -51,7 +51,7 @@ func (s *httpStates) at(index int32) *httpState {
 	return &s.parts[index/chunkSize][index%chunkSize]
 }
 
-// openHTTP lets the requests of c be read.
+// openHTTP starts parsing the client's stream as HTTP requests.
 func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *httpState {
 	s := &l.http
 	for int(c.index/chunkSize) >= len(s.parts) {
@@ -68,7 +68,7 @@ func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *
 	return h
 }
 
-// closeHTTP forgets the requests of c.
+// closeHTTP frees the HTTP state of c.
 func (l *loop) closeHTTP(c *conn) {
 	h := l.http.at(c.index)
 	h.headDone(c.frontend)
@@ -94,17 +94,17 @@ func (h *httpState) Pop(switched bool) {
 	h.maySwitch = h.maySwitch && len(h.pending) > 0
 }
 
-// GiveUp notes that the rest of what the server sends can not be told apart.
+// GiveUp notes that response boundaries can no longer be found.
 func (h *httpState) GiveUp() { h.unsure, h.maySwitch, h.pending = true, false, h.pending[:0] }
 
-// mustWait reports whether the client's next request may not be looked at yet.
+// mustWait reports whether parsing of the client's next request has to wait.
 func (h *httpState) mustWait() bool {
 	return h.fault != http1.FaultNone || h.switched || h.rerouted ||
 		!h.incomplete && !h.ended && (h.maySwitch || len(h.pending) >= maxPipelined)
 }
 
-// awaitRequest lets c wait for its first request, of which something may be there already. No
-// server hears of the client before.
+// awaitRequest makes c wait for its first request; early is what has been read of it already. No
+// server is contacted until the head is complete.
 func (l *loop) awaitRequest(c *conn, settings *state.HTTP, addrs proxyproto.Addrs, early []byte) {
 	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
 		l.closeWithCause(c, why)
@@ -126,7 +126,7 @@ func (l *loop) awaitRequest(c *conn, settings *state.HTTP, addrs proxyproto.Addr
 	}
 }
 
-// readFirstRequest reads what has come of c's first request.
+// readFirstRequest reads the available part of c's first request.
 func (l *loop) readFirstRequest(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	for c.phase == phaseRequest && d.flags&(readable|readEnded) == readable {
@@ -140,7 +140,8 @@ func (l *loop) readFirstRequest(c *conn) {
 	}
 }
 
-// dispatchFirstRequest looks for a server when the first head of c is there.
+// dispatchFirstRequest parses in and, once the first head is complete, routes c and selects a
+// server.
 func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 	f, d := c.frontend, &c.half[clientSide]
 	out := l.parseRequests(c, h, in)
@@ -172,16 +173,17 @@ func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 	l.connectNext(c)
 }
 
-// reportFirstRequest tells of the first head, which is held for the server, behind a header maybe.
+// reportFirstRequest passes the buffered first head to the OnRequest hook, without any PROXY
+// header.
 func (l *loop) reportFirstRequest(c *conn) {
 	at := l.http.at(c.index).firstHead
 	l.reportRequest(c, c.half[clientSide].pending.data()[at[0]:at[1]])
 }
 
-// sinceOrigin is the time of this turn, and never 0.
+// sinceOrigin returns the time of this turn, relative to engine.origin. It is never 0.
 func (l *loop) sinceOrigin() time.Duration { return max(l.now.Sub(l.engine.origin), 1) }
 
-// headDeadline is when the wheel should look at a head that is waited for; 0: never.
+// headDeadline returns when onHeadTimer is next due; 0: never.
 func (l *loop) headDeadline(h *httpState) tick {
 	if h.headBegan == 0 {
 		return 0
@@ -196,21 +198,21 @@ func (l *loop) headDeadline(h *httpState) tick {
 	return l.engine.tickAt(l.engine.origin.Add(h.headBegan+wait)) + 1
 }
 
-// timeHead bounds the time for a head of which the beginning has come. As long as the server does
-// not take what comes before it, the rest is not read, and the client can do nothing about that.
+// timeHead starts or stops the timeout for a partial head. It does not run while earlier data waits
+// for the server: pen does not read the rest then, which is not the client's fault.
 func (l *loop) timeHead(c *conn, h *httpState) {
 	d := &c.half[clientSide]
-	abandoned := h.rerouted && d.is(peerEnded) // a server that hangs has to hear of that
+	abandoned := h.rerouted && d.is(peerEnded) // a hung server must get the client's EOF
 	switch begun := abandoned || h.unparsed != nil && d.pending == nil && d.flags&(heldBack|readEnded) == 0 && h.requests.BetweenRequests(); {
 	case begun && h.headBegan == 0:
 		h.headBegan = l.sinceOrigin()
 		l.wheel.add(&l.conns, c, l.deadline(c))
 	case !begun && h.headBegan != 0:
-		h.headDone(c.frontend) // or it was the first half of an empty line
+		h.headDone(c.frontend) // complete, or it was only part of an empty line
 	}
 }
 
-// headDone ends the time for a head.
+// headDone stops the timeout for a head.
 func (h *httpState) headDone(f *frontend) {
 	if h.headBegan = 0; h.slow != nil {
 		f.readingHead.remove(h.slow)
@@ -218,8 +220,8 @@ func (h *httpState) headDone(f *frontend) {
 	}
 }
 
-// onHeadTimer looks after a head that takes long, or the answers that are due after a fault. It
-// reports whether c needs no other look.
+// onHeadTimer handles the timeout for a head, and for the responses still due after a fault. It
+// reports whether it rejected the request, in which case the caller has nothing left to do.
 func (l *loop) onHeadTimer(c *conn) bool {
 	h := l.http.at(c.index)
 	if h.headBegan == 0 || c.phase != phaseRequest && c.phase != phaseOpen {
@@ -252,7 +254,8 @@ func (l *loop) onHeadTimer(c *conn) bool {
 	return true
 }
 
-// noteSlowHead puts c to those who have to go, the oldest first, when they are many.
+// noteSlowHead adds c to the service's slow clients, of which the oldest are closed when there are
+// too many.
 func (l *loop) noteSlowHead(c *conn, h *httpState) {
 	post := l.posterFor(c)
 	h.slow = c.frontend.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {

@@ -8,16 +8,16 @@ import (
 	"pen/proxy/internal/http1"
 )
 
-// isBetweenRequests reports whether c, whose requests are read, can be closed in good order:
-// nothing is under way.
+// isBetweenRequests reports whether the HTTP connection c can be closed cleanly: no request or
+// response is in progress.
 func (l *loop) isBetweenRequests(c *conn) bool {
 	h := l.http.at(c.index)
 	return h.unparsed == nil && !h.incomplete && !h.unsure && h.fault == http1.FaultNone && len(h.pending) == 0
 }
 
-// rejectRequest goes on with the end of a connection for a fault of the client. What it has
-// asked before is answered first. If what it is told can be the answer to what it has sent, and to
-// nothing else, it is told why.
+// rejectRequest drives the close of a connection after a bad request; it is called repeatedly.
+// Earlier requests are answered first. The client gets an error response only if it cannot mistake
+// that for the response to another request.
 func (l *loop) rejectRequest(c *conn, h *httpState) {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	response := h.fault.ErrorResponse()
@@ -27,11 +27,11 @@ func (l *loop) rejectRequest(c *conn, h *httpState) {
 		l.setCause(c, causeOfFault(h.fault))
 		l.engine.debugConn("request refused", c.frontend, int(c.number), c.client, slog.String("reason", h.fault.String()))
 		if h.fault == http1.FaultTime && h.unparsed == nil {
-			l.close(c) // it has not begun: a browser that connected in advance
+			l.close(c) // nothing was sent: a browser's preconnect
 			return
 		}
 		h.headDone(c.frontend)
-		h.headBegan = l.sinceOrigin() // of the wait for answers
+		h.headBegan = l.sinceOrigin() // now times the wait for responses
 	}
 	if c.server == nil {
 		if response == nil {
@@ -41,7 +41,7 @@ func (l *loop) rejectRequest(c *conn, h *httpState) {
 		l.sendLastAnswer(c, response, http1.Request{})
 		return
 	}
-	last := 0 // answers that are due when the client is told
+	last := 0 // pending requests that get no response from the server
 	if h.incomplete {
 		last = 1
 	}
@@ -52,20 +52,20 @@ func (l *loop) rejectRequest(c *conn, h *httpState) {
 	case !broken && len(h.pending) == last && h.responses.BetweenResponses():
 		l.sendLastAnswer(c, response, http1.Request{})
 	default:
-		d.flags |= readEnded | readFailed // the server must not take a part for the whole
+		d.flags |= readEnded | readFailed // reset the server: its request is truncated
 		l.flushAndClose(c, causeOfFault(h.fault))
 	}
 }
 
-// refuseRequest tells a client that its request gets no server of f.
+// refuseRequest sends the error response for a request that gets no server of f.
 func (l *loop) refuseRequest(c *conn, f *frontend, why Cause) {
 	l.setCause(c, why)
 	h := l.http.at(c.index)
 	l.sendLastAnswer(c, f.refusalResponse(h.entry, why), h.requests.Request)
 }
 
-// sendLastAnswer answers a request, and ends the connection. A server that has a part of a request
-// is reset.
+// sendLastAnswer sends a response of pen's own and then closes the connection. A server that has
+// received part of a request is reset.
 func (l *loop) sendLastAnswer(c *conn, response *http1.Response, to http1.Request) {
 	h, d, u := l.http.at(c.index), &c.half[clientSide], &c.half[serverSide]
 	l.countTraffic(c)
@@ -76,7 +76,7 @@ func (l *loop) sendLastAnswer(c *conn, response *http1.Response, to http1.Reques
 		l.closeHalf(u)
 	}
 	if d.pending != nil {
-		l.dropPending(d) // no server was there for it
+		l.dropPending(d) // it never reached a server
 	}
 	c.phase, c.lastActive = phaseLastAnswer, l.tick
 	h.unsent[0], h.unsent[1] = response.Wire(to)
@@ -84,7 +84,7 @@ func (l *loop) sendLastAnswer(c *conn, response *http1.Response, to http1.Reques
 	l.continueLastAnswer(c)
 }
 
-// continueLastAnswer sends as much of it as the client takes.
+// continueLastAnswer writes as much of that response as the socket takes.
 func (l *loop) continueLastAnswer(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	for head, body := &h.unsent[0], &h.unsent[1]; len(*head)+len(*body) > 0; {
@@ -98,7 +98,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 			return
 		}
 		c.lastActive = l.tick
-		if c.server != nil { // nobody else has chosen anything for the client
+		if c.server != nil { // without a server there is no selection to count for
 			c.frontend.countTraffic(&c.selection, c.client, uint64(n), 0)
 		}
 		if a := l.accessInfos.at(c.index); a != nil {
@@ -106,15 +106,15 @@ func (l *loop) continueLastAnswer(c *conn) {
 		}
 		ofHead := min(n, len(*head))
 		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 {
-			l.sendCloseNotify(c) // the answer has a length, so it need not be waited for
+			l.sendCloseNotify(c) // no need to wait for it: the response has a length
 			shutdown(d.fd)
 		}
 	}
 	l.discardRequests(c)
 }
 
-// answeredEarly reports whether the server has answered in full and broken off while the client
-// still sends its request.
+// answeredEarly reports whether the server has sent a complete response and closed while the client
+// is still sending its request.
 func (l *loop) answeredEarly(c *conn) bool {
 	if c.half[clientSide].flags&(speaksHTTP|readEnded|writeFailed) != speaksHTTP {
 		return false
@@ -123,7 +123,8 @@ func (l *loop) answeredEarly(c *conn) bool {
 	return h.incomplete && h.ended && !h.unsure && len(h.pending) == 0
 }
 
-// lingerAfterAnswer closes a connection that was answeredEarly, and whose answer is delivered.
+// lingerAfterAnswer starts the lingering close of a connection that was answeredEarly, once the
+// response is delivered.
 func (l *loop) lingerAfterAnswer(c *conn) {
 	l.closeHalf(&c.half[serverSide])
 	l.sendCloseNotify(c)
@@ -133,8 +134,8 @@ func (l *loop) lingerAfterAnswer(c *conn) {
 	l.discardRequests(c)
 }
 
-// discardRequests reads from a client that has had its last answer, until it closes or its time is
-// over: see discardTimeout.
+// discardRequests is the lingering close: it discards input after the last response until the
+// client closes or time is up, see discardTimeout.
 func (l *loop) discardRequests(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	if h.discardEnd == 0 {

@@ -2,7 +2,7 @@ package proxy
 
 import "pen/proxy/internal/http1"
 
-// relayHTTP is relay for a connection whose requests are read.
+// relayHTTP is relay for a connection that is parsed as HTTP.
 func (l *loop) relayHTTP(c *conn) {
 	if c.phase == phaseLastAnswer {
 		l.continueLastAnswer(c)
@@ -38,7 +38,7 @@ func (l *loop) relayHTTP(c *conn) {
 	l.endTurn(c, more)
 }
 
-// startTunnel lets bytes pass from now on: both sides speak another protocol.
+// startTunnel stops parsing HTTP after a protocol switch. From now on data is relayed as is.
 func (l *loop) startTunnel(c *conn, h *httpState) {
 	d := &c.half[clientSide]
 	d.pending, h.unparsed = h.unparsed, nil
@@ -76,16 +76,17 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 			l.deliver(c, src, dst, out)
 		}
 	}
-	if h.mustWait() && (src.is(peerEnded) || src.is(speaksTLS) && src.is(readable)) { // TLS may end before its socket
+	if h.mustWait() && (src.is(peerEnded) || src.is(speaksTLS) && src.is(readable)) { // close_notify may precede the FIN
 		l.checkClientLeft(c, h)
 	}
 	return false
 }
 
-// checkClientLeft looks whether a client that has to wait for an answer has left: the server is to know.
+// checkClientLeft checks whether a client whose requests are held back has closed, so that the
+// server can be told.
 func (l *loop) checkClientLeft(c *conn, h *httpState) {
 	d := &c.half[clientSide]
-	if socketError(d.fd) != 0 { // which would be behind what is not read
+	if socketError(d.fd) != 0 { // a read would return it only after the unread data
 		d.flags |= readEnded | readFailed | writeFailed
 	}
 	for h.unparsed == nil && d.flags&(readable|readEnded) == readable {
@@ -119,8 +120,8 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 	return false
 }
 
-// moveBody moves what there is of a body that has size bytes left, and at least what the loop's
-// buffer holds. It returns how much that was.
+// moveBody relays one read or splice of a body with size bytes left, where size is at least
+// bufferSize. It returns the number of bytes moved.
 func (l *loop) moveBody(c *conn, src, dst *half, size int64) int {
 	if src.is(useSplice) && l.dump == DumpOff {
 		return l.splice(c, src, dst, int(min(size, pipeSize)))
@@ -128,8 +129,8 @@ func (l *loop) moveBody(c *conn, src, dst *half, size int64) int {
 	return l.copy(c, src, dst, l.buf)
 }
 
-// readRequests reads once from the client, behind what is there of a head. Empty: nothing has come.
-// It lies in the loop's buffer.
+// readRequests reads once from the client, and returns any buffered partial head followed by the
+// new data, in l.buf. The result is empty if nothing was read.
 func (l *loop) readRequests(c *conn, h *httpState) []byte {
 	d, held := &c.half[clientSide], 0
 	if h.unparsed != nil {
@@ -156,8 +157,8 @@ func (l *loop) readRequests(c *conn, h *httpState) []byte {
 	return l.buf[:held+n]
 }
 
-// parseRequests looks at what the client has sent, and returns what goes on to the server, which
-// is good until the next call. It keeps what is no whole head yet, or may not go on yet.
+// parseRequests parses client input and returns the bytes to forward, which are valid until the
+// next call. It buffers a partial head, and requests that may not be forwarded yet.
 func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 	d := &c.half[clientSide]
 	d.flags &^= heldBack
@@ -179,7 +180,8 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 			l.onHead(c, h, out[begin:])
 		case http1.RequestEnd:
 			h.incomplete, h.maySwitch = false, h.requests.Request.MaySwitch() && len(h.pending) > 0
-			// Only the first goes before there is a server: the next may be for another one.
+			// Until there is a server only the first request is parsed: the next may be for another
+			// service.
 			if h.mustWait() || len(out) >= bufferSize || c.server == nil {
 				if len(in) > 0 {
 					d.flags |= heldBack
@@ -192,12 +194,12 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 		h.unparsed = l.pool.store(in)
 	}
 	if l.requests = out; cap(out) > 2*bufferSize {
-		l.requests = nil // it was for a large head
+		l.requests = nil // do not keep a buffer grown for a large head
 	}
 	return out
 }
 
-// onHead notes a request that goes on to the server with this head.
+// onHead records a request that is forwarded with this head.
 func (l *loop) onHead(c *conn, h *httpState, head []byte) {
 	h.headDone(c.frontend)
 	if !h.begun {

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// zones are the numbers of the interfaces that link-local addresses of servers name. An
-// interface may come, or come again with another number, while somebody connects to it
-// all the time; to ask the kernel takes longer than the connect.
+// zones caches the interface indexes for the zones of link-local server addresses. A lookup takes
+// longer than a connect. Entries expire, because an interface may appear or be recreated with
+// another index.
 type zones struct {
 	mu     sync.Mutex
 	ids    map[string]uint32
-	readAt time.Time // when they were asked for
+	readAt time.Time // when the cache was last emptied
 }
 
-// zonesTTL is how long an answer of the kernel counts.
+// zonesTTL is how long a cached index is valid.
 const zonesTTL = time.Second
 
-// index returns the number of a zone; 0: there is none.
+// index returns the interface index of a zone; 0: there is no such interface.
 func (z *zones) index(zone string, now time.Time) uint32 {
 	z.mu.Lock()
 	defer z.mu.Unlock()

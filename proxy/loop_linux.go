@@ -11,12 +11,12 @@ import (
 	"pen/state"
 )
 
-// loop is one event loop: a thread with an epoll set of its own. A connection
-// stays in the loop that accepted it, so that nothing of it needs a lock. All
-// fields but those of the queue belong to the loop.
+// loop is one event loop: a thread with its own epoll set. A connection stays in the loop that
+// accepted it, so it needs no lock. Only the loop's thread uses the fields, except those guarded by
+// mu. A turn is one iteration of the loop, see runOnce.
 type loop struct {
 	engine *engine
-	index  int // among the loops, and of its socket at listeners of datagrams
+	index  int // among the loops; also selects its socket of a UDP listener
 	epoll  int32
 	wakeup int32 // an eventfd
 
@@ -31,51 +31,52 @@ type loop struct {
 	dump      Dump       // how traffic is dumped in this turn
 
 	conns            slab
-	queued           map[int32]*waitingClient // of conns
-	hellos           map[int32]awaitedHello   // of conns in phaseClientHello
-	secure           map[int32]*loopTLS       // of conns whose client speaksTLS
+	queued           map[int32]*waitingClient // by slab index, in phaseQueued
+	hellos           map[int32]awaitedHello   // by slab index, in phaseClientHello
+	secure           map[int32]*loopTLS       // by slab index, for clients that speak TLS
 	flows            flows
-	pendingEvictions int      // datagrams that wait for room in other loops
-	packets          *packets // nil: none were carried yet
+	pendingEvictions int      // datagrams waiting for an eviction in another loop
+	packets          *packets // nil until the first datagram
 	memInfo          memoryInfo
 	accessInfos      accessInfos
 	http             httpStates
-	requests         []byte // as they go on to a server, see parseRequests
+	requests         []byte // output buffer of parseRequests
 	wheel            timerWheel
 	pool             pool
 	ready            []connRef // connections that used up their budget
-	readyNext        []connRef // the other of two slices that take turns
+	readyNext        []connRef // double buffer for ready
 	acceptQueue      []*listener
 	acceptSpare      []*listener
 	backoffs         []acceptBackoff
 
 	drainingListeners []drainingListener
 
-	halfClosedQueue evictionQueue[connRef] // who gives way first when all places are taken
-	liveness        livenessCheck[connRef] // and after them who does not answer
-	evictionCursor  int32                  // the place where that goes on
+	halfClosedQueue evictionQueue[connRef] // evicted first when a service is full
+	liveness        livenessCheck[connRef] // then clients that do not answer probes
+	evictionCursor  int32                  // slab index at which probing continues
 
-	// Who is told what passes, in this turn, and room for that.
+	// The hooks for this turn, and reusable arguments for them.
 	onRequest  func(*Request)
 	onClose    func(*AccessRecord)
 	requestBuf Request
 	recordBuf  AccessRecord
 
-	mu     sync.Mutex // guards the queue
+	mu     sync.Mutex // guards posted and ended
 	posted []func(*loop)
-	ended  bool // nothing is taken any more
+	ended  bool // post is refused
 	stop   bool
 
 	done chan struct{} // closed when the loop has ended
 }
 
-// connRef is a connection that has more to do, as it was then.
+// connRef refers to a connection by slab index and generation, so that a reference to a closed
+// connection can be detected.
 type connRef struct {
 	index int32
 	gen   uint32
 }
 
-// Events of what is no connection carry these instead of a place.
+// Events that are not for a connection carry one of these instead of a slab index.
 const (
 	wakeupEvent   = -1
 	listenerEvent = -2
@@ -83,7 +84,7 @@ const (
 
 const (
 	maxEvents  = 256                  // taken at once
-	rawWaitMax = 3 * time.Millisecond // for which the scheduler is not told, see wait
+	rawWaitMax = 3 * time.Millisecond // longest wait that bypasses the Go scheduler, see wait
 )
 
 func newLoop(e *engine, index int) (*loop, error) {
@@ -115,7 +116,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 	return l, nil
 }
 
-// free gives back the loop's own descriptors.
+// free closes the loop's own descriptors.
 func (l *loop) free() {
 	for _, fd := range []int32{l.epoll, l.wakeup} {
 		if fd >= 0 {
@@ -128,8 +129,8 @@ func (l *loop) free() {
 	l.pool.pipes = nil
 }
 
-// run is the loop. It returns when it is told to stop, which is when nobody is accepted
-// any more, after closing all its connections.
+// run runs the loop until l.stop is set, which happens after accepting has stopped. It closes all
+// connections before it returns.
 func (l *loop) run() (err error) {
 	runtime.LockOSThread() // and never unlocked: the thread ends with the loop
 	requestShortSlice()
@@ -147,7 +148,7 @@ func (l *loop) run() (err error) {
 	return err
 }
 
-// flushAll ends all connections and gives their peers a moment to take what is in hand.
+// flushAll closes all connections, and allows exitFlushTimeout for delivering buffered data.
 func (l *loop) flushAll() {
 	l.conns.all(func(c *conn) { l.flushAndClose(c, ShutDown) })
 	for until := l.now.Add(exitFlushTimeout); l.conns.used > 0 && l.now.Before(until); {
@@ -157,7 +158,7 @@ func (l *loop) flushAll() {
 	}
 }
 
-// runOnce waits for something to do and does it.
+// runOnce is one turn: it waits for events, and handles them, the timers and the accepts.
 func (l *loop) runOnce() error {
 	n, err := l.wait()
 	if err != 0 {
@@ -181,9 +182,8 @@ func (l *loop) runOnce() error {
 	return nil
 }
 
-// wait waits for events. Most waits of a busy loop are short, and those are kept
-// from the scheduler: it would hand the place of the thread to another and back,
-// and its monitor would wake up all the time to see who is away.
+// wait waits for events. Most waits of a busy loop are short, and those bypass the Go scheduler: it
+// would hand the thread's P to another thread and back, and sysmon would keep waking up.
 func (l *loop) wait() (int, errno) {
 	wait := l.waitTimeout()
 	short := rawWaitMax
@@ -200,7 +200,7 @@ func (l *loop) wait() (int, errno) {
 	return epollWait(l.epoll, l.events, wait)
 }
 
-// updateClock looks at the clock.
+// updateClock caches the time, the hooks and the dump mode for this turn.
 func (l *loop) updateClock() {
 	l.now = time.Now()
 	l.stateTime = l.engine.opts.Clock.At(l.now)
@@ -210,8 +210,7 @@ func (l *loop) updateClock() {
 	l.dump = Dump(l.engine.dump.Load())
 }
 
-// waitTimeout returns how long the loop may wait for events; negative: as long as
-// it likes.
+// waitTimeout returns how long the loop may wait for events; negative: indefinitely.
 func (l *loop) waitTimeout() time.Duration {
 	if len(l.ready) > 0 || len(l.acceptQueue) > 0 {
 		return 0
@@ -231,8 +230,8 @@ func (l *loop) waitTimeout() time.Duration {
 	return wait
 }
 
-// dispatch finds out whom an event is about. What is about a descriptor that
-// was closed meanwhile, maybe by an event just before, carries an old generation.
+// dispatch passes an event to its handler. It ignores events with an old generation: their
+// descriptor has been closed, possibly by an earlier event of the same batch.
 func (l *loop) dispatch(ev *unix.EpollEvent) {
 	switch ev.Fd {
 	case wakeupEvent:
@@ -241,8 +240,8 @@ func (l *loop) dispatch(ev *unix.EpollEvent) {
 		l.runPosted()
 		return
 	case listenerEvent:
-		// New clients come after everything else: one of them may be a client
-		// whose old connection ends in this same turn, and gives a place back.
+		// Accept last: the client's previous connection may close in this same turn and free the
+		// capacity for its new one.
 		if ln := l.engine.listener(ev.Pad); ln != nil {
 			l.queueAccept(ln)
 		}
@@ -254,7 +253,7 @@ func (l *loop) dispatch(ev *unix.EpollEvent) {
 	}
 }
 
-// resumeReady gives those their next turn who used up their budget in the last one.
+// resumeReady continues the connections that used up their turnBudget in the last turn.
 func (l *loop) resumeReady() {
 	ready := l.ready
 	l.ready, l.readyNext = l.readyNext[:0], ready

@@ -6,24 +6,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// How long a listener that is not wanted any more stays for clients that wait in
-// its backlog, and how often it looks for a place for them.
+// How long a retired listener stays open for the clients in its backlog, and how often it tries to
+// admit them.
 const (
 	backlogDrainTimeout = 10 * time.Second
 	backlogDrainEvery   = 5 * time.Millisecond
 )
 
-// drainingListener is a retired listener with clients for whom there was no place. The
-// kernel lets nobody join them. It belongs to one loop, and until it is closed
-// its successor takes nobody in: they were there first.
+// drainingListener is a retired listener whose backlog holds clients that could not be admitted
+// yet. The kernel drops new connects to it. It belongs to one loop. Until it is closed the
+// service's new listeners do not accept, because these clients came first.
 type drainingListener struct {
 	ln       *listener
 	frontend *frontend
 	until    time.Time
 }
 
-// drainBacklog keeps a retired listener for those who wait at it. Whoever waits for the
-// proxy to be empty waits for them as well.
+// drainBacklog keeps a retired listener open for its backlog. It counts as a connection, so that
+// waitIdle waits for it.
 func (l *loop) drainBacklog(ln *listener, f *frontend) {
 	ln.unlink()
 	f.draining.Add(1)
@@ -31,15 +31,15 @@ func (l *loop) drainBacklog(ln *listener, f *frontend) {
 	l.drainingListeners = append(l.drainingListeners, drainingListener{ln, f, l.now.Add(l.engine.drainTimeout)})
 }
 
-// acceptFromDraining takes in who waits at retired listeners as places become free, and
-// closes those where nobody waits, or where they have waited for too long.
+// acceptFromDraining accepts from retired listeners as capacity becomes free, and closes those
+// whose backlog is empty or whose time is up.
 func (l *loop) acceptFromDraining() {
 	l.closeDraining(func(dl drainingListener) bool {
 		return !l.acceptRemaining(dl.ln, dl.frontend) || !l.now.Before(dl.until)
 	})
 }
 
-// closeDraining closes the retired listeners for which done says so.
+// closeDraining closes the retired listeners for which done returns true.
 func (l *loop) closeDraining(done func(drainingListener) bool) {
 	all := l.drainingListeners
 	l.drainingListeners = nil
@@ -57,7 +57,7 @@ func (l *loop) closeDraining(done func(drainingListener) bool) {
 	}
 }
 
-// closeDrainingOn closes retired listeners on a port that is wanted again.
+// closeDrainingOn closes the retired listeners on a port that is about to be bound again.
 func (e *engine) closeDrainingOn(port uint16) {
 	callLoops(e, func(l *loop) struct{} {
 		l.closeDraining(func(dl drainingListener) bool { return dl.ln.path == "" && localAddress(int(dl.ln.fd)).Port() == port })

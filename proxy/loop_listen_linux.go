@@ -16,24 +16,24 @@ import (
 type listener struct {
 	listenAddr
 	fd   int32
-	id   int32 // in events
+	id   int32 // identifies it in epoll events
 	name string
-	file os.FileInfo // of a Unix socket, to know it again
+	file os.FileInfo // identifies the file of a Unix socket, see unlink
 
-	virtual bool // the address may be elsewhere
+	virtual bool // a virtual address: may be on another node
 
-	udpSockets  []int32       // for datagrams: a socket for each loop, of which fd is the first
-	floodStates []floodState  // likewise
-	domain      int           // of those
-	anyAddr     bool          // they take datagrams to any address of this machine
-	filtered    atomic.Uint32 // times that a filter for all datagrams was taken away
+	udpSockets  []int32       // UDP: one socket per loop; fd is the first
+	floodStates []floodState  // UDP: one per loop
+	domain      int           // UDP: address family
+	anyAddr     bool          // UDP: bound to the wildcard address
+	filtered    atomic.Uint32 // how often the drop filter has been removed
 
 	frontend  atomic.Pointer[frontend] // nil: accepts nobody
-	suspended atomic.Bool              // is in no epoll set though it serves
+	suspended atomic.Bool              // temporarily in no epoll set, see accept
 	retired   atomic.Bool              // is about to be closed
 	shared    bool                     // another process has the sockets as well; guarded by mu
 	pause     atomic.Int64             // the last pause for lack of descriptors
-	pauseLog  logLimiter               // of pauses
+	pauseLog  logLimiter               // limits the log of pauses
 
 	mu         sync.Mutex // guards which epoll sets it is in
 	registered bool
@@ -42,11 +42,11 @@ type listener struct {
 	noDelay    bool
 }
 
-// String returns where the listener really is.
+// String returns the address that the listener is bound to.
 func (ln *listener) String() string { return ln.name }
 
-// open opens a listener that accepts nobody yet. The others are those that this
-// process has already: one of them may be in the way, see bind.
+// open opens a listener that does not accept yet. others are the existing listeners of this
+// process, one of which may overlap with it, see bind.
 func (e *engine) open(at listenAddr, settings *state.Settings, others map[listenAddr]*listener) (*listener, error) {
 	ln := &listener{listenAddr: at, fd: -1, backlog: settings.Backlog, noDelay: settings.NoDelay}
 	ln.virtual = at.path == "" && e.opts.isVirtual(at.addr.Addr())
@@ -68,7 +68,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 	if err != nil {
 		return nil, err
 	}
-	e.inUse.Add(int64(len(ln.sockets()) - 1)) // the first is of the reserve
+	e.inUse.Add(int64(len(ln.sockets()) - 1)) // the first comes out of the reserve
 	e.mu.Lock()
 	e.lastID++
 	ln.id = e.lastID
@@ -78,11 +78,10 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 	return ln, nil
 }
 
-// bind makes the socket and listens. Rivals are listeners of ours that overlap
-// with it, as 0.0.0.0:80 does with 10.0.0.1:80. The kernel lets both have the
-// port while both agree to share it, which is for a moment and with ourselves
-// alone: nobody else can come between. On a node that stands by nobody is
-// answered, from the first moment on.
+// bind creates the socket and listens. overlapping are our own listeners that may conflict with it,
+// as 0.0.0.0:80 does with 10.0.0.1:80. They share the port by SO_REUSEPORT only for the moment of
+// the bind, so that no other process can take it. On a standby the drop filter is attached before
+// listen, so no client is ever answered.
 func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 	domain := unix.AF_UNIX
 	if ln.path == "" {
@@ -107,7 +106,7 @@ func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 		return ln.bindPath(fd)
 	}
 	setFlag(ln.fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true)
-	// What clients' sockets should have, they inherit at no cost.
+	// Accepted sockets inherit these options, which saves system calls.
 	setFlag(ln.fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, true)
 	setFDKeepalive(fd, defaultKeepalive)
 	setFlag(ln.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, ln.noDelay)
@@ -119,7 +118,7 @@ func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 		return err
 	}
 	ln.dropping = false
-	_ = ln.dropInKernel(standby) // applyStandby tries again, and says so
+	_ = ln.dropInKernel(standby) // applyStandby retries, and logs a failure
 	if err = unix.Listen(fd, ln.backlog); err != nil {
 		return err
 	}
@@ -127,8 +126,8 @@ func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 	return nil
 }
 
-// prepareBind sets what decides which addresses a socket can have. A virtual address need not be
-// on this machine: when it arrives, there is no time for a bind.
+// prepareBind sets IPV6_V6ONLY, and FREEBIND for a virtual address. That address is bound before
+// this machine has it, because a failover leaves no time for a bind.
 func (ln *listener) prepareBind(fd, domain int) error {
 	if domain == unix.AF_INET6 {
 		only := 1
@@ -170,7 +169,7 @@ func (ln *listener) unlink() {
 	if now, err := os.Lstat(ln.path); err == nil && os.SameFile(now, ln.file) {
 		os.Remove(ln.path)
 	}
-	ln.file = nil // another one may get its number
+	ln.file = nil // the inode number may be reused
 }
 
 // overlappingListeners returns the listeners of ours on the same port.
@@ -219,8 +218,7 @@ func localAddress(fd int) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// attachListener lets f have the clients of ln from now on, with f's settings for
-// listeners.
+// attachListener sends the clients of ln to f from now on, and applies f's listener settings.
 func (e *engine) attachListener(ln *listener, f *frontend) {
 	settings := f.settings.Load()
 	ln.mu.Lock()
@@ -236,7 +234,7 @@ func (e *engine) attachListener(ln *listener, f *frontend) {
 	}
 	ln.mu.Unlock()
 	ln.frontend.Store(f)
-	ln.resume(e) // there may be more places than before
+	ln.resume(e) // the limits may have been raised
 	ln.register(e)
 }
 
@@ -285,9 +283,8 @@ func (ln *listener) resume(e *engine) {
 	}
 }
 
-// retire closes a listener. Clients that are in its backlog already are taken
-// in first; where there is no place for them, the listener stays for a while, see
-// drainingListener. It does not wait for that.
+// retire closes a listener asynchronously. Clients already in its backlog are accepted first; if
+// they cannot be admitted yet, the listener stays open for a while, see drainingListener.
 func (e *engine) retire(ln *listener) {
 	f := ln.frontend.Load()
 	ln.mu.Lock()
@@ -295,14 +292,14 @@ func (e *engine) retire(ln *listener) {
 	ln.unregister(e)
 	shared := ln.shared
 	if !shared {
-		_ = ln.dropInKernel(true) // who connects after the last accept and before the close would be reset
+		_ = ln.dropInKernel(true) // or a connect between the last accept and the close is reset
 	}
 	ln.mu.Unlock()
 	e.mu.Lock()
 	e.updateListeners(func(all map[int32]*listener) { delete(all, ln.id) })
 	e.mu.Unlock()
-	// A loop may be about to use the descriptor. When each has come by here, none
-	// is, and the last of them closes it.
+	// A loop may be about to use the descriptor. So every loop runs release, and the last one
+	// closes the listener.
 	loops := e.runningLoops()
 	var left atomic.Int32
 	left.Store(int32(len(loops)) + 1)
@@ -327,7 +324,7 @@ func (e *engine) retire(ln *listener) {
 	}
 }
 
-// close gives back all that the listener has. Nobody uses it any more.
+// close frees the listener's sockets and socket file. No loop may be using it.
 func (ln *listener) close(e *engine) {
 	ln.unlink()
 	for _, fd := range ln.sockets() {

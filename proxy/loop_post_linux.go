@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// post has f run by the loop soon. It reports whether f will run: not if the loop has ended.
+// post queues f to run on the loop's thread. It reports whether f will run: not if the loop has
+// ended.
 func (l *loop) post(f func(*loop)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -15,7 +16,7 @@ func (l *loop) post(f func(*loop)) bool {
 	}
 	l.posted = append(l.posted, f)
 	if len(l.posted) == 1 {
-		one := [8]byte{0: 1, 7: 1} // some number, in either byte order
+		one := [8]byte{0: 1, 7: 1} // nonzero in either byte order
 		_, _ = unix.Write(int(l.wakeup), one[:])
 	}
 	return true
@@ -32,7 +33,8 @@ func (l *loop) runPosted() {
 	}
 }
 
-// later returns a function by which other goroutines have the loop do something with c, unless that has ended.
+// posterFor returns a function with which any goroutine can run do(c) on the loop's thread. do is
+// skipped if c has been closed by then.
 func (l *loop) posterFor(c *conn) func(do func(*conn)) {
 	index, gen := c.index, c.half[clientSide].gen
 	return func(do func(*conn)) {
@@ -44,11 +46,11 @@ func (l *loop) posterFor(c *conn) func(do func(*conn)) {
 	}
 }
 
-// callTimeout is how long figures wait for the loops.
+// callTimeout is how long callLoops waits for the loops.
 const callTimeout = 100 * time.Millisecond
 
-// callLoops runs f in every loop and returns the answers. A loop that does not
-// answer in time is left out: figures come late or not at all, never torn.
+// callLoops runs f in every loop and returns the results. A loop that does not answer in time is
+// left out, so the results may be incomplete, but each is consistent.
 func callLoops[T any](e *engine, f func(*loop) T) []T {
 	loops := e.runningLoops()
 	answers := make(chan T, len(loops))

@@ -8,13 +8,12 @@ import (
 	"pen/proxy/internal/proxyproto"
 )
 
-// A loop reads the header of a connection that has to begin with one before it looks
-// for a server; mostly it is there when the client is accepted. What it writes to
-// servers lies before the client's first bytes in what is held of it: so it goes
-// out with them, and to the next server if the first is away.
+// An incoming PROXY header is read before a server is selected; usually it has already arrived when
+// the client is accepted. An outgoing header is buffered in front of the client's first bytes, so
+// it is sent with them, and to the next server if a connect fails. See buildFirstData.
 
-// proxyHeaderBuf is how much is read while a header is waited for. What follows it is
-// the client's.
+// proxyHeaderBuf is how much is read while waiting for a header. Bytes after the header are client
+// data.
 const proxyHeaderBuf = proxyproto.MaxSize + earlyDataSize
 
 // awaitProxyHeader lets c wait for its header.
@@ -29,7 +28,7 @@ func (l *loop) awaitProxyHeader(c *conn) {
 	l.readProxyHeader(c)
 }
 
-// readProxyHeader reads what has come of c's header.
+// readProxyHeader reads the available part of c's header, and continues once it is complete.
 func (l *loop) readProxyHeader(c *conn) {
 	h := &c.half[clientSide]
 	n := 0
@@ -77,13 +76,13 @@ func (l *loop) keepPartialHeader(c *conn, n int) {
 	h.pending = l.pool.store(l.buf[:n])
 }
 
-// reject sends a client away who did not say for whom it comes.
+// reject closes a connection that did not send a valid PROXY header.
 func (l *loop) reject(c *conn, why Cause, err error) {
 	c.frontend.logBadProxyHeader(int(c.number), c.client, err)
 	l.closeWithCause(c, c.frontend.reject(why, c.client))
 }
 
-// proxyHeaderDone goes on with c, whose header was read, and of whom early has come already.
+// proxyHeaderDone continues with c after its header. early is the data that followed the header.
 func (l *loop) proxyHeaderDone(c *conn, a proxyproto.Addrs, early []byte) {
 	h := &c.half[clientSide]
 	if h.pending != nil {

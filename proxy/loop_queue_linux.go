@@ -1,6 +1,6 @@
 package proxy
 
-// enqueue lets a client wait until a server has a place. It reports whether the queue had room.
+// enqueue queues a client until a server has capacity. It returns false if the queue is full.
 func (l *loop) enqueue(c *conn) bool {
 	f, h := c.frontend, &c.half[clientSide]
 	c.server = nil
@@ -32,7 +32,7 @@ func (l *loop) enqueue(c *conn) bool {
 	return false
 }
 
-// resumeQueued goes on with a client that has waited.
+// resumeQueued continues with a client whose wait in the queue is over.
 func (l *loop) resumeQueued(c *conn, r queueResult) {
 	delete(l.queued, c.index)
 	c.phase, c.selection = phaseConnecting, r.selection
@@ -45,14 +45,14 @@ func (l *loop) resumeQueued(c *conn, r queueResult) {
 	l.connectNext(c)
 }
 
-// abandonQueue ends a connection whose client has ended its stream while it waited for a server. Whether it has closed
-// altogether can not be seen, and mostly it has.
+// abandonQueue resets a queued client that has sent EOF. A half-close cannot be told from a full
+// close, and most such clients are gone.
 func (l *loop) abandonQueue(c *conn) {
 	resetOnClose(c.half[clientSide].fd)
 	l.closeWithCause(c, ClientLeft)
 }
 
-// leaveQueue is for a connection that ends while it waits.
+// leaveQueue removes a closing connection from the queue.
 func (l *loop) leaveQueue(c *conn) {
 	if w := l.queued[c.index]; w != nil {
 		delete(l.queued, c.index)

@@ -2,11 +2,12 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// turnBudget is how many bytes one way of a connection may move before others have
+// turnBudget is how many bytes one direction of a connection may move before other connections get
 // their turn.
 const turnBudget = 512 << 10
 
-// relay moves what can be moved, both ways, and then looks whether that was all.
+// relay moves data in both directions as far as possible, and then handles EOF and errors. For
+// half-close and tcp_fastclose see loop_half_close_linux.go.
 func (l *loop) relay(c *conn) {
 	if c.half[clientSide].is(speaksHTTP) {
 		l.relayHTTP(c)
@@ -15,12 +16,12 @@ func (l *loop) relay(c *conn) {
 	more := l.pump(c, clientSide)
 	more = l.pump(c, serverSide) || more
 	if c.half[clientSide].flags&(writeFailed|readable) == writeFailed|readable {
-		more = l.pump(c, clientSide) || more // what is left of a client that takes no more
+		more = l.pump(c, clientSide) || more // drain a client that can no longer be written to
 	}
 	l.endTurn(c, more)
 }
 
-// endTurn gives c another turn if it has more to do, and passes on what has ended.
+// endTurn schedules another turn if c has more to do, and handles EOF and errors.
 func (l *loop) endTurn(c *conn, more bool) {
 	if more {
 		l.queueTurn(c)
@@ -30,7 +31,7 @@ func (l *loop) endTurn(c *conn, more bool) {
 	}
 }
 
-// queueTurn lets c go on after the others.
+// queueTurn schedules c to continue after the other connections.
 func (l *loop) queueTurn(c *conn) {
 	if !c.queued {
 		c.queued = true
@@ -38,11 +39,11 @@ func (l *loop) queueTurn(c *conn) {
 	}
 }
 
-// pump moves bytes from one side to the other until there are no more, the other
-// side takes no more, or the budget is used up: then it returns true.
+// pump moves data from one side to the other until the source is drained, the destination is full,
+// or turnBudget is used up. It returns true in the last case.
 //
-// Nothing is read that can not be written at once, but for what the last write
-// left over. So a slow reader slows its writer down, and costs one buffer.
+// It reads only while the destination is writable, and buffers only the rest of the last write. So
+// a slow reader slows its sender down, and costs one buffer.
 func (l *loop) pump(c *conn, side int) bool {
 	src, dst := &c.half[side], &c.half[1-side]
 	if src.pending != nil && !l.flush(c, src, dst) {
@@ -63,7 +64,7 @@ func (l *loop) pump(c *conn, side int) bool {
 	return false
 }
 
-// copy moves what one read gives through a buffer. It returns how much that was.
+// copy relays one read through buf, and returns the number of bytes read.
 func (l *loop) copy(c *conn, src, dst *half, buf []byte) int {
 	n, err := l.recv(c, src, buf)
 	if n <= 0 {
@@ -91,12 +92,12 @@ func (l *loop) copy(c *conn, src, dst *half, buf []byte) int {
 	return n
 }
 
-// deliver writes what came from one side to the other, and holds what that does not take. It
-// reports whether there is no such rest.
+// deliver writes data to dst, and stores what the socket does not take in src.pending. It reports
+// whether everything was written.
 func (l *loop) deliver(c *conn, src, dst *half, data []byte) bool {
 	if dst.flags&(written|noDelay) == written && dst == &c.half[serverSide] {
-		// The first write is sent at once anyway, and many connections make no
-		// second one.
+		// TCP_NODELAY is set only for the second write: Nagle never delays the first, and many
+		// connections make no other.
 		dst.flags |= noDelay
 		setFlag(dst.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
 	}
@@ -106,7 +107,7 @@ func (l *loop) deliver(c *conn, src, dst *half, data []byte) bool {
 	case m == len(data):
 		return true
 	case m < 0 && err != unix.EAGAIN:
-		dst.flags |= writeFailed | readable | readUntilEAGAIN // it may have said why before it left
+		dst.flags |= writeFailed | readable | readUntilEAGAIN // it may have sent data before closing
 		return false
 	}
 	dst.flags &^= writable
@@ -114,8 +115,8 @@ func (l *loop) deliver(c *conn, src, dst *half, data []byte) bool {
 	return false
 }
 
-// shortRead notes that a read gave less than was asked for. For TCP that means
-// that there is no more; and if the peer had ended before, no more will come.
+// shortRead notes that a read returned less than requested. For TCP that means the socket is
+// drained and, if the peer's FIN has been seen, that the stream has ended.
 func (h *half) shortRead() {
 	if h.is(readUntilEAGAIN) {
 		return
@@ -126,8 +127,7 @@ func (h *half) shortRead() {
 	}
 }
 
-// noteReadResult notes why a read gave nothing: there is nothing now, or no more, or an
-// error.
+// noteReadResult updates the flags after a read without data: EOF, EAGAIN or an error.
 func (h *half) noteReadResult(n int, err errno) {
 	switch {
 	case n == 0:
@@ -141,7 +141,7 @@ func (h *half) noteReadResult(n int, err errno) {
 	}
 }
 
-// flush writes what src holds to dst. It reports whether all of it is gone.
+// flush writes src.pending to dst. It reports whether all of it was written.
 func (l *loop) flush(c *conn, src, dst *half) bool {
 	pd := src.pending
 	for pd.from < pd.to {

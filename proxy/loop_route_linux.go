@@ -2,7 +2,8 @@ package proxy
 
 import "pen/proxy/internal/http1"
 
-// moveTo makes c, which has no server, a connection of a service. With a cause it stays where it is.
+// moveTo moves c, which has no server, to another service. If it returns a cause, c was refused and
+// has not moved.
 func (l *loop) moveTo(c *conn, to *frontend) Cause {
 	from := c.frontend
 	if to == from {
@@ -43,7 +44,8 @@ func (l *loop) routeRequest(c *conn, h *httpState, head []byte) bool {
 	return false
 }
 
-// awaitChallenge has a goroutine look for the answer to a challenge: a loop waits for no disk.
+// awaitChallenge looks up the response to an ACME challenge on a goroutine, because a loop must not
+// block on the disk.
 func (l *loop) awaitChallenge(c *conn, h *httpState, token string) {
 	c.phase, c.lastActive = phaseChallenge, l.tick
 	l.wheel.add(&l.conns, c, c.deadline())
@@ -54,13 +56,14 @@ func (l *loop) awaitChallenge(c *conn, h *httpState, token string) {
 	})
 }
 
-// reroute looks after a client whose next request is not for its server. When all before it is answered, the
-// server is left and that request is a first one; it reports whether that is so now.
+// reroute handles a client whose next request is for another service. Once all earlier requests are
+// answered, it closes the server connection and treats that request as a first one. It reports
+// whether it did.
 func (l *loop) reroute(c *conn, h *httpState) bool {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
 	case h.unsure || h.ended || c.phase != phaseOpen:
-		l.dropRerouted(c, h) // the answers end with the connection
+		l.dropRerouted(c, h) // the responses end only with the connection
 		return false
 	case len(h.pending) > 0 || !h.responses.BetweenResponses() || d.pending != nil || u.pending != nil,
 		(d.flags|u.flags)&(readFailed|writeFailed) != 0:
@@ -80,7 +83,8 @@ func (l *loop) reroute(c *conn, h *httpState) bool {
 	return true
 }
 
-// dropRerouted ends the client's stream before the request that is held back. It sends again what got no answer.
+// dropRerouted discards the held-back request and treats the client's stream as ended. The client
+// will resend the unanswered request.
 func (l *loop) dropRerouted(c *conn, h *httpState) {
 	d := &c.half[clientSide]
 	l.pool.release(h.unparsed)

@@ -6,13 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probeServerFD asks the server's kernel whether it knows a connection.
+// probeServerFD starts keepalive probes, to find out whether the server's kernel still knows the
+// connection.
 func probeServerFD(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
 	setFDKeepalive(fd, probeKeepalive)
 }
 
-// endProbeFD reports whether nobody has answered, and asks no more.
+// endProbeFD restores the keepalive settings, and reports whether the probes went unanswered.
 func endProbeFD(fd int, asked time.Duration, keepalive bool) (unanswered bool) {
 	unanswered = keepaliveResult(fd, asked) == probeUnanswered
 	setFDKeepalive(fd, defaultKeepalive)

@@ -6,9 +6,9 @@ import (
 	"pen/state"
 )
 
-// silenceDeadline is when to look whether nothing has moved on c for too long, though the
-// server has yet to answer or the client's stream has ended; 0: never. The wheel is lazy,
-// so that costs nothing as long as something moves, and one look for each connection.
+// silenceDeadline returns when onSilence is due: when c will have been idle for too long while the
+// server's first byte is outstanding or the client has half-closed; 0: never. As the wheel is lazy,
+// this costs one check per connection and nothing while data moves.
 func (c *conn) silenceDeadline() tick {
 	d := &c.half[clientSide]
 	switch {
@@ -20,17 +20,17 @@ func (c *conn) silenceDeadline() tick {
 	return 0
 }
 
-// awaitsAnswer reports whether the client waits for the server's first byte, and nobody has noted yet that
-// it waits in vain.
+// awaitsAnswer reports whether the client is waiting for the server's first byte, and that wait has
+// not been reported to noteWait yet.
 func (c *conn) awaitsAnswer() bool {
 	d := &c.half[clientSide]
 	return (c.phase == phaseOpen || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.speaksFirst.Load())
 }
 
-// onSilence notes that nothing has moved on c for too long. A client whose stream has
-// ended may be gone altogether: its kernel is asked. Whether it has closed or waits for
-// its answer, the first reply does not tell; so it gives way to others when all places are taken,
-// and to nobody before.
+// onSilence handles a connection that has been idle for too long. It records an overdue response
+// against the server. A half-closed client may be gone altogether, so it gets keepalive probes.
+// Their first reply does not show whether the client has closed or is waiting for a response, so it
+// becomes a candidate for eviction, which happens only when the service is full.
 func (l *loop) onSilence(c *conn) {
 	d := &c.half[clientSide]
 	if c.awaitsAnswer() && c.lastActive+ticks(c.server.answerTimeout(c.frontend.silence)) <= l.tick {
@@ -51,19 +51,19 @@ func (l *loop) onSilence(c *conn) {
 	}
 }
 
-// quietFor is for how long nothing has moved on c.
+// quietFor returns how long c has been idle.
 func (l *loop) quietFor(c *conn) time.Duration {
 	return time.Duration(l.tick-c.lastActive) * tickLength
 }
 
-// onFirstByte notes that the server answers c.
+// onFirstByte records the server's first byte on c.
 func (l *loop) onFirstByte(c *conn) {
 	l.noteFirstByte(c)
 	l.onServerData(c)
 	c.frontend.noteAnswer(c.server, l.quietFor(c), c.half[clientSide].is(spoke), l.stateTime)
 }
 
-// onServerData notes that the server has sent something, or that it no longer matters.
+// onServerData clears responseOverdue, because the server has sent data or its connection ends.
 func (l *loop) onServerData(c *conn) {
 	if d := &c.half[clientSide]; d.is(responseOverdue) {
 		d.flags &^= responseOverdue
@@ -71,8 +71,7 @@ func (l *loop) onServerData(c *conn) {
 	}
 }
 
-// isStillOpen reports whether a connection is still there, and its client still gone or
-// waiting.
+// isStillOpen reports whether t still refers to the same connection, and that is in phaseOpen.
 func (l *loop) isStillOpen(t connRef) bool {
 	c := l.conns.at(t.index)
 	return c.phase == phaseOpen && c.half[clientSide].gen == t.gen

@@ -1,19 +1,19 @@
 package proxy
 
-// slab holds the connections of a loop. They never move, so that pointers into
-// it stay good, and a place that is given back is the next to be used.
+// slab holds the connections of a loop. They never move, so pointers to them stay valid. The entry
+// freed last is reused first.
 type slab struct {
 	chunks []*[chunkSize]conn
-	free   int32 // first of the free places, chained through next; noConn: none
+	free   int32 // head of the free list, linked through next; noConn: empty
 	used   int
 }
 
 const (
-	chunkSize = 128 // chunks of 18 KiB, which the allocator gives without a rest
+	chunkSize = 128 // chunks of 18 KiB, a size class of the Go allocator
 	noConn    = -1
 )
 
-// at returns the connection at a place, free or not; nil if there is no such place.
+// at returns the connection at index i, free or not; nil if i is out of range.
 func (s *slab) at(i int32) *conn {
 	if i < 0 || int(i) >= len(s.chunks)*chunkSize {
 		return nil
@@ -21,8 +21,8 @@ func (s *slab) at(i int32) *conn {
 	return &s.chunks[i/chunkSize][i%chunkSize]
 }
 
-// alloc returns an unused connection. All of it is zero but its place and the
-// generations of its descriptors.
+// alloc returns an unused connection. It is zero except for its index and the generations of its
+// descriptors.
 func (s *slab) alloc() *conn {
 	if s.free == noConn {
 		s.grow()
@@ -46,7 +46,7 @@ func (s *slab) grow() {
 	s.free = first
 }
 
-// recycle takes a connection back and forgets all about it.
+// recycle clears c and puts it on the free list.
 func (s *slab) recycle(c *conn) {
 	*c = conn{
 		index: c.index,
@@ -57,7 +57,7 @@ func (s *slab) recycle(c *conn) {
 	s.used--
 }
 
-// all calls f for each connection in use. f may give the connection back.
+// all calls f for each connection in use. f may recycle it.
 func (s *slab) all(f func(*conn)) {
 	for _, chunk := range s.chunks {
 		for i := range chunk {

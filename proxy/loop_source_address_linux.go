@@ -8,10 +8,10 @@ import (
 	"pen/state"
 )
 
-// bindLocal gives a socket for a connection of c its local address, if one is asked
-// for: source, or else that of the client. An address that can not be had is left out. Without
-// a port, connect finds one that is free for this server, not free altogether. The
-// result is an error only if somebody else has the port.
+// bindLocal binds a server-side socket of c to the source address or, with transparent, to the
+// client's address. If that address is unavailable, it is logged and left out. With port 0 the
+// choice is left to connect, so the port need only be unused towards this server. The only error is
+// that of binding a given port.
 func (l *loop) bindLocal(fd int32, family int, c *conn, v *server, port uint16) errno {
 	if settings := c.frontend.settings.Load(); settings.Source.IsValid() || settings.Transparent {
 		setFlag(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, true)
@@ -42,7 +42,7 @@ func (l *loop) bindAddress(fd int32, family int, c *conn, settings *state.Settin
 	return l.bindClient(fd, family, c.client, port)
 }
 
-// bindTo binds a socket of a family.
+// bindTo binds a socket of the given address family.
 func (l *loop) bindTo(fd int32, family int, to netip.AddrPort) errno {
 	if l.setAddr(to) != family {
 		return unix.EAFNOSUPPORT
@@ -50,7 +50,7 @@ func (l *loop) bindTo(fd int32, family int, to netip.AddrPort) errno {
 	return bind(fd, &l.addr)
 }
 
-// setAddr makes the loop's address ap, with the scope that its zone stands for.
+// setAddr stores ap in l.addr, with its IPv6 zone resolved, and returns the address family.
 func (l *loop) setAddr(ap netip.AddrPort) int {
 	family := l.addr.setAddr(ap)
 	if zone := ap.Addr().Zone(); zone != "" {

@@ -2,12 +2,11 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// minSplice is what a splice has to move so that it is worth its second call.
+// minSplice is the least that a splice must move to be worth its second system call.
 const minSplice = 8 << 10
 
-// splice moves what there is through a pipe, without the bytes being touched, and limit bytes at
-// the most. It returns how much that was. When it was little, or can not be done, reading
-// goes back to copying.
+// splice relays up to limit bytes through a pipe without copying them, and returns how many. The
+// half falls back to copying if there were few, or if splicing is not possible.
 func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 	pi := l.getPipe()
 	if pi == nil {
@@ -23,9 +22,8 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 			src.flags |= noSplice
 			return 0
 		case n == 0, src.is(hasUrgentData):
-			// Splicing stops before an urgent byte, and says what it says at the end
-			// of a stream, or where there is nothing. Only a read gets past it, and
-			// tells which it was.
+			// splice stops at an urgent byte and returns 0 or EAGAIN, as for EOF or no data. Only a
+			// read gets past that byte and tells the cases apart.
 			return l.copy(c, src, dst, l.buf[:min(limit, len(l.buf))])
 		}
 		src.noteReadResult(n, err)

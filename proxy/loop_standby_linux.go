@@ -24,8 +24,8 @@ func (e *engine) activate() {
 	}
 }
 
-// enterStandby ends accepting and resets every connection. The loops come before the
-// backlogs: what they give back may be needed to accept who waits there.
+// enterStandby stops accepting and resets every connection. Connections are closed before the
+// backlogs are emptied, because accepting from those may need the freed descriptors.
 func (e *engine) enterStandby() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
@@ -33,8 +33,8 @@ func (e *engine) enterStandby() {
 	for _, ln := range *e.listeners.Load() {
 		ln.applyStandby(e)
 	}
-	// A loop that was just accepting comes to this afterwards, and then it sees
-	// that nobody is accepted any more.
+	// A loop that is accepting right now runs resetAll afterwards, and from then on sees the
+	// standby flag.
 	var asked sync.WaitGroup
 	for _, l := range e.runningLoops() {
 		asked.Add(1)
@@ -44,7 +44,7 @@ func (e *engine) enterStandby() {
 		}
 	}
 	asked.Wait()
-	e.goroutines.enterStandby() // no loop hands anybody over now
+	e.goroutines.enterStandby() // no loop hands clients over any more
 	e.mu.Lock()                 // no listener is closed meanwhile
 	defer e.mu.Unlock()
 	var client sockaddr
@@ -56,8 +56,8 @@ func (e *engine) enterStandby() {
 // isStandby reports whether the engine stands by.
 func (e *engine) isStandby() bool { return e.standby.Load() }
 
-// applyStandby makes ln do what the engine does: serve or stand by. A listener that is opened
-// while that changes is published first and then aligned, so nobody forgets it.
+// applyStandby makes ln serve or stand by, as the engine does. open publishes a listener before it
+// calls this, so a concurrent change of role cannot miss it.
 func (ln *listener) applyStandby(e *engine) {
 	ln.mu.Lock()
 	standby := e.standby.Load()
@@ -72,25 +72,24 @@ func (ln *listener) applyStandby(e *engine) {
 	if err != 0 {
 		e.log.Error("cannot change the listener's standby filter", "listener", ln.String(), "standby", standby, "err", err)
 	}
-	ln.suspended.Store(false) // there may be more places than before
+	ln.suspended.Store(false) // capacity may have been freed
 	ln.register(e)
 }
 
 // dropAllFilter is a filter that lets no packet through.
 var dropAllFilter = unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
 
-// dropInKernel makes the kernel drop what new clients send to the listener, or not any
-// more. Who is not answered tries again a second later and meets whoever is there
-// then: the listener's successor, or another node. Otherwise it would be reset, or
-// wait in the backlog of a node that accepts nobody. The caller holds mu, if others
-// know of the listener.
+// dropInKernel attaches or removes a socket filter that drops all packets to the listener. An
+// unanswered client retransmits a second later and reaches the new listener or another node.
+// Without the filter it would be reset, or hang in the backlog of a standby. The caller holds mu
+// once the listener is published.
 func (ln *listener) dropInKernel(on bool) errno {
 	if ln.path != "" || ln.dropping == on {
 		return 0
 	}
 	for _, fd := range ln.sockets() {
 		if err := setDropFilter(int(fd), on); err != nil && (on || !errors.Is(err, unix.ENOENT)) {
-			no, _ := errors.AsType[errno](err) // that is what it is
+			no, _ := errors.AsType[errno](err) // setsockopt fails with an errno
 			return cmp.Or(no, unix.EINVAL)
 		}
 	}
@@ -101,7 +100,7 @@ func (ln *listener) dropInKernel(on bool) errno {
 	return 0
 }
 
-// setDropFilter makes the kernel drop every packet to a socket, or not any more.
+// setDropFilter attaches or removes the filter that drops every packet to a socket.
 func setDropFilter(fd int, on bool) error {
 	if on {
 		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &dropAllFilter})
@@ -109,8 +108,8 @@ func setDropFilter(fd int, on bool) error {
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0)
 }
 
-// resetBacklog resets clients in the backlog, so many at most. The address is room
-// for that of a client.
+// resetBacklog resets up to limit clients in the backlog; for UDP it discards datagrams. client is
+// scratch space for accept.
 func (ln *listener) resetBacklog(client *sockaddr, limit int) {
 	if ln.udp {
 		for _, fd := range ln.udpSockets {
@@ -140,7 +139,7 @@ func (l *loop) resetNewClients(ln *listener, f *frontend) {
 	ln.resume(l.engine)
 }
 
-// resetAll resets all connections of the loop, and who waits at listeners of it.
+// resetAll resets all connections of the loop, and the backlogs of its draining listeners.
 func (l *loop) resetAll() {
 	for _, dl := range l.drainingListeners {
 		dl.ln.resetBacklog(&l.addr, maxBacklog)
@@ -156,20 +155,20 @@ func (l *loop) resetAll() {
 	closeAll(append(clients, servers...))
 }
 
-// detach adds the descriptor of a half to those that are to be closed with a reset.
+// detach takes the descriptor from h, sets it to reset on close, and appends it to fds.
 func (h *half) detach(fds []int32) []int32 {
 	if h.fd < 0 {
 		return fds
 	}
-	resetOnClose(h.fd) // at once: also if the process ends before the close
+	resetOnClose(h.fd) // now, in case the process exits before the close
 	fds = append(fds, h.fd)
 	h.fd = -1
 	h.gen++
 	return fds
 }
 
-// closeAll closes descriptors in about that order. A close takes the kernel some ten
-// microseconds, and all clients may be in one loop; so every CPU takes part.
+// closeAll closes descriptors roughly in order. A close takes some ten microseconds, and one loop
+// may have all the clients, so the work is spread over all CPUs.
 func closeAll(fds []int32) {
 	const batch = 64
 	var next atomic.Int64

@@ -9,15 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The calls of the loops. All are made on non-blocking descriptors, so that
-// none waits, and go past the scheduler: telling it about each would cost more
-// than it gains. Any of them may be interrupted by the signal with which the
-// runtime preempts goroutines, and is then repeated.
+// System calls of the loops. All descriptors are non-blocking, so the calls are raw: notifying the
+// Go scheduler of each would cost more than it gains. A call that the runtime's preemption signal
+// interrupts is repeated.
 
 type errno = syscall.Errno
 
-// retrySyscall makes a call until it is not interrupted. What its arguments point to
-// lives on the heap or is global; the directive sees to that.
+// retrySyscall repeats a system call while it fails with EINTR. The directive moves whatever the
+// arguments point to onto the heap.
 //
 //go:uintptrescapes
 func retrySyscall(trap, a, b, c, d, e, f uintptr) (int, errno) {
@@ -56,7 +55,7 @@ func shutdown(fd int32) {
 	retrySyscall(unix.SYS_SHUTDOWN, uintptr(fd), unix.SHUT_WR, 0, 0, 0, 0)
 }
 
-// closeFD closes without a retry: an interrupted close has closed.
+// closeFD does not retry: on Linux the descriptor is closed even after EINTR.
 func closeFD(fd int32) {
 	_, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, uintptr(fd), 0, 0)
 }
@@ -78,7 +77,7 @@ func setFlag(fd int32, level, option int, on bool) errno {
 	return err
 }
 
-// socketError returns and clears what went wrong on a socket.
+// socketError returns and clears the socket's pending error (SO_ERROR).
 func socketError(fd int32) errno {
 	var v int32
 	size := uint32(4)
@@ -198,7 +197,7 @@ func bind(fd int32, a *sockaddr) errno {
 	return err
 }
 
-// epollAdd registers fd; its events will be like ev.
+// epollAdd adds fd to an epoll set, with the events and data of ev.
 func epollAdd(epoll, fd int32, ev *unix.EpollEvent) errno {
 	_, err := retrySyscall(unix.SYS_EPOLL_CTL, uintptr(epoll), unix.EPOLL_CTL_ADD, uintptr(fd), uintptr(unsafe.Pointer(ev)), 0, 0)
 	return err
@@ -209,25 +208,23 @@ func epollDel(epoll, fd int32) errno {
 	return err
 }
 
-// epollWaitRaw returns the events there are, or that come within a short wait. It keeps the
-// scheduler out of it. Still it holds nobody up: the signal by which the runtime asks for the
-// thread ends the wait.
+// epollWaitRaw is epollWait for short waits, bypassing the Go scheduler. It does not hold the
+// runtime up, because the preemption signal ends the wait.
 func epollWaitRaw(epoll int32, events []unix.EpollEvent, wait time.Duration) (int, errno) {
 	n, _, err := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(epoll),
 		uintptr(unsafe.Pointer(unsafe.SliceData(events))), uintptr(len(events)), uintptr(milliseconds(wait)), 0, 0)
 	return epollResult(n, err)
 }
 
-// epollWait returns the events there are, waiting for them for at most wait
-// (negative: as long as it takes). It tells the scheduler, so that the thread's
-// place can be given to others.
+// epollWait waits for events for at most wait (negative: indefinitely). It notifies the Go
+// scheduler, so that other goroutines can use the thread's P.
 func epollWait(epoll int32, events []unix.EpollEvent, wait time.Duration) (int, errno) {
 	n, _, err := syscall.Syscall6(unix.SYS_EPOLL_PWAIT, uintptr(epoll),
 		uintptr(unsafe.Pointer(unsafe.SliceData(events))), uintptr(len(events)), uintptr(milliseconds(wait)), 0, 0)
 	return epollResult(n, err)
 }
 
-// milliseconds rounds up, so that nobody wakes before its time.
+// milliseconds rounds up, so that a wait never ends early.
 func milliseconds(wait time.Duration) int {
 	if wait < 0 {
 		return -1

@@ -8,9 +8,9 @@ import (
 	"pen/state"
 )
 
-// What a connection waits for has an end in each phase. The wheel looks at it then.
+// Each phase of a connection has its timeout. The timer wheel calls onTimer when it is due.
 
-// deadline is when c has to be looked at, whatever it carries.
+// deadline returns when the timer of c's phase is due, leaving HTTP heads aside; 0: never.
 func (c *conn) deadline() tick {
 	settings := c.frontend.settings.Load()
 	switch c.phase {
@@ -38,7 +38,7 @@ func (c *conn) deadline() tick {
 	return t
 }
 
-// deadline is when the wheel should look at c again.
+// deadline returns when c's next timer is due, including that for an HTTP head; 0: never.
 func (l *loop) deadline(c *conn) tick {
 	t := c.deadline()
 	if c.half[clientSide].is(speaksHTTP) {
@@ -49,11 +49,11 @@ func (l *loop) deadline(c *conn) tick {
 	return t
 }
 
-// idleDeadline is when c ends if nothing moves on it; 0: never.
+// idleDeadline returns when c reaches its idle timeout; 0: never.
 func (c *conn) idleDeadline(settings *state.Settings) tick {
 	idle := idleTimeout(settings)
 	if c.phase == phaseFlow && idle == 0 {
-		idle = flowIdle // the service carries something else by now
+		idle = flowIdle // the service is no longer UDP
 	}
 	if idle == 0 {
 		return 0
@@ -61,7 +61,7 @@ func (c *conn) idleDeadline(settings *state.Settings) tick {
 	return c.lastActive + ticks(idle)
 }
 
-// onTimer is called when the wheel has come round to c.
+// onTimer is called by the timer wheel. The deadline of c may have moved on since it was added.
 func (l *loop) onTimer(c *conn) {
 	if t := c.silenceDeadline(); t != 0 && t <= l.tick {
 		l.onSilence(c)
@@ -74,7 +74,7 @@ func (l *loop) onTimer(c *conn) {
 		return
 	}
 	late := t <= l.tick
-	if c.phase == phaseOpen || c.phase == phaseFlow { // silence is no reason to end it
+	if c.phase == phaseOpen || c.phase == phaseFlow { // only the idle timeout closes it, not silence
 		end := c.idleDeadline(c.frontend.settings.Load())
 		late = end != 0 && end <= l.tick
 	}
@@ -103,7 +103,7 @@ func (l *loop) onTimer(c *conn) {
 	case c.phase == phaseClosing:
 		l.relay(c)
 	case late && c.phase == phaseOpen && l.hasProgress(c):
-		l.wheel.add(&l.conns, c, l.deadline(c)) // somebody who reads slowly is not idle
+		l.wheel.add(&l.conns, c, l.deadline(c)) // a slow reader is not idle
 	case late:
 		l.flushAndClose(c, Idle)
 	default:
@@ -111,8 +111,7 @@ func (l *loop) onTimer(c *conn) {
 	}
 }
 
-// resetTimers looks at the timers of f's connections anew, after the settings that
-// they depend on have changed.
+// resetTimers recomputes the timers of f's connections after a change of settings.
 func (e *engine) resetTimers(f *frontend) {
 	for _, l := range e.runningLoops() {
 		l.post(func(l *loop) {

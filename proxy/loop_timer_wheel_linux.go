@@ -5,32 +5,31 @@ import (
 	"time"
 )
 
-// tick is a moment on the clock of the engine, which starts at 1 and counts in
-// steps of tickLength. It has room for eight years.
+// tick is a time on the engine's clock, which starts at 1 and counts in steps of tickLength. It
+// overflows after eight years.
 type tick uint32
 
 const tickLength = 64 * time.Millisecond
 
-// ticks returns d in ticks, rounded up and one more: from any moment within a
-// tick, at least d has passed when so many more have begun.
+// ticks converts d to ticks, rounded up and plus one, so that a deadline set at any moment within a
+// tick is never early.
 func ticks(d time.Duration) tick {
 	return tick((d+tickLength-1)/tickLength) + 1
 }
 
-// timerWheel holds the connections that wait for a time. It is lazy: a connection
-// that is used tells nobody, and when its turn comes and its time has moved on,
-// it is put back further on. So the cost of a timer does not depend on traffic,
-// and nothing is ever searched.
+// timerWheel holds the connections that have a deadline. It is lazy: activity does not update the
+// wheel, and an entry that fires after its deadline has moved is added again. So the cost of a
+// timer does not depend on traffic, and nothing is ever searched.
 type timerWheel struct {
 	heads   [wheelSize]int32
 	filled  [wheelSize / 64]uint64 // which lists are not empty
-	current tick                   // everything up to here has had its turn
+	current tick                   // all ticks up to this one have fired
 }
 
 const (
 	wheelSize = 1024
-	// maxAhead is how far ahead an entry is put; what is due later is looked
-	// at on the way.
+	// maxAhead is the furthest ahead that an entry is placed. One with a later deadline fires early
+	// and is added again.
 	maxAhead = wheelSize - 2
 )
 
@@ -41,7 +40,7 @@ func (w *timerWheel) init(now tick) {
 	w.current = now
 }
 
-// add puts a connection in, to have its turn at t or before.
+// add schedules c to fire at t or earlier, replacing any previous entry.
 func (w *timerWheel) add(s *slab, c *conn, t tick) {
 	w.remove(s, c)
 	t = max(t, w.current+1)
@@ -73,8 +72,8 @@ func (w *timerWheel) remove(s *slab, c *conn) {
 	c.next, c.prev = noConn, noConn
 }
 
-// advance calls f for each connection whose turn has come by now, after taking it
-// out. f may add and remove connections.
+// advance removes each connection that is due by now and calls f for it. f may add and remove
+// connections.
 func (w *timerWheel) advance(s *slab, now tick, f func(*conn)) {
 	if now > w.current+wheelSize {
 		w.current = now - wheelSize // the process was stopped for long: once round is enough
@@ -102,7 +101,7 @@ func (w *timerWheel) idle() bool {
 	return any == 0
 }
 
-// next returns how many ticks after w.current the next turn is due, if any is.
+// next returns the number of ticks from w.current to the next entry, if there is one.
 func (w *timerWheel) next() (tick, bool) {
 	start := (w.current + 1) % wheelSize
 	for n := range tick(wheelSize/64 + 1) {

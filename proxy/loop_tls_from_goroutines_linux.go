@@ -8,11 +8,12 @@ import (
 	"pen/state"
 )
 
-// A client of HTTP/1 comes back to a loop when its handshake is over, before it has a server. Place, number and
-// descriptors stay taken. Until the loop has it, it is the goroutines': so a standby finds it with one or the other.
+// An HTTP/1 client returns to a loop after its TLS handshake, before it has a server. It keeps its
+// admission, connection number and descriptor budget. It belongs to the goroutine engine until the
+// loop adopts it, so enterStandby finds it in one or the other.
 
-// handToLoop gives c away, unless goroutines have to serve it, and reports whether it did. The
-// caller leaves it alone then.
+// handToLoop passes c to a loop, unless it needs the goroutine engine, and reports whether it did.
+// If so, the caller must not touch c again.
 func (e *engine) handToLoop(c *netConn, heads *state.HTTP) bool {
 	loops := e.runningLoops()
 	if ahead, ok := withoutTLS(c.clientTLS).(*prefixedConn); ok && len(ahead.prefix) > 0 {
@@ -24,7 +25,7 @@ func (e *engine) handToLoop(c *netConn, heads *state.HTTP) bool {
 	return loops[e.lastLoop.Add(1)%uint32(len(loops))].post(func(l *loop) { l.adopt(c, heads) })
 }
 
-// adopt goes on with a client whose TLS stands.
+// adopt takes over a client whose TLS handshake is complete.
 func (l *loop) adopt(from *netConn, heads *state.HTTP) {
 	f := from.frontend
 	fd, counts, why := l.detachSocket(from)
@@ -49,7 +50,8 @@ func (l *loop) adopt(from *netConn, heads *state.HTTP) {
 	l.watchClient(c, gen)
 }
 
-// detachSocket takes a client from the goroutines and from their poller, and returns where it is counted. With a cause it stays theirs.
+// detachSocket takes the client's socket out of the goroutine engine and Go's poller, and returns
+// it with the table that counts the client. If it returns a cause, c has not been detached.
 func (l *loop) detachSocket(c *netConn) (fd int32, counts *clientCounts, why Cause) {
 	switch {
 	case l.stop:

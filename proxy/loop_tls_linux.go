@@ -10,18 +10,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// loopTLS is the TLS of a client in a loop. To the rest of the loop it reads and writes as a socket does.
+// loopTLS is a client's TLS connection in a loop. To the rest of the loop it behaves like a
+// non-blocking socket.
 type loopTLS struct {
 	conn   *tls.Conn
 	socket loopSocket
 	from   requester
-	// heldByte says that the last byte that was encrypted counts as not sent, until the socket has taken all
-	// records. So whoever waits for pending data waits for them, too.
+	// heldByte is set while encrypted records are still buffered. send then reports the last
+	// plaintext byte as unsent, so that code that waits for pending data also waits for the
+	// records.
 	heldByte bool
-	readErr  error // has ended what the client sends; package tls would tell some only once
+	readErr  error // sticky: package tls returns some errors only once
 }
 
-// openTLS lets the client's side of c go by way of a TLS whose handshake is over.
+// openTLS makes the client's side of c use a TLS connection whose handshake is complete.
 func (l *loop) openTLS(c *conn, secure *tls.Conn, from requester) {
 	h, transport := &c.half[clientSide], transportOf(secure)
 	s := &loopTLS{conn: secure, socket: loopSocket{Conn: transport.Conn, fd: h.fd}, from: from}
@@ -29,7 +31,7 @@ func (l *loop) openTLS(c *conn, secure *tls.Conn, from requester) {
 	h.flags |= speaksTLS
 }
 
-// clientTLS returns that of c; nil: its client talks plain.
+// clientTLS returns the client's TLS connection, or nil for plaintext.
 func (l *loop) clientTLS(c *conn) *tls.Conn {
 	if !c.half[clientSide].is(speaksTLS) {
 		return nil
@@ -37,7 +39,7 @@ func (l *loop) clientTLS(c *conn) *tls.Conn {
 	return l.secure[c.index].conn
 }
 
-// requester is the client of c as one who sends requests.
+// requester describes the client of c for routing.
 func (l *loop) requester(c *conn) requester {
 	if !c.half[clientSide].is(speaksTLS) {
 		return requester{addr: c.client}
@@ -45,7 +47,7 @@ func (l *loop) requester(c *conn) requester {
 	return l.secure[c.index].from
 }
 
-// recv reads from one side of c, by way of its TLS if it has any.
+// recv reads from one side of c, through TLS if that side uses it.
 func (l *loop) recv(c *conn, h *half, b []byte) (int, errno) {
 	if h.is(speaksTLS) {
 		return l.secure[c.index].recv(h, b)
@@ -53,7 +55,8 @@ func (l *loop) recv(c *conn, h *half, b []byte) (int, errno) {
 	return recv(h.fd, b)
 }
 
-// send writes likewise. What it has not taken is what it gets next.
+// send writes to one side of c, through TLS if that side uses it. After a short write, the next
+// call must start with the unsent bytes.
 func (l *loop) send(c *conn, h *half, b []byte) (int, errno) {
 	if h.is(speaksTLS) {
 		return l.secure[c.index].send(b)
@@ -61,8 +64,8 @@ func (l *loop) send(c *conn, h *half, b []byte) (int, errno) {
 	return send(h.fd, b)
 }
 
-// sendCloseNotify tells a client of TLS, once, that it has had all. It reports whether nothing is
-// left to send.
+// sendCloseNotify sends close_notify to a TLS client, once. It reports whether nothing is left to
+// send.
 func (l *loop) sendCloseNotify(c *conn) bool {
 	if c.half[clientSide].flags&(speaksTLS|writeFailed) != speaksTLS {
 		return true
@@ -72,10 +75,10 @@ func (l *loop) sendCloseNotify(c *conn) bool {
 	return s.socket.flush() != unix.EAGAIN
 }
 
-// recv takes all records that are there, as many as fit.
+// recv decrypts all available records, as many as fit into b.
 func (s *loopTLS) recv(h *half, b []byte) (n int, _ errno) {
 	if h.is(peerEnded) {
-		h.flags |= readUntilEAGAIN // whether that was within a record, only package tls can tell
+		h.flags |= readUntilEAGAIN // only package tls knows if the EOF cut a record
 	}
 	s.socket.drained, s.socket.untilEAGAIN = false, h.is(readUntilEAGAIN)
 	err := s.readErr
@@ -84,7 +87,7 @@ func (s *loopTLS) recv(h *half, b []byte) (n int, _ errno) {
 	}
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		s.readErr = err
-		h.flags |= readUntilEAGAIN // it comes after the data
+		h.flags |= readUntilEAGAIN // the next read returns the error
 	}
 	switch {
 	case n > 0:
@@ -94,7 +97,7 @@ func (s *loopTLS) recv(h *half, b []byte) (n int, _ errno) {
 	case errors.Is(err, io.EOF):
 		return 0, 0
 	}
-	resetOnClose(h.fd) // the socket is well, and what was for the client is dropped
+	resetOnClose(h.fd) // TCP is intact, but data for the client is dropped
 	return -1, unix.ECONNRESET
 }
 
@@ -118,17 +121,17 @@ func (s *loopTLS) send(b []byte) (int, errno) {
 	return len(b) - 1, 0
 }
 
-// loopSocket is what a loopTLS runs over. It never waits: package tls goes on after a read that has timed out,
-// but not after such a write.
+// loopSocket is the transport under a loopTLS. It never blocks. A read without data fails with a
+// timeout, which package tls survives. It does not survive a write timeout, so writes are buffered.
 type loopSocket struct {
-	net.Conn    // what it was before, for its addresses
+	net.Conn    // the original connection, for its addresses
 	fd          int32
 	drained     bool   // a short read has shown that there is no more
-	untilEAGAIN bool   // that proves nothing
+	untilEAGAIN bool   // short reads do not set drained
 	unsent      []byte // records that the socket has not taken
 }
 
-// maxUnsent is room for one write of a loop, and for what package tls answers by itself meanwhile.
+// maxUnsent has room for one write of a loop, plus the records that package tls sends on its own.
 const maxUnsent = 2 * bufferSize
 
 func (s *loopSocket) Read(b []byte) (int, error) {
@@ -143,7 +146,7 @@ func (s *loopSocket) Read(b []byte) (int, error) {
 	case err == unix.EAGAIN:
 		return 0, os.ErrDeadlineExceeded
 	}
-	return 0, net.ErrClosed // package tls would take some numbers for temporary
+	return 0, net.ErrClosed // package tls would treat some errnos as temporary
 }
 
 func (s *loopSocket) Write(b []byte) (int, error) {
@@ -162,7 +165,7 @@ func (s *loopSocket) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// flush sends what was left over, and tells why not all of it.
+// flush sends the buffered records. It returns the error that stopped it, such as EAGAIN.
 func (s *loopSocket) flush() errno {
 	for len(s.unsent) > 0 {
 		n, err := send(s.fd, s.unsent)

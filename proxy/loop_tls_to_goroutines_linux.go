@@ -9,11 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A client that uses TLS is accepted by a loop and handed to goroutines, which can wait
-// in a handshake. The engine owns both. Places, slots, descriptors and
-// connections are counted once, for all.
+// A loop accepts a TLS client and hands it to the goroutine engine, which can block during the
+// handshake. Limits, connection numbers, descriptors and connection counts are shared by both.
 
-// newGoroutineEngine returns the half of the engine that ends TLS.
+// newGoroutineEngine returns the part of the engine that terminates TLS.
 func newGoroutineEngine(e *engine) *netEngine {
 	n := newNetEngine(e.engineShare)
 	n.onFree = e.connFreed
@@ -27,8 +26,8 @@ func newGoroutineEngine(e *engine) *netEngine {
 // goroutineEngine returns the half of the engine that serves with goroutines.
 func (e *engine) goroutineEngine() *netEngine { return e.goroutines }
 
-// connFreed looks after the clients that wait for a place at f, after a goroutine has
-// given one back: the first loop takes in as many as there are places for.
+// connFreed is called when the goroutine engine has freed capacity of f. If a listener is
+// suspended, the first loop accepts as many waiting clients as fit.
 func (e *engine) connFreed(f *frontend) {
 	for _, ln := range f.listenersInUse() {
 		if !ln.suspended.Load() {
@@ -41,16 +40,15 @@ func (e *engine) connFreed(f *frontend) {
 	}
 }
 
-// handToGoroutines gives a client to the goroutines. Its place is taken, as in startConn.
+// handToGoroutines passes an admitted client to the goroutine engine.
 func (l *loop) handToGoroutines(ctx context.Context, f *frontend, fd int32, client netip.AddrPort, counts *clientCounts) {
 	l.engine.conns.Add(1)
 	l.engine.goroutines.startConn(ctx, f, &acceptedConn{os.NewFile(uintptr(fd), "client"), client}, counts)
 }
 
-// acceptedConn is a socket that a loop has accepted, as a connection for goroutines: a
-// file waits by Go's poller, too. Package net would duplicate the descriptor and ask
-// and set a dozen things that are known and as they should be, which is a
-// twentieth of what a handshake costs.
+// acceptedConn wraps a socket that a loop has accepted as a net.Conn; an os.File uses Go's poller
+// too. net.FileConn would duplicate the descriptor and make a dozen needless system calls, a
+// twentieth of the cost of a handshake.
 type acceptedConn struct {
 	*os.File
 	client netip.AddrPort // invalid for a Unix socket
@@ -59,7 +57,7 @@ type acceptedConn struct {
 // RemoteAddr returns the client's address.
 func (a *acceptedConn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(a.client) }
 
-// LocalAddr asks for the address that the client has connected to.
+// LocalAddr returns the address that the client has connected to.
 func (a *acceptedConn) LocalAddr() net.Addr {
 	var local netip.AddrPort
 	_ = a.control(func(fd int) error {
@@ -74,14 +72,14 @@ func (a *acceptedConn) CloseWrite() error {
 	return a.control(func(fd int) error { return unix.Shutdown(fd, unix.SHUT_WR) })
 }
 
-// SetLinger says what becomes of bytes under way when it is closed.
+// SetLinger sets SO_LINGER.
 func (a *acceptedConn) SetLinger(seconds int) error {
 	return a.control(func(fd int) error {
 		return unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1, Linger: int32(seconds)})
 	})
 }
 
-// SetKeepAliveConfig says how the kernel asks whether the client is there.
+// SetKeepAliveConfig sets the TCP keepalive parameters.
 func (a *acceptedConn) SetKeepAliveConfig(how net.KeepAliveConfig) error {
 	return a.control(func(fd int) error {
 		setFDKeepalive(fd, how)
@@ -89,7 +87,7 @@ func (a *acceptedConn) SetKeepAliveConfig(how net.KeepAliveConfig) error {
 	})
 }
 
-// control does something with the descriptor, unless that is closed.
+// control calls f with the descriptor, unless it is closed.
 func (a *acceptedConn) control(f func(fd int) error) error {
 	raw, err := a.SyscallConn()
 	if err != nil {

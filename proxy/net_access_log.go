@@ -8,20 +8,19 @@ import (
 
 // netAccessInfo is the access info of a connection that goroutines serve.
 type netAccessInfo struct {
-	accessInfo // of whoever serves the connection
+	accessInfo // owned by the goroutine that serves the connection
 	enabled    bool
 	first      atomic.Int64  // when the server's first byte came, in nanoseconds since origin; 0: not yet
-	cause      atomic.Uint32 // the Cause that was named first
-	endedFirst atomic.Int32  // which stream ended first, 1 more than its side; 0: none
+	cause      atomic.Uint32 // the first Cause that was set
+	endedFirst atomic.Int32  // 1 + the side whose stream ended first; 0: none
 }
 
-// setCause notes why c is about to end. What is named first counts: the rest is its
-// consequence.
+// setCause records why c is about to end. The first cause wins: later ones are its consequences.
 func (c *netConn) setCause(why Cause) {
 	c.accessInfo.cause.CompareAndSwap(uint32(causeUnset), uint32(why))
 }
 
-// setResetCause blames who broke a stream off.
+// setResetCause records which side reset the connection.
 func (c *netConn) setResetCause(side int) {
 	if side == serverSide {
 		c.setCause(ServerReset)
@@ -30,7 +29,7 @@ func (c *netConn) setResetCause(side int) {
 	}
 }
 
-// cause is why c has ended. It is for who serves c.
+// cause returns why c has ended. Only the goroutine that serves c may call it.
 func (c *netConn) cause() Cause {
 	a := &c.accessInfo
 	switch why := Cause(a.cause.Load()); {
@@ -45,7 +44,8 @@ func (c *netConn) cause() Cause {
 	return ClientClosed
 }
 
-// reportClosed tells of c, which has ended, if somebody wants to know. It is for who served c.
+// reportClosed passes the access record of c to the OnClose hook, if there is one. Only the
+// goroutine that served c may call it.
 func (c *netConn) reportClosed() {
 	a, w := &c.accessInfo, c.engine.hooks.Load()
 	if !a.enabled || w.OnClose == nil {
@@ -64,7 +64,7 @@ func (c *netConn) reportClosed() {
 	w.OnClose(v)
 }
 
-// reportRequest tells what a client has sent, if somebody wants to know.
+// reportRequest passes data from the client to the OnRequest hook, if there is one.
 func (c *netConn) reportRequest(data []byte) {
 	if w := c.engine.hooks.Load(); w.OnRequest != nil {
 		w.OnRequest(&Request{
@@ -74,7 +74,7 @@ func (c *netConn) reportRequest(data []byte) {
 	}
 }
 
-// noteNoServer ends the search for a server that has found none.
+// noteNoServer records why no server was found, unless the selection was cancelled.
 func (c *netConn) noteNoServer(ctx context.Context) {
 	if ctx.Err() == nil {
 		c.setCause(c.selection.cause())

@@ -8,8 +8,8 @@ import (
 	"pen/state"
 )
 
-// admitConn takes in a client that was just accepted, unless it has reached its limit. One that has yet
-// to say for whom it comes is counted after that.
+// admitConn starts a just accepted client, or resets it if it is over its limit. A client that must
+// send a PROXY header is counted only after that header.
 func (e *netEngine) admitConn(ctx context.Context, f *frontend, conn net.Conn) {
 	client, port := peerOf(conn)
 	if f.expectsProxyHeader(client) {
@@ -32,8 +32,8 @@ func (e *netEngine) admitConn(ctx context.Context, f *frontend, conn net.Conn) {
 	e.releaseAdmission(f)
 }
 
-// admitNamedClient counts a connection for the client that its header has named. It reports whether
-// the client is within its limit; if not, the connection is over.
+// admitNamedClient applies the per-client limits to the client named in the PROXY header. It
+// reports whether the client is within them; if not, c is reset.
 func (c *netConn) admitNamedClient() bool {
 	counts, why := c.frontend.admitClient(c.client, time.Now())
 	if why != causeUnset {
@@ -47,7 +47,7 @@ func (c *netConn) admitNamedClient() bool {
 	return true
 }
 
-// countClient counts a connection that has begun before its client had limits.
+// countClient counts a connection that was opened before per-client limits were configured.
 func (c *netConn) countClient() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,7 +58,7 @@ func (c *netConn) countClient() {
 	}
 }
 
-// uncountClient counts a connection no more that ends. The caller holds mu.
+// uncountClient removes a closing connection from its client's count. The caller holds mu.
 func (c *netConn) uncountClient() {
 	if c.released = true; c.counts != nil {
 		c.counts.uncount(c.client)

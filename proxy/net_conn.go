@@ -16,66 +16,66 @@ import (
 	"pen/state"
 )
 
-// netConn is one client's connection.
+// netConn is one client's connection in the goroutine engine.
 type netConn struct {
 	engine     *netEngine
 	frontend   *frontend
 	client     netip.Addr       // changed under mu, before there is a selection
-	addrs      proxyproto.Addrs // as a header has told them; not known: there was none
+	addrs      proxyproto.Addrs // from the PROXY header; not Known if there was none
 	number     int              // number of the connection within its service
 	selection  selection
 	datagrams  bool
-	idler      bool               // has no client
+	idler      bool               // a connection to a server without a client, see idlers.go
 	cancel     context.CancelFunc // ends a connect under way
 	raw        net.Conn           // the client's, without TLS
-	clientTLS  *tls.Conn          // nil: it talks plain
+	clientTLS  *tls.Conn          // nil: plaintext
 	accessInfo netAccessInfo
 
 	serverProtocols []string    // offered to a server by ALPN
-	pooled          bool        // has a server alone, for the requests of a client of HTTP/2
-	lender          wait.Signal // gets back the place of that client, if c has none of its own
+	pooled          bool        // server side only, for the requests of an HTTP/2 client
+	lender          wait.Signal // signalled on release if c borrows that client's admission
 
 	read   [2]atomic.Uint64 // bytes read from each side
 	sent   atomic.Uint64    // bytes written to the client
-	asked  atomic.Bool      // a request waits that was read before the client was passed on to c
+	asked  atomic.Bool      // a pending request was read before c took the client over
 	active atomic.Int64     // when bytes moved last, in nanoseconds since origin
 
 	mu          sync.Mutex // guards the rest
 	conns       [2]net.Conn
 	server      *server // being connected to or connected; nil: none
-	open        bool    // the server has answered
-	page        bool    // the client gets the page, see serveDummyPage
+	open        bool    // the connect has succeeded
+	page        bool    // the client gets the dummy page, see serveDummyPage
 	closed      bool
-	multiplexed bool // has a client of HTTP/2 alone
-	handedOver  bool // the client is another netConn's or a loop's by now, see moveTo and detachSocket
+	multiplexed bool // client side only, of an HTTP/2 client
+	handedOver  bool // another netConn or a loop has the client, see moveTo and detachSocket
 
 	streamEnds      [2]streamEnd // from each side
 	endForwarded    [2]bool      // sides that have seen the end of the other's stream
 	readClosed      [2]bool      // sides from which nothing more is read
-	flushing        bool         // ends when what is in hand has been delivered
-	betweenMessages func() bool  // whether nothing is under way between the two, by what they talk; nil: nobody knows
+	flushing        bool         // ends once the buffered data is delivered
+	betweenMessages func() bool  // reports whether no request is in progress; nil: unknown
 	unacked         int          // see hasProgress
 
 	counts   *clientCounts // where the client is counted; nil: nowhere
-	released bool          // it is not any more
-	timer    *time.Timer   // for the next look, see checkIdle
+	released bool          // the client is no longer counted
+	timer    *time.Timer   // runs checkIdle
 	counted  struct{ client, server, sent uint64 }
 
 	unanswered      bool // the server has been silent for too long
-	waitNoted       bool // the client has waited for an answer in vain, see noteWait
-	idleHalfClosed  bool // the client's stream has ended, and nothing has moved for long
-	inEvictionQueue bool // the engine knows that; guarded by it
+	waitNoted       bool // the unanswered wait was reported, see noteWait
+	idleHalfClosed  bool // the client has half-closed, and c is idle for long
+	inEvictionQueue bool // guarded by netEvictor.mu
 }
 
-// origin is what moments are counted from: the wall clock may be set.
+// origin is the base of monotonic timestamps, since the wall clock may be stepped.
 var origin = time.Now()
 
-// touch notes that bytes move, and returns when they did before.
+// touch records activity now, and returns the time of the previous activity.
 func (c *netConn) touch() int64 { return c.active.Swap(int64(time.Since(origin))) }
 
-// startConn takes a client in. The first choice is made at once, so that attempts
-// under way are counted before the next client is accepted; with TLS, HTTP and routes it is
-// made after the handshake and the first head.
+// startConn starts serving an admitted client. The first server is selected synchronously, so that
+// the attempt counts against pending_max before the next accept. With TLS, HTTP or routes it is
+// selected after the handshake and the first head.
 func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, counts *clientCounts) {
 	allocGCBallast()
 	f.accepted.Add(1)
@@ -125,8 +125,8 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 	})
 }
 
-// serveInspected serves a client that has to say something before a server is chosen: for whom it comes, hello in
-// the sense of TLS, the head of a request. Until then no server hears of it.
+// serveInspected serves a client that must send something before a server is selected: a PROXY
+// header, a TLS ClientHello or a request head. No server is contacted until then.
 func (c *netConn) serveInspected(ctx context.Context, t *certs.Store, heads *state.HTTP) {
 	if !c.handshakeClient(t) {
 		c.release()
@@ -146,8 +146,8 @@ func (c *netConn) serveInspected(ctx context.Context, t *certs.Store, heads *sta
 	}
 }
 
-// handshakeClient takes the PROXY header and makes the handshake of TLS, where there are such. It
-// reports whether the client may go on; if not, it is sent away.
+// handshakeClient reads the PROXY header and makes the TLS handshake, where these are configured.
+// It reports whether the client may continue.
 func (c *netConn) handshakeClient(t *certs.Store) bool {
 	if !c.readProxyHeader() || c.addrs.Known() && !c.admitNamedClient() {
 		return false
@@ -159,7 +159,8 @@ func (c *netConn) handshakeClient(t *certs.Store) bool {
 	return t == nil || c.terminateTLS(t)
 }
 
-// onFreshStack serves c to its end on another goroutine: the stack of a handshake stays as deep as it was.
+// onFreshStack runs serve on a new goroutine and then releases c. That frees the large stack that
+// the handshake has grown.
 func (c *netConn) onFreshStack(serve func()) {
 	c.engine.work.Go(func() {
 		defer c.release()
@@ -167,7 +168,7 @@ func (c *netConn) onFreshStack(serve func()) {
 	})
 }
 
-// serveStream serves a client whose bytes pass unseen.
+// serveStream serves a client whose data is relayed unparsed.
 func (c *netConn) serveStream(ctx context.Context) {
 	next, why := c.routeStream()
 	if why != causeUnset {

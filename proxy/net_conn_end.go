@@ -12,21 +12,21 @@ import (
 // expiredDeadline is a deadline that ends a read at once.
 var expiredDeadline = time.Unix(1, 0)
 
-// readStopped deals with the end of what is read from one side.
+// readStopped handles the error or EOF that ended reading from one side.
 func (c *netConn) readStopped(from int, err error) {
 	switch {
-	case errors.Is(err, io.EOF): // also where TLS has not announced it
+	case errors.Is(err, io.EOF): // also without TLS's close_notify
 		c.streamEnded(from)
 	case c.datagrams:
 		c.flowFailed(err)
-	case errors.Is(err, os.ErrDeadlineExceeded): // we do not want more, see startFlush
+	case errors.Is(err, os.ErrDeadlineExceeded): // reading was stopped by startFlush
 	default:
 		c.markBroken(from)
 	}
 }
 
-// markBroken notes that a side has broken off, or takes nothing any more. What has come of it
-// is still delivered.
+// markBroken notes that a side has been reset or can no longer be written to. Data already received
+// from it is still delivered.
 func (c *netConn) markBroken(side int) {
 	c.setResetCause(side)
 	c.mu.Lock()
@@ -35,8 +35,8 @@ func (c *netConn) markBroken(side int) {
 	c.startFlush(1 - side)
 }
 
-// flushAndClose ends a connection that its peers have not ended. Nothing more is read from them;
-// each gets what is in hand for it.
+// flushAndClose closes a connection on pen's initiative. It stops reading from both peers, and
+// first delivers the data that is already buffered.
 func (c *netConn) flushAndClose(why Cause) {
 	c.setCause(why)
 	c.mu.Lock()
@@ -63,8 +63,8 @@ func (c *netConn) flushAndClose(why Cause) {
 	c.startFlush(clientSide, serverSide)
 }
 
-// startFlush lets c end when what is in hand has been delivered, or nobody takes it. Nothing
-// more is read from these sides.
+// startFlush stops reading from the given sides. c then ends when its buffered data is delivered,
+// or after lingerTimeout without progress.
 func (c *netConn) startFlush(sides ...int) {
 	c.mu.Lock()
 	c.flushing = true
@@ -90,15 +90,15 @@ func (c *netConn) rawSide(side int) net.Conn {
 	return c.raw
 }
 
-// locked reports whether a flag of c is set, under its lock.
+// locked returns the value of one of c's flags, read under mu.
 func (c *netConn) locked(what *bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return *what
 }
 
-// closeFinished closes a connection that nobody relays any more. Who has not seen the end of the
-// other side's stream gets a reset, when it has all that came before it.
+// closeFinished closes a connection whose relay has ended. A peer that has not received the other
+// side's complete stream gets a reset, after all data written to it has been delivered.
 func (c *netConn) closeFinished() {
 	c.mu.Lock()
 	relayed := c.open && !c.closed && !c.datagrams && !c.idler && !c.pooled && !c.handedOver
@@ -114,13 +114,13 @@ func (c *netConn) closeFinished() {
 			continue
 		}
 		c.waitDelivered(side)
-		setResetOnClose(c.rawSide(side)) // nobody changes it now
+		setResetOnClose(c.rawSide(side)) // no lock needed: the relay has ended
 	}
 	c.close()
 }
 
-// waitDelivered returns when one side has taken what was written to it, or is gone, or when
-// checkIdle has given it up.
+// waitDelivered returns when one side has acknowledged all data written to it or is gone, or when
+// checkIdle has given up on it.
 func (c *netConn) waitDelivered(side int) {
 	c.startFlush()
 	begun := time.Now()
@@ -129,11 +129,11 @@ func (c *netConn) waitDelivered(side int) {
 	}
 }
 
-// deliveryPoll is how often it is looked whether a side has taken everything.
+// deliveryPoll is the longest pause between two checks of waitDelivered.
 const deliveryPoll = 50 * time.Millisecond
 
-// hasProgress reports whether the peers of c have taken something since the last look that
-// was in their sockets' buffers. That counts as use of the connection. The caller holds mu.
+// hasProgress reports whether the number of unacknowledged bytes in c's sockets has changed since
+// the last call. That counts as activity. The caller holds mu.
 func (c *netConn) hasProgress() bool {
 	left := 0
 	for side := range c.conns {
@@ -153,12 +153,12 @@ func (c *netConn) reset() {
 	for side := range c.conns {
 		setResetOnClose(c.rawSide(side))
 	}
-	c.closed = true // a server that answers now is reset, too
+	c.closed = true // a connect that completes now is reset too
 	c.mu.Unlock()
 	c.close()
 }
 
-// setResetOnClose makes the close of a connection a reset, if there is such a thing.
+// setResetOnClose makes the close of conn send a reset, if its type supports that.
 func setResetOnClose(conn net.Conn) {
 	if stream, ok := conn.(interface{ SetLinger(seconds int) error }); ok {
 		_ = stream.SetLinger(0)
@@ -172,8 +172,7 @@ func resetConn(conn net.Conn) {
 	conn.Close()
 }
 
-// close closes both sides, or gives up connecting. Whoever serves c sees to the
-// rest.
+// close closes both sides, or cancels the connect. The goroutine that serves c releases the rest.
 func (c *netConn) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -182,13 +181,13 @@ func (c *netConn) close() {
 		c.cancel()
 	}
 	for side := range c.conns {
-		if bare := c.rawSide(side); bare != nil { // the close of TLS may wait
+		if bare := c.rawSide(side); bare != nil { // closing the TLS layer could block
 			bare.Close()
 		}
 	}
 }
 
-// release gives back all that c has.
+// release closes c and frees all its resources.
 func (c *netConn) release() {
 	c.closeFinished()
 	c.countTraffic()
@@ -219,7 +218,7 @@ func (c *netConn) release() {
 	e.connFreed(f)
 }
 
-// releasePlace gives back the place of c, and the descriptors that go with it.
+// releasePlace releases c's share of the service's connection limit and of the descriptor budget.
 func (c *netConn) releasePlace() {
 	f := c.frontend
 	if c.lender != nil {
@@ -234,7 +233,7 @@ func (c *netConn) releasePlace() {
 	}
 }
 
-// evict ends c for another connection.
+// evict resets c to make room for another connection.
 func (c *netConn) evict() {
 	c.frontend.evicted.Add(1)
 	c.setCause(Evicted)

@@ -16,12 +16,12 @@ func unackedBytesOf(conn net.Conn) (n int) {
 	return n
 }
 
-// undelivered reports whether the peer of a connection has yet to take some of what was
-// written to it. Who is gone takes nothing.
+// undelivered reports whether the peer has yet to acknowledge some of the data written to conn. It
+// is false if the peer is gone.
 func undelivered(conn net.Conn, _ time.Time) (yes bool) {
 	if raw := rawOf(conn); raw != nil {
 		_ = raw.Control(func(fd uintptr) {
-			look := []unix.PollFd{{Fd: int32(fd)}} // errors and hang-ups are always told
+			look := []unix.PollFd{{Fd: int32(fd)}} // errors and hang-ups are always reported
 			n, _ := unix.Poll(look, 0)             // fails when it is interrupted
 			yes = n <= 0 && unackedBytes(int32(fd)) > 0
 		})

@@ -8,7 +8,7 @@ import (
 	"pen/state"
 )
 
-// countTraffic adds what c has carried to the counters of its server and client.
+// countTraffic adds the bytes relayed since the last call to the counters of c's server and client.
 func (c *netConn) countTraffic() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -24,7 +24,7 @@ func (c *netConn) countTraffic() {
 	c.counted.client, c.counted.server, c.counted.sent = client, server, sent
 }
 
-// stats returns the figures of c.
+// stats returns the statistics of c.
 func (c *netConn) stats() ConnStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -34,7 +34,7 @@ func (c *netConn) stats() ConnStats {
 		Quiet: max(time.Since(origin)-time.Duration(c.active.Load()), 0),
 	}
 	if !c.idler {
-		sent := int(c.sent.Load()) // first, so that it is never ahead, but for what pen itself has said
+		sent := int(c.sent.Load()) // loaded first, so it exceeds read only by pen's own responses
 		st.PendingDown = max(0, int(c.read[serverSide].Load())-sent)
 	}
 	if c.server != nil {

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// selectServer makes the first choice, and connects. It reports whether a server has accepted.
+// selectServer starts server selection and connects. It reports whether a server has accepted.
 func (c *netConn) selectServer(ctx context.Context) bool {
 	c.selection = c.frontend.startSelection(c.client, c.accessInfo.port, c.engine.opts.Clock.At(time.Now()))
 	tg, ok := c.nextServer(ctx)
 	return c.connect(ctx, tg, ok)
 }
 
-// connect goes through the servers until one answers. It reports whether one did.
+// connect tries servers, starting with tg, until one accepts. It reports whether one did.
 func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
 	f, clock := c.frontend, c.engine.opts.Clock
 	for ; ok; tg, ok = c.nextServer(ctx) {
@@ -25,7 +25,7 @@ func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
 		now := clock.At(time.Now())
 		if err == nil && c.setConnected(conn) {
 			if c.datagrams {
-				f.flowPlaced(tg.server) // nobody has answered yet
+				f.flowPlaced(tg.server) // a UDP connect does not show that it is up
 			} else {
 				f.connected(tg.server, now)
 			}
@@ -63,9 +63,8 @@ func (c *netConn) setServer(v *server) {
 	c.server = v
 }
 
-// setConnected notes the connection to the server, unless c was closed meanwhile. The server has
-// accepted then, and must not take that for a client who has said all. It reports whether c is
-// still open.
+// setConnected stores the connection to the server, and reports whether c is still open. If c was
+// closed meanwhile the server is reset, so that it does not see a clean, empty stream.
 func (c *netConn) setConnected(conn net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

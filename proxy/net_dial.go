@@ -17,8 +17,8 @@ import (
 // systemKeepalive is SO_KEEPALIVE with the system's times.
 var systemKeepalive = net.KeepAliveConfig{Enable: true, Idle: -1, Interval: -1, Count: -1}
 
-// dialSelected connects to the server that was chosen for the client, for as long as that one
-// has patience with it, and says all that comes before the client's bytes.
+// dialSelected connects to the selected server within the selection's connect timeout. It then
+// sends the PROXY header and makes the TLS handshake, where these are configured.
 func (c *netConn) dialSelected(ctx context.Context, v *server) (net.Conn, error) {
 	if c.selection.stage == tryingMarked {
 		limited, cancel := context.WithTimeout(ctx, c.selection.connectTimeout(c.frontend.settings.Load()))
@@ -34,7 +34,7 @@ func (c *netConn) dialSelected(ctx context.Context, v *server) (net.Conn, error)
 	case !c.idler:
 		c.sendProxyHeader(conn)
 	case client != nil:
-		_, _ = conn.Write(localProxyHeader(c.frontend.settings.Load().ProxyOut)) // an error comes again
+		_, _ = conn.Write(localProxyHeader(c.frontend.settings.Load().ProxyOut)) // the handshake reports any error
 	}
 	if client == nil {
 		return conn, nil
@@ -61,7 +61,7 @@ func (c *netConn) dial(ctx context.Context, v *server) (conn net.Conn, err error
 	return conn, err
 }
 
-// isPortInUse reports whether a connect failed for its local port, or for want of one.
+// isPortInUse reports whether a connect failed because its local port was taken, or none was free.
 func isPortInUse(err error) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL)
 }
@@ -74,8 +74,8 @@ func dialer(settings *state.Settings) net.Dialer {
 	return d
 }
 
-// dialFrom connects from a local port; 0: the system's choice. A local address that can
-// not be had is left out, as in the original.
+// dialFrom connects from a given local port; 0: the system chooses. If the local address is
+// unavailable it connects without it, as the original pen does.
 func (c *netConn) dialFrom(ctx context.Context, v *server, settings *state.Settings, port uint16) (net.Conn, error) {
 	d, network := dialer(settings), "tcp"
 	if settings.Protocol == state.UDP {
@@ -100,14 +100,14 @@ func (c *netConn) dialFrom(ctx context.Context, v *server, settings *state.Setti
 	return conn, err
 }
 
-// sourceFallback is what there is to say where a connection goes out without its local address.
+// sourceFallback reports that a connection is made without the requested local address.
 type sourceFallback struct {
 	note    func(error)
-	refused error // the socket could not be prepared for it
+	refused error // error from making the socket transparent
 }
 
-// setLocalAddr gives a dialer the local port, and the address that is asked for: source, or
-// else that of the client.
+// setLocalAddr sets the dialer's local port and address: the source address or, with transparent,
+// the client's.
 func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *server, settings *state.Settings, port uint16) *sourceFallback {
 	local, w := settings.Source.Unmap(), &sourceFallback{}
 	w.note = func(err error) { c.engine.logSourceUnavailable(local, err) }
@@ -133,8 +133,8 @@ func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *server, setting
 	return w
 }
 
-// dialUnix connects to a Unix socket. Its backlog may be full, which says nothing
-// against it: that is waited out for as long as a connect may take.
+// dialUnix connects to a Unix socket. A full backlog is not a failure of the server, so it retries
+// until the connect timeout.
 func dialUnix(ctx context.Context, d *net.Dialer, path string) (net.Conn, error) {
 	end := time.Now().Add(d.Timeout)
 	for {
@@ -145,5 +145,5 @@ func dialUnix(ctx context.Context, d *net.Dialer, path string) (net.Conn, error)
 	}
 }
 
-// backlogFullPause is how long a server with a full backlog is left alone.
+// backlogFullPause is the pause before retrying a server with a full backlog.
 const backlogFullPause = 50 * time.Millisecond

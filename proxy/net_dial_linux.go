@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// prepareSocket sets what a dialer's socket must have before it is bound and connected, as
-// the loops do it in openServerSocketFrom and newFlowSocket. A connect that is given up is closed
-// by the dialer: with a reset, since the server may have accepted in that moment. See dialFrom.
+// prepareSocket sets the socket options needed before bind and connect, as openServerSocketFrom and
+// newFlowSocket do for the loops. SO_LINGER makes an abandoned connect end with a reset, since the
+// server may have just accepted it; dialFrom clears it after a successful connect.
 func prepareSocket(network, _ string, raw syscall.RawConn) (err error) {
 	control := raw.Control(func(fd uintptr) {
 		switch network {

@@ -4,5 +4,5 @@ package proxy
 
 import "syscall"
 
-// prepareSocket is for Linux.
+// prepareSocket does nothing outside Linux.
 func prepareSocket(string, string, syscall.RawConn) error { return nil }

@@ -11,47 +11,50 @@ import (
 	"pen/state"
 )
 
-// netEngine moves bytes with a goroutine for each direction, through Go's own
-// poller. It is what serves where there are no event loops of ours, and does
-// what they do, slower: it copies, and an idle connection costs its stacks and
-// buffers. Three things package net does not offer: the length of the backlog is
-// the system's, a listener can not take its place beside another one on an
-// overlapping address, and a client that leaves before it has a server is not
-// noticed until then. A listener that moves does not wait for places for those
-// in its backlog. A node that stands by resets those who come, where the loops
-// leave them without an answer. And the address of a listener has to be there.
+// netEngine is the goroutine engine: it relays with one goroutine per direction, on Go's own
+// poller. It serves TLS on Linux, and everything on other systems. It does what the loops do, but
+// more slowly: it copies, and an idle connection costs its stacks and buffers. It differs from the
+// loops in these ways, the first three because of package net:
+//   - The backlog has the system's default length.
+//   - A listener cannot be opened while another has an overlapping address.
+//   - A client that leaves before it has a server is not noticed until it has one.
+//   - A retired listener does not wait for capacity for the clients in its backlog.
+//   - A standby resets new clients, where the loops leave them unanswered.
+//   - A listener's address must be present on the machine.
 //
-// It is built everywhere, so that its tests run everywhere.
+// It is built on all systems, so that its tests run everywhere.
 type netEngine struct {
 	*engineShare
-	handshakeCPU cpuLimiter // of handshakes
+	handshakeCPU cpuLimiter // limits how many handshakes compute at once
 
-	headTime    time.Duration // as the constant, less in tests
+	headTime    time.Duration // headTimeout, less in tests
 	discardTime time.Duration // discardTimeout, less in tests
 
-	// onHalfClosed is told of a connection whose client has ended its stream, and on which nothing
-	// moves; it may be told again. onFree, began and ended are called when there may be a place
-	// again at a service, when a connection has begun that no listener has accepted, and when any
-	// has gone. nil: the listeners here are told, and nobody.
+	// Callbacks into the loop engine; nil where there is none. onHalfClosed is called, possibly
+	// repeatedly, for an idle connection whose client has half-closed. onFree is called when a
+	// service may have capacity again; if it is nil, this engine's listeners are woken. onBegin is
+	// called for a new connection that no listener accepted, and onEnd for the end of any
+	// connection.
 	onHalfClosed func(*netConn)
 	onFree       func(*frontend)
-	onBegin      func() // a connection that nobody has accepted
+	onBegin      func() // not for accepted connections
 	onEnd        func()
 
-	// toLoop offers a client of HTTP/1 after its handshake, and reports whether a loop takes it. nil: there are none.
+	// toLoop offers an HTTP/1 client to the loops after its handshake, and reports whether one took
+	// it. It is nil where there are no loops.
 	toLoop func(*netConn, *state.HTTP) bool
 
 	ready chan struct{} // closed when it serves for the first time
 
 	mu        sync.Mutex // guards the rest
 	ctx       context.Context
-	standby   bool // who comes is turned away
+	standby   bool // new clients are reset
 	listeners map[*netListener]bool
 	conns     map[*netConn]bool
-	closing   int           // retired listeners that still take clients in
-	emptied   chan struct{} // closed when all of that is gone; nil: nobody waits
+	closing   int           // retired listeners that are still accepting
+	emptied   chan struct{} // closed when conns and closing reach 0; nil: no waiter
 
-	standbyMu sync.Mutex     // held while standing changes
+	standbyMu sync.Mutex     // held while standby changes
 	work      sync.WaitGroup // accept loops and connections
 }
 
@@ -74,7 +77,7 @@ func (e *netEngine) run(ctx context.Context) error {
 	return nil
 }
 
-// start serves, until finish.
+// start starts serving, until stop is called.
 func (e *netEngine) start(ctx context.Context) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -85,8 +88,8 @@ func (e *netEngine) start(ctx context.Context) {
 	}
 }
 
-// stop ends all connections and returns when none is left. What is in hand may be taken
-// until then.
+// stop closes all connections and returns when none is left. Those still delivering buffered data
+// at until are reset.
 func (e *netEngine) stop(until time.Time) {
 	e.mu.Lock()
 	e.ctx = nil
@@ -127,8 +130,8 @@ func (e *netEngine) activate() {
 	e.standby = false
 }
 
-// enterStandby resets every connection, and everybody who comes from now on. It returns
-// when no connection is left.
+// enterStandby resets every connection, and every new client from now on. It returns when no
+// connection is left.
 func (e *netEngine) enterStandby() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
@@ -137,7 +140,7 @@ func (e *netEngine) enterStandby() {
 	for c := range e.conns {
 		c.setCause(NodeStandsBy)
 		if c.pooled {
-			continue // ends with its client, who must not take that for an answer
+			continue // ends with its client, which must not get an error response
 		}
 		if c.reset(); !c.idler {
 			c.frontend.resetByStandby.Add(1)
@@ -157,8 +160,8 @@ func (e *netEngine) isStandby() bool {
 // buffersInUse returns the pipes and buffers in use, of which this engine has none.
 func (e *netEngine) buffersInUse() (pipes, buffers int) { return 0, 0 }
 
-// add takes a connection in, and has serve serve it unless that is nil. It reports whether the
-// engine serves.
+// add registers a connection and runs serve, if not nil, on a new goroutine. It returns false if
+// the engine is stopped or stands by.
 func (e *netEngine) add(c *netConn, serve func()) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -179,7 +182,7 @@ func (e *netEngine) remove(c *netConn) {
 	e.notifyIdle()
 }
 
-// notifyIdle tells who waits in idle. The caller holds mu.
+// notifyIdle wakes the callers of waitIdle if nothing is left. The caller holds mu.
 func (e *netEngine) notifyIdle() {
 	if len(e.conns) == 0 && e.closing == 0 && e.emptied != nil {
 		close(e.emptied)
@@ -220,7 +223,7 @@ func (e *netEngine) connsOf(f *frontend) (conns []*netConn) {
 	return conns
 }
 
-// visit looks at the connections of f.
+// visit calls look for each connection of f.
 func (e *netEngine) visit(f *frontend, look func(visitedConn, *visitResult)) []visitResult {
 	var r visitResult
 	for _, c := range e.connsOf(f) {

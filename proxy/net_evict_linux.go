@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// netEvictor is what evictConns knows of connections that goroutines serve.
+// netEvictor is the state that evictConns keeps for connections of the goroutine engine.
 type netEvictor struct {
 	engine *netEngine
 
-	mu              sync.Mutex // guards the rest; taken before that of a connection
+	mu              sync.Mutex // guards the rest; taken before netConn.mu
 	halfClosedQueue evictionQueue[*netConn]
 	liveness        livenessCheck[*netConn]
 }
 
-// add notes a connection that may give way. It is asked about often, and so noted once.
+// add queues c as a candidate for eviction. It is called repeatedly, but queues c only once.
 func (e *netEvictor) add(c *netConn) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -31,10 +31,10 @@ func (c *netConn) isOpen() bool {
 	return (c.open || c.multiplexed) && !c.closed
 }
 
-// idleFor is for how long nothing has moved on c.
+// idleFor returns how long c has been idle.
 func (c *netConn) idleFor() time.Duration { return time.Since(origin) - time.Duration(c.active.Load()) }
 
-// halfClosedConns is as that of a loop.
+// halfClosedConns is (*loop).halfClosedConns for the goroutine engine.
 func (e *netEvictor) halfClosedConns(f *frontend) (all []evictionTarget) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -52,8 +52,8 @@ func (e *netEvictor) halfClosedConns(f *frontend) (all []evictionTarget) {
 	return all
 }
 
-// evictUnresponsive is as that of a loop. Of many connections it asks some, which are others
-// each time.
+// evictUnresponsive is (*loop).evictUnresponsive for the goroutine engine. If there are many
+// connections, each call probes a different sample.
 func (e *netEvictor) evictUnresponsive(f *frontend, n int) {
 	now := time.Now()
 	e.mu.Lock()
@@ -75,14 +75,14 @@ func (e *netEvictor) evictUnresponsive(f *frontend, n int) {
 	}
 }
 
-// stopEviction is as that of the engine.
+// stopEviction stops the keepalive probes.
 func (e *netEvictor) stopEviction() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.liveness.stop()
 }
 
-// someConns returns up to most connections.
+// someConns returns up to limit arbitrary connections.
 func (e *netEngine) someConns(limit int) (all []*netConn) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -95,7 +95,8 @@ func (e *netEngine) someConns(limit int) (all []*netConn) {
 	return all
 }
 
-// withRawFD is for the liveness check.
+// withRawFD calls f with the client's descriptor, for livenessCheck. It reports whether the socket
+// is still open.
 func withRawFD(c *netConn, f func(fd int)) bool {
 	raw := rawOf(c.raw)
 	return raw != nil && raw.Control(func(fd uintptr) { f(int(fd)) }) == nil

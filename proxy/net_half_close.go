@@ -2,7 +2,8 @@ package proxy
 
 import "pen/state"
 
-// streamEnded passes the end of a stream on, and cuts off the other one where that is wished.
+// streamEnded forwards the EOF from one side as a half-close, and then closes c if tcp_fastclose is
+// set for that side.
 func (c *netConn) streamEnded(from int) {
 	c.mu.Lock()
 	good := c.streamEnds[from] == streamOpen
@@ -11,7 +12,7 @@ func (c *netConn) streamEnded(from int) {
 	}
 	c.mu.Unlock()
 	if !good {
-		return // nobody was there to write to, so this may be the end of a part
+		return // the stream was already broken, so it may be truncated
 	}
 	c.accessInfo.endedFirst.CompareAndSwap(0, int32(from)+1)
 	c.closeWrite(1 - from)
@@ -26,7 +27,7 @@ func (c *netConn) streamEnded(from int) {
 	}
 }
 
-// closeWrite tells one side that the other has said all.
+// closeWrite half-closes the connection to one side, once.
 func (c *netConn) closeWrite(to int) {
 	c.mu.Lock()
 	forwarded, side, bare := c.endForwarded[to], c.conns[to], c.rawSide(to)
@@ -39,6 +40,6 @@ func (c *netConn) closeWrite(to int) {
 		_ = half.CloseWrite() // it may be gone already
 	}
 	if half, ok := bare.(interface{ CloseWrite() error }); ok && bare != side {
-		_ = half.CloseWrite() // after the notice of TLS: this side has ended altogether
+		_ = half.CloseWrite() // the TCP FIN, after TLS's close_notify
 	}
 }

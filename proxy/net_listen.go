@@ -20,14 +20,14 @@ type netListener struct {
 	listenAddr
 	net.Listener
 	frontend atomic.Pointer[frontend] // nil: accepts nobody
-	wakeup   wait.Signal              // gets something when there may be a place again
+	wakeup   wait.Signal              // signalled when there may be capacity again
 	retired  atomic.Bool
-	pauseLog logLimiter // of pauses
+	pauseLog logLimiter // limits the log of pauses
 
 	started bool // guarded by netEngine.mu
 }
 
-// String returns where the listener really is.
+// String returns the address that the listener is bound to.
 func (ln *netListener) String() string {
 	if ln.path != "" {
 		return ln.path
@@ -43,7 +43,7 @@ func (e *netEngine) open(at listenAddr, _ *state.Settings, _ map[listenAddr]*net
 	network, address := "unix", at.path
 	if at.path == "" {
 		network, address = "tcp", at.addr.String()
-		// Only the unspecified IPv6 address takes clients of both kinds.
+		// Only the IPv6 wildcard address accepts both IPv4 and IPv6 clients.
 		if a := at.addr.Addr(); a.Is4() {
 			network = "tcp4"
 		} else if !a.IsUnspecified() && !a.Is4In6() {
@@ -70,7 +70,7 @@ func (e *netEngine) open(at listenAddr, _ *state.Settings, _ map[listenAddr]*net
 	return ln, nil
 }
 
-// plainError takes away what the caller says better.
+// plainError strips the operation and addresses from an error; the caller adds its own context.
 func plainError(err error) error {
 	if e, ok := errors.AsType[*net.OpError](err); ok {
 		err = e.Err
@@ -81,16 +81,16 @@ func plainError(err error) error {
 	return err
 }
 
-// attachListener lets f have the clients of ln from now on.
+// attachListener sends the clients of ln to f from now on.
 func (e *netEngine) attachListener(ln *netListener, f *frontend) {
 	ln.frontend.Store(f)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.startAccept(ln)
-	ln.wakeup.Send() // there may be more places than before
+	ln.wakeup.Send() // the limits may have been raised
 }
 
-// startAccept starts to accept, if everything is there for it. The caller holds mu.
+// startAccept starts accepting, once the engine runs and ln has a service. The caller holds mu.
 func (e *netEngine) startAccept(ln *netListener) {
 	if e.ctx == nil || ln.started || ln.frontend.Load() == nil || !e.listeners[ln] {
 		return
@@ -104,8 +104,8 @@ func (e *netEngine) startAccept(ln *netListener) {
 	e.work.Go(func() { e.acceptLoop(ctx, ln) })
 }
 
-// retire closes a listener. Clients that are in its backlog already are taken
-// in first, as far as there are places. It does not wait for that.
+// retire closes a listener asynchronously. Clients already in its backlog are accepted first, as
+// far as the limits allow.
 func (e *netEngine) retire(ln *netListener) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -132,7 +132,7 @@ func (ln *netListener) interruptAccept(at time.Time) {
 	}
 }
 
-// connFreed tells everybody who waits for a place that there may be one at f.
+// connFreed wakes the listeners, because f may have capacity again.
 func (e *netEngine) connFreed(f *frontend) {
 	if e.onFree != nil {
 		e.onFree(f)
@@ -145,8 +145,8 @@ func (e *netEngine) connFreed(f *frontend) {
 	}
 }
 
-// acceptLoop takes clients in until ctx ends or ln is retired. Without a place it
-// waits for one and leaves the clients in the backlog.
+// acceptLoop accepts clients until ctx ends or ln is retired. At a limit it waits, and leaves the
+// clients in the backlog.
 func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
 	pause := time.Duration(0)
 	for ctx.Err() == nil {
@@ -192,7 +192,8 @@ func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
 	e.listenerDone(ln)
 }
 
-// listenerDone is called when nobody accepts at a listener any more. One that is not wanted is closed.
+// listenerDone is called when the accept or receive loop of ln has ended. It closes ln if it is
+// retired.
 func (e *netEngine) listenerDone(ln *netListener) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"pen/proxy/internal/proxyproto"
 )
 
-// readProxyHeader reads the header that a connection has to begin with, if it has to. It reports
-// whether the client may go on; if not, it is sent away.
+// readProxyHeader reads the PROXY header, if this client must send one. It reports whether the
+// client may continue.
 func (c *netConn) readProxyHeader() bool {
 	f := c.frontend
 	if !f.expectsProxyHeader(c.client) {
@@ -70,8 +70,8 @@ func (p *prefixedConn) CloseWrite() error {
 	return nil
 }
 
-// sendProxyHeader tells the server that was connected to for whom that was. An error shows
-// again with the client's first byte.
+// sendProxyHeader writes the PROXY header to the server, if configured. A write error is ignored:
+// it recurs with the client's first byte.
 func (c *netConn) sendProxyHeader(server net.Conn) {
 	f := c.frontend
 	if !f.sendsProxyHeader() {
@@ -80,7 +80,7 @@ func (c *netConn) sendProxyHeader(server net.Conn) {
 	_, _ = server.Write(proxyproto.Append(nil, f.settings.Load().ProxyOut, c.clientAddrs(), tlsFields(c.clientTLS)))
 }
 
-// tlsFields are what a header says of a client's TLS; nothing if it talks plain.
+// tlsFields returns the PROXY header's TLVs for the client's TLS; nil for plaintext.
 func tlsFields(conn *tls.Conn) []byte {
 	if conn == nil {
 		return nil
@@ -89,7 +89,8 @@ func tlsFields(conn *tls.Conn) []byte {
 	return proxyproto.TLSFields(&s, certs.CipherName(s.CipherSuite))
 }
 
-// clientAddrs are those of the client's connection, as a header has told them or as they are.
+// clientAddrs returns the addresses of the client's connection: from its PROXY header if there was
+// one, otherwise from the socket.
 func (c *netConn) clientAddrs() proxyproto.Addrs {
 	if c.addrs.Known() || c.raw == nil {
 		return c.addrs

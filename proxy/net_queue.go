@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// nextServer finds the next server for the client, and waits for a place if it has to.
+// nextServer returns the next server for the client, waiting in the queue if all are full.
 func (c *netConn) nextServer(ctx context.Context) (target, bool) {
 	f, clock := c.frontend, c.engine.opts.Clock
 	for {
@@ -20,7 +20,8 @@ func (c *netConn) nextServer(ctx context.Context) (target, bool) {
 	}
 }
 
-// waitInQueue waits until a server has a place. False: the client has gone, or the connection is over.
+// waitInQueue waits until a server has capacity. It returns false if the client has left or the
+// connection was closed.
 func (c *netConn) waitInQueue(ctx context.Context) (queueResult, bool) {
 	results := make(chan queueResult, 1)
 	w := &waitingClient{client: c.client, port: c.accessInfo.port, selection: c.selection}

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watchEnd closes left when the peer of a connection ends its stream. Nobody may read from the connection until stop
-// has returned.
+// watchEnd closes left when the peer sends EOF. The connection must not be read until stop has
+// returned.
 func watchEnd(conn net.Conn) (left <-chan struct{}, stop func()) {
 	gone, done := make(chan struct{}), make(chan struct{})
 	sc, ok := conn.(syscall.Conn)
@@ -22,7 +22,7 @@ func watchEnd(conn net.Conn) (left <-chan struct{}, stop func()) {
 	}
 	go func() {
 		defer close(done)
-		if raw.Read(hasEnded) == nil { // which is called each time that there is news
+		if raw.Read(hasEnded) == nil { // called each time the socket becomes readable
 			close(gone)
 		}
 	}()
@@ -33,7 +33,7 @@ func watchEnd(conn net.Conn) (left <-chan struct{}, stop func()) {
 	}
 }
 
-// hasEnded reports whether the peer has ended its stream, whatever there is to read before that.
+// hasEnded reports whether the peer has sent EOF, even if unread data precedes it.
 func hasEnded(fd uintptr) bool {
 	p := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
 	n, err := unix.Poll(p, 0)

@@ -4,5 +4,5 @@ package proxy
 
 import "net"
 
-// watchEnd never finds out: a client that leaves gives its place back when its turn comes.
+// watchEnd cannot detect EOF on this system: a client that has left stays queued until its turn.
 func watchEnd(net.Conn) (left <-chan struct{}, stop func()) { return nil, func() {} }

@@ -10,15 +10,15 @@ import (
 	"syscall"
 )
 
-// netBuffer is what is read at once. With twice as much as a loop takes, bulk over TLS
-// costs a fifth less.
+// netBuffer is the buffer for one read. At twice the size of a loop's buffer, bulk transfer over
+// TLS costs a fifth less.
 type netBuffer [128 << 10]byte
 
 var netBuffers = sync.Pool{New: func() any { return new(netBuffer) }}
 
-// connReader reads from one side of a connection. Of it most is read at once; 0: as much as
-// there is room for. Where the system allows it, it has
-// no buffer while it waits: one who is idle costs no more than its two goroutines.
+// connReader reads from one side of a connection, at most limit bytes at a time (0: a full buffer).
+// Where the system allows, it holds no buffer while waiting, so an idle connection costs only its
+// two goroutines.
 type connReader struct {
 	conn      net.Conn
 	transport *tlsTransport   // below conn, if that uses TLS
@@ -33,7 +33,7 @@ type connReader struct {
 func newConnReader(conn net.Conn, datagrams bool) *connReader {
 	c := &connReader{conn: conn, transport: transportOf(conn)}
 	switch {
-	case datagrams: // an empty one is no end
+	case datagrams: // an empty datagram is not EOF
 	case c.transport != nil:
 		c.raw = c.transport.stopWaiting()
 	default:
@@ -43,8 +43,8 @@ func newConnReader(conn net.Conn, datagrams bool) *connReader {
 	return c
 }
 
-// read waits for bytes and returns them; they are good until release. There may be
-// some beside an error.
+// read waits for data and returns it; it is valid until release. It may return both data and an
+// error.
 func (c *connReader) read() (data []byte, err error) {
 	switch {
 	case c.raw == nil:
@@ -67,7 +67,7 @@ func (c *connReader) allocBuffer() {
 	}
 }
 
-// space is what may be read into.
+// space returns the part of the buffer that the next read may fill.
 func (c *connReader) space() []byte {
 	if c.limit == 0 {
 		return c.buf[c.n:]
@@ -101,7 +101,7 @@ func (c *connReader) tryRead(fd uintptr) bool {
 	return true
 }
 
-// eofIfEmpty is the error for a read of n bytes: none of them are the end of the stream.
+// eofIfEmpty returns io.EOF for a read of 0 bytes without an error, and otherwise err.
 func eofIfEmpty(n int, err error) error {
 	if n > 0 || err != nil {
 		return err
@@ -109,7 +109,7 @@ func eofIfEmpty(n int, err error) error {
 	return io.EOF
 }
 
-// readSecure takes all records that are there, as many as fit, or waits for one.
+// readSecure decrypts all available TLS records, as many as fit, or waits for one.
 func (c *connReader) readSecure() error {
 	for {
 		c.allocBuffer()
@@ -129,12 +129,12 @@ func (c *connReader) readSecure() error {
 		}
 		c.release()
 		if err := c.transport.waitReadable(); errors.Is(err, os.ErrDeadlineExceeded) {
-			return err // one that was set
+			return err // a real deadline, not just lack of data
 		}
 	}
 }
 
-// transportOf returns what a TLS connection runs over, nil for another one.
+// transportOf returns the transport under a TLS connection, or nil if conn is not one.
 func transportOf(conn net.Conn) *tlsTransport {
 	secure, ok := conn.(*tls.Conn)
 	if !ok {

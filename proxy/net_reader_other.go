@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// rawOf would return what a connection can be read from without waiting.
+// rawOf returns nil: raw reads are only supported on Unix.
 func rawOf(net.Conn) syscall.RawConn { return nil }
 
 // hasSocketError reports whether a socket is known to have an error: never, here.

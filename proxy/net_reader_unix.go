@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// rawOf returns what a connection can be read from without waiting.
+// rawOf returns the syscall.RawConn of conn, or nil if it has none.
 func rawOf(conn net.Conn) syscall.RawConn {
 	sc, ok := conn.(syscall.Conn)
 	if !ok {
@@ -20,7 +20,7 @@ func rawOf(conn net.Conn) syscall.RawConn {
 	return raw
 }
 
-// hasSocketError reports whether something has gone wrong on a socket, and forgets it.
+// hasSocketError reports whether the socket has a pending error (SO_ERROR), and clears it.
 func hasSocketError(conn net.Conn) bool {
 	raw, wrong := rawOf(conn), false
 	if raw == nil {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// relay moves bytes both ways until both streams have ended.
+// relay moves data in both directions until both streams have ended. For half-close and
+// tcp_fastclose see net_half_close.go.
 func (c *netConn) relay() {
 	var other sync.WaitGroup
 	other.Go(func() { c.pump(clientSide) })
@@ -13,16 +14,15 @@ func (c *netConn) relay() {
 	other.Wait()
 }
 
-// pump moves the bytes of one side to the other until its stream ends or the
-// other side takes no more. It reads no more than it can write, so a slow reader
-// slows its writer down.
+// pump copies from one side to the other until EOF or an error. It reads again only after the write
+// is complete, so a slow reader slows its sender down.
 func (c *netConn) pump(from int) {
 	src, dst := c.conns[from], c.conns[1-from]
 	in := newConnReader(src, c.datagrams)
 	defer in.release()
 	for {
 		data, err := in.read()
-		if n := len(data); n > 0 || err == nil { // an empty datagram is one, too
+		if n := len(data); n > 0 || err == nil { // an empty datagram is relayed too
 			if c.datagrams && from == serverSide && c.read[from].Load() == 0 {
 				c.frontend.serverUp(c.server, c.engine.opts.Clock.At(time.Now()))
 			}
@@ -43,8 +43,8 @@ func (c *netConn) pump(from int) {
 				return
 			}
 			if err != nil {
-				// What that side still has to say, the other pump delivers. It
-				// ends, because nobody is there.
+				// The other pump still delivers what that side has sent, and then ends because the
+				// peer is gone.
 				c.markBroken(1 - from)
 				return
 			}

@@ -8,7 +8,7 @@ import (
 	"pen/state"
 )
 
-// routeStream is moveTo for the service of the name in the client's TLS.
+// routeStream moves c to the service for its TLS server name, see moveTo.
 func (c *netConn) routeStream() (*netConn, Cause) {
 	f := c.frontend
 	if f.router.Load() == nil {
@@ -25,7 +25,8 @@ func (c *netConn) routeStream() (*netConn, Cause) {
 	return c.moveTo(to)
 }
 
-// serverName is the name in the client's TLS. If that passes unopened, the hello is read and put back.
+// serverName returns the client's TLS server name (SNI). With TLS passthrough, the ClientHello is
+// read and then put back.
 func (c *netConn) serverName() ([]byte, Cause) {
 	if c.clientTLS != nil {
 		return []byte(c.clientTLS.ConnectionState().ServerName), causeUnset
@@ -49,9 +50,9 @@ func (c *netConn) serverName() ([]byte, Cause) {
 	return name, causeUnset
 }
 
-// moveTo returns the client's connection as one of a service, without a server. If that is another one
-// than c, this is released: others rely on a netConn having one service and one server for life. With a cause
-// all stays as it is.
+// moveTo returns a netConn without a server for c's client in service to. If that is a new one, c
+// is released: other code relies on a netConn keeping one service and one server for life. If it
+// returns a cause, the client was refused and nothing has changed.
 func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 	if to == c.frontend && !c.open {
 		return c, causeUnset
@@ -63,7 +64,7 @@ func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 	next := c.sibling(to)
 	next.number, _ = to.connNumbers.acquire()
 	next.counts, next.cancel, next.raw, next.conns[clientSide] = counts, c.cancel, c.raw, c.conns[clientSide]
-	if !c.open { // there is nothing to tell of c alone
+	if !c.open { // c had no server, so it gets no access record of its own
 		next.accessInfo.start, c.accessInfo.enabled = c.accessInfo.start, false
 		next.read[clientSide].Store(c.read[clientSide].Load())
 	}
@@ -80,7 +81,7 @@ func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 	return next, causeUnset
 }
 
-// sibling begins a connection of a service for the client of c. The caller gives it a place, and releases it.
+// sibling creates another netConn for c's client, in service f. The caller admits and releases it.
 func (c *netConn) sibling(f *frontend) *netConn {
 	next := &netConn{engine: c.engine, frontend: f, client: c.client, addrs: c.addrs, clientTLS: c.clientTLS}
 	next.accessInfo.accessInfo = accessInfo{start: time.Now(), port: c.accessInfo.port}
@@ -92,8 +93,9 @@ func (c *netConn) sibling(f *frontend) *netConn {
 	return next
 }
 
-// requester is the client as one who sends requests to an entry. Over HTTP/2 browsers use a connection for all
-// names of its certificate; and a client's certificate was judged for the name of the handshake alone.
+// requester describes the client for routing at entry. It binds the client to the server name of
+// its handshake in two cases: over HTTP/2, where browsers reuse a connection for all names of its
+// certificate, and where a client certificate was verified for that name only.
 func (c *netConn) requester(entry *frontend) requester {
 	r := requester{addr: c.client, secure: c.clientTLS != nil}
 	if !r.secure {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// serverConn returns the connection to v, if c has one that can be asked.
+// serverConn returns c's TCP connection to v, or nil if it has none to probe.
 func (c *netConn) serverConn(v *server) net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -27,7 +27,7 @@ func (c *netConn) endProbe(v *server, asked time.Duration, gone bool) bool {
 		return false
 	}
 	if unackedBytesOf(c.raw) > 0 {
-		c.flushAndClose(ServerUnreachable) // it gets what is in hand
+		c.flushAndClose(ServerUnreachable) // deliver the buffered data first
 		return true
 	}
 	c.setCause(ServerUnreachable)

@@ -10,7 +10,8 @@ import (
 // probeTimeout is how long a server has to answer.
 const probeTimeout = 4 * time.Second
 
-// probeServerConn lets the kernel end a connection on which nobody answers: it does not tell us.
+// probeServerConn starts keepalive probes. Their result cannot be queried on this system, so the
+// kernel is left to close an unresponsive connection.
 func probeServerConn(conn net.Conn) {
 	setConnKeepalive(conn, net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3})
 }

@@ -6,8 +6,8 @@ import (
 	"pen/state"
 )
 
-// onSilence does for c what (*loop).onSilence does. It returns when to look again; 0: there is no
-// need. The caller holds mu.
+// onSilence does for c what (*loop).onSilence does. It returns the time until the next check; 0:
+// none is needed. The caller holds mu.
 func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 	timeout := c.checkAnswerTimeout(quiet)
 	silent := !c.unanswered && c.read[serverSide].Load() == 0
@@ -31,8 +31,8 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 	return c.frontend.silence
 }
 
-// checkAnswerTimeout notes that the client has waited for the server's first byte for too long, if so. It returns
-// how long that takes yet; 0: there is no need to look again. The caller holds mu.
+// checkAnswerTimeout calls noteWait if the server's first byte is overdue. It returns the time left
+// until then; 0: no further check is needed. The caller holds mu.
 func (c *netConn) checkAnswerTimeout(quiet time.Duration) time.Duration {
 	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.speaksFirst.Load() {
 		return 0
@@ -49,7 +49,7 @@ func (c *netConn) checkAnswerTimeout(quiet time.Duration) time.Duration {
 // clientSpoke reports whether the server has something to answer.
 func (c *netConn) clientSpoke() bool { return c.read[clientSide].Load() > 0 || c.asked.Load() }
 
-// onServerData notes that the server has sent something, after nothing had moved since last.
+// onServerData records the server's first byte. last is the time of the previous activity.
 func (c *netConn) onServerData(last int64) {
 	if at := c.active.Load(); c.accessInfo.first.CompareAndSwap(0, at) {
 		c.mu.Lock()
@@ -59,7 +59,7 @@ func (c *netConn) onServerData(last int64) {
 	}
 }
 
-// clearOverdue ends the silence of the server. The caller holds mu.
+// clearOverdue stops counting c as unanswered by its server. The caller holds mu.
 func (c *netConn) clearOverdue() {
 	if c.unanswered {
 		c.unanswered = false

@@ -2,9 +2,9 @@ package proxy
 
 import "time"
 
-// checkIdle looks at what c does while nothing moves. It ends c if that has lasted for longer than
-// idle_timeout, or than lingering while c winds up, notes that the server is silent or the client
-// may have gone, and sets the timer for the next look.
+// checkIdle is the timer function of c. It closes c after idle_timeout without activity, or after
+// lingerTimeout while flushing. Otherwise it checks for a silent server or a vanished client, and
+// sets the timer again.
 func (c *netConn) checkIdle() {
 	if c.idler {
 		return
@@ -22,7 +22,7 @@ func (c *netConn) checkIdle() {
 	}
 	late := open && idle > 0 && quiet >= idle
 	if late && c.hasProgress() {
-		late, quiet = false, 0 // somebody who reads slowly is not idle
+		late, quiet = false, 0 // a slow reader is not idle
 	}
 	if open && !late {
 		next := time.Duration(0)
@@ -44,14 +44,14 @@ func (c *netConn) checkIdle() {
 	case late:
 		c.flushAndClose(Idle)
 	case flushing:
-	case halfClosed && hasSocketError(c.raw): // nobody reads there who would notice
+	case halfClosed && hasSocketError(c.raw): // no read is pending that would see the error
 		c.markBroken(clientSide)
 	case halfClosed && c.engine.onHalfClosed != nil:
 		c.engine.onHalfClosed(c)
 	}
 }
 
-// resetTimers looks at the timers of f's connections anew.
+// resetTimers recomputes the timers of f's connections after a change of settings.
 func (e *netEngine) resetTimers(f *frontend) {
 	for _, c := range e.connsOf(f) {
 		c.checkIdle()

@@ -15,12 +15,11 @@ import (
 	"pen/state"
 )
 
-// udpListener is a listener of datagrams. A client's flow is a connection like
-// others, whose client side is an udpPeer.
+// udpListener is a UDP listener of the goroutine engine. Each flow is a netConn whose client side
+// is a udpPeer.
 //
-// It does what the event loops do, with two differences: there is no bound for one
-// client alone, and a listener on all addresses answers from the one that the system
-// chooses.
+// It differs from the loops in two ways: eviction ignores how many flows a client has, and a
+// wildcard listener replies from the address that the system chooses.
 type udpListener struct {
 	*net.UDPConn
 
@@ -28,10 +27,10 @@ type udpListener struct {
 	peers map[udpClient]*udpPeer
 }
 
-// udpClient is who sends datagrams: a client's port, or a balancer's that speaks for one.
+// udpClient identifies a flow: the client's address and port, and the proxy that forwards for it.
 type udpClient struct {
 	netip.AddrPort                // of the client
-	via            netip.AddrPort // of the balancer; invalid: there is none
+	via            netip.AddrPort // of the proxy that sent a PROXY header; invalid: none
 }
 
 // sender is where datagrams come from, and answers go.
@@ -46,18 +45,18 @@ func (c udpClient) sender() netip.AddrPort {
 type udpPeer struct {
 	packets  *udpListener
 	client   udpClient
-	local    netip.AddrPort // where the client has sent to, if a balancer has said that
-	conn     *netConn       // set before anybody else sees the peer
-	received chan []byte    // what has come and is not read
+	local    netip.AddrPort // original destination, if a PROXY header gave it
+	conn     *netConn       // set before the peer is published
+	received chan []byte    // datagrams not yet read
 	gone     chan struct{}
 	once     sync.Once
-	released chan struct{} // closed when all that the flow had is given back
+	released chan struct{} // closed when the flow's resources are freed
 }
 
 // inboxSize is how many datagrams wait for a flow's goroutine at most.
 const inboxSize = 64
 
-// Accept is not how datagrams are taken.
+// Accept is not supported; see receiveLoop.
 func (*udpListener) Accept() (net.Conn, error) { return nil, errors.ErrUnsupported }
 
 // Addr returns where the socket is.
@@ -73,7 +72,7 @@ func (peer *udpPeer) Read(b []byte) (int, error) {
 	}
 }
 
-// Write sends a datagram. One that can not be sent is lost, as in a network.
+// Write sends a datagram. Errors are ignored, as UDP may lose datagrams.
 func (peer *udpPeer) Write(b []byte) (int, error) {
 	_, _ = peer.packets.WriteToUDPAddrPort(b, peer.client.sender())
 	return len(b), nil
@@ -92,7 +91,7 @@ func (peer *udpPeer) Close() error {
 	return nil
 }
 
-// LocalAddr and what follows make it a net.Conn.
+// LocalAddr returns the address that the client sends to.
 func (peer *udpPeer) LocalAddr() net.Addr {
 	if peer.local.IsValid() {
 		return net.UDPAddrFromAddrPort(peer.local)
@@ -170,8 +169,8 @@ func (e *netEngine) receiveLoop(ctx context.Context, ln *netListener) {
 	e.listenerDone(ln)
 }
 
-// flowFor returns the flow of a client, a new one if there is none or its server is
-// not wanted any more. nil: there is no place.
+// flowFor returns the client's flow. It opens a new one if there is none, or if the flow may not
+// stay with its server. It returns nil if a limit prevents that.
 func (e *netEngine) flowFor(ctx context.Context, f *frontend, u *udpListener, client udpClient, local netip.AddrPort) *udpPeer {
 	u.mu.Lock()
 	peer := u.peers[client]
@@ -190,7 +189,7 @@ func (e *netEngine) flowFor(ctx context.Context, f *frontend, u *udpListener, cl
 		if over != causeUnset {
 			return nil
 		} else if counts != nil {
-			counts.uncount(client.Addr()) // until the flow is there
+			counts.uncount(client.Addr()) // counted again below, with the flow
 		}
 	}
 	for e.admit(f) != shortOfNothing {
@@ -225,8 +224,8 @@ func (c *netConn) mayStay(now state.Time) bool {
 	return v == nil || !open || c.frontend.mayStay(v, now)
 }
 
-// evict ends the flow of f that was used longest ago, and returns when it has given back what it
-// had. It reports whether it did: the only flow stays.
+// evict closes the least recently used flow of f other than except, and waits until its resources
+// are freed. It reports whether it did.
 func (e *netEngine) evict(ctx context.Context, f *frontend, except *netConn) bool {
 	var oldest *netConn
 	for _, c := range e.connsOf(f) {
@@ -248,8 +247,8 @@ func (e *netEngine) evict(ctx context.Context, f *frontend, except *netConn) boo
 	}
 }
 
-// dialFlow connects to v from a port of its own. If this machine has none left, the flow that
-// was used longest ago ends for it.
+// dialFlow connects a new UDP socket to v. If no local port is free, it evicts the least recently
+// used flow.
 func (c *netConn) dialFlow(ctx context.Context, v *server, settings *state.Settings) (conn net.Conn, err error) {
 	for range localports.MaxTries {
 		conn, err = c.dialFrom(ctx, v, settings, 0)
@@ -263,7 +262,7 @@ func (c *netConn) dialFlow(ctx context.Context, v *server, settings *state.Setti
 	return nil, syscall.EADDRNOTAVAIL
 }
 
-// withDatagramHeader lets each datagram to a server begin with a header, if it has to.
+// withDatagramHeader wraps conn so that each datagram starts with a PROXY header, if configured.
 func (c *netConn) withDatagramHeader(conn net.Conn, settings *state.Settings) net.Conn {
 	if conn == nil || c.raw == nil {
 		return conn
@@ -275,14 +274,13 @@ func (c *netConn) withDatagramHeader(conn net.Conn, settings *state.Settings) ne
 	return &behindHeader{Conn: conn, header: header}
 }
 
-// behindHeader is a connection on which everything that is written is a datagram behind a header.
+// behindHeader is a UDP connection that puts a header in front of each datagram.
 type behindHeader struct {
 	net.Conn
 	header []byte
 }
 
-// Write sends the header and a datagram as one. If together they are more than a datagram can be,
-// they are lost, as in a network.
+// Write sends the header and b as one datagram. If that is too large, it is dropped silently.
 func (h *behindHeader) Write(b []byte) (int, error) {
 	n, err := h.Conn.Write(append(h.header[:len(h.header):len(h.header)], b...))
 	if errors.Is(err, syscall.EMSGSIZE) {
@@ -291,7 +289,8 @@ func (h *behindHeader) Write(b []byte) (int, error) {
 	return max(n-len(h.header), 0), err
 }
 
-// flowFailed ends a flow. Whatever is wrong has been said by the server's side.
+// flowFailed closes a flow after an error on its server socket, and blames the server if it is
+// unreachable.
 func (c *netConn) flowFailed(err error) {
 	if serverUnreachable(err) {
 		c.setCause(ServerUnreachable)

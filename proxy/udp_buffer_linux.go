@@ -8,19 +8,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flowBuffers lets flows have a larger receive buffer than Linux gives a socket, in which some 90
-// datagrams of usual size find room: a server may answer with more at once. What all buffers may hold
-// together is bounded, and half of that is kept for flows that have shown such a burst.
+// flowBuffers gives flows a larger receive buffer than the Linux default, which holds only some 90
+// typical datagrams: a server may send more in a burst. The total size of these buffers is limited,
+// and half of it is reserved for flows that have seen such a burst.
 type flowBuffers struct {
 	once     sync.Once
-	option   int   // that makes them larger
-	limit    int64 // flows with a larger one; 0: there is none to be had
+	option   int   // SO_RCVBUFFORCE or SO_RCVBUF
+	limit    int64 // maximum of enlarged; 0: buffers cannot be enlarged
 	enlarged atomic.Int64
 }
 
 const (
-	flowBufferSize   = 1 << 20 // asked for; Linux counts what it needs itself, and doubles that
-	flowBuffersShare = 16      // one part in so many of the memory may be in the larger ones
+	flowBufferSize   = 1 << 20 // requested; Linux doubles it for its own overhead
+	flowBuffersShare = 16      // the larger buffers may take 1/16 of the RAM
 	burstSize        = batchSize / 2
 )
 
@@ -59,7 +59,8 @@ func (l *loop) enlargeBuffer(fl *flow, fd int32, bursts bool) {
 	retrySyscall(unix.SYS_SETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, uintptr(b.option), uintptr(unsafe.Pointer(&size)), unsafe.Sizeof(size), 0)
 }
 
-// releaseBuffer is for a flow that ends.
+// releaseBuffer counts the last overruns of a closing flow, and returns its share of the larger
+// buffers.
 func (l *loop) releaseBuffer(c *conn) {
 	fl := l.flows.at(c.index)
 	if fd := c.half[serverSide].fd; fd >= 0 {
@@ -70,7 +71,7 @@ func (l *loop) releaseBuffer(c *conn) {
 	}
 }
 
-// memoryInfo is what SO_MEMINFO tells, by the indexes SK_MEMINFO_... of linux/sock_diag.h.
+// memoryInfo is the result of SO_MEMINFO, indexed by SK_MEMINFO_* of linux/sock_diag.h.
 type memoryInfo [9]uint32
 
 const memInfoDrops = 8
@@ -84,7 +85,8 @@ func (l *loop) overruns(fd int32) uint32 {
 	return l.memInfo[memInfoDrops]
 }
 
-// countOverruns counts what has been dropped at a socket since it was looked at last.
+// countOverruns adds the datagrams dropped at a socket since *seen to f's counter, and updates
+// *seen.
 func (l *loop) countOverruns(f *frontend, fd int32, seen *uint32) {
 	now := l.overruns(fd)
 	f.overruns.Add(uint64(now - *seen))

@@ -8,9 +8,9 @@ import (
 	"pen/proxy/internal/localports"
 )
 
-// A flow needs a place of its service, and of the machine a descriptor and a local port. When
-// one of them has run out, the flow that was used longest ago ends for the new one, which takes
-// over what that had: nobody else can come first.
+// A flow counts against its service's conn_max, and needs a descriptor and a local port. When one
+// of these runs out, an old flow is evicted; evictionCandidate and oldest choose which. The new
+// flow inherits its resources directly, so that no other loop can take them in between.
 
 // maxFlows returns how many flows the machine has ports for.
 func (l *loop) maxFlows() int64 {
@@ -20,11 +20,12 @@ func (l *loop) maxFlows() int64 {
 	return math.MaxInt64
 }
 
-// clientShareDivisor: who has one part in so many of all places, or more, gets another
-// one only by giving up one of its own, when all are taken.
+// clientShareDivisor: when a service is full, a client that has a quarter or more of the loop's
+// share of flows gets a new one only by evicting one of its own.
 const clientShareDivisor = 4
 
-// admitFlow makes room for a client and opens a flow for its datagram.
+// admitFlow opens a flow for a datagram, evicting another flow if necessary. If no room can be
+// made, the datagram is dropped.
 func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	f := n.frontend
 	if f.tryAcquire() {
@@ -42,7 +43,8 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	sf := l.flows.ofService(f)
 	index, ok := l.flows.evictionCandidate(sf, n.key.client, max(share/clientShareDivisor, 1), l.awaitsReply)
 	if sf == nil || sf.count < share {
-		// Another loop has more than its share. Here nobody who talks ends for that.
+		// This loop is below its share, so another is above. Rather than evict a protected flow
+		// here, let that loop make room.
 		if (!ok || l.isProtected(index, n.key.client)) && l.requestEviction(&evictionRequest{flowRequest: *n, data: data, share: share}) {
 			return
 		}
@@ -56,22 +58,24 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	l.openFlow(n, data)
 }
 
-// replyTimeout is how long a client may have to wait for an answer.
+// replyTimeout is how long a flow counts as waiting for a reply.
 const replyTimeout = time.Second
 
-// isProtected reports whether the flow at a place is a conversation, and of another client, or waits
-// for an answer.
+// isProtected reports whether the flow at index should be spared: it is a two-way flow of another
+// client, or is waiting for a reply.
 func (l *loop) isProtected(index int32, client [16]byte) bool {
 	fl := l.flows.at(index)
 	return fl.twoWay && fl.key.client != client || l.awaitsReply(index)
 }
 
-// awaitsReply reports whether the flow at a place waits for an answer.
+// awaitsReply reports whether the flow at index has a datagram unanswered for less than
+// replyTimeout.
 func (l *loop) awaitsReply(index int32) bool {
 	return !l.flows.at(index).replied && l.conns.at(index).lastActive+ticks(replyTimeout) > l.tick
 }
 
-// reserveFlowResources takes what the machine has for a flow. It reports whether there was enough.
+// reserveFlowResources reserves a descriptor and a local port for a flow, and reports whether it
+// succeeded.
 func (l *loop) reserveFlowResources() bool {
 	if !l.engine.reserveFiles(filesPerFlow) {
 		return false
@@ -88,8 +92,8 @@ func (l *loop) releaseFlowResources() {
 	l.engine.releaseFiles(filesPerFlow)
 }
 
-// replaceFlow ends the flow at a place, and keeps all that it had for another one of f, which is
-// its service.
+// replaceFlow evicts the flow at index, which belongs to f, and keeps its share of conn_max, its
+// descriptor and its port reserved for a new flow.
 func (l *loop) replaceFlow(f *frontend, index int32) {
 	f.conns.Add(1)
 	l.engine.flowCount.Add(1)
@@ -97,8 +101,8 @@ func (l *loop) replaceFlow(f *frontend, index int32) {
 	l.evictFlow(index)
 }
 
-// replaceOldest ends the flow that was used longest ago, whatever its service, and keeps what the
-// machine gave it. It reports whether the loop had one.
+// replaceOldest evicts the loop's least recently used flow of any service, and keeps its descriptor
+// and port reserved. It reports whether there was a flow.
 func (l *loop) replaceOldest() bool {
 	index, ok := l.flows.oldest(&l.conns, noConn)
 	if ok {
@@ -109,8 +113,8 @@ func (l *loop) replaceOldest() bool {
 	return ok
 }
 
-// evictForPort ends the flow that was used longest ago for the port of another one: others on this
-// machine have taken more of them than were left.
+// evictForPort evicts the least recently used flow other than c to free a local port. That is
+// needed when other programs use more ports than maxFlows leaves them.
 func (l *loop) evictForPort(c *conn) bool {
 	index, ok := l.flows.oldest(&l.conns, c.index)
 	if ok {
@@ -119,8 +123,8 @@ func (l *loop) evictForPort(c *conn) bool {
 	return ok
 }
 
-// evictSurplusElsewhere has another loop end a flow of f, if it has more than its share. One
-// such request is under way at a time.
+// evictSurplusElsewhere asks the other loops to evict a flow of f if they have more than their
+// share. It does not wait, and only one such request is outstanding at a time.
 func (e *engine) evictSurplusElsewhere(f *frontend, from *loop, share int) {
 	if !f.evictionAsked.CompareAndSwap(false, true) {
 		return
@@ -141,7 +145,7 @@ func (e *engine) evictSurplusElsewhere(f *frontend, from *loop, share int) {
 	}
 }
 
-// surplusFlow returns the flow of f that can best be spared, if the loop has more than its share.
+// surplusFlow returns the flow of f to evict, if the loop has more than its share.
 func (l *loop) surplusFlow(f *frontend, share int) (int32, bool) {
 	sf := l.flows.ofService(f)
 	if sf == nil || sf.count <= share {
@@ -150,22 +154,23 @@ func (l *loop) surplusFlow(f *frontend, share int) (int32, bool) {
 	return l.flows.evictionCandidate(sf, [16]byte{}, 1, l.awaitsReply)
 }
 
-// maxPendingEvictions is how many datagrams of a loop wait for room that others make.
+// maxPendingEvictions is how many datagrams of a loop may wait for evictions in other loops.
 const maxPendingEvictions = 64
 
-// evictionRequest is a datagram that waits until another loop has ended a flow for it.
+// evictionRequest is a datagram that waits until another loop has evicted a flow for it.
 type evictionRequest struct {
 	flowRequest
 	data []byte
 	from *loop
 
-	// lacksResources: it has a place of its service, and lacks what is the machine's. Otherwise a loop
-	// with more than its share of the places gives one.
+	// lacksResources means that the flow is within conn_max but lacks a descriptor or port.
+	// Otherwise the service is full, and only a loop with more than share flows evicts one.
 	lacksResources bool
 	share          int
 }
 
-// requestEviction has other loops fulfil a request. It reports whether one could be asked.
+// requestEviction asks the other loops, one after another, to evict a flow for req. It reports
+// whether the request was sent.
 func (l *loop) requestEviction(req *evictionRequest) bool {
 	if l.pendingEvictions >= maxPendingEvictions || len(l.engine.runningLoops()) < 2 {
 		return false
@@ -178,8 +183,8 @@ func (l *loop) requestEviction(req *evictionRequest) bool {
 	return true
 }
 
-// forwardEviction gives a request to the next loop from an index on. It reports whether there was
-// one.
+// forwardEviction posts req to the first other loop at index next or above. It reports whether
+// there was one.
 func (e *engine) forwardEviction(req *evictionRequest, next int) bool {
 	loops := e.runningLoops()
 	for i := next; i < len(loops); i++ {
@@ -190,7 +195,8 @@ func (e *engine) forwardEviction(req *evictionRequest, next int) bool {
 	return false
 }
 
-// handleEviction ends a flow for a request if one can be spared here.
+// handleEviction evicts a flow for req if this loop can spare one, and otherwise passes req on. The
+// result goes back to the requesting loop.
 func (l *loop) handleEviction(req *evictionRequest, next int) {
 	granted := false
 	if req.lacksResources {
@@ -207,7 +213,8 @@ func (l *loop) handleEviction(req *evictionRequest, next int) {
 	}
 }
 
-// onEvictionDone deals with a datagram for which room was made, or could not be made.
+// onEvictionDone handles the result of req in the requesting loop; room says whether a flow was
+// evicted. If not, and the service is full, a local flow is evicted after all.
 func (l *loop) onEvictionDone(req *evictionRequest, room bool) {
 	l.pendingEvictions--
 	index, known := l.flows.find(&req.key)
@@ -230,7 +237,7 @@ func (l *loop) onEvictionDone(req *evictionRequest, room bool) {
 	}
 }
 
-// cancelEviction gives back what a request has got so far.
+// cancelEviction releases what has been reserved for req.
 func (l *loop) cancelEviction(req *evictionRequest, room bool) {
 	if room {
 		l.releaseFlowResources()
@@ -240,9 +247,9 @@ func (l *loop) cancelEviction(req *evictionRequest, room bool) {
 	}
 }
 
-// evictionCandidate returns the flow that has to leave for one of the client's, if any is
-// there: the client's own oldest if it has as many as most, else the oldest of
-// those that are no conversation, else the oldest. See oldestOf.
+// evictionCandidate chooses the flow of a full service to evict for a new flow of client: the
+// client's own oldest if it has limit flows or more, otherwise the oldest that is not twoWay,
+// otherwise the oldest. See oldestOf.
 func (fs *flows) evictionCandidate(sf *serviceFlows, client [16]byte, limit int, waits func(index int32) bool) (int32, bool) {
 	if sf == nil {
 		return 0, false
@@ -258,13 +265,12 @@ func (fs *flows) evictionCandidate(sf *serviceFlows, client [16]byte, limit int,
 	return 0, false
 }
 
-// maxSpared is how many flows that wait for an answer are passed over for one that does not: loops
-// and servers may be late, and whoever comes next must not take the place of a question that is
-// being answered.
+// maxSpared is how many flows waiting for a reply oldestOf skips at most. A loop or server may be
+// slow, and a new flow should not evict one whose reply is on its way.
 const maxSpared = 16
 
-// oldestOf returns the flow of a list that was used longest ago and does not wait for an answer. If
-// the oldest ones all do, it is the oldest; noConn: the list is empty.
+// oldestOf returns the least recently used flow of a list that is not waiting for a reply. If the
+// first maxSpared all are, it returns the oldest; noConn if the list is empty.
 func (fs *flows) oldestOf(list *flowList, which int, waits func(index int32) bool) int32 {
 	index := list.oldest
 	for range maxSpared {
@@ -279,8 +285,8 @@ func (fs *flows) oldestOf(list *flowList, which int, waits func(index int32) boo
 	return list.oldest
 }
 
-// oldest returns the flow of all services that was used longest ago, but for the newest:
-// first of those that are no conversation.
+// oldest returns the least recently used flow of all services other than except, preferring flows
+// that are not twoWay.
 func (fs *flows) oldest(conns *slab, except int32) (index int32, ok bool) {
 	for i := range 2 {
 		for _, sf := range fs.services {

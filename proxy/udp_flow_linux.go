@@ -11,19 +11,19 @@ import (
 	"pen/state"
 )
 
-// flowRequest is a client without a flow.
+// flowRequest describes a client that needs a new flow.
 type flowRequest struct {
 	listener    *listener
 	frontend    *frontend
 	key         flowKey
-	sockaddr    unix.RawSockaddrInet6 // as the kernel has it
-	sockaddrLen uint32                // of that
-	hadFlow     bool                  // it had a flow until now
-	named       proxyproto.Addrs      // what a PROXY header has said
+	sockaddr    unix.RawSockaddrInet6 // the sender, in the kernel's format
+	sockaddrLen uint32                // length of sockaddr
+	hadFlow     bool                  // its previous flow was just closed
+	named       proxyproto.Addrs      // from the PROXY header, if any
 }
 
-// openFlow makes a flow for a client for whom there is room, with a socket that is
-// connected to the server, and sends a datagram there.
+// openFlow creates a flow for an admitted client, connects a socket to a server, and forwards the
+// first datagram.
 func (l *loop) openFlow(n *flowRequest, data []byte) {
 	f := n.frontend
 	l.engine.conns.Add(1)
@@ -99,7 +99,7 @@ func (l *loop) connectFlow(c *conn) bool {
 	}
 }
 
-// newFlowSocket returns a socket for c that exchanges datagrams with v, and with nobody else.
+// newFlowSocket returns a UDP socket for c that is connected to v.
 func (l *loop) newFlowSocket(c *conn, v *server) (int32, errno) {
 	if v.path != "" {
 		return -1, unix.EPROTONOSUPPORT
@@ -124,8 +124,8 @@ func (l *loop) newFlowSocket(c *conn, v *server) (int32, errno) {
 	return fd, 0
 }
 
-// forward sends a datagram to the server of a flow. It reports whether the flow goes on; if not,
-// the server is known to be away, and the datagram has not been sent.
+// forward sends a datagram to the flow's server. It returns false if the server is unreachable:
+// then the flow is closed, and the datagram has not been sent.
 func (l *loop) forward(c *conn, data []byte) bool {
 	if l.dump != DumpOff {
 		l.dumpData(c, clientSide, data)
@@ -152,11 +152,12 @@ func (l *loop) forward(c *conn, data []byte) bool {
 	return true
 }
 
-// maxSingleReads is how many datagrams of a server are taken one by one until it is looked
-// whether more of them wait together. Mostly one does, the answer to one question.
+// maxSingleReads is how many replies are read one at a time before a batch read is tried. Usually
+// only one is waiting: the reply to one request.
 const maxSingleReads = 16
 
-// receive takes what a server has sent, as many datagrams as were there together lately.
+// receive reads replies from the server: in batches while they arrive together, otherwise one at a
+// time.
 func (fl *flow) receive(p *packets, fd int32) (int, errno) {
 	if fl.singleReads < maxSingleReads {
 		fl.singleReads++
@@ -206,7 +207,7 @@ func (l *loop) relayReplies(c *conn) {
 	c.lastActive = l.tick
 }
 
-// packetBuffers returns where the loop has datagrams. Only loops that carry some have it.
+// packetBuffers returns the loop's datagram buffers, allocating them on first use.
 func (l *loop) packetBuffers() *packets {
 	if l.packets == nil {
 		l.packets = newPackets()
@@ -214,7 +215,7 @@ func (l *loop) packetBuffers() *packets {
 	return l.packets
 }
 
-// flowFailed ends a flow whose server is away, and counts that as a connect that failed.
+// flowFailed closes a flow whose server is unreachable, and counts that as a failed connect.
 func (l *loop) flowFailed(c *conn, err errno) {
 	c.frontend.flowFailed(c.server, err, l.stateTime)
 	l.closeWithCause(c, ServerUnreachable)
@@ -229,7 +230,7 @@ func (l *loop) endFlows(ln *listener) {
 	})
 }
 
-// watchFlow has the loop told of what the server of a flow sends.
+// watchFlow adds the flow's server socket to epoll.
 func (l *loop) watchFlow(c *conn) errno {
 	l.event = unix.EpollEvent{Events: unix.EPOLLIN, Fd: c.index<<1 | serverSide, Pad: int32(c.half[serverSide].gen)}
 	return epollAdd(l.epoll, c.half[serverSide].fd, &l.event)

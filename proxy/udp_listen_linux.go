@@ -2,8 +2,8 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// receiveBuffer is what a listener of datagrams asks the kernel for: 4 MiB are some
-// 5000 small ones, which is 25 ms of a flood.
+// receiveBuffer is the SO_RCVBUF of a UDP listener. 4 MiB hold some 5000 small datagrams, or 25 ms
+// of a flood.
 const receiveBuffer = 4 << 20
 
 // sockets returns the descriptors of the listener.
@@ -22,10 +22,9 @@ func (ln *listener) socket(l *loop) int32 {
 	return ln.fd
 }
 
-// bindUDP makes a socket for each of n loops. The kernel gives all datagrams of a
-// client's port to the same one. The first is bound alone, so that a port that
-// somebody else has is noticed, also a second pen; only then it is shared. Rivals
-// are as for bind.
+// bindUDP creates one SO_REUSEPORT socket for each of n loops. The kernel delivers all datagrams
+// from one client port to the same socket. The first is bound without SO_REUSEPORT, so that the
+// bind fails if another process has the port, even a second pen. For overlapping see bind.
 func (ln *listener) bindUDP(n int, overlapping []*listener, standby bool) (err error) {
 	ln.domain = unix.AF_INET6
 	if ln.addr.Addr().Is4() {
@@ -69,16 +68,16 @@ func (ln *listener) bindUDP(n int, overlapping []*listener, standby bool) (err e
 	return nil
 }
 
-// prepareUDP sets what a socket must have before it is bound. On a node that
-// stands by, nothing may come in from the first moment on.
+// prepareUDP sets the socket options needed before bind. On a standby that includes the drop
+// filter, so that no datagram is ever received.
 func (ln *listener) prepareUDP(fd int, standby bool) error {
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) != nil {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) // as much as there is
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) // capped by net.core.rmem_max
 	}
 	if err := ln.prepareBind(fd, ln.domain); err != nil {
 		return err
 	}
-	if ln.anyAddr { // a reply must leave from where the client sent to
+	if ln.anyAddr { // replies must come from the address the client sent to
 		level, option := unix.IPPROTO_IP, unix.IP_PKTINFO
 		if ln.domain == unix.AF_INET6 {
 			level, option = unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO

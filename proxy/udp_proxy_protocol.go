@@ -7,10 +7,10 @@ import (
 	"pen/state"
 )
 
-// With datagrams each one begins with a header, of version 2: there is no first byte before which
-// one could stand for all. Answers have none.
+// With UDP, every datagram to a server starts with a PROXY header of version 2, since there is no
+// stream that one header could precede. Replies have none.
 
-// datagramHeader is what begins each datagram to a server; nil: nothing does.
+// datagramHeader returns the header for each datagram to a server, or nil if none is configured.
 func datagramHeader(settings *state.Settings, a proxyproto.Addrs) []byte {
 	if settings.Protocol != state.UDP || settings.ProxyOut != state.ProxyV2 {
 		return nil
@@ -18,8 +18,9 @@ func datagramHeader(settings *state.Settings, a proxyproto.Addrs) []byte {
 	return proxyproto.AppendDatagram(nil, a)
 }
 
-// readDatagramHeader reads the header of a datagram from somebody who has to send one. a is not known
-// if the sender speaks for itself. False: there is none, and the datagram is lost.
+// readDatagramHeader parses the PROXY header of a datagram whose sender must send one. a is not
+// Known if the header names no client. If ok is false the header is missing or invalid, and the
+// datagram is dropped.
 func (f *frontend) readDatagramHeader(sender netip.Addr, datagram []byte) (a proxyproto.Addrs, data []byte, ok bool) {
 	a, size, err := proxyproto.ParseDatagram(datagram)
 	if err != nil {

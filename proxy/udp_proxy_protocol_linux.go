@@ -7,7 +7,7 @@ import (
 	"pen/proxy/internal/proxyproto"
 )
 
-// addrsOf returns the two ends of a new flow on the client's side.
+// addrsOf returns the client-side source and destination addresses of a new flow.
 func (l *loop) addrsOf(n *flowRequest) proxyproto.Addrs {
 	if n.named.Known() {
 		return n.named
@@ -19,8 +19,9 @@ func (l *loop) addrsOf(n *flowRequest) proxyproto.Addrs {
 	return proxyproto.Addrs{Client: netip.AddrPortFrom(netip.AddrFrom16(n.key.client), uint16(n.key.port)), Local: local}
 }
 
-// behind is the key of a flow whose datagrams come from a balancer, which may send those of many clients
-// from one port. The balancer is in it as a number: two that speak for the same port of a client are told apart.
+// viaProxy returns the key for a client named in a PROXY header, where k is the key of the sending
+// proxy. A proxy may forward many clients from one port. The key includes a hash of the proxy's
+// address, so that two proxies that name the same client port get separate flows.
 func (k flowKey) viaProxy(client netip.AddrPort) flowKey {
 	sender := balance.HashAddr(netip.AddrFrom16(k.client)) + uint64(k.port)*0x9e3779b97f4a7c15
 	return flowKey{

@@ -11,27 +11,27 @@ import (
 
 const (
 	maxReceive       = 512 // datagrams taken from a listener in one turn
-	maxNewFlows      = 64  // new flows in one turn; who waits then has its turn in the next
-	maxNewFlowsFlood = 1   // the same under pressure, when the others are dropped
+	maxNewFlows      = 64  // new flows in one turn; further datagrams wait for the next
+	maxNewFlowsFlood = 1   // the same in a flood; datagrams of further new clients are dropped
 
-	// floodAfter is how long datagrams may wait in the listener all the time until the
-	// new among them are dropped, so that the known ones are not; and it is over
-	// when nothing was dropped for so long as calm.
+	// floodAfter is how long a listener's socket must stay backlogged to count as flooded. Then
+	// datagrams of new clients are dropped, so that those of existing flows are not. The flood is
+	// over after floodCooldown without a drop.
 	floodAfter    = 10 * time.Millisecond
 	floodCooldown = time.Second
 )
 
-// floodState is what a loop knows of the pressure at a listener.
+// floodState tracks overload of one loop's socket of a listener.
 type floodState struct {
-	since time.Time // datagrams were left over in each turn since; zero: were not in the last
-	until time.Time // so long new flows are few
+	since time.Time // backlogged in every turn since then; zero: not backlogged
+	until time.Time // new flows are throttled until then
 
-	overruns uint32 // datagrams dropped by the kernel that are counted
-	filtered uint32 // as in the listener, when that was looked at
+	overruns uint32 // kernel drops already counted
+	filtered uint32 // last seen value of listener.filtered
 }
 
-// noteLeftover notes that a turn has left datagrams over, and reports whether that is a
-// flood now that was none before.
+// noteLeftover notes that a turn has left datagrams unread, and reports whether a flood has just
+// begun.
 func (flood *floodState) noteLeftover(now time.Time) bool {
 	if flood.since.IsZero() {
 		flood.since = now
@@ -44,9 +44,8 @@ func (flood *floodState) noteLeftover(now time.Time) bool {
 	return began
 }
 
-// receive takes in datagrams that wait at a listener. Known clients have theirs
-// forwarded whatever happens. To make a flow costs ten times as much, so a flood of
-// datagrams from everywhere may not have as many as it likes.
+// receive reads datagrams from a listener. Those of existing flows are always forwarded. Creating a
+// flow costs ten times as much, so new flows are limited per turn, and throttled in a flood.
 func (l *loop) receive(ln *listener) {
 	f := ln.frontend.Load()
 	if f == nil || ln.retired.Load() {
@@ -59,7 +58,7 @@ func (l *loop) receive(ln *listener) {
 	}
 	p, flood := l.packetBuffers(), &ln.floodStates[l.index]
 	if n := ln.filtered.Load(); n != flood.filtered {
-		flood.filtered, flood.overruns = n, l.overruns(sock) // what a filter drops was not meant for us
+		flood.filtered, flood.overruns = n, l.overruns(sock) // drops by the standby filter are not overruns
 	}
 	proxyIn := !f.settings.Load().ProxyIn.None()
 	flooded, limit := l.now.Before(flood.until), maxNewFlows
@@ -98,18 +97,18 @@ func (l *loop) receive(ln *listener) {
 type datagramResult uint8
 
 const (
-	existingFlow   datagramResult = iota // it belongs to a flow, or to a client that may have no other
-	newFlow                              // a flow was made for it, or there was no place or server
-	droppedNewFlow                       // no flow may be made now
+	existingFlow   datagramResult = iota // forwarded on its flow, or rejected
+	newFlow                              // a flow was requested, successfully or not
+	droppedNewFlow                       // dropped because of a flood
 )
 
-// datagram deals with datagram i. A flow whose server is blacklisted or gone is placed
-// again, and so is one whose server turns out to be away. proxyIn: some come from balancers that say
-// whose they are.
+// handleDatagram forwards datagram i of the batch, opening a flow if necessary. A flow whose server
+// is blacklisted, removed or unreachable is replaced by a new one. proxyIn says that some senders
+// send PROXY headers; mayOpen, that a new client may get a flow.
 func (l *loop) handleDatagram(ln *listener, f *frontend, p *packets, i int, proxyIn, mayOpen bool) datagramResult {
 	client, port, scope := p.sender(i)
 	if port == 0 {
-		return existingFlow // nobody can answer that
+		return existingFlow // port 0 cannot be replied to
 	}
 	key := flowKey{client: client, scope: scope, listener: ln.id, port: uint32(port)}
 	if ln.anyAddr {
@@ -146,14 +145,14 @@ func (l *loop) handleDatagram(ln *listener, f *frontend, p *packets, i int, prox
 		if counts, over := f.admitClient(addr, l.now); over != causeUnset {
 			return existingFlow
 		} else if counts != nil {
-			counts.uncount(addr) // until the flow is there, see openFlow
+			counts.uncount(addr) // openFlow counts it again
 		}
 	}
 	l.admitFlow(&flowRequest{ln, f, key, p.names[i], p.in[i].head.Namelen, moved, named}, data)
 	return newFlow
 }
 
-// discard throws away datagrams that wait at a socket, so many at most.
+// discard drops up to limit datagrams that wait at a socket.
 func discard(fd int32, limit int) {
 	var none [1]byte
 	for range limit {

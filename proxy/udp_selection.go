@@ -8,39 +8,38 @@ import (
 	"pen/state"
 )
 
-// A flow is the conversation of a client's port with a server by datagrams. It
-// goes through the same selection as a connection, with these differences: its connect
-// succeeds at once and proves nothing, the first reply does; and it may be placed
-// again while it lasts.
+// A flow is the UDP traffic between one client port and a server. It gets its server by the same
+// selection as a connection, with two differences: its connect always succeeds at once, so only the
+// first reply shows that the server is up; and it may move to another server.
 
-// reselect is startSelection for a flow that has to be placed again: the client has not
-// come anew.
+// reselect is startSelection for a flow that moves to another server. It does not count as a new
+// visit of the client.
 func (s *service) reselect(client netip.Addr, port uint16, now state.Time) selection {
 	client = canonicalAddr(client)
 	return s.newSelection(client, port, s.affinity.ServerOf(client, now), s.affinity.Slot(client), now, true)
 }
 
-// flowPlaced notes that a flow has its server. Its place stays taken until release.
+// flowPlaced ends the connect attempt of a flow. The flow counts against v until release.
 func (s *service) flowPlaced(v *server) { s.attemptDone(v) }
 
-// mayStay reports whether a flow may stay with v: v is still a server, and there is none
-// that has not failed if it has. An operator's state ends nothing that has begun.
+// mayStay reports whether a flow may stay with v: v is still configured, and either it is usable or
+// all servers have failed. Draining a server does not move its flows; disabling it does.
 func (s *service) mayStay(v *server, now state.Time) bool {
 	cfg := s.config.Load()
 	slot := cfg.slot(v.index)
 	return slot != nil && slot.server == v && slot.usable && (!v.isDisabled(now) && !cfg.hasFailed(v, now) && !cfg.isSilent(v) || !cfg.mayBeTakenOut(v, now) && cfg.allFailed(now))
 }
 
-// flowFailed notes that v turned out to be away while a flow had it: as if a connect
-// had failed. The flow still has its place.
+// flowFailed blacklists v, as after a failed connect, because a flow found it unreachable. The flow
+// still counts against v.
 func (s *service) flowFailed(v *server, reason error, now state.Time) {
 	s.blacklist(v, reason, now)
-	v.failures.Add(1) // whoever sees that finds the mark, too
+	v.failures.Add(1) // last: a reader of the count also sees the blacklisting
 }
 
-// noteAnsweredCheck lifts the mark of a server that has answered a check where it answers clients. With
-// datagrams nobody else finds out that it is back: there is no connect to try. A mark that was set while it was
-// asked stays.
+// noteAnsweredCheck takes a UDP server off the blacklist when it has answered a health check on its
+// service port. With UDP there is no connect to retry, so nothing else detects the recovery. A
+// failure that may have occurred during the check stays.
 func (s *service) noteAnsweredCheck(v *server, now state.Time) {
 	cfg := s.config.Load()
 	asClient := cfg.Protocol == state.UDP && cfg.Health.Port == 0 && cfg.check != nil && cfg.check.Program() == "" && cfg.check.Network(true) == "udp"
@@ -52,8 +51,8 @@ func (s *service) noteAnsweredCheck(v *server, now state.Time) {
 	s.serverUp(v, now)
 }
 
-// serverUnreachable reports whether an error on a flow's socket is news of its server, which
-// came as an ICMP message. Others are about one datagram, or this machine.
+// serverUnreachable reports whether an error on a flow's socket comes from an ICMP message about
+// the server. Other errors concern one datagram, or this machine.
 func serverUnreachable(err error) bool {
 	switch no, _ := errors.AsType[syscall.Errno](err); no {
 	case syscall.ECONNREFUSED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.EHOSTDOWN, syscall.ENOPROTOOPT, syscall.EACCES:

@@ -20,23 +20,23 @@ type message struct {
 // controlMessage is room for one control message that names a local address.
 type controlMessage [5]uint64
 
-// packets is where a loop receives datagrams and sends them from. What is received
-// stays as it is until the next call.
+// packets holds a loop's buffers for recvmmsg and sendmmsg. Received data is valid until the next
+// receive.
 type packets struct {
 	in    [batchSize]message
 	out   [batchSize]message
 	iovs  [batchSize]unix.Iovec // whole buffers
-	parts [batchSize]unix.Iovec // what is in them
+	parts [batchSize]unix.Iovec // their filled parts, for sending
 	names [batchSize]unix.RawSockaddrInet6
 	extra [batchSize]controlMessage
-	from  controlMessage // of what is sent
+	from  controlMessage // source address of replies
 
-	headerMsg  unix.Msghdr // a datagram that begins with a header
+	headerMsg  unix.Msghdr // see sendWithHeader
 	headerIovs [2]unix.Iovec
 
 	bufs  []byte
-	named bool // the headers to receive with are for names
-	used  int  // so many of them, from the first, were used since they were set
+	named bool // in is set up to receive addresses
+	used  int  // leading entries of in that need resetting
 }
 
 func newPackets() *packets {
@@ -52,8 +52,8 @@ func newPackets() *packets {
 	return p
 }
 
-// receive takes datagrams, with the addresses of those who sent them if named.
-// The kernel writes into the headers that it uses, and only those are set anew.
+// receive reads a batch of datagrams, with their addresses if named. Only the message headers that
+// the kernel has written to are reset.
 func (p *packets) receive(fd int32, named bool) (int, errno) {
 	if p.named != named {
 		p.named, p.used = named, batchSize
@@ -69,12 +69,12 @@ func (p *packets) receive(fd int32, named bool) (int, errno) {
 		}
 	}
 	n, err := retrySyscall(unix.SYS_RECVMMSG, uintptr(fd), uintptr(unsafe.Pointer(&p.in[0])), batchSize, unix.MSG_DONTWAIT, 0, 0)
-	p.used = min(max(n, 0)+1, batchSize) // the call that found nothing more may have written, too
+	p.used = min(max(n, 0)+1, batchSize) // the kernel may have written to the next header too
 	return n, err
 }
 
-// receiveOne takes one datagram. Where there is rarely another one this is the
-// cheaper call: receive asks the kernel once more than there are.
+// receiveOne reads one datagram. That is cheaper if there is rarely a second one, because recvmmsg
+// always attempts one read more than it returns.
 func (p *packets) receiveOne(fd int32) errno {
 	n, err := recv(fd, p.bufs[:datagramSize])
 	if err == 0 {
@@ -88,9 +88,8 @@ func (p *packets) data(i int) []byte {
 	return p.bufs[i*datagramSize:][:p.in[i].n]
 }
 
-// reply sends the first n datagrams received to a client, from a local address
-// if one is given, and returns how many bytes went out. What can not be sent is
-// dropped, as a network does.
+// reply sends the first n received datagrams to a client, and returns the bytes sent and the number
+// of datagrams dropped because they could not be sent. extra is the result of setSource.
 func (p *packets) reply(fd int32, n int, to *unix.RawSockaddrInet6, size uint32, extra int) (bytes uint64, dropped int) {
 	if n == 1 && extra == 0 {
 		sent, err := sendTo(fd, p.data(0), to, size)
@@ -123,7 +122,7 @@ func (p *packets) reply(fd int32, n int, to *unix.RawSockaddrInet6, size uint32,
 	return bytes, dropped
 }
 
-// sendWithHeader sends a datagram on a connected socket that begins with a header.
+// sendWithHeader sends header and data as one datagram on a connected socket.
 func (p *packets) sendWithHeader(header, data []byte, fd int32) errno {
 	for i, part := range [][]byte{header, data} {
 		p.headerIovs[i].Base = unsafe.SliceData(part)
@@ -142,8 +141,8 @@ func sendTo(fd int32, b []byte, to *unix.RawSockaddrInet6, size uint32) (int, er
 		unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, uintptr(unsafe.Pointer(to)), uintptr(size))
 }
 
-// enableICMPErrors lets a connected socket hear of all that ICMP tells about its datagrams. Without
-// that it hears of closed ports, and not that a machine or a network can not be reached.
+// enableICMPErrors sets IP_RECVERR. Without it a connected socket reports closed ports, but not
+// unreachable hosts or networks.
 func enableICMPErrors(fd int32, family int) {
 	if family == unix.AF_INET {
 		setFlag(fd, unix.IPPROTO_IP, unix.IP_RECVERR, true)
@@ -152,7 +151,7 @@ func enableICMPErrors(fd int32, family int) {
 	}
 }
 
-// drainErrorQueue empties a socket's queue of errors. As long as there is one, epoll tells of it.
+// drainErrorQueue empties a socket's error queue; epoll keeps reporting the socket until then.
 func drainErrorQueue(fd int32) {
 	var none [1]byte
 	for err := errno(0); err == 0; {
@@ -160,8 +159,8 @@ func drainErrorQueue(fd int32) {
 	}
 }
 
-// local returns the address that datagram i was sent to: in the form of IPv6, and
-// zero if the kernel did not say.
+// local returns the destination address of datagram i in IPv6 form, or zero if the kernel did not
+// supply it.
 func (p *packets) local(i int) (addr [16]byte) {
 	h := &p.in[i].head
 	c := (*unix.Cmsghdr)(unsafe.Pointer(&p.extra[i]))
@@ -178,8 +177,8 @@ func (p *packets) local(i int) (addr [16]byte) {
 	return addr
 }
 
-// setSource lets replies leave from a local address, and returns how much there is
-// to be told to the kernel about it.
+// setSource prepares the control message that sets the source address of replies, and returns its
+// length; 0 if local is zero.
 func (p *packets) setSource(local [16]byte, domain int) int {
 	if local == ([16]byte{}) {
 		return 0
@@ -199,14 +198,14 @@ func (p *packets) setSource(local [16]byte, domain int) int {
 	return unix.CmsgSpace(unix.SizeofInet6Pktinfo)
 }
 
-// mapped is an IPv4 address in the form of IPv6.
+// mapped returns the IPv4-mapped IPv6 form of a.
 func mapped(a [4]byte) (b [16]byte) {
 	b[10], b[11] = 0xff, 0xff
 	copy(b[12:], a[:])
 	return b
 }
 
-// sender returns who sent datagram i.
+// sender returns the source address of datagram i.
 func (p *packets) sender(i int) (addr [16]byte, port uint16, scope uint32) {
 	name := &p.names[i]
 	if name.Family == unix.AF_INET {

@@ -2,23 +2,23 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// flowKey is what makes a flow: who sends, and to where. A loop receives all
-// datagrams of a flow, so that its table needs no lock.
+// flowKey identifies a flow by source and destination. One loop receives all datagrams of a flow,
+// so its table needs no lock.
 type flowKey struct {
 	client   [16]byte // in the form of IPv6
-	local    [16]byte // zero where the listener has one address
+	local    [16]byte // destination address; zero unless the listener is a wildcard
 	scope    uint32   // of a link-local client
 	listener int32
 	port     uint32
 }
 
-// flow is what a connection has in addition if it carries datagrams.
+// flow is the additional state of a conn in phaseFlow.
 type flow struct {
 	key         flowKey
-	name        unix.RawSockaddrInet6 // of the client, as the kernel has it
-	size        uint32                // of that
+	name        unix.RawSockaddrInet6 // the sender, in the kernel's format
+	size        uint32                // length of name
 	listener    *listener
-	header      []byte // each datagram to the server begins with it; nil: with nothing
+	header      []byte // PROXY header for each datagram to the server; nil: none
 	service     *serviceFlows
 	client      *clientFlows
 	links       [2]flowLinks
@@ -27,10 +27,10 @@ type flow struct {
 	twoWay      bool   // and the client has sent something after that
 	replied     bool   // the server has sent something after the client's last datagram
 	enlarged    bool   // it has a larger buffer
-	overruns    uint32 // datagrams dropped by the kernel that are counted
+	overruns    uint32 // kernel drops already counted
 }
 
-// The lists that a flow is in, from the one that was used longest ago.
+// Each flow is in two LRU lists, least recently used first.
 const (
 	byUse    = iota // of its service
 	byClient        // of its client
@@ -38,37 +38,35 @@ const (
 
 type flowLinks struct{ older, newer int32 }
 
-// flowList is a list of flows by their places.
+// flowList is a doubly linked list of flows, by slab index.
 type flowList struct{ oldest, newest int32 }
 
-// serviceFlows are the flows of a service in a loop. Those that prove to be a
-// conversation leave later than those that may be one stray datagram with a
-// forged sender.
+// serviceFlows are the flows of one service in a loop. Flows that are twoWay are evicted last: the
+// others may be a single datagram with a forged source.
 type serviceFlows struct {
 	frontend *frontend
 	count    int
-	lists    [2]flowList // those to leave first, and the proven ones
+	lists    [2]flowList // not twoWay, and twoWay
 	clients  map[[16]byte]*clientFlows
 }
 
-// clientFlows is a client's address with the flows that it has.
+// clientFlows are the flows of one client address.
 type clientFlows struct {
 	count int
 	flows flowList
 }
 
-// flows are the flows of a loop. The additional parts lie beside the slab of
-// connections, by the same places.
+// flows is the flow table of a loop. Its parts are indexed like the slab of connections.
 type flows struct {
 	table    map[flowKey]int32
 	parts    []*[chunkSize]flow
 	services map[*frontend]*serviceFlows
 }
 
-// at returns the part of the flow at a place that is in use.
+// at returns the flow at a slab index that is in use.
 func (fs *flows) at(index int32) *flow { return &fs.parts[index/chunkSize][index%chunkSize] }
 
-// find returns the place of the flow with that key.
+// find returns the slab index of the flow with that key.
 func (fs *flows) find(key *flowKey) (int32, bool) {
 	index, ok := fs.table[*key]
 	return index, ok
@@ -77,7 +75,7 @@ func (fs *flows) find(key *flowKey) (int32, bool) {
 // ofService returns the flows of f, or nil.
 func (fs *flows) ofService(f *frontend) *serviceFlows { return fs.services[f] }
 
-// add makes the connection at a place a flow of f.
+// add registers the connection at index as a flow of f.
 func (fs *flows) add(index int32, f *frontend, key flowKey) *flow {
 	if fs.table == nil {
 		fs.table, fs.services = map[flowKey]int32{}, map[*frontend]*serviceFlows{}
@@ -109,7 +107,7 @@ func (fs *flows) add(index int32, f *frontend, key flowKey) *flow {
 	return fl
 }
 
-// remove forgets the flow at a place.
+// remove removes the flow at index.
 func (fs *flows) remove(index int32) {
 	fl := fs.at(index)
 	sf, cf := fl.service, fl.client
@@ -125,7 +123,8 @@ func (fs *flows) remove(index int32) {
 	*fl = flow{}
 }
 
-// touch notes that the client of a flow has sent something.
+// touch records a datagram from the flow's client: the flow becomes the most recently used, and
+// twoWay if the server has answered before.
 func (fs *flows) touch(index int32) {
 	fl := fs.at(index)
 	cf := fl.client
