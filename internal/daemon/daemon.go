@@ -11,10 +11,8 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"os/signal"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -144,30 +142,6 @@ func (d *daemon) serve(ctx context.Context) error {
 	}
 	stop()
 	return group.Wait()
-}
-
-// logStop lets a reader of the log tell an orderly end from a crash.
-func (d *daemon) logStop(ctx context.Context) {
-	why := context.Cause(ctx).Error() // names the signal
-	if why == context.Canceled.Error() {
-		why = "asked to"
-	}
-	d.log.Info("pen stops", "why", why)
-}
-
-// drain lets connections finish for as long as drain_timeout allows.
-func (d *daemon) drain(ctx context.Context) {
-	patience := time.Duration(d.state.View().Global.DrainTimeout) * time.Second
-	if patience <= 0 {
-		return
-	}
-	d.log.Info("draining", "at_most", patience)
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	// A second signal means: now.
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	d.proxy.Drain(ctx)
 }
 
 // reconcile brings the data plane up to every new view. Changes of settings are

@@ -279,30 +279,6 @@ func (m *member) holdVIPs() {
 	}
 }
 
-// shutdown transfers the addresses, if they are here, before anything else of this
-// process ends: to another node, or else to nobody.
-func (m *member) shutdown(ctx context.Context) {
-	if m.vip != nil && m.node.Lease().Valid {
-		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		if err := m.node.TransferBeforeExit(asking); err != nil {
-			m.log.Warn("nobody takes the addresses over", "err", err)
-		} else {
-			m.holder.WaitFor(ctx, holder.TransferTimeout+m.holder.Heartbeat(), func() bool { return m.vip.State().Clear })
-		}
-	}
-	m.roles.Handle(holder.Stop, 0)
-	m.reportEligibility()
-	m.stop()
-	// Listeners that close while the addresses are here refuse clients. Each step of
-	// a term's end has its own limit.
-	select {
-	case <-m.held:
-	case <-time.After(4 * holder.TransferTimeout):
-	case <-ctx.Done():
-	}
-}
-
 // ready tells why the settings of the cluster are not known here yet.
 func (m *member) ready() error {
 	if m.roles.Role().KnowsSettings() {

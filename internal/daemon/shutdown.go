@@ -1,0 +1,59 @@
+package daemon
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"pen/internal/holder"
+)
+
+// logStop lets a reader of the log tell an orderly end from a crash.
+func (d *daemon) logStop(ctx context.Context) {
+	why := context.Cause(ctx).Error() // names the signal
+	if why == context.Canceled.Error() {
+		why = "asked to"
+	}
+	d.log.Info("pen stops", "why", why)
+}
+
+// drain lets connections finish for as long as drain_timeout allows.
+func (d *daemon) drain(ctx context.Context) {
+	patience := time.Duration(d.state.View().Global.DrainTimeout) * time.Second
+	if patience <= 0 {
+		return
+	}
+	d.log.Info("draining", "at_most", patience)
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	// A second signal means: now.
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	d.proxy.Drain(ctx)
+}
+
+// shutdown transfers the addresses, if they are here, before anything else of this
+// process ends: to another node, or else to nobody.
+func (m *member) shutdown(ctx context.Context) {
+	if m.vip != nil && m.node.Lease().Valid {
+		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		if err := m.node.TransferBeforeExit(asking); err != nil {
+			m.log.Warn("nobody takes the addresses over", "err", err)
+		} else {
+			m.holder.WaitFor(ctx, holder.TransferTimeout+m.holder.Heartbeat(), func() bool { return m.vip.State().Clear })
+		}
+	}
+	m.roles.Handle(holder.Stop, 0)
+	m.reportEligibility()
+	m.stop()
+	// Listeners that close while the addresses are here refuse clients. Each step of
+	// a term's end has its own limit.
+	select {
+	case <-m.held:
+	case <-time.After(4 * holder.TransferTimeout):
+	case <-ctx.Done():
+	}
+}
