@@ -91,16 +91,6 @@ func (d *daemon) checkChange(c state.Command) (state.Command, error) {
 	return c, d.proxy.Prepare(view)
 }
 
-// applyState brings the data plane up to the present view.
-func (d *daemon) applyState() error {
-	if !d.hasListeners() {
-		return nil
-	}
-	d.change.Lock()
-	defer d.change.Unlock()
-	return d.configureDataPlane(d.state.View())
-}
-
 // withTimestamp says what time it is here, where the state remembers that.
 func (d *daemon) withTimestamp(ops []state.Op) []state.Op {
 	if d.state.View().Level() < 2 {

@@ -144,35 +144,6 @@ func (d *daemon) serve(ctx context.Context) error {
 	return group.Wait()
 }
 
-// reconcile brings the data plane up to every new view. Changes of settings are
-// brought there by who makes them; this is for what the log brings otherwise,
-// such as marks of failed servers.
-func (d *daemon) reconcile(ctx context.Context) error {
-	for {
-		changed := d.state.Watch()
-		d.clock.At(time.Now()) // notices when a command has come
-		d.configure()
-		d.commands.NoteView()
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-changed:
-		case <-d.wakeup:
-		}
-	}
-}
-
-// configure brings the data plane up to the present view.
-func (d *daemon) configure() {
-	if err := d.node.apply(d.applyState); err != nil {
-		d.log.Error("cannot apply the settings", "err", err)
-	}
-}
-
-// hasListeners reports whether this node has listeners. A witness has none, and needs
-// nothing that they would.
-func (d *daemon) hasListeners() bool { return !d.witness }
-
 // setLocal changes the settings of this process.
 func (d *daemon) setLocal(change func(*config.Local)) {
 	d.change.Lock()

@@ -15,23 +15,6 @@ import (
 	"pen/vip"
 )
 
-// configureDataPlane makes v what counts for everything that moves clients' bytes. What is
-// sent on directly the kernel is made deaf to before its listener closes.
-func (d *daemon) configureDataPlane(v *state.View) error {
-	local := d.local.Load()
-	d.node.dropPorts(kernelDropPorts(local, v))
-	err := d.proxy.Configure(v)
-	var all []direct.Service
-	for _, s := range v.Services {
-		if c, ok := directService(local, s); ok {
-			d.setServerChoice(&c, s)
-			all = append(all, c)
-		}
-	}
-	d.direct.Configure(all)
-	return err
-}
-
 // directService is what there is to forward of a service; false: nothing.
 func directService(l *config.Local, s *state.Service) (direct.Service, bool) {
 	if !config.Direct(s) || s.Listen.Text == "" || s.Listen.Path() != "" {

@@ -349,18 +349,6 @@ func (d *daemon) commitStart(ctx context.Context, seed state.Command) error {
 	return d.node.apply(d.applyState)
 }
 
-// proxyOptions are the data plane's options.
-func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
-	local := d.local.Load()
-	o := proxy.Options{
-		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), MaxConns: connsForMemory(memoryLimit()),
-		Virtual: virtual(local), Standby: len(local.VIPs) > 0, Rehearse: true,
-		Shared: d.node.sharesClients, OnServerTransition: d.onServerTransition, FindChallenge: d.node.findChallenge,
-	}
-	d.predecessor.inherit(&o)
-	return o
-}
-
 // makeFiles makes the files that the user whom the process becomes will write, where
 // that user could not: in /run and /var/log as a rule. Whoever can not be helped here
 // gets the error when the file is opened.
