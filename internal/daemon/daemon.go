@@ -143,35 +143,3 @@ func (d *daemon) serve(ctx context.Context) error {
 	stop()
 	return group.Wait()
 }
-
-// setLocal changes the settings of this process.
-func (d *daemon) setLocal(change func(*config.Local)) {
-	d.change.Lock()
-	defer d.change.Unlock()
-	now := *d.local.Load()
-	change(&now)
-	d.applyLocal(now)
-}
-
-// applyLocal makes l the settings of this process. The caller holds change.
-func (d *daemon) applyLocal(l config.Local) {
-	d.local.Store(&l)
-	d.logOutput.SetLevel(l.Debug)
-	setCrashMode(l.AbortOnError)
-	if d.proxy != nil {
-		d.proxy.Dump(dumpOf(&l))
-		d.proxy.AllowPrograms(l.Programs)
-		d.proxy.AllowPublicFiles(l.PublicFiles)
-	}
-}
-
-// dumpOf is how traffic is dumped: from debug 3 on.
-func dumpOf(l *config.Local) proxy.Dump {
-	switch {
-	case l.Debug < 3:
-		return proxy.DumpOff
-	case l.ASCII:
-		return proxy.DumpText
-	}
-	return proxy.DumpHex
-}
