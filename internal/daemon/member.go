@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,7 +18,6 @@ import (
 	"pen/internal/direct"
 	"pen/internal/holder"
 	"pen/internal/notify"
-	"pen/internal/privileges"
 	"pen/internal/reach"
 	"pen/internal/self"
 	"pen/proxy"
@@ -209,23 +206,6 @@ func virtual(l *config.Local) []netip.Addr {
 		all = append(all, a.Prefix.Addr())
 	}
 	return all
-}
-
-// afterDrop returns a function that tells, when the process is in its jail and its
-// user, what will be out of its reach there when it is needed.
-func (m *member) afterDrop(l *config.Local) (func() error, error) {
-	dir := filepath.Join(l.DataDir, "cluster")
-	was, err := os.Stat(dir)
-	return func() error {
-		errs := []error{privileges.CheckDataDir(dir, was)}
-		if m.vip != nil {
-			errs = append(errs, privileges.CheckGuard())
-		}
-		if m.notify != nil {
-			errs = append(errs, checkNotify(l.Notify))
-		}
-		return errors.Join(errs...)
-	}, err
 }
 
 // run takes part until ctx ends. Then the addresses go first, the word that they
