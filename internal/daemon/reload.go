@@ -247,30 +247,3 @@ func setAll(statements []config.Statement) func(*config.Local) {
 		}
 	}
 }
-
-// Include takes over the statements of one more file, whole or not at all.
-func (d *daemon) Include(ctx context.Context, by, file string) error {
-	statements, err := config.ParseFile(file)
-	if err != nil {
-		return config.HideForeign(err)
-	}
-	for i := range statements {
-		if statements[i].NamesPublicFile() {
-			return fmt.Errorf("%s: %s can stand only in this node's own file, or on its command line", statements[i].Pos, statements[i].Keyword.Name)
-		}
-		if statements[i].NamesProgram() {
-			return fmt.Errorf("%s: %s can name a program only in this node's own file, or on its command line", statements[i].Pos, statements[i].Keyword.Name)
-		}
-	}
-	plan, err := config.Planner{View: d.state.View(), Local: *d.local.Load(), Now: d.clock.At(time.Now()).Time(), Running: true}.Plan(ctx, statements)
-	if err != nil {
-		return err
-	}
-	if err := d.checkReload(plan, statements); err != nil {
-		return err
-	}
-	return d.Change(ctx, by, plan.Ops, func(l *config.Local) {
-		setAll(statements)(l)
-		l.Filed = plan.Local.Filed
-	}, false)
-}
