@@ -110,3 +110,23 @@ func digest(v *state.View, m config.Membership) uint64 {
 	sum := sha256.Sum256(b)
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
+
+// FileSettings reads this node's file, and tells what a start with it would ask
+// for, as a command that makes it.
+func (d *daemon) FileSettings(ctx context.Context, r config.Resolver) ([]byte, error) {
+	var statements []config.Statement
+	if file := d.local.Load().File; file != "" {
+		var err error
+		if statements, err = config.ParseFile(file); err != nil {
+			return nil, err
+		}
+	}
+	p := d.file.fresh()
+	p.AllowUnresolved, p.Resolve = true, r
+	plan, err := p.Plan(ctx, d.file.line.With(statements))
+	if err != nil {
+		return nil, err
+	}
+	seed, err := d.file.seedFor(plan)
+	return seed.Seed, err
+}
