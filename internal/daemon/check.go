@@ -117,16 +117,6 @@ func checkLogTargets(l *config.Local) (all []config.Problem) {
 	return all
 }
 
-// checkFileLimit raises the limit of open files as far as the settings need and tells
-// whether that is enough.
-func checkFileLimit(v *state.View) error {
-	limit, err := raiseFiles(filesOf(v))
-	if err != nil {
-		return err
-	}
-	return limit.check(v)
-}
-
 // splitErrors takes joined errors apart.
 func splitErrors(err error) []error {
 	if err == nil {

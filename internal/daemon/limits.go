@@ -113,3 +113,13 @@ func (f files) checkConnMax(connMax ...int) error {
 
 // forTraffic is how many descriptors connections may use.
 func (f files) forTraffic(services int) int { return max(int(f)-reserve(services), 0) }
+
+// checkFileLimit raises the limit of open files as far as the settings need and tells
+// whether that is enough.
+func checkFileLimit(v *state.View) error {
+	limit, err := raiseFiles(filesOf(v))
+	if err != nil {
+		return err
+	}
+	return limit.check(v)
+}
