@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"pen/internal/config"
@@ -134,4 +136,22 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 		l.Control, l.Metrics, l.Web, l.WebCert, l.Tokens = to.Control, to.Metrics, to.Web, to.WebCert, to.Tokens
 		l.Anonymous = file.Anonymous
 	}, notes
+}
+
+// localAddress is where this node listens for its operator and for Prometheus. In a cluster the file
+// is the same on all nodes, so the address of any of them stands for each one's own.
+func localAddress(l *config.Local, text string) string {
+	i := strings.LastIndexByte(text, ':')
+	if !l.Clustered() || i < 0 {
+		return text
+	}
+	host, err := netip.ParseAddr(strings.Trim(text[:i], "[]"))
+	if err != nil || !slices.ContainsFunc(l.Peers, func(p config.Peer) bool { return p.Addr.Addr() == host }) {
+		return text
+	}
+	self, err := self.Of(l)
+	if err != nil {
+		return text
+	}
+	return self.Addr.Addr().String() + text[i:]
 }

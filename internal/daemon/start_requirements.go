@@ -203,24 +203,6 @@ func ownPort(l *config.Local, text string) error {
 	return err
 }
 
-// localAddress is where this node listens for its operator and for Prometheus. In a cluster the file
-// is the same on all nodes, so the address of any of them stands for each one's own.
-func localAddress(l *config.Local, text string) string {
-	i := strings.LastIndexByte(text, ':')
-	if !l.Clustered() || i < 0 {
-		return text
-	}
-	host, err := netip.ParseAddr(strings.Trim(text[:i], "[]"))
-	if err != nil || !slices.ContainsFunc(l.Peers, func(p config.Peer) bool { return p.Addr.Addr() == host }) {
-		return text
-	}
-	self, err := self.Of(l)
-	if err != nil {
-		return text
-	}
-	return self.Addr.Addr().String() + text[i:]
-}
-
 // ownsAddress tells that an address is another machine's, as the kernel sees it. The socket
 // is bound to no port that anybody else could want.
 func ownsAddress(a netip.Addr) error {
