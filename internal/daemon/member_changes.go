@@ -61,3 +61,30 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 	}
 	return state.Result{}, err
 }
+
+// withLevel refuses what the state can not take yet. To raise the level is for the leader, when all nodes
+// know it.
+func (m *member) withLevel(c state.Command) (state.Command, error) {
+	need, now := state.RequiredLevel(c.Ops), m.node.View().Level()
+	switch {
+	case need <= now:
+		return c, nil
+	case len(m.node.Status().Level.Waits) == 0:
+		return c, fmt.Errorf("state level %d is needed, and the state is at %d: say `cluster level` first; then no node can go back to the version before", need, now)
+	default:
+		return c, fmt.Errorf("state level %d is needed, and the state is at %d: not all nodes are new enough, or known to be; see the word cluster", need, now)
+	}
+}
+
+// watchForced has forced changes carried out, which are no changes of the state yet.
+func (m *member) watchForced(ctx context.Context) {
+	for {
+		changed := m.node.WatchForced()
+		m.wake()
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
