@@ -302,20 +302,3 @@ func port(s *state.Server) int {
 	}
 	return int(s.Port)
 }
-
-// countServers counts the servers without the gaps in their numbers.
-func countServers(s *state.Service) (n int) {
-	for i := range s.Servers {
-		if s.Servers[i] != (state.Server{}) {
-			n++
-		}
-	}
-	return n
-}
-
-func protocolName(s *state.Service) string {
-	if s.Protocol == state.UDP {
-		return "udp"
-	}
-	return "tcp"
-}
