@@ -320,23 +320,6 @@ func clientText(a netip.Addr) string {
 	return a.String()
 }
 
-// recentSpan is how far back `recent` looks when it is not told.
-const recentSpan = 300
-
-func (h *Handler) recent(_ context.Context, r request) error {
-	span := recentSpan
-	if len(r.Args) > 0 {
-		span = r.Args[0].Int
-	}
-	since := h.Clock.At(time.Now()) - state.Time(span)*1000
-	for c := range h.Proxy.Clients(r.Service) {
-		if c.Used >= since {
-			fmt.Fprintf(r.w, "%s connects %d sx %d rx %d\n", clientText(c.Client), c.Connects, c.Sent, c.Received)
-		}
-	}
-	return nil
-}
-
 // intArg returns the first argument, or 0.
 func (r request) intArg() int {
 	if len(r.Args) == 0 {
