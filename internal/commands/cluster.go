@@ -38,15 +38,6 @@ func (h *Handler) undrain(ctx context.Context, r request) error {
 	return h.answered(r, h.Node.Undrain(ctx, h.Author(r.by), r.arg(0)))
 }
 
-// raiseLevel is `cluster level`.
-func (h *Handler) raiseLevel(ctx context.Context, r request) error {
-	level, err := h.Node.RaiseLevel(ctx, h.Author(r.by))
-	if err == nil {
-		fmt.Fprintf(r.w, "state level %d\n", level)
-	}
-	return h.answered(r, err)
-}
-
 // remove is `cluster remove NODE [force]`.
 func (h *Handler) remove(ctx context.Context, r request) error {
 	return h.answered(r, h.Node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != ""))

@@ -1,0 +1,47 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// raiseLevel is `cluster level`.
+func (h *Handler) raiseLevel(ctx context.Context, r request) error {
+	level, err := h.Node.RaiseLevel(ctx, h.Author(r.by))
+	if err == nil {
+		fmt.Fprintf(r.w, "state level %d\n", level)
+	}
+	return h.answered(r, err)
+}
+
+// levelText tells why the state's level does not rise.
+func (h *Handler) levelText() string {
+	s := &clusterStatus{NodeStatus: h.Node.Status(), Settled: h.Ready() == nil}
+	return s.level()
+}
+
+// level tells which level of the state is in use, and what it waits for.
+func (s *clusterStatus) level() string {
+	l := s.Level
+	switch {
+	case !s.Settled:
+		return "state level unknown until this node hears from a leader"
+	case l.Now >= l.Known:
+		return fmt.Sprintf("state level %d", l.Now)
+	case len(l.Waits) == 0 && l.Delay > 0:
+		return fmt.Sprintf("state level %d, and %d in %s, or now with `cluster level`; until then each node can go back to the version before",
+			l.Now, l.Known, hoursText(l.Delay))
+	case len(l.Waits) == 0:
+		return fmt.Sprintf("state level %d, and %d in a moment", l.Now, l.Known)
+	}
+	return fmt.Sprintf("state level %d, and %d when all know it: %s", l.Now, l.Known, strings.Join(l.Waits, ", "))
+}
+
+// hoursText is a time as people wait for it.
+func hoursText(seconds int64) string {
+	if seconds < 3600 {
+		return fmt.Sprintf("%d min", seconds/60+1)
+	}
+	return fmt.Sprintf("%d h", (seconds+3599)/3600)
+}
