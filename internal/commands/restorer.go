@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"pen/cluster"
 	"pen/state"
 )
 
@@ -124,28 +123,6 @@ func (r *restorer) restore(ctx context.Context, all []batch) (done int, goesOn b
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return j.done, goesOn, err
-}
-
-// awaitChange waits for a change that was given up while it was being made: to forget a million
-// clients takes longer on a busy machine than a change usually may. It reports whether the change
-// was made.
-func awaitChange(ctx context.Context, s interface{ View() *state.View }, by string, err error) bool {
-	late, given := errors.AsType[*cluster.ProposeError](err)
-	if !given || late.Outcome == cluster.NotApplied {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
-	defer cancel()
-	for {
-		if slices.ContainsFunc(s.View().Changes(), func(c state.Change) bool { return c.By == by }) {
-			return true
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return false
-		}
-	}
 }
 
 // batch is clients of a service that are restored after its first ones.
