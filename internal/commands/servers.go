@@ -2,21 +2,15 @@ package commands
 
 import (
 	"bufio"
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
-	"os"
 	"os/user"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/facts"
 	"pen/proxy"
 	"pen/state"
 )
@@ -142,81 +136,6 @@ func (l *serverLines) condition(i int) string {
 	return text
 }
 
-// conditionOf reports whether clients get the server, and if not since when or until when and
-// why.
-func (l *serverLines) conditionOf(i int) facts.Condition {
-	s, f := &l.Servers[i], l.of(i)
-	if !s.Usable() && !config.Direct(l.Service) || !s.Path() && (!s.IP.IsValid() || s.IP.IsUnspecified()) {
-		return notUsed(s)
-	}
-	if s.State != state.Ready {
-		return facts.Condition{State: s.State.String(), By: l.by(i)}
-	}
-	if until := l.outUntil(s); until > l.now {
-		c := facts.Condition{State: "out", By: l.by(i)}
-		if !until.IsForever() {
-			back := until.Wall(l.now, l.wall).Time().In(l.wall.Location())
-			c.Until = &back
-		}
-		return c
-	}
-	if f.Down.Since != 0 {
-		return facts.Condition{State: "failed", Seconds: l.secondsSince(f.Down.Since), Why: oneWord(f.Down.Reason)}
-	}
-	mark := f.FailedAt
-	switch {
-	case mark != 0 && (f.Skipped || l.probed):
-	case f.Silent.Since != 0:
-		return facts.Condition{State: "silent", Seconds: l.secondsSince(f.Silent.Since), Why: oneWord(f.Silent.Reason)}
-	case f.Share > 0 && f.Share < 100:
-		return facts.Condition{State: "up", Share: f.Share}
-	default:
-		return facts.Condition{State: "up"}
-	}
-	c := facts.Condition{State: "failed", Seconds: l.secondsSince(mark)}
-	if f.Reason != nil { // else another node has seen it
-		c.Why = whyText(f.Reason)
-	}
-	return c
-}
-
-func (l *serverLines) secondsSince(t state.Time) int64 { return int64(max(l.now-t, 0)) / 1000 }
-
-// notUsed tells what a server lacks.
-func notUsed(s *state.Server) facts.Condition {
-	c := facts.Condition{State: "unused", Why: "no address"}
-	switch {
-	case s.Host != "" && !s.Path() && !s.IP.IsValid():
-		c.Why, c.Host = "unresolved", s.Host
-	case s.IP.IsValid() && !s.IP.IsUnspecified():
-		c.Why = "no port"
-	}
-	return c
-}
-
-// outUntil is until when somebody wants a server to be left alone.
-func (l *serverLines) outUntil(s *state.Server) state.Time {
-	if l.ambiguous && s.FailedAt > l.now {
-		return s.FailedAt + state.Time(max(l.Blacklist, 0))*1000
-	}
-	return s.OutUntil
-}
-
-// by is who has taken a server out, if that is still remembered.
-func (l *serverLines) by(i int) string {
-	if l.takenOutBy == nil {
-		l.takenOutBy = map[int]string{}
-		for c := range l.changes {
-			for _, o := range l.changes[c].Ops() {
-				if o, ok := o.(state.SetServer); ok && o.Fields&(state.FieldFailedAt|state.FieldOutUntil|state.FieldState) != 0 && l.Name == cmp.Or(o.Service, state.DefaultService) {
-					l.takenOutBy[o.Index] = shortBy(l.changes[c].By)
-				}
-			}
-		}
-	}
-	return l.takenOutBy[i]
-}
-
 // shortBy names who has asked for a change in one word: root@10.0.0.11, 10.0.0.7.
 func shortBy(by string) string {
 	who, node, _ := strings.Cut(strings.TrimPrefix(by, "control "), " at ")
@@ -236,33 +155,6 @@ func shortBy(by string) string {
 
 // oneWord makes a value of a pair of any text.
 func oneWord(text string) string { return strings.Join(strings.Fields(text), "_") }
-
-// whyText is why a connect has failed, in one word.
-func whyText(err error) string {
-	for _, known := range []struct {
-		err  error
-		text string
-	}{
-		{syscall.ECONNREFUSED, "refused"},
-		{syscall.EHOSTUNREACH, "unreachable"},
-		{syscall.ENETUNREACH, "unreachable"},
-		{syscall.ECONNRESET, "reset"},
-		{syscall.ENOENT, "missing"}, // a Unix socket
-		{os.ErrDeadlineExceeded, "timeout"},
-		{context.DeadlineExceeded, "timeout"},
-		{syscall.ETIMEDOUT, "timeout"},
-	} {
-		if errors.Is(err, known.err) {
-			return known.text
-		}
-	}
-	if t, ok := errors.AsType[net.Error](err); ok && t.Timeout() {
-		return "timeout"
-	}
-	const enough = 60
-	text := oneWord(err.Error())
-	return text[:min(len(text), enough)]
-}
 
 // otherWeightsText tells of which servers a command has changed the weight although it does not
 // name them.
