@@ -2,13 +2,9 @@ package commands
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-
-	"pen/internal/doctor"
 )
 
 var errNotClustered = errors.New("this node stands alone: the words cluster, cluster_key and peers make it one of several")
@@ -57,23 +53,4 @@ func (h *Handler) recover(ctx context.Context, r request) error {
 			h.Node.Status().Generation)
 	}
 	return h.answered(r, err)
-}
-
-// AnswerNode answers what other nodes ask, see cluster.Node.Query.
-func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
-	line, forHolder := strings.CutPrefix(what, queryHolder)
-	switch {
-	case forHolder:
-		return h.answerFor(ctx, line)
-	case what == askEvents:
-		return h.answerEvents()
-	case what == askFacts:
-		own, _ := h.ownFacts()
-		return json.Marshal(own)
-	case strings.HasPrefix(what, doctor.Question):
-		return h.doctor.Answer(ctx, what)
-	case what == askFile:
-		return h.FileSettings(ctx, nil)
-	}
-	return h.rehearsalClient.answer(ctx, what)
 }

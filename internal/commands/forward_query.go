@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"sync"
 
 	"pen/internal/config"
+	"pen/internal/doctor"
 )
 
 // queryHolder comes before who has asked and a command about connections, in two lines: the
@@ -96,4 +98,23 @@ func (h *Handler) answerFor(ctx context.Context, asked string) ([]byte, error) {
 	err := handle(h, ctx, request{Statement: s, by: by, w: w, service: about, forwarded: true})
 	err = errors.Join(err, w.Flush())
 	return b.Bytes(), err
+}
+
+// AnswerNode answers what other nodes ask, see cluster.Node.Query.
+func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
+	line, forHolder := strings.CutPrefix(what, queryHolder)
+	switch {
+	case forHolder:
+		return h.answerFor(ctx, line)
+	case what == askEvents:
+		return h.answerEvents()
+	case what == askFacts:
+		own, _ := h.ownFacts()
+		return json.Marshal(own)
+	case strings.HasPrefix(what, doctor.Question):
+		return h.doctor.Answer(ctx, what)
+	case what == askFile:
+		return h.FileSettings(ctx, nil)
+	}
+	return h.rehearsalClient.answer(ctx, what)
 }
