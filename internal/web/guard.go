@@ -98,13 +98,3 @@ func sameOrigin(r *http.Request) bool {
 	}
 	return true
 }
-
-// isConfidential reports whether nobody on the way can read what a peer sends.
-func isConfidential(r *http.Request) bool {
-	if r.TLS != nil {
-		return true
-	}
-	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	peer, err := netip.ParseAddrPort(r.RemoteAddr)
-	return err == nil && local != nil && local.IP.IsLoopback() && peer.Addr().Unmap().IsLoopback()
-}

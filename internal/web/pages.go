@@ -8,7 +8,6 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"strings"
 
 	"pen/internal/control"
 	"pen/internal/facts"
@@ -105,22 +104,6 @@ func refuse(w http.ResponseWriter, status int, why string) {
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": why}) // the peer may have gone
 }
 
-// withToken is for who has a token that permits to act.
-func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *control.Token)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		t, status, err := s.authorize(r)
-		if err != nil {
-			s.badTokens.Add(1)
-			if s.warnings.Allow() {
-				s.opts.Log.Warn("web: refused", "client", r.RemoteAddr, "err", err)
-			}
-			refuse(w, status, err.Error())
-			return
-		}
-		do(w, r, t)
-	}
-}
-
 // action does what a request asks for.
 func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) (string, error)) http.HandlerFunc {
 	return s.withToken(func(w http.ResponseWriter, r *http.Request, t *control.Token) {
@@ -150,35 +133,4 @@ func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) 
 		}
 		answer(w, map[string]string{"text": text})
 	})
-}
-
-// Why nobody acts.
-var (
-	errNoTokens  = errors.New("this page only reads: no tokens are set, see control_tokens")
-	errExposed   = errors.New("a token is taken over TLS only, or on this machine: see web_certificate")
-	errNoToken   = errors.New("a token is needed")
-	errBadToken  = errors.New("nobody has this token")
-	errReadToken = errors.New("this token may only read")
-)
-
-// authorize finds who has the token of a request, if it permits to act.
-func (s *Server) authorize(r *http.Request) (t *control.Token, status int, err error) {
-	known := s.opts.Tokens()
-	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	switch {
-	case !isConfidential(r):
-		return nil, http.StatusForbidden, errExposed
-	case len(known) == 0:
-		return nil, http.StatusForbidden, errNoTokens
-	case !strings.EqualFold(scheme, "Bearer") || text == "":
-		return nil, http.StatusUnauthorized, errNoToken
-	}
-	t = known.Find(strings.TrimSpace(text))
-	if t == nil {
-		return nil, http.StatusUnauthorized, errBadToken
-	}
-	if t.Level < control.Operate {
-		return nil, http.StatusForbidden, errReadToken
-	}
-	return t, 0, nil
 }
