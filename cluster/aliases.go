@@ -6,14 +6,14 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// ID is 128 random bits: of a node, as long as its data directory lives. The zero ID is
-// none.
+// ID identifies a node for the lifetime of its data directory. It is 128 random bits; the zero ID
+// means none.
 type ID = ident.ID
 
-// Refusal is what happened with one address for one reason.
+// Refusal records the refused connections of one address for one reason.
 type Refusal = transport.Refusal
 
-// Why somebody was refused, as far as it is told in other ways than by its name.
+// The reasons for a Refusal that callers treat specially.
 const (
 	WrongKey       = transport.WrongKey
 	OtherFormation = transport.OtherFormation
@@ -30,6 +30,6 @@ type Lease = election.Lease
 // Capacity is how many of the virtual addresses a node could hold now.
 type Capacity = election.Capacity
 
-// ChangeTransfer is why the leader changed when it has transferred the addresses, see LeaderChange. What the
-// leader has decided on says why after a colon, as in "transfer: drained".
+// ChangeTransfer is the LeaderChange.Reason of a transfer. An automatic transfer adds its cause
+// after a colon, as in "transfer: drained".
 const ChangeTransfer = election.ChangeTransfer

@@ -14,43 +14,45 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// The nodes bootstrap a cluster by themselves. Each listed node that has no past asks the others who
-// they are. If one is part of a cluster, it joins that, see join.go. Else, when a majority of the list answers
-// and nobody who answers has a past, the first listed of them collects promises: each node gives
-// one at a time, writes it down first, and takes it back only when the proposer says so or does not
-// hold it itself any more. With the promises of a majority the proposer bootstraps the cluster. Two
-// majorities of one list have a node in common, so there are never two clusters.
+// The nodes bootstrap a cluster without an operator. A listed node that belongs to no cluster yet
+// queries the others. If one of them belongs to a cluster, the node joins it, see join.go.
+// Otherwise, once a majority of the list answers, the first of them in list order becomes the
+// proposer and collects promises. A node gives one promise at a time, persists it first, and
+// withdraws it only when the proposer aborts or no longer holds the promise itself. With the
+// promises of a majority the proposer bootstraps the cluster. Any two majorities of one list
+// overlap, so there are never two clusters.
 //
-// Before that a proposer that has a majority waits a moment for the rest: one of them may bring the
-// state of a single node, and no cluster should begin without it. If one does nevertheless,
-// that node does not join.
+// A proposer that has a majority first waits briefly for the remaining nodes: one of them may have
+// standalone state to import, and the cluster should not start without it. If the cluster does
+// start without it, that node refuses to join.
 
-// bootstrapRequest is what a node without a past asks the others: who are you, if nothing is set.
+// bootstrapRequest is sent by a node that belongs to no cluster yet. An empty request only queries
+// the receiver's status.
 type bootstrapRequest struct {
 	Promise *storage.Promise `json:"promise,omitempty"`
 	Abort   *ident.ID        `json:"abort,omitempty"`
 }
 
-// bootstrapReply is the answer.
+// bootstrapReply answers a bootstrapRequest.
 type bootstrapReply struct {
 	Formation  ident.ID `json:"formation"` // zero: none yet
 	Generation uint64   `json:"generation"`
-	State      bool     `json:"state,omitempty"` // it brings the state of a single node along
+	State      bool     `json:"state,omitempty"` // the sender has standalone state to import
 	Promised   ident.ID `json:"promised"`
 	Yes        bool     `json:"yes,omitempty"`
-	Unlisted   bool     `json:"unlisted,omitempty"` // who asks is not among the peers here; older versions do not tell
+	Unlisted   bool     `json:"unlisted,omitempty"` // the requester is not in the sender's peer list; older versions omit it
 }
 
-// bootstrap is the part of a node that finds the cluster to join, or begins one.
+// bootstrap finds the cluster to join, or creates one. It also owns the node's metadata.
 type bootstrap struct {
 	self            netip.AddrPort
-	listed          []netip.AddrPort // all that are listed, in the order of the list
-	standaloneState *standaloneState // the state of a single node, if there is one here
+	listed          []netip.AddrPort // all listed nodes, in list order
+	standaloneState *standaloneState // state to import; nil: none
 	fullListWait    time.Duration
 	streams         transport.Streams
 	log             *slog.Logger
 	pause           time.Duration
-	isListed        func(netip.AddrPort) bool // whether an address is among the peers by now; nil: nobody asks
+	isListed        func(netip.AddrPort) bool // reports whether an address is in the current peer list; nil: not checked
 
 	mu       sync.Mutex // guards the metadata
 	meta     storage.NodeMeta
@@ -61,9 +63,8 @@ func newBootstrap(self netip.AddrPort, peers []netip.AddrPort, s transport.Strea
 	return &bootstrap{self: self, listed: peers, fullListWait: fullListWait, streams: s, meta: n, saveMeta: save, pause: pause, log: log}
 }
 
-// fullListWait is how long who could bootstrap a cluster with a majority waits for
-// the other listed nodes. It is for nodes that are started together, and only
-// for the very first time.
+// fullListWait is how long a proposer that has a majority waits for the other listed nodes. It
+// helps nodes that are started together, and applies only to the very first start.
 const fullListWait = 3 * time.Second
 
 func (f *bootstrap) nodeMeta() storage.NodeMeta {
@@ -85,7 +86,7 @@ func (f *bootstrap) updateMeta(change func(*storage.NodeMeta)) error {
 	return nil
 }
 
-// serve answers until ctx ends, also when this node has long been part of a cluster.
+// serve answers bootstrap requests until ctx ends, also after this node has joined a cluster.
 func (f *bootstrap) serve(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -116,8 +117,8 @@ func (f *bootstrap) serveConn(ctx context.Context, s transport.Stream) {
 	_ = sendMessage(s, message{Reply: &reply{Bootstrap: &a}}, nil)
 }
 
-// handle answers a question of a node; a promise is on the disk before it is
-// given. Who proposes speaks for himself.
+// handle answers a request. A promise is persisted before it is given. Only the proposer itself may
+// request or abort a promise.
 func (f *bootstrap) handle(q bootstrapRequest, from ident.ID) bootstrapReply {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -144,7 +145,7 @@ func (f *bootstrap) handle(q bootstrapRequest, from ident.ID) bootstrapReply {
 	return a
 }
 
-// ask puts a question to a node.
+// ask sends a request to a node and returns its reply and hello.
 func (f *bootstrap) ask(ctx context.Context, to netip.AddrPort, q bootstrapRequest) (bootstrapReply, transport.Hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -172,25 +173,25 @@ type bootstrapPeer struct {
 	storage.Member
 	bootstrapReply
 	index int    // in the list
-	name  string // for people
+	name  string // for messages
 }
 
-// bootstrapStep is what a node that has no past does next.
+// bootstrapStep is the next action of a node that belongs to no cluster yet.
 type bootstrapStep uint8
 
 const (
 	stepWait    bootstrapStep = iota
-	stepJoin                  // the cluster of somebody
-	stepPropose               // to the others
-	stepAbort                 // the own proposal is pointless
+	stepJoin                  // an existing cluster
+	stepPropose               // a new cluster to the others
+	stepAbort                 // this node's proposal is obsolete
 )
 
-// nextStep decides it, from this node's place in the list, its promise and those who
-// answered.
+// nextStep chooses the step from this node's position in the list, its promise and the replies.
+// With stepJoin it also returns the peer whose cluster to join.
 func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, listed int) (bootstrapStep, *bootstrapPeer) {
 	var whom *bootstrapPeer
 	for i := range others {
-		// After a recovery those of before may still be there.
+		// After a recovery, nodes of an older generation may still be running.
 		if o := &others[i]; !o.Formation.IsZero() && (whom == nil || o.Formation == whom.Formation && o.Generation > whom.Generation) {
 			whom = o
 		}
@@ -199,12 +200,12 @@ func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, li
 		return stepJoin, whom
 	}
 	if n.Promise != nil && n.Promise.Proposer == n.Node {
-		return stepPropose, nil // begun is finished
+		return stepPropose, nil // finish the proposal in progress
 	}
 	if len(others)+1 < listed/2+1 || n.Promise != nil {
 		return stepWait, nil
 	}
-	// Who brings a state goes before the list: it would be lost.
+	// A node with standalone state takes precedence over list order, or that state would be lost.
 	first := self
 	for _, o := range others {
 		if o.State && !first.State || o.State == first.State && o.index < first.index {
@@ -217,10 +218,10 @@ func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, li
 	return stepWait, nil
 }
 
-// run returns when this node is part of a cluster, or the one to begin it. What it
-// knows then is on the disk.
+// run returns once this node has joined a cluster or has been chosen to bootstrap one. The result
+// is on disk by then.
 func (f *bootstrap) run(ctx context.Context) (err error) {
-	var ready time.Time // since when a majority is enough
+	var ready time.Time // since when this node could propose
 	for first := true; ; first = false {
 		if n := f.nodeMeta(); !n.Formation.IsZero() {
 			return nil
@@ -267,9 +268,9 @@ func (f *bootstrap) run(ctx context.Context) (err error) {
 	}
 }
 
-// promiseVoid reports whether nothing will come of the promise that this node has given: the
-// proposer does not hold it any more, and it never proposes one again; or there
-// is another node in its place. The answers are newer than the promise.
+// promiseVoid reports whether this node's promise is obsolete: the proposer no longer holds it (and
+// never proposes the same one again), or a different node now has the proposer's address. The
+// replies must be newer than the promise.
 func promiseVoid(n storage.NodeMeta, others []bootstrapPeer) bool {
 	if n.Promise == nil || n.Promise.Proposer == n.Node {
 		return false
@@ -289,7 +290,7 @@ func promiseVoid(n storage.NodeMeta, others []bootstrapPeer) bool {
 	return false
 }
 
-// askListed asks everybody at once.
+// askListed queries all other listed nodes in parallel.
 func (f *bootstrap) askListed(ctx context.Context) []bootstrapPeer {
 	var mu sync.Mutex
 	var all []bootstrapPeer
@@ -351,7 +352,7 @@ func (f *bootstrap) propose(ctx context.Context, others []bootstrapPeer) error {
 			n.Promise = &storage.Promise{Formation: n.Promise.Formation, Proposer: n.Node, Members: yes}
 		})
 	}
-	// Not enough. Those who promised are let go, then this node's own promise.
+	// No majority: abort the others' promises, then drop this node's own.
 	for _, m := range n.Promise.Members {
 		if m.Node != n.Node {
 			_, _, _ = f.ask(ctx, m.Addr, bootstrapRequest{Abort: &n.Promise.Formation})

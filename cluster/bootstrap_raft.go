@@ -9,17 +9,19 @@ import (
 	"pen/cluster/internal/storage"
 )
 
-// The node that bootstraps a cluster gives raft what it begins with: a term, the members, and the state of the
-// single node that it was, if there is one. Each is a sync of its own, and the process
-// can die between any two. So the metadata says that this node bootstraps until all of it is
-// there, and what is there decides what is left to do.
+// The bootstrapping node writes raft's initial state: a term, the members, and its standalone
+// state, if any. Each is synced separately, and the process can die between any two. So
+// BootstrapPending stays set in the metadata until all are written, and after a restart the
+// contents of the disk determine what is left to do.
 
-// bootstrapRaft does that before raft runs, if it is for this node to do.
+// bootstrapRaft writes the initial state if this node is the one to bootstrap. It is called before
+// raft starts.
 func (n *Node) bootstrapRaft() error {
 	p := n.bootstrap.nodeMeta()
 	bootstraps := p.BootstrapPending
 	if !bootstraps && !p.RecoverPending {
-		// Older versions took the term for all of it. The others joined, and wait for it.
+		// Older versions treated a stored term as a finished bootstrap. The other nodes have joined
+		// and are waiting for the rest.
 		var err error
 		if bootstraps, err = n.store.IsBegun(); err != nil {
 			return err
@@ -50,8 +52,8 @@ func (n *Node) bootstrapRaft() error {
 	return nil
 }
 
-// initialMembers are the members to begin with: those who have promised. A node that has
-// forgotten them takes the others in when it leads, as the list says.
+// initialMembers returns the nodes that have promised. If the promise is gone it returns only this
+// node, which adds the others from the peer list once it leads.
 func initialMembers(n storage.NodeMeta, self netip.AddrPort) []storage.Member {
 	if n.Promise == nil {
 		return []storage.Member{{Node: n.Node, Addr: self}}

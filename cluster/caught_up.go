@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// CaughtUp returns a channel that is closed when this node has applied everything
-// that the cluster had committed when this process joined it or came back. Before
-// that, also after Joined, View may be older: what is in the log and not in a
-// snapshot is applied only when a leader says that it was committed.
+// CaughtUp returns a channel that is closed when this node has applied everything that was
+// committed when this process joined or rejoined the cluster. Until then, even after Joined, View
+// may be stale: log entries after the snapshot are applied only once a leader confirms that they
+// are committed.
 func (n *Node) CaughtUp() <-chan struct{} { return n.caughtUp }
 
 func (n *Node) isCaughtUp() bool {
@@ -22,8 +22,8 @@ func (n *Node) isCaughtUp() bool {
 	}
 }
 
-// catchUpLoop does so in each term that this node leads: at once, as the holder
-// serves nobody before.
+// catchUpLoop runs catchUp at the start of each term that this node leads, without delay: the
+// holder serves no clients until it is done.
 func (n *raftNode) catchUpLoop(ctx context.Context) {
 	for again := time.After(0); ; {
 		select {
@@ -38,8 +38,8 @@ func (n *raftNode) catchUpLoop(ctx context.Context) {
 	}
 }
 
-// catchUp lets a new leader apply what those before it have left, and tells the others how far
-// that is. It reports whether that is done; if not, it has to be tried again.
+// catchUp makes a new leader apply the entries of earlier terms, and reports the resulting index to
+// the other nodes. It returns false if it has to be retried.
 func (n *raftNode) catchUp(ctx context.Context) bool {
 	term := n.core.raft.CurrentTerm()
 	n.mu.Lock()
@@ -61,7 +61,7 @@ func (n *raftNode) catchUp(ctx context.Context) bool {
 	return true
 }
 
-// onLeaderApplied notes how far a leader had got when it was heard.
+// onLeaderApplied marks this node as caught up if it has applied the index that a leader reported.
 func (n *Node) onLeaderApplied(entry uint64) {
 	if n.isCaughtUp() {
 		return

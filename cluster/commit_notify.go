@@ -8,24 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A follower applies a change when it hears that it was committed. Raft's leader says
-// that with its next entries, or after CommitTimeout: to have that short would
-// keep an idle cluster busy. So who leads tells it at once, if no entry follows.
+// A follower applies an entry once it learns that the entry is committed. Raft's leader sends the
+// commit index with the next entries, or after CommitTimeout, and a short CommitTimeout would keep
+// an idle cluster busy. So the leader sends the commit index at once if no entry follows.
 
 const (
-	// commitNotifyDelay is how long the next entries may take to come.
+	// commitNotifyDelay is how long to wait for further entries.
 	commitNotifyDelay = time.Millisecond
-	// commitNotifyTimeout is how long a follower may take to hear it: the next word says it again.
+	// commitNotifyTimeout limits one notification. The next AppendEntries repeats a lost one.
 	commitNotifyTimeout = 100 * time.Millisecond
 )
 
-// commitNotifyLoop does so until ctx ends.
+// commitNotifyLoop sends the commit index to the followers until ctx ends.
 func (n *raftNode) commitNotifyLoop(ctx context.Context) {
 	var telling sync.WaitGroup
 	defer telling.Wait()
 	for {
 		moved := n.fsm.nextApplied()
-		// Entries that are on their way bring it along, or are the next news.
+		// Entries in flight carry the commit index, or trigger the next notification.
 		if n.core.raft.State() == raft.Leader && n.core.raft.CommitIndex() == n.core.raft.LastIndex() {
 			telling.Wait()
 			for _, s := range n.core.raft.GetConfiguration().Configuration().Servers {
@@ -47,9 +47,9 @@ func (n *raftNode) commitNotifyLoop(ctx context.Context) {
 	}
 }
 
-// commitUpdateFor is what a follower has to be told; nil: nothing. It is an append without
-// entries, after the last one that the follower is known to have. So nothing beyond that
-// can be taken for committed.
+// commitUpdateFor returns the notification for a follower, or nil if it needs none. It is an empty
+// AppendEntries placed after the last entry that the follower is known to have, so the follower can
+// not treat any later entry as committed.
 func (c *raftCore) commitUpdateFor(id string) *raft.AppendEntriesRequest {
 	if id == c.id {
 		return nil
@@ -62,7 +62,7 @@ func (c *raftCore) commitUpdateFor(id string) *raft.AppendEntriesRequest {
 	}
 	var l raft.Log
 	if c.logs.GetLog(last, &l) != nil {
-		return nil // it hears it from raft
+		return nil // raft will send it
 	}
 	self := []byte(c.trans.LocalAddr())
 	return &raft.AppendEntriesRequest{

@@ -12,17 +12,17 @@ import (
 	"pen/internal/ticks"
 )
 
-// What follows when the disk fails, is full or hangs. storage.Health says when it counts as
-// failed; watchDisk hears that here. A node that stands by is not eligible from then on, and
-// says so to the others. A leader gives the address to another node: by an ordinary transfer
-// while raft can still write, see applyTransferPolicy; else it resigns.
+// This file handles a disk that fails, is full or hangs. storage.Health decides when the disk
+// counts as failed, and watchDisk polls it. A standby becomes ineligible and reports that to the
+// others. A leader moves the address to another node: by an ordinary transfer while raft can still
+// write, see applyTransferPolicy, and otherwise by resigning.
 
-// diskProbeIdle is how long nothing may have been written until something is.
+// diskProbeIdle is how long the disk may be idle before a probe is written.
 const diskProbeIdle = 2 * time.Second
 
-// DiskFault is why the disk keeps this node from holding the address: what it has to keep
-// could not be written for two seconds, or there is no room for more. Nil: all is
-// well. The node finds out by itself when that is over.
+// DiskFault returns why the disk keeps this node from holding the address: a write has failed or
+// hung for two seconds, or space has run out. It returns nil if the disk is healthy. The fault
+// clears by itself.
 func (n *Node) DiskFault() error {
 	if f := n.store.Health.Fault(time.Now()); f != nil {
 		return f
@@ -30,12 +30,12 @@ func (n *Node) DiskFault() error {
 	return nil
 }
 
-// watchDisk tells others about the disk, and transfers the address when raft
-// waits for it: until then nothing can be committed, and at the next loss of a node
-// maybe nobody could lead.
+// watchDisk reports the disk's health to the other nodes, and resigns when raft is blocked on the
+// disk: such a leader can commit nothing, and after the loss of one more node an election might be
+// impossible.
 func (n *raftNode) watchDisk(ctx context.Context) {
 	probing := make(chan struct{})
-	go func() { // it is not waited for: the kernel may not give it back
+	go func() { // not waited for: a write may hang in the kernel
 		defer close(probing)
 		n.probeDisk(ctx)
 	}()
@@ -75,9 +75,8 @@ func (n *Node) probeDisk(ctx context.Context) {
 	}
 }
 
-// resign transfers the address while raft waits for the disk. Without a majority beside
-// this node, or a successor, it stays as it is: the address is better held by a node that
-// can agree on nothing than by none.
+// resign transfers the address while raft is blocked on the disk. It does nothing if the other
+// nodes are no majority or there is no successor: a holder that can not commit is better than none.
 func (n *raftNode) resign(ctx context.Context, f *storage.Fault) {
 	l := n.Lease()
 	if n.core.raft.State() != raft.Leader || !l.Valid && !l.Transferring || l.Term <= n.core.trans.MutedTerm.Load() {
@@ -92,14 +91,13 @@ func (n *raftNode) resign(ctx context.Context, f *storage.Fault) {
 		return
 	}
 	n.log.Warn("disk stuck: handing the address over", "reason", f.Text, "member", n.label(to), "term", l.Term)
-	_ = n.transferWithoutRaft(ctx, to, f.Text) // its only error is that this node ends
+	_ = n.transferWithoutRaft(ctx, to, f.Text) // it fails only when this node stops
 }
 
-// transferWithoutRaft is a transfer in which raft here has no part, as it waits for the disk.
-// The others elect the successor, which stands at the word that the address is free, without
-// this node's vote. This node says nothing any more in the term then: its heartbeats would
-// keep the others waiting if the successor failed. Raft here learns of it when the disk works
-// again, and follows.
+// transferWithoutRaft transfers the leadership while the local raft is blocked on the disk. The
+// successor starts an election when it receives the release message, and wins without this node's
+// vote. This node sends nothing more in the term: if the successor failed, its heartbeats would
+// delay the next election. The local raft becomes a follower when the disk works again.
 func (n *raftNode) transferWithoutRaft(ctx context.Context, to, why string) error {
 	w := transferRelease(n.core.raft.CurrentTerm(), to, why)
 	if err := n.endLease(ctx, w); err != nil {
@@ -112,7 +110,7 @@ func (n *raftNode) transferWithoutRaft(ctx context.Context, to, why string) erro
 	return nil
 }
 
-// hasMajority reports whether so many others can elect a leader without this node.
+// hasMajority reports whether able other voters can elect a leader without this node.
 func hasMajority(voters, able int) bool { return able >= voters/2+1 }
 
 // countAbleVoters counts the other voters that answer and whose disk works.

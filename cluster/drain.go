@@ -9,13 +9,13 @@ import (
 	"pen/state"
 )
 
-// Drain makes a node, by name, id or address, ineligible until Undrain. By is who
-// wants it, for the record.
+// Drain makes a node, given by name, id or address, ineligible until Undrain. by names the
+// requester, for the record.
 func (n *Node) Drain(ctx context.Context, by, node string) error {
 	return n.setDrained(ctx, by, node, true)
 }
 
-// Undrain takes Drain back.
+// Undrain reverses Drain.
 func (n *Node) Undrain(ctx context.Context, by, node string) error {
 	return n.setDrained(ctx, by, node, false)
 }

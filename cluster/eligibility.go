@@ -9,8 +9,8 @@ import (
 // SetEligible says whether this node could hold all addresses or none, and why not.
 func (n *Node) SetEligible(ok bool, reason string) { n.SetCapacity(election.Capacity{All: ok}, reason) }
 
-// SetCapacity says how many of the addresses this node could hold now, and why not all.
-// Its disk does not count: that the cluster sees by itself.
+// SetCapacity sets how many of the addresses this node could hold now, and why not all. The caller
+// ignores the disk, which this package monitors itself.
 func (n *Node) SetCapacity(c election.Capacity, reason string) {
 	n.mu.Lock()
 	same := n.capacity == c && n.ineligibleReason == reason
@@ -25,8 +25,8 @@ func (n *Node) SetCapacity(c election.Capacity, reason string) {
 	n.announce()
 }
 
-// ownCapacity is what this node could hold if its disk does not matter, and why not
-// all. It is called with mu held.
+// ownCapacity returns what this node could hold, ignoring its disk, and why not all addresses. It
+// is called with mu held.
 func (n *Node) ownCapacity() (election.Capacity, string) {
 	if why := n.staleReason(); why != "" {
 		return election.Capacity{}, why
@@ -37,16 +37,15 @@ func (n *Node) ownCapacity() (election.Capacity, string) {
 	return n.capacity, n.ineligibleReason
 }
 
-// Impaired is what SetImpaired said last.
+// Impaired returns the reason last given to SetImpaired.
 func (n *Node) Impaired() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.impaired
 }
 
-// SetImpaired says why this node should not have the addresses as long as another can
-// hold as many; empty: nothing speaks against it. It may take them when it is the only
-// one.
+// SetImpaired sets why this node should leave the addresses to any node that can hold as many;
+// empty: it is not impaired. An impaired node still takes them if no other node can.
 func (n *Node) SetImpaired(why string) {
 	n.mu.Lock()
 	same := n.impaired == why
@@ -57,8 +56,8 @@ func (n *Node) SetImpaired(why string) {
 	}
 }
 
-// HasPossibleHolder reports whether another node is there that could hold the address at
-// some time: whether it can now does not matter.
+// HasPossibleHolder reports whether another voter is alive that is neither drained nor a witness,
+// whether or not it is eligible right now.
 func (n *Node) HasPossibleHolder() bool {
 	c := n.core.Load()
 	return c != nil && slices.ContainsFunc(election.Voters(c.raft), func(id string) bool {
@@ -66,7 +65,7 @@ func (n *Node) HasPossibleHolder() bool {
 	})
 }
 
-// isPossibleHolder reports whether a node is there that is no witness.
+// isPossibleHolder reports whether a node is alive and not a witness.
 func (n *Node) isPossibleHolder(id string) bool {
 	h := n.lastReport(id)
 	return n.isAlive(h) && !h.hello.Witness

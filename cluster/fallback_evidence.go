@@ -9,7 +9,7 @@ import (
 
 // fallbackStatusJSON is FallbackStatus on the wire.
 type fallbackStatusJSON struct {
-	SinceMS   int64  `json:"since_ms"` // so long ago
+	SinceMS   int64  `json:"since_ms"` // an age
 	Term      uint64 `json:"term"`
 	Incumbent bool   `json:"incumbent,omitempty"`
 	Gateway   bool   `json:"gateway,omitempty"`
@@ -29,10 +29,10 @@ func (f *fallbackStatusJSON) unpack(at time.Time) *FallbackStatus {
 	return &FallbackStatus{Since: at.Add(-election.AgeOf(f.SinceMS)), Term: f.Term, Incumbent: f.Incumbent, Gateway: f.Gateway}
 }
 
-// SetFallback begins or ends to hold the address without a quorum. While it lasts
-// nothing of this node helps another to lead. It reports whether it is so now: it
-// can not begin while another may have a lease, or may have been elected just now.
-// It may end only when the address is gone from this node, or this node has a lease.
+// SetFallback enters or leaves fallback, in which this node holds the address without a quorum and
+// neither votes for nor acknowledges another leader. It reports whether it succeeded: fallback can
+// not begin while another node may have a lease or may just have been elected. The caller may leave
+// fallback only once the address is removed from this node, or this node has a lease.
 func (n *Node) SetFallback(on bool) bool {
 	c := n.core.Load()
 	if c == nil || on && n.staleReason() != "" {
@@ -41,14 +41,14 @@ func (n *Node) SetFallback(on bool) bool {
 	return c.elector.SetFallback(on)
 }
 
-// SetFallbackStatus says what the others should hear of this node while it holds without
-// a quorum; the zero value when it does not. They hear it at once.
+// SetFallbackStatus sets what this node reports while it is in fallback; the zero value otherwise.
+// A change is sent at once.
 func (n *Node) SetFallbackStatus(f FallbackStatus) {
 	c := n.core.Load()
 	n.mu.Lock()
 	same := n.fallback == f
 	if c != nil && n.fallback == (FallbackStatus{}) && !same && !f.Incumbent {
-		// If it is elected later, that is no other change.
+		// Count the takeover now. A later election of this node is not a second change.
 		n.leaders.move(LeaderChange{To: c.id, At: f.Since, Term: f.Term, Reason: election.ChangeFallback})
 	}
 	n.fallback = f
@@ -58,16 +58,17 @@ func (n *Node) SetFallbackStatus(f FallbackStatus) {
 	}
 }
 
-// SetFallbackEnabled says whether this node would hold without a quorum. Who leads gives no
-// third node a vote before that is over, since two could agree without this one.
+// SetFallbackEnabled sets whether fallback is configured on this node. While it is, the leader adds
+// no third voter, since the other two could then form a quorum without this node.
 func (n *Node) SetFallbackEnabled(falls bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.fallbackEnabled = falls
 }
 
-// FallbackTimeout is the heartbeat timeout for Decide. That of the other node may be another one, and both may
-// change while the two can not hear each other: who holds the address must let go before the other takes it.
+// FallbackTimeout returns the heartbeat timeout to pass to Decide. The two nodes' timeouts may
+// differ, and may change during a partition; the result ensures that the holder releases the
+// address before the other node takes it.
 func (n *Node) FallbackTimeout(holds bool) time.Duration {
 	if c := n.core.Load(); c != nil {
 		for _, id := range election.Voters(c.raft) {
@@ -79,7 +80,7 @@ func (n *Node) FallbackTimeout(holds bool) time.Duration {
 	return n.Heartbeat()
 }
 
-// PeerEvidence tells what this node knows of the other one of a pair.
+// PeerEvidence returns what this node knows of the other node of a pair.
 func (n *Node) PeerEvidence() PeerEvidence {
 	c := n.core.Load()
 	if c == nil {
@@ -116,15 +117,15 @@ func (n *Node) PeerEvidence() PeerEvidence {
 	heard(signs.SpokeAt, "agreement")
 	heard(signs.AnsweredAt, "agreement")
 	s.Silence, s.MayHaveLease, s.NeedsVote = now.Sub(last), signs.MayHaveLease, signs.NeedsVote
-	// What the kernel still had of a dead process may be read after its end was seen. A
-	// new one there takes nothing for long, and is known when it has connected.
+	// Data that the dead process sent may still arrive after its exit was seen. A restarted process
+	// waits a long time before it takes the address, and is recognised when it connects.
 	if signs.State >= election.ProcessEnded && last.Sub(signs.EndSeenAt) < FallbackHoldTime(n.Heartbeat()) {
 		s.ProcessEnded, s.ProcessEndedAge, s.AddressFree = true, now.Sub(signs.EndSeenAt), signs.State == election.AddressFree
 	}
-	// Raft believes in a leader for longer than it can have a lease.
+	// Raft remembers a leader for longer than that leader can have a lease.
 	_, leader := c.raft.LeaderWithID()
 	s.Leader = leader != "" && string(leader) != c.id && signs.LeaderHeard && !s.ProcessEnded
-	// What it said of itself counts while that process is there.
+	// The peer's report is valid only while the process that sent it is alive.
 	if h.heard() && now.Sub(h.at) < 3*reportInterval && s.Silence < 2*n.Heartbeat() && !s.ProcessEnded && h.hello.Boot == signs.Process {
 		s.Fallback, s.HasLease = h.Fallback.unpack(h.at), h.Leased
 	}
@@ -134,8 +135,8 @@ func (n *Node) PeerEvidence() PeerEvidence {
 	return s
 }
 
-// SendAlive says to the other nodes that this one is there, in a packet: where the network
-// loses what goes in one direction, connections stand still in both.
+// SendAlive sends a keepalive to the other nodes by UDP. It gets through a one-way partition, which
+// stalls TCP connections in both directions.
 func (n *Node) SendAlive() {
 	if c := n.core.Load(); c != nil {
 		for _, to := range n.peerAddrs() {

@@ -6,77 +6,77 @@ import (
 	"time"
 )
 
-// Two nodes have no majority when one of them is gone. Fallback decides then by
-// evidence; DESIGN.md tells what that is worth. What is here is pure: no clock, no
-// I/O. Node.PeerEvidence gathers what the cluster knows, the caller what the network
-// shows.
+// A two-node cluster has no quorum when one node is gone. Fallback then decides from evidence
+// whether the other may hold the address; DESIGN.md describes the guarantees. This file is pure: no
+// clock, no I/O. Node.PeerEvidence gathers the evidence from the cluster, the caller that from the
+// network.
 
-// Holding is by what right a node has the address.
+// Holding says whether a node holds the address, and on what basis.
 type Holding uint8
 
-// The rights.
+// The values of Holding.
 const (
 	HoldsNot        Holding = iota
-	HoldsQuorum             // it has a lease
-	HoldsIncumbent          // it had one when the quorum vanished, and has held since
-	HoldsChallenger         // it took the address from nobody: a challenger
+	HoldsQuorum             // it has a lease from a quorum
+	HoldsIncumbent          // fallback: it had the lease when the quorum was lost, and kept the address
+	HoldsChallenger         // fallback: it took over the address without a quorum
 )
 
 // Evidence is what a node knows when it decides without a quorum.
 type Evidence struct {
 	Holds    Holding
 	Eligible bool
-	Carrier  bool // the interfaces of the address have one
+	Carrier  bool // the address's interfaces have a carrier
 	Gateway
-	Claimed bool // somebody else has claimed the address on its segment since the other node fell silent
-	// Free tells that the address was asked for again and again, as long as Decide
-	// wants it, and that nobody has answered.
+	Claimed bool // another machine has claimed the address on its segment since the peer fell silent
+	// Free is set when repeated probes for the address, sent for as long as Decide asked for them,
+	// got no answer.
 	Free bool
-	// RepliesUnheard tells that another machine asks for the address again and again: it
-	// does not hear that this node answers, and will take it.
+	// RepliesUnheard is set when another machine keeps probing for the address: it does not receive
+	// this node's replies, and will take the address.
 	RepliesUnheard bool
-	// RunningFor is for how long this process has run without a pause. What waits to be
-	// read after one is not known yet.
+	// RunningFor is how long this process has run since it was last suspended. Right after a
+	// suspension, messages from the peer may still wait unread in the sockets.
 	RunningFor time.Duration
 
 	PeerEvidence
 }
 
-// Gateway is what a node has heard of the machine that it asks whether it is on the
-// network.
+// Gateway is the result of probing the gateway, by which a node checks its own connectivity.
 type Gateway struct {
-	Name        string        // what is asked, or why nothing is
+	Name        string        // the probe's target, or why there is none
 	Answers     bool          // it has answered
 	Age         time.Duration // of the last answer
 	SteadyFor   time.Duration // for how long it has answered without a break
-	NotRequired bool          // nobody is asked, and that counts as an answer
-	NoRouter    bool          // there is no router to ask, only neighbours
+	NotRequired bool          // no probe is sent, and the gateway counts as answering
+	NoRouter    bool          // there is no router to probe, only neighbours
 }
 
-// PeerEvidence is what a node knows of the other one.
+// PeerEvidence is what a node knows of the other node of a pair, the peer.
 type PeerEvidence struct {
 	Pair          bool            // there are two voters, this node is one of them
 	Leader        bool            // another node leads
-	Silence       time.Duration   // since the other was heard on any path; since the start if never
+	Silence       time.Duration   // since the peer was last heard on any path; since the start if never
 	Path          string          // the path on which it was heard last; empty: never since the start
-	Outranks      bool            // the other comes before this node: priority, then the lower id
-	NeedsVote     bool            // the other needs this node's vote to lead, and knows more
-	Fallback      *FallbackStatus // what the other says of itself while it holds without a quorum
-	HasLease      bool            // the other says that it has a lease
-	ReleasesEarly bool            // the other lets go as early as this version does, see FallbackSilence
-	// ProcessEnded tells that its process has ended: that is a proof and no silence.
+	Outranks      bool            // the peer ranks higher: by priority, then by the lower id
+	NeedsVote     bool            // the peer has the longer log, and needs this node's vote to lead
+	Fallback      *FallbackStatus // the peer's report while it is in fallback; else nil
+	HasLease      bool            // the peer reports a valid lease
+	ReleasesEarly bool            // the peer's version keeps to FallbackHoldTime; older ones hold longer
+	// ProcessEnded is set when the peer's process is known to have exited. Unlike silence, that is
+	// proof.
 	ProcessEnded    bool
 	ProcessEndedAge time.Duration // since that was last seen
-	AddressFree     bool          // its guard has said that nothing there answers for the address any more
-	MayHaveLease    bool          // a lease of the other may still stand
-	// HearsUs tells that the other has answered something that this node has said, so
-	// it does not take the address for silence before that is long ago.
+	AddressFree     bool          // the peer's guard has reported that the address is released
+	MayHaveLease    bool          // the peer's lease may not have expired yet
+	// HearsUs is set when the peer has replied to a message from this node. The peer's silence
+	// timer then started no earlier than that message was sent.
 	HearsUs    bool
-	HearsUsAge time.Duration // since that was said
+	HearsUsAge time.Duration // since that message was sent
 }
 
-// FallbackStatus is what a node says of itself while it holds without a quorum. The zero
-// value says nothing.
+// FallbackStatus is what a node reports while it holds the address without a quorum. The zero value
+// means that it is not in fallback.
 type FallbackStatus struct {
 	Since     time.Time
 	Term      uint64 // the last that it knew
@@ -84,50 +84,51 @@ type FallbackStatus struct {
 	Gateway   bool // its gateway answers
 }
 
-// How long a challenger waits where it has no proof.
+// How long a challenger, the node without the address, waits when it has no proof of the peer's
+// exit.
 const (
-	// FallbackSilence is how long the other must have been silent: three heartbeat
-	// timeouts if that is more. Who holds the address without a quorum may do so for
-	// fallbackMargin less after the last answer of its gateway.
+	// FallbackSilence is how long the peer must have been silent, or three heartbeat timeouts if
+	// that is longer. A holder without a quorum may keep the address for that time minus
+	// fallbackMargin after its gateway's last answer.
 	FallbackSilence = 700 * time.Millisecond
 	fallbackMargin  = 200 * time.Millisecond
 
-	// The long wait is for what gives no evidence: an earlier version, which holds for
-	// longer, and a node that asks nobody whether it is on the network.
+	// The long wait applies when silence is weak evidence: the peer runs an older version, which
+	// holds the address longer, or no gateway is probed.
 	fallbackNoEvidence = 3 * time.Second
-	fallbackRankDelay  = time.Second      // more, where the other comes first
-	fallbackNeverHeard = 30 * time.Second // where the other was never heard since the start
-	// processEndValid is how long the end of the other's process counts for a holder that
-	// does not see its gateway: a new process there waits for longer.
+	fallbackRankDelay  = time.Second      // added if the peer ranks higher
+	fallbackNeverHeard = 30 * time.Second // if the peer was never heard since the start
+	// processEndValid is how long the peer's exit lets a holder do without its gateway. A restarted
+	// peer waits longer than that before it takes over.
 	processEndValid = 20 * time.Second
 )
 
-// The address is asked for three times, so often. A living kernel answers within a
-// millisecond; on a busy network it may take ten.
+// The number of probes for the address, and their intervals. A live kernel answers within a
+// millisecond, or ten on a busy network.
 const (
 	probeCount          = 3
 	probeIntervalExited = 10 * time.Millisecond
 	probeIntervalSilent = 500 * time.Millisecond
 )
 
-// requiredSilence is how long a challenger waits, with evidence.
+// requiredSilence is how long the peer must be silent before a takeover, unless the long wait
+// applies.
 func requiredSilence(hb time.Duration) time.Duration { return max(FallbackSilence, 3*hb) }
 
-// FallbackHoldTime is for how long a holder without a quorum may go by what it has
-// seen last, an answer of the gateway as well as its own last look: less than any
-// challenger waits.
+// FallbackHoldTime is how long a holder without a quorum may rely on its last evidence, both the
+// gateway's last answer and its own last evaluation. It is shorter than any challenger's wait.
 func FallbackHoldTime(hb time.Duration) time.Duration { return requiredSilence(hb) - fallbackMargin }
 
 // Action is what to do.
 type Action uint8
 
-// The acts.
+// The actions.
 const (
 	ActWait    Action = iota // stand by
-	ActProbe                 // all but the probes for the address say that it may be taken
+	ActProbe                 // probe for the address: nothing else forbids a takeover
 	ActTake                  // take the address
-	ActKeep                  // go on; with a lease: go on if it ends
-	ActRelease               // let go, at once
+	ActKeep                  // keep the address; with a lease: keep it even if the lease expires
+	ActRelease               // release the address at once
 )
 
 func (a Action) String() string {
@@ -138,16 +139,16 @@ func (a Action) String() string {
 type Decision struct {
 	Act Action
 	Why string
-	// ProbeInterval is how often to ask for the address, with ActProbe.
+	// ProbeInterval is how often to probe for the address, with ActProbe.
 	ProbeInterval time.Duration
-	// HoldTime is how long the right lasts if nothing more is seen, with ActKeep and ActTake.
+	// HoldTime is how long the address may be held without new evidence, with ActKeep and ActTake.
 	HoldTime time.Duration
 }
 
 func waitDecision(why string) Decision { return Decision{Act: ActWait, Why: why} }
 
-// Decide says what a node does that may hold without a quorum. hb is the
-// heartbeat timeout, see Node.FallbackTimeout.
+// Decide returns what a node with fallback enabled should do with the address. hb is the heartbeat
+// timeout, see Node.FallbackTimeout.
 func Decide(e Evidence, hb time.Duration) Decision {
 	if e.Holds == HoldsNot {
 		return e.decideTakeover(hb)
@@ -187,9 +188,8 @@ func Decide(e Evidence, hb time.Duration) Decision {
 	return keep(cmp.Or(e.heardText(hb), "the other node is silent"))
 }
 
-// holdTime is for how long a node may hold by what it has seen: nobody else can have the
-// address for so long. Where the other's process has ended, or has just answered, no
-// gateway is needed for that.
+// holdTime returns how long the evidence rules out that the peer takes the address. The gateway is
+// not needed if the peer's process has exited or has just replied.
 func (e Evidence) holdTime(hb time.Duration) (most time.Duration) {
 	right := FallbackHoldTime(hb)
 	if e.NotRequired || e.ProcessEnded && (e.NoRouter || e.ProcessEndedAge < processEndValid) {
@@ -204,8 +204,8 @@ func (e Evidence) holdTime(hb time.Duration) (most time.Duration) {
 	return most
 }
 
-// challengeTiming is how a challenger without a proof waits: for how long the other must have
-// been silent, from when on the address is asked for meanwhile, and how often.
+// challengeTiming returns the times for a takeover without proof: the silence required of the peer,
+// the silence after which probing for the address begins, and the probe interval.
 func (e Evidence) challengeTiming(hb time.Duration) (silence, begin, every time.Duration) {
 	silence, begin = requiredSilence(hb), hb
 	every = (silence - begin) / probeCount
@@ -255,10 +255,10 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 	return Decision{Act: ActTake, Why: fmt.Sprintf("the other node is silent, %s answers, and nobody has the address", e.Name), HoldTime: e.holdTime(hb)}
 }
 
-// decideAfterExit is for a node whose other one has ended. The guard's word binds for ever.
-// Without it only a closed port is seen: the kernel there answers until the lease is
-// over, and a packet filter that refuses connections looks the same. So the address
-// is asked for, in a few milliseconds.
+// decideAfterExit decides a takeover after the peer's process has exited. A release from the peer's
+// guard is final. Without one the only evidence is a closed port: the peer's kernel answers for the
+// address until the lease expires, and a packet filter that rejects connections looks the same. So
+// the address is probed first, which takes a few milliseconds.
 func (e Evidence) decideAfterExit(hb time.Duration) Decision {
 	switch {
 	case !e.Eligible:
@@ -284,8 +284,8 @@ func (e Evidence) heardText(hb time.Duration) string {
 	return "the other node is heard by " + e.Path
 }
 
-// keepsAddress reports whether this node keeps the address where both hold it. Both come to the
-// same end.
+// keepsAddress reports whether this node keeps the address when both nodes hold it (split brain).
+// Both nodes pick the same winner.
 func (e Evidence) keepsAddress(rival FallbackStatus, hb time.Duration) bool {
 	incumbent := e.Holds == HoldsIncumbent
 	switch {

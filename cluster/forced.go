@@ -21,27 +21,27 @@ import (
 	"pen/state"
 )
 
-// Bounds of what is forced and not committed yet.
+// Limits on forced changes that are not committed yet.
 const (
 	MaxForced      = 256     // changes
-	MaxForcedBytes = 1 << 20 // of all of them, as they are kept
+	MaxForcedBytes = 1 << 20 // total size on disk
 )
 
 // forcedName is the file of the changes that were forced.
 const forcedName = "forced"
 
-// forcedMagic is how it begins.
+// forcedMagic is the header of that file.
 const forcedMagic = "penforc1"
 
-// ErrNotInFallback refuses a change that is forced where it need not or must not be.
+// ErrNotInFallback is returned by Force when this node is not in fallback.
 var ErrNotInFallback = errors.New("this node does not hold the address without a quorum")
 
 // forcedChanges is the changes that were made on this node while it held the address
 // without a quorum. They are on its disk and in its view, and are proposed, in
 // order, when there is a leader.
 //
-// Each has a request's id: proposed again, after a restart or to another leader,
-// it happens once, as long as the state remembers the id.
+// Each has a request id, so it is applied only once even if it is proposed again after a restart or
+// to another leader, as long as the state remembers the id.
 type forcedChanges struct {
 	disk *durable.Disk
 	path string
@@ -52,13 +52,13 @@ type forcedChanges struct {
 	changed atomic.Pointer[chan struct{}]
 }
 
-// forcedList never changes but for what it has seen.
+// forcedList is immutable, except for its cache.
 type forcedList struct {
 	commands []state.Command
 	cached   atomic.Pointer[overlay]
 }
 
-// overlay is a view, and what the list makes of it.
+// overlay caches the result of applying a forcedList to a base view.
 type overlay struct{ base, view *state.View }
 
 // openForced reads what is kept in the data directory.
@@ -84,8 +84,8 @@ func openForced(d *storage.Dir, log *slog.Logger) (*forcedChanges, error) {
 	return f, nil
 }
 
-// encodeForced is the file: the magic, each command with its length before it,
-// and a sum of all that.
+// encodeForced returns the file's contents: the magic, the length-prefixed commands, and a checksum
+// of all that.
 func encodeForced(all []state.Command) ([]byte, error) {
 	if len(all) > MaxForced {
 		return nil, fmt.Errorf("%d changes were forced already and wait for the quorum, more are not kept", MaxForced)
@@ -106,7 +106,7 @@ func encodeForced(all []state.Command) ([]byte, error) {
 	return b, nil
 }
 
-// decodeForced reads what encodeForced has made, and nothing else.
+// decodeForced parses the output of encodeForced, and rejects anything else.
 func decodeForced(b []byte) ([]state.Command, error) {
 	n := len(b) - 4
 	switch {
@@ -138,17 +138,17 @@ func decodeForced(b []byte) ([]state.Command, error) {
 	return all, nil
 }
 
-// commands are those that wait. The slice is not to be written to.
+// commands returns the pending changes. The caller must not modify the slice.
 func (f *forcedChanges) commands() []state.Command { return f.list.Load().commands }
 
-// add keeps one more, on the disk first.
+// add appends a change, on disk first.
 func (f *forcedChanges) add(c state.Command) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.save(append(slices.Clip(f.commands()), c))
 }
 
-// dropFirst forgets the first: it is part of what was committed, or never will be.
+// dropFirst removes the oldest change, once it is committed or rejected.
 func (f *forcedChanges) dropFirst() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -169,9 +169,8 @@ func (f *forcedChanges) save(all []state.Command) error {
 	return nil
 }
 
-// applyTo is the view with what waits. One that does not apply is left out: when it
-// is proposed that is told. Before the settings are known there is nothing to put
-// it on.
+// applyTo returns base with the pending changes applied. A change that does not apply is skipped;
+// that is logged when it is proposed. Until the settings are known, base is returned unchanged.
 func (f *forcedChanges) applyTo(base *state.View) *state.View {
 	l := f.list.Load()
 	if len(l.commands) == 0 || len(base.Seed) == 0 {
@@ -190,10 +189,10 @@ func (f *forcedChanges) applyTo(base *state.View) *state.View {
 	return view
 }
 
-// Force makes the command part of this node's view and keeps it on its disk,
-// while this node holds the address without a quorum; else it is ErrNotInFallback. When
-// there is a quorum again it is proposed. If the state refuses it then, it is gone,
-// which the log tells. At most MaxForced are kept.
+// Force applies the command to this node's view and persists it locally. It returns
+// ErrNotInFallback unless this node holds the address without a quorum. The command is proposed
+// when the quorum is back; if the state rejects it then, it is logged and dropped. At most
+// MaxForced are kept.
 func (n *Node) Force(c state.Command) error {
 	k := n.core.Load()
 	if k == nil || !k.elector.InFallback() {
@@ -216,8 +215,8 @@ func (n *Node) Force(c state.Command) error {
 // Forced is how many changes were forced here and are not committed yet.
 func (n *Node) Forced() int { return len(n.forced.commands()) }
 
-// WatchForced returns a channel that is closed when what Forced counts changes, and
-// with it perhaps the view.
+// WatchForced returns a channel that is closed when the pending forced changes, and so perhaps the
+// view, change.
 func (n *Node) WatchForced() <-chan struct{} { return *n.forced.changed.Load() }
 
 // forcedRetry is how soon a proposal that failed is made again.
@@ -245,12 +244,13 @@ func (n *Node) proposeForced(ctx context.Context) {
 	}
 }
 
-// proposeFirstForced proposes the first of them and reports whether it waits no more.
+// proposeFirstForced proposes the oldest forced change, and reports whether it is no longer
+// pending.
 func (n *Node) proposeFirstForced(ctx context.Context) bool {
 	c := n.forced.commands()[0]
 	res, err := n.Propose(ctx, c)
 	if err != nil {
-		return false // what has become of it the state knows by its id
+		return false // a retry is safe: the state recognises the request id
 	}
 	if err := n.forced.dropFirst(); err != nil {
 		n.log.Error("committed forced change not removed from disk", "err", err)

@@ -15,8 +15,8 @@ import (
 
 var errNotMember = errors.New("this node is not part of a cluster yet")
 
-// atLeader has a transfer or a removal done by whoever leads. As long as nothing was done it
-// asks again, for two seconds.
+// atLeader runs a transfer, removal or restart request on the leader, which may be this node. While
+// the request has had no effect it is retried, for up to two seconds.
 func (n *Node) atLeader(ctx context.Context, q forwardedRequest) error {
 	c := n.core.Load()
 	if c == nil {
@@ -40,7 +40,8 @@ func (n *Node) atLeader(ctx context.Context, q forwardedRequest) error {
 	}
 }
 
-// tryAtLeader asks whoever leads now. Again tells that nothing was done.
+// tryAtLeader makes one attempt on the current leader. again reports that the request had no effect
+// and may be retried.
 func (n *raftNode) tryAtLeader(ctx context.Context, q forwardedRequest) (again bool, err error) {
 	addr, id := n.core.raft.LeaderWithID()
 	switch {
@@ -70,7 +71,7 @@ func (n *raftNode) tryAtLeader(ctx context.Context, q forwardedRequest) (again b
 	return false, nil
 }
 
-// doAsLeader does what was asked of a leader, here or by another node.
+// doAsLeader runs a local or forwarded request on the leader.
 func (n *raftNode) doAsLeader(ctx context.Context, q forwardedRequest) error {
 	if n.core.raft.State() != raft.Leader {
 		return errNotLeading
@@ -88,13 +89,13 @@ func (n *raftNode) doAsLeader(ctx context.Context, q forwardedRequest) error {
 	return n.removeMember(ctx, who, transport.Sanitize(q.By), q.Force)
 }
 
-// untilLeaderChange gives a context that ends when another node than that one is
-// known to lead: a leader that is frozen still takes connections, and would be
-// waited for to the end.
+// untilLeaderChange returns a context that is cancelled when a node other than id becomes leader. A
+// frozen leader still accepts connections, and the caller would otherwise wait for the full
+// timeout.
 func (n *Node) untilLeaderChange(ctx context.Context, id string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		tick := time.NewTicker(n.Heartbeat()) // changes may be told late when there are many
+		tick := time.NewTicker(n.Heartbeat()) // under load Changed may be signalled late
 		defer tick.Stop()
 		for {
 			changed := n.Changed()
@@ -113,8 +114,8 @@ func (n *Node) untilLeaderChange(ctx context.Context, id string) (context.Contex
 	return ctx, func() { cancel(nil) }
 }
 
-// forward sends a change to the leader and waits for what it says. Sent tells that
-// the leader may have it.
+// forward sends a request to the leader and waits for the reply. sent reports that the leader may
+// have received it.
 func (n *Node) forward(ctx context.Context, id string, a raft.ServerAddress, c forwardedRequest, b []byte) (r forwardedResult, sent bool, err error) {
 	to, ok := n.addrOf(id)
 	if !ok {
@@ -146,8 +147,8 @@ func (n *Node) forward(ctx context.Context, id string, a raft.ServerAddress, c f
 	return *m.Reply.Change, true, nil
 }
 
-// dialLeader opens a stream for a change. A leader that lives says hello within a
-// heartbeat timeout.
+// dialLeader opens a stream to the leader. A live leader completes the handshake within a heartbeat
+// timeout.
 func (n *Node) dialLeader(ctx context.Context, id string, to netip.AddrPort) (transport.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, max(n.Heartbeat(), minDialTimeout))
 	defer cancel()
@@ -166,7 +167,7 @@ func (n *Node) dialLeader(ctx context.Context, id string, to netip.AddrPort) (tr
 	return transport.Stream{}, fmt.Errorf("the leader can not be reached: %w", err)
 }
 
-// serveForwarded answers a change that another node has sent. It goes no further.
+// serveForwarded answers a request that another node has forwarded. It never forwards it again.
 func (n *Node) serveForwarded(ctx context.Context, s transport.Stream, m message, b []byte) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

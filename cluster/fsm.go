@@ -14,19 +14,19 @@ import (
 	"pen/state"
 )
 
-// fsm is the machine as raft sees it. It knows how far raft's log is applied:
-// the machine counts commands, raft counts entries.
+// fsm adapts state.Machine to raft.FSM. It tracks the applied log index itself, because the machine
+// counts commands while raft counts entries.
 type fsm struct {
 	machine   *state.Machine
 	bytes     atomic.Int64 // of commands since the last snapshot
-	machineMu sync.Mutex   // held while the machine is worked with
+	machineMu sync.Mutex   // guards machine
 
 	mu       sync.Mutex
 	applied  uint64
 	progress chan struct{} // closed and replaced when applied grows
 }
 
-// newMachine returns an empty machine that holds nobody up.
+// newMachine returns an empty machine that yields the CPU during long operations.
 func newMachine() *state.Machine {
 	m := state.New()
 	m.Yield = yield.CPU
@@ -35,7 +35,7 @@ func newMachine() *state.Machine {
 
 func newFSM(m *state.Machine) *fsm { return &fsm{machine: m, progress: make(chan struct{})} }
 
-// Apply is there because raft asks for it; raft calls ApplyBatch.
+// Apply implements raft.FSM. Raft calls ApplyBatch instead.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch applies commands and gives a state.Result for each.
@@ -63,8 +63,8 @@ func (f *fsm) setApplied(index uint64) {
 	}
 }
 
-// isApplied reports whether an entry is applied, and gives a channel that is closed
-// when there is reason to ask again.
+// isApplied reports whether an entry is applied, and returns a channel that is closed when the
+// applied index advances.
 func (f *fsm) isApplied(index uint64) (bool, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,7 +94,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return &fsmSnapshot{f.applied, f.machine.Snapshot()}, nil
 }
 
-// Restore takes the place of the state with a snapshot.
+// Restore replaces the state with a snapshot.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	f.machineMu.Lock()
 	last, err := restoreSnapshot(f.machine, r)
@@ -106,8 +106,8 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// restoreSnapshot reads what Persist wrote: the index of the last entry in it, in eight
-// bytes, and the machine's own.
+// restoreSnapshot reads what Persist wrote: the index of the last included entry in eight bytes,
+// then the machine's snapshot.
 func restoreSnapshot(m *state.Machine, r io.ReadCloser) (last uint64, err error) {
 	defer r.Close()
 	var head [8]byte

@@ -12,15 +12,15 @@ import (
 // Heartbeat is the heartbeat timeout that this node has now.
 func (n *Node) Heartbeat() time.Duration { return time.Duration(n.timeout.Load()) }
 
-// SetHeartbeat changes Config.Heartbeat. A longer time counts at once for what this node promises, a shorter
-// one when the leader has confirmed it; DESIGN.md has why.
+// SetHeartbeat changes Config.Heartbeat. A longer timeout binds this node's vote at once, a shorter
+// one only after the leader has confirmed it; DESIGN.md explains why.
 func (n *Node) SetHeartbeat(hb time.Duration) error {
 	if err := checkHeartbeat(hb); err != nil {
 		return err
 	}
 	n.timeoutMu.Lock()
 	defer n.timeoutMu.Unlock()
-	// The disk knows of a longer promise before anybody can count on it.
+	// Persist a longer timeout before any leader can rely on it.
 	longest := max(n.longestTimeout, hb)
 	if n.bootstrap.nodeMeta().Heartbeat < longest {
 		if err := n.rememberTimeout(longest); err != nil {
@@ -36,8 +36,8 @@ func (n *Node) SetHeartbeat(hb time.Duration) error {
 	return nil
 }
 
-// AwaitHeartbeat waits until a shorter time of SetHeartbeat counts, or ctx ends. It returns the name of the
-// leader that has not confirmed it: one of an earlier version never does. Empty: it counts.
+// AwaitHeartbeat waits until the leader has confirmed the timeout from SetHeartbeat, and returns
+// "". If ctx ends first it returns the leader's name; an older version never confirms.
 func (n *Node) AwaitHeartbeat(ctx context.Context) string {
 	for {
 		leader, _ := n.Leader()
@@ -59,8 +59,9 @@ func checkHeartbeat(hb time.Duration) error {
 	return nil
 }
 
-// forgetTimeout lets the disk forget the longer timeout of an earlier process, when nothing counts any more that
-// it has acknowledged. Until then this process may die, and the next one has to be silent for as long.
+// forgetTimeout lowers the persisted timeout from a previous process's longer one, once that
+// process's acknowledgements have expired. If this process dies earlier, the next must still
+// withhold its vote for the longer time.
 func (n *Node) forgetTimeout(ctx context.Context) {
 	select {
 	case <-time.After(time.Until(n.startedAt.Add(n.startupSilence))):
@@ -73,7 +74,7 @@ func (n *Node) forgetTimeout(ctx context.Context) {
 		return
 	}
 	if err := n.rememberTimeout(n.longestTimeout); err != nil {
-		n.log.Warn("node.json could not be written", "err", err) // the next start is silent for longer than it must
+		n.log.Warn("node.json could not be written", "err", err) // the next start only waits longer than needed
 	}
 }
 

@@ -16,10 +16,11 @@ import (
 	"pen/state"
 )
 
-// standaloneState is the state that a single node has kept.
+// standaloneState is the state from this node's time as a standalone node, to be imported into a
+// new cluster.
 type standaloneState struct {
 	dir   string
-	what  string // is in it, for people
+	what  string // a summary, for messages
 	bytes []byte
 }
 
@@ -41,12 +42,12 @@ func loadStandaloneState(dir string, log *slog.Logger) (*standaloneState, error)
 	snap := s.Snapshot()
 	defer snap.Release()
 	var b bytes.Buffer
-	b.Write(make([]byte, 8)) // no entry of raft's log is in it
+	b.Write(make([]byte, 8)) // last included raft index: 0
 	_, err = snap.WriteTo(&b)
 	return &standaloneState{dir, stateSummary(v), b.Bytes()}, err
 }
 
-// stateSummary tells what somebody would lose with a state.
+// stateSummary describes the contents of a state, for messages.
 func stateSummary(v *state.View) string {
 	servers, clients, entries := 0, 0, 0
 	for _, s := range v.Services {
@@ -62,12 +63,12 @@ func stateSummary(v *state.View) string {
 	return fmt.Sprintf("%d services with %d servers, %d clients, %d acl entries, %d commands", len(v.Services), servers, clients, entries, v.Index)
 }
 
-// importStandaloneState makes the state of the single node that this one was the cluster's, where
-// an older version has bootstrapped it without, and did not come to that. It reports whether that
-// is done. See bootstrapRaft.
+// importStandaloneState finishes the import of the standalone state after an older version
+// bootstrapped the cluster and stopped before importing. It reports whether the import is done. The
+// usual import is in bootstrapRaft.
 func (n *raftNode) importStandaloneState(ctx context.Context) bool {
 	if n.machine.View().Index == 0 {
-		// Raft takes no state before it has applied who the members are.
+		// Raft refuses a restore until it has applied the configuration.
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if n.core.await(short, n.core.raft.Barrier(time.Second)) != nil {
@@ -87,8 +88,8 @@ func (n *raftNode) importStandaloneState(ctx context.Context) bool {
 	return true
 }
 
-// ImportedStandalone reports whether this node has bootstrapped the cluster just now, with the state
-// of the single node that it was. See Joined.
+// ImportedStandalone reports whether this process has bootstrapped the cluster with its standalone
+// state. It is valid after Joined.
 func (n *Node) ImportedStandalone() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

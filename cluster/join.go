@@ -7,16 +7,16 @@ import (
 	"pen/internal/standalone"
 )
 
-// A node with an empty directory comes into a cluster that runs in these steps:
+// A node with an empty directory joins a running cluster in these steps:
 //
-//  1. It asks the listed nodes who they are (bootstrap.run). One of them is part of a
-//     cluster: join writes down which.
-//  2. Its raft begins without members, and waits. joinWaitLoop tells people for whom.
-//  3. The leader hears it, and finds it in its own list of peers. It takes it in as a learner,
-//     which gets the log but has no vote, and gives it a vote when it has caught up
-//     (updateMembership, by what nextFor says).
+//  1. It queries the listed nodes (bootstrap.run). If one belongs to a cluster, join records
+//     that cluster in the metadata.
+//  2. Its raft starts without members, and waits. joinWaitLoop logs what for.
+//  3. The leader receives its report and finds it in the leader's own peer list. It adds the node
+//     as a learner, which gets the log but has no vote, and promotes it to voter when it has
+//     caught up. That side is in membership.go.
 
-// join makes this node part of the cluster of another.
+// join records in the metadata that this node belongs to the peer's cluster.
 func (f *bootstrap) join(whom *bootstrapPeer) error {
 	if f.standaloneState != nil {
 		return f.errLeftOut(whom)
@@ -25,7 +25,7 @@ func (f *bootstrap) join(whom *bootstrapPeer) error {
 	return f.updateMeta(func(n *storage.NodeMeta) { n.Formation, n.Generation, n.Promise = whom.Formation, whom.Generation, nil })
 }
 
-// errLeftOut says that this node can not join without losing what it has.
+// errLeftOut is the error for a node that would lose its standalone state by joining.
 func (f *bootstrap) errLeftOut(by *bootstrapPeer) error {
 	return fmt.Errorf("this node has the state of a single node in %s (%s), but the cluster was formed without it: %s is part of formation %s; "+
 		"nothing was deleted; either remove %s and %s from %s, and this node joins without that state, "+

@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// A node that waits for others says for whom, at once and every minute: to a service
-// manager it has started well.
+// A node that waits to join logs why, at once and then every minute, because to the service manager
+// it looks successfully started.
 const (
 	joinWaitPoll     = 2 * time.Second
 	joinWaitLogEvery = time.Minute
 )
 
-// joinWaitLoop does so until this node takes part, or ctx ends.
+// joinWaitLoop logs what this node waits for, until it is a member or ctx ends.
 func (n *Node) joinWaitLoop(ctx context.Context) {
 	told, at, began := "", time.Time{}, time.Now()
-	select { // a restart, or a start of all together, needs no word
+	select { // stay quiet on a restart, or when all nodes start together
 	case <-n.joined:
 	case <-time.After(n.Heartbeat()):
 	case <-ctx.Done():
@@ -44,7 +44,7 @@ func (n *Node) joinWaitLoop(ctx context.Context) {
 		case why == "":
 			return
 		case why != told || time.Since(at) >= joinWaitLogEvery:
-			level := slog.LevelInfo // where the others are slow to start nothing is wrong yet
+			level := slog.LevelInfo // the others may just be slow to start
 			if time.Since(began) >= joinWaitLogEvery {
 				level = slog.LevelWarn
 			}
@@ -65,8 +65,7 @@ func (n *Node) hasConfiguration() bool {
 	return c != nil && len(c.raft.GetConfiguration().Configuration().Servers) > 0
 }
 
-// joinWaitReason says what keeps a node from being part of a cluster, of what the listed
-// ones have answered.
+// joinWaitReason explains, from the listed nodes' replies, why this node is not a member yet.
 func joinWaitReason(self netip.AddrPort, peers []Peer, answers []bootstrapPeer) string {
 	var missing, strangers []string
 	for _, p := range peers {
@@ -92,7 +91,7 @@ func joinWaitReason(self netip.AddrPort, peers []Peer, answers []bootstrapPeer) 
 	return "waiting for a leader that takes this node in"
 }
 
-// joinWithAnd joins names as people do.
+// joinWithAnd formats names as "a, b and c".
 func joinWithAnd(names []string) string {
 	if len(names) < 2 {
 		return strings.Join(names, "")

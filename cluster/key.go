@@ -6,15 +6,15 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// Key is what the nodes of a cluster share and nobody else knows.
+// Key is the shared secret of a cluster.
 type Key = transport.Key
 
 // GenerateKey makes a new key.
 func GenerateKey() Key { return transport.GenerateKey() }
 
-// ProtectKey closes the file of a key to all but its owner and the service.
+// ProtectKey restricts access to a key file to its owner and the service.
 func ProtectKey(f *os.File) error { return transport.ProtectKey(f) }
 
-// ReadKey reads a key from a file that others can not read, and the one before it, if that still
-// counts.
+// ReadKey reads the key and, during a key rotation, the old key. The file must not be readable by
+// others.
 func ReadKey(path string) (key, old Key, err error) { return transport.ReadKey(path) }

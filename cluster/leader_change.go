@@ -13,7 +13,7 @@ import (
 	"pen/internal/ticks"
 )
 
-// LeaderChange is a change of the leader, or of who holds the address without one.
+// LeaderChange is a change of the leader, or of the holder during fallback.
 type LeaderChange struct {
 	From string    `json:"from"` // ids
 	To   string    `json:"to"`
@@ -23,21 +23,21 @@ type LeaderChange struct {
 	Reason string `json:"reason"`
 }
 
-// leadership is what a leader says about its leadership.
+// leadership is the part of a report that only a leader sends.
 type leadership struct {
 	Term    uint64     `json:"term"`
 	Reason  string     `json:"reason"`
-	Applied uint64     `json:"applied,omitempty"` // entry up to which it has applied its log; zero: not told yet
-	From    string     `json:"from,omitempty"`    // who led before; empty: it does not know
+	Applied uint64     `json:"applied,omitempty"` // its applied index after catchUp; zero: not caught up yet
+	From    string     `json:"from,omitempty"`    // the previous leader; empty: unknown
 	AgoMS   int64      `json:"ago_ms,omitempty"`  // how long it has led
-	Members []ident.ID `json:"members,omitempty"` // who is part of the cluster, learners too
+	Members []ident.ID `json:"members,omitempty"` // voters and learners
 
 	id    string
 	since time.Time
 }
 
-// watchRaft tells others what raft and the lease do, and moves the address away
-// from a leader that can not hold it.
+// watchRaft records leader changes, and signals changes of raft's state and of the lease to local
+// watchers and the other nodes.
 func (n *raftNode) watchRaft(ctx context.Context) {
 	news := make(chan raft.Observation, 16)
 	watch := raft.NewObserver(news, false, func(o *raft.Observation) bool {
@@ -66,22 +66,21 @@ func (n *raftNode) watchRaft(ctx context.Context) {
 	}
 }
 
-// leaders is who leads, since when and why, as this node sees it. It has no clock and no
-// lock: Node.mu guards it.
+// leaders is this node's record of the current leader and of past changes. It reads no clock, and
+// Node.mu guards it.
 type leaders struct {
 	leader  string    // the last one
 	since   time.Time // when this node saw it lead; zero: it sees none now
 	changes int       // since this node started
 	last    LeaderChange
 	earlier []LeaderChange // the oldest first
-	own     leadership     // what this node says if it leads
+	own     leadership     // what this node reports while it leads
 }
 
 // maxMoves is how many changes of the leader are remembered.
 const maxMoves = 100
 
-// Moves returns the last changes of the leader, or of who holds without one, that this node has seen, the oldest
-// first.
+// Moves returns the most recent LeaderChanges that this node has seen, oldest first.
 func (n *Node) Moves() []LeaderChange {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -92,8 +91,8 @@ func (n *Node) Moves() []LeaderChange {
 	return all
 }
 
-// observe takes in that a node leads; the empty id: nobody does. Said is what that node says
-// of it. It returns the change with its reason, as far as that is known, and whether it is one.
+// observe records that m.To leads; an empty id means no leader. said is that node's last report, if
+// any. It returns m with the reason, if known, and whether the leader changed.
 func (l *leaders) observe(m LeaderChange, said *leadership) (_ LeaderChange, news bool) {
 	if m.To == "" {
 		l.since = time.Time{}
@@ -114,7 +113,7 @@ func (l *leaders) observe(m LeaderChange, said *leadership) (_ LeaderChange, new
 	return m, true
 }
 
-// move counts a change, which begins with who led before.
+// move records a change, filling in From with the previous leader.
 func (l *leaders) move(m LeaderChange) {
 	m.From, l.leader = l.leader, m.To
 	if m.From != "" && m.From != m.To {
@@ -126,7 +125,7 @@ func (l *leaders) move(m LeaderChange) {
 	}
 }
 
-// explain takes the word of a leader about the last change.
+// explain completes the last change with the term and reason from the leader's report.
 func (l *leaders) explain(from string, said *leadership, now time.Time) {
 	if said == nil || said.Reason == "" || l.leader != from {
 		return
@@ -136,13 +135,13 @@ func (l *leaders) explain(from string, said *leadership, now time.Time) {
 		l.last = LeaderChange{From: said.From, To: l.leader, At: now.Add(-election.AgeOf(said.AgoMS)), Term: said.Term, Reason: said.Reason}
 		return
 	}
-	// What was said about an earlier leadership is older than the change.
+	// Ignore a report about an earlier term of the same leader.
 	if l.last.To == l.leader && l.last.Reason == "" && said.Term+1 >= l.last.Term {
 		l.last.Term, l.last.Reason = said.Term, said.Reason
 	}
 }
 
-// leadingSince is since when the leader leads, given what it has said.
+// leadingSince returns when the leader took office, using its report h if that is recent.
 func (l *leaders) leadingSince(h peerReport) time.Time {
 	switch {
 	case l.leader == l.own.id && !l.own.since.IsZero():
@@ -158,7 +157,7 @@ func (n *Node) updateLeader(c *raftCore) {
 	n.mu.Lock()
 	addr, id := c.raft.LeaderWithID()
 	m := LeaderChange{To: string(id), At: time.Now(), Term: c.raft.CurrentTerm()}
-	if m.To != c.id && c.elector.InFallback() { // raft here learns late that it is gone
+	if m.To != c.id && c.elector.InFallback() { // the local raft is slow to notice that the leader is gone
 		m.To = ""
 	}
 	begun := m.To == c.id && n.leaders.own.Term != m.Term
@@ -167,7 +166,7 @@ func (n *Node) updateLeader(c *raftCore) {
 	}
 	m, news := n.leaders.observe(m, n.peers[parseID(id)].Leadership)
 	about := []any{"leader", cmp.Or(n.named(parseID(id)), string(addr), m.To), "term", m.Term}
-	if m.Reason != "" { // the leader tells later
+	if m.Reason != "" { // else it comes with the leader's next report
 		about = append(about, "reason", m.Reason)
 	}
 	n.mu.Unlock()

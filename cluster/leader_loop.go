@@ -11,9 +11,9 @@ import (
 	"pen/internal/ticks"
 )
 
-// leaderLoop does what only a leader does, for as long as this node is it: it keeps
-// raft's configuration to the list, and transfers the address if this node can
-// not hold it.
+// leaderLoop runs the periodic work. Every node updates its state level and gossip metadata. The
+// leader also triggers snapshots by size, applies the transfer policy, updates the membership and
+// raises the state level.
 func (n *raftNode) leaderLoop(ctx context.Context) {
 	var brought bool
 	for {
@@ -28,7 +28,7 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 				brought = n.importStandaloneState(ctx)
 			}
 			if n.fsm.bytes.Load() > 32<<20 {
-				_ = n.core.await(ctx, n.core.raft.Snapshot()) // it is tried again, and raft logs it
+				_ = n.core.await(ctx, n.core.raft.Snapshot()) // raft logs a failure; the next round retries
 			}
 			if n.applyTransferPolicy(ctx) {
 				again = max(2*n.Heartbeat()/election.HeartbeatsPerTimeout, 40*time.Millisecond)
@@ -40,8 +40,8 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-time.After(ticks.Until(again)):
-		case <-changed: // who is eligible, for one
-		case <-view: // who is drained
+		case <-changed: // such as a node's eligibility
+		case <-view: // such as a drain
 		case <-lease:
 		}
 	}

@@ -2,7 +2,8 @@ package cluster
 
 import "pen/cluster/internal/election"
 
-// Lease is this node's lease as it is now. Until moves on without notice.
+// Lease returns this node's current lease; package election computes it. Renewals extend Until
+// without closing Changed, see LeaseRenewed.
 func (n *Node) Lease() election.Lease {
 	c := n.core.Load()
 	if c == nil || n.newerGeneration.Load() != 0 {
@@ -15,6 +16,6 @@ func (n *Node) Lease() election.Lease {
 	return l
 }
 
-// LeaseRenewed has something when Until of the lease has moved on since it was last read. It
-// is for one reader.
+// LeaseRenewed returns a channel that receives a value when the lease is extended. It supports only
+// one receiver.
 func (n *Node) LeaseRenewed() <-chan struct{} { return n.leaseRenewed }

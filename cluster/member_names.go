@@ -9,7 +9,7 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// findMember is find for what only a member can do.
+// findMember is find, but fails if this node has not joined a cluster yet.
 func (n *Node) findMember(node string) (MemberStatus, error) {
 	if n.core.Load() == nil {
 		return MemberStatus{}, errNotMember
@@ -26,7 +26,7 @@ func (n *Node) find(node string) (MemberStatus, error) {
 			found = append(found, m)
 		}
 	}
-	// What a box was before it was wiped is no member any more.
+	// Prefer a current member to the old identity of a wiped node.
 	if now := slices.DeleteFunc(slices.Clone(found), func(m MemberStatus) bool { return m.Role == roleAbsent }); len(now) == 1 {
 		found = now
 	}
@@ -45,7 +45,7 @@ func (m MemberStatus) isCalled(node string) bool {
 	return m.ID.String() == node || m.Name == node || m.Addr.String() == node || m.Addr.Addr().String() == node
 }
 
-// label is a member for people.
+// label formats a member for messages.
 func (m MemberStatus) label() string {
 	switch {
 	case !m.Addr.IsValid():
@@ -68,7 +68,7 @@ func labels(all []MemberStatus, whole bool) string {
 	return strings.Join(names, ", ")
 }
 
-// label is a member, by its id, for people.
+// label formats the member with that id for messages.
 func (n *Node) label(id string) string {
 	for _, m := range n.Status().Members {
 		if m.ID.String() == id {
@@ -78,7 +78,7 @@ func (n *Node) label(id string) string {
 	return id
 }
 
-// named is the name of a node as far as it is known. It is called with mu held.
+// named returns a node's name, if known. It is called with mu held.
 func (n *Node) named(id ident.ID) string {
 	if id == n.mux.Hello().Node {
 		return n.cfg.Node

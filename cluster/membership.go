@@ -12,14 +12,18 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// updateMembership makes one change of raft's configuration, if one is due. A listed
-// node is never removed because it is dead: only because its place was taken, or
-// because it is not listed any more.
+// The leader's automatic changes to raft's configuration: it adds new nodes as learners, promotes
+// learners to voters, updates addresses, and removes replaced or unlisted members. Removal by an
+// operator is in remove.go.
+
+// updateMembership makes the next change to raft's configuration, if one is needed. A listed node
+// is never removed for being dead: only when another node has taken its address, or it is no longer
+// listed.
 func (n *raftNode) updateMembership(ctx context.Context) {
 	m := n.membership()
 	act, s, what := m.next()
 	if act == changeAddVoter && n.thirdVoterBlocked(m.servers, s.ID, m.alive) {
-		act = changeNone // it learns meanwhile
+		act = changeNone // it stays a learner
 	}
 	var f raft.IndexFuture
 	switch act {
@@ -40,14 +44,14 @@ func (n *raftNode) updateMembership(ctx context.Context) {
 	n.signalChange()
 }
 
-// membership is what decides who should be a member.
+// membership is the input from which the leader decides who should be a member.
 type membership struct {
-	servers []raft.Server     // of raft, as they are
-	alive   map[ident.ID]peer // the others that are heard
-	peers   []Peer            // the list of this node, which leads
+	servers []raft.Server     // raft's current configuration
+	alive   map[ident.ID]peer // the other nodes that are alive
+	peers   []Peer            // the leader's peer list
 	self    string
-	addr    netip.AddrPort // of this node, which raft may know by an earlier one
-	last    uint64         // entry of the log
+	addr    netip.AddrPort // this node's; raft may still have an older one
+	last    uint64         // the last log index
 }
 
 func (n *raftNode) membership() membership {
@@ -58,8 +62,8 @@ func (n *raftNode) membership() membership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, p := range n.peers {
-		// What was heard last may be more than a second old: a vote that is counted on
-		// has to be there now. A member of raft's answers heartbeats.
+		// A report may be more than a second old, but a vote that is counted must be available now.
+		// So a raft member must also be acknowledging heartbeats.
 		member := m.server(id.String()) >= 0
 		if n.isAlive(p.peerReport) && n.core.peers.connected(id.String()) && (!member || n.core.elector.AckedWithin(id.String(), 2*n.Heartbeat())) {
 			m.alive[id] = p
@@ -77,7 +81,7 @@ const (
 	changeAddVoter
 )
 
-// next decides which change is due.
+// next returns the next change, the server that it concerns, and the reason for the log.
 func (m membership) next() (memberChange, raft.Server, string) {
 	ids := make([]ident.ID, 0, len(m.alive))
 	for id := range m.alive {
@@ -89,7 +93,7 @@ func (m membership) next() (memberChange, raft.Server, string) {
 			return act, s, what
 		}
 	}
-	// Raft leaves it to us to keep its idea of this node's address up to date.
+	// Raft does not update the leader's own address by itself.
 	if i := m.server(m.self); i >= 0 && m.servers[i].Suffrage == raft.Voter && m.servers[i].Address != m.selfAddress() && m.atAddress(m.selfAddress()) < 0 {
 		return changeAddVoter, raft.Server{ID: raft.ServerID(m.self), Address: m.selfAddress()}, "its address changed"
 	}
@@ -125,9 +129,9 @@ func (m membership) addrOf(s raft.Server) netip.AddrPort {
 	return a
 }
 
-// unlisted is a member that is not listed while all who are listed vote: as long
-// as one of them does not, the other may be what is going to be it, at another
-// address, and the quorum must not shrink meanwhile.
+// unlisted returns a member to remove because it is not listed. It does so only once every listed
+// address has a voter: until then the member may be moving to the vacant address, and the set of
+// voters must not shrink meanwhile.
 func (m membership) unlisted() (raft.Server, bool) {
 	filled := map[netip.AddrPort]bool{}
 	for _, s := range m.servers {
@@ -148,8 +152,8 @@ func (m membership) unlisted() (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// selfUnlisted reports whether this node, which leads, is itself to be removed: another
-// has to do that.
+// selfUnlisted reports whether this leader is itself due for removal, which another leader has to
+// carry out.
 func (m membership) selfUnlisted() bool {
 	if m.listed(m.addr) {
 		return false
@@ -162,14 +166,13 @@ func (m membership) selfUnlisted() bool {
 	return len(m.peers) > 0
 }
 
-// hasQuorumWithout reports whether those who live are a majority of the voters that
-// are left.
+// hasQuorumWithout reports whether a majority of the remaining voters is alive.
 func (m membership) hasQuorumWithout(gone raft.ServerID) bool {
 	voters, living := m.countWithout(gone)
 	return voters > 0 && living >= voters/2+1
 }
 
-// countWithout counts the voters that would be left, and those of them who live.
+// countWithout counts the remaining voters, and how many of them are alive.
 func (m membership) countWithout(gone raft.ServerID) (voters, living int) {
 	for _, s := range m.servers {
 		if s.ID == gone || s.Suffrage != raft.Voter {
@@ -183,7 +186,9 @@ func (m membership) countWithout(gone raft.ServerID) (voters, living int) {
 	return voters, living
 }
 
-// nextFor is the change for a node that is heard.
+// nextFor returns the change that a live node needs, if any: a new node is added as a learner, a
+// learner that has caught up is promoted to voter, and a changed address is updated. An old member
+// at the same address is removed first.
 func (m membership) nextFor(h peer) (memberChange, raft.Server, string) {
 	want := raft.Server{ID: raft.ServerID(h.hello.Node.String()), Address: raft.ServerAddress(h.hello.Addr.String())}
 	i := m.server(string(want.ID))
@@ -208,17 +213,17 @@ func (m membership) nextFor(h peer) (memberChange, raft.Server, string) {
 	return changeNone, want, ""
 }
 
-// learnerLag is how many entries a new node may be behind when it gets its vote.
+// learnerLag is how many entries a learner may be behind when it is promoted to voter.
 const learnerLag = 64
 
-// isRemoved reports whether a node is out because somebody has said so: until it is
-// started again.
+// isRemoved reports whether an operator has removed the node. That lasts until it restarts.
 func (h peer) isRemoved() bool {
 	return h.RemovedBy != "" || !h.removed.IsZero() && h.removed == h.hello.Boot
 }
 
-// thirdVoterBlocked reports whether a third vote would be given while one of the two that
-// vote now would hold the address without a quorum: with the third the other is one.
+// thirdVoterBlocked reports whether a promotion must wait because one of two voters has fallback
+// enabled. With a third voter, the other two could form a quorum while that node holds the address
+// without one.
 func (n *Node) thirdVoterBlocked(servers []raft.Server, third raft.ServerID, alive map[ident.ID]peer) bool {
 	n.mu.Lock()
 	falls, told := n.fallbackEnabled, n.thirdVoterWarned
@@ -229,7 +234,7 @@ func (n *Node) thirdVoterBlocked(servers []raft.Server, third raft.ServerID, ali
 			continue
 		}
 		if s.ID == third {
-			return false // its address changes, nothing else
+			return false // already a voter: only its address changes
 		}
 		voting++
 		if h, ok := alive[parseID(s.ID)]; !falls && ok && h.FallbackEnabled {

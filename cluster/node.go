@@ -37,12 +37,12 @@ type Peer struct {
 type Config struct {
 	Name      string // of the cluster
 	Key       transport.Key
-	OldKey    transport.Key // that some nodes may still have alone; zero: none
+	OldKey    transport.Key // the previous key during a rotation; zero: none
 	Peers     []Peer
 	Self      netip.AddrPort // which of the peers this node is
-	Node      string         // its name, for people
+	Node      string         // this node's name, for messages
 	Dir       string
-	Heartbeat time.Duration // after so much silence a leader is taken for dead
+	Heartbeat time.Duration // a leader that is silent for this long is presumed dead
 	// Preempt is how long a node of a better priority must have been ready until
 	// the address moves to it; zero: the address stays where it is.
 	Preempt time.Duration
@@ -51,12 +51,11 @@ type Config struct {
 	// AnswerQuery answers what other nodes ask with Query. It is called by several
 	// goroutines; nil: nothing is answered.
 	AnswerQuery func(ctx context.Context, what string) ([]byte, error)
-	// BeforeTransfer is called before this node transfers the leadership: what it proposes
-	// is known to the successor. It must not take long; nil: there is nothing to propose.
+	// BeforeTransfer is called before this node transfers the leadership; the successor will have
+	// whatever it proposes. It must return quickly, and may be nil.
 	BeforeTransfer func(context.Context)
-	// Unsaved returns visits of clients that this node has not proposed, or of which it does
-	// not know yet that they are committed. Another node gets them with the word that the
-	// address is free, see ConsumeUnsaved; nil: there are none.
+	// Unsaved returns the client visits that this node has not proposed yet, or does not know to be
+	// committed. They are sent with the release message, see ConsumeUnsaved. It may be nil.
 	Unsaved func() state.Command
 	Log     *slog.Logger
 
@@ -69,7 +68,7 @@ const (
 	MaxHeartbeat = 10 * time.Second
 )
 
-// transferPoll is how often the end of a transfer is looked for, at the end.
+// transferPoll is the polling interval of short waits, such as for a transfer at shutdown.
 const transferPoll = 2 * time.Millisecond
 
 // Node is this process's part in a cluster. Its methods may be called by any
@@ -88,19 +87,19 @@ type Node struct {
 	bootstrap       *bootstrap
 	logger          hclog.Logger
 	startupSilence  time.Duration
-	standaloneState *standaloneState // the state of a single node, to begin with
+	standaloneState *standaloneState // to import; nil: none
 	core            atomic.Pointer[raftCore]
 	joined          chan struct{}
 	caughtUp        chan struct{}              // see CaughtUp
 	digest          atomic.Uint64              // see SetDigest
-	uncommitted     atomic.Pointer[state.View] // see LoadUncommitted; nil: nothing was
+	uncommitted     atomic.Pointer[state.View] // see LoadUncommitted; nil: not loaded
 	unsaved         unsavedClients
-	newTerm         chan struct{}           // this node leads a new term
+	newTerm         chan struct{}           // signalled when this node begins to lead a term
 	stopped         chan struct{}           // closed when Run ends
-	transferring    atomic.Bool             // one is under way
-	newerGeneration atomic.Uint64           // generation that has overtaken this node; zero: none
+	transferring    atomic.Bool             // a transfer is in progress
+	newerGeneration atomic.Uint64           // the generation that made this node stale; zero: none
 	exiting         atomic.Bool             // see TransferBeforeExit
-	transferPolicy  election.TransferPolicy // what this node has tried in order to transfer the address
+	transferPolicy  election.TransferPolicy // state of the automatic transfers
 	levelDelay      levelDelayClock         // before the state's level rises
 	restartPermit   restartPermit
 
@@ -114,22 +113,22 @@ type Node struct {
 	mu               sync.Mutex // guards what follows
 	bootstrapped     bool
 	capacity         election.Capacity
-	ineligibleReason string // it is not every address
+	ineligibleReason string // why capacity is not all addresses
 	impaired         string // see SetImpaired
 	capacityMoves    election.CapacityMoves
-	lastTransfer     election.Release // of the term that is being transferred, or was last
+	lastTransfer     election.Release // the release of the current or last transfer
 	peers            map[ident.ID]peer
 	changed          chan struct{}
 	leaseRenewed     chan struct{} // room for one
 	leaders          leaders
 	holder           HolderStatus
 	removedBy        string         // who has removed this node; empty: nobody
-	removedAt        time.Time      // when it heard of that
+	removedAt        time.Time      // when this node learned of its removal
 	startedAt        time.Time      // set once
-	fallback         FallbackStatus // what it says of itself while it holds without a quorum
+	fallback         FallbackStatus // see SetFallbackStatus
 	fallbackEnabled  bool           // see SetFallbackEnabled
 	thirdVoterWarned bool           // see thirdVoterBlocked
-	joinWaitReason   string         // for whom, before it takes part
+	joinWaitReason   string         // see joinWaitLoop
 	closed           bool
 }
 
@@ -140,8 +139,7 @@ func (n *Node) signalChange() {
 	n.changed = make(chan struct{})
 }
 
-// announce tells everybody, here and on the other nodes, that this one says something new
-// of itself.
+// announce sends this node's report to the other nodes, and wakes the local watchers of Changed.
 func (n *Node) announce() {
 	if c := n.core.Load(); c != nil {
 		c.peers.pushReport()
@@ -149,8 +147,8 @@ func (n *Node) announce() {
 	n.signalChange()
 }
 
-// Changed returns a channel that is closed when a role, a term, the lease or
-// the members change. Who takes the channel first and then looks misses nothing.
+// Changed returns a channel that is closed when a role, a term, the lease or the members change. To
+// miss no change, get the channel before reading the state.
 func (n *Node) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -160,15 +158,15 @@ func (n *Node) Changed() <-chan struct{} {
 // Joined returns a channel that is closed when this node is part of a cluster.
 func (n *Node) Joined() <-chan struct{} { return n.joined }
 
-// Fresh reports whether this node has bootstrapped the cluster just now and brought no
-// state along: somebody has to say what the settings are. See Joined.
+// Fresh reports whether this process has bootstrapped the cluster without standalone state, so that
+// the caller has to propose the initial settings. It is valid after Joined.
 func (n *Node) Fresh() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.bootstrapped && n.standaloneState == nil
 }
 
-// View returns the state as this node knows it, with what was forced on it.
+// View returns this node's view of the state, including pending forced changes.
 func (n *Node) View() *state.View { return n.forced.applyTo(n.view()) }
 
 // Snapshot returns the state as this node knows it. The caller releases it.
@@ -178,8 +176,8 @@ func (n *Node) Snapshot() *state.Snapshot {
 	return n.machine.Snapshot()
 }
 
-// Watch returns a channel that is closed when the view changes, see
-// state.Machine. For what is forced there is WatchForced.
+// Watch returns a channel that is closed when the view changes, see state.Machine. For forced
+// changes use WatchForced.
 func (n *Node) Watch() <-chan struct{} { return n.machine.Watch() }
 
 // Chown gives the directory and the files to another user, whom this process is
@@ -191,14 +189,14 @@ func (n *Node) Chown(uid, gid int) error {
 	return nil
 }
 
-// SetDigest says what Config.Digest is from now on: the file was read again.
+// SetDigest updates Config.Digest after a reload.
 func (n *Node) SetDigest(digest uint64) { n.digest.Store(digest) }
 
 // ID is this node's id, as the state knows it.
 func (n *Node) ID() string { return n.bootstrap.nodeMeta().Node.String() }
 
-// Leader is who leads as far as this node knows, and the newest term that it
-// knows of. During an election that is nobody.
+// Leader returns the leader's id, empty during an election, and the newest term that this node
+// knows.
 func (n *Node) Leader() (id string, term uint64) {
 	c := n.core.Load()
 	if c == nil {

@@ -48,7 +48,7 @@ func openNode(cfg Config) (_ *Node, err error) {
 	n.fsm = newFSM(n.machine)
 	n.unsaved.own, n.unsaved.log = cfg.Unsaved, cfg.Log
 	n.logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: election.NewLogWriter(cfg.Log), DisableTime: true})
-	// The way to it is for everybody: another user may have to go it later.
+	// Parent directories are world-readable: the process may switch to another user later.
 	if err = os.MkdirAll(filepath.Dir(filepath.Clean(cfg.Dir)), 0o755); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func openNode(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	if n.store.Existed {
-		// What was acknowledged just before counts from the old timeout.
+		// The previous process's last acknowledgements were given under its timeout.
 		n.startupSilence = max(cfg.Heartbeat, p.Heartbeat)
 	}
 	n.timeout.Store(int64(cfg.Heartbeat))

@@ -9,45 +9,43 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// nodeReport is what a node says of itself now and then, and at once when something
-// of it changes. What is missing was said by an older version.
+// nodeReport is the status that a node sends to its peers, periodically and whenever it changes.
+// Older versions omit some fields.
 type nodeReport struct {
 	Applied         uint64                 `json:"applied"`
 	Eligible        bool                   `json:"eligible"`           // it could hold every address
 	Capacity        int                    `json:"capacity,omitempty"` // how many it could hold
-	Why             string                 `json:"why,omitempty"`      // not every one
+	Why             string                 `json:"why,omitempty"`      // why not all
 	CapacityMoves   election.CapacityMoves `json:"gains,omitempty"`
 	Leased          bool                   `json:"leased,omitempty"` // its lease is valid
-	Rank            *election.Rank         `json:"rank,omitempty"`   // newer than that of its hello
+	Rank            *election.Rank         `json:"rank,omitempty"`   // supersedes that in its hello
 	RemovedBy       string                 `json:"out,omitempty"`    // it was removed, and by whom
-	DiskStuck       bool                   `json:"broken,omitempty"` // raft there waits for its disk: it can not vote
+	DiskStuck       bool                   `json:"broken,omitempty"` // its raft is blocked on the disk and can not vote
 	Leadership      *leadership            `json:"lead,omitempty"`   // of a leader
 	Holder          *holderStatusJSON      `json:"facts,omitempty"`
 	Fallback        *fallbackStatusJSON    `json:"alone,omitempty"` // it holds the address without a quorum
-	FallbackEnabled bool                   `json:"falls,omitempty"` // it would, when it hears nobody
-	// ReleasesEarly tells that without a quorum it lets go of the address as early as
-	// FallbackHoldTime has it.
+	FallbackEnabled bool                   `json:"falls,omitempty"` // fallback is configured
+	// ReleasesEarly is set by versions that keep to FallbackHoldTime.
 	ReleasesEarly bool `json:"prompt,omitempty"`
-	// Timing is newer than the heartbeat timeout of its hello; nil: the released version does not say.
+	// Timing supersedes the heartbeat timeout in its hello; nil: an older version.
 	Timing *election.Timing `json:"timing,omitempty"`
 }
 
-// HolderStatus is what the holder of the address says of itself for the status of all
-// nodes.
+// HolderStatus is what a node reports about holding the address, for the cluster's status.
 type HolderStatus struct {
 	Holding         bool          // it answers for the address
 	Since           time.Time     // when that last changed
-	Unreplicated    int           // clients that the others do not know yet
+	Unreplicated    int           // clients that are not replicated yet
 	UnreplicatedAge time.Duration // how long the oldest of them has waited
-	// Missing is an interface on which a node that stands by hears others, and misses the
-	// holder; empty: none.
+	// Missing names an interface on which this standby hears other nodes but not the holder; empty:
+	// none.
 	Missing string
 }
 
 // holderStatusJSON is HolderStatus on the wire: clocks differ, so times are ages.
 type holderStatusJSON struct {
 	Holding        bool   `json:"holding,omitempty"`
-	SinceMS        int64  `json:"since_ms,omitempty"` // so long ago
+	SinceMS        int64  `json:"since_ms,omitempty"` // an age
 	Unreplicated   int64  `json:"unreplicated,omitempty"`
 	UnreplicatedMS int64  `json:"unreplicated_ms,omitempty"`
 	Missing        string `json:"missing,omitempty"`
@@ -64,7 +62,7 @@ func (h HolderStatus) pack(now time.Time) *holderStatusJSON {
 	return o
 }
 
-// unpack reads what a node has said, at the time at which it was heard.
+// unpack converts ages to times, relative to when the report was received.
 func (h *holderStatusJSON) unpack(at time.Time) HolderStatus {
 	if h == nil {
 		return HolderStatus{}
@@ -76,8 +74,8 @@ func (h *holderStatusJSON) unpack(at time.Time) HolderStatus {
 	return o
 }
 
-// SetHolderStatus says what the others should show of this node. Whether it holds the
-// address they hear at once, the figures within half a second.
+// SetHolderStatus sets what the other nodes show for this one. Changes of Holding and Missing are
+// sent at once, the figures within half a second.
 func (n *Node) SetHolderStatus(h HolderStatus) {
 	n.mu.Lock()
 	turned := n.holder.Holding != h.Holding || n.holder.Missing != h.Missing
@@ -88,12 +86,12 @@ func (n *Node) SetHolderStatus(h HolderStatus) {
 	}
 }
 
-// capacity is what a report says of it.
+// capacity returns the reported capacity.
 func (n nodeReport) capacity() election.Capacity {
 	return election.Capacity{All: n.Eligible, Addresses: n.Capacity}
 }
 
-// report is what this node says of itself.
+// report builds this node's current report.
 func (n *Node) report() nodeReport {
 	k := n.core.Load()
 	self := n.peerList.Load().self
@@ -127,9 +125,9 @@ func (n *Node) report() nodeReport {
 	return o
 }
 
-// onReport notes what another node says of itself. Whoever has the key could say anything: what
-// people will read is made fit for that. It reports whether this node counts from now on with no
-// longer heartbeat timeout of the other than the report has.
+// onReport records another node's report. Its texts are sanitised, since any holder of the key can
+// send anything. The result confirms the report's heartbeat timeout: from now on this node assumes
+// no longer one for that peer.
 func (n *Node) onReport(h transport.Hello, o nodeReport) (counts bool) {
 	o.Why = transport.ReasonText(o.Why)
 	if o.Leadership != nil {

@@ -11,17 +11,17 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// Run is the node's life: it bootstraps or joins the cluster and takes part in it
-// until ctx ends. It returns nil then; any error is news. It is called once.
+// Run bootstraps or joins the cluster, and takes part in it until stop is cancelled. It then
+// returns nil; any error is a failure. It is called once.
 //
-// What AnnounceRelease and Transfer have begun is told to the others before it returns,
-// so that they need not wait for silence.
+// Before it returns, it delivers pending messages of AnnounceRelease and Transfer, so that the
+// other nodes need not wait for a timeout.
 func (n *Node) Run(stop context.Context) error {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stop))
 	defer cancel(nil)
 	defer context.AfterFunc(stop, func() {
 		n.flushReleases()
-		n.gossip.Bye() // the port closes at once: that tells the others more than words
+		n.gossip.Bye() // best effort: the port closes next, which is the surer sign
 		cancel(context.Canceled)
 	})()
 	var all sync.WaitGroup
@@ -55,7 +55,7 @@ func (n *Node) closeOnce() {
 	n.closed = true
 	n.mu.Unlock()
 	if c := n.core.Load(); c != nil && c.stuck.Load() {
-		return // closing would wait for the same write
+		return // Close would block on the same hung write
 	}
 	if !closed {
 		n.store.Close()
@@ -72,14 +72,15 @@ func (n *Node) Close() error {
 // 100 KiB.
 const recentEntries = 32
 
-// joinAndRun bootstraps a cluster or joins one, then takes part in it.
+// joinAndRun bootstraps or joins a cluster, then runs raft. It restarts raft for a recovery, or
+// after triggerRaftRestart.
 func (n *Node) joinAndRun(ctx context.Context) error {
 	if err := n.bootstrap.run(ctx); err != nil {
 		return err
 	}
 	p := n.bootstrap.nodeMeta()
 	n.mux.SetFormation(p.Formation, p.Generation)
-	err := n.prepareDisk(ctx, n.bootstrapRaft, n.adoptGeneration, n.resetMembership) // the last of a recovery that has not ended
+	err := n.prepareDisk(ctx, n.bootstrapRaft, n.adoptGeneration, n.resetMembership) // the last finishes an interrupted recovery
 	var c *raftCore
 	if err == nil {
 		c, err = n.startRaft(ctx, n.startupSilence)
@@ -98,7 +99,7 @@ func (n *Node) joinAndRun(ctx context.Context) error {
 		if err == nil {
 			n.mu.Lock()
 			for id, p := range n.peers {
-				p.peerReport = peerReport{} // of the others of before
+				p.peerReport = peerReport{} // forget reports from before the restart
 				n.peers[id] = p
 			}
 			n.mu.Unlock()
@@ -111,8 +112,8 @@ func (n *Node) joinAndRun(ctx context.Context) error {
 	return err
 }
 
-// prepareDisk does to the disk what a life of raft begins with. A disk that takes nothing
-// does not keep this node from ending: nothing leaves it yet.
+// prepareDisk runs the disk updates that precede a start of raft. When ctx ends it stops retrying
+// failed writes, which is safe because raft has sent nothing yet.
 func (n *Node) prepareDisk(ctx context.Context, steps ...func() error) error {
 	defer context.AfterFunc(ctx, n.store.Health.Close)()
 	for _, step := range steps {
@@ -123,7 +124,7 @@ func (n *Node) prepareDisk(ctx context.Context, steps ...func() error) error {
 	return nil
 }
 
-// startRaft begins a life of raft, silent for as long as that.
+// startRaft starts a raft instance that withholds its vote for the time quiet.
 func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, error) {
 	// Raft looks at the last entries for each heartbeat to each follower.
 	recent, err := raft.NewLogCache(recentEntries, n.store.Log)
@@ -154,8 +155,8 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 	return k, nil
 }
 
-// runRaft takes part until ctx ends, or until somebody asks for a recovery or a later
-// generation is to be taken up: raft has ended then.
+// runRaft runs one raft instance until ctx ends, or a recovery or restart is requested. It returns
+// the request, if any, after raft has shut down.
 func (n *raftNode) runRaft(ctx context.Context) *recovery {
 	ctx, end := context.WithCancel(ctx)
 	defer end()

@@ -10,25 +10,25 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// peer is what this node knows of another one: what that has said, and what was done about
-// it here. What was seen of its process the elector knows.
+// peer is what this node knows of another node: its last report, and local state about it. The
+// elector tracks whether its process is alive.
 type peer struct {
 	peerReport
-	removed     ident.ID     // the process that it was when this node, which led, has removed it; zero: it has not
-	releaseConn *ReleaseConn // on which this node's guard can speak to it; nil: there is none
+	removed     ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
+	releaseConn *ReleaseConn // for this node's guard; nil: none
 }
 
-// peerReport is what another node has said last, and when this one heard it.
+// peerReport is another node's last report, and when it was received.
 type peerReport struct {
 	nodeReport
 	hello         transport.Hello
 	at            time.Time // zero: it was not heard
-	eligibleSince time.Time // since when it has said without a break that it could hold the address; zero: it does not
+	eligibleSince time.Time // since when it has continuously reported being eligible; zero: it is not
 }
 
 func (h peerReport) heard() bool { return !h.at.IsZero() }
 
-// rank is how it stands among those that could lead.
+// rank returns the node's rank among the candidates for leader.
 func (h peerReport) rank() election.Rank {
 	return election.Rank{Witness: h.hello.Witness, Priority: int(h.hello.Priority)}
 }
@@ -42,15 +42,15 @@ func (n *Node) updatePeer(id ident.ID, change func(*peer)) {
 	n.peers[id] = p
 }
 
-// lastReport is what a node has said last.
+// lastReport returns a node's last report.
 func (n *Node) lastReport(id string) peerReport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.peers[parseID(id)].peerReport
 }
 
-// isAlive reports whether a node still is that has said something: it was heard lately,
-// and its port is not closed.
+// isAlive reports whether the sender of a report is alive: the report is recent, and its process
+// has not been seen to exit since.
 func (n *Node) isAlive(h peerReport) bool {
 	if !h.heard() || time.Since(h.at) > 3*reportInterval {
 		return false
@@ -59,14 +59,14 @@ func (n *Node) isAlive(h peerReport) bool {
 	return c == nil || !c.elector.DiedSince(h.hello.Node.String(), h.at)
 }
 
-// parseID reads an id of raft's. One that is none is nobody's.
+// parseID parses a raft server id. An invalid one yields the zero ID.
 func parseID[T ~string](s T) ident.ID {
 	id, _ := ident.Parse(string(s))
 	return id
 }
 
-// readySince is since when a node that says something now has been ready without
-// a break, given what it said before.
+// readySince returns eligibleSince for a new report, given the previous one. A restart or a gap in
+// the reports resets it.
 func readySince(was peerReport, boot ident.ID, eligible bool, now time.Time) time.Time {
 	switch {
 	case !eligible:
@@ -83,7 +83,7 @@ func (n *Node) addrOf(id string) (netip.AddrPort, bool) {
 	return at, at.IsValid()
 }
 
-// peerAddrs are the addresses to be connected with.
+// peerAddrs returns the addresses to keep connections to: the other listed nodes and raft members.
 func (n *Node) peerAddrs() []netip.AddrPort {
 	var all []netip.AddrPort
 	add := func(a netip.AddrPort) {

@@ -19,45 +19,45 @@ import (
 const (
 	reportInterval = 500 * time.Millisecond
 	maxPolls       = 16
-	// A process that dies takes its connections along before its port, as it may
-	// be: who looks again at once sees that it is gone.
+	// A dying process may close its connections before its listening port. Redialling at once gets
+	// the refusal that shows that it is gone.
 	minRedial = 2 * time.Millisecond
 )
 
-// peerConns keeps one connection to each peer open: a question on it costs one round
-// trip, and its end is news.
+// peerConns keeps one connection open to each peer, so that a request costs one round trip and a
+// broken connection is noticed at once.
 type peerConns struct {
 	streams      transport.Streams
 	elector      *election.Elector
 	log          *slog.Logger
-	peers        func() []netip.AddrPort                             // whom to be connected with, this node not among them
-	report       func() nodeReport                                   // what to say of this node
-	onReport     func(h transport.Hello, n nodeReport) (counts bool) // what another has said, see reply.Counts
+	peers        func() []netip.AddrPort                             // the addresses to connect to, excluding this node
+	report       func() nodeReport                                   // builds this node's report
+	onReport     func(h transport.Hello, n nodeReport) (counts bool) // handles a peer's report, see reply.Counts
 	onForwarded  func(ctx context.Context, s transport.Stream, m message, body []byte)
 	onQuery      func(ctx context.Context, s transport.Stream, q query)
-	onRemoved    func(removal)                                // this node was
-	unsaved      *unsavedClients                              // goes with a release; nil: nothing does
-	refillSpares func(ctx context.Context, to netip.AddrPort) // keeps what else is needed of that peer ready
+	onRemoved    func(removal)                                // called when this node was removed
+	unsaved      *unsavedClients                              // sent with a release; may be nil
+	refillSpares func(ctx context.Context, to netip.AddrPort) // keeps spare raft connections to that peer open
 
-	peersChanged chan struct{} // the peers may be others; room for one
+	peersChanged chan struct{} // see refreshPeers; capacity 1
 
 	mu            sync.Mutex
 	conns         map[string]*peerConn
 	lastRequest   uint64
-	reportChanged chan struct{} // closed and replaced when there is something to say
+	reportChanged chan struct{} // closed and replaced by pushReport
 
-	pendingReleases int           // who is being told of a release
-	releasesSent    chan struct{} // closed and replaced when nobody is
+	pendingReleases int           // release messages in flight
+	releasesSent    chan struct{} // closed and replaced when that reaches zero
 }
 
 // peerConn is an open connection that this node has dialed.
 type peerConn struct {
 	conn    net.Conn
 	hello   transport.Hello
-	writing chan struct{} // has room for the one who writes
+	writing chan struct{} // the write lock; capacity 1
 
 	mu      sync.Mutex
-	waiting map[uint64]chan reply // nil after the end
+	waiting map[uint64]chan reply // by request id; nil after close
 }
 
 func newPeerConns(e *election.Elector, s transport.Streams, log *slog.Logger) *peerConns {
@@ -85,8 +85,7 @@ func (p *peerConns) run(ctx context.Context) {
 	}
 }
 
-// perPeer does something for each peer's address: once at a time, and again when that has
-// ended.
+// perPeer runs at most one goroutine per peer address. start launches those that are not running.
 type perPeer struct {
 	run     func(to netip.AddrPort)
 	running sync.WaitGroup
@@ -115,7 +114,7 @@ func (p *perPeer) start(peers []netip.AddrPort) {
 	}
 }
 
-// refreshPeers makes run look at the peers now.
+// refreshPeers makes run reread the peer addresses now.
 func (p *peerConns) refreshPeers() {
 	select {
 	case p.peersChanged <- struct{}{}:
@@ -123,9 +122,9 @@ func (p *peerConns) refreshPeers() {
 	}
 }
 
-// maintain has a peer connection to an address for as long as it is one of a peer.
+// maintain keeps a connection to an address open, for as long as it is a peer's address.
 func (p *peerConns) maintain(ctx context.Context, to netip.AddrPort) {
-	var last transport.Hello // who was there
+	var last transport.Hello // of the last node that answered there
 	pause := minRedial
 	for ctx.Err() == nil && slices.Contains(p.peers(), to) {
 		dial, cancel := context.WithTimeout(ctx, 3*p.elector.Timeout())
@@ -152,7 +151,7 @@ func (p *peerConns) maintain(ctx context.Context, to netip.AddrPort) {
 	}
 }
 
-// runConn is the life of a peer connection.
+// runConn runs a dialled peer connection until it breaks or ctx ends.
 func (p *peerConns) runConn(ctx context.Context, s transport.Stream, to netip.AddrPort) {
 	k := &peerConn{conn: s.Conn, hello: s.Hello, writing: make(chan struct{}, 1), waiting: map[uint64]chan reply{}}
 	id := s.Hello.Node.String()
@@ -177,7 +176,7 @@ func (p *peerConns) runConn(ctx context.Context, s transport.Stream, to netip.Ad
 	notes.Wait()
 }
 
-// readReplies takes replies until the connection ends, which it does when nothing comes.
+// readReplies dispatches replies until the connection breaks or times out.
 func (p *peerConns) readReplies(k *peerConn) {
 	for {
 		k.conn.SetReadDeadline(time.Now().Add(3*reportInterval + p.elector.Timeout()))
@@ -205,8 +204,8 @@ func (p *peerConn) close() {
 	p.waiting = nil
 }
 
-// sendReports tells how this node is, when that changes and now and then: the replies
-// show that the link is alive.
+// sendReports sends this node's report periodically and whenever it changes. The replies serve as
+// keepalives.
 func (p *peerConns) sendReports(ctx context.Context, k *peerConn) {
 	for {
 		p.mu.Lock()
@@ -257,7 +256,7 @@ func (p *peerConns) call(ctx context.Context, k *peerConn, m message) (reply, er
 	return p.callWith(ctx, k, m, nil)
 }
 
-// callWith is call for a request to which bytes belong.
+// callWith is call with a message body.
 func (p *peerConns) callWith(ctx context.Context, k *peerConn, m message, body []byte) (reply, error) {
 	p.mu.Lock()
 	p.lastRequest++
@@ -298,7 +297,7 @@ func (p *peerConns) callWith(ctx context.Context, k *peerConn, m message, body [
 	}
 }
 
-// poll puts a question to a node.
+// poll asks a node whether it would vote for this one (pre-vote).
 func (p *peerConns) poll(ctx context.Context, id string, q election.Poll) (bool, error) {
 	p.mu.Lock()
 	k := p.conns[id]

@@ -9,15 +9,15 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// peerList is who is in the cluster, as this node's settings say.
+// peerList is the list of peers in this node's configuration.
 type peerList struct {
 	peers   []Peer
-	self    Peer // as it counts now, listed or not
+	self    Peer // this node's entry; the last one if it is no longer listed
 	preempt time.Duration
 }
 
-// errNotJoined says that the list can not be changed yet: it decides who
-// bootstraps the cluster, and with two lists there might be two.
+// errNotJoined refuses a new list before the node has joined: the list decides who bootstraps, and
+// two lists could yield two clusters.
 var errNotJoined = errors.New("this node is not part of a cluster yet, and the list that it was started with is the one that it forms it by")
 
 // SetPeers replaces Config.Peers and Config.Preempt while the node runs. The lease

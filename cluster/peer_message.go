@@ -11,7 +11,7 @@ import (
 	"pen/state"
 )
 
-// message is what nodes tell each other beside raft's protocol.
+// message is a request or reply between nodes, outside raft's protocol.
 type message struct {
 	ID        uint64            `json:"n,omitempty"` // of a request and its reply
 	Poll      *election.Poll    `json:"ask,omitempty"`
@@ -24,25 +24,26 @@ type message struct {
 	Reply     *reply            `json:"reply,omitempty"`
 }
 
-// forwardedRequest is a command, a transfer or a removal on its way to the leader.
+// forwardedRequest is a request to the leader: a transfer, a removal, a restart permit or, with no
+// field set, the command in the message's body.
 type forwardedRequest struct {
 	Transfer bool   `json:"transfer,omitempty"`
 	Remove   bool   `json:"remove,omitempty"`
-	Restart  bool   `json:"restart,omitempty"` // To asks whether it may
+	Restart  bool   `json:"restart,omitempty"` // To asks for a restart permit
 	To       string `json:"to,omitempty"`
 	By       string `json:"by,omitempty"`
 	Force    bool   `json:"force,omitempty"`
 }
 
-// forwardedResult is what the leader says about it.
+// forwardedResult is the leader's reply to a forwardedRequest.
 type forwardedResult struct {
 	Done    bool   `json:"done,omitempty"` // it is committed
 	Entry   uint64 `json:"entry,omitempty"`
 	Index   uint64 `json:"index,omitempty"`
 	Refused string `json:"refused,omitempty"` // by the state
-	Maybe   bool   `json:"maybe,omitempty"`   // not done, but it may yet come
+	Maybe   bool   `json:"maybe,omitempty"`   // not done, but it may still be committed
 	Err     string `json:"err,omitempty"`
-	Again   bool   `json:"again,omitempty"` // another leads: nothing was done
+	Again   bool   `json:"again,omitempty"` // not the leader: nothing was done, retry
 }
 
 type reply struct {
@@ -50,7 +51,7 @@ type reply struct {
 	Change    *forwardedResult `json:"change,omitempty"`
 	Bootstrap *bootstrapReply  `json:"form,omitempty"`
 	Query     *queryReply      `json:"query,omitempty"`
-	// Counts tells that who answers a report counts with no longer timeout than the report has.
+	// Counts confirms a report's Timing: the replying node assumes no longer a timeout than that.
 	Counts bool `json:"counts,omitempty"`
 }
 
@@ -61,7 +62,7 @@ const (
 
 var errTooLong = errors.New("message too long")
 
-// sendMessage writes a message and the bytes that belong to it.
+// sendMessage writes a message and its body.
 func sendMessage(w io.Writer, m message, body []byte) error {
 	head, err := json.Marshal(m)
 	if err != nil {
@@ -77,8 +78,8 @@ func sendMessage(w io.Writer, m message, body []byte) error {
 	return err
 }
 
-// receiveMessage reads what sendMessage wrote, with a body of at most so many
-// bytes. Memory grows with what arrives, not with what is announced.
+// receiveMessage reads what sendMessage wrote; most limits the body's size. It allocates as data
+// arrives, not by the announced length.
 func receiveMessage(r io.Reader, most int) (m message, body []byte, err error) {
 	var sizes [8]byte
 	if _, err := io.ReadFull(r, sizes[:]); err != nil {

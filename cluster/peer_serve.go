@@ -65,7 +65,7 @@ func (p *peerConns) serve(ctx context.Context, s transport.Stream) {
 			})
 		case m.Released != nil:
 			m.Released.From = s.Hello.Node.String()
-			p.unsaved.receive(s.Hello, body) // before this node stands at the word
+			p.unsaved.receive(s.Hello, body) // before the release can start an election
 			p.elector.OnRelease(*m.Released, false)
 			say(reply{Yes: true})
 		case m.Report != nil:

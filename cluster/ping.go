@@ -1,7 +1,7 @@
 package cluster
 
-// PingPacket tells why a node, by name, id or address, does not answer a packet of UDP. It takes half a
-// second at most.
+// PingPacket pings a node, given by name, id or address, over UDP, and returns an error if it does
+// not answer. It takes half a second at most.
 func (n *Node) PingPacket(node string) error {
 	m, err := n.find(node)
 	if err != nil || m.Self {

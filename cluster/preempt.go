@@ -2,7 +2,9 @@ package cluster
 
 import "pen/cluster/internal/election"
 
-// preemptor is what this node, which leads, sees of another.
+// preemptor describes a node for election.TransferPolicy.ShouldPreempt, which applies the preempt
+// delay; applyTransferPolicy then transfers. The node is ready to preempt if it outranks this
+// leader, and is eligible, caught up and connected.
 func (n *raftNode) preemptor(id string) election.Preemptor {
 	last := n.core.raft.LastIndex()
 	h := n.lastReport(id)

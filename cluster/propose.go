@@ -17,8 +17,8 @@ import (
 const (
 	proposeTimeout = 2 * time.Second // the most that Propose takes
 	leaderRetry    = 10 * time.Millisecond
-	// minDialTimeout is how long a leader has at least to say hello: a handshake takes
-	// its time on a busy machine.
+	// minDialTimeout is the shortest timeout for dialling the leader: a handshake is slow on a busy
+	// machine.
 	minDialTimeout = 250 * time.Millisecond
 )
 
@@ -57,11 +57,10 @@ func (e *ProposeError) Error() string {
 
 func (e *ProposeError) Unwrap() error { return e.Err }
 
-// ErrNoLeader says that nobody could take a change: there is no quorum, or an
-// election has not ended yet.
+// ErrNoLeader means that there is no quorum, or that an election is in progress.
 var ErrNoLeader = errors.New("no leader")
 
-// userError is an error that says something else to people than to programs.
+// userError wraps an error and replaces its text with one for the operator.
 type userError struct {
 	text string
 	error
@@ -72,13 +71,13 @@ func (u userError) Unwrap() error { return u.error }
 
 var errStopping = userError{"this node is stopping", os.ErrClosed}
 
-// Propose makes the command part of the state of all nodes. Any node takes it.
-// It returns after the command has been applied on this node or, with the error
-// in the result, refused by the state. It takes two seconds at most; its error
-// is a *ProposeError, which reports whether the command was applied.
+// Propose replicates the command to all nodes, and may be called on any node. It returns once the
+// command has been applied on this node; if the state rejected it, the error is in the result. It
+// takes two seconds at most. Its own error is a *ProposeError, which says whether the command was
+// applied.
 //
-// A command happens once, also when the leader changes meanwhile. The exception
-// are commands that consist of visits only: to see a client twice does no harm.
+// A command is applied at most once, even across a leader change. Commands that contain only client
+// visits are exempt, since applying a visit twice is harmless.
 func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, error) {
 	once := !c.OnlyVisits()
 	if once {
@@ -95,8 +94,8 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 	defer cancel()
 	p := proposal{node: n, bytes: b, last: ErrNoLeader}
 	for {
-		// Who was left behind may be a majority among themselves: what they committed
-		// would be lost when they are wiped.
+		// Stale nodes may still form a majority among themselves, but whatever they committed would
+		// be lost when they are wiped.
 		if err := n.errStale(); err != nil {
 			p.last = err
 			break
@@ -127,7 +126,7 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 	return state.Result{}, e
 }
 
-// explainNoLeader adds to "no leader" what a person needs to know.
+// explainNoLeader adds the cause to ErrNoLeader.
 func (n *Node) explainNoLeader(err error) error {
 	if !errors.Is(err, ErrNoLeader) {
 		return err
@@ -147,7 +146,7 @@ func isRequest(o state.Op) bool {
 	return ok
 }
 
-// awaitApplied waits until this node has applied what the leader has.
+// awaitApplied waits until this node has applied the committed entry.
 func (n *Node) awaitApplied(ctx context.Context, r forwardedResult) (state.Result, error) {
 	out := state.Result{Index: r.Index}
 	if r.Refused != "" {
@@ -168,11 +167,11 @@ func (n *Node) awaitApplied(ctx context.Context, r forwardedResult) (state.Resul
 	}
 }
 
-// proposal is a command on its way.
+// proposal is the state of one call of Propose across its retries.
 type proposal struct {
 	node           *Node
 	bytes          []byte
-	mayBeCommitted bool // an earlier try may have been kept
+	mayBeCommitted bool // an earlier attempt may have reached the log
 	last           error
 }
 
@@ -209,7 +208,7 @@ func (p *proposal) try(ctx context.Context) (forwardedResult, bool) {
 	return r, false
 }
 
-// submit gives an entry to raft, unless the log is shut.
+// submit passes an entry to raft, unless proposals are blocked.
 func (c *raftCore) submit(b []byte, wait time.Duration) (raft.ApplyFuture, bool) {
 	c.proposing.RLock()
 	defer c.proposing.RUnlock()
@@ -219,15 +218,15 @@ func (c *raftCore) submit(b []byte, wait time.Duration) (raft.ApplyFuture, bool)
 	return c.raft.Apply(b, wait), true
 }
 
-// blockProposals says whether entries are refused from now on. When it returns, no
-// earlier one is on its way to raft any more.
+// blockProposals blocks or unblocks proposals. When it returns, no earlier submit is still in
+// progress.
 func (c *raftCore) blockProposals(shut bool) {
 	c.proposing.Lock()
 	defer c.proposing.Unlock()
 	c.blocked = shut
 }
 
-// proposeAsLeader proposes as the leader.
+// proposeAsLeader appends a command to the local raft, and waits for its result.
 func (c *raftCore) proposeAsLeader(ctx context.Context, b []byte) forwardedResult {
 	wait := proposeTimeout
 	if end, ok := ctx.Deadline(); ok {
@@ -256,7 +255,7 @@ func (c *raftCore) proposeAsLeader(ctx context.Context, b []byte) forwardedResul
 	return r
 }
 
-// raftErrorText says what raft says, to people.
+// raftErrorText translates a raft error for the operator.
 func raftErrorText(err error) string {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):

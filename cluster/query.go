@@ -9,27 +9,26 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// query is a question of one daemon to another: what it is about is theirs.
+// query is a request from one daemon to another. Its content is opaque to this package.
 type query struct {
 	What string `json:"what"`
 }
 
-// queryReply is the answer, beside its bytes.
+// queryReply is the header of the reply; the result is in the message's body.
 type queryReply struct {
 	Err string `json:"err,omitempty"`
 }
 
 const (
 	queryTime     = 3 * time.Second // the most that Query takes
-	queryProtocol = 2               // from which on there are queries
+	queryProtocol = 2               // the first protocol version with queries
 )
 
 // ErrOldNode says that a node runs a program that can not do what it is asked.
 var ErrOldNode = errors.New("it runs a version that can not be asked for this: upgrade it")
 
-// Query puts a question to a node, by name, id or address, which its
-// Config.AnswerQuery answers. It takes three seconds at most. Nothing is known of
-// whether the other did something if it fails.
+// Query sends a request to a node, given by name, id or address, whose Config.AnswerQuery answers
+// it. It takes three seconds at most. After an error it is unknown whether the node acted on it.
 func (n *Node) Query(ctx context.Context, node, what string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTime)
 	defer cancel()

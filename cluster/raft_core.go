@@ -18,8 +18,8 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// raftCore is raft with our detection, votes and lease: what the simulation runs,
-// and what a Node is built round.
+// raftCore is one raft instance with our failure detection, vote rules and lease. A Node is built
+// around it, and the simulation runs it directly.
 type raftCore struct {
 	id      string
 	elector *election.Elector
@@ -29,15 +29,16 @@ type raftCore struct {
 	logs    raft.LogStore
 
 	logWriter *election.LogWriter
-	health    *storage.Health // nil: nobody looks at the disk
-	stopped   chan struct{}   // closed when raft is to end
+	health    *storage.Health // nil: the disk is not monitored
+	stopped   chan struct{}   // closed when shutdown begins
 
 	proposing sync.RWMutex // held for reading while an entry is handed to raft
-	stuck     atomic.Bool  // raft did not end: the kernel holds a write
-	blocked   bool         // nothing is proposed: a transfer is under way; guarded by proposing
+	stuck     atomic.Bool  // shutdown timed out: a disk write hangs in the kernel
+	blocked   bool         // proposals are refused during a transfer; guarded by proposing
 }
 
-// raftNode is a node that takes part, in one life of raft.
+// raftNode is a Node bound to one raft instance. Raft can be restarted within a process, see
+// joinAndRun.
 type raftNode struct {
 	*Node
 	core *raftCore
@@ -50,25 +51,26 @@ type coreConfig struct {
 	self           netip.AddrPort
 	rank           election.Rank
 	hb             time.Duration
-	before         *election.Elector // of the life before in this process; nil: there was none
-	startupSilence time.Duration     // silence after the start; zero only for a node without a past
+	before         *election.Elector // of the previous raft instance in this process; nil: none
+	startupSilence time.Duration     // no votes for this long after the start; zero only for a new node
 	streams        transport.Streams
 	fsm            raft.FSM
 	logs           raft.LogStore
 	stable         raft.StableStore
 	snaps          raft.SnapshotStore
 	log            *slog.Logger
-	tuneState      func(*election.State)                  // of the simulation's controls
+	tuneState      func(*election.State)                  // lets the simulation break a rule on purpose
 	addrOf         func(id string) (netip.AddrPort, bool) // newer addresses than raft's; may be nil
-	// RequestRestart is called when only another life of raft helps; may be nil.
+	// requestRestart is called when raft has to be restarted; may be nil.
 	requestRestart func()
 	// health is that of the disk under logs and stable; may be nil.
 	health *storage.Health
-	// LeaseRenewed hears that the lease has moved on; may be nil.
+	// leaseRenewed is signalled when the lease is extended; may be nil.
 	leaseRenewed chan<- struct{}
 }
 
-// newRaftCore begins a life of raft. It gives up when ctx ends, also if the disk takes nothing.
+// newRaftCore configures and starts a raft instance. It gives up when ctx ends, even if disk writes
+// are failing.
 func newRaftCore(ctx context.Context, c coreConfig) (*raftCore, error) {
 	e := election.New(c.id, c.rank, c.hb, c.startupSilence, c.log)
 	e.LeaseRenewed = c.leaseRenewed
@@ -86,13 +88,15 @@ func newRaftCore(ctx context.Context, c coreConfig) (*raftCore, error) {
 	}
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(c.id)
-	// The net below our detection. Its heartbeats go out every tenth to fifth of it.
+	// Raft's timers are only a backstop for our own failure detection. Raft sends heartbeats every
+	// tenth to fifth of this timeout.
 	rc.HeartbeatTimeout = c.hb * 3 / 2
 	rc.ElectionTimeout = rc.HeartbeatTimeout
-	// Longer than the lease: raft hears of few heartbeats, see heartbeatSender. A leader whose answers
-	// are late for a moment leads on, and has its lease again without an election.
+	// Longer than our lease, because raft sees only a few of the heartbeats, see heartbeatSender. A
+	// leader whose replies are briefly late stays leader, and regains its lease without an
+	// election.
 	rc.LeaderLeaseTimeout = rc.HeartbeatTimeout
-	rc.CommitTimeout = min(2*c.hb, 500*time.Millisecond) // what is new is told at once, see commitNotifyLoop
+	rc.CommitTimeout = min(2*c.hb, 500*time.Millisecond) // commitNotifyLoop sends commits sooner
 	rc.BatchApplyCh = true
 	rc.ShutdownOnRemove = false
 	rc.MaxAppendEntries = 64
@@ -116,7 +120,7 @@ func newRaftCore(ctx context.Context, c coreConfig) (*raftCore, error) {
 	return k, nil
 }
 
-// run detects and talks until ctx ends; then raft ends, too.
+// run runs the elector and the peer connections until ctx ends, then shuts raft down.
 func (c *raftCore) run(ctx context.Context) {
 	var all sync.WaitGroup
 	all.Go(func() { c.elector.Run(ctx) })
@@ -127,7 +131,7 @@ func (c *raftCore) run(ctx context.Context) {
 	c.stopSending()
 	ended := make(chan struct{})
 	go func() {
-		_ = c.raft.Shutdown().Error() // it has none
+		_ = c.raft.Shutdown().Error() // always nil
 		close(ended)
 	}()
 	late := time.NewTimer(storage.FaultAfter)
@@ -135,14 +139,14 @@ func (c *raftCore) run(ctx context.Context) {
 	select {
 	case <-ended:
 	case <-late.C:
-		// The kernel does not give back a write. The process may end nevertheless.
+		// A disk write hangs in the kernel. Do not let it keep the process from exiting.
 		c.stuck.Store(true)
 	}
 	all.Wait()
 }
 
-// stopSending ends what this node says. Then nothing need be kept, and nobody waits for
-// the disk.
+// stopSending closes raft's transport. After that nothing needs to be persisted, so it also stops
+// the retries of failed disk writes.
 func (c *raftCore) stopSending() {
 	_ = c.trans.Close()
 	if c.health != nil {
@@ -150,8 +154,8 @@ func (c *raftCore) stopSending() {
 	}
 }
 
-// await waits for what became of a request to raft. Raft forgets those that it
-// has not taken out of its queue when it ends, so nobody may wait for ever.
+// await waits for a raft future, the end of ctx, or shutdown. Raft never completes futures that are
+// still queued when it shuts down, so a plain wait could block for ever.
 func (c *raftCore) await(ctx context.Context, f interface{ Error() error }) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
@@ -165,7 +169,7 @@ func (c *raftCore) await(ctx context.Context, f interface{ Error() error }) erro
 	}
 }
 
-// raftFuture is one that raft makes its caller wait for.
+// raftFuture adapts a blocking raft call for await.
 type raftFuture func() error
 
 func (r raftFuture) Error() error { return r() }

@@ -14,20 +14,20 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// recovery is a request that take carries out between two lives of raft.
+// recovery is a request that joinAndRun carries out while raft is stopped.
 type recovery struct {
 	by   string
-	done chan error // has room for the outcome; nil: nobody asks, raft only begins anew
+	done chan error // receives the result, capacity 1; nil: only restart raft
 }
 
-// Recover makes this node the only member of a new generation of its cluster,
-// with the state that it has: what is left to do when a majority is lost for good.
-// Confirm has to be the name of the cluster. The members of before are refused
-// from then on, until their data is wiped. By is who wants it, for the record.
+// Recover makes this node, with its current state, the only member of a new generation of its
+// cluster. It is the last resort when a majority is lost for good. confirm must be the cluster's
+// name. The former members are refused from then on, until their data is wiped. by names the
+// requester, for the record.
 //
-// It is an error while a majority is heard, or another node that is heard knows
-// more than this one. Whether those who are not heard are dead nobody can tell
-// from here: if they are not, two nodes may hold the address.
+// It fails while a majority is alive, or a reachable node is further ahead than this one. This node
+// can not tell whether the unreachable nodes are dead; if they are not, two nodes may hold the
+// address.
 func (n *Node) Recover(ctx context.Context, by, confirm string) error {
 	if err := n.checkRecoverable(confirm); err != nil {
 		return fmt.Errorf("recover: %w", err)
@@ -88,8 +88,8 @@ func (n *Node) checkRecoverable(confirm string) error {
 	return nil
 }
 
-// beginRecovery writes down that a recovery is to happen, once and for all: if the process
-// dies, the next start goes on with it. The others see the generation from now on.
+// beginRecovery commits this node to the recovery by persisting the new generation: if the process
+// dies, the next start resumes it. The other nodes see the new generation from now on.
 func (n *Node) beginRecovery(r recovery) error {
 	err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) {
 		p.Generation, p.RecoverPending = transport.NextGeneration(p.Generation), true
@@ -103,8 +103,8 @@ func (n *Node) beginRecovery(r recovery) error {
 	return nil
 }
 
-// resetMembership makes this node raft's only member, if a recovery is to happen. Raft does
-// not run. Its log becomes a snapshot, so that no change of members is left in it.
+// resetMembership makes this node raft's only member, if a recovery is pending. Raft must be
+// stopped. The log is compacted into a snapshot, so that no membership change remains in it.
 func (n *Node) resetMembership() error {
 	p := n.bootstrap.nodeMeta()
 	if !p.RecoverPending {
@@ -116,7 +116,7 @@ func (n *Node) resetMembership() error {
 	rc.Logger, rc.NoLegacyTelemetry = n.logger, true
 	_, idle := raft.NewInmemTransport(raft.ServerAddress(n.cfg.Self.String()))
 	only := raft.Configuration{Servers: []raft.Server{{ID: rc.LocalID, Address: raft.ServerAddress(n.cfg.Self.String())}}}
-	// Another machine than the node's: that one goes on answering meanwhile.
+	// Use a scratch state machine: the node's own keeps serving meanwhile.
 	if err := raft.RecoverCluster(rc, newFSM(newMachine()), n.store.Log, n.store.Log, n.store.Snapshots, idle, only); err != nil {
 		return fmt.Errorf("recover the cluster: %w", err)
 	}

@@ -7,9 +7,9 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// AnnounceRelease says that this node does not answer for the address any more, and
-// will not in that term. It opens its vote and tells the others, who need not
-// wait for the end of the lease then.
+// AnnounceRelease declares that this node has stopped answering for the address, for the rest of
+// that term. It frees this node's vote and sends the release message to the other nodes, which can
+// then elect a leader without waiting for the lease to expire.
 func (n *Node) AnnounceRelease(term uint64) {
 	c := n.core.Load()
 	if c == nil {
@@ -25,11 +25,11 @@ func (n *Node) AnnounceRelease(term uint64) {
 	c.peers.broadcastRelease(w)
 }
 
-// broadcastRelease tells everybody that a term's leader has let the address go, each for
-// a heartbeat timeout at most. The channel is closed when those know who can make
-// the successor a leader: itself and, with this node, a majority of who is connected.
+// broadcastRelease sends the release message to all connected peers, each with a deadline of one
+// heartbeat timeout. The channel is closed when enough of them have acknowledged it to elect the
+// successor: the successor itself and, counting this node, a majority of the connected nodes.
 //
-// What is unsaved here belongs to the message. Nodes of the first version pass over it.
+// The message's body has the unreplicated clients. Nodes of the first version ignore it.
 func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 	unsaved := p.unsaved.encode()
 	p.mu.Lock()
@@ -68,7 +68,8 @@ func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 	return enough
 }
 
-// awaitReleases waits until everybody knows what broadcastRelease is sending, or ctx has ended.
+// awaitReleases waits until the messages of broadcastRelease are acknowledged or have failed, or
+// ctx ends.
 func (p *peerConns) awaitReleases(ctx context.Context) {
 	p.mu.Lock()
 	telling, quiet := p.pendingReleases, p.releasesSent
@@ -82,8 +83,8 @@ func (p *peerConns) awaitReleases(ctx context.Context) {
 	}
 }
 
-// flushReleases lets what is on its way get out, for a heartbeat timeout at most:
-// later the others find the silence by themselves.
+// flushReleases waits for a transfer in progress and for pending release messages, for at most a
+// heartbeat timeout. After that the other nodes detect the silence anyway.
 func (n *Node) flushReleases() {
 	c := n.core.Load()
 	if c == nil {

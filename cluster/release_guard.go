@@ -19,8 +19,8 @@ import (
 	"pen/internal/ticks"
 )
 
-// serveReleases listens for what the guards of other nodes say, and keeps
-// connections open over which this node's guard can speak.
+// serveReleases receives release messages from the guards of other nodes, and keeps connections
+// open for this node's guard.
 func (n *Node) serveReleases(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -41,8 +41,8 @@ func (n *Node) serveReleases(ctx context.Context) {
 	}
 }
 
-// readRelease reads one message from a stream that has stepped out of TLS. The
-// peer's hello, which came under TLS, says who may speak on it.
+// readRelease reads one release message from a stream after leaving TLS. The message must match the
+// node and boot id in the hello, which TLS authenticated.
 func (n *Node) readRelease(ctx context.Context, s transport.Stream) {
 	defer s.Close()
 	c, _, err := s.UnwrapTLS()
@@ -67,7 +67,7 @@ func (n *Node) readRelease(ctx context.Context, s transport.Stream) {
 	}
 }
 
-// maintainReleaseConn has a bare connection to a node, made anew when it breaks.
+// maintainReleaseConn keeps a plain TCP connection to a node open, redialling when it breaks.
 func (n *Node) maintainReleaseConn(ctx context.Context, to netip.AddrPort) {
 	for ctx.Err() == nil && slices.Contains(n.peerAddrs(), to) {
 		if s, err := n.dialRelease(ctx, to); err == nil {
@@ -86,7 +86,8 @@ func (n *Node) dialRelease(ctx context.Context, to netip.AddrPort) (transport.St
 	return n.streams.Dial(ctx, to, transport.PurposeRelease)
 }
 
-// offerReleaseConn offers a connection until the peer closes it: it never says a word.
+// offerReleaseConn publishes a connection in ReleaseConns until the peer closes it. The peer never
+// sends on it.
 func (n *Node) offerReleaseConn(ctx context.Context, s transport.Stream) {
 	defer s.Close()
 	c, _, err := s.UnwrapTLS()
@@ -107,8 +108,8 @@ func (n *Node) offerReleaseConn(ctx context.Context, s transport.Stream) {
 	n.signalChange()
 }
 
-// ReleaseConn is a bare connection on which another process can say that the
-// address is free. See Node.ReleaseMessage.
+// ReleaseConn is a plain TCP connection on which another process, the guard, can send this node's
+// release message. See Node.ReleaseMessage.
 type ReleaseConn struct {
 	Peer ident.ID
 	Conn net.Conn // a *net.TCPConn; the Node closes it
@@ -116,9 +117,9 @@ type ReleaseConn struct {
 
 const releaseMagic = "pen released\n"
 
-// ReleaseMessage is what says on a ReleaseConn of this node that it does not
-// answer for the address any more in that term. It can be made long before it is
-// sent, and must not be known to anybody before: whoever has it can say so.
+// ReleaseMessage returns the message that, sent on a ReleaseConn, declares that this node no longer
+// answers for the address in that term. It can be prepared in advance but must be kept secret:
+// anyone who has it can send it.
 func (n *Node) ReleaseMessage(term uint64) []byte {
 	h := n.mux.Hello()
 	return releaseMessage(n.mux.Key(), h.Node, h.Boot, term)
@@ -135,9 +136,8 @@ func releaseMessage(key transport.Key, node, boot ident.ID, term uint64) []byte 
 
 const releaseSize = len(releaseMagic) + 16 + 16 + 8 + sha256.Size
 
-// ReleaseConns returns connections to the other nodes that speak no TLS any more
-// and can be inherited by another process. They are made anew when they break;
-// the Node closes them.
+// ReleaseConns returns connections to the other nodes that have left TLS, so that another process
+// can inherit them. The Node replaces them when they break, and closes them.
 func (n *Node) ReleaseConns() []ReleaseConn {
 	n.mu.Lock()
 	defer n.mu.Unlock()

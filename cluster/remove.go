@@ -17,13 +17,13 @@ type removal struct {
 	By string `json:"by"`
 }
 
-// Remove takes a node, by name, id or address, out of the cluster now. By is who
-// wants it, for the record. Any node can be asked. One that leads transfers the addresses
-// first. It is an error, unless force is set, if those who are heard would be no
-// majority of the voters that are left.
+// Remove removes a node, given by name, id or address, from the cluster now. by names the
+// requester, for the record. It may be called on any node. A leader that is to be removed transfers
+// the addresses first. Unless force is set, it fails if the live nodes would not be a majority of
+// the remaining voters.
 //
-// A node that is still listed comes back when it is started again or, where it
-// did not hear of its removal, when it is heard again.
+// A node that is still listed rejoins when it restarts or, if it was not notified of its removal,
+// as soon as it is reachable.
 func (n *Node) Remove(ctx context.Context, by, node string, force bool) error {
 	m, err := n.findMember(node)
 	if err != nil {
@@ -50,7 +50,7 @@ func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, fo
 	case m.servers[i].Suffrage == raft.Voter && !m.hasQuorumWithout(m.servers[i].ID) && !force:
 		return fmt.Errorf("of the %d voters that would be left %d are heard, which is no majority, and nobody would hold the address; force does it nevertheless", voters, living)
 	}
-	// Before raft does it: who is heard and no member would be taken in again.
+	// Mark it first, or updateMembership would add the live node again.
 	var before ident.ID
 	n.updatePeer(who, func(p *peer) { before, p.removed = p.removed, p.hello.Boot })
 	if err := n.core.await(ctx, n.core.raft.RemoveServer(m.servers[i].ID, 0, proposeTimeout)); err != nil {
@@ -68,8 +68,8 @@ func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, fo
 	return nil
 }
 
-// sendRemoval tells a node that it was removed, for as long as there is a peer connection to it
-// and ctx has not ended. It reports whether there was one: without it the node does not know.
+// sendRemoval notifies a node of its removal, retrying until ctx ends. It returns false if there is
+// no peer connection to it, so that the node was not notified.
 func (p *peerConns) sendRemoval(ctx context.Context, id string, r removal) bool {
 	for {
 		p.mu.Lock()
@@ -87,7 +87,7 @@ func (p *peerConns) sendRemoval(ctx context.Context, id string, r removal) bool 
 		select {
 		case <-time.After(leaderRetry):
 		case <-ctx.Done():
-			return true // perhaps
+			return true // it may have arrived
 		}
 	}
 }
@@ -109,8 +109,8 @@ func (n *Node) onRemoved(r removal) {
 	n.announce()
 }
 
-// clearRemoval ends a removal of which this node has heard too late, as after a pause of
-// its process: a leader speaks to members only, and one has spoken since.
+// clearRemoval discards an outdated removal notice, such as one read after the process was
+// suspended. A leader contacts only members, so later contact shows that this node is one.
 func (n *raftNode) clearRemoval() {
 	n.mu.Lock()
 	late := n.removedBy != "" && n.core.raft.LastContact().After(n.removedAt.Add(2*n.Heartbeat()))
@@ -125,7 +125,7 @@ func (n *raftNode) clearRemoval() {
 	n.announce()
 }
 
-// explainRemoved says of those who are absent that they were removed.
+// explainRemoved sets Why for absent nodes that were removed.
 func (n *Node) explainRemoved(members []MemberStatus) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

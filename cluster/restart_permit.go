@@ -12,14 +12,14 @@ import (
 	"pen/state"
 )
 
-// Nodes that are upgraded in the same minute restart one after the other: each asks the leader first. It
-// says yes while all the others are ready, and to one at a time. The permit is in its memory alone. So that
-// the next leader does not give a second one, it gives none before the first must be used or over.
+// Nodes that are upgraded at the same time restart one by one: each first asks the leader for a
+// permit. The leader grants one at a time, and only while all other nodes are ready. Permits are
+// not replicated, so a new leader grants none until any earlier one must have been used or expired.
 const (
 	// RestartWithin is for how long a permit may be used.
 	RestartWithin = 5 * time.Second
-	// restartExclusive is for how long nobody else gets one. By then the others have noticed that the
-	// node is away, and it is not ready before it is back.
+	// restartExclusive is how long no other node gets a permit. By then the others have noticed
+	// that the node is down, and it counts as not ready until it is back.
 	restartExclusive = 15 * time.Second
 
 	// permitsSince is the first state level whose programs know permits.
@@ -95,8 +95,8 @@ func (s *NodeStatus) labelOf(id ident.ID) string {
 	return id.String()
 }
 
-// knowsPermits reports whether the program of a node understands the question. An older one would take it
-// for an empty change.
+// knowsPermits reports whether a node's version supports restart permits. An older one would treat
+// the request as an empty command.
 func (n *Node) knowsPermits(id string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

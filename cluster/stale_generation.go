@@ -10,12 +10,11 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// onNewerGeneration notes that a peer belongs to a later generation of this node's
-// cluster: it was recovered without this node, which holds nothing from now on,
-// also after a restart and with whatever majority.
+// onNewerGeneration handles a peer from a later generation of this cluster, which was therefore
+// recovered without this node. This node is stale from now on: it holds no address, even after a
+// restart or with a majority.
 //
-// A node that was never a member has nothing that others could not agree with: it
-// takes up the later generation instead.
+// A node that was never a member has no conflicting state, and adopts the later generation instead.
 func (n *Node) onNewerGeneration(peer transport.Hello) {
 	p := n.bootstrap.nodeMeta()
 	if peer.Formation != p.Formation || peer.Generation <= max(p.Generation, n.newerGeneration.Load()) {
@@ -43,24 +42,24 @@ func (n *Node) onNewerGeneration(peer transport.Hello) {
 	n.announce()
 }
 
-// triggerRaftRestart ends this life of raft and begins the next one, which reads the disk.
+// triggerRaftRestart makes joinAndRun stop raft and start it again from the disk.
 func (n *Node) triggerRaftRestart() {
 	select {
 	case n.restartRaft <- struct{}{}:
-	default: // one does for both
+	default: // a restart is already pending
 	}
 }
 
-// neverMember reports whether this node is part of a cluster only by its metadata: it has
-// adopted a formation, and nobody has sent it anything, and it has not voted.
+// neverMember reports whether this node has joined only in its metadata: it has adopted a
+// formation, but has received no entries and has never voted.
 func (n *Node) neverMember() bool {
 	p := n.bootstrap.nodeMeta()
 	has, err := raft.HasExistingState(n.store.Log, n.store.Log, n.store.Snapshots)
 	return err == nil && !has && !p.BootstrapPending && !p.ImportPending && !p.RecoverPending
 }
 
-// adoptGeneration makes a node that was never a member one of the generation that has
-// overtaken it. Raft does not run, so that nothing of the one before can arrive.
+// adoptGeneration moves a node that was never a member to the newer generation. Raft must be
+// stopped, so that nothing from the old generation can arrive.
 func (n *Node) adoptGeneration() error {
 	if n.newerGeneration.Load() == 0 || !n.neverMember() {
 		return nil
@@ -78,7 +77,7 @@ func (n *Node) adoptGeneration() error {
 	return nil
 }
 
-// staleReason tells why this node holds nothing: the cluster is another one by now.
+// staleReason explains that the cluster was recovered without this node; empty: it was not.
 func (n *Node) staleReason() string {
 	later := n.newerGeneration.Load()
 	if later == 0 {
@@ -87,7 +86,7 @@ func (n *Node) staleReason() string {
 	return fmt.Sprintf("the cluster was recovered without it, generation %d: remove %s, start it again", transport.GenerationNumber(later), transport.WipeHint)
 }
 
-// errStale is why this node takes no change. Nil: it was not left behind.
+// errStale is staleReason as an error, or nil.
 func (n *Node) errStale() error {
 	if why := n.staleReason(); why != "" {
 		return errors.New("this node is not part of the cluster: " + why)

@@ -14,13 +14,13 @@ import (
 	"pen/state"
 )
 
-// The state's level rises when every member, and every listed node, was heard
-// lately and says that it knows the new one: a node that is away may come back
-// with an older program. It waits for a day after that, see state_level_delay.go, or until
-// an operator says so. From then on a program that does not know it is refused
-// at the handshake, and at its own start by its metadata.
+// The state level rises when every member and listed node is alive and reports support for the new
+// level; an unreachable node might come back with an older version. The leader then waits a day,
+// see state_level_delay.go, unless an operator calls RaiseLevel. Afterwards a version without
+// support for the level is refused at the handshake, and refuses to start on metadata that records
+// it.
 
-// peerVersion is a node that has a say in the level.
+// peerVersion is the newest state level that another node supports.
 type peerVersion struct {
 	name  string
 	heard bool
@@ -28,8 +28,8 @@ type peerVersion struct {
 	at    netip.AddrPort
 }
 
-// commonLevel is the level that all know, newest at the most, and who keeps it
-// from being that.
+// commonLevel returns the highest level, up to newest, that all nodes support, and describes the
+// nodes that keep it below newest.
 func commonLevel(all []peerVersion, newest state.Level) (level state.Level, waits []string) {
 	level = newest
 	for _, k := range all {
@@ -90,9 +90,8 @@ func (n *raftNode) peerVersions() (all []peerVersion) {
 	return disambiguate(all, n.cfg.Node)
 }
 
-// raiseLevel proposes the level that all know, if it is higher than that of the
-// state. The first settings come before: a state that somebody brings along would
-// not be taken after anything else.
+// raiseLevel proposes the level that all nodes support, if it is above the current one. It waits
+// for the initial settings, because standalone state can be imported only into an empty state.
 func (n *raftNode) raiseLevel(ctx context.Context) {
 	v := n.View()
 	if v.Level() >= state.NewestLevel || len(v.Seed) == 0 || !n.Lease().CaughtUp {
@@ -116,8 +115,8 @@ func (n *raftNode) proposeLevel(ctx context.Context, by string, to state.Level) 
 	return err
 }
 
-// RaiseLevel makes the newest level that all nodes know the state's, without waiting. From then on no node can
-// go back to a program that does not know it. Any node can be asked.
+// RaiseLevel raises the state level to the newest that all nodes support, skipping the delay. No
+// node can then be downgraded to a version without that level. It may be called on any node.
 func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
 	c, now := n.core.Load(), n.View().Level()
 	if c == nil {
@@ -133,8 +132,8 @@ func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
 	return to, n.withRaft(c).proposeLevel(ctx, by, to)
 }
 
-// persistLevel makes the level of the state what this node says of itself: to the
-// others, and on its disk to whatever program is started next.
+// persistLevel records the state level in this node's hello, for the other nodes, and in its
+// metadata, for whichever version starts next.
 func (n *Node) persistLevel() {
 	level := uint32(n.View().Level())
 	if n.mux.Hello().Level >= level {
@@ -155,12 +154,12 @@ func checkLevel(level uint32) error {
 	return nil
 }
 
-// LevelStatus is how far the state's level is.
+// LevelStatus is the current state level and the progress towards the next one.
 type LevelStatus struct {
 	Now   state.Level `json:"now"`
 	Known state.Level `json:"known"`             // the newest that this node's program knows
-	Waits []string    `json:"waits,omitempty"`   // who keeps it from rising to that
-	Delay int64       `json:"delay_s,omitempty"` // all know it, and it rises in so many seconds
+	Waits []string    `json:"waits,omitempty"`   // the nodes that keep it from rising to Known
+	Delay int64       `json:"delay_s,omitempty"` // seconds until it rises, once all nodes support it
 }
 
 func (n *Node) levelStatus(c *raftCore) LevelStatus {

@@ -7,24 +7,25 @@ import (
 	"pen/state"
 )
 
-// A level that is in use does not go down again, and keeps every older program out. So it waits for a day
-// after all nodes know it: as long each node can go back. Every node counts for itself, so that the time
-// outlives the leader, and notes it on its disk, so that it outlives the restarts of an upgrade.
+// The state level never goes down, and locks out older versions. So it rises only a day after all
+// nodes support it; until then any node can be downgraded. Every node counts that time itself, so
+// that it survives a leader change, and persists it, so that it survives the restarts of an
+// upgrade.
 
 const (
 	levelDelay = 24 * time.Hour
-	// levelDelaySaved is how often the time is noted: so much of it a node may lose by a restart.
+	// levelDelaySaved is how often the time is persisted. A restart loses at most that much.
 	levelDelaySaved = 10 * time.Minute
 )
 
-// levelDelayClock is for how long all nodes have known a newer level. A node that is away stops it, and one
-// that knows less sets it back.
+// levelDelayClock measures how long all nodes have supported a newer level. It pauses while a node
+// is unreachable, and is reset by a node that does not support the level.
 type levelDelayClock struct {
 	total time.Duration
-	last  time.Time // of the last look; zero: there was none, or it stands
+	last  time.Time // of the last update; zero: not started, or paused
 }
 
-// look takes note of what is so now.
+// look updates the clock from the nodes' current versions.
 func (c *levelDelayClock) look(now time.Time, all []peerVersion, level state.Level) {
 	for _, k := range all {
 		if k.heard && max(k.knows, 1) <= level {
@@ -42,8 +43,8 @@ func (c *levelDelayClock) look(now time.Time, all []peerVersion, level state.Lev
 	c.last = now
 }
 
-// left is how long the level has to wait. A cluster at the first level is a new one, and waits for nobody: no
-// node has a program to go back to.
+// left returns the remaining delay. A cluster at level 1 is new and has no delay: no node has an
+// older version to go back to.
 func (c *levelDelayClock) left(level state.Level) time.Duration {
 	if level <= 1 {
 		return 0
@@ -51,7 +52,7 @@ func (c *levelDelayClock) left(level state.Level) time.Duration {
 	return max(levelDelay-c.total, 0)
 }
 
-// updateLevelDelay counts the time, and notes it now and then.
+// updateLevelDelay advances the clock and persists it periodically.
 func (n *raftNode) updateLevelDelay(now time.Time) {
 	level := n.View().Level()
 	saved := n.bootstrap.nodeMeta().LevelKnown
@@ -60,7 +61,7 @@ func (n *raftNode) updateLevelDelay(now time.Time) {
 	}
 	n.mu.Lock()
 	if n.levelDelay.total == 0 && n.levelDelay.last.IsZero() && saved > 0 {
-		n.levelDelay.total = saved // of the process before
+		n.levelDelay.total = saved // from the previous process
 	}
 	n.mu.Unlock()
 	all := n.peerVersions()

@@ -28,28 +28,28 @@ type MemberStatus struct {
 	Lag      uint64         `json:"lag"` // entries behind the last that this node knows
 	Eligible bool           `json:"eligible"`
 	Why      string         `json:"why,omitempty"` // why not
-	// Capacity is how many addresses it could hold, drained or not. Zero where it is
-	// eligible: its version does not tell.
+	// Capacity is how many addresses it could hold, drained or not. An eligible node with zero runs
+	// a version that does not report it.
 	Capacity int  `json:"capacity,omitempty"`
 	Drained  bool `json:"drained"`
-	// What it says of itself as a holder, as of Heard. Of the others only the
-	// present leader is believed: one that was killed can not say that it holds the
-	// address no more.
+	// The following fields are from its report at Heard. Another node's claim to hold the address
+	// is believed only if it is alive, and leads or is in fallback: a killed node can not retract
+	// it.
 	Leased          bool          `json:"leased"`            // its lease is valid
 	Holding         bool          `json:"holding"`           // it answers for the address
 	HoldingSince    time.Time     `json:"holding_since"`     // when that last changed; zero: not told
 	Fallback        bool          `json:"fallback"`          // it does so without a quorum
-	Missing         string        `json:"missing,omitempty"` // an interface on which it hears others, and misses the holder
-	Unreplicated    int           `json:"unreplicated"`      // clients that the others do not know yet
+	Missing         string        `json:"missing,omitempty"` // see HolderStatus.Missing
+	Unreplicated    int           `json:"unreplicated"`      // clients that are not replicated yet
 	UnreplicatedAge time.Duration `json:"unreplicated_age_ns"`
 	Version         string        `json:"version"`
 	StateVersion    uint32        `json:"state_version"` // the newest state level that its program knows; zero: not told
 	Digest          uint64        `json:"digest"`        // of its configuration file
-	// Heartbeat differs from this node's while the files do: the smallest counts.
+	// Heartbeat differs from this node's while the configuration files do; the smallest applies.
 	Heartbeat time.Duration `json:"heartbeat_ns"`
 }
 
-// roleAbsent is of a node that is listed, or was heard of, and is no member.
+// roleAbsent is the role of a node that is listed or known, but not a member.
 const roleAbsent = "absent"
 
 // NodeStatus is how the cluster looks from this node.
@@ -68,21 +68,21 @@ type NodeStatus struct {
 	LiveVoters      int                 `json:"living"` // voters that are alive
 	Last            uint64              `json:"last"`
 	Applied         uint64              `json:"applied"`
-	Contact         time.Time           `json:"contact"` // last word of the leader
-	Since           time.Time           `json:"since"`   // of the leadership, as the leader says once it has been heard; zero: nobody leads
-	LeaderChanges   int                 `json:"moves"`   // changes of the leader, or of who holds without one, since this node started
+	Contact         time.Time           `json:"contact"` // last contact with the leader
+	Since           time.Time           `json:"since"`   // when the leader took office, by its own report if there is one; zero: no leader
+	LeaderChanges   int                 `json:"moves"`   // LeaderChanges since this node started
 	LastChange      LeaderChange        `json:"last_move"`
 	Lease           election.Lease      `json:"lease"`
 	Members         []MemberStatus      `json:"members"`
-	Refused         []transport.Refusal `json:"refused"` // who was not let in
-	DelayedVotes    int64               `json:"held"`    // votes and questions that had to wait
-	DroppedVotes    int64               `json:"late"`    // votes that did not leave
+	Refused         []transport.Refusal `json:"refused"` // refused connections
+	DelayedVotes    int64               `json:"held"`    // votes and polls that were held back
+	DroppedVotes    int64               `json:"late"`    // votes that were never sent
 	Level           LevelStatus         `json:"state_level"`
 	Forced          int                 `json:"forced,omitempty"` // changes that were forced here, see Force, and wait for a quorum
 }
 
-// Status reports how the cluster looks from here. It asks nobody, and works
-// without a leader.
+// Status returns this node's view of the cluster. It contacts no other node, and works without a
+// leader.
 func (n *Node) Status() NodeStatus {
 	p := n.bootstrap.nodeMeta()
 	s := NodeStatus{
@@ -91,7 +91,7 @@ func (n *Node) Status() NodeStatus {
 	}
 	var servers []raft.Server
 	if c := n.core.Load(); c != nil {
-		n.updateLeader(c) // so that all of this is of one moment
+		n.updateLeader(c) // keep the leader consistent with the fields below
 		s.Role, s.Term = c.raft.State().String(), c.raft.CurrentTerm()
 		s.Last, s.Applied, s.Contact = c.raft.LastIndex(), c.raft.AppliedIndex(), c.raft.LastContact()
 		if s.Role == raft.Leader.String() {
@@ -161,8 +161,8 @@ func (n *Node) Status() NodeStatus {
 	return s
 }
 
-// notMemberReason tells why this node is none of the members, and what to do. What raft
-// knows here may be from before.
+// notMemberReason explains why this node is not a member, and what to do; empty: it is one. The
+// local raft configuration, servers, may be outdated.
 func (n *Node) notMemberReason(servers []raft.Server) string {
 	if why := n.staleReason(); why != "" {
 		return why
@@ -179,8 +179,8 @@ func (n *Node) notMemberReason(servers []raft.Server) string {
 	return ""
 }
 
-// missingFromLeader reports whether this node has ceased to be a member and could not hear of it:
-// no leader speaks to raft here, and one says who is part of the cluster.
+// missingFromLeader reports whether this node was removed without being notified: the local raft
+// has no leader, and a live leader reports a member list without this node.
 func (n *Node) missingFromLeader() bool {
 	self := n.bootstrap.nodeMeta().Node
 	if leader, _ := n.Leader(); leader != "" {
@@ -196,8 +196,8 @@ func (n *Node) missingFromLeader() bool {
 	return false
 }
 
-// isReplaced reports whether a member lives at the address of a node that is silent and no member:
-// its disk was wiped, and what was there before does not come again.
+// isReplaced reports whether a member now has the address of the dead non-member g. That means that
+// g's disk was wiped, and its id will not return.
 func isReplaced(g transport.Member, members []MemberStatus) bool {
 	return g.State != transport.Alive && slices.ContainsFunc(members, func(m MemberStatus) bool {
 		return m.Role != roleAbsent && m.ID != g.ID && m.Addr == g.Addr
@@ -254,7 +254,7 @@ func (n *Node) memberStatus(id ident.ID, s NodeStatus) MemberStatus {
 	return m
 }
 
-// addrTaken reports whether another node than that one lives at its address.
+// addrTaken reports whether a live node other than id has that address.
 func (n *Node) addrTaken(id ident.ID, at netip.AddrPort) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -266,7 +266,7 @@ func (n *Node) addrTaken(id ident.ID, at netip.AddrPort) bool {
 	return false
 }
 
-// RefusedTotal counts those who were not let in since the start.
+// RefusedTotal counts the connections refused since the start.
 func (n *Node) RefusedTotal() (all uint64) {
 	for _, count := range n.mux.RefusedTotal() {
 		all += count

@@ -9,8 +9,8 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// chooseSuccessor is who gets the address: that node or, where none is named, the best one.
-// Whoever can hold less would give it back. Only who ends takes what there is.
+// chooseSuccessor validates the successor to, or picks the best one if to is empty. It refuses a
+// node that can hold fewer addresses, which would hand them back, unless this node is exiting.
 func (n *raftNode) chooseSuccessor(to string) (string, error) {
 	s, _ := n.transferCriteria()
 	if s.MustMove = true; n.exiting.Load() {
@@ -29,18 +29,17 @@ func (n *raftNode) chooseSuccessor(to string) (string, error) {
 	return to, nil
 }
 
-// successorMaxLag is how many entries a successor may be behind: it has to get them before
-// it can lead, and nobody has the address meanwhile.
+// successorMaxLag is how many entries a successor may be behind. It must receive them before it can
+// lead, and no node has the address meanwhile.
 const successorMaxLag = 1024
 
-// successor is the node that should have the address if this one should not: of those
-// that can hold most the one that can take it over at once, and has the best rank.
-// The zero candidate is nobody.
+// successor returns the best node to transfer to: by capacity, then by being up to date and
+// connected, then by rank. It returns the zero Candidate if there is none.
 func (n *raftNode) successor() election.Candidate {
 	return n.successorExcept(func(string, time.Time) bool { return false })
 }
 
-// successorExcept is the best one of those that are not to be left alone now.
+// successorExcept is successor without the nodes for which not returns true.
 func (n *raftNode) successorExcept(not func(id string, now time.Time) bool) (best election.Candidate) {
 	last, now := n.core.raft.LastIndex(), time.Now()
 	for _, id := range election.Voters(n.core.raft) {
@@ -61,8 +60,8 @@ func (n *raftNode) successorExcept(not func(id string, now time.Time) bool) (bes
 	return best
 }
 
-// readySuccessor waits until a node can take over the address that this leader can not
-// hold, and returns it; empty: none for now. Changes of the state go on until then.
+// readySuccessor waits until a node is ready to take the address that this leader can not hold, and
+// returns its id; empty: none for now. Proposals are not blocked meanwhile.
 func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
 	term, last := n.core.raft.CurrentTerm(), n.core.raft.LastIndex()
 	isReady := func(id string) bool {
@@ -87,8 +86,8 @@ func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
 	return to
 }
 
-// HasSuccessor reports whether another node leads by now, in a later term than that. It
-// does not wait for raft, which may wait for its disk here.
+// HasSuccessor reports whether another node leads in a term after the given one. It also works
+// while the local raft is blocked on the disk.
 func (n *Node) HasSuccessor(term uint64) bool {
 	c := n.core.Load()
 	if c == nil {
@@ -98,8 +97,7 @@ func (n *Node) HasSuccessor(term uint64) bool {
 	return leader != "" && leader != c.id && now > term || c.elector.HasSuccessor(term)
 }
 
-// SuccessorHolds reports whether the one that leads in a later term than that says that it holds
-// the addresses, too.
+// SuccessorHolds reports whether the leader of a later term reports that it holds the addresses.
 func (n *Node) SuccessorHolds(term uint64) bool {
 	if !n.HasSuccessor(term) {
 		return false

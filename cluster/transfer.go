@@ -16,17 +16,16 @@ import (
 // ErrNoCandidate says that no other node could take the address.
 var ErrNoCandidate = errors.New("no other node is eligible")
 
-// errNotLeading says that nothing was done, and that another try may do.
+// errNotLeading means that the request had no effect and may be retried.
 var errNotLeading = userError{"another node leads now", raft.ErrNotLeader}
 
-// Transfer gives the leadership, and with it the address, to another node: the
-// best one if to is empty, else the one of that name, id or address. What was
-// proposed before is applied there first. While it goes on, Lease says Transferring,
-// and waits for AnnounceRelease until the lease is over. If it fails this node takes
-// the leadership again, in a new term.
+// Transfer moves the leadership, and with it the address, to the node with that name, id or
+// address, or to the best successor if to is empty. The successor first applies everything proposed
+// so far. During the transfer Lease reports Transferring, and the leader waits for AnnounceRelease
+// or the lease's expiry. If the transfer fails, the old leader stands for election again, in a new
+// term.
 //
-// Any node can be asked. Where nobody leads at that moment it waits for a leader,
-// two seconds at most.
+// It may be called on any node. If there is no leader, it waits up to two seconds for one.
 func (n *Node) Transfer(ctx context.Context, to string) error {
 	if to == "" {
 		if err := n.atLeader(ctx, forwardedRequest{Transfer: true}); err != nil {
@@ -44,15 +43,14 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 	return nil
 }
 
-// TransferBeforeExit is Transfer for a node that is about to end: to whoever can hold anything. It
-// is the last that this node does for the addresses.
+// TransferBeforeExit is Transfer for a node that is shutting down. It accepts any successor that
+// can hold an address, and disables this node's automatic transfers.
 func (n *Node) TransferBeforeExit(ctx context.Context) error {
 	n.exiting.Store(true)
 	return n.Transfer(ctx, "")
 }
 
-// transferLeadership is Transfer for a leader, with a reason of its own, if it has one. To is
-// an id, or empty.
+// transferLeadership is Transfer on the leader. to is an id or empty; why is an optional reason.
 func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error {
 	if !n.transferring.CompareAndSwap(false, true) {
 		return errors.New("another transfer is under way")
@@ -77,7 +75,7 @@ func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error
 	return nil
 }
 
-// transferErrorText says what raft says, to people.
+// transferErrorText translates the error of a transfer for the operator.
 func (n *raftNode) transferErrorText(to string, err error) error {
 	switch {
 	case errors.Is(err, errNotLeading):
@@ -90,7 +88,7 @@ func (n *raftNode) transferErrorText(to string, err error) error {
 		return errStopping
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return userError{"the address is on its way to another node", err}
-	case strings.Contains(err.Error(), "transfer timeout"): // raft has no value for it
+	case strings.Contains(err.Error(), "transfer timeout"): // raft has no sentinel error for it
 		return userError{"it did not take over in time", err}
 	case strings.Contains(err.Error(), "TimeoutNow"):
 		return userError{"it can not be told to take over", err}
@@ -98,9 +96,9 @@ func (n *raftNode) transferErrorText(to string, err error) error {
 	return err
 }
 
-// TransferTo is Transfer to the node of that id because it can do more with the addresses.
-// Why is shown with the move. Only the node that leads can: it is about what this node
-// is as a holder. The next move for a gain waits then, see MoveCooldownEnd.
+// TransferTo transfers to a node that the caller considers a better holder; why is shown as the
+// reason. It works only on the leader, since the caller compared that node with this one. It starts
+// the cooldown, see MoveCooldownEnd.
 func (n *Node) TransferTo(ctx context.Context, to ident.ID, why string) error {
 	c := n.core.Load()
 	if c == nil {

@@ -7,11 +7,13 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// applyTransferPolicy transfers the address if another should have it, and reports whether to look
-// again soon. A leader that can not hold it does so at once: nobody has it meanwhile.
+// applyTransferPolicy decides the automatic transfers: when this leader is drained, impaired,
+// unlisted or has a failed disk, when another node can hold more addresses, or for preemption. It
+// reports whether to check again soon. A leader that can not hold the addresses transfers without
+// delay, since no node serves them meanwhile.
 func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	p := &n.transferPolicy
-	// What is not applied yet may say that this node is not drained any more.
+	// An entry that is not applied yet may undrain this node.
 	if l := n.Lease(); !l.Valid || !l.CaughtUp || n.exiting.Load() {
 		return false
 	}
@@ -26,9 +28,9 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	}
 	if !s.Prefers(best.Capacity) {
 		p.LargerSince = time.Time{}
-		return !serves // somebody may come who can hold it
+		return !serves // a successor may turn up
 	}
-	// While nothing is held here a move costs nothing, and nobody is waited for.
+	// While this node holds nothing a move breaks no connections, so it is not delayed.
 	serves = serves && (!gain || n.isHolding())
 	if gain && serves && !p.IsSustained(time.Now(), n.Heartbeat()) {
 		return true
@@ -51,23 +53,24 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	n.log.Info("transferring the address", "reason", why, "member", n.label(to))
 	switch err := n.transferLeadership(ctx, to, why); {
 	case err != nil && !n.Lease().Valid:
-		return true // the lease is over, so nothing stays here
+		return true // the lease has ended, so this node holds nothing
 	case err != nil:
 		n.log.Warn("transfer of the address failed", "reason", why, "err", err)
 		pause := max(time.Second, 2*n.Heartbeat())
 		if !serves {
-			pause = n.Heartbeat() // there may be no other, and nobody has the address
+			pause = n.Heartbeat() // it may be the only candidate, and no node has the address
 		}
 		p.RecordFailure(to, time.Now().Add(pause))
 		return true
 	}
-	// It may be back at once, when there is nobody else who can have it.
+	// The leadership may come straight back if no other node can hold the address.
 	p.ClearFailures()
 	p.NotBefore = time.Now().Add(n.Heartbeat() / 2)
 	return true
 }
 
-// transferCriteria is what this node weighs that leads, and why it does not hold everything.
+// transferCriteria returns this leader's side of the comparison with a successor, and why it can
+// not or should not hold all addresses.
 func (n *raftNode) transferCriteria() (s election.TransferCriteria, why string) {
 	drained, disk := n.View().Drained(n.core.id), n.DiskFault()
 	n.mu.Lock()
@@ -85,11 +88,10 @@ func (n *raftNode) transferCriteria() (s election.TransferCriteria, why string) 
 	return s, why
 }
 
-// HasBetterHolder reports whether the addresses should go to another node rather than come
-// here, now that this one leads: one that can hold more than SetCapacity has said, or
-// as many where this node should not have them. Who did not take them a moment ago
-// does not count, and nobody does after a wait in vain: a node's last report outlives it
-// by a second or more.
+// HasBetterHolder reports whether this leader should pass the addresses on instead of taking them:
+// another node can hold more, or as many while this node should not hold them. Nodes to which a
+// transfer has just failed do not count, and none does once readySuccessor has timed out in this
+// term: a dead node's last report stays valid for a second or more.
 func (n *Node) HasBetterHolder() bool {
 	c := n.core.Load()
 	if c == nil || n.transferPolicy.NobodyReady.Load() == c.raft.CurrentTerm() {
@@ -106,8 +108,8 @@ func (n *Node) isHolding() bool {
 	return n.holder.Holding
 }
 
-// recordCapacityMove remembers that the addresses move for a gain, and tells the others before
-// one of them leads.
+// recordCapacityMove records a transfer to a node that can do more, and reports it to the others so
+// that the next leader observes the cooldown.
 func (n *raftNode) recordCapacityMove(term uint64) {
 	n.mu.Lock()
 	n.capacityMoves = n.capacityMoves.Add(election.CapacityMove{Term: term, At: time.Now()})
@@ -115,8 +117,8 @@ func (n *raftNode) recordCapacityMove(term uint64) {
 	n.core.peers.pushReport()
 }
 
-// MoveCooldownEnd is until when addresses that are held stay where they are, although another
-// node could do more with them: they have moved for that lately.
+// MoveCooldownEnd returns the end of the cooldown after a move to a better holder. Until then, held
+// addresses do not move for that reason again.
 func (n *Node) MoveCooldownEnd() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()

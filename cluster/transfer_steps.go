@@ -12,13 +12,12 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// transferWithRaft gives the leadership of this term, and with it the address, to another
-// node, by raft's own transfer. Why is for people. Where raft waits for this node's disk it
-// is transferWithoutRaft that does it.
+// transferWithRaft runs the steps of a transfer, ending with raft's leadership transfer. why is the
+// reason to display. If raft is blocked on the disk, transferWithoutRaft is used instead.
 func (n *raftNode) transferWithRaft(ctx context.Context, to, why string) error {
 	term := n.core.raft.CurrentTerm()
-	// A successor who lacks an entry that others have is not elected, and raft counts
-	// what it has sent to it, not what has arrived there.
+	// A successor that lacks an entry which others have loses the election, and raft's transfer
+	// checks only what was sent to it, not what has arrived.
 	n.core.blockProposals(true)
 	defer n.core.blockProposals(false)
 	if err := n.completeLog(ctx, to, term); err != nil {
@@ -26,7 +25,7 @@ func (n *raftNode) transferWithRaft(ctx context.Context, to, why string) error {
 	}
 	w := transferRelease(term, to, why)
 	if err := n.endLease(ctx, w); err != nil {
-		// The others may have been told; the lease of this term is over anyway.
+		// The release may have been sent; either way this term's lease is over.
 		n.standAgain(term)
 		return err
 	}
@@ -36,18 +35,18 @@ func (n *raftNode) transferWithRaft(ctx context.Context, to, why string) error {
 	case <-time.After(election.PromiseTime):
 	}
 	at, _ := n.addrOf(to)
-	// Raft ends it after a while. It must not go on when this node has stood again.
+	// Ignore ctx: raft times the transfer out, and it must be over before standAgain.
 	err := n.core.await(context.WithoutCancel(ctx), n.core.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(at.String())))
 	if err == nil || n.core.raft.State() != raft.Leader || n.core.raft.CurrentTerm() != term {
-		// Raft says no more than that this node does not lead any more. Or the successor, who
-		// was told, was quicker than raft.
+		// Raft's success only means that this node no longer leads. Or the successor acted on the
+		// release message before raft's transfer reached it.
 		return n.awaitLeader(ctx, to, term)
 	}
 	n.standAgain(term)
 	return err
 }
 
-// transferRelease is what the others hear of a transfer.
+// transferRelease builds the release message for a transfer.
 func transferRelease(term uint64, to, why string) election.Release {
 	w := election.Release{Term: term, Successor: to, Why: election.ChangeTransfer}
 	if why != "" {
@@ -56,8 +55,8 @@ func transferRelease(term uint64, to, why string) election.Release {
 	return w
 }
 
-// endLease ends the lease that a transfer is about, and waits until this node does not
-// answer for the address any more, or the lease would have run out.
+// endLease ends the lease for a transfer, and waits until this node has stopped answering for the
+// address or the lease would have expired.
 func (n *raftNode) endLease(ctx context.Context, w election.Release) error {
 	n.setLastTransfer(w)
 	until, ok := n.core.elector.BeginTransfer(w.Term)
@@ -68,8 +67,8 @@ func (n *raftNode) endLease(ctx context.Context, w election.Release) error {
 	return n.core.elector.AwaitRelease(ctx, w.Term, until)
 }
 
-// completeLog lets everything that was proposed be committed, and waits until the successor
-// has it. Nothing more is proposed meanwhile.
+// completeLog waits until all proposals are committed and the successor has them. The caller has
+// blocked new proposals.
 func (n *raftNode) completeLog(ctx context.Context, to string, term uint64) error {
 	err := n.core.await(ctx, n.core.raft.Barrier(time.Second))
 	switch {
@@ -99,8 +98,7 @@ func (n *Node) awaitLeader(ctx context.Context, to string, term uint64) error {
 	})
 }
 
-// waitUntil looks each time whether something is done. Late is the error when that takes longer
-// than most.
+// waitUntil polls done at the interval each. After the time most it gives up with the error late.
 func (n *Node) waitUntil(ctx context.Context, each, most time.Duration, late error, done func() (bool, error)) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, most, late)
 	defer cancel()
@@ -120,8 +118,8 @@ func (n *Node) waitUntil(ctx context.Context, each, most time.Duration, late err
 	}
 }
 
-// standAgain makes this node stand again: what was transferred in a term does not
-// come back in that term.
+// standAgain starts a new election after a failed transfer: a released lease can not be regained in
+// the same term.
 func (n *raftNode) standAgain(term uint64) {
 	n.setLastTransfer(election.Release{})
 	n.core.elector.OnRelease(election.Release{Term: term}, false)

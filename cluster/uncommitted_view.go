@@ -6,14 +6,13 @@ import (
 	"pen/state"
 )
 
-// LoadUncommitted makes View what this node's own disk knows, its whole log taken for
-// committed, until a leader says what is. After a start that is what a node of two
-// can go by that finds itself alone: raft applies nothing without a leader. It may
-// take a second where there are many clients, and must not be called when this node
-// is current.
+// LoadUncommitted makes View return the state on this node's disk, treating the whole log as
+// committed, until the node has caught up with a leader. A node of a pair that starts alone needs
+// that for fallback, since raft applies nothing without a leader. It may take a second with many
+// clients, and fails if the node has already caught up.
 //
-// What a leader says takes its place whole. In between nothing was committed, and
-// what this node has proposed waits for that.
+// The committed state then replaces this view entirely. Until then nothing is committed, and this
+// node's proposals wait.
 func (n *Node) LoadUncommitted() error {
 	if n.isCaughtUp() {
 		return errors.New("already caught up")
@@ -26,7 +25,7 @@ func (n *Node) LoadUncommitted() error {
 		}
 		index, err := restoreSnapshot(m, r)
 		return max(index, last), err
-	}, func(command []byte) { m.ApplyBytes(command) }) // one that the state refuses changes nothing
+	}, func(command []byte) { m.ApplyBytes(command) }) // a rejected command changes nothing
 	if err != nil {
 		return err
 	}
@@ -39,7 +38,7 @@ func (n *Node) LoadUncommitted() error {
 	return nil
 }
 
-// view is the state as this node knows it: committed, or assumed before that.
+// view returns the committed state, or that of LoadUncommitted until this node has caught up.
 func (n *Node) view() *state.View {
 	if v := n.uncommitted.Load(); v != nil && !n.isCaughtUp() {
 		return v

@@ -11,19 +11,19 @@ import (
 	"pen/state"
 )
 
-// What a holder has decided about its clients is committed a moment later. Where that can not
-// be, as its disk takes nothing, or where there is no time for it, the decisions go with the
-// word that the address is free, and the next holder takes them over before it serves.
+// The holder's assignments of clients to servers are replicated with a short delay. Those that are
+// not committed when it releases the address, because its disk is blocked or time ran out, are sent
+// with the release message. The next holder adopts them before it serves.
 
 // Bounds of what is handed over.
 const (
 	unsavedMax = 1 << 20          // bytes
-	unsavedAge = 10 * time.Second // after that who was to have it does not serve
+	unsavedAge = 10 * time.Second // older ones are discarded: this node did not become the holder
 )
 
-// unsavedClients is what other nodes have handed over last, and what this one would.
+// unsavedClients sends this node's unreplicated clients, and keeps those last received.
 type unsavedClients struct {
-	own func() state.Command // of this node; nil: it has none
+	own func() state.Command // Config.Unsaved; may be nil
 	log *slog.Logger
 
 	mu      sync.Mutex
@@ -51,8 +51,8 @@ func (u *unsavedClients) encode() []byte {
 	return b
 }
 
-// receive keeps what the one who has let the address go hands over. It may say the same
-// twice, and more the second time.
+// receive stores the clients from a release message. A repeated message, which may have more of
+// them, replaces the earlier one.
 func (u *unsavedClients) receive(from transport.Hello, b []byte) {
 	if u == nil || len(b) == 0 {
 		return
@@ -84,7 +84,6 @@ func (u *unsavedClients) consume() state.Command {
 	return c
 }
 
-// ConsumeUnsaved returns what Config.Unsaved has said on the node that held the address before this
-// one, as far as it could still say so. It has no operations if there is nothing, or if it was
-// returned already.
+// ConsumeUnsaved returns the result of Config.Unsaved on the previous holder, if that node could
+// still send it. The command is empty if there is none, or if it was already consumed.
 func (n *Node) ConsumeUnsaved() state.Command { return n.unsaved.consume() }

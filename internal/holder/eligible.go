@@ -10,21 +10,20 @@ import (
 	"pen/vip"
 )
 
-// Readiness is what this node's fitness to hold the addresses depends on, as
-// far as only the node itself can see it.
+// Readiness is the local state that determines whether this node is eligible to hold the addresses.
 type Readiness struct {
 	Role      Role
 	Behind    uint64 // commands that are committed and not applied here
 	Listeners error  // why not all listeners are open
-	DirectErr error  // why packets can not be sent on
+	DirectErr error  // why direct server return can not forward packets
 	Address   vip.State
-	Addresses int    // that there are
-	Disk      error  // why nothing can be kept here
+	Addresses int    // how many are configured
+	Disk      error  // see cluster.Node.DiskFault
 	Impaired  string // what this node does not reach, see reach.Monitor
 }
 
-// behindMax is how far a node may be behind: it catches up in the time of one
-// round trip.
+// behindMax is how many commands an eligible node may be behind. It can catch up on that many in
+// one round trip.
 const behindMax = 1024
 
 // notReadyReason tells why this node could hold nothing at all, whatever its interfaces are like;
@@ -47,8 +46,8 @@ func (r Readiness) notReadyReason() string {
 	return ""
 }
 
-// Capacity tells how many of the addresses a node could hold, and why not all. Its disk
-// and what it reaches are looked at by the cluster.
+// Capacity returns how many of the addresses this node could hold, and why not all. It ignores Disk
+// and Impaired, which package cluster accounts for.
 func (r Readiness) Capacity() (c cluster.Capacity, why string) {
 	if why := r.notReadyReason(); why != "" {
 		return cluster.Capacity{}, why
@@ -67,19 +66,21 @@ func (r Readiness) Capacity() (c cluster.Capacity, why string) {
 	return c, why
 }
 
-// Eligible reports whether a node could hold all addresses, and nothing speaks against it.
+// Eligible reports whether this node could hold all addresses, has a working disk and is not
+// impaired.
 func (r Readiness) Eligible() bool {
 	c, _ := r.Capacity()
 	return c.All && r.Disk == nil && r.Impaired == ""
 }
 
-// MayTake reports whether a node may take addresses, drained or not, when it is its turn. outdone
-// says that another should have them.
+// MayTake reports whether this node, drained or not, may take addresses once it has the lease.
+// outdone says that there is a better holder, peers that another possible holder is alive.
 //
-// Of two evils the smaller one: a node without a disk can agree on nothing new, and serves; one
-// that can hold some addresses, or reaches some servers, serves those. One whose carrier has
-// flapped may at once if nobody else is there at all. Where others are, and only have to wait as it
-// has to, it waits: a switch that is ill would make the address go round with its ports.
+// Degraded service is better than none: a node with a failed disk serves although it can not
+// commit, and one that can hold only some addresses, or reaches only some servers, serves those.
+// After a carrier flap the hold-down is skipped only if there are no peers. If there are, even ones
+// in hold-down themselves, the node waits: otherwise a faulty switch would make the address follow
+// its flapping ports.
 func (r Readiness) MayTake(outdone, peers bool) bool {
 	if !peers {
 		r.Address.Problems = slices.DeleteFunc(slices.Clone(r.Address.Problems), func(o vip.AddressProblem) bool { return o.Flapping })

@@ -11,7 +11,7 @@ import (
 	"pen/vip"
 )
 
-// pairCluster is what a node of two needs of the cluster to hold without a quorum.
+// pairCluster is what Fallback needs of the cluster.
 type pairCluster interface {
 	Leases
 	PeerEvidence() cluster.PeerEvidence
@@ -23,19 +23,18 @@ type pairCluster interface {
 	FallbackTimeout(holds bool) time.Duration
 }
 
-// networkProbe is what it needs of the network.
+// networkProbe is what Fallback needs of the network.
 type networkProbe interface {
 	SetTasks(vip.ProbeTasks)
 	Result() vip.ProbeResult
 }
 
-// Fallback gives a holder leases: the cluster's or, when two nodes have lost each
-// other, a grant of its own for as long as the evidence stands. What it decides is
-// cluster.Decide's; here is only when to look, and what follows.
+// Fallback supplies a Holder with leases. It passes on the cluster's lease and, when a two-node
+// cluster has lost its quorum, issues a local one, called a grant, for as long as the evidence
+// allows. cluster.Decide makes the decisions; Fallback schedules them and carries them out.
 //
-// A grant keeps the term of the lease that it follows. One that was taken has the
-// newest term that this node knows, in which it has not led: nothing is said to
-// others in the name of that term.
+// An incumbent's grant keeps the term of the lease that it follows. A challenger's grant has the
+// newest term that this node knows. It did not lead that term, so it never sends a release for it.
 type Fallback struct {
 	pairCluster
 	probe    networkProbe
@@ -44,41 +43,41 @@ type Fallback struct {
 	// Configured reports whether fallback is what the configuration asks for.
 	Configured func() bool
 	Announce   func()
-	// UseDiskState is called where nothing but this node's fitness stands in the way.
+	// UseDiskState is called when only this node's ineligibility prevents a takeover.
 	UseDiskState func()
 	log          *slog.Logger
 
 	mu           sync.Mutex    // guards what follows
-	heartbeat    time.Duration // as of the last look; evaluate alone changes it
+	heartbeat    time.Duration // as of the last evaluation; only evaluate changes it
 	holding      cluster.Holding
-	ownLease     cluster.Lease // the grant, while holding is without a quorum; the last one after that
-	confirmed    time.Time     // when the evidence was last good, for a lease or a grant
-	lastRun      time.Time     // when this process last looked at anything
-	runningSince time.Time     // since when it has done so without a pause
-	aliveSentAt  time.Time     // when the other was last told that this node is there
+	ownLease     cluster.Lease // the current or last grant
+	confirmed    time.Time     // when the evidence last allowed holding the address
+	lastRun      time.Time     // of evaluate
+	runningSince time.Time     // since when evaluate has run without a gap
+	aliveSentAt  time.Time     // of the last SendAlive
 	term         uint64        // of the lease, while holding is HoldsQuorum
 	holdTime     time.Duration // for how long this node may hold, from confirmed on
-	before       uint64        // the term of the grant that turned into the lease of the term after
+	before       uint64        // the last grant's term; after is that of the lease it became, see Follows
 	after        uint64
 	since        time.Time // of the grant
 	votesBlocked bool      // pairCluster.SetFallback is on
-	logged       bool      // the log knows of the grant
+	logged       bool      // the grant has been logged
 	decision     cluster.Decision
 	changed      chan struct{}
-	count        uint64 // grants that lasted long enough to be told of
+	count        uint64 // grants that lasted long enough to be logged
 }
 
-// NewFallback gives nobody a lease before Run.
+// NewFallback returns a Fallback that issues no grant until Run is called.
 func NewFallback(p pairCluster, s networkProbe, log *slog.Logger) *Fallback {
 	return &Fallback{pairCluster: p, probe: s, heartbeat: p.FallbackTimeout(false), log: log, changed: make(chan struct{})}
 }
 
-// withoutQuorum reports whether a right is of this node alone.
+// withoutQuorum reports whether h is one of the two fallback states.
 func withoutQuorum(h cluster.Holding) bool {
 	return h == cluster.HoldsIncumbent || h == cluster.HoldsChallenger
 }
 
-// Run looks until ctx ends.
+// Run evaluates the evidence, periodically and on changes, until ctx ends.
 func (f *Fallback) Run(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
@@ -110,14 +109,13 @@ func (f *Fallback) notify() {
 	f.changed = make(chan struct{})
 }
 
-// aboutToEnd reports whether a lease is about to end: as a rule it is renewed before.
+// aboutToEnd reports whether a lease is closer to expiry than a renewal normally lets it get.
 func (f *Fallback) aboutToEnd(l cluster.Lease, now time.Time) bool {
 	return l.Until.Sub(now) <= f.heartbeat/10
 }
 
-// Lease is the cluster's if there is one, else the grant. A lease that is about to
-// end turns into a grant before it does, if the last look said so: then nothing
-// of the address is taken away in between.
+// Lease returns the cluster's lease if there is one, else the grant. If the last evaluation allows,
+// a lease turns into a grant just before it expires, so that the address stays up without a gap.
 func (f *Fallback) Lease() cluster.Lease {
 	l := f.pairCluster.Lease()
 	f.mu.Lock()
@@ -143,9 +141,9 @@ func (f *Fallback) extend(now time.Time) {
 	}
 }
 
-// startOwnLease begins a grant, which lasts for so long if nothing more is seen. From look to
-// look it is twice as long as a lease: nobody else comes as soon as with a quorum, and
-// a machine that is busy need not lose the address for that. It is called with mu held.
+// startOwnLease begins a grant, valid for lasts but at most a heartbeat timeout unless evaluate
+// renews it. That is twice as long as a lease: takeovers are slower without a quorum, so a busy
+// machine can be given more slack. It is called with mu held.
 func (f *Fallback) startOwnLease(now time.Time, right cluster.Holding, term uint64, lasts time.Duration) {
 	if !f.pairCluster.SetFallback(true) {
 		return
@@ -155,8 +153,8 @@ func (f *Fallback) startOwnLease(now time.Time, right cluster.Holding, term uint
 	f.notify()
 }
 
-// quorumBack takes note of a lease of the cluster, which is better than a grant. It is
-// called with mu held.
+// quorumBack replaces a grant with the cluster's lease, if that is valid again. It is called with
+// mu held.
 func (f *Fallback) quorumBack(now time.Time, l cluster.Lease) {
 	if !withoutQuorum(f.holding) || !l.Valid || f.aboutToEnd(l, now) {
 		return
@@ -168,7 +166,8 @@ func (f *Fallback) quorumBack(now time.Time, l cluster.Lease) {
 	}
 }
 
-// AnnounceRelease says that this node does not answer any more.
+// AnnounceRelease ends any grant, and passes the release on to the cluster unless this node held
+// the address as a challenger.
 func (f *Fallback) AnnounceRelease(term uint64) {
 	f.mu.Lock()
 	taken := f.holding == cluster.HoldsChallenger && f.ownLease.Term == term
@@ -179,8 +178,7 @@ func (f *Fallback) AnnounceRelease(term uint64) {
 	}
 }
 
-// ElectedIn reports whether a term is one that this node was elected in, so that others
-// may be told of its end.
+// ElectedIn reports whether this node was elected in the term, and so may send a release for it.
 func (f *Fallback) ElectedIn(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -195,30 +193,30 @@ func (f *Fallback) Follows(before, after uint64) bool {
 	return before == f.before && after == f.after
 }
 
-// Status is what this node would say of itself.
+// Status returns whether this node is in fallback, the last decision, and the number of logged
+// grants.
 func (f *Fallback) Status() (on bool, d cluster.Decision, count uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return withoutQuorum(f.holding), f.decision, f.count
 }
 
-// idle reports whether nothing of this node's own is left to look after.
+// idle reports whether this node holds nothing and blocks no votes.
 func (f *Fallback) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.holding == cluster.HoldsNot && !f.votesBlocked
 }
 
-// How soon to look again: with a quorum, without one, and where some milliseconds
-// decide.
+// The intervals between evaluations: with a quorum, without one, and when a takeover is imminent.
 const (
 	checkQuorum   = 50 * time.Millisecond
 	checkNoQuorum = 25 * time.Millisecond
 	checkUrgent   = 5 * time.Millisecond
 )
 
-// evaluate gathers the evidence and does what follows from it. It returns how soon to
-// look again.
+// evaluate gathers the evidence, calls cluster.Decide and acts on the result. It returns the time
+// until the next evaluation.
 func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Lock()
 	f.heartbeat = f.pairCluster.FallbackTimeout(f.holding != cluster.HoldsNot)
@@ -237,7 +235,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 
 	f.mu.Lock()
 	was := f.holding
-	if now.Sub(f.lastRun) > 2*f.heartbeat { // less than any silence that counts
+	if now.Sub(f.lastRun) > 2*f.heartbeat { // a suspension; shorter than any silence that allows a takeover
 		f.runningSince = now
 	}
 	f.lastRun = now
@@ -252,7 +250,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	switch {
 	case l.Transferring:
-		e.Holds, e.Leader, f.holding = cluster.HoldsNot, true, cluster.HoldsNot // another soon leads
+		e.Holds, e.Leader, f.holding = cluster.HoldsNot, true, cluster.HoldsNot // another node is about to lead
 	case l.Valid && !f.aboutToEnd(l, now) && state.Held:
 		e.Holds = cluster.HoldsQuorum
 	}
@@ -299,7 +297,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	return checkNoQuorum
 }
 
-// gatewayEvidence is what there is to say of whom the prober asks.
+// gatewayEvidence converts the result of the gateway probes for cluster.Decide.
 func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 	g := cluster.Gateway{Name: net.Asked, NotRequired: net.NotRequired, NoRouter: net.NoRouter}
 	if !net.LastAnswer.IsZero() {
@@ -308,19 +306,19 @@ func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 	return g
 }
 
-// onlyFitness reports whether this node would go on if it were eligible.
+// onlyFitness reports whether this node would probe for or take the address if it were eligible.
 func (f *Fallback) onlyFitness(e cluster.Evidence) bool {
 	e.Eligible = true
 	action := cluster.Decide(e, f.heartbeat).Act
 	return e.Holds == cluster.HoldsNot && (action == cluster.ActProbe || action == cluster.ActTake)
 }
 
-// claimValid is how long a claim counts.
+// claimValid is how long another machine's claim of the address counts as evidence.
 const claimValid = 1500 * time.Millisecond
 
-// addrClaimed reports whether another machine has lately claimed the address: where this
-// node holds it, since it does; else since the other node's right must be over if it
-// has ended.
+// addrClaimed reports whether another machine has recently claimed the address. For a holder only
+// claims after it took the address count. For a standby only those count that came after a dead
+// peer's lease would have expired.
 func addrClaimed(e cluster.Evidence, s vip.State, net vip.ProbeResult, now time.Time, hb time.Duration) bool {
 	age := now.Sub(net.Claimed)
 	if net.Claimed.IsZero() || age > claimValid {
@@ -349,8 +347,8 @@ func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d clu
 	}
 }
 
-// unblockVotes lets this node help others again, when it has a lease or holds nothing any
-// more: the grant is over, and the address is gone. It is called with mu held.
+// unblockVotes lets this node vote and acknowledge again, once it has a lease, or its grant has
+// expired and the address is removed. It is called with mu held.
 func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s vip.State) {
 	leased := f.holding == cluster.HoldsQuorum && l.Valid && !f.aboutToEnd(l, now)
 	gone := f.holding == cluster.HoldsNot && s.Clear && !s.Answering && !now.Before(f.ownLease.Until)

@@ -1,6 +1,7 @@
-// Package holder decides when this node answers for the virtual addresses, and does it in order: Holder
-// goes from term to term, Fallback gives it leases where two nodes have lost each other, Readiness
-// tells what this node could hold. Package vip puts the addresses on the interface.
+// Package holder decides when this node answers for the virtual addresses, and orders the steps of
+// taking and releasing them. Holder follows the lease from term to term, Fallback supplies leases
+// when a two-node cluster has no quorum, and Readiness says what this node could hold. Package vip
+// puts the addresses on the interface.
 package holder
 
 import (
@@ -33,9 +34,8 @@ type traffic interface {
 	Standby()
 }
 
-// Holder is this node's part in holding the addresses: it serves for as long as
-// the lease stands, and undoes all of it in reverse, the address first. There is
-// one term at a time, and nothing here waits for the log.
+// Holder holds the addresses and serves clients while the lease is valid, then undoes both in
+// reverse order, the address first. It runs one term at a time, and never waits for raft's log.
 type Holder struct {
 	Leases
 	Address addresses
@@ -47,14 +47,14 @@ type Holder struct {
 	Eligible func() bool
 	// NewLeader reports whether another node leads by now, in a later term.
 	NewLeader func(term uint64) bool
-	// Taken reports whether it holds the addresses, too.
+	// Taken reports whether that new leader also holds the addresses.
 	Taken func(term uint64) bool
 	// Continues reports whether a lease of the later term goes on without a break where
 	// that of the earlier one ended; nil: none does.
 	Continues func(before, after uint64) bool
-	// BeforeServe is called when a term begins, before clients are served; nil: nothing is.
+	// BeforeServe is called when a term begins, before clients are served; may be nil.
 	BeforeServe func()
-	// OnEvent is told how far a term is.
+	// OnEvent is called when a term begins, is ending, and has ended.
 	OnEvent func(e Event, term uint64)
 }
 
@@ -68,7 +68,7 @@ func (v *Holder) Run(ctx context.Context) {
 			continue
 		}
 		var look <-chan time.Time
-		if l.Valid { // Changed does not tell whether this node may
+		if l.Valid { // poll: Changed does not signal a change of Eligible
 			look = time.After(v.Heartbeat() / 4)
 		}
 		select {
@@ -125,8 +125,8 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 			return endLost, term
 		default:
 			v.Address.SetDesired(vip.Desired{Hold: true, Until: l.Until, Answer: true, Term: term})
-			// One that is not renewed is looked at more and more often: it may turn into a
-			// grant just before its end.
+			// Poll faster as an unrenewed lease nears expiry: Fallback may turn it into a grant
+			// just before.
 			renew.Reset(max(time.Until(l.Until)/2, time.Millisecond))
 		}
 		select {
@@ -139,9 +139,9 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 	}
 }
 
-// leaseLost is the end of a lease that nobody has asked for. Connections are reset
-// when it is clear that the addresses do not come back: a leader that was
-// silent for a moment is soon leader again.
+// leaseLost handles an unplanned loss of the lease. It removes the addresses at once, but resets
+// connections only when they clearly will not come back: a leader that stalled briefly often
+// regains the lease.
 func (v *Holder) leaseLost(ctx context.Context, term uint64) {
 	v.removeAddrs(term)
 	v.Log.Warn("lease lost", "term", term)
@@ -151,27 +151,27 @@ func (v *Holder) leaseLost(ctx context.Context, term uint64) {
 	}
 }
 
-// TransferTimeout is for how long at most the old holder lets packets pass after it
-// has stopped answering: the new one claims the addresses meanwhile.
+// TransferTimeout is the longest that the old holder accepts packets after it has stopped answering
+// ARP and neighbour discovery. The new holder claims the addresses meanwhile.
 const (
 	TransferTimeout = time.Second
-	// announceDelay is from the moment at which another says that it holds the addresses
-	// until its claim has reached everybody.
+	// announceDelay is the time allowed for a new holder's announcements to reach all neighbours,
+	// after it reports that it holds the addresses.
 	announceDelay = 50 * time.Millisecond
 )
 
-// transfer gives the addresses to a node that is ready to take them. First
-// nobody is told any more where they are; then the new holder claims them, and
-// who was in time for the old one is served or reset, but not lost.
+// transfer hands the addresses to a successor. This node first stops answering ARP and neighbour
+// discovery, then the successor claims the addresses. Clients that still reach this node meanwhile
+// are served or reset, never silently dropped.
 func (v *Holder) transfer(ctx context.Context, term uint64) {
 	v.OnEvent(TermEnding, term)
 	v.stopAnswering(term)
 	v.AnnounceRelease(term)
-	// Also when this process is about to end: the new holder needs this moment. On a
-	// busy machine it may lead for long before it has the addresses.
+	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
+	// has the addresses.
 	v.WaitFor(context.WithoutCancel(ctx), TransferTimeout, func() bool { return v.hasLease() || v.Taken(term) })
 	if v.hasLease() {
-		return // nobody took them, and no connection has noticed
+		return // the transfer failed; connections are unaffected
 	}
 	time.Sleep(announceDelay)
 	v.resetConns(term)
@@ -187,7 +187,7 @@ func (v *Holder) stop(term uint64) {
 	v.AnnounceRelease(term)
 }
 
-// stopAnswering ends the answers; packets still pass.
+// stopAnswering stops answering ARP and neighbour discovery. Packets are still accepted.
 func (v *Holder) stopAnswering(term uint64) {
 	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(TransferTimeout + v.Heartbeat()), Term: term})
 	v.waitVIP(func(s vip.State) bool { return !s.Answering })
@@ -206,8 +206,8 @@ func (v *Holder) removeAddrs(term uint64) {
 	v.waitVIP(func(s vip.State) bool { return s.Clear })
 }
 
-// waitVIP waits until the addresses are as they should be. If the kernel refuses
-// that for a second, the fences do without us.
+// waitVIP waits until the addresses' state satisfies done. It gives up after a second; the nftables
+// fences then expire by themselves.
 func (v *Holder) waitVIP(done func(vip.State) bool) {
 	late := time.NewTimer(TransferTimeout)
 	defer late.Stop()
@@ -228,7 +228,7 @@ func (v *Holder) waitVIP(done func(vip.State) bool) {
 // hasLease reports whether this node has the lease again.
 func (v *Holder) hasLease() bool { l := v.Lease(); return l.Valid }
 
-// WaitFor waits for a condition, for so long at most.
+// WaitFor polls done until it is true, the time most has passed, or ctx ends.
 func (v *Holder) WaitFor(ctx context.Context, most time.Duration, done func() bool) {
 	look, late := time.NewTicker(v.Heartbeat()/40), time.NewTimer(most)
 	defer look.Stop()

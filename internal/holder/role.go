@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Role is what a node is in its cluster. All that is told of it follows from here: to the log, the
-// program of `notify`, the service manager, the metrics and the other nodes.
+// Role is a node's role in its cluster. It is the single source for the log, the `notify` program,
+// the service manager, the metrics and the other nodes.
 type Role struct {
 	State
-	Term     uint64    // in which it came to hold the addresses last
-	Since    time.Time // when that was; zero: they are not here
+	Term     uint64    // in which it last took the addresses
+	Since    time.Time // when it took them; zero: it does not hold them
 	Stopping bool      // the process is about to end
 }
 
@@ -20,12 +20,12 @@ type State uint8
 // The states. A node begins with the first one.
 const (
 	Joining State = iota // it does not know the settings of the cluster
-	Idle                 // it holds nothing, and has not looked yet what it could hold
+	Idle                 // it holds nothing, and has not checked its eligibility yet
 	Standby              // it could hold the addresses
 	Fault                // it could not
 	Taking               // its term has begun, and the kernel does not have the addresses yet
 	Holding              // they are here
-	Leaving              // what its term has begun is being undone
+	Leaving              // it is releasing the addresses and connections
 )
 
 // Event is what may change the role of a node.
@@ -34,11 +34,11 @@ type Event uint8
 // The events.
 const (
 	SettingsKnown Event = iota
-	Able                // a look at what this node could hold: all addresses
-	Unable              // or not all
-	TermBegan           // it is its turn, see Holder
+	Able                // a check found that this node could hold all addresses
+	Unable              // a check found that it could not
+	TermBegan           // this node has the lease and takes the addresses, see Holder
 	AddressesUp         // the kernel has the addresses
-	TermEnding          // connections are about to be reset, or others to take the addresses
+	TermEnding          // connections are about to be reset, or the addresses transferred
 	TermEnded           // nothing of the term is left
 	Stop                // the process is about to end
 )
@@ -55,8 +55,8 @@ var transitions = map[Event]map[State]State{
 	Stop:          {Fault: Standby},
 }
 
-// Next is the role after an event. Term and time count for the beginning of a term. That a node
-// which ends can hold nothing is no fault.
+// Next returns the role after an event. term is recorded for the events of a term, at only for
+// TermBegan. A stopping node that can hold nothing is not in Fault.
 func (r Role) Next(e Event, term uint64, at time.Time) Role {
 	r.Stopping = r.Stopping || e == Stop
 	if e == Unable && r.Stopping {
@@ -85,7 +85,7 @@ func (s State) KnowsSettings() bool { return s != Joining }
 // Holds reports whether the addresses are this node's, or about to be.
 func (s State) Holds() bool { return s == Taking || s == Holding }
 
-// String is the word for the program of `notify`; empty: there is nothing to tell.
+// String returns the state's name for the `notify` program; empty: the state is not notified.
 func (s State) String() string {
 	switch s {
 	case Taking, Holding:
@@ -98,9 +98,9 @@ func (s State) String() string {
 	return ""
 }
 
-// RoleKeeper has the role of this node.
+// RoleKeeper holds this node's current role, and is safe for concurrent use.
 type RoleKeeper struct {
-	// OnChange is told each transition, in their order. It must not wait, nor ask for the role.
+	// OnChange is called for each transition, in order. It must not block or call Role.
 	OnChange func(before, now Role)
 
 	mu   sync.Mutex // guards role
@@ -114,12 +114,12 @@ func (k *RoleKeeper) Role() Role {
 	return k.role
 }
 
-// Handle takes note of an event.
+// Handle applies an event to the role.
 func (k *RoleKeeper) Handle(e Event, term uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.role
-	k.role = before.Next(e, term, time.Now()) // with the monotonic clock: the other may be set
+	k.role = before.Next(e, term, time.Now()) // keep the monotonic reading: the wall clock may be stepped
 	if k.role != before && k.OnChange != nil {
 		k.OnChange(before, k.role)
 	}

@@ -10,8 +10,8 @@ import (
 // term is the next.
 const firstTerm = 1
 
-// IsBegun reports whether a node that bootstraps has begun with its term and come no further. Who has joined
-// a cluster is never in this term.
+// IsBegun reports whether a bootstrap was interrupted after it stored the term. A node that joined
+// a cluster is never in that term.
 func (s *Store) IsBegun() (bool, error) {
 	if empty, err := s.IsEmpty(); err != nil || !empty {
 		return false, err
@@ -24,14 +24,14 @@ func (s *Store) IsBegun() (bool, error) {
 	return voted == 0, err
 }
 
-// Begin writes what raft begins with on the node that bootstraps a cluster, unless it is there: the members, and
-// a state, if there is one.
+// Begin writes raft's initial state on the bootstrapping node: the members, and state unless it is
+// nil. It does nothing if there is already a log or a snapshot.
 func (s *Store) Begin(members raft.Configuration, state []byte) error {
 	if empty, err := s.IsEmpty(); !empty || err != nil {
 		return err
 	}
-	// A term alone is what a process leaves that died here. To raft it would be a
-	// cluster that has begun. Nothing was sent in it.
+	// A crash during an earlier attempt may have left a term, which raft would take for an existing
+	// cluster. Nothing was sent in that term, so it is safe to reset.
 	if err := s.Log.SetUint64([]byte(keyTerm), 0); err != nil {
 		return err
 	}
@@ -45,12 +45,12 @@ func (s *Store) Begin(members raft.Configuration, state []byte) error {
 func WriteFirstLog(id string, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, members raft.Configuration) error {
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(id)
-	_, idle := raft.NewInmemTransport("") // only to write addresses down
+	_, idle := raft.NewInmemTransport("") // only encodes addresses
 	return raft.BootstrapCluster(rc, logs, stable, snaps, idle, members)
 }
 
-// writeFirstSnapshot begins with a snapshot in the place of the first entry. So nobody can lead
-// without the state, or have entries that begin before it.
+// writeFirstSnapshot writes a snapshot in place of the first entry. So no node can lead without the
+// imported state, or have entries that precede it.
 func (s *Store) writeFirstSnapshot(members raft.Configuration, state []byte) error {
 	if err := s.Log.SetUint64([]byte(keyTerm), firstTerm); err != nil {
 		return err

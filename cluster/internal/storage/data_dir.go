@@ -27,8 +27,8 @@ const (
 	LogDir       = "log"
 )
 
-// OpenDir locks dir and reads what is there. A directory without metadata gets
-// new ones: it is another node.
+// OpenDir locks dir and reads its metadata. A directory without metadata is a new node and gets a
+// new id.
 func OpenDir(dir string) (*Dir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func OpenDir(dir string) (*Dir, error) {
 	b, err := d.Disk.Read(NodeMetaName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && exists(filepath.Join(dir, LogDir, hardStateName)):
-		// Another node must not go on with the log and the votes of this one.
+		// A new id must not inherit the log and the votes of the old one.
 		err = fmt.Errorf("%s: it is gone: %w", filepath.Join(dir, NodeMetaName), errLogDamaged)
 	case errors.Is(err, fs.ErrNotExist):
 		d.Meta.Node = ident.New()
@@ -55,8 +55,8 @@ func OpenDir(dir string) (*Dir, error) {
 		if d.Meta, err = parseNodeMeta(b); err != nil {
 			err = fmt.Errorf("%s: %w", filepath.Join(dir, NodeMetaName), err)
 		} else if path := filepath.Join(dir, LogDir, hardStateName); !d.Meta.Formation.IsZero() && !exists(path) {
-			// The log is there before a node is part of a cluster. Without it the node
-			// would have forgotten what it has promised the others.
+			// The log is created before a node joins a cluster. Without it the node would have
+			// forgotten its votes and the entries it acknowledged.
 			err = fmt.Errorf("%s: it is gone: %w", path, errHardStateLost)
 		}
 	}
@@ -67,7 +67,7 @@ func OpenDir(dir string) (*Dir, error) {
 	return d, nil
 }
 
-// Save makes n what this node remembers: whole or not at all, and for good.
+// Save replaces the metadata atomically and durably.
 func (d *Dir) Save(n NodeMeta) error {
 	b, err := n.Encode()
 	if err != nil {
@@ -83,13 +83,13 @@ func (d *Dir) Save(n NodeMeta) error {
 	return err
 }
 
-// Close lets another process have the directory.
+// Close unlocks the directory.
 func (d *Dir) Close() {
 	_ = d.Disk.Root.Close()
 	d.lock.Close()
 }
 
-// Chown gives everything in the directory to somebody else.
+// Chown changes the owner of everything in the directory.
 func (d *Dir) Chown(uid, gid int) error {
 	return filepath.WalkDir(d.Path, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {

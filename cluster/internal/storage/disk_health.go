@@ -14,24 +14,24 @@ import (
 	"pen/internal/durable"
 )
 
-// Health is what is known of the disk under a node's log and hard state.
+// Health monitors the disk under a node's log and hard state, and retries failed writes.
 //
-// Raft must not see a write fail: it dies of a term that can not be kept, and
-// forgets what it had cut off when an entry can not be kept. So a write that fails
-// is tried again until it works, and to raft a broken disk is a slow one: it stands
-// still, and nothing leaves the node that is not kept. That everything is written
-// again, and not only synced again, is what makes the next sync mean something.
+// Raft must not see a write fail: it panics if it can not store its term, and loses track of a
+// truncation if it can not store the next entry. So a failed write is retried until it succeeds,
+// and to raft a broken disk looks like a slow one: raft blocks, and sends nothing that is not
+// persisted. A retry repeats the write as well as the sync, because a sync after a failed sync
+// proves nothing.
 //
-// Heartbeats, the peer connections and the lease go beside raft's main loop and go on. So a
-// leader whose disk hangs still leads: disk_fault.go of package cluster has it give the
-// address to another node.
+// Heartbeats, the peer connections and the lease bypass raft's main loop and keep running. So a
+// leader whose disk hangs still leads, until disk_fault.go of package cluster moves the address to
+// another node.
 type Health struct {
 	dir string
 	log *slog.Logger
-	// Inject is the disk itself; tests put faults in its place. Nil: nothing is.
+	// Inject wraps each disk operation, so that tests can inject faults; may be nil.
 	Inject func(op, path string, do func() error) error
-	// retrying: what fails is tried again. Before, while the stores are opened, an
-	// error comes out: the node then does not start.
+	// retrying is set once the stores are open. Before that an error is returned instead of
+	// retried, and the node does not start.
 	retrying atomic.Bool
 
 	mu           sync.Mutex    // guards what follows
@@ -39,33 +39,33 @@ type Health struct {
 	ops          map[*diskOp]bool
 	lastSuccess  time.Time // when something was last written
 	noSpace      error     // why there is no room for the next file of the log
-	noSpaceSince time.Time // when noSpace last came or went
-	lastCheck    time.Time // when somebody last looked; zero: nobody looks regularly
+	noSpaceSince time.Time // when noSpace was last set or cleared
+	lastCheck    time.Time // when pauses were last accounted for; zero: not being polled
 }
 
-// diskOp is one thing that is being done to the disk.
+// diskOp is a disk operation in progress.
 type diskOp struct {
 	op, path string
-	since    time.Time // later than it was by the time in which this process did not run
-	err      error     // why it did not work the last time
+	since    time.Time // its start, moved forward by any time that the process was suspended
+	err      error     // of the last attempt
 }
 
 const (
-	// FaultAfter is how long a write may take, or fail, until the disk counts as failed. What
-	// the node does then is in disk_fault.go of package cluster.
+	// FaultAfter is how long a write may hang or keep failing before the disk counts as failed.
+	// disk_fault.go of package cluster handles that.
 	FaultAfter = 2 * time.Second
-	// diskRetry is between two attempts to write.
+	// diskRetry is the pause between two attempts to write.
 	diskRetry = 100 * time.Millisecond
-	// CheckInterval is how often somebody looks whether it does.
+	// CheckInterval is how often the node polls Fault.
 	CheckInterval = 250 * time.Millisecond
 )
 
-// NewHealth begins to know the disk of a directory.
+// NewHealth returns a monitor for the disk under dir.
 func NewHealth(dir string, log *slog.Logger) *Health {
 	return &Health{dir: dir, log: log, stopped: make(chan struct{}), ops: map[*diskOp]bool{}, lastSuccess: time.Now()}
 }
 
-// Close ends all attempts: their errors come out from now on.
+// Close stops all retries: from now on disk operations return errors.
 func (h *Health) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -76,7 +76,7 @@ func (h *Health) Close() {
 	}
 }
 
-// Reset makes close undone, for another life of raft.
+// Reset undoes Close, for a restart of raft.
 func (h *Health) Reset() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,8 +98,7 @@ func (h *Health) closed() bool {
 	}
 }
 
-// run does something to the disk until it works or the node ends. It is what
-// disk.Wrap asks for.
+// run retries a disk operation until it succeeds or Close is called. It fits durable.Disk.Wrap.
 func (h *Health) run(op, path string, do func() error) error {
 	d := &diskOp{op: op, path: path, since: time.Now()}
 	h.mu.Lock()
@@ -156,23 +155,23 @@ func (h *Health) finish(d *diskOp) {
 	}
 }
 
-// Fault is why a node counts as one without a disk.
+// Fault describes why the disk counts as failed.
 type Fault struct {
 	Text    string
-	Blocked bool // raft stands still; otherwise only the next file has no room
+	Blocked bool // raft is blocked on a write; otherwise there is only no space for the next segment
 }
 
 func (f *Fault) Error() string { return f.Text }
 
-// StartChecks says that from now on somebody looks each CheckInterval, until StopChecks.
+// StartChecks declares that the caller polls Fault regularly until StopChecks, see NextCheck.
 func (h *Health) StartChecks(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.lastCheck = now
 }
 
-// NextCheck is how long to wait until the next look: while nothing is being written nothing
-// can have taken too long by then.
+// NextCheck returns how long to wait until the next poll. The wait is longer while the disk is
+// idle, since no write can reach FaultAfter in that time.
 func (h *Health) NextCheck() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -182,12 +181,12 @@ func (h *Health) NextCheck() time.Duration {
 	return CheckInterval
 }
 
-// StopChecks says that nobody looks regularly any more.
+// StopChecks declares that Fault is no longer polled regularly.
 func (h *Health) StopChecks() { h.StartChecks(time.Time{}) }
 
-// discountPause takes note that it is now. A gap in which nobody has looked is one in which
-// this process did not run, as when it or its machine was stopped: that is not the
-// disk's time, of which the gap counts as two looks. It is called with mu held.
+// discountPause keeps a suspension of this process or its machine from counting against the disk. A
+// gap between two polls indicates one, so at most two CheckIntervals of the gap are charged to
+// pending operations. It is called with mu held.
 func (h *Health) discountPause(now time.Time) {
 	if h.lastCheck.IsZero() || now.Before(h.lastCheck) {
 		return
@@ -228,7 +227,7 @@ func (h *Health) Fault(now time.Time) *Fault {
 	return nil
 }
 
-// diskText says what is wrong, to people.
+// diskText formats a disk error for the operator.
 func diskText(op, path string, err error) string {
 	what := "disk: " + op + " " + path
 	switch {
@@ -244,7 +243,7 @@ func diskText(op, path string, err error) string {
 	return what + ": " + err.Error()
 }
 
-// remedy is what somebody should do about an error of the disk.
+// remedy returns advice for the operator on a disk error.
 func remedy(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
@@ -255,7 +254,7 @@ func remedy(err error) string {
 	return "look at the disk of data_dir (dmesg); when it is replaced, start this node with an empty data_dir: it joins as a new one"
 }
 
-// WithRemedy adds to an error of the start what to do about it.
+// WithRemedy adds advice to a disk error at startup.
 func WithRemedy(err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EIO):
@@ -264,18 +263,18 @@ func WithRemedy(err error) error {
 	return err
 }
 
-// ProbeName is a small file that is written now and then, so that a node in which
-// nothing happens finds out that its disk does not work before it is needed.
+// ProbeName is a small file that is written periodically, so that an idle node detects a failed
+// disk before it needs it.
 const ProbeName = "probe"
 
-// Probe writes if nothing else has been written for so long, and looks for room.
+// Probe writes the probe file if the disk has been idle for that long, and checks the free space.
 func (h *Health) Probe(d *durable.Disk, path string, idle time.Duration) {
 	h.mu.Lock()
 	now := time.Now()
 	quiet := len(h.ops) == 0 && now.Sub(h.lastSuccess) >= idle
 	h.mu.Unlock()
 	if quiet {
-		_ = h.run("sync", path, func() error { return rewrite(d, path) }) // it ends with the node only
+		_ = h.run("sync", path, func() error { return rewrite(d, path) }) // it fails only after Close
 	}
 	short := h.checkSpace()
 	h.mu.Lock()
@@ -291,8 +290,8 @@ func (h *Health) Probe(d *durable.Disk, path string, idle time.Duration) {
 	h.noSpace = short
 }
 
-// rewrite writes and syncs what is there already, if it is there: that takes no
-// room.
+// rewrite overwrites the probe file in place and syncs it. Once the file exists, that needs no new
+// space.
 func rewrite(d *durable.Disk, path string) error {
 	f, err := d.Open(path, os.O_CREATE|os.O_RDWR)
 	if err != nil {
@@ -304,7 +303,7 @@ func rewrite(d *durable.Disk, path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// checkSpace reports whether the log could grow by a file.
+// checkSpace returns an error if there is no space for another log segment.
 func (h *Health) checkSpace() error {
 	free, ok := freeSpace(h.dir)
 	if !ok || free >= segmentBytes {

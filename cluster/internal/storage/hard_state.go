@@ -17,22 +17,22 @@ import (
 	"pen/internal/durable"
 )
 
-// hardStateFile is raft's term and its vote in a file of two pairs of slots, which are
-// written in turn: one sync for each change. In an election all wait for these, so
-// they count; a database takes three times as many.
+// hardStateFile stores raft's term and vote in a file with two pairs of slots, which are written
+// alternately: one sync per change. These syncs are on an election's critical path, and a database
+// needs three times as many.
 //
-// A write that is cut short by a power loss spoils the older pair only. Both slots
-// of a pair say the same, so that a slot that is damaged later is no reason to fall
-// back to an older vote. Raft writes a vote in two steps, the term and for whom;
-// they go to the disk together, at the second: a vote leaves only after that.
+// A write torn by a power loss damages only the older pair. Both slots of a pair hold the same
+// data, so later damage to one slot never brings back an older vote. Raft stores a vote in two
+// calls, term and then candidate. Both are written at the second call; raft sends the vote only
+// after that.
 type hardStateFile struct {
 	disk *durable.Disk
 	file *os.File
 
 	mu              sync.Mutex // guards what follows
-	seq             uint64     // of the slot that counts
+	seq             uint64     // of the current slot
 	current         hardState
-	pendingVoteTerm uint64 // the term of a vote whose second step has not come
+	pendingVoteTerm uint64 // set by setVoteTerm, written by setVoteFor
 }
 
 // hardState is what a slot holds.
@@ -57,8 +57,8 @@ const (
 	keyVoteFor  = "LastVoteCand"
 )
 
-// openHardState opens the hard state in a directory. Only a directory whose log is empty
-// may be without one: who has forgotten its vote must not vote.
+// openHardState opens the hard state in a directory. It may be missing only if the log is empty: a
+// node that has forgotten its vote must not vote.
 func openHardState(dir string, log raft.LogStore, h *Health) (*hardStateFile, error) {
 	path := filepath.Join(dir, hardStateName)
 	root, err := os.OpenRoot(dir)
@@ -85,7 +85,7 @@ func openHardState(dir string, log raft.LogStore, h *Health) (*hardStateFile, er
 
 var errHardStateLost = errors.New("raft's term and vote are missing: remove the cluster directory, and this node joins as a new one")
 
-// writeAll makes a file of all slots.
+// writeAll creates the file with all four slots.
 func (h *hardStateFile) writeAll(path string) error {
 	return h.disk.Create(path, func(w io.Writer) error {
 		all := make([]byte, 3*slotSpacing+slotSize)
@@ -130,11 +130,11 @@ func (h *hardStateFile) read() error {
 	if damaged == 0 {
 		return nil
 	}
-	// Two copies of everything again.
+	// Rewrite both pairs to repair the damaged slot.
 	return errors.Join(h.save(h.current), h.save(h.current))
 }
 
-// encode is the bytes of a hard state, a whole slot.
+// encode returns the hard state as one slot.
 func (h hardState) encode(seq uint64) []byte {
 	b := append(make([]byte, 0, slotSize), hardStateMagic...)
 	for _, n := range []uint64{seq, h.term, h.voteTerm} {
@@ -160,11 +160,11 @@ func parseSlot(b []byte) (seq uint64, h hardState, ok bool) {
 	return seq, h, true
 }
 
-// save makes p what counts, on the disk first. It is called with mu held.
+// save persists p and makes it current. It is called with mu held.
 func (h *hardStateFile) save(p hardState) error {
 	seq := h.seq + 1
 	slot, pair := p.encode(seq), int64(seq%2)*2
-	// Each attempt writes all of it: a sync means something only after that.
+	// Each attempt repeats the writes: a sync after a failed sync proves nothing.
 	err := h.disk.Do("write", h.file.Name(), func() error {
 		for i := range int64(2) {
 			if _, err := h.writeAt(slot, (pair+i)*slotSpacing); err != nil {
@@ -187,14 +187,14 @@ func (h *hardStateFile) writeAt(slot []byte, at int64) (int, error) {
 	return h.file.WriteAt(slot, at)
 }
 
-// setVoteTerm is the first step of one: it is not kept before the second.
+// setVoteTerm is the first step of storing a vote. Nothing is written until setVoteFor.
 func (h *hardStateFile) setVoteTerm(term uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.pendingVoteTerm = term
 }
 
-// setVoteFor is the second step: for whom.
+// setVoteFor is the second step: it persists the candidate together with the term.
 func (h *hardStateFile) setVoteFor(v []byte) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

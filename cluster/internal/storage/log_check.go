@@ -16,10 +16,9 @@ import (
 	"pen/internal/durable"
 )
 
-// The files of the log: a header, then frames of eight bytes and what belongs to
-// them, padded to eight. A batch of entries ends with a frame that has the
-// checksum of all since the last such frame, and was synced before the next batch
-// was begun.
+// The format of a raft-wal segment: a header, then frames, each with an eight-byte header and a
+// payload padded to eight bytes. A batch of entries ends with a commit frame, which has the
+// checksum of everything since the previous one. Each batch is synced before the next begins.
 const (
 	walHead   = 32
 	walFrame  = 8
@@ -30,12 +29,11 @@ const (
 
 func segmentName(s types.SegmentInfo) string { return walsegment.FileName(s) }
 
-// checkLog looks at every checksum of the log. The package that writes it looks at
-// the last one only: an entry in which a bit has turned would be applied here and
-// not on the other nodes.
+// checkLog verifies every checksum of the log. raft-wal verifies only the last one, so an entry
+// with a flipped bit would be applied here and the nodes would diverge.
 //
-// An unfinished batch at the end is told to unfinished. It looks the same if a disk
-// has spoiled it after it was promised, so somebody should know.
+// An incomplete batch at the end is reported to unfinished: it looks the same as an acknowledged
+// batch that the disk damaged later, so the operator should know.
 func checkLog(dir string, s types.PersistentState, unfinished func(path string, at int)) error {
 	for i, info := range s.Segments {
 		last := i == len(s.Segments)-1
@@ -45,7 +43,7 @@ func checkLog(dir string, s types.PersistentState, unfinished func(path string, 
 		path := filepath.Join(dir, segmentName(info))
 		b, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) && last && info.SealTime.IsZero() {
-			continue // it was to be begun
+			continue // a crash came before the file was created
 		}
 		if err != nil {
 			return err
@@ -61,9 +59,9 @@ func checkLog(dir string, s types.PersistentState, unfinished func(path string, 
 	return nil
 }
 
-// checkSegment returns where the log has been damaged, and how; an empty reason:
-// nowhere. What a crash has left at the end of the file that is being written was
-// promised to nobody: without a reason that is where it begins, or 0.
+// checkSegment returns the offset and a description of any damage. A torn write at the end of the
+// tail segment is not damage, since it was never acknowledged: then why is empty, and at is where
+// it begins, or 0 if there is none.
 func checkSegment(b []byte, tail bool) (at int, why string) {
 	begin, sealed := 0, false // of the batch
 	for at = walHead; ; {
@@ -78,7 +76,7 @@ func checkSegment(b []byte, tail bool) (at int, why string) {
 				return checkTornEnd(b, begin, begin, tail)
 			}
 			if sealed {
-				return 0, "" // the rest is what was taken from the disk and not used
+				return 0, "" // the rest is preallocated, unused space
 			}
 			begin = at + walFrame
 		}
@@ -104,8 +102,8 @@ func frameAt(b []byte, at int) (kind byte, size int) {
 	return 0, 0
 }
 
-// checkTornEnd reports whether the batch that began there, in which something is bad,
-// may be what a crash has left: nothing that was synced later may follow it.
+// checkTornEnd decides whether the bad batch at begin can be a torn write: only in the tail
+// segment, and only if no valid batch follows it. It returns the same as checkSegment.
 func checkTornEnd(b []byte, begin, bad int, tail bool) (at int, why string) {
 	if !tail {
 		return bad, "the file was complete, and is not any more"
@@ -128,8 +126,8 @@ func checkTornEnd(b []byte, begin, bad int, tail bool) (at int, why string) {
 // maxBatch is how far back from its end the beginning of a batch is looked for.
 const maxBatch = 1 << 20
 
-// batchBefore returns where a good batch begins, after least, that ends with the
-// frame at end; 0: there is none.
+// batchBefore returns the start, at or after least, of a valid batch whose commit frame is at end;
+// 0: there is none.
 func batchBefore(b []byte, least, end int) int {
 	sum := binary.LittleEndian.Uint32(b[end+4:])
 	for at, tries := end-walFrame, 0; at >= max(least, end-maxBatch) && tries < 1024; at -= walFrame {

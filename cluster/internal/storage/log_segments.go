@@ -17,8 +17,8 @@ import (
 	"pen/internal/durable"
 )
 
-// logMeta is which files the log is made of, in a file that is replaced whole and
-// has a checksum. It is what the package that writes the log asks for.
+// logMeta stores the list of the log's segment files, in a checksummed file that is replaced
+// atomically. It implements raft-wal's types.MetaStore.
 type logMeta struct {
 	disk   *durable.Disk
 	path   string
@@ -28,14 +28,14 @@ type logMeta struct {
 	data logState
 }
 
-// logState are what the file holds.
+// logState is the content of that file.
 type logState struct {
 	types.PersistentState
 	Stable map[string][]byte `json:",omitempty"`
-	// Closed is the last entry that the log had when it was closed in order; 0: it
-	// was not, or its end was cut since.
+	// Closed is the last index at the last clean shutdown; 0: there was none, or the log has been
+	// truncated since.
 	Closed uint64 `json:",omitempty"`
-	// Begun is the last file that entries are in: it was there, and must be.
+	// Begun is the newest segment known to contain entries. It must exist.
 	Begun string `json:",omitempty"`
 }
 
@@ -54,7 +54,7 @@ func openLogMeta(dir string, h *Health) (*logMeta, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if err = nil; exists(filepath.Join(dir, hardStateName)) {
-			err = fmt.Errorf("it is gone: %w", errLogDamaged) // the hard state comes later than the list
+			err = fmt.Errorf("it is gone: %w", errLogDamaged) // the hard state is created after the list
 		}
 	case err == nil:
 		m.data, err = parseLogState(b)
@@ -66,7 +66,7 @@ func openLogMeta(dir string, h *Health) (*logMeta, error) {
 	return m, nil
 }
 
-// encode is the metadata as the file holds them: a line with the checksum, then JSON.
+// encode returns the file's contents: a line with the checksum, then JSON.
 func (l logState) encode() ([]byte, error) {
 	b, err := json.MarshalIndent(l, "", "\t")
 	return append(fmt.Appendf(nil, "%s%08x\n", logMetaMagic, crc32.Checksum(b, durable.Castagnoli)), b...), err
@@ -96,7 +96,7 @@ func (m *logMeta) state() types.PersistentState {
 	return m.data.PersistentState
 }
 
-// save makes the metadata what counts, on the disk first. It is called with mu held.
+// save persists l, with retries, and makes it current. It is called with mu held.
 func (m *logMeta) save(l logState) error {
 	return m.health.run("write", m.path, func() error { return m.write(l) })
 }
@@ -117,7 +117,7 @@ func (m *logMeta) write(l logState) error {
 	return err
 }
 
-// recordClose notes that the log ends in order, and where.
+// recordClose records a clean shutdown and the last index.
 func (m *logMeta) recordClose(last uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -126,7 +126,7 @@ func (m *logMeta) recordClose(last uint64) error {
 	return m.write(l)
 }
 
-// checkEnd compares where the log ends with where it ended.
+// checkEnd returns an error if the log is shorter than at the last clean shutdown.
 func (m *logMeta) checkEnd(last uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -140,7 +140,7 @@ func (m *logMeta) checkEnd(last uint64) error {
 	return fmt.Errorf("%s: the log ended with entry %d when it was closed, and ends with entry %d now: %w", name, m.data.Closed, last, errLogDamaged)
 }
 
-// recordUse notes that a file has something on the disk, before that is promised.
+// recordUse records that a segment contains synced entries, before they are acknowledged.
 func (m *logMeta) recordUse(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -152,10 +152,10 @@ func (m *logMeta) recordUse(name string) error {
 	return m.save(l)
 }
 
-// checkFiles refuses a log whose last file is gone. The package that writes the log
-// takes it for one that was to be begun when a crash came, and begins it: a voter
-// would have forgotten what it has promised. It was to be begun if nothing was ever
-// synced in it, and it is not the first, which is there before the hard state is.
+// checkFiles rejects a log whose last segment is lost. raft-wal would assume a crash just before
+// the file's creation and create it empty, so a voter would forget entries that it has
+// acknowledged. The segment may be missing only if nothing was ever synced to it and it is not the
+// first one, which is created before the hard state.
 func (m *logMeta) checkFiles(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -172,24 +172,24 @@ func (m *logMeta) checkFiles(dir string) error {
 	return nil
 }
 
-// Load is of types.MetaStore.
+// Load implements types.MetaStore.
 func (m *logMeta) Load(string) (types.PersistentState, error) { return m.state(), nil }
 
-// CommitState is of types.MetaStore.
+// CommitState implements types.MetaStore.
 func (m *logMeta) CommitState(s types.PersistentState) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.save(logState{PersistentState: s, Stable: m.data.Stable, Begun: m.data.Begun})
 }
 
-// GetStable is of types.MetaStore.
+// GetStable implements types.MetaStore.
 func (m *logMeta) GetStable(key []byte) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.data.Stable[string(key)], nil
 }
 
-// SetStable is of types.MetaStore.
+// SetStable implements types.MetaStore.
 func (m *logMeta) SetStable(key, v []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -205,5 +205,5 @@ func (m *logMeta) SetStable(key, v []byte) error {
 	return m.save(l)
 }
 
-// Close is of types.MetaStore.
+// Close implements types.MetaStore.
 func (m *logMeta) Close() error { return m.disk.Root.Close() }

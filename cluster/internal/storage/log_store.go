@@ -1,6 +1,5 @@
-// Package storage keeps what a node must not forget: raft's log, term and vote, its
-// snapshots, and the node's own metadata. It refuses what is damaged, and tries again what
-// the disk does not take.
+// Package storage persists a node's raft log, term, vote, snapshots and metadata. It refuses to
+// open damaged files, and retries failed writes.
 package storage
 
 import (
@@ -25,12 +24,11 @@ type Log interface {
 	io.Closer
 }
 
-// segmentBytes is how large a file of the log becomes. It is taken from the disk
-// at once.
+// segmentBytes is the size of a log segment, which is preallocated.
 const segmentBytes = 8 << 20
 
-// walStore is the log in files. The package that writes them syncs each append.
-// Term and vote are in a file of ours.
+// walStore implements Log with raft-wal, which syncs each append. Term and vote are in a
+// hardStateFile.
 type walStore struct {
 	*wal.WAL
 	meta      *logMeta
@@ -83,8 +81,7 @@ func openWAL(dir string, h *Health, logger hclog.Logger) (_ *walStore, err error
 	return s, err
 }
 
-// Close waits for what is being written. The attempts to write what the disk does
-// not take are given up.
+// Close waits for writes in progress, and stops retrying failed ones.
 func (w *walStore) Close() error {
 	last, err := w.LastIndex()
 	if err == nil && w.health.Fault(time.Now()) == nil {
@@ -108,7 +105,7 @@ func (w *walStore) close() error {
 	return errors.Join(errs...)
 }
 
-// Set is of raft.StableStore.
+// Set implements raft.StableStore.
 func (w *walStore) Set(key, v []byte) error {
 	if string(key) == keyVoteFor {
 		return w.hardState.setVoteFor(v)
@@ -116,7 +113,7 @@ func (w *walStore) Set(key, v []byte) error {
 	return w.WAL.Set(key, v)
 }
 
-// Get is of raft.StableStore.
+// Get implements raft.StableStore.
 func (w *walStore) Get(key []byte) ([]byte, error) {
 	if string(key) == keyVoteFor {
 		return w.hardState.get().voteFor, nil
@@ -124,13 +121,13 @@ func (w *walStore) Get(key []byte) ([]byte, error) {
 	return w.WAL.Get(key)
 }
 
-// SetUint64 is of raft.StableStore.
+// SetUint64 implements raft.StableStore.
 func (w *walStore) SetUint64(key []byte, n uint64) error {
 	switch string(key) {
 	case keyTerm:
 		err := w.hardState.setTerm(n)
 		if err != nil && w.health.closed() {
-			return nil // raft would die of it, and nothing leaves this node any more
+			return nil // raft would panic, and this node sends nothing any more
 		}
 		return err
 	case keyVoteTerm:
@@ -140,7 +137,7 @@ func (w *walStore) SetUint64(key []byte, n uint64) error {
 	return w.WAL.SetUint64(key, n)
 }
 
-// GetUint64 is of raft.StableStore.
+// GetUint64 implements raft.StableStore.
 func (w *walStore) GetUint64(key []byte) (uint64, error) {
 	switch string(key) {
 	case keyTerm:

@@ -14,21 +14,21 @@ import (
 	"pen/internal/yield"
 )
 
-// retryFS is the directory of the log as the package that writes it wants to see
-// it: what it writes is tried until it works. That package does not get over an
-// error: one that comes when it begins a new file ends the log until a restart.
+// retryFS is the file system given to raft-wal. It retries writes until they succeed, because
+// raft-wal does not recover from errors: one while it creates a segment disables the log until a
+// restart.
 type retryFS struct {
 	*walfs.FS
 	health *Health
-	begun  func(name string) error // is told before the first sync of a file counts
+	begun  func(name string) error // called before a file's first Sync returns
 }
 
-// Create is of types.VFS.
+// Create implements types.VFS.
 func (r retryFS) Create(dir, name string, size uint64) (f types.WritableFile, err error) {
 	path := filepath.Join(dir, name)
 	failed := false
 	err = r.health.run("create", path, func() (err error) {
-		if failed { // a file that got no room is in the way
+		if failed { // remove what the failed attempt left
 			if err := durable.IgnoreMissing(os.Remove(path)); err != nil {
 				return err
 			}
@@ -43,7 +43,7 @@ func (r retryFS) Create(dir, name string, size uint64) (f types.WritableFile, er
 	return &retryFile{WritableFile: f, path: path, health: r.health, begun: r.begun}, nil
 }
 
-// OpenWriter is of types.VFS.
+// OpenWriter implements types.VFS.
 func (r retryFS) OpenWriter(dir, name string) (types.WritableFile, error) {
 	f, err := r.FS.OpenWriter(dir, name)
 	if err != nil {
@@ -57,9 +57,9 @@ type retryFile struct {
 	types.WritableFile
 	path     string
 	health   *Health
-	begun    func(name string) error // nil: it was told
+	begun    func(name string) error // nil: already called
 	unsynced []pendingWrite          // since the last sync
-	buf      []byte                  // for the bytes of these, used again after it
+	buf      []byte                  // backs unsynced; reused after each sync
 }
 
 // maxIdleBuf is the most memory that a file keeps from one sync to the next.
@@ -70,7 +70,7 @@ type pendingWrite struct {
 	at int64
 }
 
-// WriteAt is of types.WritableFile.
+// WriteAt implements types.WritableFile.
 func (r *retryFile) WriteAt(b []byte, at int64) (n int, err error) {
 	yield.IfLong(len(b))
 	err = r.health.run("write", r.path, func() error {
@@ -81,15 +81,15 @@ func (r *retryFile) WriteAt(b []byte, at int64) (n int, err error) {
 	return n, err
 }
 
-// remember copies what was written. New memory for each batch would cost the kernel more
-// time than the write.
+// remember copies a write, so that Sync can repeat it. The buffer is reused: fresh memory for each
+// batch would cost more kernel time than the write.
 func (r *retryFile) remember(b []byte, at int64) {
 	from := len(r.buf)
 	r.buf = append(r.buf, b...)
 	r.unsynced = append(r.unsynced, pendingWrite{r.buf[from:], at})
 }
 
-// write writes. That a write ends with the file is no error.
+// write is one attempt. io.EOF after a complete write is not an error.
 func (r *retryFile) write(b []byte, at int64) (int, error) {
 	n, err := r.WritableFile.WriteAt(b, at)
 	if errors.Is(err, io.EOF) && n == len(b) {
@@ -98,9 +98,8 @@ func (r *retryFile) write(b []byte, at int64) (int, error) {
 	return n, err
 }
 
-// Sync is of types.WritableFile. After an error nobody knows what the disk holds,
-// and a second sync may succeed without having written anything. So all that was
-// not synced is written once more before it.
+// Sync implements types.WritableFile. After a failed sync the contents of the disk are unknown, and
+// a second sync may succeed without writing anything. So a retry first repeats all unsynced writes.
 func (r *retryFile) Sync() error {
 	yield.IfLong(len(r.buf))
 	failed := false
@@ -114,7 +113,7 @@ func (r *retryFile) Sync() error {
 		}
 		err := r.WritableFile.Sync()
 		if err == nil && failed {
-			// That of the directory comes with the first sync only.
+			// raft-wal syncs the directory only on a file's first sync.
 			err = durable.SyncPath(filepath.Dir(r.path))
 		}
 		failed = failed || err != nil

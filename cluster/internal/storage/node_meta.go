@@ -12,27 +12,27 @@ import (
 	"pen/internal/durable"
 )
 
-// NodeMeta are what a node has to remember beside its log.
+// NodeMeta is the content of node.json: what a node persists besides its log.
 type NodeMeta struct {
 	Node ident.ID `json:"node"`
-	// Heartbeat is the timeout that this node promised when it last ran. After a
-	// start it is silent for the longer of this and the new one.
+	// Heartbeat is the heartbeat timeout that this node promised when it last ran. After a start it
+	// withholds its vote for the longer of this and the configured timeout.
 	Heartbeat  time.Duration `json:"heartbeat_ns"`
 	Formation  ident.ID      `json:"formation"` // zero: not part of a cluster yet
 	Generation uint64        `json:"generation"`
 	Promise    *Promise      `json:"promise,omitempty"`
-	// BootstrapPending tells that this node is to begin the cluster with the members of its
-	// promise: a majority has promised, and raft may not have been told yet.
+	// BootstrapPending is set when a majority has promised, and this node has yet to write raft's
+	// initial state with the members in Promise.
 	BootstrapPending bool `json:"found,omitempty"`
-	// ImportPending tells that this node has begun the cluster, and that the state of the
-	// single node that it was is not the cluster's yet.
+	// ImportPending is set when this node has bootstrapped the cluster, and its standalone state is
+	// not imported yet.
 	ImportPending bool `json:"brings,omitempty"`
 	// Level is the state level that was in use when this node last ran.
 	Level uint32 `json:"level,omitempty"`
 	// LevelKnown is for how long all nodes have known a newer level.
 	LevelKnown time.Duration `json:"level_known_ns,omitempty"`
-	// RecoverPending tells that this node is to become the only member, in this generation:
-	// raft has not been told yet.
+	// RecoverPending is set when a recovery has begun in this generation, and raft's configuration
+	// is not yet reset to this node alone.
 	RecoverPending bool `json:"recover,omitempty"`
 	// NewerGeneration is the generation in which the cluster was recovered without this
 	// node; zero: it was not, as far as is known.
@@ -41,7 +41,7 @@ type NodeMeta struct {
 	Sum string `json:"sum,omitempty"`
 }
 
-// Promise is a formation that a node has agreed to.
+// Promise is a node's agreement to take part in one proposed new cluster (a formation).
 type Promise struct {
 	Formation ident.ID `json:"formation"`
 	Proposer  ident.ID `json:"proposer"`
@@ -54,8 +54,8 @@ type Member struct {
 	Addr netip.AddrPort `json:"addr"`
 }
 
-// The checksum is that of the file with zeros in its place. So it counts for what
-// later versions have added, too.
+// The checksum covers the file's bytes with the sum field zeroed, so it also covers fields that
+// later versions add.
 const (
 	sumField = `"sum": "`
 	zeroSum  = "00000000"
@@ -63,7 +63,7 @@ const (
 
 func checksumText(b []byte) string { return fmt.Sprintf("%08x", crc32.Checksum(b, durable.Castagnoli)) }
 
-// Encode is the metadata as the file holds them.
+// Encode returns the contents of node.json.
 func (n NodeMeta) Encode() ([]byte, error) {
 	n.Sum = zeroSum
 	b, err := json.MarshalIndent(n, "", "\t")
@@ -74,7 +74,7 @@ func (n NodeMeta) Encode() ([]byte, error) {
 	return b, err
 }
 
-// parseNodeMeta reads them.
+// parseNodeMeta parses node.json and verifies its checksum.
 func parseNodeMeta(b []byte) (n NodeMeta, err error) {
 	if err := json.Unmarshal(b, &n); err != nil {
 		return n, fmt.Errorf("%w: %w", err, errLogDamaged)
@@ -83,7 +83,7 @@ func parseNodeMeta(b []byte) (n NodeMeta, err error) {
 		return n, fmt.Errorf("no node id: %w", errLogDamaged)
 	}
 	if n.Sum == "" {
-		return n, nil // an older version wrote them
+		return n, nil // written by an older version
 	}
 	at := bytes.LastIndex(b, []byte(sumField+n.Sum)) + len(sumField)
 	if at >= len(sumField) && len(n.Sum) == len(zeroSum) {

@@ -20,12 +20,11 @@ import (
 	"pen/internal/durable"
 )
 
-// snapStore keeps raft's snapshots, each in a directory of its own. What is in
-// the state's file has a checksum, which the package that writes it keeps beside it
-// in another file, which has none: so that one gets a third.
+// snapStore keeps raft's snapshots, each in its own directory. Raft stores the checksum of
+// state.bin in meta.json, which has no checksum itself, so snapStore adds one in meta.sum.
 //
-// It shows the newest snapshot only. Raft would take an older one for one that is
-// damaged, and the log begins after the newest.
+// It lists only the newest snapshot. If that is damaged raft would fall back to an older one, but
+// the log begins after the newest.
 type snapStore struct {
 	raft.SnapshotStore
 	dir string
@@ -40,10 +39,10 @@ const (
 	snapSumMagic = "pen snapshot 1 "
 )
 
-// OpenSnapshots opens the snapshots that the log goes on from. It is an error if one of the
-// two is damaged, or if something is missing between them.
+// OpenSnapshots opens the snapshot store. It fails if a snapshot is damaged, or if there is a gap
+// between the newest one and the log.
 func OpenSnapshots(dir string, logs raft.LogStore, logger hclog.Logger) (raft.SnapshotStore, error) {
-	// The directory is locked, so nobody writes one.
+	// The directory is locked, so no snapshot is being written.
 	if err := removeUnfinished(filepath.Join(dir, snapsDir), ""); err != nil {
 		return nil, err
 	}
@@ -58,27 +57,27 @@ func OpenSnapshots(dir string, logs raft.LogStore, logger hclog.Logger) (raft.Sn
 	return &snapStore{s, dir}, nil
 }
 
-// List is of raft.SnapshotStore.
+// List implements raft.SnapshotStore.
 func (s *snapStore) List() ([]*raft.SnapshotMeta, error) {
 	all, err := s.SnapshotStore.List()
 	return all[:min(len(all), 1)], err
 }
 
-// Create is of raft.SnapshotStore.
+// Create implements raft.SnapshotStore.
 func (s *snapStore) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(v, index, term, c, at, trans)
 	if err != nil {
 		return nil, errors.Join(err, removeUnfinished(s.dir, fmt.Sprintf("%d-%d-", term, index)))
 	}
-	// The directory gets its name when it is complete, with this file in it.
+	// The directory is renamed when the snapshot is complete, with this file already in it.
 	if err := sumSnapshot(filepath.Join(s.dir, sink.ID()+durable.TempSuffix)); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	return sink, nil
 }
 
-// removeUnfinished removes what a crash or a full disk has left of snapshots whose name
-// begins like that. Nobody else does: raft passes over them with a warning each time.
+// removeUnfinished removes partial snapshots with that name prefix, as left by a crash or a full
+// disk. Raft never removes them; it skips them with a warning each time.
 func removeUnfinished(dir, name string) error {
 	left, err := filepath.Glob(filepath.Join(dir, name+"*"+durable.TempSuffix))
 	for _, path := range left {
@@ -87,21 +86,21 @@ func removeUnfinished(dir, name string) error {
 	return err
 }
 
-// snapshotMeta are what is known of a snapshot beside its state.
+// snapshotMeta is the content of meta.json.
 type snapshotMeta struct {
 	raft.SnapshotMeta
 	CRC []byte
 }
 
-// sum is the line with the checksum of everything that is known before the state
-// is written. Its size and its checksum prove themselves.
+// sum returns the content of meta.sum. It omits Size and CRC, which are not known until the state
+// is written, and are verified against the state instead.
 func (s snapshotMeta) sum() ([]byte, error) {
 	s.Size, s.CRC = 0, nil
 	b, err := json.Marshal(s)
 	return fmt.Appendf(nil, "%s%08x\n", snapSumMagic, crc32.Checksum(b, durable.Castagnoli)), err
 }
 
-// sumSnapshot writes the checksum of a snapshot that was begun.
+// sumSnapshot writes meta.sum for a snapshot in progress.
 func sumSnapshot(dir string) error {
 	s, err := readSnapshotMeta(dir)
 	if err != nil {
@@ -127,8 +126,8 @@ func readSnapshotMeta(dir string) (s snapshotMeta, err error) {
 	return s, err
 }
 
-// checkSnapshots refuses a directory of which raft would make a wrong state: the
-// newest snapshot has to be whole, and the log has to go on where it ends.
+// checkSnapshots rejects a directory from which raft would restore a wrong state: the newest
+// snapshot must be intact, and the log must continue where it ends.
 func checkSnapshots(dir string, logs raft.LogStore) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -168,8 +167,8 @@ func checkSnapshots(dir string, logs raft.LogStore) error {
 	return nil
 }
 
-// checkSnapshot tells what is wrong with one. Of those that are not the newest the
-// rest of a removal may be there; they only have to be what their name says.
+// checkSnapshot verifies one snapshot. Older ones may be partly deleted, so only their metadata is
+// checked.
 func checkSnapshot(dir string, name snapName, newest bool) error {
 	bad := func(file, format string, args ...any) error {
 		return fmt.Errorf("%s: %s: %w", filepath.Join(dir, file), fmt.Sprintf(format, args...), errLogDamaged)
@@ -177,7 +176,7 @@ func checkSnapshot(dir string, name snapName, newest bool) error {
 	s, err := readSnapshotMeta(dir)
 	switch {
 	case err != nil && !newest:
-		return nil // raft passes over it, too
+		return nil // raft skips it, too
 	case err != nil:
 		return bad(snapMeta, "%v", err)
 	case s.ID != name.text || s.Term != name.term || s.Index != name.index:

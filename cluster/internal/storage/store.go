@@ -33,7 +33,7 @@ func Open(dir string, log *slog.Logger, logger hclog.Logger) (_ *Store, err erro
 	return s, nil
 }
 
-// Close lets another process have the directory.
+// Close closes the log and unlocks the directory.
 func (s *Store) Close() {
 	if s.Log != nil {
 		_ = s.Log.Close()
@@ -51,8 +51,8 @@ func (s *Store) IsEmpty() (bool, error) {
 	return len(all) == 0, err
 }
 
-// Replay gives what raft here has: the newest snapshot, if there is one, which ends with
-// the entry that restore returns, and the commands after it.
+// Replay calls restore for the newest snapshot, if any, then apply for each later command in the
+// log. restore returns the last index that the snapshot includes.
 func (s *Store) Replay(restore func(id string, last uint64) (uint64, error), apply func(command []byte)) error {
 	all, err := s.Snapshots.List()
 	if err != nil {
