@@ -189,15 +189,15 @@ const (
 // nextStep chooses the step from this node's position in the list, its promise and the replies.
 // With stepJoin it also returns the peer whose cluster to join.
 func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, listed int) (bootstrapStep, *bootstrapPeer) {
-	var whom *bootstrapPeer
+	var target *bootstrapPeer
 	for i := range others {
 		// After a recovery, nodes of an older generation may still be running.
-		if o := &others[i]; !o.Formation.IsZero() && (whom == nil || o.Formation == whom.Formation && o.Generation > whom.Generation) {
-			whom = o
+		if o := &others[i]; !o.Formation.IsZero() && (target == nil || o.Formation == target.Formation && o.Generation > target.Generation) {
+			target = o
 		}
 	}
-	if whom != nil {
-		return stepJoin, whom
+	if target != nil {
+		return stepJoin, target
 	}
 	if n.Promise != nil && n.Promise.Proposer == n.Node {
 		return stepPropose, nil // finish the proposal in progress
@@ -236,7 +236,7 @@ func (f *bootstrap) run(ctx context.Context) (err error) {
 		before := f.nodeMeta()
 		others := f.askListed(ctx)
 		if promiseVoid(before, others) {
-			// Unless it was aborted and given anew meanwhile.
+			// Keep a different promise that was given meanwhile.
 			err = f.updateMeta(func(n *storage.NodeMeta) {
 				if n.Promise != nil && n.Promise.Formation == before.Promise.Formation {
 					n.Promise = nil
@@ -248,9 +248,9 @@ func (f *bootstrap) run(ctx context.Context) (err error) {
 		}
 		n := f.nodeMeta()
 		self := bootstrapPeer{Member: storage.Member{Node: n.Node, Addr: f.self}, bootstrapReply: bootstrapReply{State: f.standaloneState != nil}, index: slices.Index(f.listed, f.self)}
-		switch what, whom := nextStep(self, n, others, len(f.listed)); what {
+		switch what, target := nextStep(self, n, others, len(f.listed)); what {
 		case stepJoin:
-			err = f.join(whom)
+			err = f.join(target)
 		case stepPropose:
 			if ready.IsZero() {
 				ready = time.Now()

@@ -85,6 +85,6 @@ func (n *Node) ApplyLag() uint64 {
 	if c == nil {
 		return 0
 	}
-	agreed, applied := c.raft.CommitIndex(), c.raft.AppliedIndex()
-	return max(agreed, applied) - applied
+	committed, applied := c.raft.CommitIndex(), c.raft.AppliedIndex()
+	return max(committed, applied) - applied
 }

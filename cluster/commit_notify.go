@@ -21,16 +21,16 @@ const (
 
 // commitNotifyLoop sends the commit index to the followers until ctx ends.
 func (n *raftNode) commitNotifyLoop(ctx context.Context) {
-	var telling sync.WaitGroup
-	defer telling.Wait()
+	var sending sync.WaitGroup
+	defer sending.Wait()
 	for {
 		moved := n.fsm.nextApplied()
 		// Entries in flight carry the commit index, or trigger the next notification.
 		if n.core.raft.State() == raft.Leader && n.core.raft.CommitIndex() == n.core.raft.LastIndex() {
-			telling.Wait()
+			sending.Wait()
 			for _, s := range n.core.raft.GetConfiguration().Configuration().Servers {
 				if q := n.core.commitUpdateFor(string(s.ID)); q != nil {
-					telling.Go(func() { n.core.sendCommitIndex(ctx, s, q) })
+					sending.Go(func() { n.core.sendCommitIndex(ctx, s, q) })
 				}
 			}
 		}
@@ -56,8 +56,8 @@ func (c *raftCore) commitUpdateFor(id string) *raft.AppendEntriesRequest {
 	}
 	term := c.raft.CurrentTerm()
 	has := c.elector.LogOf(id, term)
-	last, agreed := has.Index, min(c.raft.CommitIndex(), has.Index)
-	if agreed <= has.Committed {
+	last, committed := has.Index, min(c.raft.CommitIndex(), has.Index)
+	if committed <= has.Committed {
 		return nil
 	}
 	var l raft.Log
@@ -67,7 +67,7 @@ func (c *raftCore) commitUpdateFor(id string) *raft.AppendEntriesRequest {
 	self := []byte(c.trans.LocalAddr())
 	return &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.id), Addr: self},
-		Term:      term, PrevLogEntry: last, PrevLogTerm: l.Term, LeaderCommitIndex: agreed,
+		Term:      term, PrevLogEntry: last, PrevLogTerm: l.Term, LeaderCommitIndex: committed,
 	}
 }
 

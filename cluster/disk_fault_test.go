@@ -80,7 +80,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 	c := newTestCluster(t, 3)
 	c.opened = func(i int, n *Node) {
 		n.store.Health.Inject = disks[i].under
-		n.unsaved.own = func() state.Command { return visitOf(i) }
+		n.unreplicated.own = func() state.Command { return visitOf(i) }
 	}
 	for i := range 3 {
 		c.start(i)

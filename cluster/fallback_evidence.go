@@ -60,10 +60,10 @@ func (n *Node) SetFallbackStatus(f FallbackStatus) {
 
 // SetFallbackEnabled sets whether fallback is configured on this node. While it is, the leader adds
 // no third voter, since the other two could then form a quorum without this node.
-func (n *Node) SetFallbackEnabled(falls bool) {
+func (n *Node) SetFallbackEnabled(enabled bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.fallbackEnabled = falls
+	n.fallbackEnabled = enabled
 }
 
 // FallbackTimeout returns the heartbeat timeout to pass to Decide. The two nodes' timeouts may
@@ -106,7 +106,7 @@ func (n *Node) PeerEvidence() PeerEvidence {
 	h := n.lastReport(other)
 	if h.heard() {
 		heard(h.at, "the cluster's port")
-		s.Outranks, s.ReleasesEarly = c.elector.Outranks(other, h.rank()), h.ReleasesEarly
+		s.Outranks, s.KeepsToHoldTime = c.elector.Outranks(other, h.rank()), h.KeepsToHoldTime
 	} else {
 		s.Outranks = other < c.id
 	}

@@ -16,7 +16,7 @@ type Holding uint8
 
 // The values of Holding.
 const (
-	HoldsNot        Holding = iota
+	HoldsNothing    Holding = iota
 	HoldsQuorum             // it has a lease from a quorum
 	HoldsIncumbent          // fallback: it had the lease when the quorum was lost, and kept the address
 	HoldsChallenger         // fallback: it took over the address without a quorum
@@ -54,15 +54,15 @@ type Gateway struct {
 
 // PeerEvidence is what a node knows of the other node of a pair, the peer.
 type PeerEvidence struct {
-	Pair          bool            // there are two voters, this node is one of them
-	Leader        bool            // another node leads
-	Silence       time.Duration   // since the peer was last heard on any path; since the start if never
-	Path          string          // the path on which it was heard last; empty: never since the start
-	Outranks      bool            // the peer ranks higher: by priority, then by the lower id
-	NeedsVote     bool            // the peer has the longer log, and needs this node's vote to lead
-	Fallback      *FallbackStatus // the peer's report while it is in fallback; else nil
-	HasLease      bool            // the peer reports a valid lease
-	ReleasesEarly bool            // the peer's version keeps to FallbackHoldTime; older ones hold longer
+	Pair            bool            // there are two voters, this node is one of them
+	Leader          bool            // another node leads
+	Silence         time.Duration   // since the peer was last heard on any path; since the start if never
+	Path            string          // the path on which it was heard last; empty: never since the start
+	Outranks        bool            // the peer ranks higher: by priority, then by the lower id
+	NeedsVote       bool            // the peer has the longer log, and needs this node's vote to lead
+	Fallback        *FallbackStatus // the peer's report while it is in fallback; else nil
+	HasLease        bool            // the peer reports a valid lease
+	KeepsToHoldTime bool            // the peer's version keeps to FallbackHoldTime; older ones hold longer
 	// ProcessEnded is set when the peer's process is known to have exited. Unlike silence, that is
 	// proof.
 	ProcessEnded    bool
@@ -150,7 +150,7 @@ func waitDecision(why string) Decision { return Decision{Act: ActWait, Why: why}
 // Decide returns what a node with fallback enabled should do with the address. hb is the heartbeat
 // timeout, see Node.FallbackTimeout.
 func Decide(e Evidence, hb time.Duration) Decision {
-	if e.Holds == HoldsNot {
+	if e.Holds == HoldsNothing {
 		return e.decideTakeover(hb)
 	}
 	no := func(why string) Decision { return Decision{Act: ActRelease, Why: why} }
@@ -209,7 +209,7 @@ func (e Evidence) holdTime(hb time.Duration) (most time.Duration) {
 func (e Evidence) challengeTiming(hb time.Duration) (silence, begin, every time.Duration) {
 	silence, begin = requiredSilence(hb), hb
 	every = (silence - begin) / probeCount
-	long := e.NotRequired || !e.ReleasesEarly
+	long := e.NotRequired || !e.KeepsToHoldTime
 	if long {
 		silence, every = max(fallbackNoEvidence, 3*hb), probeIntervalSilent
 		begin = silence
@@ -297,7 +297,7 @@ func (e Evidence) keepsAddress(rival FallbackStatus, hb time.Duration) bool {
 	return !e.Outranks
 }
 
-// SeesGateway reports whether the gateway answers, or need not.
+// SeesGateway reports whether the gateway has answered recently, or is not required.
 func (e Evidence) SeesGateway(hb time.Duration) bool {
 	return e.NotRequired || e.Answers && e.Age < FallbackHoldTime(hb)
 }

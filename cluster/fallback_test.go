@@ -11,7 +11,7 @@ func evidence() Evidence {
 	return Evidence{
 		Eligible: true, Carrier: true, Free: true, RunningFor: time.Hour,
 		Gateway:      Gateway{Name: "the gateway", Answers: true, SteadyFor: time.Hour},
-		PeerEvidence: PeerEvidence{Pair: true, Path: "gossip", Silence: 700 * ms, ReleasesEarly: true},
+		PeerEvidence: PeerEvidence{Pair: true, Path: "gossip", Silence: 700 * ms, KeepsToHoldTime: true},
 	}
 }
 
@@ -24,7 +24,7 @@ func TestFallback(t *testing.T) {
 	rival := func(incumbent, gateway bool) *FallbackStatus {
 		return &FallbackStatus{Since: t0, Incumbent: incumbent, Gateway: gateway}
 	}
-	old := func(e *Evidence) { e.ReleasesEarly, e.Silence = false, 3*time.Second }
+	old := func(e *Evidence) { e.KeepsToHoldTime, e.Silence = false, 3*time.Second }
 	for _, c := range []struct {
 		name string
 		from Evidence
@@ -109,13 +109,13 @@ func TestFallbackRightEndsFirst(t *testing.T) {
 		e := evidence()
 		e.Holds, e.Age = HoldsIncumbent, 100*ms
 		d := Decide(e, hb)
-		e.Holds, e.Age = HoldsNot, 0
+		e.Holds, e.Age = HoldsNothing, 0
 		for e.Silence = 0; Decide(e, hb).Act != ActTake; e.Silence += ms {
 		}
 		if d.Act != ActKeep || e.Silence-100*ms-d.HoldTime < fallbackMargin {
 			t.Errorf("heartbeat timeout %v: %v for %v, and taken after %v", hb, d.Act, d.HoldTime, e.Silence)
 		}
-		if p := Decide(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, PeerEvidence: PeerEvidence{Pair: true, Path: "x", Silence: hb, ReleasesEarly: true}}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
+		if p := Decide(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, PeerEvidence: PeerEvidence{Pair: true, Path: "x", Silence: hb, KeepsToHoldTime: true}}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
 			t.Errorf("heartbeat timeout %v: asking takes until %v, and the silence only %v", hb, hb+probeCount*p.ProbeInterval, e.Silence)
 		}
 	}

@@ -15,15 +15,15 @@ import (
 
 var errNotMember = errors.New("this node is not part of a cluster yet")
 
-// atLeader runs a transfer, removal or restart request on the leader, which may be this node. While
-// the request has had no effect it is retried, for up to two seconds.
-func (n *Node) atLeader(ctx context.Context, q forwardedRequest) error {
+// runOnLeader runs a transfer, removal or restart request on the leader, which may be this node.
+// While the request has had no effect it is retried, for up to two seconds.
+func (n *Node) runOnLeader(ctx context.Context, q forwardedRequest) error {
 	c := n.core.Load()
 	if c == nil {
 		return errNotMember
 	}
 	for end := time.Now().Add(proposeTimeout); ; {
-		again, err := n.withRaft(c).tryAtLeader(ctx, q)
+		again, err := n.withRaft(c).tryOnLeader(ctx, q)
 		if err == nil {
 			return nil
 		}
@@ -40,9 +40,9 @@ func (n *Node) atLeader(ctx context.Context, q forwardedRequest) error {
 	}
 }
 
-// tryAtLeader makes one attempt on the current leader. again reports that the request had no effect
+// tryOnLeader makes one attempt on the current leader. again reports that the request had no effect
 // and may be retried.
-func (n *raftNode) tryAtLeader(ctx context.Context, q forwardedRequest) (again bool, err error) {
+func (n *raftNode) tryOnLeader(ctx context.Context, q forwardedRequest) (again bool, err error) {
 	addr, id := n.core.raft.LeaderWithID()
 	switch {
 	case id == "":
@@ -56,7 +56,7 @@ func (n *raftNode) tryAtLeader(ctx context.Context, q forwardedRequest) (again b
 		err := n.doAsLeader(ctx, q)
 		return errors.Is(err, errNotLeading), err
 	}
-	if q.Restart && !n.knowsPermits(string(id)) {
+	if q.Restart && !n.supportsPermits(string(id)) {
 		return false, fmt.Errorf("%s leads with a version that gives no permits: upgrade it first", n.label(string(id)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)

@@ -17,12 +17,14 @@ import (
 //     caught up. That side is in membership.go.
 
 // join records in the metadata that this node belongs to the peer's cluster.
-func (f *bootstrap) join(whom *bootstrapPeer) error {
+func (f *bootstrap) join(target *bootstrapPeer) error {
 	if f.standaloneState != nil {
-		return f.errLeftOut(whom)
+		return f.errLeftOut(target)
 	}
-	f.log.Info("joining the cluster", "formation", whom.Formation, "member", whom.Addr)
-	return f.updateMeta(func(n *storage.NodeMeta) { n.Formation, n.Generation, n.Promise = whom.Formation, whom.Generation, nil })
+	f.log.Info("joining the cluster", "formation", target.Formation, "member", target.Addr)
+	return f.updateMeta(func(n *storage.NodeMeta) {
+		n.Formation, n.Generation, n.Promise = target.Formation, target.Generation, nil
+	})
 }
 
 // errLeftOut is the error for a node that would lose its standalone state by joining.

@@ -20,7 +20,7 @@ const (
 
 // joinWaitLoop logs what this node waits for, until it is a member or ctx ends.
 func (n *Node) joinWaitLoop(ctx context.Context) {
-	told, at, began := "", time.Time{}, time.Now()
+	logged, at, began := "", time.Time{}, time.Now()
 	select { // stay quiet on a restart, or when all nodes start together
 	case <-n.joined:
 	case <-time.After(n.Heartbeat()):
@@ -38,17 +38,17 @@ func (n *Node) joinWaitLoop(ctx context.Context) {
 		n.joinWaitReason = why
 		n.mu.Unlock()
 		switch {
-		case why == "" && told != "":
+		case why == "" && logged != "":
 			n.log.Info("waiting is over: this node is part of the cluster")
 			return
 		case why == "":
 			return
-		case why != told || time.Since(at) >= joinWaitLogEvery:
+		case why != logged || time.Since(at) >= joinWaitLogEvery:
 			level := slog.LevelInfo // the others may just be slow to start
 			if time.Since(began) >= joinWaitLogEvery {
 				level = slog.LevelWarn
 			}
-			told, at = why, time.Now()
+			logged, at = why, time.Now()
 			n.log.Log(ctx, level, "not part of a cluster yet: nobody is served here", "why", why)
 		}
 		select {
@@ -67,7 +67,7 @@ func (n *Node) hasConfiguration() bool {
 
 // joinWaitReason explains, from the listed nodes' replies, why this node is not a member yet.
 func joinWaitReason(self netip.AddrPort, peers []Peer, answers []bootstrapPeer) string {
-	var missing, strangers []string
+	var missing, notListing []string
 	for _, p := range peers {
 		i := slices.IndexFunc(answers, func(s bootstrapPeer) bool { return s.Addr == p.Addr })
 		switch {
@@ -75,14 +75,14 @@ func joinWaitReason(self netip.AddrPort, peers []Peer, answers []bootstrapPeer) 
 		case i < 0:
 			missing = append(missing, p.Addr.Addr().String())
 		case answers[i].Unlisted:
-			strangers = append(strangers, cmp.Or(answers[i].name, p.Addr.Addr().String()))
+			notListing = append(notListing, cmp.Or(answers[i].name, p.Addr.Addr().String()))
 		}
 	}
 	switch there := len(answers) + 1; {
-	case len(strangers) == 1:
-		return fmt.Sprintf("%s does not list this node, %s: write it into `peers` there and reload", strangers[0], self.Addr())
-	case len(strangers) > 1:
-		return fmt.Sprintf("%s do not list this node, %s: write it into `peers` there and reload", joinWithAnd(strangers), self.Addr())
+	case len(notListing) == 1:
+		return fmt.Sprintf("%s does not list this node, %s: write it into `peers` there and reload", notListing[0], self.Addr())
+	case len(notListing) > 1:
+		return fmt.Sprintf("%s do not list this node, %s: write it into `peers` there and reload", joinWithAnd(notListing), self.Addr())
 	case there < len(peers)/2+1:
 		return fmt.Sprintf("waiting for a majority of the peers: %d of %d are there, no answer from %s, port %d (TCP and UDP)", there, len(peers), joinWithAnd(missing), self.Port())
 	case len(missing) > 0:

@@ -19,7 +19,7 @@ type LeaderChange struct {
 	To   string    `json:"to"`
 	At   time.Time `json:"at"` // when this node saw it
 	Term uint64    `json:"term"`
-	// Reason is why, as the new leader says; empty until it has said so.
+	// Reason is the cause that the new leader reports; empty until its report arrives.
 	Reason string `json:"reason"`
 }
 
@@ -91,9 +91,9 @@ func (n *Node) Moves() []LeaderChange {
 	return all
 }
 
-// observe records that m.To leads; an empty id means no leader. said is that node's last report, if
-// any. It returns m with the reason, if known, and whether the leader changed.
-func (l *leaders) observe(m LeaderChange, said *leadership) (_ LeaderChange, news bool) {
+// observe records that m.To leads; an empty id means no leader. reported is that node's last
+// report, if any. It returns m with the reason, if known, and whether the leader changed.
+func (l *leaders) observe(m LeaderChange, reported *leadership) (_ LeaderChange, news bool) {
 	if m.To == "" {
 		l.since = time.Time{}
 		return m, false
@@ -106,8 +106,8 @@ func (l *leaders) observe(m LeaderChange, said *leadership) (_ LeaderChange, new
 	}
 	if m.To == l.own.id && l.own.Term == m.Term {
 		m.Reason = l.own.Reason
-	} else if said != nil && said.Term > l.last.Term {
-		m.Term, m.Reason = said.Term, said.Reason
+	} else if reported != nil && reported.Term > l.last.Term {
+		m.Term, m.Reason = reported.Term, reported.Reason
 	}
 	l.move(m)
 	return m, true
@@ -126,18 +126,18 @@ func (l *leaders) move(m LeaderChange) {
 }
 
 // explain completes the last change with the term and reason from the leader's report.
-func (l *leaders) explain(from string, said *leadership, now time.Time) {
-	if said == nil || said.Reason == "" || l.leader != from {
+func (l *leaders) explain(from string, reported *leadership, now time.Time) {
+	if reported == nil || reported.Reason == "" || l.leader != from {
 		return
 	}
-	if _, err := ident.Parse(said.From); err == nil && l.last.To == "" && said.From != l.leader {
-		// From before this node started.
-		l.last = LeaderChange{From: said.From, To: l.leader, At: now.Add(-election.AgeOf(said.AgoMS)), Term: said.Term, Reason: said.Reason}
+	if _, err := ident.Parse(reported.From); err == nil && l.last.To == "" && reported.From != l.leader {
+		// The change happened before this node started.
+		l.last = LeaderChange{From: reported.From, To: l.leader, At: now.Add(-election.AgeOf(reported.AgoMS)), Term: reported.Term, Reason: reported.Reason}
 		return
 	}
 	// Ignore a report about an earlier term of the same leader.
-	if l.last.To == l.leader && l.last.Reason == "" && said.Term+1 >= l.last.Term {
-		l.last.Term, l.last.Reason = said.Term, said.Reason
+	if l.last.To == l.leader && l.last.Reason == "" && reported.Term+1 >= l.last.Term {
+		l.last.Term, l.last.Reason = reported.Term, reported.Reason
 	}
 }
 
@@ -152,7 +152,7 @@ func (l *leaders) leadingSince(h peerReport) time.Time {
 	return l.since
 }
 
-// updateLeader notes who leads now.
+// updateLeader records and logs the current leader.
 func (n *Node) updateLeader(c *raftCore) {
 	n.mu.Lock()
 	addr, id := c.raft.LeaderWithID()

@@ -15,7 +15,7 @@ import (
 // leader also triggers snapshots by size, applies the transfer policy, updates the membership and
 // raises the state level.
 func (n *raftNode) leaderLoop(ctx context.Context) {
-	var brought bool
+	var imported bool
 	for {
 		n.persistLevel()
 		n.updateLevelDelay(time.Now())
@@ -24,8 +24,8 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 		n.gossip.SetMeta(transport.Meta{Version: n.cfg.Version, Digest: n.digest.Load(), Applied: o.Applied, Eligible: o.Eligible, Reason: o.Why})
 		again := reportInterval
 		if n.core.raft.State() == raft.Leader {
-			if !brought && n.standaloneState != nil && n.bootstrap.nodeMeta().ImportPending {
-				brought = n.importStandaloneState(ctx)
+			if !imported && n.standaloneState != nil && n.bootstrap.nodeMeta().ImportPending {
+				imported = n.importStandaloneState(ctx)
 			}
 			if n.fsm.bytes.Load() > 32<<20 {
 				_ = n.core.await(ctx, n.core.raft.Snapshot()) // raft logs a failure; the next round retries

@@ -89,7 +89,7 @@ func (m membership) next() (memberChange, raft.Server, string) {
 	}
 	slices.SortFunc(ids, func(a, b ident.ID) int { return bytes.Compare(a[:], b[:]) })
 	for _, id := range ids {
-		if act, s, what := m.nextFor(m.alive[id]); act != changeNone {
+		if act, s, what := m.nextChangeFor(m.alive[id]); act != changeNone {
 			return act, s, what
 		}
 	}
@@ -186,10 +186,10 @@ func (m membership) countWithout(gone raft.ServerID) (voters, living int) {
 	return voters, living
 }
 
-// nextFor returns the change that a live node needs, if any: a new node is added as a learner, a
-// learner that has caught up is promoted to voter, and a changed address is updated. An old member
-// at the same address is removed first.
-func (m membership) nextFor(h peer) (memberChange, raft.Server, string) {
+// nextChangeFor returns the change that a live node needs, if any: a new node is added as a
+// learner, a learner that has caught up is promoted to voter, and a changed address is updated. An
+// old member at the same address is removed first.
+func (m membership) nextChangeFor(h peer) (memberChange, raft.Server, string) {
 	want := raft.Server{ID: raft.ServerID(h.hello.Node.String()), Address: raft.ServerAddress(h.hello.Addr.String())}
 	i := m.server(string(want.ID))
 	if i < 0 && (!m.listed(h.hello.Addr) || h.isRemoved()) || string(want.ID) == m.self {
@@ -226,7 +226,7 @@ func (h peer) isRemoved() bool {
 // without one.
 func (n *Node) thirdVoterBlocked(servers []raft.Server, third raft.ServerID, alive map[ident.ID]peer) bool {
 	n.mu.Lock()
-	falls, told := n.fallbackEnabled, n.thirdVoterWarned
+	enabled, warned := n.fallbackEnabled, n.thirdVoterWarned
 	n.mu.Unlock()
 	voting, who := 0, n.cfg.Node
 	for _, s := range servers {
@@ -237,17 +237,17 @@ func (n *Node) thirdVoterBlocked(servers []raft.Server, third raft.ServerID, ali
 			return false // already a voter: only its address changes
 		}
 		voting++
-		if h, ok := alive[parseID(s.ID)]; !falls && ok && h.FallbackEnabled {
-			falls, who = true, h.hello.Name
+		if h, ok := alive[parseID(s.ID)]; !enabled && ok && h.FallbackEnabled {
+			enabled, who = true, h.hello.Name
 		}
 	}
-	falls = falls && voting == 2
-	if falls && !told {
+	enabled = enabled && voting == 2
+	if enabled && !warned {
 		n.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too",
 			"member", who)
 	}
 	n.mu.Lock()
-	n.thirdVoterWarned = falls
+	n.thirdVoterWarned = enabled
 	n.mu.Unlock()
-	return falls
+	return enabled
 }

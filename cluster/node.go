@@ -93,7 +93,7 @@ type Node struct {
 	caughtUp        chan struct{}              // see CaughtUp
 	digest          atomic.Uint64              // see SetDigest
 	uncommitted     atomic.Pointer[state.View] // see LoadUncommitted; nil: not loaded
-	unsaved         unsavedClients
+	unreplicated    unreplicatedClients
 	newTerm         chan struct{}           // signalled when this node begins to lead a term
 	stopped         chan struct{}           // closed when Run ends
 	transferring    atomic.Bool             // a transfer is in progress

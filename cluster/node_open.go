@@ -46,7 +46,7 @@ func openNode(cfg Config) (_ *Node, err error) {
 	n.peerList.Store(&peerList{peers: cfg.Peers, self: cfg.Peers[i], preempt: cfg.Preempt})
 	n.digest.Store(cfg.Digest)
 	n.fsm = newFSM(n.machine)
-	n.unsaved.own, n.unsaved.log = cfg.Unsaved, cfg.Log
+	n.unreplicated.own, n.unreplicated.log = cfg.Unsaved, cfg.Log
 	n.logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: election.NewLogWriter(cfg.Log), DisableTime: true})
 	// Parent directories are world-readable: the process may switch to another user later.
 	if err = os.MkdirAll(filepath.Dir(filepath.Clean(cfg.Dir)), 0o755); err != nil {

@@ -25,8 +25,8 @@ type nodeReport struct {
 	Holder          *holderStatusJSON      `json:"facts,omitempty"`
 	Fallback        *fallbackStatusJSON    `json:"alone,omitempty"` // it holds the address without a quorum
 	FallbackEnabled bool                   `json:"falls,omitempty"` // fallback is configured
-	// ReleasesEarly is set by versions that keep to FallbackHoldTime.
-	ReleasesEarly bool `json:"prompt,omitempty"`
+	// KeepsToHoldTime is set by versions that keep to FallbackHoldTime.
+	KeepsToHoldTime bool `json:"prompt,omitempty"`
 	// Timing supersedes the heartbeat timeout in its hello; nil: an older version.
 	Timing *election.Timing `json:"timing,omitempty"`
 }
@@ -103,7 +103,7 @@ func (n *Node) report() nodeReport {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	o.Fallback, o.FallbackEnabled, o.ReleasesEarly = n.fallback.pack(time.Now()), n.fallbackEnabled, true
+	o.Fallback, o.FallbackEnabled, o.KeepsToHoldTime = n.fallback.pack(time.Now()), n.fallbackEnabled, true
 	o.RemovedBy = n.removedBy
 	c, why := n.ownCapacity()
 	if n.impaired != "" && !c.IsZero() {

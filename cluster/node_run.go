@@ -62,7 +62,7 @@ func (n *Node) closeOnce() {
 	}
 }
 
-// Close gives up what Open has opened. Run must have returned, if it was called.
+// Close closes the directory and the port. Run must have returned, if it was called.
 func (n *Node) Close() error {
 	n.closeOnce()
 	return n.mux.Close()
@@ -126,7 +126,7 @@ func (n *Node) prepareDisk(ctx context.Context, steps ...func() error) error {
 
 // startRaft starts a raft instance that withholds its vote for the time quiet.
 func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, error) {
-	// Raft looks at the last entries for each heartbeat to each follower.
+	// Raft reads the last entries for each heartbeat to each follower.
 	recent, err := raft.NewLogCache(recentEntries, n.store.Log)
 	if err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 		return nil, err
 	}
 	k.peers.peers, k.peers.report, k.peers.onReport, k.peers.onForwarded = n.peerAddrs, n.report, n.onReport, n.serveForwarded
-	k.peers.onQuery, k.peers.unsaved = n.serveQuery, &n.unsaved
+	k.peers.onQuery, k.peers.unreplicated = n.serveQuery, &n.unreplicated
 	k.peers.onRemoved = n.onRemoved
 	if n.core.Swap(k) == nil {
 		close(n.joined)

@@ -36,7 +36,7 @@ type peerConns struct {
 	onForwarded  func(ctx context.Context, s transport.Stream, m message, body []byte)
 	onQuery      func(ctx context.Context, s transport.Stream, q query)
 	onRemoved    func(removal)                                // called when this node was removed
-	unsaved      *unsavedClients                              // sent with a release; may be nil
+	unreplicated *unreplicatedClients                         // sent with a release; may be nil
 	refillSpares func(ctx context.Context, to netip.AddrPort) // keeps spare raft connections to that peer open
 
 	peersChanged chan struct{} // see refreshPeers; capacity 1

@@ -56,8 +56,8 @@ type reply struct {
 }
 
 const (
-	messageMax = 64 << 10
-	changeMax  = state.MaxCommand
+	maxHeaderBytes = 64 << 10
+	maxBodyBytes   = state.MaxCommand
 )
 
 var errTooLong = errors.New("message too long")
@@ -68,7 +68,7 @@ func sendMessage(w io.Writer, m message, body []byte) error {
 	if err != nil {
 		return err
 	}
-	if len(head) > messageMax {
+	if len(head) > maxHeaderBytes {
 		return errTooLong
 	}
 	b := make([]byte, 0, 8+len(head)+len(body))
@@ -86,7 +86,7 @@ func receiveMessage(r io.Reader, most int) (m message, body []byte, err error) {
 		return m, nil, err
 	}
 	head, rest := binary.BigEndian.Uint32(sizes[:4]), binary.BigEndian.Uint32(sizes[4:])
-	if head > messageMax || uint64(rest) > uint64(most) {
+	if head > maxHeaderBytes || uint64(rest) > uint64(most) {
 		return m, nil, errTooLong
 	}
 	b, err := io.ReadAll(io.LimitReader(r, int64(head)+int64(rest)))

@@ -38,7 +38,7 @@ func (p *peerConns) serve(ctx context.Context, s transport.Stream) {
 	writing := make(chan struct{}, 1)
 	for {
 		s.SetReadDeadline(time.Now().Add(3*reportInterval + p.elector.Timeout()))
-		m, body, err := receiveMessage(s, changeMax)
+		m, body, err := receiveMessage(s, maxBodyBytes)
 		if err != nil {
 			return
 		}
@@ -65,7 +65,7 @@ func (p *peerConns) serve(ctx context.Context, s transport.Stream) {
 			})
 		case m.Released != nil:
 			m.Released.From = s.Hello.Node.String()
-			p.unsaved.receive(s.Hello, body) // before the release can start an election
+			p.unreplicated.receive(s.Hello, body) // before the release can start an election
 			p.elector.OnRelease(*m.Released, false)
 			say(reply{Yes: true})
 		case m.Report != nil:

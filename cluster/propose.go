@@ -24,7 +24,7 @@ const (
 
 var errLeaderChanged = errors.New("the leader changed")
 
-// Outcome tells what became of a command that Propose gave up.
+// Outcome says what happened to a command for which Propose failed.
 type Outcome uint8
 
 // The outcomes.
@@ -175,7 +175,7 @@ type proposal struct {
 	last           error
 }
 
-// try gives the command to whoever leads now.
+// try makes one attempt on the current leader.
 func (p *proposal) try(ctx context.Context) (forwardedResult, bool) {
 	c := p.node.core.Load()
 	if c == nil {

@@ -70,7 +70,7 @@ func (n *Node) query(ctx context.Context, m MemberStatus, what string) ([]byte, 
 	if err := sendMessage(s, message{Query: &query{what}}, nil); err != nil {
 		return nil, err
 	}
-	r, b, err := receiveMessage(s, changeMax)
+	r, b, err := receiveMessage(s, maxBodyBytes)
 	switch {
 	case ctx.Err() != nil:
 		return nil, errors.New("it did not answer in time")
@@ -90,7 +90,7 @@ func (n *Node) serveQuery(ctx context.Context, s transport.Stream, q query) {
 	defer cancel()
 	b, err := n.answerQuery(ctx, q.What)
 	var a queryReply
-	if err == nil && len(b) > changeMax {
+	if err == nil && len(b) > maxBodyBytes {
 		err = errTooLong
 	}
 	if err != nil {

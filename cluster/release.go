@@ -31,7 +31,7 @@ func (n *Node) AnnounceRelease(term uint64) {
 //
 // The message's body has the unreplicated clients. Nodes of the first version ignore it.
 func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
-	unsaved := p.unsaved.encode()
+	unreplicated := p.unreplicated.encode()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	enough := make(chan struct{})
@@ -41,13 +41,13 @@ func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 		close(enough)
 		return enough
 	}
-	know := 0
+	acked := 0
 	p.pendingReleases += all
 	for id, k := range p.conns {
 		go func() { // awaitReleases waits for it
 			ctx, cancel := context.WithTimeout(context.Background(), p.elector.Timeout())
 			defer cancel()
-			_, err := p.callWith(ctx, k, message{Released: &w}, unsaved)
+			_, err := p.callWith(ctx, k, message{Released: &w}, unreplicated)
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if p.pendingReleases--; p.pendingReleases == 0 {
@@ -57,10 +57,10 @@ func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 			if err != nil {
 				return
 			}
-			before := know >= need && !awaitsSuccessor
-			know++
+			before := acked >= need && !awaitsSuccessor
+			acked++
 			awaitsSuccessor = awaitsSuccessor && id != w.Successor
-			if !before && know >= need && !awaitsSuccessor {
+			if !before && acked >= need && !awaitsSuccessor {
 				close(enough)
 			}
 		}()
@@ -72,13 +72,13 @@ func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 // ctx ends.
 func (p *peerConns) awaitReleases(ctx context.Context) {
 	p.mu.Lock()
-	telling, quiet := p.pendingReleases, p.releasesSent
+	pending, sent := p.pendingReleases, p.releasesSent
 	p.mu.Unlock()
-	if telling == 0 {
+	if pending == 0 {
 		return
 	}
 	select {
-	case <-quiet:
+	case <-sent:
 	case <-ctx.Done():
 	}
 }

@@ -29,7 +29,7 @@ func (n *Node) Remove(ctx context.Context, by, node string, force bool) error {
 	if err != nil {
 		return fmt.Errorf("remove: %w", err)
 	}
-	if err := n.atLeader(ctx, forwardedRequest{Remove: true, To: m.ID.String(), By: by, Force: force}); err != nil {
+	if err := n.runOnLeader(ctx, forwardedRequest{Remove: true, To: m.ID.String(), By: by, Force: force}); err != nil {
 		return fmt.Errorf("remove %s: %w", m.label(), err)
 	}
 	return nil

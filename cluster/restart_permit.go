@@ -34,10 +34,10 @@ type restartPermit struct {
 
 // RequestRestart asks whether this node may restart now. The error tells what it has to wait for.
 func (n *Node) RequestRestart(ctx context.Context) error {
-	return n.atLeader(ctx, forwardedRequest{Restart: true, To: n.ID()})
+	return n.runOnLeader(ctx, forwardedRequest{Restart: true, To: n.ID()})
 }
 
-// permitRestart answers as the leader.
+// permitRestart grants or refuses a permit, on the leader.
 func (n *raftNode) permitRestart(q forwardedRequest) error {
 	who, err := ident.Parse(q.To)
 	if err != nil {
@@ -85,7 +85,7 @@ func restartObstacle(s *NodeStatus, who ident.ID) string {
 // noVIP is why a node of a cluster without virtual addresses can hold none.
 const noVIP = "no vip"
 
-// labelOf names a member for people.
+// labelOf formats a member for messages.
 func (s *NodeStatus) labelOf(id ident.ID) string {
 	for i := range s.Members {
 		if s.Members[i].ID == id {
@@ -95,9 +95,9 @@ func (s *NodeStatus) labelOf(id ident.ID) string {
 	return id.String()
 }
 
-// knowsPermits reports whether a node's version supports restart permits. An older one would treat
-// the request as an empty command.
-func (n *Node) knowsPermits(id string) bool {
+// supportsPermits reports whether a node's version supports restart permits. An older one would
+// treat the request as an empty command.
+func (n *Node) supportsPermits(id string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return state.Level(n.peers[parseID(id)].hello.StateVersion) >= permitsSince

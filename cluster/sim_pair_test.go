@@ -93,7 +93,7 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 	c.peers.report = func() nodeReport {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return nodeReport{Timing: c.elector.Timing(), ReleasesEarly: true, FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.fallback.pack(time.Now())}
+		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.fallback.pack(time.Now())}
 	}
 	c.peers.onReport = func(h transport.Hello, o nodeReport) bool {
 		n.mu.Lock()
@@ -125,7 +125,7 @@ func (s *pairSim) kill(i int, power, guard bool) {
 	n.host.Vanish(power)
 	n.stop()
 	s.over = append(s.over, n.done)
-	if o := s.nodes[1-i]; guard && n.right != HoldsNot && o != nil && s.passes(i, 1-i) {
+	if o := s.nodes[1-i]; guard && n.right != HoldsNothing && o != nil && s.passes(i, 1-i) {
 		if n.right != HoldsChallenger {
 			o.core.elector.OnRelease(election.Release{Term: n.core.elector.Lease().Term}, true)
 		}
@@ -138,7 +138,7 @@ func (s *pairSim) answers(i int, now time.Time) bool {
 	if s.nodes[i] == nil {
 		return now.Before(s.left[i])
 	}
-	return s.nodes[i].right != HoldsNot && now.Before(s.nodes[i].until)
+	return s.nodes[i].right != HoldsNothing && now.Before(s.nodes[i].until)
 }
 
 // see is what a node's prober does, once each millisecond.
@@ -181,11 +181,11 @@ func (n *pairNode) free(now time.Time) bool {
 // look is one look of a node's holder.
 func (s *pairSim) look(i int, now time.Time) {
 	n := s.nodes[i]
-	hb := n.FallbackTimeout(n.right != HoldsNot)
+	hb := n.FallbackTimeout(n.right != HoldsNothing)
 	l, seen := n.core.elector.Lease(), n.PeerEvidence()
 	l.Valid = l.Valid && l.Until.Sub(now) > 25*ms // it turns into a grant before it ends
-	if n.right != HoldsNot && now.Sub(n.looked) > FallbackHoldTime(hb) {
-		n.right = HoldsNot
+	if n.right != HoldsNothing && now.Sub(n.looked) > FallbackHoldTime(hb) {
+		n.right = HoldsNothing
 	}
 	e := Evidence{Holds: n.right, Eligible: true, Carrier: true, Free: n.free(now), RunningFor: time.Hour, PeerEvidence: seen}
 	e.Gateway = Gateway{Name: "the gateway", Answers: !n.answered.IsZero(), Age: now.Sub(n.answered), SteadyFor: now.Sub(n.steady)}
@@ -195,7 +195,7 @@ func (s *pairSim) look(i int, now time.Time) {
 	if last := len(n.sought) - probeCount; last >= 0 {
 		e.RepliesUnheard = now.Sub(n.sought[len(n.sought)-1]) < hb && n.sought[len(n.sought)-1].Sub(n.sought[last]) < 1200*ms
 	}
-	e.Claimed = e.Holds == HoldsNot && !n.claimed.IsZero() && now.Sub(n.claimed) < min(1500*ms, seen.Silence-hb-50*ms)
+	e.Claimed = e.Holds == HoldsNothing && !n.claimed.IsZero() && now.Sub(n.claimed) < min(1500*ms, seen.Silence-hb-50*ms)
 	d := Decide(e, hb)
 	n.acts[d.Act] = true
 	if len(n.probes) == probeCount && now.Sub(n.probes[probeCount-1]) >= 2*n.every || d.ProbeInterval != n.every {
@@ -220,9 +220,9 @@ func (s *pairSim) look(i int, now time.Time) {
 		}
 		n.looked, n.until = now, now.Add(min(hb, d.HoldTime))
 	case d.Act == ActRelease || d.Act == ActKeep:
-		n.right = HoldsNot
+		n.right = HoldsNothing
 	}
-	if n.shut && n.right == HoldsNot && !now.Before(n.until) {
+	if n.shut && n.right == HoldsNothing && !now.Before(n.until) {
 		n.shut = false
 		n.SetFallback(false)
 	}

@@ -14,8 +14,8 @@ import (
 
 const (
 	levelDelay = 24 * time.Hour
-	// levelDelaySaved is how often the time is persisted. A restart loses at most that much.
-	levelDelaySaved = 10 * time.Minute
+	// levelDelaySaveInterval is how often the time is persisted. A restart loses at most that much.
+	levelDelaySaveInterval = 10 * time.Minute
 )
 
 // levelDelayClock measures how long all nodes have supported a newer level. It pauses while a node
@@ -25,8 +25,8 @@ type levelDelayClock struct {
 	last  time.Time // of the last update; zero: not started, or paused
 }
 
-// look updates the clock from the nodes' current versions.
-func (c *levelDelayClock) look(now time.Time, all []peerVersion, level state.Level) {
+// advance updates the clock from the nodes' current versions.
+func (c *levelDelayClock) advance(now time.Time, all []peerVersion, level state.Level) {
 	for _, k := range all {
 		if k.heard && max(k.knows, 1) <= level {
 			*c = levelDelayClock{}
@@ -66,13 +66,13 @@ func (n *raftNode) updateLevelDelay(now time.Time) {
 	n.mu.Unlock()
 	all := n.peerVersions()
 	n.mu.Lock()
-	n.levelDelay.look(now, all, level)
+	n.levelDelay.advance(now, all, level)
 	if level >= state.NewestLevel {
 		n.levelDelay = levelDelayClock{}
 	}
 	total := n.levelDelay.total
 	n.mu.Unlock()
-	if total >= saved && total < saved+levelDelaySaved {
+	if total >= saved && total < saved+levelDelaySaveInterval {
 		return
 	}
 	if err := n.bootstrap.updateMeta(func(m *storage.NodeMeta) { m.LevelKnown = total }); err != nil {

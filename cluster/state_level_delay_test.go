@@ -31,7 +31,7 @@ func TestLevelDelayCounts(t *testing.T) {
 		{levelDelay, peers(true, state.NewestLevel), 0},
 	} {
 		now = now.Add(step.after)
-		c.look(now, step.all, state.NewestLevel-1)
+		c.advance(now, step.all, state.NewestLevel-1)
 		if got := c.left(state.NewestLevel - 1); got != step.want {
 			t.Errorf("step %d: %v left, want %v", i, got, step.want)
 		}

@@ -28,7 +28,7 @@ var errNotLeading = userError{"another node leads now", raft.ErrNotLeader}
 // It may be called on any node. If there is no leader, it waits up to two seconds for one.
 func (n *Node) Transfer(ctx context.Context, to string) error {
 	if to == "" {
-		if err := n.atLeader(ctx, forwardedRequest{Transfer: true}); err != nil {
+		if err := n.runOnLeader(ctx, forwardedRequest{Transfer: true}); err != nil {
 			return fmt.Errorf("transfer: %w", err)
 		}
 		return nil
@@ -37,7 +37,7 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 	if err != nil {
 		return fmt.Errorf("transfer: %w", err)
 	}
-	if err := n.atLeader(ctx, forwardedRequest{Transfer: true, To: m.ID.String()}); err != nil {
+	if err := n.runOnLeader(ctx, forwardedRequest{Transfer: true, To: m.ID.String()}); err != nil {
 		return fmt.Errorf("transfer to %s: %w", m.label(), err)
 	}
 	return nil

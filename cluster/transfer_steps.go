@@ -20,7 +20,7 @@ func (n *raftNode) transferWithRaft(ctx context.Context, to, why string) error {
 	// checks only what was sent to it, not what has arrived.
 	n.core.blockProposals(true)
 	defer n.core.blockProposals(false)
-	if err := n.completeLog(ctx, to, term); err != nil {
+	if err := n.syncSuccessorLog(ctx, to, term); err != nil {
 		return err
 	}
 	w := transferRelease(term, to, why)
@@ -67,9 +67,9 @@ func (n *raftNode) endLease(ctx context.Context, w election.Release) error {
 	return n.core.elector.AwaitRelease(ctx, w.Term, until)
 }
 
-// completeLog waits until all proposals are committed and the successor has them. The caller has
-// blocked new proposals.
-func (n *raftNode) completeLog(ctx context.Context, to string, term uint64) error {
+// syncSuccessorLog waits until all proposals are committed and the successor has them. The caller
+// has blocked new proposals.
+func (n *raftNode) syncSuccessorLog(ctx context.Context, to string, term uint64) error {
 	err := n.core.await(ctx, n.core.raft.Barrier(time.Second))
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):

@@ -15,14 +15,14 @@ import (
 // not committed when it releases the address, because its disk is blocked or time ran out, are sent
 // with the release message. The next holder adopts them before it serves.
 
-// Bounds of what is handed over.
+// Limits on the clients in a release message.
 const (
-	unsavedMax = 1 << 20          // bytes
-	unsavedAge = 10 * time.Second // older ones are discarded: this node did not become the holder
+	maxUnreplicatedBytes = 1 << 20          // bytes
+	maxUnreplicatedAge   = 10 * time.Second // older ones are discarded: this node did not become the holder
 )
 
-// unsavedClients sends this node's unreplicated clients, and keeps those last received.
-type unsavedClients struct {
+// unreplicatedClients sends this node's unreplicated clients, and keeps those last received.
+type unreplicatedClients struct {
 	own func() state.Command // Config.Unsaved; may be nil
 	log *slog.Logger
 
@@ -31,8 +31,8 @@ type unsavedClients struct {
 	at      time.Time
 }
 
-// encode is what this node hands over; nil: nothing.
-func (u *unsavedClients) encode() []byte {
+// encode returns the body for this node's release message; nil: it has no such clients.
+func (u *unreplicatedClients) encode() []byte {
 	if u == nil || u.own == nil {
 		return nil
 	}
@@ -41,8 +41,8 @@ func (u *unsavedClients) encode() []byte {
 		return nil
 	}
 	b, err := c.Append(nil)
-	if err == nil && len(b) > unsavedMax {
-		err = fmt.Errorf("%d bytes are more than %d", len(b), unsavedMax)
+	if err == nil && len(b) > maxUnreplicatedBytes {
+		err = fmt.Errorf("%d bytes are more than %d", len(b), maxUnreplicatedBytes)
 	}
 	if err != nil {
 		u.log.Warn("the latest clients are not handed over", "err", err)
@@ -53,12 +53,12 @@ func (u *unsavedClients) encode() []byte {
 
 // receive stores the clients from a release message. A repeated message, which may have more of
 // them, replaces the earlier one.
-func (u *unsavedClients) receive(from transport.Hello, b []byte) {
+func (u *unreplicatedClients) receive(from transport.Hello, b []byte) {
 	if u == nil || len(b) == 0 {
 		return
 	}
 	c, err := state.Command{}, errors.New("too long")
-	if len(b) <= unsavedMax {
+	if len(b) <= maxUnreplicatedBytes {
 		c, err = state.Decode(b)
 	}
 	if err == nil && !c.OnlyVisits() {
@@ -73,12 +73,12 @@ func (u *unsavedClients) receive(from transport.Hello, b []byte) {
 	u.command, u.at = c, time.Now()
 }
 
-// consume returns what was handed over lately, once.
-func (u *unsavedClients) consume() state.Command {
+// consume returns the received clients, once, unless they are too old.
+func (u *unreplicatedClients) consume() state.Command {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	c := u.command
-	if u.command = (state.Command{}); time.Since(u.at) > unsavedAge {
+	if u.command = (state.Command{}); time.Since(u.at) > maxUnreplicatedAge {
 		return state.Command{}
 	}
 	return c
@@ -86,4 +86,4 @@ func (u *unsavedClients) consume() state.Command {
 
 // ConsumeUnsaved returns the result of Config.Unsaved on the previous holder, if that node could
 // still send it. The command is empty if there is none, or if it was already consumed.
-func (n *Node) ConsumeUnsaved() state.Command { return n.unsaved.consume() }
+func (n *Node) ConsumeUnsaved() state.Command { return n.unreplicated.consume() }

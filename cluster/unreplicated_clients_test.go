@@ -20,7 +20,7 @@ func visitOf(i int) state.Command {
 func TestUnsavedClientsAreTakenOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		said := &testLog{}
-		u := unsavedClients{log: slog.New(slog.NewTextHandler(said, nil))}
+		u := unreplicatedClients{log: slog.New(slog.NewTextHandler(said, nil))}
 		bytes := func(c state.Command) []byte {
 			b, err := c.Append(nil)
 			must(t, err)
@@ -36,11 +36,11 @@ func TestUnsavedClientsAreTakenOnce(t *testing.T) {
 			t.Errorf("taken again: %v", got)
 		}
 		u.receive(transport.Hello{}, bytes(visitOf(1)))
-		time.Sleep(unsavedAge + 1)
+		time.Sleep(maxUnreplicatedAge + 1)
 		if got := u.consume(); len(got.Ops) > 0 {
-			t.Errorf("taken after %v: %v", unsavedAge, got)
+			t.Errorf("taken after %v: %v", maxUnreplicatedAge, got)
 		}
-		for _, b := range [][]byte{[]byte("?"), make([]byte, unsavedMax+1), bytes(state.Command{Ops: []state.Op{state.ClearACL{}}})} {
+		for _, b := range [][]byte{[]byte("?"), make([]byte, maxUnreplicatedBytes+1), bytes(state.Command{Ops: []state.Op{state.ClearACL{}}})} {
 			u.receive(transport.Hello{}, b)
 			if got := u.consume(); len(got.Ops) > 0 {
 				t.Errorf("taken %v of %d bytes", got, len(b))

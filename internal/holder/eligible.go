@@ -22,9 +22,9 @@ type Readiness struct {
 	Impaired  string // what this node does not reach, see reach.Monitor
 }
 
-// behindMax is how many commands an eligible node may be behind. It can catch up on that many in
+// maxApplyLag is how many commands an eligible node may be behind. It can catch up on that many in
 // one round trip.
-const behindMax = 1024
+const maxApplyLag = 1024
 
 // notReadyReason tells why this node could hold nothing at all, whatever its interfaces are like;
 // empty: it could.
@@ -40,7 +40,7 @@ func (r Readiness) notReadyReason() string {
 		return r.Listeners.Error()
 	case r.DirectErr != nil:
 		return r.DirectErr.Error()
-	case r.Behind > behindMax:
+	case r.Behind > maxApplyLag:
 		return "catching up"
 	}
 	return ""

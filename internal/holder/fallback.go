@@ -50,7 +50,7 @@ type Fallback struct {
 	mu           sync.Mutex    // guards what follows
 	heartbeat    time.Duration // as of the last evaluation; only evaluate changes it
 	holding      cluster.Holding
-	ownLease     cluster.Lease // the current or last grant
+	grant        cluster.Lease // the current or last grant
 	confirmed    time.Time     // when the evidence last allowed holding the address
 	lastRun      time.Time     // of evaluate
 	runningSince time.Time     // since when evaluate has run without a gap
@@ -121,45 +121,45 @@ func (f *Fallback) Lease() cluster.Lease {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	f.quorumBack(now, l)
+	f.endGrantIfLeased(now, l)
 	if l.Transferring || l.Valid && !f.aboutToEnd(l, now) {
 		return l
 	}
 	if f.holding == cluster.HoldsQuorum {
 		f.extend(now)
 	}
-	if withoutQuorum(f.holding) && now.Before(f.ownLease.Until) {
-		return f.ownLease
+	if withoutQuorum(f.holding) && now.Before(f.grant.Until) {
+		return f.grant
 	}
 	return l
 }
 
-// extend turns a lease that ends into a grant. It is called with mu held.
+// extend turns an expiring lease into a grant. It is called with mu held.
 func (f *Fallback) extend(now time.Time) {
 	if now.Sub(f.confirmed) <= cluster.FallbackHoldTime(f.heartbeat) {
-		f.startOwnLease(now, cluster.HoldsIncumbent, f.term, f.holdTime-now.Sub(f.confirmed))
+		f.startGrant(now, cluster.HoldsIncumbent, f.term, f.holdTime-now.Sub(f.confirmed))
 	}
 }
 
-// startOwnLease begins a grant, valid for lasts but at most a heartbeat timeout unless evaluate
+// startGrant begins a grant, valid for lasts but at most a heartbeat timeout unless evaluate
 // renews it. That is twice as long as a lease: takeovers are slower without a quorum, so a busy
 // machine can be given more slack. It is called with mu held.
-func (f *Fallback) startOwnLease(now time.Time, right cluster.Holding, term uint64, lasts time.Duration) {
+func (f *Fallback) startGrant(now time.Time, right cluster.Holding, term uint64, lasts time.Duration) {
 	if !f.pairCluster.SetFallback(true) {
 		return
 	}
 	f.votesBlocked, f.logged, f.holding, f.since, f.confirmed = true, false, right, now, now
-	f.ownLease = cluster.Lease{Valid: true, CaughtUp: true, Term: term, Until: now.Add(min(f.heartbeat, lasts))}
+	f.grant = cluster.Lease{Valid: true, CaughtUp: true, Term: term, Until: now.Add(min(f.heartbeat, lasts))}
 	f.notify()
 }
 
-// quorumBack replaces a grant with the cluster's lease, if that is valid again. It is called with
-// mu held.
-func (f *Fallback) quorumBack(now time.Time, l cluster.Lease) {
+// endGrantIfLeased replaces a grant with the cluster's lease, if that is valid again. It is called
+// with mu held.
+func (f *Fallback) endGrantIfLeased(now time.Time, l cluster.Lease) {
 	if !withoutQuorum(f.holding) || !l.Valid || f.aboutToEnd(l, now) {
 		return
 	}
-	f.before, f.after = f.ownLease.Term, l.Term
+	f.before, f.after = f.grant.Term, l.Term
 	f.holding, f.term, f.confirmed = cluster.HoldsQuorum, l.Term, now
 	if f.logged {
 		f.log.Info("HOLDER(quorum): the quorum is back", "term", l.Term, "alone", now.Sub(f.since).Round(time.Millisecond))
@@ -170,8 +170,8 @@ func (f *Fallback) quorumBack(now time.Time, l cluster.Lease) {
 // the address as a challenger.
 func (f *Fallback) AnnounceRelease(term uint64) {
 	f.mu.Lock()
-	taken := f.holding == cluster.HoldsChallenger && f.ownLease.Term == term
-	f.holding = cluster.HoldsNot
+	taken := f.holding == cluster.HoldsChallenger && f.grant.Term == term
+	f.holding = cluster.HoldsNothing
 	f.mu.Unlock()
 	if !taken {
 		f.pairCluster.AnnounceRelease(term)
@@ -182,7 +182,7 @@ func (f *Fallback) AnnounceRelease(term uint64) {
 func (f *Fallback) ElectedIn(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.holding != cluster.HoldsChallenger || f.ownLease.Term != term
+	return f.holding != cluster.HoldsChallenger || f.grant.Term != term
 }
 
 // Follows reports whether the lease of the later term is what a grant of the earlier
@@ -205,7 +205,7 @@ func (f *Fallback) Status() (on bool, d cluster.Decision, count uint64) {
 func (f *Fallback) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.holding == cluster.HoldsNot && !f.votesBlocked
+	return f.holding == cluster.HoldsNothing && !f.votesBlocked
 }
 
 // The intervals between evaluations: with a quorum, without one, and when a takeover is imminent.
@@ -219,19 +219,19 @@ const (
 // until the next evaluation.
 func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Lock()
-	f.heartbeat = f.pairCluster.FallbackTimeout(f.holding != cluster.HoldsNot)
+	f.heartbeat = f.pairCluster.FallbackTimeout(f.holding != cluster.HoldsNothing)
 	f.mu.Unlock()
-	asked := f.Configured()
-	if !asked && f.idle() {
+	enabled := f.Configured()
+	if !enabled && f.idle() {
 		f.pairCluster.SetFallbackEnabled(false)
 		f.probe.SetTasks(vip.ProbeTasks{})
 		return ticks.Until(5 * f.heartbeat)
 	}
-	may, state, net := f.Eligible(), f.State(), f.probe.Result()
+	eligible, state, net := f.Eligible(), f.State(), f.probe.Result()
 	l, seen := f.pairCluster.Lease(), f.pairCluster.PeerEvidence()
 	_, newest := f.pairCluster.Leader()
-	seen.Pair = seen.Pair && asked
-	f.pairCluster.SetFallbackEnabled(asked)
+	seen.Pair = seen.Pair && enabled
+	f.pairCluster.SetFallbackEnabled(enabled)
 
 	f.mu.Lock()
 	was := f.holding
@@ -239,40 +239,40 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		f.runningSince = now
 	}
 	f.lastRun = now
-	if was != cluster.HoldsNot && now.Sub(f.confirmed) > cluster.FallbackHoldTime(f.heartbeat) {
-		f.holding = cluster.HoldsNot // by now another may have taken the address
+	if was != cluster.HoldsNothing && now.Sub(f.confirmed) > cluster.FallbackHoldTime(f.heartbeat) {
+		f.holding = cluster.HoldsNothing // by now another may have taken the address
 		f.notify()
 	}
-	f.quorumBack(now, l)
+	f.endGrantIfLeased(now, l)
 	e := cluster.Evidence{
-		Holds: f.holding, Eligible: may, Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
+		Holds: f.holding, Eligible: eligible, Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
 		Free: net.Free, RepliesUnheard: !net.RepliesUnheard.IsZero() && now.Sub(net.RepliesUnheard) < f.heartbeat, RunningFor: now.Sub(f.runningSince), PeerEvidence: seen,
 	}
 	switch {
 	case l.Transferring:
-		e.Holds, e.Leader, f.holding = cluster.HoldsNot, true, cluster.HoldsNot // another node is about to lead
+		e.Holds, e.Leader, f.holding = cluster.HoldsNothing, true, cluster.HoldsNothing // another node is about to lead
 	case l.Valid && !f.aboutToEnd(l, now) && state.Held:
 		e.Holds = cluster.HoldsQuorum
 	}
 	e.Claimed = addrClaimed(e, state, net, now, f.heartbeat)
 	d := cluster.Decide(e, f.heartbeat)
-	assume := f.holding == cluster.HoldsNot && !may && f.onlyFitness(e)
+	useDisk := f.holding == cluster.HoldsNothing && !eligible && f.wouldTakeIfEligible(e)
 	f.act(now, l, e, d, newest)
 	f.unblockVotes(now, l, state)
-	right, grant, since := f.holding, f.ownLease, f.since
-	news := d.Act != f.decision.Act || d.Why != f.decision.Why
+	right, grant, since := f.holding, f.grant, f.since
+	decisionChanged := d.Act != f.decision.Act || d.Why != f.decision.Why
 	f.decision = d
-	f.report(now, d, was, news, e)
-	hail := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && now.Sub(f.aliveSentAt) >= f.heartbeat/2
-	if hail {
+	f.report(now, d, was, decisionChanged, e)
+	sendAlive := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && now.Sub(f.aliveSentAt) >= f.heartbeat/2
+	if sendAlive {
 		f.aliveSentAt = now
 	}
 	f.mu.Unlock()
 
-	if hail {
+	if sendAlive {
 		f.pairCluster.SendAlive()
 	}
-	if assume {
+	if useDisk {
 		f.UseDiskState()
 	}
 	self := cluster.FallbackStatus{}
@@ -283,15 +283,15 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		}
 	}
 	f.pairCluster.SetFallbackStatus(self)
-	probeTasks := vip.ProbeTasks{Gateway: asked, Beacon: withoutQuorum(right)}
-	if right == cluster.HoldsNot {
+	probeTasks := vip.ProbeTasks{Gateway: enabled, Beacon: withoutQuorum(right)}
+	if right == cluster.HoldsNothing {
 		probeTasks.Probe = d.ProbeInterval
 	}
 	f.probe.SetTasks(probeTasks)
 	switch {
-	case probeTasks.Probe > 0, right == cluster.HoldsNot && seen.ProcessEnded:
+	case probeTasks.Probe > 0, right == cluster.HoldsNothing && seen.ProcessEnded:
 		return checkUrgent
-	case right == cluster.HoldsQuorum, right == cluster.HoldsNot && seen.Silence < f.heartbeat/2:
+	case right == cluster.HoldsQuorum, right == cluster.HoldsNothing && seen.Silence < f.heartbeat/2:
 		return ticks.Until(min(checkQuorum, f.heartbeat/5))
 	}
 	return checkNoQuorum
@@ -306,11 +306,12 @@ func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 	return g
 }
 
-// onlyFitness reports whether this node would probe for or take the address if it were eligible.
-func (f *Fallback) onlyFitness(e cluster.Evidence) bool {
+// wouldTakeIfEligible reports whether this node would probe for or take the address if it were
+// eligible.
+func (f *Fallback) wouldTakeIfEligible(e cluster.Evidence) bool {
 	e.Eligible = true
 	action := cluster.Decide(e, f.heartbeat).Act
-	return e.Holds == cluster.HoldsNot && (action == cluster.ActProbe || action == cluster.ActTake)
+	return e.Holds == cluster.HoldsNothing && (action == cluster.ActProbe || action == cluster.ActTake)
 }
 
 // claimValid is how long another machine's claim of the address counts as evidence.
@@ -324,7 +325,7 @@ func addrClaimed(e cluster.Evidence, s vip.State, net vip.ProbeResult, now time.
 	if net.Claimed.IsZero() || age > claimValid {
 		return false
 	}
-	if e.Holds == cluster.HoldsNot {
+	if e.Holds == cluster.HoldsNothing {
 		return age < e.Silence-hb-announceDelay
 	}
 	return net.Claimed.After(s.Since.Add(announceDelay))
@@ -334,15 +335,15 @@ func addrClaimed(e cluster.Evidence, s vip.State, net vip.ProbeResult, now time.
 func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d cluster.Decision, newest uint64) {
 	switch {
 	case d.Act == cluster.ActKeep && withoutQuorum(f.holding):
-		f.confirmed, f.holdTime, f.ownLease.Until = now, d.HoldTime, now.Add(min(f.heartbeat, d.HoldTime))
+		f.confirmed, f.holdTime, f.grant.Until = now, d.HoldTime, now.Add(min(f.heartbeat, d.HoldTime))
 	case d.Act == cluster.ActKeep && l.Valid:
 		f.holding, f.term, f.confirmed, f.holdTime = cluster.HoldsQuorum, l.Term, now, d.HoldTime
 	case d.Act == cluster.ActKeep:
 		f.extend(now)
 	case d.Act == cluster.ActTake:
-		f.startOwnLease(now, cluster.HoldsChallenger, newest, d.HoldTime)
-	case d.Act == cluster.ActRelease && f.holding != cluster.HoldsNot:
-		f.holding = cluster.HoldsNot
+		f.startGrant(now, cluster.HoldsChallenger, newest, d.HoldTime)
+	case d.Act == cluster.ActRelease && f.holding != cluster.HoldsNothing:
+		f.holding = cluster.HoldsNothing
 		f.notify()
 	}
 }
@@ -351,7 +352,7 @@ func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d clu
 // expired and the address is removed. It is called with mu held.
 func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s vip.State) {
 	leased := f.holding == cluster.HoldsQuorum && l.Valid && !f.aboutToEnd(l, now)
-	gone := f.holding == cluster.HoldsNot && s.Clear && !s.Answering && !now.Before(f.ownLease.Until)
+	gone := f.holding == cluster.HoldsNothing && s.Clear && !s.Answering && !now.Before(f.grant.Until)
 	if f.votesBlocked && (leased || gone) {
 		f.votesBlocked = false
 		f.pairCluster.SetFallback(false)
@@ -359,17 +360,17 @@ func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s vip.State) {
 }
 
 // report logs what changed. It is called with mu held.
-func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.Holding, news bool, e cluster.Evidence) {
+func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.Holding, decisionChanged bool, e cluster.Evidence) {
 	switch {
 	case withoutQuorum(f.holding) && !f.logged && (f.holding == cluster.HoldsChallenger || now.Sub(f.since) > f.heartbeat):
 		f.logged = true
 		f.count++
 		f.log.Warn("HOLDER(fallback): this node holds the address without a quorum; a witness on a third machine makes it certain",
-			"why", d.Why, "taken", f.holding == cluster.HoldsChallenger, "term", f.ownLease.Term)
-	case withoutQuorum(was) && f.holding == cluster.HoldsNot && f.logged:
+			"why", d.Why, "taken", f.holding == cluster.HoldsChallenger, "term", f.grant.Term)
+	case withoutQuorum(was) && f.holding == cluster.HoldsNothing && f.logged:
 		f.logged = false
 		f.log.Warn("HOLDER(fallback) ends", "why", d.Why, "alone", now.Sub(f.since).Round(time.Millisecond))
-	case news && f.holding == cluster.HoldsNot && e.Holds == cluster.HoldsNot && e.Pair && !e.Leader && (e.ProcessEnded || e.Path == "" || e.Silence > 2*f.heartbeat):
+	case decisionChanged && f.holding == cluster.HoldsNothing && e.Holds == cluster.HoldsNothing && e.Pair && !e.Leader && (e.ProcessEnded || e.Path == "" || e.Silence > 2*f.heartbeat):
 		f.log.Info("no quorum", "fallback", d.Act, "why", d.Why)
 	}
 }

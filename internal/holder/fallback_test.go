@@ -84,7 +84,7 @@ func (p *two) change(f func()) {
 // alongside runs a holder with fallback in a bubble until the test has done.
 func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &two{world: newWorld(), seen: cluster.PeerEvidence{Pair: true, Path: "gossip", ReleasesEarly: true}, net: vip.ProbeResult{Asked: "the gateway"}}
+		p := &two{world: newWorld(), seen: cluster.PeerEvidence{Pair: true, Path: "gossip", KeepsToHoldTime: true}, net: vip.ProbeResult{Asked: "the gateway"}}
 		p.world.state.Connected = true
 		log := slog.New(slog.DiscardHandler)
 		f := NewFallback(p, p, log)

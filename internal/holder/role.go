@@ -17,7 +17,7 @@ type Role struct {
 // State is a node's part in holding the addresses.
 type State uint8
 
-// The states. A node begins with the first one.
+// The states. A node starts in Joining.
 const (
 	Joining State = iota // it does not know the settings of the cluster
 	Idle                 // it holds nothing, and has not checked its eligibility yet
