@@ -1,5 +1,5 @@
-// Mergelogs makes one log of those of several web servers behind pen, with the clients
-// that pen's own log names.
+// Mergelogs merges the logs of several web servers behind pen, and restores the client addresses
+// from pen's own log.
 //
 // Exit status: 0 done, 1 not done, or not all.
 package main
@@ -51,7 +51,7 @@ func merge(args []string, stdout, stderr io.Writer) (err error) {
 	whole, debug := o.Bool('c'), o.Counter('d')
 	o.Flag(&jitter, 'j')
 	o.Flag(&shift, 't')
-	o.String('a', "") // taken by the classic one, and without an effect there
+	o.String('a', "") // accepted and ignored, as by the original
 	if err := o.Getopt(args, nil); err != nil {
 		return fmt.Errorf("%w\n%s", err, usage)
 	}
@@ -60,7 +60,7 @@ func merge(args []string, stdout, stderr io.Writer) (err error) {
 	}
 	m := weblog.Merge{Jitter: time.Duration(jitter) * time.Second, Whole: *whole}
 	if o.IsSet('t') {
-		// The difference to UTC is known here. What is left says that pen's clock goes wrong.
+		// Subtract the local UTC offset; the remainder is the error of pen's clock.
 		_, here := time.Now().Zone()
 		m.Shift = time.Duration(shift-here) * time.Second
 	}

@@ -7,8 +7,8 @@ import (
 	"pen/cluster"
 )
 
-// genkey prints a key. A file that the shell has made for it is closed first to all who
-// must not have it.
+// genkey prints a new cluster key. If out is an empty file, as after a shell redirection, its
+// permissions are restricted first.
 func genkey(out *os.File) int {
 	info, err := out.Stat()
 	if err == nil && info.Mode().IsRegular() && info.Size() == 0 {

@@ -8,8 +8,8 @@ import (
 	"pen/internal/importer"
 )
 
-// importFiles translates files of haproxy and keepalived. The status says whether something of
-// them is missing; where there is no new file it is that of a wrong usage.
+// importFiles translates haproxy and keepalived files. The exit status is failed if something could
+// not be translated, and misuse if no file was produced.
 func importFiles(names []string) int {
 	var file bytes.Buffer
 	notes, err := importer.Import(&file, names...)

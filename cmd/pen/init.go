@@ -11,8 +11,7 @@ import (
 	"pen/internal/firststart"
 )
 
-// initialize writes the first configuration file. Questions are for a terminal only: elsewhere
-// nobody would see them.
+// initialize writes the first configuration file. It prompts only if standard input is a terminal.
 func initialize(ctx context.Context, args []string) int {
 	var in io.Reader
 	if isTerminal(os.Stdin) {
@@ -29,8 +28,7 @@ func initialize(ctx context.Context, args []string) int {
 	return failed
 }
 
-// isTerminal reports whether somebody may type there. The device that has nothing is of the same
-// kind as those of terminals.
+// isTerminal reports whether f is a character device other than the null device.
 func isTerminal(f *os.File) bool {
 	info, err := f.Stat()
 	if err != nil || info.Mode()&os.ModeCharDevice == 0 {

@@ -28,12 +28,12 @@ const (
 
 func main() {
 	if err := privileges.UsePermitted(); err != nil {
-		fmt.Fprintln(os.Stderr, err) // what they are needed for will say so
+		fmt.Fprintln(os.Stderr, err) // not fatal: whatever needs them fails later
 	}
 	if vip.IsGuard() {
 		os.Exit(vip.RunGuard())
 	}
-	// Whoever reads the log may go; the service stays.
+	// Keep running if the reader of the log exits.
 	signal.Ignore(syscall.SIGPIPE)
 	status, err := runService(os.Args[1:])
 	if errors.Is(err, winservice.ErrNotStarted) {

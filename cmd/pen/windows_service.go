@@ -13,9 +13,8 @@ import (
 	"pen/internal/winservice"
 )
 
-// A service of Windows lives in the folder of its program, as with the original:
-// relative names of files are looked for there, since the folder in which Windows
-// starts services is the system's own.
+// A Windows service runs in the folder of its executable, as with the original. Relative file names
+// are resolved there, because Windows starts services in the system folder.
 const (
 	serviceFile   = "pen.cfg"    // the settings of a service that was installed without words
 	serviceLog    = "syslog.txt" // where messages go
@@ -57,8 +56,8 @@ func install(ctx context.Context, what *config.Installation) int {
 	return ok
 }
 
-// checkService tells why a service with these words would end at once: there is nobody
-// to see it when it does. What is only doubtful is reported.
+// checkService returns an error if a service with these arguments would exit at once, which would
+// go unnoticed. Warnings are only printed.
 func checkService(ctx context.Context, words []string, out io.Writer) error {
 	line, err := config.ParseArgs(words)
 	if err != nil {
@@ -92,7 +91,7 @@ func runService(args []string) (status int, err error) {
 	return status, err
 }
 
-// runAsService is serve, where nobody looks: all that it has to say goes into a file.
+// runAsService is serve for a Windows service: all output goes to a log file.
 func runAsService(ctx context.Context, words []string, serving func()) int {
 	if err := chdirToExecutable(); err != nil {
 		return failed
@@ -101,7 +100,7 @@ func runAsService(ctx context.Context, words []string, serving func()) int {
 	if err != nil {
 		return failed
 	}
-	defer func() { _ = log.Close() }() // every line was looked at
+	defer func() { _ = log.Close() }() // a close error can not be reported anywhere
 	line, err := config.ParseArgs(words)
 	if err == nil {
 		err = daemon.Run(ctx, daemon.Config{

@@ -13,7 +13,7 @@ import (
 	"pen/internal/doctor/bugreport"
 )
 
-// bugReport writes a file for who shall find out what is wrong.
+// bugReport writes an archive for diagnosis, see package bugreport.
 func (r *request) bugReport(ctx context.Context, files []string, stdout, stderr io.Writer) int {
 	name := ""
 	if len(files) > 0 {
@@ -26,7 +26,8 @@ func (r *request) bugReport(ctx context.Context, files []string, stdout, stderr 
 	ask := func(ctx context.Context, words ...string) (reply []byte, err error) {
 		reply, err = r.Ask(ctx, words...)
 		if err == nil && control.Refused(reply) {
-			// A single question may be refused, as by a node alone. pid is refused for want of a token only.
+			// Some commands are refused normally, as by a standalone node. pid is refused only for
+			// lack of a token.
 			if pid, _ := r.Ask(ctx, "pid"); control.Refused(pid) {
 				err = errors.New(string(bytes.TrimSpace(pid)))
 			}

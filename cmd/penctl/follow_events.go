@@ -14,10 +14,11 @@ import (
 	"pen/internal/control"
 )
 
-// followedEvents is how many events are looked at each time: more do not happen in a second.
+// followedEvents is how many events each poll requests; more than happen in a second.
 const followedEvents = "1000"
 
-// cutFollowFlag takes -f from `events -f [N]`. It is done here: the control port answers once.
+// cutFollowFlag removes -f from `events -f [N]`. penctl implements it by polling, since the control
+// port replies only once.
 func (r *request) cutFollowFlag() {
 	words := strings.Fields(strings.Join(r.words, " "))
 	if len(words) > 1 && words[0] == "events" && slices.Contains(words, "-f") {
@@ -25,11 +26,11 @@ func (r *request) cutFollowFlag() {
 	}
 }
 
-// followEvents prints the last events, then each new one, until it is interrupted. While the node is away it asks
-// again and again, and says so once.
+// followEvents prints the last events, then each new one, until it is interrupted. While the node
+// is unreachable it keeps retrying, and reports that once.
 func (r *request) followEvents(ctx context.Context, stdout, stderr io.Writer) int {
 	seen, away := seenEvents{}, false
-	reply, err := r.Ask(ctx, "events", followedEvents) // first, so that what comes between the two questions is printed
+	reply, err := r.Ask(ctx, "events", followedEvents) // first, so that no event between the two queries is lost
 	if err == nil && !control.Refused(reply) {
 		seen.add(reply)
 		reply, err = r.Ask(ctx, r.words...)
@@ -71,11 +72,11 @@ func (r *request) followEvents(ctx context.Context, stdout, stderr io.Writer) in
 	}
 }
 
-// seenEvents are the lines that were there before. Those of a node that does not answer for a while are missing meanwhile,
-// and not new when they are back.
+// seenEvents are the event lines of all earlier replies. The events of a node that is unreachable
+// for a while must not count as new when they reappear.
 type seenEvents map[string]bool
 
-// maxSeenEvents bounds them: then only those of the last reply count.
+// maxSeenEvents bounds seenEvents; beyond it only the last reply is kept.
 const maxSeenEvents = 100_000
 
 // add returns the events of a reply that were not there before.

@@ -58,15 +58,15 @@ Exit status: 0 done, 1 refused by pen, 2 pen not reached or wrong usage, 3 conne
 are left when the time to wait is up, 4 doctor has found something.
 `
 
-// usualAddress is where the packages and the systemd unit have the control port.
-const usualAddress = "/run/pen/ctl"
+// defaultAddress is where the packages and the systemd unit have the control port.
+const defaultAddress = "/run/pen/ctl"
 
-// usualPort is that address where there is one.
-func usualPort() string {
-	if _, err := os.Stat(usualAddress); errors.Is(err, os.ErrNotExist) {
+// defaultAddressIfExists returns defaultAddress if it exists, else "".
+func defaultAddressIfExists() string {
+	if _, err := os.Stat(defaultAddress); errors.Is(err, os.ErrNotExist) {
 		return ""
 	}
-	return usualAddress
+	return defaultAddress
 }
 
 // version is set when the program is built.
@@ -74,7 +74,7 @@ var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	status := run(ctx, os.Args[1:], cmp.Or(os.Getenv("PENCTL"), usualPort()), os.Stdout, os.Stderr)
+	status := run(ctx, os.Args[1:], cmp.Or(os.Getenv("PENCTL"), defaultAddressIfExists()), os.Stdout, os.Stderr)
 	stop()
 	os.Exit(status)
 }
@@ -120,7 +120,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 	case err != nil:
 		fmt.Fprintln(stderr, err)
 		if preset == "" && !isAddress(r.Addr) {
-			fmt.Fprintf(stderr, "%s is no address, and %s, which is asked without one, is not there\n", r.Addr, usualAddress)
+			fmt.Fprintf(stderr, "%s is no address, and %s, which is asked without one, is not there\n", r.Addr, defaultAddress)
 		}
 		return unreachable
 	case !ok:
@@ -129,7 +129,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 		err = r.waitUntilUnused(ctx, stdout)
 	}
 	switch {
-	case errors.Is(err, errLeft):
+	case errors.Is(err, errConnectionsLeft):
 		return notYet
 	case err != nil:
 		fmt.Fprintln(stderr, err)
@@ -147,12 +147,12 @@ type request struct {
 
 	follow bool          // go on with new events
 	wait   time.Duration // until a server has no connections; 0: not at all
-	server []string      // the command that tells about it
+	server []string      // the command that queries that server
 }
 
 func parse(args []string, preset string) (*request, error) {
 	r := new(request)
-	r.Token = strings.TrimSpace(os.Getenv("PENCTL_TOKEN")) // not an option: those show in ps
+	r.Token = strings.TrimSpace(os.Getenv("PENCTL_TOKEN")) // not an option, which would show in ps
 	flags := flag.NewFlagSet("penctl", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.Usage = func() {}

@@ -12,19 +12,18 @@ import (
 	"pen/internal/replies"
 )
 
-// object is one of JSON's. Its members are printed in the order of their names.
+// object is a JSON object. Its members are printed sorted by name.
 type object = replies.Object
 
-// What the page for browsers reads and says likewise.
+// Helpers shared with the web page.
 var (
 	value, pairs, cutNote           = replies.Value, replies.Pairs, replies.CutNote
 	text, count, size, milliseconds = replies.Text, replies.Count, replies.Size, replies.Milliseconds
 	span, endpoint                  = replies.Span, replies.Endpoint
 )
 
-// replyParsers are the replies that have more to them than a value, by the word
-// that asks for them. They read our replies and the original's. False means
-// that the reply is not what it should be.
+// replyParsers parse the structured replies, ours and the original's, by command. They return false
+// for a malformed reply.
 var replyParsers = map[string]func(reply string) (any, bool){
 	"acl":          accessList,
 	"client":       func(reply string) (any, bool) { return replies.Client(reply) },
@@ -49,7 +48,7 @@ var replyParsers = map[string]func(reply string) (any, bool){
 // number.
 var texts = map[string]bool{"control": true, "listen": true, "log": true, "metrics": true, "source": true, "web_stats": true}
 
-// toJSON makes of a reply what JSON shows of it.
+// toJSON converts a reply to a value for JSON output.
 func toJSON(words []string, reply string) any {
 	word := command(words)
 	if json.Valid([]byte(reply)) && strings.HasPrefix(reply, "{") {
@@ -125,8 +124,7 @@ func rows(name string, row func(line string) (object, bool)) func(string) (any, 
 	}
 }
 
-// An address can contain anything, being a path perhaps; what follows it can
-// not.
+// An address may be a path and so contain any character; the fields after it can not.
 var (
 	serverLine  = regexp.MustCompile(`^(\d+) addr (.*) (port \d+(?: [a-z_]+ \S+)*)$`)
 	recentLine  = regexp.MustCompile(`^(\S*) (connects \d+(?: [a-z_]+ \S+)*)$`)

@@ -17,8 +17,8 @@ import (
 	"pen/internal/replies"
 )
 
-// tables are the replies that people get as a table, by the word that asks for them. False
-// means that the reply has not what the table needs, as that of the original.
+// tables render replies as tables, by command. They return false if the reply lacks the needed
+// fields, as the original's do.
 var tables = map[string]func(w io.Writer, reply object, now time.Time) bool{
 	"acl":         accessListTable,
 	"client":      clientTable,
@@ -145,7 +145,7 @@ func serverTable(w io.Writer, reply object, now time.Time) bool {
 	}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	columns := []string{"SERVER", "NAME", "ADDRESS", "STATE", "CONN", "MAX", "WEIGHT", "PRIO", "FIRST BYTE", "SENT", "RECEIVED"}
-	columns = slices.DeleteFunc(columns, func(c string) bool { // what nobody uses
+	columns = slices.DeleteFunc(columns, func(c string) bool { // drop unused columns
 		key := strings.ToLower(c)
 		if c == "FIRST BYTE" {
 			key = "first_byte_ms"
@@ -187,8 +187,7 @@ func writeNote(w io.Writer, reply object) bool {
 	return true
 }
 
-// limit is how many connections a server may have, and with hard how many if clients come
-// back to it.
+// limit formats a server's max, and its hard limit for returning clients if set.
 func limit(s object) string {
 	soft, hard := s["max"], s["hard"]
 	switch {
@@ -215,7 +214,7 @@ func serverState(s object, now time.Time) string {
 	return c.Text(now)
 }
 
-// missing is what a server lacks to be used, if it is no name.
+// missing says why a server without a host name is unusable.
 func missing(s object) string {
 	if addr, err := netip.ParseAddr(text(s["addr"])); err == nil && !addr.IsUnspecified() {
 		return "no port"

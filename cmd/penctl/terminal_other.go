@@ -4,7 +4,7 @@ package main
 
 import "io"
 
-// terminalSize is what every terminal has.
+// terminalSize assumes 80x24 for a terminal.
 func terminalSize(w io.Writer) (s screen) {
 	if isTerminal(w) {
 		s = screen{80, 24}

@@ -17,18 +17,18 @@ import (
 	"pen/internal/facts"
 )
 
-// topEvery is how often top looks.
+// topEvery is the refresh interval of top.
 const topEvery = 2 * time.Second
 
-// What a terminal does: move to its corner, clear what is left of a line, and what is left of the page.
+// ANSI escape sequences: cursor home, erase to end of line, erase to end of screen.
 const (
-	toCorner  = "\x1b[H"
-	clearLine = "\x1b[K"
-	clearRest = "\x1b[J"
+	cursorHome = "\x1b[H"
+	clearLine  = "\x1b[K"
+	clearRest  = "\x1b[J"
 )
 
-// top shows who holds the address, services, servers and the last events, again and again until it is interrupted. Where nobody looks
-// it does so once.
+// top shows the holder, services, servers and the last events, and refreshes until it is
+// interrupted. If the output is not a terminal, it prints them once.
 func (r *request) top(ctx context.Context, stdout, stderr io.Writer) int {
 	terminal := isTerminal(stdout)
 	var before *facts.Node
@@ -49,7 +49,7 @@ func (r *request) top(ctx context.Context, stdout, stderr io.Writer) int {
 			return done
 		}
 		page = bytes.ReplaceAll(page, []byte("\n"), []byte(clearLine+"\n"))
-		_, _ = stdout.Write(append(append([]byte(toCorner), page...), clearRest...))
+		_, _ = stdout.Write(append(append([]byte(cursorHome), page...), clearRest...))
 		select {
 		case <-ctx.Done():
 			return done
@@ -92,7 +92,8 @@ func (r *request) page(ctx context.Context, before *facts.Node, now time.Time, f
 	return fit(b.String(), fits), n, nil
 }
 
-// fit cuts a page to the screen. Names and reasons are others' texts, and may not move its cursor.
+// fit crops a page to the screen. It replaces unprintable characters, since names and reasons are
+// untrusted and must not move the cursor.
 func fit(page string, to screen) []byte {
 	var b bytes.Buffer
 	rows := 0
@@ -115,7 +116,8 @@ func fit(page string, to screen) []byte {
 	return b.Bytes()
 }
 
-// writeTop writes everything but the events. before is what was seen last, for what has come since; nil: nothing.
+// writeTop writes everything but the events. before is the previous snapshot, for rates; it may be
+// nil.
 func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 	fmt.Fprintf(w, "%s  %s  pen %s, up for %s\n", now.Format(time.TimeOnly), n.Name, n.Version, facts.Span(int64(n.Time.Sub(n.Started)/time.Second)))
 	if c := n.Cluster; c != nil {
@@ -154,7 +156,7 @@ func firstByte(v *facts.Server) string {
 	return milliseconds(v.FirstByte)
 }
 
-// newClients is how many come in a second.
+// newClients formats the rate of accepted connections.
 func newClients(n, before *facts.Node, s *facts.Service) string {
 	if before == nil || n.FiguresOf != before.FiguresOf || !n.Time.After(before.Time) {
 		return ""

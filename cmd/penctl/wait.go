@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// How often the connections that are left are asked for, and told to who is no terminal.
+// How often the remaining connections are polled, and printed if the output is not a terminal.
 const (
-	pollEvery = time.Second
-	tellEvery = 10 * time.Second
+	pollEvery  = time.Second
+	printEvery = 10 * time.Second
 )
 
-// cutWaitArgs takes `wait SECONDS` from the end of a command about a server. It is done here: the
-// node that is asked may end meanwhile, and whoever gives up leaves the server as it is.
+// cutWaitArgs removes `wait SECONDS` from the end of a server command. penctl does the waiting,
+// because the node may exit meanwhile; giving up leaves the server as it is.
 func (r *request) cutWaitArgs() error {
 	words := strings.Fields(strings.Join(r.words, " "))
 	n := len(words)
@@ -46,8 +46,8 @@ func (r *request) cutWaitArgs() error {
 	return nil
 }
 
-// errLeft says that there are connections when the time is up; penctl ends with notYet.
-var errLeft = errors.New("time is up")
+// errConnectionsLeft says that there are connections when the time is up; penctl ends with notYet.
+var errConnectionsLeft = errors.New("time is up")
 
 var connsPattern = regexp.MustCompile(`^\d+ addr .* conn (\d+) `)
 
@@ -61,14 +61,14 @@ func (r *request) connections(ctx context.Context) (int, error) {
 	if m == nil {
 		return 0, errors.New(strings.TrimSpace(string(reply)))
 	}
-	// Only the holder's figures are all there are.
+	// Only the holder's count is complete.
 	if _, note, _ := strings.Cut(strings.TrimSpace(string(reply)), "\n"); note != "" && (strings.Contains(note, "\n") || !strings.HasSuffix(note, ", which holds the address")) {
 		return 0, fmt.Errorf("the number of connections is not known: %s", note)
 	}
 	return strconv.Atoi(string(m[1]))
 }
 
-// waitUntilUnused returns when the server has no connections any more, or errLeft when the time is up.
+// waitUntilUnused returns when the server has no connections any more, or errConnectionsLeft when the time is up.
 func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 	terminal, began, told, before := isTerminal(w), time.Now(), time.Time{}, -1
 	for {
@@ -80,7 +80,7 @@ func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 			return err
 		case err != nil: // the node may be back in time
 			left = -1
-			if r.format != "json" && !terminal && now.Sub(told) >= tellEvery {
+			if r.format != "json" && !terminal && now.Sub(told) >= printEvery {
 				fmt.Fprintln(w, err)
 				told = now
 			}
@@ -89,8 +89,8 @@ func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 				_ = json.NewEncoder(w).Encode(object{"connections": left})
 			}
 		case terminal && left != before:
-			fmt.Fprintf(w, "\r%-30s", fmt.Sprintf("%d connections left", left)) // over a longer number
-		case !terminal && (left == 0 || over || now.Sub(told) >= tellEvery):
+			fmt.Fprintf(w, "\r%-30s", fmt.Sprintf("%d connections left", left)) // padded to overwrite a longer line
+		case !terminal && (left == 0 || over || now.Sub(told) >= printEvery):
 			fmt.Fprintf(w, "%d connections left\n", left)
 			told = now
 		}
@@ -101,7 +101,7 @@ func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 		case err == nil && left == 0:
 			return nil
 		case over:
-			return errLeft
+			return errConnectionsLeft
 		}
 		select {
 		case <-ctx.Done():

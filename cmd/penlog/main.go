@@ -68,7 +68,7 @@ func send(conn net.PacketConn, to net.Addr, log io.Reader, stderr io.Writer) err
 		}
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
-			// The rest of this line is of no use to anybody.
+			// Discard the rest of an overlong line.
 			for errors.Is(err, bufio.ErrBufferFull) {
 				_, err = lines.ReadSlice('\n')
 			}

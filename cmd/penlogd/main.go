@@ -1,7 +1,7 @@
 //go:build unix
 
-// Penlogd makes one log of those of all web servers behind pen, as they are written, and
-// puts in the clients that pen tells of.
+// Penlogd merges the logs of all web servers behind pen as they are written, and restores the
+// client addresses from pen's log.
 //
 // Exit status: 0 ended by a signal, 1 it can not work.
 package main
@@ -52,7 +52,7 @@ func main() {
 	case err != nil:
 		err = fmt.Errorf("penlogd: %w", err)
 	case !o.foreground && !parent.Waits():
-		err = background.Start(context.Background()) // what the other process says of itself
+		err = background.Start(context.Background()) // the child's own error message
 	default:
 		if err = serve(o, parent); err != nil {
 			err = fmt.Errorf("penlogd: %w", err)
@@ -73,7 +73,7 @@ func parse(args []string) (o options, err error) {
 	s.Flag(&o.pidFile, 'p')
 	s.Flag(&o.user, 'u')
 	s.Flag(&o.chroot, 'j')
-	s.Bool('b') // each line is written at once, as the classic one does with this
+	s.Bool('b') // ignored: output is always unbuffered
 	debug := s.Counter('d')
 	if err := s.Getopt(args, nil); err != nil {
 		return o, err
@@ -91,6 +91,6 @@ func parse(args []string) (o options, err error) {
 	return o, nil
 }
 
-// maxRemembered requests take some hundred megabytes at the most, and are looked through
+// maxRemembered bounds -n: that many requests take a few hundred megabytes, and they are searched
 // for each line.
 const maxRemembered = 1_000_000

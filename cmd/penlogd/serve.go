@@ -36,7 +36,7 @@ type collector struct {
 func serve(o options, parent *background.Parent) (err error) {
 	c := &collector{debug: o.debug, log: log.New(os.Stderr, "penlogd: ", 0), recent: weblog.NewRecent(o.remembered), out: os.Stdout}
 	if parent.Waits() {
-		// The system's log may be out of reach in a jail. Without one there are no messages.
+		// Connect before chroot, which may hide syslog. Without syslog, messages are lost.
 		if l, err := syslog.NewLogger(syslog.LOG_USER|syslog.LOG_NOTICE, 0); err == nil {
 			c.log = l
 		}
@@ -99,7 +99,7 @@ func (o options) dropPrivileges() error {
 	return who.Become()
 }
 
-// open writes to the file of that name from now on, or goes on as before.
+// open switches the output to the named file. On error the old one stays in use.
 func (c *collector) open(name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,7 +145,7 @@ func (c *collector) receive(conn *net.UDPConn) {
 	}
 }
 
-// write writes a line. A disk that is full is told of once, until it is not any more.
+// write writes a line. An error, such as a full disk, is logged once until a write succeeds again.
 func (c *collector) write(line []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,14 +14,14 @@ var listArg = Arg{Name: "LIST", Type: TypeList}
 // list is the access list that an argument names. What begins with a letter is a
 // name; the original took it for list 0.
 func (v Value) list() state.List {
-	if namesList(v.Text) {
+	if isName(v.Text) {
 		return state.List{Name: v.Text}
 	}
 	return state.Numbered(v.Int)
 }
 
-// namesList reports whether text begins as the name of an access list does, not as a number.
-func namesList(text string) bool {
+// isName reports whether text begins as the name of an access list does, not as a number.
+func isName(text string) bool {
 	if text == "" {
 		return false
 	}
@@ -29,18 +29,18 @@ func namesList(text string) bool {
 	return 'a' <= c && c <= 'z'
 }
 
-// strictList reads a list where settings stand: the number of one without a name, and
-// whether there can be such a list.
+// strictList parses an access list argument strictly. It returns the number (0 for a name) and
+// whether the argument is valid.
 func strictList(text string, least int) (int, bool) {
-	if namesList(text) {
+	if isName(text) {
 		return 0, state.CheckListName(text) == nil
 	}
 	n, ok := strictInt(text)
 	return n, ok && n >= least && n < state.ACLs
 }
 
-// listKeyword is a word that says which access list is meant: one option holds a number,
-// the other one a name.
+// listKeyword builds a keyword that selects an access list. One option stores a list number, the
+// other a list name.
 func listKeyword(number, name state.Option, help string) Keyword {
 	return Keyword{
 		Name: number.String(), Kind: KindReplicated, PerService: !number.Global(), Args: []Arg{listArg}, Help: help,
@@ -68,9 +68,9 @@ func listKeyword(number, name state.Option, help string) Keyword {
 	}
 }
 
-// refuseList is the answer to a list whose name can be none.
+// refuseList returns the error reply for an invalid list name, else nil.
 func (s *Statement) refuseList(v Value) *Reply {
-	if !namesList(v.Text) {
+	if !isName(v.Text) {
 		return nil
 	}
 	if err := state.CheckListName(v.Text); err != nil {
@@ -79,7 +79,8 @@ func (s *Statement) refuseList(v Value) *Reply {
 	return nil
 }
 
-// AsksHits reports whether the statement asks how often each entry of an access list has decided: acl LIST hits.
+// AsksHits reports whether the statement is `acl LIST hits`, which asks for the match count of each
+// entry.
 func (s *Statement) AsksHits() bool {
 	return s.context == InControl && !s.No && s.Keyword.Name == "acl" && len(s.Args) == 2 && s.Args[1].Text == "hits"
 }
@@ -193,7 +194,7 @@ func listPosition(l state.List) position {
 	return position{word: "acl", index: l.Number}
 }
 
-// list looks at a list that is used somewhere. List 0 is everybody's default.
+// list checks a reference to an access list. List 0 is the default and may be empty.
 func (c *checks) list(at position, what string, l state.List) {
 	list := c.View.List(l)
 	c.listExists(at, what, l, "be let in")
@@ -205,15 +206,15 @@ func (c *checks) list(at position, what string, l state.List) {
 	}
 }
 
-// listExists looks whether there is the list that has a name, and tells what nobody would
-// without it.
+// listExists reports a reference to a named list that does not exist. nobody completes the message
+// "and nobody would ...".
 func (c *checks) listExists(at position, what string, l state.List, nobody string) {
 	if l.Name != "" && c.View.List(l) == nil && !c.broken {
 		c.errorf(at, "%s %v: there is no access list of that name, and nobody would %s", what, l, nobody)
 	}
 }
 
-// lists looks at the lists themselves and at who uses them.
+// lists checks the access lists and the references to them.
 func (c *checks) lists() {
 	for _, s := range c.View.Services {
 		c.list(position{s.Name, "client_acl", 0}, "client_acl", s.ClientACL)
@@ -233,7 +234,7 @@ func (c *checks) lists() {
 	}
 }
 
-// entries looks at the countries of a list.
+// entries checks the countries of a list.
 func (c *checks) entries(l state.List, entries []state.ACLEntry) {
 	seen := map[string]bool{}
 	for i := range entries {

@@ -11,10 +11,9 @@ import (
 	"pen/state"
 )
 
-// parseEntry reads what stands after the number of a list: permit|deny and
-// ADDRESS, ADDRESS MASK, ADDRESS/LENGTH or country XX. The original drops an IPv4
-// address with a length, which leaves the list more open than was meant; here it
-// is taken.
+// parseEntry parses an access list entry: permit|deny followed by ADDRESS, ADDRESS MASK,
+// ADDRESS/LENGTH or country XX. The original drops an IPv4 entry with a prefix length, which leaves
+// the list more open than intended; here it is accepted.
 func parseEntry(words []string) (state.ACLEntry, error) {
 	var entry state.ACLEntry
 	if len(words) == 0 || (words[0] != "permit" && words[0] != "deny") {
@@ -49,7 +48,8 @@ func parseEntry(words []string) (state.ACLEntry, error) {
 	return entry, nil
 }
 
-// EntryText is an entry as people write it: with the length of a prefix, or nothing for a single address. Files take it.
+// EntryText formats an entry with a prefix length, or without one for a single address. The result
+// is valid in a file.
 func EntryText(e state.ACLEntry) string {
 	if !e.Addr.IsValid() || !e.Mask.IsValid() {
 		return e.String()
@@ -87,7 +87,7 @@ func country(entry state.ACLEntry, words []string) (state.ACLEntry, error) {
 	return entry, nil
 }
 
-// maskOf has ones in its first bits.
+// maskOf returns a netmask of the given size in bits, with that many leading ones.
 func maskOf(ones, bits int) netip.Addr {
 	var raw [16]byte
 	for i := range ones {

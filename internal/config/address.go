@@ -12,7 +12,7 @@ import (
 	"pen/internal/inet"
 )
 
-// SystemResolver asks the system and takes the first answer, as the original does.
+// SystemResolver uses the system's resolver and returns the first address, as the original does.
 func SystemResolver(ctx context.Context, host string) (netip.Addr, error) {
 	all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
@@ -24,8 +24,7 @@ func SystemResolver(ctx context.Context, host string) (netip.Addr, error) {
 	return all[0].Unmap(), nil
 }
 
-// checkHost says why a text can not be the host of a server; it does not ask
-// whether the host exists.
+// checkHost validates the syntax of a server's host; it does not resolve it.
 func checkHost(host string) error {
 	switch {
 	case host == "":
@@ -45,8 +44,8 @@ func checkHost(host string) error {
 	return nil
 }
 
-// lookup finds the address of a host, literal or by the resolver. It is invalid for a
-// name without one where that is no error.
+// lookup parses or resolves a host. With allowUnresolved, a name that does not resolve gives the
+// zero address and no error.
 func (e *environment) lookup(host string) (netip.Addr, error) {
 	if a, ok := inet.ParseAddr(host); ok {
 		return a, nil

@@ -11,8 +11,8 @@ import (
 	"pen/state"
 )
 
-// Finding is something that Check has to say. A finding of the command line has
-// no line, and the option instead of a file.
+// Finding is an error or warning from Check. For the command line, Line is 0 and File is the
+// option.
 type Finding struct {
 	File     string `json:"file"`
 	Line     int    `json:"line"`
@@ -29,42 +29,40 @@ const (
 	SeverityWarning = "warning"
 )
 
-// Report is everything that Check found: what does not read, then what can not
-// be done, then what is probably not meant.
+// Report holds the findings of Check: syntax errors, then statements that can not be applied, then
+// probable mistakes.
 type Report []Finding
 
-// Checker looks at a whole configuration without starting anything.
+// Checker validates a whole configuration without starting anything (pen --check).
 type Checker struct {
 	Resolve  Resolver      // nil: the system's
-	Patience time.Duration // for all names together; 0: 5 seconds
-	// Fits reports whether this process can do what the settings ask for; nil:
-	// not checked.
+	Patience time.Duration // timeout for all DNS lookups together; 0: 5 seconds
+	// Fits returns an error if the settings exceed the limits of this process; nil: not checked.
 	Fits func(*state.View) error
-	// Files tells what is wrong on this machine with the files of a service, certificates above
-	// all, by the words that name them; nil: not checked.
+	// Files checks the files of a service on this machine, mainly certificates. Each problem names
+	// its keyword; nil: not checked.
 	Files func(*state.Service) []Problem
-	// Transparent tells what this machine lacks to connect from the addresses of a
-	// service's clients; nil: not checked.
+	// Transparent returns what this machine lacks to connect from the clients' addresses; nil: not
+	// checked.
 	Transparent func(*state.Service) []error
-	// Ports tells what is to be said of this machine's local ports for a service: for its
-	// listener, and for its connections to servers; nil: not checked.
+	// Ports checks a service's listener and its server connections against this machine's ephemeral
+	// port range; nil: not checked.
 	Ports func(*state.Service) (listener, connections error)
-	// GeoIP tells why a file is no database of countries; nil: not checked.
+	// GeoIP returns an error if the file is not a country database; nil: not checked.
 	GeoIP func(file string) error
-	// Direct tells why this machine can not send packets on to the servers of a service,
-	// and whether that may be another matter when it starts; nil: not checked.
+	// Direct checks that this machine can forward packets to the servers of a service. A problem
+	// that may be gone at start is a warning; nil: not checked.
 	Direct func(*state.Service, *Local) []Problem
-	// Needs tells what the process would not find on this machine when it starts: users,
-	// directories, addresses; nil: not asked.
+	// Needs checks that the users, directories and addresses needed at start exist; nil: not
+	// checked.
 	Needs func(*Local, *state.View) []Problem
-	// Logs tells which logs can not be written where the settings say; nil: not asked.
+	// Logs checks that the configured logs are writable; nil: not checked.
 	Logs func(*Local) []Problem
-	// Cluster tells what stands against being in the cluster that the settings
-	// name, as far as only this machine knows; nil: not asked.
+	// Cluster checks locally that this machine can join the configured cluster; nil: not checked.
 	Cluster func(*Local) []Problem
 }
 
-// Check reads the file of the command line and reports all there is to say.
+// Check checks the command line and its configuration file, and returns all findings.
 func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 	var report Report
 	var file []Statement
@@ -84,8 +82,7 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 	return append(report, c.examine(plan, statements, !report.OK())...)
 }
 
-// Examine looks at what statements have come to: for what can not be, and for
-// what is probably not meant.
+// Examine checks an existing plan for invalid settings and probable mistakes.
 func (c Checker) Examine(plan *Plan, statements []Statement) Report {
 	return c.examine(plan, statements, false)
 }
@@ -117,7 +114,7 @@ func (r Report) OK() bool {
 // String is one line: "file:line:column: error: what, expected this, did you mean that".
 func (f Finding) String() string { return f.asError(f.Severity + ": " + f.What).Error() }
 
-// Err is the finding as one of the errors of a file that does not read.
+// Err converts the finding to an *Error, like those of the parser.
 func (f Finding) Err() error { return f.asError(f.What) }
 
 func (f Finding) asError(what string) *Error {
@@ -145,14 +142,14 @@ func (r Report) WriteJSON(w io.Writer) error {
 	return out.Encode(r)
 }
 
-// Problem is something that only the running system knows about a configuration,
-// and the word that it is about.
+// Problem is a configuration problem that depends on the machine, with the keyword that it
+// concerns.
 type Problem struct {
-	Service string // empty: it is about none
+	Service string // empty: not specific to a service
 	Keyword string
-	Index   int // which one of several, as of vip; from 0
+	Index   int // for a repeatable keyword such as vip; from 0
 	Err     error
-	Warning bool // it can start all the same
+	Warning bool // does not prevent a start
 }
 
 func (p *Problem) severity() string {

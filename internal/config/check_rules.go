@@ -10,16 +10,17 @@ import (
 	"pen/state"
 )
 
-// checks looks for what reads well and is probably not meant.
+// checks holds the state of the semantic checks, which find settings that parse but are invalid or
+// probably unintended. The checks of a feature are in that feature's file.
 type checks struct {
 	Checker
 	*Plan
 	positions map[position]Pos
-	broken    bool // errors are known already, so something may be missing
+	broken    bool // earlier errors may have dropped some settings
 	findings  Report
 }
 
-// position is what a statement was about; the last one counts.
+// position identifies a setting. checks.positions maps it to the last statement that set it.
 type position struct {
 	service, word string
 	index         int
@@ -75,7 +76,8 @@ func (c *checks) warnf(at position, what string, args ...any) {
 	c.add(SeverityWarning, at, what, args...)
 }
 
-// noEffect warns of those options that are set, since they do nothing without something else.
+// noEffect warns about each of the options that is set although it has no effect without the
+// setting named by without.
 func (c *checks) noEffect(s *state.Service, without string, options ...state.Option) {
 	d := state.Defaults()
 	for _, o := range options {
@@ -88,7 +90,7 @@ func (c *checks) noEffect(s *state.Service, without string, options ...state.Opt
 func (c *checks) run(statements []Statement) {
 	if !c.Listening() && !c.broken {
 		what := "no listener: nothing says where clients are waited for"
-		if c.Local.Clustered() { // the first to lead gives the cluster its settings
+		if c.Local.Clustered() { // the first leader seeds the cluster's settings
 			what += "; all nodes have the same file, also a witness, which opens none"
 		}
 		c.errorf(position{}, what)
@@ -122,7 +124,7 @@ func (c *checks) run(statements []Statement) {
 	}
 }
 
-// services looks at what depends on the state alone.
+// services runs the checks of each service, and those of the access lists.
 func (c *checks) services() {
 	for _, s := range c.View.Services {
 		c.servers(s)
@@ -149,7 +151,7 @@ func (c *checks) services() {
 	c.lists()
 }
 
-// files looks at the files that a service names.
+// files checks the files that a service names.
 func (c *checks) files(s *state.Service) {
 	if c.Files == nil || c.broken {
 		return
@@ -159,7 +161,7 @@ func (c *checks) files(s *state.Service) {
 	}
 }
 
-// listeners finds two that wait at one place.
+// listeners checks the listen addresses, mainly for conflicts between services.
 func (c *checks) listeners() {
 	routed := c.View.RoutedTo()
 	for i, s := range c.View.Services {
@@ -183,7 +185,7 @@ func (c *checks) listeners() {
 	}
 }
 
-// addrsConflict reports whether two listeners get in each other's way.
+// addrsConflict reports whether two listeners can not both be bound.
 func addrsConflict(a, b state.Listen) bool {
 	if a.Path() != "" || b.Path() != "" {
 		return a.Path() == b.Path()
@@ -194,8 +196,8 @@ func addrsConflict(a, b state.Listen) bool {
 	return covers(a.Addr.Addr(), b.Addr.Addr()) || covers(b.Addr.Addr(), a.Addr.Addr())
 }
 
-// covers reports whether a listener on a takes what is for b. The unspecified
-// IPv6 address takes IPv4 too.
+// covers reports whether a listener on a receives traffic for b. The IPv6 wildcard address includes
+// IPv4.
 func covers(a, b netip.Addr) bool {
 	return a == b || (a.IsUnspecified() && (a.Is6() || b.Is4()))
 }
@@ -220,7 +222,7 @@ func (c *checks) servers(s *state.Service) {
 			t = target{address: server.Host}
 		}
 		if s.Resolve > 0 && Named(server.Address) {
-			continue // several of one name get different addresses, if it has them
+			continue // servers that share a name get different addresses from it
 		}
 		if other, twice := first[t]; twice {
 			c.warnf(at, "server %d is the same as server %d", i, other)
@@ -230,16 +232,16 @@ func (c *checks) servers(s *state.Service) {
 	}
 }
 
-// hasConnMax reports whether a service has a number of places, and does not leave that to each node. In a plan for
-// a new machine it has the default of old ones until it starts.
+// hasConnMax reports whether a service has a fixed conn_max rather than auto. In a plan for a new
+// node, a service shows the legacy default until DefaultLimits are applied at start.
 func (c *checks) hasConnMax(s *state.Service) bool {
 	return s.ConnMax > 0 && !slices.Contains(c.DefaultLimits, state.Set{Service: s.Name, Option: state.OptConnMax, Value: state.Int(0)})
 }
 
-// mentions reports whether any statement was about that.
-func (c *checks) mentions(at position) bool { _, said := c.positions[at]; return said }
+// mentions reports whether any statement set the setting.
+func (c *checks) mentions(at position) bool { _, explicit := c.positions[at]; return explicit }
 
-// server looks at one slot.
+// server checks one slot.
 func (c *checks) server(s *state.Service, server *state.Server, at position, i int) {
 	switch {
 	case *server == (state.Server{}) && !c.mentions(at):
@@ -253,11 +255,11 @@ func (c *checks) server(s *state.Service, server *state.Server, at position, i i
 		c.warnf(at, "server %d max %d: it counts as always full", i, server.Soft)
 	}
 	c.list(at, fmt.Sprintf("server %d acl", i), server.ACL)
-	c.selfServer(s, server, at, fmt.Sprintf("server %d", i))
+	c.serverIsPen(s, server, at, fmt.Sprintf("server %d", i))
 }
 
-// selfServer finds a server that is pen.
-func (c *checks) selfServer(of *state.Service, server *state.Server, at position, what string) {
+// serverIsPen reports a server that is one of pen's own ports.
+func (c *checks) serverIsPen(of *state.Service, server *state.Server, at position, what string) {
 	if !server.Usable() {
 		return
 	}
@@ -283,7 +285,7 @@ func (c *checks) selfServer(of *state.Service, server *state.Server, at position
 	}
 }
 
-// serverIsListener reports whether a server is what waits at l.
+// serverIsListener reports whether connections to the server would arrive at l.
 func serverIsListener(server *state.Server, l state.Listen) bool {
 	if server.Path() || l.Path() != "" {
 		return server.Path() && server.Host == l.Path()
@@ -295,8 +297,8 @@ func serverIsListener(server *state.Server, l state.Listen) bool {
 	return ip == server.IP || (ip.IsUnspecified() && server.IP.IsLoopback() && (ip.Is6() || server.IP.Is4()))
 }
 
-// ownAddress is where this process listens for its operator, as far as it can be
-// known without asking: a bare port is on loopback.
+// ownAddress parses the address of the control, metrics or web port, if that is possible without
+// DNS. A bare port is on loopback.
 func ownAddress(text string) (state.Listen, bool) {
 	spec, err := parseListen(text)
 	if text == "" || err != nil {
@@ -337,8 +339,8 @@ func (c *checks) modes(s *state.Service) {
 	if s.Weight && s.Prio {
 		c.warnf(at, "weight has no effect while prio is on")
 	}
-	_, said := c.positions[position{s.Name, "hash", 0}]
-	if s.Hash != state.HashOff && (s.Weight || s.Prio) && (said || !c.Local.Clustered()) {
+	_, explicit := c.positions[position{s.Name, "hash", 0}]
+	if s.Hash != state.HashOff && (s.Weight || s.Prio) && (explicit || !c.Local.Clustered()) {
 		c.warnf(position{s.Name, "hash", 0}, "hash has no effect while weight or prio is on")
 	}
 	if at := (position{s.Name, "dummy", 0}); s.Dummy && s.Protocol == state.UDP {
@@ -356,28 +358,28 @@ func (c *checks) modes(s *state.Service) {
 	}
 }
 
-// specialServers looks at the emergency and the abuse server.
+// specialServers checks the emergency and the abuse server.
 func (c *checks) specialServers(s *state.Service) {
 	if s.Emergency != nil {
 		at := position{s.Name, "emergency", 0}
 		if s.Stubborn {
 			c.warnf(at, "the emergency server is never used while stubborn is on")
 		}
-		c.selfServer(s, s.Emergency, at, "the emergency server")
+		c.serverIsPen(s, s.Emergency, at, "the emergency server")
 	}
 	if s.Abuse != nil {
 		at := position{s.Name, "abuse", 0}
 		if list := c.View.List(s.ClientACL); list != nil && len(list.Entries) == 0 {
 			c.warnf(at, "the abuse server is never used: client_acl is list %v, which denies nobody", s.ClientACL)
 		}
-		c.selfServer(s, s.Abuse, at, "the abuse server")
+		c.serverIsPen(s, s.Abuse, at, "the abuse server")
 	}
 }
 
-// control finds a control port that everybody could use, or that can not be had.
+// control reports a control port that is open to everyone or can not be bound.
 func (c *checks) control() { c.ownPort("control", c.Local.Control) }
 
-// httpPort does the same for the ports that Prometheus and browsers ask.
+// httpPort does the same for the metrics and web ports.
 func (c *checks) httpPort(word, text string) {
 	if text == "" {
 		return
@@ -397,7 +399,7 @@ func (c *checks) httpPort(word, text string) {
 	}
 }
 
-// ownPort looks at an address at which this process listens for its operator.
+// ownPort checks the address of the control, metrics or web port.
 func (c *checks) ownPort(word, text string) {
 	at := position{"", word, 0}
 	if text == "" {
@@ -427,7 +429,7 @@ func (c *checks) ownPort(word, text string) {
 	}
 }
 
-// limits asks whether this process can have all connections at once.
+// limits checks that this process can hold the configured number of connections.
 func (c *checks) limits() {
 	if c.Fits == nil {
 		return

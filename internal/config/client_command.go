@@ -8,7 +8,7 @@ import (
 	"pen/internal/inet"
 )
 
-// clientKeyword asks about one client.
+// clientKeyword is the control command `client`, which shows one client.
 var clientKeyword = Keyword{
 	Name: "client", Kind: KindRead, PerService: true, Contexts: InControl, NotOriginal: true,
 	Args:    []Arg{{Name: "ADDRESS", Type: TypeText}, {Name: "SERVICE", Type: TypeService, Optional: true}},
@@ -22,8 +22,8 @@ var clientKeyword = Keyword{
 	},
 }
 
-// ClientAddress reads a client's address in any of the forms in which logs and people have
-// it: with a port, in brackets, IPv4 in IPv6, with a zone.
+// ClientAddress parses a client's address in any form that logs or users have: with a port, in
+// brackets, IPv4-mapped, with a zone.
 func ClientAddress(text string) (netip.Addr, bool) {
 	if a, ok := inet.ParseAddr(text); ok {
 		return a.Unmap().WithZone(""), true

@@ -2,13 +2,13 @@ package config
 
 import "pen/state"
 
-// clientLimitKeywords say how much of a service one client may have.
+// clientLimitKeywords limit the connections and the connection rate of each client.
 var clientLimitKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptClientConnMax, count(1, maxConns), "connections, or flows of UDP, that one client may have at once"))),
-	withNotes(parsedKeyword(state.OptClientRate, true, "new connections that one client may make in so many seconds",
+	withDetails(parsedKeyword(state.OptClientRate, true, "new connections that one client may make in so many seconds",
 		func(text string) error { _, err := state.ParseRate(text); return err }, Arg{Name: "N/SECONDS"}),
 		"N at once, and after that one more each time that SECONDS/N have passed"),
-	withNotes(parsedKeyword(state.OptClientPrefix, false, "bits of an address that tell one client from another",
+	withDetails(parsedKeyword(state.OptClientPrefix, false, "bits of an address that tell one client from another",
 		func(text string) error { _, err := state.ParsePrefixLengths(text); return err }, Arg{Name: "IPV4"}, Arg{Name: "IPV6"}),
 		"24 56: a whole /24 of IPv4, or /56 of IPv6, is one client; without it 32 64"),
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients without client_conn_max and client_rate"))),
@@ -22,7 +22,8 @@ func (w writer) clientLimits(s *state.Settings) {
 	w.textOr("client_exempt_acl", !s.ClientLimits.Exempt.None(), s.ClientLimits.Exempt.String())
 }
 
-// clientLimits finds what has no effect, and lists that would let every client have what it likes.
+// clientLimits warns about limits without effect, and about exemption lists that exempt every
+// client.
 func (c *checks) clientLimits(s *state.Service) {
 	l, d := &s.ClientLimits, state.Defaults()
 	exempt := position{s.Name, "client_exempt_acl", 0}

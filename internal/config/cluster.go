@@ -9,11 +9,11 @@ import (
 	"pen/state"
 )
 
-// maxClusterName is as long as a label of the domain name system.
+// maxClusterName is the maximum length of a DNS label.
 const maxClusterName = 63
 
-// clusterKeywords say which cluster this node belongs to. All of them matter only
-// when the process starts. `cluster` has another row for the control port.
+// clusterKeywords configure cluster membership. They apply at start; those marked Reloaded also at
+// a reload. The control command `cluster` is in cluster_command.go.
 var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "cluster", Contexts: InFile | InArgs,
@@ -72,12 +72,12 @@ var clusterKeywords = []Keyword{
 	}),
 	asClusterKeyword(Keyword{
 		Name: "timing", Reloaded: true,
-		Args:    []Arg{{Name: "PACE", Type: TypeEnum, Among: paces()}},
+		Args:    []Arg{{Name: "PACE", Type: TypeEnum, Among: timingNames()}},
 		Help:    "after how long without a sign a node is taken for dead: 100, 200, 500 or 1000 ms [lan]",
 		details: []string{"the same on all nodes"},
 		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Heartbeat = timingOf(v.Text) }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
-			return line(paceOf(l.Timing()))
+			return line(timingName(l.Timing()))
 		},
 	}),
 	asClusterKeyword(Keyword{
@@ -141,20 +141,20 @@ var clusterKeywords = []Keyword{
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(l.Notify)
 		},
-		check: checkWholePath,
+		check: checkAbsPath,
 	}),
 }
 
-// asClusterKeyword makes a row one of a cluster's.
+// asClusterKeyword makes k a local, start-only keyword.
 func asClusterKeyword(k Keyword) Keyword {
 	k.Kind = KindLocal
-	if tell := k.reply; tell != nil {
-		// Unlike the original's words these are silent where they are given.
+	if reply := k.reply; reply != nil {
+		// Unlike the original's keywords, these do not echo their value when they are set.
 		k.reply = func(s *Statement, v *state.View, l *Local) string {
 			if s.context != InControl && len(s.Args) > 0 {
 				return ""
 			}
-			return tell(s, v, l)
+			return reply(s, v, l)
 		}
 	}
 	return atStart(k)
@@ -183,7 +183,7 @@ func setPeers(s *Statement, l *Local) {
 	}
 }
 
-// setSelf leaves the port open where it was not given: it is that of the peer.
+// setSelf leaves a missing port 0; fillDefaults takes it from the matching peer.
 func setSelf(s *Statement, l *Local) {
 	setIfGiven(s, func(v Value) {
 		if p, err := splitPeer(v.Text); err == nil {

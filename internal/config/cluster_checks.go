@@ -7,7 +7,7 @@ import (
 	"pen/state"
 )
 
-// cluster looks at what the configuration says of a cluster.
+// cluster checks what the configuration says of a cluster.
 func (c *checks) cluster() {
 	l := &c.Local
 	if !l.Clustered() {
@@ -26,21 +26,21 @@ func (c *checks) cluster() {
 	c.addProblems(c.Cluster(l))
 }
 
-// notClustered finds words that mean nothing without a cluster.
+// notClustered reports cluster keywords that are used without `cluster`.
 func (c *checks) notClustered() {
 	for i := range clusterKeywords {
 		name := clusterKeywords[i].Name
-		if _, said := c.positions[position{word: name}]; said && name != "cluster" && !c.broken {
+		if _, explicit := c.positions[position{word: name}]; explicit && name != "cluster" && !c.broken {
 			c.errorf(position{word: name}, "%s: only in a cluster: name it with `cluster NAME`", name)
 		}
 	}
 }
 
-// clusterBasics finds what a cluster can not do without.
+// clusterBasics reports a missing key, peer list or virtual address.
 func (c *checks) clusterBasics() {
 	at := position{word: "cluster"}
 	if c.broken {
-		return // what is missing may be the line that does not read
+		return // the missing setting may be on a line that did not parse
 	}
 	if c.Local.ClusterKey == "" {
 		c.errorf(at, "cluster %s has no key: make one with pen --genkey, and name its file with `cluster_key FILE`", c.Local.Cluster)
@@ -53,7 +53,7 @@ func (c *checks) clusterBasics() {
 	}
 }
 
-// vips looks at the virtual addresses one by one.
+// vips checks the virtual addresses one by one.
 func (c *checks) vips() {
 	seen := map[netip.Addr]bool{}
 	for i, v := range c.Local.VIPs {
@@ -71,7 +71,7 @@ func (c *checks) vips() {
 	}
 }
 
-// peers looks at the nodes together.
+// peers checks the peer list as a whole.
 func (c *checks) peers() {
 	at, l := position{word: "peers"}, &c.Local
 	if l.Self.IsValid() && !slices.ContainsFunc(l.Peers, func(p Peer) bool { return p.Addr == l.Self }) {
@@ -105,8 +105,7 @@ func (c *checks) peers() {
 	}
 }
 
-// boundAddrs are the addresses on which a listener waits. A bare port is on each
-// virtual address.
+// boundAddrs returns the addresses that a listener binds. A bare port binds every virtual address.
 func (c *checks) boundAddrs(l state.Listen) []state.Listen {
 	if !l.Bare() || len(c.Local.VIPs) == 0 {
 		return []state.Listen{l}
@@ -118,7 +117,7 @@ func (c *checks) boundAddrs(l state.Listen) []state.Listen {
 	return all
 }
 
-// listenersConflict reports whether two listeners want the same place.
+// listenersConflict reports whether any bound addresses of two listeners conflict.
 func (c *checks) listenersConflict(one, other state.Listen) bool {
 	for _, l := range c.boundAddrs(one) {
 		if slices.ContainsFunc(c.boundAddrs(other), func(m state.Listen) bool { return addrsConflict(l, m) }) {
@@ -133,8 +132,8 @@ func (c *checks) isVIP(ip netip.Addr) bool {
 	return slices.ContainsFunc(c.Local.VIPs, func(v VIP) bool { return v.Prefix.Addr() == ip })
 }
 
-// isOwnListener reports whether a server is what waits at l, on this node or, with the
-// same configuration, on another.
+// isOwnListener reports whether the server is the listener l, on this node or on a peer with the
+// same configuration.
 func (c *checks) isOwnListener(server *state.Server, l state.Listen) bool {
 	if slices.ContainsFunc(c.boundAddrs(l), func(l state.Listen) bool { return serverIsListener(server, l) }) {
 		return true
@@ -146,7 +145,7 @@ func (c *checks) isOwnListener(server *state.Server, l state.Listen) bool {
 	return c.isVIP(ip) || slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return p.Addr.Addr() == ip })
 }
 
-// port finds a listener where the nodes talk to each other.
+// port reports a listener on the cluster port.
 func (c *checks) port(at position, named string, l state.Listen) {
 	if !c.Local.Clustered() || l.Path() != "" {
 		return
@@ -159,7 +158,7 @@ func (c *checks) port(at position, named string, l state.Listen) {
 	}
 }
 
-// notVirtual finds a listener that does not move with the virtual addresses.
+// notVirtual warns about a listener that does not move with the virtual addresses.
 func (c *checks) notVirtual(at position, l state.Listen) {
 	ip := l.Addr.Addr()
 	if len(c.Local.VIPs) == 0 || !c.Local.Clustered() || l.Path() != "" || l.Bare() || ip.IsUnspecified() || c.isVIP(ip) {

@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// clusterTaskCheck looks at what comes after the words that clusterCheck leaves.
-func clusterTaskCheck(s *Statement, what string) *Error {
+// clusterArgsCheck validates the arguments that clusterCheck does not.
+func clusterArgsCheck(s *Statement, what string) *Error {
 	switch {
 	case what == "log" && len(s.Args) > 1:
 		if n, err := strconv.Atoi(s.Args[1].Text); err != nil || n < 1 {
@@ -28,7 +28,7 @@ func clusterTaskCheck(s *Statement, what string) *Error {
 	return nil
 }
 
-// clusterKeyword is `cluster` as the control port understands it.
+// clusterKeyword is the control command `cluster`.
 var clusterKeyword = Keyword{
 	Name: "cluster", Kind: KindRead, NotOriginal: true, Contexts: InControl,
 	Args: []Arg{
@@ -70,6 +70,6 @@ func clusterCheck(s *Statement) *Error {
 	case (what == "json" || what == "digest" || what == "level") && len(s.Args) > 1:
 		return &Error{Pos: s.at(1), What: fmt.Sprintf("%q is too much for cluster %s", s.Args[1].Text, what), Want: "the end of the line"}
 	default:
-		return clusterTaskCheck(s, what)
+		return clusterArgsCheck(s, what)
 	}
 }

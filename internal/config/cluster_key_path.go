@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// relocateKeyPath is a line "cluster_key FILE" of a file in one directory, for a file in
-// another one, where a relative path would mean something else.
+// relocateKeyPath rewrites a "cluster_key FILE" line from a file in directory from for a file in
+// directory to: a relative path becomes absolute.
 func relocateKeyPath(text, from, to string) string {
 	word, path, _ := strings.Cut(text, " ")
 	if path == "" || filepath.IsAbs(path) || sameDir(from, to) {
@@ -23,7 +23,7 @@ func relocateKeyPath(text, from, to string) string {
 // sameDir reports whether two paths lead to one directory.
 func sameDir(a, b string) bool { return a == b || canonicalPath(a) == canonicalPath(b) }
 
-// forFile is l for a configuration file of another name.
+// forFile returns l adjusted for being saved to path.
 func (l Local) forFile(path string) Local {
 	if text := l.Filed["cluster_key"]; text != "" {
 		l.Filed = maps.Clone(l.Filed)

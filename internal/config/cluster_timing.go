@@ -2,29 +2,29 @@ package config
 
 import "time"
 
-// pace is a word of `timing`.
-type pace struct {
+// timingPreset is a value of `timing` and its heartbeat timeout.
+type timingPreset struct {
 	name      string
 	heartbeat time.Duration
 }
 
-var allPaces = []pace{
+var timingPresets = []timingPreset{
 	{"fast", 100 * time.Millisecond},
 	{"lan", DefaultHeartbeat},
 	{"vm", 500 * time.Millisecond},
 	{"wan", time.Second},
 }
 
-func paces() []string {
+func timingNames() []string {
 	var names []string
-	for _, p := range allPaces {
+	for _, p := range timingPresets {
 		names = append(names, p.name)
 	}
 	return names
 }
 
 func timingOf(name string) time.Duration {
-	for _, p := range allPaces {
+	for _, p := range timingPresets {
 		if p.name == name {
 			return p.heartbeat
 		}
@@ -32,8 +32,8 @@ func timingOf(name string) time.Duration {
 	return 0
 }
 
-func paceOf(heartbeat time.Duration) string {
-	for _, p := range allPaces {
+func timingName(heartbeat time.Duration) string {
+	for _, p := range timingPresets {
 		if p.heartbeat == heartbeat {
 			return p.name
 		}

@@ -13,25 +13,25 @@ type CommandLine struct {
 	Statements []Statement  // of the options, in their order
 	Listen     string       // the first positional word, unless an option gives the listener
 	Servers    []ServerSpec // the other positional words
-	Local      Local        // has only File, from -F; the rest comes by the statements
+	Local      Local        // only File is set, by -F; the other settings are in Statements
 	Notices    []string     // lines for standard error
-	Warnings   Errors       // what hardly means what it says; for a start that is no error
+	Warnings   Errors       // probable mistakes; they do not prevent a start
 	Check      bool
 	JSON       bool
 	Help       bool
 	Version    bool
 	Genkey     bool          // print a new cluster key
 	Init       bool          // write the first configuration file
-	Release    bool          // take away what a killed process has left
-	Takeover   string        // the control socket of the process whose place this one takes
+	Release    bool          // clean up after a killed process
+	Takeover   string        // control socket of the process to take over from
 	Completion string        // a shell
 	Import     []string      // files of haproxy and keepalived to translate
-	Install    *Installation // of a service of Windows; nil: none is asked for
+	Install    *Installation // of a Windows service; nil: not requested
 
 	positional []Statement
 }
 
-// arguments works the command line off from left to right.
+// arguments parses the command line from left to right.
 type arguments struct {
 	*CommandLine
 	rest    []string
@@ -42,19 +42,18 @@ type arguments struct {
 	misuse  bool // one of errs is about the options themselves
 
 	windows     bool
-	before      string   // the letters in front of the option that is carried out, in its word
-	installSeen bool     // the word that is read asked for an installation
-	stored      []string // the words that did not
+	before      string   // the letters that precede the current option in its argument
+	installSeen bool     // the current argument is a Windows -i or -u
+	stored      []string // all other arguments
 }
 
-// UsageError is a command line that is no command line of pen. Mistakes in words
-// alone are Errors.
+// UsageError reports wrong use of the options themselves. If only the values of keywords are wrong,
+// the error is Errors.
 type UsageError struct{ Errors }
 
-// ParseArgs reads the arguments of the program, without its name. Options may
-// stand before and after the positional words. The error has every mistake: a
-// *UsageError, or Errors when only the words of long options are wrong. Addresses
-// that are wrong are found later, by Planner.Plan.
+// ParseArgs parses the program's arguments, without its name. Options may come before and after
+// positional arguments. The error lists every mistake: a *UsageError, or Errors if only the values
+// of long options are wrong. Bad addresses are found later, by Planner.Plan.
 func ParseArgs(args []string) (*CommandLine, error) {
 	return parseArgs(args, runtime.GOOS == "windows")
 }
@@ -78,7 +77,7 @@ func parseArgs(args []string, windows bool) (*CommandLine, error) {
 	if a.JSON && !a.Check {
 		a.usageError("--json", "is only for --check")
 	}
-	if a.Genkey && len(a.words) > 0 { // who gives a file here must not see the key on his screen
+	if a.Genkey && len(a.words) > 0 { // the user expects a file: do not print the key
 		a.usageError("--genkey", fmt.Sprintf("takes no word; it prints the key: pen --genkey > %s", a.words[0]))
 	}
 	if a.misuse {
@@ -104,7 +103,7 @@ func (a *arguments) next() {
 	}
 }
 
-// usageError is a mistake after which the usage text helps.
+// usageError records an error after which the usage text is printed.
 func (a *arguments) usageError(option, what string) {
 	a.misuse = true
 	a.fail(option, what, "")
@@ -124,7 +123,7 @@ func (a *arguments) imports() {
 	}
 }
 
-// addWarning notes what hardly means what it says about the option that is carried out.
+// addWarning records a probable mistake in the current option.
 func (a *arguments) addWarning(what, want, hint string) {
 	a.Warnings = append(a.Warnings, &Error{What: what, Want: want, Hint: hint})
 }
@@ -133,8 +132,8 @@ func (a *arguments) fail(option, what, want string) {
 	a.errs = append(a.errs, &Error{What: strings.TrimPrefix(option+": "+what, ": "), Want: want})
 }
 
-// positionals are the listen address and the servers of the default service. An
-// option that gives the listener leaves all of them for servers.
+// positionals parses the listen address and the servers of the default service. If an option sets
+// the listener, all positional arguments are servers.
 func (a *arguments) positionals() {
 	words := a.words
 	if len(words) > 0 && !a.listens() {
@@ -154,7 +153,7 @@ func (a *arguments) positionals() {
 	}
 }
 
-// checkServer warns of a server whose fields are not what they should be.
+// checkServer warns about a server argument with malformed fields.
 func (a *arguments) checkServer(from, text string) {
 	spec, err := parseServerStrictly(text)
 	e := &Error{Pos: Pos{File: from}}
@@ -179,7 +178,7 @@ func (a *arguments) listens() bool {
 	return false
 }
 
-// newStatement is a statement that no text has.
+// newStatement builds the statement that a short option or positional argument stands for.
 func (a *arguments) newStatement(word string, no bool, args ...Value) Statement {
 	s := Statement{
 		Pos: Pos{File: "command line"}, Service: state.DefaultService, Keyword: lookup(word, InArgs), No: no, Args: args, context: InArgs, quiet: true,
@@ -191,8 +190,8 @@ func (a *arguments) newStatement(word string, no bool, args ...Value) Statement 
 	return s
 }
 
-// add is what most short options do. It is about the service that the options
-// before it have named.
+// add appends a statement for the service selected by the preceding options. Most short options do
+// only this.
 func (a *arguments) add(word string, args ...Value) {
 	s := a.newStatement(word, false, args...)
 	s.Service = a.service
@@ -286,7 +285,7 @@ func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 	return true
 }
 
-// strict reads a word as in a file.
+// strict parses a long option like a line of a file.
 func (a *arguments) strict(option, word string, no bool, value string) {
 	text := strings.TrimSpace(word + " " + value)
 	if no {
@@ -310,7 +309,7 @@ func printableLine(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
 
-// addStatements adds statements, and follows what later options build upon.
+// addStatements appends statements and tracks the debug level, which a later -d increments.
 func (a *arguments) addStatements(statements ...Statement) {
 	for _, s := range statements {
 		if s.Keyword.Name == "debug" && len(s.Args) > 0 {
@@ -320,8 +319,8 @@ func (a *arguments) addStatements(statements ...Statement) {
 	}
 }
 
-// command is -O: a line as on the control port. A mistake is told and does not
-// stop the program from starting, but what this version can not do does.
+// command handles -O, a line in control port syntax. An error is reported but does not prevent the
+// start, unless the line asks for an unsupported feature.
 func (a *arguments) command(text string) {
 	s, reply := parseLenient(text, InArgs, a.service)
 	switch {
@@ -354,7 +353,7 @@ func (a *arguments) command(text string) {
 // checkCommand warns of what the control port would refuse.
 func (a *arguments) checkCommand(text string, s *Statement) {
 	if !s.No && s.Keyword.reply != nil && len(s.Args) == s.Keyword.subjectArgs {
-		return // a question
+		return // a query
 	}
 	_, words := commandWords(text)
 	if _, reply := parseNotOriginal(text, words, InArgs, s.Service); reply != nil {
@@ -362,7 +361,7 @@ func (a *arguments) checkCommand(text string, s *Statement) {
 	}
 }
 
-// refusal stands for a command of -O that does nothing but answer.
+// refusal returns a statement for a rejected -O command; it only prints the reply.
 func refusal(text, answer string) Statement {
 	return Statement{
 		Pos: Pos{File: "-O"}, Service: state.DefaultService, Text: text, context: InArgs,

@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Draft is a file that says what the command line says.
+// Draft returns a configuration file equivalent to the command line.
 func (c *CommandLine) Draft() (*Draft, error) {
 	all := slices.Concat(c.Statements, c.positional)
 	slices.SortStableFunc(all, func(a, b Statement) int { return cmp.Compare(placeInFile(a), placeInFile(b)) })
 	d := &Draft{}
 	for _, s := range all {
 		if s.Keyword.Name == "service" || s.Keyword.Name == "" {
-			continue // what follows names its service; a refusal has no word
+			continue // statements carry their service; a rejected -O has no keyword
 		}
 		words := append(strings.Fields(s.what()), s.texts(0)...)
 		if s.spec != nil && s.Keyword.Name == "server" {
@@ -31,7 +31,7 @@ func (c *CommandLine) Draft() (*Draft, error) {
 	return d, nil
 }
 
-// placeInFile puts what a cluster is first, in the order of the samples.
+// placeInFile is a sort key that puts the cluster keywords first, in the order of the sample files.
 func placeInFile(s Statement) int {
 	first := []string{"cluster", "cluster_key", "peers", "vip"}
 	if i := slices.Index(first, s.Keyword.Name); i >= 0 {
@@ -40,14 +40,14 @@ func placeInFile(s Statement) int {
 	return len(first)
 }
 
-// words are what a file says of the server behind its number.
+// words returns the KEY VALUE pairs that follow `server N` in a file.
 func (s *ServerSpec) words(c *CommandLine) []string {
 	all := []string{"address", s.Host}
 	switch {
 	case s.Path():
 	case s.Port != DefaultPort:
 		all = append(all, "port", strconv.Itoa(s.Port))
-	default: // a file gives each server its own
+	default: // in a file the port must be explicit
 		all = append(all, "port", c.Listen[strings.LastIndexByte(c.Listen, ':')+1:])
 	}
 	for _, limit := range []struct {
@@ -61,7 +61,7 @@ func (s *ServerSpec) words(c *CommandLine) []string {
 	return all
 }
 
-// Says reports whether an option gives the word.
+// Says reports whether an option sets the keyword.
 func (c *CommandLine) Says(word string) bool {
 	return slices.ContainsFunc(c.Statements, func(s Statement) bool { return s.Keyword.Name == word && !s.No })
 }

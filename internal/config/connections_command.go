@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// connectionsKeyword asks about connections, or ends them.
+// connectionsKeyword is the control command `connections`, which lists or closes connections.
 var connectionsKeyword = Keyword{
 	Name: "connections", Kind: KindRead, PerService: true, Contexts: InControl, NotOriginal: true,
 	Args: []Arg{
@@ -32,10 +32,10 @@ var connectionsKeyword = Keyword{
 	},
 }
 
-// Connections are those that a statement is about.
+// Connections is the filter and action of a `connections` command.
 type Connections struct {
 	Close bool
-	Of    string // client, server; empty: everybody
+	Of    string // client or server; empty: all connections
 	Which string // address, number or name
 }
 
@@ -54,9 +54,9 @@ func (s *Statement) Connections() (c Connections) {
 	return c
 }
 
-// Server is the place of the server in a list of which find knows the names; -1: it has none.
+// Server returns the slot of the selected server, or -1. find looks up a server name.
 func (c Connections) Server(find func(name string) int) int {
-	if namesList(c.Which) {
+	if isName(c.Which) {
 		return find(c.Which)
 	}
 	n, err := strconv.Atoi(c.Which)

@@ -11,12 +11,11 @@ const countries = " AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE 
 	" SA SB SC SD SE SG SH SI SJ SK SL SM SN SO SR SS ST SV SX SY SZ TC TD TF TG TH TJ TK TL TM TN TO TR TT TV TW TZ" +
 	" UA UG UM US UY UZ VA VC VE VG VI VN VU WF WS XK YE YT ZA ZM ZW "
 
-// countryTypos has codes that people write for others.
+// countryTypos maps common wrong codes to the right ones.
 var countryTypos = map[string]string{"UK": "GB", "EN": "GB", "EL": "GR", "SU": "RU", "YU": "RS", "CS": "RS", "TP": "TL", "ZR": "CD", "BU": "MM"}
 
-// countryWarning says what is odd about a code; nothing if it is a country's. It is
-// no error, since older databases have codes such as EU and AP, and lists of the
-// original may name them.
+// countryWarning returns a warning for an unknown country code, else "". It is not an error: older
+// databases have codes such as EU and AP, and lists written for the original may use them.
 func countryWarning(code string) string {
 	switch {
 	case strings.Contains(countries, " "+code+" "):

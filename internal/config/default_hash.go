@@ -6,10 +6,10 @@ import (
 	"pen/state"
 )
 
-// defaultHash gives the services of a cluster their first choice. A client whose
-// node is gone before the others heard of it is placed again, and only a hash
-// leads it to the same server everywhere. It is `hash machine` if the state can have it. That of
-// a new machine has `hash`, and Plan.DefaultLimits the rest.
+// defaultHash turns hashing on by default for the services of a cluster. If a node dies before a
+// new client's affinity is replicated, the client is assigned again, and only a hash gives it the
+// same server on every node. The default is `hash machine` if the state level allows it. A new
+// node's state gets `hash`, and Plan.DefaultLimits upgrades that.
 type defaultHash struct {
 	clustered bool
 	level     state.Level
@@ -21,24 +21,24 @@ func newDefaultHash(clustered bool, level state.Level, statements []Statement) d
 	if !clustered {
 		return d
 	}
-	said := map[string]bool{}
+	modeOn := map[string]bool{}
 	for i := range statements {
 		s := &statements[i]
 		switch s.Keyword.Name {
 		case "hash":
 			d.explicit[s.Service] = true
 		case "roundrobin", "weight", "prio":
-			said[s.Service+" "+s.Keyword.Name] = !s.No // the last one counts
+			modeOn[s.Service+" "+s.Keyword.Name] = !s.No // the last one counts
 		}
 	}
 	for i := range statements {
 		s := &statements[i]
-		d.explicit[s.Service] = d.explicit[s.Service] || said[s.Service+" "+s.Keyword.Name]
+		d.explicit[s.Service] = d.explicit[s.Service] || modeOn[s.Service+" "+s.Keyword.Name]
 	}
 	return d
 }
 
-// opsFor is the operation for a service that comes into being; there may be none.
+// opsFor returns the operation that sets the default hash of a new service, if it needs one.
 func (d defaultHash) opsFor(service string) []state.Op {
 	if !d.clustered || d.explicit[service] {
 		return nil
@@ -53,7 +53,7 @@ func hashMachine(service string) state.Set {
 	return state.Set{Service: service, Option: state.OptHash, Value: state.Int(int(state.HashMachine))}
 }
 
-// insertInto puts it behind each operation by which a service begins anew.
+// insertInto inserts the default hash after each operation that creates or resets a service.
 func (d defaultHash) insertInto(ops []state.Op, exists func(service string) bool) []state.Op {
 	for i := 0; i < len(ops); i++ {
 		var more []state.Op
@@ -63,7 +63,7 @@ func (d defaultHash) insertInto(ops []state.Op, exists func(service string) bool
 				more = d.opsFor(op.Service)
 			}
 		case state.RemoveService:
-			if op.Service == state.DefaultService { // that one is never gone
+			if op.Service == state.DefaultService { // it is reset, not removed
 				more = d.opsFor(op.Service)
 			}
 		}

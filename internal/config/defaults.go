@@ -2,18 +2,18 @@ package config
 
 import "strings"
 
-// serviceDefaults are the lines of a block `defaults`: each service that begins after it
-// gets them as if they stood at its beginning, where its own lines overrule them.
+// serviceDefaults holds the lines of a `defaults` block. They are inserted at the start of each
+// later service, so the service's own lines override them.
 type serviceDefaults struct {
 	open  bool // the lines that follow belong to it
 	lines []Statement
-	begun map[string]bool // services that have got theirs, or had lines before
+	begun map[string]bool // services that already got the defaults, or had earlier lines
 }
 
-// begin begins a block, which takes the place of the one before.
+// begin starts a block, replacing the previous one.
 func (d *serviceDefaults) begin() { d.open, d.lines = true, nil }
 
-// add notes a line of the block, or tells why it can be none.
+// add adds a line to the block, or returns why it is not allowed there.
 func (d *serviceDefaults) add(s *Statement) *Error {
 	name := s.Keyword.Name
 	want := ""
@@ -39,7 +39,8 @@ func (k *Keyword) canBeDefault() bool {
 	return k.isServiceSetting() && k.Name != "listen" && k.Name != "server" && k.Name != "route"
 }
 
-// beginService returns what a service begins with.
+// beginService ends the block and returns the default statements for a service, unless the service
+// has appeared before.
 func (d *serviceDefaults) beginService(name string) []Statement {
 	d.open = false
 	if !d.mention(name) {

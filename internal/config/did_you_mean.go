@@ -8,13 +8,14 @@ import (
 	"pen/internal/inet"
 )
 
-// word finds a word that may stand here, or says what was probably meant.
+// word looks up a keyword for this context. For an unknown one it records the "unknown word" error,
+// with a "did you mean" hint.
 func (r *parser) word(w field, no bool) *Keyword {
 	keyword := lookup(w.text, r.context)
 	switch {
 	case keyword == nil:
 		e := r.mistake(w.column, fmt.Sprintf("unknown word %q", w.text), "", nearest(strings.ToLower(w.text), r.names(no)))
-		if r.separated(w.text) {
+		if r.isPunctuatedKeyword(w.text) {
 			e = r.mistake(w.column, fmt.Sprintf("%q", w.text), "words with blanks between them and no other signs", "")
 		}
 		e.foreign = e.Hint == ""
@@ -29,9 +30,9 @@ func (r *parser) word(w field, no bool) *Keyword {
 	return keyword
 }
 
-// separated reports whether a text is a word of the language with signs that a spreadsheet, or
-// the habit of another language, puts round or behind it.
-func (r *parser) separated(text string) bool {
+// isPunctuatedKeyword reports whether text is a keyword with quotes or separators attached, as from a
+// spreadsheet or another configuration syntax.
+func (r *parser) isPunctuatedKeyword(text string) bool {
 	parts := strings.FieldsFunc(text, func(c rune) bool { return strings.ContainsRune("\"',;=:“”„‘’", c) })
 	return len(parts) > 0 && parts[0] != text && lookup(strings.ToLower(parts[0]), r.context) != nil
 }
@@ -47,11 +48,11 @@ func (r *parser) names(no bool) []string {
 	return all
 }
 
-// nearest is the candidate that was probably meant, or nothing.
+// nearest returns the candidate closest to word by edit distance, or "" if none is close.
 func nearest(word string, candidates []string) string {
 	best, least := "", 1+min(2, len(word)/2)
 	for _, c := range candidates {
-		d := distance(word, c)
+		d := editDistance(word, c)
 		if d < least || d == least && best != "" && !strings.HasPrefix(best, word) && strings.HasPrefix(c, word) {
 			best, least = c, d
 		}
@@ -59,9 +60,9 @@ func nearest(word string, candidates []string) string {
 	return best
 }
 
-// distance counts the letters to insert, delete, replace or swap with their
-// neighbour until a is b.
-func distance(a, b string) int {
+// editDistance is the edit distance of a and b: insertions, deletions, substitutions and swaps of
+// adjacent letters.
+func editDistance(a, b string) int {
 	if len(a) > 64 || len(b) > 64 {
 		return len(a) + len(b)
 	}
@@ -86,8 +87,8 @@ func distance(a, b string) int {
 	return above[len(b)]
 }
 
-// otherKeywords are what people type who come from elsewhere.
-var otherKeywords = map[string]string{
+// serverKeySynonyms maps terms from other load balancers to pen's.
+var serverKeySynonyms = map[string]string{
 	"down": "disable", "off": "disable", "stop": "disable",
 	"up": "enable", "on": "enable", "start": "enable",
 	"drain": "state drain", "leave": "state leave", "maint": "state maint", "ready": "state ready",
@@ -96,14 +97,14 @@ var otherKeywords = map[string]string{
 
 // suggestKey is what was probably meant.
 func suggestKey(key string, keys []string) string {
-	other := otherKeywords[key]
+	other := serverKeySynonyms[key]
 	if first, _, _ := strings.Cut(other, " "); slices.Contains(keys, first) {
 		return other
 	}
 	return nearest(key, keys)
 }
 
-// suggestAddress leads on from an address that can be none to what was probably meant.
+// suggestAddress returns the message and the hint for an invalid server address.
 func suggestAddress(text string, err error) (what, hint string) {
 	what, host, port := suggestHost(text)
 	switch {
@@ -115,8 +116,8 @@ func suggestAddress(text string, err error) (what, hint string) {
 	return what, host
 }
 
-// suggestHost finds the host in what people write where one is expected alone: with its
-// port, in brackets, as a URL, with the length of its subnet. None is "".
+// suggestHost extracts the host from common mistakes where a bare host is expected: with a port, in
+// brackets, as a URL, with a prefix length. host is "" if there is no suggestion.
 func suggestHost(text string) (what, host, port string) {
 	_, rest, url := strings.Cut(text, "://")
 	if !url {

@@ -10,17 +10,17 @@ import (
 	"pen/state"
 )
 
-// Difference is a line that only one of two settings has.
+// Difference is a line that only one of two configurations has.
 type Difference struct {
 	Line string // as it could be typed at the control port
-	// Second tells that the second has it; else the first has.
+	// Second is true if the line is from the second configuration, false if from the first.
 	Second bool
 	// Subject is what the line is about, see Subjects.
 	Subject string
 }
 
-// Differences compares the settings of two views, line by line. Marks, clients
-// and what the files have said before are no settings.
+// Differences compares the settings of two views line by line, for reloads, diff and revert.
+// Failure marks, clients and the seed are not settings.
 func Differences(first, second *state.View) (all []Difference) {
 	all = compare(all, globalLines(first), globalLines(second))
 	for i := range first.ACL {
@@ -41,8 +41,8 @@ func Differences(first, second *state.View) (all []Difference) {
 	return all
 }
 
-// Subjects tells what an operation is about, in the same words as
-// Difference.Subject. Of a service as a whole it is its name and a slash.
+// Subjects returns the setting that an operation changes, in the format of Difference.Subject. For
+// a whole service that is its name and a slash.
 func Subjects(o state.Op) string {
 	named := func(service, what string) string {
 		if service == "" {
@@ -103,7 +103,7 @@ func globalLines(v *state.View) []settingLine {
 	}
 }
 
-// serviceLines are those that write saves of a service.
+// serviceLines returns the lines that Write would save for a service.
 func serviceLines(s *state.Service) (all []settingLine) {
 	var b bytes.Buffer
 	w := writer{Writer: bufio.NewWriter(&b)}
@@ -126,7 +126,8 @@ func serviceLines(s *state.Service) (all []settingLine) {
 	return all
 }
 
-// compareServices compares one that is missing with one that is new.
+// compareServices appends the differences of two services. A nil service counts as one with default
+// settings.
 func compareServices(all []Difference, first, second *state.Service, name string) []Difference {
 	bare := &state.Service{Name: name, Settings: state.Defaults()}
 	whole := Difference{Line: "service " + name, Subject: name + "/"}
@@ -143,7 +144,7 @@ func compareServices(all []Difference, first, second *state.Service, name string
 	if first != bare && second != bare {
 		return all
 	}
-	kept := all[:start] // the defaults of one that is not there say nothing
+	kept := all[:start] // drop the default lines of the missing service
 	for _, d := range all[start:] {
 		if d.Second == whole.Second {
 			kept = append(kept, d)
@@ -152,7 +153,7 @@ func compareServices(all []Difference, first, second *state.Service, name string
 	return kept
 }
 
-// compare takes lines in which each subject has one place.
+// compare appends the differences of two sets of lines. Each subject may occur once in a set.
 func compare(all []Difference, first, second []settingLine) []Difference {
 	theirs := map[string]string{}
 	for _, l := range second {
@@ -176,7 +177,8 @@ func compare(all []Difference, first, second []settingLine) []Difference {
 	return all
 }
 
-// listNames are the lists with names of both, each once, in order.
+// listNames returns the names of the named access lists of both views, sorted and without
+// duplicates.
 func listNames(first, second *state.View) []string {
 	var all []string
 	for _, v := range []*state.View{first, second} {
@@ -195,8 +197,8 @@ func entriesOf(v *state.View, l state.List) []state.ACLEntry {
 	return nil
 }
 
-// compareLists leaves out what two lists have in common at their beginnings and
-// ends: the order of the rest matters.
+// compareLists appends all entries outside the common prefix and suffix of two access lists, since
+// the order of entries matters.
 func compareLists(all []Difference, list state.List, first, second []state.ACLEntry) []Difference {
 	for len(first) > 0 && len(second) > 0 && first[0] == second[0] {
 		first, second = first[1:], second[1:]

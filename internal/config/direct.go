@@ -7,7 +7,7 @@ import (
 	"pen/state"
 )
 
-// directKeywords make a service one whose servers answer clients themselves.
+// directKeywords configure direct server return (DSR).
 var directKeywords = []Keyword{
 	{
 		Name: "dsr_if", Kind: KindReplicated, Negatable: true, PerService: true,
@@ -49,7 +49,7 @@ func directOps(s *Statement, _ *environment) ([]state.Op, error) {
 	return []state.Op{set(s, state.OptDirectLink, state.Text(link))}, nil
 }
 
-// directRefuse says nothing to nothing, as the original.
+// directRefuse only logs a missing argument and sends no reply, as the original does.
 func directRefuse(s *Statement) *Reply {
 	if !s.No && len(s.Args) == 0 {
 		return &Reply{Log: "dsr_if: expected an interface"}
@@ -57,7 +57,7 @@ func directRefuse(s *Statement) *Reply {
 	return nil
 }
 
-// checkInterface knows what the kernel would never call an interface.
+// checkInterface rejects names that the kernel does not allow for an interface.
 func checkInterface(name string) error {
 	const longest = 15
 	for _, c := range []byte(name) {
@@ -71,7 +71,7 @@ func checkInterface(name string) error {
 	return nil
 }
 
-// tarpitKeyword takes -1 and answers like the original, without an end of line.
+// tarpitKeyword makes k accept -1 and reply like the original, without a newline.
 func tarpitKeyword(k Keyword) Keyword {
 	k.Args = []Arg{{Name: "LIST", Type: TypeList, Min: state.NoList}}
 	k.reply = func(s *Statement, v *state.View, _ *Local) string {
@@ -80,11 +80,11 @@ func tarpitKeyword(k Keyword) Keyword {
 	return k
 }
 
-// Direct reports whether the servers of a service answer clients themselves.
+// Direct reports whether a service uses direct server return.
 func Direct(s *state.Service) bool { return s.DirectLink != "" }
 
-// direct looks at a service whose servers answer clients themselves, and at one that has
-// what only such a service needs.
+// direct checks a service with direct server return, and reports DSR-only settings in other
+// services.
 func (c *checks) direct(s *state.Service) {
 	listen := position{s.Name, "listen", 0}
 	if !Direct(s) {
@@ -114,7 +114,7 @@ func (c *checks) direct(s *state.Service) {
 	}
 }
 
-// tarpit looks at whom the tarpit would answer.
+// tarpit checks that tarpit_acl exists and does not match every address.
 func (c *checks) tarpit(s *state.Service) {
 	at := position{s.Name, "tarpit_acl", 0}
 	c.listExists(at, "tarpit_acl", s.Tarpit, "be held")
@@ -123,7 +123,7 @@ func (c *checks) tarpit(s *state.Service) {
 	}
 }
 
-// directListen looks at the address that clients talk to.
+// directListen checks the listen address of a DSR service.
 func (c *checks) directListen(s *state.Service, at position) {
 	l := s.Listen
 	if l.Text == "" {
@@ -140,9 +140,9 @@ func (c *checks) directListen(s *state.Service, at position) {
 	}
 }
 
-// overlap reports whether two services want the same packets, of which one takes them
-// before the kernel does. One for a port may stand beside one for every port, if the
-// kernel has no part in it.
+// overlap reports whether two services, at least one with DSR, claim the same packets; DSR takes
+// them before the kernel does. A single-port and an all-ports service may share an address if both
+// use DSR.
 func (c *checks) overlap(s, other *state.Service) bool {
 	if !Direct(s) && !Direct(other) || s.Protocol != other.Protocol {
 		return false

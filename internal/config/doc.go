@@ -1,16 +1,13 @@
-// Package config is pen's language: one table of words, and everything that
-// follows from it. The same words are lines of a configuration file, commands
-// on the control port, arguments of -O and long options, so the parsers, the
-// help, the completion scripts, the tables of the manual and the checks of
-// `pen --check` all come from that table.
+// Package config implements pen's configuration language. One table of keywords (keyword_table.go)
+// defines the lines of a configuration file, the commands of the control port, the arguments of -O
+// and the long options. The parsers, the help, the completion scripts, the manual pages and the
+// checks of `pen --check` are all derived from that table.
 //
-// A text is read in one of two tempers. Files and long options are read
-// strictly: every mistake is reported with its place, what was expected and
-// what was probably meant, and a text with a mistake changes nothing. The
-// control port and -O are read as the original pen does: numbers as C's atoi,
-// surplus words ignored, refusals mostly silent.
+// There are two parsers. Files and long options are parsed strictly: every error is reported with
+// its position, what was expected and what was probably meant, and a text with an error changes
+// nothing. The control port and -O are parsed leniently, as by the original pen: numbers as by C's
+// atoi, surplus words ignored, rejections mostly silent.
 //
-// Nothing here asks the network or changes anything but by Save: names are
-// resolved by a Resolver that the caller brings, and changes leave as
-// state.Ops for the caller to propose.
+// Only Save and SaveSecret change anything. Host names are resolved by a Resolver that the caller
+// supplies, and changes are returned as state.Ops for the caller to propose.
 package config

@@ -8,8 +8,8 @@ import (
 	"pen/state"
 )
 
-// Draft is a file for people to go on with: it has what was added and nothing else, a block for
-// each service, and what services share in `defaults`. What is there already as a state is for
+// Draft builds a configuration file for people to edit further. It holds only the lines that were
+// added, in one block per service, with shared lines in `defaults`. To save an existing state, use
 // Write.
 type Draft struct {
 	head     []string // lines that are about no service
@@ -26,8 +26,8 @@ type draftLine struct {
 	shared string // the word, if it may stand in `defaults`
 }
 
-// Add adds a line about a service, or with an empty name about none. It is read as the line of a
-// file is: what pen would refuse is an error, and is not added.
+// Add adds a line to a service, or a global line if service is empty. The line is parsed as in a
+// file; an invalid one returns an error and is not added.
 func (d *Draft) Add(service string, words ...string) error {
 	text := strings.Join(words, " ")
 	for _, w := range words {
@@ -58,7 +58,7 @@ func (d *Draft) Add(service string, words ...string) error {
 	return nil
 }
 
-// Comment adds a line that only people read.
+// Comment adds a comment line.
 func (d *Draft) Comment(service, text string) {
 	text = "# " + escapeControl(strings.ReplaceAll(text, "\n", " "))
 	text = text[:min(len(text), MaxLine)]
@@ -111,8 +111,8 @@ func (d *Draft) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// common are the lines for `defaults`: of each word about which every service says something,
-// what most of them say.
+// common returns the lines for `defaults`: for each keyword that every service sets, the most
+// frequent line.
 func (d *Draft) common() []string {
 	if len(d.services) < 2 {
 		return nil
@@ -155,7 +155,7 @@ func (s *draftService) find(word string) (text string, once bool) {
 	return text, once
 }
 
-// PlainServiceName makes the name of a service of any text.
+// PlainServiceName turns any text into a valid service name.
 func PlainServiceName(text string) string {
 	name := strings.Map(func(c rune) rune {
 		if plainName(string(c), 4) {

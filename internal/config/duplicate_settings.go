@@ -12,15 +12,15 @@ type settingKey struct {
 	key           string // of a server
 }
 
-// assignment is what a line has said about a slot.
+// assignment is the value that a line gave to a setting, and its position.
 type assignment struct {
 	Pos
 	text string
 }
 
-// duplicates finds what a file sets more than once: the last line counts, and the one before was
-// copied and not changed. To set one server in several lines is fine, and so is a file that
-// sets what the one that includes it has set; only servers and listeners are no defaults.
+// duplicates warns about a setting that a file sets twice: the last line wins, and the cause is
+// usually a copied line. Setting one server in several lines is fine. So is overriding a setting of
+// another file across an include, except for servers and listeners.
 func (c *checks) duplicates(statements []Statement) {
 	first := map[settingKey]assignment{}
 	for i := range statements {
@@ -51,12 +51,13 @@ func (c *checks) duplicates(statements []Statement) {
 			here := position{service: at.service, word: what + now.String()}
 			c.positions[here] = now.Pos
 			c.warnf(here, "%s", text)
-			break // the rest of the line is no news
+			break // one warning per line is enough
 		}
 	}
 }
 
-// slots are what a statement sets; what it takes away may be set again.
+// slots yields the settings that a statement assigns. Those that it removes are deleted from known,
+// so they may be set again.
 func (s *Statement) slots(known map[settingKey]assignment) func(func(settingKey, assignment) bool) {
 	return func(yield func(settingKey, assignment) bool) {
 		switch name := s.Keyword.Name; {
@@ -81,7 +82,7 @@ func (s *Statement) slots(known map[settingKey]assignment) func(func(settingKey,
 			if s.Keyword.PerService {
 				at.service = s.Service
 			}
-			if s.No { // who takes something back means it
+			if s.No { // an explicit `no` is intentional
 				delete(known, at)
 				return
 			}

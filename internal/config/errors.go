@@ -27,18 +27,19 @@ func (p Pos) String() string {
 	return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Column)
 }
 
-// Error is one mistake in a text. Most are found by the parser, see strict_parse.go.
+// Error is one error in a text. Most come from strict_parse.go; unknown keywords and hints from
+// did_you_mean.go.
 type Error struct {
 	Pos
 	What string // what is wrong
 	Want string // what was expected; may be empty
 	Hint string // what was probably meant; may be empty
-	Err  error  // what the system said; may be nil
+	Err  error  // the underlying error; may be nil
 
 	foreign bool // What quotes the beginning of a line that resembles no statement
 }
 
-// Unwrap returns what the system said.
+// Unwrap returns the underlying error.
 func (e *Error) Unwrap() error { return e.Err }
 
 // Error is one line: "file:line:column: what, expected want, did you mean hint".
@@ -57,8 +58,8 @@ func (e *Error) Error() string {
 	return escapeControl(b.String())
 }
 
-// escapeControl shows what a terminal would obey, as Go writes it: names of files and texts that
-// somebody typed are in most messages.
+// escapeControl escapes control characters in Go syntax, so that a terminal does not interpret
+// them: most messages quote file names or user input.
 func escapeControl(message string) string {
 	if !strings.ContainsFunc(message, isControlChar) && utf8.ValidString(message) {
 		return message
@@ -79,7 +80,7 @@ func escapeControl(message string) string {
 // isControlChar reports whether r has to be escaped in a message.
 func isControlChar(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsPrint(r) }
 
-// Errors are all mistakes that one reading found, in the order of the text.
+// Errors are all errors of one parse, in the order of the text.
 type Errors []*Error
 
 // Error is one line for each mistake.
@@ -100,8 +101,8 @@ func (e Errors) Unwrap() []error {
 	return all
 }
 
-// HideForeign leaves out of an error what a file says that resembles no statement. A file may be a key, and who may
-// name it need not be allowed to read it.
+// HideForeign removes quoted file content from err where the line resembles no statement. The file
+// may be a key, and a user who may name it may not be allowed to read it.
 func HideForeign(err error) error {
 	all, _ := errors.AsType[Errors](err)
 	for _, one := range all {

@@ -2,12 +2,12 @@ package config
 
 import "pen/state"
 
-// followKeyword lets a service use the memory of another one.
-var followKeyword = withHelpLines(
+// followKeyword lets a service use the affinity table of another one.
+var followKeyword = withDetails(
 	textKeyword(state.OptFollow, Arg{Name: "SERVICE", Type: TypeService}, "give clients the machine that they have in another service"),
 	"if that has no server here, or it is down or taken out, the client is treated as without follow")
 
-// follow looks whether there is somebody to follow.
+// follow checks that the followed service exists and that following it has an effect.
 func (c *checks) follow(s *state.Service) {
 	if s.Follow == "" {
 		return

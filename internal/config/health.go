@@ -34,9 +34,9 @@ var healthKeywords = []Keyword{
 	notOriginal(number(state.OptHealthFall, count(1, 1000), "checks in a row that a server has to fail until it is down")),
 	withNone(0, notOriginal(number(state.OptHealthPort, Arg{Name: "PORT", Type: TypeInt, Min: 1, Max: 65535}, "port that the checks connect to, if it is not the server's"))),
 	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in HTTP and TLS, which their certificate has to be for"),
-	withHelpLines(enumWord(state.OptHealthAllDown, allDownWays, "what becomes of clients when all servers fail their checks"),
+	withDetails(enumWord(state.OptHealthAllDown, allDownWays, "what becomes of clients when all servers fail their checks"),
 		"serve: they get servers as if there were no checks", "refuse: they are sent away, unless there is an emergency server"),
-	withHelpLines(enumWord(state.OptOnDown, onDownWays, "what becomes of connections to a server whose machine or port is gone"),
+	withDetails(enumWord(state.OptOnDown, onDownWays, "what becomes of connections to a server whose machine or port is gone"),
 		"close: those that the server does not know any more are reset, if there is another server", "keep: they stay"),
 }
 
@@ -45,7 +45,7 @@ var (
 	onDownWays  = []string{"close", "keep"}
 )
 
-// checkLines are the kinds of checks, a line each.
+// checkLines returns a help line for each kind of health check.
 func checkLines() (lines []string) {
 	for _, k := range health.Kinds() {
 		lines = append(lines, strings.TrimSpace("health "+k.Name+" "+k.Args)+": "+k.About)
@@ -60,7 +60,7 @@ func checkNames() (names []string) {
 	return names
 }
 
-// checkHealth reads a check. Who can reach the control port must not be able to run programs.
+// checkHealth validates a health check. Access to the control port must not allow running programs.
 func checkHealth(s *Statement) *Error {
 	if s.No || len(s.Args) == 0 {
 		return nil
@@ -75,7 +75,8 @@ func checkHealth(s *Statement) *Error {
 	return nil
 }
 
-// allowProgram notes that this node's own settings name a program: the state is everybody's.
+// allowProgram adds a check program named by this node's file or command line to Local.Programs.
+// The replicated state is not trusted for that, since any node can change it.
 func allowProgram(s *Statement, l *Local) {
 	if s.No || len(s.Args) == 0 || s.context == InControl {
 		return
@@ -101,7 +102,7 @@ func parseSeconds(text string) (int, bool) {
 	return int(n*1000 + 0.5), err == nil && n <= state.MaxHealthTime
 }
 
-// inSeconds is what parseSeconds reads.
+// inSeconds is the inverse of parseSeconds.
 func inSeconds(milliseconds int) string {
 	return strconv.FormatFloat(float64(milliseconds)/1000, 'f', -1, 64)
 }

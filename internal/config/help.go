@@ -67,7 +67,7 @@ func (k *Keyword) short() string {
 	return text
 }
 
-// notes are what the row says beside its help.
+// notes returns the lines that help prints below Help.
 func (k *Keyword) notes() []string {
 	notes := slices.Clone(k.details)
 	switch k.Kind {

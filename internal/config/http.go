@@ -4,7 +4,7 @@ import "pen/state"
 
 // httpKeywords say what servers are told about their clients in HTTP.
 var httpKeywords = []Keyword{
-	withHelpLines(onOff(state.OptHTTP, "tell servers their client's address and protocol in each HTTP request (option -H)"),
+	withDetails(onOff(state.OptHTTP, "tell servers their client's address and protocol in each HTTP request (option -H)"),
 		"X-Forwarded-Proto and X-Forwarded-For; what clients send under these names is taken out, see http_forwarded",
 		"a request that could be read in two ways ends the connection, see counters"),
 	{
@@ -29,7 +29,7 @@ var httpKeywords = []Keyword{
 
 var forwardings = []string{"remove", "append", "keep"}
 
-// http finds what does not go together with the reading of heads.
+// http warns about HTTP settings without effect.
 func (c *checks) http(s *state.Service) {
 	d := state.Defaults()
 	switch {

@@ -9,7 +9,8 @@ import (
 
 const httpsPort = 443
 
-// answerKeywords say what clients of HTTP are told without a server.
+// answerKeywords configure the HTTP responses that pen sends itself: redirects, the error page and
+// ACME challenges.
 var answerKeywords = []Keyword{
 	{
 		Name: "redirect", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
@@ -33,8 +34,8 @@ var answerKeywords = []Keyword{
 	publicFileKeyword(state.OptACMEDir, "DIR", "answer challenges of ACME from DIR/.well-known/acme-challenge of any node"),
 }
 
-// publicFileKeyword names what clients get to read. Who can reach the control port must not be able to
-// have files sent to him. The path is the last argument.
+// publicFileKeyword builds a keyword for a file or directory that is served to clients. The control
+// port may not set it, or its users could read any file. The path is the last argument.
 func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword {
 	k := fileKeyword(o, arg, help)
 	k.Args = slices.Concat(before, k.Args)
@@ -76,7 +77,7 @@ func (w writer) answers(h *state.HTTP) {
 	w.text("acme_dir", h.ACMEDir)
 }
 
-// answers finds those that nobody would get.
+// answers reports responses that no client could get.
 func (c *checks) answers(s *state.Service) {
 	redirect := position{s.Name, "redirect", 0}
 	switch {

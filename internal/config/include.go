@@ -7,13 +7,12 @@ import (
 	"slices"
 )
 
-// include reads another file. What it is about afterwards is what it was about
-// before: a service that the other file begins ends with it. Defaults that it has count for the
-// services that follow.
+// include parses another file, then restores the current service: a service block begun in the
+// included file ends with it. Its defaults still apply to the services that follow.
 func (f *fileParser) include(s Statement, name string) {
 	pos, service, open := f.pos, f.service, f.defaults.open
 	defer func() { f.pos, f.service, f.defaults.open = pos, service, open }()
-	path := besideFile(s.Args[0].Text, name)
+	path := includePath(s.Args[0].Text, name)
 	switch {
 	case slices.Contains(f.including, canonicalPath(path)):
 		f.fail(s.Args[0].Column, fmt.Sprintf("%s includes itself", path), "", "")
@@ -27,9 +26,9 @@ func (f *fileParser) include(s Statement, name string) {
 	}
 }
 
-// besideFile is a path as the original takes it, from the working directory; what is
-// not there may lie beside the file that asks for it.
-func besideFile(path, name string) string {
+// includePath resolves path against the working directory, as the original does, or, if it does not
+// exist there, against the directory of the including file.
+func includePath(path, name string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}
@@ -39,7 +38,7 @@ func besideFile(path, name string) string {
 	return filepath.Join(filepath.Dir(name), path)
 }
 
-// canonicalPath is the same for all names of a file, as far as that can be known.
+// canonicalPath returns the absolute path without symbolic links, as far as it can be resolved.
 func canonicalPath(path string) string {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real

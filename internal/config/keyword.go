@@ -8,7 +8,7 @@ import (
 	"pen/state"
 )
 
-// Kind tells who carries a word out.
+// Kind says how a keyword is executed.
 type Kind uint8
 
 // The kinds.
@@ -16,7 +16,7 @@ const (
 	KindRead        Kind = iota // answered or done by a handler of the daemon, or by Statement.Reply alone
 	KindLocal                   // a setting of this process: Statement.Set
 	KindReplicated              // a change of the replicated state: Statement.Ops
-	KindUnavailable             // a part that this version does not have; only turning it off is accepted
+	KindUnavailable             // an unsupported feature; only turning it off is accepted
 	KindIgnored                 // accepted for the sake of old files, without effect
 )
 
@@ -25,10 +25,10 @@ func (k Kind) String() string {
 	return [...]string{"read", "local", "replicated", "unavailable", "ignored"}[k]
 }
 
-// Context is a set of texts in which a word may stand.
+// Context is a set of places where a keyword is allowed.
 type Context uint8
 
-// The places.
+// The contexts.
 const (
 	InFile     Context = 1 << iota // lines of a configuration file
 	InControl                      // the control port
@@ -81,25 +81,25 @@ type Keyword struct {
 	Kind        Kind
 	Negatable   bool  // has a form `no NAME`
 	NoArgs      []Arg // arguments of that form
-	BareAllowed bool  // means something without its arguments also where it is read strictly
+	BareAllowed bool  // valid without arguments, even in strict parsing
 	PerService  bool  // is about one service
 	Contexts    Context
 	StartOnly   bool   // has an effect only when the process starts
-	Reloaded    bool   // and when it reads its file again
-	NotOriginal bool   // not a word of the original: read strictly everywhere
-	subjectArgs int    // how many arguments name what a question is about
-	Repeatable  bool   // each statement adds one more, instead of taking the place of the last
+	Reloaded    bool   // with StartOnly: also applied at a reload
+	NotOriginal bool   // unknown to the original pen: always parsed strictly
+	subjectArgs int    // number of arguments in the query form
+	Repeatable  bool   // statements accumulate instead of replacing each other
 	Help        string // one line, lower case, no period
 
 	ops      func(s *Statement, e *environment) ([]state.Op, error)
 	set      func(s *Statement, l *Local)
 	reply    func(s *Statement, v *state.View, l *Local) string
-	check    func(s *Statement) *Error                    // strict reading, after the arguments are well-formed
-	warn     func(s *Statement) (what, want, hint string) // strict reading: what is hardly meant, see addWarning
-	reject   func(s *Statement) *Reply                    // lenient reading; nil: carried out
+	check    func(s *Statement) *Error                    // strict parsing: validates well-formed arguments
+	warn     func(s *Statement) (what, want, hint string) // strict parsing: a probable mistake, see addWarning
+	reject   func(s *Statement) *Reply                    // lenient parsing; nil: accepted
 	reason   string                                       // unavailable: what is missing
-	noEffect func(*Statement) string                      // what is so instead of what the statement asks for; empty: nothing
-	details  []string                                     // what help says beside Help of this word alone
+	noEffect func(*Statement) string                      // why the statement has no effect; empty: it has one
+	details  []string                                     // extra lines for `help WORD`
 }
 
 // Keywords are all words, by name.
@@ -109,8 +109,8 @@ func Keywords() []*Keyword { return slices.Clone(table) }
 // the control port and another one elsewhere, it is that of the control port.
 func Lookup(name string) *Keyword { return lookup(name, InControl) }
 
-// lookup returns the word of that name that may stand at a place. If there is
-// none, it is one that may stand elsewhere, or nil.
+// lookup returns the keyword of that name that is allowed in the context, else one that is allowed
+// elsewhere, else nil.
 func lookup(name string, context Context) *Keyword {
 	rows := byName[name]
 	if i := slices.IndexFunc(rows, func(k *Keyword) bool { return k.Contexts&context != 0 }); i >= 0 {
@@ -122,7 +122,7 @@ func lookup(name string, context Context) *Keyword {
 	return rows[0]
 }
 
-// misplaced tells where the word may stand, to somebody who has it elsewhere.
+// misplaced is the error message for a keyword used in the wrong context.
 func (k *Keyword) misplaced() string {
 	if k.Contexts == InFile {
 		return k.Name + " is only for files"
@@ -130,8 +130,7 @@ func (k *Keyword) misplaced() string {
 	return k.Name + " is only for the control port"
 }
 
-// Unhandled lists the words that need a handler of the daemon and for which has
-// says that there is none.
+// Unhandled lists the keywords that need a handler in the daemon and for which has returns false.
 func Unhandled(has func(name string) bool) []string {
 	var missing []string
 	for _, k := range table {
@@ -142,8 +141,8 @@ func Unhandled(has func(name string) bool) []string {
 	return missing
 }
 
-// NeedsHandler reports whether somebody else has to answer the word: neither Ops,
-// Set nor Reply does it, and it can be asked.
+// NeedsHandler reports whether the keyword is a control command that the daemon must handle,
+// because none of Ops, Set and Reply does.
 func (k *Keyword) NeedsHandler() bool {
 	return k.Kind == KindRead && k.reply == nil && k.Contexts&InControl != 0
 }

@@ -11,7 +11,7 @@ func seconds(low int) Arg { return Arg{Name: "SECONDS", Type: TypeInt, Min: low,
 
 func count(low, high int) Arg { return Arg{Name: "N", Type: TypeInt, Min: low, Max: high} }
 
-// onOff is a word that turns a setting of a service on, and `no` off.
+// onOff builds a boolean keyword: WORD turns the setting on, `no WORD` off.
 func onOff(o state.Option, help string) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: !o.Global(), Help: help,
@@ -21,7 +21,7 @@ func onOff(o state.Option, help string) Keyword {
 	}
 }
 
-// number is a word with one number, which it tells when there is none.
+// number builds a keyword that takes one number. Its reply is the current value.
 func number(o state.Option, arg Arg, help string) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, PerService: !o.Global(), Args: []Arg{arg}, Help: help,
@@ -40,8 +40,8 @@ func number(o state.Option, arg Arg, help string) Keyword {
 	}
 }
 
-// withMaximum answers the control port when a number is beyond what can be; the
-// original tried, and ended itself.
+// withMaximum makes the control port reject a number above the maximum; the original tried it and
+// exited.
 func withMaximum(k Keyword) Keyword {
 	high := k.Args[0].Max
 	k.reject = func(s *Statement) *Reply {
@@ -53,8 +53,7 @@ func withMaximum(k Keyword) Keyword {
 	return k
 }
 
-// onlyGrows takes a number as it is at start; later a smaller one does nothing,
-// as in the original.
+// onlyGrows accepts any number at start, but later ignores a smaller one, as the original does.
 func onlyGrows(o state.Option, k Keyword) Keyword {
 	ops := k.ops
 	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
@@ -70,7 +69,7 @@ func onlyGrows(o state.Option, k Keyword) Keyword {
 	return k
 }
 
-// withoutReply takes the answer away.
+// withoutReply removes the keyword's reply.
 func withoutReply(k Keyword) Keyword { k.reply = nil; return k }
 
 // notOriginal marks a word that the original does not have.
@@ -86,7 +85,7 @@ func set(s *Statement, o state.Option, v state.Value) state.Op {
 // inOriginal marks a word that the original has.
 func inOriginal(k Keyword) Keyword { k.NotOriginal = false; return k }
 
-// fileKeyword is the name of a file or directory, or none.
+// fileKeyword builds a keyword that takes the path of a file or directory; `no WORD` clears it.
 func fileKeyword(o state.Option, arg, help string) Keyword {
 	k := Keyword{
 		Name: o.String(), Kind: KindReplicated, Negatable: true, PerService: !o.Global(), NotOriginal: true,
@@ -121,7 +120,7 @@ func enumOps(s *Statement, o state.Option, words []string) []state.Op {
 	return nil
 }
 
-// textKeyword is a word with one argument, or none.
+// textKeyword builds a keyword that takes one text argument; `no WORD` clears it.
 func textKeyword(o state.Option, arg Arg, help string) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Args: []Arg{arg}, Help: help,
@@ -135,7 +134,7 @@ func textKeyword(o state.Option, arg Arg, help string) Keyword {
 	}
 }
 
-// enumWord is a word with one of several values.
+// enumWord builds a keyword that takes one of a fixed set of values.
 func enumWord(o state.Option, among []string, help string) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, PerService: true, NotOriginal: true, Help: help,
@@ -145,7 +144,7 @@ func enumWord(o state.Option, among []string, help string) Keyword {
 	}
 }
 
-// milliseconds is a word of seconds that may have a fraction.
+// milliseconds builds a keyword that takes fractional seconds and stores milliseconds.
 func milliseconds(o state.Option, help string) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, PerService: true, NotOriginal: true, Help: help,
@@ -160,7 +159,7 @@ func milliseconds(o state.Option, help string) Keyword {
 	}
 }
 
-// parsedKeyword is a word of a text with a form of its own.
+// parsedKeyword builds a keyword for a text option whose syntax is validated by parse.
 func parsedKeyword(o state.Option, negatable bool, help string, parse func(string) error, args ...Arg) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, Negatable: negatable, PerService: true, NotOriginal: true, Args: args, Help: help,
@@ -189,8 +188,8 @@ func parsedKeyword(o state.Option, negatable bool, help string, parse func(strin
 	}
 }
 
-// withNone gives a word of a number a `no`, which is the number none, and has it
-// answer questions alone.
+// withNone adds a `no` form to a numeric keyword, which sets the value none. The keyword then
+// replies to queries only.
 func withNone(none int, k Keyword) Keyword {
 	o := optionNamed(k.Name)
 	k = withNo(k, o, none)
@@ -203,7 +202,7 @@ func withNone(none int, k Keyword) Keyword {
 	return k
 }
 
-// withNoList does that to a word of an access list, which has a number or a name.
+// withNoList is withNone for a keyword that selects an access list by number or name.
 func withNoList(number, name state.Option, k Keyword) Keyword {
 	k = withNo(k, number, state.NoList)
 	k.reply = queryReply(func(s *state.Settings) string {
@@ -240,7 +239,7 @@ func optionNamed(name string) state.Option {
 	panic("config: no option " + name)
 }
 
-// queryReply answers a statement without arguments.
+// queryReply builds a reply function that answers only queries, which have no arguments.
 func queryReply(value func(*state.Settings) string) func(*Statement, *state.View, *Local) string {
 	return func(s *Statement, v *state.View, _ *Local) string {
 		if s.No || len(s.Args) > 0 {
@@ -250,13 +249,7 @@ func queryReply(value func(*state.Settings) string) func(*Statement, *state.View
 	}
 }
 
-// withNotes adds to what help says of the word alone.
-func withNotes(k Keyword, more ...string) Keyword { k.details = more; return k }
-
-// withHelpLines gives a word lines that help says of it alone.
-func withHelpLines(k Keyword, lines ...string) Keyword { k.details = lines; return k }
-
-// withDetails says more in the help of this word alone.
+// withDetails sets the extra lines that `help WORD` prints.
 func withDetails(k Keyword, more ...string) Keyword {
 	k.details = more
 	return k

@@ -37,7 +37,7 @@ func textOf(s *Statement, v *state.View, o state.Option) string {
 	return settings(s, v).Get(o).Text()
 }
 
-// line ends a text; no text stays none.
+// line appends a newline, unless text is empty.
 func line(text string) string {
 	if text == "" {
 		return ""
@@ -69,7 +69,7 @@ func listenOps(s *Statement, e *environment) ([]state.Op, error) {
 	return []state.Op{set(s, state.OptListen, state.Bind(l))}, nil
 }
 
-// rejectedWith is a refusal that the peer is told about.
+// rejectedWith wraps err in a Refused that is also sent to the control client.
 func rejectedWith(prefix string, err error) *Refused {
 	err = fmt.Errorf("%s%w", prefix, err)
 	return &Refused{Reply: errorMark + err.Error() + "\n", Err: err}
@@ -89,8 +89,8 @@ func idleKeyword(k Keyword) Keyword {
 	return k
 }
 
-// idlersKeyword tells what is wanted alone. On the control port the daemon answers,
-// who knows how many there are.
+// idlersKeyword replies with the configured number only. On the control port the daemon replies
+// instead, since it knows the actual number.
 func idlersKeyword(k Keyword) Keyword {
 	k.reply = func(s *Statement, v *state.View, _ *Local) string {
 		return fmt.Sprintf("Idlers: 0/%d\n", settings(s, v).Idlers)
@@ -119,7 +119,7 @@ func sourceOps(s *Statement, e *environment) ([]state.Op, error) {
 	text := ""
 	if !s.No {
 		if len(s.Args) == 0 {
-			return nil, nil // a question
+			return nil, nil // a query
 		}
 		a, err := e.lookup(s.Args[0].Text)
 		if err != nil {
@@ -150,8 +150,8 @@ func serviceOps(s *Statement, e *environment) ([]state.Op, error) {
 	return []state.Op{state.RemoveService{Service: name}}, nil
 }
 
-// absentOK is what becomes of a statement that removes what is not there: a file
-// may be read again, so there it does nothing; a person is told.
+// absentOK handles the removal of something that does not exist. In a file, which may be reread, it
+// does nothing; on the control port it is an error.
 func (s *Statement) absentOK(err error) ([]state.Op, error) {
 	if s.context == InControl {
 		return nil, notFoundError(err)
@@ -167,7 +167,7 @@ func specKeyword(name string, index int, help string) Keyword {
 		Args: []Arg{{Name: "SERVER", Type: TypeServer}}, Help: help,
 		ops: func(s *Statement, e *environment) ([]state.Op, error) {
 			if s.No {
-				// A server that comes into being and goes again: no error if there was none.
+				// Create the server before removing it, so that a missing one is not an error.
 				return []state.Op{
 					state.SetServer{Service: s.Service, Index: index},
 					state.RemoveServer{Service: s.Service, Index: index},

@@ -7,8 +7,8 @@ import (
 	"pen/state"
 )
 
-// table is all words, by name; byName finds them. A name may have two rows: one
-// for the control port, and one for where settings stand.
+// table holds all keywords sorted by name; byName indexes them. A name may have two rows: one for
+// the control port, one for files and options.
 var (
 	table  []*Keyword
 	byName map[string][]*Keyword
@@ -159,7 +159,7 @@ var listKeywords = []Keyword{
 // maxConns is the most that the state takes for conn_max.
 const maxConns = 16_000_000
 
-// auto is the word for a number that each node finds for itself.
+// auto is the value for a limit that each node computes for itself.
 const auto = "auto"
 
 // isAuto reports whether the statement leaves its number to each node.

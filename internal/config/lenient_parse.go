@@ -7,11 +7,10 @@ import (
 	"pen/state"
 )
 
-// ParseControl reads one line of the control port. With a Reply that is the answer
-// and there is nothing to carry out; without, the Statement is there. Questions and
-// their answers are the original's, and so is what it answers to words that it does not
-// know. What it took for something else, or passed over in silence, is refused with the
-// reason: who types it would believe that it was done.
+// ParseControl parses one line of the control port. It returns either a Statement to execute or a
+// Reply to send instead. Queries and unknown keywords are answered as by the original. Input that
+// the original misread or silently ignored is rejected with a reason, because the user would
+// otherwise believe that it took effect.
 func ParseControl(line string) (*Statement, *Reply) {
 	s, reply := parseLenient(line, InControl, state.DefaultService)
 	if reply != nil && (reply.Text != "" || reply.Log == "") {
@@ -82,7 +81,7 @@ func parseLenient(line string, context Context, service string) (*Statement, *Re
 		if s.No {
 			return nil, &Reply{Log: fmt.Sprintf("do_cmd: ignoring no %s", name)}
 		}
-		s.Args = nil // only to be asked for
+		s.Args = nil // query only
 	}
 	if s.Keyword.reject != nil {
 		if reply := s.Keyword.reject(s); reply != nil {
@@ -95,8 +94,7 @@ func parseLenient(line string, context Context, service string) (*Statement, *Re
 	return s, nil
 }
 
-// checkTexts refuses what the original takes and can not read back once it is
-// saved.
+// checkTexts rejects values that the original accepts but can not read back from a saved file.
 func (s *Statement) checkTexts() error {
 	for i := range min(len(s.Args), len(s.Keyword.Args)) {
 		if t := s.Keyword.Args[i].Type; t != TypePath && t != TypeText {
@@ -109,7 +107,7 @@ func (s *Statement) checkTexts() error {
 	return nil
 }
 
-// refusal is the answer to words that do not exist, or not here.
+// refusal returns the reply for a keyword that is unknown or not allowed here, else nil.
 func (s *Statement) refusal(name string, context Context) *Reply {
 	switch {
 	case s.Keyword == nil && s.No:
@@ -129,8 +127,8 @@ func (s *Statement) refusal(name string, context Context) *Reply {
 	return nil
 }
 
-// errorMark begins the replies of which the original knows nothing, so that a
-// program can tell them from an answer.
+// errorMark prefixes the error replies that the original does not have, so that programs can
+// recognize them.
 const errorMark = "error: "
 
 // errorReply is an answer that says why nothing was done.
@@ -139,7 +137,7 @@ func errorReply(format string, args ...any) *Reply {
 	return &Reply{Text: errorMark + text + "\n", Log: text}
 }
 
-// unknown is the original's answer, to the byte.
+// unknown is the original's reply to an unknown command, byte for byte.
 func unknown(word string) *Reply {
 	text := fmt.Sprintf("do_cmd: ignoring command starting with '%s'", word)
 	return &Reply{Text: text + "\n", Log: text}

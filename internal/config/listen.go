@@ -16,9 +16,9 @@ type listenSpec struct {
 	port int
 }
 
-// parseListen reads the forms of a listen address: PORT, HOST:PORT, *:PORT, with
-// the last colon before the port and IPv6 addresses without brackets, a path, or an
-// IPv4 address alone. For IPv6 that is ADDRESS:0, which could be taken for a port otherwise.
+// parseListen parses a listen address: PORT, HOST:PORT or *:PORT (the port follows the last colon;
+// IPv6 addresses have no brackets), a path, or an IPv4 address alone. An IPv6 address alone is
+// written ADDRESS:0, or its last group would be read as the port.
 func parseListen(text string) (listenSpec, error) {
 	l := listenSpec{text: text}
 	switch {
@@ -58,7 +58,7 @@ func parseListen(text string) (listenSpec, error) {
 	return l, nil
 }
 
-// checkPort says why a text is no [HOST:]PORT.
+// checkPort validates a [HOST:]PORT.
 func checkPort(text string) error {
 	l, err := parseListen(text)
 	switch {

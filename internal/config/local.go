@@ -19,7 +19,7 @@ type Local struct {
 	Web          string // [host:]port of the page for browsers; empty: none
 	WebCert      string // certificate and key of that port in one file; empty: no TLS
 	Tokens       string // file with the tokens for the control port and the page; empty: none
-	Anonymous    string // level of a TCP peer of the control port without a token; empty: all
+	Anonymous    string // access level of TCP control clients without a token; empty: all
 	User         string
 	Chroot       string
 	PidFile      string
@@ -32,19 +32,18 @@ type Local struct {
 
 	NotifyServers string // program to run when a server goes down or comes back
 
-	// Programs are those that this node's file and command line name as health checks. No other
-	// is run, whatever the state says.
+	// Programs are the health check programs named by this node's file and command line. No other
+	// program is run, whatever the replicated state says.
 	Programs []string
-	// PublicFiles are likewise the error pages and directories of challenges that clients get to read.
+	// PublicFiles is the same kind of allowlist for error pages and ACME challenge directories.
 	PublicFiles []string
 
-	// Filed has what files said about settings that matter only at start
-	// (control, user, ...): the line, by word. Write saves those and no others:
-	// what came from the command line comes from there again.
+	// Filed holds the start-only lines (control, user, ...) that came from configuration files, by
+	// keyword. Write saves only these: command-line options will be given again at the next start.
 	Filed map[string]string
 
-	// Mentioned is what the file that was read and the command line are about; nil: no
-	// file was read. Write leaves out defaults that nobody has named.
+	// Mentioned records which settings the file and the command line name; nil: no file was read.
+	// Write omits defaults that neither names.
 	Mentioned *Mentioned
 
 	Membership
@@ -53,7 +52,7 @@ type Local struct {
 // Membership is which cluster the node belongs to, and how. All of it matters
 // only at start.
 type Membership struct {
-	Cluster    string // its name; empty: a node that stands alone
+	Cluster    string // its name; empty: a standalone node
 	ClusterKey string // the file
 	Peers      []Peer
 	Self       netip.AddrPort // invalid: the peer that has a local address; in a Plan the port is set
@@ -62,7 +61,7 @@ type Membership struct {
 	Preempt    time.Duration // 0: never
 	QuorumLoss string        // hold, fallback; empty: see Fallback
 	Gateway    string        // auto, none or an address; empty: auto
-	Notify     string        // program to run when this node's part changes
+	Notify     string        // program to run when this node's role changes
 }
 
 // Clustered reports whether the node belongs to a cluster.
@@ -82,7 +81,7 @@ type VIP struct {
 	Link   string
 }
 
-// What counts where a cluster's configuration is silent.
+// Defaults of the cluster settings.
 const (
 	DefaultClusterPort = 7950
 	DefaultHeartbeat   = 200 * time.Millisecond

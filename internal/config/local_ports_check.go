@@ -2,8 +2,7 @@ package config
 
 import "pen/state"
 
-// localPorts looks at a service's use of the ports that the system gives to those who do not ask for
-// a certain one.
+// localPorts checks a service's use of ephemeral ports.
 func (c *checks) localPorts(s *state.Service) {
 	if c.Ports == nil || c.broken || s.Listen.Text == "" {
 		return

@@ -16,8 +16,8 @@ const (
 
 var accessFormats = []string{"logfmt", FormatJSON}
 
-// logKeywords say what is written down of clients. Like what is in such a log they
-// belong to one process.
+// logKeywords configure the logs of clients. Like the logs themselves, they are local to the
+// process.
 var logKeywords = []Keyword{
 	{
 		Name: "log", Kind: KindLocal, Negatable: true,
@@ -75,7 +75,7 @@ func accessFormat(l *Local) string {
 	return accessFormats[0]
 }
 
-// logs finds a log that nobody could read, or that can not be written.
+// logs reports logs that are misconfigured or not writable.
 func (c *checks) logs() {
 	before := len(c.findings)
 	if NetworkLog(c.Local.Log) {

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Timing is how long a node may give no sign until it is taken for dead.
+// Timing is the heartbeat timeout: a node that is silent for this long counts as dead.
 func (m Membership) Timing() time.Duration { return cmp.Or(m.Heartbeat, DefaultHeartbeat) }
 
-// Fallback reports whether a node decides by evidence when there is no majority: only
-// of two peers, and unless hold is asked for.
+// Fallback reports whether a node may hold the addresses without a quorum: only with two peers, and
+// not with `quorum_loss hold`.
 func (m Membership) Fallback() bool { return len(m.Peers) == 2 && m.QuorumLoss != "hold" }
 
 // Differs names the words in which two memberships differ, in the order of the
@@ -50,7 +50,7 @@ func compareVIPs(a, b VIP) int {
 	return cmp.Or(a.Prefix.Addr().Compare(b.Prefix.Addr()), cmp.Compare(a.Prefix.Bits(), b.Prefix.Bits()), cmp.Compare(a.Link, b.Link))
 }
 
-// fillDefaults fills in what follows from being in a cluster and was not said.
+// fillDefaults sets the defaults of a cluster node.
 func (l *Local) fillDefaults() {
 	if !l.Clustered() {
 		return

@@ -2,13 +2,13 @@ package config
 
 import "pen/state"
 
-// newServiceClients is how many clients a new service can know: one number for all nodes,
-// since the table is the same on each. It costs memory for those who have come.
+// newServiceClients is the default clients_max of a new service. It is the same on all nodes,
+// because the affinity table is replicated. Only actual clients use memory.
 const newServiceClients = 100_000
 
-// newServiceLimits are the limits that a service has from its beginning on: as many
-// connections as each node allows. They are set by the command that makes it, since stored files are
-// written relative to state.Defaults.
+// newServiceLimits are the initial limits of a service: conn_max auto and newServiceClients. The
+// command that creates the service sets them; they can not go into state.Defaults, because stored
+// files are encoded relative to that.
 func newServiceLimits(service string) []state.Set {
 	return []state.Set{
 		{Service: service, Option: state.OptConnMax, Value: state.Int(0)},
@@ -16,21 +16,21 @@ func newServiceLimits(service string) []state.Set {
 	}
 }
 
-// limits are those for the services about which the statements say nothing.
-type limits map[string]bool // service and word for which they do
+// defaultLimits supplies the default limits that the statements do not set.
+type defaultLimits map[string]bool // "SERVICE KEYWORD" of those that they do set
 
-func newLimits(statements []Statement) limits {
-	said := limits{}
+func newDefaultLimits(statements []Statement) defaultLimits {
+	explicit := defaultLimits{}
 	for i := range statements {
 		if s := &statements[i]; len(s.Args) > 0 && (s.Args[0].Int > 0 || s.isAuto()) {
-			said[s.Service+" "+s.Keyword.Name] = true
+			explicit[s.Service+" "+s.Keyword.Name] = true
 		}
 	}
-	return said
+	return explicit
 }
 
-// forService are those for one service.
-func (l limits) forService(service string) (all []state.Set) {
+// forService returns the default limits of one service.
+func (l defaultLimits) forService(service string) (all []state.Set) {
 	for _, s := range newServiceLimits(service) {
 		if !l[service+" "+s.Option.String()] {
 			all = append(all, s)
@@ -39,9 +39,9 @@ func (l limits) forService(service string) (all []state.Set) {
 	return all
 }
 
-// insertInto puts them behind each operation by which a service begins anew, if a state of that level
-// can have them. A node that stands alone raises the level.
-func (l limits) insertInto(ops []state.Op, clustered bool, level state.Level, exists func(service string) bool) (all []state.Op) {
+// insertInto inserts the default limits after each operation that creates or resets a service, if
+// the state level allows them. A standalone node raises its level as needed.
+func (l defaultLimits) insertInto(ops []state.Op, clustered bool, level state.Level, exists func(service string) bool) (all []state.Op) {
 	if !clustered {
 		level = state.NewestLevel
 	}
@@ -54,7 +54,7 @@ func (l limits) insertInto(ops []state.Op, clustered bool, level state.Level, ex
 				begins = l.forService(o.Service)
 			}
 		case state.RemoveService:
-			if o.Service == state.DefaultService { // that one begins anew
+			if o.Service == state.DefaultService { // it is reset, not removed
 				begins = l.forService(o.Service)
 			}
 		}

@@ -8,8 +8,7 @@ import (
 	"pen/state"
 )
 
-// Mentioned are the words about which the file that was read or the command line say
-// something, see Plan.Mentioned.
+// Mentioned is the set of settings that the file or the command line name, see Plan.Mentioned.
 type Mentioned struct {
 	subjects map[string]bool // see subjectOf
 	hasFile  bool            // there was a file with statements
@@ -37,28 +36,28 @@ func newMentioned(statements []Statement) *Mentioned {
 	return &all
 }
 
-// originalKeywords are the words that the original's `write` saves, with their defaults, too.
-// Programs look for them there.
+// originalKeywords are the keywords that the original's `write` saves, even at their defaults.
+// Scripts expect them in the file.
 var originalKeywords = map[string]bool{
 	"acl": true, "ascii": true, "blacklist": true, "client_acl": true, "control_acl": true, "debug": true, "hash": true, "http": true, "log": true,
 	"roundrobin": true, "server": true, "stubborn": true, "tcp_fastclose": true, "tcp_nodelay": true, "timeout": true, "tracking": true,
 	"web_stats": true, "weight": true, "prio": true,
 }
 
-// omittedLines tells which lines Write leaves out: those that say what is so without them,
-// and about which nobody has said anything. Without a file the lines of the original
-// stay, since it is to be its file then.
+// omittedLines selects the lines that Write omits: those that state a default and whose setting was
+// not mentioned. If no file was read, the original's lines are kept, so that the output matches the
+// original's.
 type omittedLines struct {
 	*Mentioned
 	service string
 	lines   map[string]bool
 }
 
-// omittedLinesOf are the lines of a service that begins with these settings. Those of the
-// process are among them for the first one.
+// omittedLinesOf returns the default lines of a service. For the default service they include the
+// process settings.
 func omittedLinesOf(s *state.Service, l *Local) omittedLines {
 	bare := &state.Service{Name: s.Name, Settings: state.Defaults()}
-	bare.ConnMax, bare.ClientsMax = 0, newServiceClients // see newborn
+	bare.ConnMax, bare.ClientsMax = 0, newServiceClients // see newServiceLimits
 	if l.Clustered() && !s.RoundRobin && !s.Weight && !s.Prio {
 		bare.Hash = state.HashMachine // see defaultHash
 	}

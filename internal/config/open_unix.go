@@ -4,6 +4,6 @@ package config
 
 import "syscall"
 
-// openFlags keep a pipe without a writer from holding up who opens it, and a
-// terminal from becoming that of the process.
+// openFlags keep open from blocking on a pipe without a writer, and a terminal from becoming the
+// controlling terminal.
 const openFlags = syscall.O_NONBLOCK | syscall.O_NOCTTY

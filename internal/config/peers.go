@@ -54,7 +54,7 @@ func (r *parser) peers(words []field) []Value {
 	for _, w := range commaFields(words) {
 		p, err := parsePeer(w.text)
 		if err == nil {
-			err = fitsIn(p, peers)
+			err = checkPeerConflict(p, peers)
 		}
 		if err != nil {
 			r.fail(w.column, "peers: "+err.Error(), "", "")
@@ -84,8 +84,8 @@ func commaFields(words []field) []field {
 	return all
 }
 
-// fitsIn says why a peer can not be one of those that are there already.
-func fitsIn(p Peer, peers []Peer) error {
+// checkPeerConflict returns an error if p conflicts with the peers listed before it.
+func checkPeerConflict(p Peer, peers []Peer) error {
 	for _, other := range peers {
 		if other.Addr == p.Addr {
 			return fmt.Errorf("%s is given twice", p.Addr)
@@ -176,9 +176,9 @@ func peerHost(text string) (netip.Addr, []string, error) {
 	}
 	a, err := netip.ParseAddr(host)
 	if err == nil {
-		err = nodeAddr(a)
+		err = checkNodeAddr(a)
 	} else {
-		err = noLiteral(host, "the nodes have to find each other when no name server answers")
+		err = notAddressError(host, "the nodes have to find each other when no name server answers")
 	}
 	if rest == "" {
 		return a, nil, err
@@ -207,16 +207,17 @@ func isAddr(text string) bool {
 	return err == nil
 }
 
-// noLiteral says why a text is no address, and why a name does not do.
-func noLiteral(host, why string) error {
+// notAddressError is the error for a host that is not a literal address; why explains why a name is not
+// allowed.
+func notAddressError(host, why string) error {
 	if host == "" || strings.Trim(host, "0123456789.") == "" || checkHost(host) != nil {
 		return fmt.Errorf("%q is no address", host)
 	}
 	return fmt.Errorf("%q is a name; give an address: %s", host, why)
 }
 
-// nodeAddr says why an address can not be that of a node.
-func nodeAddr(a netip.Addr) error {
+// checkNodeAddr returns an error if a can not be the address of a node.
+func checkNodeAddr(a netip.Addr) error {
 	switch {
 	case a.Zone() != "":
 		return fmt.Errorf("%s: a zone means another thing on each node; leave it out", a)

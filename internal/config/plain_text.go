@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// PlainText is the text of a file of somebody else, without the mark that some editors put in
-// front. What is no text in UTF-8 or a relative of ASCII is an error.
+// PlainText returns the text of another program's file without its byte order mark. UTF-16 and zero
+// bytes are errors.
 func PlainText(data []byte) (string, error) {
 	if isUTF16(data[:min(len(data), 4)]) {
 		return "", errors.New("UTF-16 text, expected UTF-8: save it with that encoding")

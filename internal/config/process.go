@@ -40,7 +40,7 @@ var processKeywords = []Keyword{
 		"where commands are waited for; a bare port is on loopback (option -C)")),
 	metricsKeyword,
 	webKeyword,
-	wholePath(reloaded(startText("web_certificate", "FILE", TypePath, func(l *Local) *string { return &l.WebCert },
+	requireAbsPath(reloaded(startText("web_certificate", "FILE", TypePath, func(l *Local) *string { return &l.WebCert },
 		"certificate, chain and private key for web in one file: talk TLS there"))),
 	tokensKeyword,
 	anonymousKeyword(),
@@ -70,7 +70,7 @@ var webKeyword = withDetails(
 )
 
 var tokensKeyword = withDetails(
-	wholePath(reloaded(startText("control_tokens", "FILE", TypePath, func(l *Local) *string { return &l.Tokens },
+	requireAbsPath(reloaded(startText("control_tokens", "FILE", TypePath, func(l *Local) *string { return &l.Tokens },
 		"tokens for penctl and the page of web: a line for each, NAME LEVEL TOKEN"))),
 	"LEVEL is read, operate or all", "others must not be able to read the file",
 )
@@ -96,11 +96,12 @@ var notifyServersKeyword = atStart(Keyword{
 		}
 		return line(l.NotifyServers)
 	},
-	check: checkWholePath,
+	check: checkAbsPath,
 })
 
-// checkWholePath is for words that name a program: it is run from wherever pen is.
-func checkWholePath(s *Statement) *Error {
+// checkAbsPath requires an absolute path for a program, since pen may run it from any working
+// directory.
+func checkAbsPath(s *Statement) *Error {
 	if len(s.Args) == 0 || s.Args[0].Text[0] == '/' || filepath.IsAbs(s.Args[0].Text) {
 		return nil
 	}
@@ -121,8 +122,7 @@ func switchKeyword(name string, field func(*Local) *bool, help string) Keyword {
 	}
 }
 
-// startText is a text that matters only when the process starts; later it can
-// be asked for.
+// startText builds a start-only text setting. At run time it can only be queried.
 func startText(name, arg string, t Type, field func(*Local) *string, help string) Keyword {
 	return atStart(Keyword{
 		Name: name, Kind: KindLocal, Negatable: true, NotOriginal: name != "control",
@@ -137,10 +137,11 @@ func startText(name, arg string, t Type, field func(*Local) *string, help string
 	})
 }
 
-// wholePath is for files that are read again from wherever pen is.
-func wholePath(k Keyword) Keyword {
+// requireAbsPath makes k require an absolute path, for files that pen rereads from any working
+// directory.
+func requireAbsPath(k Keyword) Keyword {
 	k.check = func(s *Statement) *Error {
-		err := checkWholePath(s)
+		err := checkAbsPath(s)
 		if err != nil {
 			err.Want = "the whole path of a file"
 		}

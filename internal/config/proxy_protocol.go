@@ -2,8 +2,8 @@ package config
 
 import "pen/state"
 
-// proxyKeywords are about the PROXY protocol: a header before a connection's first
-// byte says for whom it comes.
+// proxyKeywords configure the PROXY protocol: a header at the start of a connection carries the
+// client's address.
 var proxyKeywords = []Keyword{
 	{
 		Name: "proxy_out", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
@@ -18,13 +18,13 @@ var proxyKeywords = []Keyword{
 		},
 		reply: queryReply(func(s *state.Settings) string { return proxyHeaders[s.ProxyOut] }),
 	},
-	withNotes(withNoList(state.OptProxyIn, state.OptProxyInList, notOriginal(listKeyword(state.OptProxyIn, state.OptProxyInList, "access list of those who have to begin with a PROXY header"))), "what it says counts as the client's address", "from others it is data like any other"),
+	withDetails(withNoList(state.OptProxyIn, state.OptProxyInList, notOriginal(listKeyword(state.OptProxyIn, state.OptProxyInList, "access list of those who have to begin with a PROXY header"))), "what it says counts as the client's address", "from others it is data like any other"),
 }
 
 var proxyHeaders = []string{"off", "v1", "v2"}
 
-// proxyHeader looks at the PROXY protocol: at what it can not be, and at lists that
-// let every client say who it is.
+// proxyHeader checks the PROXY protocol settings: invalid combinations, and lists that let any
+// client claim any address.
 func (c *checks) proxyHeader(s *state.Service) {
 	if s.Protocol == state.UDP && s.ProxyOut == state.ProxyV1 {
 		c.errorf(position{s.Name, "proxy_out", 0}, "proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2")

@@ -4,7 +4,7 @@ import "pen/state"
 
 // queueKeywords are for clients that come while all servers have as many as they may.
 var queueKeywords = []Keyword{
-	withNotes(withNone(0, notOriginal(number(state.OptQueue, count(1, state.MaxQueue), "clients that may wait while all servers have as many connections as max allows"))),
+	withDetails(withNone(0, notOriginal(number(state.OptQueue, count(1, state.MaxQueue), "clients that may wait while all servers have as many connections as max allows"))),
 		"first come, first served; without it they are sent away at once"),
 	milliseconds(state.OptQueueTimeout, "how long a client waits in the queue; fractions like 0.5 are allowed"),
 }
@@ -14,7 +14,7 @@ func (w writer) queue(q *state.Queue) {
 	w.line("queue_timeout %s", inSeconds(q.Timeout))
 }
 
-// queue finds a queue in which nobody can wait.
+// queue warns about queue settings without effect.
 func (c *checks) queue(s *state.Service) {
 	at := position{s.Name, "queue", 0}
 	full := false

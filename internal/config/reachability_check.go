@@ -2,10 +2,9 @@ package config
 
 import "pen/state"
 
-// CanProbeServers reports whether any node of a cluster can find out whether a holder would reach
-// the servers of a service, and if not, the word that stands in the way. From the address
-// of a client, or one that only the holder has, no other can connect; and where servers
-// answer clients themselves nobody connects to them.
+// CanProbeServers reports whether a standby can test that it would reach the servers of a service,
+// and if not, which keyword prevents it. A standby can not connect from a client's address or from
+// one that only the holder has, and with DSR no node connects to the servers.
 func CanProbeServers(s *state.Service) (word string, ok bool) {
 	switch {
 	case Direct(s):
@@ -18,7 +17,8 @@ func CanProbeServers(s *state.Service) (word string, ok bool) {
 	return "", true
 }
 
-// reachability tells where a holder that is cut off from the servers keeps the address.
+// reachability warns about services for which a holder that is cut off from the servers keeps the
+// address.
 func (c *checks) reachability(s *state.Service) {
 	holders := 0
 	for _, p := range c.Local.Peers {

@@ -12,23 +12,21 @@ import (
 	"time"
 )
 
-// ParseFile reads a configuration file strictly, with the files that it
-// includes. All of them have to be regular files, so that reading never waits
-// for somebody. The error is of type Errors and has every mistake; the
-// statements that are good are returned beside it, for those who want to look
-// further.
+// ParseFile parses a configuration file and its includes strictly. All must be regular files, so
+// that reading never blocks. The error is of type Errors and lists every mistake; the valid
+// statements are returned with it, for further checks.
 func ParseFile(path string) ([]Statement, error) {
 	f := fileParser{parser: newParser(InFile)}
 	f.open(path, Pos{File: path})
 	return f.statements, f.errs.orNil()
 }
 
-// StartFile is the configuration file of a start.
+// StartFile is the configuration file as read at start.
 type StartFile struct {
 	Statements []Statement
 	Stream     bool // came from a pipe or a terminal, and can not be read again
 	Missing    bool // there is no such file, which is an error as well
-	// Warnings are what hardly means what it says. For a start that is no error.
+	// Warnings are probable mistakes. They do not prevent a start.
 	Warnings Errors
 }
 
@@ -58,12 +56,12 @@ type fileParser struct {
 	including []string // files that are being read, outermost first
 	bytes     int64    // read so far from all of them
 	files     int      // that were included
-	stopped   bool     // a bound was met: nothing more is read
+	stopped   bool     // a limit was reached: stop reading
 	stream    bool     // the outermost is a pipe or a terminal
 	defaults  serviceDefaults
 }
 
-// open reads a regular file; from is where it is asked for.
+// open parses a regular file. Errors in opening it are reported at from.
 func (f *fileParser) open(path string, from Pos) {
 	file, mode, err := openFile(path)
 	if err == nil {
@@ -79,10 +77,10 @@ func (f *fileParser) open(path string, from Pos) {
 	f.read(path, file)
 }
 
-// streamPatience is how long a stream may take to end.
-const streamPatience = 30 * time.Second
+// streamTimeout is the time limit for reading a pipe or a terminal.
+const streamTimeout = 30 * time.Second
 
-// openStart reads the file of a start and tells what it was.
+// openStart parses the file named at start and sets start.Stream and start.Missing.
 func (f *fileParser) openStart(path string, start *StartFile) {
 	from := Pos{File: path}
 	file, mode, err := openFile(path)
@@ -100,7 +98,7 @@ func (f *fileParser) openStart(path string, start *StartFile) {
 		return
 	default:
 		start.Stream, f.stream = true, true
-		_ = file.SetReadDeadline(time.Now().Add(streamPatience)) // not every device has one
+		_ = file.SetReadDeadline(time.Now().Add(streamTimeout)) // not every device supports deadlines
 	}
 	f.read(path, file)
 	if mode&fs.ModeNamedPipe != 0 && f.bytes == 0 && len(f.errs) == 0 {
@@ -110,7 +108,7 @@ func (f *fileParser) openStart(path string, start *StartFile) {
 	}
 }
 
-// openFile opens without waiting and tells what was opened.
+// openFile opens a file without blocking and returns its mode.
 func openFile(path string) (*os.File, fs.FileMode, error) {
 	file, err := os.OpenFile(path, os.O_RDONLY|openFlags, 0)
 	if err != nil {
@@ -124,7 +122,7 @@ func openFile(path string) (*os.File, fs.FileMode, error) {
 	return file, info.Mode(), nil
 }
 
-// kindOf names what is no regular file.
+// kindOf describes the type of a file that is not regular.
 func kindOf(m fs.FileMode) string {
 	switch {
 	case m.IsDir():
@@ -153,7 +151,7 @@ func readError(err error, from Pos) *Error {
 	return e
 }
 
-// byteOrderMark begins the files of some editors, and means nothing.
+// byteOrderMark is written by some editors at the start of a file; it is skipped.
 const byteOrderMark = "\ufeff"
 
 // isUTF16 reports whether a text that begins like this is UTF-16, which has its own mark or a
@@ -169,7 +167,7 @@ func isUTF16(head []byte) bool {
 
 func (f *fileParser) read(name string, text io.Reader) {
 	dir, written := f.dir, f.generated
-	f.including, f.dir = append(f.including, canonicalPath(name)), f.homeOf(name)
+	f.including, f.dir = append(f.including, canonicalPath(name)), f.baseDir(name)
 	defer func() { f.including, f.dir, f.generated = f.including[:len(f.including)-1], dir, written }()
 
 	lines := bufio.NewReaderSize(text, MaxLine+2)
@@ -189,7 +187,7 @@ func (f *fileParser) read(name string, text io.Reader) {
 			return
 		}
 		line = strings.TrimRight(strings.TrimSuffix(line, "\n"), "\r")
-		if i := strings.IndexByte(line, 0); i >= 0 { // as a rule the whole file is of them, after a crash
+		if i := strings.IndexByte(line, 0); i >= 0 { // usually the whole file is zeros, after a crash
 			f.fail(i+1, "a zero byte", "text", "")
 			return
 		}
@@ -205,9 +203,8 @@ func (f *fileParser) read(name string, text io.Reader) {
 	}
 }
 
-// homeOf is the directory in which the relative paths of a file begin. That of a
-// stream says nothing.
-func (f *fileParser) homeOf(name string) string {
+// baseDir returns the base directory for the relative paths of a file; "" for a stream.
+func (f *fileParser) baseDir(name string) string {
 	if f.stream && len(f.including) == 0 {
 		return ""
 	}
@@ -236,8 +233,8 @@ func (f *fileParser) next(lines *bufio.Reader) (string, error) {
 	return text, err
 }
 
-// checkCR looks for a CR within a line, which ends none: in a comment it hides what follows. It
-// reports whether the line can be parsed.
+// checkCR checks for a CR inside a line. A lone CR does not end a line, so in a comment it hides
+// what follows. It reports whether the line can be parsed.
 func (f *fileParser) checkCR(line string) bool {
 	start, rest, found := strings.Cut(line, "\r")
 	if !found {
@@ -258,8 +255,8 @@ func (f *fileParser) checkCR(line string) bool {
 	return true
 }
 
-// stop is a mistake after which nothing more is read: one bound that is met
-// would be met again in every file that is left.
+// stop records an error and ends parsing: an exceeded limit would otherwise be reported again for
+// every remaining file.
 func (f *fileParser) stop(column int, what string) {
 	f.fail(column, what, "", "")
 	f.stopped = true

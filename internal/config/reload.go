@@ -8,27 +8,27 @@ import (
 	"pen/state"
 )
 
-// MergeFile takes over what two readings of a file ask for differently. What was changed
-// by hand and is the same in both stays.
+// MergeFile applies the process settings that changed between two reads of the file. A setting that
+// is the same in both keeps its current value, even if it was changed at run time.
 func (l *Local) MergeFile(before, want *Local) {
-	mergeLines(&l.ASCII, before.ASCII, want.ASCII)
-	mergeLines(&l.AbortOnError, before.AbortOnError, want.AbortOnError)
-	mergeLines(&l.Debug, before.Debug, want.Debug)
-	mergeLines(&l.WebStats, before.WebStats, want.WebStats)
-	mergeLines(&l.Log, before.Log, want.Log)
-	mergeLines(&l.AccessLog, before.AccessLog, want.AccessLog)
-	mergeLines(&l.AccessJSON, before.AccessJSON, want.AccessJSON)
+	applyIfChanged(&l.ASCII, before.ASCII, want.ASCII)
+	applyIfChanged(&l.AbortOnError, before.AbortOnError, want.AbortOnError)
+	applyIfChanged(&l.Debug, before.Debug, want.Debug)
+	applyIfChanged(&l.WebStats, before.WebStats, want.WebStats)
+	applyIfChanged(&l.Log, before.Log, want.Log)
+	applyIfChanged(&l.AccessLog, before.AccessLog, want.AccessLog)
+	applyIfChanged(&l.AccessJSON, before.AccessJSON, want.AccessJSON)
 	l.Filed, l.Programs, l.PublicFiles = want.Filed, want.Programs, want.PublicFiles
 }
 
-func mergeLines[T comparable](now *T, before, want T) {
+func applyIfChanged[T comparable](now *T, before, want T) {
 	if before != want {
 		*now = want
 	}
 }
 
-// NeedsRestart lists the words about this process, but for those of Membership, that count only
-// when it starts and for which want says something else.
+// NeedsRestart lists the start-only keywords whose values differ in want, apart from those of
+// Membership.
 func (l *Local) NeedsRestart(want *Local) (words []string) {
 	for _, d := range []struct {
 		word string

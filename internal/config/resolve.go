@@ -11,8 +11,8 @@ import (
 	"pen/state"
 )
 
-// atOnce is how many names are asked for at the same time.
-const atOnce = 32
+// maxConcurrentLookups is the maximum number of concurrent DNS lookups.
+const maxConcurrentLookups = 32
 
 // answer is what a resolver said.
 type answer struct {
@@ -20,8 +20,8 @@ type answer struct {
 	err  error
 }
 
-// resolveAll asks for all names of the statements at once, so that many slow
-// ones take no longer than one, and returns a resolver that knows the answers.
+// resolveAll resolves all host names of the statements concurrently, so that many slow ones take no
+// longer than one, and returns a resolver that serves the results.
 func resolveAll(ctx context.Context, r Resolver, statements []Statement) Resolver {
 	if r == nil {
 		r = SystemResolver
@@ -33,7 +33,7 @@ func resolveAll(ctx context.Context, r Resolver, statements []Statement) Resolve
 		}
 	}
 	var wait sync.WaitGroup
-	places := make(chan struct{}, atOnce)
+	places := make(chan struct{}, maxConcurrentLookups)
 	for host, a := range answers {
 		places <- struct{}{}
 		wait.Go(func() {
@@ -99,7 +99,7 @@ func Named(a state.Address) bool {
 	return true
 }
 
-// resolve finds a resolve that has nothing to do.
+// resolve warns about `resolve` in a service without host names.
 func (c *checks) resolve(s *state.Service) {
 	named := func(v *state.Server) bool { return v != nil && Named(v.Address) }
 	for i := range s.Servers {

@@ -46,7 +46,7 @@ var routeKeyword = Keyword{
 	},
 }
 
-// pattern is that of a statement `route`, in its one spelling.
+// pattern returns the canonical pattern of a `route` statement.
 func (s *Statement) pattern() string {
 	pattern, _ := state.ParsePattern(s.Args[0].Text) // it was checked
 	return pattern
@@ -59,7 +59,7 @@ func routeLines(s *state.Service) (all []string) {
 	return all
 }
 
-// routes finds those that no client can take, or that lead where it can not be served.
+// routes reports routes that can never match or whose target can not serve the client.
 func (c *checks) routes(s *state.Service) {
 	for _, pattern := range s.Routes.Patterns() {
 		at, to := position{s.Name, "route " + pattern, 0}, c.View.Service(s.Routes[pattern])
@@ -82,7 +82,7 @@ func (c *checks) routes(s *state.Service) {
 	}
 }
 
-// routeTarget finds what a service wants of its clients, and those of a route do not get.
+// routeTarget reports settings of the target service that would not apply to routed clients.
 func (c *checks) routeTarget(at position, from, to *state.Service) {
 	unopened := !from.HTTP.Heads && from.TLS.Certificate == ""
 	switch {

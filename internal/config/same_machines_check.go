@@ -6,12 +6,11 @@ import (
 	"pen/state"
 )
 
-// sameMachines recommends `hash machine` where a client of two services meets two machines,
-// though both services have the same ones. Where nobody has said `hash` a new service has
-// it already.
+// sameMachines recommends `hash machine` if two services share machines but may send one client to
+// different ones. Without an explicit `hash`, a new service already has it.
 func (c *checks) sameMachines(s *state.Service) {
 	at := position{s.Name, "hash", 0}
-	if _, said := c.positions[at]; !said || s.Follow != "" || s.Hash != state.HashOn || !choosesByAddress(s) {
+	if _, explicit := c.positions[at]; !explicit || s.Follow != "" || s.Hash != state.HashOn || !choosesByAddress(s) {
 		return
 	}
 	here := machinesOf(s)

@@ -11,22 +11,19 @@ import (
 	"pen/state"
 )
 
-// Save writes the settings to a file as Write does. The file is the old one or
-// the new one at any time, also when the power fails: it is written beside it,
-// flushed and renamed. Its mode and, if possible, its owner stay; a new file is
-// for its owner alone. A symbolic link stays one, and its target is replaced;
-// what is not a regular file is refused, and so is another's link in a directory
-// that everybody can write to.
+// Save writes the settings to a file as Write does, atomically even on power loss: it writes a
+// temporary file, syncs and renames it. The mode and, if possible, the owner are kept; a new file
+// has mode 0600. A symbolic link is kept and its target replaced. It refuses files that are not
+// regular, and another user's link in a world-writable directory.
 func Save(path string, v *state.View, l Local, now time.Time) error {
 	return save(path, true, func(w io.Writer, target string) error {
 		l := l.forFile(path)
-		l.File = target // as the original says
+		l.File = target // the original's header names the written file
 		return Write(w, v, l, now)
 	})
 }
 
-// SaveSecret writes a file as Save does, which is then for its owner alone, also
-// if it was there before.
+// SaveSecret writes a file as Save does, but always with mode 0600.
 func SaveSecret(path string, write func(io.Writer) error) error {
 	return save(path, false, func(w io.Writer, _ string) error { return write(w) })
 }
@@ -69,7 +66,7 @@ func save(path string, keep bool, write func(w io.Writer, target string) error) 
 	return syncDir(dir)
 }
 
-// target follows a link and says what is there now, if anything.
+// target resolves a symbolic link and returns the path and the info of the existing file, if any.
 func target(path string) (string, os.FileInfo, error) {
 	if path == "" {
 		return "", nil, errors.New("no file is named")

@@ -15,8 +15,8 @@ func keepOwner(file *os.File, old os.FileInfo) {
 	}
 }
 
-// foreignLink reports whether a link was put there by somebody else, where everybody
-// can put something.
+// foreignLink reports whether the link belongs to another user and is in a world-writable
+// directory.
 func foreignLink(path string, link os.FileInfo) bool {
 	dir, err := os.Stat(filepath.Dir(path))
 	if err != nil || dir.Mode().Perm()&0o002 == 0 {
@@ -26,7 +26,7 @@ func foreignLink(path string, link os.FileInfo) bool {
 	return ok && int(s.Uid) != os.Geteuid()
 }
 
-// syncDir makes a rename last.
+// syncDir makes a rename durable.
 func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -14,7 +14,7 @@ const (
 	MaxFile    = 16 << 20 // bytes of all files that are read together
 	MaxDepth   = 16       // files that include one another
 	MaxFiles   = 256      // that are included, one counted as often as it is read
-	maxMistake = 100
+	maxErrors  = 100
 )
 
 const (
@@ -46,8 +46,8 @@ func fields(line, blanks string) []field {
 	return all
 }
 
-// atoi is C's: leading digits count, garbage is 0, and what does not fit wraps
-// as it does on the machines of today: clamped to 64 bits, then cut to 32.
+// atoi behaves like C's: it parses leading digits and returns 0 for garbage. On overflow it clamps
+// to 64 bits, then truncates to 32, as on current machines.
 func atoi(s string) int {
 	n, _ := leadingInt(s)
 	return n
@@ -89,8 +89,8 @@ func oneOf(words []string) string {
 	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
-// checkText says why a text can not be the argument of word in a file, where a
-// line has an end, blanks separate and '#' begins a comment.
+// checkText returns an error if text can not be the argument of word in a file, where line length
+// is limited, blanks separate and '#' starts a comment.
 func checkText(word, text string) error {
 	longest := MaxLine - len(word) - 1
 	switch {

@@ -11,15 +11,14 @@ import (
 // serverKeys are the keys of `server N KEY VALUE ...`.
 var serverKeys = []string{"acl", "address", "blacklist", "hard", "max", "name", "port", "prio", "state", "weight"}
 
-// serverActs are words without a value in their place, for the control port alone: what
-// they do is no setting.
-var serverActs = []string{"close", "disable", "enable"}
+// serverActions are the actions of `server N`. They take no value, are not settings, and exist only on
+// the control port.
+var serverActions = []string{"close", "disable", "enable"}
 
-// An act stands among the pairs with a value that nobody can type.
-var actMarker = Value{}
+// actionMarker is the value paired with an action in Statement.Args; no input can produce it.
+var actionMarker = Value{}
 
-// A hole in the list of servers, as the original writes it: it has no address
-// and the line can not be read back by the original either.
+// The original writes this as the address of an empty slot, although it can not read it back.
 const (
 	holeMark  = "(unknown"
 	holeWords = 4 // "(unknown address family 0"
@@ -125,9 +124,9 @@ func setPair(op *state.SetServer, key string, value Value, e *environment) error
 	return nil
 }
 
-// takeOut takes a server out for so many seconds from now, or with none brings it
-// back, also if it has failed. Before state level 3 that is a time of failure
-// relative to the service's blacklist time, as in the original.
+// takeOut takes a server out of service for the given seconds; 0 brings it back, even after a
+// failure. Below state level 3 this is encoded as a failure time relative to the service's
+// blacklist time, as in the original.
 func (e *environment) takeOut(server *state.Server, seconds, blacklist int) state.ServerFields {
 	now := state.At(e.now)
 	switch old := e.view.Level() < 3; {
@@ -143,7 +142,7 @@ func (e *environment) takeOut(server *state.Server, seconds, blacklist int) stat
 	return state.FieldOutUntil
 }
 
-// takeOutForever takes a server out until somebody brings it back.
+// takeOutForever takes a server out of service until it is enabled again.
 func (e *environment) takeOutForever(server *state.Server, blacklist int) state.ServerFields {
 	if e.view.Level() < 3 {
 		server.FailedAt = state.Forever - state.Time(max(blacklist, 0))*1000
@@ -153,22 +152,22 @@ func (e *environment) takeOutForever(server *state.Server, blacklist int) state.
 	return state.FieldOutUntil
 }
 
-// Asks reports whether the statement asks about a server. In a file the same words make
-// one.
+// Asks reports whether the statement is the query `server N`. In a file the same line creates a
+// server.
 func (s *Statement) Asks() bool { return s.context == InControl && !s.No && len(s.Args) == 1 }
 
-// Acts reports whether the statement asks for that act.
+// Acts reports whether the statement contains the given server action.
 func (s *Statement) Acts(act string) bool {
 	for i := 1; i+1 < len(s.Args); i += 2 {
-		if s.Args[i].Text == act && s.Args[i+1] == actMarker {
+		if s.Args[i].Text == act && s.Args[i+1] == actionMarker {
 			return true
 		}
 	}
 	return false
 }
 
-// onlyTakesOut reports whether the statement takes a server out or back and says nothing else, so that it
-// can not mean a new one.
+// onlyTakesOut reports whether the statement only changes a server's state, and so is not meant to
+// create a server.
 func (s *Statement) onlyTakesOut() bool {
 	for i := 1; i < len(s.Args); i += 2 {
 		if !slices.Contains([]string{"state", "disable", "enable"}, s.Args[i].Text) {
@@ -178,8 +177,8 @@ func (s *Statement) onlyTakesOut() bool {
 	return true
 }
 
-// isServerAct reports whether key is an action on a server.
-func isServerAct(key string) bool { return slices.Contains(serverActs, key) }
+// isServerAction reports whether key is an action on a server.
+func isServerAction(key string) bool { return slices.Contains(serverActions, key) }
 
 // serverRefuse ignores what the original ignores.
 func serverRefuse(s *Statement) *Reply {
@@ -210,8 +209,8 @@ func serverRefuse(s *Statement) *Reply {
 	return nil
 }
 
-// checkAddresses finds those that a file could not hold and those that can be
-// nothing. Whether a name exists is asked later.
+// checkAddresses rejects addresses that could not be saved in a file, and invalid socket paths.
+// Names are resolved later.
 func (s *Statement) checkAddresses() error {
 	for i := 1; i+1 < len(s.Args); i += 2 {
 		if s.Args[i].Text != "address" {
@@ -254,25 +253,25 @@ func lenientPairs(words []field) []Value {
 // isServerKey reports whether key is a setting of a server.
 func isServerKey(key string) bool { return slices.Contains(serverKeys, key) }
 
-// strictPairs takes pairs only as they should be.
+// strictPairs parses the KEY VALUE pairs of `server` strictly.
 func (r *parser) strictPairs(words []field) []Value {
 	var all []Value
 	seen := map[string]bool{}
 	for len(words) > 0 {
 		key := words[0]
-		if r.context == InControl && isServerAct(key.text) {
+		if r.context == InControl && isServerAction(key.text) {
 			if seen[key.text] || key.text != "close" && seen["blacklist"] {
 				r.fail(key.column, key.text+" contradicts what is before it", "", "")
 			}
 			if seen[key.text] = true; key.text != "close" {
 				seen["blacklist"], seen["disable"], seen["enable"] = true, true, true
 			}
-			all = append(all, Value{Text: key.text, Column: key.column}, actMarker)
+			all = append(all, Value{Text: key.text, Column: key.column}, actionMarker)
 			words = words[1:]
 			continue
 		}
 		switch {
-		case isServerAct(key.text):
+		case isServerAction(key.text):
 			r.fail(key.column, "server N "+key.text+" is only for the control port", "", "")
 			return all
 		case !isServerKey(key.text):
@@ -308,7 +307,7 @@ func (r *parser) strictPairs(words []field) []Value {
 // keys are what may stand where a key of a server is expected.
 func (r *parser) keys() []string {
 	if r.context == InControl {
-		return slices.Concat(serverKeys, serverActs)
+		return slices.Concat(serverKeys, serverActions)
 	}
 	return serverKeys
 }
@@ -371,7 +370,7 @@ func (r *parser) pair(key string, value field) int {
 		return n
 	}
 	n, ok := strictInt(value.text)
-	if key == "acl" && namesList(value.text) {
+	if key == "acl" && isName(value.text) {
 		ok = state.CheckListName(value.text) == nil
 	}
 	if !ok {

@@ -16,19 +16,19 @@ const noName = "-"
 // reservedNames are the words that people type where a name may stand.
 var reservedNames = []string{"abuse", "add", "all", "any", "default", "delete", "down", "drain", "emergency", "forever", "maint", "no", "none", "off", "on", "ready", "remove", "server", "up"}
 
-// CheckServerName tells why a server can not be called that. What is a word of the language
-// after `server` would be read as one.
+// CheckServerName returns an error for an invalid server name. That includes words that have a
+// meaning after `server`.
 func CheckServerName(name string) error {
-	if slices.Contains(reservedNames, name) || isServerKey(name) || isServerAct(name) {
+	if slices.Contains(reservedNames, name) || isServerKey(name) || isServerAction(name) {
 		return fmt.Errorf("%q is a word of the language", name)
 	}
 	return state.CheckServerName(name)
 }
 
-// strictSlot reads the number of a server; what begins with a letter is a name, and has
-// none yet.
+// strictSlot parses a server argument and reports whether it is valid. A name, which begins with a
+// letter, gives state.None and is looked up later.
 func strictSlot(a Arg, text string) (int, bool) {
-	if namesList(text) {
+	if isName(text) {
 		return state.None, state.CheckServerName(text) == nil
 	}
 	n, ok := strictInt(text)
@@ -38,7 +38,7 @@ func strictSlot(a Arg, text string) (int, bool) {
 // slot finds the server that a statement is about.
 func (e *environment) slot(s *Statement) (int, error) {
 	called := s.Args[0].Text
-	if !namesList(called) || s.spec != nil {
+	if !isName(called) || s.spec != nil {
 		return s.Args[0].Int, nil
 	}
 	if i := e.namedServer(s.Service, called); i != state.None {
@@ -54,9 +54,9 @@ func (e *environment) slot(s *Statement) (int, error) {
 	return 0, rejectedWith("there is ", fmt.Errorf("no server %s%s: its number is needed, or the name that `server N name %s` has given", called, in, called))
 }
 
-// Slot finds the server that a question is about; there may be none.
+// Slot returns the slot that a query names; it may not exist.
 func (s *Statement) Slot(service *state.Service) int {
-	if called := s.Args[0].Text; namesList(called) {
+	if called := s.Args[0].Text; isName(called) {
 		return service.FindServer(called)
 	}
 	return s.Args[0].Int

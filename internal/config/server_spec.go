@@ -25,9 +25,9 @@ const DefaultPort = -1
 
 var specFields = []string{"soft limit", "hard limit", "weight", "prio"}
 
-// ParseServer reads a server as the original does: fields end at the first
-// thing that is not a number, further fields are 0, a port out of range wraps
-// and one that means nothing is 0. Only the host can be wrong.
+// ParseServer parses a server as the original does: parsing stops at the first field that is not a
+// number, the remaining fields are 0, a port out of range wraps and an unknown one is 0. Only a bad
+// host is an error.
 func ParseServer(text string) (ServerSpec, error) {
 	s, port, rest, err := splitServer(text)
 	if err != nil {
@@ -55,7 +55,7 @@ func ParseServer(text string) (ServerSpec, error) {
 	return s, nil
 }
 
-// parseServerStrictly takes no field that means nothing.
+// parseServerStrictly is ParseServer, but rejects malformed fields.
 func parseServerStrictly(text string) (ServerSpec, error) {
 	s, port, rest, err := splitServer(text)
 	if err != nil {
@@ -160,7 +160,7 @@ func (s ServerSpec) String() string {
 	return strings.Join(parts, ":")
 }
 
-// specOf is the text of a server that is set already.
+// specOf returns the spec of an existing server.
 func specOf(s *state.Server) ServerSpec {
 	return ServerSpec{Host: s.Host, Port: int(s.Port), Soft: s.Soft, Hard: s.Hard, Weight: s.Weight, Prio: s.Prio}
 }
@@ -200,7 +200,7 @@ func (e *environment) address(host string) (state.Address, error) {
 		return state.Address{}, err
 	}
 	if _, literal := inet.ParseAddr(host); literal {
-		host = ip.String() // 127.1, 0 and 010.0.0.1 are not what everybody reads
+		host = ip.String() // normalize 127.1, 0 and 010.0.0.1, which not every parser accepts
 	}
 	return state.Address{Host: host, IP: ip}, nil
 }

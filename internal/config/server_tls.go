@@ -4,7 +4,7 @@ import "pen/state"
 
 // serverTLSKeywords say how servers are talked to over TLS.
 var serverTLSKeywords = []Keyword{
-	withHelpLines(enumWord(state.OptServerTLS, serverTLSModes, "talk TLS to servers, also in health checks"),
+	withDetails(enumWord(state.OptServerTLS, serverTLSModes, "talk TLS to servers, also in health checks"),
 		"verify: their certificates have to be of a trusted authority, and for their name", "insecure: any certificate will do"),
 	fileKeyword(state.OptServerTLSCAFile, "FILE", "authorities for servers' certificates, instead of the system's"),
 	textKeyword(state.OptServerTLSName, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in TLS (SNI), instead of the address of each"),

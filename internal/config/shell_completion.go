@@ -21,11 +21,11 @@ func Complete(shell string) (string, error) {
 	return "", fmt.Errorf("no completion for shell %q, expected %s", shell, oneOf(shells))
 }
 
-// choice is something to complete to.
+// choice is a completion candidate.
 type choice struct{ text, help string }
 
-// ownOptions are the long options that are no words.
-var ownOptions = []choice{
+// programOptions are the long options that are not keywords.
+var programOptions = []choice{
 	{"--check", "say what is wrong with the configuration"},
 	{"--json", "with --check: for programs"},
 	{"--completion", "print a completion script"},
@@ -45,7 +45,7 @@ func worthCompleting(k *Keyword, context Context) bool {
 
 // longOptions are all options with two dashes.
 func longOptions() []choice {
-	all := slices.Clone(ownOptions)
+	all := slices.Clone(programOptions)
 	for _, k := range table {
 		if !worthCompleting(k, InArgs) || k.Kind == KindRead && k.Name != "include" {
 			continue
@@ -87,8 +87,8 @@ func texts(all []choice) []string {
 	return words
 }
 
-// enums are the words that take one of a fixed set of values at a place. What
-// matters only at start takes none on the control port.
+// enums maps each keyword whose first argument has fixed values to those values. Start-only
+// keywords take no argument on the control port.
 func enums(context Context) map[string][]string {
 	all := map[string][]string{}
 	for _, k := range table {
@@ -163,7 +163,7 @@ func completeBash() string {
 	}
 	b.WriteString("\tpermit|deny) COMPREPLY=($(compgen -W 'country' -- \"$cur\")); return ;;\n\tesac\n")
 	b.WriteString("\tfor ((i = 1; i < COMP_CWORD; i++)); do\n\t\tcase ${COMP_WORDS[i]} in\n")
-	fmt.Fprintf(&b, "\t\tserver) ((COMP_CWORD > i + 1)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", strings.Join(slices.Concat(serverKeys, serverActs), " "))
+	fmt.Fprintf(&b, "\t\tserver) ((COMP_CWORD > i + 1)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", strings.Join(slices.Concat(serverKeys, serverActions), " "))
 	b.WriteString("\t\tacl) ((COMP_CWORD == i + 2)) && COMPREPLY=($(compgen -W 'permit deny' -- \"$cur\")); return ;;\n\t\tesac\n\tdone\n")
 	fmt.Fprintf(&b, "\tCOMPREPLY=($(compgen -W '%s' -- \"$cur\"))\n\tif ((COMP_CWORD == 1)); then\n\t\tCOMPREPLY+=($(compgen -f -- \"$cur\"))\n\tfi\n}\n", strings.Join(texts(controlKeywords()), " "))
 	b.WriteString("complete -o default -F _pen pen\ncomplete -o default -F _penctl penctl\n")
@@ -199,7 +199,7 @@ func completeZsh() string {
 		fmt.Fprintf(&b, "\t%s) compadd %s; return ;;\n", name, strings.Join(values[name], " "))
 	}
 	b.WriteString("\tesac\n")
-	fmt.Fprintf(&b, "\tif (( ${words[(I)server]} > 0 && CURRENT > ${words[(I)server]} + 1 )); then\n\t\tcompadd %s\n\t\treturn\n\tfi\n", strings.Join(slices.Concat(serverKeys, serverActs), " "))
+	fmt.Fprintf(&b, "\tif (( ${words[(I)server]} > 0 && CURRENT > ${words[(I)server]} + 1 )); then\n\t\tcompadd %s\n\t\treturn\n\tfi\n", strings.Join(slices.Concat(serverKeys, serverActions), " "))
 	b.WriteString("\tif (( ${words[(I)acl]} > 0 && CURRENT == ${words[(I)acl]} + 2 )); then\n\t\tcompadd permit deny\n\t\treturn\n\tfi\n")
 	b.WriteString("\t_describe command commands\n\tif (( CURRENT == 2 )); then\n\t\t_files\n\tfi\n}\n")
 	b.WriteString("_pen() {\n\tif [[ $service == penctl ]]; then\n\t\t_pen_commands\n\telse\n\t\t_pen_options\n\tfi\n}\n")
@@ -244,7 +244,7 @@ func completeFish() string {
 		fmt.Fprintf(&b, "complete -c penctl -n 'not __fish_seen_subcommand_from no server acl' -a %s -d %s\n", c.text, quote(c.help))
 	}
 	fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_seen_subcommand_from no' -a %s\n", quote(strings.Join(noKeywords(), " ")))
-	fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_seen_subcommand_from server; and not __fish_seen_subcommand_from no' -a %s\n", quote(strings.Join(slices.Concat(serverKeys, serverActs), " ")))
+	fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_seen_subcommand_from server; and not __fish_seen_subcommand_from no' -a %s\n", quote(strings.Join(slices.Concat(serverKeys, serverActions), " ")))
 	b.WriteString("complete -c penctl -f -n '__fish_seen_subcommand_from acl; and not __fish_seen_subcommand_from no' -a 'permit deny country'\n")
 	controls := enums(InControl)
 	for _, name := range sortedKeys(controls) {
@@ -253,5 +253,5 @@ func completeFish() string {
 	return b.String()
 }
 
-// quote is a word for any of the shells.
+// quote quotes s for bash, zsh and fish.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

@@ -43,7 +43,7 @@ var shortFlags = []option{
 	{'c', "N", "clients to remember [100000]", intOption("clients_max", numberSuffixes)},
 	{'d', "", "log more; given three times, all traffic", func(a *arguments, _ string) {
 		a.debug++
-		a.add("debug", number64(a.debug))
+		a.add("debug", intValue(a.debug))
 	}},
 	{'e', "SERVER", "server of last resort", specOption("emergency")},
 	{'f', "", "stay in the foreground", flagOption("foreground")},
@@ -100,15 +100,15 @@ func (a *arguments) shortOptions(text string) {
 	}
 }
 
-// checkSwallowedOption doubts a value that looks like the next option: then the option's own value
-// is missing, and the words after it mean something else than their author thinks.
+// checkSwallowedOption warns about a value that looks like an option: the real value is probably
+// missing, which shifts the meaning of the following arguments.
 func (a *arguments) checkSwallowedOption(o *option, value string) {
 	if len(value) > 1 && value[0] == '-' && optionByLetter(value[1]) != nil {
 		a.Warnings = append(a.Warnings, &Error{What: fmt.Sprintf("-%c: takes the next word, %q, as its %s", o.letter, value, o.arg), Want: "that value behind it"})
 	}
 }
 
-// run carries an option out. What it finds wrong begins with its letter.
+// run executes an option and prefixes its errors and warnings with the letter.
 func (a *arguments) run(o *option, value string) {
 	good, sure, before := len(a.errs), len(a.Warnings), len(a.Statements)
 	o.do(a, value)
@@ -130,7 +130,7 @@ func quoteOption(text string) string {
 	return text
 }
 
-func number64(n int) Value { return Value{Text: fmt.Sprint(n), Int: n} }
+func intValue(n int) Value { return Value{Text: fmt.Sprint(n), Int: n} }
 
 func nothing(*arguments, string) {}
 
@@ -144,10 +144,10 @@ func flagOption(word string) func(*arguments, string) {
 }
 
 func intOption(word string, units map[string]int) func(*arguments, string) {
-	return func(a *arguments, v string) { a.add(word, number64(a.number(v, units))) }
+	return func(a *arguments, v string) { a.add(word, intValue(a.number(v, units))) }
 }
 
-// number reads one as C does, and warns of what is none.
+// number parses a number like C's atoi, and warns if it is malformed.
 func (a *arguments) number(text string, units map[string]int) int {
 	if what, hint := numberWarning(text, units); what != "" {
 		a.addWarning(what, "a number", hint)
@@ -155,7 +155,7 @@ func (a *arguments) number(text string, units map[string]int) int {
 	return atoi(text)
 }
 
-// textOption takes what a line of a file could hold, so that it can be saved.
+// textOption accepts only values that are valid in a file, so that they can be saved.
 func textOption(word string) func(*arguments, string) {
 	return func(a *arguments, v string) {
 		if v == "" || !printable(v) {
@@ -207,7 +207,7 @@ func atLeastOption(word string, least int, called string) func(*arguments, strin
 			n = least
 			a.Notices = append(a.Notices, fmt.Sprintf("%s bumped to %d", called, least))
 		}
-		a.add(word, number64(n))
+		a.add(word, intValue(n))
 	}
 }
 
@@ -217,7 +217,7 @@ func timeoutOption(a *arguments, v string) {
 		a.fail("", fmt.Sprintf("%q", v), "a number, 1 or more")
 		return
 	}
-	a.add("timeout", number64(a.number(v, durationSuffixes)))
+	a.add("timeout", intValue(a.number(v, durationSuffixes)))
 }
 
 func connectionsOption(a *arguments, v string) {
@@ -226,6 +226,6 @@ func connectionsOption(a *arguments, v string) {
 		a.misuse = true
 		a.fail("", fmt.Sprintf("%q", v), "a number, 1 or more")
 	case n > 0:
-		a.add("conn_max", number64(n))
+		a.add("conn_max", intValue(n))
 	}
 }

@@ -13,47 +13,48 @@ import (
 	"pen/state"
 )
 
-// Planner turns statements into one command. Nothing is changed by it.
+// Planner translates statements into the operations of one state command. It changes nothing
+// itself. What a reload has changed is computed elsewhere, see Differences.
 type Planner struct {
 	Resolve  Resolver      // nil: the system's
-	Patience time.Duration // for all names together; 0: 5 seconds
-	View     *state.View   // the state as it is; nil: that of a new machine
-	Local    Local         // the settings as they are
+	Patience time.Duration // timeout for all DNS lookups together; 0: 5 seconds
+	View     *state.View   // the current state; nil: the empty state of a new node
+	Local    Local         // the current process settings
 	Now      time.Time
-	// Rebuild empties each access list that the statements add to before they
-	// do, so that reading a file again does not add its entries twice. All else
-	// is additive, as in the original.
+	// Rebuild first clears each access list that the statements append to, so that rereading a file
+	// does not duplicate its entries. Everything else is additive, as in the original.
 	Rebuild bool
-	// AllowUnresolved says that what names stand for may be missing: a name server that is not
-	// there yet, or does not know a name any more, must not keep pen from its work.
+	// AllowUnresolved accepts host names that do not resolve: a DNS server that is not up yet, or
+	// no longer knows a name, must not stop pen.
 	AllowUnresolved bool
-	// Running says that the process has started: what matters only at start is
-	// noted for Write, and otherwise stays as it is. Rebuild implies it.
+	// Running is set once the process has started: start-only settings are then recorded for Write
+	// but not applied. Rebuild implies it.
 	Running bool
 }
 
-// Plan is what statements come to.
+// Plan is the result of translating statements: the operations, and the state and process settings
+// that they lead to.
 type Plan struct {
 	Ops     []state.Op
-	View    *state.View // the state as it will be
+	View    *state.View // the state after Ops
 	Local   Local
-	Replies string // of the statements of files and of -O, as the original prints them at start
+	Replies string // replies to file and -O statements, as the original prints them at start
 
-	// Unresolved are the names that had no address, where that is no error.
+	// Unresolved are the host names that did not resolve; only with AllowUnresolved.
 	Unresolved []UnresolvedName
 
-	// DefaultLimits are the limits, and in a cluster the hash, that the services have if they are new, because the statements
-	// name none. A plan for a state that runs has them among its Ops; one for a new machine has
-	// not, since whoever merges it knows which services are new.
+	// DefaultLimits are the limits, and in a cluster the hash, that new services get where the
+	// statements set none. A plan for a running node includes them in Ops. A plan for a new node
+	// does not, because only the caller that merges it knows which services are new.
 	DefaultLimits []state.Set
 
-	// Mentioned is what the statements are about, for Write.
+	// Mentioned records which settings the statements name, for Write.
 	Mentioned *Mentioned
 
 	explicitWeights explicitWeights // see Weights
 }
 
-// UnresolvedName is a name for which nobody could tell an address.
+// UnresolvedName is a host name that did not resolve.
 type UnresolvedName struct {
 	Pos
 	Name string
@@ -66,13 +67,12 @@ func (p *Plan) Listening() bool {
 }
 
 const (
-	defaultPatience = 5 * time.Second
-	maxRefusals     = 20 // of the machine, each costs a pass
+	defaultResolveTimeout = 5 * time.Second
+	maxRefusals           = 20 // by the state machine; each costs another Preview
 )
 
-// Plan resolves all names at once and checks the whole; it is for all statements
-// or for none. The error is of type Errors and has every statement that can not
-// be carried out.
+// Plan resolves all host names concurrently and validates the result: either all statements are
+// accepted or none. The error is of type Errors and lists every statement that failed.
 func (p Planner) Plan(ctx context.Context, statements []Statement) (*Plan, error) {
 	plan, errs := p.plan(ctx, statements)
 	if len(errs) > 0 {
@@ -81,14 +81,13 @@ func (p Planner) Plan(ctx context.Context, statements []Statement) (*Plan, error
 	return plan, nil
 }
 
-// Ops are the changes that one statement of the control port asks for, as
-// Statement.Ops; a service that it adds to a cluster gets its first choice. The
-// error is a *Refused.
+// Ops returns the operations for one control command, like Statement.Ops, plus the default limits
+// and, in a cluster, the default hash of a service that it creates. The error is a *Refused.
 func (p Planner) Ops(ctx context.Context, s *Statement) ([]state.Op, error) {
 	ops, err := s.Ops(ctx, p.Resolve, p.View, p.Now)
-	first := defaultHash{clustered: p.Local.Clustered(), level: p.View.Level()}
+	hash := defaultHash{clustered: p.Local.Clustered(), level: p.View.Level()}
 	exists := func(name string) bool { return p.View.Service(name) != nil }
-	return first.insertInto(limits{}.insertInto(ops, first.clustered, p.View.Level(), exists), exists), err
+	return hash.insertInto(defaultLimits{}.insertInto(ops, hash.clustered, p.View.Level(), exists), exists), err
 }
 
 // step is the operations of one statement.
@@ -97,23 +96,23 @@ type step struct {
 	ops       []state.Op
 }
 
-// plan leaves out what can not be carried out.
+// plan is Plan, but skips the statements that fail and returns their errors with the plan.
 func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Errors) {
 	if p.View == nil {
 		p.View = state.New().View()
 	}
 	if p.Patience == 0 {
-		p.Patience = defaultPatience
+		p.Patience = defaultResolveTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.Patience)
 	defer cancel()
 
 	plan := &Plan{Local: p.settings(statements), Mentioned: newMentioned(statements), explicitWeights: explicitWeights{}}
-	first := newDefaultHash(plan.Local.Clustered(), p.View.Level(), statements)
-	d := planDraft{services: map[string]*serviceDraft{}, view: p.View, first: first}
-	said := newLimits(statements)
+	hash := newDefaultHash(plan.Local.Clustered(), p.View.Level(), statements)
+	d := planDraft{services: map[string]*serviceDraft{}, view: p.View, hash: hash}
+	limits := newDefaultLimits(statements)
 	if p.Running || p.Rebuild {
-		d.limits = said
+		d.limits = limits
 	}
 	e := &environment{
 		ctx: ctx, resolve: resolveAll(ctx, p.Resolve, statements), now: p.Now,
@@ -130,8 +129,8 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 
 	var errs Errors
 	var steps []step
-	if first.clustered && !p.Running && !p.Rebuild && len(state.Ops(p.View)) == 0 {
-		steps = append(steps, step{ops: first.opsFor(state.DefaultService)})
+	if hash.clustered && !p.Running && !p.Rebuild && len(state.Ops(p.View)) == 0 {
+		steps = append(steps, step{ops: hash.opsFor(state.DefaultService)})
 	}
 	if p.Rebuild {
 		steps = append(steps, step{ops: clearLists(statements)})
@@ -143,7 +142,7 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 			errs = append(errs, &Error{Pos: s.Pos, What: err.Error(), Err: err})
 			continue
 		}
-		plan.explicitWeights.said(s, ops)
+		plan.explicitWeights.record(s, ops)
 		if len(ops) > 0 {
 			steps = append(steps, step{s, ops})
 		}
@@ -156,8 +155,8 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 	}
 	plan.apply(p, steps, &errs)
 	for _, s := range plan.View.Services {
-		plan.DefaultLimits = append(plan.DefaultLimits, said.forService(s.Name)...)
-		if len(first.opsFor(s.Name)) > 0 {
+		plan.DefaultLimits = append(plan.DefaultLimits, limits.forService(s.Name)...)
+		if len(hash.opsFor(s.Name)) > 0 {
 			plan.DefaultLimits = append(plan.DefaultLimits, hashMachine(s.Name))
 		}
 	}
@@ -165,45 +164,45 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 	return plan, errs
 }
 
-// settings are those of this process as the statements leave them.
+// settings returns the process settings after applying the statements.
 func (p Planner) settings(statements []Statement) Local {
 	l := p.Local
-	filed := map[string]string{}
+	lines := map[string]string{}
 	for i := range statements {
 		s := &statements[i]
 		if !s.Keyword.StartOnly || !p.Running && !p.Rebuild {
 			s.Set(&l)
 		}
 		if s.Keyword.StartOnly && s.context == InFile {
-			s.rememberStart(filed, filepath.Dir(l.File))
+			s.recordStartLine(lines, filepath.Dir(l.File))
 		}
 	}
-	if len(filed) > 0 {
+	if len(lines) > 0 {
 		l.Filed = maps.Clone(p.Local.Filed)
 		if l.Filed == nil {
 			l.Filed = map[string]string{}
 		}
-		maps.Copy(l.Filed, filed)
+		maps.Copy(l.Filed, lines)
 	}
 	l.fillDefaults()
 	return l
 }
 
-// rememberStart remembers what a file has said about the start; home is the directory of
-// the one that is written.
-func (s *Statement) rememberStart(filed map[string]string, home string) {
+// recordStartLine records a start-only line of a file in lines, see Local.Filed. home is the
+// directory of the file that Write will save it to.
+func (s *Statement) recordStartLine(lines map[string]string, home string) {
 	text := strings.Join(append([]string{s.what()}, s.texts(0)...), " ")
-	if before := filed[s.Keyword.Name]; s.Keyword.Repeatable && before != "" {
+	if before := lines[s.Keyword.Name]; s.Keyword.Repeatable && before != "" {
 		text = before + "\n" + text
 	}
 	if s.Keyword.Name == "cluster_key" {
 		text = relocateKeyPath(text, s.dir, home)
 	}
-	filed[s.Keyword.Name] = text
+	lines[s.Keyword.Name] = text
 }
 
-// reply gathers the answers. They are read when all is done, so of a setting that
-// is given twice the last value is told twice.
+// reply collects the replies. They are computed from the final state, so a setting that is given
+// twice reports its last value twice.
 func (p *Plan) reply(statements []Statement) {
 	var b strings.Builder
 	for i := range statements {
@@ -214,7 +213,8 @@ func (p *Plan) reply(statements []Statement) {
 	p.Replies = b.String()
 }
 
-// apply tries the steps on the state. What the machine refuses is left out.
+// apply previews the steps on the state. A step that the state machine rejects is added to errs and
+// dropped, and the rest is tried again.
 func (p *Plan) apply(from Planner, steps []step, errs *Errors) {
 	p.View = from.View
 	for range maxRefusals {
@@ -235,14 +235,14 @@ func (p *Plan) apply(from Planner, steps []step, errs *Errors) {
 		}
 		e.Pos = steps[bad].statement.Pos
 		rest := steps[bad+1:]
-		if list := steps[bad].list(); list != nil { // what follows it there would be refused, too
+		if list := steps[bad].list(); list != nil { // later entries of that list would be rejected too
 			rest = slices.DeleteFunc(rest, func(s step) bool { other := s.list(); return other != nil && *other == *list })
 		}
 		steps = append(steps[:bad], rest...)
 	}
 }
 
-// stepOf is the step that an operation belongs to.
+// stepOf returns the index of the step that contains operation number op.
 func stepOf(steps []step, op int) int {
 	return slices.IndexFunc(steps, func(s step) bool { op -= len(s.ops); return op < 0 })
 }
@@ -264,7 +264,7 @@ func flatten(steps []step) []state.Op {
 	return all
 }
 
-// serviceDraft is as much of a service as later statements depend on.
+// serviceDraft holds the properties of a service that later statements depend on.
 type serviceDraft struct {
 	blacklist int
 	servers   int
@@ -281,13 +281,13 @@ func (s *serviceDraft) find(name string) int {
 	return state.None
 }
 
-// planDraft follows what the statements before have done.
+// planDraft tracks the effect of the statements translated so far.
 type planDraft struct {
 	view     *state.View
 	services map[string]*serviceDraft
-	first    defaultHash
-	limits   limits   // nil: new services have none beside the defaults
-	gone     []string // services that a statement has removed
+	hash     defaultHash
+	limits   defaultLimits // nil: new services get only state.Defaults
+	gone     []string      // services that a statement has removed
 }
 
 // service returns the draft of a service, whether it exists or not.
@@ -318,8 +318,8 @@ func (p *planDraft) servers(name string) int {
 	return p.service(name).servers
 }
 
-// findPorts looks for the listeners that will be, since a server without a port
-// takes theirs wherever it stands.
+// findPorts determines the final listen port of each service in advance: a server without a port
+// inherits it, even if the listen line comes later.
 func (p *planDraft) findPorts(e *environment, statements []Statement) {
 	ports := map[string]uint16{}
 	for _, s := range statements {
@@ -338,8 +338,8 @@ func (p *planDraft) findPorts(e *environment, statements []Statement) {
 	}
 }
 
-// step returns the operations of one statement. In a file a service comes
-// into being with the first statement about it.
+// step returns the operations of one statement. In a file, the first statement about a service
+// creates it.
 func (p *planDraft) step(e *environment, s *Statement) ([]state.Op, error) {
 	switch {
 	case s.Keyword.Kind != KindReplicated:
@@ -355,16 +355,16 @@ func (p *planDraft) step(e *environment, s *Statement) ([]state.Op, error) {
 		ops = slices.Insert(ops, 0, state.Op(state.AddService{Service: s.Service}))
 	}
 	if p.limits != nil {
-		ops = p.limits.insertInto(ops, p.first.clustered, p.view.Level(), p.exists)
+		ops = p.limits.insertInto(ops, p.hash.clustered, p.view.Level(), p.exists)
 	}
-	ops = p.first.insertInto(ops, p.exists)
+	ops = p.hash.insertInto(ops, p.exists)
 	for _, op := range ops {
 		p.update(op)
 	}
 	return ops, nil
 }
 
-// update keeps the outlines right.
+// update applies op to the service drafts.
 func (p *planDraft) update(op state.Op) {
 	switch op := op.(type) {
 	case state.AddService:

@@ -135,7 +135,7 @@ func TestNamesHaveADeadline(t *testing.T) {
 		}
 		start := time.Now()
 		_, err := p.Plan(t.Context(), statements)
-		if took := time.Since(start); took != defaultPatience || !errors.Is(err, context.DeadlineExceeded) {
+		if took := time.Since(start); took != defaultResolveTimeout || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v after %v", err, took)
 		}
 	})

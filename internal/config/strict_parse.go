@@ -14,14 +14,14 @@ import (
 // parser reads statements strictly and collects what is wrong with them.
 type parser struct {
 	context    Context
-	dir        string // in which relative paths of the text begin; empty: the working directory
-	service    string // that bare words are about
+	dir        string // base of relative paths; empty: the working directory
+	service    string // the current service block
 	pos        Pos    // of the line
 	statements []Statement
 	errs       Errors
 
 	generated    bool   // the text is a file that `write` has made
-	warningsOnly bool   // warnings are no errors
+	warningsOnly bool   // do not treat warnings as errors
 	warnings     Errors // see addWarning
 }
 
@@ -41,14 +41,14 @@ func (r *parser) mistake(column int, what, want, hint string) *Error {
 	return &Error{Pos: pos, What: what, Want: want, Hint: hint}
 }
 
-// addError collects as many as anybody reads.
+// addError records an error, up to maxErrors of them.
 func (r *parser) addError(e *Error) {
-	if len(r.errs) >= maxMistake {
+	if len(r.errs) >= maxErrors {
 		return
 	}
 	r.errs = append(r.errs, e)
-	if len(r.errs) == maxMistake {
-		r.errs = append(r.errs, &Error{Pos: e.Pos, What: fmt.Sprintf("%d mistakes, the rest is not shown", maxMistake)})
+	if len(r.errs) == maxErrors {
+		r.errs = append(r.errs, &Error{Pos: e.Pos, What: fmt.Sprintf("%d mistakes, the rest is not shown", maxErrors)})
 	}
 }
 
@@ -64,7 +64,7 @@ func (r *parser) line(text string) {
 	case s != nil && len(r.errs) == bad:
 		r.statements = append(r.statements, *s)
 	case len(r.errs) > bad:
-		if i := strings.IndexFunc(text[:last.column-1+len(last.text)], isInvisible); i >= 0 { // which is why
+		if i := strings.IndexFunc(text[:last.column-1+len(last.text)], isInvisible); i >= 0 { // the likely cause
 			r.errs = r.errs[:bad]
 			c, _ := utf8.DecodeRuneInString(text[i:])
 			r.fail(i+1, fmt.Sprintf("a character that looks like a blank or like nothing (%U)", c), "a blank", "")
@@ -72,8 +72,8 @@ func (r *parser) line(text string) {
 	}
 }
 
-// isInvisible reports whether a character is one of those that web pages and word processors put
-// where people see a blank, or nothing.
+// isInvisible reports whether r is a non-ASCII space or format character, as pasted from web pages
+// and word processors.
 func isInvisible(r rune) bool {
 	return r >= 0x80 && r != utf8.RuneError && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
 }
@@ -87,8 +87,7 @@ func withoutComment(words []field) []field {
 	return words
 }
 
-// statement reads words as one statement. It is only good if no mistake was
-// added.
+// statement parses words as one statement. The result is valid only if no error was recorded.
 func (r *parser) statement(text string, words []field) *Statement {
 	service, prefixed := r.service, false
 	if words[0].text == "service" && len(words) > 2 {
@@ -270,7 +269,7 @@ func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 	return v
 }
 
-// checkArg warns of an argument that can be read.
+// checkArg warns about an argument that parses but is probably a mistake.
 func (r *parser) checkArg(name string, a Arg, w field, s *Statement) {
 	var what, hint string
 	switch a.Type {
@@ -300,8 +299,8 @@ func (r *parser) name(w field) {
 	}
 }
 
-// plainName reports whether a name has so many letters, digits, '-', '_' and '.' at
-// most, and nothing else.
+// plainName reports whether text has at most longest characters, all of them letters, digits, '-',
+// '_' or '.'.
 func plainName(text string, longest int) bool {
 	for _, c := range []byte(text) {
 		letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'

@@ -8,8 +8,8 @@ import (
 	"pen/state"
 )
 
-// tlsKeywords say how clients are talked to over TLS. The files are each node's own,
-// under the same names.
+// tlsKeywords configure TLS termination. The file names are replicated; each node has its own
+// files.
 var tlsKeywords = []Keyword{
 	fileKeyword(state.OptTLSCertificate, "FILE", "certificate in PEM, with its chain: talk TLS to clients (option -E)"),
 	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM, if not in that file (option -K)"),
@@ -118,7 +118,7 @@ func tlsOptionRefuse(s *Statement) *Reply {
 	return nil
 }
 
-// tls looks at TLS: at what does not go together.
+// tls reports TLS settings that conflict or have no effect.
 func (c *checks) tls(s *state.Service) {
 	t := s.TLS
 	if t.Certificate == "" {

@@ -6,8 +6,8 @@ import (
 	"pen/state"
 )
 
-// transparent looks at a service that connects to servers from its clients' addresses:
-// whether that can have an effect here, and whether the answers find their way back.
+// transparent checks a service that connects from its clients' addresses: whether that works on
+// this machine, and whether replies are routed back.
 func (c *checks) transparent(s *state.Service) {
 	at := position{s.Name, "transparent", 0}
 	switch {

@@ -18,7 +18,7 @@ func (v VIP) String() string {
 	return v.Prefix.String() + " dev " + v.Link
 }
 
-// vipLength is how many words an address has.
+// vipLength returns how many of the words belong to the `vip` statement.
 func vipLength(words []field) int {
 	if len(words) > 1 && words[1].text == "dev" {
 		return 3
@@ -72,7 +72,7 @@ func parsePrefix(text string) (netip.Prefix, error) {
 	a, err := netip.ParseAddr(host)
 	switch {
 	case err != nil:
-		return netip.Prefix{}, noLiteral(host, "it is what names lead to")
+		return netip.Prefix{}, notAddressError(host, "it is what names lead to")
 	case a.Zone() != "":
 		return netip.Prefix{}, fmt.Errorf("%q: name the interface with dev, not by a zone", text)
 	case a.Is4In6():
@@ -120,7 +120,7 @@ func linkName(text string) bool {
 
 func addVIP(s *Statement, l *Local) {
 	if v, err := parseVIP(s.texts(0)); err == nil {
-		l.VIPs = append(l.VIPs[:len(l.VIPs):len(l.VIPs)], v) // others may have the array
+		l.VIPs = append(l.VIPs[:len(l.VIPs):len(l.VIPs)], v) // copy: the array is shared
 	}
 }
 

@@ -11,12 +11,12 @@ import (
 	"pen/state"
 )
 
-// A warning is about a text that can be read, and hardly means what it says: a mask that is
-// none, a number that ends in letters. To whom it can be told, it is an error: --check, a
-// reload, the control port. A start takes it with the meaning that it has always had, and
-// warns, since what has started before has to start again.
+// A warning is about input that parses but is probably a mistake, such as an invalid netmask or a
+// number that ends in letters. Where a user gets the result (--check, a reload, the control port)
+// it is an error. At start it is only reported and the input keeps its traditional meaning, because
+// a configuration that used to start must still start.
 
-// addWarning notes one about the line that is read.
+// addWarning records a warning about the current line; unless warningsOnly is set, as an error.
 func (r *parser) addWarning(column int, what, want, hint string) {
 	if !r.warningsOnly {
 		r.fail(column, what, want, hint)
@@ -29,7 +29,7 @@ func (r *parser) addWarning(column int, what, want, hint string) {
 	r.warnings = append(r.warnings, &Error{Pos: pos, What: what, Want: want, Hint: hint})
 }
 
-// numberWarning tells what is odd about a number of which only the beginning counts.
+// numberWarning warns about a number that atoi reads only in part or wraps.
 func numberWarning(text string, units map[string]int) (what, hint string) {
 	n, used := leadingInt(text)
 	if used == len(text) && used > 0 {
@@ -40,7 +40,7 @@ func numberWarning(text string, units map[string]int) (what, hint string) {
 	return fmt.Sprintf("%q counts as %d", text, n), suggestNumber(text, n, used, units)
 }
 
-// What people write behind numbers of things, and of seconds.
+// Common suffixes of counts and of durations.
 var (
 	numberSuffixes   = map[string]int{"k": 1e3, "m": 1e6}
 	durationSuffixes = map[string]int{"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
@@ -64,8 +64,8 @@ func suggestNumber(text string, n, used int, units map[string]int) string {
 	return ""
 }
 
-// addressWarning tells what is odd about an IPv4 address: a number that begins with 0 is
-// octal, as in C, and people mean it for order.
+// addressWarning warns about an IPv4 address with leading zeros: they are meant as padding, but
+// make a number octal, as in C.
 func addressWarning(text string) (what, hint string) {
 	parts := strings.Split(text, ".")
 	padded := false
@@ -93,7 +93,7 @@ func addressWarning(text string) (what, hint string) {
 	return fmt.Sprintf("%s is %s: a number that begins with 0 is octal", text, is), meant
 }
 
-// aclEntryWarning tells what is odd about an entry of an access list that can be read.
+// aclEntryWarning warns about an access list entry that parses but is probably a mistake.
 func aclEntryWarning(words []string) (what, want, hint string) {
 	if len(words) < 2 || words[1] == "country" || strings.Contains(words[1], ":") {
 		return "", "", ""
@@ -120,9 +120,9 @@ func aclEntryWarning(words []string) (what, want, hint string) {
 	return maskWarning(entry, address, words[2])
 }
 
-// maskWarning tells what is odd about the mask behind an address. Masks with holes are good,
-// as the original has them. What `write` makes is never odd: there the address has no bit
-// outside of the mask.
+// maskWarning warns about a suspicious netmask. Non-contiguous masks are allowed, as in the
+// original. The output of `write` never causes a warning: there the address has no bits outside the
+// mask.
 func maskWarning(entry state.ACLEntry, address, mask string) (what, want, hint string) {
 	m, a := ipv4(entry.Mask), ipv4(mustAton(address))
 	bare := isNumber(mask) && mask != "0"
@@ -134,13 +134,14 @@ func maskWarning(entry state.ACLEntry, address, mask string) (what, want, hint s
 	switch {
 	case bare && n <= 32:
 		return what, "ADDRESS/LENGTH", fmt.Sprintf("%s/%d", address, n)
-	case m&(m+1) == 0: // its zeros and ones are exchanged
+	case m&(m+1) == 0: // an inverted (wildcard) mask
 		return what, "ADDRESS/LENGTH", fmt.Sprintf("%s/%d", address, 32-bits.OnesCount32(m))
 	}
 	return what, "a mask such as 255.255.255.0, or one address for each entry", ""
 }
 
-// isMask reports whether each number is one of a mask, and the first not 0.
+// isMask reports whether each byte of m is a valid netmask byte, and the first is not 0 unless all
+// are.
 func isMask(m uint32) bool {
 	for i := range 4 {
 		if b := byte(m >> (8 * i)); bits.LeadingZeros8(^b)+bits.TrailingZeros8(b) < 8 {
@@ -150,7 +151,7 @@ func isMask(m uint32) bool {
 	return m>>24 != 0 || m == 0
 }
 
-// effectiveEntry is what an entry comes to.
+// effectiveEntry formats the address range that an entry actually matches.
 func effectiveEntry(e state.ACLEntry) string {
 	a, m := ipv4(e.Addr), ipv4(e.Mask)
 	masked := netip.AddrFrom4([4]byte{byte(a & m >> 24), byte(a & m >> 16), byte(a & m >> 8), byte(a & m)})
@@ -170,7 +171,7 @@ func ipv4(a netip.Addr) uint32 {
 	return uint32(b[0])<<24 | uint32(b[1])<<16 | uint32(b[2])<<8 | uint32(b[3])
 }
 
-// pathWarning tells what is odd about the name of a file.
+// pathWarning warns about a file name in quotes, or with invisible characters at either end.
 func pathWarning(text string) (what, hint string) {
 	for _, quote := range []string{`"`, "'"} {
 		if inside, ok := strings.CutPrefix(text, quote); ok && strings.HasSuffix(inside, quote) && len(inside) > 1 {

@@ -7,17 +7,17 @@ import (
 	"pen/state"
 )
 
-// Where `hash` chooses, a server of weight 0 gets no clients beside others with weights. So
-// that a weight for one does not take the others away, the command by which weights begin
-// to count gives 1 to those of which nobody has said one. Nodes choose by what is in the
-// state, older ones, too: so it is the command that does it, and not the choice. With
-// `weight` the original's rule stays, also for weights that were given before it is on.
+// With `hash`, a server of weight 0 gets no clients once another server has a weight. So that
+// weighting one server does not disable the rest, the command that introduces weights also sets
+// weight 1 on the servers without an explicit weight. This is done in the command and not in server
+// selection, because all nodes, including older versions, select from the state alone. With
+// `weight` the original's rule applies, even to weights set before it was turned on.
 
-// explicitWeights knows for which servers a weight was said, be it 0.
+// explicitWeights is the set of servers whose weight was set explicitly, even to 0.
 type explicitWeights map[position]bool
 
-// said notes what a statement says.
-func (e explicitWeights) said(s *Statement, ops []state.Op) {
+// record adds the servers whose weight ops set explicitly. s may be nil.
+func (e explicitWeights) record(s *Statement, ops []state.Op) {
 	for _, o := range ops {
 		if o, ok := o.(state.SetServer); ok && o.Fields&state.FieldWeight != 0 && (s == nil || s.spec == nil || s.spec.hasWeight()) {
 			e[serverPlace(o.Service, o.Index)] = true
@@ -39,12 +39,12 @@ func (s ServerSpec) hasWeight() bool {
 	return s.Weight != 0 || err == nil && len(fields) > 2 && fields[2] != ""
 }
 
-// with returns what the operations lack: the weight 1 of servers that would have none
-// because of them.
-func (e explicitWeights) with(v *state.View, ops []state.Op) (more []state.Op) {
+// implicitOps returns the operations to append to ops: weight 1 for each server that they would
+// leave with an implicit weight of 0.
+func (e explicitWeights) implicitOps(v *state.View, ops []state.Op) (more []state.Op) {
 	after, err := v.Preview(state.Command{Ops: ops})
 	if err != nil {
-		return nil // others say why
+		return nil // the error is reported elsewhere
 	}
 	for _, s := range after.Services {
 		before := serviceOr(v, s.Name)
@@ -63,7 +63,7 @@ func (e explicitWeights) with(v *state.View, ops []state.Op) (more []state.Op) {
 	return more
 }
 
-// neverChosen finds servers that the hash never chooses, because somebody has said so.
+// neverChosen warns about servers that the hash never selects because of an explicit weight of 0.
 func (c *checks) neverChosen(s *state.Service) {
 	if !usesWeights(s) {
 		return
@@ -81,17 +81,17 @@ func usesWeights(s *state.Service) bool {
 	return (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.Weight && !s.Prio && slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 })
 }
 
-// Weights returns what the operations of a command lack that was given by hand, see
-// weighing.
+// Weights returns the implicit weights to append to the operations of a control command, see
+// explicitWeights.
 func Weights(v *state.View, ops []state.Op) []state.Op {
 	e := explicitWeights{}
-	e.said(nil, ops)
-	return e.with(v, ops)
+	e.record(nil, ops)
+	return e.implicitOps(v, ops)
 }
 
-// DefaultWeights are those that the plan has for a new machine although no statement names
-// them. before is what files asked for when they were last read: where an older program
-// has left a server without a weight beside others, the same file is no change.
+// DefaultWeights returns the implicit weights of a plan for a new node. before is the seed: if an
+// older version left a server at weight 0 among weighted ones, it is skipped, so that an unchanged
+// file changes nothing.
 func (p *Plan) DefaultWeights(before *state.View) (ops []state.Op) {
 	for _, o := range p.Weights(state.New().View(), state.Ops(p.View)) {
 		named := o.(state.SetServer)
@@ -104,7 +104,7 @@ func (p *Plan) DefaultWeights(before *state.View) (ops []state.Op) {
 	return ops
 }
 
-// Weights returns what operations by which the plan becomes part of v lack.
+// Weights returns the implicit weights to append to ops, which merge the plan into v.
 func (p *Plan) Weights(v *state.View, ops []state.Op) []state.Op {
-	return p.explicitWeights.with(v, ops)
+	return p.explicitWeights.implicitOps(v, ops)
 }

@@ -26,8 +26,8 @@ func installOption(a *arguments, name string) {
 	a.setInstallation(Installation{Name: name})
 }
 
-// userOption is -u. On Windows, where a process can not become another user, the
-// letter has always meant something else.
+// userOption is -u. On Windows, where a process can not change its user, -u has always removed a
+// service.
 func userOption(a *arguments, name string) {
 	if !a.windows {
 		textOption("user")(a, name)
@@ -59,7 +59,7 @@ func (a *arguments) keepServiceArgs(words []string) {
 	a.stored = append(a.stored, words...)
 }
 
-// installation finds what does not go together with -i and -u.
+// installation rejects options that conflict with -i and -u.
 func (a *arguments) installation() {
 	if a.Install == nil {
 		return

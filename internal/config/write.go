@@ -12,12 +12,10 @@ import (
 	"pen/state"
 )
 
-// Write writes v and l as statements that bring them about again: first the
-// lines of the original in its order, then everything else that a command can
-// set, then a block for each other service, then what files have said about the
-// start of the process. What has its default and was not in the file that was
-// read is left out, see omittedLines. Marks of failed servers and known clients are not
-// settings and are left out, too.
+// Write writes v and l as statements that recreate them: the original's lines in its order, the
+// remaining settings, a block for each other service, then the start-only lines that came from
+// files. Defaults that the file did not mention are omitted, see omittedLines. Failure marks and
+// known clients are not settings and are omitted too.
 func Write(w io.Writer, v *state.View, l Local, now time.Time) error {
 	out := writer{Writer: bufio.NewWriter(w)}
 	first := serviceOr(v, state.DefaultService)
@@ -68,8 +66,7 @@ func (w writer) defaultService(s *state.Service, v *state.View, l *Local) {
 	w.flag("abort_on_error", l.AbortOnError)
 }
 
-// comment writes a line that says nothing, however long its text is and
-// whatever is in it.
+// comment writes text as one comment line, truncated and with control characters replaced.
 func (w writer) comment(text string) {
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
@@ -92,7 +89,7 @@ func (w writer) text(word, text string) {
 	w.line("%s %s", word, text)
 }
 
-// commandLine is what a person could have typed, for a person to read.
+// commandLine reconstructs an equivalent command line for the header comment.
 func commandLine(s *state.Service, l Local) string {
 	var b strings.Builder
 	part := func(when bool, format string, args ...any) {
@@ -124,8 +121,8 @@ func commandLine(s *state.Service, l Local) string {
 	return b.String()
 }
 
-// lists begins each one anew, so that a file which is included does not add to
-// what is there.
+// lists writes the access lists. Each is cleared first, so that including the file does not append
+// to existing entries.
 func (w writer) lists(v *state.View, o omittedLines) {
 	for i, list := range v.ACL {
 		if len(list.Entries) == 0 && o.omitsList(strconv.Itoa(i)) {
@@ -144,8 +141,8 @@ func (w writer) lists(v *state.View, o omittedLines) {
 	}
 }
 
-// originalSettings writes what the original writes, in its order. What is not about the
-// service is only written with l.
+// originalSettings writes what the original writes, in its order. Global and process settings are
+// written only if l is not nil.
 func (w writer) originalSettings(s *state.Service, v *state.View, l *Local) {
 	global := l != nil
 	if global {
@@ -184,13 +181,12 @@ func (w writer) originalSettings(s *state.Service, v *state.View, l *Local) {
 	w.flag("prio", s.Prio)
 }
 
-// server writes a slot. Weight and priority are always there: the original
-// leaves them out, and so forgets them, while they are not in use. A slot
-// without an address has no readable form in the original.
+// server writes a slot, always with weight and priority; the original omits, and so loses, them
+// while they are unused. The original has no readable form for a slot without an address.
 func (w writer) server(i int, s *state.Server) {
 	address := ""
 	if s.Address != (state.Address{}) {
-		address = " address " + parseIP(s.Address.String())
+		address = " address " + normalizeIP(s.Address.String())
 	}
 	name := ""
 	if s.Name != "" {
@@ -203,7 +199,7 @@ func (w writer) server(i int, s *state.Server) {
 	w.line("server %d acl %v%s port %d max %d hard %d weight %d prio %d%s%s", i, s.ACL, address, s.Port, s.Soft, s.Hard, s.Weight, s.Prio, name, condition)
 }
 
-// extensions writes what the original forgets.
+// extensions writes the settings that the original does not save.
 func (w writer) extensions(s *state.Service) {
 	if s.Listen.Text != "" {
 		w.line("listen %s", listenText(s.Listen.Text))
@@ -275,13 +271,13 @@ func (w writer) spec(word string, s *state.Server) {
 		return
 	}
 	spec := specOf(s)
-	spec.Host = parseIP(spec.Host)
+	spec.Host = normalizeIP(spec.Host)
 	w.line("%s %s", word, spec)
 }
 
-// parseIP is an address as everybody writes it, where it was given as C reads it:
-// 127.1, or a number. Names and paths stay.
-func parseIP(host string) string {
+// normalizeIP normalizes an address given in inet_aton form, such as 127.1 or a single number. Names
+// and paths are returned unchanged.
+func normalizeIP(host string) string {
 	if a, ok := inet.ParseAddr(host); ok {
 		return a.String()
 	}
@@ -293,11 +289,10 @@ func listenText(text string) string {
 	if i < 0 {
 		return text
 	}
-	return parseIP(text[:i]) + text[i:]
+	return normalizeIP(text[:i]) + text[i:]
 }
 
-// start writes what files have said about the start of the process. What came
-// from the command line comes from there again.
+// start writes the start-only lines that came from files, see Local.Filed.
 func (w writer) start(l *Local) {
 	for _, rows := range [][]Keyword{processKeywords, clusterKeywords} {
 		for i := range rows {

@@ -12,8 +12,8 @@ import (
 	"pen/state"
 )
 
-// WriteBrief writes v and l as a person would have written them: a file that brings them about on a machine on which
-// nothing was set before. What is so anyway is not in it. Unlike that of Write it does not undo what is there.
+// WriteBrief writes v and l as a minimal file that recreates them on a fresh node. Defaults are
+// omitted, so unlike Write's output it does not reset existing settings.
 func WriteBrief(w io.Writer, v *state.View, l Local) error {
 	out := bufio.NewWriter(w)
 	l.Mentioned = &Mentioned{hasFile: true}
@@ -49,7 +49,7 @@ func writeEntries(w io.Writer, list state.List, entries []state.ACLEntry) {
 	}
 }
 
-// briefLines are those of a service: where it listens, how it works, its servers.
+// briefLines returns the lines of a service in the order: listener, other settings, servers.
 func briefLines(s *state.Service, v *state.View, l *Local) (all []string) {
 	var b bytes.Buffer
 	w := writer{Writer: bufio.NewWriter(&b), omitted: omittedLinesOf(s, l).omits}
@@ -80,7 +80,7 @@ func briefLines(s *state.Service, v *state.View, l *Local) (all []string) {
 	return all
 }
 
-// briefServer leaves out what a new server has.
+// briefServer removes the default values from a `server` line.
 func briefServer(line string) string {
 	words := strings.Fields(line)
 	if words[0] != "server" {
@@ -95,7 +95,7 @@ func briefServer(line string) string {
 	return strings.Join(brief, " ")
 }
 
-// startedWith writes what the command line has said about the start of the process, and no file.
+// startedWith writes the start-only settings that came only from the command line.
 func (w writer) startedWith(l *Local) {
 	for _, set := range []struct{ word, text string }{
 		{"control", l.Control},

@@ -13,13 +13,14 @@ import (
 	"pen/vip"
 )
 
-// When the addresses move, their new holder tells the neighbours by a few frames. Whether a switch passes them, and all of
-// them, only other machines can tell: all nodes listen, each announces an address of its own, and they compare.
+// When the addresses move, the new holder sends a few gratuitous ARP or neighbour advertisement
+// frames. Only other machines can see whether the switch forwards all of them. So all nodes listen,
+// each announces one of its own addresses, and the counts are compared.
 
-// listenerTime is when a node stops to listen that nobody asks any more.
-const listenerTime = 5 * time.Second
+// listenTimeout is the timeout after which a node stops counting if the result is not collected.
+const listenTimeout = 5 * time.Second
 
-// announcementListener counts for another node. There is one count at a time.
+// announcementListener counts received announcements for a doctor run, one run at a time.
 type announcementListener struct {
 	mu      sync.Mutex // guards what follows
 	counter *vip.AnnouncementCounter
@@ -37,11 +38,11 @@ func (l *announcementListener) begin(on []vip.Address) error {
 		return err
 	}
 	l.counter = c
-	l.timer = time.AfterFunc(listenerTime, func() { _, _ = l.end() })
+	l.timer = time.AfterFunc(listenTimeout, func() { _, _ = l.end() })
 	return nil
 }
 
-// end tells what was heard.
+// end stops counting and returns the counts as JSON.
 func (l *announcementListener) end() ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +80,7 @@ type trial struct {
 	err  error
 }
 
-// tryAnnouncements lets the nodes hear each other.
+// tryAnnouncements tests that each node receives the announcements of the others.
 func (d *Doctor) tryAnnouncements(ctx context.Context) (r Report) {
 	if len(d.Local().VIPs) == 0 {
 		return r
@@ -133,7 +134,7 @@ func (d *Doctor) queryFunc(m *cluster.MemberStatus) func(context.Context, string
 	}
 }
 
-// compare finds the worst that another node has heard of this one.
+// compare reports the other node that received the fewest of t's announcements, if any were lost.
 func (t *trial) compare(all []*trial) []Finding {
 	worst, by, sent := -1, "", 0
 	for _, a := range t.sent {

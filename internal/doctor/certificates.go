@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// renewalTime is how long before its end a certificate should have been renewed. One that lives for days is renewed in its
-// last third.
+// renewalTime is how long before expiry a certificate should have been renewed: 14 days, or a third
+// of its lifetime if that is shorter.
 func renewalTime(c *x509.Certificate) time.Duration {
 	return min(14*24*time.Hour, c.NotAfter.Sub(c.NotBefore)/3)
 }
 
-// certificatesEnd finds certificates that end soon, or have ended.
-func certificatesEnd(m *machine) (all []Finding, err error) {
+// expiringCertificates finds certificates that have expired or expire soon.
+func expiringCertificates(m *machine) (all []Finding, err error) {
 	var files []string
 	if m.local.Web != "" && m.local.WebCert != "" {
 		files = append(files, m.local.WebCert)
@@ -38,7 +38,7 @@ func certificatesEnd(m *machine) (all []Finding, err error) {
 	for _, name := range slices.Compact(files) {
 		cert, err := firstCertificate(name)
 		if err != nil {
-			if !errors.Is(err, fs.ErrPermission) { // told by another check
+			if !errors.Is(err, fs.ErrPermission) { // reported by unreadableFiles
 				errs = append(errs, err)
 			}
 			continue
@@ -65,7 +65,7 @@ func endText(left time.Duration) string {
 	return fmt.Sprintf("ends in %d days", left/day)
 }
 
-// firstCertificate is the service's own: the others in a file belong to whoever has signed it.
+// firstCertificate returns the leaf certificate of a file; the rest is the chain.
 func firstCertificate(name string) (*x509.Certificate, error) {
 	text, err := os.ReadFile(name)
 	if err != nil {

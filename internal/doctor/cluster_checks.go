@@ -14,7 +14,7 @@ import (
 	"pen/cluster"
 )
 
-// What nodes ask each other. An older program does not understand it, and says so.
+// The queries between nodes. An older version answers them with an error.
 const (
 	Question    = "doctor " // what all of them begin with
 	askExamine  = Question + "examine"
@@ -25,13 +25,13 @@ const (
 	askHeard    = Question + "heard"
 )
 
-// hello is what a node says of itself at one moment.
+// hello is a node's current time and MTUs.
 type hello struct {
 	Time time.Time      `json:"time"`
 	MTU  map[string]int `json:"mtu"` // of the interface of each virtual address
 }
 
-// largeAnswer does not fit into one packet of any network.
+// largeAnswer is the size of a reply that needs several full-size packets, to test the path MTU.
 const largeAnswer = 32 << 10
 
 // Answer answers another node's Doctor.
@@ -55,34 +55,34 @@ func (d *Doctor) Answer(ctx context.Context, question string) ([]byte, error) {
 
 func (d *Doctor) hello() hello {
 	h := hello{Time: time.Now(), MTU: map[string]int{}}
-	vips, _ := newMachine(d.Local(), d.View()).vips() // who looks at this machine says what is wrong there
+	vips, _ := newMachine(d.Local(), d.View()).vips() // the machine checks report this error
 	for _, v := range vips {
 		h.MTU[v.Prefix.Addr().String()] = v.link.MTU
 	}
 	return h
 }
 
-// examineNode looks at this machine, and at the way from here to each other node.
+// examineNode checks this machine and the network path to each other node.
 func (d *Doctor) examineNode(ctx context.Context) Report {
 	var all sync.WaitGroup
 	var mu sync.Mutex
-	var ways Report
+	var paths Report
 	for _, m := range d.others() {
 		all.Go(func() {
 			found, err := d.probePath(ctx, m)
 			mu.Lock()
 			defer mu.Unlock()
-			ways.add(d.nodeName(), "way to "+label(m), found, err)
+			paths.add(d.nodeName(), "way to "+label(m), found, err)
 		})
 	}
 	r := d.examineMachine()
 	all.Wait()
 	r.Nodes, r.Checks = []string{d.nodeName()}, r.Checks+3*len(d.others())
-	r.Findings, r.Unknown = append(r.Findings, ways.Findings...), append(r.Unknown, ways.Unknown...)
+	r.Findings, r.Unknown = append(r.Findings, paths.Findings...), append(r.Unknown, paths.Unknown...)
 	return r
 }
 
-// others are the members that can be asked by now.
+// others returns the other members that can be queried.
 func (d *Doctor) others() (all []*cluster.MemberStatus) {
 	s := d.status()
 	for i := range s.Members {
@@ -93,7 +93,8 @@ func (d *Doctor) others() (all []*cluster.MemberStatus) {
 	return all
 }
 
-// status is the cluster with a name for each member that no other has: cloned machines have the same one.
+// status returns the cluster status with duplicate member names cleared: cloned machines share a
+// host name.
 func (d *Doctor) status() cluster.NodeStatus {
 	s := d.Cluster.Status()
 	count := map[string]int{}
@@ -110,7 +111,7 @@ func (d *Doctor) status() cluster.NodeStatus {
 
 func label(m *cluster.MemberStatus) string { return cmp.Or(m.Name, m.Addr.Addr().String()) }
 
-// nodeName is what this node is called among the others; empty: it stands alone.
+// nodeName returns this node's label; empty for a standalone node.
 func (d *Doctor) nodeName() string {
 	if d.Cluster == nil {
 		return ""
@@ -122,7 +123,7 @@ func (d *Doctor) nodeName() string {
 	return d.Name
 }
 
-// selfOf is this node among the members; nil: it is none yet.
+// selfOf returns this node's member entry, or nil if it has not joined yet.
 func selfOf(s *cluster.NodeStatus) *cluster.MemberStatus {
 	for i := range s.Members {
 		if s.Members[i].Self {
@@ -132,13 +133,14 @@ func selfOf(s *cluster.NodeStatus) *cluster.MemberStatus {
 	return nil
 }
 
-// wayPatience is for one question on a network that works. A node that was asked itself has to answer in three seconds.
-const wayPatience = time.Second
+// probeTimeout is the timeout of one query on a healthy network. A node that is probing on behalf of
+// another has three seconds to reply in all.
+const probeTimeout = time.Second
 
-// probePath tries connections, packets and large answers, from here to another node.
+// probePath tests TCP, UDP and large replies between this node and another.
 func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found []Finding, err error) {
 	ask := func(what string) error {
-		ctx, cancel := context.WithTimeout(ctx, wayPatience)
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		_, err := d.Cluster.Query(ctx, m.ID.String(), what)
 		return err
@@ -182,7 +184,8 @@ func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found 
 	return found, nil
 }
 
-// askOthers has the other nodes look, and compares their clocks and networks with those of this one.
+// askOthers collects the reports of the other nodes, and compares their clocks and MTUs with this
+// node's.
 func (d *Doctor) askOthers(ctx context.Context) []Report {
 	others := d.others()
 	reports := make([]Report, len(others))
@@ -208,11 +211,11 @@ func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hell
 		err = json.Unmarshal(b, &theirs)
 	}
 	if err != nil {
-		return r // the way there is tried by another check
+		return r // probePath reports this
 	}
 	r.Checks = 2
-	r.add(label(m), "clock", otherClock(d.nodeName(), asked, took, theirs.Time), nil)
-	r.add(label(m), "mtu", otherMTU(d.nodeName(), own.MTU, theirs.MTU), nil)
+	r.add(label(m), "clock", clockSkew(d.nodeName(), asked, took, theirs.Time), nil)
+	r.add(label(m), "mtu", mtuMismatch(d.nodeName(), own.MTU, theirs.MTU), nil)
 	b, err = d.Cluster.Query(ctx, m.ID.String(), askExamine)
 	var report Report
 	if err == nil {
@@ -227,11 +230,11 @@ func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hell
 	return r
 }
 
-// clockTolerance is what people who read two logs side by side do not mind.
+// clockTolerance is the clock skew that does not hinder comparing two logs.
 const clockTolerance = time.Second
 
-// otherClock finds that another node's clock is not like ours.
-func otherClock(self string, asked time.Time, took time.Duration, theirs time.Time) []Finding {
+// clockSkew reports clock skew between this node and another.
+func clockSkew(self string, asked time.Time, took time.Duration, theirs time.Time) []Finding {
 	ahead, word := theirs.Sub(asked.Round(0).Add(took/2)), "ahead of"
 	if ahead < 0 {
 		ahead, word = -ahead, "behind"
@@ -246,7 +249,7 @@ func otherClock(self string, asked time.Time, took time.Duration, theirs time.Ti
 	}}
 }
 
-func otherMTU(self string, own, theirs map[string]int) (all []Finding) {
+func mtuMismatch(self string, own, theirs map[string]int) (all []Finding) {
 	for addr, mtu := range theirs {
 		if own[addr] == 0 || own[addr] == mtu {
 			continue
@@ -260,10 +263,11 @@ func otherMTU(self string, own, theirs map[string]int) (all []Finding) {
 	return all
 }
 
-// refusalCounts is for how long a refusal says how things are.
-const refusalCounts = 2 * time.Minute
+// refusalMaxAge is how long a rejected handshake still counts as a current problem.
+const refusalMaxAge = 2 * time.Minute
 
-// compareNodes finds that nodes have other keys or other files, from what is known here.
+// compareNodes finds nodes with a different cluster key or configuration file, using only local
+// knowledge.
 func (d *Doctor) compareNodes() (r Report) {
 	s := d.status()
 	r.Checks = 2
@@ -283,7 +287,7 @@ func (d *Doctor) compareNodes() (r Report) {
 		}}, nil)
 	}
 	for _, refused := range s.Refused {
-		if refused.Reason != cluster.WrongKey || time.Since(refused.Last) > refusalCounts {
+		if refused.Reason != cluster.WrongKey || time.Since(refused.Last) > refusalMaxAge {
 			continue
 		}
 		name := refused.Peer.String()

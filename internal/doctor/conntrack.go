@@ -6,7 +6,7 @@ import (
 	"io/fs"
 )
 
-// fullConntrack finds that the kernel's table of connections has hardly room.
+// fullConntrack finds that the conntrack table is nearly full.
 func fullConntrack(m *machine) ([]Finding, error) {
 	count, err := m.number("sys/net/netfilter/nf_conntrack_count")
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,10 +1,11 @@
-// Package doctor looks for what keeps pen from doing what its settings say: on this machine, between the nodes of the
-// cluster, and in what they share. Each thing that it finds comes with why that matters and what mends it.
+// Package doctor diagnoses what keeps pen from working as configured: on this machine, between the
+// nodes of the cluster, and in what they share. Each finding says why it matters and how to fix it.
 //
-// The process that serves looks, because it knows its rights, its network namespace and its files; a person's shell
-// may have others. Every node looks for itself, and the one that was asked puts it together. Nothing is changed.
+// The checks run in the daemon, because an operator's shell may have other privileges, files or
+// another network namespace. Each node checks itself, and the node that was asked merges the
+// reports. Nothing is changed.
 //
-// A check is one function. It finds something, finds nothing, or says why it could not look.
+// A check is one function. It returns its findings, or an error if it could not run.
 package doctor
 
 import (
@@ -18,7 +19,7 @@ import (
 	"pen/state"
 )
 
-// Cluster is what a node of several needs to ask the others.
+// Cluster is how a clustered node queries its peers.
 type Cluster interface {
 	Status() cluster.NodeStatus
 	Query(ctx context.Context, node, what string) ([]byte, error)
@@ -30,10 +31,10 @@ type Config struct {
 	Local   func() *config.Local
 	View    func() *state.View
 	Name    string  // of this node
-	Cluster Cluster // nil: it stands alone
+	Cluster Cluster // nil: a standalone node
 }
 
-// Doctor looks when it is asked.
+// Doctor runs the checks on request.
 type Doctor struct {
 	Config
 	listener announcementListener
@@ -45,10 +46,10 @@ func New(c Config) *Doctor { return &Doctor{Config: c} }
 // check is one thing that can be wrong on a machine.
 type check struct {
 	name string
-	look func(*machine) ([]Finding, error)
+	run  func(*machine) ([]Finding, error)
 }
 
-// machineChecks need nobody else. They are told in this order.
+// machineChecks need no other node. They are reported in this order.
 var machineChecks = []check{
 	{"rights", missingRights},
 	{"readable files", unreadableFiles},
@@ -59,13 +60,13 @@ var machineChecks = []check{
 	{"ipvs", ipvsTakesClients},
 	{"rp_filter", strictReversePath},
 	{"interfaces", sharedSubnet},
-	{"prefix", otherPrefix},
+	{"prefix", prefixMismatch},
 	{"route", noRoute},
 	{"ipv6", ipv6IsOff},
-	{"certificates", certificatesEnd},
+	{"certificates", expiringCertificates},
 }
 
-// Examine looks at this node, and at all others of its cluster.
+// Examine checks this node, and at all others of its cluster.
 func (d *Doctor) Examine(ctx context.Context) Report {
 	if d.Cluster == nil {
 		r := d.examineMachine()
@@ -91,12 +92,12 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 	return r
 }
 
-// examineMachine makes the checks for which nobody else is needed.
+// examineMachine runs the machineChecks.
 func (d *Doctor) examineMachine() (r Report) {
 	m := newMachine(d.Local(), d.View())
 	for _, c := range machineChecks {
 		r.Checks++
-		found, err := c.look(m)
+		found, err := c.run(m)
 		r.add(d.nodeName(), c.name, found, err)
 	}
 	return r

@@ -103,7 +103,7 @@ func TestClocks(t *testing.T) {
 		{0, time.Minute, "its clock is 1m0s ahead of that of pen1"},
 		{0, -time.Minute, "its clock is 1m0s behind that of pen1"},
 	} {
-		got := otherClock("pen1", now, c.took, now.Round(0).Add(c.took/2+c.ahead))
+		got := clockSkew("pen1", now, c.took, now.Round(0).Add(c.took/2+c.ahead))
 		if got := strings.Split(what(got), " > ")[0]; got != c.want {
 			t.Errorf("%v ahead after %v: got %q, want %q", c.ahead, c.took, got, c.want)
 		}

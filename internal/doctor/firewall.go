@@ -12,7 +12,7 @@ import (
 	"pen/vip"
 )
 
-// firewallDrops finds rules of this machine that let nobody come to a service, or to the port of the cluster.
+// firewallDrops finds local firewall rules that block a service or the cluster port.
 func firewallDrops(m *machine) (all []Finding, err error) {
 	ports, err := m.ports()
 	if err != nil {
@@ -46,7 +46,7 @@ func (m *machine) blockedPortEffect(port uint16) string {
 	return "clients wait for an answer that does not come"
 }
 
-// ports are those that clients and nodes come to, by the interface.
+// ports returns the ports that clients and peers connect to, by interface.
 func (m *machine) ports() (map[string][]vip.Port, error) {
 	vips, err := m.vips()
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"pen/vip"
 )
 
-// keepalivedRuns finds a keepalived beside pen. One in another network namespace does no harm, and is not told where that
-// can be seen.
+// keepalivedRuns finds a keepalived running beside pen. One that is known to be in another network
+// namespace is harmless and ignored.
 func keepalivedRuns(m *machine) ([]Finding, error) {
 	if len(m.local.VIPs) == 0 {
 		return nil, nil
@@ -43,7 +43,7 @@ func keepalivedRuns(m *machine) ([]Finding, error) {
 	return nil, nil
 }
 
-// ipvsTakesClients finds what keepalived or ipvsadm have left in the kernel.
+// ipvsTakesClients finds IPVS services on pen's ports, left by keepalived or ipvsadm.
 func ipvsTakesClients(m *machine) ([]Finding, error) {
 	text, err := m.read("net/ip_vs")
 	if err != nil {

@@ -17,14 +17,14 @@ import (
 type machine struct {
 	local *config.Local
 	view  *state.View
-	proc  string // where the kernel tells of itself
+	proc  string // mount point of procfs
 }
 
 func newMachine(l *config.Local, v *state.View) *machine {
 	return &machine{local: l, view: v, proc: "/proc"}
 }
 
-// read gives a file of the kernel without its last line end.
+// read returns the content of a file in /proc, without surrounding white space.
 func (m *machine) read(name string) (string, error) {
 	b, err := os.ReadFile(filepath.Join(m.proc, name))
 	return strings.TrimSpace(string(b)), err
@@ -38,14 +38,14 @@ func (m *machine) number(name string) (int, error) {
 	return strconv.Atoi(text)
 }
 
-// sysctl is a setting of an interface. The greater one of it and that of all counts.
+// sysctl returns an IPv4 sysctl of an interface: the maximum of its own value and that of "all".
 func (m *machine) sysctl(link, name string) int {
 	all, _ := m.number("sys/net/ipv4/conf/all/" + name)
 	own, _ := m.number("sys/net/ipv4/conf/" + link + "/" + name)
 	return max(all, own)
 }
 
-// link is an interface that is up, with what the machine's configuration gave it.
+// link is an interface that is up, with its configured subnets.
 type link struct {
 	*net.Interface
 	subnets []netip.Prefix // with the address, not masked
@@ -81,7 +81,8 @@ type heldAddress struct {
 	link link
 }
 
-// vips are the virtual addresses, as far as an interface is there for them. A start and the log tell of the others.
+// vips returns the virtual addresses that have an interface. The others are reported at start and
+// in the log.
 func (m *machine) vips() (all []heldAddress, err error) {
 	if len(m.local.VIPs) == 0 {
 		return nil, nil
@@ -107,7 +108,8 @@ func (m *machine) vips() (all []heldAddress, err error) {
 	return all, nil
 }
 
-// subnetWith is the length of the longest subnet of the interface that an address is in; -1: there is none.
+// subnetWith is the length of the longest subnet of the interface that an address is in; -1: there
+// is none.
 func (l link) subnetWith(a netip.Addr) int {
 	longest := -1
 	for _, s := range l.subnets {
@@ -118,13 +120,14 @@ func (l link) subnetWith(a netip.Addr) int {
 	return longest
 }
 
-// route is one of IPv4 that leads beyond the subnets.
+// route is an IPv4 route that leads beyond the local subnets.
 type route struct {
 	link string
 	to   netip.Prefix
 }
 
-// routes over routers and the default route, which has none on a tunnel, of the main table.
+// routes returns the main table's routes through a gateway, and the default route, which has no
+// gateway on a tunnel.
 func (m *machine) routes() (all []route, err error) {
 	text, err := m.read("net/route")
 	if err != nil {
@@ -151,7 +154,7 @@ func (m *machine) routes() (all []route, err error) {
 	return all, nil
 }
 
-// hexAddress reads an address as /proc/net writes it: in the order of this machine.
+// hexAddress parses an address as /proc/net prints it: hexadecimal, little-endian.
 func hexAddress(text string) (netip.Addr, bool) {
 	n, err := strconv.ParseUint(text, 16, 32)
 	var b [4]byte

@@ -10,13 +10,14 @@ import (
 	"pen/state"
 )
 
-// strictReversePath finds that the kernel drops packets of clients because their answers leave by another interface.
+// strictReversePath finds that the kernel drops packets of clients because their answers leave by
+// another interface.
 func strictReversePath(m *machine) (all []Finding, err error) {
 	vips, err := m.vips()
 	if err != nil || len(vips) == 0 {
 		return nil, err
 	}
-	// Servers or other networks behind a second interface are no harm, as long as clients do not come from there.
+	// A second interface is harmless unless clients come from behind it, so require actual drops.
 	dropped, err := m.reversePathDrops()
 	if err != nil || dropped == 0 {
 		return nil, err
@@ -46,7 +47,8 @@ func strictReversePath(m *machine) (all []Finding, err error) {
 	return all, nil
 }
 
-// reversePathDrops is how many packets the kernel has dropped because their answers would leave by another interface.
+// reversePathDrops is how many packets the kernel has dropped because their answers would leave by
+// another interface.
 func (m *machine) reversePathDrops() (int, error) {
 	text, err := m.read("net/netstat")
 	if err != nil {
@@ -103,8 +105,8 @@ func sharedSubnet(m *machine) (all []Finding, err error) {
 	return all, nil
 }
 
-// otherPrefix finds a virtual address whose subnet is not that of its interface.
-func otherPrefix(m *machine) (all []Finding, err error) {
+// prefixMismatch finds a virtual address whose subnet is not that of its interface.
+func prefixMismatch(m *machine) (all []Finding, err error) {
 	vips, err := m.vips()
 	for _, v := range vips {
 		for _, s := range v.link.subnets {
@@ -121,7 +123,7 @@ func otherPrefix(m *machine) (all []Finding, err error) {
 	return all, err
 }
 
-// noRoute finds that answers reach the own subnets only.
+// noRoute finds that there is no route beyond the local subnets.
 func noRoute(m *machine) ([]Finding, error) {
 	vips, err := m.vips()
 	if err != nil || len(vips) == 0 || !vips[0].Prefix.Addr().Is4() {
@@ -138,7 +140,7 @@ func noRoute(m *machine) ([]Finding, error) {
 	}}, nil
 }
 
-// ipv6IsOff finds addresses of IPv6 where the kernel has none.
+// ipv6IsOff finds IPv6 addresses in the settings although IPv6 is disabled.
 func ipv6IsOff(m *machine) (all []Finding, err error) {
 	off := func(link string) bool {
 		value, err := m.read("sys/net/ipv6/conf/" + link + "/disable_ipv6")
@@ -164,7 +166,7 @@ func ipv6IsOff(m *machine) (all []Finding, err error) {
 		for i := range s.Servers {
 			if a := s.Servers[i].IP; a.Is6() && !a.Is4In6() {
 				find(fmt.Sprintf("server %d of %s (%s)", i, serviceName(s), a), "all")
-				break // one is enough to see it
+				break // one finding per service
 			}
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"pen/state"
 )
 
-// enoughFiles is what nobody complains about.
+// enoughFiles is the lowest limit of open files that is not reported.
 const enoughFiles = 4096
 
-// fewOpenFiles finds a limit that connections will meet, or have met.
+// fewOpenFiles finds a limit of open files (RLIMIT_NOFILE) that is too low or nearly reached.
 func fewOpenFiles(m *machine) ([]Finding, error) {
 	limit, err := m.openFilesLimit()
 	if err != nil {

@@ -23,7 +23,7 @@ func missingRights(m *machine) (all []Finding, err error) {
 
 // unreadableFiles finds what pen has read as root and can not read again.
 func unreadableFiles(m *machine) (all []Finding, err error) {
-	look := func(name, what string) {
+	tryOpen := func(name, what string) {
 		if name == "" {
 			return
 		}
@@ -39,14 +39,14 @@ func unreadableFiles(m *machine) (all []Finding, err error) {
 			})
 		}
 	}
-	look(m.local.File, "a change in the file")
+	tryOpen(m.local.File, "a change in the file")
 	if m.local.Web != "" {
-		look(m.local.WebCert, "a renewed certificate")
+		tryOpen(m.local.WebCert, "a renewed certificate")
 	}
-	look(m.local.Tokens, "a new or removed token")
+	tryOpen(m.local.Tokens, "a new or removed token")
 	for _, s := range m.view.Services {
-		look(s.TLS.Certificate, "a renewed certificate")
-		look(s.TLS.Key, "a renewed certificate")
+		tryOpen(s.TLS.Certificate, "a renewed certificate")
+		tryOpen(s.TLS.Key, "a renewed certificate")
 	}
 	return all, nil
 }

@@ -9,24 +9,24 @@ import (
 	"strings"
 )
 
-// A Finding is something that somebody should mend.
+// A Finding is a problem that the operator should fix.
 type Finding struct {
 	Check string `json:"check"`          // the name of the check
-	Node  string `json:"node,omitempty"` // where it was found; empty: the node stands alone
+	Node  string `json:"node,omitempty"` // where it was found; empty: a standalone node
 	What  string `json:"what"`           // what is wrong
 	Why   string `json:"why"`            // why that matters
 	Mend  string `json:"mend"`           // the command, or what else to do
 }
 
-// A Report is what was found, by whom, and what nobody could look at.
+// A Report holds the findings, the nodes that were checked, and the checks that could not run.
 type Report struct {
-	Nodes    []string  `json:"nodes"` // who has looked; one without a name stands alone
+	Nodes    []string  `json:"nodes"` // the nodes that were checked; "" for a standalone node
 	Checks   int       `json:"checks"`
 	Findings []Finding `json:"findings"`
-	Unknown  []string  `json:"unknown"` // what could not be looked at, and why
+	Unknown  []string  `json:"unknown"` // checks that could not run, and why
 }
 
-// add takes in what a check has found.
+// add records the result of a check.
 func (r *Report) add(node, check string, found []Finding, err error) {
 	for _, f := range found {
 		f.Check, f.Node = check, cmp.Or(f.Node, node)
@@ -37,8 +37,8 @@ func (r *Report) add(node, check string, found []Finding, err error) {
 	}
 }
 
-// Write tells it to people: each finding with the nodes where it is so, why it matters and what mends it, and at the end how
-// much was looked at.
+// Write prints the report as text: each finding with its nodes, reason and fix, then the number of
+// checks.
 func (r Report) Write(w io.Writer) {
 	all := r.byFinding()
 	for _, f := range all {
@@ -65,7 +65,7 @@ func (r Report) Write(w io.Writer) {
 	}
 }
 
-// byFinding has what was found on several nodes once, with all their names.
+// byFinding merges identical findings of several nodes into one that lists their names.
 func (r Report) byFinding() (all []Finding) {
 	for _, f := range r.Findings {
 		i := slices.IndexFunc(all, func(o Finding) bool { return o.What == f.What && o.Mend == f.Mend })
@@ -78,7 +78,7 @@ func (r Report) byFinding() (all []Finding) {
 	return all
 }
 
-// WriteJSON tells it to programs.
+// WriteJSON prints the report as JSON.
 func (r Report) WriteJSON(w io.Writer) error {
 	r.Findings, r.Unknown = append([]Finding{}, r.Findings...), append([]string{}, r.Unknown...) // not null
 	e := json.NewEncoder(w)

@@ -17,17 +17,17 @@ const (
 type Event struct {
 	Time    time.Time `json:"time"`
 	Kind    string    `json:"kind"`
-	Node    string    `json:"node,omitempty"` // who has turned clients away; empty: it is the same on all nodes, or there is one
+	Node    string    `json:"node,omitempty"` // the node that refused clients; empty: same on all nodes, or standalone
 	Service string    `json:"service,omitempty"`
 	Server  string    `json:"server,omitempty"` // its number, or emergency or abuse
-	Client  string    `json:"client,omitempty"` // who was turned away last for that reason
-	Count   uint64    `json:"count,omitempty"`  // clients turned away since that node serves
+	Client  string    `json:"client,omitempty"` // the last client refused for that reason
+	Count   uint64    `json:"count,omitempty"`  // clients refused since that node began serving
 	By      string    `json:"by,omitempty"`     // who has asked for it
 	Why     string    `json:"why,omitempty"`    // the reason in a word
 	Text    string    `json:"text"`             // what has happened, in words
 }
 
-// RefusalText says why clients are turned away, by the names of counters.
+// RefusalText explains a reason for refusing clients, given by the name of its counter.
 func RefusalText(reason string) string {
 	if text := refusalTexts[reason]; text != "" {
 		return text

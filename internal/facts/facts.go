@@ -1,7 +1,7 @@
-// Package facts is what a node knows of itself, as values: the words of the control port, the page for browsers
-// and the API tell the same, each in its way.
+// Package facts defines a node's status as plain values, shared by the control port, the web page
+// and the API.
 //
-// It has the values and the sentences that people read of them. Who finds them out is package commands.
+// It also formats them as text. Package commands collects them.
 package facts
 
 import (
@@ -9,19 +9,20 @@ import (
 	"time"
 )
 
-// Node is everything at one moment. The names in JSON are those of /api/v1; they stay, and more may come.
+// Node is a snapshot of a node's status. The JSON names are those of /api/v1: they are stable, and
+// more may be added.
 type Node struct {
 	Time      time.Time `json:"time"`
 	Started   time.Time `json:"started"`
 	Version   string    `json:"version"`
 	Name      string    `json:"node"`              // of the node that was asked
-	FiguresOf string    `json:"figures_of"`        // the node whose connections and counters those of the services are: the holder, if it answers
-	Cluster   *Cluster  `json:"cluster,omitempty"` // nil: the node stands alone
+	FiguresOf string    `json:"figures_of"`        // the node that the services' figures are from: the holder, if it answers
+	Cluster   *Cluster  `json:"cluster,omitempty"` // nil: a standalone node
 	Problems  []Problem `json:"problems"`          // the worst first
 	Services  []Service `json:"services"`
 }
 
-// Problem is something that somebody should know.
+// Problem is a condition that the operator should know about.
 type Problem struct {
 	Severe  bool   `json:"severe"`            // clients are not served
 	Service string `json:"service,omitempty"` // empty: it is about the node or its cluster
@@ -34,13 +35,13 @@ type Cluster struct {
 	Quorum    bool       `json:"quorum"`
 	Text      string     `json:"text"`             // the quorum in words
 	Addresses []string   `json:"addresses"`        // virtual ones
-	Holder    string     `json:"holder,omitempty"` // a node's name; empty: nobody of whom this node knows
+	Holder    string     `json:"holder,omitempty"` // a node's name; empty: no holder is known
 	Since     *time.Time `json:"since,omitempty"`  // since when it holds the addresses
 	Move      *Move      `json:"last_move,omitempty"`
 	Members   []Member   `json:"members"`
 }
 
-// Move is how the addresses came to where they are.
+// Move is the last move of the virtual addresses.
 type Move struct {
 	From string    `json:"from"`
 	To   string    `json:"to"`
@@ -64,18 +65,18 @@ type Member struct {
 // Service is what clients connect to.
 type Service struct {
 	Name        string            `json:"name"`
-	Listen      string            `json:"listen"` // empty: it does not
+	Listen      string            `json:"listen"` // empty: no listener
 	Protocol    string            `json:"protocol"`
 	State       string            `json:"state"`      // open, full, refusing
 	Text        string            `json:"text"`       // how it is served, in words
 	Usable      int               `json:"usable"`     // servers that get clients
-	Serverless  bool              `json:"serverless"` // it needs none: it has routes, or answers by itself
+	Serverless  bool              `json:"serverless"` // needs no servers: it has routes, or answers by itself
 	Connections int               `json:"connections"`
 	Limit       int               `json:"connections_max"`
 	Waiting     int               `json:"waiting"` // clients who wait to be accepted
 	Queued      int               `json:"queued"`  // clients who wait for a server
 	QueuePlaces int               `json:"queue"`
-	Clients     int               `json:"clients"` // who are known
+	Clients     int               `json:"clients"` // entries in the affinity table
 	Accepted    uint64            `json:"accepted"`
 	Refused     map[string]uint64 `json:"refused"` // by reason, without those that are 0
 	Servers     []Server          `json:"servers"`

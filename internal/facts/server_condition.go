@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// Condition is how a server is: whether clients get it, and if not since when, until when and why.
+// Condition is a server's status: whether it gets clients, and if not, since when, until when and
+// why.
 type Condition struct {
 	State   string     `json:"state"`                 // up, failed, silent, out, drain, leave, maint, unused
 	Share   int        `json:"share,omitempty"`       // percent of its share of new clients; 0: all
 	Seconds int64      `json:"for_seconds,omitempty"` // how long it has failed, or been silent
 	Why     string     `json:"why,omitempty"`
 	Host    string     `json:"host,omitempty"`  // a name that has no address
-	Until   *time.Time `json:"until,omitempty"` // when it is back; nil: when somebody says so
+	Until   *time.Time `json:"until,omitempty"` // when it is back; nil: when it is enabled
 	By      string     `json:"by,omitempty"`    // who has taken it out
 }
 
@@ -25,7 +26,7 @@ var failureReasons = map[string]string{
 	"refused": "connection refused", "timeout": "no answer", "reset": "connection reset", "unreachable": "not reachable", "missing": "no such socket",
 }
 
-// Text says it to people. Now is for the time of day, in the zone of those who read.
+// Text formats the condition for people. Times are shown in now's time zone.
 func (c Condition) Text(now time.Time) string {
 	switch c.State {
 	case "failed", "silent":
@@ -62,7 +63,7 @@ func (c Condition) Text(now time.Time) string {
 	return c.State
 }
 
-// clock is a moment as people say it on that day.
+// clock formats a time of day, with the date if it is not today.
 func clock(t, now time.Time) string {
 	t = t.In(now.Location())
 	if t.Format(time.DateOnly) == now.Format(time.DateOnly) {
@@ -71,7 +72,7 @@ func clock(t, now time.Time) string {
 	return t.Format("2006-01-02 15:04")
 }
 
-// Span is a number of seconds, in the largest unit of which there are two.
+// Span formats seconds in the largest unit that gives at least 2.
 func Span(seconds int64) string {
 	for _, unit := range []struct {
 		seconds int64

@@ -13,19 +13,19 @@ import (
 	"pen/internal/config"
 )
 
-// dialog finds the words that the command line lacks: on this machine, or by asking. An answer is
-// read as the option that it stands for, so that both take the same.
+// dialog supplies the settings that the command line lacks, by inspecting this machine or by
+// prompting. An answer is parsed as the equivalent option, so both accept the same input.
 type dialog struct {
 	typed    *config.CommandLine
 	args     []string // that were typed
 	out      io.Writer
-	lines    <-chan string // of who answers; nil: nobody does
+	lines    <-chan string // the user's input; nil: not interactive
 	file     string
 	networks []network
 
 	introduced bool
 
-	given map[string]string // the answers, which are proposed when all is asked again
+	given map[string]string // earlier answers, offered as defaults on a retry
 }
 
 // introduce tells what is known already, before the first question.
@@ -44,7 +44,7 @@ func (d *dialog) introduce() {
 // canRetry reports whether other answers could help.
 func (d *dialog) canRetry() bool { return len(d.given) > 0 }
 
-// complete is the command line with all that a file needs.
+// complete returns the command line with the missing settings added.
 func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 	var options, words []string
 	say := func(word, value string) { options = append(options, "--"+word+"="+value) }
@@ -100,7 +100,7 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 	return config.ParseArgs(slices.Concat(options, d.args, words))
 }
 
-// askPeers returns all nodes, or nothing for a machine alone.
+// askPeers returns the addresses of all nodes, or "" for a standalone node.
 func (d *dialog) askPeers(ctx context.Context) (string, error) {
 	own := ""
 	return d.ask(ctx, "Addresses of the other nodes, nothing for a machine alone", "", func(text string) (string, error) {
@@ -123,7 +123,7 @@ func (d *dialog) askPeers(ctx context.Context) (string, error) {
 	})
 }
 
-// askAddress returns the address that moves between the nodes.
+// askAddress returns the virtual address.
 func (d *dialog) askAddress(ctx context.Context, peers []config.Peer) (string, error) {
 	where := ""
 	if n := d.networkOf(peers...); n != nil {
@@ -192,8 +192,8 @@ func missing(question string) error {
 	return fmt.Errorf("missing: %s; %w", what, ErrMissing)
 }
 
-// readLines gives what somebody types. Nobody can end a read from a terminal, so its goroutine lives
-// as long as the process.
+// readLines sends the lines of in to a channel. A read from a terminal can not be cancelled, so the
+// goroutine may live as long as the process.
 func readLines(in io.Reader) <-chan string {
 	lines := make(chan string)
 	go func() {
@@ -205,7 +205,7 @@ func readLines(in io.Reader) <-chan string {
 	return lines
 }
 
-// check tells what is wrong with a part of a command line, and what hardly means what it says.
+// check returns the errors and warnings for a part of a command line as one error.
 func check(args ...string) error {
 	line, err := config.ParseArgs(args)
 	mistakes, ok := errors.AsType[config.Errors](err)
@@ -227,7 +227,7 @@ func check(args ...string) error {
 	return errors.New(strings.Join(all, "; "))
 }
 
-// checkServers tells what is wrong with servers, whose addresses a start would read later.
+// checkServers validates server arguments, including their hosts, which ParseArgs leaves for later.
 func checkServers(words []string) error {
 	for _, w := range words {
 		if _, err := config.ParseServer(w); err != nil {
@@ -243,7 +243,7 @@ func parsed(args ...string) *config.CommandLine {
 	return line
 }
 
-// settings are those of the process that a command line names.
+// settings returns the process settings that a command line gives.
 func settings(line *config.CommandLine) (l config.Local) {
 	for i := range line.Statements {
 		line.Statements[i].Set(&l)

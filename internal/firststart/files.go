@@ -23,14 +23,14 @@ type files struct {
 	key   string // as the file names it; empty: none is needed
 	check func(context.Context, *config.CommandLine) config.Report
 
-	made []string // what is there now and was not before
+	made []string // the files that were created
 }
 
 // keyIsBeside reports whether the key is in the directory of the file. One elsewhere is not made here.
 func (f *files) keyIsBeside() bool { return filepath.Base(f.key) == f.key }
 
-// write makes both files beside their place, looks at them there as a start would, and gives them
-// their names only if that finds no error. What is there already keeps its name and its content.
+// write creates both files in a temporary directory beside the target, checks them there as a start
+// would, and links them into place only if there is no error. Existing files are left unchanged.
 func (f *files) write(ctx context.Context) (report config.Report, err error) {
 	dir := filepath.Dir(f.path)
 	fresh, err := makeDir(dir)
@@ -45,7 +45,7 @@ func (f *files) write(ctx context.Context) (report config.Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(draft)) }()
-	if err := os.Chmod(draft, 0o755); err != nil { // the check looks with the eyes of the service, too
+	if err := os.Chmod(draft, 0o755); err != nil { // the check also runs as the service's user
 		return nil, err
 	}
 	names, err := f.fill(draft)
@@ -61,7 +61,7 @@ func (f *files) write(ctx context.Context) (report config.Report, err error) {
 		r := &report[i]
 		r.File, r.What = strings.ReplaceAll(r.File, draft, dir), strings.ReplaceAll(r.What, draft, dir)
 		if !report.OK() {
-			r.File, r.Line, r.Column = "", 0, 0 // nobody will find them there
+			r.File, r.Line, r.Column = "", 0, 0 // the file will not exist
 		}
 	}
 	switch {
@@ -73,7 +73,7 @@ func (f *files) write(ctx context.Context) (report config.Report, err error) {
 	return report, f.publish(draft, dir, names)
 }
 
-// makeDir makes a directory that the service can look into, whatever the umask.
+// makeDir creates a directory that the service's user can read, whatever the umask.
 func makeDir(dir string) (fresh bool, err error) {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -84,8 +84,8 @@ func makeDir(dir string) (fresh bool, err error) {
 	return true, os.Chmod(dir, 0o755)
 }
 
-// fill writes what is new into the draft, and returns its names in the order in which they are to
-// appear.
+// fill writes the new files into the directory draft, and returns their names in the order in which
+// to publish them.
 func (f *files) fill(draft string) (names []string, err error) {
 	root, err := os.OpenRoot(draft)
 	if err != nil {
@@ -124,8 +124,8 @@ func protect(root *os.Root, name string) error {
 	return cluster.ProtectKey(key)
 }
 
-// publish gives the new files their names, or none of them. A link never takes the place of a file
-// that has come meanwhile.
+// publish links all new files into dir, or none. Unlike a rename, a link never replaces a file that
+// was created meanwhile.
 func (f *files) publish(draft, dir string, names []string) error {
 	for _, name := range names {
 		to := filepath.Join(dir, name)

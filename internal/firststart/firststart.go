@@ -1,6 +1,6 @@
-// Package firststart writes the file that a machine needs before pen can start there, and the key
-// of a cluster: from the words of the command line, and from answers to what these leave open. Both
-// files are there whole or not at all, and nothing that is there already is changed.
+// Package firststart implements `pen --init`: it writes the first configuration file and the
+// cluster key, from the command line and from interactive answers. Both files are written
+// completely or not at all, and existing files are never changed.
 package firststart
 
 import (
@@ -25,14 +25,14 @@ const keyName = "cluster.key" // beside the file
 // Config is what Run needs.
 type Config struct {
 	Args  []string  // of the command line
-	In    io.Reader // who answers; nil: nobody
+	In    io.Reader // the user's input; nil: not interactive
 	Out   io.Writer
 	Check func(context.Context, *config.CommandLine) config.Report
 
 	networks []network // of tests; nil: this machine's
 }
 
-// ErrMissing is what Run wraps when a word is missing that nobody was there to be asked for.
+// ErrMissing is wrapped by Run when a required setting is missing and can not be prompted for.
 var ErrMissing = errors.New("on the command line that is, for example, pen --init --peers 10.0.0.11,10.0.0.12,10.0.0.13 --vip 10.0.0.10/24 80 10.0.1.1 10.0.1.2")
 
 var (
@@ -46,7 +46,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	if len(line.Warnings) > 0 { // a start takes them for what they hardly mean; --check calls them errors
+	if len(line.Warnings) > 0 { // a start would tolerate them, but --check treats them as errors
 		return line.Warnings
 	}
 	file := line.Local.File

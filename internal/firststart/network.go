@@ -14,8 +14,8 @@ type network struct {
 	prefix netip.Prefix // with this machine's address
 }
 
-// networks are those in which other machines can be. Where the kernel tells none, all has to be
-// typed.
+// networks returns this machine's subnets that can hold other machines. If there are none, the user
+// has to type full addresses.
 func networks() (all []network) {
 	links, _ := net.Interfaces()
 	for _, l := range links {

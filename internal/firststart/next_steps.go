@@ -41,8 +41,8 @@ func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
 	fmt.Fprintf(d.out, "\nSee how it is:\n\n  penctl %s %s\n", control, what)
 }
 
-// startCommand starts the service, or where there is none what it would start. Then control is
-// where it can be asked.
+// startCommand returns the command that starts pen, through systemd if possible, and the address of
+// its control port.
 func startCommand(file string) (start, control string) {
 	const socket = "/run/pen/ctl"
 	file = program.CommandLine(file)

@@ -18,8 +18,7 @@ import (
 	"pen/state"
 )
 
-// A capability is a part of root's power, and the word of the language that
-// needs it.
+// A capability is a Linux capability and the keyword that needs it.
 type capability struct {
 	value cap.Value
 	word  string
@@ -37,26 +36,26 @@ func (c capabilities) String() string {
 	return strings.Join(all, ", ")
 }
 
-// Needed is what the configuration needs after the start. A node that stands
-// alone needs nothing but for transparent and dsr_if: as with the original, what was
-// opened is open, and everything is dropped.
+// Needed returns the capabilities that the configuration needs after start. A standalone node needs
+// none, except for transparent and dsr_if: as in the original, its ports are already open when it
+// drops them all.
 func Needed(l *config.Local, v *state.View) capabilities {
 	var c capabilities
 	if self.Witness(l) {
-		return c // it serves nobody: the file is everybody's
+		return c // a witness serves no clients, although it has the same file
 	}
 	if len(l.VIPs) == 0 {
 		c = append(c, rawCapabilities(v)...)
 	} else {
-		// To add the addresses and to fence them, and for announcements. The
-		// sockets of the latter are opened anew with each holding.
+		// To add and fence the addresses, and to announce them. The sockets for announcements are
+		// reopened each time the node becomes the holder.
 		c = append(c, capability{cap.NET_ADMIN, "vip"}, capability{cap.NET_RAW, "vip"})
 	}
 	if !l.Clustered() {
 		return c
 	}
-	// The settings are everybody's: a port that another node moves is opened here
-	// too, at any time. The control port is opened once, before.
+	// Settings are replicated: another node may change a listener at any time, and this node must
+	// then bind it. The control port is bound once, before privileges are dropped.
 	from := unprivilegedPorts()
 	if slices.ContainsFunc(v.Services, func(s *state.Service) bool { return needsRoot(s.Listen, from) }) {
 		c = append(c, capability{cap.NET_BIND_SERVICE, "listen"})
@@ -78,15 +77,14 @@ func Missing(l *config.Local, v *state.View) (all []MissingCapability) {
 	return all
 }
 
-// rawCapabilities is what it takes to connect from the addresses of clients and to pass packets on,
-// where no virtual address asks for it anyway. For the former the kernel takes
-// CAP_NET_ADMIN as well, with which one can do much more.
+// rawCapabilities returns what transparent and dsr_if need when there is no virtual address, which
+// would need it anyway. CAP_NET_ADMIN would also do for transparent, but grants much more.
 func rawCapabilities(v *state.View) capabilities {
 	switch {
 	case slices.ContainsFunc(v.Services, func(s *state.Service) bool { return s.Transparent && !s.Source.IsValid() }):
 		return capabilities{{cap.NET_RAW, "transparent"}}
 	case slices.ContainsFunc(v.Services, config.Direct):
-		// Packet sockets are opened anew when an interface is another one.
+		// Packet sockets are reopened when the interface changes.
 		return capabilities{{cap.NET_RAW, "dsr_if"}}
 	}
 	return nil
@@ -115,8 +113,8 @@ func unprivilegedPorts() int {
 	return 1024
 }
 
-// keepOverSetuid makes the permitted capabilities outlive the change of the user. The
-// kernel drops them otherwise. only ends this.
+// keepOverSetuid sets PR_SET_KEEPCAPS, without which the kernel clears the permitted capabilities
+// at setuid. apply resets it.
 func (c capabilities) keepOverSetuid() error {
 	if len(c) == 0 {
 		return nil
@@ -130,11 +128,10 @@ func (c capabilities) keepOverSetuid() error {
 	return nil
 }
 
-// apply makes these the capabilities of every thread, as far as they are held:
-// what is missing is for those to report who know what for. Nothing is inheritable
-// and so nothing ambient; the guard of the virtual addresses is given its share
-// when it is started. The bounding set stays as it is: it is the limit for
-// programs that gain rights by themselves, like sudo in a notify script.
+// apply reduces the capabilities of every thread to those of c that are held; missing ones are
+// reported by the code that needs them. None is inheritable, and so none ambient; the guard gets
+// its own when it is started. The bounding set is unchanged, since it limits programs that gain
+// privileges themselves, like sudo in a notify script.
 func (c capabilities) apply() error {
 	now, want := cap.GetProc(), cap.NewSet()
 	for _, k := range c {
@@ -156,10 +153,10 @@ func (c capabilities) apply() error {
 	return nil
 }
 
-// UsePermitted makes every capability count that this process may have. Those that the file of the
-// program brings (setcap CAPABILITIES+p) do not count by themselves, and in most containers nobody
-// but root gets them in another way. With +ep the kernel would not even start the program where the
-// container may not have them all.
+// UsePermitted makes all permitted capabilities effective. File capabilities (setcap
+// CAPABILITIES+p) are not effective by themselves, and in most containers they are the only way for
+// a non-root user to get any. With +ep the kernel would refuse to run the program in a container
+// that lacks one of them.
 func UsePermitted() error {
 	now := cap.GetProc()
 	want, err := now.Dup()
@@ -175,12 +172,11 @@ func UsePermitted() error {
 	return nil
 }
 
-// ClearInheritable makes sure that no program that this process starts gets a
-// capability or a descriptor by being started. A service manager hands
-// capabilities over in this way (systemd's AmbientCapabilities), and what it
-// hands over is for this process.
+// ClearInheritable ensures that child programs inherit no capability and no descriptor. A service
+// manager passes capabilities by inheritance (systemd's AmbientCapabilities), and they are meant
+// for this process only.
 func ClearInheritable() error {
-	// What Go opens is closed anyway. Before Linux 5.11 there is no such call.
+	// Descriptors that Go opens are close-on-exec already. The call needs Linux 5.11.
 	_ = unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
 	now := cap.GetProc()
 	want, err := now.Dup()
@@ -196,7 +192,7 @@ func ClearInheritable() error {
 	return nil
 }
 
-// setCapabilities gives every thread the wanted set, and looks.
+// setCapabilities sets the capabilities of every thread and verifies the result.
 func setCapabilities(now, want *cap.Set) error {
 	if sameCapabilities(now, want) {
 		return nil
@@ -219,9 +215,8 @@ func sameCapabilities(a, b *cap.Set) bool {
 	return err == nil && diff == 0
 }
 
-// allThreads asks whether all threads can be reached. With the C library they
-// are looked for in /proc, and where there is none the library ends the process
-// without a word.
+// allThreads checks that a system call can be run on all threads. With cgo, the library finds them
+// in /proc, and silently kills the process if that is missing.
 func allThreads() error {
 	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_GETUID, 0, 0, 0); errno != syscall.ENOTSUP {
 		return nil
@@ -232,8 +227,8 @@ func allThreads() error {
 	return nil
 }
 
-// CheckGuard tells why the guard of the virtual addresses could not be started
-// by the process as it is now: in its jail, as its user.
+// CheckGuard returns an error if the process, in its current chroot and as its current user, could
+// not start the guard of the virtual addresses.
 func CheckGuard() error {
 	const exe = "/proc/self/exe"
 	err := unix.Access(exe, unix.X_OK)
@@ -247,8 +242,8 @@ func CheckGuard() error {
 	return fmt.Errorf("vip: user %d may not execute %s, which is also the guard: chmod a+x, and no noexec mount: %w", os.Geteuid(), name, err)
 }
 
-// ToPassOn are the capabilities that a new process of this program needs to do what this one may: for
-// root the kernel sees to that, for others they have to be ambient.
+// ToPassOn returns the capabilities that a new pen process must get as ambient ones to match this
+// process. Root needs none: the kernel grants them at exec.
 func ToPassOn() (all []uintptr) {
 	if os.Geteuid() == 0 {
 		return nil
@@ -262,7 +257,7 @@ func ToPassOn() (all []uintptr) {
 	return all
 }
 
-// KeepOverExec lets the program that takes the place of this one have the capabilities that this one has.
+// KeepOverExec makes this process's capabilities ambient, so that they survive exec.
 func KeepOverExec() error {
 	all := ToPassOn()
 	if len(all) == 0 {

@@ -27,12 +27,11 @@ func Chroot(dir string) error {
 	return nil
 }
 
-// Become makes the process that user: all threads, real, effective and saved
-// ids, no group but the user's own, and no capability but those to keep. It does
-// not believe the kernel's word and looks. After an error the process may be
-// anything and must end.
+// Become switches all threads to the user: real, effective and saved ids, only the user's own
+// group, and only the capabilities in keep. It verifies the result. After an error the credentials
+// are undefined and the process must exit.
 //
-// Root as the user stays root: what it may do is not the capabilities' doing.
+// If the user is root, capabilities are left unchanged.
 func (u *User) Become(keep ...capability) error {
 	if err := u.switchTo(keep); err != nil {
 		return fmt.Errorf("run as %s: %w", u.name, err)
@@ -47,7 +46,7 @@ func (u *User) switchTo(keep capabilities) error {
 		}
 	} else if !u.is() {
 		return ErrOnlyRoot
-	} // and a user who stays keeps the groups, which only root can drop
+	} // an unchanged user keeps its groups: only root can drop them
 	if u.UID == 0 {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 	"pen/internal/spool"
 )
 
-// Denied is the first of these files that is there and that the user may not read.
+// Denied returns the first of the files that exists but that the user may not read.
 func (u *User) Denied(names ...string) (denied string) {
 	if u == nil {
 		return ""
@@ -27,8 +27,8 @@ func (u *User) Denied(names ...string) (denied string) {
 	return denied
 }
 
-// CheckWritable tells why the user can not write a file. What root makes before it becomes that
-// user need only have a directory.
+// CheckWritable returns an error if the user can not write a file. With made, root creates a
+// missing file before switching user, so only its directory is checked.
 func (u *User) CheckWritable(name string, made bool) (err error) {
 	if _, missing := os.Stat(name); made && errors.Is(missing, fs.ErrNotExist) {
 		return spool.CheckFile(name)

@@ -1,5 +1,5 @@
-// Package privileges makes the process the user that it shall be, in the jail where it shall be, with the
-// capabilities that the settings need and no others.
+// Package privileges drops the privileges of the process: it changes the user, enters the chroot,
+// and keeps only the capabilities that the settings need.
 package privileges
 
 import (
@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// ErrOnlyRoot is why the process stays who it is.
+// ErrOnlyRoot is returned when a process that is not root is asked to change its user.
 var ErrOnlyRoot = errors.New("only root can become another user")
 
 // User is the user that the process is going to be.
@@ -47,9 +47,8 @@ func Lookup(name string) (*User, error) {
 	return &User{name, uid, gid}, nil
 }
 
-// MakeFile makes an empty file that belongs to the user, if there is none of that name.
-// What stands in the way is told by whoever opens it. Nothing is made outside the
-// directory that becomes the process's root.
+// MakeFile creates an empty file owned by the user, unless it exists. Errors are ignored; they show
+// when the file is opened. Nothing is created outside the chroot directory.
 func (u *User) MakeFile(chroot, name string, mode fs.FileMode) {
 	if name == "" {
 		return
@@ -74,10 +73,9 @@ func (u *User) MakeFile(chroot, name string, mode fs.FileMode) {
 	}
 }
 
-// CheckDataDir tells why the directory, which was what it was before the process
-// became another user and went into its jail, can not be used any more by its
-// path. The log of a cluster opens files in it now and then, and the first time
-// may be days away.
+// CheckDataDir returns an error if dir is no longer usable by its path after chroot and setuid; was
+// is its info from before. The Raft log opens files there only occasionally, so a failure might
+// otherwise show days later.
 func CheckDataDir(dir string, was fs.FileInfo) error {
 	is, err := os.Stat(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(is, was) {

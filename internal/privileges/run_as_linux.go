@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RunAs runs f with the rights that the user has to files, for who wants to know what will be
-// possible later. nil stands for the user that the process is.
+// RunAs runs f with the user's file permissions, to test what will be possible after Become. A nil
+// user is the current one.
 func (u *User) RunAs(f func()) {
 	if u == nil {
 		f()
@@ -16,7 +16,7 @@ func (u *User) RunAs(f func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		runtime.LockOSThread() // for good: the thread ends with its rights
+		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 		if u.switchThread() == nil {
 			f()
 		}
@@ -39,8 +39,8 @@ func (u *User) switchThread() error {
 	return nil
 }
 
-// IsKernelDir reports whether a directory shows the kernel's own things, and root may write where
-// nothing can be made.
+// IsKernelDir reports whether dir is on procfs, sysfs or cgroup2, where root passes access checks
+// but can not create files.
 func IsKernelDir(dir string) bool {
 	var fs unix.Statfs_t
 	if unix.Statfs(dir, &fs) != nil {

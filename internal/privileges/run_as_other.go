@@ -2,7 +2,7 @@
 
 package privileges
 
-// RunAs runs f. Here nobody can try what another user may.
+// RunAs runs f only for a nil user: this system can not test another user's permissions.
 func (u *User) RunAs(f func()) {
 	if u == nil {
 		f()

@@ -13,7 +13,7 @@ var reasons = map[string]string{
 	"failover": "since the first choice can not be had", "emergency": "since no other can be had", "abuse": "since client_acl denies it",
 }
 
-// ClientText says what is known of a client in one of the services that Client has read, a sentence each.
+// ClientText describes a client in one of the services parsed by Client, one sentence per line.
 func ClientText(s Object) (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if s["known"] != "yes" {
@@ -59,12 +59,12 @@ func serverSpeed(s Object) string {
 	return line
 }
 
-// refusalText tells what refuses the client now.
+// refusalText says whether and why the client would be refused now.
 func refusalText(s Object) string {
 	switch why := Text(s["refusal"]); why {
 	case "nothing":
 		return "nothing refuses it"
-	case "-": // an older pen, or frames are sent on
+	case "-": // an older pen, or direct server return
 		switch s["why"] {
 		case "denied":
 			return "would be refused now: client_acl denies it"
@@ -88,7 +88,7 @@ func refusalText(s Object) string {
 	}
 }
 
-// connections are how many a client has, and the numbers of some.
+// connections formats the client's connection count and some of the connection numbers.
 func connections(s Object) string {
 	conns, _ := s["connections"].([]Object)
 	var some []string
@@ -129,7 +129,7 @@ func clientServer(s Object) string {
 	return line
 }
 
-// sinceAndWhy tells since when and why, where this node knows it.
+// sinceAndWhy says since when and why the client has its server, if this node knows.
 func sinceAndWhy(s Object) string {
 	if s["since"] == nil {
 		return ", from before this node served it"

@@ -7,7 +7,7 @@ import (
 	"pen/internal/facts"
 )
 
-// Text is a value, or a sign that there is none.
+// Text formats a value; nil is "-".
 func Text(v any) string {
 	if v == nil {
 		return "-"
@@ -18,7 +18,7 @@ func Text(v any) string {
 // Count is a number; 0 if it is none.
 func Count(v any) int64 { n, _ := v.(int64); return n }
 
-// Size is a number of bytes with three digits or four.
+// Size formats a byte count with a decimal suffix, such as 1.5K or 230M.
 func Size(v any) string {
 	var n float64
 	switch v := v.(type) {
@@ -39,7 +39,7 @@ func Size(v any) string {
 	return fmt.Sprintf("%.0fP", n)
 }
 
-// Milliseconds is a time that is short mostly.
+// Milliseconds formats milliseconds, as seconds from 1000 on.
 func Milliseconds(v any) string {
 	switch n, known := v.(int64); {
 	case !known:

@@ -1,5 +1,5 @@
-// Package replies reads what the control port answers, and says it to people: penctl and the page for browsers have the
-// same sentences.
+// Package replies parses replies of the control port and formats them for people, so that penctl
+// and the web page use the same wording.
 package replies
 
 import (
@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// Object is a part of a reply, by the words that it has.
+// Object is a parsed part of a reply, as keys and values.
 type Object = map[string]any
 
-// Value is a number where it is one.
+// Value returns s as a number if it is one, else as a string.
 func Value(s string) any {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
 		return n
@@ -30,7 +30,8 @@ func Pairs(s string, o Object) Object {
 	return o
 }
 
-// CutNote takes away the line in which a node of a cluster says whose figures these are.
+// CutNote removes the last line of a reply if it says which node the figures are from, and returns
+// it under the key "note".
 func CutNote(reply string) (string, Object) {
 	last := strings.LastIndexByte(strings.TrimSuffix(reply, "\n"), '\n') + 1
 	if !strings.HasPrefix(reply[last:], "figures of ") {
@@ -39,7 +40,7 @@ func CutNote(reply string) (string, Object) {
 	return reply[:last], Object{"note": strings.TrimSuffix(reply[last:], "\n")}
 }
 
-// Client reads a line for each service, and those of connections behind it.
+// Client parses the reply to `client`: a line for each service, followed by its connections.
 func Client(reply string) (Object, bool) {
 	reply, o := CutNote(reply)
 	services := []Object{}

@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// CheckDirWritable tells why this process can not make a file in a directory, as far as that shows
-// before it is tried.
+// CheckDirWritable returns an error if dir is inaccessible. Write permission is not tested on this
+// system.
 func CheckDirWritable(dir string) error {
 	_, err := os.Stat(dir)
 	return errors.Unwrap(err)

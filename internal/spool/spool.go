@@ -1,10 +1,10 @@
-// Package spool writes lines down for those who must not wait.
+// Package spool writes log lines asynchronously, for callers that must not block.
 //
 // It promises that Put never waits for a disk, a reader or a network, that a line
 // is written whole or not at all and in the order of Put, that memory stays within
 // MaxBuffered, and that every line that was not written is counted.
 //
-// It leaves out what the lines say.
+// Formatting the lines is up to the caller.
 package spool
 
 import (
@@ -18,33 +18,30 @@ const (
 	// MaxBuffered is how many bytes wait to be written at most.
 	MaxBuffered = 4 << 20
 
-	// MaxLine is how long a line may be, its end included. A pipe takes that much
-	// whole or not at all.
+	// MaxLine is the maximum length of a line, including the newline. Writes to a pipe are atomic
+	// up to this size (PIPE_BUF).
 	MaxLine = 4096
 
-	// batchDelay is how long the first of several lines waits for the others: so a
-	// busy log costs its writer fifty calls a second, and those who put lines
-	// hardly ever a wake.
+	// batchDelay is how long the first line of a batch waits for more. A busy log thus costs fifty
+	// writes a second, and Put rarely has to wake the writer.
 	batchDelay = 20 * time.Millisecond
 
-	// keepBuffer is how large a buffer may be that is kept for later.
+	// keepBuffer is the largest buffer that is reused.
 	keepBuffer = 1 << 20
 )
 
-// Target is where lines go. One goroutine uses it, but for SetDeadline.
+// Target is where lines go. Only SetDeadline may be called concurrently.
 type Target interface {
-	// Write writes lines, each with its end, and tells how many of them are lost
-	// and why.
+	// Write writes newline-terminated lines, and returns how many were lost and why.
 	Write(lines []byte) (lost int, err error)
 
-	// SetDeadline gives a write that is under way, or comes yet, until end where it can be
-	// interrupted.
+	// SetDeadline sets the deadline for current and future writes, if they can be interrupted.
 	SetDeadline(end time.Time)
 
 	Close() error
 }
 
-// Counts are what became of lines. Several spools may share them.
+// Counts are the numbers of written and lost lines. Several spools may share them.
 type Counts struct {
 	Written atomic.Uint64
 	Lost    atomic.Uint64
@@ -55,7 +52,7 @@ type Spool struct {
 	to      Target
 	counts  *Counts
 	onError func(error)
-	wakeup  chan struct{} // something was put; room for one
+	wakeup  chan struct{} // signalled by Put; capacity 1
 	closing chan struct{} // closed by Close
 	done    chan struct{}
 	once    sync.Once
@@ -65,18 +62,17 @@ type Spool struct {
 	closed bool
 }
 
-// New returns a spool for a target, which is the spool's from then on. tell is
-// called when writing fails, once until it succeeds again, and then with nil. Lines
-// may be put at once; they are written when Run runs.
-func New(to Target, counts *Counts, tell func(error)) *Spool {
+// New returns a spool that owns the target. onError is called once when writing starts to fail, and
+// with nil when it succeeds again. Put may be called at once; lines are written when Run runs.
+func New(to Target, counts *Counts, onError func(error)) *Spool {
 	return &Spool{
-		to: to, counts: counts, onError: tell,
+		to: to, counts: counts, onError: onError,
 		wakeup: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{}),
 	}
 }
 
-// Put queues a line, which includes its end, or drops it and counts that. It never waits. It
-// reports whether the spool is open: a closed one has a successor or none.
+// Put queues a newline-terminated line, or drops and counts it. It never blocks. It returns false
+// if the spool is closed; the caller may then try its successor, if any.
 func (s *Spool) Put(line []byte) bool {
 	s.mu.Lock()
 	if s.closed {
@@ -100,12 +96,12 @@ func (s *Spool) Put(line []byte) bool {
 	return true
 }
 
-// Run writes what is put until Close, and what is left then; after that the target
-// is closed. It begins when its predecessor, if there is one, is done or has had
-// the patience: so the lines of both are in order unless a disk hangs.
+// Run writes queued lines until Close, then flushes the rest and closes the target. It first waits
+// up to patience for the previous spool, if any, so that their lines stay in order unless a disk
+// hangs.
 func (s *Spool) Run(before *Spool, patience time.Duration) {
 	defer close(s.done)
-	defer func() { _ = s.to.Close() }() // every write was looked at
+	defer func() { _ = s.to.Close() }() // write errors were already reported
 	if before != nil {
 		late := time.NewTimer(patience)
 		select {
@@ -148,8 +144,8 @@ func (s *Spool) pause() {
 	}
 }
 
-// swap returns what was put, and gives the buffer of before for what comes. When
-// the spool ends and nothing is left, nothing more is taken.
+// swap returns the queued lines and reuses before as the new queue. After Close, once the queue is
+// empty, it marks the spool closed.
 func (s *Spool) swap(before []byte) (lines []byte, over bool) {
 	if cap(before) > keepBuffer {
 		before = nil
@@ -167,8 +163,8 @@ func (s *Spool) swap(before []byte) (lines []byte, over bool) {
 	return lines, s.closed
 }
 
-// Close has the spool write what was put, for until end where that can be
-// interrupted, and close its target. It does not wait; see Done.
+// Close tells the spool to flush, until end if writes can be interrupted, and to close its target.
+// It does not wait; see Done.
 func (s *Spool) Close(end time.Time) {
 	s.once.Do(func() {
 		close(s.closing)

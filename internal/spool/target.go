@@ -16,7 +16,7 @@ import (
 // fileWriteSize is how much is written to a file with one call.
 const fileWriteSize = 64 << 10
 
-// Mode is that of files that are made here: they tell who came.
+// Mode is the mode of new log files. They contain client addresses, so others may not read them.
 const Mode fs.FileMode = 0o640
 
 // file is a file, a device or a pipe.
@@ -24,16 +24,15 @@ type file struct {
 	out         io.Writer
 	f           *os.File // nil: not ours to close
 	maxWrite    int      // most to write with one call
-	partialLine []byte   // the rest of a line of which the beginning was written
+	partialLine []byte   // unwritten rest of a partly written line
 }
 
-// OpenFile opens a file to append to. What is not there is made, and others than
-// owner and group may not read it: it tells who came. A pipe need not have a reader yet, and
-// may lose it and get another one.
+// OpenFile opens a file for appending, and creates it with Mode if needed. A pipe need not have a
+// reader yet, and its reader may change.
 func OpenFile(name string) (Target, error) { return openFile(name, os.O_CREATE) }
 
-// CheckFile tells why OpenFile would fail, as far as that is known without making the
-// file: not whether it may be made in its directory.
+// CheckFile returns the error that OpenFile would, as far as that is known without creating the
+// file.
 func CheckFile(name string) error {
 	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		if err := CheckDirWritable(filepath.Dir(name)); err != nil {
@@ -87,7 +86,7 @@ func (t *file) Write(lines []byte) (lost int, err error) {
 		}
 	}
 	for len(lines) > 0 {
-		part := whole(lines, t.maxWrite)
+		part := wholeLines(lines, t.maxWrite)
 		n, err := t.out.Write(part)
 		if err != nil {
 			t.partialLine = bytes.Clone(rest(part, n))
@@ -98,8 +97,8 @@ func (t *file) Write(lines []byte) (lost int, err error) {
 	return 0, nil
 }
 
-// whole returns as many whole lines as fit, and one at least.
-func whole(lines []byte, most int) []byte {
+// wholeLines returns as many whole lines as fit in most bytes, and at least one.
+func wholeLines(lines []byte, most int) []byte {
 	if len(lines) <= most {
 		return lines
 	}
@@ -109,7 +108,7 @@ func whole(lines []byte, most int) []byte {
 	return lines[:bytes.IndexByte(lines, '\n')+1]
 }
 
-// rest returns what is missing of the line in which n is, if it was begun.
+// rest returns the rest of the line that offset n falls inside; nil at a line boundary.
 func rest(lines []byte, n int) []byte {
 	if n == 0 || n == len(lines) || lines[n-1] == '\n' {
 		return nil
@@ -138,18 +137,18 @@ func (t *file) Close() error {
 // datagrams sends one for each line.
 type datagrams struct{ conn net.Conn }
 
-// sendTime is how long one datagram may take.
-const sendTime = time.Second
+// sendTimeout is how long one datagram may take.
+const sendTimeout = time.Second
 
-// Datagrams sends each line to conn, which keeps their borders.
+// Datagrams returns a target that sends each line as one datagram.
 func Datagrams(conn net.Conn) Target { return datagrams{conn} }
 
 func (t datagrams) Write(lines []byte) (lost int, err error) {
 	for line := range bytes.Lines(lines) {
-		_ = t.conn.SetWriteDeadline(time.Now().Add(sendTime))
+		_ = t.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
 		_, e := t.conn.Write(line)
 		if e != nil && !errors.Is(e, os.ErrDeadlineExceeded) {
-			_, e = t.conn.Write(line) // that was about the one before, which nobody took
+			_, e = t.conn.Write(line) // the error was for the previous datagram (ICMP)
 		}
 		if e != nil {
 			lost++

@@ -1,5 +1,5 @@
-// Package bugreport packs what somebody needs who was not there: what a node says of itself, its settings, its log and its
-// network, without secrets.
+// Package bugreport builds an archive for remote diagnosis: a node's status, settings, log and
+// network configuration, with secrets removed.
 package bugreport
 
 import (
@@ -16,12 +16,13 @@ import (
 	"time"
 )
 
-// questions are what the node is asked, and the files with the answers.
+// questions are the control commands whose replies go into the archive, one file each.
 var questions = [][]string{
 	{"doctor"}, {"cluster"}, {"cluster", "json"}, {"cluster", "log", "100"}, {"cluster", "diff"}, {"config"}, {"events", "500"}, {"services"}, {"servers"}, {"connections"}, {"counters"},
 }
 
-// programs are what is asked of the machine. One that is not there is left out, and said to be.
+// programs are the commands whose output goes into the archive. A missing program is noted in its
+// file.
 var programs = []struct {
 	file string
 	argv []string
@@ -33,17 +34,17 @@ var programs = []struct {
 	{"firewall.txt", []string{"nft", "list", "ruleset"}},
 }
 
-// Ask asks the node.
+// Ask sends a control command to the node.
 type Ask func(ctx context.Context, words ...string) ([]byte, error)
 
-// Bounds of a report: a node that hangs, and a log without end, do not keep it from being written.
+// Limits, so that a hung node or a huge log does not prevent the report.
 const (
 	answerTime = 10 * time.Second
 	answerSize = 16 << 20
 )
 
-// Write packs a report into a new file, for its owner alone. logs are files that are packed, too. What can not be had is told in
-// its place. After an error no file is left.
+// Write writes the archive to a new file with mode 0600. logs are additional files to include. An
+// item that can not be collected is replaced by its error. After an error no file is left.
 func Write(ctx context.Context, name string, ask Ask, logs []string) (err error) {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -77,7 +78,7 @@ func Write(ctx context.Context, name string, ask Ask, logs []string) (err error)
 			answered, cancel := context.WithTimeout(ctx, answerTime)
 			reply, failed = ask(answered, q...)
 			cancel()
-			silent = failed // who does not answer once is not waited for again
+			silent = failed // after one failure, skip the remaining commands
 		}
 		if err := add(strings.Join(q, "-")+".txt", reply, failed); err != nil {
 			return err
@@ -110,7 +111,7 @@ func run(ctx context.Context, argv []string) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// limited takes everything and keeps what fits.
+// limited is a writer that silently discards everything beyond answerSize.
 type limited struct{ to *bytes.Buffer }
 
 func (l *limited) Write(b []byte) (int, error) {

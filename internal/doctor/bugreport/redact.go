@@ -16,7 +16,7 @@ var secrets = []*regexp.Regexp{
 	regexp.MustCompile(`(^|[^A-Za-z0-9+/_-])[A-Za-z0-9+/_-]{43}=`),                 // the same in base64
 }
 
-// Redact takes out what looks like a secret. Better a word too many than one that opens a door.
+// Redact removes anything that looks like a secret. It errs on the side of removing too much.
 func Redact(text []byte) []byte {
 	for _, s := range secrets {
 		text = s.ReplaceAll(text, []byte("${1}"+removed))
