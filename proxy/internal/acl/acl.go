@@ -1,5 +1,5 @@
-// Package acl decides who may use a service, or a server of it: by access lists, whose entries name
-// addresses and countries.
+// Package acl decides which clients may use a service or one of its servers, by access lists whose
+// entries name addresses and countries.
 package acl
 
 import (
@@ -12,17 +12,16 @@ import (
 	"pen/state"
 )
 
-// Lists are the access lists of a view, compiled so that a look-up does not
-// depend on how long they are. They never change; what countries addresses are in
-// may.
+// Lists are the access lists of a view, compiled so that the cost of a lookup does not depend on
+// their length. They are immutable; only the GeoIP database behind them can change.
 type Lists struct {
 	numbered [state.ACLs]*list
 	named    map[string]*list
 	geoip    *Countries // nil: no country is known
 }
 
-// Compile compiles the lists of view. What has not changed since l is taken over,
-// what was only appended to is extended. A nil l has nothing to take over.
+// Compile compiles the lists of view. It reuses the lists of l that are unchanged and extends those
+// that were only appended to. l may be nil.
 func (l *Lists) Compile(view *state.View, g *Countries) *Lists {
 	next := &Lists{named: make(map[string]*list, len(view.Named)), geoip: g}
 	if l == nil {
@@ -38,7 +37,8 @@ func (l *Lists) Compile(view *state.View, g *Countries) *Lists {
 	return next
 }
 
-// Permits reports whether a client is permitted, as (*state.View).Permits does, without the walk.
+// Permits reports whether a client is permitted, like (*state.View).Permits but without a linear
+// scan.
 func (l *Lists) Permits(which state.List, client netip.Addr) bool {
 	n := which.Number
 	switch {
@@ -55,7 +55,7 @@ func (l *Lists) Permits(which state.List, client netip.Addr) bool {
 	return l.numbered[n].permits(client, l.geoip)
 }
 
-// Admit is Permits for a client that has come: it counts for the entry that decides.
+// Admit is Permits for a real client: it also counts a hit for the deciding entry.
 func (l *Lists) Admit(which state.List, client netip.Addr) bool {
 	at := l.list(which)
 	if at == nil || len(at.entries) == 0 || !client.IsValid() {
@@ -66,8 +66,8 @@ func (l *Lists) Admit(which state.List, client netip.Addr) bool {
 	return permit
 }
 
-// Hits returns how many clients each entry of a list has decided about, and how many none has matched. It is nil
-// for a list without entries. Entries that are appended leave the counts as they are; any other change begins anew.
+// Hits returns how many clients matched each entry of a list, and how many matched none. It is nil
+// for an empty list. Appending entries keeps the counts; any other change resets them.
 func (l *Lists) Hits(which state.List) (entries []uint64, others uint64) {
 	if at := l.list(which); at != nil && len(at.entries) > 0 {
 		return at.hits.read(len(at.entries))
@@ -91,10 +91,10 @@ func (l *Lists) IsEmpty(number int) bool { return len(l.numbered[number].entries
 
 // list is one access list.
 //
-// The first entry that matches decides, not the longest. So a prefix that an
-// earlier one covers whole is left out: it can never decide. Of the prefixes
-// that remain and hold an address, the longest is then always the earliest. What is
-// no prefix has tables of its own, and of what they find the earliest counts.
+// The first match decides, not the longest. A prefix that an earlier one covers completely can
+// never decide and is left out of the tree. Among the remaining prefixes that contain an address,
+// the longest is then always the earliest. Entries that are not prefixes have their own tables, and
+// the earliest match of all tables wins.
 type list struct {
 	entries       []state.ACLEntry // what it was compiled from
 	tree          *bart.Table[rule]
@@ -105,17 +105,17 @@ type list struct {
 	hits          *hits            // shared with the lists that this one extends
 }
 
-// rule is what an entry says, and its place in the list.
+// rule is an entry's verdict and its position in the list.
 type rule struct {
 	order  int32
 	permit bool
 }
 
-// before reports whether r stands before the other one, which may not be there.
+// before reports whether r precedes other, or there is no other.
 func (r rule) before(other rule, there bool) bool { return !there || r.order < other.order }
 
-// maskTable has the entries with one mask, by address. There is one for each mask with
-// holes, in the order in which they first appear: people have one or two of those.
+// maskTable holds the entries that share one non-contiguous mask, by address. The tables are in
+// order of first appearance and are scanned linearly: real lists have one or two such masks.
 type maskTable struct {
 	mask  netip.Addr
 	first int32
@@ -147,8 +147,8 @@ func (l *list) compile(entries []state.ACLEntry) *list {
 	return next
 }
 
-// startsWith reports whether entries begin with those of head. Neither ever changes in
-// place, so what lies at the same place is the same.
+// startsWith reports whether entries begins with head. Neither is ever modified in place, so a
+// shared backing array implies equal contents.
 func startsWith(entries, head []state.ACLEntry) bool {
 	n := len(head)
 	return n == 0 || n <= len(entries) && (&entries[0] == &head[0] || slices.Equal(entries[:n], head))
@@ -205,7 +205,7 @@ func (l *list) permits(client netip.Addr, g *Countries) bool {
 	return permit
 }
 
-// decide returns the place of the entry that decides; -1: none matches.
+// decide returns the position of the deciding entry, or -1 if none matches.
 func (l *list) decide(client netip.Addr, g *Countries) (order int32, permit bool) {
 	best, found := l.tree.Lookup(client)
 	for i := range l.maskTables {

@@ -16,7 +16,7 @@ import (
 	"pen/proxy/internal/files"
 )
 
-// Country is a country: its two letters as one number. 0 is nowhere.
+// Country is a two-letter country code packed into a number. 0 means unknown.
 type Country uint16
 
 func parseCountry(code string) Country {
@@ -34,39 +34,39 @@ func (c Country) String() string {
 	return string([]byte{byte(c >> 8), byte(c)})
 }
 
-// maxDatabaseSize bounds what is read. The databases of countries have some 10 MB, those of
-// cities ten times as much.
+// maxDatabaseSize bounds the file. Country databases have about 10 MB, city databases ten times as
+// much.
 const maxDatabaseSize = 512 << 20
 
-// checkEvery is how often a file is looked at for a change.
+// checkEvery is how often the file is checked for changes.
 const checkEvery = time.Second
 
-// Countries tells in which country an address is, from a database that every node has
-// in a file of its own. The file is read whole: who copies a new one over it would
-// change a mapped one under the reader. A file that is no good changes nothing.
+// Countries maps addresses to countries, using a GeoIP database file local to each node. The file
+// is read into memory, not mapped: copying a new database over it would change a mapping under the
+// reader. An invalid file leaves the previous database in use.
 type Countries struct {
 	log      *slog.Logger
 	db       atomic.Pointer[database] // nil: no country is known
-	reads    atomic.Uint64            // files taken
-	failures atomic.Uint64            // files that were no good
+	reads    atomic.Uint64            // files loaded
+	failures atomic.Uint64            // files rejected
 
 	mu      sync.Mutex   // guards what follows; held while a file is read
 	current databaseFile // in use
-	next    databaseFile // read for a change that is yet to come
+	next    databaseFile // read by Prepare for a coming SetFile
 }
 
-// databaseFile is what came of reading a file.
+// databaseFile is the result of reading a file.
 type databaseFile struct {
 	file  string        // empty: none
 	stamp []files.Stamp // of the file when it was read
-	db    *database     // nil: it was no good
+	db    *database     // nil: the file is invalid
 	err   error         // why
 }
 
 // database is a database that was read.
 type database struct {
 	reader    *maxminddb.Reader
-	countries map[uintptr]Country // by the place of the record
+	countries map[uintptr]Country // by the offset of the record
 	buildTime time.Time
 }
 
@@ -86,7 +86,7 @@ func (g *Countries) Country(addr netip.Addr) Country {
 	return b.countries[r.Offset()]
 }
 
-// Prepare reads a file that use will be told of, and tells what is wrong with it.
+// Prepare reads a file ahead of SetFile and returns an error if it is unusable.
 func (g *Countries) Prepare(file string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -97,8 +97,8 @@ func (g *Countries) Prepare(file string) error {
 	return g.next.err
 }
 
-// SetFile makes file the one to look into; if it was not read before, it is read now.
-// The error tells why it is no good. Then the one before stays in force.
+// SetFile switches to file, reading it unless Prepare already has. On error the previous database
+// stays in use.
 func (g *Countries) SetFile(file string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -117,7 +117,7 @@ func (g *Countries) SetFile(file string) error {
 	return g.apply(next)
 }
 
-// reloadIfChanged looks whether the file has changed, and reads it if so.
+// reloadIfChanged reads the file again if it has changed.
 func (g *Countries) reloadIfChanged() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -131,7 +131,7 @@ func (g *Countries) reloadIfChanged() {
 	g.log.Info("GeoIP database reloaded", "file", g.current.file, "made", g.current.db.buildTime)
 }
 
-// apply brings what was read into force. The caller holds mu.
+// apply puts a file that was read into use. The caller holds mu.
 func (g *Countries) apply(e databaseFile) error {
 	g.current = e
 	if e.err != nil {
@@ -144,13 +144,13 @@ func (g *Countries) apply(e databaseFile) error {
 }
 
 func readDatabaseFile(file string) databaseFile {
-	e := databaseFile{file: file, stamp: files.Stamps(file)} // the stamp first: what changes while it is read is seen the next time
+	e := databaseFile{file: file, stamp: files.Stamps(file)} // stamp first, so a change during the read is seen next time
 	e.db, e.err = readDatabase(file)
 	return e
 }
 
-// Watch looks after the file until ctx ends. It does so from here, and not when a
-// client comes, because a file system may make one wait.
+// Watch reloads the file when it changes, until ctx ends. This is kept off the clients' path
+// because file system calls can block.
 func (g *Countries) Watch(ctx context.Context) {
 	for {
 		select {
@@ -164,9 +164,9 @@ func (g *Countries) Watch(ctx context.Context) {
 
 // CountryStats are the figures of the database on this node.
 type CountryStats struct {
-	Known    bool   // there is one; without, no country matches
-	Reads    uint64 // files taken into use
-	Failures uint64 // files that were no good
+	Known    bool   // a database is loaded; without one, no country matches
+	Reads    uint64 // files loaded
+	Failures uint64 // files rejected
 }
 
 // Stats returns the figures.
@@ -177,15 +177,14 @@ func (g *Countries) Stats() CountryStats {
 // NewCountries returns one that knows no country yet.
 func NewCountries(log *slog.Logger) *Countries { return &Countries{log: log} }
 
-// CheckCountries tells why a file is no database of countries.
+// CheckCountries returns an error if file is not a usable country database.
 func CheckCountries(file string) error {
 	_, err := readDatabase(file)
 	return err
 }
 
-// readDatabase reads a database. Every record is looked at, so that what can not be
-// read is known now and not when a client comes; and only the countries of them are
-// kept by their places, so that a look-up decodes nothing.
+// readDatabase reads a database. It decodes every record now, so that corruption is found at load
+// time, and keeps each record's country by offset, so that a lookup decodes nothing.
 func readDatabase(file string) (*database, error) {
 	raw, err := files.Read(file, maxDatabaseSize)
 	if err != nil {
@@ -225,9 +224,9 @@ func parseDatabase(raw []byte) (b *database, err error) {
 	return b, nil
 }
 
-// countryOf returns the country of a record: where the address is used, or else
-// where its owner is registered. MaxMind and DB-IP have the code within the country,
-// IPinfo has it beside the name or in its place.
+// countryOf returns the country of a record: where the address is used, or else where its owner is
+// registered. MaxMind and DB-IP nest the code in a "country" map; IPinfo has it in "country_code"
+// or as "country" itself.
 func countryOf(r maxminddb.Result) (Country, error) {
 	var record map[string]any
 	if err := r.Decode(&record); err != nil {

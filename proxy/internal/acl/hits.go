@@ -6,8 +6,8 @@ import (
 	"pen/state"
 )
 
-// hits count the clients about whom each entry of a list has decided. A list can have many entries of which few are ever
-// met, so the counters are made in groups with the first client.
+// hits counts the clients that matched each entry of a list. A list can have many entries of which
+// few ever match, so counters are allocated in groups at the first hit.
 type hits struct {
 	others atomic.Uint64 // no entry matches
 	groups [(state.MaxACLEntries + hitGroup - 1) / hitGroup]atomic.Pointer[[hitGroup]atomic.Uint64]

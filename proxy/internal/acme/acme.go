@@ -1,5 +1,6 @@
-// Package acme finds the answers to http-01 challenges (RFC 8555, 8.3) where a program such as certbot
-// has left them. Whatever is asked for, it reads nothing but small plain files of one directory.
+// Package acme reads the responses to http-01 challenges (RFC 8555, 8.3) that a program such as
+// certbot has written. Whatever a client requests, it reads only small regular files in one
+// directory.
 package acme
 
 import (
@@ -12,15 +13,15 @@ import (
 	"strings"
 )
 
-// Path is where challenges are asked for, and where they lie below a web root.
+// Path is the URL path of challenges, and their directory below a web root.
 const Path = "/.well-known/acme-challenge/"
 
 const (
 	maxToken  = 128
-	maxAnswer = 1 << 10 // ten times what it takes
+	maxAnswer = 1 << 10 // ten times the size of a real one
 )
 
-// IsToken reports whether a name can be that of a challenge.
+// IsToken reports whether name is a valid challenge token.
 func IsToken(name string) bool {
 	const base64url = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	return name != "" && len(name) <= maxToken && strings.Trim(name, base64url) == ""
@@ -31,7 +32,7 @@ func Read(webRoot, token string) ([]byte, error) {
 	if !IsToken(token) {
 		return nil, fs.ErrNotExist
 	}
-	root, err := os.OpenRoot(webRoot) // no link on the way leads out of it
+	root, err := os.OpenRoot(webRoot) // keeps symbolic links from leading out of it
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("no such directory; with chroot it is looked for inside the jail")
 	}

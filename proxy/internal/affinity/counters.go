@@ -13,7 +13,7 @@ type clientCounters struct {
 	connects uint64
 	sent     uint64 // bytes written to the client
 	received uint64 // bytes read from it
-	got      Choice // the server that it has
+	got      Choice // when and why it got its server
 }
 
 func (c *clientCounters) add(d clientCounters) {
@@ -25,11 +25,10 @@ func (c *clientCounters) add(d clientCounters) {
 	}
 }
 
-// clientCounterTable are the counters of the clients that have a slot in the client table,
-// by slot. They are this node's alone and not replicated. A slot changes hands
-// without notice here, so each set of counters carries a mark of its client; one that
-// belongs to somebody else counts as empty. It grows with the slots in use, and
-// a client costs 40 bytes.
+// clientCounterTable holds the counters of the clients in the replicated table, by slot. The
+// counters are local to this node. A slot can pass to another client without notice, so each set
+// carries its client's fingerprint and counts as empty for any other client. The table grows with
+// the slots in use, by 40 bytes per client.
 type clientCounterTable struct {
 	mu     sync.Mutex // guards chunks and what is in them
 	chunks []*[counterChunk]slotCounters
@@ -42,11 +41,11 @@ type slotCounters struct {
 	clientCounters
 }
 
-// fingerprint stands for a client in 64 bits.
+// fingerprint is a non-zero 64-bit hash of a client's address.
 func fingerprint(client netip.Addr) uint64 { return balance.HashAddr(client) | 1 }
 
-// add adds d to the counters of the client that has the slot. If fresh, the client
-// is new in it and starts from nothing.
+// add adds d to the counters of the client in slot. If fresh, the client is new in the slot and its
+// counters start at zero.
 func (cc *clientCounterTable) add(slot int, owner uint64, d clientCounters, fresh bool) {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()

@@ -10,23 +10,23 @@ import (
 	"pen/state"
 )
 
-// How Run paces itself. One proposal at a time groups by itself: while
-// one is under way, the next grows.
+// The pacing of Run. Only one proposal is in flight at a time, which batches by itself: the next
+// batch grows meanwhile.
 const (
 	batchMax       = 4096                   // clients in a proposal
 	batchPause     = 20 * time.Millisecond  // from one proposal to the next
-	batchLarge     = 512                    // clients: after so many the pause is
-	batchPauseBusy = 60 * time.Millisecond  // this
-	batchGather    = 2 * time.Millisecond   // for company, when there was nothing to do
-	batchRetry     = 200 * time.Millisecond // the longest pause after a failure: who waits is forgotten if this node dies
+	batchLarge     = 512                    // clients from which a batch counts as large
+	batchPauseBusy = 60 * time.Millisecond  // the pause after a large batch
+	batchGather    = 2 * time.Millisecond   // wait for more clients after an idle period
+	batchRetry     = 200 * time.Millisecond // longest backoff: unsaved clients are lost if this node dies
 	batchTimeout   = 10 * time.Second       // for a proposal
-	lastTimeout    = time.Second            // for all that is left when Run ends
+	lastTimeout    = time.Second            // for the final flush when Run ends
 
 	overflowLogEvery = time.Minute
 )
 
-// Run carries the overlay into the table until ctx ends; then it carries over
-// what is left, for a second at most, and returns.
+// Run flushes the overlay into the replicated table until ctx ends. It then flushes what is left,
+// for a second at most, and returns.
 func (at *Table) Run(ctx context.Context) {
 	for pause := batchPause; ; {
 		begun := time.Now()
@@ -55,10 +55,9 @@ func (at *Table) Run(ctx context.Context) {
 	}
 }
 
-// batchPauseFor returns how long after a proposal of n clients the next one comes. Each
-// keeps several threads busy for a while, however few clients are in it, and the
-// connections of that moment wait: so there are fewer while many clients come. One
-// that is full left others behind, who do not wait longer.
+// batchPauseFor returns the pause after a proposal of n clients. Every proposal, however small,
+// keeps several threads busy and delays connections, so proposals are rarer under load. A full
+// batch means a backlog, and gets the short pause.
 func batchPauseFor(n int) time.Duration {
 	if n >= batchLarge && n < batchMax {
 		return batchPauseBusy
@@ -109,7 +108,7 @@ func (at *Table) flushBatch(ctx context.Context) (int, error) {
 		return len(batch), err
 	}
 	at.logFailure(nil)
-	if r.Err != nil { // and it would be refused again
+	if r.Err != nil { // a retry would be refused too
 		at.refused.Add(uint64(len(batch)))
 		at.log.Warn("client affinity not saved", "service", at.service, "clients", len(batch), "err", r.Err)
 	}
@@ -117,8 +116,8 @@ func (at *Table) flushBatch(ctx context.Context) (int, error) {
 	return len(batch), nil
 }
 
-// logFailure logs the first proposal that fails, and the first that does not
-// any more. The caller holds flushing.
+// logFailure logs the first failed proposal, and the first successful one after it. The caller
+// holds flushing.
 func (at *Table) logFailure(err error) {
 	switch {
 	case err != nil && !at.failing:
@@ -139,8 +138,8 @@ func (at *Table) logOverflow() {
 	}
 }
 
-// Flush carries over what is in the overlay now. Others may come meanwhile;
-// they are not waited for.
+// Flush saves the clients that are in the overlay now. It does not wait for those that arrive
+// meanwhile.
 func (at *Table) Flush(ctx context.Context) error {
 	at.mu.Lock()
 	left := len(at.index)
@@ -155,9 +154,9 @@ func (at *Table) Flush(ctx context.Context) error {
 	return nil
 }
 
-// collect makes the next batch: the clients that came least recently, in order.
-// Who is new is told first in the order of arrival, if that is another one:
-// slots are given out by it, as in the original.
+// collect builds the next batch from the least recently seen clients, in that order. If the new
+// clients among them first arrived in a different order, they are also listed up front in order of
+// arrival, because slots are assigned in that order, as in the original.
 func (at *Table) collect(now state.Time) (batch []int32, visits []state.Visit) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -176,9 +175,9 @@ func (at *Table) collect(now state.Time) (batch []int32, visits []state.Visit) {
 		}
 		batch, visits = append(batch, i), append(visits, v)
 	}
-	byBirth := func(a, b newClient) int { return cmp.Compare(a.serial, b.serial) }
-	if !slices.IsSortedFunc(fresh, byBirth) {
-		slices.SortFunc(fresh, byBirth)
+	bySerial := func(a, b newClient) int { return cmp.Compare(a.serial, b.serial) }
+	if !slices.IsSortedFunc(fresh, bySerial) {
+		slices.SortFunc(fresh, bySerial)
 		arrivals := make([]state.Visit, 0, len(fresh)+len(visits))
 		for _, a := range fresh {
 			arrivals = append(arrivals, a.visit)
@@ -194,7 +193,7 @@ type newClient struct {
 	visit  state.Visit
 }
 
-// requeue takes back a batch that did not get through.
+// requeue returns the clients of a failed batch to the pending ones.
 func (at *Table) requeue(batch []int32) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -204,9 +203,9 @@ func (at *Table) requeue(batch []int32) {
 	}
 }
 
-// commit ends a batch that the table has: what has not changed since leaves the
-// overlay, and counters move to the slots. Piece by piece, so that the data plane
-// does not wait for all of it.
+// commit finishes a batch that was applied: entries that have not changed since leave the overlay,
+// and their counters move to the slots. It works in chunks so that the data plane never waits long
+// for mu.
 func (at *Table) commit(batch []int32) {
 	table, now := at.table.Load(), at.Clock.At(time.Now())
 	for piece := range slices.Chunk(batch, 64) {

@@ -7,9 +7,9 @@ import (
 	"pen/state"
 )
 
-// Unsaved returns the clients whose server the table may not have yet, in the order in which
-// they came. It looks at so many of the overlay, the latest: they come back first. Left is how
-// many more there are in it.
+// Unsaved returns the clients whose server may not be in the table yet, in order of last use. It
+// examines only the newest entries of the overlay, up to most, because those clients return first.
+// left is the number of entries not examined.
 func (at *Table) Unsaved(now state.Time, most int) (visits []state.Visit, left int) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -22,9 +22,9 @@ func (at *Table) Unsaved(now state.Time, most int) (visits []state.Visit, left i
 	return visits, max(0, len(at.index)-most)
 }
 
-// Adopt takes over what Unsaved has returned on the node that had the clients before, at the
-// time told. A client that has been seen later keeps what it has. The rest is in the overlay
-// then: it counts at once, and is carried into the table.
+// Adopt takes over what Unsaved returned at sentAt on the node that served the clients before. A
+// client that was seen later keeps its server. The others enter the overlay: they take effect at
+// once and are flushed into the table.
 func (at *Table) Adopt(visits []state.Visit, sentAt, now state.Time) {
 	for _, v := range visits {
 		if v.Server <= state.KeepServer || v.Server >= state.MaxServers || v.Server == state.None {

@@ -20,9 +20,8 @@ type Client struct {
 	Choice Choice // of that server
 }
 
-// All returns the known clients, those of the table in slot order, then
-// those that have no slot yet (Slot is -1) in the order in which they came last.
-// Of all clients it copies those that are in the overlay.
+// All returns the known clients: first those of the table in slot order, then those without a slot
+// yet (Slot is -1) in order of last use. Only the overlay is copied.
 func (at *Table) All(now state.Time) iter.Seq[Client] {
 	return func(yield func(Client) bool) {
 		recent, order := at.snapshot()
@@ -64,7 +63,7 @@ func (c Client) with(t clientCounters) Client {
 	return c
 }
 
-// Find returns the figures of one client. False: nobody remembers it.
+// Find returns the figures of one client, and whether it is known.
 func (at *Table) Find(client netip.Addr, now state.Time) (c Client, known bool) {
 	c = Client{Slot: -1, Client: client, Server: state.None}
 	at.mu.Lock()

@@ -5,7 +5,7 @@ import "pen/state"
 // Reason is why a client has a server, or would get it.
 type Reason uint8
 
-// The reasons. Those of the first choice come first, in the order of the methods.
+// The reasons. The balancing methods come first, in the order of balance.Method.
 const (
 	ByTurn Reason = iota
 	byCompat
@@ -13,15 +13,15 @@ const (
 	byWeight
 	byPrio
 	ByMemory    // it had the server before
-	ByFailover  // the one before could not be had
-	ByEmergency // nor any other
+	ByFailover  // the previous server was unavailable
+	ByEmergency // no regular server was available
 	ByAbuse     // client_acl denies the client
-	ByDenial    // and there is no abuse server
-	ByNoServer  // no server can be had
+	ByDenial    // denied, and there is no abuse server
+	ByNoServer  // no server is available
 	ByFollowing // it has that machine in another service
 )
 
-// String is the word of the language that decides, where there is one.
+// String returns the configuration keyword responsible, where there is one.
 func (c Reason) String() string {
 	return [...]string{
 		ByTurn: "roundrobin", byCompat: "hash", byHash: "hash", byWeight: "weight", byPrio: "prio",
@@ -29,9 +29,9 @@ func (c Reason) String() string {
 	}[c]
 }
 
-// Choice is when a client got the server that it has, and why, as far as this node knows.
+// Choice records when and why a client got its current server, as far as this node knows.
 type Choice struct {
-	At     uint32 // seconds; 0: it was not here
+	At     uint32 // seconds; 0: not chosen on this node
 	Reason Reason
 }
 

@@ -1,5 +1,5 @@
-// Package affinity knows which client has which server, on this node a moment before the replicated
-// state does, and counts what each client has sent and got.
+// Package affinity records which client has which server, locally at first and then in the
+// replicated state, and counts each client's traffic.
 package affinity
 
 import (
@@ -17,22 +17,21 @@ import (
 	"pen/state"
 )
 
-// How much the overlay holds, and how exactly it records when clients came.
+// The size of the overlay, and the resolution of its last-use times.
 const (
 	overlayMax    = 256 << 10 // clients
 	useResolution = 1000      // milliseconds: uses closer together are one
 )
 
-// Table knows which client has which server. It is what this node decided
-// moments ago, the overlay, over the replicated table. The data plane reads and
-// writes it without waiting for anybody; a goroutine carries the overlay into the
-// table, see Run in flush.go. An entry leaves the overlay when the table has it.
+// Table maps clients to servers. It consists of the replicated table and an overlay with this
+// node's recent decisions. The data plane reads and writes it without waiting for the cluster; Run
+// (flush.go) flushes the overlay into the table. An entry leaves the overlay once the table has it.
 //
-// The overlay is bounded. A client that finds it full is served, but not
-// recorded, and counted.
+// The overlay is bounded. When it is full, a client is served but not recorded, and is counted as
+// overflow.
 //
-// Methods of the data plane take bare addresses and the present time, and are
-// safe from all loops at once.
+// The data plane's methods take unmapped addresses and the current time, and are safe for
+// concurrent use by all loops.
 type Table struct {
 	Clock *state.Clock // nil: the wall clock
 
@@ -48,19 +47,19 @@ type Table struct {
 
 	flushing       wait.Mutex // held while a batch is under way; guards what follows
 	failing        bool       // the last proposal failed, and the log says so
-	loggedOverflow uint64     // overflow that the log knows of
-	overflowLogged time.Time  // when it was told of that
+	loggedOverflow uint64     // overflow count at the last log message
+	overflowLogged time.Time  // time of that message
 
 	overflow atomic.Uint64 // visits that were not recorded
 	failures atomic.Uint64 // proposals that failed, each of which is tried again
-	refused  atomic.Uint64 // clients that the state would not record
+	refused  atomic.Uint64 // clients of batches that the state refused
 
-	mu        sync.Mutex                  // guards the rest; held for moments
+	mu        sync.Mutex                  // guards the rest; held briefly
 	index     map[netip.Addr]int32        // numbers of entries
-	entries   []*[entryChunk]overlayEntry // in pieces, so that growing copies none
+	entries   []*[entryChunk]overlayEntry // in chunks, so that growing copies no entry
 	allocated int32                       // entries that were ever in use
-	spare     []int32                     // those that are not any more
-	head      int32                       // list of all in use, by last use; the oldest
+	spare     []int32                     // free list
+	head      int32                       // LRU list of the entries in use: the oldest
 	tail      int32                       // the latest
 	uses      uint64
 }
@@ -71,18 +70,18 @@ const entryChunk = 512
 type overlayEntry struct {
 	client      netip.Addr
 	used        state.Time     // last use
-	serial      uint64         // of all uses, for the order within a moment
-	firstSerial uint64         // serial of the use by which a fresh client came
+	serial      uint64         // sequence number of the last use; orders equal times
+	firstSerial uint64         // serial of a fresh client's first use
 	changedAt   state.Time     // when it was first changed after the table had it
-	server      int            // what the client remembers, as far as we know
-	counters    clientCounters // what has no slot to be counted in yet
+	server      int            // the client's server, as far as this node knows
+	counters    clientCounters // counts not yet moved to a slot
 	next        int32          // towards the tail; -1: none
 	prev        int32
 	inUse       bool
 	serverKnown bool // the table knows the server already
 	fresh       bool // the table does not have the client
 	inBatch     bool // in the batch that is being proposed
-	changed     bool // not as in that batch
+	changed     bool // modified since that batch was built
 }
 
 // New returns the table of a service. It starts nothing, see Run in flush.go.
@@ -106,14 +105,13 @@ func expired(used, now state.Time, tracking int) bool {
 	return tracking > 0 && now-used > state.Time(tracking)*1000
 }
 
-// recent reports whether a use at used is so near to now that another one then
-// changes nothing. A use in the future is not: the clock was set back since, and
-// who comes must be noted as ever. The clocks of the loops may differ by a moment.
+// recent reports whether used is so close to now that recording another use is pointless. A time in
+// the future is not recent: the clock was set back, and the visit must be recorded as usual. The
+// tolerance on that side covers small differences between the loops' clocks.
 func recent(used, now state.Time) bool { return used-useResolution < now && now < used+useResolution }
 
-// Record notes that the client has come and counts the connection. It returns
-// the server that the client remembers, or state.None, and its slot in the
-// table, or -1.
+// Record notes a visit of the client and counts the connection. It returns the client's remembered
+// server, or state.None, and its slot in the table, or -1.
 func (at *Table) Record(client netip.Addr, now state.Time) (server, slot int) {
 	one := clientCounters{connects: 1}
 	at.mu.Lock()
@@ -168,7 +166,7 @@ func (at *Table) SetServer(client netip.Addr, server int, why Reason, now state.
 	at.add(overlayEntry{client: client, used: now, server: server, counters: clientCounters{got: got}, fresh: !ok}, now)
 }
 
-// ServerOf returns the server that the client remembers, or state.None.
+// ServerOf returns the client's remembered server, or state.None.
 func (at *Table) ServerOf(client netip.Addr, now state.Time) int {
 	at.mu.Lock()
 	if i, ok := at.index[client]; ok {
@@ -185,8 +183,8 @@ func (at *Table) ServerOf(client netip.Addr, now state.Time) int {
 	return state.None
 }
 
-// CountTraffic adds to the client's counters. The slot is where they probably are; -1
-// is no hint. A client that neither the table nor the overlay has is not counted.
+// CountTraffic adds to the client's counters. slot is a hint at where they are, or -1. A client
+// that is in neither the table nor the overlay is not counted.
 func (at *Table) CountTraffic(client netip.Addr, slot int, sent, received uint64) {
 	d := clientCounters{sent: sent, received: received}
 	owner := fingerprint(client)
@@ -213,8 +211,8 @@ func (at *Table) Slot(client netip.Addr) int {
 	return -1
 }
 
-// Pending returns how many clients the table does not show as they are, and how
-// long the first of them has waited.
+// Pending returns how many clients have changes that are not in the table yet, and the age of the
+// oldest change.
 func (at *Table) Pending(now state.Time) (size int, age time.Duration) {
 	oldest := now
 	at.each(func(n *overlayEntry) {
@@ -235,8 +233,8 @@ func (at *Table) snapshot() (map[netip.Addr]overlayEntry, []netip.Addr) {
 	return all, order
 }
 
-// each calls f for every client in the overlay. Between the pieces it lets the
-// data plane go on, so it may miss who moves meanwhile, and see it twice.
+// each calls f for every client in the overlay. It releases mu between chunks, so a client that
+// moves meanwhile may be missed or seen twice.
 func (at *Table) each(f func(*overlayEntry)) {
 	for i, more := int32(0), true; more; {
 		at.mu.Lock()
@@ -250,8 +248,8 @@ func (at *Table) each(f func(*overlayEntry)) {
 	}
 }
 
-// lookup asks the table. The tracking time counts from the present: the table's
-// own time stands still while nobody comes.
+// lookup queries the replicated table. Expiry is checked against now, because the table's own time
+// does not advance while no client comes.
 func (at *Table) lookup(client netip.Addr, now state.Time) (state.Entry, bool) {
 	e, ok := at.table.Load().Lookup(client)
 	return e, ok && !expired(e.Used, now, int(at.tracking.Load()))
@@ -287,7 +285,7 @@ func (at *Table) updateServer(i int32, server int, now state.Time) {
 	at.touch(i, now)
 }
 
-// touch makes entry i the latest.
+// touch makes entry i the most recently used.
 func (at *Table) touch(i int32, now state.Time) {
 	n := at.entry(i)
 	at.uses++
@@ -326,7 +324,7 @@ func (at *Table) add(n overlayEntry, now state.Time) {
 	at.wake.Send()
 }
 
-// remove frees entry i, and all memory after a crowd has gone.
+// remove frees entry i. When the overlay empties after a burst, it releases all its memory.
 func (at *Table) remove(i int32) {
 	at.unlink(i)
 	delete(at.index, at.entry(i).client)

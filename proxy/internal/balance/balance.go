@@ -1,5 +1,5 @@
-// Package balance finds the server for a client whom nobody knows: by turns, priorities, load or
-// hash. It depends on nothing but its arguments, so that all nodes find the same.
+// Package balance chooses the server for a client without affinity: by round robin, priority, load
+// or hash. It depends only on its arguments, so all nodes choose alike.
 package balance
 
 import (
@@ -35,20 +35,20 @@ func MethodOf(s *state.Settings) Method {
 	return RoundRobin
 }
 
-// Server is what the first choice looks at in one slot of the list.
+// Server is the input to Pick for one slot of the server list.
 type Server struct {
 	Usable  bool // names a server: an address, a port, not retired
 	Skipped bool // failed a short while ago
 	Weight  int
 	Prio    int
-	Conns   int64  // places taken
-	Key     uint64 // stands for the address when hashing
-	Held    int    // steps of its share that it does not get yet, see Held
+	Conns   int64  // connections counted against the server
+	Key     uint64 // hash of the address, see AddrKey
+	Held    int    // slow start: tenths of its share still withheld; 0: full share
 }
 
 func (c *Server) available() bool { return c.Usable && !c.Skipped }
 
-// weight is that for the hash. With equal all are alike.
+// weight returns the server's weight for hashing; 1 if equal is set.
 func (c *Server) weight(equal bool) uint64 {
 	if equal {
 		return 1
@@ -62,15 +62,14 @@ type Params struct {
 	Client       netip.Addr // unmapped; invalid for clients on Unix sockets
 	Port         uint16     // of the client, if it is to be mixed into the hash; else 0
 	Last         int        // what round robin chose last
-	EqualWeights bool       // no server has a weight: for the hash all are alike
+	EqualWeights bool       // no server has a weight: the hash treats all alike
 	Machines     *Machines  // the hash chooses among these; nil: among servers
-	Starting     bool       // a server may have steps that are held
-	Turn         uint64     // while one has: so many choices were made before
+	Starting     bool       // some server may be in slow start (Held > 0)
+	Turn         uint64     // number of earlier choices; used only while Starting
 }
 
-// Pick chooses among n candidates and returns an index, or state.None if there
-// is nothing to choose from. Whether the server is full or its access list lets
-// the client in is not asked here. It depends on nothing but its arguments.
+// Pick chooses among n candidates and returns an index, or state.None if none is available. It does
+// not check connection limits or the servers' access lists. It depends only on its arguments.
 func Pick(q Params, n int, at func(int) Server) int {
 	r := newSlowStartFilter(&q, n, at)
 	switch q.Method {
@@ -91,22 +90,21 @@ func pickPrio(r slowStartFilter, n int, at func(int) Server) int {
 	best, prio := state.None, 0
 	for i := range n {
 		c := at(i)
-		if c.available() && (best == state.None || c.Prio < prio) && !r.passes(&c) {
+		if c.available() && (best == state.None || c.Prio < prio) && !r.skips(&c) {
 			best, prio = i, c.Prio
 		}
 	}
 	return best
 }
 
-// pickWeight takes the smallest load in relation to the weight; of equal ones
-// the lowest index. Weight 0 is never chosen. The division is the original's: it
-// makes loads equal that differ by less than a 256th of a connection. A server that is
-// starting is as loaded as if it had its share.
+// pickWeight takes the smallest load relative to the weight; on a tie, the lowest index. Weight 0
+// is never chosen. The integer division is the original's: loads that differ by less than 1/256 of
+// a connection tie. A server in slow start has its weight scaled down to its current share.
 func pickWeight(r slowStartFilter, n int, at func(int) Server) int {
 	best, load := state.None, int64(0)
 	for i := range n {
 		c := at(i)
-		if c.Weight == 0 || !c.available() || r.passes(&c) {
+		if c.Weight == 0 || !c.available() || r.skips(&c) {
 			continue
 		}
 		if l := 256 * Steps * c.Conns / (int64(c.Weight) * int64(c.steps())); best == state.None || l < load {
@@ -121,7 +119,7 @@ func pickWeight(r slowStartFilter, n int, at func(int) Server) int {
 func pickRoundRobin(last int, r slowStartFilter, n int, at func(int) Server) int {
 	for step := range n {
 		i := (last + 1 + step) % n
-		if c := at(i); c.available() && !r.passes(&c) {
+		if c := at(i); c.available() && !r.skips(&c) {
 			return i
 		}
 	}

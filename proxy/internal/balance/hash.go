@@ -8,10 +8,9 @@ import (
 	"pen/state"
 )
 
-// pickHash takes the winner of a weighted rendezvous: each server draws a
-// number for this client, which depends on nothing but the two, and the best
-// draw wins. So all nodes agree, and when a server goes only its own clients
-// move. A server of twice the weight wins twice as often.
+// pickHash uses weighted rendezvous hashing: each server draws a number that depends only on itself
+// and the client, and the best draw wins. So all nodes agree, and removing a server moves only its
+// own clients. A server of twice the weight wins twice as often.
 func pickHash(q Params, n int, at func(int) Server) int {
 	if q.Machines != nil {
 		return q.Machines.pick(hashClient(q.Client, q.Port), q.EqualWeights, q.Starting, at)
@@ -28,8 +27,8 @@ func hashClient(client netip.Addr, port uint16) uint64 {
 	return h
 }
 
-// rendezvous lets the servers draw for what stands for the client. With equal their
-// weights are all alike, but for what is held of them while some are starting.
+// rendezvous returns the server with the best draw for a client's hash. With equal, all servers
+// have weight 1. With starting, weights are scaled down by slow start.
 func rendezvous(client uint64, equal, starting bool, n int, at func(int) Server) int {
 	best := state.None
 	var cost, weight uint64
@@ -57,9 +56,9 @@ func rendezvous(client uint64, equal, starting bool, n int, at func(int) Server)
 	return best
 }
 
-// pickCompat is the original's formula on a little-endian machine. n counts
-// every slot, and nothing is asked about the server but that it is not retired:
-// instead of a retired one the next by index is taken.
+// pickCompat is the original's formula on a little-endian machine. n counts every slot, and
+// failures are ignored: only a retired server, or one that slow start skips, is replaced by the
+// next by index.
 func pickCompat(q Params, r slowStartFilter, n int, at func(int) Server) int {
 	if n == 0 {
 		return state.None
@@ -67,7 +66,7 @@ func pickCompat(q Params, r slowStartFilter, n int, at func(int) Server) int {
 	first := int(compatValue(q.Client, q.Port) % uint32(n))
 	for step := range n {
 		i := (first + step) % n
-		if c := at(i); c.Usable && !r.passes(&c) {
+		if c := at(i); c.Usable && !r.skips(&c) {
 			return i
 		}
 	}
@@ -85,10 +84,10 @@ func compatValue(client netip.Addr, port uint16) uint32 {
 	return 0
 }
 
-// AddrKey stands for a server's address when hashing, alike on all nodes.
+// AddrKey is the hash key of a server's address, the same on all nodes.
 func AddrKey(a netip.AddrPort) uint64 { return mix(HashAddr(a.Addr()) ^ uint64(a.Port())) }
 
-// PathKey stands for a server on a Unix socket, likewise (FNV-1a).
+// PathKey is AddrKey for a server on a Unix socket (FNV-1a).
 func PathKey(path string) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(path) {

@@ -6,19 +6,19 @@ import (
 	"pen/state"
 )
 
-// tableSlots are the slots of a table. A server's share is right to within a percent with ten servers.
+// tableSlots is the size of a Table. With ten servers each share is accurate to one percent.
 const tableSlots = 4096
 
 // compatSlots is how many the original has.
 const compatSlots = 256
 
-// Table is the choice by hash for every client, made in advance: who forwards single packets
-// can not wait until all servers have drawn their number. It never changes.
+// Table is a precomputed choice by hash, for direct server return: forwarding single packets leaves
+// no time for a rendezvous over all servers. It is immutable.
 type Table struct {
 	servers      []TableServer
 	machines     *Machines
 	equalWeights bool
-	starting     bool // steps of a server are held
+	starting     bool // some server is in slow start
 	compat       bool
 	slots        [tableSlots]int16
 }
@@ -31,7 +31,7 @@ type TableServer struct {
 	Held      int // as in Server
 }
 
-// NewTable makes the choice; with compat as the original does, with machines among these.
+// NewTable computes the table: with compat as the original does, with machines by host.
 func NewTable(servers []TableServer, compat bool, machines *Machines) *Table {
 	t := &Table{servers: servers, machines: machines, equalWeights: true, compat: compat}
 	for i := range servers {
@@ -53,12 +53,12 @@ func (t *Table) Server(client netip.Addr, port uint16) int {
 	return int(t.slots[t.slotOf(client, port)])
 }
 
-// ServerAmong is server for a client that may have some of the servers only.
+// ServerAmong is Server for a client that may use only some of the servers.
 func (t *Table) ServerAmong(client netip.Addr, port uint16, may func(int) bool) int {
 	return t.winner(t.slotOf(client, port), may)
 }
 
-// winner is the server that a slot gets, of those that may have it.
+// winner returns the server for a slot, among those that may accepts.
 func (t *Table) winner(slot int, may func(int) bool) int {
 	at := func(i int) Server {
 		s := &t.servers[i]
@@ -106,8 +106,7 @@ func (t *Table) slotOf(client netip.Addr, port uint16) int {
 	return int(hashClient(client, port) % tableSlots)
 }
 
-// compatByte is the original's index: all octets, and those of the port where connections
-// are told apart.
+// compatByte is the original's index: the XOR of all octets of address and port.
 func compatByte(client netip.Addr, port uint16) (x byte) {
 	for _, b := range client.AsSlice() {
 		x ^= b

@@ -6,12 +6,12 @@ import (
 	"pen/state"
 )
 
-// Machines are the servers of a service by the machine that they run on. A client's draw is
-// that of the machine, so it is the same in all services, whatever their ports.
+// Machines groups the servers of a service by host, for `hash machine`. A client's draw depends on
+// the host's address only, so it is the same in all services, whatever their ports.
 type Machines struct {
 	all    []machine
 	index  map[netip.Addr]int
-	shared bool // one has several servers
+	shared bool // some machine has several servers
 }
 
 type machine struct {
@@ -34,11 +34,10 @@ func (m *Machines) Add(server int, addr netip.Addr) {
 	m.shared = m.shared || found
 }
 
-// pick is a rendezvous of the machines. One with several servers draws with the sum of their
-// weights, and this draw is that of its first server; the others come as far behind as by
-// their own draws. What is left of an exponential variable when another one is over is
-// distributed as the whole, so each server wins as often as if it drew for itself, and one
-// that fails loses its own clients only, in proportion to all that are left.
+// pick is rendezvous hashing over machines. A machine draws with the sum of its servers' weights.
+// That draw goes to its best server; the others trail by the differences between their own draws.
+// The exponential distribution is memoryless, so each server wins as often as if it drew alone, and
+// a failed server loses only its own clients, to all others in proportion.
 func (m *Machines) pick(client uint64, equal, starting bool, at func(int) Server) int {
 	if starting {
 		return m.pickStarting(client, equal, at)
@@ -61,8 +60,8 @@ func (m *Machines) pick(client uint64, equal, starting bool, at func(int) Server
 	return best
 }
 
-// pickStarting is pick while servers are starting. What is held of a server's weight puts off
-// its own draw and no other's, so clients move to that server only.
+// pickStarting is pick during slow start. The withheld part of a server's weight worsens only its
+// own draw, so clients move only to that server as its share grows.
 func (m *Machines) pickStarting(client uint64, equal bool, at func(int) Server) int {
 	best, cost, steps := state.None, uint64(0), uint64(0)
 	for i := range m.all {
@@ -87,8 +86,8 @@ func (m *Machines) pickStarting(client uint64, equal bool, at func(int) Server) 
 	return best
 }
 
-// first finds the first available server of a machine with its draw, the first draw of
-// all, and the weight of all together.
+// first returns the machine's available server with the best draw, the total weight of its usable
+// servers, the best draw among all of those, and the returned server's draw (mine).
 func (m *machine) first(client uint64, equal bool, at func(int) Server) (server int, weight, first, mine uint64) {
 	server = state.None
 	for _, i := range m.servers {
@@ -117,6 +116,6 @@ func (m *machine) draw(client uint64, c *Server, weight uint64) uint64 {
 	return exponential(client+c.Key, weight)
 }
 
-// exponential draws an exponential variable with that rate, in units of 2^-56: two of them
-// have room in a number.
+// exponential draws an exponential variable with that rate, in units of 2^-56, so that the sum of
+// two fits in a uint64.
 func exponential(x, rate uint64) uint64 { return minusLog2(mix(x)) << 24 / rate }

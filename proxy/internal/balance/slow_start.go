@@ -2,18 +2,20 @@ package balance
 
 import "pen/state"
 
-// A server that is back has cold caches, and gets its share of new clients in steps. While others
-// have theirs whole its weight is smaller; where all of them are starting they share alike.
+// Slow start: a server that has come back has cold caches, so its share of new clients rises in
+// steps. Its weight is reduced relative to servers with a full share; servers that are all at the
+// same step share equally.
 //
-// All servers of a service make their steps at the same moments. So a server that came back later only
-// gains on one that came back before, and a client whom the hash has moved to a server that is back is
-// never moved away again for a step.
+// All servers of a service step up at the same moments. So a server that came back later only ever
+// gains on one that came back earlier, and a step never moves a client away again that the hash has
+// moved to a returning server.
 
-// Steps is in how many steps a server gets its whole share.
+// Steps is the number of steps in which a server reaches its full share.
 const Steps = 10
 
-// Held returns how many steps a server that is back since then does not have yet, when all of them
-// take that long. 0 as since stands for a server that was there all the time.
+// Held returns how many of the Steps are still withheld from a server that came back at since, when
+// slow start takes duration: Steps-1 at first, 0 at the full share. A since of 0 means that the
+// server was never away.
 func Held(since, now, duration state.Time) int {
 	if since == 0 || duration < Steps || now-since >= duration || since-now >= duration {
 		return 0
@@ -22,21 +24,21 @@ func Held(since, now, duration state.Time) int {
 	return int(min(max(Steps-1-(now/step-since/step), 0), Steps-1))
 }
 
-// NextStep is when a server gets the next step of that duration, if one is held.
+// NextStep returns when servers in a slow start of that duration next step up.
 func NextStep(now, duration state.Time) state.Time {
 	step := max(duration/Steps, 1)
 	return (now/step + 1) * step
 }
 
-// steps are those that the server has.
+// steps returns the server's current share, from 1 to Steps.
 func (c *Server) steps() uint64 { return uint64(Steps - c.Held) }
 
-// A slowStartFilter leaves servers that are starting out of as many choices as steps are held. With the
-// original's hash it does so for as many clients, always the same: its formula has no weights.
-// The zero slowStartFilter leaves out nobody.
+// A slowStartFilter skips a server in slow start in a fraction of the choices, in proportion to the
+// steps withheld. The original's hash has no weights, so there it skips the server for a fixed
+// fraction of the clients. The zero value skips nothing.
 type slowStartFilter struct {
-	most uint64 // steps of the available server that has most
-	turn uint64
+	maxSteps uint64 // the highest steps() among the available servers
+	turn     uint64
 }
 
 func newSlowStartFilter(q *Params, n int, at func(int) Server) (r slowStartFilter) {
@@ -45,7 +47,7 @@ func newSlowStartFilter(q *Params, n int, at func(int) Server) (r slowStartFilte
 	}
 	for i := range n {
 		if c := at(i); c.available() && (q.Method != Weight || c.Weight != 0) {
-			r.most = max(r.most, c.steps())
+			r.maxSteps = max(r.maxSteps, c.steps())
 		}
 	}
 	if r.turn = q.Turn; q.Method == Compat {
@@ -54,7 +56,7 @@ func newSlowStartFilter(q *Params, n int, at func(int) Server) (r slowStartFilte
 	return r
 }
 
-// passes reports whether it is not the turn of a server.
-func (r slowStartFilter) passes(c *Server) bool {
-	return c.steps() < r.most && mix(r.turn+c.Key)>>32*r.most >= c.steps()<<32
+// skips reports whether slow start excludes the server from this choice.
+func (r slowStartFilter) skips(c *Server) bool {
+	return c.steps() < r.maxSteps && mix(r.turn+c.Key)>>32*r.maxSteps >= c.steps()<<32
 }

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// Conn is a connection that has a say in its handshake.
+// Conn is a client's connection that takes part in configuring its handshake.
 type Conn interface {
-	// Protocols are those that its client may choose by ALPN, the best first.
+	// Protocols returns the ALPN protocols on offer, in order of preference.
 	Protocols() []string
-	// BeforeTicket is called when the next record that is written is a ticket of that version
-	// of TLS, or ends with one.
+	// BeforeTicket is called when the next record to be written is a session ticket, or ends with
+	// one. version is that of TLS.
 	BeforeTicket(version uint16)
 }
 
@@ -25,7 +25,7 @@ func forConn(cfg *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
 		conn.BeforeTicket(cs.Version)
 		return cfg.WrapSession(cs, ss)
 	}
-	// Package tls would refuse a client that knows none of them, such as one of HTTP/1.0.
+	// Package tls would refuse a client that offers none of them, such as an HTTP/1.0 client.
 	if slices.ContainsFunc(conn.Protocols(), func(p string) bool { return slices.Contains(hello.SupportedProtos, p) }) {
 		own.NextProtos = conn.Protocols()
 	}

@@ -15,14 +15,14 @@ import (
 	"pen/proxy/internal/files"
 )
 
-// caCert is a certificate that others may come from.
+// caCert is a CA certificate with its trust settings.
 type caCert struct {
 	*x509.Certificate
 	trust trustSettings
 }
 
-// parseAuthority reads a block of a PEM file. OpenSSL's own form, TRUSTED CERTIFICATE, has
-// settings behind the certificate, which may be left out.
+// parseAuthority parses a PEM block. In OpenSSL's own form, TRUSTED CERTIFICATE, optional trust
+// settings follow the certificate.
 func parseAuthority(b *pem.Block) (a caCert, err error) {
 	if b.Type != "TRUSTED CERTIFICATE" {
 		a.Certificate, err = x509.ParseCertificate(b.Bytes)
@@ -49,22 +49,22 @@ type trustSettings struct {
 	Reject []asn1.ObjectIdentifier `asn1:"optional,omitempty,tag:0"`
 }
 
-// What a certificate may be for.
+// Extended key usages.
 var (
 	serverAuth = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 1}
 	clientAuth = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 2}
 	anyUse     = asn1.ObjectIdentifier{2, 5, 29, 37, 0}
 )
 
-// allows reports whether certificates for a use may come from there, as OpenSSL
-// decides it: a refusal comes first, and where something is named nothing else counts.
+// allows reports whether the CA is trusted for a use, by OpenSSL's rules: Reject takes precedence,
+// and a Trust list excludes every use that it does not name.
 func (s *trustSettings) allows(use asn1.ObjectIdentifier) bool {
 	covers := func(named asn1.ObjectIdentifier) bool { return named.Equal(use) || named.Equal(anyUse) }
 	return !slices.ContainsFunc(s.Reject, covers) && (s.Trust == nil || slices.ContainsFunc(s.Trust, covers))
 }
 
-// authorities reads the certificates that clients' ones may come from. None at
-// all, where some are asked for, is an error.
+// authorities reads the CA certificates for verifying clients. It is an error if a configured file
+// or directory has none.
 func (src *sources) authorities() (all []caCert, faults []error, err error) {
 	file, dir := src.caFile, src.caPath
 	if src.named {
@@ -121,7 +121,7 @@ func readDirectory(dir string) (all []caCert, faults []error, err error) {
 
 var errNoCertificates = errors.New("has no PEM block CERTIFICATE")
 
-// readAuthorities reads a file. The faults are there beside an error, too.
+// readAuthorities reads a CA file. It may return faults together with an error.
 func readAuthorities(name string) (all []caCert, faults []error, err error) {
 	text, faults, err := readPEM(name)
 	if err != nil {
@@ -151,8 +151,8 @@ type unreadableFile struct{ error }
 
 func (*unreadableFile) Is(target error) bool { return target == errNoCertificates }
 
-// setClientCAs makes authorities those that clients' certificates may come from. If none of
-// them is for clients, no certificate is good.
+// setClientCAs sets the CAs for verifying clients. If none of them is trusted for client
+// authentication, every client certificate is rejected.
 func (b *bundle) setClientCAs(authorities []caCert) {
 	if len(authorities) == 0 {
 		return

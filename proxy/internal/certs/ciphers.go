@@ -14,7 +14,7 @@ type cipher struct {
 	groups string // between blanks
 }
 
-// ciphers are all that are good enough today. Those of TLS 1.3 are no choice.
+// ciphers are the TLS 1.2 suites still considered secure. Those of TLS 1.3 are not configurable.
 var ciphers = []cipher{
 	{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, "ECDHE-ECDSA-AES128-GCM-SHA256", " ECDSA aECDSA AES128 AESGCM HIGH SHA256 "},
 	{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, "ECDHE-RSA-AES128-GCM-SHA256", " RSA aRSA AES128 AESGCM HIGH SHA256 "},
@@ -28,10 +28,9 @@ var ciphers = []cipher{
 	{tls.TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA, "ECDHE-RSA-AES256-SHA", " RSA aRSA AES256 HIGH SHA SHA1 "},
 }
 
-// is reports whether a word of a cipher list means c: its name, or groups with '+'
-// between them. In OpenSSL's list RSA alone is a way to exchange keys, and there is
-// no cipher with it any more.
-func (c *cipher) is(word string) bool {
+// matches reports whether a word of a cipher list selects c: by its name, or by groups joined with
+// '+'. In OpenSSL, RSA alone means RSA key exchange, which no remaining suite uses.
+func (c *cipher) matches(word string) bool {
 	if word == c.name {
 		return true
 	}
@@ -50,10 +49,9 @@ func (c *cipher) is(word string) bool {
 	return true
 }
 
-// cipherList reads a list in OpenSSL's language. Words for ciphers that are not
-// offered any more mean nothing; a list that leaves nothing is an error. The order
-// counts for nothing: the strongest that suits both machines is taken. No list
-// means all.
+// cipherList parses an OpenSSL cipher list. Words for unsupported ciphers are ignored; a list that
+// selects nothing is an error. The order is ignored: the strongest suite common to both sides is
+// used. An empty list means all.
 func cipherList(list string) ([]uint16, error) {
 	if list == "" {
 		return nil, nil
@@ -68,7 +66,7 @@ func cipherList(list string) ([]uint16, error) {
 		for i := range ciphers {
 			c := &ciphers[i]
 			switch {
-			case !c.is(word):
+			case !c.matches(word):
 			case sign == '!':
 				barred = append(barred, c.id)
 			case sign == '-':

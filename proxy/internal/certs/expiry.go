@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// End is when the first of the certificates ends: of that for everybody, and of those that clients have asked for by name.
-// Zero: none could be had.
+// End returns the earliest expiry of the default certificate and of those loaded for server names.
+// It is zero if none is loaded.
 func (t *Store) End() (first time.Time) {
 	if t == nil || t.main == nil {
 		return first

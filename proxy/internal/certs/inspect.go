@@ -15,14 +15,14 @@ import (
 type Fault struct {
 	Option  state.Option // that names them
 	Err     error
-	Warning bool // nothing is to be mended in the files
+	Warning bool // the contents of the files need no repair
 }
 
-// maxFaults is how many certificates of names are told one by one.
+// maxFaults bounds the faults reported for the certificates of server names.
 const maxFaults = 100
 
-// Inspect looks at all files that a service's settings ask for, those of names included,
-// and tells what Check passes over because there are clients that can be served without.
+// Inspect examines all TLS files of a service, including those of server names. It also reports the
+// faults that Check ignores because some clients can be served despite them.
 func Inspect(sv *state.Service) (all []Fault) {
 	if sv.TLS.Certificate == "" {
 		return nil
@@ -56,22 +56,21 @@ func Inspect(sv *state.Service) (all []Fault) {
 	return all
 }
 
-// inspectName looks at the certificate of a name. A name without a dot and without a key is
-// none: authorities may lie beside the others.
+// inspectName examines the certificate of a server name. It skips a name with no dot and no key
+// file: CA certificates may be in the same directory.
 func inspectName(settings *state.TLS, name string) []Fault {
 	files := namedSources(settings, name)
 	if _, err := os.Stat(files.key); !strings.Contains(name, ".") && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if asked := strings.TrimPrefix(name, wildcard+"."); !hostName(asked) {
+	if asked := strings.TrimPrefix(name, wildcard+"."); !isHostName(asked) {
 		err := fmt.Errorf("%s: no client asks for this name; files have the name of a host in small letters, and %s.example.com is for all names below example.com", files.certificate, wildcard)
 		return []Fault{{Option: state.OptTLSSNIPath, Err: err, Warning: true}}
 	}
 	return files.inspect(state.OptTLSSNIPath, state.OptTLSSNIPath)
 }
 
-// inspect tells what is wrong with the files; of and authorities are the settings that
-// name them.
+// inspect returns the faults of the files; of and authorities are the options that name them.
 func (src *sources) inspect(of, authorities state.Option) (all []Fault) {
 	b, err := src.load()
 	if err != nil {
@@ -83,7 +82,7 @@ func (src *sources) inspect(of, authorities state.Option) (all []Fault) {
 		}
 	}
 	add(of, false, b.faults)
-	add(authorities, false, b.unknown)
+	add(authorities, false, b.caFaults)
 	add(of, true, b.warnings)
 	return all
 }

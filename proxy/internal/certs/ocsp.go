@@ -20,8 +20,8 @@ func readOCSP(name string) ([]byte, error) {
 	return b, nil
 }
 
-// checkOCSP looks at the outside of an OCSP response (RFC 6960, 4.2.1): whether
-// it is one, and an answer. What is in it is for the client, who can check it.
+// checkOCSP checks only the envelope of an OCSP response (RFC 6960, 4.2.1): that it parses and has
+// the status "successful". The client verifies the content.
 func checkOCSP(b []byte) error {
 	var response struct {
 		Status asn1.Enumerated

@@ -8,14 +8,14 @@ import (
 	"pen/proxy/internal/files"
 )
 
-// Files in PEM are pasted together by people, and editors add to them. Decoding passes over
-// what it can not read without a word: an authority that is gone that way turns its clients
-// away, and a chain without its middle is good in some browsers only.
+// PEM files are pasted together by hand and altered by editors. pem.Decode silently skips what it
+// cannot read: a CA lost that way locks its clients out, and a chain without its intermediate works
+// in some browsers only.
 
 const byteOrderMark = "\ufeff"
 
-// readPEM reads a file in PEM. Byte order marks, also those between files that were put
-// together, and the kind of line ends do not matter. The faults are blocks that can not be read.
+// readPEM reads a PEM file. It ignores the style of line ends and byte order marks, including those
+// between concatenated files. faults lists the unreadable blocks.
 func readPEM(name string) (text []byte, faults []error, err error) {
 	text, err = files.Read(name, maxPEM)
 	if err != nil {
@@ -32,7 +32,7 @@ func readPEM(name string) (text []byte, faults []error, err error) {
 
 var pemBegin = []byte("-----BEGIN ")
 
-// pemFaults names each block that decoding passes over, and its line.
+// pemFaults reports each block that pem.Decode would skip, with its line.
 func pemFaults(name string, text []byte) (faults []error) {
 	line, rest := 1, text
 	before := byte('\n')

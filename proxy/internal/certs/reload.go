@@ -11,18 +11,18 @@ import (
 	"pen/state"
 )
 
-// checkEvery is how often files are looked at, at most.
+// checkEvery is the minimum time between two checks of the files for changes.
 const checkEvery = time.Second
 
 // watchedCert is a certificate and the files it comes from.
 type watchedCert struct {
 	sources sources
 	loaded  atomic.Pointer[loadedCert]
-	removed atomic.Bool // the certificate of a name was taken away
+	removed atomic.Bool // the certificate file of a server name was deleted
 
-	mu        sync.Mutex // held by the one who looks at the files
+	mu        sync.Mutex // held while the files are checked; guards what follows
 	checked   time.Time
-	badStamps []files.Stamp // of files that were no good
+	badStamps []files.Stamp // of files that failed to load
 }
 
 // load reads the files for the first time.
@@ -33,7 +33,7 @@ func (w *watchedCert) load(t *Store, name string) error {
 	if err != nil {
 		return err
 	}
-	t.logWarnings(slices.Concat(b.warnings, b.faults, b.unknown))
+	t.logWarnings(slices.Concat(b.warnings, b.faults, b.caFaults))
 	if t.set.Client != state.ClientCertificateOff && b.authorities == nil {
 		t.log.Warn("no CA set for client certificates: any CA trusted by this system is accepted", "service", t.service)
 	}
@@ -45,9 +45,9 @@ func (w *watchedCert) load(t *Store, name string) error {
 	return nil
 }
 
-// latest returns the certificate as the files are now, or were a second ago. What is
-// no good changes nothing. Only one handshake at a time looks, the others do not
-// wait for it.
+// latest returns the certificate, reloaded if its files have changed; they are checked once a
+// second at most. Invalid files leave the old certificate in use. One handshake at a time checks,
+// and the others do not wait for it.
 func (w *watchedCert) latest(t *Store, name string) *loadedCert {
 	if !w.mu.TryLock() {
 		return w.loaded.Load()
@@ -77,7 +77,7 @@ func (w *watchedCert) reloadIfChanged(t *Store, name string) error {
 	}
 	b, err := w.sources.load()
 	if err == nil {
-		err = errors.Join(append(b.faults, b.unknown...)...) // who writes the file may not be done
+		err = errors.Join(append(b.faults, b.caFaults...)...) // the file may be only partly written
 	}
 	if err != nil {
 		w.badStamps = stamps
@@ -101,7 +101,7 @@ func (t *Store) logWarnings(warnings []error) {
 	}
 }
 
-// Reload reads all files again that have changed, and tells what is no good.
+// Reload reads all changed files again and returns an error for each certificate that fails.
 func (t *Store) Reload() (errs []error) {
 	if t.main == nil {
 		return []error{ErrNoCertificate}
@@ -117,7 +117,7 @@ func (t *Store) Reload() (errs []error) {
 	return errs
 }
 
-// reload looks at the files now, also at those that were no good before.
+// reload checks the files now, and retries those that failed before.
 func (w *watchedCert) reload(t *Store, name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// configForClient finds the certificate for a client that has said hello: that of the server name which it
-// asks for (SNI), or else the one for everybody.
+// configForClient chooses the certificate for a ClientHello: that of the requested server name
+// (SNI), or else the default one.
 func (t *Store) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if t.main == nil {
 		return nil, ErrNoCertificate
@@ -30,8 +30,7 @@ func (t *Store) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	return forConn(t.main.latest(t, "").withTicketKeys(t.keys), hello), nil
 }
 
-// certForName returns the certificate of a file name in the directory of names, nil if
-// there is none.
+// certForName returns the certificate with that file name in ssl_sni_path, or nil if there is none.
 func (t *Store) certForName(name string) (*loadedCert, error) {
 	if w := t.certsByName.get(name); w != nil {
 		if l := w.latest(t, name); !w.removed.Load() {
@@ -53,19 +52,17 @@ func (t *Store) certForName(name string) (*loadedCert, error) {
 	return w.loaded.Load(), nil
 }
 
-// wildcard begins the files of a certificate for every name one label longer
-// than the rest says: _.example.com.crt is for www.example.com.
+// wildcard stands for "*" in file names: _.example.com.crt is for www.example.com.
 const wildcard = "_"
 
-// maxName is the length of the longest host name that there is.
+// maxName is the maximum length of a host name.
 const maxName = 253
 
-// fileNames returns the names under which the certificate for a host is looked
-// for: its own, then that of the wildcard above it. There are none for what is no
-// host name: whatever a client sends, it never leads out of the directory.
+// fileNames returns the file names to try for a host: its own, then that of its wildcard. An
+// invalid host name gives none, so a client can never name a file outside the directory.
 func fileNames(host string) (names []string) {
 	host = strings.ToLower(host)
-	if !hostName(host) {
+	if !isHostName(host) {
 		return nil
 	}
 	names = append(names, host)
@@ -75,9 +72,9 @@ func fileNames(host string) (names []string) {
 	return names
 }
 
-// hostName reports whether s is made of labels of letters, digits, '-' and '_' with
-// dots between them, and is not a label that stands for others.
-func hostName(s string) bool {
+// isHostName reports whether s consists of dot-separated labels of letters, digits, '-' and '_',
+// none of which is the wildcard.
+func isHostName(s string) bool {
 	if s == "" || len(s) > maxName {
 		return false
 	}

@@ -9,21 +9,20 @@ import (
 
 const (
 	maxCachedCerts  = 1024        // certificates of names that are kept at once
-	badCertLogEvery = time.Minute // that the log is told of the same one
+	badCertLogEvery = time.Minute // minimum time between log messages about one name
 )
 
-// cache keeps the certificates of names. The one that was asked for least
-// recently goes when there are too many. Names without a certificate are not in it,
-// so clients that make names up push nobody out.
+// cache is an LRU cache of the certificates of server names (SNI). Names without a certificate are
+// not cached, so clients that invent names evict nothing.
 type cache struct {
 	mu         sync.Mutex // guards the rest
 	items      map[string]*queue.Element
-	order      queue.List           // of *cachedCert, the last asked for first
-	badCertLog map[string]time.Time // when the log was told of a certificate that is no good, by name
+	order      queue.List           // of *cachedCert, most recently used first
+	badCertLog map[string]time.Time // when an invalid certificate was last logged, by name
 }
 
-// shouldLog reports whether the log is to be told that a name's certificate is no good: each
-// name has its own pace, or one would hide the others.
+// shouldLog reports whether to log that a name's certificate is invalid. The rate limit is per
+// name, so that one name does not hide the others.
 func (c *cache) shouldLog(name string, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

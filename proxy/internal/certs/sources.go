@@ -26,27 +26,27 @@ const (
 	maxChain       = 8
 )
 
-// sources are the files that a certificate with all that belongs to it comes from.
+// sources are the files of one certificate: chain, key, CAs and OCSP response.
 type sources struct {
 	certificate, key string
 	caFile, caPath   string
 	ocsp             string // may be missing
 
-	// fallback is what certificate and key were when they were read before, for who may not
-	// read them any more; nil: they were not.
+	// fallback is the previously loaded certificate and key, used if the files are now missing or
+	// access is denied; nil: there is none.
 	fallback *tls.Certificate
 
-	// A name's own authorities may be missing, and then these count.
+	// For a server name without its own CA file, the default ones apply.
 	named                        bool
 	defaultCAFile, defaultCAPath string
 }
 
-// mainSources are the files of the certificate for everybody.
+// mainSources returns the files of the default certificate.
 func mainSources(settings *state.TLS) sources {
 	return sources{certificate: settings.Certificate, key: settings.Key, caFile: settings.CAFile, caPath: settings.CAPath, ocsp: settings.OCSP}
 }
 
-// namedSources are the files of a name in the directory of names.
+// namedSources returns the files of a server name in ssl_sni_path.
 func namedSources(settings *state.TLS, name string) sources {
 	base := filepath.Join(settings.SNIPath, name)
 	return sources{
@@ -55,15 +55,15 @@ func namedSources(settings *state.TLS, name string) sources {
 	}
 }
 
-// bundle is what was in the files.
+// bundle is the parsed content of sources.
 type bundle struct {
 	certificate  tls.Certificate
 	authorities  *x509.CertPool // nil: the system's
 	trust        [sha256.Size]byte
-	fromFallback bool    // the certificate was not read
+	fromFallback bool    // the certificate is sources.fallback
 	warnings     []error // what was left out, and why
-	faults       []error // what was in the files of certificate and key that does not read
-	unknown      []error // the same of authorities
+	faults       []error // unreadable blocks in the certificate and key files
+	caFaults     []error // unreadable blocks in the CA files
 }
 
 // files are the names of all files, those in a directory included.
@@ -86,7 +86,7 @@ func (src *sources) files() (all []string) {
 	return all
 }
 
-// stamps tells how the files look now. Others than before means: read them again.
+// stamps returns the current stamps of the files; a change calls for a reload.
 func (src *sources) stamps() []files.Stamp { return files.Stamps(src.files()...) }
 
 // load reads the files. Its errors name the file.
@@ -104,11 +104,11 @@ func (src *sources) load() (*bundle, error) {
 	if end := b.certificate.Leaf.NotAfter; time.Now().After(end) {
 		b.warnings = append(b.warnings, fmt.Errorf("certificate %s: not valid since %s", src.certificate, end.Format(time.DateTime)))
 	}
-	authorities, unknown, err := src.authorities()
+	authorities, caFaults, err := src.authorities()
 	if err != nil {
 		return nil, err
 	}
-	b.faults, b.unknown = faults, unknown
+	b.faults, b.caFaults = faults, caFaults
 	b.setClientCAs(authorities)
 	b.completeChain(authorities)
 	if src.ocsp != "" {
@@ -142,7 +142,7 @@ func (src *sources) pair() (pair tls.Certificate, faults []error, err error) {
 		}
 	}
 	if err != nil && len(faults) > 0 {
-		err = errors.Join(faults...) // which is why
+		err = errors.Join(faults...) // the unreadable blocks are the cause
 	}
 	if err != nil {
 		return pair, nil, err
@@ -155,7 +155,8 @@ func (src *sources) pair() (pair tls.Certificate, faults []error, err error) {
 	return pair, faults, nil
 }
 
-// wrongKeyReason says better why a key does not fit, if it does fit another certificate of the file.
+// wrongKeyReason returns a clearer error than err if the key matches a later certificate of the
+// file.
 func wrongKeyReason(cert, key []byte, err error) error {
 	number := 0
 	for b, rest := pem.Decode(cert); b != nil; b, rest = pem.Decode(rest) {
@@ -170,8 +171,7 @@ func wrongKeyReason(cert, key []byte, err error) error {
 	return err
 }
 
-// checkPEM finds what is usually wrong with PEM files and says it better than the
-// library.
+// checkPEM detects common mistakes in PEM files and explains them better than the library.
 func checkPEM(certFile string, cert []byte, keyFile string, key []byte) error {
 	if countPEM(cert, "CERTIFICATE") == 0 {
 		return fmt.Errorf("certificate %s: %w", certFile, missingCertReason(cert))
@@ -195,8 +195,7 @@ func missingCertReason(text []byte) error {
 
 func countPEM(b []byte, kind string) int { return bytes.Count(b, []byte("-----BEGIN "+kind+"-----")) }
 
-// completeChain adds to the chain of the file what is missing of it and known, up to
-// but not including the root.
+// completeChain appends missing intermediate certificates from authorities, without the root.
 func (b *bundle) completeChain(authorities []caCert) {
 	last, err := x509.ParseCertificate(b.certificate.Certificate[len(b.certificate.Certificate)-1])
 	for err == nil && len(b.certificate.Certificate) < maxChain && !bytes.Equal(last.RawIssuer, last.RawSubject) {

@@ -1,6 +1,6 @@
-// Package certs has the certificates for a service's TLS: their files, which it reads again when
-// they change, the ones for server names, whom clients' certificates may come from, ciphers and the
-// keys of session tickets. It needs no connection.
+// Package certs manages a service's TLS: certificate files and their reloading, certificates by
+// server name (SNI), CAs for client certificates, ciphers and session ticket keys. It opens no
+// connection.
 package certs
 
 import (
@@ -26,16 +26,16 @@ type Store struct {
 	set     state.TLS
 	keys    *Tickets
 
-	main        *watchedCert // the certificate for everybody; nil: none could be had
+	main        *watchedCert // the default certificate; nil: none could be loaded
 	certsByName cache
 }
 
-// ErrNoCertificate ends the handshakes of a service whose certificate can not be had.
+// ErrNoCertificate fails the handshakes of a service whose certificate cannot be loaded.
 var ErrNoCertificate = errors.New("no certificate")
 
-// New reads the files that the settings name. With an error nothing of
-// it is of use. What is held serves for a certificate that can not be read; nil: nothing.
-func New(log *slog.Logger, sv *state.Service, keys *Tickets, held *tls.Certificate) (*Store, error) {
+// New reads the files that the settings name. If the certificate's files are missing or access is
+// denied, it uses fallback, unless that is nil.
+func New(log *slog.Logger, sv *state.Service, keys *Tickets, fallback *tls.Certificate) (*Store, error) {
 	t := NewRejecting(log, sv, keys)
 	if sv.TLS.Certificate == "" {
 		return nil, errors.New("ssl_certificate is not set")
@@ -49,7 +49,7 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, held *tls.Certifica
 		}
 	}
 	main := &watchedCert{sources: mainSources(&sv.TLS)}
-	main.sources.fallback = held
+	main.sources.fallback = fallback
 	if err := main.load(t, ""); err != nil {
 		return nil, err
 	}
@@ -58,8 +58,8 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, held *tls.Certifica
 	return t, nil
 }
 
-// NewRejecting returns a store that turns everybody away: a service that shall talk TLS
-// does not fall back to plain text.
+// NewRejecting returns a store that fails every handshake: a service configured for TLS does not
+// fall back to plain text.
 func NewRejecting(log *slog.Logger, sv *state.Service, keys *Tickets) *Store {
 	t := &Store{service: sv.Name, log: log, set: sv.TLS, keys: keys}
 	t.Config = &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: t.configForClient}
@@ -96,10 +96,10 @@ func (t *Store) Certificate(settings *state.TLS) *tls.Certificate {
 	return &c
 }
 
-// newLoadedCert makes a certificate ready for use. The name is that of its files in the
-// directory of names; empty: it is for everybody.
+// newLoadedCert makes a certificate ready for use. name is its file name in ssl_sni_path, or empty
+// for the default certificate.
 func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
-	suites, _ := cipherList(t.set.Ciphers) // looked at before
+	suites, _ := cipherList(t.set.Ciphers) // validated by New
 	cfg := &tls.Config{
 		Certificates: []tls.Certificate{b.certificate},
 		MinVersion:   tls.VersionTLS12,
@@ -118,7 +118,7 @@ func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
 	case state.ClientCertificateRequired:
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	// A ticket counts where it was given: for the same service, name and trust.
+	// A ticket is valid only for the service, server name and client CAs that it was issued under.
 	scope := sha256.Sum256(fmt.Appendf(nil, "pen ticket %q %q %d %x", t.service, name, t.set.Client, b.trust))
 	cfg.WrapSession = func(cs tls.ConnectionState, ss *tls.SessionState) ([]byte, error) {
 		ss.Extra = append(ss.Extra, scope[:])
@@ -134,11 +134,10 @@ func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
 	return &loadedCert{config: cfg, leaf: b.certificate.Certificate[0]}
 }
 
-// Check tells what keeps this machine from talking TLS as a service's settings
-// ask: a file that does not read, a key of another certificate. With held, that serves for
-// a certificate that can not be read.
-func Check(sv *state.Service, held *tls.Certificate) error {
-	_, err := New(slog.New(slog.DiscardHandler), sv, &Tickets{}, held)
+// Check returns an error if this machine cannot serve TLS with a service's settings, for example
+// because a file is unreadable or the key does not match. For fallback see New.
+func Check(sv *state.Service, fallback *tls.Certificate) error {
+	_, err := New(slog.New(slog.DiscardHandler), sv, &Tickets{}, fallback)
 	return err
 }
 

@@ -6,13 +6,13 @@ import (
 	"pen/state"
 )
 
-// Tickets are the keys of session tickets for all services. While there are none
-// each certificate has its own, which no other node knows. The zero value has none.
+// Tickets holds the session ticket keys for all services. While there are none, as in the zero
+// value, each certificate uses its own keys, which no other node knows.
 type Tickets struct{ now atomic.Pointer[ticketKeys] }
 
 type ticketKeys struct {
 	version uint64     // differs from that of other keys; never 0
-	keys    [][32]byte // the first seals
+	keys    [][32]byte // the first encrypts
 }
 
 // Set takes over the keys of the state, and reports whether there is a new one.

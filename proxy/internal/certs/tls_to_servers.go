@@ -10,7 +10,7 @@ import (
 	"pen/state"
 )
 
-// Client is how servers are talked to over TLS. The zero value trusts nobody.
+// Client makes the TLS configurations for connections to servers. The zero value trusts no CA.
 type Client struct {
 	set      state.ServerTLS
 	roots    *x509.CertPool
@@ -47,7 +47,7 @@ func serverAuthorities(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// Config is for a handshake with the server at an address, which was given as host.
+// Config returns the configuration for the server at address, whose configured name is host.
 func (c *Client) Config(host, address string, protocols []string) *tls.Config {
 	cfg := &tls.Config{
 		ServerName: cmp.Or(c.set.Name, host), RootCAs: c.roots, InsecureSkipVerify: c.set.Mode == state.ServerTLSInsecure,
@@ -62,7 +62,7 @@ func (c *Client) Config(host, address string, protocols []string) *tls.Config {
 	return cfg
 }
 
-// serverSessions keeps the sessions of servers apart that have one name.
+// serverSessions separates the cached sessions of servers that share a name.
 type serverSessions struct {
 	all    tls.ClientSessionCache
 	prefix string

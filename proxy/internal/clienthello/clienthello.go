@@ -1,5 +1,5 @@
 // Package clienthello reads the server name from the first bytes of a TLS client (RFC 8446, 4.1.2;
-// RFC 6066, 3), without taking part in the handshake. Whether the rest is good is the server's matter.
+// RFC 6066, 3), without taking part in the handshake. Validating the rest is left to the server.
 package clienthello
 
 import (
@@ -18,9 +18,9 @@ const (
 	typeHostName        = 0
 )
 
-// ServerName returns the name that a client asks for whose stream begins with b. Unless done, more
-// bytes are needed. There is no name in what is no TLS, or is longer than MaxSize. It allocates
-// only for a hello in several records.
+// ServerName returns the server name in a client's stream that begins with b. Unless done, more
+// bytes are needed. The name is nil if the stream is not TLS or the hello exceeds MaxSize. It
+// allocates only for a hello that spans several records.
 func ServerName(b []byte) (name []byte, done bool) {
 	var message reader
 	for stream := reader(b[:min(len(b), MaxSize)]); ; {
@@ -83,7 +83,7 @@ func nameIn(hello reader) []byte {
 	return nil
 }
 
-// reader is what is left to read. After a read beyond its end it is nil, and so is all that it gives.
+// reader holds the unread bytes. After a read past its end it is nil and returns only nil or 0.
 type reader []byte
 
 // readBytes returns the next n bytes. To append to them does not touch what follows.
@@ -104,5 +104,5 @@ func (r *reader) number(size int) (n int) {
 	return n
 }
 
-// vector returns bytes that stand behind their length, which has that size.
+// vector reads a byte string that is prefixed by a length of size bytes.
 func (r *reader) vector(size int) reader { return r.readBytes(r.number(size)) }

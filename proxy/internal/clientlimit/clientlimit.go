@@ -1,8 +1,8 @@
-// Package clientlimit counts what each client has of a service: connections that stand, and new
-// ones in a time.
+// Package clientlimit limits, per client of a service, the open connections and the rate of new
+// ones.
 //
-// It promises to refuse nobody who has stayed within the limits. Its memory is fixed, so a flood from
-// everywhere may make it forget somebody, who may then have more than the limits say.
+// It never refuses a client that stays within the limits. Its memory is fixed, so a flood from many
+// addresses may evict a client, which can then exceed them.
 package clientlimit
 
 import (
@@ -16,9 +16,9 @@ import (
 
 // Limits are those of one client. Zero: no limit.
 type Limits struct {
-	Conns int           // at once
-	Burst int           // new ones at once,
-	Span  time.Duration // and as many again in this time, one by one
+	Conns int           // concurrent connections
+	Burst int           // new connections in a burst
+	Span  time.Duration // time in which Burst is refilled, at an even rate
 }
 
 // Verdict is what becomes of a new connection.
@@ -27,8 +27,8 @@ type Verdict uint8
 // The verdicts.
 const (
 	Admitted Verdict = iota // it is counted until Release
-	TooMany                 // the client has as many as it may
-	TooFast                 // it comes too often
+	TooMany                 // the client is at its connection limit
+	TooFast                 // the client exceeds its rate
 )
 
 // Table has the clients of a service. All methods are safe at once from any goroutine.
@@ -41,33 +41,33 @@ type Table struct {
 }
 
 const (
-	shards  = 64 // so that event loops rarely meet
+	shards  = 64 // so that event loops rarely contend
 	ways    = 8  // clients of one set
 	minSets = 32
 	maxSets = 2048 // a million clients, in 32 MiB
 )
 
-// shard has its own lock, on a line of the cache that no other one shares.
+// shard has its own lock, padded to a cache line of its own.
 type shard struct {
 	mu   sync.Mutex
 	sets [][ways]entry // made with the first client
 	_    [64 - 8 - 24]byte
 }
 
-// entry is a client. One without connections whose time has come again is as good as none.
+// entry is one client. An entry with no connections and next in the past is as good as free.
 type entry struct {
 	key   [16]byte
-	next  time.Duration // when its rate is used up no more: the theoretical arrival time of GCRA
+	next  time.Duration // when its burst is fully refilled: GCRA's theoretical arrival time
 	conns int32
 }
 
-// New returns a table for clients with so many connections altogether, in which an address is cut
-// to so many bits.
+// New returns a table sized for conns connections in total. Addresses with the same prefix of ipv4
+// or ipv6 bits count as one client.
 func New(ipv4, ipv6, conns int) *Table {
 	return &Table{ipv4: ipv4, ipv6: ipv6, seed: maphash.MakeSeed(), sets: setsFor(conns)}
 }
 
-// setsFor leaves room for four clients where one is: few sets are ever full of connections.
+// setsFor provides four entries per connection, so that sets are rarely full.
 func setsFor(conns int) int {
 	need := max(4*conns/(shards*ways), minSets, 1)
 	return min(1<<bits.Len(uint(need-1)), maxSets)
@@ -78,7 +78,7 @@ func (t *Table) Fits(ipv4, ipv6, conns int) bool {
 	return t.ipv4 == ipv4 && t.ipv6 == ipv6 && t.sets >= setsFor(conns)
 }
 
-// Client is what the address counts as.
+// Client returns the prefix under which addr is counted.
 func (t *Table) Client(addr netip.Addr) netip.Prefix {
 	length := t.ipv6
 	if addr.Is4() {
@@ -88,11 +88,12 @@ func (t *Table) Client(addr netip.Addr) netip.Prefix {
 	return p
 }
 
-// Forgotten is how many clients had to leave who had connections, or had used some of their rate.
+// Forgotten returns how often a client with connections or a partly used rate was evicted, or found
+// no entry.
 func (t *Table) Forgotten() uint64 { return t.forgotten.Load() }
 
-// Admit counts a new connection of the client at that address, unless that is too much for it. now is
-// on a clock that never goes back, and above 0.
+// Admit counts a new connection from addr, unless it exceeds the limits. now is a positive,
+// monotonic time.
 func (t *Table) Admit(addr netip.Addr, l Limits, now time.Duration) Verdict {
 	s, set, key := t.lock(addr)
 	defer s.mu.Unlock()
@@ -115,7 +116,7 @@ func (t *Table) Admit(addr netip.Addr, l Limits, now time.Duration) Verdict {
 	return Admitted
 }
 
-// Preview tells what would become of a new connection, and how many the client has. It counts nothing.
+// Preview returns the client's connections and what Admit would decide. It counts nothing.
 func (t *Table) Preview(addr netip.Addr, l Limits, now time.Duration) (conns int, v Verdict) {
 	s, set, key := t.lock(addr)
 	defer s.mu.Unlock()
@@ -135,7 +136,7 @@ func (t *Table) Preview(addr netip.Addr, l Limits, now time.Duration) (conns int
 	return 0, Admitted
 }
 
-// Add counts a connection that stands.
+// Add counts an existing connection without checking the limits.
 func (t *Table) Add(addr netip.Addr, now time.Duration) {
 	s, set, key := t.lock(addr)
 	defer s.mu.Unlock()
@@ -144,7 +145,7 @@ func (t *Table) Add(addr netip.Addr, now time.Duration) {
 	}
 }
 
-// Release counts a connection no more that was admitted or added.
+// Release ends the count of a connection that was admitted or added.
 func (t *Table) Release(addr netip.Addr) {
 	s, set, key := t.lock(addr)
 	defer s.mu.Unlock()
@@ -168,9 +169,9 @@ func (t *Table) lock(addr netip.Addr) (*shard, *[ways]entry, [16]byte) {
 	return s, &s.sets[hash/shards&uint64(t.sets-1)], key
 }
 
-// find returns the entry of a client, a new one if it has none. Where all are taken the one leaves
-// that has no connections and has used least of its rate. nil: all have connections, and the client is not
-// counted.
+// find returns a client's entry, creating it if needed. In a full set it evicts the client without
+// connections that has used least of its rate. If all have connections it returns nil, and the
+// client is not counted.
 func (t *Table) find(set *[ways]entry, key *[16]byte, now time.Duration) *entry {
 	var free *entry
 	for i := range set {

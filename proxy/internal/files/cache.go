@@ -2,8 +2,8 @@ package files
 
 import "maps"
 
-// Cache keeps what was made of files, so that it outlasts the right to read them. It is for one
-// goroutine at a time.
+// Cache keeps values loaded from files, so that they survive the loss of permission to read the
+// files. It is not safe for concurrent use.
 type Cache[K comparable, V any] struct {
 	Load func(K) (V, error)
 
@@ -38,7 +38,7 @@ func (c *Cache[K, V]) Reload() (errs []error) {
 	return errs
 }
 
-// Sweep forgets what nobody has asked for since the last time.
+// Sweep drops the values that were not requested since the last Sweep.
 func (c *Cache[K, V]) Sweep() {
 	maps.DeleteFunc(c.have, func(key K, _ V) bool { return !c.used[key] })
 	clear(c.used)

@@ -43,7 +43,7 @@ func Error(name string, err error) error {
 	return fmt.Errorf("read %s: %w", name, err)
 }
 
-// Stamp is how a file looked from outside. Other stamps than before mean: read it again.
+// Stamp is a file's metadata at one moment. A different stamp means that the file has changed.
 type Stamp struct {
 	name    string
 	size    int64 // negative: there was none

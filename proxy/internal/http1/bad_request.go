@@ -3,7 +3,7 @@ package http1
 import "bytes"
 
 // requestLine reads METHOD SP TARGET SP VERSION and reports whether that is HTTP/1.0.
-func (r *Request) requestLine(line []byte) (target []byte, old bool, f Fault) {
+func (r *Request) requestLine(line []byte) (target []byte, http10 bool, f Fault) {
 	name, rest, ok := bytes.Cut(line, space)
 	target, version, ok2 := bytes.Cut(rest, space)
 	if !ok || !ok2 || !isToken(name) || len(target) == 0 || bytes.IndexByte(target, '\t') >= 0 {
@@ -12,7 +12,7 @@ func (r *Request) requestLine(line []byte) (target []byte, old bool, f Fault) {
 	switch string(version) {
 	case "HTTP/1.1":
 	case "HTTP/1.0":
-		old = true
+		http10 = true
 	default:
 		if bytes.HasPrefix(version, []byte("HTTP/")) {
 			return nil, false, FaultVersion
@@ -25,7 +25,7 @@ func (r *Request) requestLine(line []byte) (target []byte, old bool, f Fault) {
 	case "CONNECT":
 		r.method = connectMethod
 	}
-	return target, old, FaultNone
+	return target, http10, FaultNone
 }
 
 var space = []byte(" ")
@@ -42,17 +42,18 @@ func fieldOf(line []byte) (fieldLine, Fault) {
 	return fieldLine{kindOf(name), bytes.Trim(value, " \t")}, FaultNone
 }
 
-// seenFields are what was there in a head.
+// seenFields records which fields a head has had so far.
 type seenFields struct {
 	host         bool
 	hostName     []byte
 	encoded      bool
 	proto        bool
 	forwardedFor bool // it was there
-	clients      bool // and named some, which go on with ours in one line
+	clients      bool // it had addresses, to which the client's is appended in one line
 }
 
-// addField takes in what a field says about the request.
+// addField records what a field says about the request, and refuses duplicates and ambiguous
+// values.
 func (r *Request) addField(field fieldLine, seen *seenFields) Fault {
 	switch field.kind {
 	case lengthField:
@@ -76,7 +77,7 @@ func (r *Request) addField(field fieldLine, seen *seenFields) Fault {
 		}
 		seen.host, seen.hostName = true, field.value
 	case connectionField:
-		// What is named here is taken away by the next proxy on the way.
+		// The next proxy would remove the fields named here as hop-by-hop.
 		for name := range bytes.SplitSeq(field.value, []byte(",")) {
 			switch kindOf(bytes.Trim(name, " \t")) {
 			case lengthField, encodingField, hostField, forField, protoField, forVariant, protoVariant:
@@ -89,12 +90,12 @@ func (r *Request) addField(field fieldLine, seen *seenFields) Fault {
 	return FaultNone
 }
 
-// validate looks at the fields together.
-func (r *Request) validate(target []byte, old bool, seen *seenFields) Fault {
+// validate refuses fields that contradict each other or the request line.
+func (r *Request) validate(target []byte, http10 bool, seen *seenFields) Fault {
 	switch {
 	case seen.host && target[0] != '/' && !sameHost(target, seen.hostName):
 		return FaultHost
-	case r.chunked && (old || r.length != noLength):
+	case r.chunked && (http10 || r.length != noLength):
 		return FaultLength
 	case r.method == connectMethod && (r.chunked || r.length > 0):
 		return FaultLength
@@ -103,8 +104,8 @@ func (r *Request) validate(target []byte, old bool, seen *seenFields) Fault {
 	return FaultNone
 }
 
-// sameHost reports whether a target that may be a URI is at the host that the field names. Which of
-// the two counts, servers and the programs behind them do not agree on.
+// sameHost reports whether target, if it is an absolute URI, names the same host as the Host field.
+// Servers and applications disagree on which of the two takes precedence.
 func sameHost(target, host []byte) bool {
 	_, rest, absolute := bytes.Cut(target, []byte("://"))
 	if !absolute {
@@ -117,10 +118,9 @@ func sameHost(target, host []byte) bool {
 	return equalFold(bytes.TrimSuffix(rest, port), string(bytes.TrimSuffix(host, port)))
 }
 
-// trailer looks at what follows the last chunk of a body: fields, and an empty line.
-// Some servers put them to those of the head, so what must not be forged there must
-// not be here.
-func trailer(fields []byte) Fault {
+// checkTrailer validates the fields after the last chunk of a body. Some servers merge them into
+// the head, so fields that must not be forged there are refused here.
+func checkTrailer(fields []byte) Fault {
 	for {
 		line, rest, _ := bytes.Cut(fields, crlf)
 		if len(line) == 0 {

@@ -2,28 +2,29 @@ package http1
 
 import "net/http"
 
-// Fault is why a request is refused and the client's connection ended: for what it sent, or did not send.
+// Fault is why a request is refused and the client's connection closed. Most are detected in
+// bad_request.go.
 type Fault uint8
 
 // The faults.
 const (
 	FaultNone       Fault = iota
-	FaultLine             // no request line
+	FaultLine             // malformed request line
 	FaultVersion          // neither HTTP/1.0 nor HTTP/1.1
-	FaultField            // no NAME ":" VALUE
-	FaultFold             // a value that goes on in the next line
-	FaultLineEnd          // CR or LF alone
+	FaultField            // a header line is not NAME ":" VALUE
+	FaultFold             // obsolete line folding
+	FaultLineEnd          // bare CR or LF
 	FaultControl          // NUL or another control character
-	FaultHost             // two of them, or the target names another
-	FaultConnection       // takes away what says where a request ends, or whose it is
-	FaultLength           // two lengths, none that is a number, or one with chunks
-	FaultEncoding         // of the transfer, other than chunked
-	FaultChunk            // no chunk where one should be
-	FaultTrailer          // a field that must be in the head
-	FaultTarget           // no name to redirect to, or a path that would take one route or another
+	FaultHost             // two Host fields, or one that differs from the target's host
+	FaultConnection       // Connection lists a framing field, Host or X-Forwarded-*
+	FaultLength           // Content-Length is repeated, invalid, or combined with chunked
+	FaultEncoding         // Transfer-Encoding other than one "chunked"
+	FaultChunk            // malformed chunk
+	FaultTrailer          // a trailer has a field that belongs in the head
+	FaultTarget           // no valid host to redirect to, or a path whose route is ambiguous
 	FaultLarge            // a head or trailer beyond MaxHeadSize
 	FaultTime             // a head took too long
-	FaultCrowd            // took too long for the number of those who wait
+	FaultCrowd            // too many clients are slow with their heads, and this is the oldest
 	Faults                // how many there are
 )
 
@@ -40,7 +41,8 @@ func (f Fault) String() string {
 // Error lets a fault travel as an error.
 func (f Fault) Error() string { return f.String() }
 
-// ErrorResponse is what a client is told: 400, or the status that says it better. nil: nothing.
+// ErrorResponse returns the response for the client: 400 or a more specific status, or nil if none
+// is sent.
 func (f Fault) ErrorResponse() *Response {
 	status, why := http.StatusBadRequest, [...]string{
 		FaultLine:       "no request line METHOD TARGET HTTP/1.1",

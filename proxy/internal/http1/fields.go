@@ -18,7 +18,7 @@ type fieldLine struct {
 	value []byte
 }
 
-// kind is a field that matters here.
+// kind identifies the header fields that this package interprets.
 type kind uint8
 
 const (
@@ -31,10 +31,10 @@ const (
 	settingsField // of HTTP/2, beside an offer of it
 	forField
 	protoField
-	forVariant // as seen by servers that know no difference between these names
+	forVariant // variants: other spellings that CGI maps to the same name, see sameCGIName
 	protoVariant
 	lengthVariant
-	encodingVariant // and those above
+	encodingVariant
 )
 
 type named struct {
@@ -60,7 +60,7 @@ var variants = [...]named{
 	{transferEncoding, encodingVariant},
 }
 
-// kindLengths has a bit for the length of each name of a kind: most fields need no other look.
+// kindLengths has a bit for the length of each name in kinds, which rules out most fields at once.
 var kindLengths = func() (all uint32) {
 	for _, k := range kinds {
 		all |= 1 << len(k.name)
@@ -68,7 +68,7 @@ var kindLengths = func() (all uint32) {
 	return all
 }()
 
-// kindOf knows a field by its name.
+// kindOf classifies a field by its name.
 func kindOf(name []byte) kind {
 	if len(name) >= 32 || kindLengths>>len(name)&1 == 0 {
 		return otherField
@@ -86,9 +86,8 @@ func kindOf(name []byte) kind {
 	return otherField
 }
 
-// sameCGIName reports whether a server that passes fields on as variables of the
-// environment may take one name for the other: it has '_' for each sign that is no
-// letter or digit.
+// sameCGIName reports whether both names give the same CGI environment variable, in which every
+// character other than a letter or digit becomes '_'.
 func sameCGIName(name []byte, other string) bool {
 	if len(name) != len(other) {
 		return false
@@ -104,8 +103,8 @@ func sameCGIName(name []byte, other string) bool {
 	return true
 }
 
-// offersHTTP reports whether an offer of other protocols has one in which there would
-// be requests again, of which no head is seen here.
+// offersHTTP reports whether an Upgrade value offers a protocol that carries further HTTP requests,
+// whose heads would bypass this parser.
 func offersHTTP(protocols []byte) bool {
 	for p := range bytes.SplitSeq(protocols, []byte(",")) {
 		p, _, _ = bytes.Cut(bytes.Trim(p, " \t"), []byte("/"))
@@ -160,8 +159,8 @@ func lower(c byte) byte {
 	return c
 }
 
-// equalFold reports whether two names are equal but for case, in ASCII alone: to others a sign of
-// Unicode is no letter.
+// equalFold reports whether two names are equal under ASCII case folding. Unicode folding would
+// match names that other parsers treat as different.
 func equalFold(b []byte, s string) bool {
 	if len(b) != len(s) {
 		return false

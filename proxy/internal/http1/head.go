@@ -1,9 +1,9 @@
-// Package http1 follows the requests and answers of a connection (RFC 9112): what of a head goes on
-// to a server, where bodies end, and what is refused. What it passes on has one reading, whoever
-// reads it: what some server might read otherwise is a fault.
+// Package http1 parses the requests and responses of a connection (RFC 9112): which part of a head
+// is forwarded to the server, where bodies end, and what is refused. What it forwards is
+// unambiguous: anything that a server might parse differently is a Fault (see bad_request.go).
 //
-// It is given the bytes as they come, in any pieces. It needs no connection, keeps no goroutine
-// waiting and allocates nothing, so that event loops can use it as well as goroutines.
+// It accepts the bytes in pieces of any size. It needs no connection, never blocks and allocates
+// nothing, so event loops can use it as well as goroutines.
 package http1
 
 import "bytes"
@@ -13,13 +13,12 @@ const MaxHeadSize = 64 << 10
 
 // headScan looks for the end of a head that comes in pieces.
 type headScan struct {
-	at   int // looked at up to here
+	at   int // bytes scanned so far
 	line int // where the present line begins
 }
 
-// find returns how long the head is that b begins with, as far as it is there; 0: it
-// goes on. What may not be in a head is a fault as soon as it is there, so that
-// nobody waits for the end of what is no head.
+// find returns the length of the head at the start of b, or 0 if it is incomplete. An illegal byte
+// is a fault at once, so that the caller does not wait for the end of something that is not HTTP.
 func (s *headScan) find(b []byte) (int, Fault) {
 	for ; s.at < len(b); s.at++ {
 		switch c := b[s.at]; {
@@ -58,7 +57,7 @@ type Request struct {
 // MaySwitch reports whether the answer may turn the connection to another protocol.
 func (r *Request) MaySwitch() bool { return r.Upgrade || r.method == connectMethod }
 
-// methodKind is as much as there is to know of a method: which answers it has.
+// methodKind classifies methods by how their responses are framed.
 type methodKind uint8
 
 const (
@@ -67,12 +66,12 @@ const (
 	connectMethod            // after a success there is no HTTP any more
 )
 
-// rewrite appends the head of a request to out as it goes on to the server, and
-// tells what it says. The head is one that headScan has found.
+// rewrite validates a request head that headScan has found, and appends to out the version that is
+// forwarded to the server.
 func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 	line, rest, _ := bytes.Cut(head, crlf)
 	r := Request{length: noLength}
-	target, old, fault := r.requestLine(line)
+	target, http10, fault := r.requestLine(line)
 	if fault != FaultNone {
 		return out, r, fault
 	}
@@ -94,7 +93,7 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 			out = append(append(out, line...), crlf...)
 		}
 	}
-	if fault := r.validate(target, old, &seen); fault != FaultNone {
+	if fault := r.validate(target, http10, &seen); fault != FaultNone {
 		return out, r, fault
 	}
 	return append(h.appendForwarded(out, rest, &seen), crlf...), r, FaultNone
@@ -102,5 +101,5 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 
 var crlf = []byte("\r\n")
 
-// noLength is the length of a body of which none was said.
+// noLength means that there is no Content-Length.
 const noLength = -1

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Response is an answer for which no server was asked. It never changes.
+// Response is a response that pen generates itself, without a server. It is immutable.
 type Response struct {
 	Status      int
 	ContentType string
@@ -18,7 +18,7 @@ func TextResponse(status int, text string) *Response {
 	return &Response{Status: status, ContentType: "text/plain", Body: text + "\n"}
 }
 
-// Wire returns it as the last answer of a connection, to a request. The body is not copied.
+// Wire serialises r as the response to a request, with "Connection: close". The body is not copied.
 func (r *Response) Wire(to Request) (head, body string) {
 	head = "HTTP/1.1 " + strconv.Itoa(r.Status) + " " + http.StatusText(r.Status) + "\r\n"
 	if r.Location != "" {
@@ -31,7 +31,8 @@ func (r *Response) Wire(to Request) (head, body string) {
 	return head, r.Body
 }
 
-// RedirectToHTTPS sends a client to the same target at a port of HTTPS; nil: it has named no host.
+// RedirectToHTTPS returns a redirect to the same target on an HTTPS port, or nil if the request
+// names no valid host.
 func RedirectToHTTPS(t *Target, port int) *Response {
 	if !t.hasValidHost() {
 		return nil

@@ -2,8 +2,8 @@ package http1
 
 import "bytes"
 
-// RequestParser follows the requests of a client, and finds what of them goes on to a server. It
-// keeps none of the bytes, needs no connection, and allocates nothing.
+// RequestParser parses a client's requests and produces the bytes to forward to the server. It
+// keeps none of the input, needs no connection, and allocates nothing.
 type RequestParser struct {
 	Rewriter
 	Request Request // the last one of which the head was read
@@ -38,12 +38,11 @@ const (
 
 const (
 	maxChunkLine = 4 << 10   // the most for the line before a chunk
-	maxChunkSize = 1<<31 - 1 // a larger one has more than one size, depending on who reads it
+	maxChunkSize = 1<<31 - 1 // parsers disagree about larger sizes
 )
 
-// Next goes on with b, up to the next event. It appends to out what goes on to the server, and
-// returns how much of b it has dealt with; the next call begins with the rest. After a fault
-// it is not called again.
+// Next parses b up to the next event. It appends the bytes to forward to out and returns how much
+// of b it consumed; the next call begins with the rest. It must not be called after a fault.
 func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault) {
 	for {
 		rest, size := b[n:], 0
@@ -76,7 +75,7 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 			if size, f = p.chunk(rest); size == 0 {
 				return out, n, NeedsMore, f
 			}
-			// Some clients fill the size up with blanks, and not every server takes them.
+			// Some clients pad the size with spaces, which not every server accepts.
 			out = append(append(out, bytes.TrimRight(rest[:size-len(crlf)], " \t")...), crlf...)
 			n += size
 			continue
@@ -90,7 +89,7 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 			size, p.stage = len(crlf), atRequestChunk
 		case inRequestTrailer:
 			if size, f = p.scan.find(rest); size > 0 {
-				f = trailer(rest[:size])
+				f = checkTrailer(rest[:size])
 			}
 			if size == 0 || f != FaultNone {
 				return out, n, NeedsMore, f
@@ -104,16 +103,16 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 	}
 }
 
-// UnreadHead takes back the head that Next has just read: it will be given again.
+// UnreadHead undoes the head that Next has just read; the caller will pass it in again.
 func (p *RequestParser) UnreadHead() { *p = RequestParser{Rewriter: p.Rewriter} }
 
 // BetweenRequests reports whether the next byte begins a request, or goes on with its head.
 func (p *RequestParser) BetweenRequests() bool { return p.stage == atRequest }
 
-// BodyLeft is how many bytes of a body, or of a chunk of it, are to pass before next is called again.
+// BodyLeft returns how many bytes of the body or chunk may be forwarded without calling Next.
 func (p *RequestParser) BodyLeft() int64 { return p.left }
 
-// BodyPassed notes that so many of them have passed.
+// BodyPassed notes that n of those bytes were forwarded.
 func (p *RequestParser) BodyPassed(n int64) {
 	if p.left -= n; p.left > 0 {
 		return

@@ -5,24 +5,24 @@ import (
 	"math"
 )
 
-// Queue has the requests whose answers are to come.
+// Queue holds the requests that await a response.
 type Queue interface {
 	// Oldest returns the request whose answer comes next. False: there is none.
 	Oldest() (Request, bool)
-	// Pop takes it out. switched: another protocol is spoken from its answer on.
+	// Pop removes it. switched means that the response switches to another protocol.
 	Pop(switched bool)
-	// GiveUp notes that the rest of what the server sends can not be told apart.
+	// GiveUp notes that the server's further bytes cannot be split into responses.
 	GiveUp()
 }
 
-// ResponseParser finds the answers in what a server sends. It takes what clients take
-// (RFC 9112, 2.2, 5.2 and 6.3), and where there are two readings it gives up: then
-// the bytes still pass, but nothing is switched to.
+// ResponseParser finds the boundaries of a server's responses. It is as lenient as clients are (RFC
+// 9112, 2.2, 5.2 and 6.3) and gives up on ambiguous framing: the bytes are then still forwarded,
+// but no protocol switch is recognised.
 type ResponseParser struct {
 	Pending Queue
 	stage   responseStage
 	left    int64  // of a body or chunk
-	line    []byte // the beginning of one that goes on in the next bytes
+	line    []byte // an incomplete line, continued in the next bytes
 	size    int    // of the head or trailer up to now
 	head    responseHead
 }
@@ -36,7 +36,7 @@ const (
 	inChunk                  // of which left bytes are left
 	afterChunk               // the line end after it
 	inTrailer
-	untilClose // nothing is known but that it ends with the connection
+	untilClose // no further parsing until the connection closes
 )
 
 // responseHead is what matters of an answer's head.
@@ -45,12 +45,12 @@ type responseHead struct {
 	length    int64
 	encoded   bool // there is a Transfer-Encoding
 	chunked   bool // and it ends with chunked
-	ambiguous bool // there are two readings
+	ambiguous bool // the framing is ambiguous
 	last      kind // of the field before
 }
 
-// Parse looks at what the server has sent. It reports whether the connection carries another
-// protocol from somewhere in it on.
+// Parse consumes bytes from the server. It reports whether the connection switches to another
+// protocol within them.
 func (p *ResponseParser) Parse(b []byte) bool {
 	for len(b) > 0 && p.stage != untilClose {
 		if p.stage == inBody || p.stage == inChunk {
@@ -80,7 +80,7 @@ func (p *ResponseParser) Parse(b []byte) bool {
 	return false
 }
 
-// BodyLeft is how many bytes may pass without Parse, in which nothing is to be found.
+// BodyLeft returns how many bytes may be forwarded without calling Parse.
 func (p *ResponseParser) BodyLeft() int64 {
 	switch p.stage {
 	case inBody, inChunk:
@@ -91,7 +91,7 @@ func (p *ResponseParser) BodyLeft() int64 {
 	return 0
 }
 
-// BodyPassed notes that so many of them have passed.
+// BodyPassed notes that n of those bytes were forwarded.
 func (p *ResponseParser) BodyPassed(n int64) {
 	switch p.stage {
 	case inBody:
@@ -105,10 +105,10 @@ func (p *ResponseParser) BodyPassed(n int64) {
 	}
 }
 
-// BetweenResponses reports whether no answer has begun that has not ended.
+// BetweenResponses reports whether no response is in progress.
 func (p *ResponseParser) BetweenResponses() bool { return p.stage == inHead && p.size == 0 }
 
-// stopParsing follows no further.
+// stopParsing gives up for the rest of the connection.
 func (p *ResponseParser) stopParsing() {
 	p.stage, p.line = untilClose, nil
 	p.Pending.GiveUp()
@@ -173,7 +173,7 @@ func (p *ResponseParser) headLine(line []byte) (switched bool) {
 	return false
 }
 
-// statusOf reads the number in a status line; 0: that is none.
+// statusOf returns the status code of a status line, or 0 if the line is malformed.
 func statusOf(line []byte) int {
 	if len(line) < len("HTTP/1.1 200") || !bytes.HasPrefix(line, []byte("HTTP/1.")) || line[8] != ' ' {
 		return 0
@@ -191,7 +191,7 @@ func statusOf(line []byte) int {
 	return n
 }
 
-// field takes in a line of fields.
+// field records one header line.
 func (r *responseHead) field(line []byte) {
 	if line[0] == ' ' || line[0] == '\t' {
 		r.ambiguous = r.ambiguous || r.last == lengthField || r.last == encodingField

@@ -62,7 +62,7 @@ func Fields(head []byte) iter.Seq2[[]byte, []byte] {
 // IsRead reports whether the method is GET or HEAD.
 func (t *Target) IsRead() bool { return string(t.Method) == "GET" || string(t.Method) == "HEAD" }
 
-// hasValidHost reports whether the host is a name or an address, and would be nothing else in a URL.
+// hasValidHost reports whether the host is a name or an address that is safe to put in a URL.
 func (t *Target) hasValidHost() bool {
 	if n := len(t.Host); n > 2 && t.Host[0] == '[' && t.Host[n-1] == ']' {
 		a, err := netip.ParseAddr(string(t.Host[1 : n-1]))

@@ -7,7 +7,7 @@ import (
 	"pen/state"
 )
 
-// Rewriter says what becomes of the headers that tell a server about its client.
+// Rewriter holds what is needed to set X-Forwarded-For and X-Forwarded-Proto.
 type Rewriter struct {
 	Mode   state.Forwarded
 	Client netip.Addr // invalid: it has no address
@@ -18,7 +18,7 @@ type Rewriter struct {
 func (h *Rewriter) keepsField(field fieldLine, seen *seenFields) bool {
 	switch field.kind {
 	case upgradeField:
-		return !offersHTTP(field.value) // which leaves the client with HTTP/1
+		return !offersHTTP(field.value) // so the client stays with HTTP/1
 	case settingsField:
 		return false
 	case forField:
@@ -34,8 +34,8 @@ func (h *Rewriter) keepsField(field fieldLine, seen *seenFields) bool {
 	return true
 }
 
-// appendForwarded appends what the server is told about its client. The fields are those of the
-// head: who was named in them goes first.
+// appendForwarded appends X-Forwarded-Proto and X-Forwarded-For. fields are the request's own
+// header lines; addresses kept from them precede the client's.
 func (h *Rewriter) appendForwarded(out, fields []byte, seen *seenFields) []byte {
 	if h.Mode == state.ForwardedRemove || !seen.proto {
 		out = append(out, forwardedProto+": http"...)

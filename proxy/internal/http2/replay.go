@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// maxReplay is how much of a call may have gone to a server for it to be sent again.
+// maxReplay is how much of a request body may have been sent for it still to be retried.
 const maxReplay = 64 << 10
 
 var errNoReplay = errors.New("too much of the body is sent")
 
-// allowReplay lets package http send a request again that a server has not begun with. Servers of gRPC renew
-// their connections by GOAWAY, and rely on that for the calls that cross it.
+// allowReplay lets package http retry a request that the server has not started to process. gRPC
+// servers recycle connections with GOAWAY and rely on retries of the calls that race with it.
 func allowReplay(r *http.Request) {
-	if r.Body == nil || len(r.Trailer) > 0 { // those would be written while the next try reads them
+	if r.Body == nil || len(r.Trailer) > 0 { // trailers would be written while the retry reads them
 		return
 	}
 	body := &replayBody{src: r.Body}
@@ -35,7 +35,7 @@ type replayBody struct {
 	reading chan struct{} // closed when the read under way is over; nil: there is none
 }
 
-// rewind returns the body from its beginning. The reader before it gets no more.
+// rewind returns a reader for the body from its start, and invalidates the previous reader.
 func (b *replayBody) rewind() (io.ReadCloser, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -46,8 +46,9 @@ func (b *replayBody) rewind() (io.ReadCloser, error) {
 	return b.reader, nil
 }
 
-// fill reads more. It has a goroutine, which ends with the client's stream at the latest: a try
-// has to end while the client is silent, and leave the stream to the next.
+// fill reads more of the body. It runs in its own goroutine, which ends with the client's stream at
+// the latest, so that an attempt can end while the client is silent and leave the stream to the
+// next.
 func (b *replayBody) fill() {
 	buf := buffers{}.Get()
 	defer buffers{}.Put(buf)

@@ -2,7 +2,7 @@
 // as HTTP/1.1, calls of gRPC as HTTP/2. Each head passes the parser of package http1, so both versions
 // have the same rules.
 //
-// It opens no connection, and knows nothing of services: who uses it says where a request goes.
+// It opens no connection and knows nothing of services: the caller decides where a request goes.
 package http2
 
 import (
@@ -27,21 +27,21 @@ const (
 	maxStreams    = 128
 	maxHeaderList = 4 * http1.MaxHeadSize // beyond it package http ends the connection; up to it the parser answers 431
 	maxFrame      = 16 << 10
-	streamWindow  = 256 << 10 // what is held of one body; less than that of all, so that one does not stall the others
+	streamWindow  = 256 << 10 // buffered per body; below connWindow, so one stream cannot stall the others
 	connWindow    = 1 << 20
-	idleTime      = 75 * time.Second // without a request; with HTTP/1 it is the server who ends that
+	idleTime      = 75 * time.Second // without a request; with HTTP/1 the server closes idle connections
 )
 
 // Server serves one connection. Its functions are called by many goroutines at once.
 type Server struct {
 	Rewriter http1.Rewriter
-	// Dispatch says where the request with a head goes, or else what it is answered.
+	// Dispatch returns the upstream for the request with that head, or else a response.
 	Dispatch func(ctx context.Context, head []byte) (*Upstream, *http1.Response)
-	// OnFault is told of each request that is refused for its form.
+	// OnFault is called for each request that is refused as malformed.
 	OnFault func(http1.Fault)
 	// HeadTime is how long the client may take until its first request.
 	HeadTime time.Duration
-	// OnBegin is called when that is waited for no more.
+	// OnBegin is called when the wait for the first request is over.
 	OnBegin func()
 
 	requests atomic.Int32 // under way
@@ -50,8 +50,9 @@ type Server struct {
 // silent keeps package http from writing what clients do to the log.
 var silent = log.New(io.Discard, "", 0)
 
-// Serve serves conn, whose TLS is not its matter, and returns when that is closed. When draining ends, the
-// client is told to send further requests on a new connection.
+// Serve serves conn, on which the caller handles TLS, and returns when conn is closed. When the
+// draining context is done, the client is told (GOAWAY) to use a new connection for further
+// requests.
 func (s *Server) Serve(draining context.Context, conn net.Conn) {
 	open, closed := context.WithCancel(context.Background())
 	defer closed()
@@ -119,8 +120,8 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 
 var noTunnel = http1.TextResponse(http.StatusNotImplemented, "CONNECT needs HTTP/1.1 here")
 
-// rewrite returns the head of a request as it goes on. Package http has made sure that no part of it has
-// a line end.
+// rewrite returns the request's head as it is forwarded. Package http has already rejected line
+// ends in its parts.
 func (s *Server) rewrite(r *http.Request) ([]byte, http1.Fault) {
 	for name := range r.Trailer {
 		if !http1.MayBeTrailer([]byte(name)) {

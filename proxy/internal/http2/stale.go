@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// staleRetrier is the transport of one request that package http would not repeat. It passes over a kept
-// connection that its server has closed unnoticed. That is found before a byte is written, so the
-// request is still sent once at most.
+// staleRetrier is the transport for a request that package http would not retry. It skips a
+// keep-alive connection that the server has closed unnoticed. This is detected before any byte is
+// written, so the request is still sent at most once.
 type staleRetrier struct {
 	upstream *Upstream
 	head     []byte

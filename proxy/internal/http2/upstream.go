@@ -16,34 +16,34 @@ import (
 )
 
 const (
-	// serverIdleTime is less than the five seconds after which many servers close a connection: a request
-	// that meets such a close can not always be sent again.
+	// serverIdleTime is below the common keep-alive timeout of five seconds: a request that races
+	// with the server's close cannot always be retried.
 	serverIdleTime = 4 * time.Second
 	maxSends       = 4                     // of a request whose connections close without an answer
-	flushTime      = 50 * time.Millisecond // for which a piece of a slow answer waits for the next
+	flushTime      = 50 * time.Millisecond // how long part of a slow response may stay buffered
 )
 
 // Dialer connects to the servers of a service.
 type Dialer interface {
-	// Dial returns a connection for HTTP/1.1 or for gRPC, or else what the client is told. ctx is that of
-	// the request that has need of it.
+	// Dial returns a connection for HTTP/1.1 or gRPC, or else the response for the client. ctx is
+	// that of the request that needs the connection.
 	Dial(ctx context.Context, arrived time.Time, grpc bool) (net.Conn, *http1.Response)
-	// Sending is told of each head that is about to go out on such a connection.
+	// Sending is called with each head that is about to be sent on such a connection.
 	Sending(conn net.Conn, head []byte)
 	// IsStale reports whether the server has closed such a connection.
 	IsStale(conn net.Conn) bool
 }
 
-// Upstream has the connections of one client to the servers of one service. They are never used for
-// another client: servers may have been told whose they are.
+// Upstream holds one client's connections to the servers of one service. They are never shared with
+// another client: the server may have been told the client's address for the whole connection.
 type Upstream struct {
 	dialer    Dialer
 	scheme    string
 	web, grpc *http.Transport
 }
 
-// NewUpstream returns one that has so many connections of HTTP/1.1 at most; further requests wait. secure
-// says that they have TLS. Who has dialed them closes them when the client is gone.
+// NewUpstream returns an Upstream with at most maxConns HTTP/1.1 connections; further requests
+// wait. secure says that they use TLS. The Dialer's owner closes them when the client is gone.
 func NewUpstream(d Dialer, maxConns int, secure bool) *Upstream {
 	u := &Upstream{dialer: d, scheme: "http", web: newTransport(d, maxConns, false), grpc: newTransport(d, 1, true)}
 	if secure {
@@ -52,7 +52,7 @@ func NewUpstream(d Dialer, maxConns int, secure bool) *Upstream {
 	return u
 }
 
-// requester is the request for which a dial is made. The context of a dial does not end with it.
+// requester is the request that caused a dial. The dial's own context outlives that request.
 type requester struct {
 	ctx     context.Context
 	arrived time.Time
@@ -60,7 +60,7 @@ type requester struct {
 
 type requesterKey struct{}
 
-// refusal carries what a client is told through package http.
+// refusal is an error that carries the response for the client through package http.
 type refusal struct{ *http1.Response }
 
 func (r refusal) Error() string { return http.StatusText(r.Status) }
@@ -112,7 +112,7 @@ func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) 
 	ctx, giveUp := context.WithCancel(context.WithValue(r.Context(), requesterKey{}, requester{r.Context(), time.Now()}))
 	defer giveUp()
 	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { u.dialer.Sending(info.Conn, head) }}
-	if isGRPC(r) { // an error is a head that ends its stream, so that must not be flushed ahead
+	if isGRPC(r) { // a gRPC error is a head that ends its stream, and must not be flushed separately
 		proxy.Transport, proxy.FlushInterval = u.grpc, 0
 	} else {
 		trace.GetConn = u.limitSends(giveUp)
@@ -123,8 +123,9 @@ func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) 
 	proxy.ServeHTTP(interimWriter{w}, r.WithContext(httptrace.WithClientTrace(ctx, trace)))
 }
 
-// interimWriter has package http copy the fields of a 1xx, which it does only to take a length out. Otherwise
-// it may still read them, after a client's reset, while they are cleared for the next head: that ends the process.
+// interimWriter forces package http to copy the header of a 1xx response, which it does only to
+// remove Content-Length. Otherwise, after a client's reset, it may still read the map while it is
+// cleared for the next head, and that crashes the process.
 type interimWriter struct{ http.ResponseWriter }
 
 func (w interimWriter) WriteHeader(status int) {
@@ -136,8 +137,9 @@ func (w interimWriter) WriteHeader(status int) {
 
 func (w interimWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// limitSends returns what is called before each try of a request. Package http tries again until a new
-// connection has failed, so a request that crashes a server's worker would go through all that are idle.
+// limitSends returns the hook that runs before each attempt of a request. Package http retries
+// until a new connection fails, so a request that crashes a server's worker would be sent on every
+// idle connection.
 func (u *Upstream) limitSends(giveUp func()) func(string) {
 	tries := 0
 	return func(string) {

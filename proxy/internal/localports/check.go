@@ -7,11 +7,11 @@ import (
 	"pen/state"
 )
 
-// defaultPortLow is where the local ports begin on Linux, if nobody says otherwise.
+// defaultPortLow is the default start of the local port range on Linux.
 const defaultPortLow = 32768
 
-// Check tells what is to be said of the local ports of this machine, as far as a service
-// depends on them: for its listener, and for its connections to servers.
+// Check returns warnings about this machine's local port settings: one for the service's listener
+// and one for its connections to servers.
 func Check(sv *state.Service) (listener, connections error) {
 	text, ok := readLocalPorts()
 	if !ok {

@@ -1,5 +1,5 @@
-// Package localports knows the local ports of this machine, and chooses among them where there are so
-// many connects to one server that the system is slow at it.
+// Package localports knows this machine's ephemeral port range, and chooses source ports itself
+// when connects to one server are so frequent that the kernel is slow to find one.
 package localports
 
 import (
@@ -9,35 +9,35 @@ import (
 	"time"
 )
 
-// Ports are the ports that the system gives to those who do not ask for a certain one.
-// TCP has them for each server, UDP for all together.
+// Ports caches the ephemeral port range. TCP can use the whole range for each server; UDP shares it
+// among all servers.
 type Ports struct {
 	known atomic.Pointer[Range]
 	next  atomic.Int64 // when the system is asked again, in nanoseconds since started
 }
 
-// Range is what is known of them.
+// Range is the ephemeral port range at one moment.
 type Range struct {
-	text      [2]string // as the system has it: the range, and the ports in it that are not given out
+	text      [2]string // as read from /proc: the range, and the reserved ports
 	low, high uint64
 	reserved  *[1 << 16]bool
 	Count     int
 
-	// rotation are every second one, in the order in which pen takes them by itself, see
-	// Rotation. When other programs connect, Linux begins with the others.
+	// rotation is every second port, in the order in which Rotation uses them. For other programs'
+	// connects Linux tries the other half first.
 	rotation []uint16
 }
 
-// ReservedShare is the part of the local ports that stays for others on this machine: one in so many.
-// Flows to all servers share the ports, and without one nobody can ask for a name.
+// ReservedShare: 1/ReservedShare of the local ports is left to other programs. UDP flows to all
+// servers share the range, and without a free port no DNS lookup works.
 const ReservedShare = 8
 
-// rangeTTL is how long an answer of the system counts.
+// rangeTTL is how long the range is cached.
 const rangeTTL = 10 * time.Second
 
 var started = time.Now()
 
-// Current returns the ports as they are now. In a jail they stay what they were.
+// Current returns the current range. In a chroot it returns the last one that could be read.
 func (p *Ports) Current(now time.Time) *Range {
 	known := p.known.Load()
 	at, next := int64(now.Sub(started)), p.next.Load()
@@ -73,7 +73,8 @@ func parsePortRange(text [2]string) *Range {
 			r.Count++
 		}
 	}
-	// Every eighth first: so those who are looked for in between are found at once.
+	// Ports in steps of eight first, so that the kernel's search finds a free one in between at
+	// once.
 	for _, from := range []uint64{1, 5, 3, 7} {
 		for port := low + from; port <= high; port += 8 {
 			if !reserved[port] {

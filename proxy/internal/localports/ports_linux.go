@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// readLocalPorts asks the kernel. False: it does not say.
+// readLocalPorts reads the range and the reserved ports from /proc; ok is false if it cannot.
 func readLocalPorts() (text [2]string, ok bool) {
 	ports, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range") // for IPv6, too
 	if err != nil {
@@ -15,7 +15,7 @@ func readLocalPorts() (text [2]string, ok bool) {
 	return [2]string{string(ports), string(reserved)}, true
 }
 
-// hasTimestamps reports whether TCP has them on this machine.
+// hasTimestamps reports whether TCP timestamps are enabled.
 func hasTimestamps() bool {
 	b, err := os.ReadFile("/proc/sys/net/ipv4/tcp_timestamps")
 	return err != nil || strings.TrimSpace(string(b)) != "0"

@@ -8,12 +8,11 @@ import (
 // Rotation chooses the local ports of connections to one server, when there are so many
 // that the system is slow at it.
 //
-// Who ends a connection first, as pen does for a client that has ended, has its port wait for a
-// minute (TIME_WAIT). Linux gives none that waits to the same server again, and each connect
-// looks for one that is left. When half of them wait that takes milliseconds, and soon there is
-// none. But a socket that is bound to a port that waits may connect from it: the timestamps
-// of TCP tell the new connection from the old one (RFC 6191). So the ports are taken by turns,
-// each after all others.
+// The side that closes first, as pen does after a client has closed, keeps its port in TIME_WAIT
+// for a minute. Linux does not reuse such a port for the same server, and each connect searches for
+// a free one. With half the ports in TIME_WAIT that takes milliseconds, and soon none is left. But
+// a socket explicitly bound to such a port may connect, because TCP timestamps tell the new
+// connection from the old (RFC 6191). So the ports are used round robin.
 type Rotation struct {
 	mu                     sync.Mutex
 	minute                 int64 // of which connects are counted
@@ -22,16 +21,16 @@ type Rotation struct {
 }
 
 const (
-	// portRotationShare: one part in so many of our ports is used before those that are needed
-	// for connections that stand. With Linux' defaults that is some 3500 ports.
+	// portRotationShare: the rotation cycles through 1/portRotationShare of its ports, plus those
+	// needed for established connections. With Linux's defaults that is about 3500 ports.
 	portRotationShare = 4
 
 	// MaxTries is how many ports are tried before the system is asked for one.
 	MaxTries = 8
 )
 
-// Connect has try connect from one local port after another until one can be had. 0 is
-// the system's choice.
+// Connect calls try with one local port after another until one is not taken. Port 0 leaves the
+// choice to the kernel.
 func (p *Rotation) Connect(r *Range, at time.Time, established int64, try func(port uint16) (taken bool)) {
 	own := p.needsRotation(r, at, established)
 	if own && p.rotate(r, established, try) {
@@ -57,8 +56,8 @@ func (p *Rotation) needsRotation(r *Range, at time.Time, established int64) bool
 	return p.thisMinute > 0 && (p.thisMinute+p.lastMinute > few || established > int64(few))
 }
 
-// rotate tries our ports by turns, and reports whether it got one. If not, the system chooses for a
-// while: without timestamps nobody gets a port that waits.
+// rotate tries the next ports of the rotation, and reports whether one was free. If not, the kernel
+// chooses for a while: without timestamps a port in TIME_WAIT cannot be reused.
 func (p *Rotation) rotate(r *Range, established int64, try func(port uint16) (taken bool)) bool {
 	for range min(MaxTries, len(r.rotation)) {
 		if !try(p.nextPort(r, established)) {
@@ -71,8 +70,8 @@ func (p *Rotation) rotate(r *Range, established int64, try func(port uint16) (ta
 	return false
 }
 
-// nextPort returns the next port. It goes round in more than there are connections, so that
-// mostly it is free.
+// nextPort returns the next port. The cycle has more ports than there are connections, so the port
+// is usually free.
 func (p *Rotation) nextPort(r *Range, established int64) uint16 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

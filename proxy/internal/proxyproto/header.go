@@ -1,7 +1,6 @@
-// Package proxyproto reads and writes the headers of the PROXY protocol, as haproxy's
-// proxy-protocol.txt has it: a header before the first byte of a connection says for whom it
-// was made. Version 1 is a line of text, version 2 is binary and may say more in fields behind
-// the addresses.
+// Package proxyproto reads and writes PROXY protocol headers (haproxy's proxy-protocol.txt), which
+// precede a connection's first byte and name the original client. Version 1 is a line of text;
+// version 2 is binary and may carry TLV fields after the addresses.
 package proxyproto
 
 import (
@@ -24,11 +23,11 @@ type Addrs struct {
 	Local  netip.AddrPort // where the client has connected to
 }
 
-// Known reports whether there are two addresses to speak of.
+// Known reports whether both addresses are valid.
 func (a Addrs) Known() bool { return a.Client.IsValid() && a.Local.IsValid() }
 
-// sameFamily is a with addresses of one family: IPv4 clients of an IPv6 socket are what
-// they are, and where only one end is IPv4, both are written as IPv6.
+// sameFamily returns a with both addresses in one family: IPv4-mapped addresses are unmapped, and
+// if only one end is then IPv4, both are written as IPv6.
 func (a Addrs) sameFamily() Addrs {
 	c, l := a.Client.Addr().Unmap().WithZone(""), a.Local.Addr().Unmap().WithZone("")
 	if c.Is4() != l.Is4() {
@@ -51,8 +50,8 @@ const (
 
 // The numbers of version 2.
 const (
-	v2Local = 0x20 // version and command: the sender speaks for itself
-	v2Proxy = 0x21 // for somebody else
+	v2Local = 0x20 // version and command LOCAL: the sender's own connection
+	v2Proxy = 0x21 // PROXY: on behalf of a client
 
 	v2Unspec     = 0x00 // family and transport
 	v2TCP4       = 0x11
@@ -71,7 +70,7 @@ const (
 	tlvSSLCipher  = 0x23
 )
 
-// Why a header is none.
+// Errors of parsing.
 var (
 	ErrMissing    = errors.New("does not begin with a PROXY header")
 	ErrIncomplete = errors.New("ended before the PROXY header was whole")
@@ -80,9 +79,8 @@ var (
 	errChecksum   = errors.New("the PROXY header has a wrong checksum")
 )
 
-// Parse reads the header with which b begins and returns how long it is; 0
-// if some of it is still missing. The ends are not known if the header says so: the
-// connection is then its sender's own.
+// Parse parses the header at the start of b and returns its size, or 0 if it is incomplete. a is
+// not Known if the header names no addresses: the connection is then the sender's own.
 func Parse(b []byte) (a Addrs, size int, err error) {
 	switch {
 	case couldStartWith(b, v1Prefix):
@@ -202,8 +200,8 @@ func v2AddrPort(addr, port []byte) netip.AddrPort {
 	return netip.AddrPortFrom(a.Unmap(), binary.BigEndian.Uint16(port))
 }
 
-// checkTLVs looks at what stands in a header behind the addresses: fields that
-// are whole, and if one is a checksum, the right one.
+// checkTLVs validates the TLV fields after the addresses: each must be complete, and a checksum
+// must match.
 func checkTLVs(header []byte, from int) error {
 	for at := from; at < len(header); {
 		if len(header)-at < 3 {
@@ -284,9 +282,8 @@ func appendV1(b []byte, a Addrs) []byte {
 	return append(b, '\r', '\n')
 }
 
-// appendV2 appends a header of version 2 with fields, which appendTLV has
-// made. Where the ends are not known it says that the connection is our own, as
-// haproxy does: then the server takes it as it is.
+// appendV2 appends a version 2 header with fields made by appendTLV. If the addresses are not known
+// it sends LOCAL, as haproxy does, and the server uses the connection's own addresses.
 func appendV2(b []byte, a Addrs, fields []byte) []byte {
 	b = append(b, v2Signature...)
 	if !a.Known() {

@@ -12,8 +12,8 @@ const (
 	clientCertSess = 0x04 // in this session
 )
 
-// TLSFields are the fields of a header about a client's TLS: what it asked for, and
-// who it is. cipher is OpenSSL's name of the cipher suite.
+// TLSFields returns the TLV fields that describe a client's TLS: ALPN, server name, version, cipher
+// and certificate. cipher is OpenSSL's name of the cipher suite.
 func TLSFields(s *tls.ConnectionState, cipher string) []byte {
 	b := appendTLV(nil, tlvALPN, s.NegotiatedProtocol)
 	b = appendTLV(b, tlvAuthority, s.ServerName)

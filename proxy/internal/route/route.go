@@ -43,8 +43,8 @@ func New(routes state.Routes) *Table {
 // Find returns the service for a host name and a path without its query; empty: no route matches.
 // The name itself counts first, then the longest wildcard, then "*"; of each the longest path.
 //
-// Servers differ in what they make of percent signs, dots and double slashes. Where that would
-// decide between two services, the path is ambiguous.
+// Servers differ in how they treat percent-encoding, dot segments and double slashes. The path is
+// ambiguous if that would change the service.
 func (t *Table) Find(host, urlPath []byte) (service string, ambiguous bool) {
 	var room [state.MaxHostName]byte
 	host = canonicalHost(room[:0], host)
@@ -82,7 +82,7 @@ func (all prefixes) find(urlPath []byte) string {
 	return ""
 }
 
-// canonicalHost appends a name as patterns have it; nothing of one that is too long to be any.
+// canonicalHost appends host in lower case without a final dot, or nothing if it is too long.
 func canonicalHost(out, host []byte) []byte {
 	if host = bytes.TrimSuffix(host, []byte(".")); len(host) > state.MaxHostName {
 		return out
@@ -96,7 +96,7 @@ func canonicalHost(out, host []byte) []byte {
 	return out
 }
 
-// unescape decodes what has a percent sign. Unlike package url it goes on after one that means nothing.
+// unescape decodes percent-encoding. Unlike package url it keeps an invalid escape and continues.
 func unescape(b []byte) []byte {
 	out := make([]byte, 0, len(b))
 	for len(b) > 0 {

@@ -1,4 +1,4 @@
-// Package wait has waits that end with a context, and what wakes those who wait.
+// Package wait has a mutex and a sleep that end with a context, and a wake-up signal.
 package wait
 
 import (
@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Mutex is a mutex for what may take long, as an agreement does: the wait for it
-// ends with a context.
+// Mutex is a mutex for long operations, such as a proposal: a context cancels the wait for it.
 type Mutex chan struct{}
 
 // NewMutex returns one that is free.
@@ -26,7 +25,7 @@ func (m Mutex) Lock(ctx context.Context) error {
 // Unlock frees it.
 func (m Mutex) Unlock() { <-m }
 
-// Signal wakes a goroutine: once, however often it is sent before that receives.
+// Signal wakes a goroutine. Several sends before a receive count as one.
 type Signal chan struct{}
 
 // NewSignal returns one that was not sent.

@@ -120,7 +120,7 @@ func WriteFile(t testing.TB, dir, name string, content []byte) string {
 	return path
 }
 
-// OCSPResponse is an OCSP response as far as anybody here looks at it.
+// OCSPResponse returns an OCSP response that is valid as far as package certs checks it.
 func OCSPResponse(t testing.TB, what string) []byte {
 	t.Helper()
 	b, err := asn1.Marshal(struct {
