@@ -19,20 +19,19 @@ type ACL struct {
 // ACLEntry permits or denies a range of addresses, or a country.
 type ACLEntry struct {
 	Permit bool
-	// Addr and Mask say which addresses match: those that give Addr when masked.
-	// A mask of IPv4 may have holes, one of IPv6 is a prefix. An invalid Mask in
-	// a command stands for all ones. In the state Addr is unmapped and masked.
+	// An address matches if it equals Addr after masking. An IPv4 mask may be non-contiguous; an
+	// IPv6 mask is a prefix. In a command an invalid Mask means all ones. In the state Addr is
+	// unmapped and masked.
 	Addr, Mask netip.Addr
-	// Country is a country of two letters; Addr and Mask are invalid then. Who is
-	// where is in each node's own database, of which the state knows nothing: here
-	// such an entry matches nobody, but as the last one it counts for the default
-	// like any other.
+	// Country is a two-letter code; Addr and Mask are invalid then. The GeoIP database is local to
+	// each node and not part of the state, so Matches is false for such an entry. As the last entry
+	// it still determines the default.
 	Country string
 }
 
-// Permits reports whether the list lets a in. Clients without an address, those
-// on Unix sockets, always pass. The country of a is what is asked for when the list
-// has one; nil: nobody's is known.
+// Permits reports whether the list lets a in. Clients without an address (on Unix sockets) always
+// pass. country looks up the country of a for entries that name one; if it is nil, they never
+// match.
 func (l *ACL) Permits(a netip.Addr, country func(netip.Addr) string) bool {
 	_, permit := l.Decide(a, country)
 	return permit
@@ -82,10 +81,10 @@ func (e ACLEntry) String() string {
 	return fmt.Sprintf("%s %v/%d", verb, e.Addr, bits.OnesCount64(h)+bits.OnesCount64(l))
 }
 
-// normal returns the entry as the state keeps it, or what is wrong with it.
-func (e ACLEntry) normal() (ACLEntry, error) {
+// normalize validates the entry and returns it in the form that the state stores.
+func (e ACLEntry) normalize() (ACLEntry, error) {
 	if e.Country != "" {
-		return e.normalCountry()
+		return e.normalizeCountry()
 	}
 	if !e.Addr.IsValid() {
 		return e, errors.New("entry without an address")
@@ -115,7 +114,7 @@ func (e ACLEntry) normal() (ACLEntry, error) {
 	return e.masked(), nil
 }
 
-func (e ACLEntry) normalCountry() (ACLEntry, error) {
+func (e ACLEntry) normalizeCountry() (ACLEntry, error) {
 	if e.Addr.IsValid() || e.Mask.IsValid() {
 		return e, errors.New("entry with both a country and an address")
 	}

@@ -7,22 +7,18 @@ import (
 	"sync/atomic"
 )
 
-// index finds the slot of a key: chains through the records, and linear
-// hashing, which adds one bucket at a time, so that growing never stops
-// anything.
+// index maps a key to its slot. It is a hash table chained through the records, with linear
+// hashing: it grows one bucket at a time and never pauses to rehash.
 //
-// The hash is keyed with a seed of this process, against clients that choose
-// their addresses to fall into one bucket. The order of a chain depends on it
-// and nothing else does: the index is no part of the state, and not of a
-// snapshot.
+// The hash is seeded per process, against clients that choose addresses to collide. Only the order
+// of chains depends on the seed: the index is not part of the state or of a snapshot.
 type index struct {
 	seed    maphash.Seed
 	buckets [maxBuckets / segmentSize]atomic.Pointer[segment]
 	count   atomic.Uint32 // buckets there are
 
-	// seqlocks let readers find out that a chain changed under them: odd while it
-	// does, and another number afterwards. All that ever share a bucket share
-	// the gate.
+	// seqlocks let readers detect that a chain changed under them: the counter is odd during a
+	// write and different afterwards. Keys that ever share a bucket share a seqlock.
 	seqlocks [seqlockCount]atomic.Uint32
 }
 

@@ -14,8 +14,8 @@ type pages struct {
 	// snapshots counts those that have not been released.
 	snapshots atomic.Int32
 
-	// epochs tells for each page in which epoch it became the table's own; a
-	// snapshot begins a new epoch. Only the machine looks at them.
+	// epochs holds for each page the epoch in which it was last made writable; each snapshot begins
+	// a new epoch. Only the Machine uses them.
 	epochs []uint32
 	epoch  uint32
 }
@@ -53,13 +53,13 @@ func (p *pages) at(slot uint32) *record {
 	return &(*p.dir.Load())[slot/pageSize].Load().records[slot%pageSize]
 }
 
-// read returns what there is of a slot, for the machine to read.
+// read returns a slot's record and LRU links, for the Machine to read.
 func (p *pages) read(slot uint32) (*record, *lruLinks) {
 	return (*p.dir.Load())[slot/pageSize].Load().at(slot)
 }
 
-// writable returns what there is of a slot for writing, and for it alone: the next call
-// for a slot of the same page gives the same page.
+// writable returns a slot's record and LRU links for writing, after copying the page if a snapshot
+// shares it. Further calls for the same page return the same copy.
 func (p *pages) writable(slot uint32) (*record, *lruLinks) {
 	i := slot / pageSize
 	d := &(*p.dir.Load())[i]

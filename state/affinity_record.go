@@ -17,8 +17,7 @@ type record struct {
 	chain   link // the next record of the same bucket
 }
 
-// lruLinks is the place of a slot in the list of all that are taken, by how
-// recently they were used. Only the machine looks at it.
+// lruLinks is a slot's place in the LRU list of used slots. Only the Machine uses it.
 type lruLinks struct{ newer, older link }
 
 // link leads to a slot; the zero link leads nowhere.
@@ -55,9 +54,8 @@ func (k key) addr() netip.Addr {
 	return netip.AddrFrom16(b).Unmap()
 }
 
-// data is the rest of a record in one word, so that it changes at once: the
-// second of the last use, the server, and what kind of record it is. A free
-// slot has the zero data.
+// data packs the rest of a record into one word, so that it changes atomically: the second of the
+// last use, the server, and flags. It is zero in a free slot.
 type data uint64
 
 const (
@@ -94,7 +92,7 @@ func (r *record) holds(k key) bool {
 		r.load()&(dataTaken|dataNone) == dataOf(k, 0, 0)
 }
 
-// write makes the record one about another client.
+// write assigns the record to another client.
 func (r *record) write(k key, d data) {
 	atomic.StoreUint32(&r.version, r.version+1)
 	atomic.StoreUint64(&r.hi, k.hi)
@@ -105,8 +103,7 @@ func (r *record) write(k key, d data) {
 
 func (r *record) clear() { r.write(key{}, 0) }
 
-// read returns key and data as they belonged together at one moment; ok tells
-// whether the slot is taken.
+// read returns a consistent pair of key and data; ok reports whether the slot is in use.
 func (r *record) read() (k key, d data, ok bool) {
 	for {
 		before := atomic.LoadUint32(&r.version)

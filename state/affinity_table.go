@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// Table is the table of a service's known clients: which server each was sent
-// to, and when it was last seen. Look-ups come from any goroutine while the
-// machine changes the table, and wait for nobody.
+// Table is a service's affinity table: which server each known client was sent to, and when it was
+// last seen. Lookups are lock-free and may run on any goroutine while the Machine changes the
+// table.
 //
 // Slots are stable: a client keeps its slot until it is forgotten. A new client
 // takes the lowest free slot. If there is none, the client that was seen least
@@ -40,8 +40,8 @@ type Entry struct {
 	Used   Time // when the client was last seen, to the second
 }
 
-// How much forgetting one step pays for: some at each command, and more than
-// one client for each new one, so that the forgotten never pile up.
+// How many expired clients are removed per command and per visit. More than one per visit keeps
+// them from piling up.
 const (
 	expireCommand = 256
 	expireVisit   = 2
@@ -75,7 +75,7 @@ func (t *Table) Lookup(client netip.Addr) (Entry, bool) {
 	}
 }
 
-// find looks for a key. It is not sure when the chain changed meanwhile.
+// find looks up a key. sure is false if the chain changed meanwhile.
 func (t *Table) find(k key, h uint32) (slot uint32, d data, found, sure bool) {
 	gate := t.index.seqlock(h)
 	before := gate.Load()
@@ -105,8 +105,8 @@ func (t *Table) Len() int { return int(t.size.Load()) }
 // Max returns the number of slots.
 func (t *Table) Max() int { return int(t.max.Load()) }
 
-// All returns the clients in the order of their slots. It holds nothing up:
-// each client is as it was when the loop came by.
+// All returns the clients in slot order. It blocks no writer: each entry is as it was when the
+// iteration reached it.
 func (t *Table) All() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for slot := range t.pages.slots() {
@@ -167,7 +167,7 @@ func (t *Table) removeExpired(n int) {
 func (t *Table) visit(v Visit, now Time) {
 	used := uint32(max(0, int64(now/1000)-int64(v.Ago)))
 	if used < t.horizon.Load() {
-		return // forgotten before it was known
+		return // already expired
 	}
 	k := keyOf(v.Client)
 	h := t.index.hash(k)
@@ -184,16 +184,15 @@ func (t *Table) visit(v Visit, now Time) {
 	t.removeExpired(expireVisit)
 }
 
-// prefetch reads what is about to be read for the visits, and does nothing with it. A
-// visit waits for memory most of its time, several times and each time for what it
-// found the time before; for many at once the answers come side by side.
+// prefetch warms the CPU cache with the memory that the visits will read. A single visit spends
+// most of its time on cache misses that depend on each other; those of many visits can overlap.
 func (t *Table) prefetch(visits []Visit) (sum data) {
-	var room [3 * visitsAtOnce]link // for them, for who makes room, for growing
+	var room [3 * visitsAtOnce]link // for the visits, for evictions, and for splits
 	heads := room[:0]
 	for _, v := range visits {
 		heads = append(heads, t.index.bucket(t.index.hash(keyOf(v.Client))).load())
 	}
-	if t.Len()+len(visits) > t.Max() { // these may have to make room
+	if t.Len()+len(visits) > t.Max() { // these may be evicted
 		for at := t.oldest; at != 0 && len(heads) < 2*visitsAtOnce; {
 			r, o := t.pages.read(at.slot())
 			heads = append(heads, t.index.bucket(t.index.hash(r.key())).load())
@@ -213,8 +212,8 @@ func (t *Table) prefetch(visits []Visit) (sum data) {
 // change the server: the threads of a node read the clock at different moments.
 const visitTolerance = 1
 
-// refresh notes another visit of a client. One that a node was cut off with is told when the
-// client has been elsewhere since: it changes nothing.
+// refresh records another visit of a known client. With newestWins, a late visit, such as one from
+// a node that was cut off, does not replace the server of a newer one.
 func (t *Table) refresh(slot uint32, d data, server int, used uint32) {
 	if server == KeepServer || t.newestWins && used+visitTolerance < d.used() {
 		server = d.server()

@@ -78,7 +78,7 @@ func (d *viewDraft) addService(o AddService) error {
 	return nil
 }
 
-// checkName lets pass what can stand as one word in a file and a URL.
+// checkName accepts names that can be a single word in a file and in a URL.
 func checkName(name string) error {
 	if len(name) > 64 {
 		return fmt.Errorf("name of %d bytes is longer than 64", len(name))
@@ -130,7 +130,7 @@ func (d *viewDraft) set(o Set) error {
 }
 
 func (d *viewDraft) setServer(o SetServer) error {
-	o, err := o.normal()
+	o, err := o.normalize()
 	if err != nil {
 		return err
 	}
@@ -154,9 +154,9 @@ func (d *viewDraft) setServer(o SetServer) error {
 		d.renamedServers = append(d.renamedServers, s.Name)
 	}
 	if o.Fields&(FieldFailedAt|FieldSilent) == FieldFailedAt && o.Server.FailedAt == 0 {
-		slot.Silent = Down{} // who brings a server back means it, whatever was wrong
+		slot.Silent = Down{} // an operator who restores a server clears this failure too
 	}
-	if d.view.Level() >= 3 && o.Fields&runtimeFields == FieldFailedAt { // it was made before the level rose
+	if d.view.Level() >= 3 && o.Fields&runtimeFields == FieldFailedAt { // the command was built before the level rose
 		slot.takeOut(s.Blacklist)
 	}
 	return nil
@@ -212,8 +212,8 @@ func (d *viewDraft) removeServer(o RemoveServer) error {
 	return nil
 }
 
-// updateServerIP gives a slot another address, if it is still about the server that it was
-// about. News that come late are no error.
+// updateServerIP gives a slot another IP address, if it still has the address u.Was. A stale update
+// is not an error.
 func (d *viewDraft) updateServerIP(u UpdateServerIP) error {
 	to := u.To.Unmap()
 	if !to.IsValid() || to.IsUnspecified() {
@@ -238,7 +238,7 @@ func (d *viewDraft) updateServerIP(u UpdateServerIP) error {
 	}
 	out := slot.OutUntil
 	slot.setAddress(Address{Host: slot.Host, IP: to}, slot.Port)
-	slot.OutUntil = out // who took it out meant the name
+	slot.OutUntil = out // the operator took out the name, not the address
 	return nil
 }
 
@@ -246,7 +246,7 @@ func (d *viewDraft) appendACL(o AppendACL) error {
 	if o.List < 0 || o.List >= ACLs {
 		return fmt.Errorf("list outside 0..%d", ACLs-1)
 	}
-	e, err := o.Entry.normal()
+	e, err := o.Entry.normalize()
 	if err != nil {
 		return err
 	}
@@ -254,9 +254,9 @@ func (d *viewDraft) appendACL(o AppendACL) error {
 	if len(l.Entries) >= MaxACLEntries {
 		return fmt.Errorf("%d entries are the most", MaxACLEntries)
 	}
-	// The array behind the entries is shared with earlier views, which do not
-	// see beyond their own length. So a list built by many commands is not
-	// copied for each. Only one draft at a time may do so: not a dry one.
+	// The backing array is shared with earlier views, which do not see beyond their own length. So
+	// a list built by many commands is not copied for each. Only one draft at a time may append in
+	// place, so a dry run copies.
 	if d.dryRun && !d.clipped[o.List] {
 		l.Entries = slices.Clip(l.Entries)
 		d.clipped[o.List] = true

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Bounds of the record of changes. The oldest go first.
+// Bounds of the audit log. The oldest changes are dropped first.
 const (
 	MaxChanges     = 256      // changes that are remembered
 	MaxChangeBytes = 2 << 10  // of the operations of one, encoded; further ones are only counted
@@ -14,16 +14,15 @@ const (
 
 // Change is one command that has changed settings.
 type Change struct {
-	Time Time   // of the proposer's wall clock, or the state's where there was no Timestamp
+	Time Time   // the proposer's wall clock, or the state's time if there was no Timestamp
 	By   string // who asked, see Command
 	More int    // operations that there was no room for
 
 	ops []byte // encoded, one after another
 }
 
-// Changes returns the last commands that have changed settings, the oldest first:
-// those of people and files, not what comes by itself from traffic. They are kept
-// from level 2 on.
+// Changes returns the last commands that changed settings, oldest first: those from operators and
+// files, not those caused by traffic. They are kept from level 2 on.
 func (v *View) Changes() []Change { return slices.Clip(v.changes) }
 
 // Ops returns the operations of the change, without those that More counts. A change
@@ -34,25 +33,24 @@ func (c Change) Ops() []Op {
 	for len(r.buf) > 0 {
 		var o Op
 		if r.op(&o); r.err != nil {
-			return all // can not be: it was looked at when it came
+			return all // unreachable: validated when it was recorded or restored
 		}
 		all = append(all, o)
 	}
 	return all
 }
 
-// Timestamp says what the proposer's wall clock showed, for the record: the state's
-// time stands still while no node runs. It changes nothing.
+// Timestamp carries the proposer's wall clock for the audit log, because the state's time stands
+// still while no node runs. It changes nothing.
 type Timestamp struct{ Wall Time }
 
-func (Timestamp) op() opcode { return opStamp }
+func (Timestamp) op() opcode { return opTimestamp }
 
 func (o Timestamp) String() string { return "at " + o.Wall.Time().UTC().Format(time.DateTime) }
 
-// isSetting reports whether an operation is about settings: something that a person
-// or a file has asked for, and that can be shown in one line. Changes of access lists with names
-// count from level 3 on: programs that know level 2 only leave them out, and all nodes remember
-// the same.
+// isSetting reports whether an operation belongs in the audit log: an operator or a file asked for
+// it, and it fits in one line. Changes of named access lists count from level 3 on, because level 2
+// programs omit them and all nodes must record the same.
 func isSetting(o Op, level Level) bool {
 	switch o.(type) {
 	case AddService, RemoveService, Set, SetServer, RemoveServer, AppendACL, ClearACL, SetNode, SetLevel, SetRoute:
@@ -63,10 +61,9 @@ func isSetting(o Op, level Level) bool {
 	return false
 }
 
-// recordChange remembers a command that was applied. Known clients that somebody sets have
-// no room here, nor fit in a line: only that it was done is remembered, without
-// operations, if there is a Stamp, and Command.By has to say how many. As with requests the array behind
-// the changes is shared with earlier views.
+// recordChange adds an applied command to the audit log. SetClients is too large to store: if the
+// command has a Timestamp it is recorded without operations, and Command.By has to give the number
+// of clients. As with requests, the backing array is shared with earlier views.
 func (v *View) recordChange(c Command) {
 	if v.Level() < 2 {
 		return

@@ -7,25 +7,25 @@ import (
 	"strings"
 )
 
-// ClientLimits say how much of a service one client may have, from level 3 on. Each node counts
-// for itself.
+// ClientLimits are the per-client limits of a service, from level 3 on. Each node counts
+// separately.
 type ClientLimits struct {
 	ConnMax int           // connections at once; 0: no limit
 	Rate    Rate          // new connections; zero: no limit
-	Prefix  PrefixLengths // what one client is
-	Exempt  List          // who has no limits; number NoList: nobody
+	Prefix  PrefixLengths // addresses in one such prefix count as one client
+	Exempt  List          // clients without limits; number NoList: none
 }
 
 // Any reports whether there is a limit.
 func (l *ClientLimits) Any() bool { return l.ConnMax > 0 || l.Rate.N > 0 }
 
-// Rate is how many there may be in how many seconds.
+// Rate is N events per Seconds.
 type Rate struct{ N, Seconds int }
 
 // maxRateSeconds is a day.
 const maxRateSeconds = 24 * 3600
 
-// ParseRate reads N/SECONDS; nothing is no limit.
+// ParseRate parses N/SECONDS; the empty string means no limit.
 func ParseRate(text string) (Rate, error) {
 	if text == "" {
 		return Rate{}, nil
@@ -47,7 +47,7 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%d/%d", r.N, r.Seconds)
 }
 
-// PrefixLengths say how much of an address tells one client from another.
+// PrefixLengths are the leading bits of an address that identify a client.
 type PrefixLengths struct{ IPv4, IPv6 uint8 }
 
 // ParsePrefixLengths reads both, that for IPv4 first.
@@ -64,7 +64,7 @@ func ParsePrefixLengths(text string) (PrefixLengths, error) {
 // String is what ParsePrefixLengths reads.
 func (p PrefixLengths) String() string { return fmt.Sprintf("%d %d", p.IPv4, p.IPv6) }
 
-// parseCount reads a number from 1 to most that is written as everybody would.
+// parseCount parses a number from 1 to most in canonical decimal form.
 func parseCount(text string, most int) (int, bool) {
 	n, err := strconv.Atoi(text)
 	return n, err == nil && n >= 1 && n <= most && strconv.Itoa(n) == text

@@ -6,11 +6,10 @@ import (
 	"time"
 )
 
-// A Clock tells the logical time between two commands: the newest that is agreed
-// on, and what has passed since this process learned of it. So it goes at the pace
-// of the monotonic clock, and it does not matter what the wall clock of a node
-// says or where somebody sets it; only the very first command of all takes its time
-// from there. While no node runs it stands still.
+// A Clock gives the logical time between commands: the newest agreed time plus the time elapsed
+// since this process learned of it. It runs at the pace of the monotonic clock and ignores the
+// node's wall clock, from which only the very first command takes its time. While no node runs it
+// stands still.
 //
 // A nil Clock is the wall clock. All methods may be called from any goroutine.
 type Clock struct {
@@ -26,17 +25,17 @@ type clockAnchor struct {
 	when   time.Time
 }
 
-// maxClockLag is how far the agreed time may be behind ours before we follow it. A
-// command always is a little: it has travelled. One that is far behind comes from
-// a node that did not run for a while, and who holds the addresses is right.
+// maxClockLag is how far the agreed time may lag behind this clock before the clock is set back to
+// it. Every command lags a little, by its transit time. One that lags far comes from a node that
+// did not run for a while, and the holder's time is authoritative.
 const maxClockLag = Time(10_000)
 
-// NewClock returns a clock that follows what agreed says, which must be quick: it
-// is the time of the newest view. A clock that nobody asks for a while counts what
-// it missed as agreed at the next question, so somebody should ask every second.
+// NewClock returns a clock that follows agreed, which must be fast and return the time of the
+// newest view. The clock notices a new agreed time only when it is read, and dates it to that
+// moment, so it should be read every second.
 func NewClock(agreed func() Time) *Clock { return &Clock{agreed: agreed} }
 
-// At is the logical time of a moment, which is to be the present one, from time.Now.
+// At returns the logical time at now, which must be a fresh result of time.Now.
 func (c *Clock) At(now time.Time) Time {
 	if c == nil {
 		return At(now)
@@ -70,9 +69,9 @@ func (c *Clock) reanchor(now time.Time, agreed Time) *clockAnchor {
 	return next
 }
 
-// Wall is what a wall clock showed or will show at t, if it shows wall when the logical time
-// is now: that one stands still while no node runs, and people look at the other. 0, which
-// is never, and a time without an end stay what they are.
+// Wall converts the logical time t to wall clock time for display, given that the logical time now
+// corresponds to wall. The two drift apart because logical time stands still while no node runs. 0
+// (never) and Forever are returned unchanged.
 func (t Time) Wall(now Time, wall time.Time) Time {
 	if t == 0 || t.IsForever() {
 		return t

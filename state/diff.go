@@ -2,12 +2,12 @@ package state
 
 import "slices"
 
-// Ops returns operations that make the settings of v out of those of New.
+// Ops returns the operations that produce the settings of v from those of a new Machine.
 func Ops(v *View) []Op { return Diff(New().View(), v) }
 
-// Diff returns operations that make the settings of one view into those of
-// another: services, their options, servers and routes, access lists and global
-// options. Marks of servers, client tables and the seed are left alone.
+// Diff returns the operations that turn the settings of one view into those of another: services,
+// their options, servers and routes, access lists and global options. It ignores the servers'
+// runtimeFields, client tables and the seed.
 func Diff(from, to *View) []Op {
 	var ops []Op
 	for _, o := range Options() {

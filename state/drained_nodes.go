@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// MaxNodes is how many nodes can be set at once.
+// MaxNodes is how many nodes can be drained at once.
 const MaxNodes = 64
 
 // SetNode changes what the state knows of a node of the cluster. A node is drained

@@ -15,10 +15,9 @@ const (
 // commandVersion is the first byte of an encoded command.
 const commandVersion = 1
 
-// Append appends the encoding of the command to b: its version, time, author
-// and operations. Of a SetServer only the named fields are encoded. What can
-// not be encoded is an operation that does not exist, an option with a value of
-// the wrong kind, and too much of anything.
+// Append appends the encoded command to b: version, time, author and operations. Of a SetServer
+// only the named fields are encoded. It fails for an unknown operation, an option value of the
+// wrong kind, or an exceeded bound.
 func (c Command) Append(b []byte) ([]byte, error) {
 	w := &coder{buf: b}
 	version, n := uint8(commandVersion), uint64(len(c.Ops))
@@ -39,9 +38,8 @@ func (c Command) Append(b []byte) ([]byte, error) {
 	return w.buf, nil
 }
 
-// Decode reads what Append has made of a command, and nothing else: a command
-// has one encoding. The result shares no memory with b. Whatever b is, there is
-// an error at the worst, and memory is used in proportion to its length.
+// Decode accepts exactly what Append produces: a command has one encoding. The result shares no
+// memory with b. No input makes it panic, and it uses memory in proportion to len(b).
 func Decode(b []byte) (Command, error) {
 	c, err := decode(b)
 	if err != nil {
@@ -100,14 +98,14 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.text(&o.Service)
 		c.int(&o.Index)
 	}),
-	opFail: typedCodec(func(c *coder, o *MarkFailed) {
+	opMarkFailed: typedCodec(func(c *coder, o *MarkFailed) {
 		c.text(&o.Service)
 		c.int(&o.Index)
 		c.address(&o.Was)
 		c.uint16(&o.Port)
 		c.int64((*int64)(&o.Mark))
 	}),
-	opRecover: typedCodec(func(c *coder, o *ClearFailed) {
+	opClearFailed: typedCodec(func(c *coder, o *ClearFailed) {
 		c.text(&o.Service)
 		c.int(&o.Index)
 		c.address(&o.Was)
@@ -128,7 +126,7 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.uint32(&o.Service)
 		c.visits(&o.Clients)
 	}),
-	opSeedWith: typedCodec(func(c *coder, o *SetSeed) { c.bytes(&o.Seed, MaxCommand) }),
+	opSetSeed: typedCodec(func(c *coder, o *SetSeed) { c.bytes(&o.Seed, MaxCommand) }),
 	opRequest: typedCodec(func(c *coder, o *Request) {
 		if c.reading {
 			copy(o.ID[:], c.next(len(o.ID)))
@@ -136,7 +134,7 @@ var opCodecs = [...]func(*coder, Op) Op{
 			c.buf = append(c.buf, o.ID[:]...)
 		}
 	}),
-	opSeeded: typedCodec(func(c *coder, o *IfSeed) {
+	opIfSeed: typedCodec(func(c *coder, o *IfSeed) {
 		if c.reading {
 			copy(o.Sum[:], c.next(len(o.Sum)))
 		} else {
@@ -151,13 +149,13 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.int64((*int64)(&o.Was))
 		c.key(&o.Key)
 	}),
-	opMove: typedCodec(func(c *coder, o *UpdateServerIP) {
+	opUpdateServerIP: typedCodec(func(c *coder, o *UpdateServerIP) {
 		c.text(&o.Service)
 		c.int(&o.Index)
 		c.address(&o.Was)
 		c.addr(&o.To)
 	}),
-	opHealth: typedCodec(func(c *coder, o *UpdateHealth) {
+	opUpdateHealth: typedCodec(func(c *coder, o *UpdateHealth) {
 		c.text(&o.Service)
 		c.int(&o.Index)
 		c.address(&o.Was)
@@ -171,8 +169,8 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.text(&o.Pattern)
 		c.text(&o.To)
 	}),
-	opSetLevel: typedCodec(func(c *coder, o *SetLevel) { c.uint32((*uint32)(&o.Level)) }),
-	opStamp:    typedCodec(func(c *coder, o *Timestamp) { c.int64((*int64)(&o.Wall)) }),
+	opSetLevel:  typedCodec(func(c *coder, o *SetLevel) { c.uint32((*uint32)(&o.Level)) }),
+	opTimestamp: typedCodec(func(c *coder, o *Timestamp) { c.int64((*int64)(&o.Wall)) }),
 	opSetClients: typedCodec(func(c *coder, o *SetClients) {
 		c.text(&o.Service)
 		c.visits(&o.Clients)

@@ -1,7 +1,7 @@
 package state
 
-// updateFailedAt changes the mark of a server to what next makes of it, if the slot is
-// still about the server of that address. News that come late are no error.
+// updateFailedAt replaces a server's FailedAt with next(FailedAt), if the slot still has that
+// address. A stale update is not an error.
 func (d *viewDraft) updateFailedAt(service string, i int, was Address, port uint16, next func(Time) Time) error {
 	server := d.serverAt(service, i, was, port)
 	if server == nil || next(server.FailedAt) == server.FailedAt {
@@ -14,24 +14,25 @@ func (d *viewDraft) updateFailedAt(service string, i int, was Address, port uint
 	return err
 }
 
-// updateHealth notes what checks or clients have found. News that come late are no error.
+// updateHealth records what health checks or client traffic have found. A stale update is not an
+// error.
 func (d *viewDraft) updateHealth(u UpdateHealth) error {
 	if err := u.To.check(); err != nil {
 		return err
 	}
 	server := d.serverAt(u.Service, u.Index, u.Was, u.Port)
-	if server == nil || server.verdict(u.Silent).Since != u.From || *server.verdict(u.Silent) == u.To {
+	if server == nil || server.healthField(u.Silent).Since != u.From || *server.healthField(u.Silent) == u.To {
 		return nil
 	}
 	slot, err := d.writableServer(u.Service, u.Index)
 	if err == nil {
-		*slot.verdict(u.Silent) = u.To
+		*slot.healthField(u.Silent) = u.To
 	}
 	return err
 }
 
-// verdict is what checks have found, or clients.
-func (s *Server) verdict(silent bool) *Down {
+// healthField returns the field that an UpdateHealth sets: Silent or Down.
+func (s *Server) healthField(silent bool) *Down {
 	if silent {
 		return &s.Silent
 	}

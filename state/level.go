@@ -7,20 +7,19 @@ import "fmt"
 // is proposed, kept or written to a snapshot before all of them understand it. At
 // level 1 all encodings are those of the first version, to the byte.
 //
-// Level 2 keeps the last changes, see View.Changes, knows SetClients, has TLS (its
-// settings and the keys of its session tickets), the PROXY protocol, access lists
-// with names, names of servers that are looked up again, see UpdateServerIP, and the heads of HTTP.
+// Level 2 adds the audit log (View.Changes), SetClients, TLS settings and session ticket keys, the
+// PROXY protocol, named access lists, DNS refresh of servers (UpdateServerIP), and the parsing of
+// HTTP heads.
 //
-// Level 3 tells a server that an operator has taken out from one that has failed, see Server.OutUntil,
-// and has limits that each node finds for itself (ConnMax 0), HashMachine, names and states of
-// servers, limits for each client and a queue, servers that start slowly, services that follow others,
-// health checks with their verdicts, see UpdateHealth, and what becomes of the clients of servers that
-// are down. A visit that is told late takes no newer server away from its client. Changes of access
-// lists with names are remembered. It has routes, TLS to servers, ALPN and answers without a server.
+// Level 3 separates a server that an operator has taken out from a failed one (Server.OutUntil). It
+// adds automatic limits (ConnMax 0), HashMachine, names and states of servers, per-client limits,
+// the queue, slow start, follow, health checks and their results (UpdateHealth), on_down, routes,
+// TLS to servers, ALPN and responses without a server. A late visit no longer overrides a client's
+// newer server, and changes of named access lists enter the audit log.
 type Level uint32
 
-// SetLevel raises the level. It never goes down: a lower one changes nothing.
-// Whoever proposes it has made sure that all nodes know that level.
+// SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all
+// nodes know that level.
 type SetLevel struct{ Level Level }
 
 func (SetLevel) op() opcode { return opSetLevel }
@@ -30,20 +29,20 @@ func (o SetLevel) String() string { return fmt.Sprintf("state level %d", o.Level
 // Level returns the level of the state, 1 at least.
 func (v *View) Level() Level { return max(v.level, 1) }
 
-// level is the level from which on there is such an operation.
+// level returns the level that introduced the operation.
 func (o opcode) level() Level {
 	switch o {
-	case opSetLevel, opSetClients, opStamp, opRotateTickets, opAppendNamedACL, opRemoveNamedACL, opMove:
+	case opSetLevel, opSetClients, opTimestamp, opRotateTickets, opAppendNamedACL, opRemoveNamedACL, opUpdateServerIP:
 		return 2
-	case opHealth, opSetRoute:
+	case opUpdateHealth, opSetRoute:
 		return 3
 	}
 	return 1
 }
 
-// RequiredLevel is the level that operations need. Options, access lists, routes and names of servers are not looked
-// at when they are applied, because what files ask for is worked out apart from any
-// cluster: who proposes a change to a cluster asks here first.
+// RequiredLevel returns the level that ops need. Apply does not check the level of options, access
+// lists, routes and server names, because configuration files are evaluated apart from any cluster.
+// So the proposer of a change to a cluster must call this first.
 func RequiredLevel(ops []Op) Level {
 	need := Level(1)
 	for _, o := range ops {
@@ -72,15 +71,15 @@ func requiredLevelOf(o Op) Level {
 	return o.op().level()
 }
 
-// checkLevel tells why an operation can not be applied at this level. What raises the
-// level comes before what needs it.
+// checkLevel returns an error if the operation needs a higher level than the view has. Within a
+// command, SetLevel must precede the operations that need it.
 func (v *View) checkLevel(o Op) error {
 	switch o.(type) {
 	case nil, SetLevel, AppendNamedACL, RemoveNamedACL, SetRoute:
 		return nil
 	}
 	need := o.op().level()
-	if s, ok := o.(SetServer); ok && s.Fields&(FieldOutUntil|FieldDown|FieldSilent) != 0 { // no file says that
+	if s, ok := o.(SetServer); ok && s.Fields&(FieldOutUntil|FieldDown|FieldSilent) != 0 { // these never come from a file
 		need = 3
 	}
 	if need > v.Level() {

@@ -16,9 +16,8 @@ const maxTime = Time(math.MaxUint32) * 1000
 // Apply, ApplyBytes, Snapshot and Restore are called by one goroutine at a
 // time. Everything else may be called by any goroutine at any time.
 type Machine struct {
-	// Yield, if set, is called again and again while Apply works on a command
-	// with many visits, so that it can let others have the processor. It is set
-	// before the first command.
+	// Yield, if set, is called repeatedly while Apply works on a command with many visits, so that
+	// other goroutines get the processor. Set it before the first command.
 	Yield func()
 
 	view    atomic.Pointer[View]
@@ -51,13 +50,12 @@ func (v *View) nextID() uint32 {
 // View returns the state after the last command that was applied.
 func (m *Machine) View() *View { return m.view.Load() }
 
-// Watch returns a channel that is closed when something in the view changes
-// other than Index and Time. Who takes the channel first and then the view
-// misses nothing.
+// Watch returns a channel that is closed when anything in the view other than Index and Time
+// changes. A caller that calls Watch before View misses no change.
 func (m *Machine) Watch() <-chan struct{} { return *m.changed.Load() }
 
-// ApplyBytes decodes and applies a command. One that can not be decoded changes
-// nothing but counts, as any other that is refused.
+// ApplyBytes decodes and applies a command. Like any refused command, one that cannot be decoded
+// only advances Index.
 func (m *Machine) ApplyBytes(b []byte) Result {
 	c, err := Decode(b)
 	if err != nil {
@@ -79,7 +77,7 @@ func (m *Machine) Apply(c Command) Result {
 	if err != nil {
 		return m.refuse(err, c)
 	}
-	// Time has passed under the settings that were; then come those that are.
+	// Expire clients under the old tracking times first, then under the new ones.
 	for _, s := range m.View().Services {
 		s.clients.expire(d.view.Time, s.Tracking)
 	}
@@ -97,7 +95,7 @@ func (m *Machine) Apply(c Command) Result {
 	return r
 }
 
-// refuse counts a command that changes nothing.
+// refuse advances Index for a command that changes nothing.
 func (m *Machine) refuse(err error, c Command) Result {
 	v := *m.View()
 	v.Index++
@@ -136,29 +134,28 @@ func (v *View) Preview(c Command) (*View, error) {
 	return &d.view, nil
 }
 
-// viewDraft is a view while a command is made part of it.
+// viewDraft is a copy-on-write view to which a command is being applied.
 type viewDraft struct {
 	view           View
 	dryRun         bool // nothing that is shared may be touched
 	changed        bool
 	copied         map[string]bool // services that are already copies
-	clipped        [ACLs]bool      // lists that share no room to append
+	clipped        [ACLs]bool      // lists whose spare capacity was clipped, for a dry run
 	named          bool            // lists with names are already a copy
 	renamedServers []string        // services in which servers got names
 	effects        []effect
 }
 
-// effect is what a command does to a client table, kept until all of the
-// command is known to be good.
+// effect is a change to a client table, deferred until the whole command is known to be valid.
 type effect struct {
 	table    *Table
-	max      int  // have so many slots
+	max      int  // if positive, resize to so many slots
 	clear    bool // forget all; tracking is that of the service
 	tracking int
 	visits   []Visit // or record these
 	servers  int     // number of servers of the service
 
-	newestWins bool // the client's latest visit, not the one that is told last, says which server it has
+	newestWins bool // the visit with the latest time, not the one applied last, sets the server
 }
 
 func (e effect) do(now Time, rest func()) {

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// List says which access list is meant: the one of that number, or with a name
-// the one of that name. A List with a name has no number.
+// List refers to an access list: by Name if that is set, else by Number.
 type List struct {
 	Number int
 	Name   string
@@ -60,8 +59,8 @@ func (RemoveNamedACL) op() opcode { return opRemoveNamedACL }
 func (o AppendNamedACL) String() string { return fmt.Sprintf("acl %s %v", quoteText(o.Name), o.Entry) }
 func (o RemoveNamedACL) String() string { return "no acl " + quoteText(o.Name) }
 
-// CheckListName tells why a list can not have that name. A name begins with a
-// letter, so that nobody takes it for a number.
+// CheckListName returns an error if name is not valid for a list. A name begins with a letter, so
+// that it cannot be mistaken for a number.
 func CheckListName(name string) error {
 	if name == "" {
 		return errors.New("an access list without a name")
@@ -90,11 +89,9 @@ func (v *View) findNamed(name string) (int, bool) {
 	return slices.BinarySearchFunc(v.Named, name, func(l NamedACL, name string) int { return strings.Compare(l.Name, name) })
 }
 
-// Permits reports whether a list lets a client in. As in the original, list 10
-// permits everybody, but 11 and above, and -1 and below, deny. A name for which
-// there is no list denies, too: who asks for a list wants to keep somebody out.
-// Invalid addresses (clients on Unix sockets) always pass. For country see
-// (*ACL).Permits.
+// Permits reports whether a list lets a client in. As in the original, list 10 permits everybody,
+// and numbers above 10 or below 0 deny. An unknown name denies too, to fail closed. Invalid
+// addresses (clients on Unix sockets) always pass. For country see (*ACL).Permits.
 func (v *View) Permits(l List, client netip.Addr, country func(netip.Addr) string) bool {
 	if !client.IsValid() || l == Numbered(ACLs) {
 		return true
@@ -107,7 +104,7 @@ func (d *viewDraft) appendNamedACL(o AppendNamedACL) error {
 	if err := CheckListName(o.Name); err != nil {
 		return err
 	}
-	e, err := o.Entry.normal()
+	e, err := o.Entry.normalize()
 	if err != nil {
 		return err
 	}
@@ -115,7 +112,7 @@ func (d *viewDraft) appendNamedACL(o AppendNamedACL) error {
 	if !found && len(d.view.Named) >= MaxNamedACLs {
 		return fmt.Errorf("%d access lists with a name are the most", MaxNamedACLs)
 	}
-	d.ownNamed()
+	d.makeNamedWritable()
 	if !found {
 		d.view.Named = slices.Insert(d.view.Named, i, NamedACL{Name: o.Name})
 	}
@@ -132,7 +129,7 @@ func (d *viewDraft) removeNamedACL(o RemoveNamedACL) error {
 	if !found {
 		return nil
 	}
-	d.ownNamed()
+	d.makeNamedWritable()
 	d.view.Named = slices.Delete(d.view.Named, i, i+1)
 	if len(d.view.Named) == 0 {
 		d.view.Named = nil // as in a state that never had any
@@ -140,9 +137,9 @@ func (d *viewDraft) removeNamedACL(o RemoveNamedACL) error {
 	return nil
 }
 
-// ownNamed makes the slice of lists one that may be written to. In a dry draft
-// the entries behind it share no room to append.
-func (d *viewDraft) ownNamed() {
+// makeNamedWritable copies the slice of named lists, once per draft. In a dry run it also clips
+// their entries, so that an append copies them.
+func (d *viewDraft) makeNamedWritable() {
 	d.changed = true
 	if d.named {
 		return

@@ -44,8 +44,8 @@ const (
 	FieldSilent
 )
 
-// runtimeFields are the fields that come and go with what happens. Files know nothing
-// of them.
+// runtimeFields are the fields that change with events at run time. Configuration files never set
+// them.
 const runtimeFields = FieldFailedAt | FieldOutUntil | FieldDown | FieldSilent
 
 // SetServer changes the named fields of a slot. A slot beyond the list makes it
@@ -64,10 +64,9 @@ type RemoveServer struct {
 	Index   int
 }
 
-// MarkFailed marks a server as failed at the time that the sender saw it fail, by the
-// sender's clock: so it knows its own news again when it comes back to it, even
-// if the state's time is ahead of its own. A later mark stays. It does nothing if the
-// slot no longer holds that address: the news is about another server.
+// MarkFailed marks a server as failed. Mark is the time of the failure by the sender's clock, so
+// the sender recognises its own report even if the state's time is ahead. A later mark is kept. It
+// does nothing if the slot no longer holds that address.
 type MarkFailed struct {
 	Service string
 	Index   int
@@ -95,8 +94,8 @@ type AppendACL struct {
 // ClearACL empties a list.
 type ClearACL struct{ List int }
 
-// OnlyVisits reports whether a command may be lost in a power cut, or applied twice:
-// visits are many, and a client that is forgotten is only placed again.
+// OnlyVisits reports whether the command consists of Visits only. Such a command may be lost in a
+// power cut or applied twice: visits are frequent, and a forgotten client is merely balanced again.
 func (c Command) OnlyVisits() bool {
 	for _, o := range c.Ops {
 		if _, ok := o.(Visits); !ok {
@@ -108,7 +107,7 @@ func (c Command) OnlyVisits() bool {
 
 // Visits records clients of a service, in the order in which they came.
 type Visits struct {
-	Service uint32 // ID: a service that was removed and made anew has no part in it
+	Service uint32 // ID, so that a re-created service of the same name is not affected
 	Clients []Visit
 }
 
@@ -128,13 +127,13 @@ const KeepServer = -4
 // tell what changed in them. The bytes are an encoded Command.
 type SetSeed struct{ Seed []byte }
 
-// IfSeed lets a command happen only if the seed is the one with that sum, see
-// View.SeedSum. What was merged with another one would undo what has come since.
+// IfSeed makes a command conditional on the seed having that sum, see View.SeedSum. A merge based
+// on an older seed would undo the changes since.
 type IfSeed struct{ Sum [sha256.Size]byte }
 
-// UpdateServerIP gives a server the address that its name has now. It does nothing if the
-// slot no longer holds the name and the address that the sender saw: somebody has
-// changed it meanwhile. A mark goes, since it was about the old address; OutUntil stays.
+// UpdateServerIP gives a server the address that its name now resolves to. It does nothing if the
+// slot no longer holds the name and address that the sender saw. Failure marks are cleared, since
+// they were about the old address; OutUntil stays.
 type UpdateServerIP struct {
 	Service string
 	Index   int
@@ -142,9 +141,9 @@ type UpdateServerIP struct {
 	To      netip.Addr
 }
 
-// UpdateHealth says what the checks of a server have come to, or whether it answers its clients. It
-// does nothing if the slot no longer holds that address, or if the state says something else than the
-// sender has seen: then somebody knows more.
+// UpdateHealth records the result of a server's health checks, or whether it answers its clients.
+// It is a compare-and-swap: it does nothing if the slot no longer holds that address or From is out
+// of date.
 type UpdateHealth struct {
 	Service string
 	Index   int
@@ -162,23 +161,23 @@ const (
 	opSet
 	opSetServer
 	opRemoveServer
-	opFail
-	opRecover
+	opMarkFailed
+	opClearFailed
 	opAppendACL
 	opClearACL
 	opVisits
-	opSeedWith
+	opSetSeed
 	opRequest
 	opSetNode
-	opSeeded
+	opIfSeed
 	opSetLevel
 	opSetClients
-	opStamp
+	opTimestamp
 	opRotateTickets
 	opAppendNamedACL
 	opRemoveNamedACL
-	opMove
-	opHealth
+	opUpdateServerIP
+	opUpdateHealth
 	opSetRoute
 )
 
@@ -187,12 +186,12 @@ func (RemoveService) op() opcode  { return opRemoveService }
 func (Set) op() opcode            { return opSet }
 func (SetServer) op() opcode      { return opSetServer }
 func (RemoveServer) op() opcode   { return opRemoveServer }
-func (MarkFailed) op() opcode     { return opFail }
-func (ClearFailed) op() opcode    { return opRecover }
+func (MarkFailed) op() opcode     { return opMarkFailed }
+func (ClearFailed) op() opcode    { return opClearFailed }
 func (AppendACL) op() opcode      { return opAppendACL }
 func (ClearACL) op() opcode       { return opClearACL }
 func (Visits) op() opcode         { return opVisits }
-func (SetSeed) op() opcode        { return opSeedWith }
-func (IfSeed) op() opcode         { return opSeeded }
-func (UpdateServerIP) op() opcode { return opMove }
-func (UpdateHealth) op() opcode   { return opHealth }
+func (SetSeed) op() opcode        { return opSetSeed }
+func (IfSeed) op() opcode         { return opIfSeed }
+func (UpdateServerIP) op() opcode { return opUpdateServerIP }
+func (UpdateHealth) op() opcode   { return opUpdateHealth }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The operations in words, for logs: who reads them knows the control port.
+// The text of operations, for logs. It follows the syntax of the control port.
 
 // String returns the operations of the command, one after another.
 func (c Command) String() string {

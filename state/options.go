@@ -103,10 +103,10 @@ const (
 	MaxHealthTime = 24 * 3600 * 1000
 )
 
-// MaxSlowStart bounds slow_start, in seconds: who waits for longer has forgotten it.
+// MaxSlowStart bounds slow_start, in seconds; a longer one is surely a mistake.
 const MaxSlowStart = 24 * 3600
 
-// maxConns bounds conn_max: beyond it a typing error is likelier than a wish.
+// maxConns bounds conn_max; a larger value is probably a typing error.
 const maxConns = 16_000_000
 
 // option is one row of the table from which names, encoding, ranges, reading
@@ -119,9 +119,9 @@ type option struct {
 	low, high int
 	// words name the values of a choice.
 	words []string
-	// thousandths says that people write the number in seconds, and it is kept in milliseconds.
+	// thousandths means that the number is written in seconds and stored in milliseconds.
 	thousandths bool
-	// parse tells why a text is no value; nil: each is one.
+	// parse validates a text value; nil accepts any.
 	parse func(text string) error
 	get   func(optionTarget) Value
 	set   func(optionTarget, Value)
@@ -232,8 +232,7 @@ func boolOption(name string, field func(optionTarget) *bool) option {
 	}
 }
 
-// intOption is a number of which fit makes what is kept, as quietly as the
-// original; nil keeps it as it is.
+// intOption is a number that fit adjusts silently, as the original does; a nil fit keeps it.
 func intOption(name string, field func(optionTarget) *int, fit func(wish int) int) option {
 	return option{
 		name: name, kind: kindInt, low: math.MinInt32, high: math.MaxInt32,
@@ -260,7 +259,7 @@ func millisecondsOption(name string, field func(optionTarget) *int) option {
 	return o
 }
 
-// autoOption is a number of which 0 stands for what each node finds for itself.
+// autoOption is a number for which 0 means "auto": each node computes its own value.
 func autoOption(o option) option { o.words = []string{"auto"}; return o }
 
 func textOption(name string, field func(optionTarget) *string) option {
@@ -271,7 +270,7 @@ func textOption(name string, field func(optionTarget) *string) option {
 	}
 }
 
-// parsedOption is a text that is kept as what it means.
+// parsedOption is a text that is stored in parsed form.
 func parsedOption[T fmt.Stringer](name string, parse func(string) (T, error), field func(optionTarget) *T) option {
 	return option{
 		name: name, kind: kindText,
@@ -302,8 +301,8 @@ func listOrZero(wish int) int {
 	return wish
 }
 
-// listNumber and listName are the two rows of a setting that names an access list.
-// A number takes the place of a name, and a name that of a number.
+// listNumber and listName are the two rows of a setting that refers to an access list. Setting
+// either replaces the other.
 func listNumber(name string, field func(optionTarget) *List) option {
 	return option{
 		name: name, kind: kindInt, low: math.MinInt32, high: math.MaxInt32,
@@ -320,8 +319,7 @@ func listName(name string, field func(optionTarget) *List) option {
 	}
 }
 
-// listOption is such a number that may be NoList, and is refused if there can be no
-// such list.
+// listOption is a listNumber that may be NoList, and is refused when out of range.
 func listOption(name string, field func(optionTarget) *List) option {
 	o := listNumber(name, field)
 	o.low, o.high = NoList, ACLs-1
@@ -329,7 +327,8 @@ func listOption(name string, field func(optionTarget) *List) option {
 	return o
 }
 
-// tarpitOption is one that is quiet, as in the original.
+// tarpitOption is a listNumber that may be NoList, and silently corrects an invalid number, as the
+// original does.
 func tarpitOption(field func(optionTarget) *List) option {
 	o := listNumber("tarpit_acl", field)
 	o.set = func(t optionTarget, v Value) { *field(t) = Numbered(listOrNone(v.num)) }
@@ -342,7 +341,7 @@ func (l *List) setName(name string) {
 	}
 }
 
-// listOrNone is as quiet, and what is no list at all is the first one.
+// listOrNone keeps NoList and maps any other invalid number to list 0.
 func listOrNone(wish int) int {
 	if wish == NoList {
 		return wish
@@ -414,7 +413,7 @@ func (g *Global) Get(o Option) Value {
 	return options[o].get(optionTarget{Global: g})
 }
 
-// check tells why v is no value for the option.
+// check returns an error if v is not a valid value for the option.
 func (o Option) check(v Value) error {
 	if !o.known() {
 		return errors.New("unknown option")

@@ -2,11 +2,11 @@ package state
 
 import "slices"
 
-// Merge returns operations that bring into have what changed from base to want.
-// What is alike in those two stays in have as it is there, whatever that is; so
-// changes that were made in both places meet. As Diff it leaves marks, tables
-// and the seed alone. The operations fit have: nothing is removed that is not
-// there.
+// Merge is the three-way merge of a reload. base is the configuration as last read, want the
+// configuration now, and have the running settings. It returns the operations that apply to have
+// what changed from base to want. Whatever is equal in those two keeps its value in have, so
+// changes made at run time survive. Like Diff it ignores runtimeFields, client tables and the seed.
+// The operations fit have: they remove nothing that is not there.
 func Merge(base, want, have *View) []Op {
 	merged := &View{Global: have.Global, ACL: have.ACL, Named: mergeNamed(base, want, have)}
 	for _, o := range Options() {
@@ -25,7 +25,7 @@ func Merge(base, want, have *View) []Op {
 		}
 	}
 	for _, s := range want.Services {
-		// One that somebody has removed comes back if it was changed since.
+		// A service that was removed at run time comes back if the file has changed it since.
 		if have.Service(s.Name) == nil && !sameService(base.Service(s.Name), s) {
 			merged.Services = append(merged.Services, s)
 		}
@@ -51,7 +51,7 @@ func mergeService(base, want, have *Service) *Service {
 			options[o].set(optionTarget{Settings: &s.Settings}, v)
 		}
 	}
-	// From the end, so that slots that go make the list shorter.
+	// Backwards, so that removing the last slots shortens the list.
 	for i := max(len(base.Servers), len(want.Servers)) - 1; i >= 0; i-- {
 		merged := mergeServer(base.Server(i), want.Server(i), have.Server(i))
 		switch {
@@ -86,7 +86,7 @@ func mergeServer(base, want, have *Server) *Server {
 	switch {
 	case !changed:
 		return have
-	case have == nil || base == nil, vacant(want):
+	case have == nil || base == nil, isVacant(want):
 		return want
 	}
 	s := *have
@@ -98,8 +98,8 @@ func mergeServer(base, want, have *Server) *Server {
 	return &s
 }
 
-// vacant reports whether a slot is a gap in the numbers, as one that was removed leaves.
-func vacant(s *Server) bool {
+// isVacant reports whether a slot is a gap in the numbering, as a removed server leaves.
+func isVacant(s *Server) bool {
 	for _, f := range serverFields {
 		if f.bit&runtimeFields == 0 && !f.same(s, &Server{}) {
 			return false

@@ -9,7 +9,7 @@ import (
 // MaxRequests is how many requests are remembered.
 const MaxRequests = 1024
 
-// RequestID names a change that somebody asked for, however often it is proposed.
+// RequestID identifies a requested change across repeated proposals.
 type RequestID [16]byte
 
 // Request makes a command happen once: with it as the first operation, a
@@ -51,9 +51,8 @@ func (v *View) requestResult(id RequestID) (Result, bool) {
 	return Result{}, false
 }
 
-// recordRequest notes what became of a command, if it wants that. The array behind
-// the outcomes is shared with earlier views, which do not see beyond their length;
-// so most of the time nothing is copied.
+// recordRequest records the result of a command that has a Request. The backing array is shared
+// with earlier views, which do not see beyond their length, so usually nothing is copied.
 func (v *View) recordRequest(c Command, r Result) {
 	id, ok := c.request()
 	if !ok {

@@ -12,8 +12,8 @@ import (
 // MaxRoutes bounds the routes of one service.
 const MaxRoutes = 10_000
 
-// Routes send the clients of a service on to other services: names of these by patterns, which are
-// as ParsePattern returns them. They have no order.
+// Routes send the clients of a service on to other services. The keys are patterns as ParsePattern
+// returns them, the values service names. Routes have no order.
 type Routes map[string]string
 
 // Patterns returns the patterns, sorted.
@@ -41,9 +41,9 @@ func SplitPattern(pattern string) (name, prefix string) {
 	return name, pattern[len(name):]
 }
 
-// ParsePattern reads NAME[/PATH] and returns its one spelling: the name in lower case, without a
-// final dot or slash. NAME is a host name, "*." before one, or "*". What no client could ask for
-// is an error.
+// ParsePattern parses NAME[/PATH] and returns its canonical form: the name in lower case, without a
+// final dot or slash. NAME is a host name, "*." before one, or "*". A pattern that no request could
+// match is an error.
 func ParsePattern(text string) (string, error) {
 	if strings.Contains(text, "://") {
 		return "", errors.New("that is a URL: leave out what stands before the name")
@@ -159,7 +159,7 @@ func mergeRoutes(base, want, have *Service) Routes {
 	return merged
 }
 
-// RoutedTo returns the services to which a route of one that listens leads.
+// RoutedTo returns the services that a listening service has a route to.
 func (v *View) RoutedTo() map[string]bool {
 	all := map[string]bool{}
 	for _, s := range v.Services {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// SeedSum is the sum of the seed; zero if there is none.
+// SeedSum returns the SHA-256 of the seed, or zero if there is none.
 func (v *View) SeedSum() (sum [sha256.Size]byte) {
 	if len(v.Seed) > 0 {
 		sum = sha256.Sum256(v.Seed)

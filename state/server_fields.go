@@ -18,8 +18,8 @@ type serverField struct {
 	set  func(to, from *Server)
 }
 
-// The order is that in which the fields are applied: a new address takes the
-// old one's mark away, a mark given with it stays.
+// Fields are applied in this order: a new address clears the old one's failure marks, and a mark
+// given in the same operation stays.
 var serverFields = []serverField{
 	{
 		bit: FieldAddress, name: "address",
@@ -117,9 +117,8 @@ func (s *Server) setAddress(a Address, port uint16) {
 	s.Address, s.Port = a, port
 }
 
-// normal returns the operation as the state takes it, with nothing but the named
-// fields, or what is wrong with it.
-func (o SetServer) normal() (SetServer, error) {
+// normalize validates the operation and returns it with only the named fields set.
+func (o SetServer) normalize() (SetServer, error) {
 	if o.Fields&^allFields != 0 {
 		return o, fmt.Errorf("unknown fields %#x", uint16(o.Fields&^allFields))
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// CheckServerName tells why a server can not have that name. A name begins with a
-// letter, so that nobody takes it for a number.
+// CheckServerName returns an error if name is not valid for a server. A name begins with a letter,
+// so that it cannot be mistaken for a number.
 func CheckServerName(name string) error {
 	if name == "" {
 		return errors.New("a server without a name")
@@ -29,8 +29,9 @@ func (s *Service) FindServer(name string) int {
 	return None
 }
 
-// checkUniqueNames refuses a command after which two servers of a service have one name, and tells
-// which operation is to blame. In between they may: two can exchange their names.
+// checkUniqueNames refuses a command that leaves two servers of a service with the same name, and
+// returns the index of the operation at fault. Duplicates within the command are allowed, so that
+// two servers can swap names.
 func (d *viewDraft) checkUniqueNames(ops []Op) (int, error) {
 	slices.Sort(d.renamedServers)
 	for _, name := range slices.Compact(d.renamedServers) {
@@ -61,8 +62,8 @@ func lastNaming(ops []Op, service, name string) (last int) {
 	return last
 }
 
-// moveNames takes a name away from a server if want has it elsewhere. The servers of
-// s are those of nobody else yet.
+// moveNames clears a server's name if want gives that name to another slot. s.Servers must not be
+// shared with a view.
 func (s *Service) moveNames(want *Service) {
 	for i := range min(len(want.Servers), len(s.Servers)) {
 		name := want.Servers[i].Name

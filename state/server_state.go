@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// ServerState is what an operator wants a server to get.
+// ServerState is the operator's choice of which clients a server gets.
 type ServerState uint8
 
 // The states.
 const (
-	Ready ServerState = iota // clients
+	Ready ServerState = iota // all clients
 	Drain                    // only clients that it has already
-	Leave                    // nobody: those that it had get another server
-	Maint                    // nobody, and no health checks
+	Leave                    // none: its clients get another server
+	Maint                    // none, and no health checks
 )
 
 // ServerStates are their names, in the order of the numbers.

@@ -32,7 +32,7 @@ func (d *viewDraft) setClients(o SetClients) error {
 	return nil
 }
 
-// clear forgets all clients, and how long ago others were forgotten.
+// clear forgets all clients and resets the expiry horizon.
 func (t *Table) clear(now Time, tracking int) {
 	for t.oldest != 0 {
 		t.remove(t.oldest.slot())
@@ -41,7 +41,7 @@ func (t *Table) clear(now Time, tracking int) {
 	t.expire(now, tracking)
 }
 
-// How many bytes a visit takes: of all clients on Unix sockets, and of one with IPv4.
+// Encoded sizes of a visit: the minimum (a client on a Unix socket), and the usual one (IPv4).
 const (
 	visitLeast = 3
 	visitUsual = 7
@@ -53,7 +53,7 @@ func (c *coder) visits(all *[]Visit) {
 	switch {
 	case c.err != nil:
 		return
-	case c.reading: // room for all at once: to let it grow costs more than all the rest
+	case c.reading: // allocate once: growing would cost more than the decoding
 		*all = make([]Visit, 0, min(n, uint64(len(c.buf)/visitLeast)))
 	default:
 		c.buf = slices.Grow(c.buf, int(n)*visitUsual)

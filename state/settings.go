@@ -52,8 +52,8 @@ func (l Listen) Path() string {
 	return ""
 }
 
-// Bare reports whether only a port was given. Where there are virtual addresses
-// it is meant on each of them and on no other.
+// Bare reports whether only a port was given. With virtual addresses, the service then listens on
+// each of them and on no other address.
 func (l Listen) Bare() bool { return l.Text != "" && !strings.ContainsAny(l.Text, "/:.") }
 
 // Settings are the scalar settings of one service. Times are in seconds.
@@ -66,7 +66,7 @@ type Settings struct {
 	Prio        bool
 	Stubborn    bool // no failover
 	Timeout     int  // for a connect to a server
-	Blacklist   int  // how long a failed server is shunned; <= 0: never
+	Blacklist   int  // how long a failed server gets no new clients; <= 0: never
 	Tracking    int  // how long a client is remembered; <= 0: for ever
 	ClientsMax  int  // slots of the client table; clients beyond are forgotten when it shrinks
 	ConnMax     int  // connections at once; 0: what the node's open files and memory allow, from level 3 on
@@ -74,7 +74,7 @@ type Settings struct {
 	AcceptMax   int  // clients accepted in one go
 	Backlog     int  // of the listener
 	Idle        int  // close connections without traffic after so long; 0: never
-	ClientACL   List // who may use the service
+	ClientACL   List // clients that may use the service
 	Fastclose   Fastclose
 	NoDelay     bool
 	Keepalive   bool       // on connections to servers
@@ -82,35 +82,35 @@ type Settings struct {
 	Transparent bool       // that address is the client's, if there is no Source
 	TLS         TLS
 	ProxyOut    ProxyHeader // what servers are told about the client before its first byte
-	ProxyIn     List        // those who say for whom they come, and have to; number NoList: nobody
-	Resolve     int         // how often servers' names are looked up again; 0: when they are given
-	// DirectLink is the interface on which packets go on to servers that answer clients
-	// themselves, or "auto"; empty: clients are connected.
+	ProxyIn     List        // peers that must send a PROXY header; number NoList: none
+	Resolve     int         // how often servers' names are resolved again; 0: only when set
+	// DirectLink is the interface for direct server return, or "auto"; empty: connections are
+	// proxied.
 	DirectLink string
-	Tarpit     List // addresses that nobody has and that seem to be there; number NoList: none
+	Tarpit     List // unused addresses for which the tarpit answers; number NoList: none
 	HTTP       HTTP
 	Dummy      bool // clients get the test page instead of a server
-	Idlers     int  // connections to servers that are kept open for nobody; <= 0: none
+	Idlers     int  // idle connections to servers that are kept open; <= 0: none
 	Health     Health
 	OnDown     OnDown // from level 3 on
 
 	ClientLimits ClientLimits
 	Queue        Queue
-	SlowStart    int    // how long a server that is back takes until it has its share of new clients; from level 3 on
-	Follow       string // the service whose memory of clients counts first; empty: none; from level 3 on
-	ALPN         string // protocols for clients of TLS, the best first, with commas; empty: those of HTTP, if that is read; from level 3 on
+	SlowStart    int    // time until a returning server has its full share; from level 3 on
+	Follow       string // the service whose affinity table is consulted first; empty: none; from level 3 on
+	ALPN         string // comma-separated, by preference; empty: HTTP's, if that is parsed; from level 3 on
 	ServerTLS    ServerTLS
 }
 
 // Health says how servers are checked, from level 3 on. Times are in milliseconds.
 type Health struct {
-	// Check is what is asked, in the words of the configuration; empty: only servers that have
-	// failed are tried, by a connect.
+	// Check is the check in configuration syntax; empty: only failed servers are probed, by a
+	// connect.
 	Check    string
 	Interval int    // from one check to the next
 	Timeout  int    // for one of them
-	Rise     int    // checks in a row that a server which is down has to pass
-	Fall     int    // checks in a row that one which is up has to fail
+	Rise     int    // consecutive passes that bring a server up
+	Fall     int    // consecutive failures that take a server down
 	Port     int    // where the checks connect to; 0: where clients are connected to
 	Host     string // the server's name for HTTP and TLS; empty: its address
 	AllDown  AllDown
@@ -147,36 +147,35 @@ const (
 // NoList stands for no access list where a setting names one.
 const NoList = -1
 
-// HTTP says what becomes of the heads of HTTP requests.
+// HTTP holds the settings for HTTP requests.
 type HTTP struct {
-	Heads     bool // they are read, and tell servers about clients
+	Heads     bool // request heads are parsed and get X-Forwarded-* fields
 	Forwarded Forwarded
 
-	// Answers for which no server is asked, from level 3 on.
+	// Responses that pen generates itself, from level 3 on.
 	RedirectPort int    // of HTTPS, to which clients without TLS are sent; 0: they are served
 	ErrorPage    string // file for clients that get no server; empty: none
 	ACMEDir      string // web root in which a client of ACME leaves its challenges; empty: none
 }
 
-// Forwarded says what becomes of what clients send in the headers that tell servers
-// about them.
+// Forwarded says what happens to the X-Forwarded-For and X-Forwarded-Proto that a client sends.
 type Forwarded uint8
 
 // The values of http_forwarded.
 const (
-	ForwardedRemove Forwarded = iota // it is taken out
-	ForwardedAppend                  // the address is put to the list, the protocol stays
-	ForwardedKeep                    // it stays, and nothing is added to it
+	ForwardedRemove Forwarded = iota // both are replaced
+	ForwardedAppend                  // the client's address is appended; the protocol stays
+	ForwardedKeep                    // both stay, and nothing is appended
 )
 
-// ClientCertificate says whether a client has to show one.
+// ClientCertificate says whether clients must present a certificate.
 type ClientCertificate uint8
 
 // The values of ssl_client_certificate.
 const (
 	ClientCertificateOff      ClientCertificate = iota // none is asked for
-	ClientCertificateRequest                           // who shows one shows a good one
-	ClientCertificateRequired                          // who shows none is sent away
+	ClientCertificateRequest                           // optional, but verified if presented
+	ClientCertificateRequired                          // required and verified
 )
 
 // TLSVersions says which versions of TLS are spoken.
@@ -189,13 +188,13 @@ const (
 	TLSNot13                    // 1.2 alone
 )
 
-// TLS says how clients of a service are talked to over TLS. Files are named, not
-// kept: each node has its own under the same names.
+// TLS holds a service's settings for TLS with clients. The state stores only file names: each node
+// has its own copy of the files.
 type TLS struct {
 	Certificate string // PEM, the server's first; empty: no TLS
 	Key         string // empty: in the file of the certificate
-	CAFile      string // authorities that clients' certificates may come from
-	CAPath      string // a directory of such
+	CAFile      string // CAs for verifying client certificates
+	CAPath      string // a directory of such CAs
 	Client      ClientCertificate
 	Ciphers     string // for TLS 1.2, in OpenSSL's language; empty: all that are good
 	Versions    TLSVersions
@@ -203,11 +202,11 @@ type TLS struct {
 	SNIPath     string // a directory of certificates by name; empty: one for all
 }
 
-// ServerTLS says how the servers of a service are talked to over TLS, from level 3 on.
+// ServerTLS holds a service's settings for TLS with its servers, from level 3 on.
 type ServerTLS struct {
 	Mode   ServerTLSMode
-	CAFile string // authorities that their certificates may come from; empty: the system's
-	Name   string // that is asked for, and that certificates have to be for; empty: each server's address, as it was given
+	CAFile string // CAs for verifying servers; empty: the system's
+	Name   string // for SNI and verification; empty: each server's address as configured
 }
 
 // ServerTLSMode says whether servers are talked to over TLS.
@@ -227,11 +226,11 @@ type Global struct {
 	GeoIPDB      string // a database of countries by address; each node has its own under that name; empty: none
 }
 
-// Queue is for clients that come while all servers have as many as they may, from level 3 on.
+// Queue configures the waiting of clients while all servers are full, from level 3 on.
 type Queue struct {
 	Places  int // 0: there is no queue
 	Timeout int // how long a client waits, in milliseconds
 }
 
-// MaxQueue bounds the places: who waits behind so many gets no answer in time anyway.
+// MaxQueue bounds Places: a client further back would time out anyway.
 const MaxQueue = 100_000

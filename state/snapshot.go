@@ -47,8 +47,8 @@ func (m *Machine) Snapshot() *Snapshot {
 	return s
 }
 
-// Release ends the snapshot's claim on the state. It may be called by any
-// goroutine, and again, but not beside WriteTo.
+// Release ends the copy-on-write for this snapshot. It may be called by any goroutine and more than
+// once, but not concurrently with WriteTo.
 func (s *Snapshot) Release() {
 	s.once.Do(func() {
 		for _, t := range s.tables {
@@ -61,8 +61,8 @@ func (s *Snapshot) Release() {
 // Index returns the number of the last command in the snapshot.
 func (s *Snapshot) Index() uint64 { return s.view.Index }
 
-// WriteTo writes the snapshot in the form that Restore reads. It may run beside
-// anything that the machine does, but not after Release.
+// WriteTo writes the snapshot in the form that Restore reads. It may run concurrently with any
+// method of the Machine, but not after Release.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	bw := newBlockWriter(w)
 	s.writeHead(bw)
@@ -96,8 +96,8 @@ func (s *Snapshot) writeSettings(w *blockWriter) error {
 	return nil
 }
 
-// settingsOf returns what makes the settings of a view in which the services
-// are already there, but new.
+// settingsOf returns the operations that produce v's settings, given that its services already
+// exist with default settings.
 func settingsOf(v *View) []Op {
 	bare := &View{}
 	for _, s := range v.Services {

@@ -88,8 +88,8 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 	return br, nil
 }
 
-// read returns the next n bytes; they are good until the next call. What is
-// announced but not there takes little memory.
+// read returns the next n bytes, valid until the next call. It allocates in steps, so a false
+// length takes little memory.
 func (r *blockReader) read(n int) ([]byte, error) {
 	r.buf = r.buf[:0]
 	for len(r.buf) < n {

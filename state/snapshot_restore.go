@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// Restore makes the state what a snapshot says, whole, or with an error leaves
-// it as it is. The snapshot is all of r.
+// Restore replaces the state with the snapshot in r, which must have nothing after it. On error the
+// state is unchanged.
 func (m *Machine) Restore(r io.Reader) error {
 	v, err := readSnapshot(r)
 	if err != nil {

@@ -1,12 +1,10 @@
-// Package state is what every node of a cluster knows alike: services and their
-// servers, settings, access lists, marks of failed servers and the tables of
-// known clients.
+// Package state is the replicated state of a cluster: services and their servers, settings, access
+// lists, marks of failed servers and the affinity tables of known clients.
 //
-// It is a pure machine. The same commands in the same order give the same state
-// on every node and in every replay: there is no clock, no randomness, no map
-// order and no I/O in here. Time is a field of the command. A command that is
-// broken or unknown gives an error result and changes nothing; a command is
-// applied whole or not at all.
+// It is a deterministic state machine. The same commands in the same order give the same state on
+// every node and in every replay: it uses no clock, randomness, map order or I/O. Time is a field
+// of the command. A broken or unknown command gives an error result and changes nothing; a command
+// is applied completely or not at all.
 //
 // What only one node can know is left out: open connections and traffic
 // counters belong to the node that carries the traffic.
@@ -68,29 +66,29 @@ func (a Address) Path() bool { return len(a.Host) > 0 && a.Host[0] == '/' }
 // Server is one slot of a service's list of servers.
 type Server struct {
 	Address
-	Name   string // which people use instead of the number, from level 3 on; see Service.FindServer
+	Name   string // usable instead of the number, from level 3 on; see Service.FindServer
 	Port   uint16 // 0: not usable (a Unix socket ignores it)
 	Soft   int    // connections for clients that are new to the server; 0: no limit
 	Hard   int    // connections for clients that it already has
 	Weight int
 	Prio   int
 	ACL    List // access list of the server; for numbers outside 0..9 see (*View).Permits
-	// FailedAt is the time of the last failure that has not been followed by a
-	// success. Before level 3 it may lie in the future: `server N blacklist T` sets
-	// it so that the server is shunned for T seconds from then.
+	// FailedAt, the server's "mark", is the time of the last failure not followed by a success.
+	// Before level 3 it may lie in the future: `server N blacklist T` sets it so that the server
+	// stays blacklisted for T seconds.
 	FailedAt Time
-	// OutUntil is until when an operator has taken the server out, from level 3 on;
-	// zero: he has not; Forever: until he says otherwise.
+	// OutUntil is until when an operator has taken the server out, from level 3 on. Zero: not taken
+	// out; Forever: until it is put back.
 	OutUntil Time
-	// State is what an operator wants it to get, from level 3 on.
+	// State is the operator's choice of which clients it gets, from level 3 on.
 	State ServerState
 	// Down is what health checks have found, from level 3 on.
 	Down Down
-	// Silent says since when it takes connections and answers no client, from level 3 on.
+	// Silent is set while the server accepts connections but answers no client, from level 3 on.
 	Silent Down
 }
 
-// Down says since when a server fails in one way, and why. The zero value is a server that does not.
+// Down says since when and why a server has been failing. The zero value means not failing.
 type Down struct {
 	Since  Time
 	Reason string
@@ -105,8 +103,8 @@ func (s *Server) Usable() bool {
 	return s.Path() || (s.IP.IsValid() && !s.IP.IsUnspecified() && s.Port != 0)
 }
 
-// Machine is the address of the machine that the address is on, alike for all ports and
-// services. A Unix socket is on the machine that 127.0.0.1 is.
+// Machine returns the address of the host, the same for all ports and services. For a Unix socket
+// it is 127.0.0.1.
 func (a Address) Machine() netip.Addr {
 	if a.Path() {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -146,8 +144,8 @@ func (s *Service) Server(i int) *Server {
 // while the view that led to it does not.
 func (s *Service) Clients() *Table { return s.clients }
 
-// View is the state at one moment, as far as it is small. It never changes; a
-// command that changes anything in it makes a new one.
+// View is an immutable snapshot of the state, except for the client tables, which are live. Each
+// command makes a new View.
 type View struct {
 	Index    uint64 // commands applied so far
 	Time     Time   // logical time: the largest that any command has carried

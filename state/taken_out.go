@@ -1,26 +1,25 @@
 package state
 
-// From level 3 on the state tells a server that has failed from one that an
-// operator has taken out: Mark and OutUntil. Before, both are a Mark. What tells them
-// apart then is that no failure lies in the future.
+// From level 3 on the state tells a failed server (FailedAt) from one that an operator has taken
+// out (OutUntil). Before level 3 both use FailedAt, and differ only in that a failure never lies in
+// the future.
 
-// Forever as OutUntil has no end but somebody's word. It fits in a Mark, too: there it
-// is as far away as any time can be.
+// Forever as OutUntil keeps a server out until an operator puts it back. It is the latest possible
+// time, so it works in FailedAt too.
 const Forever = maxTime
 
-// IsForever reports whether t stands for Forever. A Mark of before level 3 may have become a
-// time that is off by some change of the blacklist time.
+// IsForever reports whether t stands for Forever. It has a tolerance, because a time converted from
+// a FailedAt of before level 3 may be off by a change of the blacklist time.
 func (t Time) IsForever() bool {
 	const years = 10 * 365 * 24 * 3600 * 1000
 	return t > Forever-years
 }
 
-// IsTakenOut reports whether an operator wants new clients to leave the server alone, whatever
-// is known of it.
+// IsTakenOut reports whether an operator keeps new clients from the server, whatever its health.
 func (s *Server) IsTakenOut(now Time) bool { return now < s.OutUntil || s.State != Ready }
 
-// takeOut makes of a Mark that a command has set an OutUntil that is over at the same
-// moment, with blacklist as the service's time of that name.
+// takeOut converts a FailedAt that a command has set into an OutUntil that ends at the same moment.
+// blacklist is the service's setting.
 func (s *Server) takeOut(blacklist int) {
 	if s.OutUntil = 0; s.FailedAt != 0 {
 		s.OutUntil = s.FailedAt + Time(max(blacklist, 0))*1000
@@ -28,8 +27,8 @@ func (s *Server) takeOut(blacklist int) {
 	s.FailedAt = 0
 }
 
-// separateMarks is for the moment in which the level rises. An operator's mark of which less
-// than the service's blacklist time is left counts as a failure for that long.
+// separateMarks converts the operator's marks to OutUntil when the level rises to 3. One with less
+// than the blacklist time left is not in the future, and counts as a failure until it ends.
 func (s *Service) separateMarks(now Time) {
 	for i := Abuse; i < len(s.Servers); i++ {
 		if server := s.Server(i); server != nil && server.FailedAt > now {

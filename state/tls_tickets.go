@@ -5,17 +5,16 @@ import "slices"
 // MaxTickets is how many keys of session tickets are kept.
 const MaxTickets = 4
 
-// TicketKey is a key with which session tickets of TLS are sealed. With it a
-// client that has met one node resumes its session with another. Who has it reads
-// such tickets: it is in the log and in snapshots, and nowhere else.
+// TicketKey encrypts TLS session tickets, so that a client can resume its session on another node.
+// It is a secret that decrypts those tickets, and is stored only in the log and in snapshots.
 type TicketKey struct {
-	Since Time // the state's, when it came; no two keys have the same
+	Since Time // the state's time when it was added; unique
 	Key   [32]byte
 }
 
-// RotateTickets puts a new key before those that there are; the oldest goes if
-// there are too many. It does nothing if the newest is no longer the one of that
-// time (zero: there was none), so that two nodes that do it at once do it once.
+// RotateTickets adds a new key and drops the oldest if there are too many. It does nothing unless
+// Was is the Since of the newest key (zero: no key), so that concurrent rotations by two nodes
+// count once.
 type RotateTickets struct {
 	Was Time
 	Key [32]byte // random, from the sender
@@ -26,8 +25,7 @@ func (RotateTickets) op() opcode { return opRotateTickets }
 // String does not tell the key.
 func (o RotateTickets) String() string { return "new key for session tickets" }
 
-// Tickets returns the keys for session tickets, the newest first. The newest
-// seals, all of them open.
+// Tickets returns the session ticket keys, newest first. The newest encrypts; all decrypt.
 func (v *View) Tickets() []TicketKey { return slices.Clip(v.tickets) }
 
 func (d *viewDraft) rotateTickets(o RotateTickets) error {
