@@ -11,19 +11,19 @@ import (
 const (
 	maxAnswer = 1 << 20
 	maxQuoted = 80
-	keptHead  = 256 // bytes of the answer that are kept to tell what speaks there
+	keptHead  = 256 // bytes of the answer that are kept for detectProtocol
 )
 
 var errTooLong = fmt.Errorf("the answer is longer than %d KiB", maxAnswer>>10)
 
-// conn is the connection of one check. It ends with the context, and after so many bytes.
+// conn is the connection of one check. Reads fail when the context ends or after maxAnswer bytes.
 type conn struct {
 	net.Conn
 	datagrams bool
 	stop      func() bool
-	came      int    // bytes that have come
+	received  int    // bytes read so far
 	head      []byte // the first of them
-	end       error  // why no more came; readers of lines may not tell
+	end       error  // error of the last read, which buffered readers may hide
 }
 
 func dial(ctx context.Context, s *Server, network string) (*conn, error) {
@@ -39,21 +39,21 @@ func dial(ctx context.Context, s *Server, network string) (*conn, error) {
 }
 
 func (c *conn) Read(b []byte) (int, error) {
-	if c.came >= maxAnswer {
+	if c.received >= maxAnswer {
 		c.end = errTooLong
 		return 0, errTooLong
 	}
-	n, err := c.Conn.Read(b[:min(len(b), maxAnswer-c.came)])
+	n, err := c.Conn.Read(b[:min(len(b), maxAnswer-c.received)])
 	c.end = err
-	c.came += n
+	c.received += n
 	if room := keptHead - len(c.head); room > 0 {
 		c.head = append(c.head, b[:min(n, room)]...)
 	}
 	return n, err
 }
 
-// Write never fails: what the server has said before it left tells more than that it has left,
-// and the next read finds out.
+// Write ignores errors: what the server sent before it closed is a better reason than the failed
+// write, and the next read reports the close.
 func (c *conn) Write(b []byte) (int, error) {
 	_, _ = c.Conn.Write(b)
 	return len(b), nil

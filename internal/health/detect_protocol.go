@@ -2,8 +2,8 @@ package health
 
 import "bytes"
 
-// beginnings tell what it is that has sent the first bytes.
-var beginnings = []struct{ begin, name string }{
+// signatures identify a protocol by a server's first bytes.
+var signatures = []struct{ begin, name string }{
 	{"\x15\x03", "TLS"},
 	{"\x16\x03", "TLS"},
 	{"HTTP/", "HTTP"},
@@ -18,9 +18,9 @@ var beginnings = []struct{ begin, name string }{
 	{"RFB ", "VNC"},
 }
 
-// detectProtocol tells what it is that has sent these first bytes; empty: nobody knows.
+// detectProtocol names the protocol of a server's first bytes, or returns "" if it is unknown.
 func detectProtocol(head []byte) string {
-	for _, p := range beginnings {
+	for _, p := range signatures {
 		if bytes.HasPrefix(head, []byte(p.begin)) {
 			return p.name
 		}
@@ -34,7 +34,7 @@ func detectProtocol(head []byte) string {
 	return ""
 }
 
-// notProtocol is for an answer that is none of the protocol that was spoken.
+// notProtocol returns the error for an answer that is not in the wanted protocol.
 func (c *conn) notProtocol(wanted string) error {
 	switch name := detectProtocol(c.head); name {
 	case "", wanted:

@@ -54,7 +54,8 @@ func readDNS(c *conn) ([]byte, error) {
 	return b, err
 }
 
-// evaluate looks at the head alone: a name server may answer with another one's address.
+// evaluate examines only the header: a name server may answer with a referral or another name's
+// address.
 func (d dns) evaluate(c *conn, id uint16, answer []byte) error {
 	var p dnsmessage.Parser
 	h, err := p.Start(answer)

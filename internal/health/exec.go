@@ -12,14 +12,14 @@ import (
 	"pen/internal/program"
 )
 
-// maxPrograms bounds how many run at once, for all monitors.
+// maxPrograms bounds the check programs that run at once, across all monitors.
 const maxPrograms = 32
 
 var programs = make(chan struct{}, maxPrograms)
 
-// awaitTurn waits until the check may begin, for patience at most. That is not the server's time: a
-// program that had only the rest of it would fail for a server that is well.
-func (c *Check) awaitTurn(ctx context.Context, patience time.Duration) (done func(), err error) {
+// acquireProgramSlot waits, for timeout at most, until the check's program may run. The wait does
+// not count against the check's own timeout, or a healthy server could fail for lack of time.
+func (c *Check) acquireProgramSlot(ctx context.Context, timeout time.Duration) (done func(), err error) {
 	if c.file == "" {
 		return func() {}, nil
 	}
@@ -27,13 +27,13 @@ func (c *Check) awaitTurn(ctx context.Context, patience time.Duration) (done fun
 	case programs <- struct{}{}:
 		return func() { <-programs }, nil
 	case <-ctx.Done():
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	}
 	return nil, fmt.Errorf("%w: %d programs run already", ErrUnable, maxPrograms)
 }
 
-// runProgram asks a program: exit status 0 is well, and the first line that it says is the
-// reason otherwise.
+// runProgram runs an exec check. Exit status 0 passes; otherwise the first line of output is the
+// reason.
 func runProgram(ctx context.Context, file string, s *Server) error {
 	said, began := &firstLine{}, time.Now()
 	err := program.Run(ctx, &program.Command{File: file, Args: s.Args, Env: s.Env, Output: said})
@@ -41,7 +41,7 @@ func runProgram(ctx context.Context, file string, s *Server) error {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return failed("the program did not end in %s, and was killed", seconds(allowed(ctx, began)))
+		return failed("the program did not end in %s, and was killed", seconds(timeSpent(ctx, began)))
 	case isShortage(err):
 		return errors.Join(ErrUnable, err)
 	case !ended:

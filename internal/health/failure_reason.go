@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// failure is an error that is told as it is.
+// failure is an error whose text is already fit for the operator.
 type failure struct {
 	text  string
 	cause error
@@ -25,13 +25,13 @@ func (f *failure) Unwrap() error { return f.cause }
 
 func failed(format string, args ...any) error { return &failure{fmt.Sprintf(format, args...), nil} }
 
-// mismatch is why a check can never succeed.
+// mismatch returns a failure that wraps ErrMismatch: the check can never pass.
 func mismatch(format string, args ...any) error {
 	return &failure{fmt.Sprintf(format, args...), ErrMismatch}
 }
 
-// explain puts an error into words. c is the connection, nil if there was none; took is how
-// long was waited.
+// explain turns an error into a reason for the operator. c is the connection, or nil if none was
+// made; took is how long the check waited.
 func explain(err error, c *conn, took time.Duration) error {
 	if err == nil || errors.Is(err, ErrUnable) {
 		return err
@@ -44,7 +44,7 @@ func explain(err error, c *conn, took time.Duration) error {
 
 func (c *conn) explain(err error, took time.Duration) string {
 	accepted := c != nil && !c.datagrams
-	began := accepted && c.came > 0
+	began := accepted && c.received > 0
 	wait := seconds(took)
 	timeout, _ := errors.AsType[net.Error](err)
 	switch {
@@ -74,16 +74,16 @@ func seconds(d time.Duration) string {
 	return strconv.FormatFloat(float64(d.Round(10*time.Millisecond).Milliseconds())/1000, 'f', -1, 64) + " s"
 }
 
-// allowed is the time that a check had which began then. How late its end was noticed is of no interest.
-func allowed(ctx context.Context, began time.Time) time.Duration {
+// timeSpent returns how long a check has run, capped at its timeout: any delay in noticing the
+// deadline is not reported.
+func timeSpent(ctx context.Context, began time.Time) time.Duration {
 	if end, ok := ctx.Deadline(); ok {
 		return min(time.Since(began), end.Sub(began))
 	}
 	return time.Since(began)
 }
 
-// innermost is the cause without the addresses that package net puts before it: who reads it
-// knows the server.
+// innermost strips the addresses that package net adds to an error; the reader knows the server.
 func innermost(err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err
@@ -94,7 +94,7 @@ func innermost(err error) error {
 	return err
 }
 
-// quote is what a server has sent, for a line of text.
+// quote quotes and truncates a server's bytes for a one-line message.
 func quote[T string | []byte](what T) string {
 	b := bytes.TrimRight([]byte(what), "\r\n")
 	if len(b) > maxQuoted {

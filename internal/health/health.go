@@ -1,9 +1,9 @@
-// Package health asks servers whether they can serve. A Check says what is asked, in words of
-// the configuration; Run asks it once; a Monitor asks it of many servers again and again, and
-// tells who has changed.
+// Package health checks servers. A Check is parsed from the configuration and says what to send and
+// expect; Check.Run makes it once; a Monitor repeats it for many servers and reports when one goes
+// down or up.
 //
-// The package knows nothing of the rest of the program: who uses it says how a server is
-// connected to. Whatever a server sends is bounded in size and time, and quoted in messages.
+// The package knows nothing of the rest of the program: the caller supplies the way to connect.
+// Whatever a server sends is bounded in size and time, and quoted in messages.
 package health
 
 import (
@@ -14,11 +14,11 @@ import (
 	"time"
 )
 
-// A Check is what is asked of a server. It never changes.
+// A Check is a parsed health check. It is immutable.
 type Check struct {
 	words []string
-	talk  talker // nil: the server is not asked
-	file  string // of the program that is asked instead; empty: none
+	talk  talker // nil: no connection is made
+	file  string // the program of an exec check; empty: none
 }
 
 // talker is the conversation of one kind of check, over a connection that ends with ctx. Its
@@ -27,19 +27,19 @@ type talker interface {
 	talk(ctx context.Context, c *conn, s *Server) error
 }
 
-// Server is what a check is made of.
+// Server is the target of a check.
 type Server struct {
 	// Dial connects to it; network is "tcp" or "udp". An error that says nothing about the
 	// server wraps ErrUnable.
 	Dial func(ctx context.Context, network string) (net.Conn, error)
-	// Open begins to connect to it over TCP, for checks that one goroutine makes for many servers. eager
-	// says that the check speaks first. nil, or no socket and no error: Dial has to do.
+	// Open starts a non-blocking TCP connect, for the polled checks (polled_linux.go). eager says
+	// that the check sends first. If Open is nil or returns nil, nil, Dial is used.
 	Open func(eager bool) (*Socket, error)
 	// Address is where it is, as HOST:PORT. It is the name for HTTP if Host is empty.
 	Address string
 	// Host is its name for HTTP and TLS. A certificate has to be for it.
 	Host string
-	// Secure says that Dial has made a handshake of TLS, and judged the certificate.
+	// Secure says that Dial makes the TLS handshake and verifies the certificate.
 	Secure bool
 	// UDP says that its service carries datagrams.
 	UDP bool
@@ -47,25 +47,26 @@ type Server struct {
 	Args, Env []string
 }
 
-// Socket is a connection that the system is about to make. It does not block.
+// Socket is a non-blocking socket whose connect is in progress.
 type Socket struct {
 	FD    int
 	First []byte // sent before anything else
 	Close func()
-	// Tried is told what has come of the connect, when the check is over; nil: nobody is.
+	// Tried, if set, receives the result of the connect when the check is over.
 	Tried func(error)
 }
 
-// Errors that callers tell apart from those of a server that is ill.
+// Errors that callers tell apart from an ordinary failed check.
 var (
 	// ErrUnable is why a check could not be made. It says nothing about the server.
 	ErrUnable = errors.New("not checked")
-	// ErrMismatch is in the error of a check that this server can never pass, however well it is.
+	// ErrMismatch is wrapped by the error of a check that this server can never pass, even when
+	// healthy.
 	ErrMismatch = errors.New("the check does not fit the server")
 )
 
-// Run asks the server once, until ctx ends, and returns nil if it is well. Else the error
-// says what came instead of what was expected. After a cancellation it is an ErrUnable.
+// Run checks the server once and returns nil if it passes. Otherwise the error says what came
+// instead of the expected answer. If ctx is cancelled the error is ErrUnable.
 func (c *Check) Run(ctx context.Context, s *Server) error {
 	began := time.Now()
 	var err error
@@ -83,11 +84,11 @@ func (c *Check) Run(ctx context.Context, s *Server) error {
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		return ErrUnable
 	}
-	return explain(err, answers, allowed(ctx, began))
+	return explain(err, answers, timeSpent(ctx, began))
 }
 
-// Network is what servers of a service that carries datagrams, or streams, are connected to with:
-// "udp" or "tcp".
+// Network returns the network of the check, "udp" or "tcp". datagrams says that the service uses
+// UDP.
 func (c *Check) Network(datagrams bool) string {
 	switch c.talk.(type) {
 	case datagram:
@@ -106,8 +107,8 @@ func (c *Check) None() bool { return c.talk == nil && c.file == "" }
 // Program is the file that the check runs, if it does.
 func (c *Check) Program() string { return c.file }
 
-// Exclusive reports whether a server that fails the check is not ill but the wrong one, which no
-// client may meet: a standby of a database.
+// Exclusive reports whether a server that fails the check must get no clients under any
+// circumstances, because it has the wrong role: a database standby.
 func (c *Check) Exclusive() bool {
 	p, ok := c.talk.(postgres)
 	return ok && p.primary

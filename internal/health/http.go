@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// httpRequest is a request of its own connection, and what its answer has to be.
+// httpRequest is the http or https check: one request on a new connection, and the expected
+// response.
 type httpRequest struct {
 	tls          bool
 	method, path string
@@ -65,7 +66,8 @@ func (h httpRequest) host(s *Server) string {
 	return host
 }
 
-// evaluate reads the answer. c is the connection below, which knows what came first.
+// evaluate reads and checks the response. c is the underlying connection, which keeps the first
+// bytes.
 func (h httpRequest) evaluate(c *conn, r *bufio.Reader) error {
 	answer, err := readAnswer(r, h.method)
 	if err != nil {
@@ -79,7 +81,7 @@ func (h httpRequest) evaluate(c *conn, r *bufio.Reader) error {
 		}
 		return failed("%s instead of %s", got, h.wanted())
 	}
-	// The rest is read so that the server does not see its client vanish in the middle.
+	// The whole body is read, so that the server does not see an aborted request.
 	found, err := contains(answer.Body, h.body)
 	switch {
 	case errors.Is(err, errTooLong) && !found:
@@ -92,7 +94,7 @@ func (h httpRequest) evaluate(c *conn, r *bufio.Reader) error {
 	return nil
 }
 
-// readAnswer skips what comes before the answer proper.
+// readAnswer reads the final response, skipping interim (1xx) ones.
 func readAnswer(r *bufio.Reader, method string) (*http.Response, error) {
 	for range 5 {
 		answer, err := http.ReadResponse(r, &http.Request{Method: method})
@@ -103,10 +105,10 @@ func readAnswer(r *bufio.Reader, method string) (*http.Response, error) {
 	return nil, errors.New("too many answers before the answer")
 }
 
-// noAnswer tells what came instead of one.
+// noAnswer explains what came instead of an HTTP response.
 func (h httpRequest) noAnswer(c *conn, err error) error {
 	switch {
-	case errors.Is(c.end, io.EOF) && c.came == 0:
+	case errors.Is(c.end, io.EOF) && c.received == 0:
 		return failed("accepted, then closed without an answer, as ports for TLS do")
 	case h.tls && c.end == nil:
 		return failed("the answer is not HTTP: %s", quote(err.Error()))

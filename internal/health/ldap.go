@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// ldap binds without a name (RFC 4511). A server that refuses such binds is there as well.
+// ldap makes an anonymous bind (RFC 4511). A server that refuses anonymous binds passes too.
 type ldap struct{}
 
 // The messages in BER: message 1, a bind of version 3 without name and password; message 2, unbind.
@@ -27,7 +27,7 @@ func (ldap) talk(_ context.Context, c *conn, _ *Server) error {
 	}
 	io.WriteString(c, ldapUnbind)
 	switch code {
-	case 0, 7, 8, 13, 48, 49, 50, 53: // success, and what is about who asks
+	case 0, 7, 8, 13, 48, 49, 50, 53: // success, or errors about the client's identity and rights
 		return nil
 	}
 	name := map[int]string{51: " (busy)", 52: " (unavailable)"}[code]
@@ -36,7 +36,7 @@ func (ldap) talk(_ context.Context, c *conn, _ *Server) error {
 
 var errNotLDAP = errors.New("not LDAP")
 
-// maxLDAP bounds a message: an answer to a bind is some words long.
+// maxLDAP bounds a message; a bind response is short.
 const maxLDAP = 16 << 10
 
 // readBindResponse reads a message with the result of a bind, and the server's text in it.

@@ -14,38 +14,39 @@ type Plan struct {
 	Server   *Server
 	Interval time.Duration // from one check to the next
 	Timeout  time.Duration // for one of them
-	Rise     int           // checks in a row that a server which is down has to pass
-	Fall     int           // checks in a row that one which is up has to fail
-	Down     bool          // what is known when the watch begins
-	// Rehearsal says that others decide whether the server is down. Results are told, and change
-	// nothing. When that ends Down counts again, and the last results count as a row: the next one
-	// that agrees with them decides.
+	Rise     int           // consecutive passes that bring a server up
+	Fall     int           // consecutive failures that take a server down
+	Down     bool          // the initial status
+	// Rehearsal means that another node decides whether the server is down, as for the checks of a
+	// standby. Results are reported but do not change the status. When the rehearsal ends, Down
+	// applies again and its last results count towards Rise or Fall, so one more like them can
+	// decide.
 	Rehearsal bool
 }
 
 // Result is what a check has found.
 type Result struct {
-	Err       error // why it failed; nil: the server is well
-	Down      bool  // what is thought of the server now
-	Changed   bool  // and was not before
-	Rehearsal bool  // others think for this node
+	Err       error // why it failed; nil: it passed
+	Down      bool  // the server's status now
+	Changed   bool  // this result changed the status
+	Rehearsal bool  // see Plan.Rehearsal
 }
 
 // maxRunning bounds how many checks are under way at once, for all servers.
 const maxRunning = 512
 
-// firstPause lies between the first checks of servers that are new.
+// firstPause separates the first checks of new servers.
 const firstPause = 2 * time.Millisecond
 
-// RehearsalPause lies between them where nobody waits for the verdicts. The interval should have room for
-// as many of these as there are servers.
+// RehearsalPause replaces firstPause in a rehearsal, where nothing waits for the results. The
+// interval should be at least this times the number of servers.
 const RehearsalPause = 20 * time.Millisecond
 
-// A Monitor watches servers, each of which has a key. Its checks are spread over the interval.
-// It goes by the time that passes, not by the clock on the wall.
+// A Monitor checks servers periodically; K identifies a server. It spreads the checks over the
+// interval and uses the monotonic clock.
 type Monitor[K comparable] struct {
 	report func(K, Result)
-	wake   chan struct{} // asks for a look; room for one
+	wake   chan struct{} // wakes Run; capacity 1
 	checks sync.WaitGroup
 
 	mu      sync.Mutex // guards the rest
@@ -54,7 +55,7 @@ type Monitor[K comparable] struct {
 	running int
 	figures Figures
 
-	plain plainChecks[K] // of the goroutine that runs
+	polled polledChecks[K] // owned by Run
 }
 
 // Figures are what a monitor has counted.
@@ -75,14 +76,14 @@ type watch[K comparable] struct {
 	ended bool
 
 	began time.Time // of the check that is under way
-	now   Plan      // what it goes by
+	now   Plan      // the plan of that check
 
 	failed bool // the last result
-	row    int  // how many in a row were like it
+	streak int  // consecutive results like it
 }
 
-// NewMonitor returns one that tells report of each result. Of one server it tells one at a
-// time, and it waits for report.
+// NewMonitor returns a Monitor that calls report with each result. A server's next check waits
+// until report has returned.
 func NewMonitor[K comparable](report func(K, Result)) *Monitor[K] {
 	return &Monitor[K]{report: report, wake: make(chan struct{}, 1), all: map[K]*watch[K]{}}
 }
@@ -100,7 +101,7 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 			}
 		}
 	}
-	var begin []*watch[K] // those that are new, or checked otherwise
+	var begin []*watch[K] // servers that are new, or whose check has changed
 	for key, p := range plans {
 		w := m.all[key]
 		if w == nil {
@@ -111,7 +112,7 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 		} else {
 			other := p.Check.String() != w.Check.String()
 			if other {
-				w.row = 0
+				w.streak = 0
 			}
 			if other || p.Rehearsal != w.Rehearsal {
 				begin = append(begin, w)
@@ -130,8 +131,8 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 	m.wakeUp()
 }
 
-// spread has the first of these checked at once, and the others one after the other, but within
-// their interval.
+// spread schedules the first of these servers at once and staggers the others within their
+// interval.
 func (m *Monitor[K]) spread(all []*watch[K]) {
 	now := time.Now()
 	for i, w := range all {
@@ -163,7 +164,7 @@ func (m *Monitor[K]) wakeUp() {
 // Run checks what is due until ctx ends, and then waits for what is under way.
 func (m *Monitor[K]) Run(ctx context.Context) {
 	defer m.checks.Wait()
-	defer m.plain.close()
+	defer m.polled.close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -173,13 +174,13 @@ func (m *Monitor[K]) Run(ctx context.Context) {
 		case <-m.wake:
 		case <-timer.C:
 		}
-		m.pollPlain()
+		m.advancePolled()
 		due, wait := m.popExpired()
 		for _, w := range due {
 			m.start(ctx, w)
 		}
-		if m.plain.any() {
-			wait = pace
+		if m.polled.any() {
+			wait = minWakeInterval
 		}
 		if wait > 0 {
 			timer.Reset(wait)
@@ -189,12 +190,12 @@ func (m *Monitor[K]) Run(ctx context.Context) {
 	}
 }
 
-// pace is the least time between two looks, so that a thousand checks a second do not wake the process a
-// thousand times.
-const pace = 10 * time.Millisecond
+// minWakeInterval is the shortest sleep of Run, so that a thousand checks a second do not wake the
+// process a thousand times.
+const minWakeInterval = 10 * time.Millisecond
 
-// popExpired returns the servers whose turn it is, and how long it is until the next. 0: only the end of
-// a check, or somebody's wish, can bring more.
+// popExpired returns the servers that are due, and the time until the next one is. A wait of 0
+// means that only a finished check or a call of Set can bring more.
 func (m *Monitor[K]) popExpired() (due []*watch[K], wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -202,7 +203,7 @@ func (m *Monitor[K]) popExpired() (due []*watch[K], wait time.Duration) {
 	for len(m.next) > 0 {
 		w := m.next[0]
 		if wait = w.due.Sub(now); wait > 0 {
-			return due, max(wait, pace)
+			return due, max(wait, minWakeInterval)
 		}
 		if m.running >= maxRunning {
 			if !w.late {
@@ -221,14 +222,14 @@ func (m *Monitor[K]) popExpired() (due []*watch[K], wait time.Duration) {
 
 // start begins a check.
 func (m *Monitor[K]) start(ctx context.Context, w *watch[K]) {
-	if !m.startPlain(w) {
+	if !m.startPolled(w) {
 		m.checks.Go(func() { m.check(ctx, w) })
 	}
 }
 
-// check asks one server, and draws the conclusions.
+// check makes one check and reports its result.
 func (m *Monitor[K]) check(ctx context.Context, w *watch[K]) {
-	done, err := w.now.Check.awaitTurn(ctx, w.now.Timeout)
+	done, err := w.now.Check.acquireProgramSlot(ctx, w.now.Timeout)
 	if err == nil {
 		limited, cancel := context.WithTimeout(ctx, w.now.Timeout)
 		err = w.now.Check.Run(limited, w.now.Server)
@@ -238,12 +239,12 @@ func (m *Monitor[K]) check(ctx context.Context, w *watch[K]) {
 	if r, counts := m.evaluate(w, err); counts {
 		m.report(w.key, r)
 	}
-	m.ended(w)
+	m.reschedule(w)
 	m.wakeUp()
 }
 
-// ended says when the next check of a server is due.
-func (m *Monitor[K]) ended(w *watch[K]) {
+// reschedule finishes a check and schedules the server's next one.
+func (m *Monitor[K]) reschedule(w *watch[K]) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.running--
@@ -251,14 +252,14 @@ func (m *Monitor[K]) ended(w *watch[K]) {
 		return
 	}
 	pause := w.Interval - rand.N(w.Interval/10+1)
-	if w.inDoubt() {
-		pause /= doubt
+	if w.inTransition() {
+		pause /= fastIntervalDivisor
 	}
 	w.due, w.late = w.began.Add(pause), false
 	heap.Push(&m.next, w)
 }
 
-// queue is a heap of servers, the one first that is due first.
+// queue is a min-heap of servers by due time.
 type queue[K comparable] []*watch[K]
 
 func (q queue[K]) Len() int           { return len(q) }

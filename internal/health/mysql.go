@@ -9,10 +9,10 @@ import (
 	"io"
 )
 
-// mysql logs in as the user pen without a password, asks for a 1 if it may, and says
-// goodbye. Who leaves before the login counts as a client with a broken network, and after
-// some of these the server blocks the address (max_connect_errors): that is the address of
-// all clients. A refused login does not count so, and shows that the server is there.
+// mysql logs in as the user pen without a password, runs SELECT 1 if the login succeeds, and quits.
+// Closing before the login would count towards max_connect_errors, and the server would block pen's
+// address, which all clients share. A refused login does not count, and shows that the server is
+// alive.
 type mysql struct{}
 
 // What a client of version 4.1 and later says, see "Protocol::HandshakeResponse41".
@@ -22,7 +22,7 @@ const (
 	mysqlQuit         = "\x01"
 	mysqlQuery        = "\x03SELECT 1"
 	maxMySQL          = 64 << 10
-	mysqlTurns        = 4 // of a login
+	mysqlTurns        = 4 // most round trips of a login
 )
 
 func (mysql) talk(_ context.Context, c *conn, _ *Server) error {
@@ -61,13 +61,12 @@ func loginMySQL(c *conn, r *bufio.Reader) error {
 			}
 			return mysqlRefusal(answer)
 		}
-		answer = nil // another way to log in is asked for: also there is no password
+		answer = nil // another authentication method is asked for: send an empty password again
 	}
 	return nil
 }
 
-// mysqlWorks asks for something: a node of a Galera cluster that is out of step lets clients
-// log in and refuses this.
+// mysqlWorks runs a query: a Galera node that is out of sync accepts logins but refuses queries.
 func mysqlWorks(c *conn, r *bufio.Reader) error {
 	writeMySQL(c, 0, []byte(mysqlQuery))
 	_, answer, err := readMySQL(r)
@@ -81,8 +80,8 @@ func mysqlWorks(c *conn, r *bufio.Reader) error {
 	return nil
 }
 
-// isAuthError reports whether an error is about the one who logs in: a password, a right,
-// TLS, a locked or expired account.
+// isAuthError reports whether an error is about the account: password, privileges, TLS, locked or
+// expired.
 func isAuthError(code int) bool {
 	switch code {
 	case 1044, 1045, 1251, 1698, 1820, 1862, 3118, 3159, 4151:
@@ -96,8 +95,8 @@ func mysqlRefusal(packet []byte) error {
 	return failed("MySQL error %d: %s", code, quote(text))
 }
 
-// mysqlError takes an error packet apart: 0xff, the number, and the text, perhaps after '#' and
-// five characters for programs.
+// mysqlError parses an error packet: 0xff, the code, an optional '#' with a five-character
+// SQLSTATE, and the text.
 func mysqlError(packet []byte) (code int, text []byte) {
 	if len(packet) < 3 {
 		return 0, nil

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 )
 
-// Kind is a kind of check, for those who tell of the language.
+// Kind describes a kind of check, for help texts.
 type Kind struct {
 	Name  string
 	Args  string // as usage shows them
@@ -123,7 +123,7 @@ func parseHTTP(overTLS bool) func([]string) (*Check, error) {
 	}
 }
 
-// isMethod reports whether a word is the method of a request, which are told by their letters.
+// isMethod reports whether a word can be an HTTP method: upper-case letters only.
 func isMethod(word string) bool {
 	return word != "" && len(word) <= 32 && !strings.ContainsFunc(word, func(r rune) bool { return r < 'A' || r > 'Z' })
 }
@@ -190,7 +190,7 @@ func parseProgram(args []string) (*Check, error) {
 	return &Check{file: args[0]}, noMore(args[1:])
 }
 
-// text is a text that somebody sends or expects.
+// text unescapes a text to send or expect, which must not be empty.
 func text(name, word string) (string, error) {
 	s, err := unescape(word)
 	if err == nil && s == "" {

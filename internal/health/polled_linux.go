@@ -12,19 +12,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Most checks are a connect, or a request of HTTP, of which many servers want one each second. A goroutine
-// for each, and the descriptors in the runtime's poller, would take twice the processor time of the
-// connections themselves. So the monitor's own goroutine makes these: it begins what is due, and looks
-// after what has come at its next turn.
+// Most checks are a connect or an HTTP request, once a second for many servers. A goroutine for
+// each, with its descriptor in the runtime's poller, would take twice the processor time of the
+// connections themselves. So the monitor's goroutine makes these checks on non-blocking sockets: it
+// starts those that are due and polls them on its next pass.
 
-// plainChecks are those under way.
-type plainChecks[K comparable] struct {
-	all   []*plainCheck[K]
+// polledChecks are the polled checks in progress.
+type polledChecks[K comparable] struct {
+	all   []*polledCheck[K]
 	polls []unix.PollFd
 	rest  *bufio.Reader
 }
 
-type plainCheck[K comparable] struct {
+type polledCheck[K comparable] struct {
 	*watch[K]
 	*exchange
 }
@@ -35,21 +35,21 @@ type exchange struct {
 	http      *httpRequest // nil: a connect is all
 	connected bool
 	out, in   []byte
-	end       error // why no more comes
+	end       error // why reading has ended
 }
 
 // any reports whether a check is under way.
-func (p *plainChecks[K]) any() bool { return len(p.all) > 0 }
+func (p *polledChecks[K]) any() bool { return len(p.all) > 0 }
 
-func (p *plainChecks[K]) close() {
+func (p *polledChecks[K]) close() {
 	for _, c := range p.all {
 		c.Close()
 	}
 	p.all = nil
 }
 
-// startPlain begins a check if it is of this kind, and reports whether it has dealt with it.
-func (m *Monitor[K]) startPlain(w *watch[K]) bool {
+// startPolled starts a check as a polled one if it can, and reports whether it has handled it.
+func (m *Monitor[K]) startPolled(w *watch[K]) bool {
 	x, err := w.now.Check.begin(w.now.Server)
 	switch {
 	case err != nil:
@@ -59,7 +59,7 @@ func (m *Monitor[K]) startPlain(w *watch[K]) bool {
 	case x == nil:
 		return false
 	}
-	m.plain.all = append(m.plain.all, &plainCheck[K]{w, x})
+	m.polled.all = append(m.polled.all, &polledCheck[K]{w, x})
 	return true
 }
 
@@ -91,9 +91,9 @@ func (c *Check) begin(s *Server) (*exchange, error) {
 	return x, nil
 }
 
-// pollPlain goes on with what is under way, and ends what has its answer or no more time.
-func (m *Monitor[K]) pollPlain() {
-	p := &m.plain
+// advancePolled advances the polled checks, and finishes those that are answered or timed out.
+func (m *Monitor[K]) advancePolled() {
+	p := &m.polled
 	if len(p.all) == 0 {
 		return
 	}
@@ -130,13 +130,14 @@ func (m *Monitor[K]) pollPlain() {
 	p.all = left
 }
 
-// conclude draws the conclusions of a check. News may take their time to be told.
+// conclude evaluates and reports a result. Reporting a change of status may block, so that gets its
+// own goroutine.
 func (m *Monitor[K]) conclude(w *watch[K], err error) {
 	r, counts := m.evaluate(w, err)
 	if counts && r.Changed {
 		m.checks.Go(func() {
 			m.report(w.key, r)
-			m.ended(w)
+			m.reschedule(w)
 			m.wakeUp()
 		})
 		return
@@ -144,10 +145,10 @@ func (m *Monitor[K]) conclude(w *watch[K], err error) {
 	if counts {
 		m.report(w.key, r)
 	}
-	m.ended(w)
+	m.reschedule(w)
 }
 
-// finish ends a check that has come to err.
+// finish closes the socket of a check with result err, and calls Tried.
 func (x *exchange) finish(err error) {
 	x.Close()
 	if x.connected {
@@ -158,7 +159,7 @@ func (x *exchange) finish(err error) {
 	}
 }
 
-// proceed does what is possible now.
+// proceed does what it can without blocking.
 func (x *exchange) proceed(r *bufio.Reader, took time.Duration) (done bool, err error) {
 	if !x.connected {
 		if x.end != nil {
@@ -188,7 +189,7 @@ func (x *exchange) proceed(r *bufio.Reader, took time.Duration) (done bool, err 
 	return x.evaluate(r, took)
 }
 
-// send writes what the socket takes. Who has left may have said why before.
+// send writes as much as the socket takes. If the server has closed, its answer is still read.
 func (x *exchange) send() {
 	n, err := unix.Write(x.FD, x.out)
 	switch {
@@ -228,7 +229,7 @@ func (x *exchange) receive() {
 	}
 }
 
-// evaluate looks at what has come. It is not done if more is needed.
+// evaluate parses what was received so far. done is false if more is needed.
 func (x *exchange) evaluate(r *bufio.Reader, took time.Duration) (done bool, err error) {
 	for {
 		past := &replay{left: x.in, end: x.end}
@@ -258,9 +259,9 @@ func (x *exchange) timeoutError(r *bufio.Reader, took time.Duration) error {
 	return err
 }
 
-// replay is a connection of which all is known that has come.
+// replay is a connection that returns the bytes received so far.
 type replay struct {
-	net.Conn // nil: nobody writes or waits
+	net.Conn // nil: only Read is used
 	left     []byte
 	end      error
 	short    bool // more was wanted

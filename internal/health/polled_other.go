@@ -2,10 +2,10 @@
 
 package health
 
-// plainChecks are made by one goroutine for many servers, where sockets can be had that do not block.
-type plainChecks[K comparable] struct{}
+// polledChecks exist only on Linux; elsewhere each check has its own goroutine.
+type polledChecks[K comparable] struct{}
 
-func (plainChecks[K]) any() bool                  { return false }
-func (plainChecks[K]) close()                     {}
-func (m *Monitor[K]) pollPlain()                  {}
-func (m *Monitor[K]) startPlain(_ *watch[K]) bool { return false }
+func (polledChecks[K]) any() bool                  { return false }
+func (polledChecks[K]) close()                     {}
+func (m *Monitor[K]) advancePolled()               {}
+func (m *Monitor[K]) startPolled(_ *watch[K]) bool { return false }

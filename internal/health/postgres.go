@@ -9,9 +9,8 @@ import (
 	"io"
 )
 
-// postgres logs in as the user pen without a password. That the server asks for one, or does
-// not know the user, is an answer as good. Whether it is the primary, only who has logged in
-// can ask.
+// postgres logs in as the user pen without a password. A request for a password, or an unknown
+// user, passes too. The primary check needs a successful login for its query.
 type postgres struct{ primary bool }
 
 // The messages, see "Message Formats" in the manual.
@@ -64,8 +63,9 @@ func (p postgres) follow(w io.Writer, r *bufio.Reader) error {
 	return errNotPostgres
 }
 
-// refused judges an error by its class (appendix A of the manual): lack of resources, an
-// operator's intervention (which is also a server that starts or ends), the system, a bug.
+// refused classifies an error by its SQLSTATE class (appendix A of the manual). These fail the
+// check: insufficient resources, operator intervention (including startup and shutdown), system
+// error and internal error.
 func (p postgres) refused(code string, text []byte) error {
 	switch {
 	case len(code) == 5 && (code[:2] == "53" || code[:2] == "57" || code[:2] == "58" || code[:2] == "XX"):
@@ -92,7 +92,8 @@ func postgresError(message []byte) (code string, text []byte) {
 	return code, text
 }
 
-// errStandby needs no second check: it is no accident, and clients' writes would fail meanwhile.
+// errStandby takes a server down without waiting for Fall: it is not transient, and clients' writes
+// would fail meanwhile.
 var errStandby = failed("a standby, not the primary")
 
 var errNotPostgres = errors.New("not PostgreSQL")

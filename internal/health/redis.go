@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// redis sends PING. A server that wants a password first is there as well.
+// redis sends PING. A server that demands a password passes too.
 type redis struct{}
 
 func (redis) talk(_ context.Context, c *conn, _ *Server) error {

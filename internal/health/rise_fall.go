@@ -2,15 +2,15 @@ package health
 
 import "errors"
 
-// doubt is how much earlier the next check comes while the last ones say otherwise than what is
-// thought of the server.
-const doubt = 4
+// fastIntervalDivisor shortens the interval while the last result contradicts the server's status,
+// like haproxy's fastinter.
+const fastIntervalDivisor = 4
 
-// inDoubt reports whether the last result speaks against what is thought of the server.
-func (w *watch[K]) inDoubt() bool { return !w.Rehearsal && w.row > 0 && w.failed != w.Down }
+// inTransition reports whether the last result contradicts the server's status.
+func (w *watch[K]) inTransition() bool { return !w.Rehearsal && w.streak > 0 && w.failed != w.Down }
 
-// evaluate notes a result. It does not count if it says nothing about the server, or if nobody wants
-// to know any more.
+// evaluate records a result and updates the server's status. The result does not count if the check
+// could not be made (ErrUnable) or the server is no longer watched.
 func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -26,23 +26,23 @@ func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
 		m.figures.Failed++
 	}
 	r.Err = err
-	if r.Changed = w.changes(err); r.Changed {
+	if r.Changed = w.recordResult(err); r.Changed {
 		w.Down = !w.Down
 	}
 	r.Down, r.Rehearsal = w.Down, w.Rehearsal
 	return r, true
 }
 
-// changes notes a result, and reports whether it is the last that was missing to think otherwise of
-// the server.
-func (w *watch[K]) changes(err error) bool {
+// recordResult counts a result, and reports whether it completes the Rise or Fall that changes the
+// server's status.
+func (w *watch[K]) recordResult(err error) bool {
 	if failed := err != nil; failed != w.failed {
-		w.failed, w.row = failed, 0
+		w.failed, w.streak = failed, 0
 	}
-	w.row++
+	w.streak++
 	need := w.Fall
 	if w.Down {
 		need = w.Rise
 	}
-	return w.inDoubt() && (w.row >= need || errors.Is(err, errStandby))
+	return w.inTransition() && (w.streak >= need || errors.Is(err, errStandby))
 }

@@ -7,8 +7,8 @@ import (
 	"net/textproto"
 )
 
-// smtp waits for the greeting, says who it is, and says goodbye (RFC 5321): servers log
-// clients that leave without.
+// smtp waits for the greeting, sends EHLO, and then QUIT (RFC 5321), because servers log clients
+// that disconnect without it.
 type smtp struct{}
 
 func (smtp) talk(_ context.Context, c *conn, _ *Server) error {

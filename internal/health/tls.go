@@ -23,7 +23,7 @@ func (tlsHandshake) talk(ctx context.Context, c *conn, s *Server) error {
 	return err
 }
 
-// handshake makes one over c. protocol is what is spoken then; empty: nothing.
+// handshake makes a TLS handshake over c. protocol is offered by ALPN unless it is empty.
 func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Conn, error) {
 	if s.Secure {
 		return c, nil
@@ -31,7 +31,7 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 	asked := false
 	settings := &tls.Config{
 		ServerName: s.Host,
-		// Whether clients trust the certificate nobody knows here; validity looks at the rest.
+		// The clients' CAs are unknown here; checkCertificate checks dates and name.
 		InsecureSkipVerify: true,
 		MinVersion:         tls.VersionTLS10,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -45,7 +45,7 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 	t := tls.Client(c, settings)
 	err := t.HandshakeContext(ctx)
 	if err == nil {
-		return t, validity(t.ConnectionState().PeerCertificates, s.Host)
+		return t, checkCertificate(t.ConnectionState().PeerCertificates, s.Host)
 	}
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	op, broken := errors.AsType[*net.OpError](err)
@@ -59,7 +59,7 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 		}
 		return nil, mismatch("the server speaks no TLS at this port: %s", quote(c.head))
 	case alert && asked && protocol == "":
-		return t, nil // it wants to know who asks: it is there
+		return t, nil // it demands a client certificate, so it is alive
 	case broken && !alert, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, err
 	}
@@ -69,9 +69,9 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 // started is what the clock said when this process began.
 var started = time.Now()
 
-// outOfDate tells why a certificate does not count, if that is so both by the clock and by the time that has
-// passed since the start. A clock that jumps would take all servers out, and one that was wrong at the
-// start may have been set since.
+// outOfDate returns an error if a certificate is outside its validity period both by the wall clock
+// (now) and by the start time plus the monotonic time since (steady). By now alone a clock jump
+// would take all servers down; steady alone is wrong if the clock was corrected after the start.
 func outOfDate(c *x509.Certificate, now, steady time.Time) error {
 	switch {
 	case !steady.Before(c.NotBefore) && !steady.After(c.NotAfter):
@@ -83,8 +83,8 @@ func outOfDate(c *x509.Certificate, now, steady time.Time) error {
 	return nil
 }
 
-// validity tells why every client would refuse the certificate.
-func validity(chain []*x509.Certificate, host string) error {
+// checkCertificate returns an error if every client would refuse the certificate.
+func checkCertificate(chain []*x509.Certificate, host string) error {
 	if len(chain) == 0 {
 		return nil
 	}

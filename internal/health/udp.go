@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// datagram sends one and looks at the first that comes back.
+// datagram is the udp check: it sends one datagram and examines the first reply.
 type datagram struct{ send, expect string }
 
 // maxDatagram is what UDP can carry.
