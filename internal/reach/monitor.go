@@ -1,5 +1,5 @@
-// Package reach finds out what a node reaches of servers and clients, and moves the address to one that
-// reaches more.
+// Package reach finds out whether a node reaches its servers and clients, and transfers the virtual
+// address to a node that reaches more.
 package reach
 
 import (
@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	reachInterval        = 250 * time.Millisecond // between two looks at what has failed here
-	reachQueryInterval   = 5 * time.Second        // between two questions to the others
-	falseAlarmInterval   = time.Second            // between two looks here, when the first has found nothing
-	moreAnswers          = 50 * time.Millisecond  // for the others, when one node that answers could take over
-	holderQueryInterval  = time.Minute            // between two questions of a standby to the holder
-	networkCheckInterval = time.Minute            // between two looks at who is on which interface
-	newHolderGrace       = 3 * time.Second        // for the others to see a new holder, and to say so
+	reachInterval        = 250 * time.Millisecond // between two checks for local failures
+	reachQueryInterval   = 5 * time.Second        // between two queries to the other nodes
+	falseAlarmInterval   = time.Second            // between two local probes, after one found nothing wrong
+	lateAnswerWait       = 50 * time.Millisecond  // for the other nodes, once one possible successor has answered
+	holderQueryInterval  = time.Minute            // between two queries of a standby to the holder
+	networkCheckInterval = time.Minute            // between two calls of OnSeparateLink
+	newHolderGrace       = 3 * time.Second        // for the other nodes to see a new holder and report it
 	neighbourTimeout     = time.Second            // for neighbours to answer
 )
 
@@ -41,11 +41,10 @@ type Neighbours interface {
 // A Monitor moves the address from a holder that reaches no server of a service,
 // or no client, to a node that does.
 //
-// The holder asks the others when servers have failed here, or do not answer. They know most of it:
-// who stands by checks the servers now and then, and at that moment tries those again that it has
-// reached. Clients come by themselves, or not at all; so where the nodes
-// do not talk to each other on the network of an address, those who stand by look all the
-// time whether the holder is there.
+// The holder queries the other nodes when its servers fail or do not answer. They can reply
+// quickly: a standby checks the servers periodically, and on a query only confirms those that it
+// has reached. Clients cannot be probed. So if the cluster's traffic does not use the network of a
+// virtual address, the standbys continuously probe for the holder on that network.
 type Monitor struct {
 	Probe      *Probe
 	Neighbours Neighbours
@@ -53,33 +52,34 @@ type Monitor struct {
 	OnSeparateLink func() bool
 	// FailedServices are the services whose servers have all failed here.
 	FailedServices func() []string
-	// AnyFailedSince reports whether a server has failed here since then. It may be the first of
-	// all: clients find out one by one, and each of them waits.
+	// AnyFailedSince reports whether a server has failed here since then. The others may be
+	// unreachable too, and clients would find that out one timeout at a time.
 	AnyFailedSince func(since time.Time) bool
 	// AnyUnanswered reports whether clients wait for a server to accept them. It has not failed yet.
 	AnyUnanswered func() bool
 	// Members are the nodes of the cluster as this one sees them.
 	Members func() []cluster.MemberStatus
-	// QueryPeer puts Query to another node.
+	// QueryPeer sends Query to another node.
 	QueryPeer func(ctx context.Context, node cluster.ID) ([]byte, error)
-	// MoveCooldownEnd is until when addresses that are held move for no gain.
+	// MoveCooldownEnd returns the time before which the addresses do not move just to reach more.
 	MoveCooldownEnd func() time.Time
 	// Transfer moves the address.
 	Transfer func(ctx context.Context, to cluster.ID, why string) error
-	// SetImpaired says why this node should not have the address as long as another can.
+	// SetImpaired sets why this node should not hold the address while another can; empty: no
+	// reason.
 	SetImpaired func(why string)
 	Log         *slog.Logger
 
-	// Owned by run.
+	// Owned by Run.
 	lastQuery      time.Time // when servers were last tried here
 	nextQuery      time.Time // when they may be again
 	holderAsked    time.Time // when the holder was last asked what it reaches
 	linksCheckedAt time.Time // when OnSeparateLink was last asked
 	separateLink   bool      // what OnSeparateLink said
 	holdingSince   time.Time // since when this node holds the address; zero: it does not
-	missedSince    time.Time // since when a node misses this one
-	unreachedHere  []string  // why this node transferred the address: services whose servers another one reached
-	isolated       bool      // clients
+	missedSince    time.Time // since when another node reports this one missing
+	unreachedHere  []string  // services for whose servers this node gave up the address
+	isolated       bool      // it gave up the address because it reached no clients
 
 	ServerMoves, ClientMoves atomic.Uint64 // moves away from here, by what was not reached
 
@@ -87,7 +87,7 @@ type Monitor struct {
 	keepReason string     // why the address is here although something is not reached; empty: nothing is wrong
 }
 
-// Run looks until ctx ends.
+// Run monitors until ctx ends. holds reports whether this node is the holder.
 func (r *Monitor) Run(ctx context.Context, holds func() bool) {
 	for {
 		if time.Since(r.linksCheckedAt) >= networkCheckInterval {
@@ -108,17 +108,18 @@ func (r *Monitor) Run(ctx context.Context, holds func() bool) {
 	}
 }
 
-// Answer tells another node which servers are reached from here. It may come before run.
+// Answer replies to another node's Query. It may be called before Run.
 func (r *Monitor) Answer(ctx context.Context) ([]byte, error) { return r.Probe.serveQuery(ctx) }
 
-// KeepReason is what keeps the address on this node; empty: nothing has to.
+// KeepReason returns why this node keeps the address although it does not reach something; empty:
+// nothing is wrong.
 func (r *Monitor) KeepReason() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.keepReason
 }
 
-// setKeepReason notes what keeps the address here, and logs what is news.
+// setKeepReason sets the KeepReason, and logs it if it is new.
 func (r *Monitor) setKeepReason(why string) {
 	r.mu.Lock()
 	news := why != "" && why != r.keepReason
@@ -129,7 +130,7 @@ func (r *Monitor) setKeepReason(why string) {
 	}
 }
 
-// shouldTry reports whether it is time to try, and notes that.
+// shouldTry reports whether a probe is due, and if so schedules the next.
 func (r *Monitor) shouldTry() bool {
 	if time.Until(r.nextQuery) > 0 {
 		return false
@@ -139,7 +140,8 @@ func (r *Monitor) shouldTry() bool {
 	return true
 }
 
-// checkAsStandby looks whether what this node has transferred the address for is over.
+// checkAsStandby updates whether this standby is impaired, for example because the fault for which
+// it gave up the address persists.
 func (r *Monitor) checkAsStandby(ctx context.Context) {
 	r.setKeepReason("")
 	r.holdingSince, r.missedSince = time.Time{}, time.Time{}
@@ -151,7 +153,7 @@ func (r *Monitor) checkAsStandby(ctx context.Context) {
 		return
 	}
 	if len(r.unreachedHere) > 0 {
-		found := r.Probe.probeAll(ctx, maxPatience, false)
+		found := r.Probe.probeAll(ctx, maxProbeTimeout, false)
 		if ctx.Err() != nil {
 			return
 		}
@@ -166,8 +168,8 @@ func (r *Monitor) checkAsStandby(ctx context.Context) {
 	r.SetImpaired(why)
 }
 
-// compareWithHolder returns the services that the holder reaches and this node does not. Whether it
-// could take over is better known before it has to.
+// compareWithHolder returns the services that the holder reaches and this node does not, so that a
+// standby knows before a failover whether it could take over.
 func (r *Monitor) compareWithHolder(ctx context.Context) []string {
 	members := r.Members()
 	i := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Holding && !m.Self })
@@ -179,28 +181,28 @@ func (r *Monitor) compareWithHolder(ctx context.Context) []string {
 	if err != nil {
 		return nil
 	}
-	return r.Probe.probeAll(ctx, maxPatience, false).missing(said)
+	return r.Probe.probeAll(ctx, maxProbeTimeout, false).missing(said)
 }
 
-// checkAsHolder looks whether another node should have the address.
+// checkAsHolder transfers the address if another node reaches more.
 func (r *Monitor) checkAsHolder(ctx context.Context) {
-	if r.isolated || len(r.unreachedHere) > 0 { // there was nobody else
+	if r.isolated || len(r.unreachedHere) > 0 { // holder again: no other node could take over
 		r.isolated, r.unreachedHere = false, nil
 		r.SetImpaired("")
 	}
 	if r.holdingSince.IsZero() {
 		r.holdingSince, r.nextQuery = time.Now(), time.Time{}
 	}
-	failed, deaf := r.FailedServices(), r.isIsolated()
-	if len(failed) == 0 && !deaf && !r.AnyFailedSince(r.lastQuery) && !r.AnyUnanswered() {
+	failed, isolated := r.FailedServices(), r.isIsolated()
+	if len(failed) == 0 && !isolated && !r.AnyFailedSince(r.lastQuery) && !r.AnyUnanswered() {
 		r.setKeepReason("")
 		return
 	}
 	if !r.shouldTry() {
 		return
 	}
-	mine := r.ownReachability(ctx, failed, deaf, quickPatience)
-	if len(mine.Unreached) == 0 && !deaf {
+	mine := r.ownReachability(ctx, failed, isolated, quickProbeTimeout)
+	if len(mine.Unreached) == 0 && !isolated {
 		r.nextQuery = r.lastQuery.Add(falseAlarmInterval)
 		r.setKeepReason("")
 		return
@@ -218,7 +220,8 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 		r.setKeepReason(lack + ", and no other node is known to reach more")
 		return
 	}
-	// Servers that were gone for everybody may have come back between the two looks, and some are far.
+	// Probe again: servers that were down for all nodes may have come back meanwhile, and distant
+	// ones need a longer timeout.
 	if gain != r.ownReachability(ctx, failed, r.isIsolated(), to.probeTimeout(mine.Unreached)).missingHere(to) {
 		return
 	}
@@ -237,8 +240,8 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 	r.SetImpaired(gain)
 }
 
-// isIsolated reports whether a node misses this one on a network where nobody answers this
-// one either. A gateway that does proves that it is not cut off.
+// isIsolated reports whether this node is cut off from the network of an address: another node
+// reports it missing there, and the gateway does not answer it either.
 func (r *Monitor) isIsolated() bool {
 	if !r.separateLink {
 		r.Neighbours.SetTasks(vip.ProbeTasks{})
@@ -255,19 +258,19 @@ func (r *Monitor) isIsolated() bool {
 	return missed && time.Since(r.missedSince) >= neighbourTimeout && !r.Neighbours.Result().Gateway
 }
 
-// ownReachability is what this node reaches as a holder. A service that others can not judge works
-// as long as not all of its servers have failed.
-func (r *Monitor) ownReachability(ctx context.Context, failed []string, deaf bool, patience time.Duration) holderReachability {
-	found := r.Probe.probeAll(ctx, patience, false)
-	return holderReachability{reachability: found, isolated: deaf, onlyHere: slices.ContainsFunc(r.Probe.view().Services, func(s *state.Service) bool {
+// ownReachability probes what this node reaches as the holder. A service that other nodes cannot
+// probe counts as working unless all its servers have failed.
+func (r *Monitor) ownReachability(ctx context.Context, failed []string, isolated bool, timeout time.Duration) holderReachability {
+	found := r.Probe.probeAll(ctx, timeout, false)
+	return holderReachability{reachability: found, isolated: isolated, onlyHere: slices.ContainsFunc(r.Probe.view().Services, func(s *state.Service) bool {
 		unclear := !canProbe(s) || s.Protocol == state.UDP && !slices.Contains(found.Reached, s.Name)
 		return unclear && hasServers(s) && !slices.Contains(failed, s.Name)
 	})}
 }
 
-// queryPeers asks all who could hold as many addresses, at once. One that does not answer, or
-// that runs a version which can not be asked, does not know. As soon as one of them could take over
-// there is little patience with the rest.
+// queryPeers queries, in parallel, all nodes that could hold as many addresses. A node that does
+// not answer, or is too old for the query, counts as reaching nothing. Once a possible successor
+// has answered, the others get only lateAnswerWait.
 func (r *Monitor) queryPeers(ctx context.Context, mine holderReachability) (all []peerReachability) {
 	ctx, cancel := context.WithCancel(ctx)
 	members := r.Members()
@@ -297,7 +300,7 @@ func (r *Monitor) queryPeers(ctx context.Context, mine holderReachability) (all 
 			return all
 		}
 		if to, _ := mine.successor(all); to != nil && enough == nil {
-			enough = time.After(moreAnswers)
+			enough = time.After(lateAnswerWait)
 		}
 	}
 	return all

@@ -7,17 +7,16 @@ import (
 	"pen/cluster"
 )
 
-// reachability is what a node has found when it tried the servers of all services. A
-// service that is in neither list is one that it can not judge: it could not try as a
-// holder would, or there was no time.
+// reachability is the result of probing the servers of all services. A service in neither list is
+// undecided: the node could not probe it as a holder would, or ran out of time.
 type reachability struct {
 	Reached   []string `json:"reached,omitempty"`   // services of which a server answered
 	Took      []int    `json:"took,omitempty"`      // how many milliseconds that took, of each of them
 	Unreached []string `json:"unreached,omitempty"` // services of which none did
 }
 
-// probeTimeout is how long to try what another node has reached before it counts as out of reach: not
-// all servers are near.
+// probeTimeout returns how long to probe services that r's node has reached before they count as
+// unreachable. It grows with that node's times, since servers may be far away.
 func (r reachability) probeTimeout(services []string) time.Duration {
 	longest := 0
 	for i, s := range r.Reached {
@@ -25,7 +24,7 @@ func (r reachability) probeTimeout(services []string) time.Duration {
 			longest = max(longest, r.Took[i])
 		}
 	}
-	return min(max(quickPatience, 4*time.Duration(longest)*time.Millisecond), maxPatience)
+	return min(max(quickProbeTimeout, 4*time.Duration(longest)*time.Millisecond), maxProbeTimeout)
 }
 
 // isCoveredBy reports whether another node reaches all that this one does.
@@ -33,8 +32,7 @@ func (r reachability) isCoveredBy(other reachability) bool {
 	return !slices.ContainsFunc(r.Reached, func(s string) bool { return !slices.Contains(other.Reached, s) })
 }
 
-// missing are the services that another node reaches and this one does not. What nobody
-// reaches is not among them.
+// missing returns the services that other reaches and this node does not.
 func (r reachability) missing(other reachability) (services []string) {
 	for _, s := range r.Unreached {
 		if slices.Contains(other.Reached, s) {
@@ -44,8 +42,8 @@ func (r reachability) missing(other reachability) (services []string) {
 	return services
 }
 
-// isExceededBy reports whether another node reaches all that this one does, and more. The
-// service is the first that is won.
+// isExceededBy reports whether other reaches all that this node does, and more. service is the
+// first one gained.
 func (r reachability) isExceededBy(other reachability) (service string, ok bool) {
 	lacks := r.missing(other)
 	if len(lacks) == 0 || !r.isCoveredBy(other) {
@@ -54,7 +52,7 @@ func (r reachability) isExceededBy(other reachability) (service string, ok bool)
 	return lacks[0], true
 }
 
-// A peerReachability is what another node reaches, beside what it says all the time.
+// A peerReachability is another node's answer to Query, with its status in the cluster.
 type peerReachability struct {
 	cluster.MemberStatus
 	reachability
@@ -63,15 +61,14 @@ type peerReachability struct {
 // holderReachability is what a holder reaches.
 type holderReachability struct {
 	reachability
-	// onlyHere tells that a service works here which no other node can judge.
+	// onlyHere means that a service works here which no other node can probe.
 	onlyHere bool
-	// isolated tells that no neighbour answers this node where the others miss it.
+	// isolated is the result of Monitor.isIsolated.
 	isolated bool
 }
 
-// missingHere is what this node lacks and the other has; empty: nothing, or the move would
-// lose something. Where clients do not reach this node a service that works here is no
-// loss.
+// missingHere describes what a transfer to a would gain. It is empty if nothing is gained or
+// something would be lost. If this node is isolated from clients, onlyHere is no loss.
 func (h holderReachability) missingHere(a *peerReachability) string {
 	service, ok := h.isExceededBy(a.reachability)
 	switch {
@@ -83,8 +80,7 @@ func (h holderReachability) missingHere(a *peerReachability) string {
 	return ""
 }
 
-// successor is the best of the nodes with which something is gained; nil: there is
-// none.
+// successor returns the node of the best priority among those that gain something, or nil.
 func (h holderReachability) successor(all []peerReachability) (best *peerReachability, gain string) {
 	for i := range all {
 		if g := h.missingHere(&all[i]); g != "" && (best == nil || all[i].Priority > best.Priority) {

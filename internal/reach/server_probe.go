@@ -16,21 +16,21 @@ import (
 	"pen/state"
 )
 
-// Query asks a node which services it reaches servers of. It names nothing to
-// connect to: a node tries the servers of the settings that all have committed.
+// Query asks a node for which services it reaches a server. It carries no addresses: the node
+// probes the servers of the committed settings.
 const Query = "reach"
 
 const (
-	maxPatience     = time.Second            // for a service whose servers may be far
-	quickPatience   = 150 * time.Millisecond // for servers that answer others at once
-	lostPatience    = 100 * time.Millisecond // for those that have not answered this node lately
-	maxGap          = 50 * time.Millisecond  // between two tries of a service; the kernel repeats a lost packet after a second
-	minTries        = 3                      // of a service: one packet may get lost
-	probedServers   = 16                     // of a service, those that are likely to answer first
-	maxServerProbes = 256                    // tries of one node at once
+	maxProbeTimeout   = time.Second            // for a service whose servers may be far away
+	quickProbeTimeout = 150 * time.Millisecond // for servers that answer others at once
+	lostProbeTimeout  = 100 * time.Millisecond // for servers that failed this node's last check
+	maxGap            = 50 * time.Millisecond  // between two tries of a service; the kernel repeats a lost packet after a second
+	minTries          = 3                      // per service, as one packet may get lost
+	probedServers     = 16                     // per service, the likeliest to answer first
+	maxServerProbes   = 256                    // concurrent tries on one node
 )
 
-// Servers is how this node knows its servers: by a check of its own now and then, and by one more.
+// Servers gives access to this node's health checks, periodic and on demand.
 type Servers interface {
 	// TryServer asks a server once. An error that says nothing about it wraps health.ErrUnable.
 	TryServer(ctx context.Context, service string, server int) error
@@ -38,14 +38,14 @@ type Servers interface {
 	LastCheck(service string, server int) (passed, known bool)
 }
 
-// A Probe finds out what this node reaches, when somebody wants to know. One
-// look serves all who wait for it.
+// A Probe finds out on demand which servers this node reaches. Callers that wait at the same time
+// share one round of probes.
 type Probe struct {
 	view    func() *state.View
 	now     func() state.Time
 	servers Servers
 
-	busy  chan struct{} // has room while nobody looks; guards what follows
+	busy  chan struct{} // held during a round; guards what follows
 	began time.Time
 	found reachability
 }
@@ -55,16 +55,16 @@ func NewProbe(view func() *state.View, now func() state.Time, servers Servers) *
 	return &Probe{view: view, now: now, servers: servers, busy: make(chan struct{}, 1)}
 }
 
-// serveQuery is what another node gets. What this node knows already is confirmed and not found out,
-// so the answer takes as long as one of a server.
+// serveQuery answers another node. It only confirms what the last checks found, so the answer takes
+// about one round trip to a server.
 func (p *Probe) serveQuery(ctx context.Context) ([]byte, error) {
-	return json.Marshal(p.probeAll(ctx, maxPatience, true))
+	return json.Marshal(p.probeAll(ctx, maxProbeTimeout, true))
 }
 
-// probeAll tries the servers of all services, until each has one that answers or patience is at its end.
-// The result is no older than the call. With trust there is little patience with services of which
-// no server has passed its last check.
-func (p *Probe) probeAll(ctx context.Context, patience time.Duration, trust bool) reachability {
+// probeAll probes all services until each has a server that answers or timeout has passed. The
+// result is no older than the call. With useLastChecks, a service whose servers all failed their
+// last check gets only lostProbeTimeout.
+func (p *Probe) probeAll(ctx context.Context, timeout time.Duration, useLastChecks bool) reachability {
 	called := time.Now()
 	select {
 	case p.busy <- struct{}{}:
@@ -76,7 +76,7 @@ func (p *Probe) probeAll(ctx context.Context, patience time.Duration, trust bool
 		return p.found
 	}
 	p.began = time.Now()
-	p.found = p.probeServices(ctx, patience, trust)
+	p.found = p.probeServices(ctx, timeout, useLastChecks)
 	return p.found
 }
 
@@ -89,8 +89,8 @@ type probedService struct {
 	reached atomic.Int64 // how long it took until one has answered; 0: none has
 }
 
-func (p *Probe) probeServices(ctx context.Context, patience time.Duration, trust bool) (r reachability) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (p *Probe) probeServices(ctx context.Context, timeout time.Duration, useLastChecks bool) (r reachability) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var all []*probedService
 	for _, s := range p.view().Services {
@@ -101,10 +101,10 @@ func (p *Probe) probeServices(ctx context.Context, patience time.Duration, trust
 	room := make(chan struct{}, maxServerProbes)
 	var likely, rest sync.WaitGroup
 	for _, s := range all {
-		if trust && s.lost {
-			rest.Go(func() { p.probeService(ctx, s, min(patience, lostPatience), room) })
+		if useLastChecks && s.lost {
+			rest.Go(func() { p.probeService(ctx, s, min(timeout, lostProbeTimeout), room) })
 		} else {
-			likely.Go(func() { p.probeService(ctx, s, patience, room) })
+			likely.Go(func() { p.probeService(ctx, s, timeout, room) })
 		}
 	}
 	likely.Wait()
@@ -112,17 +112,16 @@ func (p *Probe) probeServices(ctx context.Context, patience time.Duration, trust
 	for _, s := range all {
 		if took := time.Duration(s.reached.Load()); took > 0 {
 			r.Reached, r.Took = append(r.Reached, s.Name), append(r.Took, int(took.Milliseconds()))
-		} else if int(s.failed.Load()) >= min(len(s.order), minTries) || trust && s.lost {
+		} else if int(s.failed.Load()) >= min(len(s.order), minTries) || useLastChecks && s.lost {
 			r.Unreached = append(r.Unreached, s.Name)
 		}
 	}
 	return r
 }
 
-// probeService tries the servers of s one after the other, without waiting for the end of a try, until
-// one has answered.
-func (p *Probe) probeService(ctx context.Context, s *probedService, patience time.Duration, room chan struct{}) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// probeService starts staggered, overlapping tries of the servers of s until one answers.
+func (p *Probe) probeService(ctx context.Context, s *probedService, timeout time.Duration, room chan struct{}) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var tries sync.WaitGroup
 	defer tries.Wait()
@@ -143,7 +142,7 @@ func (p *Probe) probeService(ctx context.Context, s *probedService, patience tim
 				s.failed.Add(1)
 			}
 		})
-		next := time.NewTimer(min(maxGap, patience/time.Duration(n)))
+		next := time.NewTimer(min(maxGap, timeout/time.Duration(n)))
 		select {
 		case <-next.C:
 		case <-ctx.Done():
@@ -175,13 +174,13 @@ func (p *Probe) order(s *state.Service) (all []int) {
 	}
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	slices.SortStableFunc(all, func(a, b int) int {
-		return cmp.Or(cmp.Compare(p.doubt(s, a), p.doubt(s, b)), cmp.Compare(s.Servers[a].FailedAt, s.Servers[b].FailedAt))
+		return cmp.Or(cmp.Compare(p.failureRank(s, a), p.failureRank(s, b)), cmp.Compare(s.Servers[a].FailedAt, s.Servers[b].FailedAt))
 	})
 	return all[:min(len(all), probedServers)]
 }
 
-// doubt is how unlikely a server is to answer, as far as this node has asked it.
-func (p *Probe) doubt(s *state.Service, server int) int {
+// failureRank orders servers by their last check: 0 if passed, 1 if there was none, 2 if failed.
+func (p *Probe) failureRank(s *state.Service, server int) int {
 	switch passed, known := p.servers.LastCheck(s.Name, server); {
 	case passed:
 		return 0
@@ -191,14 +190,14 @@ func (p *Probe) doubt(s *state.Service, server int) int {
 	return 1
 }
 
-// isLost reports whether this node has asked the servers of s, and none has passed.
+// isLost reports whether all servers of s that are in use failed their last check on this node.
 func (p *Probe) isLost(s *state.Service) (lost bool) {
 	now := p.now()
 	for i := range s.Servers {
 		if !s.Servers[i].Usable() || s.Servers[i].IsTakenOut(now) {
 			continue
 		}
-		if lost = p.doubt(s, i) == 2; !lost {
+		if lost = p.failureRank(s, i) == 2; !lost {
 			return false
 		}
 	}

@@ -81,8 +81,8 @@ func TestServerProbe(t *testing.T) {
 			patience time.Duration
 			want     reachability
 		}{
-			{quickPatience, reachability{Reached: []string{"web"}, Unreached: []string{"lost", "shut", "far"}}},
-			{maxPatience, reachability{Reached: []string{"web", "far"}, Unreached: []string{"lost", "shut"}}},
+			{quickProbeTimeout, reachability{Reached: []string{"web"}, Unreached: []string{"lost", "shut", "far"}}},
+			{maxProbeTimeout, reachability{Reached: []string{"web", "far"}, Unreached: []string{"lost", "shut"}}},
 		} {
 			began := time.Now()
 			got := p.probeAll(t.Context(), c.patience, false)
@@ -111,12 +111,12 @@ func TestAnswerAtOnce(t *testing.T) {
 			want  reachability
 			took  time.Duration
 		}{
-			{map[string]bool{"web": true, "lost": false, "back": false}, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Unreached: []string{"lost"}}, lostPatience},
-			{nil, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Unreached: []string{"lost"}}, maxPatience},
+			{map[string]bool{"web": true, "lost": false, "back": false}, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Unreached: []string{"lost"}}, lostProbeTimeout},
+			{nil, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Unreached: []string{"lost"}}, maxProbeTimeout},
 		} {
 			n.passed = c.known
 			began := time.Now()
-			if diff := cmp.Diff(c.want, p.probeAll(t.Context(), maxPatience, true)); diff != "" {
+			if diff := cmp.Diff(c.want, p.probeAll(t.Context(), maxProbeTimeout, true)); diff != "" {
 				t.Errorf("the answer (-want +got):\n%s", diff)
 			}
 			if took := time.Since(began); took != c.took {
@@ -125,7 +125,7 @@ func TestAnswerAtOnce(t *testing.T) {
 		}
 		n.view.Services = n.view.Services[:1]
 		began := time.Now()
-		p.probeAll(t.Context(), maxPatience, true)
+		p.probeAll(t.Context(), maxProbeTimeout, true)
 		if took := time.Since(began); took != time.Millisecond {
 			t.Errorf("it took %v to hear that all is reached", took)
 		}
@@ -150,15 +150,15 @@ func TestServerProbeBound(t *testing.T) {
 		done := make(chan struct{})
 		for i := range looks { // all are served by one look
 			go func() {
-				looks[i] = p.probeAll(t.Context(), maxPatience, false)
+				looks[i] = p.probeAll(t.Context(), maxProbeTimeout, false)
 				done <- struct{}{}
 			}()
 		}
 		for range looks {
 			<-done
 		}
-		if took := time.Since(began); took != maxPatience {
-			t.Errorf("it took %v, want %v", took, maxPatience)
+		if took := time.Since(began); took != maxProbeTimeout {
+			t.Errorf("it took %v, want %v", took, maxProbeTimeout)
 		}
 		if got := n.max.Load(); got != maxServerProbes {
 			t.Errorf("%d tries at once, want %d", got, maxServerProbes)
