@@ -29,8 +29,8 @@ func Servers(s *state.Service) (all []Server) {
 	return all
 }
 
-// groupByName are the slots by name and port, in order. The emergency and the abuse
-// server may be where others are.
+// groupByName groups the slots by name and port, in order. The emergency and abuse servers each
+// form their own group, so they may share an address with other servers.
 func groupByName(slots []Server) (all [][]Server) {
 	type key struct {
 		host  string
@@ -49,11 +49,10 @@ func groupByName(slots []Server) (all [][]Server) {
 	return all
 }
 
-// assignAddrs says where the servers of one name and port are, by the addresses that it
-// has; there is one at least. Who has one of them stays with it; several servers get
-// different ones, as long as there are enough. What is new is taken in the order of
-// the addresses, those of the kind that the server has before the others: so the
-// order of an answer, which servers of names like to vary, says nothing.
+// assignAddrs distributes the addresses of a name, of which there is at least one, over the servers
+// with that name and port. A server keeps its address if it is still listed, and servers get
+// distinct addresses while there are enough. New addresses are assigned in sorted order, the
+// server's current family first, so DNS round robin changes nothing.
 func assignAddrs(group []Server, addrs []netip.Addr) []netip.Addr {
 	to := make([]netip.Addr, len(group))
 	taken := map[netip.Addr]bool{}

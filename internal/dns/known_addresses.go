@@ -7,10 +7,10 @@ import (
 	"pen/state"
 )
 
-// FillAddresses gives names that had no address, when the files were read, the one that is
-// known from before: by the settings that were read last, then by those in force. So a
-// name server that is away is no change of the file. A server that nobody knows keeps
-// its slot without an address; a listener can not.
+// FillAddresses gives names that did not resolve when the files were read their last known address:
+// from the settings read last (before), or else from those in force (have). So a DNS outage does
+// not look like a change of the file. A server with no known address keeps its slot without one;
+// for a listener that is an error.
 func FillAddresses(want, before, have *state.View) (*state.View, error) {
 	var ops []state.Op
 	for _, s := range want.Services {
@@ -39,8 +39,8 @@ func FillAddresses(want, before, have *state.View) (*state.View, error) {
 	return want.Preview(state.Command{Ops: ops})
 }
 
-// KeepAddresses is what a file asks for, where names keep the addresses that they have: whose
-// address has changed is for `resolve` and a reload.
+// KeepAddresses returns the settings of file with the addresses that its names have in now. Picking
+// up changed addresses is left to `resolve` and to a reload.
 func KeepAddresses(file, now *state.View) (*state.View, error) {
 	var ops []state.Op
 	for _, s := range file.Services {

@@ -19,18 +19,17 @@ import (
 
 // Bounds of looking names up again.
 const (
-	renewAtOnce     = 8                // look-ups under way
-	renewEach       = 5 * time.Second  // for one of them
-	renewRound      = 30 * time.Second // for all names of a service; the rest is asked next time
-	renewRest       = time.Minute      // between two lines of the log about one name
-	renewSpread     = 10               // a round comes up to one part in so many early or late
-	unresolvedRetry = 10               // seconds between two looks for an address that is missing
+	maxLookups      = 8                // concurrent lookups
+	lookupTimeout   = 5 * time.Second  // for one lookup
+	roundTimeout    = 30 * time.Second // for all names of a service; the rest is asked next time
+	logInterval     = time.Minute      // between two log messages about one name
+	jitterDivisor   = 10               // the interval varies by up to 1/jitterDivisor
+	unresolvedRetry = 10               // seconds between lookups of a name without an address
 )
 
-// Refresher looks the names of servers up again, for services with `resolve` and where
-// an address is missing, and proposes what has changed. One node does it for all, the leader: what a name
-// stands for is part of the state, and nodes that asked for themselves could disagree
-// about where a client's server is. Who is not told so keeps still.
+// Refresher resolves the names of servers again, for services with `resolve` and for servers
+// without an address, and proposes the changes. Only the leader does so: addresses are part of the
+// state, and nodes that resolved names themselves could disagree about where a client's server is.
 type Refresher struct {
 	log     *slog.Logger
 	lookup  func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -39,8 +38,8 @@ type Refresher struct {
 	watch   func() <-chan struct{}
 	propose func(context.Context, []state.Op) error
 
-	// unresolved are the names that had no address when this node's files were read: what
-	// is known of them may be old. Each is looked up until it has one, once.
+	// unresolved are the names that did not resolve when this node read its files, so their
+	// addresses may be stale. Each is retried until it resolves once.
 	unresolved map[string]bool
 
 	schedule map[uint32]refreshTime // by ID of the service
@@ -57,9 +56,9 @@ type refreshTime struct {
 
 // nameResult is what became of a name.
 type nameResult struct {
-	failed bool
-	said   time.Time // when the log had a line about it
-	seen   time.Time
+	failed   bool
+	loggedAt time.Time // when it was last logged
+	seen     time.Time
 }
 
 // views is a state that others change.
@@ -68,8 +67,8 @@ type views interface {
 	Watch() <-chan struct{}
 }
 
-// NewRefresher asks the name servers of the system. leads reports whether this node is the one that
-// does it for all.
+// NewRefresher returns a Refresher that uses the system's resolver. leads reports whether this node
+// is the leader.
 func NewRefresher(v views, leads func() bool, propose func(context.Context, []state.Op) error, log *slog.Logger) *Refresher {
 	return &Refresher{
 		log: log, leads: leads, view: v.View, watch: v.Watch, propose: propose,
@@ -80,7 +79,7 @@ func NewRefresher(v views, leads func() bool, propose func(context.Context, []st
 	}
 }
 
-// Retry has a name looked up until it has an address. It comes before run.
+// Retry makes Run look up a name until it resolves. Call it before Run.
 func (r *Refresher) Retry(host string) { r.unresolved[host] = true }
 
 // Run works until ctx ends.
@@ -100,8 +99,8 @@ func (r *Refresher) Run(ctx context.Context) {
 	}
 }
 
-// refreshExpired does what is due, and returns when to come again; never, if no service wants
-// it.
+// refreshExpired refreshes the services that are due, and returns when the next one is; zero if
+// there is none.
 func (r *Refresher) refreshExpired(ctx context.Context, now time.Time) (next time.Time) {
 	v := r.view()
 	wanted := map[uint32]bool{}
@@ -115,14 +114,14 @@ func (r *Refresher) refreshExpired(ctx context.Context, now time.Time) (next tim
 		d, known := r.schedule[s.ID]
 		switch {
 		case !known || d.every != every:
-			// The first time is any within the period, so that services do not ask all
-			// together; another period begins anew.
+			// The first time is random within the period, so that services do not all resolve at
+			// once. A changed period restarts the schedule.
 			d = refreshTime{every, now.Add(rand.N(period))}
 		case !now.Before(d.at):
 			if r.leads() {
 				r.refresh(ctx, s)
 			}
-			d.at = time.Now().Add(period - period/renewSpread + rand.N(2*period/renewSpread))
+			d.at = time.Now().Add(period - period/jitterDivisor + rand.N(2*period/jitterDivisor))
 		}
 		r.schedule[s.ID] = d
 		if next.IsZero() || d.at.Before(next) {
@@ -181,7 +180,7 @@ func (r *Refresher) refresh(ctx context.Context, s *state.Service) {
 	if len(moves) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, renewEach)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	if err := r.propose(ctx, moves); err != nil {
 		if ctx.Err() == nil {
@@ -199,13 +198,13 @@ func (r *Refresher) refresh(ctx context.Context, s *state.Service) {
 // lookupAll looks up the names of slots, each once. One that has no address, or no
 // answer, is not in the result.
 func (r *Refresher) lookupAll(ctx context.Context, slots []Server) map[string][]netip.Addr {
-	ctx, cancel := context.WithTimeout(ctx, renewRound)
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	answers := map[string][]netip.Addr{}
 	asked := map[string]error{}
 	var wait sync.WaitGroup
-	places := make(chan struct{}, renewAtOnce)
+	places := make(chan struct{}, maxLookups)
 	for _, sl := range slots {
 		host := sl.Host
 		mu.Lock()
@@ -237,9 +236,9 @@ func (r *Refresher) lookupAll(ctx context.Context, slots []Server) map[string][]
 	return answers
 }
 
-// lookupOne looks one name up. The addresses are such as a server can have.
+// lookupOne resolves one name, and keeps only addresses that a server can have.
 func (r *Refresher) lookupOne(ctx context.Context, host string) ([]netip.Addr, error) {
-	ctx, cancel := context.WithTimeout(ctx, renewEach)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	r.Lookups.Add(1)
 	all, err := r.lookup(ctx, host)
@@ -260,8 +259,7 @@ func (r *Refresher) lookupOne(ctx context.Context, host string) ([]netip.Addr, e
 	return good, nil
 }
 
-// logResult says it when a name does not resolve any more, and when it does again, but
-// not more than once in a while.
+// logResult logs when a name stops or resumes resolving, at most once per logInterval.
 func (r *Refresher) logResult(host string, err error, now time.Time) {
 	n := r.results[host]
 	if n == nil {
@@ -274,10 +272,10 @@ func (r *Refresher) logResult(host string, err error, now time.Time) {
 		}
 	}
 	n.seen = now
-	if (err != nil) == n.failed || !n.said.IsZero() && now.Sub(n.said) < renewRest {
+	if (err != nil) == n.failed || !n.loggedAt.IsZero() && now.Sub(n.loggedAt) < logInterval {
 		return
 	}
-	n.failed, n.said = err != nil, now
+	n.failed, n.loggedAt = err != nil, now
 	if err != nil {
 		r.log.Warn("a server's name does not resolve; an address that it had stays", "name", host, "err", err)
 		return

@@ -281,8 +281,8 @@ func TestLookUpsHaveBounds(t *testing.T) {
 		z.pass(time.Second) // the next round is 54 s away at least
 		z.mu.Lock()
 		defer z.mu.Unlock()
-		if z.most > renewAtOnce {
-			t.Errorf("%d at once, want at most %d", z.most, renewAtOnce)
+		if z.most > maxLookups {
+			t.Errorf("%d at once, want at most %d", z.most, maxLookups)
 		}
 		if z.busy != 0 {
 			t.Errorf("%d still under way", z.busy)
