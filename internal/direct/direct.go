@@ -1,19 +1,17 @@
-// Package direct forwards what comes for an address to servers on the same segment
-// of network, who have the address too and answer the client themselves: direct server
-// return. A frame gets the MAC of a server and is sent out again, otherwise unchanged,
-// so that the server sees the client and answers never come by here.
+// Package direct implements direct server return. It forwards frames for an address to servers on
+// the same network segment, which have that address too and answer the client themselves. A frame
+// gets the server's MAC and is sent out otherwise unchanged, so the server sees the client's
+// address and replies bypass this node.
 //
-// It promises that a client goes to the server that the caller's choice names, for
-// as long as that does not change; that nothing is sent on unless the caller allows it at
-// that moment; and that what strangers send changes nothing but the places of the
-// servers, which are found by asking, as any host finds its neighbours. It keeps no
-// connections, so there is nothing that could be lost or filled.
+// It promises that a client goes to the server that the caller's Choice names, as long as that does
+// not change; that nothing is forwarded unless the caller allows it at that moment; and that
+// received frames change nothing but the servers' MACs, which are learned by ARP and neighbour
+// discovery as on any host. It keeps no connection state that could be lost or exhausted.
 //
-// It can also answer for addresses that nobody has, and keep those waiting who connect to
-// them: the tarpit.
+// It also implements the tarpit: it answers for unused addresses and stalls connections to them.
 //
-// It does not choose servers, and it does not know who may serve: both are for
-// others. Only Linux can do it.
+// Choosing servers and deciding which node may serve are left to the caller. It works only on
+// Linux.
 package direct
 
 import (
@@ -27,29 +25,29 @@ import (
 // Auto as the interface of a service means the one that has a subnet with its address.
 const Auto = "auto"
 
-// A Service is what comes for some addresses, and where it goes.
+// A Service describes which packets are forwarded, and to which servers.
 type Service struct {
 	Name      string
 	Interface string // the interface, or Auto
 	Addrs     []netip.Addr
 	Port      uint16 // 0: every port
 	UDP       bool   // or else TCP
-	// Servers are the addresses of all servers; what is invalid is none.
+	// Servers are the addresses of all servers; an invalid one is an empty slot.
 	Servers []netip.Addr
-	// Choose makes the choice among the servers that can be reached. What it
-	// depended on beside that may change at the time it returns; zero: never. It is
-	// called again then, when servers come and go, and after each Configure. It
-	// may be called by any goroutine, one at a time.
+	// Choose returns the Choice among the reachable servers, and when it expires (zero: never). It
+	// is called again at that time, when a server's reachability changes, and after each Configure.
+	// It may be called by any goroutine, one at a time.
 	Choose func(reachable func(server int) bool) (Choice, time.Time)
-	// Tarpit reports whether an address that nobody has shall seem to be there; nil:
-	// none does. It must be quick and may be called by any goroutine.
+	// Tarpit reports whether the tarpit answers for an unused address; nil: for none. It must be
+	// quick and may be called by any goroutine.
 	Tarpit func(netip.Addr) bool
-	// Kernel: that of this machine has the addresses and answers for them. Else we do.
+	// Kernel means that this machine's kernel has the addresses and answers ARP and neighbour
+	// solicitations for them. Otherwise this package answers.
 	Kernel bool
 }
 
-// A Choice says which server a client gets: an index of Servers, Nobody or Denied.
-// It must be quick and is called by several goroutines at once.
+// A Choice says which server a client gets: an index of Servers, NoServer or Denied. It must be
+// quick and is called by several goroutines at once.
 type Choice interface {
 	Server(client netip.Addr, port uint16) int
 }
@@ -63,16 +61,16 @@ const (
 // Options are what a Forwarder is made from. The zero value works.
 type Options struct {
 	Log *slog.Logger // nil: nowhere
-	// Allowed tells, at this moment, whether packets may be sent on and whether
-	// anybody may be told where an address is; nil: always. It is asked between
-	// receiving and sending, so it must be quick.
+	// Allowed reports whether, right now, packets may be forwarded and ARP or neighbour
+	// solicitations answered; nil: always. It is called between receiving and sending, so it must
+	// be quick.
 	Allowed func() (packets, answers bool)
 }
 
 // Counters are what a service has done on this node.
 type Counters struct {
 	Packets, Bytes uint64 // sent on
-	Denied         uint64 // packets of clients that may not
+	Denied         uint64 // packets of clients that an access list denies
 	NoServer       uint64 // packets for which there was no server that can be reached
 	ICMPErrors     uint64 // ICMP errors sent on, which are in Packets too
 	Servers        []ServerCounters
@@ -89,9 +87,9 @@ type Totals struct {
 	Answers         uint64 // ARP and neighbour answers for addresses of services
 	TarpitConns     uint64 // connections that the tarpit has accepted
 	TarpitReplies   uint64 // ARP and neighbour answers of the tarpit
-	TarpitLimited   uint64 // answers of the tarpit that were too many
+	TarpitLimited   uint64 // answers that the tarpit's rate limit suppressed
 	OrphanFragments uint64 // fragments of datagrams that came without their first
-	Malformed       uint64 // packets that are not what they say
+	Malformed       uint64 // malformed packets
 	Standby         uint64 // packets that came while nothing may be sent on
 	Dropped         uint64 // packets that could not be sent on
 	Overflows       uint64 // packets that the kernel dropped because we were too slow

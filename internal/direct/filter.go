@@ -10,17 +10,16 @@ import (
 // maxFrame is more than any frame has.
 const maxFrame = 1 << 20
 
-// Types of packets, as the kernel tells them apart: for this machine, for all, for a group.
+// lastAcceptedType is PACKET_MULTICAST; the types below it are PACKET_HOST and PACKET_BROADCAST.
 const lastAcceptedType = 2
 
-// filter lets through what judge would look at, so that all else on the interface does
-// not wake us: questions and answers about neighbours, and what is for the addresses.
-// With a tarpit there are also segments that open connections, to whomever.
+// filter returns a BPF program that accepts only what frameHandler uses, so that other traffic does
+// not wake the process: ARP, neighbour discovery, and packets for addrs. With a tarpit it also
+// accepts TCP SYNs to any address.
 //
-// What has a VLAN's tag is not for us: the kernel takes the tag off and tells of it
-// beside the frame, and without it the frame would go out into another network. What is
-// for another machine's MAC comes by when a switch has forgotten where that is; if
-// we sent it on, the client would be served twice.
+// VLAN-tagged frames are rejected: the kernel strips the tag, and without it the frame would be
+// forwarded into another network. So are frames for another machine's MAC, which a switch floods
+// when it has forgotten that MAC: forwarding them would serve the client twice.
 func filter(addrs []netip.Addr, tarpit bool) []bpf.Instruction {
 	accept, reject := bpf.RetConstant{Val: maxFrame}, bpf.RetConstant{Val: 0}
 	f := []bpf.Instruction{

@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// findInterface returns the interface of a service. Where containers come and go the kernel's lists
-// lack something now and then, and nobody says so: what is not there is looked for again.
+// findInterface returns the interface of a service. While containers come and go, the kernel's
+// lists sometimes omit an entry without an error, so a failed search is retried.
 func findInterface(s Service) (i *net.Interface, err error) {
-	for range kernelReadInterval {
+	for range interfaceListTries {
 		if i, err = findOnce(s); err == nil {
 			return i, nil
 		}
@@ -18,8 +18,8 @@ func findInterface(s Service) (i *net.Interface, err error) {
 	return nil, err
 }
 
-// kernelReadInterval is how often a list of the kernel is read.
-const kernelReadInterval = 3
+// interfaceListTries is how many times findInterface searches.
+const interfaceListTries = 3
 
 func findOnce(s Service) (*net.Interface, error) {
 	if s.Interface != Auto {
@@ -60,7 +60,8 @@ func hasSubnetOf(i *net.Interface, a netip.Addr) bool {
 	})
 }
 
-// checkNotLocal tells that the kernel of this machine would answer clients, too.
+// checkNotLocal returns an error if this machine has one of the addresses: its kernel would answer
+// clients too.
 func checkNotLocal(addrs []netip.Addr) error {
 	local, err := localAddrs()
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	pollEvery       = 250 * time.Millisecond // between two looks at interfaces and servers
-	minRebuildPause = 20 * time.Millisecond  // between two choices, however often servers come and go
+	pollEvery       = 250 * time.Millisecond // between two checks of interfaces and servers
+	minRebuildPause = 20 * time.Millisecond  // between two rebuilds, however often servers come and go
 )
 
 // A Forwarder forwards. Its methods may be called by any goroutine; Run is called
@@ -25,11 +25,11 @@ type Forwarder struct {
 	opts   Options
 	log    *slog.Logger
 	totals totals
-	wakeup chan struct{} // asks for a look; room for one
+	wakeup chan struct{} // wakes Run; capacity 1
 
 	mu       sync.Mutex // guards what follows
 	wanted   []Service
-	changed  bool                // wanted has not been looked at
+	changed  bool                // wanted has not been reconciled yet
 	services map[string]*service // replaced, never changed
 	err      error
 
@@ -37,10 +37,10 @@ type Forwarder struct {
 
 	// Owned by Run.
 	ifaces     map[string]*iface
-	byIface    map[string][]Service // what is on which link
+	byIface    map[string][]Service // the services by name of their interface
 	local      map[netip.Addr]bool
 	running    []*service
-	reopened   bool // a link is new
+	reopened   bool // an interface was opened, or its routes could not be set
 	serverDown bool // a server has become unreachable
 }
 
@@ -58,9 +58,8 @@ func New(opts Options) *Forwarder {
 	}
 }
 
-// Check tells what on this machine stands in the way of a service: no such interface,
-// one without neighbours, an address that is this machine's own, a capability that
-// is missing.
+// Check returns an error if this machine cannot run the service: the interface is missing or not
+// Ethernet, an address is the machine's own, or a capability is missing.
 func Check(s Service) error {
 	i, err := findInterface(s)
 	if err != nil {
@@ -79,8 +78,8 @@ func Check(s Service) error {
 	return nil
 }
 
-// Configure makes these the services. What goes on in between is looked at by the
-// choices of before. It never waits.
+// Configure sets the services. Until Run has applied them, frames are handled by the previous ones.
+// It never blocks.
 func (f *Forwarder) Configure(services []Service) {
 	f.mu.Lock()
 	f.wanted, f.changed = services, true
@@ -95,8 +94,7 @@ func (f *Forwarder) wake() {
 	}
 }
 
-// Err tells why not every service can be served on this node; nil: nothing stands in
-// the way.
+// Err returns why some service cannot be served on this node, or nil.
 func (f *Forwarder) Err() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -147,8 +145,8 @@ func (f *Forwarder) idle() bool {
 	return len(f.wanted) == 0 && !f.changed
 }
 
-// reconcile makes everything as it should be: links, plans, choices. What is as it was is
-// left alone.
+// reconcile brings interfaces, route tables and choices in line with the wanted services. It leaves
+// alone what has not changed.
 func (f *Forwarder) reconcile(now time.Time) {
 	f.mu.Lock()
 	wanted, fresh := f.wanted, f.changed
@@ -163,7 +161,7 @@ func (f *Forwarder) reconcile(now time.Time) {
 	if fresh || moved || f.reopened {
 		err := f.rebuild(on)
 		errs = append(errs, err)
-		f.reopened = err != nil // tried again at the next look
+		f.reopened = err != nil // retry at the next pass
 	}
 	for _, l := range f.ifaces {
 		l.announce(now)
@@ -180,7 +178,7 @@ func sameNames(a, b []Service) bool {
 	return slices.EqualFunc(a, b, func(a, b Service) bool { return a.Name == b.Name })
 }
 
-// choose makes the choices anew that have to be.
+// choose recomputes the choices that are out of date.
 func (f *Forwarder) choose(now time.Time) {
 	all := f.serverDown || f.serverUp.Swap(false)
 	f.serverDown = false
@@ -212,7 +210,7 @@ func (f *Forwarder) assignIfaces(wanted []Service) (map[string][]Service, error)
 	return on, errors.Join(errs...)
 }
 
-// open has a link for the interface as it is now.
+// open opens the interface, or reopens it if its index or MAC has changed.
 func (f *Forwarder) open(i *net.Interface) error {
 	l := f.ifaces[i.Name]
 	if l != nil && l.index == i.Index && l.mac == mac(i.HardwareAddr) {
@@ -243,8 +241,8 @@ func (f *Forwarder) closeIfaces(keep func(*iface) bool) {
 	}
 }
 
-// reservedAddrs are the addresses for which the tarpit must not answer. It is empty where
-// there is none.
+// reservedAddrs returns the addresses for which the tarpit must not answer, or nil if no service
+// has a tarpit.
 func (f *Forwarder) reservedAddrs(wanted []Service) (map[netip.Addr]bool, error) {
 	if !slices.ContainsFunc(wanted, func(s Service) bool { return s.Tarpit != nil }) {
 		return nil, nil
@@ -263,7 +261,7 @@ func (f *Forwarder) reservedAddrs(wanted []Service) (map[netip.Addr]bool, error)
 	return local, nil
 }
 
-// rebuild makes the services anew, and gives each link its plan.
+// rebuild recreates the services and gives each interface its route table.
 func (f *Forwarder) rebuild(on map[string][]Service) error {
 	var errs []error
 	services := map[string]*service{}
@@ -299,7 +297,8 @@ func (f *Forwarder) rebuild(on map[string][]Service) error {
 	return errors.Join(errs...)
 }
 
-// setErr keeps what stands in the way, and tells it when it is news.
+// setErr sets the result of Err and logs it if it is new. It also collects the sockets' overflow
+// counts.
 func (f *Forwarder) setErr(err error) {
 	for _, l := range f.ifaces {
 		if n := l.socket.overflows(); n > 0 {

@@ -25,7 +25,7 @@ func (*Forwarder) Configure([]Service) {}
 // Err returns nil.
 func (*Forwarder) Err() error { return nil }
 
-// Counters reports whether there is no such service.
+// Counters always reports that there is no such service.
 func (*Forwarder) Counters(string) (Counters, bool) { return Counters{}, false }
 
 // Totals are all zero.

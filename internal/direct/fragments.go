@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// fragmentTable remembers where the first fragment of a datagram went, so that the others, which
-// have no ports, follow it. A place holds one datagram; another one that falls on the
-// same place takes it, and fragments that find nothing are dropped and counted: what
-// can be retransmitted will be, and nobody can fill more memory than this.
+// fragmentTable remembers where the first fragment of a datagram went, so that the later ones,
+// which have no ports, follow it. Its size is fixed, so a flood cannot exhaust memory. A collision
+// overwrites the older datagram; fragments without an entry are dropped and counted, and left to
+// retransmission.
 type fragmentTable struct {
 	seed  maphash.Seed
 	table []fragmentEntry

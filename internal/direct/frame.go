@@ -7,7 +7,7 @@ import (
 	"pen/internal/neigh"
 )
 
-// A mac is the address of a machine on its segment of network.
+// A mac is an Ethernet address.
 type mac [6]byte
 
 var broadcast = mac{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
@@ -36,27 +36,27 @@ const (
 	advertisement = 136
 )
 
-// kind is what a frame is about, as far as it is about us.
+// kind classifies a frame.
 type kind uint8
 
 const (
-	other         kind = iota // nothing to us
-	broken                    // says that it is something, and is not
+	other         kind = iota // irrelevant here
+	broken                    // malformed
 	request                   // of ARP or neighbour discovery: who has dst? src is at from
 	reply                     // src is at from
 	segment                   // TCP or UDP, with its ports
 	laterFragment             // of a datagram, not the first: without ports
-	icmpError                 // an ICMP error about a packet that a server has sent as ours
+	icmpError                 // an ICMP error about a packet that a server sent from the service's address
 )
 
 // A packet is what parse reads from a frame.
 type packet struct {
 	kind          kind
-	proto         uint8 // TCP or UDP; of a report, what it is about
+	proto         uint8 // TCP or UDP; for an icmpError, that of the quoted packet
 	flags         uint8 // of TCP
 	moreFragments bool  // fragments follow
-	// src is the client and dst the address that it talks to, also in a report, which
-	// is about a packet the other way.
+	// src is the client and dst the service's address, also for an icmpError, which quotes a packet
+	// in the opposite direction.
 	src, dst     netip.Addr
 	sport, dport uint16
 	id           uint32 // of the datagram that fragments belong to
@@ -65,8 +65,8 @@ type packet struct {
 	payload      int    // where that of TCP or UDP begins
 }
 
-// parse reads a frame. What it finds lies within the frame, and what is for servers
-// costs no allocation.
+// parse parses a frame. The offsets that it returns lie within the frame. It does not allocate for
+// frames that are forwarded.
 func parse(b []byte) packet {
 	p := packet{at: ethernetLen}
 	if len(b) < ethernetLen {
@@ -142,8 +142,7 @@ func (p *packet) ipv6(frame []byte) {
 	}
 	p.src, p.dst = netip.AddrFrom16([16]byte(b[8:24])), netip.AddrFrom16([16]byte(b[24:40]))
 	next, at := b[6], ipv6Len
-	// What comes before the transport is walked through, to the length that anybody
-	// has a use for.
+	// Skip the extension headers; real packets have fewer than eight.
 	for range 8 {
 		rest := b[at:total]
 		switch next {
@@ -196,8 +195,8 @@ func (p *packet) transport(b []byte) {
 	}
 }
 
-// parseICMPError reads an ICMP error. What it cites is a packet that has left a server for a
-// client, from the address that the error has come to.
+// parseICMPError parses an ICMP error. The quoted packet must be one that a server sent to a client
+// from the address at which the error arrived.
 func (p *packet) parseICMPError(b []byte, head int, is func(uint8) bool) {
 	if len(b) < head || !is(b[0]) {
 		return

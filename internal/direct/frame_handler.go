@@ -6,7 +6,7 @@ import (
 	"pen/internal/neigh"
 )
 
-// frameHandler decides about frames of one link. It is for one goroutine.
+// frameHandler decides what to do with the frames of one interface. It is for one goroutine.
 type frameHandler struct {
 	neighbours  *neighbours
 	totals      *totals
@@ -22,12 +22,12 @@ type action uint8
 
 const (
 	drop         action = iota
-	forwardFrame        // the frame, as it has been changed
-	replyFrame          // what was put behind b
+	forwardFrame        // send the frame, which was modified in place
+	replyFrame          // send the reply that was appended to b
 )
 
-// handle decides about one. A frame to send on is changed in place; an answer is put at
-// the end of b, which is returned. packets and answers say what is allowed.
+// handle decides about one frame. A frame to forward is modified in place; a reply is appended to
+// b, which is returned. packets and answers are the results of Options.Allowed.
 func (f *frameHandler) handle(rt *routeTable, frame, b []byte, packets, answers bool, now time.Time) (action, []byte) {
 	k := parse(frame)
 	switch k.kind {
@@ -59,8 +59,8 @@ func (f *frameHandler) learn(k *packet) {
 	}
 }
 
-// answerNeighbour answers who asks for an address of ours, or of nobody's. Who looks whether
-// an address is free, or says that it has it, is not lured.
+// answerNeighbour answers an ARP request or neighbour solicitation for a service's or the tarpit's
+// address. Announcements get no answer, and the tarpit also ignores duplicate address probes.
 func (f *frameHandler) answerNeighbour(rt *routeTable, k *packet, b []byte, answers bool) (action, []byte) {
 	switch {
 	case !answers || k.src == k.dst || k.from == rt.mac:
@@ -86,10 +86,10 @@ func (f *frameHandler) reply(rt *routeTable, k *packet, b []byte) (action, []byt
 	return replyFrame, append(b, frame...)
 }
 
-// forward makes the frame one for a server.
+// forward rewrites the frame's MACs so that it goes to a server.
 func (f *frameHandler) forward(rt *routeTable, frame []byte, k *packet, packets bool, now time.Time) action {
 	if mac(frame[:6]) != rt.mac {
-		return drop // to everybody: that is no client's
+		return drop // broadcast or multicast: not from a client
 	}
 	v, reported := f.selectServer(rt, k, packets, now)
 	if v == nil {
@@ -101,7 +101,7 @@ func (f *frameHandler) forward(rt *routeTable, frame []byte, k *packet, packets 
 		v.service.noServer.Add(1)
 		return drop
 	case to == mac(frame[6:12]):
-		// A server that forwards, too. It would go round for ever.
+		// The frame came from that server, which forwards too: it would loop for ever.
 		f.totals.looped.Add(1)
 		return drop
 	}

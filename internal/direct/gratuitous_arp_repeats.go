@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// This is when gratuitous ARP is sent for the addresses for which this package itself answers.
-// neigh.Gratuitous builds the frame. Package vip has a schedule of its own: it defends its
-// addresses against other claims, and these are only made known.
+// This file schedules gratuitous ARP for the addresses that this package answers for;
+// neigh.Gratuitous builds the frame. Package vip has its own schedule, because it also defends its
+// addresses against other claims.
 
-// garpSchedule says when each address is to be announced: at once, and twice more, for
-// the first may be lost. Neighbours that had it elsewhere learn of the move by that.
+// garpSchedule says when each address is announced: at once, and twice more in case a frame is
+// lost. The announcements update neighbours that have cached another MAC.
 type garpSchedule map[netip.Addr]announcement
 
 type announcement struct {

@@ -30,7 +30,7 @@ type iface struct {
 	ended chan struct{} // closed when receive has returned
 }
 
-// openIface makes the interface ready; nothing is received before the first plan.
+// openIface opens the interface; nothing is received before the first setRoutes.
 func openIface(i *net.Interface, neighbours *neighbours) (*iface, error) {
 	s, err := openSocket(i.Index)
 	if err != nil {
@@ -41,7 +41,7 @@ func openIface(i *net.Interface, neighbours *neighbours) (*iface, error) {
 	return l, nil
 }
 
-// setRoutes makes rt what counts.
+// setRoutes installs rt and a matching socket filter. The first call starts receiving.
 func (l *iface) setRoutes(rt *routeTable) error {
 	before := l.routes.Load()
 	if !before.sameAddrs(rt) {
@@ -68,7 +68,7 @@ func (l *iface) setRoutes(rt *routeTable) error {
 	return nil
 }
 
-// receive does what judge says, until the socket is closed.
+// receive reads and handles frames until the socket is closed.
 func (l *iface) receive() {
 	defer close(l.ended)
 	f := &frameHandler{neighbours: l.neighbours, totals: l.totals, fragments: newFragmentTable(), onReachable: l.onReachable}
@@ -80,17 +80,17 @@ func (l *iface) receive() {
 		case errors.Is(err, os.ErrClosed):
 			return
 		case errors.Is(err, unix.EINVAL):
-			// A frame whose offloads can not be told. It is gone.
+			// The kernel dropped a frame whose offloads the virtio header cannot describe.
 			l.totals.dropped.Add(1)
 		default:
-			// The interface is down, or worse. What must not happen is a loop without pause.
+			// The interface is down, or worse. Avoid a busy loop.
 			time.Sleep(minRebuildPause)
 		}
 	}
 }
 
-// handle judges n frames and sends what there is to send. The permission is asked
-// for when they are here: however long they have waited, or this process has slept.
+// handle handles n received frames and sends the results. It calls allowed after receiving, so
+// frames that were queued, or a process that was paused, never act on an old permission.
 func (l *iface) handle(f *frameHandler, n int) {
 	s, rt, now := l.socket, l.routes.Load(), time.Now()
 	packets, answers := l.allowed()
@@ -105,7 +105,7 @@ func (l *iface) handle(f *frameHandler, n int) {
 		v, reply := f.handle(rt, b[headLen:], reply, packets, answers, now)
 		switch v {
 		case forwardFrame:
-			onlyChecksum(b)
+			keepOnlyChecksumFlag(b)
 			s.put(out, b)
 		case replyFrame:
 			s.put(out, reply)
@@ -119,10 +119,11 @@ func (l *iface) handle(f *frameHandler, n int) {
 	}
 }
 
-// probeServers asks servers where they are. It reports whether one does not answer any more.
+// probeServers sends the due ARP requests and solicitations. It reports whether a server has become
+// unreachable.
 func (l *iface) probeServers(now time.Time) (lost bool) {
 	return l.neighbours.sendRequests(now, func(addr netip.Addr, to mac) {
-		var asked net.HardwareAddr // nil: everybody
+		var asked net.HardwareAddr // nil: broadcast or multicast
 		if to != (mac{}) {
 			asked = to[:]
 		}
@@ -130,14 +131,15 @@ func (l *iface) probeServers(now time.Time) (lost bool) {
 	})
 }
 
-// sendBuilt sends a frame. One that is not sent is asked for again, or sent again.
+// sendBuilt sends a frame unless building it failed. Errors are ignored: these frames are repeated
+// anyway.
 func (l *iface) sendBuilt(frame []byte, err error) {
 	if err == nil {
 		_ = l.socket.send(frame)
 	}
 }
 
-// announce tells everybody, a few times, that the addresses for which we answer are here.
+// announce sends the due gratuitous announcements for the addresses that this package answers for.
 func (l *iface) announce(now time.Time) {
 	rt := l.routes.Load()
 	if _, answers := l.allowed(); rt == nil || !answers {

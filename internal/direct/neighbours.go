@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// How servers are asked where they are. One that does not answer is passed by after
-// about ten seconds; a machine whose network fails, or that has another card now, is noticed.
+// The timing of ARP requests and solicitations to servers. A server that stops answering is skipped
+// after about ten seconds, and a changed MAC is noticed.
 const (
-	retryEvery    = time.Second     // between questions to one who does not answer
+	retryEvery    = time.Second     // between requests to a server that does not answer
 	refreshEvery  = 5 * time.Second // after an answer
-	maxUnanswered = 4               // questions without an answer until a server counts as gone
-	maxRequests   = 100             // questions in one go
+	maxUnanswered = 4               // unanswered requests until a server counts as unreachable
+	maxRequests   = 100             // requests in one pass
 )
 
-// neighbour is a server's place on the segment.
+// neighbour is the ARP or neighbour cache entry of a server.
 type neighbour struct {
 	addr netip.Addr
-	// macWord is its MAC, with known beside it; 0: nobody knows.
+	// macWord is the MAC in the low 48 bits, ORed with known; 0: unknown.
 	macWord atomic.Uint64
 
 	lastRequest time.Time // guarded by neighbours.mu, as what follows
@@ -38,8 +38,8 @@ func (n *neighbour) mac() (m mac, ok bool) {
 	return m, w&known != 0
 }
 
-// neighbours are the servers of one link. There is an entry for each server that is
-// configured and for no other, whoever claims what.
+// neighbours is the neighbour cache of one interface. Only configured servers have entries,
+// whatever other hosts announce.
 type neighbours struct {
 	all atomic.Pointer[map[netip.Addr]*neighbour]
 
@@ -69,7 +69,7 @@ func (n *neighbours) get(a netip.Addr) *neighbour { return (*n.all.Load())[a] }
 // reachable by that.
 func (n *neighbours) learn(a netip.Addr, m mac) (news bool) {
 	e := n.get(a)
-	if e == nil || m == (mac{}) || m[0]&1 != 0 { // a group is no machine
+	if e == nil || m == (mac{}) || m[0]&1 != 0 { // a multicast address
 		return false
 	}
 	n.mu.Lock()
@@ -82,9 +82,9 @@ func (n *neighbours) learn(a netip.Addr, m mac) (news bool) {
 	return e.macWord.Swap(word)&known == 0
 }
 
-// sendRequests asks for the servers whose turn it is, and reports whether one has become
-// unreachable. A server that is known is asked where it is; only when it does not answer everybody
-// is.
+// sendRequests sends the requests that are due, and reports whether a server has become
+// unreachable. A known server is asked by unicast, and by broadcast only after it has failed to
+// answer.
 func (n *neighbours) sendRequests(now time.Time, ask func(addr netip.Addr, to mac)) (lost bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

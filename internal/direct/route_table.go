@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// routeTable is what one link has to know to judge a frame. It never changes; what its
-// routes lead to does.
+// routeTable is what one interface needs to handle a frame. It is immutable, but the services that
+// it points to change.
 type routeTable struct {
 	mac    mac
 	routes map[netip.Addr][]*route
@@ -23,11 +23,11 @@ type route struct {
 	*service
 	udp    bool
 	port   uint16
-	answer bool // we tell where the address is
+	answer bool // this package answers ARP and solicitations for the address
 }
 
-// service is the running side of a Service until the next Configure. What is counted
-// goes on for as long as there is one of its name.
+// service is the run-time state of a Service until the next Configure. Its counters last as long as
+// a service of that name exists.
 type service struct {
 	config  Service
 	servers []server
@@ -117,13 +117,13 @@ func (rt *routeTable) lookup(dst netip.Addr, proto uint8, port uint16) *route {
 	return every
 }
 
-// answersFor reports whether it is for us to say where an address is.
+// answersFor reports whether this package answers ARP and solicitations for an address.
 func (rt *routeTable) answersFor(a netip.Addr) bool {
 	return slices.ContainsFunc(rt.routes[a], func(r *route) bool { return r.answer })
 }
 
-// newRouteTable puts together what one link has to know. local are the addresses of this
-// machine and of all servers.
+// newRouteTable builds the table of one interface. local are the addresses of this machine and of
+// all servers.
 func newRouteTable(ourMAC mac, services []*service, local map[netip.Addr]bool) *routeTable {
 	rt := &routeTable{mac: ourMAC, routes: map[netip.Addr][]*route{}, local: local}
 	for _, s := range services {
@@ -137,7 +137,8 @@ func newRouteTable(ourMAC mac, services []*service, local map[netip.Addr]bool) *
 	return rt
 }
 
-// sameAddrs reports whether two plans are about the same addresses, so that one filter does.
+// sameAddrs reports whether two tables have the same addresses, so that the socket's filter can
+// stay.
 func (rt *routeTable) sameAddrs(q *routeTable) bool {
 	if rt == nil || len(rt.routes) != len(q.routes) || (len(rt.tarpit) > 0) != (len(q.tarpit) > 0) {
 		return false

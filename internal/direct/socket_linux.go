@@ -14,16 +14,14 @@ import (
 	"pen/internal/neigh"
 )
 
-// Frames are received in batches, each with what the kernel says about it in a virtio
-// header before it: that its checksum is not computed yet, as with frames from a
-// machine's own containers, or that it stands for many segments (GRO, GSO) and is
-// larger than the network allows. Sent out again with the same header the kernel, or
-// the card, does what has to be done.
+// Frames are received in batches, each preceded by a virtio header. The header says whether the
+// checksum is still to be computed, as in frames from local containers, and whether the frame
+// stands for many segments (GRO, GSO) and exceeds the MTU. When the frame is sent with the same
+// header, the kernel or the NIC finishes that work.
 //
-// A ring shared with the kernel (TPACKET_V3) would save the copies, but hands frames over
-// when a block is full or after a millisecond, which every round trip would pay for. Frames
-// are not sent past the queues of the interface (PACKET_QDISC_BYPASS): that drops what
-// has to be cut into segments first.
+// A ring shared with the kernel (TPACKET_V3) would save the copies, but it delivers frames only
+// when a block is full or after a millisecond, which would add to every round trip.
+// PACKET_QDISC_BYPASS is not used because it drops frames that need segmentation.
 const (
 	batch     = 32
 	headLen   = 10 // struct virtio_net_hdr
@@ -123,8 +121,7 @@ func (s *socket) filter(program []bpf.Instruction) error {
 	})
 }
 
-// join makes the interface receive what is for the groups in which the addresses are
-// asked for, or for all groups.
+// join subscribes the interface to the solicited-node multicast groups of addrs, or to all groups.
 func (s *socket) join(addrs []netip.Addr, all bool) error {
 	return s.control(func(fd int) error {
 		if all {
@@ -174,7 +171,7 @@ func (s *socket) receive() (n int, err error) {
 			}
 		}
 	})
-	if ended != nil { // which the runtime calls by a name that nobody else can
+	if ended != nil { // the runtime's error for a closed file is not exported
 		return 0, os.ErrClosed
 	}
 	if errno != 0 {
@@ -210,7 +207,7 @@ func (s *socket) flush(n int) (failed int) {
 			case errno == unix.EINTR:
 			case errno != 0:
 				failed++
-				at++ // what a network can not take it drops
+				at++ // drop the frame, as a congested network would
 			default:
 				at += int(r)
 			}
@@ -223,7 +220,7 @@ func (s *socket) flush(n int) (failed int) {
 	return failed
 }
 
-// send puts one frame of our own on the wire. It may be called beside the rest.
+// send sends one frame built by this package. It may be called concurrently with the other methods.
 func (s *socket) send(frame []byte) error {
 	b := make([]byte, headLen, headLen+len(frame))
 	b = append(b, frame...)
@@ -251,14 +248,14 @@ func (s *socket) overflows() uint64 {
 
 func (s *socket) close() { _ = s.file.Close() } // nothing was written that could be lost
 
-// htons is a number in the order of the network.
+// htons converts n to network byte order.
 func htons(n uint16) uint16 {
 	b := [2]byte{byte(n >> 8), byte(n)}
 	return *(*uint16)(unsafe.Pointer(&b[0]))
 }
 
-// onlyChecksum leaves of a header what may be said to the kernel again.
-func onlyChecksum(head []byte) {
+// keepOnlyChecksumFlag clears the flags of a virtio header that are not valid for sending.
+func keepOnlyChecksumFlag(head []byte) {
 	const needsChecksum = 1
 	head[0] &= needsChecksum
 }

@@ -7,16 +7,15 @@ import (
 	"time"
 )
 
-// ethernet puts a header at the end of b, which is returned, as all that appends here does.
+// ethernet appends an Ethernet header to b.
 func ethernet(b []byte, to, from mac, kind uint16) []byte {
 	b = append(b, to[:]...)
 	b = append(b, from[:]...)
 	return binary.BigEndian.AppendUint16(b, kind)
 }
 
-// What the tarpit says of itself. The sequence number is the original's. The window
-// is so small that hardly anything can be said in it, and what is said is never
-// acknowledged: the other side waits for as long as it has patience.
+// The fields of the tarpit's SYN-ACK. The sequence number is the original's. The window is tiny and
+// data is never acknowledged, so the peer waits until it times out.
 const (
 	tarpitSequence = 42
 	tarpitWindow   = 3
@@ -82,7 +81,7 @@ func sum(b []byte) (s uint32) {
 	return s
 }
 
-// checksum is that of the Internet, over at most some kilobytes.
+// checksum is the Internet checksum (RFC 1071), for at most a few kilobytes.
 func checksum(b []byte, more uint32) uint16 {
 	s := sum(b) + more
 	for s > 0xffff {
@@ -91,7 +90,7 @@ func checksum(b []byte, more uint32) uint16 {
 	return ^uint16(s)
 }
 
-// tarpit accepts connections to addresses of nobody.
+// tarpit answers a SYN to an address of the tarpit.
 func (f *frameHandler) tarpit(rt *routeTable, frame []byte, k *packet, b []byte, answers bool, now time.Time) (action, []byte) {
 	if !answers || !k.isSYN() || !rt.inTarpit(k.dst) || rt.local[k.src] {
 		return drop, b
@@ -104,7 +103,7 @@ func (f *frameHandler) tarpit(rt *routeTable, frame []byte, k *packet, b []byte,
 	return replyFrame, appendSYNACK(b, rt.mac, frame, *k)
 }
 
-// rateLimiter bounds how often something is done in a second, and in a burst.
+// rateLimiter is a token bucket whose rate per second and burst are both tarpitRate.
 type rateLimiter struct {
 	left float64
 	last time.Time
@@ -125,7 +124,8 @@ func (r *rateLimiter) allow() bool {
 	return true
 }
 
-// inTarpit reports whether an address is one of the tarpit's: permitted by a list, and nobody's.
+// inTarpit reports whether the tarpit answers for an address: a list permits it, and it is not in
+// use.
 func (rt *routeTable) inTarpit(a netip.Addr) bool {
 	if rt.routes[a] != nil || rt.local[a] || !a.IsValid() || a.IsUnspecified() || a.IsMulticast() || a == limitedBroadcast {
 		return false
