@@ -1,6 +1,6 @@
-// Package neigh writes and reads the frames by which the machines of one segment
-// find each other: ARP for IPv4, neighbour discovery for IPv6. Gratuitous is what moves an address
-// to another machine; when it is sent, packages vip and direct decide.
+// Package neigh builds and parses ARP (IPv4) and neighbour discovery (IPv6) frames. Gratuitous
+// builds the announcement that moves an address to another machine; packages vip and direct decide
+// when it is sent.
 package neigh
 
 import (
@@ -38,9 +38,9 @@ func Gratuitous(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	return advertise(nil, mac, addr, allNodes, false)
 }
 
-// Request is the frame that asks the machine to, or everybody if that is nil, where addr
-// is. from is an address at mac, at which the answer is sent; without one it is a probe,
-// which changes nobody's mind about where anything is (RFC 5227 2.1.1, RFC 4862 5.4.2).
+// Request builds an ARP request or neighbour solicitation for addr, sent to the MAC to, or to all
+// if that is nil. from is the sender's address. Without one the frame is a probe, which changes no
+// neighbour cache (RFC 5227 2.1.1, RFC 4862 5.4.2).
 func Request(mac net.HardwareAddr, from, addr netip.Addr, to net.HardwareAddr) ([]byte, error) {
 	probe := !from.IsValid() || from.IsUnspecified()
 	if addr.Is4() {
@@ -65,8 +65,8 @@ func Request(mac net.HardwareAddr, from, addr netip.Addr, to net.HardwareAddr) (
 	return ndpFrame(to, mac, from, group, m)
 }
 
-// Reply is the answer to question that its target is at mac. Who asks without an address
-// of its own can be told by IPv6 only as everybody is.
+// Reply builds the answer to question, saying that its target is at mac. In IPv6 a question from
+// the unspecified address is answered to all nodes.
 func Reply(mac net.HardwareAddr, question Message) ([]byte, error) {
 	switch {
 	case question.Target.Is4():
@@ -98,8 +98,7 @@ func arpFrame(to net.HardwareAddr, op arp.Operation, mac net.HardwareAddr, sende
 	return append(ethernetHeader(to, mac, etherTypeARP), b...), nil
 }
 
-// ndpFrame goes to the machine mac, or to the group of machines that listen for to if
-// that is nil.
+// ndpFrame builds a frame for mac or, if that is nil, for the multicast MAC of to.
 func ndpFrame(mac, source net.HardwareAddr, from, to netip.Addr, m ndp.Message) ([]byte, error) {
 	body, err := ndp.MarshalMessageChecksum(m, from, to)
 	if err != nil {
@@ -117,8 +116,7 @@ func ndpFrame(mac, source net.HardwareAddr, from, to netip.Addr, m ndp.Message) 
 	return append(b, body...), nil
 }
 
-// RequestGroup is the group of machines, by its link layer address, in which the owner of an
-// IPv6 address is asked for.
+// RequestGroup returns the MAC of the solicited-node multicast group of an IPv6 address.
 func RequestGroup(addr netip.Addr) (net.HardwareAddr, error) {
 	group, err := ndp.SolicitedNodeMulticast(addr)
 	return groupMAC(group), err

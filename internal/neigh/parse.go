@@ -11,17 +11,16 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// A Message is what a frame of ARP or neighbour discovery says: where its sender is, and
-// whom it asks for.
+// A Message is a parsed ARP or neighbour discovery frame.
 type Message struct {
-	Reply  bool             // it answers, or tells without being asked
-	Sender netip.Addr       // whose place it tells; unspecified: nobody's
-	MAC    net.HardwareAddr // where that is; of a probe, who asks
-	Target netip.Addr       // who is asked for, or, in ARP, told
-	To     net.HardwareAddr // which machine the frame is for
+	Reply  bool             // a reply or an advertisement, solicited or not
+	Sender netip.Addr       // the address that it claims; unspecified: none
+	MAC    net.HardwareAddr // the MAC of Sender; in a probe, of the prober
+	Target netip.Addr       // the address asked for; in an ARP reply, the recipient's
+	To     net.HardwareAddr // the frame's destination MAC
 }
 
-// Parse reads a frame, and keeps nothing of it. False: it is no valid message.
+// Parse parses a frame and reports whether it is valid. The result shares no memory with frame.
 func Parse(frame []byte) (Message, bool) {
 	if len(frame) < ethernetLen {
 		return Message{}, false
@@ -41,7 +40,7 @@ func Parse(frame []byte) (Message, bool) {
 	return m, true
 }
 
-// Claims reports whether it tells where Sender is.
+// Claims reports whether the message claims the address Sender for MAC.
 func (m Message) Claims() bool { return m.Sender.IsValid() && !m.Sender.IsUnspecified() }
 
 // Probes reports whether its sender asks for an address before taking it: a probe of RFC
@@ -100,8 +99,8 @@ func (m *Message) setMAC(options []ndp.Option, way ndp.Direction) {
 	}
 }
 
-// DiscoveryFilter lets solicitations and advertisements through, so that the rest of
-// IPv6 does not wake who listens for them.
+// DiscoveryFilter accepts only neighbour solicitations and advertisements, so that other IPv6
+// traffic does not wake the listener.
 var DiscoveryFilter = []bpf.Instruction{
 	bpf.LoadAbsolute{Off: ethernetLen + 6, Size: 1}, // next header
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: icmpv6, SkipFalse: 4},
