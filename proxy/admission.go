@@ -57,9 +57,9 @@ func (s *service) denies(client netip.Addr) bool {
 	return cfg.abuse == nil && !cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
 }
 
-// refuses reports whether a client is turned away because all servers fail their health checks. One that
+// refusesAllDown reports whether a client is turned away because all servers fail their health checks. One that
 // is for the abuse server still gets that.
-func (s *service) refuses(client netip.Addr) bool {
+func (s *service) refusesAllDown(client netip.Addr) bool {
 	if !s.refusing.Load() {
 		return false
 	}
@@ -73,7 +73,7 @@ func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 	sel := selection{refusal: refusedACL}
 	if !s.denies(client) {
 		sel.refusal = refusedAllDown
-		if !s.refuses(client) {
+		if !s.refusesAllDown(client) {
 			return causeUnset, false
 		}
 	}

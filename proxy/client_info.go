@@ -84,7 +84,7 @@ func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Rea
 		return limit.String()
 	case why == affinity.ByDenial:
 		return refusedACL.String()
-	case f.refuses(client):
+	case f.refusesAllDown(client):
 		return refusedAllDown.String()
 	case e.isFull(f):
 		return "full"

@@ -224,7 +224,7 @@ func TestAClientAtItsLimitIsNamed(t *testing.T) {
 func BenchmarkConnectionsWithLimits(b *testing.B) {
 	for _, limits := range []string{"off", "on"} {
 		b.Run(limits, func(b *testing.B) {
-			s := newStand(b, Options{Log: mute}, backend(b, loopback, echo))
+			s := newStand(b, Options{Log: discardLog}, backend(b, loopback, echo))
 			if limits == "on" {
 				s.apply(state.Set{Option: state.OptClientConnMax, Value: state.Int(1000)}, state.Set{Option: state.OptClientRate, Value: state.Text("10000000/1")})
 			}

@@ -86,7 +86,7 @@ func (p *Proxy) Configure(view *state.View) error {
 		errs = append(errs, p.configureTLS(f, sv), p.files.configure(f, &sv.Settings))
 		after[sv.Name] = f
 	}
-	followEachOther(after)
+	linkFollowed(after)
 	configureRoutes(view, after)
 	p.files.sweep()
 	p.preparedCerts = nil

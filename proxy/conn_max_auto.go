@@ -31,7 +31,7 @@ func (o *Options) withConnLimits(view *state.View) *state.View {
 	for i, sv := range view.Services {
 		if sv.ConnMax == 0 {
 			own := *sv
-			own.ConnMax = min(share*(1+countTargets(sv)), o.maxConns())
+			own.ConnMax = min(share*(1+countRouteTargets(sv)), o.maxConns())
 			sv = &own
 		}
 		sized.Services[i] = sv
@@ -39,7 +39,7 @@ func (o *Options) withConnLimits(view *state.View) *state.View {
 	return &sized
 }
 
-func countTargets(sv *state.Service) int {
+func countRouteTargets(sv *state.Service) int {
 	return len(slices.Compact(slices.Sorted(maps.Values(sv.Routes))))
 }
 

@@ -52,8 +52,8 @@ func (p *Proxy) runEviction(ctx context.Context, f *frontend) {
 	}
 }
 
-// wantPlace has room made for a client that has found none, and is in no backlog of f.
-func (f *frontend) wantPlace() {
+// requestEviction has room made for a client that has found none, and is in no backlog of f.
+func (f *frontend) requestEviction() {
 	f.unplaced.Add(1)
 	f.fullSignal.Send()
 }

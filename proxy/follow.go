@@ -57,8 +57,8 @@ func (id serverKey) onMachineOf(other *server) bool {
 	return id.path == other.path && id.addr.Addr() == other.addr.Addr()
 }
 
-// followEachOther tells services whom they follow.
-func followEachOther(fronts map[string]*frontend) {
+// linkFollowed tells services whom they follow.
+func linkFollowed(fronts map[string]*frontend) {
 	for _, f := range fronts {
 		var followed *service
 		if other := fronts[f.config.Load().Follow]; other != nil && other != f {

@@ -59,15 +59,15 @@ func (cfg *serviceConfig) noneUp(now state.Time) bool {
 	return down
 }
 
-// weighVerdicts looks whether the checks count.
-func (s *service) weighVerdicts() {
+// updateAllDownPolicy looks whether the checks count.
+func (s *service) updateAllDownPolicy() {
 	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
 	none := cfg.noneUp(now)
 	s.ignored.Store(none && cfg.whenAllDown(now) == clientsStay)
 	s.refusing.Store(none && cfg.whenAllDown(now) == clientsRefuse)
 }
 
-// isWrong reports whether no client may meet v, also if there is no other.
-func (cfg *serviceConfig) isWrong(v *server) bool {
+// isForbidden reports whether no client may meet v, also if there is no other.
+func (cfg *serviceConfig) isForbidden(v *server) bool {
 	return cfg.refusesWhenDown() && v.down.Load() != nil
 }

@@ -29,7 +29,7 @@ func (s *service) unconfirmMarks() {
 	now := s.reporter.clock.At(time.Now())
 	for slot := range s.config.Load().allSlots() {
 		slot.server.confirmedFailure.Store(0)
-		s.forgetFailures(slot.server, now)
+		s.resetPresence(slot.server, now)
 	}
 }
 
@@ -101,14 +101,14 @@ func (s *service) logFailure(v *server, wentDown bool, reason error) {
 func (v *server) setFailedAt(failedAt state.Time) {
 	v.externalFailedAt.Store(int64(failedAt))
 	v.failedAt.Store(int64(failedAt))
-	v.transitions.byOthers.Store(true)
+	v.transitions.changedExternally.Store(true)
 }
 
-// fromFuture reports whether v has a mark that we set ourselves in what is now the
+// isOwnFutureMark reports whether v has a mark that we set ourselves in what is now the
 // future: the clock was set back since, and the mark says nothing any more. The
 // clocks of the loops may differ by a moment. What other hands have set may lie in
 // the future, because somebody wanted it so.
-func (v *server) fromFuture(failedAt, now state.Time) bool {
+func (v *server) isOwnFutureMark(failedAt, now state.Time) bool {
 	return failedAt > now+clockSkew && int64(failedAt) != v.externalFailedAt.Load()
 }
 
@@ -117,14 +117,14 @@ func (v *server) fromFuture(failedAt, now state.Time) bool {
 // was set back.
 func (v *server) isBlacklisted(now state.Time, seconds int) bool {
 	failedAt := state.Time(v.failedAt.Load())
-	return failedAt != 0 && seconds > 0 && now-failedAt < state.Time(seconds)*1000 && !v.fromFuture(failedAt, now)
+	return failedAt != 0 && seconds > 0 && now-failedAt < state.Time(seconds)*1000 && !v.isOwnFutureMark(failedAt, now)
 }
 
 // markFailed marks v as failed now, unless it is marked until later.
 func (v *server) markFailed(now state.Time) {
 	for {
 		failedAt := state.Time(v.failedAt.Load())
-		if failedAt >= now && !v.fromFuture(failedAt, now) || v.failedAt.CompareAndSwap(int64(failedAt), int64(now)) {
+		if failedAt >= now && !v.isOwnFutureMark(failedAt, now) || v.failedAt.CompareAndSwap(int64(failedAt), int64(now)) {
 			return
 		}
 	}

@@ -75,9 +75,9 @@ func (h *healthMonitor) update() {
 				v.answer.Store(notAsked)
 			}
 		}
-		f.weighVerdicts()
+		f.updateAllDownPolicy()
 	}
-	slowDown(plans, onStandby)
+	setStandbyInterval(plans, onStandby)
 	h.monitor.Set(plans)
 }
 
@@ -226,7 +226,7 @@ func (v *server) recordVerdict(r health.Result, now state.Time) bool {
 func (h *healthMonitor) note(k checkedServer, r health.Result) {
 	s, v := k.service, k.server
 	v.checks.Add(1)
-	v.noteAnswer(r.Err)
+	v.noteCheckResult(r.Err)
 	if r.Rehearsal {
 		return
 	}
@@ -236,7 +236,7 @@ func (h *healthMonitor) note(k checkedServer, r health.Result) {
 	if !v.recordVerdict(r, now) {
 		return
 	}
-	s.weighVerdicts()
+	s.updateAllDownPolicy()
 	if r.Err == nil {
 		s.noteAnsweredCheck(v, now)
 	}
@@ -326,12 +326,12 @@ func (v *server) clearDown() bool {
 // and knows better: then the state has to hear of it, once. Where all nodes have clients they may
 // see different things, and would contradict each other for ever.
 func (v *server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
-	v.sync.stateDown, v.sync.knowsDown = d.Since, !marked.ambiguous
+	v.sync.stateDown, v.sync.stateHasHealth = d.Since, !marked.ambiguous
 	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
 		return false // the state is about to hear of it
 	}
 	if !v.watched.Load() && (v.down.Load() == nil) != (d.Since == 0) {
-		v.transitions.byOthers.Store(true)
+		v.transitions.changedExternally.Store(true)
 	}
 	switch {
 	case v.watched.Load():

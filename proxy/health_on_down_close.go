@@ -15,9 +15,9 @@ import (
 // a server fail in a row, those that stand are asked whether the server still knows them, and end if
 // nobody answers. A server that only takes no new ones, as it ends or is full, keeps what it has.
 
-// noteTry notes what came of a connect to v by a check or the retrier. Clients' do not count: many fail at
+// recordConnectResult notes what came of a connect to v by a check or the retrier. Clients' do not count: many fail at
 // the same moment.
-func (s *service) noteTry(v *server, err error) {
+func (s *service) recordConnectResult(v *server, err error) {
 	if err == nil {
 		v.failedTries.Store(0)
 		return
@@ -28,11 +28,11 @@ func (s *service) noteTry(v *server, err error) {
 	}
 }
 
-// noteCheckConnect is noteTry for the connect of a check. That another port than the clients' accepts
+// noteCheckConnect is recordConnectResult for the connect of a check. That another port than the clients' accepts
 // or refuses says nothing about theirs.
 func (s *service) noteCheckConnect(v *server, asClient bool, err error) {
 	if asClient || err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
-		s.noteTry(v, err)
+		s.recordConnectResult(v, err)
 	}
 }
 
@@ -44,7 +44,7 @@ func (s *service) noteCheckWithoutConnect(v *server, r health.Result) {
 		return
 	}
 	if r.Err != nil || v.failedAt.Load() == 0 { // else the retrier counts
-		s.noteTry(v, r.Err)
+		s.recordConnectResult(v, r.Err)
 	}
 }
 

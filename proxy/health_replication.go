@@ -24,25 +24,25 @@ const (
 type failureSync struct {
 	queued atomic.Bool // on the failureReporter's list
 
-	mu              sync.Mutex    // guards the rest
-	addr            state.Address // as the newest view has it: the same server, but perhaps another name for it
-	port            uint16
-	stateFailedAt   state.Time // the mark in the newest view
-	proposedFail    state.Time // the mark of our last state.MarkFailed, until its echo is seen
-	proposedRecover state.Time // the mark that our last state.ClearFailed takes away, likewise
-	stateDown       state.Time // since when the newest view says that it fails its health checks
-	knowsDown       bool       // the state has room for that: it is of level 3
-	cleared         state.Time // the same of a server that was not checked any more
-	resent          bool       // the state was told again what it has been told otherwise
-	stateSilent     state.Time // since when the newest view says that it answers nobody
-	proposedSilent  state.Time // what we last said about that, until its echo is seen
-	toldSilence     bool       // there is such an echo to come
-	lastReport      time.Time  // when we last proposed anything
+	mu                 sync.Mutex    // guards the rest
+	addr               state.Address // as the newest view has it: the same server, but perhaps another name for it
+	port               uint16
+	stateFailedAt      state.Time // the mark in the newest view
+	proposedFail       state.Time // the mark of our last state.MarkFailed, until its echo is seen
+	proposedRecover    state.Time // the mark that our last state.ClearFailed takes away, likewise
+	stateDown          state.Time // since when the newest view says that it fails its health checks
+	stateHasHealth     bool       // the state has room for that: it is of level 3
+	cleared            state.Time // the same of a server that was not checked any more
+	resent             bool       // the state was told again what it has been told otherwise
+	stateSilent        state.Time // since when the newest view says that it answers nobody
+	proposedSilent     state.Time // what we last said about that, until its echo is seen
+	silenceEchoPending bool       // there is such an echo to come
+	lastReport         time.Time  // when we last proposed anything
 }
 
 // lacksDown reports whether the state says otherwise than the health checks of this node.
 func (n *failureSync) lacksDown(now state.Down) bool {
-	return n.knowsDown && (now.Since == 0) != (n.stateDown == 0)
+	return n.stateHasHealth && (now.Since == 0) != (n.stateDown == 0)
 }
 
 // updateFrom takes notice of what a new view says about v, above all of its mark. A mark that other hands have
@@ -211,7 +211,7 @@ func (fr *failureReporter) command(v *server) (state.Command, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	failedAt, down, silent := state.Time(v.failedAt.Load()), v.downNow(), v.silentNow()
-	lacksSilence := n.knowsDown && silent.Since != n.stateSilent
+	lacksSilence := n.stateHasHealth && silent.Since != n.stateSilent
 	if failedAt == n.stateFailedAt && !n.lacksDown(down) && !lacksSilence {
 		return state.Command{}, false
 	}
@@ -221,7 +221,7 @@ func (fr *failureReporter) command(v *server) (state.Command, bool) {
 		c.Ops = append(c.Ops, state.UpdateHealth{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, From: n.stateDown, To: down})
 	}
 	if lacksSilence {
-		n.proposedSilent, n.toldSilence = silent.Since, true
+		n.proposedSilent, n.silenceEchoPending = silent.Since, true
 		c.Ops = append(c.Ops, state.UpdateHealth{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, From: n.stateSilent, To: silent, Silent: true})
 	}
 	if failedAt < n.stateFailedAt { // the server has come back, or the clock was set back

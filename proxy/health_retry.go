@@ -159,7 +159,7 @@ func (r *retrier) retry(ctx context.Context, s *service, v *server, failedAt sta
 		return
 	}
 	v.checks.Add(1)
-	s.noteTry(v, err)
+	s.recordConnectResult(v, err)
 	v.confirmedFailure.Store(int64(failedAt))
 	now := r.clock.At(time.Now())
 	if err == nil {

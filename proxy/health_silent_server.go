@@ -21,11 +21,11 @@ import (
 // answers are slow has more time.
 
 const (
-	silentClients = 3                   // so many clients have to wait in vain
-	silentRetry   = state.Time(5_000)   // one client in so many milliseconds tries a silent server
-	slowMemory    = state.Time(600_000) // for so long a slow answer is remembered
-	maxPatience   = 2 * time.Minute
-	looseClock    = state.Time(100) // by so many milliseconds it may be wrong since when nothing has moved
+	silentClients       = 3                   // so many clients have to wait in vain
+	silentTrialInterval = state.Time(5_000)   // one client in so many milliseconds tries a silent server
+	slowAnswerWindow    = state.Time(600_000) // for so long a slow answer is remembered
+	maxAnswerTimeout    = 2 * time.Minute
+	idleClockSlack      = state.Time(100) // by so many milliseconds it may be wrong since when nothing has moved
 )
 
 // silence is what clients have found out about a server that takes connections.
@@ -47,7 +47,7 @@ type silence struct {
 // answerTimeout is how long a client has to wait for v until that counts. A server whose answers take
 // long is not silent.
 func (v *silence) answerTimeout(least time.Duration) time.Duration {
-	return max(least, min(2*time.Duration(v.slowest.Load()), maxPatience))
+	return max(least, min(2*time.Duration(v.slowest.Load()), maxAnswerTimeout))
 }
 
 // noteAnswer notes v's first byte on a connection, that came after so long. spoke says that the
@@ -57,7 +57,7 @@ func (s *service) noteAnswer(v *server, waited time.Duration, spoke bool, now st
 	if speaksFirst := !spoke && waited < s.silence; speaksFirst != v.speaksFirst.Load() {
 		v.speaksFirst.Store(speaksFirst)
 	}
-	if v.anyWaiting.Load() || v.silent.Load() != nil || waited >= s.silence/2 || v.wasSlow(now) {
+	if v.anyWaiting.Load() || v.silent.Load() != nil || waited >= s.silence/2 || v.slowestExpired(now) {
 		s.noteLateAnswer(v, waited, now)
 	} else {
 		v.averageFirstByte(waited)
@@ -90,7 +90,7 @@ func (s *service) noteLateAnswer(v *server, waited time.Duration, now state.Time
 // rememberSlow notes how long answers may take. The caller holds mu.
 func (v *silence) rememberSlow(waited time.Duration, now state.Time) {
 	slowest := time.Duration(v.slowest.Load())
-	if waited >= slowest || v.wasSlow(now) {
+	if waited >= slowest || v.slowestExpired(now) {
 		v.slowest.Store(int64(waited))
 		v.slowAt.Store(int64(now))
 	} else if waited >= slowest*3/4 {
@@ -98,19 +98,19 @@ func (v *silence) rememberSlow(waited time.Duration, now state.Time) {
 	}
 }
 
-// wasSlow reports whether v's slow answers are too long ago to count.
-func (v *silence) wasSlow(now state.Time) bool {
-	return v.slowest.Load() != 0 && now-state.Time(v.slowAt.Load()) > slowMemory
+// slowestExpired reports whether v's slow answers are too long ago to count.
+func (v *silence) slowestExpired(now state.Time) bool {
+	return v.slowest.Load() != 0 && now-state.Time(v.slowAt.Load()) > slowAnswerWindow
 }
 
 // noteWait notes that a client has waited for v in vain since that moment, for as long as answerTimeout.
 func (s *service) noteWait(v *server, client netip.Addr, since, now state.Time) {
 	answered := state.Time(v.lastFirstByte.Load())
-	if answered == 0 || since+looseClock < answered {
+	if answered == 0 || since+idleClockSlack < answered {
 		return // it may know no answers, or others get theirs
 	}
 	v.mu.Lock()
-	if who := clientMachine(client); len(v.waiting) < silentClients && !slices.Contains(v.waiting, who) {
+	if who := clientIdentity(client); len(v.waiting) < silentClients && !slices.Contains(v.waiting, who) {
 		v.waiting = append(v.waiting, who)
 		v.anyWaiting.Store(true)
 	}
@@ -121,8 +121,8 @@ func (s *service) noteWait(v *server, client netip.Addr, since, now state.Time) 
 	}
 }
 
-// clientMachine is what tells clients apart: who has an address of IPv6 has many.
-func clientMachine(client netip.Addr) netip.Addr {
+// clientIdentity is what tells clients apart: who has an address of IPv6 has many.
+func clientIdentity(client netip.Addr) netip.Addr {
 	client = canonicalAddr(client)
 	if client.Is6() {
 		if network, err := client.Prefix(64); err == nil {
@@ -137,7 +137,7 @@ func clientMachine(client netip.Addr) netip.Addr {
 func (s *service) markSilent(v *server, reason string, now state.Time) {
 	s.silenceMu.Lock()
 	cfg := s.config.Load()
-	if v.silent.Load() != nil || !cfg.mayBeSilent(v, now) {
+	if v.silent.Load() != nil || !cfg.mayMarkSilent(v, now) {
 		s.silenceMu.Unlock()
 		return
 	}
@@ -165,9 +165,9 @@ func (s *service) endSilence(v *server, why string, now state.Time) {
 	}
 }
 
-// mayBeSilent reports whether v may be passed by as silent: never more than a third of the servers
+// mayMarkSilent reports whether v may be passed by as silent: never more than a third of the servers
 // are, or one of a few, and never the last that clients can have.
-func (cfg *serviceConfig) mayBeSilent(v *server, now state.Time) bool {
+func (cfg *serviceConfig) mayMarkSilent(v *server, now state.Time) bool {
 	if slot := cfg.slot(v.index); cfg.Blacklist <= 0 || v.index < 0 || slot == nil || slot.server != v {
 		return false
 	}
@@ -195,7 +195,7 @@ func (cfg *serviceConfig) isSilent(v *server) bool {
 
 // needsTrial reports whether the next client tries v although that answers nobody.
 func (v *silence) needsTrial(now state.Time) bool {
-	return now-state.Time(v.silentTriedAt.Load()) >= silentRetry
+	return now-state.Time(v.silentTriedAt.Load()) >= silentTrialInterval
 }
 
 // maySend reports whether a client may go to v now: to one that answers nobody goes a single client in a
@@ -222,10 +222,10 @@ func (v *silence) silentNow() state.Down {
 func (v *server) updateSilence(d state.Down) (outdated bool) {
 	n := &v.sync
 	if d.Since != n.stateSilent {
-		echo := n.toldSilence && d.Since == n.proposedSilent
-		n.stateSilent, n.toldSilence = d.Since, false
+		echo := n.silenceEchoPending && d.Since == n.proposedSilent
+		n.stateSilent, n.silenceEchoPending = d.Since, false
 		if !echo {
-			v.transitions.byOthers.Store(true)
+			v.transitions.changedExternally.Store(true)
 			v.mu.Lock()
 			v.waiting = v.waiting[:0]
 			v.mu.Unlock()
@@ -236,5 +236,5 @@ func (v *server) updateSilence(d state.Down) (outdated bool) {
 			}
 		}
 	}
-	return n.knowsDown && v.silentNow().Since != n.stateSilent
+	return n.stateHasHealth && v.silentNow().Since != n.stateSilent
 }

@@ -128,7 +128,7 @@ func TestSlowAnswersAreShown(t *testing.T) {
 	if got := w.at(1).answerTimeout(w.silence); got != 16*time.Second {
 		t.Errorf("clients have to wait %v for it to be silent", got)
 	}
-	w.now += slowMemory + 1
+	w.now += slowAnswerWindow + 1
 	w.answers(1, time.Millisecond)
 	if got := w.at(1).answerTimeout(w.silence); got != w.silence {
 		t.Errorf("later: clients have to wait %v for it to be silent", got)

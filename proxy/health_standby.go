@@ -29,9 +29,9 @@ const (
 	noAnswer
 )
 
-// justConnect is for servers without a health check, and for those that a program checks: it may
+// connectOnlyCheck is for servers without a health check, and for those that a program checks: it may
 // only do so where the clients are.
-var justConnect = func() *health.Check {
+var connectOnlyCheck = func() *health.Check {
 	c, err := health.ParseText("tcp")
 	if err != nil {
 		panic(err)
@@ -52,7 +52,7 @@ func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) 
 		p.Rehearsal = true
 		return p
 	}
-	p := h.plan(f, cfg, v, justConnect)
+	p := h.plan(f, cfg, v, connectOnlyCheck)
 	p.Rehearsal, p.Timeout = true, retryTimeout
 	if dial := p.Server.Dial; cfg.Protocol == state.UDP {
 		p.Server.Open = nil // every connect has to come through here
@@ -68,8 +68,8 @@ func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) 
 	return p
 }
 
-// slowDown gives these plans the pace of a standby.
-func slowDown(plans map[checkedServer]health.Plan, these []checkedServer) {
+// setStandbyInterval gives these plans the pace of a standby.
+func setStandbyInterval(plans map[checkedServer]health.Plan, these []checkedServer) {
 	for _, key := range these {
 		p := plans[key]
 		p.Interval = max(p.Interval, standbyCheckInterval, time.Duration(len(these))*health.RehearsalPause)
@@ -77,8 +77,8 @@ func slowDown(plans map[checkedServer]health.Plan, these []checkedServer) {
 	}
 }
 
-// noteAnswer notes what a check of this node has come to.
-func (v *server) noteAnswer(err error) {
+// noteCheckResult notes what a check of this node has come to.
+func (v *server) noteCheckResult(err error) {
 	if err == nil {
 		v.answer.Store(answered)
 	} else {

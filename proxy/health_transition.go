@@ -25,8 +25,8 @@ type ServerTransition struct {
 
 // transitions are those of one server.
 type transitions struct {
-	counts   [2]atomic.Uint64 // to up, to down, while this node had the clients
-	byOthers atomic.Bool      // the state has brought a change that followState has yet to look at
+	counts            [2]atomic.Uint64 // to up, to down, while this node had the clients
+	changedExternally atomic.Bool      // the state has brought a change that syncTransitions has yet to look at
 
 	mu   sync.Mutex // held until a transition is told, so that they are told in their order; guards down
 	down bool       // as it was told last, here or elsewhere
@@ -91,16 +91,16 @@ const (
 	addressChanged = "it has another address"
 )
 
-// followState takes over what a new view has changed. Another node has told of it, unless this is
+// syncTransitions takes over what a new view has changed. Another node has told of it, unless this is
 // the only one with clients: then an operator has cleared a failure, or a name has another address, and who
 // was told that the server is down has to hear of it.
-func (s *service) followState(cfg, old *serviceConfig) {
+func (s *service) syncTransitions(cfg, old *serviceConfig) {
 	for slot := range cfg.allSlots() {
 		v, why := slot.server, failureCleared
-		if v.succeeds(old) {
+		if v.inheritDownState(old) {
 			why = addressChanged
 		}
-		if !cfg.isChecked(slot) || !v.transitions.byOthers.Swap(false) {
+		if !cfg.isChecked(slot) || !v.transitions.changedExternally.Swap(false) {
 			continue
 		}
 		if !s.isDownOrFailed(v) && s.transitionHook.servesAlone() {
@@ -115,9 +115,9 @@ func (s *service) followState(cfg, old *serviceConfig) {
 	}
 }
 
-// succeeds reports whether v is in the slot of another server that was told to be down. To whom it
+// inheritDownState reports whether v is in the slot of another server that was told to be down. To whom it
 // was told they are one.
-func (v *server) succeeds(old *serviceConfig) bool {
+func (v *server) inheritDownState(old *serviceConfig) bool {
 	if old == nil {
 		return false
 	}
@@ -133,7 +133,7 @@ func (v *server) succeeds(old *serviceConfig) bool {
 	v.transitions.mu.Lock()
 	v.transitions.down = down
 	v.transitions.mu.Unlock()
-	v.transitions.byOthers.Store(true)
+	v.transitions.changedExternally.Store(true)
 	return down
 }
 

@@ -177,7 +177,7 @@ func (d *http2Dialer) awaitAdmission(request context.Context, end time.Time) *ne
 			return h.pooledConn(f, number, nil)
 		}
 		if first {
-			f.wantPlace()
+			f.requestEviction()
 		}
 		if !wait.Sleep(request, placePoll) {
 			return nil

@@ -34,7 +34,7 @@ func (c *netConn) streamEndOf(side int) streamEnd {
 // answeredEarly reports whether the server has answered in full and broken off while the client
 // still sends its request. It is asked when the relay has ended.
 func (h *httpConn) answeredEarly() bool {
-	return h.requests.incomplete && h.responses.exactly(0) &&
+	return h.requests.incomplete && h.responses.pendingExactly(0) &&
 		h.streamEndOf(serverSide) == streamBroken && h.streamEndOf(clientSide) == streamOpen
 }
 

@@ -70,9 +70,9 @@ func (p *pendingResponses) wait(n int) {
 	}
 }
 
-// exactly reports whether nothing of an answer is on its way to the client, nor will be,
+// pendingExactly reports whether nothing of an answer is on its way to the client, nor will be,
 // while n are due.
-func (p *pendingResponses) exactly(n int) bool {
+func (p *pendingResponses) pendingExactly(n int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.queue) == n && !p.unsure

@@ -53,7 +53,7 @@ func (h *httpConn) attach(c *netConn) {
 	q.src = countingReader{newConnReader(c.conns[clientSide], false), c}
 	q.addPending, q.waitSwitched, q.onHead = responses.add, responses.waitAll, c.reportRequest
 	c.mu.Lock()
-	c.betweenMessages = func() bool { return q.idle.Load() && responses.exactly(0) }
+	c.betweenMessages = func() bool { return q.idle.Load() && responses.pendingExactly(0) }
 	c.mu.Unlock()
 }
 
@@ -183,13 +183,13 @@ func (h *httpConn) relay() (rerouted bool) {
 		h.streamEnded(clientSide)
 		return false
 	}
-	return rerouted && h.responses.exactly(0) && !h.locked(&h.flushing)
+	return rerouted && h.responses.pendingExactly(0) && !h.locked(&h.flushing)
 }
 
 // leaveServer closes the server's side when all is answered. It reports whether it did; if not, the
 // answers end with the connection, and a client sends again what got none.
 func (h *httpConn) leaveServer() bool {
-	if !h.responses.exactly(0) && !h.awaitAnswers() {
+	if !h.responses.pendingExactly(0) && !h.awaitAnswers() {
 		h.streamEnded(clientSide)
 		return false
 	}
@@ -218,7 +218,7 @@ func (h *httpConn) awaitAnswers() bool {
 	h.responses.wait(0)
 	answered()
 	watch.Wait()
-	return h.responses.exactly(0)
+	return h.responses.pendingExactly(0)
 }
 
 // endRequests ends the requests of a client for a reason.
@@ -283,7 +283,7 @@ func (h *httpConn) waitResponses() bool {
 	defer late.Stop()
 	if !h.requests.incomplete {
 		h.responses.wait(0)
-		return h.responses.exactly(0)
+		return h.responses.pendingExactly(0)
 	}
 	h.responses.wait(1)
 	h.responses.markReset()
@@ -291,7 +291,7 @@ func (h *httpConn) waitResponses() bool {
 	resetConn(h.conns[serverSide])
 	h.mu.Unlock()
 	h.responses.wait(0) // until relayResponses has ended
-	return h.responses.exactly(1)
+	return h.responses.pendingExactly(1)
 }
 
 // relayResponses passes answers on, until they end or the connection has turned to

@@ -36,7 +36,7 @@ func newNetStand(t *testing.T, servers ...string) *netStand {
 	checkLeaks(t)
 	s := &netStand{world: newWorld(t, 0)}
 	s.front = &frontend{service: s.service}
-	s.engine = newNetEngine(newEngineShare(&Options{Log: mute}))
+	s.engine = newNetEngine(newEngineShare(&Options{Log: discardLog}))
 	for i, at := range servers {
 		s.serve(i, at)
 	}
@@ -441,7 +441,7 @@ func TestNetStandbyEndsConnectsUnderWay(t *testing.T) {
 }
 
 func TestNetHasNoVirtualAddresses(t *testing.T) {
-	e := newNetEngine(newEngineShare(&Options{Log: mute, Virtual: []netip.Addr{local4}}))
+	e := newNetEngine(newEngineShare(&Options{Log: discardLog, Virtual: []netip.Addr{local4}}))
 	if _, err := e.open(listenAddr{addr: netip.AddrPortFrom(local4, 0)}, nil, nil); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("open = %v, want %v", err, errors.ErrUnsupported)
 	}

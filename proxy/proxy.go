@@ -178,14 +178,14 @@ type frontend struct {
 	countMark uint8              // of clientCounts, the last one that there was
 }
 
-// mute is a log that nobody reads.
-var mute = slog.New(slog.DiscardHandler)
+// discardLog is a log that nobody reads.
+var discardLog = slog.New(slog.DiscardHandler)
 
 // New returns a Proxy that has no services yet. It starts nothing.
 func New(opts Options) *Proxy {
 	opts.Virtual = uniqueAddrs(opts.Virtual)
 	if opts.Log == nil {
-		opts.Log = mute
+		opts.Log = discardLog
 	}
 	p := &Proxy{opts: opts, log: opts.Log, files: newServiceFiles(), prepared: map[listenAddr]*listener{}, ticketCheck: wait.NewSignal()}
 	p.frontends.Store(&map[string]*frontend{})

@@ -55,9 +55,9 @@ const (
 	// ended by its time, or that are well again.
 	queueCheckEvery = 100 * time.Millisecond
 
-	// maxQueueLook is how many clients are looked at, who may not have the place that is free, by the one who gives it
+	// maxQueueScan is how many clients are looked at, who may not have the place that is free, by the one who gives it
 	// back. The others have their turn with the next look at everything.
-	maxQueueLook = 100
+	maxQueueScan = 100
 
 	// maxQueueTries is how many servers may fail for a client that waits again.
 	maxQueueTries = 3
@@ -116,7 +116,7 @@ func (s *service) enqueue(w *waitingClient) bool {
 	q.length.Add(1)
 	q.mu.Unlock()
 	q.begun.Send()
-	s.serveQueue(maxQueueLook) // a place that was given back before that was seen would be forgotten
+	s.serveQueue(maxQueueScan) // a place that was given back before that was seen would be forgotten
 	return true
 }
 

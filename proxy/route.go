@@ -150,6 +150,6 @@ func (f *frontend) admitRouted(client netip.Addr, now time.Time) (*clientCounts,
 	if counts != nil {
 		counts.uncount(client)
 	}
-	f.wantPlace()
+	f.requestEviction()
 	return nil, f.reject(ServiceFull, client)
 }

@@ -79,7 +79,7 @@ type target struct {
 // makes the first choice. The invalid client stands for all on Unix sockets.
 func (s *service) startSelection(client netip.Addr, port uint16, now state.Time) selection {
 	client = canonicalAddr(client)
-	if s.refuses(client) {
+	if s.refusesAllDown(client) {
 		return selection{clientSlot: -1, index: state.None, remembered: state.None, stage: exhausted, refusal: refusedAllDown}
 	}
 	known, slot := s.affinity.Record(client, now)
@@ -88,18 +88,18 @@ func (s *service) startSelection(client netip.Addr, port uint16, now state.Time)
 
 // newSelection makes the first choice for a client that remembers the known server. Unless it is
 // taken, it stays whose turn it is.
-func (s *service) newSelection(client netip.Addr, port uint16, known, slot int, now state.Time, taken bool) selection {
+func (s *service) newSelection(client netip.Addr, port uint16, known, slot int, now state.Time, commit bool) selection {
 	cfg := s.config.Load()
 	sel := selection{remembered: int16(known), clientSlot: int32(slot)}
 	permits := cfg.acls.Permits
-	if taken {
+	if commit {
 		permits = cfg.acls.Admit
 	}
 	switch {
 	case !permits(cfg.ClientACL, client):
 		sel.deny(cfg)
 	case cfg.RoundRobin:
-		sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, taken))
+		sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
 	default:
 		followed := s.followedServer(cfg, client, now)
 		switch {
@@ -108,7 +108,7 @@ func (s *service) newSelection(client netip.Addr, port uint16, known, slot int, 
 		case cfg.usable(known):
 			sel.index, sel.origin = sel.remembered, byMemory
 		default:
-			sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, taken))
+			sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
 		}
 	}
 	return sel
@@ -279,7 +279,7 @@ func (s *service) connected(v *server, now state.Time) {
 	s.attemptDone(v)
 	v.lastAccept.Store(int64(now))
 	s.serverUp(v, now)
-	s.serveQueue(maxQueueLook) // pending_max may have kept others waiting
+	s.serveQueue(maxQueueScan) // pending_max may have kept others waiting
 }
 
 // failed notes that the connect to v was refused, timed out or could not be
@@ -289,7 +289,7 @@ func (s *service) failed(v *server, reason error, now state.Time) {
 	v.release()
 	v.failures.Add(1)
 	s.blacklist(v, reason, now)
-	s.serveQueue(maxQueueLook)
+	s.serveQueue(maxQueueScan)
 }
 
 // cancelAttempt ends an attempt that says nothing about v: the client has gone, or
@@ -312,7 +312,7 @@ func (s *service) noLocalPort(sel *selection, v *server, reason error) {
 // release gives back the place of a connection to v that has ended.
 func (s *service) release(v *server) {
 	v.release()
-	s.serveQueue(maxQueueLook)
+	s.serveQueue(maxQueueScan)
 }
 
 // countTraffic adds what a connection has carried to its client's counters: bytes
@@ -336,11 +336,11 @@ func (cfg *serviceConfig) pickParamsFor(client netip.Addr, port uint16) balance.
 }
 
 // pickServer makes the choice that q asks for. Unless it is taken, it stays whose turn it is.
-func (s *service) pickServer(cfg *serviceConfig, q balance.Params, now state.Time, taken bool) int {
+func (s *service) pickServer(cfg *serviceConfig, q balance.Params, now state.Time, commit bool) int {
 	hangFilter := s.hangFilterFor(cfg, q.Client, now)
 	if q.Starting = s.isStarting(cfg, now); q.Starting {
 		q.Turn = s.startingTurn.Load()
-		if taken {
+		if commit {
 			q.Turn = s.startingTurn.Add(1)
 		}
 	}
@@ -361,7 +361,7 @@ func (s *service) pickServer(cfg *serviceConfig, q balance.Params, now state.Tim
 		last := s.lastRoundRobin.Load()
 		q.Last = int(last)
 		i := balance.Pick(q, len(cfg.slots), at)
-		if q.Method != balance.RoundRobin || i == state.None || !taken || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
+		if q.Method != balance.RoundRobin || i == state.None || !commit || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
 			return i
 		}
 	}

@@ -33,7 +33,7 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 		i := (max(int(sel.index)+1, 0) + step) % len(cfg.slots) // of those that failed at once not the one that it was
 		slot := &cfg.slots[i]
 		switch v := slot.server; {
-		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isWrong(v) || !cfg.acls.Permits(slot.acl, client):
+		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
 		case !cfg.isSkipped(v, now):
 			if cfg.Stubborn || now-v.latestFailure() > recentFailure {
 				return nil // it is full, or has been tried

@@ -25,7 +25,7 @@ import (
 //	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark
 //	(2) unless this node has yet to confirm the mark, see ignoresMark
 //	(3) unless all servers have failed
-//	(4) but for one client in silentRetry, see maySend
+//	(4) but for one client in silentTrialInterval, see maySend
 //
 // disable is also a time that an operator has set with blacklist. A failed check is none while the
 // checks do not count, see isDown.

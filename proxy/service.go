@@ -142,8 +142,8 @@ func (s *service) configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	cfg.emergency = s.specialSlot(servers, state.Emergency, sv.Emergency, marked)
 	cfg.abuse = s.specialSlot(servers, state.Abuse, sv.Abuse, marked)
 	s.config.Store(cfg)
-	s.weighVerdicts()
-	s.followState(cfg, old)
+	s.updateAllDownPolicy()
+	s.syncTransitions(cfg, old)
 	s.notePresences(cfg, old, marked.now)
 	s.serveQueue(math.MaxInt)
 	s.removed = s.removed[:0]

@@ -24,8 +24,8 @@ type presence struct {
 	lost    atomic.Bool // and is not any more
 }
 
-// absentNoted is how old absentAt may become while clients pass a server by, in milliseconds.
-const absentNoted = 1000
+// absentRefresh is how old absentAt may become while clients pass a server by, in milliseconds.
+const absentRefresh = 1000
 
 // isAbsent reports whether new clients pass v by. A verdict counts also while the checks do not, and
 // another node's mark not before it is confirmed: that node may have lost its way to the servers.
@@ -38,7 +38,7 @@ func (s *service) isAbsent(cfg *serviceConfig, v *server, now state.Time) bool {
 func (s *service) notePresence(cfg *serviceConfig, v *server, now state.Time) {
 	before := v.absentAt.Load()
 	if s.isAbsent(cfg, v, now) {
-		if before == 0 || int64(now)-before > absentNoted || int64(now) < before {
+		if before == 0 || int64(now)-before > absentRefresh || int64(now) < before {
 			v.absentAt.Store(int64(now))
 		}
 		return
@@ -82,9 +82,9 @@ func (s *service) notePresences(cfg, old *serviceConfig, now state.Time) {
 	}
 }
 
-// forgetFailures is for a node that gets the clients now: whether a marked server is away is yet to
+// resetPresence is for a node that gets the clients now: whether a marked server is away is yet to
 // be found out.
-func (s *service) forgetFailures(v *server, now state.Time) {
+func (s *service) resetPresence(v *server, now state.Time) {
 	v.reached.Store(false)
 	v.lost.Store(false)
 	if s.config.Load().isMarked(v, now) && !v.isTakenOut(now) && v.down.Load() == nil {
