@@ -8,38 +8,38 @@ import (
 	"pen/state"
 )
 
-// Hooks is who is told what passes. A function that is nil is nobody, and costs
-// nothing. They are called by those who move bytes, many at once: they return at
-// once, call nothing of the Proxy, and keep nothing that they are given.
+// Hooks are callbacks that observe traffic. A nil function is skipped at no cost. The data path
+// calls them concurrently: they must return at once, must not call the Proxy, and must not retain
+// their argument.
 type Hooks struct {
-	OnRequest func(*Request)      // of what one read from a client gave
-	OnClose   func(*AccessRecord) // of a connection or a flow, when it is over
+	OnRequest func(*Request)      // called with the data of one read from a client
+	OnClose   func(*AccessRecord) // called when a connection or a flow has ended
 }
 
 // Request is data that a client sent and a server gets.
 type Request struct {
 	At     time.Time
-	Client netip.Addr // invalid: on a Unix socket
-	Server netip.Addr // invalid: on a Unix socket
-	Path   string     // of that
+	Client netip.Addr // invalid for a Unix socket
+	Server netip.Addr // invalid for a Unix socket
+	Path   string     // of the server's Unix socket
 	Data   []byte     // MaxRequestData bytes at most
 }
 
-// MaxRequestData is how much of the data a Request has.
+// MaxRequestData is the maximum length of Request.Data.
 const MaxRequestData = 1024
 
-// AccessRecord is a client's connection, or a flow of datagrams, that is over.
+// AccessRecord describes a client connection or a UDP flow that has ended.
 type AccessRecord struct {
 	Service    string
 	Protocol   state.Protocol
 	Client     netip.AddrPort // the address is invalid for a Unix socket
-	Server     int            // index, or state.None and its like
+	Server     int            // index, or state.None, state.Emergency, state.Abuse
 	Name       string         // of the server; it may have none
-	Backend    netip.AddrPort // invalid: none, or on a Unix socket
-	Path       string         // of that
+	Backend    netip.AddrPort // invalid for no server or a Unix socket
+	Path       string         // of the server's Unix socket
 	Cause      Cause
-	Remembered bool // the client was known, and the server is the one it had
-	Failovers  int  // servers that it did not get before
+	Remembered bool // the server came from the affinity table
+	Failovers  int  // servers tried before this one
 
 	Began    time.Time
 	Connect  time.Duration // until the server answered the connect; 0: it did not
@@ -48,14 +48,14 @@ type AccessRecord struct {
 	Received uint64 // bytes from the client
 	Sent     uint64 // bytes to the client
 
-	TLS *TLSInfo // nil: plain, or the handshake did not come that far
+	TLS *TLSInfo // nil for plaintext or an incomplete handshake
 }
 
-// TLSInfo is what a client's TLS came to.
+// TLSInfo is the result of a client's TLS handshake.
 type TLSInfo struct {
 	Version  uint16
 	Suite    uint16
-	Name     string // that the client asked for
+	Name     string // server name requested by the client (SNI)
 	Protocol string // agreed by ALPN
 	Resumed  bool
 }
@@ -70,48 +70,48 @@ type Cause uint8
 
 // The causes.
 const (
-	causeUnset        Cause = iota // see the connection
+	causeUnset        Cause = iota // none set; derived from the connection's state
 	ClientClosed                   // both streams have ended, the client's first
 	ServerClosed                   // the server's first
-	ClientReset                    // the client broke it off, or takes nothing any more
-	ServerReset                    // the server did
-	ClientLeft                     // before a server had answered
+	ClientReset                    // the client reset it, or stopped reading
+	ServerReset                    // the server did so
+	ClientLeft                     // the client left before a server accepted
 	Idle                           // idle_timeout
-	NoServer                       // none could be tried: failed before, denied, or none there
+	NoServer                       // none could be tried: all failed, denied, or none configured
 	ConnectFailed                  // all that were tried failed
-	ServersFull                    // all that could be tried have as many connections as they may
-	QueueFull                      // likewise, and the queue had no place either
-	QueueTimeout                   // the client has waited in it for queue_timeout
-	ClientConnMax                  // the client had as many connections as it may
-	ClientRate                     // it came too often
+	ServersFull                    // all eligible servers are at their connection limit
+	QueueFull                      // likewise, and the queue was full too
+	QueueTimeout                   // the client waited in the queue for queue_timeout
+	ClientConnMax                  // the client reached client_conn_max
+	ClientRate                     // the client exceeded client_rate
 	ClientDenied                   // by client_acl
-	NoAbuseServer                  // by client_acl, and the abuse server could not be had
+	NoAbuseServer                  // denied by client_acl, and the abuse server is unavailable
 	NoPort                         // this node had no local port
 	NoResources                    // this node had no descriptors or no memory
-	HandshakeFailed                // of TLS
-	HandshakeTimeout               // took too long
-	HandshakeCrowded               // took too long for the number of those who waited
-	NoCertificate                  // this node has none
+	HandshakeFailed                // the TLS handshake failed
+	HandshakeTimeout               // the TLS handshake timed out
+	HandshakeCrowded               // a slow handshake was dropped because too many were pending
+	NoCertificate                  // this node has no usable certificate
 	HeaderFailed                   // no PROXY header, or a bad one
-	HeaderTimeout                  // it took too long
-	HeaderCrowded                  // too many waited for theirs
-	NoRoute                        // for the name and path that the client has asked for
+	HeaderTimeout                  // the PROXY header timed out
+	HeaderCrowded                  // too many connections were waiting for a PROXY header
+	NoRoute                        // no route matches the requested name and path
 	Misdirected                    // a request for another service than that of the handshake
-	ServiceFull                    // the service that a route leads to had no place
-	ACMECrowded                    // too many challenges were asked for
-	ACMEChallenge                  // one was answered
+	ServiceFull                    // the target service of a route was at conn_max
+	ACMECrowded                    // too many concurrent ACME challenge requests
+	ACMEChallenge                  // an ACME challenge was answered
 	Redirected                     // to HTTPS
 	Rerouted                       // the client's next request is for another service
-	BadRequest                     // of HTTP
-	RequestTimeout                 // its head took too long
-	RequestCrowded                 // took too long for the number of those who waited
+	BadRequest                     // invalid HTTP request
+	RequestTimeout                 // the request head timed out
+	RequestCrowded                 // a slow request head was dropped because too many were pending
 	NodeStandsBy                   // the addresses have gone to another node
-	ClosedByOperator               // the word close
+	ClosedByOperator               // the close command
 	ShutDown                       // this process ended
-	ServerUnreachable              // of a flow: an ICMP message said so
-	Moved                          // of a flow: its server is not wanted any more
-	Evicted                        // it was left for others who needed a place
-	ListenerClosed                 // of a flow
+	ServerUnreachable              // flows only: an ICMP error arrived
+	Moved                          // flows only: the server may no longer be used
+	Evicted                        // closed to make room for other clients
+	ListenerClosed                 // flows only
 	causes
 )
 
@@ -132,7 +132,7 @@ var causeNames = [causes]string{
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed",
 }
 
-// cause is why a client without a server was sent away.
+// cause returns why the selection found no server for the client.
 func (sel *selection) cause() Cause {
 	switch {
 	case sel.refusal == refusedACL:
@@ -153,31 +153,31 @@ func (sel *selection) cause() Cause {
 	return NoServer
 }
 
-// rejections are the causes of clients that did not come as far as a selection.
+// The rejections are the range of causes for clients turned away before server selection.
 const (
 	firstRejection = HandshakeFailed
 	rejections     = ACMECrowded + 1 - firstRejection
 )
 
-// reject counts a client that is sent away for one of them.
+// reject counts a client that is turned away for one of the rejection causes, and returns why.
 func (f *frontend) reject(why Cause, client netip.Addr) Cause {
 	f.rejected[why-firstRejection].Add(1)
 	f.lastRejected[why-firstRejection].note(client)
 	return why
 }
 
-// accessInfo is what a visit needs to be told of beside its connection. It is kept
-// only while somebody is told.
+// accessInfo is the extra per-connection data that an AccessRecord needs. It is kept only while
+// Hooks.OnClose is set.
 type accessInfo struct {
 	start                time.Time
-	connected, firstByte time.Duration // since then; 0: never
+	connected, firstByte time.Duration // since start; 0: never
 	received, sent       uint64
 	cause                Cause
 	protocol             state.Protocol // of the service when it began
 	port                 uint16         // the client's
 }
 
-// elapsed is a duration that is not 0.
+// elapsed returns the time since start. It is never 0, which means "never".
 func (a *accessInfo) elapsed(now time.Time) time.Duration { return max(now.Sub(a.start), 1) }
 
 // fillRecord fills in what is known at the end. v may be nil.
@@ -193,6 +193,5 @@ func (a *accessInfo) fillRecord(to *AccessRecord, f *frontend, client netip.Addr
 	}
 }
 
-// SetHooks tells w from now on, and nobody else. Of a connection that had begun before
-// somebody was told of visits, nobody is.
+// SetHooks replaces the hooks. Connections that began while OnClose was nil are not reported.
 func (p *Proxy) SetHooks(w Hooks) { p.engine.hooks.Store(&w) }

@@ -14,11 +14,12 @@ import (
 	"pen/proxy/internal/http1"
 )
 
-// Anybody can ask for a challenge, and each that is not here costs a question to the other nodes.
+// Challenge requests are limited: any client can send one, and each token that is not found locally
+// costs a query to the other nodes.
 const (
-	maxChallenges    = 256 // that are looked for at once; an authority asks for all names from several places
+	maxChallenges    = 256 // concurrent lookups; a CA validates all names from several locations
 	challengeTimeout = 5 * time.Second
-	challengeGap     = 10 * time.Millisecond // between two questions to the other nodes
+	challengeGap     = 10 * time.Millisecond // minimum time between two queries to the other nodes
 )
 
 var (
@@ -26,14 +27,14 @@ var (
 	manyChallenges = http1.TextResponse(http.StatusServiceUnavailable, "too many challenges are asked for")
 )
 
-// challenges finds the answers to those of ACME, here or on another node.
+// challenges looks up responses to ACME challenges, on this node or another.
 type challenges struct {
-	askOthers func(ctx context.Context, service, token string) []byte // nil: there are none
+	askOthers func(ctx context.Context, service, token string) []byte // nil: no other nodes
 	underWay  atomic.Int32
-	turn      sync.Mutex // held for challengeGap from when the others are asked
+	turn      sync.Mutex // held for challengeGap from the start of a query
 }
 
-// answer returns what a client of f is told. It waits for a disk, and for other nodes.
+// answer returns the response to a challenge request. It blocks on the disk and on other nodes.
 func (c *challenges) answer(ctx context.Context, f *frontend, client netip.Addr, token string) *http1.Response {
 	defer c.underWay.Add(-1)
 	if c.underWay.Add(1) > maxChallenges {
@@ -54,7 +55,8 @@ func (c *challenges) answer(ctx context.Context, f *frontend, client netip.Addr,
 	return &http1.Response{Status: http.StatusOK, ContentType: "application/octet-stream", Body: string(text)}
 }
 
-// Challenge returns the answer to a challenge of ACME that lies in this node's acme_dir of a service, or nothing.
+// Challenge returns the response to an ACME challenge from the service's acme_dir on this node, or
+// nil.
 func (p *Proxy) Challenge(service, token string) []byte {
 	if f := p.frontend(service); f != nil {
 		return f.readChallenge(token)

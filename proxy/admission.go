@@ -2,21 +2,22 @@ package proxy
 
 import "net/netip"
 
-// Who may come in: each connection has a place of its service, which has conn_max of them, and
-// descriptors of this process. Both are taken before a client is accepted, whichever engine
-// carries it, so that nobody is accepted in vain. Who finds no place waits, and evict.go makes room.
+// Admission: each connection takes one of its service's conn_max connection slots, and descriptors
+// from the process's budget. Both engines reserve these before accept, so that an accepted client
+// can always be served. Without a free slot the client waits in the listen backlog while evict.go
+// makes room.
 
-// shortage is what there is not enough of to take another client in.
+// shortage is the resource that is missing to admit another client.
 type shortage uint8
 
 const (
 	shortOfNothing shortage = iota
-	shortOfConns            // who gives one back looks after those who wait
+	shortOfConns            // the goroutine that frees a slot resumes accepting
 	shortOfFiles
 )
 
-// admit takes all that a connection of f needs before it is accepted, or nothing of it if
-// something is lacking.
+// admit reserves everything that a connection of f needs before it is accepted. If anything is
+// missing, it reserves nothing.
 func (b *fileBudget) admit(f *frontend) shortage {
 	if f.pending.Load() >= int64(f.settings.Load().PendingMax) {
 		return shortOfConns
@@ -31,7 +32,7 @@ func (b *fileBudget) admit(f *frontend) shortage {
 	return shortOfNothing
 }
 
-// isFull reports whether f has no place for another client.
+// isFull reports whether f lacks a connection slot or descriptors for another client.
 func (b *fileBudget) isFull(f *frontend) bool {
 	return f.conns.Load() >= int64(f.settings.Load().ConnMax) || b.filesLeft() < FilesPerConn
 }
@@ -42,7 +43,7 @@ func (b *fileBudget) releaseAdmission(f *frontend) {
 	b.releaseFiles(FilesPerConn)
 }
 
-// tryAcquire acquires a place of f, and reports whether there was one.
+// tryAcquire takes a connection slot of f, and reports whether one was free.
 func (f *frontend) tryAcquire() bool {
 	if f.conns.Add(1) <= int64(f.settings.Load().ConnMax) {
 		return true
@@ -51,14 +52,14 @@ func (f *frontend) tryAcquire() bool {
 	return false
 }
 
-// denies reports whether there is nothing for the client here, whatever it says.
+// denies reports whether client_acl denies the client and there is no abuse server to take it.
 func (s *service) denies(client netip.Addr) bool {
 	cfg := s.config.Load()
 	return cfg.abuse == nil && !cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
 }
 
-// refusesAllDown reports whether a client is turned away because all servers fail their health checks. One that
-// is for the abuse server still gets that.
+// refusesAllDown reports whether a client is refused because all servers fail their health checks.
+// A client that is for the abuse server is not.
 func (s *service) refusesAllDown(client netip.Addr) bool {
 	if !s.refusing.Load() {
 		return false
@@ -67,8 +68,8 @@ func (s *service) refusesAllDown(client netip.Addr) bool {
 	return cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
 }
 
-// refusesEarly reports whether a client gets no server, whatever it says, and counts it: before it costs
-// a handshake.
+// refusesEarly reports whether a client is certain to get no server (denies or refusesAllDown), and
+// counts the refusal. It lets the caller refuse before the cost of a TLS handshake.
 func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 	sel := selection{refusal: refusedACL}
 	if !s.denies(client) {
@@ -79,14 +80,14 @@ func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 	}
 	if sel.refusal == refusedACL {
 		cfg := s.config.Load()
-		cfg.acls.Admit(cfg.ClientACL, canonicalAddr(client)) // for the count
+		cfg.acls.Admit(cfg.ClientACL, canonicalAddr(client)) // counts the ACL hit
 	}
 	s.countRefusal(sel.refusal, client)
 	return sel.cause(), true
 }
 
-// refusesAtAccept is refusesEarly for an entry. That its own servers are down is no reason where
-// a client may get another service, or an answer.
+// refusesAtAccept is refusesEarly for an entry. That the entry's own servers are down is no reason
+// to refuse a client that may be routed elsewhere or get a response from pen.
 func (f *frontend) refusesAtAccept(client netip.Addr) (Cause, bool) {
 	if (f.dispatches() || f.errorPage.Load() != nil) && !f.denies(client) {
 		return causeUnset, false

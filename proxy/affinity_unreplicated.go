@@ -6,12 +6,12 @@ import (
 	"pen/state"
 )
 
-// unsavedMax bounds the clients that Unsaved looks at: the next node waits for them.
+// unsavedMax limits how many clients Unsaved returns, because the next holder waits for them.
 const unsavedMax = 16 << 10
 
-// Unsaved returns what Flush would hand over to the state about clients: whom this node sent
-// where, as far as the state may not know it. It is for the next node that serves them, where
-// the state can not be told any more. The command has no operations if there is nothing.
+// Unsaved returns the affinity entries that may not be replicated yet, as the command that Flush
+// would propose. A holder that can no longer commit passes it directly to the next holder. The
+// command has no operations if there are no such entries.
 func (p *Proxy) Unsaved() state.Command {
 	now := p.opts.Clock.At(time.Now())
 	c := state.Command{Time: now}
@@ -29,7 +29,7 @@ func (p *Proxy) Unsaved() state.Command {
 	return c
 }
 
-// AdoptUnsaved takes over what Unsaved has returned on the node that served before.
+// AdoptUnsaved adopts the affinity entries that Unsaved returned on the previous holder.
 func (p *Proxy) AdoptUnsaved(c state.Command) {
 	now := p.opts.Clock.At(time.Now())
 	for _, f := range *p.frontends.Load() {

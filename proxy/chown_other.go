@@ -2,5 +2,5 @@
 
 package proxy
 
-// Chown gives the open listeners to another user, where the system cares.
+// Chown does nothing: only on Linux does the owner of a listener matter.
 func (p *Proxy) Chown(uid, gid int) error { return nil }

@@ -8,7 +8,7 @@ import (
 	"pen/state"
 )
 
-// choiceReason is why the selection has come to the server of that index.
+// choiceReason returns why the selection arrived at the server with that index.
 func (cfg *serviceConfig) choiceReason(sel *selection, index int) affinity.Reason {
 	switch {
 	case index == state.Emergency:
@@ -27,28 +27,30 @@ func (cfg *serviceConfig) choiceReason(sel *selection, index int) affinity.Reaso
 
 // ClientInfo is what this node knows of one client of a service.
 type ClientInfo struct {
-	ClientStats            // of a known client
-	Known       bool       // it is remembered
-	Since       state.Time // when it got its server; 0: not here
-	Reason      string     // why it got it; empty: not known here
+	ClientStats            // set if Known
+	Known       bool       // the client is in the affinity table
+	Since       state.Time // when it was assigned its server; 0: not by this node
+	Reason      string     // why it was assigned that server; empty: unknown on this node
 
 	Next       int    // the server that it would get now, or state.None
 	NextReason string // why that one: roundrobin, hash, weight, prio, known, follow, failover, emergency, abuse, denied, none
 
-	// Refusal is why a new connection of the client would get no server now, or had to wait for one: denied,
-	// client_conn_max, client_rate, full, all_down, servers_full, no_server. Empty: nothing is in its way.
+	// Refusal is why a new connection from the client would be refused now, or would have to wait:
+	// denied, client_conn_max, client_rate, full, all_down, servers_full, no_server. Empty if it
+	// would be served.
 	Refusal string
-	// Refused is when it was turned away last, if nobody else was since for the same reason. Zero: not known.
+	// Refused is the client's latest refusal. It is zero if unknown: only the last client refused
+	// for each reason is remembered.
 	Refused Refusal
 
 	Current int         // connections that it has now
 	Conns   []ConnStats // some of them, in no order
 }
 
-// someConns is how many connections of a client are told one by one.
+// someConns is the maximum length of ClientInfo.Conns.
 const someConns = 20
 
-// FindClient tells about one client. False: there is no such service.
+// FindClient describes one client. ok is false if there is no such service.
 func (p *Proxy) FindClient(service string, client netip.Addr) (w ClientInfo, ok bool) {
 	f := p.frontend(service)
 	if f == nil {
@@ -76,7 +78,7 @@ func (p *Proxy) FindClient(service string, client netip.Addr) (w ClientInfo, ok 
 	return w, true
 }
 
-// previewRefusal tells what is in the way of a client for which the choice of a server has ended so.
+// previewRefusal returns ClientInfo.Refusal for a client, given the reason from previewChoice.
 func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Reason) string {
 	limit := f.previewLimits(client)
 	switch {
@@ -96,7 +98,7 @@ func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Rea
 	return ""
 }
 
-// anyServerFull reports whether a server would be taken if it had a place.
+// anyServerFull reports whether an otherwise available server is at its soft connection limit.
 func (s *service) anyServerFull() bool {
 	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
 	for i := range cfg.slots {
@@ -108,8 +110,8 @@ func (s *service) anyServerFull() bool {
 	return false
 }
 
-// previewChoice tells which server a client would get that has the known one, and why. It takes
-// nothing and changes nothing.
+// previewChoice returns the server that a client would get, and why. known is its server in the
+// affinity table. It reserves nothing and does not advance the balancing state.
 func (s *service) previewChoice(client netip.Addr, known int, now state.Time) (int, affinity.Reason) {
 	cfg := s.config.Load()
 	sel := s.newSelection(client, 0, known, -1, now, false)

@@ -8,21 +8,22 @@ import (
 	"pen/state"
 )
 
-// A client that has as much of a service as one may is turned away at once: before a handshake, before a
-// server is chosen, and by a reset. Behind another proxy it is the client that the header names,
-// and a connection that comes for nobody is that proxy's own, which looks whether pen is there.
+// A client that is over its per-client limit is reset at once, before the TLS handshake and before
+// server selection. Behind another proxy, the client is the address in the PROXY header. A header
+// without an address marks that proxy's own health check, which is not limited.
 
-// clientCounts has what each client of a service has now.
+// clientCounts tracks the connections and the connection rate of each client of a service.
 type clientCounts struct {
 	*clientlimit.Table
-	// mark is that of the connections that loops have counted in it, from 1 to countMarks. Long before one comes
-	// again all connections have the next.
+	// mark is this table's generation, 1 to countMarks. The loops tag each connection that they
+	// count here with it. All connections are retagged long before a value is reused.
 	mark uint8
 }
 
 const countMarks = 3
 
-// limitClients makes the limits of sv count, also for the connections that there are. It has one caller at a time.
+// limitClients applies sv's per-client limits, and counts the existing connections towards them.
+// Calls must not overlap.
 func (f *frontend) limitClients(sv *state.Service, here visitor) {
 	limits, old := &sv.ClientLimits, f.clientCounts.Load()
 	ipv4, ipv6 := int(limits.Prefix.IPv4), int(limits.Prefix.IPv6)
@@ -40,7 +41,8 @@ func (f *frontend) limitClients(sv *state.Service, here visitor) {
 	}
 }
 
-// countedClients returns where the connections of a client are counted; nil: it has no limits.
+// countedClients returns the table that counts the client's connections, or nil if no limits apply
+// to the client.
 func (f *frontend) countedClients(client netip.Addr) *clientCounts {
 	counts := f.clientCounts.Load()
 	if counts == nil || !client.IsValid() {
@@ -53,8 +55,8 @@ func (f *frontend) countedClients(client netip.Addr) *clientCounts {
 	return counts
 }
 
-// admitClient counts a new connection of a client, and returns where. A cause is why it may
-// have none.
+// admitClient counts a new connection of a client and returns the table that counts it. If the
+// client is over a limit, it returns the cause instead.
 func (f *frontend) admitClient(client netip.Addr, now time.Time) (*clientCounts, Cause) {
 	counts := f.countedClients(client)
 	if counts == nil {
@@ -74,7 +76,7 @@ func (f *frontend) limitsOfClients() clientlimit.Limits {
 	return clientlimit.Limits{Conns: l.ConnMax, Burst: l.Rate.N, Span: time.Duration(l.Rate.Seconds) * time.Second}
 }
 
-// previewLimits reports whether a client would be turned away now because it has reached a limit.
+// previewLimits returns the limit for which a client would be refused now, or causeUnset.
 func (f *frontend) previewLimits(client netip.Addr) Cause {
 	counts := f.countedClients(client)
 	if counts == nil {
@@ -89,7 +91,7 @@ func (f *frontend) previewLimits(client netip.Addr) Cause {
 	return causeUnset
 }
 
-// overLimit counts a client that is turned away, and names it in the log now and then.
+// overLimit counts a refused client and logs it, rate-limited.
 func (f *frontend) overLimit(counts *clientCounts, client netip.Addr, why Cause, now time.Time) Cause {
 	f.limited[why-ClientConnMax].Add(1)
 	f.lastLimited[why-ClientConnMax].note(client)
@@ -104,7 +106,7 @@ func (f *frontend) overLimit(counts *clientCounts, client netip.Addr, why Cause,
 // limitLogEvery is how often the log names a client that has reached its limit.
 const limitLogEvery = 10 * time.Second
 
-// clientName is a prefix as people write it: an address alone is no network.
+// clientName formats a prefix, without the length if it is a single address.
 func clientName(p netip.Prefix) string {
 	if p.IsSingleIP() {
 		return p.Addr().String()
@@ -112,15 +114,15 @@ func clientName(p netip.Prefix) string {
 	return p.String()
 }
 
-// count counts a connection that stands.
+// count counts an existing connection, without checking the limits.
 func (c *clientCounts) count(client netip.Addr) {
 	c.Add(canonicalAddr(client), time.Since(origin)+time.Hour)
 }
 
-// uncount counts it no more.
+// uncount stops counting a connection.
 func (c *clientCounts) uncount(client netip.Addr) { c.Release(canonicalAddr(client)) }
 
-// clientStats adds what the limits have done.
+// clientStats adds the counters of the per-client limits to st.
 func (f *frontend) clientStats(st *ServiceStats) {
 	counts := f.clientCounts.Load()
 	for i := range f.limited {

@@ -10,8 +10,8 @@ func (p *Proxy) CloseConnection(service string, slot int) bool {
 	return all > 0
 }
 
-// CloseServer ends all connections that clients have to the server of that index, and
-// tells how many there were.
+// CloseServer closes all connections to the server with that index, and returns how many of them
+// had a client.
 func (p *Proxy) CloseServer(service string, index int) int {
 	f := p.frontend(service)
 	if f == nil {
@@ -21,7 +21,7 @@ func (p *Proxy) CloseServer(service string, index int) int {
 	return clients
 }
 
-// CloseConnections ends the connections of clients that match, and tells how many there were.
+// CloseConnections closes the client connections that match, and returns their number.
 func (p *Proxy) CloseConnections(service string, match func(*ConnStats) bool) int {
 	f := p.frontend(service)
 	if f == nil {

@@ -11,10 +11,10 @@ import (
 	"pen/state"
 )
 
-// Prepare opens the listeners and reads the certificates that view needs and that are not there yet, and keeps
-// them for the Configure that follows; what an earlier Prepare left and view does
-// not need is closed. An error changes nothing. After Drain or Run there is
-// nothing to open any more, and no error.
+// Prepare opens the listeners and loads the certificates that view needs and that are still
+// missing, and keeps them for the next Configure. It closes listeners from an earlier Prepare that
+// view does not need. On error nothing changes. After Drain, or once Run has returned, it does
+// nothing and returns nil.
 func (p *Proxy) Prepare(view *state.View) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -23,7 +23,7 @@ func (p *Proxy) Prepare(view *state.View) error {
 	}
 	if err := p.geoip.Prepare(view.Global.GeoIPDB); err != nil && p.base != nil {
 		return fmt.Errorf("geoip_db: %w", err)
-	} // at the start pen serves without, and Configure says so
+	} // at startup pen serves without the database, and Configure logs a warning
 	if err := p.files.prepare(view); err != nil {
 		return err
 	}
@@ -63,12 +63,11 @@ func (p *Proxy) Prepare(view *state.View) error {
 	return nil
 }
 
-// Configure makes view the configuration. Listeners that Prepare opened are used,
-// others are opened now, and only then are those closed that nobody needs any
-// more. A service whose new listeners can not all be opened keeps its old ones, and
-// the error says so; all else is in force nevertheless. Connections that stand
-// stay as they are, also those of a service that is gone. After Drain the
-// settings count for those connections, and nobody listens.
+// Configure applies view. It uses the listeners that Prepare opened, opens any others, and only
+// then closes those that are no longer needed. A service whose new listeners cannot all be opened
+// keeps its old ones, which the error reports; everything else is still applied. Established
+// connections are unaffected, even those of a removed service. After Drain the settings apply to
+// those connections, and no listener is opened.
 func (p *Proxy) Configure(view *state.View) error {
 	view = p.opts.withConnLimits(view)
 	p.mu.Lock()
@@ -129,8 +128,8 @@ func (p *Proxy) Configure(view *state.View) error {
 	return errors.Join(errs...)
 }
 
-// frontendFor returns the frontend for sv: the one there was, if it was the same
-// service, with its new settings.
+// frontendFor returns the frontend for sv with its new settings. It reuses f if that is the same
+// service.
 func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *frontend {
 	if f == nil || f.id != sv.ID {
 		f = &frontend{service: newService(p.log, p.opts.Propose, sv)}
@@ -149,6 +148,6 @@ func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *f
 	return f
 }
 
-// CheckPorts tells what is to be said of the local ports of this machine, as far as a service
-// depends on them: for its listener, and for its connections to servers.
+// CheckPorts reports problems with this machine's local port range that affect a service: for its
+// listener, and for its connections to servers.
 func CheckPorts(sv *state.Service) (listener, connections error) { return localports.Check(sv) }

@@ -2,13 +2,13 @@ package proxy
 
 import "time"
 
-// How connections end, whoever carries them.
+// How connections end, in both engines.
 //
-// A side sees the end of a stream when the other side has ended it in good order,
-// and after all bytes of it. Whatever else ends a connection, a peer that breaks off
-// or pen itself, is no end of a stream: then who has not seen one gets a reset, so that
-// it does not take a part for the whole. Before that it gets what is in hand for it,
-// as long as it takes some of it within lingerTimeout.
+// A side sees EOF only after the other side has closed its stream cleanly and all of its bytes have
+// been delivered. If a connection ends in any other way (a peer aborts, or pen closes it), each
+// side that has not seen EOF gets a reset, so that it cannot mistake a truncated stream for a
+// complete one. Before the reset it gets the data buffered for it, as long as it makes progress
+// within lingerTimeout.
 
 // The two sides of a connection.
 const (
@@ -20,15 +20,15 @@ const (
 type streamEnd uint8
 
 const (
-	streamOpen     streamEnd = iota // or the last of it has not been passed on
+	streamOpen     streamEnd = iota // or its last bytes are not forwarded yet
 	streamFinished                  // its sender has ended it, and all of it has been passed on
 	streamBroken                    // it was cut off
 )
 
-// lingerTimeout is how long the rest of a connection that was cut off may go without
-// anything of it being taken before it is given up.
+// lingerTimeout is how long the remaining data of an aborted connection may wait without progress
+// before it is dropped.
 const lingerTimeout = 10 * time.Second
 
-// exitFlushTimeout is how long a process that ends waits for what is in hand to be taken, all in all:
-// meanwhile nobody serves in its place.
+// exitFlushTimeout is the total time that an exiting process waits for buffered data to be
+// delivered. It is short because no other process serves meanwhile.
 const exitFlushTimeout = time.Second

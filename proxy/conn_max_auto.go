@@ -7,13 +7,14 @@ import (
 	"pen/state"
 )
 
-// withConnLimits returns view with a number for each conn_max that is left to this node. All that
-// counts places goes by that number, so this is the one place that knows of the other kind.
+// withConnLimits returns view with each automatic conn_max (0) replaced by a number for this node.
+// The rest of the package sees only numbers.
 //
-// What there is for services with a number of their own is theirs. The others have equal shares of the
-// rest: one of which all servers hang can not take the places of the next. The default conn_max is what
-// each can have at least, also beyond its share. Who finds no place free waits, as where descriptors lack.
-// One with routes has a share more for each service that they lead to: clients of HTTP/2 stay with it.
+// Services with an explicit conn_max keep it. The others share the remainder equally, so that a
+// service whose servers all hang cannot use up the slots of another. Each gets at least the default
+// conn_max, even if that exceeds its share; if descriptors then run out, clients wait as usual. A
+// service with routes gets an extra share for each target service, because HTTP/2 clients keep
+// their slot at the entry.
 func (o *Options) withConnLimits(view *state.View) *state.View {
 	left, open := o.maxConns(), 0
 	for _, sv := range view.Services {
@@ -43,7 +44,7 @@ func countRouteTargets(sv *state.Service) int {
 	return len(slices.Compact(slices.Sorted(maps.Values(sv.Routes))))
 }
 
-// maxConns is how many connections this node can have at once.
+// maxConns returns how many concurrent connections this node supports.
 func (o *Options) maxConns() int {
 	places := o.MaxConns
 	if files := o.Files / FilesPerConn; o.Files > 0 && (places <= 0 || files < places) {

@@ -5,11 +5,11 @@ import (
 	"sync"
 )
 
-// connNumbers are the numbers of connections, 0 to max-1. A new connection takes the
-// number that was taken last if it is free again, else the next free one above
-// it, going round. That is the original's order.
+// connNumbers allocates connection numbers, 0 to max-1. A new connection gets the most recently
+// allocated number if that is free again, otherwise the next free one above it, wrapping around.
+// That is the order of the original pen.
 //
-// It is safe for all loops at once. The zero value has no numbers; see grow.
+// It is safe for concurrent use. The zero value has no numbers; see grow.
 type connNumbers struct {
 	mu   sync.Mutex // guards the rest
 	max  int
@@ -19,7 +19,7 @@ type connNumbers struct {
 	full []uint64 // a bit for each word of busy, set when no bit of it is clear
 }
 
-// grow makes it max numbers. A smaller number than before changes nothing.
+// grow raises the count of numbers to max. It never shrinks.
 func (c *connNumbers) grow(max int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,7 +45,7 @@ func (c *connNumbers) grow(max int) {
 	}
 }
 
-// acquire takes a number. False: all are taken.
+// acquire allocates a number. It returns false if all are in use.
 func (c *connNumbers) acquire() (int, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,11 +9,10 @@ import (
 	"pen/state"
 )
 
-// A DirectBalancer makes the choice of servers for something else than this proxy that
-// forwards the packets of a service, one by one and without memory: the same hash of the
-// client's address as `hash`, on every node, whatever method the service uses for
-// connections. What it knows of the settings is as they were when it was made. Table
-// is for one goroutine.
+// A DirectBalancer selects servers for a forwarder outside this proxy that handles a service's
+// packets one by one, without state (direct server return). It uses the same hash of the client's
+// address as `hash`, on every node, whatever method the service uses for connections. It keeps the
+// settings from the time of its creation. Table is not safe for concurrent use.
 type DirectBalancer struct {
 	service *service
 	config  *serviceConfig
@@ -24,8 +23,7 @@ type DirectBalancer struct {
 // Denied stands for the server of a client that may not use the service.
 const Denied = state.None - 1
 
-// A DirectTable is the choice for each client. It never changes and may be used by any
-// goroutine.
+// A DirectTable maps each client to a server. It is immutable and safe for concurrent use.
 type DirectTable struct {
 	*serviceConfig
 	inputs []directServer
@@ -34,7 +32,7 @@ type DirectTable struct {
 	perClient bool
 }
 
-// directServer is what the choice depends on, of one server.
+// directServer is one server's input to the table.
 type directServer struct {
 	balance.TableServer
 	acl state.List
@@ -49,8 +47,9 @@ func (p *Proxy) DirectBalancer(name string) *DirectBalancer {
 	return &DirectBalancer{service: f.service, config: f.config.Load(), clock: p.opts.Clock}
 }
 
-// Table makes the choice among the servers that are reachable, by index; state.Emergency
-// is asked for, too. It counts until the time that is returned: then a mark ends.
+// Table builds the table from the servers that reachable accepts; reachable is called with each
+// index and with state.Emergency. The table is valid until the returned time, when a blacklisting
+// ends or slow start takes a step.
 func (d *DirectBalancer) Table(reachable func(server int) bool) (*DirectTable, time.Time) {
 	now := time.Now()
 	inputs, again := d.inputs(d.clock.At(now), now, reachable)
@@ -66,7 +65,8 @@ func (d *DirectBalancer) Permits(list state.List, a netip.Addr) bool {
 	return d.config.acls.Permits(list, a)
 }
 
-// inputs looks at the servers, and when one that is blacklisted will not be any more, or gets more of its share.
+// inputs returns the current state of the servers, and the next time at which a blacklisting ends
+// or a slow start advances.
 func (d *DirectBalancer) inputs(at state.Time, now time.Time, reachable func(int) bool) (all []directServer, again time.Time) {
 	all = make([]directServer, len(d.config.slots)+1)
 	earlier := func(change state.Time) {
@@ -87,7 +87,7 @@ func (d *DirectBalancer) inputs(at state.Time, now time.Time, reachable func(int
 		}
 		in.Available = false
 		if d.config.isDown(slot.server) || slot.server.operatorState() != state.Ready {
-			return // until the state says otherwise
+			return // no deadline: only a state change brings it back
 		}
 		earlier(max(state.Time(slot.server.failedAt.Load())+state.Time(d.config.Blacklist)*1000, state.Time(slot.server.outUntil.Load())))
 	}

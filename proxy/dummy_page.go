@@ -9,22 +9,22 @@ import (
 	"pen/state"
 )
 
-// dummyPage is what `dummy` answers to whatever a client says. It is the original's, to
-// the byte. No server is asked, and none need be there; who is denied stays so.
+// dummyPage is the response of `dummy` to any client data, byte for byte that of the original pen.
+// It needs no server. Clients denied by client_acl do not get it.
 const dummyPage = "HTTP/1.1 200 OK\r\nContent-Length: 15\r\nContent-Type: text/html\r\n\r\nUlric was here."
 
-// stateDummyPage is the state of a client that has not yet said anything, as the original
-// tells it.
+// stateDummyPage is the connection state that the original pen reports for a dummy client that has
+// not sent anything yet.
 const stateDummyPage = StateConnected | StateServerClosed
 
-// visitDummyPage notes the visit of a client that gets the page. It keeps the server that it
-// may have.
+// visitDummyPage records a client that gets the page in the affinity table. The client keeps its
+// server, if it has one.
 func (s *service) visitDummyPage(client netip.Addr, now state.Time) selection {
 	known, slot := s.affinity.Record(canonicalAddr(client), now)
 	return selection{clientSlot: int32(slot), index: state.None, remembered: int16(known), stage: exhausted}
 }
 
-// serveDummyPage waits until the client has said something, and answers with the page.
+// serveDummyPage waits for data from the client and responds with the page.
 func (c *netConn) serveDummyPage() {
 	f := c.frontend
 	c.selection = f.visitDummyPage(c.client, c.engine.opts.Clock.At(time.Now()))
@@ -55,6 +55,6 @@ func (c *netConn) serveDummyPage() {
 		return // the client has gone
 	}
 	if secure, ok := conn.(*tls.Conn); ok {
-		_ = secure.CloseWrite() // the notice that this was all
+		_ = secure.CloseWrite() // sends close_notify
 	}
 }

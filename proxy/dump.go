@@ -10,23 +10,22 @@ import (
 // Dump says how traffic is written to the log.
 type Dump uint32
 
-// The ways.
+// The dump formats.
 const (
 	DumpOff  Dump = iota
 	DumpHex       // each byte as two digits
-	DumpText      // as text; what can not be printed is a point
+	DumpText      // as text; unprintable bytes become dots
 )
 
 // levelDump is the level of dumps: that of debug 3.
 const levelDump = slog.LevelDebug - 8
 
-// maxDumpSize is how much of one piece is shown. A dump is for looking at, and the log
-// has a bound.
+// maxDumpSize is how many bytes of one read are logged. A dump is meant for people, and the log's
+// capacity is limited.
 const maxDumpSize = 1 << 10
 
-// Dump has all traffic written to the log from now on, or no more: each piece as it is
-// read from a client or a server, without TLS. Bytes that would be spliced are copied
-// meanwhile.
+// Dump turns the logging of all traffic on or off. Each read from a client or a server is logged,
+// after TLS decryption. While it is on, data is copied instead of spliced.
 func (p *Proxy) Dump(d Dump) { p.engine.dump.Store(uint32(d)) }
 
 // log writes to the log what was read from one side of a connection.
@@ -39,7 +38,7 @@ func (d Dump) log(log *slog.Logger, f *frontend, slot int, client netip.Addr, si
 		slog.String("service", f.name), slog.Int("slot", slot), slog.Any("client", client), slog.String("from", from))
 }
 
-// append appends a piece in the original's form: the number of bytes, and the bytes.
+// append formats data as the original pen does: the length, then the bytes.
 func (d Dump) append(b, data []byte) []byte {
 	const digits = "0123456789abcdef"
 	b = strconv.AppendInt(b, int64(len(data)), 10)
@@ -60,7 +59,7 @@ func (d Dump) append(b, data []byte) []byte {
 	return b
 }
 
-// dumpData dumps what was read from one side of c, if that is asked for.
+// dumpData logs data read from one side of c, if dumping is on.
 func (c *netConn) dumpData(side int, data []byte) {
 	if d := Dump(c.engine.dump.Load()); d != DumpOff {
 		d.log(c.engine.log, c.frontend, c.number, c.client, side, data)

@@ -12,56 +12,56 @@ import (
 	"pen/state"
 )
 
-// engineOf is what moves the bytes: event loops on Linux (loop_*.go), goroutines elsewhere
-// (net_*.go). L is its kind of listener. Which server a client gets, who may come in, marks,
-// figures and settings are the same for both, and not theirs.
+// engineOf is the interface of the engine that moves the bytes: event loops on Linux (loop_*.go),
+// goroutines elsewhere (net_*.go). L is its listener type. Server selection, admission, health,
+// statistics and settings are shared code outside the engines.
 type engineOf[L any] interface {
-	visitor // of the connections that there are
+	visitor // iterates over the engine's connections
 
 	// run serves until ctx ends, and returns when no connection is left.
 	run(ctx context.Context) error
 	// waitIdle returns when there is no connection, or ctx has ended.
 	waitIdle(ctx context.Context)
 
-	// open opens a listener that accepts nobody yet; the others are those that there are.
+	// open opens a listener that does not accept yet. others are the existing listeners.
 	open(at listenAddr, settings *state.Settings, others map[listenAddr]L) (L, error)
-	// attachListener lets a service have its clients.
+	// attachListener directs the listener's clients to f.
 	attachListener(l L, f *frontend)
-	// retire closes it, after those who wait at it were taken in. It does not wait for that.
+	// retire closes the listener once its backlog has been accepted. It does not wait for that.
 	retire(l L)
 
-	// activate accepts clients. enterStandby accepts nobody and resets every connection.
+	// activate starts accepting. enterStandby stops accepting and resets every connection.
 	activate()
 	enterStandby()
 	isStandby() bool
 
 	// resetTimers is called when settings have changed on which timers depend.
 	resetTimers(f *frontend)
-	// buffersInUse tells how many pipes and buffers are in use.
+	// buffersInUse returns how many pipes and buffers are in use.
 	buffersInUse() (pipes, buffers int)
 
-	// waitingClients and what follows are for clients that find no place, see runEviction.
+	// These three make room for clients that wait for a connection slot, see runEviction.
 	waitingClients(f *frontend) int
 	evictConns(f *frontend, n int)
 	stopEviction()
 
-	// goroutineEngine is the half that serves with goroutines, or all of it.
+	// goroutineEngine returns the goroutine-based part of the engine; outside Linux, the whole.
 	goroutineEngine() *netEngine
 }
 
 var _ engineOf[*listener] = (*engine)(nil)
 
-// engineShare is what the loops and the goroutines of a process have together.
+// engineShare is the state that the event loops and the goroutine engine share.
 type engineShare struct {
 	log  *slog.Logger
 	opts *Options
 	fileBudget
 	localPorts localports.Ports
-	hooks      atomic.Pointer[Hooks] // who is told what passes; never nil
+	hooks      atomic.Pointer[Hooks] // never nil
 	dump       atomic.Uint32         // a Dump
 	challenges challenges
 
-	draining   context.Context // ends when no more clients are wanted
+	draining   context.Context // canceled when Drain begins
 	beginDrain context.CancelFunc
 
 	mu           sync.Mutex // guards the rest
@@ -73,11 +73,11 @@ func newEngineShare(opts *Options) *engineShare {
 	share.challenges.askOthers = opts.FindChallenge
 	share.draining, share.beginDrain = context.WithCancel(context.Background())
 	share.hooks.Store(&Hooks{})
-	share.localPorts.Current(time.Now()) // while there is no jail yet
+	share.localPorts.Current(time.Now()) // reads the port range now, before any chroot
 	return share
 }
 
-// logSourceUnavailable says, once for each address, that connections go out without it.
+// logSourceUnavailable warns, once per address, that the source address cannot be bound.
 func (share *engineShare) logSourceUnavailable(source netip.Addr, err error) {
 	share.mu.Lock()
 	known := share.loggedSource == source
@@ -88,7 +88,7 @@ func (share *engineShare) logSourceUnavailable(source netip.Addr, err error) {
 	}
 }
 
-// debugConn tells the log about a connection, where each is logged.
+// debugConn logs an event of a connection at debug level.
 func (share *engineShare) debugConn(what string, f *frontend, number int, client netip.Addr, more slog.Attr) {
 	if share.log.Enabled(context.Background(), slog.LevelDebug) {
 		share.log.LogAttrs(context.Background(), slog.LevelDebug, what,

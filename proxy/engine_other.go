@@ -2,7 +2,7 @@
 
 package proxy
 
-// Elsewhere than on Linux there are no event loops of ours.
+// Outside Linux there are no event loops: the goroutine engine does everything.
 type (
 	engine   = netEngine
 	listener = netListener
@@ -10,11 +10,11 @@ type (
 
 func newEngine(p *Proxy) *engine { return newNetEngine(newEngineShare(&p.opts)) }
 
-// Where clients are left in the backlog nobody tells how many wait, so none gives way to
-// them. Those who are gone end by keepalive.
+// Without a way to read the length of the listen backlog there is no eviction. Keepalive ends the
+// connections of dead clients.
 func (e *netEngine) waitingClients(*frontend) int { return 0 }
 func (e *netEngine) evictConns(*frontend, int)    {}
 func (e *netEngine) stopEviction()                {}
 
-// goroutineEngine returns what serves with goroutines.
+// goroutineEngine returns the engine itself.
 func (e *netEngine) goroutineEngine() *netEngine { return e }

@@ -8,19 +8,20 @@ import (
 	"pen/proxy/internal/wait"
 )
 
-// When all places of a service are taken and clients wait for one, connections whose
-// client has closed give way, longest first, and then those whose client does not answer.
-// One that is open on both sides and answers is never cut: who comes waits. Whoever finds no place says so
-// once, see fullSignal; all else is done beside the traffic, in steps that are bounded.
+// Eviction: when a service is at conn_max and clients are waiting, half-closed connections (the
+// client has sent EOF) are closed first, oldest first, and then those whose client does not answer
+// keepalive probes. A connection that is open in both directions and responsive is never evicted;
+// the new client waits. The data path only sends fullSignal; the work is done in the background, in
+// bounded steps.
 
 const (
 	evictionInterval  = 250 * time.Millisecond
-	maxEvictionScan   = 1024             // looked at by a loop in one step
-	reprobeAfter      = 30 * time.Second // until somebody who has answered is asked again
-	evictionIdleSteps = 12               // steps in which nobody waited, after which all is well
+	maxEvictionScan   = 1024             // connections that a loop examines in one step
+	reprobeAfter      = 30 * time.Second // before a client that answered is probed again
+	evictionIdleSteps = 12               // steps without waiting clients before eviction stops
 )
 
-// runEviction makes room at f whenever clients wait for it, until ctx ends.
+// runEviction frees connection slots of f whenever clients wait for one, until ctx ends.
 func (p *Proxy) runEviction(ctx context.Context, f *frontend) {
 	for {
 		select {
@@ -52,7 +53,8 @@ func (p *Proxy) runEviction(ctx context.Context, f *frontend) {
 	}
 }
 
-// requestEviction has room made for a client that has found none, and is in no backlog of f.
+// requestEviction asks for room for a client that found no connection slot and is not in one of f's
+// listen backlogs.
 func (f *frontend) requestEviction() {
 	f.unplaced.Add(1)
 	f.fullSignal.Send()
@@ -65,11 +67,11 @@ func (p *Proxy) warnFull(f *frontend, waiting int) {
 	}
 }
 
-// evictionQueue is a line of connections that may give way, the longest in it first.
+// evictionQueue is a FIFO of candidates for eviction.
 type evictionQueue[C any] struct{ entries []C }
 
-// add appends one. Those that are over leave when there is no more room, so the line is never
-// more than twice as long as it has to be.
+// add appends c. Closed connections are dropped whenever the slice is full, so the queue is never
+// more than twice as long as necessary.
 func (e *evictionQueue[C]) add(c C, there func(C) bool) {
 	if len(e.entries) == cap(e.entries) {
 		e.entries = slices.DeleteFunc(e.entries, func(c C) bool { return !there(c) })
@@ -78,16 +80,16 @@ func (e *evictionQueue[C]) add(c C, there func(C) bool) {
 	e.entries = append(e.entries, c)
 }
 
-// entryState is what is found of a connection in an evictionQueue.
+// entryState is the state of a connection in an evictionQueue.
 type entryState uint8
 
 const (
-	entryClosed    entryState = iota // leaves the line
-	entryBusy                        // goes to its end
-	entryEvictable                   // keeps its place
+	entryClosed    entryState = iota // is removed from the queue
+	entryBusy                        // moves to the back
+	entryEvictable                   // keeps its position
 )
 
-// evictable returns those of the first ones that may go.
+// evictable returns the evictable connections among the first maxEvictionScan entries.
 func (e *evictionQueue[C]) evictable(look func(C) entryState) []C {
 	n := min(len(e.entries), maxEvictionScan)
 	var back []C

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// livenessCheck asks clients whether they are still there, many at once, because others wait
-// for their places.
+// livenessCheck probes many clients at once with TCP keepalive, to find dead ones while other
+// clients wait for a connection slot.
 type livenessCheck[C comparable] struct {
-	// withFD calls f with the descriptor of a client. False: the connection is over.
+	// withFD calls f with the client's descriptor. It returns false if the connection has ended.
 	withFD func(c C, f func(fd int)) bool
 
 	probing    []probedConn[C]
-	lastProbed map[C]time.Time // when somebody was asked, or answered
+	lastProbed map[C]time.Time // when each client was last probed, or answered
 }
 
 type probedConn[C any] struct {
@@ -21,18 +21,18 @@ type probedConn[C any] struct {
 	at   time.Time
 }
 
-// shouldProbe reports whether to ask a client on whose connection nothing has moved for so long. Who
-// has answered lately, and has not been heard of since, is left alone for a while.
+// shouldProbe reports whether to probe a client whose connection has been idle for quiet. A client
+// that answered a probe recently, and has been idle since, is skipped for reprobeAfter.
 func (l *livenessCheck[C]) shouldProbe(c C, quiet time.Duration, now time.Time) bool {
 	at, ok := l.lastProbed[c]
 	since := now.Sub(at)
 	return !ok || since > quiet || since >= reprobeAfter
 }
 
-// isFull reports whether as many are asked as may be.
+// isFull reports whether the maximum number of probes is in progress.
 func (l *livenessCheck[C]) isFull() bool { return len(l.probing) >= maxEvictionScan }
 
-// probe asks one more.
+// probe starts probing c.
 func (l *livenessCheck[C]) probe(c C, now time.Time) {
 	if !l.withFD(c, func(fd int) { setFDKeepalive(fd, probeKeepalive) }) {
 		return
@@ -44,8 +44,8 @@ func (l *livenessCheck[C]) probe(c C, now time.Time) {
 	l.lastProbed[c] = now
 }
 
-// unresponsiveConns returns up to n who have not answered in time, of those whom of takes. Who has answered
-// is asked no more.
+// unresponsiveConns returns up to n connections that satisfy of and whose probe has timed out. It
+// stops probing those that have answered.
 func (l *livenessCheck[C]) unresponsiveConns(n int, of func(C) bool, now time.Time) (gone []C) {
 	l.probing = slices.DeleteFunc(l.probing, func(a probedConn[C]) bool {
 		done := true
@@ -67,13 +67,13 @@ func (l *livenessCheck[C]) unresponsiveConns(n int, of func(C) bool, now time.Ti
 	return gone
 }
 
-// forgetOld forgets those who may be asked again anyway.
+// forgetOld drops the entries of lastProbed that are older than reprobeAfter.
 func (l *livenessCheck[C]) forgetOld(now time.Time) {
 	maps.DeleteFunc(l.lastProbed, func(_ C, at time.Time) bool { return now.Sub(at) >= reprobeAfter })
 }
 
-// stop leaves everybody alone: nobody waits any more. Else those who were asked would be
-// asked each second from then on.
+// stop ends all probes once no client is waiting. Otherwise the kernel would keep probing those
+// connections every second.
 func (l *livenessCheck[C]) stop() {
 	for _, a := range l.probing {
 		l.withFD(a.conn, func(fd int) { setFDKeepalive(fd, defaultKeepalive) })

@@ -2,21 +2,20 @@ package proxy
 
 import "sync/atomic"
 
-// FilesPerConn is what a connection needs of the descriptors: the client's and the server's.
+// FilesPerConn is the number of descriptors per connection: the client's and the server's.
 const FilesPerConn = 2
 
-// filesPerFlow is less: replies leave through the listener.
+// filesPerFlow is lower, because UDP replies are sent through the listener.
 const filesPerFlow = 1
 
-// fileBudget counts the descriptors of connections and pipes, so that there are always some left
-// for others. How many that are is reckoned in internal/daemon/limits.go, from the limit of open files.
+// fileBudget counts the descriptors of connections and pipes, so that some always remain for other
+// uses. internal/daemon/limits.go derives the budget from the limit on open files.
 type fileBudget struct {
 	maxFiles int64 // 0: no bound
 	inUse    atomic.Int64
 }
 
-// reserveFiles sets n descriptors aside, unless that would leave too few for others. It reports
-// whether it did.
+// reserveFiles reserves n descriptors, and reports whether the budget allowed it.
 func (b *fileBudget) reserveFiles(n int64) bool {
 	for {
 		used := b.inUse.Load()

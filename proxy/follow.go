@@ -6,13 +6,14 @@ import (
 	"pen/state"
 )
 
-// With follow a service looks into the memory of another one first: a client gets the server on the
-// machine that it has there. It looks at that service alone, not at whom that one follows, so two
-// may follow each other. Where that machine has no server here, or new clients pass it by, the client is
-// treated as if nothing was followed.
+// `follow SERVICE` keeps a client on one machine across services, such as HTTP and HTTPS. Selection
+// first looks the client up in the followed service's affinity table, and picks this service's
+// server with the same IP address. Following is not transitive, so two services may follow each
+// other. If that machine has no server here, or new clients skip that server, selection proceeds as
+// without follow.
 
-// followedServer returns the server on the machine that the client has in the service that is followed;
-// state.None if there is none to be had.
+// followedServer returns the server on the machine that the client uses in the followed service, or
+// state.None if there is none or it is unavailable.
 func (s *service) followedServer(cfg *serviceConfig, client netip.Addr, now state.Time) int {
 	other := s.followed.Load()
 	if other == nil {
@@ -25,8 +26,9 @@ func (s *service) followedServer(cfg *serviceConfig, client netip.Addr, now stat
 	return i
 }
 
-// sameMachine returns the server with the address of server i of another service. If several have it
-// there or here, the first stands for the first, and so on; who has no partner gets the first.
+// sameMachine returns the server with the same IP address as server i of another service, or
+// state.None. Several servers on one machine are paired in list order; one without a counterpart
+// maps to the first.
 func (cfg *serviceConfig) sameMachine(other *serviceConfig, i int) int {
 	if !other.usable(i) {
 		return state.None
@@ -57,7 +59,7 @@ func (id serverKey) onMachineOf(other *server) bool {
 	return id.path == other.path && id.addr.Addr() == other.addr.Addr()
 }
 
-// linkFollowed tells services whom they follow.
+// linkFollowed resolves each service's follow setting to the service that it names.
 func linkFollowed(fronts map[string]*frontend) {
 	for _, f := range fronts {
 		var followed *service

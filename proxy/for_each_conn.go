@@ -2,31 +2,33 @@ package proxy
 
 import "time"
 
-// Figures and commands reach the connections of a service by a visit, whoever carries them.
+// Statistics and control commands iterate over a service's connections through visitor, which both
+// engines implement. This is unrelated to state.Visits, which are affinity updates.
 
-// visitor has connections.
+// visitor iterates over the connections of an engine.
 type visitor interface {
-	// visit calls look for each connection of f. Loops do so at the same time, each with a
-	// result of its own; a result that comes too late is left out.
+	// visit calls look for each connection of f. The loops do so concurrently, each with its own
+	// result; the result of a loop that responds too late is omitted.
 	visit(f *frontend, look func(visitedConn, *visitResult)) []visitResult
 }
 
-// visitedConn is a connection during a visit.
+// visitedConn is a connection as the callback of visit sees it.
 type visitedConn interface {
 	stats() ConnStats
 	// countTraffic brings the counters of its server and client up to date.
 	countTraffic()
-	// countClient counts it as its client's, if that has limits since.
+	// countClient counts it towards per-client limits that were set after it began.
 	countClient()
-	// endByOperator ends it. Who is asked again need not wait for anybody.
+	// endByOperator closes it after flushing buffered data. A second call need not wait for the
+	// flush.
 	endByOperator()
-	// probeServer asks v whether it still knows the connection, if it is one to v. endProbe ends that,
-	// and the connection too if nobody has answered and v is gone.
+	// probeServer starts keepalive probes on the server side, if the server is v. endProbe stops
+	// them; if they went unanswered and v is gone, it closes the connection and returns true.
 	probeServer(v *server)
 	endProbe(v *server, asked time.Duration, gone bool) bool
 }
 
-// visitResult is what a visit has found.
+// visitResult accumulates the result of one iteration.
 type visitResult struct {
 	conns []ConnStats // maybe not all of them
 	all   int
@@ -37,7 +39,7 @@ func countTraffic(v visitor, f *frontend) {
 	v.visit(f, func(c visitedConn, _ *visitResult) { c.countTraffic() })
 }
 
-// matchingConns returns at most so many of the connections of f that match, and how many match.
+// matchingConns returns up to limit matching connections of f, and the total number of matches.
 func matchingConns(v visitor, f *frontend, match func(*ConnStats) bool, limit int) (conns []ConnStats, all int) {
 	for _, here := range v.visit(f, func(c visitedConn, r *visitResult) {
 		if st := c.stats(); match(&st) {

@@ -2,26 +2,26 @@ package proxy
 
 import "net/netip"
 
-// One process can take the place of another on this machine. The listening sockets are the same for both,
-// so that nobody who has connected is lost: whoever is in their queues is taken in by the one that accepts
-// next. Connections stay where they are. Flows of UDP go over, with their sockets to the servers: what
-// their clients send comes to the listening sockets.
+// A new process can take over from the running one on this machine. Both share the listening
+// sockets, so no client in a backlog is lost: the process that accepts next gets it. TCP
+// connections stay with the old process. UDP flows move to the new one, with their sockets to the
+// servers, because their clients' datagrams arrive on the listening sockets.
 
-// Sockets are the descriptors of listeners by their names, which are the same in every process: a
-// listener of datagrams has several.
+// Sockets maps listener names, which are the same in every process, to descriptors. A UDP listener
+// has several.
 type Sockets map[string][]int
 
-// FlowRecord is a flow of UDP as another process can go on with it.
+// FlowRecord describes a UDP flow so that another process can continue it.
 type FlowRecord struct {
 	Listener string     `json:"listener"`
-	Loop     int        `json:"loop"` // whose socket has its datagrams
+	Loop     int        `json:"loop"` // the loop whose socket receives its datagrams
 	Client   [16]byte   `json:"client"`
 	Local    [16]byte   `json:"local"`
 	Scope    uint32     `json:"scope,omitempty"`
 	Port     uint32     `json:"port"`
-	Sender   []byte     `json:"sender"` // the client as the kernel has it
+	Sender   []byte     `json:"sender"` // the client's raw sockaddr
 	Server   int        `json:"server"`
-	Address  string     `json:"address"` // of the server, so that it is the same one
+	Address  string     `json:"address"` // of the server, to verify that the index means the same one
 	Visitor  netip.Addr `json:"visitor"`
 	Answered bool       `json:"answered,omitempty"`
 }

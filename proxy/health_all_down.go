@@ -7,25 +7,25 @@ import (
 	"pen/state"
 )
 
-// verdicts are what the checks of a service's servers have come to together.
+// verdicts holds the all-down policy that is in effect for a service, see whenAllDown.
 type verdicts struct {
-	// ignored: clients are sent where they would be without checks, see whenAllDown.
+	// ignored: all servers are down, and clients are balanced as if there were no checks.
 	ignored atomic.Bool
-	// refusing: nobody is served, see whenAllDown.
+	// refusing: all servers are down, and clients are refused.
 	refusing atomic.Bool
 }
 
-// What becomes of clients while no server passes its checks.
+// What happens to clients while no server passes its checks.
 const (
 	clientsStay   = "go on as without checks"
 	clientsMove   = "get the emergency server"
 	clientsRefuse = "are refused"
 )
 
-// whenAllDown is for a service of which all servers fail their checks. That is more likely about
-// what is asked, or about something that all of them need, than about each of them. So the
-// checks do not count then, unless there is somebody else for that case, or a server that fails is
-// the wrong one, or the operator wants it so.
+// whenAllDown returns what happens to clients when all servers fail their checks. The likely cause
+// is then the check itself or a shared dependency, not each server. So the checks are ignored,
+// unless there is an emergency server, the check is exclusive (a server that fails it has the wrong
+// role), or health_all_down is refuse.
 func (cfg *serviceConfig) whenAllDown(now state.Time) string {
 	switch {
 	case cfg.emergency != nil && cfg.emergency.usable && !cfg.Stubborn && !cfg.isSkipped(cfg.emergency.server, now):
@@ -36,12 +36,12 @@ func (cfg *serviceConfig) whenAllDown(now state.Time) string {
 	return clientsStay
 }
 
-// refusesWhenDown reports whether no client may meet a server that fails its checks.
+// refusesWhenDown reports whether clients must never be sent to a server that fails its checks.
 func (cfg *serviceConfig) refusesWhenDown() bool {
 	return cfg.check != nil && (cfg.check.Exclusive() || cfg.Health.AllDown == state.AllDownRefuse)
 }
 
-// noneUp reports whether all servers fail their checks, but for those that are taken out.
+// noneUp reports whether all servers fail their checks, ignoring those that are taken out.
 func (cfg *serviceConfig) noneUp(now state.Time) bool {
 	if cfg.check == nil {
 		return false
@@ -59,7 +59,7 @@ func (cfg *serviceConfig) noneUp(now state.Time) bool {
 	return down
 }
 
-// updateAllDownPolicy looks whether the checks count.
+// updateAllDownPolicy recomputes the service's verdicts from its servers' health.
 func (s *service) updateAllDownPolicy() {
 	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
 	none := cfg.noneUp(now)
@@ -67,7 +67,7 @@ func (s *service) updateAllDownPolicy() {
 	s.refusing.Store(none && cfg.whenAllDown(now) == clientsRefuse)
 }
 
-// isForbidden reports whether no client may meet v, also if there is no other.
+// isForbidden reports whether v is down and must get no clients, even as a last resort.
 func (cfg *serviceConfig) isForbidden(v *server) bool {
 	return cfg.refusesWhenDown() && v.down.Load() != nil
 }

@@ -6,25 +6,26 @@ import (
 	"pen/state"
 )
 
-// serverFailure is the last one of a server that this node has seen.
+// serverFailure is the most recent failure of a server that this node has seen.
 type serverFailure struct {
 	at     state.Time
 	reason error
 }
 
-// A mark may be older than the truth: the node that had the clients may have died or frozen
-// before it could say that the server is back. So one counts for those who have that server only
-// when this node has met a failure itself since it has the clients. Until then their own
-// connect shows it, for which they have no more patience than the retrier, who tries at
-// the same moment.
+// A failed connect blacklists a server by setting its mark: server.failedAt, the time of the
+// failure. Marks are replicated, so one may be stale: the previous holder may have died or frozen
+// before it could report the server's recovery. A mark therefore applies to clients with affinity
+// to the server only once this node has confirmed it, by seeing a failure itself since it began
+// serving. Until then those clients still try the server, with the same short timeout as the
+// retrier, which probes it at the same time.
 
-// isUnconfirmed reports whether this node has yet to find out whether v's mark is right.
+// isUnconfirmed reports whether v has a mark that this node has not confirmed yet.
 func (v *server) isUnconfirmed() bool {
 	failedAt := v.failedAt.Load()
 	return failedAt != 0 && v.confirmedFailure.Load() != failedAt
 }
 
-// unconfirmMarks is for a node that gets the clients now.
+// unconfirmMarks makes all marks unconfirmed. It is called when this node starts serving.
 func (s *service) unconfirmMarks() {
 	now := s.reporter.clock.At(time.Now())
 	for slot := range s.config.Load().allSlots() {
@@ -33,7 +34,8 @@ func (s *service) unconfirmMarks() {
 	}
 }
 
-// latestFailure is when v failed last, as far as it is known. Who tries a silent server waits in vain.
+// latestFailure returns the time of v's last known failure. Sending a trial client to a silent
+// server counts as a failure.
 func (v *server) latestFailure() state.Time {
 	at := state.Time(v.failedAt.Load())
 	if f := v.lastFailure.Load(); f != nil {
@@ -45,12 +47,12 @@ func (v *server) latestFailure() state.Time {
 	return at
 }
 
-// clearsOnRecovery reports whether a mark ends when the server is back. Who has chosen another time
-// than the default wants that time.
+// clearsOnRecovery reports whether a mark is cleared as soon as the server recovers. That is so
+// only with the default blacklist time; any other time is honored in full.
 func (cfg *serviceConfig) clearsOnRecovery() bool { return cfg.Blacklist == state.Defaults().Blacklist }
 
-// serverUp lifts the mark of a server that has shown that it is there. One that was set
-// while it was being asked stays, because somebody knows something newer.
+// serverUp clears the mark of a server that has just responded. A mark set while the attempt was in
+// progress stays, because it is newer information.
 func (s *service) serverUp(v *server, now state.Time) {
 	failedAt := v.failedAt.Load()
 	over := !v.isTakenOut(now) && !v.isBlacklisted(now, s.config.Load().Blacklist)
@@ -64,8 +66,8 @@ func (s *service) serverUp(v *server, now state.Time) {
 	}
 }
 
-// blacklist notes that v has failed, and marks it unless it is marked: tries that fail while
-// it is passed by do not make that longer.
+// blacklist records a failure of v and marks it. Failures while it is already blacklisted do not
+// extend the blacklist time.
 func (s *service) blacklist(v *server, reason error, now state.Time) {
 	cfg := s.config.Load()
 	v.lastFailure.Store(&serverFailure{now, reason})
@@ -81,8 +83,7 @@ func (s *service) blacklist(v *server, reason error, now state.Time) {
 	s.logFailure(v, s.noteTransition(v, reason.Error()), reason)
 }
 
-// logFailure tells the log of a failure. A server that goes on failing is a line now and
-// then.
+// logFailure logs a failure of v. Repeated failures are logged at growing intervals.
 func (s *service) logFailure(v *server, wentDown bool, reason error) {
 	count, since, shouldLog := v.failureLog.recordFailure(time.Now())
 	switch {
@@ -97,24 +98,22 @@ func (s *service) logFailure(v *server, wentDown bool, reason error) {
 	}
 }
 
-// setFailedAt takes over a mark that other hands have set.
+// setFailedAt adopts a mark set externally: by an operator, another node or an earlier process.
 func (v *server) setFailedAt(failedAt state.Time) {
 	v.externalFailedAt.Store(int64(failedAt))
 	v.failedAt.Store(int64(failedAt))
 	v.transitions.changedExternally.Store(true)
 }
 
-// isOwnFutureMark reports whether v has a mark that we set ourselves in what is now the
-// future: the clock was set back since, and the mark says nothing any more. The
-// clocks of the loops may differ by a moment. What other hands have set may lie in
-// the future, because somebody wanted it so.
+// isOwnFutureMark reports whether failedAt is a mark that this node set and that now lies in the
+// future, by more than clockSkew. The clock was then set back, and the mark is meaningless. An
+// external mark may lie in the future on purpose.
 func (v *server) isOwnFutureMark(failedAt, now state.Time) bool {
 	return failedAt > now+clockSkew && int64(failedAt) != v.externalFailedAt.Load()
 }
 
-// isBlacklisted reports whether v failed so recently that it is left alone. A mark in
-// the future blacklists until then and for the whole time after it, unless the clock
-// was set back.
+// isBlacklisted reports whether v failed less than the given seconds ago. A mark in the future
+// blacklists v until that time plus the seconds, unless the clock was set back.
 func (v *server) isBlacklisted(now state.Time, seconds int) bool {
 	failedAt := state.Time(v.failedAt.Load())
 	return failedAt != 0 && seconds > 0 && now-failedAt < state.Time(seconds)*1000 && !v.isOwnFutureMark(failedAt, now)

@@ -18,19 +18,19 @@ import (
 	"pen/state"
 )
 
-// Where a service has health checks, this node asks all its servers while it has the
-// clients. What the checks find is the server's down; a failed connect is its mark. Either
-// is enough for clients to pass it by, and each ends by proof of its own kind: a server that
-// refuses clients is not up because a page elsewhere says so. A node that stands by asks them more
-// slowly, see health_standby.go.
+// If a service has health checks, the serving node checks all its servers. Failed checks set
+// server.down; a failed connect sets the mark, server.failedAt. Either makes clients skip the
+// server, and each is cleared only by evidence of its own kind: a passing check on another port
+// does not revive a server that refuses clients. A standby checks less often, see
+// health_standby.go.
 
-// healthMonitor is what the proxy needs to check servers.
+// healthMonitor connects the proxy's servers to the check scheduler of package health.
 type healthMonitor struct {
 	proxy   *Proxy
 	monitor *health.Monitor[checkedServer]
 
-	mu       sync.Mutex // held while it is said who is watched; guards the rest
-	programs []string   // that this node may run
+	mu       sync.Mutex // serializes update; guards the rest
+	programs []string   // check programs that this node may run
 }
 
 // checkedServer is a server and the service that it is checked for.
@@ -45,8 +45,8 @@ func newHealthMonitor(p *Proxy) *healthMonitor {
 	return h
 }
 
-// update says who is watched from now on: the servers of services whose clients this node has, or
-// may get.
+// update recomputes which servers are checked: those of the services that this node serves, or
+// would serve after a failover.
 func (h *healthMonitor) update() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -86,8 +86,8 @@ func (h *healthMonitor) mayRun(cfg *serviceConfig) bool {
 	return cfg.check == nil || cfg.check.Program() == "" || slices.Contains(h.programs, cfg.check.Program())
 }
 
-// AllowPrograms says which programs this node may run as health checks: the settings are those of
-// all nodes, and its own operator has named these.
+// AllowPrograms sets the programs that this node may run as health checks. The settings are
+// cluster-wide, so a program must also be named by this node's own operator.
 func (p *Proxy) AllowPrograms(files []string) {
 	p.health.mu.Lock()
 	p.health.programs = files
@@ -95,7 +95,7 @@ func (p *Proxy) AllowPrograms(files []string) {
 	p.health.update()
 }
 
-// plan has v checked at the pace of its service.
+// plan returns the plan for checking v with its service's health settings.
 func (h *healthMonitor) plan(f *frontend, cfg *serviceConfig, v *server, check *health.Check) health.Plan {
 	address := v.String()
 	if port := cmp.Or(uint16(cfg.Health.Port), v.addr.Port(), cfg.Listen.Addr.Port()); v.path == "" {
@@ -123,7 +123,7 @@ func (h *healthMonitor) plan(f *frontend, cfg *serviceConfig, v *server, check *
 	return plan
 }
 
-// dial connects for a check: as clients are connected, if it is to the port of the service.
+// dial connects for a check. To the service's own port it connects the way clients do.
 func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, network, address string) (net.Conn, error) {
 	engine := h.proxy.engine
 	if !engine.reserveFiles(1) {
@@ -185,7 +185,7 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// localProxyHeader is how a server that waits for a PROXY header is told that nobody else is meant.
+// localProxyHeader returns the PROXY header for pen's own connections, which have no client.
 func localProxyHeader(version state.ProxyHeader) []byte {
 	switch version {
 	case state.ProxyV1:
@@ -196,11 +196,12 @@ func localProxyHeader(version state.ProxyHeader) []byte {
 	return nil
 }
 
-// HealthChecks are the figures of the health checks of all services.
+// HealthChecks returns the health check statistics of all services.
 func (p *Proxy) HealthChecks() health.Figures { return p.health.monitor.Figures() }
 
-// recordVerdict marks a server as down or up after a check, and reports whether the check counts. One
-// that ends after the server has ceased to be watched does not: no later one would take its mark away.
+// recordVerdict sets a server down or up after a check, and reports whether the result counts. A
+// check that finishes after the server has stopped being watched does not, because no later check
+// would set the server up again.
 func (v *server) recordVerdict(r health.Result, now state.Time) bool {
 	v.sync.mu.Lock()
 	defer v.sync.mu.Unlock()
@@ -222,7 +223,7 @@ func (v *server) recordVerdict(r health.Result, now state.Time) bool {
 	return true
 }
 
-// note draws the conclusions of a check.
+// note handles the result of a check: it updates, replicates and logs the server's health.
 func (h *healthMonitor) note(k checkedServer, r health.Result) {
 	s, v := k.service, k.server
 	v.checks.Add(1)
@@ -254,7 +255,7 @@ func (h *healthMonitor) note(k checkedServer, r health.Result) {
 	turned := s.noteTransition(v, reason)
 	switch {
 	case !turned && !errors.Is(r.Err, health.ErrMismatch):
-		// Its connects tell otherwise, or have told already.
+		// No transition: the server's connects disagree, or have caused it already.
 		s.log.Debug("health checks of a server that fails", "service", s.name, v.attrs(), "check", s.checkName(), "passed", !r.Down, "why", r.Err)
 	case !r.Down:
 		s.log.Info("server is up", "service", s.name, v.attrs(), "check", s.checkName(), "after", (time.Duration(now-old.Since) * time.Millisecond).Round(time.Second))
@@ -275,7 +276,7 @@ func (s *service) checkName() string {
 	return ""
 }
 
-// configureCheck reads the check of a service. One that this version does not know counts as none.
+// configureCheck parses a service's health check. A check unknown to this version counts as none.
 func configureCheck(log *slog.Logger, sv *state.Service) *health.Check {
 	if sv.Health.Check == "" {
 		return nil
@@ -291,18 +292,18 @@ func configureCheck(log *slog.Logger, sv *state.Service) *health.Check {
 	return c
 }
 
-// isChecked reports whether a slot has a server that can be asked. With direct server return it
+// isChecked reports whether the slot has a server that can be checked. With direct server return it
 // needs no port.
 func (cfg *serviceConfig) isChecked(slot *serverSlot) bool {
 	return slot.usable || cfg.DirectLink != "" && slot.hasAddr()
 }
 
-// isDown reports whether clients pass v by for its checks.
+// isDown reports whether clients skip v because it fails its health checks.
 func (cfg *serviceConfig) isDown(v *server) bool {
 	return cfg.check != nil && v.down.Load() != nil && !cfg.verdicts.ignored.Load()
 }
 
-// downNow says since when v fails its health checks, and why.
+// downNow returns since when v has failed its health checks, and why; zero if it passes.
 func (v *server) downNow() state.Down {
 	if d := v.down.Load(); d != nil {
 		return *d
@@ -310,7 +311,7 @@ func (v *server) downNow() state.Down {
 	return state.Down{}
 }
 
-// clearDown forgets that v fails its health checks, as there are none any more.
+// clearDown clears v's down state when its checks are removed, and reports whether it was down.
 func (v *server) clearDown() bool {
 	n := &v.sync
 	n.mu.Lock()
@@ -322,13 +323,13 @@ func (v *server) clearDown() bool {
 	return d != nil
 }
 
-// updateDown takes over what the state says of the health checks, unless this node makes them
-// and knows better: then the state has to hear of it, once. Where all nodes have clients they may
-// see different things, and would contradict each other for ever.
+// updateDown adopts the replicated health verdict, unless this node checks v itself. In that case
+// it returns outdated if the state disagrees, but only once: where all nodes serve clients they may
+// see different results, and would overwrite each other forever.
 func (v *server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
 	v.sync.stateDown, v.sync.stateHasHealth = d.Since, !marked.ambiguous
 	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
-		return false // the state is about to hear of it
+		return false // the clearing is about to be replicated
 	}
 	if !v.watched.Load() && (v.down.Load() == nil) != (d.Since == 0) {
 		v.transitions.changedExternally.Store(true)

@@ -7,9 +7,9 @@ import (
 	"pen/state"
 )
 
-// FailedServices returns the services of which all servers have failed on this node and none has
-// answered since, in the order of their names. Those that an operator has taken out do not
-// count. One server may be gone; when all are, that may be about this node.
+// FailedServices returns, sorted by name, the services whose servers have all failed on this node
+// and not recovered. Servers that an operator has taken out are ignored. One failed server is that
+// server's problem; if all have failed, the problem may be this node's.
 func (p *Proxy) FailedServices() (services []string) {
 	now := p.opts.Clock.At(time.Now())
 	for name, f := range *p.frontends.Load() {
@@ -29,7 +29,7 @@ func (p *Proxy) FailedServices() (services []string) {
 	return services
 }
 
-// AnyFailedSince reports whether a server has failed since that time that was well before.
+// AnyFailedSince reports whether any server was marked or went down after since.
 func (p *Proxy) AnyFailedSince(since time.Time) bool {
 	at := p.opts.Clock.At(time.Now()) - state.Time(time.Since(since).Milliseconds())
 	for _, f := range *p.frontends.Load() {
@@ -44,12 +44,12 @@ func (p *Proxy) AnyFailedSince(since time.Time) bool {
 	return false
 }
 
-// unansweredAfter is how long a server may let clients wait that connect, while it accepts nobody,
-// until it is worth a look whether it is still reached.
+// unansweredAfter is how long a server may complete no connect, with connects pending, before its
+// reachability is worth checking.
 const unansweredAfter = state.Time(100)
 
-// AnyUnanswered reports whether connects of clients to a server are under way, and it has accepted
-// none for some time. It has not failed yet: that takes as long as a client may wait.
+// AnyUnanswered reports whether any server has pending connects and has completed none for
+// unansweredAfter. Such a server has not failed yet: that takes the full connect timeout.
 func (p *Proxy) AnyUnanswered() bool {
 	now := p.opts.Clock.At(time.Now())
 	for _, f := range *p.frontends.Load() {

@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// failureLog is a row of failures of one server, as the log tells of it: at once, and then
-// each time that it has lasted twice as long as at the last line. The zero value is no
-// trouble.
+// failureLog rate-limits the log lines about one server's run of failures: the first is logged at
+// once, the next whenever the run has lasted twice as long as at the previous line. The zero value
+// means no failures.
 type failureLog struct {
 	mu               sync.Mutex // guards the rest
-	count            int        // failures of this row
+	count            int        // failures in this run
 	since            time.Time  // of the first
 	last             time.Time  // of the last
-	loggedAt         time.Time  // when the log was told last; zero: never
-	recoveryLoggedAt time.Time  // when it was told that the server answers
+	loggedAt         time.Time  // when a failure was last logged; zero: never
+	recoveryLoggedAt time.Time  // when a recovery was last logged
 }
 
-// failureLogReset ends a row in which nothing has failed for so long.
+// failureLogReset is the time without failures that ends a run.
 const failureLogReset = 10 * time.Minute
 
-// recordFailure counts a failure. due tells that the log is to be told.
+// recordFailure counts a failure, and returns the run's length and start and whether to log it.
 func (f *failureLog) recordFailure(now time.Time) (count int, since time.Time, shouldLog bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -35,9 +35,9 @@ func (f *failureLog) recordFailure(now time.Time) (count int, since time.Time, s
 	return f.count, f.since, shouldLog
 }
 
-// recordSuccess notes a success and reports whether the log is to hear of it. Without a blacklist
-// time failures and successes may come by turns, all the time: then the row goes on, and
-// there is a line for each that told of failures.
+// recordSuccess records a success and reports whether to log it. Without a blacklist time (ends is
+// false), failures and successes may alternate constantly. The run then continues, and one recovery
+// is logged per logged failure.
 func (f *failureLog) recordSuccess(now time.Time, ends bool) (shouldLog bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -11,12 +11,13 @@ import (
 	"pen/state"
 )
 
-// A machine that is off ends no connection: clients would hang on it for minutes. So when connects to
-// a server fail in a row, those that stand are asked whether the server still knows them, and end if
-// nobody answers. A server that only takes no new ones, as it ends or is full, keeps what it has.
+// `on_down close`: a machine that is powered off sends no FIN or RST, so its clients would hang for
+// minutes. When consecutive connects to a server fail, its established connections are probed with
+// TCP keepalive, and those that get no answer are closed. A server that merely refuses new
+// connections, because it is shutting down or full, keeps its established ones.
 
-// recordConnectResult notes what came of a connect to v by a check or the retrier. Clients' do not count: many fail at
-// the same moment.
+// recordConnectResult records the result of a connect to v by a health check or the retrier.
+// Clients' connects do not count, because many of them fail at the same moment.
 func (s *service) recordConnectResult(v *server, err error) {
 	if err == nil {
 		v.failedTries.Store(0)
@@ -28,28 +29,29 @@ func (s *service) recordConnectResult(v *server, err error) {
 	}
 }
 
-// noteCheckConnect is recordConnectResult for the connect of a check. That another port than the clients' accepts
-// or refuses says nothing about theirs.
+// noteCheckConnect is recordConnectResult for a health check. If the check uses another port than
+// the clients do, success and refusal are ignored: they say nothing about the clients' port.
 func (s *service) noteCheckConnect(v *server, asClient bool, err error) {
 	if asClient || err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 		s.recordConnectResult(v, err)
 	}
 }
 
-// noteCheckWithoutConnect lets the result of a program or a datagram stand for a connect: nobody
-// connects to a server that is down by those. If it has only answered wrongly, it answers the probes.
+// noteCheckWithoutConnect counts the result of a program or UDP check as a connect, because nothing
+// connects to a server that such a check has marked down. A server that merely gave a wrong
+// response still answers the keepalive probes.
 func (s *service) noteCheckWithoutConnect(v *server, r health.Result) {
 	cfg := s.config.Load()
 	if cfg.check == nil || cfg.Protocol != state.TCP || cfg.check.Program() == "" && cfg.check.Network(false) == "tcp" {
 		return
 	}
-	if r.Err != nil || v.failedAt.Load() == 0 { // else the retrier counts
+	if r.Err != nil || v.failedAt.Load() == 0 { // otherwise the retrier's connects decide
 		s.recordConnectResult(v, r.Err)
 	}
 }
 
-// isGone reports whether connections to v may be ended: it has been away for long enough, while another
-// server is there.
+// isGone reports whether connections to v may be closed: health_fall connects in a row have failed,
+// and another server is available.
 func (cfg *serviceConfig) isGone(v *server, now state.Time) bool {
 	if cfg.OnDown != state.OnDownClose || cfg.Protocol != state.TCP || int(v.failedTries.Load()) < cfg.Health.Fall {
 		return false
@@ -62,7 +64,7 @@ func (cfg *serviceConfig) isGone(v *server, now state.Time) bool {
 	return false
 }
 
-// closeGone ends the connections of f's servers that are gone, until ctx ends.
+// closeGone probes and closes the connections to f's unreachable servers, until ctx ends.
 func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 	for {
 		select {

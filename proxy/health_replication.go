@@ -15,40 +15,40 @@ import (
 const (
 	reportEvery     = time.Second     // between two proposals about one server
 	reportTimeout   = 5 * time.Second // for a proposal
-	shutdownTimeout = time.Second     // for everything that is told when the proxy ends
+	shutdownTimeout = time.Second     // for the final proposals at shutdown
 )
 
-// failureSync is what this node and the state have to agree on about a server: its
-// mark. The data plane sets (*server).failedAt at once and goes on; the failureReporter
-// proposes what differs from the state.
+// failureSync tracks a server's replicated health (mark, down, silent) against this node's. The
+// data plane updates the server at once without waiting; the failureReporter then proposes whatever
+// differs from the state. An echo is this node's own proposal coming back in a view.
 type failureSync struct {
 	queued atomic.Bool // on the failureReporter's list
 
 	mu                 sync.Mutex    // guards the rest
-	addr               state.Address // as the newest view has it: the same server, but perhaps another name for it
+	addr               state.Address // from the newest view: the same server, though perhaps under another name
 	port               uint16
 	stateFailedAt      state.Time // the mark in the newest view
 	proposedFail       state.Time // the mark of our last state.MarkFailed, until its echo is seen
-	proposedRecover    state.Time // the mark that our last state.ClearFailed takes away, likewise
-	stateDown          state.Time // since when the newest view says that it fails its health checks
-	stateHasHealth     bool       // the state has room for that: it is of level 3
-	cleared            state.Time // the same of a server that was not checked any more
-	resent             bool       // the state was told again what it has been told otherwise
-	stateSilent        state.Time // since when the newest view says that it answers nobody
-	proposedSilent     state.Time // what we last said about that, until its echo is seen
-	silenceEchoPending bool       // there is such an echo to come
+	proposedRecover    state.Time // the mark that our last state.ClearFailed clears, likewise
+	stateDown          state.Time // Down.Since in the newest view
+	stateHasHealth     bool       // the state is at level 3 or above, and so stores down and silent
+	cleared            state.Time // Down.Since that clearDown removed
+	resent             bool       // the verdict was proposed again after the state contradicted it
+	stateSilent        state.Time // Silent.Since in the newest view
+	proposedSilent     state.Time // the Silent.Since that we last proposed, until its echo is seen
+	silenceEchoPending bool       // that echo has not arrived yet
 	lastReport         time.Time  // when we last proposed anything
 }
 
-// lacksDown reports whether the state says otherwise than the health checks of this node.
+// lacksDown reports whether the state disagrees with this node's health checks.
 func (n *failureSync) lacksDown(now state.Down) bool {
 	return n.stateHasHealth && (now.Since == 0) != (n.stateDown == 0)
 }
 
-// updateFrom takes notice of what a new view says about v, above all of its mark. A mark that other hands have
-// changed wins over ours; the echo of our own news does not, because it may be
-// older than what has happened here since. Outdated tells that this is so, and that the state
-// has to hear of it: when that was looked at last, the failure may have been on its way.
+// updateFrom applies a new view's data about v, above all its mark. An external change of the mark
+// overrides the local one. The echo of our own proposal does not, because it may be older than the
+// local value. outdated reports that the state is behind and v must be queued again: at the last
+// comparison the failure may still have been in flight.
 func (v *server) updateFrom(srv *state.Server, marked markOrigin) (outdated bool) {
 	n := &v.sync
 	n.mu.Lock()
@@ -76,8 +76,8 @@ func (v *server) updateFrom(srv *state.Server, marked markOrigin) (outdated bool
 	return outdated || state.Time(v.failedAt.Load()) != failedAt
 }
 
-// failureReporter tells the state which servers have failed and which have come back. It
-// tells the latest about each server, at most once a second.
+// failureReporter replicates failures and recoveries of servers. It proposes only the latest status
+// of each server, at most once a second.
 type failureReporter struct {
 	service  string
 	log      *slog.Logger
@@ -86,9 +86,9 @@ type failureReporter struct {
 	wake     wait.Signal
 	failures atomic.Uint64 // proposals that failed, each of which is tried again
 
-	reporting wait.Mutex // held while something is told
+	reporting wait.Mutex // held while proposing
 
-	mu     sync.Mutex // guards list
+	mu     sync.Mutex // guards queued
 	queued []*server
 }
 
@@ -96,7 +96,7 @@ func newFailureReporter(log *slog.Logger, propose propose, service string) *fail
 	return &failureReporter{service: service, log: log, propose: propose, wake: wait.NewSignal(), reporting: wait.NewMutex()}
 }
 
-// queue asks that the state be told about v's mark. It never waits.
+// queue schedules v's status for replication. It never blocks.
 func (fr *failureReporter) queue(v *server) {
 	if v.sync.queued.Swap(true) {
 		return
@@ -107,8 +107,7 @@ func (fr *failureReporter) queue(v *server) {
 	fr.wake.Send()
 }
 
-// run tells what is queued until ctx ends, and then what is left, for a second
-// at most.
+// run proposes what is queued until ctx ends, then flushes the rest for at most shutdownTimeout.
 func (fr *failureReporter) run(ctx context.Context) {
 	for {
 		wait := fr.reportPending(ctx)
@@ -127,8 +126,8 @@ func (fr *failureReporter) run(ctx context.Context) {
 	}
 }
 
-// reportPending tells about the servers whose turn it is and returns how long to wait
-// for the next: long, if ctx has ended.
+// reportPending reports the queued servers whose reportEvery has elapsed, and returns how long to
+// wait for the next one. The wait is long if ctx has ended.
 func (fr *failureReporter) reportPending(ctx context.Context) time.Duration {
 	wait := time.Hour
 	if fr.reporting.Lock(ctx) != nil {
@@ -147,8 +146,8 @@ func (fr *failureReporter) reportPending(ctx context.Context) time.Duration {
 	return wait
 }
 
-// reportAll tells everything that is queued, without waiting for anybody's turn, unless
-// ctx ends before what is being told.
+// reportAll reports all queued servers, ignoring reportEvery. It gives up if ctx ends while another
+// report is in progress.
 func (fr *failureReporter) reportAll(ctx context.Context) {
 	if fr.reporting.Lock(ctx) != nil {
 		return
@@ -184,7 +183,7 @@ func (fr *failureReporter) requeue(v *server) {
 	fr.queued = append(fr.queued, v)
 }
 
-// report proposes what the state does not know about v. It reports whether it could.
+// report proposes what the state lacks about v. It returns false if that should be retried.
 func (fr *failureReporter) report(ctx context.Context, v *server) bool {
 	v.sync.queued.Store(false) // from here on, a change queues it again
 	c, ok := fr.command(v)

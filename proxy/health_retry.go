@@ -14,58 +14,57 @@ import (
 	"pen/state"
 )
 
-// How often servers that have failed are tried, and how many.
+// Pace and limits of the retrier's probes.
 const (
-	retryInterval       = time.Second // between two tries of one server
-	retryTimeout        = time.Second // how long one of them may take: the next has a better chance than a packet sent again
-	maxRetries          = 256         // under way at once, for all services
-	maxRetriesPerSecond = 500         // begun in a second, for all services
+	retryInterval       = time.Second // between two probes of one server
+	retryTimeout        = time.Second // per probe: a fresh connect succeeds sooner than a SYN retransmission
+	maxRetries          = 256         // concurrent probes, over all services
+	maxRetriesPerSecond = 500         // probes started per second, over all services
 	retryTick           = 20 * time.Millisecond
 	retriesPerTick      = int(maxRetriesPerSecond * retryTick / time.Second)
 )
 
-// retrier tries servers that have failed, for those services of which this node has the
-// clients, so that clients need not: a connect a second to each, at no moment to all. One
-// that answers is a server again at once, if the service's blacklist time is the default
-// or if all servers of the service have failed; else when that time is over. What is tried
-// last before that may take as long as a client's connect: if it fails, that is a new
-// failure.
+// retrier probes the blacklisted servers of the services that this node serves, so that clients
+// need not: one connect a second to each, with jitter. A server that accepts returns at once if the
+// blacklist time is the default or if all servers of the service have failed; otherwise it returns
+// when that time is over. The final probe, at the end of the blacklist time, gets the full connect
+// timeout; if it fails, the server is blacklisted again.
 type retrier struct {
 	clock    *state.Clock
-	services func() []*service // those of which this node has the clients
-	// connect connects to a server as its clients are, and closes the connection. An
-	// error that says nothing about the server is a localError.
+	services func() []*service // the services that this node serves
+	// connect connects to a server the way clients do, and closes the connection. An error that is
+	// not the server's fault is a localError.
 	connect func(context.Context, *service, *server) error
 
-	wake    wait.Signal  // asks for a look; room for one
-	running atomic.Int64 // tries under way
+	wake    wait.Signal  // triggers a scan
+	running atomic.Int64 // probes in progress
 	tries   sync.WaitGroup
 
-	failed map[*server]*retryState // those that have failed; of the goroutine that runs
+	failed map[*server]*retryState // marked servers; owned by the run goroutine
 }
 
-// retryState is when a server that has failed is tried.
+// retryState is the probe schedule of one marked server.
 type retryState struct {
 	next              time.Time
-	unconfirmed       bool       // its mark is not confirmed, so the next try is the first that counts
-	markAtEnd         state.Time // the mark that was tried when its time was over
+	unconfirmed       bool       // the mark is unconfirmed, and the next probe decides
+	markAtEnd         state.Time // the mark whose final probe has been started
 	markWhenAllFailed state.Time // the mark that it had when all servers had failed
 }
 
-// localError is why a try could not be made.
+// localError is a local reason why a probe could not be made.
 type localError struct{ error }
 
 func newRetrier(clock *state.Clock, services func() []*service, connect func(context.Context, *service, *server) error) *retrier {
 	return &retrier{clock: clock, services: services, connect: connect, wake: wait.NewSignal(), failed: map[*server]*retryState{}}
 }
 
-// wakeUp asks for a look at what has failed. It never waits.
+// wakeUp triggers a scan for marked servers. It never blocks.
 func (r *retrier) wakeUp() {
 	r.wake.Send()
 }
 
-// run tries what is due until ctx ends, and then waits for what is under way. While
-// nothing has failed it sleeps.
+// run starts probes as they fall due until ctx ends, then waits for those in progress. It sleeps
+// while no server is marked.
 func (r *retrier) run(ctx context.Context) {
 	defer r.tries.Wait()
 	timer := time.NewTimer(0)
@@ -85,11 +84,12 @@ func (r *retrier) run(ctx context.Context) {
 	}
 }
 
-// startScheduled begins what is due, and tells when the next is; zero: nothing has failed.
+// startScheduled starts the probes that are due and returns when the next one is due; zero if no
+// server is marked.
 func (r *retrier) startScheduled(ctx context.Context, now time.Time) (next time.Time) {
 	at, before := r.clock.At(now), r.failed
 	r.failed = map[*server]*retryState{}
-	first := 0 // tries of marks that are not confirmed
+	first := 0 // probes scheduled for unconfirmed marks
 	pause := max(retryInterval, time.Duration(len(before))*time.Second/maxRetriesPerSecond)
 	for _, s := range r.services() {
 		cfg := s.config.Load()
@@ -144,7 +144,7 @@ func (r *retrier) startScheduled(ctx context.Context, now time.Time) (next time.
 	return next
 }
 
-// retry connects to a server and draws the conclusions. final: the time of its mark is over.
+// retry probes a server and records the result. final means that its blacklist time is over.
 func (r *retrier) retry(ctx context.Context, s *service, v *server, failedAt state.Time, final bool) {
 	defer r.running.Add(-1)
 	cfg := s.config.Load()
@@ -168,7 +168,7 @@ func (r *retrier) retry(ctx context.Context, s *service, v *server, failedAt sta
 		return
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
-		err = syscall.ETIMEDOUT // as it is with a client
+		err = syscall.ETIMEDOUT // the error that a client's connect reports
 	}
 	if final {
 		s.blacklist(v, err, now)
@@ -178,7 +178,7 @@ func (r *retrier) retry(ctx context.Context, s *service, v *server, failedAt sta
 	s.notePresence(cfg, v, now)
 }
 
-// retriedServices are the services of which this node has the clients.
+// retriedServices returns the services that this node currently serves.
 func (p *Proxy) retriedServices() (all []*service) {
 	if !p.serving() {
 		return nil
@@ -191,7 +191,7 @@ func (p *Proxy) retriedServices() (all []*service) {
 	return all
 }
 
-// retryServer connects to a server as clients of its service are connected.
+// retryServer connects to a server the way its service's clients do.
 func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
 	f := p.frontend(s.name)
 	if f == nil || f.service != s || !p.engine.reserveFiles(1) {
@@ -201,7 +201,7 @@ func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
 	c := &netConn{engine: p.engine.goroutineEngine(), frontend: f}
 	conn, err := c.dial(ctx, v)
 	if client := f.serverTLS.Load(); err == nil && client != nil {
-		_, _ = conn.Write(localProxyHeader(f.settings.Load().ProxyOut)) // an error comes again
+		_, _ = conn.Write(localProxyHeader(f.settings.Load().ProxyOut)) // the handshake will report any error
 		conn, err = f.tlsToServer(ctx, client, conn, v, nil)
 	}
 	switch {

@@ -11,47 +11,48 @@ import (
 	"pen/state"
 )
 
-// A server may accept and never answer: its kernel accepts for a process that hangs. Clients
-// show that. It is silent when several of them, from different addresses, have said something
-// and waited for silenceTimeout, while it has answered nobody, though it has answered others
-// before. Then clients pass it by, but for one in a while, and the first answer ends that: to
-// that one, or to somebody who waits still. A connect proves nothing.
+// A server may accept connections and never respond, because its kernel accepts on behalf of a hung
+// process. Client traffic reveals this. A server that has responded before is marked silent when
+// several clients with different addresses have sent data and waited for silenceTimeout, and it has
+// responded to no client meanwhile. New clients then skip it, except for an occasional trial
+// client. Its first response, to that client or to one still waiting, ends the silence; a
+// successful connect does not.
 //
-// Where servers never answer, because the protocol knows no answers, none is silent. One whose
-// answers are slow has more time.
+// If the protocol has no responses, no server becomes silent. A server with slow responses gets a
+// longer timeout. selection_hang_filter.go has a second way to detect a silent server.
 
 const (
-	silentClients       = 3                   // so many clients have to wait in vain
-	silentTrialInterval = state.Time(5_000)   // one client in so many milliseconds tries a silent server
-	slowAnswerWindow    = state.Time(600_000) // for so long a slow answer is remembered
+	silentClients       = 3                   // distinct clients that must time out
+	silentTrialInterval = state.Time(5_000)   // milliseconds between two trial clients
+	slowAnswerWindow    = state.Time(600_000) // milliseconds for which a slow response is remembered
 	maxAnswerTimeout    = 2 * time.Minute
-	idleClockSlack      = state.Time(100) // by so many milliseconds it may be wrong since when nothing has moved
+	idleClockSlack      = state.Time(100) // milliseconds by which a connection's idle time may be off
 )
 
-// silence is what clients have found out about a server that takes connections.
+// silence tracks whether, and how fast, a server responds to its clients.
 type silence struct {
-	silent        atomic.Pointer[state.Down] // since when it answers nobody, and why; nil: it is not known to be silent
+	silent        atomic.Pointer[state.Down] // since when it is silent, and why; nil: not known to be
 	lastFirstByte atomic.Int64               // state.Time of the last first byte on a connection
-	silentTriedAt atomic.Int64               // state.Time at which a client was let try it
-	speaksFirst   atomic.Bool                // it speaks first
+	silentTriedAt atomic.Int64               // state.Time of the last trial client
+	speaksFirst   atomic.Bool                // it sends before the client does
 	firstByteTime atomic.Int64               // microseconds until its first byte, a running mean; 0: there was none
-	slowest       atomic.Int64               // the longest such time lately, in nanoseconds
-	slowAt        atomic.Int64               // state.Time at which an answer took about as long
+	slowest       atomic.Int64               // the longest recent time to first byte, in nanoseconds
+	slowAt        atomic.Int64               // state.Time of the last response about that slow
 	anyWaiting    atomic.Bool                // waiting is not empty
 
 	mu      sync.Mutex   // guards the rest
-	waiting []netip.Addr // clients that have waited in vain since the last answer, silentClients at the most
-	endedAt state.Time   // when it was silent last
+	waiting []netip.Addr // clients timed out since the last response, at most silentClients
+	endedAt state.Time   // when it last stopped being silent
 }
 
-// answerTimeout is how long a client has to wait for v until that counts. A server whose answers take
-// long is not silent.
+// answerTimeout returns how long a client must wait for v before it counts as timed out. It grows
+// with v's slowest recent response, so that a slow server is not marked silent.
 func (v *silence) answerTimeout(least time.Duration) time.Duration {
 	return max(least, min(2*time.Duration(v.slowest.Load()), maxAnswerTimeout))
 }
 
-// noteAnswer notes v's first byte on a connection, that came after so long. spoke says that the
-// client had said something before.
+// noteAnswer records v's first byte on a connection, which took waited. spoke reports that the
+// client had sent data before.
 func (s *service) noteAnswer(v *server, waited time.Duration, spoke bool, now state.Time) {
 	v.lastFirstByte.Store(int64(now))
 	if speaksFirst := !spoke && waited < s.silence; speaksFirst != v.speaksFirst.Load() {
@@ -64,7 +65,7 @@ func (s *service) noteAnswer(v *server, waited time.Duration, spoke bool, now st
 	}
 }
 
-// averageFirstByte takes one more time into the mean.
+// averageFirstByte adds a sample to the running mean of the time to first byte.
 func (v *silence) averageFirstByte(waited time.Duration) {
 	const weight = 16
 	mean, last := v.firstByteTime.Load(), max(waited.Microseconds(), 1)
@@ -74,12 +75,12 @@ func (v *silence) averageFirstByte(waited time.Duration) {
 	v.firstByteTime.Store(last)
 }
 
-// noteLateAnswer is for an answer that took long, or for which others wait.
+// noteLateAnswer is noteAnswer's slow path: the response was slow, or other clients timed out.
 func (s *service) noteLateAnswer(v *server, waited time.Duration, now state.Time) {
 	v.mu.Lock()
 	v.waiting = v.waiting[:0]
 	v.anyWaiting.Store(false)
-	if began := now - state.Time(waited.Milliseconds()); v.silent.Load() == nil && began >= v.endedAt { // else it hung
+	if began := now - state.Time(waited.Milliseconds()); v.silent.Load() == nil && began >= v.endedAt { // otherwise the time measures a hang
 		v.averageFirstByte(waited)
 		v.rememberSlow(waited, now)
 	}
@@ -87,7 +88,7 @@ func (s *service) noteLateAnswer(v *server, waited time.Duration, now state.Time
 	s.endSilence(v, "answers again", now)
 }
 
-// rememberSlow notes how long answers may take. The caller holds mu.
+// rememberSlow updates the slowest recent response time. The caller holds mu.
 func (v *silence) rememberSlow(waited time.Duration, now state.Time) {
 	slowest := time.Duration(v.slowest.Load())
 	if waited >= slowest || v.slowestExpired(now) {
@@ -98,16 +99,16 @@ func (v *silence) rememberSlow(waited time.Duration, now state.Time) {
 	}
 }
 
-// slowestExpired reports whether v's slow answers are too long ago to count.
+// slowestExpired reports whether v's slowest response is too old to count.
 func (v *silence) slowestExpired(now state.Time) bool {
 	return v.slowest.Load() != 0 && now-state.Time(v.slowAt.Load()) > slowAnswerWindow
 }
 
-// noteWait notes that a client has waited for v in vain since that moment, for as long as answerTimeout.
+// noteWait records that a client has waited for v's response for answerTimeout, starting at since.
 func (s *service) noteWait(v *server, client netip.Addr, since, now state.Time) {
 	answered := state.Time(v.lastFirstByte.Load())
 	if answered == 0 || since+idleClockSlack < answered {
-		return // it may know no answers, or others get theirs
+		return // the protocol may have no responses, or other clients get theirs
 	}
 	v.mu.Lock()
 	if who := clientIdentity(client); len(v.waiting) < silentClients && !slices.Contains(v.waiting, who) {
@@ -121,7 +122,8 @@ func (s *service) noteWait(v *server, client netip.Addr, since, now state.Time) 
 	}
 }
 
-// clientIdentity is what tells clients apart: who has an address of IPv6 has many.
+// clientIdentity returns the key that tells clients apart: the address, or for IPv6 its /64,
+// because one host may have many addresses.
 func clientIdentity(client netip.Addr) netip.Addr {
 	client = canonicalAddr(client)
 	if client.Is6() {
@@ -132,8 +134,8 @@ func clientIdentity(client netip.Addr) netip.Addr {
 	return client
 }
 
-// markSilent lets clients pass v by, unless too many servers are silent already: what all of them
-// wait for is more likely to be ill then than each of them.
+// markSilent marks v silent, unless too many servers are silent already: a shared dependency is
+// then the more likely cause.
 func (s *service) markSilent(v *server, reason string, now state.Time) {
 	s.silenceMu.Lock()
 	cfg := s.config.Load()
@@ -165,8 +167,8 @@ func (s *service) endSilence(v *server, why string, now state.Time) {
 	}
 }
 
-// mayMarkSilent reports whether v may be passed by as silent: never more than a third of the servers
-// are, or one of a few, and never the last that clients can have.
+// mayMarkSilent reports whether v may be marked silent. At most a third of the servers may be (one,
+// if there are few), and never the last available one.
 func (cfg *serviceConfig) mayMarkSilent(v *server, now state.Time) bool {
 	if slot := cfg.slot(v.index); cfg.Blacklist <= 0 || v.index < 0 || slot == nil || slot.server != v {
 		return false
@@ -188,18 +190,18 @@ func (cfg *serviceConfig) mayMarkSilent(v *server, now state.Time) bool {
 	return left > 0 && silent < max(all/3, 1)
 }
 
-// isSilent reports whether v is known to answer nobody.
+// isSilent reports whether v is marked silent and blacklisting is on.
 func (cfg *serviceConfig) isSilent(v *server) bool {
 	return cfg.Blacklist > 0 && v.silent.Load() != nil
 }
 
-// needsTrial reports whether the next client tries v although that answers nobody.
+// needsTrial reports whether it is time to send a trial client to the unresponsive v.
 func (v *silence) needsTrial(now state.Time) bool {
 	return now-state.Time(v.silentTriedAt.Load()) >= silentTrialInterval
 }
 
-// maySend reports whether a client may go to v now: to one that answers nobody goes a single client in a
-// while.
+// maySend reports whether a client may go to v now. A silent server gets one trial client per
+// silentTrialInterval, and a true result claims that trial.
 func (cfg *serviceConfig) maySend(v *server, now state.Time) bool {
 	if !cfg.isSilent(v) {
 		return true
@@ -208,7 +210,7 @@ func (cfg *serviceConfig) maySend(v *server, now state.Time) bool {
 	return v.needsTrial(now) && v.silentTriedAt.CompareAndSwap(last, int64(now))
 }
 
-// silentNow says since when v answers nobody, and why.
+// silentNow returns since when v has been silent, and why; zero if it is not.
 func (v *silence) silentNow() state.Down {
 	if d := v.silent.Load(); d != nil {
 		return *d
@@ -216,9 +218,8 @@ func (v *silence) silentNow() state.Down {
 	return state.Down{}
 }
 
-// updateSilence takes over what the state says of v's silence. What other hands have changed wins: an
-// answer that another node has seen is one, and so is an operator's word. The echo of our own news is
-// none.
+// updateSilence adopts v's replicated silent state. An external change wins: another node has seen
+// a response, or an operator has given a command. The echo of our own proposal is ignored.
 func (v *server) updateSilence(d state.Down) (outdated bool) {
 	n := &v.sync
 	if d.Since != n.stateSilent {

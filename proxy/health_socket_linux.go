@@ -10,15 +10,15 @@ import (
 	"pen/state"
 )
 
-// open begins to connect for a check, where nothing has to be said of the local end. It returns nil
-// where dial has to do.
+// open starts a non-blocking connect for a check that needs no particular local address or port. It
+// returns nil if dial must be used instead.
 func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool) (*health.Socket, error) {
 	engine, settings, now := h.proxy.engine, f.settings.Load(), time.Now()
 	to, err := netip.ParseAddrPort(address)
 	if err != nil || to.Addr().Zone() != "" || settings.Source.IsValid() || settings.Transparent {
 		return nil, nil
 	}
-	// On this machine a connect to a port that the system gives out may meet itself.
+	// A local connect to a port in the ephemeral range may connect to itself.
 	ports := engine.goroutineEngine().localPorts.Current(now)
 	if ports.IsUsable(to.Port()) {
 		return nil, nil
@@ -64,10 +64,10 @@ func openSocket(to netip.AddrPort, eager bool) (int32, errno) {
 	if err != 0 {
 		return -1, err
 	}
-	if eager { // the last packet of the handshake waits for the request
+	if eager { // send the handshake's final ACK together with the request
 		setFlag(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, false)
 	}
-	setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true) // it is in no listener's way
+	setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true) // never block a listener's bind
 	if err := connect(fd, &at); err != 0 && err != unix.EINPROGRESS {
 		closeFD(fd)
 		return -1, err

@@ -4,7 +4,7 @@ package proxy
 
 import "pen/internal/health"
 
-// open is for systems where one goroutine can look at many sockets.
+// open returns nil, so checks use dial: only on Linux does one goroutine poll their sockets.
 func (h *healthMonitor) open(*frontend, *server, string, bool) (*health.Socket, error) {
 	return nil, nil
 }

@@ -11,26 +11,26 @@ import (
 	"pen/state"
 )
 
-// A node that stands by asks the servers, too, so that it knows before the day of need whether it
-// reaches them. What it finds is for this node alone: down is what the state says, as long as another
-// has the clients. When they come here that still counts, until the first check after that, which
-// decides together with those before it, see health.Plan. To go by the old results alone would send
-// clients to a server that has died since; to forget them would take health_fall checks to find out
-// what this node has known all the time.
+// A standby checks the servers too, so that it knows before a failover whether it can reach them.
+// Its results stay local: while another node serves, the replicated state says which servers are
+// down. After a failover that still holds until the first new check, which decides together with
+// the standby's earlier results, see health.Plan. Using the old results alone would send clients to
+// a server that has died since; discarding them would take health_fall checks to learn what this
+// node already knew.
 
-// standbyCheckInterval lies between two checks of a server by a standby; more, if there are so many
-// that they need a pause between them.
+// standbyCheckInterval is the minimum time between two checks of a server by a standby. With many
+// servers it grows, see setStandbyInterval.
 const standbyCheckInterval = 10 * time.Second
 
-// What the last check of a server by this node has come to.
+// The result of this node's last check of a server.
 const (
 	notAsked int32 = iota
 	answered
 	noAnswer
 )
 
-// connectOnlyCheck is for servers without a health check, and for those that a program checks: it may
-// only do so where the clients are.
+// connectOnlyCheck is the standby's check for servers without a health check, and for those checked
+// by a program, which may run only on the serving node.
 var connectOnlyCheck = func() *health.Check {
 	c, err := health.ParseText("tcp")
 	if err != nil {
@@ -39,13 +39,13 @@ var connectOnlyCheck = func() *health.Check {
 	return c
 }()
 
-// canCheckOnStandby reports whether a node without the clients can ask the servers as the one that has them:
-// from the address of a client, or one that only the other has, it can not.
+// canCheckOnStandby reports whether a standby can connect to the servers as the serving node does.
+// It cannot use a client's address, or a source address that only the other node has.
 func (cfg *serviceConfig) canCheckOnStandby() bool {
 	return cfg.DirectLink == "" && !cfg.Source.IsValid() && !cfg.Transparent
 }
 
-// standbyPlan is how a server is asked by a node that may not have the clients.
+// standbyPlan returns the plan for checking v from a node that need not be serving.
 func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) health.Plan {
 	if cfg.check != nil && cfg.check.Program() == "" {
 		p := h.plan(f, cfg, v, cfg.check)
@@ -55,10 +55,10 @@ func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) 
 	p := h.plan(f, cfg, v, connectOnlyCheck)
 	p.Rehearsal, p.Timeout = true, retryTimeout
 	if dial := p.Server.Dial; cfg.Protocol == state.UDP {
-		p.Server.Open = nil // every connect has to come through here
+		p.Server.Open = nil // force every connect through the Dial below
 		p.Server.Dial = func(ctx context.Context, network string) (net.Conn, error) {
 			c, err := dial(ctx, network)
-			if errors.Is(err, syscall.ECONNREFUSED) { // its machine answers, and a datagram would prove no more
+			if errors.Is(err, syscall.ECONNREFUSED) { // the machine is reachable; a datagram would prove no more
 				c, _ = net.Pipe()
 				return c, nil
 			}
@@ -68,7 +68,7 @@ func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) 
 	return p
 }
 
-// setStandbyInterval gives these plans the pace of a standby.
+// setStandbyInterval lengthens the check interval of these servers to that of a standby.
 func setStandbyInterval(plans map[checkedServer]health.Plan, these []checkedServer) {
 	for _, key := range these {
 		p := plans[key]
@@ -77,7 +77,7 @@ func setStandbyInterval(plans map[checkedServer]health.Plan, these []checkedServ
 	}
 }
 
-// noteCheckResult notes what a check of this node has come to.
+// noteCheckResult records the result of this node's latest check of v.
 func (v *server) noteCheckResult(err error) {
 	if err == nil {
 		v.answer.Store(answered)
@@ -86,8 +86,8 @@ func (v *server) noteCheckResult(err error) {
 	}
 }
 
-// TryServer asks a server once, as any node can: by the health check of its service, or by a connect.
-// An error that says nothing about the server wraps health.ErrUnable.
+// TryServer checks a server once, on any node, with its service's health check or with a connect.
+// An error that is not the server's fault wraps health.ErrUnable.
 func (p *Proxy) TryServer(ctx context.Context, service string, server int) error {
 	f := p.frontend(service)
 	if f == nil {
@@ -106,7 +106,7 @@ func (p *Proxy) TryServer(ctx context.Context, service string, server int) error
 	return err
 }
 
-// LastCheck reports whether the last check of a server by this node was passed, if there was one.
+// LastCheck reports whether this node's last check of a server passed, and whether there was one.
 func (p *Proxy) LastCheck(service string, server int) (passed, known bool) {
 	f := p.frontend(service)
 	if f == nil {

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// A server is down while it has a mark, is silent or fails its health checks, and up when none of it is so
-// any more. Clients, tries and checks find that out side by side, often at the same moment; whichever
-// is the first makes the transition, and the others confirm it.
+// For transitions, a server is down while it is marked, silent or failing its health checks, and up
+// when none of these holds. Clients, the retrier and the checks detect this concurrently; the first
+// one causes the transition, and the others only confirm it.
 //
-// The node that has the clients tells of transitions. What other nodes have found out comes with
-// the state, and they have told it.
+// The serving node announces transitions. Those that arrive through the replicated state have
+// already been announced by the node that detected them.
 
 // ServerTransition is a server that has gone down or has come back.
 type ServerTransition struct {
@@ -23,38 +23,38 @@ type ServerTransition struct {
 	Reason  string
 }
 
-// transitions are those of one server.
+// transitions tracks the up and down transitions of one server.
 type transitions struct {
-	counts            [2]atomic.Uint64 // to up, to down, while this node had the clients
-	changedExternally atomic.Bool      // the state has brought a change that syncTransitions has yet to look at
+	counts            [2]atomic.Uint64 // to up, to down, while this node was serving
+	changedExternally atomic.Bool      // the state brought a change that syncTransitions has yet to handle
 
-	mu   sync.Mutex // held until a transition is told, so that they are told in their order; guards down
-	down bool       // as it was told last, here or elsewhere
+	mu   sync.Mutex // held while announcing, to keep transitions in order; guards down
+	down bool       // as last announced, by this node or another
 }
 
-// transitionHook is who is told. nil is nobody.
+// transitionHook is the receiver of transitions. A nil hook is valid.
 type transitionHook struct {
-	notify  func(ServerTransition) // nil: nobody
-	serving func() bool            // this node has clients
-	shared  func() bool            // and another has some, or takes them over; nil: none does
+	notify  func(ServerTransition) // may be nil
+	serving func() bool            // this node is serving
+	shared  func() bool            // another node serves too, or is taking over; nil: never
 }
 
-// serves reports whether this node tells of transitions.
+// serves reports whether this node announces transitions.
 func (h *transitionHook) serves() bool { return h == nil || h.serving() }
 
-// servesAlone reports whether nobody else tells of them.
+// servesAlone reports whether this node is the only one that announces them.
 func (h *transitionHook) servesAlone() bool {
 	return h.serves() && (h == nil || h.shared == nil || !h.shared())
 }
 
-// isDownOrFailed reports whether v is down, by whatever evidence. Without a blacklist time what clients meet
-// has no consequences.
+// isDownOrFailed reports whether v is down for any reason. With `blacklist 0`, marks and silence do
+// not count.
 func (s *service) isDownOrFailed(v *server) bool {
 	return v.down.Load() != nil || (v.failedAt.Load() != 0 || v.silent.Load() != nil) && s.config.Load().Blacklist > 0
 }
 
-// noteTransition is called after each change of what is known of v. It reports whether v has gone
-// down or come back by that. A server that is in no slot any more has connections at the most.
+// noteTransition must be called after each change of v's health. It announces a resulting
+// transition, and reports whether it did. A server that was removed from its slot has none.
 func (s *service) noteTransition(v *server, reason string) bool {
 	cfg := s.config.Load()
 	if slot := cfg.slot(v.index); slot == nil || slot.server != v {
@@ -85,15 +85,15 @@ func (s *service) noteTransition(v *server, reason string) bool {
 	return true
 }
 
-// Why a server is up of which nobody has seen an answer.
+// Reasons for a server to be up without having responded.
 const (
 	failureCleared = "its failure was cleared"
 	addressChanged = "it has another address"
 )
 
-// syncTransitions takes over what a new view has changed. Another node has told of it, unless this is
-// the only one with clients: then an operator has cleared a failure, or a name has another address, and who
-// was told that the server is down has to hear of it.
+// syncTransitions handles the health changes that a new view has brought. Normally another node has
+// announced them. If this is the only serving node, an operator has cleared a failure or a name
+// resolves to a new address, and this node must announce that the server is up.
 func (s *service) syncTransitions(cfg, old *serviceConfig) {
 	for slot := range cfg.allSlots() {
 		v, why := slot.server, failureCleared
@@ -115,8 +115,8 @@ func (s *service) syncTransitions(cfg, old *serviceConfig) {
 	}
 }
 
-// inheritDownState reports whether v is in the slot of another server that was told to be down. To whom it
-// was told they are one.
+// inheritDownState passes the announced state to v from the server that it replaces in its slot,
+// and reports whether that state was down. To the receivers of transitions both are one server.
 func (v *server) inheritDownState(old *serviceConfig) bool {
 	if old == nil {
 		return false
@@ -137,7 +137,7 @@ func (v *server) inheritDownState(old *serviceConfig) bool {
 	return down
 }
 
-// transitionCounts are how often v has come back and gone down.
+// transitionCounts returns how often v has come up and gone down.
 func (v *server) transitionCounts() (up, down uint64) {
 	return v.transitions.counts[0].Load(), v.transitions.counts[1].Load()
 }

@@ -12,16 +12,17 @@ import (
 	"pen/state"
 )
 
-// A client of HTTP/2 has requests for several servers at once. So it stays at its entry, in a netConn without a
-// server, and each connection to a server is a netConn without a client, of the service that the request is for.
+// An HTTP/2 client has concurrent requests for several servers. So its connection stays at the
+// entry service, as a netConn without a server. Each connection to a server is a netConn without a
+// client, and belongs to the service that the request is routed to.
 
 // http2Client is a client's connection that speaks HTTP/2.
 type http2Client struct {
 	*netConn
-	ctx  context.Context // ends with it
+	ctx  context.Context // canceled when the connection ends
 	from requester
-	// ownPlace has something while the client's place is not lent to a connection to a server of the entry.
-	// Without that a service that is full of clients would serve none of them.
+	// ownPlace holds a token while the client's connection slot is free to be lent to a server
+	// connection of the entry. Without lending, a service filled with clients could serve none.
 	ownPlace wait.Signal
 
 	poolsMu sync.Mutex
@@ -29,7 +30,7 @@ type http2Client struct {
 	work    sync.WaitGroup // connections to servers; added to under poolsMu, until ctx ends
 }
 
-// serveHTTP2 returns when the client has gone, and its connections to servers with it.
+// serveHTTP2 returns when the client's connection and all its server connections have ended.
 func (c *netConn) serveHTTP2(ctx context.Context, settings *state.HTTP) {
 	h := &http2Client{netConn: c, ctx: ctx, from: c.requester(c.frontend), ownPlace: wait.NewSignal(), pools: map[*frontend]*http2.Upstream{}}
 	h.ownPlace.Send()
@@ -52,7 +53,8 @@ func (c *netConn) serveHTTP2(ctx context.Context, settings *state.HTTP) {
 	h.work.Wait()
 }
 
-// countAsSlow counts c among those whose head is awaited, of which the oldest go when they are many.
+// countAsSlow adds c to the clients whose request head is pending, see slowClients. Calling over
+// removes it.
 func (c *netConn) countAsSlow() (over func()) {
 	f := c.frontend
 	slow := f.readingHead.add(func() {
@@ -66,8 +68,9 @@ func (c *netConn) countAsSlow() (over func()) {
 	}
 }
 
-// dispatch finds the connections for a request. For the limits of a service the client counts once, from its first
-// request there, however many it sends at a time.
+// dispatch returns the connection pool for a request, or a response to send instead. A client
+// counts once towards a service's per-client limits, from its first request there, however many
+// requests it has in flight.
 func (h *http2Client) dispatch(ctx context.Context, head []byte) (*http2.Upstream, *http1.Response) {
 	d := h.frontend.dispatch(h.from, head)
 	f := d.service
@@ -93,7 +96,7 @@ func (h *http2Client) dispatch(ctx context.Context, head []byte) (*http2.Upstrea
 	return h.pools[f], nil
 }
 
-// http2ClientConn is the client's side as package http2 gets it. It counts what passes.
+// http2ClientConn wraps the client's connection for package http2, and counts its traffic.
 type http2ClientConn struct {
 	net.Conn
 	c *netConn
@@ -113,7 +116,7 @@ func (s http2ClientConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close gives notice, if the client takes it.
+// Close sends close_notify, with a deadline in case the client does not read.
 func (s http2ClientConn) Close() error {
 	_ = s.c.raw.SetWriteDeadline(time.Now().Add(lastResponseTimeout))
 	return s.Conn.Close()

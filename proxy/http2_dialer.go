@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	maxPooledConns = 32                    // of one client to the servers of one service
+	maxPooledConns = 32                    // per client and service
 	browserConns   = 6                     // as many as a browser makes with HTTP/1
-	placePoll      = 50 * time.Millisecond // how often a request looks whether a full service has a place
+	placePoll      = 50 * time.Millisecond // how often a request polls a full service for a free slot
 )
 
-// poolSize is how many connections a client may have to the servers of f. Where they have limits, one client
-// must not fill its own and be sent to another.
+// poolSize returns how many connections one client may have to f's servers. If servers have
+// connection limits it is smaller, so that a client does not fill its own server and spill over to
+// another.
 func (f *frontend) poolSize() int {
 	cfg, n := f.config.Load(), maxPooledConns
 	for i := range cfg.slots {
@@ -39,14 +40,14 @@ func (f *frontend) poolSize() int {
 type http2Dialer struct {
 	client  *http2Client
 	service *frontend
-	// turn has something while a connect may begin. A new client sends many requests at once, and they must
-	// not get a server each, nor all reach for a server's last place.
+	// turn holds a token while a connect may start. A new client sends many requests at once, which
+	// must not each get a different server, nor all race for a server's last free slot.
 	turn wait.Signal
 	open atomic.Int32
 	last atomic.Pointer[dialOutcome]
 }
 
-// dialOutcome is how a connect has ended: with a server, with a refusal, or not yet.
+// dialOutcome is the result of the last connect: a server, a refusal, or zero before the first.
 type dialOutcome struct {
 	server  *server
 	refusal *http1.Response
@@ -60,8 +61,8 @@ func (h *http2Client) newDialer(f *frontend) *http2Dialer {
 	return d
 }
 
-// Dial connects as for any client of the service. While it waits, the request gets any other connection of its
-// client that becomes free.
+// Dial selects a server and connects, as for any client of the service. While it waits, the request
+// may take any other connection of the same client that becomes free.
 func (d *http2Dialer) Dial(request context.Context, arrived time.Time, grpc bool) (net.Conn, *http1.Response) {
 	select {
 	case <-d.turn:
@@ -72,7 +73,7 @@ func (d *http2Dialer) Dial(request context.Context, arrived time.Time, grpc bool
 	defer passTurn()
 	f, last := d.service, d.last.Load()
 	end := arrived.Add(time.Duration(f.settings.Load().Queue.Timeout) * time.Millisecond)
-	if last.at.After(end) { // or each would begin to wait when the one before it has ended
+	if last.at.After(end) { // otherwise queued requests would each wait out the timeout in turn
 		return nil, last.refusal
 	}
 	if last.server != nil && f.poolSize() == maxPooledConns {
@@ -95,7 +96,8 @@ func (d *http2Dialer) Dial(request context.Context, arrived time.Time, grpc bool
 	return nil, refusal
 }
 
-// serversFull reports whether it is their max that keeps the servers from taking a client of own.
+// serversFull reports whether all eligible servers are at their connection limit, for a client with
+// affinity to own.
 func (d *http2Dialer) serversFull(own *server) (full bool) {
 	cfg, now := d.service.config.Load(), d.client.engine.opts.Clock.At(time.Now())
 	for i := range cfg.slots {
@@ -123,7 +125,7 @@ func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool)
 	}
 	ctx, cancel := context.WithCancel(h.ctx)
 	c.cancel = cancel
-	if grpc { // with both, no client can have a server fail the handshake
+	if grpc { // offer both, so that a client cannot make a server's handshake fail
 		c.serverProtocols = httpProtocols
 	}
 	d.open.Add(1)
@@ -140,7 +142,7 @@ func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool)
 	return &http2ServerConn{Conn: c.conns[serverSide], c: c, end: release, ended: ctx.Done(), grpc: grpc}, causeUnset
 }
 
-// Sending tells who wants to know of requests.
+// Sending passes a request head to Hooks.OnRequest.
 func (*http2Dialer) Sending(conn net.Conn, head []byte) {
 	if server, ok := conn.(*http2ServerConn); ok {
 		server.c.reportRequest(head)
@@ -158,8 +160,8 @@ func (h *http2Client) addWork() bool {
 	return true
 }
 
-// awaitAdmission returns a connection that has a place of the service; nil: none was free before end, or
-// the request is over.
+// awaitAdmission returns a netConn that holds a connection slot of the service. It returns nil if
+// none became free before end, or the request was canceled.
 func (d *http2Dialer) awaitAdmission(request context.Context, end time.Time) *netConn {
 	h, f := d.client, d.service
 	var own wait.Signal
@@ -206,13 +208,13 @@ func (d *http2Dialer) IsStale(conn net.Conn) bool {
 	return stale
 }
 
-// http2ServerConn is a server's side as package http2 gets it. It counts what passes.
+// http2ServerConn wraps a server connection for package http2, and counts its traffic.
 type http2ServerConn struct {
 	net.Conn
 	end   func()
 	ended <-chan struct{}
 	grpc  bool
-	reset atomic.Bool // a write was told so, and reads are not told again
+	reset atomic.Bool // a write consumed the ECONNRESET, which reads will not see
 	c     *netConn
 }
 
@@ -241,8 +243,8 @@ func (s *http2ServerConn) Write(b []byte) (int, error) {
 	s.c.touch()
 	n, err := writeTo(s.Conn, b)
 	if err != nil && !s.grpc {
-		// A server that refuses an upload has answered and closed, and at this error package http would drop
-		// the answer. Its reader comes to the end, too, and closes.
+		// A server that rejects an upload responds and closes, and net/http would drop the response
+		// on this write error. So wait until its reader reaches the end too, and closes.
 		s.reset.Store(errors.Is(err, syscall.ECONNRESET))
 		<-s.ended
 	}
@@ -250,6 +252,6 @@ func (s *http2ServerConn) Write(b []byte) (int, error) {
 }
 
 func (s *http2ServerConn) Close() error {
-	s.end() // at once: the next connection may need the place
+	s.end() // synchronously: the next connection may need the slot
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 	"pen/proxy/internal/http1"
 )
 
-// What clients of HTTP are told that get no server.
+// Responses to HTTP clients that get no server.
 var (
 	noRoute     = http1.TextResponse(http.StatusNotFound, "nothing is served under this name and path")
 	misdirected = http1.TextResponse(http.StatusMisdirectedRequest, "this name needs a connection of its own")
@@ -23,7 +23,7 @@ var (
 	serversAway = http1.TextResponse(http.StatusServiceUnavailable, "no server is available")
 )
 
-// refusalResponse is what a client is told that gets no server of f.
+// refusalResponse returns the response for a client that gets no server of f.
 func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
 	switch page := cmp.Or(f.errorPage.Load(), entry.errorPage.Load()); {
 	case why == ClientDenied, why == NoAbuseServer:
@@ -38,15 +38,15 @@ func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
 	return serversBusy
 }
 
-// explainsRefusal reports whether a client of HTTP/1 that gets no server of f is told so. Otherwise it is
-// closed, as by the original.
+// explainsRefusal reports whether an HTTP/1 client that gets no server of f is sent an error
+// response. Otherwise the connection is just closed, as by the original pen.
 func (f *frontend) explainsRefusal(entry *frontend, sel *selection) bool {
 	return sel.hasWaited() || f != entry || f.errorPage.Load() != nil
 }
 
 const maxErrorPage = 256 << 10
 
-// readErrorPage makes an answer of a file.
+// readErrorPage builds a 503 response from the error_page file.
 func readErrorPage(name string) (*http1.Response, error) {
 	body, err := files.Read(name, maxErrorPage)
 	if err != nil {

@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// The lingering close: what a client still sends after its last answer is thrown away. A close with
-// unread bytes is a reset, and many clients read no answer before they have sent their whole body.
+// Lingering close: what a client still sends after its last response is read and discarded. Closing
+// with unread data would send a reset, and many clients read the response only after sending their
+// whole body.
 const (
 	lastResponseTimeout = 2 * time.Second  // for the client to close, or to send another discardStep
-	discardStep         = 16 << 10         // so that a trickle holds no place
-	discardTimeout      = 30 * time.Second // all in all, as nginx's lingering_time
+	discardStep         = 16 << 10         // so that a trickle cannot hold a connection slot
+	discardTimeout      = 30 * time.Second // in total, like nginx's lingering_time
 )
 
-// discardRequests reads from a client that has had its last answer, until it closes or its time is over.
+// discardRequests discards the client's data after its last response, until EOF or a timeout.
 func (c *netConn) discardRequests() {
 	end := time.Now().Add(c.engine.discardTime)
 	for c.streamEndOf(clientSide) == streamOpen {
@@ -31,14 +32,14 @@ func (c *netConn) streamEndOf(side int) streamEnd {
 	return c.streamEnds[side]
 }
 
-// answeredEarly reports whether the server has answered in full and broken off while the client
-// still sends its request. It is asked when the relay has ended.
+// answeredEarly reports whether the server sent a complete response and aborted while the client
+// was still sending its request. It is called after the relay has ended.
 func (h *httpConn) answeredEarly() bool {
 	return h.requests.incomplete && h.responses.pendingExactly(0) &&
 		h.streamEndOf(serverSide) == streamBroken && h.streamEndOf(clientSide) == streamOpen
 }
 
-// lingerAfterAnswer closes a connection that was answeredEarly.
+// lingerAfterAnswer does a lingering close of a connection for which answeredEarly is true.
 func (c *netConn) lingerAfterAnswer() {
 	c.waitDelivered(clientSide)
 	c.closeWrite(clientSide)

@@ -7,21 +7,20 @@ import (
 	"pen/proxy/internal/http1"
 )
 
-// pendingResponses knows which requests of a connection have no answer yet. Of a server's
-// bytes nothing is changed; but who may send what after a request with Upgrade or
-// CONNECT depends on its answer, and so that must be found among the others.
+// pendingResponses tracks the requests of a connection that have no response yet. Responses pass
+// unchanged, but their boundaries must be tracked: the response to an Upgrade or CONNECT request
+// decides which protocol follows.
 type pendingResponses struct {
 	mu       sync.Mutex // guards the rest
 	changed  sync.Cond
 	queue    []http1.Request // oldest first
-	unsure   bool            // nobody knows any more where answers begin
-	ended    bool            // no more come
-	reset    bool            // because the server was left, or reset for a request that is none
-	switched bool            // another protocol is spoken now
+	unsure   bool            // track of the response boundaries is lost
+	ended    bool            // no more responses will come
+	reset    bool            // pen closed the server side, for a reroute or an invalid request
+	switched bool            // the connection has switched protocols
 }
 
-// maxPipelined is how many requests may be without an answer before the client's next
-// one has to wait.
+// maxPipelined is how many requests may be unanswered before the client's next one must wait.
 const maxPipelined = 64
 
 func newPendingResponses() *pendingResponses {
@@ -30,8 +29,8 @@ func newPendingResponses() *pendingResponses {
 	return p
 }
 
-// add takes a request in whose answer is to come. If too many are due, those
-// before it are sent with flush, and it waits.
+// add queues a request that awaits a response. If the queue is full, it sends the earlier requests
+// with flush and waits for room.
 func (p *pendingResponses) add(r http1.Request, flush func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,8 +51,8 @@ func (p *pendingResponses) add(r http1.Request, flush func() error) error {
 	return nil
 }
 
-// waitAll returns when all requests are answered, or it is certain that nobody will
-// find out. It reports whether the last answer has switched to another protocol.
+// waitAll waits until all requests are answered, or responses can no longer be tracked. It reports
+// whether the last response switched protocols.
 func (p *pendingResponses) waitAll() bool {
 	p.wait(0)
 	p.mu.Lock()
@@ -61,7 +60,7 @@ func (p *pendingResponses) waitAll() bool {
 	return p.switched
 }
 
-// wait returns when no more than n answers are due, or no more come.
+// wait returns when at most n responses are pending, or no more will come.
 func (p *pendingResponses) wait(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,15 +69,15 @@ func (p *pendingResponses) wait(n int) {
 	}
 }
 
-// pendingExactly reports whether nothing of an answer is on its way to the client, nor will be,
-// while n are due.
+// pendingExactly reports whether exactly n responses are pending and the response boundaries are
+// still known, so that no partial response is on its way to the client.
 func (p *pendingResponses) pendingExactly(n int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.queue) == n && !p.unsure
 }
 
-// markReset notes that the end of the answers is of our making.
+// markReset records that pen itself is ending the response stream.
 func (p *pendingResponses) markReset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,7 +109,7 @@ func (p *pendingResponses) Pop(switched bool) {
 	p.changed.Broadcast()
 }
 
-// GiveUp notes that the rest of what the server sends can not be told apart.
+// GiveUp stops tracking: the rest of the server's stream cannot be split into responses.
 func (p *pendingResponses) GiveUp() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -118,8 +117,8 @@ func (p *pendingResponses) GiveUp() {
 	p.changed.Broadcast()
 }
 
-// end notes that no more answers come. If that is not between two of them, who gets
-// them can not be told anything else.
+// end records that no more responses will come. Unless the stream ended between two responses, pen
+// cannot send the client a response of its own.
 func (p *pendingResponses) end(between bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

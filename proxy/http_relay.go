@@ -14,22 +14,22 @@ import (
 	"pen/state"
 )
 
-// Bounds of heads, and of what comes after a fault.
+// Timeouts for request heads, and for the responses after an invalid request.
 const (
-	headTimeout     = 10 * time.Second // for one, all in all
-	responseTimeout = 10 * time.Second // for the answers that are due when a fault is found
+	headTimeout     = 10 * time.Second // total for one head
+	responseTimeout = 10 * time.Second // for the responses pending when a fault is found
 )
 
-// httpConn is a client's connection as requests and answers.
+// httpConn is a client connection that is parsed as HTTP/1 requests and responses.
 type httpConn struct {
 	*netConn            // changes with the service
-	entry     *frontend // where the client has come in
+	entry     *frontend // the service that accepted the client
 	from      requester
 	requests  requests
 	responses *pendingResponses
 }
 
-// httpSettings returns what is needed to look at heads, nil if they pass unseen.
+// httpSettings returns the HTTP settings, or nil if the service does not parse HTTP.
 func httpSettings(settings *state.Settings) *state.HTTP {
 	if !settings.HTTP.Heads || settings.Protocol != state.TCP {
 		return nil
@@ -46,7 +46,7 @@ func (c *netConn) newHTTPConn(entry *frontend, mode state.Forwarded) *httpConn {
 	return h
 }
 
-// attach lets requests go by way of c from now on.
+// attach makes c the connection that carries the following requests.
 func (h *httpConn) attach(c *netConn) {
 	q, responses := &h.requests, newPendingResponses()
 	h.netConn, h.responses = c, responses
@@ -57,13 +57,13 @@ func (h *httpConn) attach(c *netConn) {
 	c.mu.Unlock()
 }
 
-// serve serves the client to its end.
+// serve serves the client until the connection ends.
 func (h *httpConn) serve(ctx context.Context) {
 	if !h.readFirstHead() || !h.findServer(ctx) {
 		h.release()
 		return
 	}
-	h.engine.work.Go(func() { // without the deep stack of a handshake
+	h.engine.work.Go(func() { // a fresh goroutine, without the stack that the handshake has grown
 		for rerouted := h.relay(); rerouted && h.findServer(ctx); {
 			rerouted = h.relay()
 		}
@@ -74,8 +74,8 @@ func (h *httpConn) serve(ctx context.Context) {
 	})
 }
 
-// findServer connects for the request whose head is held. It reports whether it did; if not, the
-// request was answered here, or can not be.
+// findServer connects to a server for the buffered request head, and reports whether it did. If
+// not, it has sent the client a response where that is possible.
 func (h *httpConn) findServer(ctx context.Context) bool {
 	d := h.entry.dispatch(h.from, h.requests.out)
 	if d.service == nil {
@@ -103,7 +103,7 @@ func (h *httpConn) findServer(ctx context.Context) bool {
 	return false
 }
 
-// ownResponse counts a request that goes to no service, and returns its answer.
+// ownResponse counts a request that pen answers itself, and returns the response.
 func (c *netConn) ownResponse(ctx context.Context, entry *frontend, d destination) *http1.Response {
 	if entry.countAnswer(d.cause, c.client); d.response != nil {
 		return d.response
@@ -119,7 +119,7 @@ type countingReader struct {
 
 func (c countingReader) read(limit int) ([]byte, error) {
 	c.limit = limit
-	if c.c.locked(&c.c.readClosed[clientSide]) { // the deadline that says so may have been lifted
+	if c.c.locked(&c.c.readClosed[clientSide]) { // the deadline that signaled this may have been cleared
 		return nil, os.ErrDeadlineExceeded
 	}
 	data, err := c.connReader.read()
@@ -128,7 +128,8 @@ func (c countingReader) read(limit int) ([]byte, error) {
 	return data, err
 }
 
-// limitHeadTime bounds the time for a head, and the number of those that are slow.
+// limitHeadTime starts the timeout for a request head and adds the client to the slowClients.
+// Calling over undoes both.
 func (h *httpConn) limitHeadTime() (over func() http1.Fault) {
 	c, f := h.netConn, h.frontend
 	el := f.readingHead.add(func() {
@@ -145,8 +146,8 @@ func (h *httpConn) limitHeadTime() (over func() http1.Fault) {
 	}
 }
 
-// readFirstHead reads the first head. Without one that is good, no server hears of the client. It
-// reports whether there is one.
+// readFirstHead reads the first request head and reports whether it is valid. No server is
+// contacted before that.
 func (h *httpConn) readFirstHead() bool {
 	if _, err := h.requests.advance(); err != nil {
 		h.frontend.logHint(expectsHTTP, h.client, httpHint(err, h.requests.in))
@@ -157,9 +158,8 @@ func (h *httpConn) readFirstHead() bool {
 	return true
 }
 
-// relay moves requests and answers until both streams have ended, or bytes after the connection has
-// turned to something else. It reports whether the server was left for a request that is not for
-// it.
+// relay forwards requests and responses, or raw bytes after a protocol switch, until both streams
+// have ended. It reports whether it left the server for a request to another service.
 func (h *httpConn) relay() (rerouted bool) {
 	var other sync.WaitGroup
 	h.requests.dst = h.conns[serverSide]
@@ -179,15 +179,15 @@ func (h *httpConn) relay() (rerouted bool) {
 	if switched {
 		h.netConn.relay()
 	}
-	if rerouted && h.locked(&h.endForwarded[clientSide]) { // the server was quicker
+	if rerouted && h.locked(&h.endForwarded[clientSide]) { // the server closed first
 		h.streamEnded(clientSide)
 		return false
 	}
 	return rerouted && h.responses.pendingExactly(0) && !h.locked(&h.flushing)
 }
 
-// leaveServer closes the server's side when all is answered. It reports whether it did; if not, the
-// answers end with the connection, and a client sends again what got none.
+// leaveServer closes the server side once all requests are answered, and reports whether it did. If
+// not, the client's connection ends too, and the client retries its unanswered requests.
 func (h *httpConn) leaveServer() bool {
 	if !h.responses.pendingExactly(0) && !h.awaitAnswers() {
 		h.streamEnded(clientSide)
@@ -199,8 +199,8 @@ func (h *httpConn) leaveServer() bool {
 	return true
 }
 
-// awaitAnswers reports whether all that is due gets its answer. Once the client has ended its stream, that has
-// the time of a head: a server that hangs has to hear of the end.
+// awaitAnswers waits for all pending responses and reports whether they came. After the client's
+// EOF it waits for at most the head timeout: a hanging server must get that EOF.
 func (h *httpConn) awaitAnswers() bool {
 	left, stop := watchEnd(h.raw)
 	defer stop()
@@ -221,17 +221,17 @@ func (h *httpConn) awaitAnswers() bool {
 	return h.responses.pendingExactly(0)
 }
 
-// endRequests ends the requests of a client for a reason.
+// endRequests handles the error that ended the client's request stream.
 func (h *httpConn) endRequests(err error) {
 	_, unsent := errors.AsType[writeError](err)
 	f, faulty := errors.AsType[http1.Fault](err)
 	switch {
 	case unsent:
 		h.markBroken(serverSide)
-		// What the server still has to say, relayResponses delivers. It ends, because nobody is there.
+		// relayResponses delivers what the server has sent, and then ends, as the server is gone.
 	case faulty:
 		h.rejectRequest(f)
-	case h.locked(&h.readClosed[clientSide]): // we do not want more
+	case h.locked(&h.readClosed[clientSide]): // pen stopped reading on purpose
 	case timedOut(err):
 		h.rejectRequest(http1.FaultTime)
 	case h.requests.flush() != nil:
@@ -241,14 +241,14 @@ func (h *httpConn) endRequests(err error) {
 	}
 }
 
-// rejectRequest ends the connection of a client for a fault. If it can be an answer to what
-// it has sent, and to nothing else, it is told why.
+// rejectRequest ends a client's connection because of a fault. The client gets an error response if
+// that cannot be mistaken for the response to another request.
 func (h *httpConn) rejectRequest(f http1.Fault) {
 	h.frontend.countFault(f, h.client)
 	h.setCause(causeOfFault(f))
 	h.engine.debugConn("request refused", h.frontend, h.number, h.client, slog.String("reason", f.String()))
 	if f == http1.FaultTime && len(h.requests.in) == 0 {
-		h.close() // it has not begun: a browser that connected in advance
+		h.close() // nothing was sent: a browser's preconnect
 		return
 	}
 	response := f.ErrorResponse()
@@ -275,9 +275,9 @@ func (c *netConn) sendLastResponse(response *http1.Response, to http1.Request) {
 	c.close()
 }
 
-// waitResponses waits until all answers are there. It reports whether that is certain. A request of
-// which the server has only a part gets none from it: it is reset, so that it does not take it for
-// whole.
+// waitResponses waits for the responses to all complete requests, and reports whether they have
+// certainly arrived. A server that has received a partial request is reset, so that it does not
+// treat the request as complete.
 func (h *httpConn) waitResponses() bool {
 	late := time.AfterFunc(responseTimeout, h.responses.GiveUp)
 	defer late.Stop()
@@ -294,8 +294,7 @@ func (h *httpConn) waitResponses() bool {
 	return h.responses.pendingExactly(1)
 }
 
-// relayResponses passes answers on, until they end or the connection has turned to
-// something else.
+// relayResponses forwards responses until they end or the protocol is switched.
 func (h *httpConn) relayResponses() {
 	follow := http1.ResponseParser{Pending: h.responses}
 	defer func() { h.responses.end(follow.BetweenResponses()) }()
@@ -305,9 +304,10 @@ func (h *httpConn) relayResponses() {
 		data, err := c.read()
 		if len(data) > 0 && !h.writeResponse(data) {
 			h.markBroken(clientSide)
-			return // what the client still has to say, requests.run delivers
+			return // requests.run delivers the client's remaining data
 		}
-		// Only now: whoever waits for an answer may write to the client when it is there.
+		// Parse after the write: a goroutine that waits for this response may then write to the
+		// client.
 		if follow.Parse(data) {
 			return
 		}
@@ -321,7 +321,7 @@ func (h *httpConn) relayResponses() {
 	}
 }
 
-// writeResponse passes bytes of answers on. It reports whether the client took them.
+// writeResponse writes response bytes to the client, and reports whether that succeeded.
 func (h *httpConn) writeResponse(data []byte) bool {
 	h.read[serverSide].Add(uint64(len(data)))
 	h.onServerData(h.touch())

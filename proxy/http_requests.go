@@ -9,40 +9,39 @@ import (
 	"pen/proxy/internal/http1"
 )
 
-// requests is the way of a client's requests: each head is rewritten, and bodies
-// pass as they are. Requests of a client that does not wait for answers go out
-// together, as they have come.
+// requests forwards a client's requests: heads are rewritten, bodies pass unchanged. Pipelined
+// requests that arrive together are sent together.
 type requests struct {
 	http1.RequestParser
 	src source
 	dst io.Writer
 
-	// startHeadTimer is called when a head is waited for, and what it returns when that is over.
-	// nil: there is no hurry.
+	// startHeadTimer is called when the wait for a head begins, and its result when the wait ends.
+	// nil means no timeout.
 	startHeadTimer func() (over func() http1.Fault)
-	// addPending is told of each request before it goes out. It waits while too many are
-	// not answered, after those before it have gone out with flush.
+	// addPending is called for each request before it is sent. If too many are unanswered, it sends
+	// the earlier ones with flush and waits.
 	addPending func(r http1.Request, flush func() error) error
-	// onHead is told of each head as it goes out. nil: nobody is.
+	// onHead is called with each head as it is sent. It may be nil.
 	onHead func(head []byte)
 	// stays reports whether a further request is for the same server. nil: all are.
 	stays func(head []byte) bool
-	// waitSwitched waits for the answer to a request that offers another protocol, and tells
-	// whether that is spoken now.
+	// waitSwitched waits for the response to a request that may switch protocols, and reports
+	// whether it did.
 	waitSwitched func() bool
 
-	in         []byte // what was read and has yet to be looked at
-	buf        []byte // where it lies
+	in         []byte // read, but not parsed yet
+	buf        []byte // backing array of in
 	out        []byte // what has yet to be sent
 	headStart  int    // where the last head lies in out
 	begun      bool   // the client has sent a head
-	incomplete bool   // a request is on its way, and its end is not
+	incomplete bool   // a request is partly forwarded
 
-	idle atomic.Bool // waits for a request of which nothing has come
+	idle atomic.Bool // waiting for the first byte of a request
 }
 
-// source is where requests come from. What read gives, which is no more than most bytes,
-// is good until release. There may be some beside an error, which comes again.
+// source supplies the request bytes. read returns at most most bytes, which stay valid until
+// release. It may return data together with an error; the next read repeats the error.
 type source interface {
 	read(most int) ([]byte, error)
 	release()
@@ -51,10 +50,10 @@ type source interface {
 // idleBufSize is what a connection may keep between two requests.
 const idleBufSize = 4 << 10
 
-// errSwitched ends the requests of a connection that carries something else now.
+// errSwitched ends the request stream after a protocol switch.
 var errSwitched = errors.New("another protocol is spoken")
 
-// errRerouted ends them before one that is not for this server. Its head is in out.
+// errRerouted ends the request stream before a request for another service. Its head is in out.
 var errRerouted = errors.New("the next request is for another service")
 
 // run passes requests on, beginning with the one whose head was read first.
@@ -91,7 +90,7 @@ func (q *requests) run() error {
 	}
 }
 
-// holdBack sends what came before the last head, and makes that the first one.
+// holdBack sends everything before the last head, and keeps that head as a first request.
 func (q *requests) holdBack() error {
 	head := bytes.Clone(q.out[q.headStart:])
 	q.out = q.out[:q.headStart]
@@ -102,7 +101,7 @@ func (q *requests) holdBack() error {
 	return errRerouted
 }
 
-// sendRemaining sends what was read already of another protocol.
+// sendRemaining sends the bytes already read that belong to the new protocol.
 func (q *requests) sendRemaining() error {
 	q.out, q.in = append(q.out, q.in...), nil
 	if err := q.flush(); err != nil {
@@ -111,8 +110,8 @@ func (q *requests) sendRemaining() error {
 	return errSwitched
 }
 
-// advance reads until there is something to do. What there is to send by then lies in out. An end
-// of the stream is one wherever it comes: what there is of a head then goes nowhere.
+// advance reads until the parser returns an event, and leaves the bytes to send in out. EOF is
+// accepted anywhere; a partial head is then dropped.
 func (q *requests) advance() (http1.Event, error) {
 	var over func() http1.Fault
 	for {
@@ -126,7 +125,8 @@ func (q *requests) advance() (http1.Event, error) {
 		case ev == http1.HeadRead:
 			q.headStart, q.incomplete = before, true
 		case ev == http1.NeedsMore:
-			// First what came before it: the time that a server takes for that is not the client's.
+			// Flush before the timer starts: time that the server takes must not count against the
+			// client.
 			if err = q.flush(); err == nil && q.BetweenRequests() {
 				switch comes := !q.begun || len(q.in) > 0; {
 				case comes && over == nil && q.startHeadTimer != nil:
@@ -191,7 +191,7 @@ func (q *requests) fill() error {
 	return err
 }
 
-// flush sends what there is to send, if there is somebody to send it to.
+// flush sends out, if a server is connected.
 func (q *requests) flush() error {
 	if len(q.out) == 0 || q.dst == nil {
 		return nil
@@ -206,7 +206,7 @@ func (q *requests) flush() error {
 	return nil
 }
 
-// writeError is an error of the server's side.
+// writeError is an error in writing to the server.
 type writeError struct{ error }
 
 func (e writeError) Unwrap() error { return e.error }

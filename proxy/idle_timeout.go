@@ -6,11 +6,10 @@ import (
 	"pen/state"
 )
 
-// flowIdle is how long a flow lasts without traffic where idle_timeout says nothing:
-// nobody ever says that it is over.
+// flowIdle is the idle timeout of a UDP flow if idle_timeout is unset: UDP has no close.
 const flowIdle = 60 * time.Second
 
-// idleTimeout returns how long a connection may be idle; 0: for ever.
+// idleTimeout returns how long a connection may be idle; 0 means no limit.
 func idleTimeout(settings *state.Settings) time.Duration {
 	if settings.Protocol == state.UDP && settings.Idle <= 0 {
 		return flowIdle

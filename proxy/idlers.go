@@ -12,26 +12,26 @@ import (
 	"pen/state"
 )
 
-// idlers are connections to the servers of a service that are kept open for no
-// client: they hold a line, or the idle server behind it, awake. As with the original
-// they are chosen in turn, whatever else chooses servers, count as connections in
-// every figure and limit, and are never given to a client: what a server has said to
-// one is thrown away, and a client could not be told.
+// idlers are the connections that the `idlers` setting keeps open to a service's servers without a
+// client, to keep a link or an idle server awake. As in the original pen, they use round robin
+// whatever the balancing method, and count as connections in all statistics and limits. They are
+// never handed to a client, because what the server has sent on them is discarded.
 //
-// They are relayed by goroutines on every system.
+// They run on goroutines on every platform.
 type idlers struct {
-	wakeup wait.Signal  // asks the keeper for a look; room for one
-	open   atomic.Int64 // to how many the server has answered
+	wakeup wait.Signal  // wakes keepIdlers
+	open   atomic.Int64 // how many are connected
 
 	mu  sync.Mutex // guards the rest
 	all []*netConn // the oldest first
 }
 
-// idlerPause is how long the keeper waits before it replaces what has ended: a server
-// that ends each of them at once is not asked all the time.
+// idlerPause is how long keepIdlers waits before it replaces idlers that have ended, so that a
+// server that closes them at once is not flooded with connects.
 const idlerPause = time.Second
 
-// keepIdlers keeps as many as the settings want, until ctx ends. Lowering is at once.
+// keepIdlers maintains the configured number of idlers until ctx ends. Surplus ones are closed at
+// once.
 func (p *Proxy) keepIdlers(ctx context.Context, f *frontend) {
 	e := p.engine.goroutineEngine()
 	select {
@@ -60,8 +60,8 @@ func (p *Proxy) keepIdlers(ctx context.Context, f *frontend) {
 	}
 }
 
-// idlersOf is how many a service should have now: none on a node that stands by, or
-// where nobody can come in, and no more than half the places.
+// idlersOf returns how many idlers a service should have now: at most half of conn_max, and none on
+// a standby or if the service has neither a listener nor a route to it.
 func (p *Proxy) idlersOf(f *frontend) int {
 	settings := f.settings.Load()
 	if settings.Idlers <= 0 || settings.Protocol != state.TCP || !f.hasClients() || !p.serving() {
@@ -70,15 +70,15 @@ func (p *Proxy) idlersOf(f *frontend) int {
 	return min(settings.Idlers, settings.ConnMax/2)
 }
 
-// wakeIdlers has every keeper look.
+// wakeIdlers makes every service recheck its number of idlers.
 func (p *Proxy) wakeIdlers() {
 	for _, f := range *p.frontends.Load() {
 		f.idlers.wakeup.Send()
 	}
 }
 
-// trimIdlers closes what is too much, the latest first, and those whose server is not
-// one any more. It returns how many are missing.
+// trimIdlers closes the idlers beyond want, newest first, and those whose server was removed. It
+// returns how many are missing.
 func (f *frontend) trimIdlers(want int) (missing int) {
 	cfg := f.config.Load()
 	var surplus []*netConn
@@ -103,7 +103,7 @@ func (f *frontend) trimIdlers(want int) (missing int) {
 	return missing
 }
 
-// serverConfigured reports whether the server that c is at still has its slot.
+// serverConfigured reports whether c's server is still configured and usable.
 func (c *netConn) serverConfigured(cfg *serviceConfig) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,8 +114,8 @@ func (c *netConn) serverConfigured(cfg *serviceConfig) bool {
 	return slot != nil && slot.server == c.server && slot.usable
 }
 
-// addIdlers begins so many, as long as there are places, descriptors and servers. The
-// other half of pending_max is for clients.
+// addIdlers starts up to n idlers, while connection slots, descriptors and servers are available.
+// It leaves half of pending_max for clients.
 func (e *netEngine) addIdlers(ctx context.Context, f *frontend, n int) {
 	limit := int64(max(1, f.settings.Load().PendingMax/2))
 	for range n {
@@ -125,7 +125,7 @@ func (e *netEngine) addIdlers(ctx context.Context, f *frontend, n int) {
 	}
 }
 
-// addIdler begins one. It reports whether it could.
+// addIdler starts one idler, and reports whether it could.
 func (e *netEngine) addIdler(ctx context.Context, f *frontend) bool {
 	if e.admit(f) != shortOfNothing {
 		return false
@@ -155,7 +155,7 @@ func (e *netEngine) addIdler(ctx context.Context, f *frontend) bool {
 	return true
 }
 
-// runIdler connects and waits for the end. What the server says is counted, and no more.
+// runIdler connects and waits for the connection to end. Server data is counted and discarded.
 func (c *netConn) runIdler(ctx context.Context, tg target) {
 	defer c.release()
 	if !c.connect(ctx, tg, true) {

@@ -5,26 +5,25 @@ import (
 	"time"
 )
 
-// How the kernel asks clients that are quiet whether they are still there. With its own
-// defaults it would begin after two hours.
+// TCP keepalive settings for client connections. The kernel's default would send the first probe
+// after two hours.
 var (
-	// defaultKeepalive is for every client: minutes, so that a phone is not kept awake, and
-	// less than routers remember a quiet connection. Who is gone without a word is
-	// gone here after eight minutes; an outage of less than four ends nothing.
+	// defaultKeepalive applies to every client. The idle time is long enough not to keep a phone
+	// awake, and shorter than routers' idle timeouts. A client that vanishes is detected after
+	// eight minutes; an outage of under four ends no connection.
 	defaultKeepalive = net.KeepAliveConfig{Enable: true, Idle: 4 * time.Minute, Interval: 30 * time.Second, Count: 8}
 
-	// halfClosedKeepalive is for a client whose stream has ended while the server is silent.
-	// If it has closed, its kernel says so by a reset, a minute after the close at the
-	// latest. One who waits for its answer confirms, and an outage of five minutes does
-	// not end it.
+	// halfClosedKeepalive applies to a client that has sent EOF while the server is silent. If the
+	// client has closed fully, its kernel answers with a reset at most a minute after the close. A
+	// client that still waits for its response acknowledges, and survives a five-minute outage.
 	halfClosedKeepalive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 15 * time.Second, Count: 20}
 
-	// probeKeepalive asks at once, and each second, see livenessCheck. The check ends it,
-	// before the kernel would.
+	// probeKeepalive probes at once and then every second, see livenessCheck. The check ends the
+	// connection before the kernel would.
 	probeKeepalive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100}
 )
 
-// setConnKeepalive sets how a connection is asked; a Unix socket is not.
+// setConnKeepalive sets a connection's keepalive. It does nothing for a Unix socket.
 func setConnKeepalive(conn net.Conn, how net.KeepAliveConfig) {
 	if tcp, ok := conn.(interface {
 		SetKeepAliveConfig(net.KeepAliveConfig) error

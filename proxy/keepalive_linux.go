@@ -7,11 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setFDKeepalive is setConnKeepalive for a descriptor. What is no TCP socket is left as it is.
+// setFDKeepalive is setConnKeepalive for a descriptor. It has no effect on a non-TCP socket.
 func setFDKeepalive(fd int, how net.KeepAliveConfig) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(how.Interval/time.Second))
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, how.Count)
-	// The last one, because it sets the timer anew.
+	// Set last, because it restarts the timer.
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(how.Idle/time.Second))
 }
 
@@ -21,11 +21,11 @@ func acceptQueueLen(fd int) int {
 		return int(info.Unacked)
 	}
 	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
-	n, _ := unix.Poll(fds, 0) // of a Unix socket: one at least
+	n, _ := unix.Poll(fds, 0) // for a Unix socket this only shows whether there is at least one
 	return max(n, 0)
 }
 
-// probeResult is what came of asking a client whether it is there.
+// probeResult is the outcome of keepalive probing.
 type probeResult uint8
 
 const (
@@ -34,16 +34,16 @@ const (
 	probeUnanswered
 )
 
-// How long a client has to answer when others wait for its place, and how many packets
-// it must have left without an answer, so that no single loss decides.
+// How long a probed peer has to answer, and how many packets must go unanswered, so that a single
+// loss does not decide.
 const (
 	probeTimeout  = 4 * time.Second
 	minLostProbes = 2
 )
 
-// keepaliveResult reports whether a client has acknowledged anything since it was asked, so long
-// ago. Data that it has not taken ask it by being sent again, without keepalive. One
-// who only reads nothing answers the probes of its window.
+// keepaliveResult returns whether the peer has acknowledged anything since probing began, asked
+// ago. With unacknowledged data, retransmissions serve as the probes. A peer that merely does not
+// read still answers zero-window probes.
 func keepaliveResult(fd int, asked time.Duration) probeResult {
 	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 	switch {

@@ -15,13 +15,13 @@ import (
 	"pen/state"
 )
 
-// listenAddr is where a listener is: the same place is the same listener, whichever
-// service it feeds, so that services may exchange their addresses.
+// listenAddr identifies a listener by its address, independently of its service, so that services
+// can swap addresses.
 type listenAddr struct {
 	addr netip.AddrPort
 	path string
 	udp  bool
-	// service tells listeners apart that leave the port to the kernel.
+	// service distinguishes listeners on port 0, where the kernel picks the port.
 	service string
 }
 
@@ -42,18 +42,18 @@ func uniqueAddrs(addrs []netip.Addr) (all []netip.Addr) {
 	return all
 }
 
-// SetVirtual replaces Options.Virtual. It counts from the next Configure.
+// SetVirtual replaces Options.Virtual. It takes effect at the next Configure.
 func (p *Proxy) SetVirtual(addrs []netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.opts.Virtual = uniqueAddrs(addrs)
 }
 
-// isVirtual reports whether a is one of the addresses that may be elsewhere now.
+// isVirtual reports whether a is a virtual address, which may currently be on another node.
 func (o *Options) isVirtual(a netip.Addr) bool { return slices.Contains(o.Virtual, a.Unmap()) }
 
-// listenAddrsOf returns where a service wants to listen: nowhere, at one place, or with
-// a port alone on each virtual address.
+// listenAddrsOf returns the addresses that a service listens on: none, one, or, for a bare port,
+// that port on each virtual address.
 func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 	switch path := sv.Listen.Path(); {
 	case sv.Listen.Text == "", sv.DirectLink != "":
@@ -76,12 +76,12 @@ func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 	return all
 }
 
-// addrTakenError is the error where two services want the same place.
+// addrTakenError is the error for two services with the same listen address.
 func addrTakenError(at listenAddr) error {
 	return fmt.Errorf("listen on %s: another service listens there", at)
 }
 
-// closeAll closes listeners that are of no use after all.
+// closeAll closes the freshly opened listeners after a failure, and returns err.
 func (p *Proxy) closeAll(fresh map[listenAddr]*listener, err error) error {
 	for _, ln := range fresh {
 		p.engine.retire(ln)
@@ -103,7 +103,7 @@ func (p *Proxy) listeners() map[listenAddr]*listener {
 	return all
 }
 
-// listen opens a listener that accepts nobody yet. The caller holds mu.
+// listen opens a listener that does not accept yet. The caller holds mu.
 func (p *Proxy) listen(at listenAddr, sv *state.Service) (*listener, error) {
 	if at.udp && at.path != "" {
 		return nil, fmt.Errorf("listen on %s: a service with protocol udp listens on a port, not on a path", at)
@@ -115,9 +115,9 @@ func (p *Proxy) listen(at listenAddr, sv *state.Service) (*listener, error) {
 	return ln, nil
 }
 
-// assignListeners gives each frontend its listeners out of all, or new ones, and returns
-// who has which. First come those that stay where they are, so that nobody takes
-// a listener away from under a service that could not move.
+// assignListeners gives each frontend its listeners, from all or newly opened, and returns the
+// owner of each. Listeners that keep their service are assigned first, so that they cannot be taken
+// from a service that fails to move.
 func (p *Proxy) assignListeners(view *state.View, fronts map[string]*frontend, all map[listenAddr]*listener) (map[*listener]*frontend, error) {
 	var errs []error
 	var stuck []*frontend
@@ -177,8 +177,8 @@ func (p *Proxy) listenersFor(f *frontend, sv *state.Service, all map[listenAddr]
 	return got, nil
 }
 
-// keepListeners lets a service that could not move keep what it had, but for what
-// other services have taken over.
+// keepListeners lets a service that could not move keep its old listeners, except those that other
+// services have taken over.
 func (f *frontend) keepListeners(used map[*listener]*frontend) error {
 	var errs []error
 	var kept listenerList
@@ -194,12 +194,12 @@ func (f *frontend) keepListeners(used map[*listener]*frontend) error {
 	return errors.Join(errs...)
 }
 
-// clearStaleSocket removes a socket that a process left behind. One that somebody
-// listens on, and a file that is no socket, are left alone.
+// clearStaleSocket removes a Unix socket file left behind by a dead process. It leaves a socket
+// that is in use, and any other kind of file, alone.
 func clearStaleSocket(path string) error {
 	info, err := os.Lstat(path)
 	if err != nil {
-		return nil // whatever is wrong, bind will say it
+		return nil // bind will report any problem
 	}
 	if info.Mode().Type() != fs.ModeSocket {
 		return syscall.EADDRINUSE
@@ -233,9 +233,8 @@ func (p *Proxy) closeListeners() {
 	}
 }
 
-// Address returns where a service really listens ("127.0.0.1:34567", a path),
-// or nothing; several places are separated by commas. It differs from what was
-// asked for where the port was 0.
+// Address returns the address that a service is bound to ("127.0.0.1:34567", a path), or "".
+// Several are separated by commas. It differs from the configured one if the port was 0.
 func (p *Proxy) Address(name string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -250,7 +249,7 @@ func (p *Proxy) Address(name string) string {
 	return strings.Join(all, ",")
 }
 
-// listenerList are listeners in the order of their places.
+// listenerList is a service's listeners, in the order of listenAddrsOf.
 type listenerList []*listener
 
 // listenersInUse returns the listeners that feed f.
@@ -261,8 +260,8 @@ func (f *frontend) listenersInUse() listenerList {
 	return nil
 }
 
-// nextListener returns which of the listeners is the first to get a place: the one behind that
-// where a client was taken in last. So clients that wait at several get places by turns.
+// nextListener returns the index of the listener that is offered a free connection slot first: the
+// one after the listener that accepted last. So the backlogs are served round robin.
 func (f *frontend) nextListener(open listenerList) int {
 	if len(open) < 2 {
 		return 0
@@ -270,7 +269,7 @@ func (f *frontend) nextListener(open listenerList) int {
 	return slices.Index(open, f.lastAccepted.Load()) + 1
 }
 
-// noteAccept notes where a client was taken in.
+// noteAccept records the listener that accepted last.
 func (f *frontend) noteAccept(ln *listener) {
 	if len(f.listenersInUse()) > 1 {
 		f.lastAccepted.Store(ln)

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// How often the log is told of what goes on all the time; counters count each.
+// Minimum intervals between repeated log lines. Counters still count every event.
 const (
-	acceptPauseLogEvery = 10 * time.Second // a listener that waits for the system
+	acceptPauseLogEvery = 10 * time.Second // a listener paused for lack of system resources
 	shortageLogEvery    = time.Minute      // anything else that has run out
 )
 
 // logLimiter keeps a warning from coming too often. The zero value has never warned.
 type logLimiter struct{ last atomic.Pointer[time.Time] }
 
-// allow reports whether the caller may log: one does in each span of time.
+// allow reports whether the caller may log. It returns true at most once per span.
 func (l *logLimiter) allow(now time.Time, span time.Duration) bool {
 	last := l.last.Load()
 	if last != nil && now.Sub(*last) < span {

@@ -2,16 +2,20 @@ package proxy
 
 import "pen/state"
 
-// setOperatorState takes over what an operator wants of v.
+// An operator takes a server out of service by its state (drain, leave, maint), or until a given
+// time (disable, blacklist). Unlike a failure, this is not ended by a successful connect or check.
+// The table in selection_skipped.go shows which clients each state keeps away.
+
+// setOperatorState copies the operator's settings for v from the replicated state.
 func (v *server) setOperatorState(srv *state.Server) {
 	v.outUntil.Store(int64(srv.OutUntil))
 	v.wanted.Store(uint32(srv.State))
 }
 
-// operatorState is what an operator wants v to get.
+// operatorState returns the state that an operator has set for v: ready, drain, leave or maint.
 func (v *server) operatorState() state.ServerState { return state.ServerState(v.wanted.Load()) }
 
-// isTakenOut reports whether an operator wants new clients to leave v alone.
+// isTakenOut reports whether an operator has closed v to new clients.
 func (v *server) isTakenOut(now state.Time) bool {
 	return v.operatorState() != state.Ready || v.isDisabled(now)
 }
@@ -19,15 +23,15 @@ func (v *server) isTakenOut(now state.Time) bool {
 // isDisabled reports whether an operator has taken v out with disable, or for a time with blacklist.
 func (v *server) isDisabled(now state.Time) bool { return int64(now) < v.outUntil.Load() }
 
-// hasOperatorMark reports whether the mark may be an operator's, as before state level 3. Then
-// nothing but its time ends it.
+// hasOperatorMark reports whether v's failure mark may have been set by an operator. Below state
+// level 3 there is no OutUntil, and operators use the same mark. Such a mark ends only by expiring.
 func (v *server) hasOperatorMark() bool {
 	failedAt := v.failedAt.Load()
 	return failedAt != 0 && v.operatorMark.Load() == failedAt
 }
 
-// markOrigin is what tells whose a mark in a view is.
+// markOrigin is the context needed to decide whether a mark in a view is an operator's.
 type markOrigin struct {
-	ambiguous bool // it may be an operator's: the state is from before level 3
+	ambiguous bool // it may be an operator's: the state level is below 3
 	now       state.Time
 }

@@ -13,7 +13,7 @@ import (
 	"pen/proxy/internal/proxyproto"
 )
 
-// expectedProtocol is something that a service can expect of its clients before their data.
+// expectedProtocol is a protocol that a service may require at the start of a client's stream.
 type expectedProtocol uint8
 
 const (
@@ -23,25 +23,25 @@ const (
 	protocolCount // how many there are
 )
 
-// protocolHints is whether a service's clients speak what it expects. While none of them
-// ever did, the configuration is more likely wrong than the client, and the log says
-// what may be meant. Counters have each client, whatever it did.
+// protocolHints tracks whether any client has spoken the protocol that a service expects. Until one
+// has, the configuration is more likely wrong than the client, and the log suggests a fix. The
+// refusal counters count every client regardless.
 type protocolHints struct {
-	everValid atomic.Bool // somebody was understood
+	everValid atomic.Bool // at least one client spoke the protocol
 	log       logLimiter
 }
 
 // hintLogEvery is the time between two lines of the log with the same cause.
 const hintLogEvery = time.Hour
 
-// markValid notes that a client speaks it.
+// markValid records that a client spoke the expected protocol.
 func (p *protocolHints) markValid() {
 	if !p.everValid.Load() {
 		p.everValid.Store(true)
 	}
 }
 
-// logHint tells the log why a client was not understood, if that is known.
+// logHint logs a non-empty hint, rate-limited, unless some client has spoken the protocol.
 func (f *frontend) logHint(expected expectedProtocol, client netip.Addr, hint string) {
 	p := &f.protocolHints[expected]
 	if hint != "" && !p.everValid.Load() && p.log.allow(time.Now(), hintLogEvery) {
@@ -49,10 +49,10 @@ func (f *frontend) logHint(expected expectedProtocol, client netip.Addr, hint st
 	}
 }
 
-// tlsRecordPrefix is how a client's TLS begins: a record of the handshake, in any version.
+// tlsRecordPrefix is the start of a TLS handshake record, in any version.
 var tlsRecordPrefix = []byte{0x16, 0x03}
 
-// httpHint is what to think of a client that has sent these bytes where a request should begin.
+// httpHint returns the hint, if any, for a client that sent these bytes instead of a request.
 func httpHint(err error, sent []byte) (hint string) {
 	switch {
 	case bytes.HasPrefix(sent, tlsRecordPrefix):
@@ -63,7 +63,7 @@ func httpHint(err error, sent []byte) (hint string) {
 	return ""
 }
 
-// tlsHint is what to think of a client with whom a handshake has failed.
+// tlsHint returns the hint, if any, for a failed client handshake.
 func tlsHint(err error) (hint string) {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return "they do not speak TLS; for a service in the clear, take ssl_certificate (-E) away"
@@ -71,10 +71,10 @@ func tlsHint(err error) (hint string) {
 	return ""
 }
 
-// silentClientHint is what to think of a client that says nothing where routes wait for its name.
+// silentClientHint is the hint for a client that sends nothing while routing waits for a name.
 const silentClientHint = "they wait for the server to speak first, as with SMTP or MySQL; route is for TLS and HTTP"
 
-// proxyHeaderHint is what to think of a sender of proxy_in without a PROXY header.
+// proxyHeaderHint returns the hint for a proxy_in peer that sent no PROXY header.
 func proxyHeaderHint(err error) (hint string) {
 	if errors.Is(err, proxyproto.ErrMissing) {
 		return "they send no PROXY header, and proxy_in asks for one; haproxy sends it with send-proxy, nginx with proxy_protocol on"
@@ -82,7 +82,7 @@ func proxyHeaderHint(err error) (hint string) {
 	return ""
 }
 
-// logBadProxyHeader tells the log of a client without a good header.
+// logBadProxyHeader logs a client with a missing or invalid PROXY header.
 func (f *frontend) logBadProxyHeader(slot int, client netip.Addr, err error) {
 	f.log.LogAttrs(context.Background(), slog.LevelDebug, "no header",
 		slog.String("service", f.name), slog.Int("slot", slot), slog.Any("client", client), slog.Any("err", err))

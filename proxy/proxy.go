@@ -1,21 +1,18 @@
-// Package proxy is the data plane: it accepts clients, chooses a server for
-// each and moves bytes between the two until both are done. A service carries TCP
-// streams or UDP datagrams.
+// Package proxy is the data plane: it accepts clients, chooses a server for each and moves bytes
+// between the two until both are done. A service carries TCP streams or UDP datagrams.
 //
-// It promises that a client's bytes arrive whole and in order or not at all,
-// that the end of a stream is passed on as such and a reset as a reset, that
-// memory and descriptors stay within bounds whatever clients do, and that no
-// change of configuration touches a connection that stands. A change of
-// listeners opens the new ones before it closes the old ones. A proxy that stands
-// by keeps its listeners open and lets nobody in, so that to serve is quick and can
-// not fail; when it stops serving, it resets every connection.
+// It promises that a client's bytes arrive whole and in order or not at all, that EOF is forwarded
+// as EOF and a reset as a reset, that memory and descriptors stay within bounds whatever clients
+// do, and that no configuration change affects an established connection. A change of listeners
+// opens the new ones before it closes the old ones. On standby the proxy keeps its listeners open
+// without accepting, so that taking over is quick and cannot fail; when it stops serving, it resets
+// every connection.
 //
-// It leaves out what more than one node has to know: settings, marks of failed
-// servers and the tables of known clients come from package state, and what the
-// proxy learns about them goes back through Options.Propose.
+// It leaves out replication: settings, failure marks of servers and the affinity tables come from
+// package state, and the proxy's changes to them go back through Options.Propose.
 //
-// On Linux the bytes are moved by event loops (loop_linux.go), elsewhere, and for
-// most of TLS, by goroutines (net_relay.go).
+// On Linux the bytes are moved by event loops (loop_linux.go); elsewhere, and for most of TLS, by
+// goroutines (net_relay.go).
 package proxy
 
 import (
@@ -34,10 +31,10 @@ import (
 	"pen/state"
 )
 
-// Options are what a Proxy is made from. The zero value of each field works,
-// but for Propose, without which nothing is remembered.
+// Options configure a Proxy. The zero value of each field works, but without Propose nothing is
+// replicated or saved.
 type Options struct {
-	Log *slog.Logger // nil: nowhere
+	Log *slog.Logger // nil: no logging
 
 	// Loops is the number of event loops; 0 means one for each CPU.
 	Loops int
@@ -46,18 +43,18 @@ type Options struct {
 	// so that there are always some left for control; 0 means no bound.
 	Files int
 
-	// MaxConns is how many connections services may have together whose ConnMax is 0, as
-	// far as Files allow; 0: as many as these.
+	// MaxConns is the node's total number of connections, as far as Files allows. Services whose
+	// ConnMax is 0 share it. 0 means as many as Files allows.
 	MaxConns int
 
-	// Virtual are the addresses that move between the nodes of a cluster. A service
-	// that listens on a port alone listens on each of them, and on no other.
-	// Whether an address is on this machine does not matter.
+	// Virtual are the addresses that move between the nodes of a cluster. A service that listens on
+	// a bare port listens on each of them, and on no other address. They need not be present on
+	// this machine.
 	Virtual []netip.Addr
 
-	// Standby lets the proxy begin as after a call of that method.
+	// Standby starts the proxy on standby, see Proxy.Standby.
 	Standby bool
-	// Rehearse has a node that stands by check the servers now and then, see TryServer.
+	// Rehearse makes a standby check the servers periodically, see TryServer.
 	Rehearse bool
 
 	// Clock is the logical time of the replicated state; nil: the wall clock.
@@ -67,35 +64,36 @@ type Options struct {
 	// applied. The proxy calls it from goroutines of its own, never from a loop.
 	Propose func(context.Context, state.Command) (state.Result, error)
 
-	// Shared reports whether another node has clients while this one has, or is about to take
-	// them over, and tells of the servers itself; nil: none does. It must not wait.
+	// Shared reports whether another node serves clients at the same time, or is about to take them
+	// over, and so announces server transitions itself. nil means never. It must not block.
 	Shared func() bool
 
-	// OnServerTransition is told of each server that goes down or comes back while this node
-	// has the clients; nil: nobody is. It must not wait: data paths call it.
+	// OnServerTransition, if not nil, is called for each server that goes down or comes back while
+	// this node is serving. It must not block: the data path calls it.
 	OnServerTransition func(ServerTransition)
 
-	// FindChallenge asks the other nodes for the answer to a challenge of ACME, see Proxy.Challenge; nil: there are none.
+	// FindChallenge asks the other nodes for the response to an ACME challenge, see
+	// Proxy.Challenge. nil means that there are no other nodes.
 	FindChallenge func(ctx context.Context, service, token string) []byte
 
 	// Inherited are listening sockets that another process has opened. They are used before new ones are made.
 	Inherited Sockets
 
-	// Paused lets the proxy begin as after a call of Pause.
+	// Paused starts the proxy paused, see Proxy.Pause.
 	Paused bool
 
-	silence time.Duration // silenceTimeout, less in tests; 0: the same
+	silence time.Duration // overrides silenceTimeout in tests; 0: no override
 }
 
-// Proxy is the data plane of one process. All its methods are safe at once from
-// any goroutine; Run is called once.
+// Proxy is the data plane of one process. Its methods are safe for concurrent use; Run is called
+// once.
 type Proxy struct {
 	opts   Options
 	log    *slog.Logger
 	engine *engine
 
-	// frontends is what is configured now, by name of service. The map is never
-	// changed, only replaced, so that figures need no lock.
+	// frontends are the configured services by name. The map is never modified, only replaced, so
+	// that readers need no lock.
 	frontends atomic.Pointer[map[string]*frontend]
 
 	mu       sync.Mutex // held by one change of configuration at a time
@@ -104,9 +102,9 @@ type Proxy struct {
 	preparedCerts map[certsKey]*certs.Store
 	files         *serviceFiles
 	acls          *acl.Lists      // of the newest view
-	geoip         *acl.Countries  // of countries
+	geoip         *acl.Countries  // the GeoIP database
 	closed        bool            // no listener is opened any more
-	base          context.Context // what the services run under; nil: not yet
+	base          context.Context // parent context of the services; nil before Run
 
 	background sync.WaitGroup // services that run
 	retrier    *retrier
@@ -114,20 +112,20 @@ type Proxy struct {
 
 	ticketRing     certs.Tickets
 	ticketKeys     atomic.Pointer[[]state.TicketKey] // as the state has them
-	ticketCheck    wait.Signal                       // asks for a look at them; room for one
-	ticketWarnings logLimiter                        // of warnings that there is no new one
+	ticketCheck    wait.Signal                       // wakes runTicketRotation
+	ticketWarnings logLimiter                        // of warnings that rotation fails
 }
 
-// frontend is a service as the data plane sees it: the choice of servers, the
-// settings in force, and the listeners that feed it.
+// frontend is the client-facing side of a service: its listeners, TLS, routes, limits and counters.
+// The embedded service is the server-facing side: selection and health.
 type frontend struct {
 	*service
 	settings  atomic.Pointer[state.Settings]
-	tls       atomic.Pointer[certs.Store]  // nil: clients talk plain
-	serverTLS atomic.Pointer[certs.Client] // nil: servers do
+	tls       atomic.Pointer[certs.Store]  // nil: no TLS towards clients
+	serverTLS atomic.Pointer[certs.Client] // nil: no TLS towards servers
 
 	router    atomic.Pointer[router]         // nil: it has no routes
-	routedTo  atomic.Bool                    // by a service that listens
+	routedTo  atomic.Bool                    // a listening service has a route to it
 	errorPage atomic.Pointer[http1.Response] // nil: none
 	acmeDir   atomic.Pointer[string]         // nil: none
 	fileLog   logLimiter                     // of warnings about these two
@@ -135,50 +133,50 @@ type frontend struct {
 	idlers idlers
 
 	handshakes     slowClients
-	rejected       [rejections]atomic.Uint64 // clients that did not come as far as a selection
+	rejected       [rejections]atomic.Uint64 // clients turned away before server selection
 	lastRejected   [rejections]lastRefused
-	awaitingHeader atomic.Int64                // clients whose header has not come
-	readingHead    slowClients                 // heads of HTTP that clients take their time for
-	faults         [http1.Faults]atomic.Uint64 // clients whose requests had them
+	awaitingHeader atomic.Int64                // clients whose PROXY header is pending
+	readingHead    slowClients                 // clients whose HTTP request head is pending
+	faults         [http1.Faults]atomic.Uint64 // rejected requests, by fault
 	lastFaulty     [http1.Faults]lastRefused
 	protocolHints  [protocolCount]protocolHints
 	finalDotLog    logLimiter
 
-	openListeners  atomic.Pointer[listenerList] // whom to tell of a place that is free; nil: nobody
-	lastAccepted   atomic.Pointer[listener]     // where a client was taken in last, if there are several
+	openListeners  atomic.Pointer[listenerList] // notified when a slot becomes free; nil: none
+	lastAccepted   atomic.Pointer[listener]     // the listener that accepted last, if there are several
 	conns          atomic.Int64                 // connections, and accepts under way
 	draining       atomic.Int32                 // retired listeners at which clients still wait
 	accepted       atomic.Uint64                // clients
 	noResources    atomic.Uint64                // clients sent away for lack of descriptors or memory
 	notTransparent atomic.Uint64                // connects that left from another address than the client's
 	resetByStandby atomic.Uint64                // clients reset because this node stands by
-	acceptPauses   atomic.Uint64                // times that accepting had to wait for such
+	acceptPauses   atomic.Uint64                // times that accepting paused for lack of descriptors or memory
 
 	clientCounts atomic.Pointer[clientCounts] // nil: clients have no limits
-	limited      [2]atomic.Uint64             // clients that had reached one, by cause
+	limited      [2]atomic.Uint64             // clients refused for a per-client limit, by cause
 	lastLimited  [2]lastRefused
-	limitLogged  atomic.Uint64 // of these, what the log has told
+	limitLogged  atomic.Uint64 // the sum of limited at the last log line
 	limitLog     logLimiter
 
-	fullSignal wait.Signal   // gets something when there is no place for a client; room for one
-	unplaced   atomic.Int64  // such clients that are in no backlog, since the last look
-	saturated  atomic.Uint64 // times that clients had to wait for a place
+	fullSignal wait.Signal   // wakes runEviction when a client finds no connection slot
+	unplaced   atomic.Int64  // such clients outside any backlog, since the last eviction step
+	saturated  atomic.Uint64 // times that clients had to wait for a connection slot
 	fullLog    logLimiter    // of warnings that they do
 
 	evictionAsked    atomic.Bool   // a loop was asked to end a flow for another
-	droppedFull      atomic.Uint64 // datagrams dropped because there was no place for a flow
+	droppedFull      atomic.Uint64 // datagrams dropped for lack of a slot for their flow
 	droppedFlood     atomic.Uint64 // datagrams of new clients dropped in a flood
-	evicted          atomic.Uint64 // connections and flows that ended for others
+	evicted          atomic.Uint64 // connections and flows closed to make room
 	droppedDatagrams atomic.Uint64 // datagrams that could not be sent on
 	overruns         atomic.Uint64 // datagrams that the kernel dropped because a receive buffer was full
 
 	// Guarded by Proxy.mu.
 	listeners listenerList       // none: not listening
 	stop      context.CancelFunc // nil: not started
-	countMark uint8              // of clientCounts, the last one that there was
+	countMark uint8              // the latest clientCounts.mark
 }
 
-// discardLog is a log that nobody reads.
+// discardLog discards all output.
 var discardLog = slog.New(slog.DiscardHandler)
 
 // New returns a Proxy that has no services yet. It starts nothing.
@@ -199,10 +197,9 @@ func New(opts Options) *Proxy {
 // Run serves until ctx ends, then closes listeners and connections and returns
 // when nothing of the proxy is left. It returns nil when ctx ended it.
 //
-// Each event loop keeps a thread, and while it is busy also one of the threads
-// that Go lets run at once. So Run raises GOMAXPROCS to two more than there are
-// loops, and to four at least: whatever else the process does never waits
-// behind traffic.
+// Each event loop occupies an OS thread and, while busy, one of GOMAXPROCS. So Run raises
+// GOMAXPROCS to two more than there are loops, and to at least four, so that the rest of the
+// process never waits behind traffic.
 func (p *Proxy) Run(ctx context.Context) error {
 	base, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -218,12 +215,13 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.background.Go(func() { p.health.monitor.Run(base) })
 	err := p.engine.run(ctx)
 	p.closeListeners()
-	stop() // what the services learned last is told now
+	stop() // the services now flush their last changes to the state
 	p.background.Wait()
 	return err
 }
 
-// startBackground lets a service tell the state what it learns. The caller holds mu.
+// startBackground starts a service's background goroutines, once, after Run has begun. The caller
+// holds mu.
 func (p *Proxy) startBackground(f *frontend) {
 	if p.base == nil || f.stop != nil {
 		return
@@ -236,8 +234,8 @@ func (p *Proxy) startBackground(f *frontend) {
 	p.background.Go(func() { p.closeGone(ctx, f) })
 }
 
-// Drain stops accepting clients and returns when no connection is left or ctx
-// has ended. Connections that stand are not touched, but that clients of HTTP/2 are told to make new ones.
+// Drain stops accepting clients and returns when no connection is left or ctx has ended.
+// Established connections continue, except that HTTP/2 clients are told to reconnect.
 func (p *Proxy) Drain(ctx context.Context) {
 	p.closeListeners()
 	p.wakeIdlers()
@@ -245,10 +243,9 @@ func (p *Proxy) Drain(ctx context.Context) {
 	p.engine.waitIdle(ctx)
 }
 
-// Flush hands over to the state what this node has decided until now: whom it
-// sent where, and which servers failed or came back. When it returns nil, the
-// state has it. A change that must come after that, or a report that must show
-// it, begins with Flush.
+// Flush proposes this node's pending changes: client affinity, and server failures and recoveries.
+// When it returns nil, the state has them. Call it before a change that must be ordered after them,
+// or a report that must include them.
 func (p *Proxy) Flush(ctx context.Context) error {
 	var errs []error
 	for _, f := range *p.frontends.Load() {
@@ -262,8 +259,7 @@ func (p *Proxy) Flush(ctx context.Context) error {
 // if that is not known here.
 func (p *Proxy) Country(a netip.Addr) string { return p.geoip.Country(a.Unmap()).String() }
 
-// frontend returns the front of a service, or nil. The empty name means the
-// default service.
+// frontend returns the frontend of a service, or nil. The empty name means the default service.
 func (p *Proxy) frontend(name string) *frontend {
 	if name == "" {
 		name = state.DefaultService

@@ -13,21 +13,21 @@ import (
 	"pen/state"
 )
 
-// Clients that come while all servers have as many as they may wait in a queue, if the service has one.
-// A place that gets free goes to the first of them who may have it. Whoever gives it back sees to
-// that, so it is nobody's in between, and newcomers can not take it away from those who wait.
+// If a service has a queue, clients wait in it while all servers are at their connection limit. A
+// freed server connection goes to the first queued client that may use it. The goroutine that frees
+// it also reassigns it, so that newcomers cannot overtake queued clients.
 //
-// Who waits has a place of the service and none at a server.
+// A queued client counts towards the service's conn_max, but towards no server's limit.
 
-// clientQueue is that of one service.
+// clientQueue is the queue of one service.
 type clientQueue struct {
 	length atomic.Int64
-	begun  wait.Signal // somebody waits
+	begun  wait.Signal // wakes runQueue when a client is queued
 
 	mu        sync.Mutex    // guards the rest
-	clients   list.List     // of *waitingClient, who came first at the front
-	returning map[int16]int // how many have which server
-	closed    bool          // nobody looks after those who wait any more
+	clients   list.List     // of *waitingClient, oldest first
+	returning map[int16]int // queued clients by their affinity server
+	closed    bool          // runQueue has ended
 }
 
 // waitingClient is a client in the queue.
@@ -36,14 +36,14 @@ type waitingClient struct {
 	port      uint16
 	selection selection
 	since     time.Time
-	// resume goes on with the client, who is not in the queue any more. It must not wait. False: that client
-	// has gone.
+	// resume continues the connection after it has left the queue. It must not block. It returns
+	// false if the client has gone.
 	resume func(queueResult) bool
 	place  *list.Element // nil: it is not in the queue; guarded by its lock
 }
 
-// queueResult is what has become of a client that has waited: a place at a server is taken for it, or
-// it goes on without a queue.
+// queueResult is the outcome of waiting: a reserved server if found is set; otherwise the selection
+// continues without the queue.
 type queueResult struct {
 	selection selection
 	target    target
@@ -51,15 +51,15 @@ type queueResult struct {
 }
 
 const (
-	// queueCheckEvery is how often it is looked for servers that nobody has told the queue of: whose mark has
-	// ended by its time, or that are well again.
+	// queueCheckEvery is how often the queue polls for servers that become available without a
+	// notification: their mark has expired, or they have recovered.
 	queueCheckEvery = 100 * time.Millisecond
 
-	// maxQueueScan is how many clients are looked at, who may not have the place that is free, by the one who gives it
-	// back. The others have their turn with the next look at everything.
+	// maxQueueScan is how many ineligible clients the goroutine that frees a server connection
+	// scans before it gives up. The others wait for the next full scan in runQueue.
 	maxQueueScan = 100
 
-	// maxQueueTries is how many servers may fail for a client that waits again.
+	// maxQueueTries is the number of failed connects after which a client may not queue again.
 	maxQueueTries = 3
 )
 
@@ -85,7 +85,7 @@ func (s *service) nextServerOrWait(sel *selection, client netip.Addr, now state.
 	return tg, found, false
 }
 
-// nextRegularServer is nextServer without the emergency server, and without what is done when all have failed.
+// nextRegularServer is nextServer without the emergency server and without lastResort.
 func (s *service) nextRegularServer(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) (target, bool) {
 	hangFilter := noHangFilter
 	if sel.tries == 0 {
@@ -116,7 +116,7 @@ func (s *service) enqueue(w *waitingClient) bool {
 	q.length.Add(1)
 	q.mu.Unlock()
 	q.begun.Send()
-	s.serveQueue(maxQueueScan) // a place that was given back before that was seen would be forgotten
+	s.serveQueue(maxQueueScan) // a server may have become free just before the client was queued
 	return true
 }
 
@@ -142,8 +142,8 @@ func (q *clientQueue) remove(w *waitingClient) bool {
 	return true
 }
 
-// serveQueue gives the places that are free to those who wait, the first one first. It passes over so many at most
-// who may have none of them.
+// serveQueue assigns free server capacity to queued clients, oldest first. It stops after limit
+// clients for which it found no server.
 func (s *service) serveQueue(limit int) {
 	q := &s.queue
 	if q.length.Load() == 0 {
@@ -182,10 +182,10 @@ func (s *service) serveQueue(limit int) {
 	}
 }
 
-// queueRoom is who can be served now.
+// queueRoom describes which queued clients can be served now.
 type queueRoom struct {
 	everybody bool
-	returning []int16 // those who have one of these servers
+	returning []int16 // clients with affinity to one of these servers
 }
 
 func (r queueRoom) any() bool { return r.everybody || len(r.returning) > 0 }
@@ -202,8 +202,8 @@ func (r queueRoom) admits(remembered int16) bool {
 	return false
 }
 
-// roomFor looks for servers with a place. Mostly there is none, and then nobody in the queue is looked at. The
-// caller holds the lock of the queue.
+// roomFor finds the servers with free capacity. Usually there is none, and then the queue is not
+// scanned. The caller holds the queue's lock.
 func (s *service) roomFor(cfg *serviceConfig, now state.Time) (r queueRoom) {
 	for i := range cfg.slots {
 		slot := &cfg.slots[i]
@@ -221,12 +221,12 @@ func (s *service) roomFor(cfg *serviceConfig, now state.Time) (r queueRoom) {
 		}
 	}
 	if cfg.Stubborn && s.queue.returning[state.None] > 0 {
-		r.everybody = true // the first choice of each is another one
+		r.everybody = true // each client has its own first choice
 	}
 	return r
 }
 
-// runQueue looks after those who wait until ctx ends.
+// runQueue times out and serves queued clients until ctx ends.
 func (s *service) runQueue(ctx context.Context) {
 	defer s.closeQueue()
 	for {
@@ -244,8 +244,9 @@ func (s *service) runQueue(ctx context.Context) {
 	}
 }
 
-// expireQueue sends those on who have waited for too long, and everybody if there is only the emergency server
-// left, or nobody is to be served. It returns when to look again.
+// expireQueue dequeues the clients that have reached queue_timeout, or all clients if only the
+// emergency server is left or the service refuses clients. It returns the time until the next
+// check.
 func (s *service) expireQueue(now time.Time) time.Duration {
 	q := &s.queue
 	q.mu.Lock()
@@ -277,14 +278,14 @@ func (cfg *serviceConfig) serves(now state.Time) bool {
 	return false
 }
 
-// giveUp lets a client go on without the queue. The caller holds mu.
+// giveUp dequeues a client and resumes it without a server. The caller holds mu.
 func (q *clientQueue) giveUp(w *waitingClient, why refusal) {
 	q.remove(w)
 	w.selection.refusal = why
 	w.resume(queueResult{selection: w.selection})
 }
 
-// closeQueue lets nobody wait any more.
+// closeQueue empties the queue and closes it to new clients.
 func (s *service) closeQueue() {
 	q := &s.queue
 	q.mu.Lock()
@@ -295,7 +296,7 @@ func (s *service) closeQueue() {
 	}
 }
 
-// hasWaited reports whether the queue had no place or no server for the client.
+// hasWaited reports whether the client found the queue full, or timed out in it.
 func (sel *selection) hasWaited() bool {
 	return sel.refusal == refusedQueueFull || sel.refusal == refusedQueueTimeout
 }

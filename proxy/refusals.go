@@ -12,19 +12,19 @@ import (
 	"pen/state"
 )
 
-// Clients that are turned away are counted by reason, and of each reason the last one is remembered, so
-// that there is an answer when somebody asks who it was. It costs four stores: no lock, and no memory that would have to be found.
+// Refused clients are counted by reason, and the last client of each reason is remembered, so that
+// an operator can see who it was. That costs four atomic stores, with no lock and no allocation.
 
 // Refusal is a reason for which clients of a service were turned away.
 type Refusal struct {
 	Reason string     // as in ServiceStats.Refused
-	Count  uint64     // clients, since this process serves
+	Count  uint64     // clients, since this process started
 	Client netip.Addr // the last one; invalid: not known, or on a Unix socket
 	At     time.Time  // when that was; zero: not known
 }
 
-// Refusals returns the reasons for which clients of a service were turned away, by name. Reasons that nobody
-// has met are left out.
+// Refusals returns the reasons for which clients of a service were refused, sorted by name. Reasons
+// with a count of 0 are omitted.
 func (p *Proxy) Refusals(service string) []Refusal {
 	f := p.frontend(service)
 	if f == nil {
@@ -45,8 +45,8 @@ func (p *Proxy) Refusals(service string) []Refusal {
 	return all
 }
 
-// ListHits returns about how many clients each entry of an access list has decided here as a client_acl, and how many
-// none has matched. nil: the list has no entries.
+// ListHits returns about how many clients each entry of an access list has matched on this node as
+// a client_acl, and how many matched no entry. entries is nil if the list is empty.
 func (p *Proxy) ListHits(list state.List) (entries []uint64, others uint64) {
 	p.mu.Lock()
 	lists := p.acls
@@ -57,7 +57,7 @@ func (p *Proxy) ListHits(list state.List) (entries []uint64, others uint64) {
 	return lists.Hits(list)
 }
 
-// lastRefusals are the places where it is noted who was turned away last, by reason.
+// lastRefusals returns the record of the last refused client for each reason.
 func (f *frontend) lastRefusals() map[string]*lastRefused {
 	all := map[string]*lastRefused{}
 	for r := range refusals {
@@ -81,10 +81,10 @@ func (f *frontend) countFault(why http1.Fault, client netip.Addr) {
 	f.lastFaulty[why].note(client)
 }
 
-// lastRefused is the client that was turned away last. Loops write it at the same time: who finds another one
-// writing leaves it at that, since it came at the same moment.
+// lastRefused records the last refused client, as a seqlock. A writer that finds another write in
+// progress skips its own, since both happened at the same moment.
 type lastRefused struct {
-	turn      atomic.Uint32 // odd while somebody writes
+	turn      atomic.Uint32 // sequence number; odd during a write
 	at        atomic.Int64  // in nanoseconds
 	high, low atomic.Uint64 // the address
 }
@@ -101,7 +101,7 @@ func (r *lastRefused) note(client netip.Addr) {
 	r.turn.Store(turn + 2)
 }
 
-// read returns nothing where nobody was turned away, or somebody writes all the time.
+// read returns zero values if no client was refused, or if writers keep interfering.
 func (r *lastRefused) read() (client netip.Addr, at time.Time) {
 	const tries = 100
 	for range tries {

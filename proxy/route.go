@@ -12,19 +12,19 @@ import (
 	"pen/state"
 )
 
-// A client comes in at the service that listens, its entry, which talks TLS and HTTP with it. A route
-// moves its connection to another service: it takes a place there and gives back the one it had, so all
-// that follows is as if it had come in there. Both engines ask here where it goes.
+// A client connects to the listening service, its entry, which handles TLS and HTTP. A route moves
+// the connection to another service: it takes a connection slot there and releases the entry's, and
+// then proceeds as if it had been accepted there. Both engines make their routing decisions here.
 
-// router has the routes of a service, ready for use. It never changes.
+// router is the compiled routes of a service. It is immutable.
 type router struct {
 	routes    state.Routes
 	table     *route.Table
-	services  map[string]*frontend // to which they lead
+	services  map[string]*frontend // the route targets, by name
 	serverTLS bool                 // one of these talks TLS to its servers
 }
 
-// configureRoutes lets the routes of all services count.
+// configureRoutes installs the routers of all services.
 func configureRoutes(view *state.View, all map[string]*frontend) {
 	for _, sv := range view.Services {
 		f := all[sv.Name]
@@ -55,19 +55,20 @@ func newRouter(routes state.Routes, all map[string]*frontend, old *router) *rout
 // hasClients reports whether clients can come to f, by a listener or by a route.
 func (f *frontend) hasClients() bool { return len(f.listenersInUse()) > 0 || f.routedTo.Load() }
 
-// leadsToServerTLS reports whether a client of f may get a server that talks TLS, which takes goroutines.
+// leadsToServerTLS reports whether a client of f may get a TLS server, which needs the goroutine
+// engine.
 func (f *frontend) leadsToServerTLS() bool {
 	r := f.router.Load()
 	return f.hasServerTLS() || r != nil && r.serverTLS
 }
 
-// dispatches reports whether it matters to f what a client asks for.
+// dispatches reports whether f's handling of a request depends on its name or path.
 func (f *frontend) dispatches() bool {
 	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.settings.Load().HTTP.RedirectPort != 0
 }
 
-// serviceFor returns the service for a client that has come in at f, and asks for a name and a path;
-// nil: there is none. Without a route it stays at f, and so does one that is for the abuse server.
+// serviceFor returns the service for a client of entry f that requests host and path, or nil if
+// there is none. The client stays at f if no route matches, or if it is for the abuse server.
 func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend, ambiguous bool) {
 	r, cfg := f.router.Load(), f.config.Load()
 	if r == nil || !cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client)) {
@@ -80,19 +81,20 @@ func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend
 	return r.services[name], ambiguous
 }
 
-// destination is what becomes of a request: a service's servers get it, or else it is answered here.
+// destination is where a request goes: to a service's servers, or, if service is nil, pen answers
+// it itself.
 type destination struct {
 	service   *frontend
-	response  *http1.Response // nil without a service: it is about the challenge
-	cause     Cause           // of an answer
-	challenge string          // its token
+	response  *http1.Response // pen's response; nil for an ACME challenge
+	cause     Cause           // why pen answers
+	challenge string          // the ACME token
 }
 
-// requester is who sends a request.
+// requester describes the client that sends a request.
 type requester struct {
 	addr   netip.Addr
 	secure bool
-	// boundTo is the name of its TLS handshake, if it may ask only for what that name would lead to.
+	// boundTo is the SNI name, if the client may only reach the service that this name routes to.
 	boundTo []byte
 }
 
@@ -138,9 +140,9 @@ func (f *frontend) countAnswer(why Cause, client netip.Addr) {
 	}
 }
 
-// admitRouted takes a place of f for a connection that a route leads here, and counts it as its client's.
-// With a cause nothing is taken. Nobody waits for a place: it would hold one of the entry meanwhile, and so
-// one full service would fill all.
+// admitRouted takes a connection slot of f for a routed connection, and counts it towards the
+// per-client limits. If it returns a cause, nothing is taken. It never waits for a slot: the client
+// would hold one of the entry meanwhile, and so one full service would fill all others.
 func (f *frontend) admitRouted(client netip.Addr, now time.Time) (*clientCounts, Cause) {
 	f.accepted.Add(1)
 	counts, why := f.admitClient(client, now)

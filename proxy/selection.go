@@ -9,18 +9,18 @@ import (
 	"pen/state"
 )
 
-// selection is one connection's way through the servers: which one is next, and
-// what is left when that one cannot be had. It is kept in the connection.
+// selection is the state of one connection's search for a server: the current candidate, and what
+// remains if that one is unavailable. It is kept in the connection.
 type selection struct {
-	clientSlot int32 // of the client in the client table; -1: it has none yet
+	clientSlot int32 // the client's slot in the affinity table; -1: none yet
 	index      int16 // the server to try next, or tried last
-	remembered int16 // the server that the client's slot remembers
+	remembered int16 // the client's server in the affinity table
 	remaining  int16 // servers left in the round
 	stage      stage
 	refusal    refusal      // counted when no server is found
 	tries      uint8        // servers tried, 255 at most
 	origin     choiceOrigin // what made the first choice
-	sawFull    bool         // a server was passed over because it has all that it may have
+	sawFull    bool         // a server was skipped for its connection limit, or by the hang filter
 	idler      bool         // there is no client, see idlers
 }
 
@@ -41,19 +41,19 @@ const (
 type choiceOrigin uint8
 
 const (
-	byMethod    choiceOrigin = iota // as for a client whom nobody knows
-	byMemory                        // the server that the client had
-	byFollowing                     // the machine that it has in another service, see follow
+	byMethod    choiceOrigin = iota // the balancing method, as for a new client
+	byMemory                        // the affinity table
+	byFollowing                     // the client's machine in the followed service, see follow.go
 )
 
 // refusal is why a client was sent away without a server.
 type refusal uint8
 
 const (
-	refusedServers      refusal = iota // no server could be had
+	refusedServers      refusal = iota // no server was available
 	refusedACL                         // client_acl denies the client, and there is no abuse server
-	refusedAbuse                       // the abuse server could not be had
-	refusedPorts                       // a server was passed over for lack of a local port, and no other could be had
+	refusedAbuse                       // the abuse server was unavailable
+	refusedPorts                       // no local port for one server, and no other server available
 	refusedAllDown                     // all servers fail their health checks, see whenAllDown
 	refusedQueueFull                   // all servers were full, and the queue, too
 	refusedQueueTimeout                // it has waited for queue_timeout
@@ -68,15 +68,15 @@ func (r refusal) String() string {
 	}[r]
 }
 
-// target is a server to connect to. A place at it is taken, and the attempt
-// ends with exactly one of connected, failed and cancelAttempt.
+// target is a server to connect to, with a connection reserved on it. The attempt must end with
+// exactly one of connected, failed and cancelAttempt.
 type target struct {
 	server *server
 	source netip.Addr // local address to connect from; invalid: the kernel's choice
 }
 
-// startSelection starts the selection of a new connection: it notes the client's visit and
-// makes the first choice. The invalid client stands for all on Unix sockets.
+// startSelection starts the selection for a new connection: it records the client in the affinity
+// table and makes the first choice. All Unix socket clients share the invalid address.
 func (s *service) startSelection(client netip.Addr, port uint16, now state.Time) selection {
 	client = canonicalAddr(client)
 	if s.refusesAllDown(client) {
@@ -86,8 +86,8 @@ func (s *service) startSelection(client netip.Addr, port uint16, now state.Time)
 	return s.newSelection(client, port, known, slot, now, true)
 }
 
-// newSelection makes the first choice for a client that remembers the known server. Unless it is
-// taken, it stays whose turn it is.
+// newSelection makes the first choice for a client whose affinity entry names server known. If
+// commit is false it is a dry run, which advances no round robin and counts no ACL hit.
 func (s *service) newSelection(client netip.Addr, port uint16, known, slot int, now state.Time, commit bool) selection {
 	cfg := s.config.Load()
 	sel := selection{remembered: int16(known), clientSlot: int32(slot)}
@@ -114,7 +114,7 @@ func (s *service) newSelection(client netip.Addr, port uint16, known, slot int, 
 	return sel
 }
 
-// selectForIdler makes the first choice for an idler: whoever's turn it is.
+// selectForIdler makes the first choice for an idler, by round robin.
 func (s *service) selectForIdler(now state.Time) selection {
 	cfg := s.config.Load()
 	at := s.pickServer(cfg, balance.Params{Method: balance.RoundRobin}, now, true)
@@ -127,8 +127,8 @@ func (s *service) countRefusal(why refusal, client netip.Addr) {
 	s.lastRefused[why].note(client)
 }
 
-// deny sends the selection to the abuse server, or nowhere: not on to the others,
-// nor to the emergency server.
+// deny directs the selection to the abuse server, if there is one. It never falls back to the
+// regular servers or the emergency server.
 func (sel *selection) deny(cfg *serviceConfig) {
 	sel.index, sel.refusal = state.Abuse, refusedAbuse
 	if cfg.abuse == nil {
@@ -136,8 +136,8 @@ func (sel *selection) deny(cfg *serviceConfig) {
 	}
 }
 
-// nextServer finds the next server that may be tried and takes a place at it. False
-// means that there is none: the connection is to be closed, and that is counted.
+// nextServer finds the next eligible server and reserves a connection on it. If there is none, it
+// counts the refusal and returns false; the caller then closes the connection.
 func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) (target, bool) {
 	cfg := s.config.Load()
 	client = canonicalAddr(client)
@@ -145,7 +145,7 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 		return target{}, false
 	}
 	hangFilter := noHangFilter
-	if sel.tries == 0 && sel.stage != exhausted { // who has met a failure takes any that is left
+	if sel.tries == 0 && sel.stage != exhausted { // after a failed connect, any remaining server will do
 		hangFilter = s.hangFilterFor(cfg, client, now)
 	}
 	for sel.advance(cfg) {
@@ -162,7 +162,7 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 	return target{}, false
 }
 
-// attempt begins an attempt at a server that may be tried for the client, and at which a place is taken.
+// attempt starts an attempt on an eligible server on which a connection is reserved.
 func (s *service) attempt(cfg *serviceConfig, sel *selection, v *server, now state.Time) target {
 	if cfg.ignoresMark(sel, v, now) {
 		sel.stage = tryingMarked
@@ -171,7 +171,7 @@ func (s *service) attempt(cfg *serviceConfig, sel *selection, v *server, now sta
 	return s.countAttempt(sel, cfg.Source, v, now)
 }
 
-// countAttempt counts an attempt at a server at which a place is taken.
+// countAttempt counts an attempt on a server on which a connection is reserved.
 func (s *service) countAttempt(sel *selection, source netip.Addr, v *server, now state.Time) target {
 	s.pending.Add(1)
 	if v.connects.Add(1) == 1 {
@@ -184,7 +184,7 @@ func (s *service) countAttempt(sel *selection, source netip.Addr, v *server, now
 	return target{server: v, source: source}
 }
 
-// attemptDone notes that an attempt at v is not under way any more.
+// attemptDone records that an attempt on v is no longer pending.
 func (s *service) attemptDone(v *server) {
 	s.pending.Add(-1)
 	v.connects.Add(-1)
@@ -220,13 +220,13 @@ func (sel *selection) advance(cfg *serviceConfig) bool {
 	return cfg.emergency != nil && !sel.idler
 }
 
-// tryReserve reports whether the server may be tried for the client, and takes a
-// place if so. Who already has the server may use its extra places.
+// tryReserve reserves a connection on the server if it is eligible for the client, and reports
+// whether it did. A client with affinity to the server may use it up to its hard limit.
 func (cfg *serviceConfig) tryReserve(slot *serverSlot, sel *selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
 	return cfg.isEligible(slot, sel, client, now, hangFilter) && cfg.maySend(slot.server, now) && cfg.tryReserveFor(slot, sel)
 }
 
-// isEligible reports whether tryReserve would succeed.
+// isEligible reports whether the client may use the server, leaving its connection limit aside.
 func (cfg *serviceConfig) isEligible(slot *serverSlot, sel *selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
 	if !slot.usable || cfg.isSkippedBy(sel, slot.server, now) || sel.idler && cfg.isSilent(slot.server) {
 		return false
@@ -241,7 +241,8 @@ func (cfg *serviceConfig) isEligible(slot *serverSlot, sel *selection, client ne
 	return true
 }
 
-// connLimit is how many the server sel.index has for the client.
+// connLimit returns the connection limit of server sel.index for this client: the hard limit if the
+// client has affinity to it, otherwise the soft one.
 func (sel *selection) connLimit(slot *serverSlot) int64 {
 	if slot.soft == 0 {
 		return math.MaxInt64
@@ -252,15 +253,16 @@ func (sel *selection) connLimit(slot *serverSlot) int64 {
 	return int64(slot.soft)
 }
 
-// tryReserveFor takes a place at the server sel.index if there is one. It reports whether it did.
+// tryReserveFor reserves a connection on server sel.index, and reports whether its limit allowed
+// it.
 func (cfg *serviceConfig) tryReserveFor(slot *serverSlot, sel *selection) bool {
 	took := slot.server.reserve(sel.connLimit(slot))
 	sel.sawFull = sel.sawFull || !took
 	return took
 }
 
-// connecting notes that a connect to v is under way or done: from this moment
-// the client has this server, whatever becomes of the attempt.
+// connecting records that a connect to v has started. From now on the client has affinity to v,
+// whatever the outcome.
 func (s *service) connecting(sel *selection, v *server, client netip.Addr, now state.Time) {
 	v.attempts.Add(1)
 	if v.isHanging() {
@@ -273,8 +275,7 @@ func (s *service) connecting(sel *selection, v *server, client netip.Addr, now s
 	}
 }
 
-// connected notes that the connect to v has succeeded; its place stays taken
-// until release.
+// connected records that the connect to v succeeded. The reservation lasts until release.
 func (s *service) connected(v *server, now state.Time) {
 	s.attemptDone(v)
 	v.lastAccept.Store(int64(now))
@@ -282,8 +283,8 @@ func (s *service) connected(v *server, now state.Time) {
 	s.serveQueue(maxQueueScan) // pending_max may have kept others waiting
 }
 
-// failed notes that the connect to v was refused, timed out or could not be
-// begun: v is blacklisted, and the place is free again.
+// failed records that the connect to v was refused, timed out or could not be started. It
+// blacklists v and releases the reservation.
 func (s *service) failed(v *server, reason error, now state.Time) {
 	s.attemptDone(v)
 	v.release()
@@ -292,15 +293,15 @@ func (s *service) failed(v *server, reason error, now state.Time) {
 	s.serveQueue(maxQueueScan)
 }
 
-// cancelAttempt ends an attempt that says nothing about v: the client has gone, or
-// this node lacks something.
+// cancelAttempt ends an attempt without blaming v: the client has gone, or this node lacks a
+// resource.
 func (s *service) cancelAttempt(v *server) {
 	s.attemptDone(v)
 	s.release(v)
 }
 
-// noLocalPort ends an attempt for which this node has no local port or address
-// left. It says nothing about v, but it is why the client may find no server.
+// noLocalPort ends an attempt for which this node has no local port or address left. v is not
+// blamed, but this becomes the refusal reason if the client finds no other server.
 func (s *service) noLocalPort(sel *selection, v *server, reason error) {
 	s.cancelAttempt(v)
 	sel.refusal = refusedPorts
@@ -309,7 +310,7 @@ func (s *service) noLocalPort(sel *selection, v *server, reason error) {
 	}
 }
 
-// release gives back the place of a connection to v that has ended.
+// release releases the reservation of a connection to v that has ended.
 func (s *service) release(v *server) {
 	v.release()
 	s.serveQueue(maxQueueScan)
@@ -322,11 +323,11 @@ func (s *service) countTraffic(sel *selection, client netip.Addr, sent, received
 	s.affinity.CountTraffic(canonicalAddr(client), int(sel.clientSlot), sent, received)
 }
 
-// canonicalAddr is the address by which a client is known: IPv4 clients of an IPv6
-// listener are the IPv4 clients that they are, and a zone says nothing.
+// canonicalAddr returns the address that identifies a client: IPv4-mapped addresses are unmapped,
+// and the zone is dropped.
 func canonicalAddr(client netip.Addr) netip.Addr { return client.Unmap().WithZone("") }
 
-// pickParamsFor is the question which server a client gets whom nobody knows.
+// pickParamsFor returns the balancing parameters for a client without affinity.
 func (cfg *serviceConfig) pickParamsFor(client netip.Addr, port uint16) balance.Params {
 	q := balance.Params{Method: cfg.algorithm, Client: client, EqualWeights: cfg.equalWeights, Machines: cfg.machines}
 	if cfg.RoundRobin {
@@ -335,7 +336,9 @@ func (cfg *serviceConfig) pickParamsFor(client netip.Addr, port uint16) balance.
 	return q
 }
 
-// pickServer makes the choice that q asks for. Unless it is taken, it stays whose turn it is.
+// pickServer applies the balancing method: it passes the servers' current state to balance.Pick,
+// which has the algorithms, and returns the chosen index or state.None. If commit is false it is a
+// dry run, which advances neither round robin nor slow start.
 func (s *service) pickServer(cfg *serviceConfig, q balance.Params, now state.Time, commit bool) int {
 	hangFilter := s.hangFilterFor(cfg, q.Client, now)
 	if q.Starting = s.isStarting(cfg, now); q.Starting {

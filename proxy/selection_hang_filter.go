@@ -9,56 +9,56 @@ import (
 	"pen/state"
 )
 
-// A server may accept and never answer: its kernel accepts for a process that hangs. So
-// connections on which it is silent are counted, and where these hold half the places of
-// a service, the servers with most of them get no more; and one that has answered nobody
-// for some time gets no more long before. Nobody is cut by that, and nobody is sent
-// away: it is for new clients, as long as another server can be had.
+// A server may accept connections and never respond, because its kernel accepts on behalf of a hung
+// process. The hang filter keeps such a server from using up a service's connection slots. Once
+// unanswered connections hold half of conn_max, selection skips the servers with the most of them;
+// a server that has answered no client for hangingAfter is skipped much earlier. The filter closes
+// no connection and refuses no client: it only steers new clients while another server is
+// available. health_silent_server.go has the replicated "silent" state.
 
-// silenceTimeout is how long nothing may move on a connection until it counts as one
-// that the server does not answer, or, when the client's stream has ended, as one that
-// it may have left.
+// silenceTimeout is how long a connection must be idle before it counts as unanswered or, if the
+// client has sent EOF, as possibly abandoned.
 const silenceTimeout = 5 * time.Second
 
-// addUnanswered counts a connection on which the server has not sent a byte, and nobody
-// else for silenceTimeout. It makes no difference whether the client has said anything: with
-// many protocols the server is the first.
+// addUnanswered adds n to the count of connections on which the server has sent nothing and that
+// have been idle for silenceTimeout. Whether the client has sent anything is irrelevant: in many
+// protocols the server speaks first.
 func (s *service) addUnanswered(v *server, n int64) {
 	s.unanswered.Add(n)
 	v.unanswered.Add(n)
 }
 
-// A server hangs if so many connections wait for its first byte, and it has not sent a
-// first byte on any for so long. That needs no different clients, nor that it has ever answered: so
-// a server is found that hangs since this node has the clients, or behind one address. It is
-// marked as silent where that may be, else passed over without.
+// A server is hanging if minHangingConns connections wait for its first byte and it has sent no
+// first byte for hangingAfter. Unlike noteWait, this needs neither distinct clients nor an earlier
+// response. It therefore detects a server that has hung ever since this node began serving, or
+// whose clients share one address. The server is marked silent if mayMarkSilent allows, and
+// otherwise just skipped.
 const (
 	minHangingConns = 50
 	hangingAfter    = state.Time(10_000)
 )
 
-// notAcceptingAfter is how long a server may have accepted nobody, with connects to it under way,
-// until it is taken for one whose machine is off or whose program accepts no more. Nobody
-// lets a client wait that long who is near, and from one that is far and busy there is news
-// all the time.
+// notAcceptingAfter is how long a server may complete no connect, with connects pending, before it
+// counts as not accepting (machine off, or backlog full). A nearby server never takes that long,
+// and a distant, busy one completes connects all the time.
 const notAcceptingAfter = state.Time(50)
 
-// hangFilter says which servers are passed over for a new client because they do not answer.
+// hangFilter holds the thresholds above which new clients skip an unresponsive server.
 type hangFilter struct {
 	maxUnanswered     int64      // unanswered connections that a server may have
-	now               state.Time // 0: nobody is known to answer, so those that hang are as good as any
-	maxConnects       int64      // under way that a server may have which accepts nobody
-	notAcceptingSince state.Time // it has accepted nobody since then
+	now               state.Time // 0: no server is known to respond, so hanging ones are not skipped
+	maxConnects       int64      // pending connects allowed to a server that is not accepting
+	notAcceptingSince state.Time // a server with no accept after this time is not accepting
 }
 
-// noHangFilter passes nobody over.
+// noHangFilter accepts every server.
 var noHangFilter = hangFilter{maxUnanswered: math.MaxInt64, maxConnects: math.MaxInt64}
 
-// hangFilterFor looks at the servers that can be had for a client. Mostly all are good. When
-// unanswered connections hold half the places, a server may have no more of them than
-// the mean. So there is always one left, and where servers never answer, because the
-// protocol knows no answers, all go on by turns. Long before that one is passed over that
-// hangs, while another one answers.
+// hangFilterFor computes the filter from the servers available to a client; usually it is
+// noHangFilter. When unanswered connections hold half of conn_max, a server may have no more of
+// them than the mean. So one server always passes, and if the protocol has no responses, all
+// servers still take turns. Below that threshold a hanging server is skipped as long as another one
+// responds.
 func (s *service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state.Time) hangFilter {
 	unanswered := s.unanswered.Load()
 	full := 2*unanswered >= int64(cfg.ConnMax)
@@ -92,9 +92,9 @@ func (s *service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state
 	return limits
 }
 
-// meanConnects is how many connects to a server are under way, of those that can be had for
-// a client. Half of pending_max is gone, and when the rest is, nobody gets any server. So one
-// that accepts nobody gets no more than the mean, and there is always one left.
+// meanConnects returns the mean number of pending connects over the servers available to a client.
+// It is used once half of pending_max is taken, since at pending_max no client gets any server.
+// Capping a server that is not accepting at the mean always leaves one server.
 func (s *service) meanConnects(cfg *serviceConfig, client netip.Addr, now state.Time) int64 {
 	var sum, servers int64
 	for i := range cfg.slots {
@@ -124,14 +124,14 @@ func (s *service) findHanging(cfg *serviceConfig, now state.Time) (any bool) {
 // isHanging reports whether v was found to hang and has not answered since.
 func (v *server) isHanging() bool { return v.hangingSeenAt.Load() > v.lastFirstByte.Load() }
 
-// accepts reports whether a server may have one more client.
+// accepts reports whether v passes the filter.
 func (h hangFilter) accepts(v *server) bool {
 	return v.unanswered.Load() <= h.maxUnanswered &&
 		(v.connects.Load() <= h.maxConnects || state.Time(v.lastAccept.Load()) > h.notAcceptingSince) &&
 		(h.now == 0 || !v.isHanging() || v.needsTrial(h.now))
 }
 
-// isAvailable reports whether a regular server could be had for a new client now.
+// isAvailable reports whether a regular server could take this new client now.
 func (cfg *serviceConfig) isAvailable(slot *serverSlot, client netip.Addr, now state.Time) bool {
 	return slot.usable && !cfg.isSkipped(slot.server, now) && cfg.acls.Permits(slot.acl, client) &&
 		(slot.soft == 0 || slot.server.conns.Load() < int64(slot.soft))

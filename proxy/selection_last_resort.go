@@ -7,18 +7,17 @@ import (
 	"pen/state"
 )
 
-// maxLastResort is how many servers a client may wait for where all have failed.
+// maxLastResort is how many servers a client may try when all have failed.
 const maxLastResort = 2
 
-// recentFailure is how long ago a server may have failed that is taken for one which was
-// marked when it was passed by, a moment ago.
+// recentFailure is the maximum age of a failure for lastResort to assume that the server was still
+// marked when the selection skipped it a moment ago.
 const recentFailure = state.Time(2 * retryInterval / time.Millisecond)
 
-// lastResort finds a server for a client that all have passed by because they have
-// failed: nothing is lost by a try, and they may be back. That is the server which the
-// client had, or else the one whose failure is the longest ago. A place at it is taken.
-// Half of pending_max is for such tries, so that servers which do not answer keep nobody
-// waiting when another is back.
+// lastResort picks a server for a client that has skipped all servers because they have failed:
+// trying costs nothing, and one may be back. It picks the client's affinity server, or else the one
+// whose failure is oldest, and reserves a connection on it. Such attempts may use only half of
+// pending_max, so that dead servers do not keep clients waiting once another one is back.
 func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) *serverSlot {
 	switch {
 	case sel.idler, sel.refusal == refusedACL, sel.refusal == refusedAllDown, cfg.Blacklist <= 0, sel.tries >= maxLastResort, cfg.Stubborn && sel.tries > 0, cfg.noneWeighted(),
@@ -30,7 +29,7 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 	var own, best *serverSlot
 	failed := 0
 	for step := range cfg.slots {
-		i := (max(int(sel.index)+1, 0) + step) % len(cfg.slots) // of those that failed at once not the one that it was
+		i := (max(int(sel.index)+1, 0) + step) % len(cfg.slots) // on a tie, prefer another than the last candidate
 		slot := &cfg.slots[i]
 		switch v := slot.server; {
 		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
@@ -57,8 +56,8 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 	return cfg.retryFailed(sel, best, failed, now)
 }
 
-// retryFailed takes a place at one of so many servers that have failed, unless the client has
-// waited for as many already. What comes of it decides about the mark.
+// retryFailed reserves a connection on a failed server, unless the client has already made as many
+// attempts as there are failed servers. A successful connect then clears the mark.
 func (cfg *serviceConfig) retryFailed(sel *selection, slot *serverSlot, failed int, now state.Time) *serverSlot {
 	if slot == nil || !slot.usable || int(sel.tries) >= failed || cfg.mayBeTakenOut(slot.server, now) {
 		return nil
@@ -67,7 +66,8 @@ func (cfg *serviceConfig) retryFailed(sel *selection, slot *serverSlot, failed i
 	return cfg.reserveSlot(sel, slot)
 }
 
-// reserveSlot takes a place at the server of a slot, if there is one.
+// reserveSlot makes the slot's server the candidate and reserves a connection on it. It returns nil
+// if the server is full.
 func (cfg *serviceConfig) reserveSlot(sel *selection, slot *serverSlot) *serverSlot {
 	if sel.index = int16(slot.server.index); !cfg.tryReserveFor(slot, sel) {
 		return nil

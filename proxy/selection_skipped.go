@@ -6,37 +6,36 @@ import (
 	"pen/state"
 )
 
-// Clients pass a server by for one of two reasons. An operator has taken it out: then
-// nothing that happens brings it back. Or it has failed, and has a mark, which ends by
-// itself after the blacklist time. Where there is a connect to try, pen tries the server
-// itself, see retrier; clients do not have to find out whether it is back. Only for one that takes
-// connections and answers nobody they have to: one in a while is let.
+// Clients skip a server for one of two reasons. Either an operator has taken it out, and then no
+// recovery brings it back. Or it has failed and is marked, which expires after the blacklist time.
+// Where a connect can show recovery, pen probes the server itself (see retrier), so that clients
+// need not. Only a silent server needs an occasional trial client.
 //
-// A server that is ready, has no mark, answers and passes its health checks is skipped by nobody. Else
-// the answer depends on who asks:
+// A server that is ready, unmarked, responsive and passing its health checks is never skipped.
+// Otherwise the answer depends on the caller:
 //
 //	                                                  drain  leave  maint  disable  mark  silent  check failed
-//	isTakenOut     tries by pen, weighing of checks   yes    yes    yes    yes      -     -       -
-//	mayBeTakenOut  what is done when all have failed  yes    yes    yes    yes      (1)   -       -
+//	isTakenOut     retrier, all-down policy           yes    yes    yes    yes      -     -       -
+//	mayBeTakenOut  last resort when all have failed   yes    yes    yes    yes      (1)   -       -
 //	isSkipped      a new client                       yes    yes    yes    yes      yes   (4)     yes
-//	isSkippedBy    a client that has the server       -      yes    yes    yes      (2)   (4)     yes
+//	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (4)     yes
 //	!mayStay       a flow that is at the server       -      -      -      yes      (3)   (3)     (3)
 //
 //	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark
 //	(2) unless this node has yet to confirm the mark, see ignoresMark
 //	(3) unless all servers have failed
-//	(4) but for one client in silentTrialInterval, see maySend
+//	(4) except one client per silentTrialInterval, see maySend
 //
-// disable is also a time that an operator has set with blacklist. A failed check is none while the
-// checks do not count, see isDown.
+// disable includes a time that an operator has set with blacklist. Failed checks do not count while
+// they are ignored because all servers are down, see isDown.
 
-// isSkipped reports whether new clients pass v by.
+// isSkipped reports whether new clients skip v.
 func (cfg *serviceConfig) isSkipped(v *server, now state.Time) bool {
 	return v.isTakenOut(now) || cfg.hasFailed(v, now)
 }
 
-// isSkippedBy is isSkipped for a client: one that has the server comes back to it while it is drained,
-// or its mark is doubted.
+// isSkippedBy is isSkipped for one client: a client with affinity to v still gets it while v is
+// draining or its mark is unconfirmed.
 func (cfg *serviceConfig) isSkippedBy(sel *selection, v *server, now state.Time) bool {
 	switch {
 	case cfg.ignoresMark(sel, v, now):
@@ -47,40 +46,40 @@ func (cfg *serviceConfig) isSkippedBy(sel *selection, v *server, now state.Time)
 	return cfg.isSkipped(v, now)
 }
 
-// ignoresMark reports whether a client tries the server that it has although that is marked: this node has
-// yet to confirm the mark.
+// ignoresMark reports whether a client tries its affinity server despite a mark, because this node
+// has not confirmed the mark yet.
 func (cfg *serviceConfig) ignoresMark(sel *selection, v *server, now state.Time) bool {
 	return sel.isReturning() && cfg.retriesFailed && cfg.clearsOnRecovery() && v.isUnconfirmed() &&
 		!cfg.mayBeTakenOut(v, now) && !cfg.isDown(v) && cfg.hasFailed(v, now)
 }
 
-// isReturning reports whether the server that is looked at is the one that the client has.
+// isReturning reports whether the current candidate is the client's affinity server, untried.
 func (sel *selection) isReturning() bool {
 	return sel.origin == byMemory && sel.tries == 0 && sel.index == sel.remembered
 }
 
-// hasFailed reports whether v is left alone for what is known of it.
+// hasFailed reports whether v is skipped for its health: down, marked or silent.
 func (cfg *serviceConfig) hasFailed(v *server, now state.Time) bool {
 	return cfg.isDown(v) || cfg.isMarked(v, now) || cfg.isSilent(v) && !v.needsTrial(now)
 }
 
-// isMarked reports whether v is left alone for a failed connect.
+// isMarked reports whether v is skipped because of a failed connect.
 func (cfg *serviceConfig) isMarked(v *server, now state.Time) bool {
 	seconds := cfg.Blacklist
 	if cfg.retriesFailed && seconds > 0 && !v.hasOperatorMark() {
-		seconds += int(connectTimeout(&cfg.Settings)/time.Second) + 1 // for the try at the end
+		seconds += int(connectTimeout(&cfg.Settings)/time.Second) + 1 // allow for the retrier's final probe
 	}
 	return v.isBlacklisted(now, seconds)
 }
 
-// mayBeTakenOut reports whether an operator wants v to be left alone, or may want it: before state level 3
-// an operator's mark looks like any other.
+// mayBeTakenOut reports whether an operator has taken v out, or may have: below state level 3 an
+// operator's mark looks like any other.
 func (cfg *serviceConfig) mayBeTakenOut(v *server, now state.Time) bool {
 	return v.isTakenOut(now) || v.hasOperatorMark() && cfg.hasFailed(v, now)
 }
 
-// allFailed reports whether all servers have failed, but for those that are taken out. Where
-// there is none it is not.
+// allFailed reports whether all servers have failed, ignoring those that are taken out. It is false
+// if there are no others.
 func (cfg *serviceConfig) allFailed(now state.Time) bool {
 	failed := false
 	for i := range cfg.slots {

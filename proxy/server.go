@@ -25,14 +25,14 @@ func serverKeyOf(index int, srv *state.Server) serverKey {
 	return serverKey{index: index, addr: netip.AddrPortFrom(srv.IP, srv.Port)}
 }
 
-// server is the running side of one slot of a service's list, for as long as
-// the slot holds the same address. Connections point to it, so it outlives
-// changes of the settings and even the slot itself.
+// server is the runtime state of one slot in a service's server list, for as long as the slot holds
+// the same address. Connections point to it, so it outlives changes of the settings and even the
+// slot itself.
 type server struct {
 	serverKey
-	label atomic.Pointer[string] // as people say instead of the number; nil: no name
+	label atomic.Pointer[string] // the configured name; nil: none
 
-	conns         atomic.Int64 // connections and attempts: what limits are about
+	conns         atomic.Int64 // connections and attempts; the limits apply to this
 	unanswered    atomic.Int64 // of these, see service.addUnanswered
 	connects      atomic.Int64 // of these, attempts under way
 	failedTries   atomic.Int32 // connects by checks and the retrier that have failed in a row
@@ -41,27 +41,27 @@ type server struct {
 	silence
 	sent, received     atomic.Uint64
 	attempts, failures atomic.Uint64
-	failedAt           atomic.Int64  // state.Time of the last failure not followed by a success; 0: none
-	externalFailedAt   atomic.Int64  // the mark that other hands gave it last: an operator, another node, a life before this one
+	failedAt           atomic.Int64  // the mark: state.Time of the last failure not followed by a success; 0: none
+	externalFailedAt   atomic.Int64  // the last mark set by an operator, another node or an earlier process
 	operatorMark       atomic.Int64  // a mark that may be an operator's, see hasOperatorMark
-	outUntil           atomic.Int64  // state.Time until which an operator wants it to be left alone
-	wanted             atomic.Uint32 // the state.ServerState that an operator wants
-	retriedFailure     atomic.Int64  // a mark that a success lifts although its time is not over
-	confirmedFailure   atomic.Int64  // a mark that this node has found right since it has the clients, see isUnconfirmed
+	outUntil           atomic.Int64  // state.Time until which an operator has taken it out
+	wanted             atomic.Uint32 // the state.ServerState that an operator has set
+	retriedFailure     atomic.Int64  // a mark that a success clears before it expires
+	confirmedFailure   atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
 
 	down    atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not
-	watched atomic.Bool                // this node makes them, and they count
-	answer  atomic.Int32               // the Answer to the last one of this node
+	watched atomic.Bool                // this node checks it, and the results count
+	answer  atomic.Int32               // result of this node's last check: notAsked, answered or noAnswer
 
 	lastFailure atomic.Pointer[serverFailure] // the last one; nil: none was seen here
 	failureLog  failureLog
 	transitions transitions
 	presence
-	checks atomic.Uint64 // tries by pen itself
+	checks atomic.Uint64 // health checks and retrier probes
 
-	loggedNotTransparent atomic.Bool // that it does not see its clients' addresses was said
+	loggedNotTransparent atomic.Bool // logNotTransparent has warned about it
 
-	portRotation localports.Rotation // to connect from
+	portRotation localports.Rotation // local ports to connect from
 
 	sync failureSync
 }
@@ -80,7 +80,7 @@ func newServer(id serverKey, srv *state.Server, marked markOrigin) *server {
 	return v
 }
 
-// key stands for the address when hashing, alike on all nodes.
+// key returns the server's hash key, which is the same on all nodes.
 func (id serverKey) key() uint64 {
 	if id.path != "" {
 		return balance.PathKey(id.path)
@@ -88,8 +88,8 @@ func (id serverKey) key() uint64 {
 	return balance.AddrKey(id.addr)
 }
 
-// reserve takes a place if fewer than limit are taken. A burst of callers never gets more places
-// than there are. It reports whether it got one.
+// reserve counts one more connection if there are fewer than limit, and reports whether it did.
+// Concurrent callers never exceed the limit.
 func (v *server) reserve(limit int64) bool {
 	for {
 		n := v.conns.Load()
@@ -102,7 +102,7 @@ func (v *server) reserve(limit int64) bool {
 	}
 }
 
-// release gives a place back.
+// release undoes reserve.
 func (v *server) release() { v.conns.Add(-1) }
 
 func (v *server) stats() ServerStats {
@@ -126,7 +126,7 @@ func (v *server) stats() ServerStats {
 	return st
 }
 
-// name is what people call the server; it may have none.
+// name returns the server's configured name, or "".
 func (v *server) name() string {
 	if name := v.label.Load(); name != nil {
 		return *name
@@ -141,7 +141,7 @@ func (v *server) setName(name string) {
 	}
 }
 
-// attrs tell in the log which server it is.
+// attrs returns the log attributes that identify the server.
 func (v *server) attrs() slog.Attr {
 	if name := v.name(); name != "" {
 		return slog.Group("", "server", v.index, "server_name", name, "backend", v)

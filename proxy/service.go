@@ -21,14 +21,14 @@ import (
 // propose hands a command to the replicated state, see Options.Propose.
 type propose func(context.Context, state.Command) (state.Result, error)
 
-// proposeNothing stands for a state that nobody can change.
+// proposeNothing replaces a nil Options.Propose.
 func proposeNothing(context.Context, state.Command) (state.Result, error) {
 	return state.Result{}, errors.ErrUnsupported
 }
 
-// service is the running side of a state.Service: it finds servers for clients
-// and keeps what only this node knows. Everything but configure is safe for all
-// loops at once and takes no lock that is held for long.
+// service is the runtime state of a state.Service: it selects servers for clients and holds what
+// only this node knows. All methods but configure are safe for concurrent use and hold no lock for
+// long.
 type service struct {
 	name string
 	id   uint32
@@ -38,19 +38,19 @@ type service struct {
 	affinity    *affinity.Table
 	reporter    *failureReporter
 	connNumbers connNumbers             // of connections
-	followed    atomic.Pointer[service] // whose memory counts first; nil: nobody's
-	retrier     *retrier                // of servers that have failed; nil: their time counts
+	followed    atomic.Pointer[service] // the service named by follow; nil: none
+	retrier     *retrier                // nil: marks only expire
 	verdicts
-	transitionHook *transitionHook // nil: nobody is told
+	transitionHook *transitionHook // may be nil
 
 	lastRoundRobin atomic.Int64  // what round robin chose last
-	lastReturn     atomic.Int64  // state.Time at which a server was back last, see presence
+	lastReturn     atomic.Int64  // state.Time of the latest return of any server, see presence
 	startingTurn   atomic.Uint64 // choices made while servers were starting
 	current        atomic.Int32  // index of the server tried last
 	pending        atomic.Int64  // attempts under way
 	unanswered     atomic.Int64  // connections, see addUnanswered
 	gone           wait.Signal   // a server may be gone, see closeGone
-	lostServer     atomic.Uint64 // connections that ended for that
+	lostServer     atomic.Uint64 // connections that closeGone has closed
 	anyHanging     atomic.Bool   // a server hangs, see hangFilterFor
 	silenceMu      sync.Mutex    // held while a server is marked as silent, so that not too many are
 	silence        time.Duration // silenceTimeout, less in tests
@@ -58,14 +58,14 @@ type service struct {
 	refused        [refusals]atomic.Uint64
 	lastRefused    [refusals]lastRefused
 	queue          clientQueue
-	portWarnings   logLimiter // of warnings that there are none
+	portWarnings   logLimiter // of warnings that local ports have run out
 
 	// For configure, which has one caller at a time.
 	removed []*server // no longer in a slot, but still with connections
 }
 
-// serviceConfig is what a view says about the service, made ready for use. It never
-// changes, but the servers in it do.
+// serviceConfig is a service's settings from one view, compiled for use. It is immutable, but the
+// servers that it points to are not.
 type serviceConfig struct {
 	*state.Service
 	acls          *acl.Lists
@@ -75,7 +75,7 @@ type serviceConfig struct {
 	algorithm     balance.Method
 	equalWeights  bool              // no server has a weight
 	machines      *balance.Machines // of the servers, with `hash machine`
-	retriesFailed bool              // servers that have failed are tried, see retrier
+	retriesFailed bool              // the retrier probes failed servers
 	check         *health.Check     // of all servers; nil: none
 	verdicts      *verdicts
 	protocols     []string // see clientProtocols
@@ -92,8 +92,8 @@ type serverSlot struct {
 	key        uint64
 }
 
-// newService returns the running side of sv, which configure has yet to tell
-// what to do. It starts nothing; see run.
+// newService returns the runtime state for sv; call configure before using it. It starts nothing;
+// see run.
 func newService(log *slog.Logger, propose propose, sv *state.Service) *service {
 	s := &service{name: sv.Name, id: sv.ID, log: log, silence: silenceTimeout, gone: wait.NewSignal()}
 	if propose == nil {
@@ -105,8 +105,8 @@ func newService(log *slog.Logger, propose propose, sv *state.Service) *service {
 	return s
 }
 
-// run keeps the state informed of what the service learns, until ctx ends; then
-// it tells what it still knows, for a second at most, and returns.
+// run replicates the service's affinity and health changes, and runs its queue, until ctx ends. It
+// then flushes pending changes for at most a second.
 func (s *service) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.reporter.run(ctx) })
@@ -115,8 +115,8 @@ func (s *service) run(ctx context.Context) {
 	wg.Wait()
 }
 
-// configure makes sv, which is of that view, what counts; l are the compiled lists
-// of the view. It has one caller at a time. Connections that stand are not touched.
+// configure applies sv, a service of view; l is the view's compiled access lists. Calls must not
+// overlap. Established connections are unaffected.
 func (s *service) configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	old := s.config.Load()
 	s.connNumbers.grow(sv.ConnMax)
@@ -157,7 +157,7 @@ func (s *service) configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	}
 }
 
-// machinesOf finds the servers that are on one machine.
+// machinesOf groups the servers by machine.
 func machinesOf(servers []state.Server) *balance.Machines {
 	m := &balance.Machines{}
 	for i := range servers {
@@ -168,7 +168,8 @@ func machinesOf(servers []state.Server) *balance.Machines {
 	return m
 }
 
-// existingServers returns the servers that there were.
+// existingServers returns the servers of the old configuration, and removed ones that still have
+// connections.
 func (s *service) existingServers(old *serviceConfig) map[serverKey]*server {
 	all := map[serverKey]*server{}
 	for _, v := range s.removed {
@@ -189,8 +190,7 @@ func (s *service) existingServers(old *serviceConfig) map[serverKey]*server {
 	return all
 }
 
-// newSlot fills a slot, if it can with a server that was there already, which it
-// takes from the existing.
+// newSlot builds slot i. If existing has a server with the same key, it takes and reuses it.
 func (s *service) newSlot(existing map[serverKey]*server, i int, srv *state.Server, marked markOrigin) serverSlot {
 	id := serverKeyOf(i, srv)
 	v := existing[id]
@@ -216,8 +216,7 @@ func (s *service) specialSlot(existing map[serverKey]*server, i int, srv *state.
 	return &slot
 }
 
-// noneWeighted reports whether the choice by weight finds nobody to serve, whoever
-// fails or recovers.
+// noneWeighted reports whether balancing by weight can select no server, because none has a weight.
 func (cfg *serviceConfig) noneWeighted() bool {
 	return cfg != nil && cfg.Weight && !cfg.Prio && cfg.equalWeights && len(cfg.slots) > 0
 }
@@ -235,7 +234,7 @@ func (cfg *serviceConfig) slot(i int) *serverSlot {
 	return nil
 }
 
-// allSlots are the slots, those of the emergency and the abuse server included.
+// allSlots iterates over the slots, including those of the emergency and the abuse server.
 func (cfg *serviceConfig) allSlots() iter.Seq[*serverSlot] {
 	return func(yield func(*serverSlot) bool) {
 		for i := state.Abuse; i < len(cfg.slots); i++ {
@@ -246,7 +245,7 @@ func (cfg *serviceConfig) allSlots() iter.Seq[*serverSlot] {
 	}
 }
 
-// usable reports whether index i is a regular server that is there.
+// usable reports whether i is the index of a usable regular server.
 func (cfg *serviceConfig) usable(i int) bool {
 	return i >= 0 && i < len(cfg.slots) && cfg.slots[i].usable
 }

@@ -13,8 +13,8 @@ import (
 	"pen/state"
 )
 
-// serviceFiles are the files of services beside their certificates. They are read when the settings first
-// name them, and at a reload.
+// serviceFiles caches the files of services other than their certificates. They are read when the
+// settings first name them, and at a reload.
 type serviceFiles struct {
 	serverTLS  files.Cache[state.ServerTLS, *certs.Client]
 	errorPages files.Cache[string, *http1.Response]
@@ -30,8 +30,8 @@ func newServiceFiles() *serviceFiles {
 // FileFault is what is wrong with a file of a service.
 type FileFault = certs.Fault
 
-// InspectFiles looks at all files that a service's settings name, and also tells what CheckTLS passes
-// over because there are clients that can be served without.
+// InspectFiles checks all files that a service's settings name. It also reports faults that
+// CheckTLS tolerates because some clients can be served despite them.
 func InspectFiles(sv *state.Service) []FileFault {
 	all := certs.Inspect(sv)
 	if sv.ServerTLS.Mode != state.ServerTLSOff {
@@ -52,8 +52,8 @@ func InspectFiles(sv *state.Service) []FileFault {
 	return all
 }
 
-// AllowPublicFiles says which error pages and directories of challenges clients may get to read: the settings
-// are those of all nodes, and this node's own operator has named these.
+// AllowPublicFiles sets the error pages and ACME directories that may be served to clients. The
+// settings are cluster-wide, so a file must also be named by this node's own operator.
 func (p *Proxy) AllowPublicFiles(names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,8 +63,9 @@ func (p *Proxy) AllowPublicFiles(names []string) {
 	}
 }
 
-// ReloadFiles reads the files of all services again. What is no good stays as it was, and the error says
-// what and why. Changed certificates are also noticed by themselves, within a second of a client's coming.
+// ReloadFiles rereads the files of all services. An invalid file leaves the old contents in use,
+// and the error says which and why. Changed certificates are also detected without it, within a
+// second of a client's arrival.
 func (p *Proxy) ReloadFiles() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,11 +81,11 @@ func (p *Proxy) ReloadFiles() error {
 	return errors.Join(errs...)
 }
 
-// prepare reads what view needs, while this process still may.
+// prepare reads the files that view needs, while this process still has the privileges.
 func (s *serviceFiles) prepare(view *state.View) error {
 	for _, sv := range view.Services {
 		if sv.HTTP.ErrorPage != "" {
-			_, _ = s.errorPages.Get(sv.HTTP.ErrorPage) // clients are served without, and publish says so
+			_, _ = s.errorPages.Get(sv.HTTP.ErrorPage) // not fatal; publish logs the error
 		}
 		if sv.ServerTLS.Mode == state.ServerTLSOff {
 			continue
@@ -96,7 +97,8 @@ func (s *serviceFiles) prepare(view *state.View) error {
 	return nil
 }
 
-// configure gives a service what its settings name. After an error it trusts no server.
+// configure gives a service the files that its settings name. After an error the service trusts no
+// server certificate.
 func (s *serviceFiles) configure(f *frontend, settings *state.Settings) (err error) {
 	s.publish(f, &settings.HTTP)
 	var client *certs.Client

@@ -7,19 +7,18 @@ import (
 	"time"
 )
 
-// slowClients are those under way in a service, the oldest first. As long as they
-// are few, each has its time. When they are many, who takes longer than the grace
-// goes, the oldest first, so that clients that do not go on can not keep the others
-// out.
+// slowClients lists a service's clients that are in a TLS handshake or sending a request head,
+// oldest first. Up to a limit, each gets its full timeout. Above it, those older than
+// handshakeGrace are dropped, oldest first, so that stalled clients cannot lock others out.
 type slowClients struct {
 	mu    sync.Mutex // guards the rest
 	byAge queue.List // of *slowClient
 	timer *time.Timer
 
-	crowded atomic.Uint64 // that had to go
+	crowded atomic.Uint64 // clients dropped
 }
 
-// maxSlowClients is how many of them f bears.
+// maxSlowClients returns the limit for each of f's slowClients lists.
 func (f *frontend) maxSlowClients() int {
 	return max(1, min(maxHandshakes, f.settings.Load().ConnMax/2))
 }
@@ -27,16 +26,16 @@ func (f *frontend) maxSlowClients() int {
 type slowClient struct {
 	began   time.Time
 	abort   func()
-	evicted atomic.Bool // had to go
+	evicted atomic.Bool // it was dropped
 }
 
-// add adds a handshake, of which there should be limit at most. leave ends it from
-// outside.
+// add adds a client, and drops slow ones if there are more than limit. leave aborts the client's
+// connection if it is dropped.
 func (s *slowClients) add(leave func(), limit int) *queue.Element {
 	return s.addBegun(time.Now(), leave, limit)
 }
 
-// addBegun is add for one that has begun before.
+// addBegun is add for a client that started earlier, at began.
 func (s *slowClients) addBegun(began time.Time, leave func(), limit int) *queue.Element {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +54,7 @@ func (s *slowClients) addBegun(began time.Time, leave func(), limit int) *queue.
 	return el
 }
 
-// remove takes a handshake out, and reports whether it had to go.
+// remove removes a client, and reports whether it had been dropped.
 func (s *slowClients) remove(el *queue.Element) (gone bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,8 +65,8 @@ func (s *slowClients) remove(el *queue.Element) (gone bool) {
 	return gone
 }
 
-// evict makes the slow ones go while there are more than limit, and comes back when
-// the next one is slow. The caller holds mu.
+// evict drops clients past their grace while there are more than limit, and sets a timer for the
+// next one. The caller holds mu.
 func (s *slowClients) evict(limit int) {
 	for s.byAge.Len() > limit {
 		oldest := s.byAge.Front()

@@ -7,34 +7,35 @@ import (
 	"pen/state"
 )
 
-// A server is back when new clients get it again: it has no mark any more and passes its checks,
-// an operator has given it back, or there is another machine at its address. With
-// slow_start it gets its share of them in steps from then on, see balance.Held.
+// A server is back when it is available to new clients again: it is unmarked and passes its checks,
+// an operator has returned it to service, or its slot has a new address. With slow_start its share
+// of new clients then grows in steps, see balance.Held.
 //
-// Nothing of that is replicated beyond what each node learns anyway: marks, verdicts and
-// states of servers. A node that stands by notes when they end, and goes on with the steps when it
-// gets the clients. One that was started meanwhile does not know, and gives all servers their share.
+// Slow start itself is not replicated: each node derives it from the replicated marks, verdicts and
+// server states. A standby records when they end, and continues the ramp after a failover. A node
+// started in the meantime does not know of it, and gives all servers their full share.
 
-// presence is whether new clients pass a server by, and since when they do not.
+// presence tracks whether new clients skip a server, and when it last came back.
 type presence struct {
-	absentAt atomic.Int64 // state.Time at which they were last found to; 0: they do not
-	backAt   atomic.Int64 // state.Time at which that was over; 0: it never was so
+	absentAt atomic.Int64 // state.Time at which it was last seen absent; 0: it is present
+	backAt   atomic.Int64 // state.Time at which it came back; 0: it was never absent
 
-	reached atomic.Bool // with direct server return: it has been found since this node has the clients
-	lost    atomic.Bool // and is not any more
+	reached atomic.Bool // direct server return: it has been reachable since this node began serving
+	lost    atomic.Bool // and no longer is
 }
 
-// absentRefresh is how old absentAt may become while clients pass a server by, in milliseconds.
+// absentRefresh is how often absentAt is updated while a server is absent, in milliseconds.
 const absentRefresh = 1000
 
-// isAbsent reports whether new clients pass v by. A verdict counts also while the checks do not, and
-// another node's mark not before it is confirmed: that node may have lost its way to the servers.
+// isAbsent reports whether v is out of service for the purpose of slow start. Failed checks count
+// even while they are ignored. On the serving node another node's mark counts only once confirmed:
+// that node may have lost its own route to the servers.
 func (s *service) isAbsent(cfg *serviceConfig, v *server, now state.Time) bool {
 	return v.isTakenOut(now) || v.lost.Load() || cfg.isSilent(v) || cfg.check != nil && v.down.Load() != nil ||
 		cfg.isMarked(v, now) && (!v.isUnconfirmed() || !s.transitionHook.serves())
 }
 
-// notePresence looks whether v is away or back. What ends by its time is noticed when somebody looks.
+// notePresence updates whether v is absent or back. An expiry is noticed only at the next call.
 func (s *service) notePresence(cfg *serviceConfig, v *server, now state.Time) {
 	before := v.absentAt.Load()
 	if s.isAbsent(cfg, v, now) {
@@ -69,8 +70,8 @@ func (s *service) noteReturn(v *server, at state.Time) {
 	s.lastReturn.Store(max(s.lastReturn.Load(), int64(at)))
 }
 
-// notePresences takes over what a new view says. A server that is new in a service is back, too, but
-// not if the service itself is new here.
+// notePresences updates presence for a new view. A server added to a service starts slowly too,
+// unless the service itself is new on this node.
 func (s *service) notePresences(cfg, old *serviceConfig, now state.Time) {
 	for i := range cfg.slots {
 		v := cfg.slots[i].server
@@ -82,8 +83,8 @@ func (s *service) notePresences(cfg, old *serviceConfig, now state.Time) {
 	}
 }
 
-// resetPresence is for a node that gets the clients now: whether a marked server is away is yet to
-// be found out.
+// resetPresence is called when this node starts serving: whether a marked server is really absent
+// has yet to be confirmed.
 func (s *service) resetPresence(v *server, now state.Time) {
 	v.reached.Store(false)
 	v.lost.Store(false)
@@ -95,17 +96,18 @@ func (s *service) resetPresence(v *server, now state.Time) {
 // slowStart is how long a server takes until it has its whole share.
 func (cfg *serviceConfig) slowStart() state.Time { return state.Time(cfg.SlowStart) * 1000 }
 
-// isStarting reports whether a server may not have its whole share.
+// isStarting reports whether any server may still be in slow start.
 func (s *service) isStarting(cfg *serviceConfig, now state.Time) bool {
 	return cfg.SlowStart > 0 && now-state.Time(s.lastReturn.Load()) < cfg.slowStart()
 }
 
-// heldSteps are those of its share that v does not get yet.
+// heldSteps returns how many steps of its share v does not get yet.
 func (cfg *serviceConfig) heldSteps(v *server, now state.Time) int {
 	return balance.Held(state.Time(v.backAt.Load()), now, cfg.slowStart())
 }
 
-// sharePercent is how much of its share v gets. Where all are starting they share alike nevertheless.
+// sharePercent returns how much of its share v gets. Shares are relative: if all servers are
+// starting together, they still split all clients between them.
 func (cfg *serviceConfig) sharePercent(v *server, now state.Time) int {
 	return 100 * (balance.Steps - cfg.heldSteps(v, now)) / balance.Steps
 }

@@ -1,10 +1,10 @@
 package proxy
 
-// A node of a cluster either serves or stands by. Its listeners are open in both
-// cases, so that to take over costs nothing that can fail.
+// A cluster node is either serving or on standby. Its listeners are open in both cases, so that
+// taking over involves nothing that can fail.
 
-// Serve accepts clients from now on. When it returns, it is so. It waits for
-// nothing but a Standby under way.
+// Serve starts accepting clients, effective when it returns. It blocks only for a Standby call in
+// progress.
 func (p *Proxy) Serve() {
 	for _, f := range *p.frontends.Load() {
 		f.unconfirmMarks()
@@ -19,13 +19,12 @@ func (p *Proxy) Serve() {
 // serving reports whether clients are accepted.
 func (p *Proxy) serving() bool { return !p.engine.isStandby() }
 
-// Standby accepts nobody from now on and resets every connection, also those that
-// have no server yet and those that no one has accepted. When it returns, none of them
-// is left. Who tries to connect gets no answer, so that it tries again and meets
-// the node that serves by then; on a Unix socket, where there is no other node, it is
-// turned away. Listeners stay open, and new ones are opened as ever.
+// Standby stops accepting and resets every connection, including those without a server yet and
+// those in the listen backlog. When it returns, none is left. New connects get no answer, so that
+// the client retransmits and reaches the node that serves by then. On a Unix socket, which no other
+// node can serve, clients are turned away. Listeners stay open, and new ones are still opened.
 //
-// The reset goes to clients and servers. A Unix socket knows none: there it is a close.
+// The reset goes to clients and servers. Unix sockets have no reset and are just closed.
 func (p *Proxy) Standby() {
 	p.engine.enterStandby()
 	p.health.update()

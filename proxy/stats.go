@@ -13,31 +13,32 @@ import (
 	"pen/state"
 )
 
-// ServerStats are the figures of one server on this node.
+// ServerStats are the statistics of one server on this node.
 type ServerStats struct {
-	Conns    int        // places taken: connections and attempts
+	Conns    int        // connections and attempts
 	Sent     uint64     // bytes read from clients for it
 	Received uint64     // bytes read from it
 	Attempts uint64     // connects begun
 	Failures uint64     // connects that failed
-	FailedAt state.Time // of the failure for which clients pass it by; 0: none
+	FailedAt state.Time // of the failure for which clients skip it; 0: none
 	Down     state.Down // since when it fails its health checks, and why
-	Silent   state.Down // since when it takes connections and answers nobody, and why
+	Silent   state.Down // since when it accepts but does not respond, and why
 	OutUntil state.Time // an operator has taken it out until then; 0: none has
-	Skipped  bool       // clients pass it by now, for whatever reason
+	Skipped  bool       // clients skip it now, for whatever reason
 	Share    int        // percent of its share of new clients that it gets; less than 100 while it is starting slowly
-	Checks   uint64     // tries by pen itself while it was marked
-	WentDown uint64     // times that it went down while this node had the clients
+	Checks   uint64     // health checks and retrier probes by this node
+	WentDown uint64     // times that it went down while this node was serving
 	CameUp   uint64     // and came back
 
 	FirstByte time.Duration // until the first byte of its answer, a running mean; 0: it has not answered
 
-	// The last failure that this node has seen, whatever came of it. A nil Reason: none.
+	// The last failure that this node has seen, even if the server has recovered. Reason is nil if
+	// there was none.
 	LastFailure state.Time
 	Reason      error
 }
 
-// ClientStats are the figures of one known client on this node.
+// ClientStats are the statistics of one known client on this node.
 type ClientStats = affinity.Client
 
 // The bits of ConnStats.State, as `connection N` prints them.
@@ -48,7 +49,7 @@ const (
 	StateClientClosed = 8
 )
 
-// ConnStats are the figures of one connection.
+// ConnStats are the statistics of one connection.
 type ConnStats struct {
 	Slot        int
 	State       int // bits; 0: the slot is free
@@ -65,10 +66,10 @@ type ConnStats struct {
 	client netip.Addr
 }
 
-// ClientAddr is who is served; invalid: nobody, or somebody on a Unix socket.
+// ClientAddr returns the client's address. It is invalid for an idler or a Unix socket.
 func (c *ConnStats) ClientAddr() netip.Addr { return canonicalAddr(c.client) }
 
-// ServiceStats are the figures of one service on this node.
+// ServiceStats are the statistics of one service on this node.
 type ServiceStats struct {
 	Current int // index of the server tried last
 	Used    int // connection slots in use
@@ -76,12 +77,12 @@ type ServiceStats struct {
 	Max     int // connection slots there are
 
 	Limit      int    // connections there may be at once
-	Full       bool   // there is no place for another client
+	Full       bool   // no other client can be admitted
 	Refusing   bool   // all servers fail their health checks, and clients are sent away
 	Waiting    int    // clients that wait to be accepted
 	Queued     int    // clients that wait for a server
-	Unanswered int    // connections on which the server has not said anything for long
-	Saturated  uint64 // times that clients had to wait for a place
+	Unanswered int    // connections on which the server has sent nothing for silenceTimeout
+	Saturated  uint64 // times that clients had to wait for a connection slot
 
 	Accepted       uint64
 	Refused        map[string]uint64 // clients turned away, by reason
@@ -97,22 +98,22 @@ type ServiceStats struct {
 	Recent    int
 	RecentAge time.Duration
 
-	Unrecorded uint64 // visits of clients that were served but will not be remembered
+	Unrecorded uint64 // affinity updates that were dropped; the clients were served
 	Retried    uint64 // proposals that failed and were made again
 
 	Pipes            int    // in use for splicing, by all services
 	Buffers          int    // held for peers that do not read, by all services
 	Files            int    // descriptors in use, by all services
-	EvictedFlows     uint64 // connections and flows that ended for others because there was no place
+	EvictedFlows     uint64 // connections and flows closed to make room for others
 	DroppedDatagrams uint64 // datagrams that could not be sent on, and were dropped
 	Overruns         uint64 // datagrams that the kernel dropped because a receive buffer was full
 
-	ForgottenClients uint64 // clients with limits of whom more was forgotten than was over
+	ForgottenClients uint64 // clients dropped from the full limit table while they still counted
 
 	AcceptPauses uint64 // times that accepting had to wait for descriptors or memory
 }
 
-// Servers returns the figures of a service's servers, in the order of the list.
+// Servers returns the statistics of a service's servers, in list order.
 func (p *Proxy) Servers(service string) []ServerStats {
 	f := p.frontend(service)
 	if f == nil {
@@ -122,7 +123,7 @@ func (p *Proxy) Servers(service string) []ServerStats {
 	return f.serverStats()
 }
 
-// SpecialServers returns the figures of a service's emergency and abuse server.
+// SpecialServers returns the statistics of a service's emergency and abuse server.
 func (p *Proxy) SpecialServers(service string) (emergency, abuse ServerStats) {
 	f := p.frontend(service)
 	if f == nil {
@@ -132,11 +133,10 @@ func (p *Proxy) SpecialServers(service string) (emergency, abuse ServerStats) {
 	return f.specialStats()
 }
 
-// Clients returns the known clients of a service: those of the client table in
-// the order of their slots, then those that will get one in a moment. They are
-// read as the caller goes on, so that a million of them never stand in memory.
-// It may take its time: nobody waits for it, and what changes meanwhile it sees as
-// it is before or after. Each loop over the result begins anew.
+// Clients iterates over the known clients of a service: those in the affinity table in slot order,
+// then those about to get a slot. They are read lazily, so that a million of them are never copied
+// at once. A slow caller blocks nothing, and sees a concurrent change either before or after it.
+// Each iteration starts from the beginning.
 func (p *Proxy) Clients(service string) iter.Seq[ClientStats] {
 	return func(yield func(ClientStats) bool) {
 		f := p.frontend(service)
@@ -169,9 +169,8 @@ func (c *ConnStats) findClient(at *affinity.Table) {
 	}
 }
 
-// Connection returns the connection in a slot; that of a free slot is zero but
-// for its descriptors, which are -1, as in the original. False: there is no such
-// slot.
+// Connection returns the connection in a slot. For a free slot the result is zero except for the
+// descriptors, which are -1 as in the original pen. It returns false if there is no such slot.
 func (p *Proxy) Connection(service string, slot int) (ConnStats, bool) {
 	f := p.frontend(service)
 	if f == nil {
@@ -192,8 +191,8 @@ func inSlot(slot int) func(*ConnStats) bool {
 	return func(c *ConnStats) bool { return c.Slot == slot }
 }
 
-// MatchingConnections returns at most so many of the connections of a service that match, in the order of their
-// slots, and how many match. Those that are kept open for no client do not. match is called by many at once.
+// MatchingConnections returns up to limit matching connections of a service, in slot order, and the
+// total number of matches. Idlers never match. match is called concurrently.
 func (p *Proxy) MatchingConnections(service string, match func(*ConnStats) bool, limit int) (conns []ConnStats, all int) {
 	f := p.frontend(service)
 	if f == nil {
@@ -204,8 +203,8 @@ func (p *Proxy) MatchingConnections(service string, match func(*ConnStats) bool,
 	return conns, all
 }
 
-// Recent is the part of Stats that tells of the clients which the replicated table does
-// not show yet. It asks no loop, so that it wakes nobody.
+// Recent returns the Recent and RecentAge fields of Stats: the clients that are not replicated yet.
+// Unlike Stats it wakes no loop.
 func (p *Proxy) Recent(service string) (clients int, age time.Duration) {
 	if f := p.frontend(service); f != nil {
 		return f.affinity.Pending(p.opts.Clock.At(time.Now()))
@@ -213,7 +212,7 @@ func (p *Proxy) Recent(service string) (clients int, age time.Duration) {
 	return 0, 0
 }
 
-// Stats returns the figures of a service itself.
+// Stats returns the statistics of a service.
 func (p *Proxy) Stats(service string) ServiceStats {
 	f := p.frontend(service)
 	if f == nil {
@@ -272,13 +271,13 @@ func (p *Proxy) Stats(service string) ServiceStats {
 	return st
 }
 
-// GeoIPStats are the figures of the database of countries on this node.
+// GeoIPStats are the statistics of the GeoIP database on this node.
 type GeoIPStats = acl.CountryStats
 
-// GeoIP returns the figures of the database of countries.
+// GeoIP returns the statistics of the GeoIP database.
 func (p *Proxy) GeoIP() GeoIPStats { return p.geoip.Stats() }
 
-// CheckGeoIP tells why a file is no database of countries.
+// CheckGeoIP returns an error if file is not a usable GeoIP country database.
 func CheckGeoIP(file string) error { return acl.CheckCountries(file) }
 
 // refusalCounts returns how many clients found no server, by reason.
@@ -292,14 +291,14 @@ func (s *service) refusalCounts() map[string]uint64 {
 	return counts
 }
 
-// recordingFailures returns how many visits of clients will not be remembered, and how
-// many proposals had to be made again.
+// recordingFailures returns how many affinity updates were dropped, and how many proposals were
+// retried.
 func (s *service) recordingFailures() (unrecorded, retried uint64) {
 	unrecorded, retried = s.affinity.FailureCounts()
 	return unrecorded, retried + s.reporter.failures.Load()
 }
 
-// serverStats returns the figures of the regular servers, in order.
+// serverStats returns the statistics of the regular servers, in order.
 func (s *service) serverStats() []ServerStats {
 	cfg := s.config.Load()
 	stats, now := make([]ServerStats, len(cfg.slots)), s.reporter.clock.At(time.Now())
@@ -310,7 +309,7 @@ func (s *service) serverStats() []ServerStats {
 	return stats
 }
 
-// specialStats returns the figures of the emergency and the abuse server.
+// specialStats returns the statistics of the emergency and the abuse server.
 func (s *service) specialStats() (emergency, abuse ServerStats) {
 	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
 	if cfg.emergency != nil {

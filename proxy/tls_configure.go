@@ -9,7 +9,7 @@ import (
 	"pen/state"
 )
 
-// certsKey is what certificates were read for.
+// certsKey identifies the service and the TLS settings that certificates were loaded for.
 type certsKey struct {
 	service string
 	set     state.TLS
@@ -17,9 +17,8 @@ type certsKey struct {
 
 func certsKeyOf(sv *state.Service) certsKey { return certsKey{sv.Name, sv.TLS} }
 
-// CheckTLS tells what keeps this machine from talking TLS as a service's settings
-// ask: a file that does not read, a key of another certificate. Nil if they ask
-// for no TLS.
+// CheckTLS returns why this machine cannot serve TLS with a service's settings, such as an
+// unreadable file or a key that does not match the certificate. It returns nil without TLS.
 func CheckTLS(sv *state.Service) error {
 	if sv.TLS.Certificate == "" {
 		return nil
@@ -27,8 +26,8 @@ func CheckTLS(sv *state.Service) error {
 	return certs.Check(sv, nil)
 }
 
-// CanKeepTLS reports whether a service that uses TLS can do so as these settings ask where
-// its certificate can not be read again.
+// CanKeepTLS reports whether a running TLS service can apply these settings with the certificate
+// that it has loaded, if the files can no longer be read.
 func (p *Proxy) CanKeepTLS(sv *state.Service) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,8 +46,8 @@ func (p *Proxy) currentCert(sv *state.Service) *tls.Certificate {
 	return nil
 }
 
-// prepareTLS reads what the services of view need and what is not there yet. The
-// caller holds mu.
+// prepareTLS loads the certificates that view needs and that are not loaded yet. The caller holds
+// mu.
 func (p *Proxy) prepareTLS(view *state.View) (map[certsKey]*certs.Store, error) {
 	fresh := map[certsKey]*certs.Store{}
 	for _, sv := range view.Services {
@@ -73,7 +72,7 @@ func withServiceName(sv *state.Service, err error) error {
 	return fmt.Errorf("service %s: %w", sv.Name, err)
 }
 
-// certsFor finds those that were read for id, if they are good. The caller holds mu.
+// certsFor returns the usable certificates already loaded for id, or nil. The caller holds mu.
 func (p *Proxy) certsFor(id certsKey) *certs.Store {
 	if t := p.preparedCerts[id]; t != nil {
 		return t
@@ -86,9 +85,8 @@ func (p *Proxy) certsFor(id certsKey) *certs.Store {
 	return nil
 }
 
-// configureTLS lets a service talk TLS as its settings ask, or plain. If what it needs is
-// not to be had, it goes on as before if that was TLS, and otherwise turns clients
-// away. The caller holds mu.
+// configureTLS applies a service's TLS settings. If the certificates cannot be loaded, a service
+// that had TLS keeps its old ones, and any other rejects its clients. The caller holds mu.
 func (p *Proxy) configureTLS(f *frontend, sv *state.Service) error {
 	if sv.TLS.Certificate == "" {
 		f.tls.Store(nil)
@@ -108,7 +106,7 @@ func (p *Proxy) configureTLS(f *frontend, sv *state.Service) error {
 	return nil
 }
 
-// CertificateEnd is when the first of a service's certificates ends; zero: it has none.
+// CertificateEnd returns the earliest expiry of a service's certificates; zero if it has none.
 func (p *Proxy) CertificateEnd(service string) time.Time {
 	if f := p.frontend(service); f != nil {
 		return f.tls.Load().End()

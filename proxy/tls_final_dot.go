@@ -10,7 +10,7 @@ import (
 	"pen/proxy/internal/clienthello"
 )
 
-// errFinalDot stands for an error of package tls that says only that a message can not be decoded.
+// errFinalDot replaces an error of crypto/tls that says only that a message cannot be decoded.
 var errFinalDot = errors.New("the server name has a final dot, which RFC 6066 forbids")
 
 // helloCopy has the first bytes of a client, to be parsed only if its handshake fails.

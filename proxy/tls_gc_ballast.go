@@ -5,26 +5,23 @@ import (
 	"sync"
 )
 
-// gcBallast is memory that counts as alive and that nobody ever touches, so that the kernel
-// never gives any for it. The garbage collector runs when the heap has grown by as much
-// as was alive after it ran last. Of a process with some megabytes alive that is each
-// time after a few megabytes: while clients shake hands by TLS thirty times a second,
-// and each time costs about the same, however little there is to find. With the ballast it
-// runs as if so much more were alive. With a larger one, idle connections of TLS keep
-// more of the garbage of their handshakes; eight megabytes cost 3 KiB for each of a
-// thousand, and spare as much as 32.
+// gcBallast is live heap that is never touched, so the kernel never backs it with pages. The
+// garbage collector runs whenever the heap has grown by the size of the live heap. With a few
+// megabytes live, TLS handshakes trigger it thirty times a second, and each run costs about the
+// same however little it frees. The ballast makes it run as if that much more were live. A larger
+// ballast leaves idle TLS connections with more of their handshake garbage: 8 MiB cost 3 KiB for
+// each of a thousand connections, and save as much as 32 MiB do.
 //
-// There is no setting of the runtime for that: GOGC is a part of what is alive, which
-// with a million known clients would be a lot, and a limit of memory is not one below
-// which nothing happens.
+// No runtime setting does this: GOGC is relative to the live heap, which is large with a million
+// known clients, and GOMEMLIMIT is not a floor below which no collection runs.
 var gcBallast []byte
 
 const gcBallastSize = 8 << 20
 
 var gcBallastOnce sync.Once
 
-// allocGCBallast allocates the ballast, if it is not there. It is for whoever is about to make a
-// lot of garbage: who does not starts sooner without.
+// allocGCBallast allocates the ballast, once. It is called only before garbage-heavy work, because
+// a process starts faster without it.
 func allocGCBallast() {
 	gcBallastOnce.Do(func() {
 		gcBallast = make([]byte, gcBallastSize)

@@ -13,23 +13,22 @@ import (
 	"pen/state"
 )
 
-// Bounds of handshakes.
+// Limits on TLS handshakes.
 const (
-	handshakeTimeout = 5 * time.Second // for one, all in all
-	maxHandshakes    = 1024            // under way in a service before the slow ones go
-	handshakeGrace   = time.Second     // how long one may take then
+	handshakeTimeout = 5 * time.Second // total for one handshake
+	maxHandshakes    = 1024            // concurrent ones per service before slow ones are dropped
+	handshakeGrace   = time.Second     // how long one may take once that limit is exceeded
 )
 
-// cpuLimiter lets a few handshakes at a time compute, so that a flood of them
-// leaves the processors to the traffic that there is. Who waits for its peer does
-// not count.
+// cpuLimiter is a semaphore that limits how many handshakes compute at once, so that a flood of
+// them leaves CPU for established connections. A handshake releases it while waiting for its peer.
 type cpuLimiter chan struct{}
 
 func (c cpuLimiter) acquire() { c <- struct{}{} }
 func (c cpuLimiter) release() { <-c }
 
-// tlsHandshake makes a TLS connection of a client's. The bare connection is the caller's
-// to close, whatever comes of it.
+// tlsHandshake runs the server-side handshake on a client's connection. The caller must close bare,
+// whatever the outcome.
 func (c *netConn) tlsHandshake(t *certs.Store, bare net.Conn) (*tls.Conn, error) {
 	f := c.frontend
 	el := f.handshakes.add(c.reset, f.maxSlowClients())
@@ -58,8 +57,8 @@ func (c *netConn) tlsHandshake(t *certs.Store, bare net.Conn) (*tls.Conn, error)
 
 var httpProtocols = []string{http2.Protocol, "http/1.1"}
 
-// clientProtocols are those that clients may choose by ALPN. HTTP/2 is offered unasked only at a state level
-// at which an operator can turn it off.
+// clientProtocols returns the ALPN protocols offered to clients. HTTP/2 is offered by default only
+// at a state level at which an operator can turn it off.
 func clientProtocols(settings *state.Settings, level state.Level) []string {
 	switch {
 	case settings.Dummy:
@@ -73,7 +72,7 @@ func clientProtocols(settings *state.Settings, level state.Level) []string {
 
 var errCrowded = errors.New("too slow while many wait")
 
-// handshakeCause is why a client did not come through the handshake.
+// handshakeCause maps a handshake error to its Cause.
 func handshakeCause(err error) Cause {
 	switch {
 	case errors.Is(err, errCrowded):
@@ -91,7 +90,8 @@ func timedOut(err error) bool {
 	return ok && ne.Timeout()
 }
 
-// terminateTLS ends a client's TLS. It reports whether the handshake has succeeded.
+// terminateTLS runs the handshake and switches the client side to TLS. It reports whether the
+// handshake succeeded.
 func (c *netConn) terminateTLS(t *certs.Store) bool {
 	f := c.frontend
 	conn, err := c.tlsHandshake(t, c.conns[clientSide])

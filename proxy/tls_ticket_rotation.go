@@ -10,13 +10,12 @@ import (
 	"pen/state"
 )
 
-// A key of session tickets is new for ticketAge, and opens tickets for as long as
-// it is among those that the state keeps: a session can be resumed for a day at
-// least.
+// A session ticket key encrypts new tickets for ticketAge, and decrypts them for as long as the
+// state keeps it, so a session can be resumed for at least a day.
 const (
 	ticketAge        = 8 * time.Hour
-	ticketCheckEvery = time.Minute     // how often somebody looks
-	ticketRetry      = 5 * time.Second // and tries again
+	ticketCheckEvery = time.Minute     // how often the key's age is checked
+	ticketRetry      = 5 * time.Second // after a failed rotation
 )
 
 // nextKeyRotation returns when there has to be a new key.
@@ -27,9 +26,8 @@ func nextKeyRotation(all []state.TicketKey) state.Time {
 	return all[0].Since + state.Time(ticketAge.Milliseconds())
 }
 
-// runTicketRotation sees to it that there is a key, and a new one now and then, as long
-// as this node serves clients over TLS. Where several nodes do, the state lets one
-// of them succeed.
+// runTicketRotation creates the first ticket key and rotates it, while this node serves TLS
+// clients. If several nodes propose a key at once, the state accepts only one.
 func (p *Proxy) runTicketRotation(ctx context.Context) {
 	var without time.Time // since when proposing has failed
 	for {
@@ -57,7 +55,7 @@ func (p *Proxy) proposeTicketKey(ctx context.Context, all []state.TicketKey) err
 	if len(all) > 0 {
 		o.Was = all[0].Since
 	}
-	_, _ = rand.Read(o.Key[:]) // never fails, see isOpen
+	_, _ = rand.Read(o.Key[:]) // crypto/rand.Read never fails
 	if p.opts.Propose == nil {
 		return nil
 	}
@@ -73,8 +71,8 @@ func (p *Proxy) proposeTicketKey(ctx context.Context, all []state.TicketKey) err
 	return err
 }
 
-// noteRotation notes that there is no new key, and returns since when. A cluster that has
-// just been founded can have none in its first moments, so that is said later.
+// noteRotation tracks failed rotations, and returns since when they have failed; zero after a
+// success. The warning is delayed, because a new cluster cannot rotate in its first moments.
 func (p *Proxy) noteRotation(since time.Time, err error) time.Time {
 	now := time.Now()
 	switch {
@@ -95,7 +93,7 @@ func (p *Proxy) tickets() []state.TicketKey {
 	return nil
 }
 
-// setTicketKeys notes the keys of a view, and has somebody look at them.
+// setTicketKeys installs the keys of a view, and wakes runTicketRotation.
 func (p *Proxy) setTicketKeys(view *state.View) {
 	all := slices.Clone(view.Tickets())
 	p.ticketKeys.Store(&all)

@@ -16,13 +16,14 @@ import (
 	"pen/proxy/internal/certs"
 )
 
-// With ssl_servers the handshake is a part of the connect: a server that does not come through it has
-// failed, and the client gets the next one.
+// With ssl_servers the handshake is part of the connect: if it fails, the server has failed, and
+// the client gets the next one.
 
 // hasServerTLS reports whether f talks TLS to its servers.
 func (f *frontend) hasServerTLS() bool { return f.serverTLS.Load() != nil }
 
-// tlsToServer makes a TLS connection of one to v, which is closed if that fails. Reads wait.
+// tlsToServer runs the client-side handshake on bare, a connection to v, and closes bare if that
+// fails. Reads on the result block.
 func (f *frontend) tlsToServer(ctx context.Context, client *certs.Client, bare net.Conn, v *server, protocols []string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout(f.settings.Load()))
 	defer cancel()
@@ -34,16 +35,16 @@ func (f *frontend) tlsToServer(ctx context.Context, client *certs.Client, bare n
 	return conn, nil
 }
 
-// explainHandshake says for an operator why one with a server has failed.
+// explainHandshake explains to an operator why a handshake with a server failed.
 func explainHandshake(err error) string {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return "the server speaks no TLS at this port"
 	}
-	if wrong, ok := errors.AsType[x509.HostnameError](err); ok { // package x509 says that last, where `servers` cuts it off
+	if wrong, ok := errors.AsType[x509.HostnameError](err); ok { // x509 puts the name last, where `servers` truncates it
 		return "certificate is not for " + wrong.Host + " (see ssl_servers_name)"
 	}
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		// The names in it are the server's words.
+		// Quote it: the names in it come from the server.
 		why := strings.Trim(strconv.QuoteToASCII(strings.TrimPrefix(bad.Err.Error(), "x509: ")), `"`)
 		return fmt.Sprintf("%.200s (see ssl_servers_ca_file, ssl_servers_name)", why)
 	}
@@ -66,7 +67,7 @@ func (v *server) hostName() string {
 	return v.sync.addr.Host
 }
 
-// checkOverTLS lets the health checks of a server go the way of its clients.
+// checkOverTLS makes a server's health checks use TLS, as its clients' connections do.
 func (f *frontend) checkOverTLS(s *health.Server, v *server) {
 	dial := s.Dial
 	s.Secure, s.Open, s.Host = true, nil, cmp.Or(s.Host, f.settings.Load().ServerTLS.Name)

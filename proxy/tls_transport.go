@@ -12,30 +12,30 @@ import (
 	"time"
 )
 
-// tlsTransport is what TLS runs over. During a client's handshake it takes turns with
-// others. For a connReader it reads what is there and does not wait for more, so that who waits
-// need not hold a buffer; and it puts records together that are written at once.
+// tlsTransport is the connection underneath crypto/tls. During a client's handshake it releases the
+// cpuLimiter while it waits for data. For a connReader its reads do not block, so that an idle
+// connection holds no buffer. It also coalesces the records of one write.
 type tlsTransport struct {
 	net.Conn
 	cpu       cpuLimiter      // nil: the handshake is over
-	hello     *helloCopy      // nil: the same
-	raw       syscall.RawConn // nil: reads wait
+	hello     *helloCopy      // nil: the handshake is over
+	raw       syscall.RawConn // nil: reads block
 	protocols []string
 
-	// What waitReadable has read: it needs some place for that anyway.
+	// Data read by waitReadable, which needs a buffer anyway.
 	scratch [512]byte
-	held    []byte // of it, not yet taken
+	held    []byte // the unconsumed part of scratch
 	drained bool   // the socket was empty when it was read last
-	err     error  // comes when held has been taken
+	err     error  // returned once held is consumed
 
-	// For a read of the socket: where to, whether to wait, and what came of it.
+	// Arguments and results of one socket read, see tryRead.
 	buf   []byte
 	waits bool
 	got   int
 	bad   error
 	try   func(uintptr) bool
 
-	mu            sync.Mutex // guards the rest: others may send a notice
+	mu            sync.Mutex // guards the rest: other goroutines may send a TLS alert
 	gather        bool
 	out           *[]byte
 	isTicket      bool   // the record that is written next is a session ticket, or ends with it
@@ -48,7 +48,7 @@ func newTLSTransport(conn net.Conn, turns cpuLimiter) *tlsTransport {
 	return tt
 }
 
-// Read reads. While the handshake waits for the client it is nobody's turn.
+// Read implements net.Conn. During the handshake it releases the cpuLimiter while it blocks.
 func (tt *tlsTransport) Read(b []byte) (n int, err error) {
 	switch {
 	case tt.cpu != nil:
@@ -64,14 +64,15 @@ func (tt *tlsTransport) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
-// SetWriteDeadline does nothing. Package tls gives the notice of the end 5 s, but it is
-// behind all that a slow client has yet to take, and without it that would look cut off.
+// SetWriteDeadline does nothing. crypto/tls allows 5 s for close_notify, but that queues behind all
+// the data that a slow client has yet to read, and without it the stream looks truncated.
 func (tt *tlsTransport) SetWriteDeadline(time.Time) error { return nil }
 
 // Protocols are those that the client may choose.
 func (tt *tlsTransport) Protocols() []string { return tt.protocols }
 
-// stopWaiting lets reads return at once from now on, where the system can. It returns what to wait for instead.
+// stopWaiting makes reads non-blocking, where the platform allows. It returns the RawConn to wait
+// on instead.
 func (tt *tlsTransport) stopWaiting() syscall.RawConn {
 	if tt.raw == nil {
 		tt.raw = rawOf(tt.Conn)
@@ -79,8 +80,8 @@ func (tt *tlsTransport) stopWaiting() syscall.RawConn {
 	return tt.raw
 }
 
-// readNow reads what is there. Package tls goes on after an error that says that
-// there is nothing at the moment, as after a deadline.
+// readNow reads without blocking. It reports "no data" as a deadline error, after which crypto/tls
+// can continue.
 func (tt *tlsTransport) readNow(b []byte) (int, error) {
 	switch {
 	case len(tt.held) > 0:
@@ -99,8 +100,7 @@ func (tt *tlsTransport) readNow(b []byte) (int, error) {
 	return n, err
 }
 
-// waitReadable returns when there is something to read, or an error, which a read gives
-// as well.
+// waitReadable blocks until there is data or an error. The next read returns that error too.
 func (tt *tlsTransport) waitReadable() error {
 	n, err := tt.readSocket(tt.scratch[:], true)
 	tt.held, tt.err = tt.scratch[:n], err
@@ -115,7 +115,7 @@ func (tt *tlsTransport) readSocket(b []byte, wait bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	tt.drained = tt.got < len(b) // what comes after that is waited for
+	tt.drained = tt.got < len(b) // after a short read, wait before reading again
 	return tt.got, eofIfEmpty(tt.got, tt.bad)
 }
 
@@ -124,7 +124,7 @@ func (tt *tlsTransport) tryRead(fd uintptr) bool {
 	return !errors.Is(tt.bad, syscall.EAGAIN) || !tt.waits
 }
 
-// gatherSize is a few records: what is read at once, and what TLS adds.
+// gatherSize holds a few records: one read's worth of data plus the TLS overhead.
 const gatherSize = len(netBuffer{}) + 4<<10
 
 var gatherBuffers = sync.Pool{New: func() any {
@@ -132,7 +132,7 @@ var gatherBuffers = sync.Pool{New: func() any {
 	return &b
 }}
 
-// Write writes, or keeps what is to be written together.
+// Write writes b, or buffers it while records are being coalesced.
 func (tt *tlsTransport) Write(b []byte) (n int, err error) {
 	tt.mu.Lock()
 	defer tt.mu.Unlock()
@@ -166,21 +166,20 @@ func lastRecord(b []byte) (at int) {
 	return at
 }
 
-// BeforeTicket lets the session ticket of TLS 1.3 go to a client with the first bytes that are
-// for it. Package tls sends it with its first words. Who sends something and closes without
-// having read anything would have it in its socket unread, and so its kernel would break the
-// connection off and throw away what it has not sent yet.
+// BeforeTicket delays the TLS 1.3 session ticket until the first data for the client. crypto/tls
+// sends it with the server's first flight. A client that sends data and closes without reading
+// would leave it unread, so its kernel would reset the connection and discard unsent data.
 func (tt *tlsTransport) BeforeTicket(version uint16) {
 	tt.mu.Lock()
 	defer tt.mu.Unlock()
 	tt.isTicket = version == tls.VersionTLS13
 }
 
-// maxSingleRecord is how much package tls surely puts into one record: those at the
-// beginning of a stream are small.
+// maxSingleRecord is a size that crypto/tls always fits into one record, even the small ones at the
+// start of a stream.
 const maxSingleRecord = 1 << 10
 
-// writeSecure writes with one call what may be several records.
+// writeSecure writes data to the TLS connection, with one system call for all its records.
 func (tt *tlsTransport) writeSecure(conn net.Conn, data []byte) (int, error) {
 	if len(data) <= maxSingleRecord {
 		return conn.Write(data)

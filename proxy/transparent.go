@@ -4,9 +4,8 @@ import (
 	"net/netip"
 )
 
-// logNotTransparent notes that a server sees another address than the client's, although
-// transparent asks for that. It is logged once for each server: what is in the way is
-// mostly the same for all of its clients.
+// logNotTransparent counts a connect that could not use the client's address despite transparent.
+// It logs once per server, since the cause is usually the same for all its clients.
 func (f *frontend) logNotTransparent(v *server, client netip.Addr, err error) {
 	f.notTransparent.Add(1)
 	if v.loggedNotTransparent.CompareAndSwap(false, true) {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// transparentOption lets a socket of a family be bound to an address that is not here.
+// transparentOption returns the socket option that allows binding to a non-local address.
 func transparentOption(family int) (level, option int) {
 	if family == unix.AF_INET {
 		return unix.IPPROTO_IP, unix.IP_TRANSPARENT
@@ -15,9 +15,8 @@ func transparentOption(family int) (level, option int) {
 	return unix.IPPROTO_IPV6, unix.IPV6_TRANSPARENT
 }
 
-// bindClient gives a socket the client's address, with any port: the client may have
-// its own in use with the same server already, past this machine or from another service.
-// The port is as for bindLocal.
+// bindClient binds a socket to the client's address, but not to its port, which may already be in
+// use with the same server, directly or through another service. port is as for bindLocal.
 func (l *loop) bindClient(fd int32, family int, client netip.Addr, port uint16) errno {
 	if !client.IsValid() || l.addr.setAddr(netip.AddrPortFrom(client, port)) != family {
 		return unix.EAFNOSUPPORT
@@ -29,8 +28,7 @@ func (l *loop) bindClient(fd int32, family int, client netip.Addr, port uint16) 
 	return bind(fd, &l.addr)
 }
 
-// setTransparent prepares the socket of a dialer to be bound to an address that is not
-// here.
+// setTransparent allows a dialer's socket to bind to a non-local address.
 func setTransparent(network string, raw syscall.RawConn) (err error) {
 	family := unix.AF_INET
 	if network[len(network)-1] == '6' {

@@ -7,5 +7,5 @@ import (
 	"syscall"
 )
 
-// setTransparent is for Linux.
+// setTransparent is supported on Linux only.
 func setTransparent(string, syscall.RawConn) error { return errors.ErrUnsupported }
