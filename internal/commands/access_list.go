@@ -7,8 +7,8 @@ import (
 	"pen/internal/config"
 )
 
-// accessList answers `acl LIST` as the original does, and `acl LIST hits` with how many clients of services each entry
-// has decided about.
+// accessList answers `acl LIST` as the original does, and `acl LIST hits` with the number of
+// clients that each entry has matched.
 func (h *Handler) accessList(ctx context.Context, r request) error {
 	if !r.AsksHits() {
 		r.w.WriteString(r.Reply(h.State.View(), h.Local()))

@@ -17,8 +17,8 @@ import (
 	"pen/state"
 )
 
-// A backup is a line that says what it is, a line of JSON about it, a snapshot of
-// the state, and the SHA-256 of all that.
+// A backup consists of a magic line, a JSON header line, a snapshot of the state, and the SHA-256
+// of all that.
 
 const (
 	backupName  = "pen backup " // of every format
@@ -27,9 +27,9 @@ const (
 	headMax     = 4 << 10
 )
 
-// backupHead is what a backup says of itself.
+// backupHead is the header of a backup.
 type backupHead struct {
-	Cluster string      `json:"cluster"` // empty: of a node that stands alone
+	Cluster string      `json:"cluster"` // empty for a standalone node
 	Version string      `json:"version"` // of the program
 	Time    time.Time   `json:"time"`
 	Index   uint64      `json:"index"` // changes that were made until then
@@ -98,7 +98,7 @@ func readBackup(b []byte) (h backupHead, v *state.View, err error) {
 	return h, m.View(), nil
 }
 
-// backupPath is where a file is: what has no whole path is in the data directory.
+// backupPath resolves the name of a backup: a relative name is inside data_dir.
 func (h *Handler) backupPath(name string) (string, error) {
 	dir := h.Local().DataDir
 	switch {
@@ -139,8 +139,8 @@ func (h *Handler) backup(_ context.Context, r request) error {
 	return nil
 }
 
-// checkReplaceable refuses a file that a backup must not take the place of: a typing
-// error must not cost the node its last vote, its key or its configuration.
+// checkReplaceable refuses to overwrite a file that is not a backup: a typo must not cost the node
+// its last vote, its key or its configuration.
 func checkReplaceable(path string) error {
 	info, err := os.Stat(path) // opening a pipe would wait
 	switch {

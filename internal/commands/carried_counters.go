@@ -9,20 +9,20 @@ import (
 	"pen/proxy"
 )
 
-// Counters go on where a process takes the place of another: what the other one has counted, and still counts
-// for the connections that it has, is added. Gauges are this process's own, but for the connections of
-// servers: somebody may wait for the last one.
+// Counters continue across a takeover: the old process's counts, including those of its remaining
+// connections, are added. Gauges are this process's own, except the connections per server: an
+// operator may be waiting for the last one to end.
 
-// Carried are the counters of another process, by names that Figures makes.
+// Carried are the old process's counters, under the names that Figures gives them.
 type Carried map[string]uint64
 
-// Carry makes c what is added from now on.
+// Carry sets the counters that are added from now on.
 func (h *Handler) Carry(c Carried) { h.carried.Store(&c) }
 
-// openConns ends the names of the servers' connections in Carried.
+// openConns is the suffix of the names under which Carried has the servers' open connections.
 const openConns = "/open"
 
-// DropCarriedConns is for when the other process has ended, and its connections with it.
+// DropCarriedConns forgets the old process's connections, once that process has ended.
 func (h *Handler) DropCarriedConns() {
 	if c := h.carried.Load(); c != nil {
 		rest := maps.Clone(*c)
@@ -31,7 +31,7 @@ func (h *Handler) DropCarriedConns() {
 	}
 }
 
-// Figures are all counters as they are told now.
+// Figures returns all counters, including the carried ones.
 func (h *Handler) Figures() Carried {
 	all := Carried{}
 	note := func(scope string) metrics.Sink {
@@ -54,10 +54,10 @@ func (h *Handler) Figures() Carried {
 	return all
 }
 
-// processFigures are Counters, with what another process has counted.
+// processFigures reports Counters plus the old process's counts.
 func (h *Handler) processFigures(m metrics.Sink) { h.Counters(h.withCarried("", m)) }
 
-// withCarried adds what another process has counted to what goes into a sink.
+// withCarried wraps a sink so that the old process's counts are added to each counter.
 func (h *Handler) withCarried(scope string, m metrics.Sink) metrics.Sink {
 	c := h.carried.Load()
 	if c == nil {
@@ -83,7 +83,7 @@ func wholeNumber(value any) uint64 {
 	return 0
 }
 
-// specialStats are the figures of a service's emergency and abuse server.
+// specialStats returns the statistics of a service's emergency and abuse server.
 func (h *Handler) specialStats(service string) (emergency, abuse proxy.ServerStats) {
 	emergency, abuse = h.Proxy.SpecialServers(service)
 	h.carryServer(service+"/emergency", &emergency)
@@ -110,7 +110,7 @@ func addServerCounters(all Carried, server string, f *proxy.ServerStats) {
 	}
 }
 
-// carryServer adds what another process has counted of a server.
+// carryServer adds the old process's counts for a server to f.
 func (h *Handler) carryServer(server string, f *proxy.ServerStats) {
 	if c := h.carried.Load(); c != nil {
 		f.Conns += int((*c)[server+openConns])

@@ -19,8 +19,9 @@ import (
 	"pen/state"
 )
 
-// client tells which server a client has in one service or in each, and which it would get
-// now. A line for each service, and one for each of some connections.
+// client answers `client ADDRESS`: which server the client has, and which it would get now, in one
+// service or in each. It writes a line for each service, and lines for some of the client's
+// connections.
 func (h *Handler) client(ctx context.Context, r request) error {
 	address, _ := config.ClientAddress(r.arg(0))
 	services := h.State.View().Services
@@ -41,7 +42,7 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	now := h.Clock.At(time.Now())
 	for _, s := range services {
 		if name == "" && len(services) > 1 && s.Listen.Text == "" && len(s.Servers) == 0 {
-			continue // the first one, where all have names
+			continue // the unused default service
 		}
 		w, ok := h.Proxy.FindClient(s.Name, address)
 		if !ok {
@@ -56,7 +57,7 @@ func (h *Handler) client(ctx context.Context, r request) error {
 			fmt.Fprintf(r.w, " used %d connects %d sx %d rx %d", max(now-w.Used, 0)/1000, w.Connects, w.Sent, w.Received)
 		}
 		fmt.Fprintf(r.w, " conn %d", w.Current)
-		if !config.Direct(s) { // there the packets decide, see direct.Choice
+		if !config.Direct(s) { // direct server return chooses per packet, see direct.Choice
 			fmt.Fprintf(r.w, " next %s why %s", slotText(w.Next), w.NextReason)
 		}
 		if !config.Direct(s) {
@@ -72,7 +73,7 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	return nil
 }
 
-// Client answers as the word does, for programs, and in sentences for people.
+// Client returns the reply to `client` as structured data, with a description in sentences.
 func (h *Handler) Client(ctx context.Context, address string) (any, error) {
 	a, ok := config.ClientAddress(address)
 	if !ok {
@@ -98,7 +99,7 @@ func (h *Handler) Client(ctx context.Context, address string) (any, error) {
 	return known, nil
 }
 
-// writeRefusal tells what is in the way of the client now, and when and why it was turned away last.
+// writeRefusal writes why the client would be refused now, and when and why it was last refused.
 func (h *Handler) writeRefusal(w *bufio.Writer, s *state.Service, client netip.Addr, info *proxy.ClientInfo) {
 	fmt.Fprintf(w, " refusal %s", cmp.Or(info.Refusal, "nothing"))
 	switch limits := &s.ClientLimits; info.Refusal {
@@ -119,7 +120,8 @@ func (h *Handler) writeRefusal(w *bufio.Writer, s *state.Service, client netip.A
 	}
 }
 
-// writeSpeed tells how the client's server is, and how long it takes to answer beside the others.
+// writeSpeed writes the condition of the client's server, and its time to first byte beside the
+// median of the others.
 func (h *Handler) writeSpeed(w *bufio.Writer, s *state.Service, server int) {
 	if server < 0 || server >= len(s.Servers) {
 		return
@@ -147,7 +149,8 @@ func (h *Handler) writeSpeed(w *bufio.Writer, s *state.Service, server int) {
 	}
 }
 
-// waitText tells since when nothing has moved on a connection, and which side does not read what waits for it.
+// waitText says how long a connection has been idle, and how many bytes wait for a side that is not
+// reading.
 func waitText(c *proxy.ConnStats) string {
 	text := fmt.Sprintf(" quiet %d", int64(c.Quiet/time.Second))
 	if c.PendingDown > 0 {
@@ -159,7 +162,7 @@ func waitText(c *proxy.ConnStats) string {
 	return text
 }
 
-// slotText is a server's number, or the word for what has none.
+// slotText is a server's number, or emergency, abuse or none.
 func slotText(i int) string {
 	switch i {
 	case state.Emergency:
@@ -173,7 +176,7 @@ func slotText(i int) string {
 	return strconv.Itoa(i)
 }
 
-// serverText is the name and the address of a server, in pairs.
+// serverText is the name and the address of a server, as key-value pairs.
 func serverText(s *state.Service, i int) (text string) {
 	server := s.Server(i)
 	if server == nil || *server == (state.Server{}) {
@@ -209,7 +212,7 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-// recentSpan is how far back `recent` looks when it is not told.
+// recentSpan is how many seconds `recent` looks back by default.
 const recentSpan = 300
 
 func (h *Handler) recent(_ context.Context, r request) error {

@@ -9,7 +9,7 @@ import (
 
 var errNotClustered = errors.New("this node stands alone: the words cluster, cluster_key and peers make it one of several")
 
-// answered ends a command that has changed something about the members.
+// answered finishes a cluster command: it replies with err, or logs the success.
 func (h *Handler) answered(r request, err error) error {
 	if err != nil {
 		return replyError(r.w, err)
@@ -39,8 +39,8 @@ func (h *Handler) remove(ctx context.Context, r request) error {
 	return h.answered(r, h.Node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != ""))
 }
 
-// recoverPatience is how long who asks waits for a recovery, which goes on without
-// him.
+// recoverPatience is how long the requester waits for a recovery, which continues in the background
+// after that.
 const recoverPatience = 10 * time.Second
 
 // recover is `cluster recover [NAME]`. Without the cluster's name it tells what would be lost.

@@ -7,8 +7,8 @@ import (
 
 var errNoForce = errors.New("only what the control port sets for the whole cluster can be forced, such as: cluster force server 0 max 100")
 
-// forcedCommand takes `cluster force` away from a command. Without one after it
-// the line stays what it is.
+// forcedCommand strips the prefix `cluster force` from a line. If no command follows it, the line
+// is returned unchanged.
 func forcedCommand(line string) (command string, force bool) {
 	rest, ok := line, true
 	for _, word := range []string{"cluster", "force"} {

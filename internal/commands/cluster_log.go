@@ -11,7 +11,7 @@ import (
 	"pen/state"
 )
 
-// changes tells the last changes, the newest last.
+// changes answers `cluster log` with the latest changes, the newest last.
 func (h *Handler) changes(_ context.Context, r request) error {
 	v := h.State.View()
 	if v.Level() < 2 {
@@ -30,13 +30,12 @@ func (h *Handler) changes(_ context.Context, r request) error {
 	return nil
 }
 
-// changeText is a change in one line: when, who, and what as it could have been
-// typed.
+// changeText formats a change as one line: time, author, and the equivalent commands.
 func (h *Handler) changeText(c *state.Change) string {
 	return ChangeAuthor(c) + ": " + h.changedText(c, math.MaxInt)
 }
 
-// changedText is what a change was, with so many of its operations at most.
+// changedText formats the operations of a change, up to most of them.
 func (h *Handler) changedText(c *state.Change, most int) string {
 	var words []string
 	ops := c.Ops()
@@ -52,7 +51,7 @@ func (h *Handler) changedText(c *state.Change, most int) string {
 	return strings.Join(words, "; ")
 }
 
-// opText says an operation with the names that people know.
+// opText formats an operation in the operator's terms.
 func (h *Handler) opText(o state.Op) string {
 	switch o := o.(type) {
 	case state.SetNode:
@@ -64,7 +63,7 @@ func (h *Handler) opText(o state.Op) string {
 		return "cluster " + word + " " + p.formerName(o.Node)
 	case state.SetServer:
 		if o.Fields&state.FieldState != 0 && o.Server.FailedAt == 0 && o.Server.OutUntil == 0 {
-			o.Fields &^= state.FieldFailedAt | state.FieldOutUntil // what comes with the state
+			o.Fields &^= state.FieldFailedAt | state.FieldOutUntil // reset implicitly when the state is set
 			return fmt.Sprint(o)
 		}
 		if o.Fields == 0 || o.Fields&^(state.FieldFailedAt|state.FieldOutUntil) != 0 {
@@ -72,8 +71,8 @@ func (h *Handler) opText(o state.Op) string {
 		}
 		now, end := time.Now(), o.Server.OutUntil
 		if s := h.State.View().Service(o.Service); end == 0 && o.Server.FailedAt != 0 && s != nil {
-			// The language has seconds from then on; the state, when the failure would
-			// have been that ends at that time.
+			// `server N blacklist` takes seconds from now, but the state stores a failure time
+			// chosen so that the blacklisting ends then.
 			end = o.Server.FailedAt + state.Time(s.Blacklist)*1000
 		}
 		o.Fields = 0

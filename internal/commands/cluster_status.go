@@ -27,17 +27,17 @@ func (h *Handler) statusAndFile() *clusterStatus {
 type clusterStatus struct {
 	Now time.Time `json:"now"`
 	cluster.NodeStatus
-	Holder          string          `json:"holder"`            // id of who holds the address; empty: nobody of whom this node knows
-	Address         *vipStatus      `json:"address,omitempty"` // of this node; nil: nothing to hold
+	Holder          string          `json:"holder"`            // id of the holder; empty: none known
+	Address         *vipStatus      `json:"address,omitempty"` // on this node; nil: it has no address to hold
 	Clients         int             `json:"clients"`           // in the tables of all services
 	Services        int             `json:"services"`
 	Settled         bool            `json:"settled"`         // this node knows the settings
 	DiffersFromFile bool            `json:"settings_differ"` // from this node's file, see diff
 	UpgradeWaits    string          `json:"upgrade_waits,omitempty"`
-	Alone           *FallbackStatus `json:"fallback,omitempty"` // nil: it would not decide without a quorum
+	Alone           *FallbackStatus `json:"fallback,omitempty"` // nil: fallback is not configured
 }
 
-// vipStatus is what the kernel of this node does.
+// vipStatus is the state of the virtual addresses in this node's kernel.
 type vipStatus struct {
 	Addresses  []string       `json:"addresses"`
 	Held       bool           `json:"held"`
@@ -52,7 +52,7 @@ type vipStatus struct {
 	Losses     uint64         `json:"carrier_losses"`
 	Announced  uint64         `json:"announced"`
 	Conflicts  []vip.Conflict `json:"conflicts"`
-	KeepReason string         `json:"stays,omitempty"` // why it is here although this node does not reach everything
+	KeepReason string         `json:"stays,omitempty"` // why this node keeps the address although it does not reach everything
 	Err        string         `json:"err,omitempty"`
 }
 
@@ -69,8 +69,8 @@ func (h *Handler) clusterStatus() *clusterStatus {
 	return s
 }
 
-// dropStaleHolders takes the word of the present leader only: what an earlier holder said
-// last may be a second old.
+// dropStaleHolders believes only the current leader, or a fallback holder, that it is holding: a
+// previous holder's last report may be a second old.
 func (s *clusterStatus) dropStaleHolders() {
 	for i := range s.Members {
 		if m := &s.Members[i]; s.Leader != "" && !m.Leader && !m.Fallback {
@@ -111,7 +111,7 @@ func (s *clusterStatus) self() *cluster.MemberStatus {
 	return &cluster.MemberStatus{}
 }
 
-// nameOf is the node's name, or its address where the name says too little.
+// nameOf returns a member's name, or its address if the name is empty or not unique.
 func (s *clusterStatus) nameOf(m *cluster.MemberStatus) string {
 	twins := 0
 	for i := range s.Members {
@@ -125,7 +125,7 @@ func (s *clusterStatus) nameOf(m *cluster.MemberStatus) string {
 	return m.Name
 }
 
-// name is what people call the node with that id.
+// name returns the display name of the node with that id.
 func (s *clusterStatus) name(id string) string {
 	for i := range s.Members {
 		if s.Members[i].ID.String() == id {
@@ -135,10 +135,9 @@ func (s *clusterStatus) name(id string) string {
 	return cmp.Or(id, "nobody")
 }
 
-// formerName is what people call a node that may be gone: its disk was replaced, or it was
-// taken out.
+// formerName is name for a node that may be gone, because its disk was replaced or it was removed.
 func (s *clusterStatus) formerName(id string) string {
-	const enough = 8 // of an id, to tell nodes apart
+	const enough = 8 // characters of an id, to tell nodes apart
 	if name := s.name(id); name != id || len(id) < enough {
 		return name
 	}

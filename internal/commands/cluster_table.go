@@ -16,8 +16,7 @@ func (h *Handler) clusterTable(_ context.Context, r request) error {
 	return h.statusAndFile().writeText(r.w)
 }
 
-// writeText writes the status for people. What this node has not heard lately is
-// marked with how old it is.
+// writeText writes the status for people. Information that is not recent is marked with its age.
 func (s *clusterStatus) writeText(w io.Writer) error {
 	fmt.Fprintf(w, "cluster %s, seen from %s: %s\n", s.Cluster, s.name(s.Self.String()), s.quorum())
 	fmt.Fprintf(w, "%s\n", s.holderText())
@@ -57,7 +56,7 @@ func (s *clusterStatus) quorum() string {
 	return fmt.Sprintf("quorum, %d of %d alive", s.LiveVoters, s.Voters)
 }
 
-// holderText tells who has the address, since when and for how long it is certain.
+// holderText says which node holds the address, since when, and how long its lease lasts.
 func (s *clusterStatus) holderText() string {
 	if s.NotMemberReason != "" {
 		return "holder unknown here; a node that is a member knows it"
@@ -104,11 +103,11 @@ func (s *clusterStatus) movesText() string {
 	if m.To == "" {
 		return text
 	}
-	// Also from before this node started, as far as the leader has told.
+	// The move may predate this node's start, if the leader has reported it.
 	return text + fmt.Sprintf(", the last from %s to %s %s in term %d: %s", s.formerName(m.From), s.formerName(m.To), s.ago(m.At), m.Term, cmp.Or(m.Reason, "unknown"))
 }
 
-// replicationText tells what would be forgotten if the holder died now.
+// replicationText says how much client affinity would be lost if the holder died now.
 func (s *clusterStatus) replicationText() string {
 	text := fmt.Sprintf("clients %d", s.Clients)
 	for i := range s.Members {

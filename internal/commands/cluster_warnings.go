@@ -19,7 +19,7 @@ func (s *clusterStatus) writeWarnings(w io.Writer) error {
 	return err
 }
 
-// warnings are what stands below the table.
+// warnings returns the lines below the table.
 func (s *clusterStatus) warnings() (lines []string) {
 	if v := s.Address; v != nil {
 		if v.Err != "" {
@@ -50,7 +50,8 @@ func (s *clusterStatus) warnings() (lines []string) {
 	return append(lines, s.refusedText()...)
 }
 
-// interferenceText tells how often others have changed what is this node's.
+// interferenceText says how often something else has interfered with the address, its rules, the
+// guard or the link.
 func (v *vipStatus) interferenceText() (lines []string) {
 	for _, m := range []struct {
 		times uint64
@@ -68,8 +69,8 @@ func (v *vipStatus) interferenceText() (lines []string) {
 	return lines
 }
 
-// refusedText tells who was not let in for a reason that somebody has to mend. The
-// others are in the JSON.
+// refusedText lists refused peer connections that need the operator's attention. The others appear
+// only in the JSON.
 func (s *clusterStatus) refusedText() (lines []string) {
 	for _, r := range s.Refused {
 		switch r.Reason {
@@ -83,22 +84,21 @@ func (s *clusterStatus) refusedText() (lines []string) {
 	return lines
 }
 
-// resolvedAfter is how long nothing must have been refused: who is refused tries again
-// several times a second.
+// resolvedAfter is how long after its last occurrence a refusal may count as resolved. A refused
+// node retries several times a second.
 const resolvedAfter = 10 * time.Second
 
-// resolved reports whether a refusal is over: the node at that address is a member now, and what
-// was to be done there would harm it.
+// resolved reports whether a refusal is obsolete: the node at that address is a member now, and
+// following the refusal's advice would harm it.
 func (s *clusterStatus) resolved(r cluster.Refusal) bool {
 	return s.Now.Sub(r.Last) > resolvedAfter && s.NotMemberReason == "" && slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool {
 		return m.Addr.Addr() == r.Peer && m.Alive && m.Role != "absent"
 	})
 }
 
-// warnLastHolder tells that a drained node keeps the addresses, because nobody else can have
-// them.
+// warnLastHolder warns if a drained node keeps the addresses because no other node can hold them.
 func (s *clusterStatus) warnLastHolder(w io.Writer) {
-	most := 0 // that the drained ones could hold
+	most := 0 // the highest capacity among the drained nodes
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Drained {
 			most = max(most, m.Capacity)

@@ -1,5 +1,5 @@
-// Package commands is what the control words do: their table, and how each is carried out and answered.
-// Who speaks is package control's business, and what a word may look like package config's.
+// Package commands implements the control words: their table, and how each is carried out and
+// answered. Package control identifies the sender, and package config defines the syntax.
 package commands
 
 import (
@@ -26,42 +26,42 @@ import (
 	"pen/state"
 )
 
-// Daemon is what the words need of the running pen, beside its parts.
+// Daemon is what the commands need from the running process, beside the components in Config.
 type Daemon interface {
-	// Local are the settings of this process.
+	// Local returns the settings of this process.
 	Local() *config.Local
-	// Author names who asks for a change, with this node where there are several.
+	// Author returns the name under which a change is recorded; in a cluster it includes this node.
 	Author(by string) string
-	// Ready tells why the settings are not known here yet.
+	// Ready returns an error while this node does not know the settings.
 	Ready() error
-	// Changeable tells why they can not be changed now; forced: without a quorum.
+	// Changeable returns an error if they can not be changed now; forced means without a quorum.
 	Changeable(forced bool) error
-	// Change makes a change of the state and of this process, whole or not at all.
+	// Change changes the state and the local settings, completely or not at all.
 	Change(ctx context.Context, by string, ops []state.Op, local func(*config.Local), forced bool) error
-	// Reload and Include read a file. What is told is for who asked.
+	// Reload and Include apply a file. The lines that Reload returns are for the requester.
 	Reload(ctx context.Context, by string) (told []string, err error)
 	Include(ctx context.Context, by, file string) error
-	// Revert makes the settings what a file asks for, and returns what that changes. With check it only
-	// tells.
+	// Revert resets the settings to those of a file and returns the differences. With check it
+	// changes nothing.
 	Revert(ctx context.Context, by string, file *state.View, check bool) ([]config.Difference, error)
-	// FileSettings are what a start with this node's file would ask for, as a command that makes it.
+	// FileSettings returns the settings that a start with this node's file would have, as an
+	// encoded state command.
 	FileSettings(ctx context.Context, r config.Resolver) ([]byte, error)
-	// ReopenLogs is for who rotates them.
+	// ReopenLogs reopens the logs after rotation.
 	ReopenLogs(ctx context.Context) error
-	// Counters tells what the process and its parts have counted.
+	// Counters reports the counters of the process and its components.
 	Counters(metrics.Sink)
-	// Holding is this node's part in holding the addresses, as it knows itself.
+	// Holding returns this node's status with regard to the virtual addresses.
 	Holding() Holding
-	// End stops the process in good order.
+	// End shuts the process down gracefully.
 	End()
-	// Upgrade has the program that is on the disk now take the place of this process, or tells why it
-	// can not. What is told is for who asked.
+	// Upgrade replaces this process with the program now on disk. The text is for the requester.
 	Upgrade(ctx context.Context, by string) (told string, err error)
-	// UpgradeWaits tells what an upgrade waits for; empty: there is none.
+	// UpgradeWaits returns what an upgrade waits for; empty if none was requested.
 	UpgradeWaits() string
 }
 
-// Store is the state, alone or with others.
+// Store is the state of a standalone node or of a cluster.
 type Store interface {
 	View() *state.View
 	Snapshot() *state.Snapshot
@@ -78,10 +78,10 @@ type Config struct {
 	Clock   *state.Clock
 	Proxy   *proxy.Proxy
 	Direct  *direct.Forwarder
-	Node    *cluster.Node // nil: this node stands alone
+	Node    *cluster.Node // nil on a standalone node
 }
 
-// Handler carries out what the control port is told.
+// Handler carries out the commands of the control port.
 type Handler struct {
 	Config
 	restorer        *restorer
@@ -92,10 +92,10 @@ type Handler struct {
 	forbidden       atomic.Uint64
 	refusalLog      control.LogLimiter
 	doctor          *doctor.Doctor
-	carried         atomic.Pointer[Carried] // what another process has counted; nil: nothing
+	carried         atomic.Pointer[Carried] // counters of the old process after a takeover; nil: none
 }
 
-// New returns a handler that answers at once; what goes on after an answer waits for Run.
+// New returns a handler that can answer at once. Background work waits for Run.
 func New(c Config) *Handler {
 	h := &Handler{Config: c}
 	h.restorer = newRestorer(h.recordClients, c.Log)
@@ -104,7 +104,8 @@ func New(c Config) *Handler {
 	return h
 }
 
-// Run goes on with what takes longer than an answer, until ctx ends.
+// Run does the background work until ctx ends: restores, rehearsal probes, and the log of refused
+// clients.
 func (h *Handler) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	all.Go(func() { h.restorer.run(ctx) })
@@ -118,23 +119,24 @@ type request struct {
 	*config.Statement
 	by        string
 	w         *bufio.Writer
-	force     bool // `cluster force` stood before it
-	forwarded bool // another node was asked, see forwardToHolder
+	force     bool // it was prefixed with `cluster force`
+	forwarded bool // it comes from another node, see forwardToHolder
 
-	// service is the service of a request that is about one. By now it may be gone.
+	// service is the service that the request is about, if any. It may have been removed since.
 	service *state.Service
 }
 
-// A word is a command that is no setting, or one that is not answered from the settings alone.
+// A word is a command with its own handler: one that is not a setting, or whose reply needs more
+// than the settings.
 type word struct {
-	// do carries it out. The reply is the original's, to the byte. An error is for the log; the
-	// peer gets what was written.
+	// do carries it out. The reply matches the original's byte for byte. The error is for the log;
+	// the peer gets only what was written.
 	do        func(*Handler, context.Context, request) error
-	settings  bool // it is about the replicated settings, and of no use before they are known
-	clustered bool // a node that stands alone has no answer
+	settings  bool // refused until the replicated settings are known
+	clustered bool // refused on a standalone node
 }
 
-// words are all of them, with those after `cluster`.
+// words is the table of all such commands, including the subcommands of `cluster`.
 var words = map[string]word{
 	"acl":         {do: (*Handler).accessList},
 	"client":      {do: (*Handler).client, settings: true},
@@ -183,7 +185,7 @@ var words = map[string]word{
 // word finds the command of a request.
 func (r request) word() word { return words[r.name()] }
 
-// name is the word of a request, with the one after `cluster`.
+// name returns the request's keyword, followed by the subcommand for `cluster`.
 func (r request) name() string {
 	name := r.Keyword.Name
 	if name == "cluster" && len(r.Args) > 0 {
@@ -192,7 +194,7 @@ func (r request) name() string {
 	return name
 }
 
-// arg returns an argument of the command, or nothing. That after `cluster` belongs to its name.
+// arg returns argument i, or "". The subcommand of `cluster` does not count as an argument.
 func (r request) arg(i int) string {
 	if r.Keyword.Name == "cluster" {
 		i++
@@ -264,7 +266,7 @@ func (h *Handler) execute(ctx context.Context, r request) error {
 	return nil
 }
 
-// refusal tells why a command can not be answered here, or not now.
+// refusal returns an error if the command can not be carried out on this node, or not now.
 func (h *Handler) refusal(r request, word word) error {
 	switch {
 	case h.Node == nil && (word.clustered || r.force):
@@ -279,8 +281,8 @@ func (h *Handler) refusal(r request, word word) error {
 	return nil
 }
 
-// change makes a setting come true. The note is for who asked. The error is a *config.Refused where the
-// original has an answer for it.
+// change applies a setting. The note is for the requester. The error is a *config.Refused where the
+// original has its own reply.
 func (h *Handler) change(ctx context.Context, r request) (note string, err error) {
 	view := h.State.View()
 	ops, err := config.Planner{View: view, Local: *h.Local(), Now: h.Clock.At(time.Now()).Time()}.Ops(ctx, r.Statement)
@@ -291,12 +293,11 @@ func (h *Handler) change(ctx context.Context, r request) (note string, err error
 	return otherWeightsText(more), h.Change(ctx, r.by, append(ops, more...), r.Set, r.force)
 }
 
-// flushTimeout is how long a report or a planned change waits for what was
-// decided moments ago.
+// flushTimeout is how long a report or a transfer waits for recent affinity to be committed.
 const flushTimeout = 50 * time.Millisecond
 
-// Flush makes reports show what has happened until now, and who takes the
-// addresses over know the latest clients. If that takes long, they do without.
+// Flush commits the proxy's pending records, so that reports are current and the next holder knows
+// the latest clients. It gives up after flushTimeout.
 func (h *Handler) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
@@ -305,8 +306,7 @@ func (h *Handler) Flush(ctx context.Context) {
 	}
 }
 
-// replyError tells the peer why nothing was done, and hands the reason back for the
-// log.
+// replyError writes err to the peer and returns it for the log.
 func replyError(w *bufio.Writer, err error) error {
 	fmt.Fprintf(w, "%s%s\n", control.Refusal, err)
 	return err

@@ -12,7 +12,7 @@ import (
 	"pen/state"
 )
 
-// maxConnections is how many connections are told one by one.
+// maxConnections is how many connections are listed at most.
 const maxConnections = 1000
 
 // connections answers `connections [close] [client ADDRESS|server N]`: a line for each, or how many were ended.
@@ -70,7 +70,8 @@ func (h *Handler) writeConnections(r request, services []*state.Service, match f
 	}
 }
 
-// connectionsOf returns the services that a command is about, and the place of the server, if it is about one.
+// connectionsOf returns the services that a command is about, and the server's slot if it names
+// one.
 func (h *Handler) connectionsOf(r request, asked config.Connections) (services []*state.Service, server int, err error) {
 	named := strings.HasPrefix(r.Text, "service ")
 	services = h.State.View().Services
@@ -99,7 +100,7 @@ func (h *Handler) connectionsOf(r request, asked config.Connections) (services [
 	return services, at(services[0]), nil
 }
 
-// The original's words are about one connection, by its number.
+// The commands below are the original's; they name a connection by its number.
 
 func (h *Handler) connection(_ context.Context, r request) error {
 	c, ok := h.Proxy.Connection(r.Service, r.intArg())
@@ -112,7 +113,7 @@ func (h *Handler) connection(_ context.Context, r request) error {
 	return nil
 }
 
-// connMax tells a number, as the original does, also where each node finds its own.
+// connMax replies with a number, as the original does, even if each node computes its own limit.
 func (h *Handler) connMax(_ context.Context, r request) error {
 	if s := h.State.View().Service(r.Service); s != nil && s.ConnMax == 0 {
 		fmt.Fprintln(r.w, h.Proxy.Stats(r.Service).Limit)
@@ -136,7 +137,7 @@ func (h *Handler) closeConnection(_ context.Context, r request) error {
 	return nil
 }
 
-// idlers tells how many connections for no client there are, and how many are wanted.
+// idlers replies with the current and the wanted number of server connections opened in advance.
 func (h *Handler) idlers(_ context.Context, r request) error {
 	s := h.State.View().Service(r.Service)
 	if s == nil { // asked about, and not there

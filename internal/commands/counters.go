@@ -12,8 +12,8 @@ import (
 	"pen/state"
 )
 
-// counters tells what this node has counted since its start, one name and value
-// each line: first of the service, then of the process.
+// counters answers `counters` with a name and a value on each line: first the service's, then the
+// process's.
 func (h *Handler) counters(_ context.Context, q request) error {
 	line := func(f metrics.Figure) { fmt.Fprintf(q.w, "%s %v\n", f.Name, f.Value) }
 	h.serviceMetrics(q.service, line)
@@ -21,7 +21,7 @@ func (h *Handler) counters(_ context.Context, q request) error {
 	return nil
 }
 
-// serviceMetrics are those of one service.
+// serviceMetrics reports the metrics of one service.
 func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	m = h.withCarried(v.Name+"/", m)
 	s := h.Proxy.Stats(v.Name)
@@ -78,7 +78,8 @@ func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	m.Counter("clients_retried", s.Retried, "Records of clients that had to be written again.")
 }
 
-// serverStats are the figures of a service's servers, with what was sent on to them.
+// serverStats returns the statistics of a service's servers, including direct server return and
+// carried counters.
 func (h *Handler) serverStats(service string) []proxy.ServerStats {
 	all := h.Proxy.Servers(service)
 	c, ok := h.Direct.Counters(service)
@@ -91,7 +92,7 @@ func (h *Handler) serverStats(service string) []proxy.ServerStats {
 	return all
 }
 
-// directMetrics tell what was sent on of a service.
+// directMetrics reports a service's metrics of direct server return.
 func (h *Handler) directMetrics(service string, m metrics.Sink) {
 	c, ok := h.Direct.Counters(service)
 	if !ok {

@@ -27,7 +27,7 @@ func (h *Handler) diff(ctx context.Context, r request) error {
 	}
 	for i, x := range all {
 		line := signed(x)
-		// Who it was stands at the last line about it.
+		// Author and time go on the last line about a subject.
 		if i+1 == len(all) || all[i+1].Subject != x.Subject {
 			if c := LastAbout(now.Changes(), x.Subject); c != nil {
 				line += "  # " + ChangeAuthor(c)
@@ -38,7 +38,7 @@ func (h *Handler) diff(ctx context.Context, r request) error {
 	return nil
 }
 
-// fileOf are the settings that a node's file asks for; this one's without a name.
+// fileOf returns the settings of a node's file; an empty name means this node.
 func (h *Handler) fileOf(ctx context.Context, node string) (*state.View, error) {
 	var b []byte
 	var err error
@@ -60,7 +60,7 @@ func (h *Handler) fileOf(ctx context.Context, node string) (*state.View, error) 
 	return file.View(), nil
 }
 
-// LastAbout is the last change that was about that, or nil.
+// LastAbout returns the last change that affected subject, or nil.
 func LastAbout(all []state.Change, subject string) *state.Change {
 	service, _, _ := strings.Cut(subject, "/")
 	for i := range slices.Backward(all) {
@@ -73,7 +73,7 @@ func LastAbout(all []state.Change, subject string) *state.Change {
 	return nil
 }
 
-// ChangeAuthor is when a change was made, and who has asked for it.
+// ChangeAuthor formats the time and the author of a change.
 func ChangeAuthor(c *state.Change) string {
 	by := c.By
 	if by == "" {
@@ -82,7 +82,7 @@ func ChangeAuthor(c *state.Change) string {
 	return c.Time.Time().Format(time.DateTime) + " " + by
 }
 
-// signed is a line that has gone or come.
+// signed formats a difference as a line with + or -.
 func signed(x config.Difference) string {
 	if x.Second {
 		return "+ " + x.Line
@@ -90,13 +90,13 @@ func signed(x config.Difference) string {
 	return "- " + x.Line
 }
 
-// How many lines of changes a person reads, and a log needs.
+// How many lines of changes go into a reply, and into the log.
 const (
 	MaxReportedChanges = 40
 	MaxLoggedChanges   = 6
 )
 
-// ChangeLines tells what has gone and what has come, up to a bound.
+// ChangeLines formats differences as + and - lines, up to most of them.
 func ChangeLines(all []config.Difference, most int) (lines []string) {
 	for i, x := range all {
 		if i == most {

@@ -13,15 +13,14 @@ import (
 	"pen/state"
 )
 
-// fileDiffCache remembers whether the settings are other ones than this node's file says, which
-// is what diff shows.
+// fileDiffCache remembers whether the settings differ from this node's file, as `diff` would show.
 type fileDiffCache struct {
-	comparing sync.Mutex // held by the one look that there is at a time
+	comparing sync.Mutex // allows one comparison at a time
 	last      atomic.Bool
 }
 
-// fileDiffTimeout is how long the table of the cluster waits for the file, once: it has to be
-// there also when the disk does not answer.
+// fileDiffTimeout is how long `cluster` waits for the file: it must answer even if the disk hangs.
+// Later calls do not wait for the same comparison again.
 const fileDiffTimeout = time.Second
 
 // differsFromFile reports whether the settings differ from the file. When the comparison takes
@@ -43,8 +42,8 @@ func (h *Handler) differsFromFile() bool {
 	return h.fileDiff.last.Load()
 }
 
-// compareFile reports whether the settings differ from the file, and asks no name server. A file
-// that does not read is for a reload to tell.
+// compareFile reports whether the settings differ from the file, without DNS look-ups. An
+// unreadable file counts as equal; a reload reports it.
 func (h *Handler) compareFile() bool {
 	anywhere := netip.MustParseAddr("192.0.2.0")
 	seed, err := h.FileSettings(context.Background(), func(context.Context, string) (netip.Addr, error) { return anywhere, nil })
@@ -56,7 +55,7 @@ func (h *Handler) compareFile() bool {
 		return false
 	}
 	all := config.Differences(file.View(), h.State.View())
-	unknown := map[string]bool{} // `source` is shown as an address, and here nothing is known of a name's
+	unknown := map[string]bool{} // ignored: a `source` given by name shows the placeholder address
 	for _, x := range all {
 		unknown[x.Subject] = unknown[x.Subject] || strings.HasSuffix(x.Line, "source "+anywhere.String())
 	}

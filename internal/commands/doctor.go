@@ -7,7 +7,8 @@ import (
 	"pen/internal/self"
 )
 
-// newDoctor looks for what keeps this node, or its cluster, from working as the settings say.
+// newDoctor creates the doctor, which finds what keeps this node or its cluster from working as
+// configured.
 func (h *Handler) newDoctor() *doctor.Doctor {
 	c := doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name()}
 	if h.Node != nil {

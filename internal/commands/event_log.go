@@ -13,32 +13,33 @@ import (
 	"pen/state"
 )
 
-// The log tells what people want to know who read it later: who has changed what, on every node, and for which reasons clients
-// were turned away. Counters and events have each client.
+// Every node logs who changed which setting, and why clients were refused. Refusals are
+// rate-limited here; counters and events cover every client.
 
 const (
-	// refusalLogEvery is the time between two lines about clients who were turned away, and refusalLogAgain that between
-	// two for the same reason.
+	// refusalLogEvery is the minimum interval between two lines about refused clients, and
+	// refusalLogAgain that between two for the same reason.
 	refusalLogEvery = 2 * time.Second
 	refusalLogAgain = time.Minute
 
-	// maxMissedChanges are the most lines for what has changed while this node was away.
+	// maxMissedChanges limits the lines for changes made while this node was away.
 	maxMissedChanges = 5
 )
 
-// hasOwnLine has the reasons of which the data plane tells the log itself, now and then.
+// hasOwnLine lists the reasons that the data plane logs itself, rate-limited.
 var hasOwnLine = map[string]bool{"client_conn_max": true, "client_rate": true, "flood": true, "ports": true}
 
-// refusalKind is a reason of a service.
+// refusalKind identifies a reason for refusal in one service.
 type refusalKind struct{ service, reason string }
 
-// loggedRefusal is what the log knows of it.
+// loggedRefusal is the count and the time at the last line about a refusalKind.
 type loggedRefusal struct {
 	count uint64
 	at    time.Time
 }
 
-// logRefusals tells of clients who were turned away, until ctx ends. refused is who was, by service and reason.
+// logRefusals logs refused clients until ctx ends. refused returns an event for each service and
+// reason.
 func logRefusals(ctx context.Context, log *slog.Logger, refused func() []facts.Event) {
 	logged := map[refusalKind]loggedRefusal{}
 	for {
@@ -51,14 +52,14 @@ func logRefusals(ctx context.Context, log *slog.Logger, refused func() []facts.E
 	}
 }
 
-// logRefusal tells of one reason: the one of which the log has been silent for longest.
+// logRefusal logs at most one reason with new refusals: the one that was logged least recently.
 func logRefusal(log *slog.Logger, refused []facts.Event, logged map[refusalKind]loggedRefusal, now time.Time) {
 	var next facts.Event
 	var last loggedRefusal
 	for _, e := range refused {
 		kind := refusalKind{e.Service, e.Why}
 		t := logged[kind]
-		if e.Count < t.count { // the service is a new one of that name
+		if e.Count < t.count { // the service was re-created under the same name
 			t = loggedRefusal{at: t.at}
 			logged[kind] = t
 		}
@@ -79,14 +80,14 @@ func logRefusal(log *slog.Logger, refused []facts.Event, logged map[refusalKind]
 	log.Warn("clients are refused", "service", next.Service, "why", facts.RefusalText(next.Why), "client", next.Client, "count", next.Count-last.count)
 }
 
-// changeLogCursor is up to where the log knows the changes of settings.
+// changeLogCursor marks the last change of settings that was logged.
 type changeLogCursor struct {
 	sync.Mutex // guards the rest
 	begun      bool
 	last       state.Change // the newest of them
 }
 
-// logChanges tells what has changed in the settings since the last call.
+// logChanges logs the changes of settings since the last call.
 func (h *Handler) logChanges(v *state.View) {
 	all := v.Changes()
 	h.changeCursor.Lock()
@@ -99,7 +100,7 @@ func (h *Handler) logChanges(v *state.View) {
 		h.changeCursor.begun = h.Ready() == nil
 		return
 	}
-	first := len(all) // the clocks of nodes differ: later is what stands behind
+	first := len(all) // go by position, not by time: the nodes' clocks differ
 	for first > 0 && (all[first-1].Time != before.Time || all[first-1].By != before.By) && len(all)-first < maxMissedChanges {
 		first--
 	}

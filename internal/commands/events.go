@@ -16,17 +16,17 @@ import (
 	"pen/state"
 )
 
-// What has happened is found out when somebody asks. Moves are known to every node, and settings with who has changed them
-// are in the state. Of servers each node keeps what the data plane or the state has told. Who was turned away, only the node knows
-// that did it: the others are asked.
+// Events are collected on demand. Every node knows the moves of the address, and the state has the
+// changes of settings with their authors. Each node records server transitions, see
+// server_events.go. Only the node that refused a client knows of that, so the others are queried.
 
 // askEvents asks a node for its refusals, as JSON.
 const askEvents = "refusals"
 
-// eventsPatience is how long who asks waits for the refusals of the other nodes.
+// eventsPatience is how long to wait for the refusals of the other nodes.
 const eventsPatience = 500 * time.Millisecond
 
-// defaultEvents are told where nobody says how many.
+// defaultEvents is how many events are shown by default.
 const defaultEvents = 50
 
 // events answers `events [N]`: a line for each, the newest last.
@@ -48,7 +48,8 @@ func (h *Handler) events(ctx context.Context, r request) error {
 	return nil
 }
 
-// Events are the last events of all nodes, the newest last. Silent are nodes of which the refusals are missing.
+// Events returns the recent events of all nodes, the newest last. silent lists the nodes whose
+// refusals are missing.
 func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []string) {
 	all = append(h.transitions.list(), h.settingEvents()...)
 	if h.Node == nil {
@@ -85,7 +86,7 @@ func (h *Handler) moveEvents(s *clusterStatus) (all []facts.Event) {
 	return all
 }
 
-// How much is told of a change with many parts. `cluster log` has all of it.
+// Limits for showing a change with many operations. `cluster log` has all of it.
 const (
 	maxEventOps  = 3
 	maxEventText = 200
@@ -110,12 +111,12 @@ func (h *Handler) shortChange(c *state.Change) string {
 	return text
 }
 
-// refusalEvents are who was turned away by this node: for each service and reason one, that of the last client.
+// refusalEvents returns this node's refusals: the last refused client for each service and reason.
 func (h *Handler) refusalEvents(node string) (all []facts.Event) {
 	for _, s := range h.State.View().Services {
 		for _, r := range h.Proxy.Refusals(s.Name) {
 			if r.At.IsZero() {
-				continue // nobody knows when; the counters have it
+				continue // the time is unknown; the counters include it
 			}
 			e := facts.Event{Time: r.At, Kind: facts.EventRefusal, Node: node, Service: s.Name, Client: clientText(r.Client), Count: r.Count, Why: r.Reason}
 			e.Text = fmt.Sprintf("%s refuses %s: %s (%d so far)", s.Name, cmp.Or(e.Client, "a client"), facts.RefusalText(r.Reason), r.Count)

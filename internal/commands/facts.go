@@ -15,10 +15,11 @@ import (
 // askFacts asks a node for its facts, as JSON.
 const askFacts = "facts"
 
-// holderPatience is how long who looks at a standby waits for the holder's figures.
+// holderPatience is how long a standby waits for the holder's statistics.
 const holderPatience = 500 * time.Millisecond
 
-// Facts are what this node knows. The services of a standby are the holder's, which has the connections, if it answers in time.
+// Facts returns this node's status. A standby shows the services as the holder reports them, since
+// that has the connections, if it answers in time.
 func (h *Handler) Facts(ctx context.Context) *facts.Node {
 	n, s := h.ownFacts()
 	if h.Node == nil {
@@ -48,7 +49,8 @@ func (h *Handler) allFacts(ctx context.Context, r request) error {
 	return json.NewEncoder(r.w).Encode(h.Facts(ctx))
 }
 
-// ownFacts are those of this node alone, with the cluster that they come from; nil: it has none.
+// ownFacts returns the facts of this node without asking others, and the cluster status that they
+// are based on; that is nil on a standalone node.
 func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
 	n := &facts.Node{Time: time.Now(), Started: h.Started, Version: h.Version, Name: self.Name(), Services: []facts.Service{}}
 	for _, s := range h.State.View().Services {
@@ -71,12 +73,12 @@ func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
 	return n, c
 }
 
-// isPlaceholder reports whether a service is the first one, where all have names.
+// isPlaceholder reports whether s is the default service, left empty because all others have names.
 func (h *Handler) isPlaceholder(s *state.Service) bool {
 	return len(h.State.View().Services) > 1 && s.Listen.Text == "" && len(s.Servers) == 0
 }
 
-// facts are those of the cluster that a glance wants.
+// facts returns a summary of the cluster.
 func (s *clusterStatus) facts(l *config.Local) *facts.Cluster {
 	c := &facts.Cluster{Name: s.Cluster, Quorum: s.Quorum, Text: s.quorum(), Addresses: []string{}, Members: []facts.Member{}}
 	for _, v := range l.VIPs {

@@ -5,19 +5,19 @@ import (
 	"pen/internal/holder"
 )
 
-// Holding is this node's part in holding the virtual addresses, as it knows itself.
+// Holding is this node's own view of its status with regard to the virtual addresses.
 type Holding struct {
 	holder.Readiness
 	VIP        bool                 // there are addresses that it may hold
-	Witness    bool                 // it never does
-	Status     cluster.HolderStatus // what the others are told
+	Witness    bool                 // it never holds addresses
+	Status     cluster.HolderStatus // as published to the other nodes
 	Lease      cluster.Lease        // of the cluster
-	Fallback   *FallbackStatus      // nil: it would not decide without a quorum
-	Alone      bool                 // it holds the address without one
-	KeepReason string               // why the address is here although not everything is reached from here
+	Fallback   *FallbackStatus      // nil: fallback is not configured
+	Alone      bool                 // it holds the address by fallback
+	KeepReason string               // why this node keeps the address although it does not reach everything
 }
 
-// FallbackStatus is what a node of two does without the other.
+// FallbackStatus is what a node of a two-node cluster has decided to do without its peer.
 type FallbackStatus struct {
 	Holder bool   `json:"holder"` // it holds the address without a quorum
 	Act    string `json:"act"`    // wait, probe, take, keep, release

@@ -15,8 +15,8 @@ import (
 	"pen/state"
 )
 
-// CollectMetrics takes a look at all figures of this node. It waits for nothing: what is
-// not in the state yet is what some of the figures are about.
+// CollectMetrics collects all metrics of this node. It does not Flush first: some metrics measure
+// just what is not committed yet.
 func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 	set.Add(metrics.Gauge, "pen_build_info", "What runs here; always 1.", 1,
 		metrics.Label{Name: "version", Value: h.Version}, metrics.Label{Name: "go", Value: runtime.Version()})
@@ -34,8 +34,8 @@ func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 	}
 }
 
-// serversMetrics tells about the servers of a service: those of the list by their
-// numbers, as everywhere, then the two others.
+// serversMetrics reports the servers of a service: the regular ones by slot number, then the
+// emergency and the abuse server.
 func (h *Handler) serversMetrics(set *metrics.Set, s *state.Service) {
 	figures := h.serverStats(s.Name)
 	reach, direct := h.Direct.Counters(s.Name)
@@ -116,11 +116,11 @@ func endpoint(s *state.Server) string {
 // roles are those of raft, and what a node has before there is a cluster.
 var roles = []string{"forming", "follower", "candidate", "leader", "shutdown"}
 
-// The two rights by which a node can hold the address.
+// modes are the two grounds on which a node can hold the address.
 var modes = []string{"quorum", "fallback"}
 
-// collectMetrics tells of the cluster as this node sees it. What it is itself is as it is
-// now, and not as it was last told to the others.
+// collectMetrics reports the cluster as this node sees it. Its own status is the current one, not
+// the one last published.
 func (s *clusterStatus) collectMetrics(set *metrics.Set, self *Holding) {
 	label := metrics.Label{Name: "cluster", Value: s.Cluster}
 	add := func(kind metrics.Kind, name, help string, value float64, more ...metrics.Label) {
@@ -162,8 +162,8 @@ func (s *clusterStatus) collectMetrics(set *metrics.Set, self *Holding) {
 	s.memberMetrics(add)
 }
 
-// memberMetrics tells of each member as this node sees it. One that was never
-// heard has neither name nor id: the address tells them apart.
+// memberMetrics reports each member as this node sees it. A member that was never heard has neither
+// name nor id, so the address is a label too.
 func (s *clusterStatus) memberMetrics(add func(metrics.Kind, string, string, float64, ...metrics.Label)) {
 	alive, listed := 0, 0
 	for i := range s.Members {
@@ -185,7 +185,7 @@ func (s *clusterStatus) memberMetrics(add func(metrics.Kind, string, string, flo
 	add(metrics.Gauge, "nodes_alive", "Nodes that are members or listed, and are heard.", float64(alive))
 }
 
-// holders counts who is known to hold the address by that right.
+// holders counts the members known to hold the address by fallback, or else by quorum.
 func (s *clusterStatus) holders(fallback bool, self *Holding) (n int) {
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -207,7 +207,8 @@ func (s *clusterStatus) remaining(self *Holding) float64 {
 	return max(self.Lease.Until.Sub(s.Now).Seconds(), 0)
 }
 
-// upkeepMetrics tell what ends if nobody looks after it.
+// upkeepMetrics reports what runs out without maintenance: disk space and certificates. It also
+// reports the number of virtual addresses.
 func (h *Handler) upkeepMetrics(set *metrics.Set) {
 	if l := h.Local(); l.Clustered() {
 		set.Add(metrics.Gauge, "pen_cluster_addresses", "Virtual addresses of the cluster.", float64(len(l.VIPs)), metrics.Label{Name: "cluster", Value: l.Cluster})

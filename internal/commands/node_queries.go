@@ -17,12 +17,12 @@ import (
 	"pen/internal/doctor"
 )
 
-// queryHolder comes before who has asked and a command about connections, in two lines: the
-// node has them that holds the address.
+// queryHolder is the prefix of a forwarded command about connections, which only the holder has.
+// The requester and the command follow, on two lines.
 const queryHolder = "holder "
 
-// forwardToHolder passes on a question that only the holder can answer, and reports whether that
-// was done. If not, this node answers.
+// forwardToHolder forwards a command that only the holder can answer, and reports whether it was
+// answered. If not, the caller answers it.
 func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 	if r.forwarded || h.Node == nil {
 		return false
@@ -47,8 +47,9 @@ func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 // connsInReply finds how many connections a server has, or how many were closed.
 var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
 
-// countOnOthers passes a command about a server on to the living nodes of a cluster without a virtual
-// address, which all have clients. It returns the sum of their connections, and who has not told them.
+// countOnOthers forwards a command about a server to the other live nodes of a cluster without
+// virtual addresses, where all nodes have clients. It returns the sum of their connections, and the
+// nodes that did not answer.
 func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
 	if r.forwarded || h.Node == nil || h.Holding().VIP {
 		return 0, nil
@@ -78,8 +79,8 @@ func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, sile
 	return conns, silent
 }
 
-// answerFor answers what another node was asked. Nothing that changes settings comes this
-// way.
+// answerFor answers a command that another node has forwarded. Changes of settings are never
+// forwarded this way.
 func (h *Handler) answerFor(ctx context.Context, asked string) ([]byte, error) {
 	by, line, _ := strings.Cut(asked, "\n")
 	s, reply := config.ParseControl(line)

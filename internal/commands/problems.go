@@ -7,10 +7,11 @@ import (
 	"pen/internal/facts"
 )
 
-// maxProblems is how many are told: who has more begins with the worst.
+// maxProblems is how many problems are listed, the worst first.
 const maxProblems = 20
 
-// problems are what is wrong, the worst first. What somebody has wanted is no problem, unless clients are not served.
+// problems lists what is wrong, the worst first. What an operator has asked for is no problem,
+// unless it leaves clients unserved.
 func problems(n *facts.Node, c *clusterStatus) []facts.Problem {
 	severe, other := []facts.Problem{}, []facts.Problem{}
 	if c != nil {
@@ -25,7 +26,7 @@ func problems(n *facts.Node, c *clusterStatus) []facts.Problem {
 				text += fmt.Sprintf("; server %s %s", s.Servers[at].Label(), s.Servers[at].Text)
 			}
 			severe = append(severe, facts.Problem{Severe: s.Text != emergencyAlone, Service: s.Name, Text: text})
-			continue // one reason is enough, and the others stand below
+			continue // one reason is enough; the list of servers shows the others
 		case s.State == "full":
 			text := s.Text
 			if s.Waiting > 0 {
@@ -46,12 +47,12 @@ func problems(n *facts.Node, c *clusterStatus) []facts.Problem {
 	return all
 }
 
-// isBroken reports whether nobody has wanted a server to be as it is.
+// isBroken reports whether a server is out of use by failure rather than by an operator's choice.
 func isBroken(s facts.Server) bool {
 	return s.Condition.State == "failed" || s.Condition.State == "silent" || s.Condition.Host != ""
 }
 
-// problems are those of the cluster.
+// problems lists the problems of the cluster.
 func (s *clusterStatus) problems() (severe, other []facts.Problem) {
 	severe, other = []facts.Problem{}, []facts.Problem{}
 	if !s.Quorum || s.NotMemberReason != "" || s.Voters == 0 {

@@ -9,7 +9,7 @@ import (
 	"pen/internal/config"
 )
 
-// What operators ask of the process and of its files.
+// The commands that act on the process and its configuration file.
 
 func (h *Handler) exit(_ context.Context, r request) error {
 	if !h.Local().AllowExit {
@@ -35,8 +35,8 @@ func (h *Handler) reload(ctx context.Context, r request) error {
 	return nil
 }
 
-// reopen is for who rotates logs: it must not bring settings into force that
-// somebody is still writing.
+// reopen reopens the logs after rotation. Unlike reload it does not read the configuration file,
+// which may be half edited.
 func (h *Handler) reopen(ctx context.Context, r request) error {
 	if err := h.ReopenLogs(ctx); err != nil {
 		return replyError(r.w, fmt.Errorf("%w; the log before stays", err))
@@ -44,7 +44,8 @@ func (h *Handler) reopen(ctx context.Context, r request) error {
 	return nil
 }
 
-// upgrade changes the program. Settings are those of the state, and of the file as at every start.
+// upgrade switches to the program now on disk. The new process takes its settings from the state
+// and the file, as at every start.
 func (h *Handler) upgrade(ctx context.Context, r request) error {
 	told, err := h.Upgrade(ctx, r.by)
 	if err != nil {
@@ -79,7 +80,7 @@ func (h *Handler) write(_ context.Context, r request) error {
 	return nil
 }
 
-// config tells what runs, as somebody could have written it.
+// config prints the settings in force as a configuration file.
 func (h *Handler) config(_ context.Context, r request) error {
 	return config.WriteBrief(r.w, h.State.View(), *h.Local())
 }

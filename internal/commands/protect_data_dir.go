@@ -12,8 +12,8 @@ import (
 // notInDataDir is CheckNotDataDir for this node.
 func (h *Handler) notInDataDir(path string) error { return CheckNotDataDir(h.Local().DataDir, path) }
 
-// CheckNotDataDir refuses a file in the directory that the cluster keeps on this node: what
-// somebody writes there takes the place of what the node has promised the others.
+// CheckNotDataDir refuses a path inside dir/cluster: a file written there could overwrite this
+// node's Raft log or vote.
 func CheckNotDataDir(dir, path string) error {
 	if dir == "" {
 		return nil
@@ -21,7 +21,7 @@ func CheckNotDataDir(dir, path string) error {
 	dir = filepath.Join(dir, "cluster")
 	whole, err := resolved(path, 0)
 	if err != nil {
-		return nil // it can not be written either, which says why
+		return nil // writing will fail too, with a better error
 	}
 	own, err := resolved(dir, 0)
 	if err != nil {
@@ -33,9 +33,10 @@ func CheckNotDataDir(dir, path string) error {
 	return nil
 }
 
-const maxLinks = 40 // as the kernel follows
+const maxLinks = 40 // the kernel's limit
 
-// resolved is where a file is or would be, behind all links. Its directory exists.
+// resolved returns the absolute path of a file with all symlinks followed. The file need not exist,
+// but its directory must.
 func resolved(path string, links int) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -45,7 +46,7 @@ func resolved(path string, links int) (string, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return whole, err
 	}
-	if to, err := os.Readlink(path); err == nil && links < maxLinks { // to nowhere yet
+	if to, err := os.Readlink(path); err == nil && links < maxLinks { // a dangling link
 		if !filepath.IsAbs(to) {
 			to = filepath.Join(filepath.Dir(path), to)
 		}

@@ -2,7 +2,8 @@ package commands
 
 import "errors"
 
-// ReadyText tells whether this node can do its part: it knows the settings, and hears a quorum where there is a cluster.
+// ReadyText answers /readyz: it returns an error unless this node knows the settings and, in a
+// cluster, has a quorum or holds the addresses by fallback.
 func (h *Handler) ReadyText() (string, error) {
 	if err := h.Ready(); err != nil {
 		return "", err
@@ -15,7 +16,8 @@ func (h *Handler) ReadyText() (string, error) {
 	return "ready", nil
 }
 
-// HolderText tells whether this node answers for the virtual addresses. One that stands alone has its own.
+// HolderText answers /holder: it returns an error unless this node holds the virtual addresses. A
+// standalone node counts as holder.
 func (h *Handler) HolderText() (string, error) {
 	if h.Node == nil {
 		return "this node stands alone", nil

@@ -15,7 +15,7 @@ import (
 	"pen/internal/config"
 )
 
-// What a prober is asked. The first comes with the address to connect to.
+// Queries to the probing node. The address to connect to follows askProbe.
 const (
 	askProbe     = "probe "
 	askProbeRead = "probe-read"
@@ -24,8 +24,8 @@ const (
 
 const (
 	probeEvery    = 5 * time.Millisecond
-	probePatience = 250 * time.Millisecond // what takes longer is lost: its client waits a second
-	probeMost     = 20 * time.Second       // then it ends by itself
+	probePatience = 250 * time.Millisecond // a slower connect counts as lost: a real client would wait a second
+	probeMost     = 20 * time.Second       // then probing stops by itself
 	probesAtOnce  = 2 * int(probePatience/probeEvery)
 	probeFirst    = time.Second // for the first answers
 )
@@ -38,8 +38,8 @@ type probeResult struct {
 	Err      string  `json:"err,omitempty"`
 }
 
-// rehearsalClient connects to the address again and again while a rehearsal wants it, as
-// clients do. One rehearsal at a time.
+// rehearsalClient is the prober: during a rehearsal it connects to the virtual address repeatedly,
+// like a client. It serves one rehearsal at a time.
 type rehearsalClient struct {
 	allowed func(netip.AddrPort) bool // whether to connect there
 	dial    func(ctx context.Context, to string) (net.Conn, error)
@@ -55,7 +55,7 @@ type rehearsalClient struct {
 	count  int
 }
 
-// steadyAfter answers it is clear that probing works.
+// steadyAfter is the number of successful connects that shows that probing works.
 const steadyAfter = 10
 
 func newRehearsalClient(may func(netip.AddrPort) bool) *rehearsalClient {
@@ -78,7 +78,7 @@ func (r *rehearsalClient) run(ctx context.Context) {
 	}
 }
 
-// answer is the prober's part of what other nodes ask.
+// answer handles the probe queries of other nodes.
 func (r *rehearsalClient) answer(ctx context.Context, what string) ([]byte, error) {
 	to, start := strings.CutPrefix(what, askProbe)
 	switch {
@@ -97,7 +97,7 @@ func (r *rehearsalClient) answer(ctx context.Context, what string) ([]byte, erro
 	return nil, fmt.Errorf("%.40q is not understood", what)
 }
 
-// start begins, and returns when answers come.
+// start starts probing, and returns once connects succeed.
 func (r *rehearsalClient) start(ctx context.Context, text string) error {
 	to, err := netip.ParseAddrPort(text)
 	if err != nil {
@@ -136,7 +136,7 @@ func (r *rehearsalClient) start(ctx context.Context, text string) error {
 	return fmt.Errorf("%s does not answer: %s", to, r.seen.Err)
 }
 
-// read tells what was seen since the last time.
+// read returns the results since the last read, and resets them.
 func (r *rehearsalClient) read(now time.Time) ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,7 +174,7 @@ func (r *rehearsalClient) probe(ctx context.Context, to netip.AddrPort) {
 				r.connect(ctx, to)
 				<-room
 			})
-		default: // so many wait that one more tells nothing
+		default: // enough connects are pending; one more would add nothing
 		}
 		select {
 		case <-tick.C:
@@ -192,7 +192,7 @@ func (r *rehearsalClient) connect(ctx context.Context, to netip.AddrPort) {
 		defer c.Close()
 	}
 	if ctx.Err() != nil {
-		return // the end, which is nobody's fault
+		return // probing has stopped: this is no lost connect
 	}
 	r.addResult(time.Now(), err)
 }

@@ -14,7 +14,7 @@ import (
 	"pen/state"
 )
 
-// rehearsal is who does what when the address is moved for a try.
+// rehearsal lists the nodes that take part in a trial move of the address.
 type rehearsal struct {
 	from, to, prober string // addresses of nodes, with their ports
 	names            [3]string
@@ -22,8 +22,8 @@ type rehearsal struct {
 	at               netip.AddrPort
 }
 
-// planRehearsal decides who takes part, or tells why nobody should: a try must
-// not become a failure.
+// planRehearsal chooses the nodes, or returns an error if a rehearsal is unsafe: it must not cause
+// an outage. wish names the target, if not empty.
 func planRehearsal(s *clusterStatus, wish string) (r rehearsal, err error) {
 	var holder, target, third *cluster.MemberStatus
 	var others []*cluster.MemberStatus
@@ -78,7 +78,7 @@ func matchesName(m *cluster.MemberStatus, name string) bool {
 	return m.Name == name || m.Addr.String() == name || m.Addr.Addr().String() == name || m.ID.String() == name
 }
 
-// probeAt is where clients of the first service that listens on the address come.
+// probeAt returns the address and port of the first TCP service on a virtual address.
 func (h *Handler) probeAt() (netip.AddrPort, error) {
 	for _, s := range h.State.View().Services {
 		listen := s.Listen.Addr
@@ -129,14 +129,14 @@ func (h *Handler) rehearse(ctx context.Context, q request) error {
 	return nil
 }
 
-// Bounds of a rehearsal. Together they are less than the control port's.
+// Timeouts of a rehearsal. Their sum is less than the control port's timeout.
 const (
 	rehearseCalm   = 200 * time.Millisecond // before and after a move
-	rehearseArrive = 3 * time.Second        // for the address to be there
-	rehearseReturn = 6 * time.Second        // for bringing it back, also when who asked has gone
+	rehearseArrive = 3 * time.Second        // for the address to arrive
+	rehearseReturn = 6 * time.Second        // for moving it back, even if the requester has gone
 )
 
-// moveAndBack moves the address as planned. It says what becomes of each step.
+// moveAndBack moves the address to the target and back, and reports each step through say.
 func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string, ...any)) error {
 	if _, err := h.Node.Query(ctx, r.prober, askProbe+r.at.String()); err != nil {
 		return fmt.Errorf("nothing was moved: %w", err)
@@ -182,7 +182,7 @@ func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to stri
 		return err
 	}
 	select {
-	case <-time.After(probePatience + rehearseCalm): // so that what is lost is known
+	case <-time.After(probePatience + rehearseCalm): // until lost connects have timed out
 	case <-ctx.Done():
 	}
 	p, err := h.readProbe(ctx, r.prober)
@@ -204,7 +204,7 @@ func (r rehearsal) nameOf(addr string) string {
 	return r.names[1]
 }
 
-// waitHolds waits until a node says that it holds the address.
+// waitHolds waits until a node reports that it holds the address.
 func (h *Handler) waitHolds(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, rehearseArrive)
 	defer cancel()
@@ -212,7 +212,7 @@ func (h *Handler) waitHolds(ctx context.Context, node string) error {
 		changed := h.Node.Changed()
 		select {
 		case <-changed:
-		case <-time.After(10 * time.Millisecond): // what a holder says of itself is no change
+		case <-time.After(10 * time.Millisecond): // a holder's status does not trigger Changed
 		case <-ctx.Done():
 			return errors.New("the new leader does not hold the address in time")
 		}

@@ -28,8 +28,8 @@ func (h *Handler) restore(ctx context.Context, r request) error {
 	return nil
 }
 
-// restoreFile makes the settings, and the clients if they are in it, what a backup
-// says, as one change.
+// restoreFile restores the settings from a backup in one change, and the known clients if it has
+// them.
 func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) (string, error) {
 	if n, all := h.restorer.progress(); n < all {
 		return "", fmt.Errorf("%w: %d of %d", errRestoring, n, all)
@@ -90,7 +90,7 @@ func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) 
 	return text, nil
 }
 
-// readFile reads a regular file, up to the bound.
+// readFile reads a regular file of at most backupMax bytes.
 func readFile(path string) ([]byte, error) {
 	info, err := os.Stat(path) // opening a pipe would wait
 	switch {
@@ -104,15 +104,14 @@ func readFile(path string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// clientBytes is the most that a known client takes in a command.
+// clientBytes is the largest encoded size of a known client in a command.
 func clientBytes(a netip.Addr) int {
 	const kind, server, ago, zone = 1, 2, 5, 2
 	return kind + a.BitLen()/8 + zone + len(a.Zone()) + server + ago
 }
 
-// knownClients are operations that make the client tables of a view, as far as
-// one command has room: who came last goes first. The time since the backup does not
-// count: they are as old as they were then.
+// knownClients returns the operations that rebuild the affinity tables of a view in at most room
+// bytes, preferring the most recent clients. Entries keep the age that they had at the backup.
 func knownClients(v *state.View, room int) (ops []state.Op, taken, left int) {
 	for _, s := range v.Services {
 		all := make([]state.Entry, 0, s.Clients().Len())
@@ -137,9 +136,9 @@ func knownClients(v *state.View, room int) (ops []state.Op, taken, left int) {
 	return ops, taken, left
 }
 
-// awaitChange waits for a change that was given up while it was being made: to forget a million
-// clients takes longer on a busy machine than a change usually may. It reports whether the change
-// was made.
+// awaitChange waits for a change whose proposal timed out with an unknown outcome: on a busy
+// machine, dropping a million clients takes longer than the usual timeout. It reports whether the
+// change was applied.
 func awaitChange(ctx context.Context, s interface{ View() *state.View }, by string, err error) bool {
 	late, given := errors.AsType[*cluster.ProposeError](err)
 	if !given || late.Outcome == cluster.NotApplied {

@@ -12,11 +12,11 @@ import (
 	"pen/state"
 )
 
-// A restorer brings the known clients of a backup, after the change that restores the
-// settings. It takes seconds for a million of them, and more on a busy machine: the one
-// who has asked hears by then that it goes on.
+// A restorer restores the known clients of a backup in batches, after the settings. A million
+// clients take seconds, and longer on a busy machine; after restoreTimeout the requester is told
+// that it continues in the background.
 type restorer struct {
-	// record makes some clients known, and is tried again.
+	// record commits a batch, with retries.
 	record func(context.Context, batch) error
 	log    *slog.Logger
 	jobs   chan *restoreJob
@@ -28,13 +28,13 @@ type restorer struct {
 // restoreJob is the clients of one backup.
 type restoreJob struct {
 	all   []batch
-	done  int // clients that are known; guarded by the restorer's mu
+	done  int // clients restored so far; guarded by the restorer's mu
 	ended chan struct{}
 	err   error // once it has ended
 }
 
-// restoreTimeout is how long the one who asked waits: less than a control client does, who
-// has waited for the backup to be read, too.
+// restoreTimeout is how long the requester waits. It is less than a control client's timeout, which
+// also has to cover reading the backup.
 const restoreTimeout = 10 * time.Second
 
 var errRestoring = errors.New("known clients of another backup are still being restored here")
@@ -78,7 +78,7 @@ func (r *restorer) work(ctx context.Context, j *restoreJob) error {
 	return nil
 }
 
-// progress tells how many clients are known of those that are being restored.
+// progress returns how many clients of the current job are restored, and their total.
 func (r *restorer) progress() (done, all int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,8 +88,8 @@ func (r *restorer) progress() (done, all int) {
 	return r.last.done, remaining(r.last.all)
 }
 
-// restore restores clients, and returns how many of them are known, and whether more will
-// be when nobody waits any more.
+// restore restores clients and returns how many are done, and whether the rest continues in the
+// background.
 func (r *restorer) restore(ctx context.Context, all []batch) (done int, goesOn bool, err error) {
 	if len(all) == 0 {
 		return 0, false, nil
@@ -131,12 +131,12 @@ type batch struct {
 	clients []state.Visit
 }
 
-// restoreBatchSize is how many clients a command brings. One with a million takes the
-// processors, and the ways between the nodes, from the heartbeats for seconds.
+// restoreBatchSize is the number of clients in one command. A command with a million would starve
+// the heartbeats of CPU and network for seconds.
 const restoreBatchSize = 4096
 
-// inBatches leaves the first clients of each service in the command that makes the
-// table, which are the oldest, and gives the others in their order.
+// inBatches keeps the first batch of each service, its oldest clients, in the operation that
+// creates the table, and returns the rest as batches in order.
 func inBatches(known []state.Op) (first []state.Op, later []batch) {
 	for _, op := range known {
 		o := op.(state.SetClients)

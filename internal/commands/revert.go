@@ -12,8 +12,8 @@ import (
 	"pen/state"
 )
 
-// revert makes the settings what a node's file asks for, as one change: it undoes what
-// `cluster diff` shows. With check it only tells.
+// revert resets the settings to those of a node's file, in one change: it undoes what `cluster
+// diff` shows. With check it changes nothing.
 func (h *Handler) revert(ctx context.Context, r request) error {
 	node, check := r.arg(0), r.arg(1) == "check"
 	if node == "check" {
@@ -58,8 +58,8 @@ func (h *Handler) revertTo(ctx context.Context, r request, node string, check bo
 	return nil
 }
 
-// agreeOnFile refuses to choose among files that differ. Silent are the nodes that nobody
-// can ask.
+// agreeOnFile returns an error unless the files of all live nodes agree with mine. silent lists the
+// nodes that are not heard.
 func (h *Handler) agreeOnFile(ctx context.Context, mine *state.View) (silent []string, err error) {
 	s := &clusterStatus{NodeStatus: h.Node.Status()}
 	var others []*cluster.MemberStatus

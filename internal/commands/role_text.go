@@ -2,7 +2,7 @@ package commands
 
 import "fmt"
 
-// holderName is the holder, as far as is known.
+// holderName says which node holds the address, as far as is known.
 func (s *clusterStatus) holderName() string {
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Holding && m.Alive {
@@ -12,7 +12,8 @@ func (s *clusterStatus) holderName() string {
 	return "nobody is known to hold the address"
 }
 
-// standbyNote tells whose figures a report of this node shows, if that is a question.
+// standbyNote returns a note that a report has the figures of a node that is not the holder;
+// otherwise "".
 func (h *Handler) standbyNote() string {
 	if h.Node == nil {
 		return ""
@@ -27,8 +28,8 @@ func (h *Handler) standbyNote() string {
 	return "figures of " + s.name(s.Self.String()) + ", which stands by; " + s.holderName()
 }
 
-// roleText tells in a report what this node is in its cluster, and what would be
-// forgotten if it died now.
+// roleText describes this node's role for a status report, and how much affinity would be lost if
+// it died now.
 func (h *Handler) roleText() string {
 	if whose := h.standbyNote(); whose != "" || h.Node == nil {
 		return whose
@@ -48,7 +49,7 @@ func (h *Handler) roleText() string {
 	return text
 }
 
-// StatusLine is how this process is, in a line for the service manager.
+// StatusLine returns the one-line status for the service manager.
 func (h *Handler) StatusLine() string {
 	if h.Node == nil {
 		return "serving"

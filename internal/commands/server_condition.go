@@ -13,8 +13,8 @@ import (
 	"pen/state"
 )
 
-// conditionOf reports whether clients get the server, and if not since when or until when and
-// why.
+// conditionOf returns a server's condition: whether it gets clients and, if not, why, and since or
+// until when.
 func (l *serverLines) conditionOf(i int) facts.Condition {
 	s, f := &l.Servers[i], l.of(i)
 	if !s.Usable() && !config.Direct(l.Service) || !s.Path() && (!s.IP.IsValid() || s.IP.IsUnspecified()) {
@@ -45,7 +45,7 @@ func (l *serverLines) conditionOf(i int) facts.Condition {
 		return facts.Condition{State: "up"}
 	}
 	c := facts.Condition{State: "failed", Seconds: l.secondsSince(mark)}
-	if f.Reason != nil { // else another node has seen it
+	if f.Reason != nil { // nil if another node saw the failure
 		c.Why = whyText(f.Reason)
 	}
 	return c
@@ -53,7 +53,7 @@ func (l *serverLines) conditionOf(i int) facts.Condition {
 
 func (l *serverLines) secondsSince(t state.Time) int64 { return int64(max(l.now-t, 0)) / 1000 }
 
-// notUsed tells what a server lacks.
+// notUsed returns the condition of a server that lacks an address or a port.
 func notUsed(s *state.Server) facts.Condition {
 	c := facts.Condition{State: "unused", Why: "no address"}
 	switch {
@@ -65,7 +65,7 @@ func notUsed(s *state.Server) facts.Condition {
 	return c
 }
 
-// outUntil is until when somebody wants a server to be left alone.
+// outUntil returns until when an operator has taken a server out.
 func (l *serverLines) outUntil(s *state.Server) state.Time {
 	if l.ambiguous && s.FailedAt > l.now {
 		return s.FailedAt + state.Time(max(l.Blacklist, 0))*1000
@@ -73,7 +73,7 @@ func (l *serverLines) outUntil(s *state.Server) state.Time {
 	return s.OutUntil
 }
 
-// by is who has taken a server out, if that is still remembered.
+// by returns who has taken a server out, if the log of changes still has that.
 func (l *serverLines) by(i int) string {
 	if l.takenOutBy == nil {
 		l.takenOutBy = map[int]string{}

@@ -21,7 +21,7 @@ type serverEvents struct {
 	mu        sync.Mutex // guards the rest
 	last      []facts.Event
 	forgotten uint64
-	down      map[serverID]bool // as it was told last
+	down      map[serverID]bool // as last recorded
 	seen      map[string][]state.Server
 }
 
@@ -36,7 +36,7 @@ func (l *serverEvents) list() []facts.Event {
 	return slices.Clone(l.last)
 }
 
-// TransitionsKnown is how many changes of servers are remembered, and how many had to go.
+// TransitionsKnown returns how many server transitions are remembered, and how many were dropped.
 func (h *Handler) TransitionsKnown() (now int, forgotten uint64) {
 	l := &h.transitions
 	l.mu.Lock()
@@ -44,7 +44,8 @@ func (h *Handler) TransitionsKnown() (now int, forgotten uint64) {
 	return len(l.last), l.forgotten
 }
 
-// note remembers a transition, unless it was told already. The caller holds mu.
+// note records a transition, unless the server is already recorded in that condition. The caller
+// holds mu.
 func (l *serverEvents) note(t *proxy.ServerTransition, at time.Time) {
 	id := serverID{t.Service, t.Server}
 	if l.down[id] == t.Down {
@@ -76,15 +77,16 @@ func (l *serverEvents) note(t *proxy.ServerTransition, at time.Time) {
 	l.last = append(l.last, e)
 }
 
-// NoteTransition remembers what the data plane has found out.
+// NoteTransition records a transition that this node's data plane has detected.
 func (h *Handler) NoteTransition(t *proxy.ServerTransition) {
 	h.transitions.mu.Lock()
 	defer h.transitions.mu.Unlock()
 	h.transitions.note(t, time.Now())
 }
 
-// NoteView remembers what other nodes have found out of servers, as the state has it. Who has the clients alone knows it
-// better, and only notes how they are.
+// NoteView logs changes of settings, and records the server transitions that other nodes have
+// committed to the state. The holder skips the latter: it serves all clients, so its own data plane
+// knows better.
 func (h *Handler) NoteView() {
 	v, now := h.State.View(), time.Now()
 	h.logChanges(v)
@@ -101,7 +103,7 @@ func (h *Handler) NoteView() {
 	for _, s := range v.Services {
 		before := l.seen[s.Name]
 		if len(before) == len(s.Servers) && (len(before) == 0 || &before[0] == &s.Servers[0]) {
-			continue // the servers of a view never change
+			continue // same slice, and views are immutable
 		}
 		l.seen[s.Name] = s.Servers
 		maps.DeleteFunc(l.down, func(id serverID, _ bool) bool {
@@ -123,13 +125,14 @@ func (h *Handler) NoteView() {
 	}
 }
 
-// isDown reports whether a server is down by the state, which is all that nodes without clients
-// know.
+// isDown reports whether a server is down according to the state, which is all that a standby
+// knows.
 func isDown(s *state.Service, srv *state.Server) bool {
 	return srv.Down.Since != 0 || s.Blacklist > 0 && (srv.FailedAt != 0 || srv.Silent.Since != 0)
 }
 
-// hasClientsAlone reports whether no other node has clients while this one has them.
+// hasClientsAlone reports whether this node holds the addresses, and so is the only one with
+// clients.
 func (h *Handler) hasClientsAlone() bool {
 	self := h.Holding()
 	return self.VIP && self.Role.Holds()

@@ -15,8 +15,8 @@ import (
 	"pen/state"
 )
 
-// servers tells each server in a line. Slots that are empty have none: they are there so
-// that the others keep their numbers.
+// servers answers `servers` with a line for each server. It skips empty slots, which only keep the
+// numbers of the others stable.
 func (h *Handler) servers(_ context.Context, r request) error {
 	lines := h.serverLines(r.service)
 	for i := range r.service.Servers {
@@ -28,7 +28,7 @@ func (h *Handler) servers(_ context.Context, r request) error {
 	return nil
 }
 
-// server answers a question about one server, and ends its connections.
+// server answers a query about one server, or closes its connections.
 func (h *Handler) server(ctx context.Context, r request) error {
 	r.service = h.State.View().Service(r.Service)
 	if r.service == nil || !r.Asks() && !r.Acts("close") {
@@ -66,17 +66,17 @@ func (h *Handler) writeStandbyNote(w *bufio.Writer) {
 	}
 }
 
-// serverLines are what is told of the servers of a service: settings, the figures of this
-// node, and how each is.
+// serverLines holds what is reported of a service's servers: their settings, this node's
+// statistics, and their condition.
 type serverLines struct {
 	*state.Service
 	figures    []proxy.ServerStats
 	now        state.Time
-	wall       time.Time // in the zone of those who look
-	ambiguous  bool      // an operator's mark looks like a failure: the state is from before level 3
-	probed     bool      // pen tries those that have failed until they answer
+	wall       time.Time // in the time zone of the output
+	ambiguous  bool      // before state level 3, a manual blacklisting looks like a failure
+	probed     bool      // failed servers are probed until they answer
 	changes    []state.Change
-	takenOutBy map[int]string // has taken a server out, by its number; nil: not looked for yet
+	takenOutBy map[int]string // who took each slot out; nil until first needed
 }
 
 func (h *Handler) serverLines(s *state.Service) *serverLines {
@@ -88,7 +88,8 @@ func (h *Handler) serverLines(s *state.Service) *serverLines {
 	}
 }
 
-// write writes one line, in pairs behind the original's. No value has blanks.
+// write writes a server's line: the original's fields, then more key-value pairs. No value contains
+// blanks.
 func (l *serverLines) write(w *bufio.Writer, i int) {
 	s, f := &l.Servers[i], l.of(i)
 	fmt.Fprintf(w, "%d addr %s port %d conn %d max %d hard %d weight %d prio %d sx %d rx %d",
@@ -103,7 +104,7 @@ func (l *serverLines) write(w *bufio.Writer, i int) {
 	fmt.Fprintln(w)
 }
 
-// of are the figures of a server; the data plane may know another list for a moment.
+// of returns a server's statistics; zero if the data plane briefly has a shorter list.
 func (l *serverLines) of(i int) (f proxy.ServerStats) {
 	if i < len(l.figures) {
 		f = l.figures[i]
@@ -111,7 +112,7 @@ func (l *serverLines) of(i int) (f proxy.ServerStats) {
 	return f
 }
 
-// condition is that of a server as its line has it, in pairs.
+// condition formats a server's condition as key-value pairs.
 func (l *serverLines) condition(i int) string {
 	c := l.conditionOf(i)
 	text := "state " + c.State
@@ -136,7 +137,7 @@ func (l *serverLines) condition(i int) string {
 	return text
 }
 
-// shortBy names who has asked for a change in one word: root@10.0.0.11, 10.0.0.7.
+// shortBy shortens the author of a change to one word: root@10.0.0.11, 10.0.0.7.
 func shortBy(by string) string {
 	who, node, _ := strings.Cut(strings.TrimPrefix(by, "control "), " at ")
 	if f := strings.Fields(who); len(f) > 2 && f[0] == "unix" && f[1] == "uid" {
@@ -153,11 +154,10 @@ func shortBy(by string) string {
 	return oneWord(who)
 }
 
-// oneWord makes a value of a pair of any text.
+// oneWord replaces blanks with underscores, so that text can be the value of a key-value pair.
 func oneWord(text string) string { return strings.Join(strings.Fields(text), "_") }
 
-// otherWeightsText tells of which servers a command has changed the weight although it does not
-// name them.
+// otherWeightsText names the servers that got a weight as a side effect of a command.
 func otherWeightsText(ops []state.Op) string {
 	const some = 8
 	var names []string

@@ -10,7 +10,7 @@ import (
 	"pen/state"
 )
 
-// services tells them all, with what a glance wants to know.
+// services answers `services` with a summary line for each.
 func (h *Handler) services(_ context.Context, r request) error {
 	for _, s := range h.State.View().Services {
 		figures := h.Proxy.Stats(s.Name)
@@ -35,7 +35,7 @@ func (h *Handler) listenText(s *state.Service) string {
 	return h.Proxy.Address(s.Name)
 }
 
-// serviceState says whether clients are taken in.
+// serviceState says whether a service accepts clients.
 func serviceState(f *proxy.ServiceStats) string {
 	switch {
 	case f.Refusing:
@@ -46,7 +46,7 @@ func serviceState(f *proxy.ServiceStats) string {
 	return "open"
 }
 
-// countServers counts the servers without the gaps in their numbers.
+// countServers counts the non-empty slots.
 func countServers(s *state.Service) (n int) {
 	for i := range s.Servers {
 		if s.Servers[i] != (state.Server{}) {

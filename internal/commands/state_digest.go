@@ -10,9 +10,8 @@ import (
 	"pen/state"
 )
 
-// stateDigest are a short form of the replicated state: nodes that have carried out the
-// same changes have the same ones. They are not of one moment if changes arrive while
-// they are taken.
+// stateDigest is a checksum of the replicated state: nodes that have applied the same changes have
+// the same digest. It is not atomic: changes may arrive while it is computed.
 type stateDigest struct {
 	Changes  uint64 // commands applied
 	Settings [8]byte
@@ -24,7 +23,7 @@ func (d stateDigest) String() string {
 	return fmt.Sprintf("changes %d settings %x clients %d table %016x", d.Changes, d.Settings, d.Clients, d.Table)
 }
 
-// digestOf walks through all tables: a second for millions of clients.
+// digestOf reads all affinity tables, which takes a second for millions of clients.
 func digestOf(v *state.View) (stateDigest, error) {
 	d := stateDigest{Changes: v.Index}
 	settings, err := state.Command{Ops: state.Ops(v)}.Append(nil)
@@ -47,8 +46,8 @@ func sum(b []byte) []byte {
 	return all[:]
 }
 
-// clientSum is added up, so that the order of the slots does not matter: it is
-// another in a state that was restored.
+// clientSum hashes one entry. The hashes are added, so that the order of entries does not matter:
+// it differs in a restored state.
 func clientSum(h hash.Hash, service string, e state.Entry) uint64 {
 	h.Reset()
 	fmt.Fprintf(h, "%s %s %d %d", service, e.Client, e.Server, e.Used)

@@ -15,13 +15,13 @@ func (h *Handler) raiseLevel(ctx context.Context, r request) error {
 	return h.answered(r, err)
 }
 
-// levelText tells why the state's level does not rise.
+// levelText describes the state level, and why it has not risen.
 func (h *Handler) levelText() string {
 	s := &clusterStatus{NodeStatus: h.Node.Status(), Settled: h.Ready() == nil}
 	return s.level()
 }
 
-// level tells which level of the state is in use, and what it waits for.
+// level describes the current state level, and what the next one waits for.
 func (s *clusterStatus) level() string {
 	l := s.Level
 	switch {
@@ -38,7 +38,7 @@ func (s *clusterStatus) level() string {
 	return fmt.Sprintf("state level %d, and %d when all know it: %s", l.Now, l.Known, strings.Join(l.Waits, ", "))
 }
 
-// hoursText is a time as people wait for it.
+// hoursText formats a wait in minutes or hours, rounded up.
 func hoursText(seconds int64) string {
 	if seconds < 3600 {
 		return fmt.Sprintf("%d min", seconds/60+1)

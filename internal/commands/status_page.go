@@ -22,12 +22,12 @@ import (
 	"pen/state"
 )
 
-// report is what the status page and the text report show of one service. The
-// page keeps the original's bytes, because scripts read it; only figures that
-// the original garbled are mended.
+// report is what the status page and the text report show of one service. The page matches the
+// original's byte for byte, because scripts parse it; only figures that the original got wrong are
+// corrected.
 type report struct {
-	now         time.Time  // for people
-	clock       state.Time // for what is in the state
+	now         time.Time  // wall clock, for display
+	clock       state.Time // the state's clock
 	role        string     // of a node in its cluster
 	service     *state.Service
 	stats       proxy.ServiceStats
@@ -42,8 +42,7 @@ func (r *report) heading() string {
 	return fmt.Sprintf("Time %s, %d servers, %d current", r.now.Format(stamp), len(r.service.Servers), r.stats.Current)
 }
 
-// html writes the page. Rows are streamed: a table of a million clients never
-// stands in memory.
+// html writes the page. Rows are streamed, so a table of a million clients is never held in memory.
 func (r *report) html(w io.Writer) error {
 	b := bufio.NewWriterSize(w, 32<<10)
 	b.WriteString("<html>\n<head>\n<title>Pen status page</title>\n</head>\n<body bgcolor=\"#ffffff\"><h1>Pen status page</h1>\n")
@@ -75,7 +74,7 @@ func (r *report) html(w io.Writer) error {
 	htmlHead(b, "connection", "downfd", "upfd", "pending data down", "pending data up", "client", "server")
 	for _, c := range r.connections {
 		if c.Idler {
-			continue // as the original, which counts them
+			continue // counted but not listed, as in the original
 		}
 		htmlRow(b, strconv.Itoa(c.Slot), strconv.Itoa(c.DownFD), strconv.Itoa(c.UpFD), strconv.Itoa(c.PendingDown),
 			strconv.Itoa(c.PendingUp), strconv.Itoa(c.Client), strconv.Itoa(c.Server))
@@ -93,7 +92,7 @@ func (r *report) html(w io.Writer) error {
 	return b.Flush()
 }
 
-// extraTable is what the page says of a service that the original's has no place for.
+// extraTable is a table that the original's page does not have.
 type extraTable struct {
 	title   string
 	figures []figure
@@ -104,8 +103,8 @@ type figure struct {
 	value uint64
 }
 
-// extraTables are the parts that a service has because of what it is. Where there is
-// none, the page is the original's.
+// extraTables returns the tables for TLS and UDP services. Without any, the page is the same as the
+// original's.
 func (r *report) extraTables() (all []extraTable) {
 	if r.service.TLS.Certificate != "" {
 		p := extraTable{title: "TLS", figures: []figure{{"handshakes under way", uint64(max(0, r.stats.Handshakes))}}}
@@ -182,8 +181,8 @@ func (r *report) log(log *slog.Logger) {
 	}
 }
 
-// failedTime is when a server has failed, 0 for never. One that somebody has taken out counts
-// as failed so that `blacklist` ends when it comes back, as with the original.
+// failedTime returns when a server failed, 0 for never. As in the original, a server that an
+// operator took out gets the failure time at which `blacklist` would end when it comes back.
 func (r *report) failedTime(s *state.Server, mark state.Time) state.Time {
 	if s.OutUntil > r.clock {
 		return max(s.OutUntil-state.Time(r.service.Blacklist)*1000, 1000)
@@ -195,8 +194,8 @@ func seconds(t state.Time) string { return strconv.FormatInt(int64(t)/1000, 10) 
 
 func number[T uint32 | uint64 | int](n T) string { return strconv.FormatUint(uint64(n), 10) }
 
-// report gathers what the status page shows of a service. The data plane may know
-// other servers of it by now, or none.
+// report gathers what the status page shows of a service. The data plane may have a different list
+// of servers by now, or none.
 func (h *Handler) report(s *state.Service) *report {
 	figures := make([]proxy.ServerStats, len(s.Servers))
 	copy(figures, h.serverStats(s.Name))
@@ -227,10 +226,9 @@ func (h *Handler) status(_ context.Context, r request) error {
 	return h.report(r.service).html(r.w)
 }
 
-// writePage replaces the status file in one step, so that a web server that
-// reads it meanwhile finds the old page or the new one. What is no plain file (a
-// link, a device) stays what it is, and so does a file in a directory that this
-// process may not change: these are written in place.
+// writePage replaces the status file atomically, so that a web server reads either the old page or
+// the new one. It writes in place if the path is no regular file (a link, a device) or its
+// directory is not writable.
 func writePage(file string, r *report) (err error) {
 	if info, err := os.Lstat(file); err == nil && !info.Mode().IsRegular() {
 		return writeInPlace(file, r)
@@ -253,7 +251,7 @@ func writePage(file string, r *report) (err error) {
 	return os.Rename(f.Name(), file)
 }
 
-// writeInPlace does not wait for somebody to read a pipe.
+// writeInPlace opens with O_NONBLOCK, so that a pipe without a reader does not block.
 func writeInPlace(file string, r *report) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NONBLOCK, 0o644)
 	if err != nil {
@@ -262,7 +260,7 @@ func writeInPlace(file string, r *report) error {
 	return errors.Join(r.html(f), f.Close())
 }
 
-// ReportStatus reports as USR1 asks: into the status file, or as text into the log.
+// ReportStatus handles SIGUSR1: it writes the status file if there is one, or else logs the report.
 func (h *Handler) ReportStatus(ctx context.Context) {
 	h.Flush(ctx)
 	if file := h.Local().WebStats; file != "" {

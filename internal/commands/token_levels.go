@@ -6,7 +6,8 @@ import (
 	"pen/internal/control"
 )
 
-// authorize refuses a request that needs a higher level than its sender has, and tells the sender.
+// authorize refuses a request that needs a higher level than its sender has, and writes the error
+// reply.
 func (h *Handler) authorize(from control.Peer, r request) error {
 	need := h.levelFor(r)
 	if from.Level >= need {
@@ -22,8 +23,8 @@ func (h *Handler) authorize(from control.Peer, r request) error {
 // Forbidden is the number of commands that were refused for their sender's level.
 func (h *Handler) Forbidden() uint64 { return h.forbidden.Load() }
 
-// levelFor is the least level that permits a request. What is not named here needs All, so that a new
-// word is closed until somebody opens it.
+// levelFor returns the lowest level that permits a request. Anything not listed needs All, so a new
+// command is restricted by default.
 func (h *Handler) levelFor(r request) control.Level {
 	switch r.name() {
 	case "client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "mode", "pid",

@@ -14,14 +14,15 @@ import (
 	"pen/internal/facts"
 )
 
-// What people may do with a token is what the control port does, by the same words: an action becomes a line of the
-// language. Nothing of the line is as somebody has typed it: services, servers and nodes are looked up, and the
-// rest are words and numbers of this file.
+// An action from the web page or the API becomes a control command and is carried out as one. No
+// user input reaches that line verbatim: services, servers and nodes are looked up, and the rest
+// are constants of this file and numbers.
 
-// longestOut is the longest time for which a server is taken out by an action.
+// longestOut is the longest time, in seconds, for which an action can take a server out.
 const longestOut = 365 * 24 * 3600
 
-// serverActions are what can be done to a server: the word, and what becomes of clients that it had before.
+// serverActions maps each action on a server to its control words and to its effect on the server's
+// existing clients.
 var serverActions = map[string]struct{ word, clients string }{
 	"ready": {word: "state ready"},
 	"drain": {"state drain", "clients that it had before still do"},
@@ -30,7 +31,7 @@ var serverActions = map[string]struct{ word, clients string }{
 	"out":   {"blacklist", "clients that it had before get another one at their next connect"},
 }
 
-// planned is an action that can be done: a line of the language, and a sentence on what it will do.
+// planned is a validated action: its control command, and a sentence that describes the effect.
 type planned struct{ line, sentence string }
 
 func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
@@ -119,13 +120,13 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 	return p, nil
 }
 
-// Preview tells in a sentence what an action will do.
+// Preview describes in a sentence what an action will do.
 func (h *Handler) Preview(ctx context.Context, a facts.Action) (string, error) {
 	p, err := h.plan(ctx, a)
 	return p.sentence, err
 }
 
-// Act does it, and returns what the command has answered.
+// Act carries out an action and returns the command's reply.
 func (h *Handler) Act(ctx context.Context, by string, a facts.Action) (string, error) {
 	p, err := h.plan(ctx, a)
 	if err != nil {

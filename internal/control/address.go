@@ -16,7 +16,7 @@ import (
 // addresses that are listened on.
 type Address struct {
 	Text string // as written
-	what string // waits there, for errors
+	what string // names the port in errors
 	Path string
 	TCP  []netip.AddrPort
 }
@@ -70,7 +70,7 @@ func resolve(ctx context.Context, what, text string) (Address, error) {
 	return a, nil
 }
 
-// split takes host and port apart at the last colon. No host is loopback.
+// split splits host and port at the last colon. An empty host means loopback.
 func split(text string) (host, port string, err error) {
 	i := strings.LastIndexByte(text, ':')
 	switch {
@@ -128,9 +128,9 @@ func (a Address) Local() bool {
 	return !slices.ContainsFunc(a.TCP, func(t netip.AddrPort) bool { return !t.Addr().IsLoopback() })
 }
 
-// CheckExposure refuses an address that other machines reach, unless an access list
-// with entries stands before it: whoever reaches the control port can send the
-// clients anywhere, and figures are nobody's business but the operator's.
+// CheckExposure refuses an address that other machines can reach, unless a non-empty access list
+// protects it: the control port can redirect all clients, and the statistics are for the operator
+// only.
 func (a Address) CheckExposure(restricted bool) error {
 	if restricted || a.Local() {
 		return nil

@@ -25,8 +25,8 @@ type Client struct {
 	// Addr is a path, or HOST:PORT with an IPv6 address in brackets or, as the
 	// original has it, without. A bare port is on this machine.
 	Addr string
-	// Patience is how long the server may be silent. Zero is 30 s. Connecting
-	// has 5 s of it.
+	// Patience is how long the server may be silent; zero means 30 s. Connecting may take at most 5
+	// s.
 	Patience time.Duration
 	// Token signs each command; empty: none.
 	Token string
@@ -39,14 +39,14 @@ func Ask(ctx context.Context, addr string, words ...string) ([]byte, error) {
 	return Client{Addr: addr}.Ask(ctx, words...)
 }
 
-// Ask is the function Ask with the client's own patience.
+// Ask is like the function Ask, with the client's timeout and token.
 func (c Client) Ask(ctx context.Context, words ...string) ([]byte, error) {
 	reply := limited{max: maxReply}
 	err := c.Copy(ctx, &reply, words...)
 	return reply.buf.Bytes(), err
 }
 
-// limited is a buffer that does not take everything.
+// limited is a buffer that fails beyond max bytes.
 type limited struct {
 	buf bytes.Buffer
 	max int
@@ -84,16 +84,17 @@ func (c Client) Copy(ctx context.Context, w io.Writer, words ...string) error {
 	return err
 }
 
-// errReplyIncomplete says that the process has ended, or has let the connection go, before the
-// reply was complete.
+// errReplyIncomplete means that the server exited or closed the connection before the reply was
+// complete.
 var errReplyIncomplete = errors.New("no whole reply: the connection ended too early; the command may not have been carried out")
 
-// confirm finds out what a reply without its mark was: older servers, and the original,
-// have no marks, and still answer.
+// confirm decides whether a reply without the end marker was complete, by asking for `pid`. It was
+// if the server still answers and sends no marker then either, like older versions and the
+// original.
 func (c Client) confirm(ctx context.Context) error {
 	conn, err := c.connect(ctx)
 	if err != nil {
-		// It is not wrapped: that nobody listens now does not mean that nobody did.
+		// Not wrapped: callers must not conclude that the command was never delivered.
 		return fmt.Errorf("%w (%s)", errReplyIncomplete, err.Error())
 	}
 	defer conn.Close()
@@ -112,7 +113,7 @@ func (c Client) timeout() time.Duration {
 	return defaultPatience
 }
 
-// connect has the original's words for what can go wrong.
+// connect dials the server. Its error messages are the original's.
 func (c Client) connect(ctx context.Context) (net.Conn, error) {
 	network, addr, err := dialable(c.Addr)
 	if err != nil {
@@ -129,7 +130,7 @@ func (c Client) connect(ctx context.Context) (net.Conn, error) {
 	return conn, nil
 }
 
-// dialable turns the forms of an address into package net's.
+// dialable converts an address into the arguments of net.Dial.
 func dialable(text string) (network, addr string, err error) {
 	if strings.Contains(text, "/") {
 		return "unix", text, nil
@@ -139,8 +140,8 @@ func dialable(text string) (network, addr string, err error) {
 		return "", "", err
 	}
 	if host == "" {
-		// A word that is no number is rather a forgotten address than a
-		// service of this machine.
+		// A word that is not a number is more likely a host without a port than the name of a local
+		// service.
 		if strings.Trim(port, "0123456789") != "" || port == "" {
 			return "", "", errNoPort
 		}
@@ -152,13 +153,13 @@ func dialable(text string) (network, addr string, err error) {
 	return "tcp", net.JoinHostPort(host, port), nil
 }
 
-// reply is what is known of one that was copied.
+// reply describes a reply that was copied.
 type reply struct {
-	complete bool // it had its mark
-	refused  bool // it begins as a refusal does
+	complete bool // it ended with endMarker
+	refused  bool // it begins with Refusal
 }
 
-// exchange sends the line and copies the reply, as long as something happens.
+// exchange sends the line and copies the reply to w. The timeout restarts with each read.
 func (c Client) exchange(conn net.Conn, line string, w io.Writer) (got reply, err error) {
 	conn.SetDeadline(time.Now().Add(c.timeout()))
 	if _, err := conn.Write(append([]byte(line), endMarker)); err != nil {

@@ -6,26 +6,25 @@ import (
 	"sync"
 )
 
-// connLimiter are the connections that are served at once, at most MaxPeers.
+// connLimiter limits the connections that are served at once to MaxPeers.
 //
-// When all are taken, a newcomer displaces whoever has been there longest
-// without having asked anything, or having been answered and not gone. So
-// silent peers can not lock out an operator, however many they are and however
-// fast they return: penctl sends its line at once. A connection that is being
-// answered keeps its place.
+// At the limit, a new connection evicts the oldest idle one: one that has sent no command yet, or
+// has had its reply and not closed. So silent peers can not lock out an operator, however many they
+// are and however fast they reconnect, because penctl sends its line at once. A connection that is
+// being answered is never evicted.
 type connLimiter struct {
 	mu    sync.Mutex
 	conns []*connSlot // in order of arrival; guarded by mu, and so is connSlot.idle
 }
 
-// connSlot is one connection's.
+// connSlot is one connection's entry in the limiter.
 type connSlot struct {
 	conn stream
-	idle bool // may be displaced
+	idle bool // may be evicted
 }
 
-// add takes a place for p. It returns the connection that lost its place by
-// it, for the caller to close; false if no place could be had.
+// add registers p. It returns the connection evicted for it, if any, which the caller closes; ok is
+// false if there is no room.
 func (c *connLimiter) add(p *connSlot) (displaced io.Closer, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -41,14 +40,14 @@ func (c *connLimiter) add(p *connSlot) (displaced io.Closer, ok bool) {
 	return displaced, true
 }
 
-// remove gives the place back, unless it was lost before.
+// remove unregisters p, unless it was evicted.
 func (c *connLimiter) remove(p *connSlot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.conns = slices.DeleteFunc(c.conns, func(q *connSlot) bool { return q == p })
 }
 
-// pin reports whether p still has its place, and from now on can not lose it.
+// pin protects p from eviction, and reports whether it is still registered.
 func (c *connLimiter) pin(p *connSlot) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,15 +55,15 @@ func (c *connLimiter) pin(p *connSlot) bool {
 	return slices.Contains(c.conns, p)
 }
 
-// unpin lets newcomers displace p again.
+// unpin allows p to be evicted again.
 func (c *connLimiter) unpin(p *connSlot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.idle = true
 }
 
-// closeIdle closes the connections that are not being answered; they lose their
-// places, so that none begins to be.
+// closeIdle closes the connections that are not being answered. It also unregisters them, so that
+// no handler starts for one.
 func (c *connLimiter) closeIdle() { c.closeIf(func(p *connSlot) bool { return p.idle }) }
 
 // closeAll closes every connection.

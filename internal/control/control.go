@@ -1,10 +1,9 @@
-// Package control is the control port as a protocol: a peer connects over TCP
-// or a Unix socket, sends one line, gets the reply and the end of the stream.
+// Package control is the control port as a protocol: a peer connects over TCP or a Unix socket,
+// sends one line, and gets the reply and the end of the stream.
 //
-// It promises that no peer can hold up another one, or the operator, for ever:
-// every wait has an end, every table a bound, and whoever is turned away is
-// counted. What the lines mean, and which level each needs, is the handler's
-// business; so are the words of the access lists.
+// No peer can block another one, or the operator, for ever: every wait has a timeout, every table a
+// bound, and every refusal is counted. The caller decides what the lines mean, which level each
+// needs, and which addresses may connect (control_acl, see internal/daemon/control_acl.go).
 package control
 
 import (
@@ -22,19 +21,19 @@ import (
 
 // The bounds of the protocol.
 const (
-	MaxLine  = 4096 // bytes of a command, without what ends it
+	MaxLine  = 4096 // bytes of a command, without its terminator
 	MaxPeers = 64   // connections at once
 
 	lineTimeout    = 5 * time.Second  // from accept to the end of the line
-	handlerTimeout = 25 * time.Second // for a handler; less than a client's patience
-	chunkTimeout   = 10 * time.Second // for the peer to take a piece of the reply
+	handlerTimeout = 25 * time.Second // for a handler; less than a client's timeout
+	chunkTimeout   = 10 * time.Second // for the peer to read one chunk of the reply
 	chunkSize      = 32 << 10
 	drainTime      = time.Second // for the peer to close after the reply
 	drainSize      = 2 << 20     // what it may still send meanwhile
 	graceTime      = 2 * time.Second
 )
 
-// Peer is who asks.
+// Peer is the sender of a command.
 type Peer struct {
 	Addr netip.AddrPort // unmapped; invalid for a Unix socket
 	// UID and PID of a peer on a Unix socket when it connected, or -1 where the
@@ -56,12 +55,11 @@ func (p Peer) String() string {
 	return fmt.Sprintf("unix uid %d pid %d", p.UID, p.PID)
 }
 
-// Handler answers one line, which comes without its terminator and is never
-// empty. What it writes to w goes to the peer as it comes: a long reply needs
-// no memory of its own. A write fails when the peer is gone or takes nothing;
-// the handler may give up then. ctx ends after 25 s, when a write has failed,
-// and when the server stops; a handler must not outlive it for anything but
-// writing. Handlers run beside each other.
+// Handler answers one line, which comes without its terminator and is never empty. What it writes
+// to w is streamed to the peer, so a long reply needs no memory. A write fails when the peer is
+// gone or stops reading; the handler may give up then. ctx ends after 25 s, when a write has
+// failed, and when the server stops; after that a handler may only write. Handlers run
+// concurrently.
 type Handler func(ctx context.Context, from Peer, line string, w io.Writer)
 
 // Options of a Server.
@@ -72,8 +70,8 @@ type Options struct {
 	Allow func(netip.Addr) bool
 	// Inherited are sockets that another process has opened.
 	Inherited Sockets
-	// Takeover is given the connection of a process that asks for the place of this one, on a Unix socket.
-	// It returns when it is done with it. Nil: there is no such thing.
+	// Takeover is called with the Unix socket connection of a process that wants to replace this
+	// one, and returns when it is done with it. Nil disables takeovers.
 	Takeover func(context.Context, Peer, *net.UnixConn)
 	Log      *slog.Logger // nil: none
 }
@@ -110,10 +108,10 @@ func New(o Options) *Server {
 	return s
 }
 
-// Listen opens the control port, or moves it: connections and replies under way stay. Nothing is
-// answered before Run. The text is one of the forms that Resolve takes; empty: no port from now on.
-// Without restricted, which says that the control access list has entries, only loopback addresses and Unix sockets
-// are listened on. An error leaves everything as it was.
+// Listen opens or moves the control port; open connections are not affected. Nothing is answered
+// before Run. text has one of the forms that Resolve takes; empty closes the port. Unless
+// restricted, which means that the access list has entries, only loopback addresses and Unix
+// sockets are allowed. An error leaves everything as it was.
 func (s *Server) Listen(ctx context.Context, text string, restricted bool) error {
 	if text == "" {
 		return s.port.move(nil)
@@ -134,11 +132,11 @@ func (s *Server) Addr() string {
 	return ""
 }
 
-// Sockets returns the sockets of the server. They stay its own.
+// Sockets returns the listening sockets. The server keeps ownership.
 func (s *Server) Sockets() Sockets { return s.port.Sockets() }
 
-// Chown hands the Unix socket over, so that it belongs to whom the process is
-// going to become. It comes before chroot. For TCP there is nothing to do.
+// Chown gives the Unix socket to the user that the process is going to become. Call it before
+// chroot. For TCP it does nothing.
 func (s *Server) Chown(uid, gid int) error {
 	a, ok := s.port.Addr().(*net.UnixAddr)
 	if !ok {
@@ -157,16 +155,17 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// Leave is Close for a server whose sockets another process has: it goes on with them, and with the file
-// of a Unix socket. A client that had come before is still answered here: to it there is one pen, and it did not stop.
+// Leave is Close after a takeover: the other process keeps using the sockets, so the file of a Unix
+// socket stays. Clients that have already connected are still answered here, and notice no
+// interruption.
 func (s *Server) Leave() {
 	s.left.Store(true)
 	s.port.leave()
 	_ = s.Close() // never fails
 }
 
-// Run answers until ctx ends or Close is called. Replies under way may take two
-// more seconds, and after Leave also questions.
+// Run answers until ctx ends or Close is called. Replies in progress get two more seconds; after
+// Leave, so do connections that have not sent their command yet.
 func (s *Server) Run(ctx context.Context) error {
 	serving, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -185,7 +184,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// finish waits for the conversations under way.
+// finish waits for the open connections, and closes them after graceTime.
 func (s *Server) finish() {
 	force := time.AfterFunc(graceTime, s.conns.closeAll)
 	defer force.Stop()

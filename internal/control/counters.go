@@ -2,18 +2,18 @@ package control
 
 import "sync/atomic"
 
-// Counters tell what became of the connections since the start.
+// Counters count the outcomes of connections since the start.
 type Counters struct {
 	Commands   uint64 // handed to the handler
 	Denied     uint64 // by the access list
-	BadTokens  uint64 // signed with a token that nobody has
-	Full       uint64 // closed at once: every place was being answered
-	Displaced  uint64 // idle, and lost the place to a newcomer
+	BadTokens  uint64 // signed with an unknown token
+	Full       uint64 // closed at once: all slots were being answered
+	Displaced  uint64 // evicted while idle, for a new connection
 	Silent     uint64 // sent nothing in time
 	Unfinished uint64 // were still sending when the time was over
 	Long       uint64 // sent too long a command
 	Broken     uint64 // died before the command was whole
-	Slow       uint64 // did not take the reply
+	Slow       uint64 // did not read the reply
 	Panics     uint64 // of the handler
 	Accept     uint64 // errors of accept
 }

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// httpGate is who may connect to an HTTPServer: whom the access list permits, as many as there are places. Whoever is
-// turned away is counted.
+// httpGate admits connections to an HTTPServer: those that the access list permits, up to Places at
+// once. It counts each refusal.
 type httpGate struct {
 	HTTPOptions
 
@@ -50,7 +50,7 @@ func (l *gatedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// admit gives a connection a place, and reports whether it may have one.
+// admit reports whether a connection is allowed, and takes a slot for it if so.
 func (g *httpGate) admit(c net.Conn) bool {
 	from := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	if !g.Allow(from) {
@@ -69,9 +69,9 @@ func (g *httpGate) admit(c net.Conn) bool {
 	}
 }
 
-// gatedConn is a connection with a place.
+// gatedConn is a connection that frees its slot when it is closed.
 type gatedConn struct {
-	*net.TCPConn // with CloseWrite, by which net/http lets a peer read what was wrong
+	*net.TCPConn // for CloseWrite, which net/http uses so that a peer can read an error reply
 	leave        func()
 }
 

@@ -19,21 +19,21 @@ const (
 
 // HTTPOptions of an HTTPServer.
 type HTTPOptions struct {
-	What       string // what waits at the port, for errors and the log
+	What       string // names the port in errors and the log
 	Handler    http.Handler
 	Places     int                   // connections at once
-	AnswerTime time.Duration         // from a request to the end of the answer; 0: the handler sees to that
-	IdleTime   time.Duration         // for the next request; 0: a connection is for one
+	AnswerTime time.Duration         // from a request to the end of the answer; 0: the handler sets deadlines
+	IdleTime   time.Duration         // for the next request; 0: no keep-alive
 	Allow      func(netip.Addr) bool // is asked about the address of every peer; nil allows all
 	Inherited  Sockets               // which another process has opened
-	// Wrap makes of a connection what is spoken to. Nil leaves it as it is.
+	// Wrap wraps each accepted connection, for TLS for example. It may be nil.
 	Wrap func(net.Conn) net.Conn
 	Log  *slog.Logger // nil: none
 }
 
-// HTTPServer is a port beside the control port, for what is asked by HTTP. Who may come and from where is the same as
-// there. Nobody who asks can hold up anything: connections, their time and what they send are bounded, and whoever is
-// turned away is counted.
+// HTTPServer is an HTTP port with the same rules for addresses and access as the control port. No
+// peer can block anything: the number of connections, their duration and their input are bounded,
+// and every refusal is counted.
 type HTTPServer struct {
 	what    string
 	http    *http.Server
@@ -68,9 +68,9 @@ func NewHTTPServer(o HTTPOptions) *HTTPServer {
 	return s
 }
 
-// Listen opens the port, or moves it; nothing is answered before Run. The text is [HOST:]PORT, as a
-// control port has it; empty: no port from now on. Without restricted, which says that the access list has
-// entries, only loopback addresses are listened on. An error leaves everything as it was.
+// Listen opens or moves the port; nothing is answered before Run. text is [HOST:]PORT as for the
+// control port; empty closes the port. Unless restricted, which means that the access list has
+// entries, only loopback addresses are allowed. An error leaves everything as it was.
 func (s *HTTPServer) Listen(ctx context.Context, text string, restricted bool) error {
 	return s.port.Listen(ctx, s.what, text, restricted)
 }
@@ -83,10 +83,10 @@ func (s *HTTPServer) Addr() string {
 	return ""
 }
 
-// Sockets returns the sockets of the server. They stay its own.
+// Sockets returns the listening sockets. The server keeps ownership.
 func (s *HTTPServer) Sockets() Sockets { return s.port.Sockets() }
 
-// Stopped is closed when nobody is accepted any more: an answer without an end has to end then.
+// Stopped is closed when the server stops accepting. Streaming responses must end then.
 func (s *HTTPServer) Stopped() <-chan struct{} { return s.stopped }
 
 // Close stops listening. Connections are left to Run, which returns.
@@ -118,10 +118,10 @@ func (s *HTTPServer) Run(ctx context.Context) error {
 	return nil
 }
 
-// HTTPCounters tell what became of connections since the start.
+// HTTPCounters count the outcomes of connections since the start.
 type HTTPCounters struct {
 	Denied uint64 // by the access list
-	Full   uint64 // for want of a place
+	Full   uint64 // at the connection limit
 	Accept uint64 // errors of accept
 }
 

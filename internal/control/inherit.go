@@ -11,8 +11,8 @@ import (
 // another.
 type Sockets map[string]int
 
-// inheritListener makes a listener of a socket that another process has opened; nil: there is none. The socket
-// belongs to the listener then.
+// inheritListener returns a listener that takes ownership of the inherited socket of that name; nil
+// if there is none.
 func (s Sockets) inheritListener(name string) (net.Listener, error) {
 	fd, ok := s[name]
 	if !ok {
@@ -35,7 +35,7 @@ func socketName(l net.Listener) string {
 func tcpName(a netip.AddrPort) string { return network(a.Addr()) + " " + a.String() }
 func unixName(path string) string     { return "unix " + path }
 
-// Sockets returns the sockets that are listened on. They stay the port's own.
+// Sockets returns the listening sockets. The port keeps ownership.
 func (p *Port) Sockets() Sockets {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// quietTime is how long a peer must have been silent, when its time is over, for
-// an unterminated command to count as whole.
+// quietTime is how long a peer must have been silent at lineTimeout for an unterminated command to
+// count as complete.
 const quietTime = time.Second
 
 var (
@@ -21,11 +21,10 @@ var (
 	errFull       = fmt.Errorf("all %d control connections are busy", MaxPeers)
 )
 
-// readLine reads one command. It ends at the first CR, LF or NUL, or with the
-// stream; what follows is not looked at. The original did a single read and
-// needed no terminator, so scripts exist that send none and wait for the
-// answer: when the time is over, what has come is the command, unless the last
-// of it came just now and more may be on its way.
+// readLine reads one command. It ends at the first CR, LF or NUL, or at the end of the stream; the
+// rest is ignored. The original did a single read and needed no terminator, so some scripts send
+// none and wait for the answer. At the timeout, what has arrived is therefore the command, unless
+// data arrived within quietTime and more may follow.
 func readLine(c net.Conn) (command, error) {
 	begin := time.Now()
 	if err := c.SetReadDeadline(begin.Add(lineTimeout)); err != nil {
@@ -62,17 +61,17 @@ func readLine(c net.Conn) (command, error) {
 	}
 }
 
-// command is a line without what ended it.
+// command is a line without its terminator.
 type command struct {
 	text string
-	// wantsMarker says that the peer wants to know whether it has got all of the reply: it
-	// ended the line with the byte whole.
+	// wantsMarker is set if the line ended with endMarker: the peer wants the reply to end with it
+	// too.
 	wantsMarker bool
 }
 
-// endMarker ends a command, and then the reply as well. The end of the stream alone would
-// look the same when the process dies before it has done what it was asked for. To the
-// original it is one of the bytes that end a line.
+// endMarker ends a command, and then its reply as well. Without it, a complete reply would look the
+// same as a process that died before carrying out the command. The original treats this byte as a
+// line end.
 const endMarker = 0
 
 // isLineEnd reports whether b ends a command.

@@ -31,8 +31,7 @@ func open(ctx context.Context, a Address, inherited Sockets) ([]net.Listener, er
 	return []net.Listener{&unixListener{l.(*net.UnixListener), a.Path, made}}, nil
 }
 
-// unixListener takes its socket away when it is closed, if the path still leads to the one that was
-// made.
+// unixListener removes its socket file on Close, unless the file has been replaced.
 type unixListener struct {
 	*net.UnixListener
 	path string
@@ -50,8 +49,9 @@ func (l *unixListener) Close() error {
 	return nil
 }
 
-// Accept takes a connection. It returns an error only when the listener is closed, or stopped: the port must
-// outlive a lack of descriptors, and connections that die in the queue. Such errors are told to failed.
+// Accept accepts a connection. It returns an error only when the listener is closed or stopped is.
+// Other errors, such as a lack of descriptors or a connection aborted in the backlog, are passed to
+// failed and retried with backoff.
 func Accept(l net.Listener, stopped <-chan struct{}, failed func(error)) (net.Conn, error) {
 	const longest = time.Second
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, longest) {
@@ -111,7 +111,7 @@ func listenOnce(ctx context.Context, addrs []netip.AddrPort, inherited Sockets) 
 	return made, nil
 }
 
-// network keeps the families apart, but for "every address".
+// network returns the single-family network for a, or dual-stack "tcp" for "::".
 func network(a netip.Addr) string {
 	switch {
 	case a.Is4():

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// The burst is for a person's typing mistakes. The interval keeps all ports together below one line a second.
+// The burst allows for a person's typing mistakes. The interval keeps all ports together below one
+// line a second.
 const (
 	logBurst    = 5
 	logInterval = 10 * time.Second
@@ -15,7 +16,7 @@ const (
 // ready, and safe for concurrent use.
 type LogLimiter struct {
 	mu     sync.Mutex // guards fullAt
-	fullAt time.Time  // when a whole burst is allowed again
+	fullAt time.Time  // when a full burst is allowed again
 }
 
 // Allow reports whether a line may be logged now.

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// credentials tells who connected to a Unix socket.
+// credentials returns the user and process id of the peer of a Unix socket; -1 if unknown.
 func credentials(c net.Conn) (uid, pid int) {
 	uid, pid = -1, -1
 	u, ok := c.(*net.UnixConn)

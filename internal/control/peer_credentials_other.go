@@ -4,5 +4,5 @@ package control
 
 import "net"
 
-// credentials are not asked for here.
+// credentials is not implemented on this system.
 func credentials(net.Conn) (uid, pid int) { return -1, -1 }

@@ -9,22 +9,22 @@ import (
 	"syscall"
 )
 
-// Port is where a server listens. It can move to other addresses while it is served: who has
-// connected stays connected.
+// Port is the set of listeners of a server. It can move to other addresses while it is served; open
+// connections stay open.
 type Port struct {
 	Inherited Sockets // which another process has opened; not changed later
 
 	mu        sync.Mutex
 	listeners []net.Listener
-	open      func() ([]net.Listener, error) // has opened them
+	open      func() ([]net.Listener, error) // opened the current listeners
 	serve     func(net.Listener)             // nil before Serve
 	closed    bool
 	serving   sync.WaitGroup
 }
 
-// Listen listens for something else than commands by the rules of the control port: the same forms of
-// an address but for a path, and loopback only unless restricted. What waits there is named in errors. Without
-// text there is no port from now on.
+// Listen opens a port other than the control port, by the same rules: the same address forms except
+// paths, and loopback only unless restricted. what names the port in errors. Empty text closes the
+// port.
 func (p *Port) Listen(ctx context.Context, what, text string, restricted bool) error {
 	if text == "" {
 		return p.move(nil)
@@ -49,8 +49,8 @@ func (p *Port) moveTo(ctx context.Context, a Address, restricted bool) error {
 	return nil
 }
 
-// move opens listeners by open, which returns all or none, and closes those of before. An error
-// leaves these as they are. Without open there are none from now on.
+// move opens new listeners with open, which returns all or none, and closes the old ones. On an
+// error the old ones stay. A nil open only closes.
 func (p *Port) move(open func() ([]net.Listener, error)) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,9 +74,9 @@ func (p *Port) move(open func() ([]net.Listener, error)) error {
 	return nil
 }
 
-// reopen is for addresses that may be taken by the present listeners, as one of this machine is by
-// a listener on all of them: these have to go first, and come back if it was somebody else. It is called
-// with mu held.
+// reopen handles new addresses that the current listeners may be blocking, as a wildcard listener
+// blocks a specific address. It closes them first, and restores them if open still fails. The
+// caller holds mu.
 func (p *Port) reopen(open func() ([]net.Listener, error)) ([]net.Listener, error) {
 	closeAll(p.listeners)
 	p.listeners = nil
@@ -90,7 +90,7 @@ func (p *Port) reopen(open func() ([]net.Listener, error)) ([]net.Listener, erro
 	return nil, errors.Join(err, lost)
 }
 
-// serveAll is called with mu held, for listeners that are new.
+// serveAll starts to serve the current listeners, which must be new. The caller holds mu.
 func (p *Port) serveAll() {
 	if p.serve == nil {
 		return
@@ -101,8 +101,8 @@ func (p *Port) serveAll() {
 	}
 }
 
-// Serve has accept called for each listener, those of later moves too. It must return when the
-// listener is closed.
+// Serve calls accept in a goroutine for each listener, including those of later moves. accept must
+// return when its listener is closed.
 func (p *Port) Serve(accept func(net.Listener)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -128,7 +128,7 @@ func (p *Port) Close() {
 	p.listeners, p.closed = nil, true
 }
 
-// leave has the files of Unix sockets stay when the port is closed.
+// leave makes Close keep the files of Unix sockets.
 func (p *Port) leave() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

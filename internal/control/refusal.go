@@ -37,8 +37,8 @@ func isRefusalLine(line string) bool {
 	return false
 }
 
-// RefusalDetector is a Writer that looks for a refusal in a reply that passes by. It
-// keeps no more than the first and the last KiB.
+// RefusalDetector is a Writer that detects a refusal in a streamed reply. It keeps only the first
+// and the last KiB.
 type RefusalDetector struct{ head, tail []byte }
 
 const verdictSize = 1024

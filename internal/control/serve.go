@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// TakeoverLine is what a process says that asks for the place of this one; see Options.Takeover.
+// TakeoverLine is the command of a process that wants to replace this one; see Options.Takeover.
 const TakeoverLine = "takeover"
 
-// serve has one conversation: line, reply, close.
+// serve handles one connection: line, reply, close.
 func (s *Server) serve(ctx context.Context, p *connSlot, from Peer) {
 	defer s.conns.remove(p)
 	defer p.conn.Close()
@@ -69,8 +69,8 @@ func (s *Server) answer(ctx context.Context, c net.Conn, from Peer, line command
 	}
 }
 
-// handle keeps a mistake in a handler from ending the process: traffic goes on
-// while somebody reads the log.
+// handle calls the handler and recovers from a panic, so that a bug in a command does not stop the
+// traffic.
 func (s *Server) handle(ctx context.Context, from Peer, line string, w io.Writer) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -82,18 +82,17 @@ func (s *Server) handle(ctx context.Context, from Peer, line string, w io.Writer
 	s.handler(ctx, from, line, w)
 }
 
-// refuse sends an error without ever waiting for the peer: the buffer of its
-// socket is still empty.
+// refuse sends an error. It does not block, since the socket's send buffer is still empty.
 func (s *Server) refuse(c net.Conn, why error) {
 	c.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 	fmt.Fprintf(c, "%s%v\n", Refusal, why)
 }
 
-// writer sends in pieces, each of which has its time: a long reply may take
-// long, but only while the peer takes it.
+// writer writes in chunks with a deadline each: a long reply may take long, but only while the peer
+// keeps reading.
 type writer struct {
 	conn   net.Conn
-	broken func() // called when the peer takes no more
+	broken func() // called when a write fails
 }
 
 func (w *writer) Write(b []byte) (int, error) {
@@ -111,9 +110,8 @@ func (w *writer) Write(b []byte) (int, error) {
 	return sent, nil
 }
 
-// drain ends the reply and waits a little for the peer to close. Closing while
-// something unread is left, such as further lines, would send a reset, and that
-// may overtake the reply and destroy it.
+// drain half-closes and waits briefly for the peer to close. Closing with unread input, such as
+// further lines, would send a reset, which can make the peer lose the reply.
 func drain(c stream) {
 	if c.CloseWrite() != nil {
 		return
@@ -125,7 +123,7 @@ func drain(c stream) {
 // onlyReader hides WriterTo, which would take no account of the limit of CopyN.
 type onlyReader struct{ io.Reader }
 
-// peerOf tells who is at the other end.
+// peerOf identifies the other end of a connection.
 func peerOf(c net.Conn) Peer {
 	if t, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		a := t.AddrPort()

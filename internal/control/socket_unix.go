@@ -88,17 +88,17 @@ func removeStale(ctx context.Context, path string) error {
 		c.Close()
 		return errors.New("another process listens on it")
 	}
-	// Only this error means that nobody is there. A full queue, for one, has
-	// another.
+	// Only ECONNREFUSED means that no process listens. A full backlog, for example, gives another
+	// error.
 	if !errors.Is(err, syscall.ECONNREFUSED) {
 		return err
 	}
 	return os.Remove(path)
 }
 
-// lockDir keeps two starting processes from taking each other's socket, bound
-// but not listened on yet, for a stale one. Everybody who can read a directory
-// can lock it, so waiting has an end, and then goes on without.
+// lockDir keeps two starting processes from mistaking each other's socket, bound but not yet
+// listening, for a stale one. Any user who can read the directory can lock it, so after a second
+// lockDir goes on without the lock.
 func lockDir(dir string) (unlock func()) {
 	d, err := os.Open(dir)
 	if err != nil {

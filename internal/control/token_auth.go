@@ -21,8 +21,11 @@ import (
 //	server: challenge NONCE LF
 //	client: SIGNATURE COMMAND
 //
-// SIGNATURE is the HMAC-SHA256 of NONCE LF COMMAND in hexadecimal, keyed with the SHA-256 of the token. It is
-// good for that command on that connection alone.
+// SIGNATURE is the HMAC-SHA256 of NONCE LF COMMAND in hexadecimal, keyed with the SHA-256 of the
+// token. It is valid only for that command on that connection.
+//
+// Which addresses may connect at all is decided by Options.Allow, see
+// internal/daemon/control_acl.go.
 const (
 	challengeLine = "challenge"
 	signatureSize = 2*sha256.Size + 1 // with the blank after it
@@ -33,7 +36,7 @@ var (
 	errNoChallenge  = errors.New("the server does not know tokens")
 )
 
-// Access is who may do what.
+// Access holds the tokens and the level of peers without one.
 type Access struct {
 	Tokens Tokens
 	// Anonymous is the level of a TCP peer without a token. On a Unix socket it is All: the
@@ -41,13 +44,13 @@ type Access struct {
 	Anonymous Level
 }
 
-// SetAccess counts from the next command on. Until it is called everybody may do all.
+// SetAccess takes effect with the next command. Until it is called, every peer has level All.
 func (s *Server) SetAccess(a Access) { s.access.Store(&a) }
 
-// Tokens are those in force.
+// Tokens returns the tokens in force.
 func (s *Server) Tokens() Tokens { return s.access.Load().Tokens }
 
-// readCommand reads a command, signed or not, and fills in what its sender may do.
+// readCommand reads a command, signed or not, and sets the level and the token name of from.
 func (s *Server) readCommand(c net.Conn, from *Peer) (command, error) {
 	line, err := readLine(c)
 	switch {
@@ -84,7 +87,7 @@ func (s *Server) readSigned(c net.Conn, from *Peer) (command, error) {
 	return command{}, errUnknownToken
 }
 
-// sign returns what stands before a command.
+// sign returns the signature, with the blank that separates it from the command.
 func sign(key [sha256.Size]byte, nonce, line string) []byte {
 	mac := hmac.New(sha256.New, key[:])
 	io.WriteString(mac, nonce+"\n"+line)
@@ -105,7 +108,8 @@ func (c Client) connectFor(ctx context.Context, line string) (net.Conn, string, 
 	if !errors.Is(err, errNoChallenge) {
 		return nil, "", err
 	}
-	// An older server asks nobody for a token, and one environment has to do for all nodes during an upgrade.
+	// An older server does not know tokens. Send the command unsigned, so that one PENCTL_TOKEN
+	// works for all nodes during an upgrade.
 	conn, err = c.connect(ctx)
 	return conn, line, err
 }

@@ -20,8 +20,8 @@ type Level int
 // The levels.
 const (
 	None    Level = iota
-	Read          // ask
-	Operate       // take servers and nodes out and back, move the addresses, end connections
+	Read          // queries
+	Operate       // drain and restore servers and nodes, move the addresses, close connections
 	All
 )
 
@@ -40,24 +40,24 @@ type Token struct {
 	sum   [sha256.Size]byte
 }
 
-// Tokens are all of a file.
+// Tokens are the tokens of one file.
 type Tokens []Token
 
 // The bounds of the file with tokens.
 const (
 	tokensSize   = 64 << 10
-	shortestWord = 20 // characters of a token: nobody can try them all
+	shortestWord = 20 // minimum length of a token, against brute force
 )
 
 var errPublicTokens = errors.New("others on this machine can read it: chmod o-rwx")
 
-// ReadTokens reads a file with a token in each line: NAME LEVEL TOKEN. Nothing but the word after the name tells what
-// it permits, and the name is what the log says of who has used it.
+// ReadTokens reads a file with one token a line: NAME LEVEL TOKEN. LEVEL alone decides what the
+// token permits; NAME identifies its user in the log.
 func ReadTokens(file string) (Tokens, error) {
 	if file == "" {
 		return nil, nil
 	}
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // to open a pipe may take for ever
+	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // opening a pipe could block
 		return nil, fmt.Errorf("control_tokens %s: not a regular file", file)
 	}
 	f, err := os.Open(file)
@@ -86,7 +86,7 @@ func ReadTokens(file string) (Tokens, error) {
 	return all, nil
 }
 
-// parseTokens never quotes a line: it may have a token.
+// parseTokens never quotes a line in an error: it may contain a token.
 func parseTokens(text []byte) (all Tokens, err error) {
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	for n := 1; lines.Scan(); n++ {
@@ -112,7 +112,7 @@ func parseTokens(text []byte) (all Tokens, err error) {
 	return all, lines.Err()
 }
 
-// Find returns who has a token; nil: nobody. How long it takes tells nothing of the tokens.
+// Find returns the entry for a token, or nil. It takes constant time, whichever entry matches.
 func (t Tokens) Find(text string) (found *Token) {
 	sum := sha256.Sum256([]byte(text))
 	for i := range t {

@@ -2,8 +2,8 @@ package daemon
 
 import "runtime/debug"
 
-// setCrashMode says how much a failure of pen itself leaves behind: with abort_on_error
-// the stacks of all goroutines, and a core file where the system keeps any.
+// setCrashMode sets what a crash of pen leaves behind: with abort_on_error, the stacks of all
+// goroutines and a core file, if the system writes them.
 func setCrashMode(abort bool) {
 	if !abort {
 		debug.SetTraceback("single")
@@ -13,9 +13,9 @@ func setCrashMode(abort bool) {
 	allowCore()
 }
 
-// abortOnError is called when a part has ended by itself. It does not come back if that is
-// to be looked into: the other parts still run, so the stacks tell what they were at.
-// To those who share the addresses it is as if the process were killed.
+// abortOnError is called when a component has stopped unexpectedly. With abort_on_error it panics:
+// the other components still run, so the stacks show what they were doing. To the other nodes this
+// looks as if the process had been killed.
 func (d *daemon) abortOnError(err error) {
 	if d.local.Load().AbortOnError {
 		panic("abort_on_error: " + err.Error())

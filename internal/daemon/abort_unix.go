@@ -4,7 +4,7 @@ package daemon
 
 import "golang.org/x/sys/unix"
 
-// allowCore raises the limit of core files as far as it goes.
+// allowCore raises the soft limit on core files to the hard limit.
 func allowCore() {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_CORE, &limit) == nil {

@@ -11,11 +11,11 @@ import (
 	"pen/state"
 )
 
-// A key is mostly for root alone. A process that has read it, and then become another
-// user or gone into its jail, can not read it again: then the certificate stays as it
-// is, and that is no reason to refuse everything else in the file.
+// A private key is usually readable by root only. After dropping privileges or entering the chroot,
+// the process can not read it again. It then keeps the certificate it has, and does not refuse the
+// rest of the configuration file for that.
 
-// inspectFiles tells all that is wrong with a service's certificates and other files.
+// inspectFiles returns all problems with a service's certificates and other files.
 func inspectFiles(s *state.Service) (all []config.Problem) {
 	for _, f := range proxy.InspectFiles(s) {
 		all = append(all, config.Problem{Keyword: f.Option.String(), Err: f.Err, Warning: f.Warning})
@@ -23,8 +23,8 @@ func inspectFiles(s *state.Service) (all []config.Problem) {
 	return all
 }
 
-// servesTLS tells only what keeps a service from talking TLS. A start goes on without the
-// rest, as it always has.
+// servesTLS returns only the problem that keeps a service from speaking TLS. Other problems with
+// its files do not stop a start.
 func servesTLS(s *state.Service) []config.Problem {
 	if err := proxy.CheckTLS(s); err != nil {
 		return []config.Problem{{Keyword: state.OptTLSCertificate.String(), Err: err}}
@@ -32,7 +32,8 @@ func servesTLS(s *state.Service) []config.Problem {
 	return nil
 }
 
-// checkFiles is inspectFiles for settings that are read again.
+// checkFiles is inspectFiles for a running process: it ignores files that were loaded before and
+// have only become unreadable.
 func (d *daemon) checkFiles(s *state.Service) []config.Problem {
 	return slices.DeleteFunc(inspectFiles(s), func(f config.Problem) bool {
 		was := d.state.View().Service(s.Name)
@@ -48,8 +49,8 @@ func (d *daemon) checkFiles(s *state.Service) []config.Problem {
 	})
 }
 
-// checkCertificates tells what is wrong with the certificates that a change names. What was wrong
-// before does not stand in its way.
+// checkCertificates checks the certificates that a change names. Problems that existed before the
+// change do not block it.
 func (d *daemon) checkCertificates(before, after *state.View) error {
 	var errs []error
 	for _, s := range after.Services {
@@ -72,8 +73,8 @@ func (d *daemon) checkCertificates(before, after *state.View) error {
 	return errors.Join(errs...)
 }
 
-// reloadFiles reads certificates and error pages again. The notes are about those that can not be read any
-// more.
+// reloadFiles reloads certificates and error pages. The notes name those that are no longer
+// readable.
 func (d *daemon) reloadFiles() (notes []string, err error) {
 	var errs []error
 	for _, err := range splitErrors(d.proxy.ReloadFiles()) {
@@ -87,8 +88,8 @@ func (d *daemon) reloadFiles() (notes []string, err error) {
 	return notes, errors.Join(errs...)
 }
 
-// notReadable reports whether err is about a file that is not for the user who this process
-// has become, or not in its jail.
+// notReadable reports whether err is about a file that the process can not reach since it dropped
+// privileges or entered the chroot.
 func (d *daemon) notReadable(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || d.local.Load().Chroot != "" && errors.Is(err, fs.ErrNotExist)
 }

@@ -10,9 +10,9 @@ import (
 	"pen/state"
 )
 
-// Change makes a change: it is checked, agreed on and applied. Nothing is held while the others agree, so
-// that who asks for something else meanwhile gets an answer, also where there is no quorum. What was planned
-// on an older view is tried on the present one.
+// Change checks, commits and applies a change. No lock is held during the commit, so other commands
+// are answered meanwhile, even without a quorum. Operations that were planned on an older view are
+// tried on the current one.
 func (d *daemon) Change(ctx context.Context, by string, ops []state.Op, local func(*config.Local), forced bool) error {
 	next := *d.local.Load()
 	local(&next)
@@ -28,22 +28,22 @@ func (d *daemon) Change(ctx context.Context, by string, ops []state.Op, local fu
 	}
 	d.change.Lock()
 	defer d.change.Unlock()
-	next = *d.local.Load() // by now another one
+	next = *d.local.Load() // may have changed meanwhile
 	local(&next)
 	opened.Commit()
 	d.applyLocal(next)
 	return nil
 }
 
-// changeState makes a change of the state, and brings the data plane up to it.
+// changeState commits a change of the state and applies it to the data plane.
 func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, forced bool) error {
 	if err := d.node.changeable(forced); err != nil {
 		return err
 	}
-	// What was seen of a server can not be committed without a quorum.
+	// A forced change skips the flush: observations can not be committed without a quorum.
 	if slices.ContainsFunc(ops, setsFailure) && d.hasListeners() && !forced {
-		// What this node has seen of the server until now comes before the
-		// operator's word about it, and not after.
+		// Commit what this node has observed of the server first, so that it does not overwrite the
+		// operator's change.
 		if err := d.proxy.Flush(ctx); err != nil {
 			return err
 		}
@@ -67,9 +67,9 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 	return d.applyState()
 }
 
-// checkChange tells why the settings can not be what a command would make of them, and opens the listeners
-// that it asks for: that is what can fail. Where somebody else's change closes them before this one is
-// agreed on, they are opened again with it.
+// checkChange validates the settings that a command would produce and opens the listeners they
+// need, which is the step that can fail. If a concurrent change closes them before this one is
+// committed, they are reopened when it is applied.
 func (d *daemon) checkChange(c state.Command) (state.Command, error) {
 	d.change.Lock()
 	defer d.change.Unlock()
@@ -91,7 +91,7 @@ func (d *daemon) checkChange(c state.Command) (state.Command, error) {
 	return c, d.proxy.Prepare(view)
 }
 
-// withTimestamp says what time it is here, where the state remembers that.
+// withTimestamp appends this node's wall-clock time, if the state level supports that.
 func (d *daemon) withTimestamp(ops []state.Op) []state.Op {
 	if d.state.View().Level() < 2 {
 		return ops
@@ -99,13 +99,13 @@ func (d *daemon) withTimestamp(ops []state.Op) []state.Op {
 	return append(slices.Clip(ops), state.Timestamp{Wall: state.At(time.Now())})
 }
 
-// setsFailure reports whether an operation sets the mark of a server.
+// setsFailure reports whether an operation sets a server's FailedAt or OutUntil.
 func setsFailure(op state.Op) bool {
 	s, ok := op.(state.SetServer)
 	return ok && s.Fields&(state.FieldFailedAt|state.FieldOutUntil) != 0
 }
 
-// proposeLearned takes what the data plane has learned into the state.
+// proposeLearned proposes what this node has observed, such as client affinity or a server failure.
 func (d *daemon) proposeLearned(ctx context.Context, c state.Command) (state.Result, error) {
 	c, err := d.node.withLevel(c)
 	if err != nil {

@@ -19,18 +19,17 @@ import (
 	"pen/vip"
 )
 
-// Check looks at everything that a start with this command line would look at,
-// and starts nothing.
+// Check runs all checks that a start with this command line would run, and starts nothing.
 func Check(ctx context.Context, line *config.CommandLine) config.Report {
 	return newChecker(privilegesAsWarnings).Check(ctx, line)
 }
 
-// newChecker looks at this machine, too. A witness serves nobody, and what that would
-// need it need not have.
+// newChecker returns a checker that also inspects this machine; judge adjusts the severity of
+// problems. A witness serves no clients, so the checks for serving are skipped there.
 func newChecker(judge func([]config.Problem) []config.Problem) config.Checker {
 	idle := false
 	return config.Checker{
-		Cluster: func(l *config.Local) []config.Problem { // before all others
+		Cluster: func(l *config.Local) []config.Problem { // called before the other checks
 			idle = self.Witness(l)
 			return judge(clusterProblems(l))
 		},
@@ -55,7 +54,7 @@ func newChecker(judge func([]config.Problem) []config.Problem) config.Checker {
 	}
 }
 
-// unless finds nothing while idle is set.
+// unless wraps f so that it returns the zero value while *idle is set.
 func unless[A, R any](idle *bool, f func(A) R) func(A) R {
 	return func(a A) (none R) {
 		if *idle {
@@ -65,12 +64,13 @@ func unless[A, R any](idle *bool, f func(A) R) func(A) R {
 	}
 }
 
-// checkAsService in the environment tells --check that it runs as the user of the next start: what it
-// may not read is an error. An option would be refused by an older program, on the way back.
+// checkAsService is an environment variable that tells --check that it runs as the service's user,
+// so an unreadable file is an error. It is no flag because an older program would refuse that
+// during a downgrade.
 const checkAsService = "PEN_CHECK_AS_SERVICE"
 
-// privilegesAsWarnings is for who checks a file, and need not have the privileges of the process
-// that will use it.
+// privilegesAsWarnings turns missing privileges into warnings: the user who checks a file need not
+// have those of the process that will use it.
 func privilegesAsWarnings(all []config.Problem) []config.Problem {
 	for i := range all {
 		_, lacks := errors.AsType[*vip.CapabilityError](all[i].Err)
@@ -82,8 +82,8 @@ func privilegesAsWarnings(all []config.Problem) []config.Problem {
 	return all
 }
 
-// unchanged is for the process that starts. What may be over in a minute is no reason not to:
-// the cluster needs its vote.
+// unchanged turns errors about a virtual address into warnings, for a start. They may be temporary,
+// and the cluster needs this node's vote.
 func unchanged(all []config.Problem) []config.Problem {
 	for i := range all {
 		if _, now := errors.AsType[*vip.AddressError](all[i].Err); now {
@@ -93,8 +93,8 @@ func unchanged(all []config.Problem) []config.Problem {
 	return all
 }
 
-// checkLogTargets tells which logs a start could not open. The files are opened in the
-// jail.
+// checkLogTargets returns the logs that a start could not open. File names are relative to the
+// chroot.
 func checkLogTargets(l *config.Local) (all []config.Problem) {
 	who, _ := targetUser(l)
 	doubt := func(word, target string) {
@@ -133,13 +133,12 @@ func splitErrors(err error) []error {
 	return all
 }
 
-// checkStart logs what is probably not meant in the settings of a start, and
-// returns what can not be.
+// checkStart checks the settings of a start. It logs warnings and returns errors.
 func (d *daemon) checkStart(plan *config.Plan, statements []config.Statement) error {
 	var errs []error
 	c := newChecker(unchanged)
-	c.Logs = nil  // who can not write a log serves all the same, see logs.Clients
-	c.Needs = nil // what is not there is found soon enough
+	c.Logs = nil  // an unwritable log does not stop the start, see logs.Clients
+	c.Needs = nil // the start itself fails on what is missing
 	if c.Files = servesTLS; self.Witness(&plan.Local) {
 		c.Files = nil
 	}
@@ -153,17 +152,15 @@ func (d *daemon) checkStart(plan *config.Plan, statements []config.Statement) er
 	return errors.Join(errs...)
 }
 
-// errorsAddedBy tells what a change would make of settings that can not be: --check and
-// a start would refuse them too. What is wrong already does not stand in the way
-// of a change.
+// errorsAddedBy returns the errors that a change would add to the settings; --check and a start
+// would refuse them too. Existing errors do not block a change.
 func errorsAddedBy(now, then *state.View, local config.Local) error {
 	return configErrors(config.Checker{}, &config.Plan{View: then, Local: local}, nil, errorTexts(now, local))
 }
 
-// checkReload tells what a start with a file that is read again would refuse, and
-// where it stands there. What is wrong already does not stand in the way, nor does
-// what can change where this process can not follow: where it will be in the cluster
-// is for the next start to find out.
+// checkReload returns the errors in a reloaded file that a start would refuse, with their
+// positions. It ignores existing errors, and `self`, which a running process can not change: the
+// next start checks that.
 func (d *daemon) checkReload(plan *config.Plan, statements []config.Statement) error {
 	c := config.Checker{Logs: d.checkNewLogs}
 	if d.hasListeners() {
@@ -174,8 +171,8 @@ func (d *daemon) checkReload(plan *config.Plan, statements []config.Statement) e
 	return configErrors(c, &anywhere, statements, errorTexts(d.state.View(), *d.local.Load()))
 }
 
-// checkNewLogs tells which logs can not be opened of those that the process does not have
-// yet. It is in its jail already, if there is one.
+// checkNewLogs returns the newly configured logs that can not be opened. The process is already in
+// its chroot, if there is one.
 func (d *daemon) checkNewLogs(l *config.Local) []config.Problem {
 	now, fresh := d.local.Load(), config.Local{}
 	if l.Log != now.Log {
@@ -187,7 +184,7 @@ func (d *daemon) checkNewLogs(l *config.Local) []config.Problem {
 	return checkLogTargets(&fresh)
 }
 
-// configErrors are the errors in a plan but for those that are known.
+// configErrors returns the errors in a plan, except those listed in known.
 func configErrors(c config.Checker, plan *config.Plan, statements []config.Statement, known []string) error {
 	var errs []error
 	for _, f := range c.Examine(plan, statements) {

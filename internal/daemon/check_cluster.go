@@ -15,8 +15,7 @@ import (
 	"pen/vip"
 )
 
-// clusterProblems tells what on this machine stands in the way of being the node of a
-// cluster that the settings describe.
+// clusterProblems returns what keeps this machine from being a node of the configured cluster.
 func clusterProblems(l *config.Local) (all []config.Problem) {
 	doubt := func(word string, err error) {
 		for _, e := range splitErrors(err) {
@@ -51,7 +50,7 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 	return all
 }
 
-// checkNotify tells why this process could not run the program of `notify`.
+// checkNotify returns an error if this process could not run the `notify` program.
 func checkNotify(file string) error {
 	if err := program.Check(file); err != nil {
 		return fmt.Errorf("notify: %w", err)
@@ -59,7 +58,8 @@ func checkNotify(file string) error {
 	return nil
 }
 
-// checkGateway tells that a node of two would find nobody to ask whether it is cut off.
+// checkGateway returns an error if fallback is configured but this node has no gateway to probe, by
+// which it would find out whether it is cut off.
 func checkGateway(l *config.Local) error {
 	if !l.Fallback() {
 		return nil
@@ -68,11 +68,11 @@ func checkGateway(l *config.Local) error {
 	if errors.Is(err, vip.ErrNoGateway) {
 		return errors.New("gateway auto: no default route on the interface of the address; when the two peers lose each other, some neighbour has to answer: say gateway ADDR, a machine of that subnet that is always on, which is surer")
 	}
-	return nil // what else is wrong has been told
+	return nil // other errors are reported by vip.Check
 }
 
-// vipOfError finds the virtual address that an error names; the first if it names
-// none or all.
+// vipOfError returns the index of the virtual address that an error names; 0 if it names none or
+// all.
 func vipOfError(l *config.Local, err error) int {
 	words := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == ' ' || r == ',' })
 	for _, w := range words {
@@ -85,7 +85,7 @@ func vipOfError(l *config.Local, err error) int {
 	return 0
 }
 
-// checkSelfAddr tells that the address that names this node is another machine's.
+// checkSelfAddr returns an error if the address given with `self` is not on this machine.
 func checkSelfAddr(l *config.Local) error {
 	if !l.Self.IsValid() {
 		return nil

@@ -24,7 +24,8 @@ import (
 	"pen/state"
 )
 
-// missingRequirements tells what a start would not find on this machine: users, directories, addresses.
+// missingRequirements returns what a start would need and not find on this machine: users,
+// directories, addresses.
 func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) {
 	doubt := func(word, path string, err error) {
 		if err != nil {
@@ -32,13 +33,13 @@ func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) 
 		}
 	}
 	who, err := targetUser(l)
-	if err != nil { // who checks may be anybody
+	if err != nil { // any user may run the check
 		all = append(all, config.Problem{Keyword: "user", Err: err, Warning: errors.Is(err, privileges.ErrOnlyRoot)})
 	}
 	if l.Chroot != "" {
 		if err := isDirectory(l.Chroot); err != nil {
 			doubt("chroot", "", err)
-			return all // nothing in it is there
+			return all // all paths inside it are missing too
 		}
 	}
 	if l.PidFile != "" {
@@ -73,8 +74,8 @@ func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) 
 	return all
 }
 
-// isMadeAtStart reports whether what is missing is made when the service starts, as a rule: the
-// service manager has directories in /run for that.
+// isMadeAtStart reports whether the missing path is probably created when the service starts:
+// systemd makes such directories in /run.
 func isMadeAtStart(path string, err error) bool {
 	return errors.Is(err, fs.ErrNotExist) && (strings.HasPrefix(path, "/run/") || strings.HasPrefix(path, "/var/run/"))
 }
@@ -87,7 +88,8 @@ func isDirectory(name string) error {
 	return err
 }
 
-// missingForService is needs for one service. What is read while pen runs is read by its user.
+// missingForService is missingRequirements for one service. Files that are read at run time must be
+// readable by pen's user.
 func missingForService(l *config.Local, who *privileges.User, s *state.Service) (all []config.Problem) {
 	doubt := func(o state.Option, err error) {
 		if err != nil {
@@ -103,7 +105,7 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 		if err := ownsAddress(s.Listen.Addr.Addr()); err != nil {
 			doubt(state.OptListen, err)
 		} else if s.Protocol == state.TCP && (!s.Listen.Bare() || len(l.VIPs) == 0) {
-			// Another one may be stopped just before pen starts.
+			// Only a warning: the other program may be stopped just before pen starts.
 			if err := portOwner(s.Listen.Addr); err != nil {
 				all = append(all, config.Problem{Service: s.Name, Keyword: state.OptListen.String(), Err: fmt.Errorf("listen: %w", err), Warning: true})
 			}
@@ -129,13 +131,13 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	}
 	certificates, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.crt"))
 	keys, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.key"))
-	if name := who.Denied(append(certificates, keys...)...); name != "" { // as a rule it is the same with the others
+	if name := who.Denied(append(certificates, keys...)...); name != "" { // the first one is enough; the others are probably alike
 		doubt(state.OptTLSSNIPath, fmt.Errorf("user %s can not read %s, and it is read when a client asks for the name: chgrp and chmod 0640", l.User, name))
 	}
 	return all
 }
 
-// targetUser is who the process will be; nil: who it is.
+// targetUser returns the user that the process will become; nil if the user does not change.
 func targetUser(l *config.Local) (*privileges.User, error) {
 	u, err := privileges.Lookup(l.User)
 	switch {
@@ -149,7 +151,7 @@ func targetUser(l *config.Local) (*privileges.User, error) {
 	return u, nil
 }
 
-// checkSocketPath tells why there can be no socket of that name.
+// checkSocketPath returns an error if a Unix socket can not be created at path.
 func checkSocketPath(path string) error {
 	if err := spool.CheckDirWritable(filepath.Dir(path)); err != nil {
 		return &os.PathError{Op: "open", Path: path, Err: err}
@@ -157,7 +159,7 @@ func checkSocketPath(path string) error {
 	return nil
 }
 
-// checkStateDir tells why there can be no directory for the state, which is made if it is missing.
+// checkStateDir returns an error unless dir is a writable directory or can be created.
 func checkStateDir(dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -182,8 +184,8 @@ func checkStateDir(dir string) error {
 	}
 }
 
-// ownPort tells why this process can not listen where its operator, or Prometheus, shall
-// find it.
+// ownPort returns an error if this process could not listen at text, the address of the control,
+// metrics or web port.
 func ownPort(l *config.Local, text string) error {
 	if text == "" {
 		return nil
@@ -203,8 +205,8 @@ func ownPort(l *config.Local, text string) error {
 	return err
 }
 
-// ownsAddress tells that an address is another machine's, as the kernel sees it. The socket
-// is bound to no port that anybody else could want.
+// ownsAddress returns an error if the kernel can not bind to a. It binds an ephemeral port, so it
+// is in no program's way.
 func ownsAddress(a netip.Addr) error {
 	if a.IsUnspecified() {
 		return nil

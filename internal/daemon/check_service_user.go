@@ -9,18 +9,18 @@ import (
 	"pen/state"
 )
 
-// serviceUser is who the unit runs pen as.
+// serviceUser is the user that the systemd unit runs pen as.
 const serviceUser = "pen"
 
-// hiddenFromService are the files that root reads, who looks at a configuration, and that the
-// service could not, which never is root. Settings that name a user are not the service's.
+// hiddenFromService warns of files that root, who runs the check, can read but the service's user
+// can not. It skips settings with `user`, which are not meant for that unit.
 func hiddenFromService(l *config.Local, v *state.View) (all []config.Problem) {
 	if l.User != "" || os.Geteuid() != 0 {
 		return nil
 	}
 	who, err := privileges.Lookup(serviceUser)
 	if err != nil {
-		return nil // there is no service here
+		return nil // the service is not installed here
 	}
 	doubt := func(service, word, name string) {
 		if name != "" && who.Denied(name) != "" {

@@ -11,10 +11,9 @@ import (
 	"pen/vip"
 )
 
-// checkTransparent tells what stands in the way of servers that are to see their clients'
-// addresses: the right to connect from those, and the way back for the answers. What the
-// servers themselves have to do, send their answers to this machine, can not be seen
-// from here.
+// checkTransparent checks what `transparent` needs on this machine: the privilege to connect from
+// clients' addresses, and a local route for the replies. Whether the servers route their replies
+// through this machine can not be checked from here.
 func checkTransparent(s *state.Service) (all []error) {
 	if err := vip.CheckTransparent(); err != nil {
 		all = append(all, err)
@@ -56,8 +55,8 @@ func familyFlag(six bool) string {
 	return ""
 }
 
-// transparentCommands has the commands that take in what is for connections of this machine,
-// whatever the address, and leave other packets alone.
+// transparentCommands returns the commands that deliver packets for transparent sockets locally,
+// whatever their destination, and leave other packets alone.
 func transparentCommands(six bool) string {
 	all := "0.0.0.0/0"
 	if six {

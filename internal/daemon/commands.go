@@ -7,28 +7,28 @@ import (
 	"pen/internal/config"
 )
 
-// What the control words need beside Change, Reload, Include and Counters, see commands.Daemon.
+// These methods complete the interface commands.Daemon; the larger ones have files of their own.
 
-// Local are the settings of this process.
+// Local returns the settings of this process.
 func (d *daemon) Local() *config.Local { return d.local.Load() }
 
-// Author names who asks for a change.
+// Author returns the name under which a change by that requester is recorded.
 func (d *daemon) Author(by string) string { return d.node.author(by) }
 
-// Ready tells why the settings are not known here yet.
+// Ready returns an error while this node does not know the settings.
 func (d *daemon) Ready() error { return d.node.ready() }
 
-// Changeable tells why the settings can not be changed now.
+// Changeable returns an error if the settings can not be changed now.
 func (d *daemon) Changeable(forced bool) error { return d.node.changeable(forced) }
 
-// ReopenLogs opens the logs of clients again.
+// ReopenLogs reopens the request log and the access log.
 func (d *daemon) ReopenLogs(ctx context.Context) error {
 	d.reopenPredecessorLogs()
 	return d.logs.Reopen(ctx)
 }
 
-// Holding is this node's part in holding the addresses.
+// Holding returns this node's status with regard to the virtual addresses.
 func (d *daemon) Holding() commands.Holding { return d.node.holding() }
 
-// End stops the process in good order.
+// End shuts the process down gracefully.
 func (d *daemon) End() { d.end() }

@@ -6,9 +6,9 @@ import (
 	"pen/state"
 )
 
-// permits reports whether the control port's access list lets a in. While the list has no entries,
-// which permits everybody, the control port is for this machine alone: it may have been emptied to
-// be filled anew.
+// permits reports whether control_acl lets a connect to the control, metrics and web ports. An
+// empty list normally permits everybody, but here it permits loopback only: it may have been
+// emptied in order to be refilled.
 func (d *daemon) permits(a netip.Addr) bool {
 	v := d.state.View()
 	if !restricted(v) {
@@ -17,8 +17,8 @@ func (d *daemon) permits(a netip.Addr) bool {
 	return v.Permits(v.Global.ControlACL, a, d.proxy.Country)
 }
 
-// restricted reports whether control_acl keeps anybody out. A list that is not there,
-// by name, keeps everybody out.
+// restricted reports whether the list that control_acl names can deny anybody. A named list that
+// does not exist denies everybody.
 func restricted(v *state.View) bool {
 	list := v.List(v.Global.ControlACL)
 	return list == nil || len(list.Entries) > 0

@@ -7,7 +7,7 @@ import (
 	"pen/state"
 )
 
-// Counters are those of all services together, and of the process.
+// Counters reports the counters of the process and the totals over all services.
 func (d *daemon) Counters(m metrics.Sink) {
 	view := d.state.View()
 	held := d.proxy.Stats(view.Services[0].Name) // of all services
@@ -52,7 +52,7 @@ func (d *daemon) Counters(m metrics.Sink) {
 	d.node.counters(m)
 }
 
-// controlMetrics tell what became of connections to the control port.
+// controlMetrics reports the counters of the control port.
 func (d *daemon) controlMetrics(m metrics.Sink) {
 	if d.control.Addr() == "" {
 		return
@@ -73,7 +73,7 @@ func (d *daemon) controlMetrics(m metrics.Sink) {
 	m.Counter("control_accept_errors", c.Accept, "Errors of accept on the control port.")
 }
 
-// metricsPortMetrics tell what became of connections to the port for Prometheus.
+// metricsPortMetrics reports the counters of the metrics port.
 func (d *daemon) metricsPortMetrics(m metrics.Sink) {
 	if d.metrics.Addr() == "" {
 		return
@@ -85,7 +85,7 @@ func (d *daemon) metricsPortMetrics(m metrics.Sink) {
 	m.Counter("metrics_accept_errors", c.Accept, "Errors of accept on the port for metrics.")
 }
 
-// webMetrics tell what became of connections to the port for browsers.
+// webMetrics reports the counters of the web port.
 func (d *daemon) webMetrics(m metrics.Sink) {
 	if d.web.Addr() == "" {
 		return

@@ -1,10 +1,9 @@
-// Package daemon is the running pen: it builds the parts, introduces them to
-// each other, carries out what the control port asks, and takes everything down
-// again in reverse.
+// Package daemon is the running pen: it builds the components, connects them, carries out what the
+// control port asks, and stops everything in reverse order.
 //
-// It promises that nothing is half done: a start either serves, or says why not
-// and leaves nothing behind but an empty data directory, and a change either
-// holds with all its parts, or the old settings go on.
+// Nothing is left half done: a start either serves, or reports why not and leaves nothing behind
+// but an empty data directory; a change either applies completely, or the old settings stay in
+// force.
 package daemon
 
 import (
@@ -42,7 +41,7 @@ type daemon struct {
 	state        stateStore
 	clock        *state.Clock // of the state
 	node         node
-	cluster      *cluster.Node // nil: this node stands alone
+	cluster      *cluster.Node // nil on a standalone node
 	file         *fileSettings
 	commands     *commands.Handler
 	proxy        *proxy.Proxy
@@ -53,53 +52,52 @@ type daemon struct {
 	dnsRefresher *dns.Refresher
 	pid          pidFile
 
-	serversNotifier *notify.Servers // nil: nobody is told of servers
+	serversNotifier *notify.Servers // nil without notify_servers
 
 	signalCh <-chan os.Signal // signals; see catchSignals
 
 	sdNotifier *systemd.Notifier // nil: no service manager listens
 
-	toSyslog    bool                      // the log is the system's
-	program     string                    // the file of which an upgrade is a new version
-	predecessor *predecessor              // whose place this process takes; nil: nobody's
-	successor   atomic.Pointer[successor] // who has taken the place of this process; nil: nobody
-	handingOver atomic.Bool               // somebody is about to, or has
+	toSyslog    bool                      // the log goes to syslog
+	program     string                    // path of the executable that an upgrade runs
+	predecessor *predecessor              // the process that this one replaces; nil: none
+	successor   atomic.Pointer[successor] // the process that has replaced this one; nil: none
+	handingOver atomic.Bool               // a takeover is in progress or complete
 
 	startedAsRoot  bool
 	upgrade        memberUpgrade // of a member of a cluster
-	upgradeWaiting chan struct{} // gets something when it has to wait; room for one
-	restarting     atomic.Bool   // this process ends for the new program
+	upgradeWaiting chan struct{} // signalled when the upgrade has to wait; capacity 1
+	restarting     atomic.Bool   // the process is stopping to run the new program
 
 	version string
 	started time.Time
 
-	// end stops the process in good order. It may be called more than once.
+	// end shuts the process down gracefully. It may be called more than once.
 	end context.CancelFunc
 
-	// wakeup asks for a look at the state; room for one.
+	// wakeup triggers reconcile; capacity 1.
 	wakeup chan struct{}
 
-	witness bool // this node votes, and serves nobody
+	witness bool // this node votes but serves no clients
 
 	local atomic.Pointer[config.Local] // never changed, only replaced, under change
 
-	// change is held while a change is checked, and while one is applied. Nobody waits for others with it.
+	// change is held while a change is checked or applied, never while waiting for other nodes.
 	change sync.Mutex
 
 	reloadMu  sync.Mutex   // held while the file is read again
-	lastLocal config.Local // what the file asked of this process when it was last read; guarded by reloadMu
+	lastLocal config.Local // local settings as last read from the file; guarded by reloadMu
 }
 
-// serve runs the parts until ctx ends or one of them fails, then lets
-// connections finish if that was asked for, and stops everything. The log ends
-// last.
+// serve runs the components until ctx ends or one of them fails, then drains connections if so
+// configured, and stops everything. The log stops last.
 func (d *daemon) serve(ctx context.Context) error {
 	logging, quiet := context.WithCancel(context.WithoutCancel(ctx))
 	var last sync.WaitGroup
 	last.Go(func() { d.logOutput.Run(logging) })
 	defer last.Wait()
 	defer quiet()
-	// The parts outlive ctx by the time that draining takes.
+	// The components outlive ctx by the time that draining takes.
 	parts, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	group, parts := errgroup.WithContext(parts)
@@ -112,10 +110,10 @@ func (d *daemon) serve(ctx context.Context) error {
 	if m, ok := d.node.(*member); ok {
 		group.Go(func() error { d.runUpgrade(parts, m); return nil })
 	}
-	// These end where another process takes over, although connections are left.
+	// These stop as soon as another process takes over, while connections are still open here.
 	front, stopFront := context.WithCancel(parts)
 	defer stopFront()
-	group.Go(func() error { return d.direct.Run(front) }) // it has no connections: frames would be sent on twice
+	group.Go(func() error { return d.direct.Run(front) }) // or both processes would forward each frame
 	group.Go(func() error { d.dnsRefresher.Run(front); return nil })
 	group.Go(func() error { d.pid.run(front); return nil })
 	group.Go(func() error { return d.runSDNotify(front) })

@@ -22,13 +22,12 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	return o
 }
 
-// reconcile brings the data plane up to every new view. Changes of settings are
-// brought there by who makes them; this is for what the log brings otherwise,
-// such as marks of failed servers.
+// reconcile applies every new view to the data plane. Changes made on this node are applied by
+// Change itself; this loop handles all else that is committed, such as server failures.
 func (d *daemon) reconcile(ctx context.Context) error {
 	for {
 		changed := d.state.Watch()
-		d.clock.At(time.Now()) // notices when a command has come
+		d.clock.At(time.Now()) // lets the clock catch up with a new command
 		d.configure()
 		d.commands.NoteView()
 		select {
@@ -40,14 +39,14 @@ func (d *daemon) reconcile(ctx context.Context) error {
 	}
 }
 
-// configure brings the data plane up to the present view.
+// configure applies the current view to the data plane and logs a failure.
 func (d *daemon) configure() {
 	if err := d.node.apply(d.applyState); err != nil {
 		d.log.Error("cannot apply the settings", "err", err)
 	}
 }
 
-// applyState brings the data plane up to the present view.
+// applyState applies the current view to the data plane.
 func (d *daemon) applyState() error {
 	if !d.hasListeners() {
 		return nil
@@ -57,8 +56,8 @@ func (d *daemon) applyState() error {
 	return d.configureDataPlane(d.state.View())
 }
 
-// configureDataPlane makes v what counts for everything that moves clients' bytes. What is
-// sent on directly the kernel is made deaf to before its listener closes.
+// configureDataPlane applies v to the proxy and to direct server return. The kernel is told to drop
+// a directly forwarded port before that port's listener closes.
 func (d *daemon) configureDataPlane(v *state.View) error {
 	local := d.local.Load()
 	d.node.dropPorts(kernelDropPorts(local, v))
@@ -74,6 +73,6 @@ func (d *daemon) configureDataPlane(v *state.View) error {
 	return err
 }
 
-// hasListeners reports whether this node has listeners. A witness has none, and needs
-// nothing that they would.
+// hasListeners reports whether this node serves clients. A witness has no listeners, and needs none
+// of their prerequisites.
 func (d *daemon) hasListeners() bool { return !d.witness }

@@ -17,14 +17,13 @@ import (
 	"pen/state"
 )
 
-// How many descriptors the process needs, and how many of them are for the traffic, is reckoned here.
-// The traffic is kept within its part in proxy/file_budget.go.
+// This file computes how many descriptors the process needs, and how many of them traffic may use.
+// proxy/file_budget.go keeps traffic within that share.
 
-// reserve is how many descriptors are kept back from the traffic, whatever it
-// does, so that commands are answered and changes are possible when all
-// connections are taken: those of the control port, and one more for each
-// command, which may open a file or look up a name; two of each loop; a listener
-// for each service, and for some that may come; and what the process has itself.
+// reserve returns how many descriptors traffic may never use, so that commands and changes still
+// work at the connection limit: one for each control connection and one for its command, which may
+// open a file or look up a name; two for each loop; a listener for each service and some for new
+// services; and the process's own.
 func reserve(services int) int {
 	const itself, more = 16, 16
 	return 2*control.MaxPeers + 2*runtime.NumCPU() + services + more + itself
@@ -42,8 +41,8 @@ func filesFor(connMax ...int) int {
 	return need
 }
 
-// filesOfMember is how many descriptors a node of a cluster needs beside those:
-// for its peers, strangers at its port, the log, the kernel and the guard.
+// filesOfMember returns how many more descriptors a cluster member needs: for its peers,
+// unauthenticated connections to the cluster port, the Raft log, the kernel and the guard.
 func filesOfMember(l *config.Local) int {
 	if !l.Clustered() {
 		return 0
@@ -51,8 +50,8 @@ func filesOfMember(l *config.Local) int {
 	return 256
 }
 
-// filesOfMetrics is how many the port for metrics needs: each connection, those
-// that are about to be turned away, and the listeners.
+// filesOfMetrics returns how many descriptors the metrics port needs: for each connection, those
+// about to be refused, and the listeners.
 func filesOfMetrics(l *config.Local) int {
 	if l.Metrics == "" {
 		return 0
@@ -60,7 +59,7 @@ func filesOfMetrics(l *config.Local) int {
 	return metrics.MaxPeers + 4
 }
 
-// filesOfWeb is the same for the port for browsers.
+// filesOfWeb is the same for the web port.
 func filesOfWeb(l *config.Local) int {
 	if l.Web == "" {
 		return 0
@@ -74,8 +73,8 @@ type files int
 // filesOf returns how many descriptors the settings need.
 func filesOf(v *state.View) int { return filesFor(connMaxOf(v)...) }
 
-// connMaxOf returns how many connections each service shall have for certain. Who leaves
-// the number to this node takes what there is, and the limit is raised for as many as ever.
+// connMaxOf returns how many connections each service must be able to have. A service without
+// conn_max uses what is available; the limit is raised for the default number.
 func connMaxOf(v *state.View) []int {
 	var connMax []int
 	for _, s := range v.Services {
@@ -84,9 +83,9 @@ func connMaxOf(v *state.View) []int {
 	return connMax
 }
 
-// check reports whether the settings can be met with so many descriptors. Nobody
-// has asked for the default: where it is too much, clients wait until there are
-// descriptors, and that is counted.
+// check returns an error if the settings need more descriptors than f. The default conn_max is
+// never an error, since the operator did not ask for it: if it is too high, clients wait for
+// descriptors, which is counted.
 func (f files) check(v *state.View) error {
 	connMax := connMaxOf(v)
 	if slices.Max(connMax) <= state.Defaults().ConnMax {
@@ -95,8 +94,8 @@ func (f files) check(v *state.View) error {
 	return f.checkConnMax(connMax...)
 }
 
-// checkConnMax reports whether services with these conn_max can have all their
-// connections at once, and if not, the arithmetic.
+// checkConnMax returns an error, with the calculation, unless services with these conn_max can have
+// all their connections at once.
 func (f files) checkConnMax(connMax ...int) error {
 	need := filesFor(connMax...)
 	if need <= int(f) {
@@ -114,8 +113,8 @@ func (f files) checkConnMax(connMax ...int) error {
 // forTraffic is how many descriptors connections may use.
 func (f files) forTraffic(services int) int { return max(int(f)-reserve(services), 0) }
 
-// checkFileLimit raises the limit of open files as far as the settings need and tells
-// whether that is enough.
+// checkFileLimit raises the limit of open files as far as the settings need, and returns an error
+// if it is still too low.
 func checkFileLimit(v *state.View) error {
 	limit, err := raiseFiles(filesOf(v))
 	if err != nil {

@@ -27,7 +27,7 @@ func raiseFiles(need int) (files, error) {
 	if r.Cur != r.Max {
 		soft := r.Cur
 		r.Cur = r.Max
-		// macOS names no hard limit and then refuses it.
+		// macOS reports an unlimited hard limit but refuses it as the soft one.
 		if syscall.Setrlimit(syscall.RLIMIT_NOFILE, &r) != nil {
 			r.Cur = soft
 		}

@@ -15,7 +15,8 @@ import (
 	"pen/vip"
 )
 
-// directService is what there is to forward of a service; false: nothing.
+// directService returns a service's configuration for direct server return; false if it does not
+// use that.
 func directService(l *config.Local, s *state.Service) (direct.Service, bool) {
 	if !config.Direct(s) || s.Listen.Text == "" || s.Listen.Path() != "" {
 		return direct.Service{}, false
@@ -34,7 +35,7 @@ func directService(l *config.Local, s *state.Service) (direct.Service, bool) {
 	return c, true
 }
 
-// linkOf is the interface that `vip` names for an address, or else to be found.
+// linkOf returns the interface that `vip` names for an address, or else direct.Auto.
 func linkOf(l *config.Local, a netip.Addr) string {
 	i := slices.IndexFunc(l.VIPs, func(v config.VIP) bool { return v.Prefix.Addr() == a })
 	if i < 0 || l.VIPs[i].Link == "" {
@@ -43,8 +44,8 @@ func linkOf(l *config.Local, a netip.Addr) string {
 	return l.VIPs[i].Link
 }
 
-// setServerChoice adds how servers are chosen. After the regular servers come the emergency and
-// the abuse server.
+// setServerChoice fills in the servers and how they are chosen. The emergency and the abuse server
+// follow the regular ones.
 func (d *daemon) setServerChoice(c *direct.Service, s *state.Service) {
 	directBalancer := d.proxy.DirectBalancer(s.Name)
 	regular := len(s.Servers)
@@ -69,7 +70,7 @@ func serverAddr(s *state.Server) netip.Addr {
 	return s.IP
 }
 
-// choice translates the data plane's words into those of package direct.
+// choice translates the proxy's server numbers into those of package direct.
 type choice struct {
 	*proxy.DirectTable
 	regular int
@@ -86,7 +87,7 @@ func (c choice) Server(client netip.Addr, port uint16) int {
 	}
 }
 
-// serverPosition is where a server stands among direct.Service.Servers.
+// serverPosition returns a server's index in direct.Service.Servers.
 func serverPosition(i, regular int) int {
 	switch i {
 	case state.Emergency:
@@ -97,7 +98,8 @@ func serverPosition(i, regular int) int {
 	return i
 }
 
-// kernelDropPorts are those of our addresses that are forwarded.
+// kernelDropPorts returns the ports on virtual addresses that are forwarded directly, which the
+// kernel must not answer.
 func kernelDropPorts(l *config.Local, v *state.View) (all []vip.Port) {
 	for _, s := range v.Services {
 		if c, ok := directService(l, s); ok && c.Kernel {
@@ -109,7 +111,7 @@ func kernelDropPorts(l *config.Local, v *state.View) (all []vip.Port) {
 	return all
 }
 
-// checkDirect tells why this machine can not forward for a service.
+// checkDirect returns an error if this machine can not do direct server return for a service.
 func checkDirect(l *config.Local, s *state.Service) error {
 	c, ok := directService(l, s)
 	if !ok {
@@ -118,7 +120,8 @@ func checkDirect(l *config.Local, s *state.Service) error {
 	return direct.Check(c)
 }
 
-// checkDirectChange tells why this machine can not forward as v asks for and now does not.
+// checkDirectChange runs checkDirect for the services whose dsr_if or listen address differs
+// between now and v.
 func (d *daemon) checkDirectChange(now, v *state.View) error {
 	local := d.local.Load()
 	var errs []error
@@ -135,7 +138,7 @@ func (d *daemon) checkDirectChange(now, v *state.View) error {
 
 var errKernelAnswers = errors.New("dsr_if: without nf_tables this node's kernel would answer the clients itself")
 
-// directTotalMetrics tell what has been counted of all services with dsr_if.
+// directTotalMetrics reports the totals over all services with dsr_if.
 func (d *daemon) directTotalMetrics(m metrics.Sink) {
 	if !slices.ContainsFunc(d.state.View().Services, func(s *state.Service) bool { _, ok := d.direct.Counters(s.Name); return ok }) {
 		return

@@ -10,7 +10,8 @@ import (
 	"pen/state"
 )
 
-// newDNSRefresher makes the one of this node.
+// newDNSRefresher creates the refresher that looks up server names and proposes their new
+// addresses.
 func (d *daemon) newDNSRefresher() *dns.Refresher {
 	propose := func(ctx context.Context, ops []state.Op) error {
 		if d.state.View().Level() < 2 {
@@ -22,8 +23,9 @@ func (d *daemon) newDNSRefresher() *dns.Refresher {
 	return dns.NewRefresher(d.state, d.node.learns, propose, d.log)
 }
 
-// addressUpdatesLevel1 puts moves as the first level of the state has them, for a single node
-// that still is there. Nothing but its operator can be quicker.
+// addressUpdatesLevel1 rewrites address updates as SetServer, for a standalone node that is still
+// at state level 1. The check of the old address is lost, but there only the operator can race with
+// them.
 func addressUpdatesLevel1(moves []state.Op) []state.Op {
 	ops := make([]state.Op, len(moves))
 	for i, op := range moves {
@@ -35,8 +37,8 @@ func addressUpdatesLevel1(moves []state.Op) []state.Op {
 	return ops
 }
 
-// trackUnresolved tells which names had no address when this node started, and has them looked up
-// until they have one. In a cluster the leader does that, by the settings of all.
+// trackUnresolved logs the names that had no address at the start, and has them retried until they
+// have one. In a cluster the leader does that, from the replicated settings.
 func (d *daemon) trackUnresolved(all []config.UnresolvedName) {
 	for _, n := range all {
 		d.log.Warn("a name has no address: the last one that is known counts, if there is one, until it has",

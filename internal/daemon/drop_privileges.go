@@ -11,9 +11,8 @@ import (
 	"pen/state"
 )
 
-// makeFiles makes the files that the user whom the process becomes will write, where
-// that user could not: in /run and /var/log as a rule. Whoever can not be helped here
-// gets the error when the file is opened.
+// makeFiles creates the pid file and the logs before the change of user, since that user usually
+// can not create files in /run and /var/log. A failure shows later, when the file is opened.
 func (d *daemon) makeFiles(local *config.Local, who *privileges.User) {
 	if who == nil {
 		return
@@ -24,8 +23,8 @@ func (d *daemon) makeFiles(local *config.Local, who *privileges.User) {
 	}
 }
 
-// dropPrivileges hands the state and the listeners over, shuts the process into the jail and makes it the
-// user that it shall be, for good, with no more privileges than v needs.
+// dropPrivileges gives the state files and the listeners to the target user, enters the chroot, and
+// permanently becomes that user, keeping only the capabilities that v needs.
 func (d *daemon) dropPrivileges(local *config.Local, who *privileges.User, v *state.View) error {
 	if who != nil {
 		if err := errors.Join(d.state.Chown(who.UID, who.GID), d.proxy.Chown(who.UID, who.GID)); err != nil {
@@ -49,8 +48,8 @@ func (d *daemon) dropPrivileges(local *config.Local, who *privileges.User, v *st
 	return errors.Join(reachable(), d.checkServersNotifier(local))
 }
 
-// afterDrop returns a function that tells, when the process is in its jail and its
-// user, what will be out of its reach there when it is needed.
+// afterDrop returns a function to call after chroot and the change of user. That function returns
+// an error for everything that the member will need and can no longer reach.
 func (m *member) afterDrop(l *config.Local) (func() error, error) {
 	dir := filepath.Join(l.DataDir, "cluster")
 	was, err := os.Stat(dir)

@@ -15,25 +15,24 @@ import (
 	"pen/state"
 )
 
-// fileSettings works out what the files and the command line ask for, and what of that is news for the
-// state.
+// fileSettings computes the settings that the files and the command line ask for, and which changes
+// of the state follow from them.
 type fileSettings struct {
 	line   *config.CommandLine
 	state  interface{ View() *state.View }
 	clock  *state.Clock
-	member *memberSettings // nil: this node stands alone
+	member *memberSettings // nil on a standalone node
 }
 
-// memberSettings is how far a node of a cluster is with the settings.
+// memberSettings is a cluster member's progress in getting its settings.
 type memberSettings struct {
-	known   func() bool // those of the cluster are known here
+	known   func() bool // whether the cluster's settings are known here
 	raising atomic.Bool // the limits of its new services are being set, see applyNewServiceLimits
 }
 
-// seed is the command that brings what the files and the command line ask for
-// into the state. A state that was restored, or that other nodes have made, has
-// changes of the control port in it, which stay: it gets what the files ask for
-// otherwise than they did when they were last read.
+// seed returns the command that merges the files and the command line into the state. A state that
+// was restored or comes from other nodes may contain changes made through the control port. These
+// stay: only what has changed in the files since they were last read is applied.
 func (f *fileSettings) seed(plan *config.Plan, by string) (state.Command, error) {
 	have := f.state.View()
 	before, err := lastFileSettings(have)
@@ -62,12 +61,12 @@ func (f *fileSettings) seed(plan *config.Plan, by string) (state.Command, error)
 	if len(ops) > 0 || !bytes.Equal(remember.Seed, have.Seed) {
 		ops = append(ops, remember)
 	}
-	// Another file may be read while this command is on its way.
+	// Another node may reload its file before this command is committed.
 	ops = slices.Insert(ops, 0, state.Op(state.IfSeed{Sum: have.SeedSum()}))
 	return state.Command{Time: f.clock.At(time.Now()), By: by, Ops: ops}, nil
 }
 
-// lastFileSettings are the settings that the files gave when they were last read.
+// lastFileSettings returns the seed: the settings that the files gave when they were last read.
 func lastFileSettings(have *state.View) (*state.View, error) {
 	m := state.New()
 	if len(have.Seed) > 0 {
@@ -78,17 +77,17 @@ func lastFileSettings(have *state.View) (*state.View, error) {
 	return m.View(), nil
 }
 
-// changeCount counts what a command of seed would change.
+// changeCount returns the number of operations in a command from seed, without its IfSeed.
 func changeCount(c state.Command) int { return len(c.Ops) - 1 }
 
-// seedOf remembers the settings of v as what the files gave.
+// seedOf returns the operation that records the settings of v as the seed.
 func seedOf(v *state.View) (state.SetSeed, error) {
 	b, err := state.Command{Ops: state.Ops(v)}.Append(nil)
 	return state.SetSeed{Seed: b}, err
 }
 
-// planStart is what a start with this command line and these statements of the file
-// would ask for. A name without an address is no reason to stop.
+// planStart returns the plan for a start with the command line and these statements of the file. An
+// unresolvable name is no error.
 func (f *fileSettings) planStart(ctx context.Context, file []config.Statement) (*config.Plan, error) {
 	p := f.fresh()
 	p.AllowUnresolved = true
@@ -99,8 +98,8 @@ func (f *fileSettings) fresh() config.Planner {
 	return config.Planner{View: state.New().View(), Local: config.Local{File: f.line.Local.File}, Now: time.Now()}
 }
 
-// digest tells configurations apart, for people who compare nodes. What only one
-// node's file should say is not in it.
+// digest is a hash of the configuration, by which operators compare the files of nodes.
+// Node-specific settings are left out.
 func digest(v *state.View, m config.Membership) uint64 {
 	b, err := state.Command{Ops: state.Ops(v)}.Append(nil)
 	if err != nil {
@@ -111,8 +110,8 @@ func digest(v *state.View, m config.Membership) uint64 {
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// FileSettings reads this node's file, and tells what a start with it would ask
-// for, as a command that makes it.
+// FileSettings reads this node's file and returns the settings that a start with it would have, as
+// an encoded state command.
 func (d *daemon) FileSettings(ctx context.Context, r config.Resolver) ([]byte, error) {
 	var statements []config.Statement
 	if file := d.local.Load().File; file != "" {

@@ -8,7 +8,7 @@ import (
 	"pen/internal/config"
 )
 
-// Include takes over the statements of one more file, whole or not at all.
+// Include applies the statements of an additional file, all or none.
 func (d *daemon) Include(ctx context.Context, by, file string) error {
 	statements, err := config.ParseFile(file)
 	if err != nil {

@@ -26,7 +26,7 @@ func (d *daemon) applyLocal(l config.Local) {
 	}
 }
 
-// dumpOf is how traffic is dumped: from debug 3 on.
+// dumpOf returns the format in which traffic is dumped; dumping begins at debug level 3.
 func dumpOf(l *config.Local) proxy.Dump {
 	switch {
 	case l.Debug < 3:

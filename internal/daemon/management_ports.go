@@ -18,8 +18,8 @@ import (
 	"pen/state"
 )
 
-// openPorts opens the control port and that for metrics, then the listeners, as
-// they will be with the seed. They accept nobody yet.
+// openPorts opens the control, metrics and web ports, then the listeners that the seed needs. None
+// of them accepts yet.
 func (d *daemon) openPorts(ctx context.Context, seed state.Command, local *config.Local, who *privileges.User) error {
 	view, err := d.state.View().Preview(seed)
 	if err != nil {
@@ -58,8 +58,9 @@ func (d *daemon) closePorts() {
 	_, _, _ = d.control.Close(), d.metrics.Close(), d.web.Close() // they never fail
 }
 
-// setAccess reads the tokens, and puts them in force with the level of peers that have none. After an error
-// the tokens of before stay, and the level counts all the same: a port must not stay open for a mistake in another file.
+// setAccess reads the token file and applies it together with the level for peers without a token.
+// On an error the previous tokens stay, but the level is still applied: a mistake in the token file
+// must not leave the port open.
 func (d *daemon) setAccess(l *config.Local) error {
 	tokens, err := control.ReadTokens(l.Tokens)
 	if err != nil {
@@ -80,12 +81,12 @@ func (d *daemon) listenForControl(ctx context.Context, v *state.View, l *config.
 	return d.control.Listen(ctx, localAddress(l, l.Control), restricted(v))
 }
 
-// listenForMetrics does so with the port for Prometheus.
+// listenForMetrics is the same for the metrics port.
 func (d *daemon) listenForMetrics(ctx context.Context, v *state.View, l *config.Local) error {
 	return d.metrics.Listen(ctx, localAddress(l, l.Metrics), restricted(v))
 }
 
-// webSettings are those of the port for browsers.
+// webSettings returns the settings of the web port.
 func webSettings(l *config.Local, v *state.View) web.Settings {
 	names := []string{self.Name()}
 	if host, _, err := net.SplitHostPort(l.Web); err == nil {
@@ -94,11 +95,11 @@ func webSettings(l *config.Local, v *state.View) web.Settings {
 	return web.Settings{Listen: localAddress(l, l.Web), Restricted: restricted(v), Names: names, Certificate: l.WebCert}
 }
 
-// errJailedSocket is why a control port that is a path stays where it is.
+// errJailedSocket is why a reload can not move the control port to a Unix socket in a chroot.
 var errJailedSocket = errors.New("control port: a socket outside its jail is out of reach of this process")
 
-// movePorts has this process listen for its operator and for Prometheus where a file that was read
-// again says. It returns what to change in its settings, and notes on what can not be.
+// movePorts moves the control, metrics and web ports to where a reloaded file says. It returns the
+// change to the local settings, and notes on what failed.
 func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func(*config.Local), notes []string) {
 	v, now := d.state.View(), d.local.Load()
 	to := *now
@@ -114,7 +115,7 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 			err = d.listenForControl(ctx, v, file)
 		}
 		if err != nil {
-			notes = append(notes, err.Error()) // which names the word
+			notes = append(notes, err.Error()) // the error names the keyword
 		} else {
 			to.Control = file.Control
 		}
@@ -126,7 +127,7 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 			to.Metrics = file.Metrics
 		}
 	}
-	// Also where the words are the same: the files may have something new.
+	// Even if the settings are unchanged: the certificate may have been renewed.
 	if err := d.web.Configure(ctx, webSettings(file, v)); err != nil {
 		notes = append(notes, err.Error()+"; the page for browsers stays as it was")
 	} else {
@@ -138,8 +139,8 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 	}, notes
 }
 
-// localAddress is where this node listens for its operator and for Prometheus. In a cluster the file
-// is the same on all nodes, so the address of any of them stands for each one's own.
+// localAddress returns the address on which this node opens a control, metrics or web port. All
+// nodes of a cluster share one file, so any peer's address in text stands for this node's own.
 func localAddress(l *config.Local, text string) string {
 	i := strings.LastIndexByte(text, ':')
 	if !l.Clustered() || i < 0 {

@@ -38,41 +38,41 @@ type member struct {
 	local *atomic.Pointer[config.Local] // the daemon's
 	file  *fileSettings
 	log   *slog.Logger
-	wake  func() // has the daemon look at the settings
+	wake  func() // triggers the daemon's reconcile
 
 	proxy  *proxy.Proxy
 	direct *direct.Forwarder
 
-	notify         *notify.Program // nil: nobody to tell
-	notifiedRole   string          // what notify was told last; owned by roleChanged
-	vip            *vip.VIP        // nil: nothing to hold, and none of what follows
+	notify         *notify.Program // nil without `notify`
+	notifiedRole   string          // role last passed to notify; owned by roleChanged
+	vip            *vip.VIP        // nil if there is no address to hold; then the fields below are unused
 	holder         holder.Holder
 	fallback       *holder.Fallback
 	reachMonitor   *reach.Monitor
-	networkProbe   *vip.NetworkWatch // what fallback sees
-	neighbourProbe *vip.NetworkWatch // what reachMonitor sees
+	networkProbe   *vip.NetworkWatch // used by fallback
+	neighbourProbe *vip.NetworkWatch // used by reachMonitor
 
 	holds context.Context
 	stop  context.CancelFunc // ends holds
-	held  chan struct{}      // closed when the last term has been undone
+	held  chan struct{}      // closed when the last term has been cleaned up
 
 	roles         holder.RoleKeeper
-	roleChange    chan struct{}         // this node's role has changed; room for one
-	eligibilityMu sync.Mutex            // held from a look until the cluster has been told: the newest look counts
+	roleChange    chan struct{}         // signalled when the role changes; capacity 1
+	eligibilityMu sync.Mutex            // held from evaluation to report, so that the newest result wins
 	listenErr     atomic.Pointer[error] // why not all listeners are open
 
 	setLocal  func(func(*config.Local))    // changes the settings of this process
-	configure func()                       // brings the data plane up to them
+	configure func()                       // applies them to the data plane
 	fileVIPs  atomic.Pointer[[]config.VIP] // the virtual addresses of this node's file, if it could hold them
-	vipsRead  chan struct{}                // they are others now; room for one
-	vipChange sync.Mutex                   // held while this node changes to them
+	vipsRead  chan struct{}                // signalled when fileVIPs wait to be applied; capacity 1
+	vipChange sync.Mutex                   // held while switching to fileVIPs
 
 	fileSettingsView *config.Plan // what this node's file and command line ask for
 	diskStateTried   time.Time    // when useDiskState was last tried; owned by the fallback's loop
 }
 
-// openMember opens this node's part in the cluster: its port, its log and what it
-// needs to hold the addresses.
+// openMember opens what a cluster member needs: the cluster port, the Raft log and the means to
+// hold the addresses.
 func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	local := d.local.Load()
 	m = &member{
@@ -131,7 +131,7 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	return m, nil
 }
 
-// openVIP introduces to each other who takes part in holding the addresses.
+// openVIP creates and connects the components that hold the virtual addresses.
 func (m *member) openVIP(local *config.Local) {
 	gateway := gatewayOf(local)
 	m.networkProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
@@ -143,11 +143,11 @@ func (m *member) openVIP(local *config.Local) {
 		Leases: m.fallback, Address: m.vip, Log: m.log, Heartbeat: func() time.Duration { return m.local.Load().Timing() },
 		Eligible: m.mayHold, NewLeader: m.node.HasSuccessor, Taken: m.node.SuccessorHolds, Continues: m.fallback.Follows, OnEvent: m.roles.Handle,
 	}
-	gateway.None = false // an answer that nobody gives proves nothing
+	gateway.None = false // reachMonitor needs real replies, even with `gateway none`
 	m.neighbourProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
 }
 
-// connect introduces what carries clients' bytes.
+// connect connects the member to the data plane.
 func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
 	m.proxy, m.direct, m.holder.Traffic = p, f, p
 	m.holder.BeforeServe = func() { p.AdoptUnsaved(m.node.ConsumeUnsaved()) }
@@ -167,8 +167,8 @@ func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
 	}
 }
 
-// useDiskState takes what is on this node's disk for the settings of the cluster, where
-// a node of two has started alone: nobody is there to say what was committed.
+// useDiskState takes the log on this node's disk as the cluster's settings. It is for a node of a
+// two-node cluster that has started alone, so that no leader can say what was committed.
 func (m *member) useDiskState() {
 	if m.ready() == nil || time.Since(m.diskStateTried) < diskStateRetry {
 		return
@@ -182,12 +182,12 @@ func (m *member) useDiskState() {
 	m.adoptSettings()
 }
 
-// diskStateRetry is how often that is tried.
+// diskStateRetry is the interval between attempts of useDiskState.
 const diskStateRetry = 10 * time.Second
 
-// gatewayOf is whom fallback asks.
+// gatewayOf returns the gateway that fallback probes.
 func gatewayOf(l *config.Local) vip.Gateway {
-	addr, _ := netip.ParseAddr(l.Gateway) // a word is no address
+	addr, _ := netip.ParseAddr(l.Gateway) // stays invalid for auto and none
 	return vip.Gateway{Addr: addr, None: l.Gateway == "none"}
 }
 
@@ -199,7 +199,7 @@ func vipConfig(l *config.Local, log *slog.Logger) vip.Config {
 	return c
 }
 
-// virtual are the addresses that a bare port to listen on means.
+// virtual returns the virtual addresses, on which a service with a bare port listens.
 func virtual(l *config.Local) []netip.Addr {
 	var all []netip.Addr
 	for _, a := range l.VIPs {
@@ -208,8 +208,8 @@ func virtual(l *config.Local) []netip.Addr {
 	return all
 }
 
-// run takes part until ctx ends. Then the addresses go first, the word that they
-// are free is given, and the cluster is left last.
+// run takes part in the cluster until ctx ends. Then it removes the addresses, announces their
+// release, and leaves the cluster last.
 func (m *member) run(ctx context.Context) error {
 	always := context.WithoutCancel(ctx)
 	group, parts := errgroup.WithContext(always)
@@ -240,7 +240,7 @@ func (m *member) run(ctx context.Context) error {
 	}
 	select {
 	case <-ctx.Done():
-	case <-parts.Done(): // a part failed
+	case <-parts.Done(): // a component failed
 	}
 	m.stop()
 	<-m.held
@@ -251,7 +251,8 @@ func (m *member) run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// holdVIPs holds the addresses whenever it is this node's turn, until stop.
+// holdVIPs runs the holder, which holds the addresses whenever this node is entitled to, until
+// m.stop is called.
 func (m *member) holdVIPs() {
 	defer close(m.held)
 	if m.vip != nil {
@@ -259,7 +260,7 @@ func (m *member) holdVIPs() {
 	}
 }
 
-// ready tells why the settings of the cluster are not known here yet.
+// ready returns an error while this node does not know the cluster's settings.
 func (m *member) ready() error {
 	if m.roles.Role().KnowsSettings() {
 		return nil
@@ -272,14 +273,15 @@ func (m *member) ready() error {
 	}
 }
 
-// apply is for a node that knows the settings. A cluster that has none yet leaves the data plane as it is.
+// apply calls configure and records the result. It does nothing on a witness, or before the
+// cluster's settings are known.
 func (m *member) apply(configure func() error) error {
 	if m.ready() != nil || m.self.Witness {
 		return nil
 	}
 	err := configure()
 	m.listenErr.Store(&err)
-	m.reportEligibility() // a leader that is ready and has not said so would be relieved
+	m.reportEligibility() // or a leader that is ready would be replaced as ineligible
 	return err
 }
 
@@ -296,12 +298,12 @@ func (m *member) mayForward() (packets, answers bool) {
 	return m.vip.Allowed()
 }
 
-// start leaves the settings for later: the others may have some already, see seedNewCluster.
+// start does not seed the state: the cluster may have settings already, see seedNewCluster.
 func (m *member) start(context.Context, state.Command) error { return nil }
 
 func (m *member) author(by string) string { return by + " at " + m.self.Addr.Addr().String() }
 
-// learns reports whether this node leads: one learns for all.
+// learns reports whether this node is the leader, which records observations for all nodes.
 func (m *member) learns() bool {
 	l := m.node.Lease()
 	return l.Valid && l.CaughtUp && m.ready() == nil

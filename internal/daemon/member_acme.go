@@ -8,8 +8,8 @@ import (
 	"pen/proxy"
 )
 
-// challengeQuery asks a node for a challenge of ACME; the service and the token follow. A program such as
-// certbot runs on any node, and the authority asks the holder.
+// challengeQuery asks a node for an ACME challenge; the service and the token follow. An ACME
+// client such as certbot may run on any node, but the certificate authority asks the holder.
 const challengeQuery = "acme-challenge "
 
 // findChallenge asks all other nodes at once, and takes the first answer.

@@ -17,7 +17,7 @@ var (
 	errNotHere = errors.New("no quorum, and this node does not hold the address: a change can be forced only on the one that is HOLDER(fallback)")
 )
 
-// changeable tells why the settings can not be changed on this node now.
+// changeable returns an error if the settings can not be changed on this node now.
 func (m *member) changeable(forced bool) error {
 	alone := false
 	if m.fallback != nil {
@@ -41,8 +41,8 @@ func (m *member) changeable(forced bool) error {
 	return nil
 }
 
-// latest lets an empty command pass through the log: what this node has then applied is all that came before it.
-// Without a quorum nothing comes, and the change that is about to follow says so.
+// latest commits an empty command as a barrier, so that the view includes all earlier changes.
+// Without a quorum it skips that; the change that follows reports the error.
 func (m *member) latest(ctx context.Context) *state.View {
 	if m.node.Status().Quorum {
 		_, _ = m.node.Propose(ctx, state.Command{})
@@ -50,20 +50,20 @@ func (m *member) latest(ctx context.Context) *state.View {
 	return m.node.View()
 }
 
-// commit makes a change, forced with nobody to agree.
+// commit proposes a change or, if forced, applies it on this node alone.
 func (m *member) commit(ctx context.Context, c state.Command, forced bool) (state.Result, error) {
 	if !forced {
 		return m.node.Propose(ctx, c)
 	}
 	err := m.node.Force(c)
 	if errors.Is(err, cluster.ErrNotInFallback) {
-		err = errQuorum // it has come just now
+		err = errQuorum // the quorum has just come back
 	}
 	return state.Result{}, err
 }
 
-// withLevel refuses what the state can not take yet. To raise the level is for the leader, when all nodes
-// know it.
+// withLevel refuses a command that needs a higher state level. Only the leader raises the level,
+// once all nodes support it.
 func (m *member) withLevel(c state.Command) (state.Command, error) {
 	need, now := state.RequiredLevel(c.Ops), m.node.View().Level()
 	switch {
@@ -76,7 +76,8 @@ func (m *member) withLevel(c state.Command) (state.Command, error) {
 	}
 }
 
-// watchForced has forced changes carried out, which are no changes of the state yet.
+// watchForced triggers reconcile on each forced change, since those do not change the replicated
+// state yet.
 func (m *member) watchForced(ctx context.Context) {
 	for {
 		changed := m.node.WatchForced()

@@ -2,7 +2,7 @@ package daemon
 
 import "pen/internal/metrics"
 
-// counters are those of a node of a cluster. That of the state comes last.
+// counters reports the counters of a cluster member. state_index comes last.
 func (m *member) counters(t metrics.Sink) {
 	defer stateIndex(m.node, t)
 	s := m.node.Status()

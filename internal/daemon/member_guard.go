@@ -8,16 +8,16 @@ import (
 	"pen/cluster"
 )
 
-// release is what the guard says when this node has died in that term.
+// release returns the message that the guard sends if this node dies in that term.
 func (m *member) release(term uint64) []byte {
 	if !m.fallback.ElectedIn(term) {
-		return nil // nobody was elected in it
+		return nil // a term of fallback, without an election
 	}
 	return m.node.ReleaseMessage(term)
 }
 
-// updateGuardConns gives the guard the connections over which it can say that this node has
-// died, when they are others than before.
+// updateGuardConns gives the guard the connections on which it announces this node's death, if they
+// differ from before.
 func (m *member) updateGuardConns(before []cluster.ReleaseConn) []cluster.ReleaseConn {
 	now := m.node.ReleaseConns()
 	slices.SortFunc(now, func(a, b cluster.ReleaseConn) int { return slices.Compare(a.Peer[:], b.Peer[:]) })

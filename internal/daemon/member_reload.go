@@ -11,9 +11,9 @@ import (
 	"pen/state"
 )
 
-// fileRead follows what this node's file says otherwise about who is in the cluster, peers, preempt and timing, and about
-// the virtual addresses. All else that it says about the cluster counts from the next start, and so does what this node itself
-// can not become while it runs: the words are those, and the notes for who asked.
+// fileRead applies a reload's changes to peers, preempt, timing and the virtual addresses. Other
+// cluster settings, and changes that this node can not make while running, take effect at the next
+// start: words lists them. The notes are for the requester.
 func (m *member) fileRead(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
 	back := m.revertsPeerFile(m.fileSettingsView, plan, before, m.node.View())
 	now, file := m.local.Load().Membership, plan.Local.Membership
@@ -53,8 +53,8 @@ func (m *member) fileRead(plan *config.Plan, before *state.View) (change func(*c
 	}, words, notes
 }
 
-// mergedMembership is what counts after a reload. What a node does without a majority goes
-// with a new list: the rule of the old one may be an error there.
+// mergedMembership returns the membership after a reload. quorum_loss changes together with the
+// list of peers, because the old rule may be invalid for the new list.
 func mergedMembership(now, file config.Membership) config.Membership {
 	if slices.Contains(now.Differs(file), "peers") {
 		now.QuorumLoss = file.QuorumLoss
@@ -63,7 +63,8 @@ func mergedMembership(now, file config.Membership) config.Membership {
 	return now
 }
 
-// adaptPeers is a list as far as this process can follow it.
+// adaptPeers adjusts a new list of peers to what this process can apply without a restart, and
+// returns notes on the rest.
 func (m *member) adaptPeers(peers []config.Peer) (all []config.Peer, told []string) {
 	all = slices.Clone(peers)
 	i := slices.IndexFunc(all, func(p config.Peer) bool { return p.Addr == m.self.Addr })
@@ -85,8 +86,8 @@ func peersOf(peers []config.Peer) (all []cluster.Peer) {
 	return all
 }
 
-// nextStartErrors tells what the next start would refuse of those words, as far as this
-// machine shows it now. In a jail the files are not where a start finds them.
+// nextStartErrors returns the errors that the next start would find in those keywords, as far as
+// can be seen now. In a chroot it checks nothing, since paths differ from those at a start.
 func nextStartErrors(l *config.Local, words []string) (told []string) {
 	if l.Chroot != "" {
 		return nil
@@ -99,9 +100,9 @@ func nextStartErrors(l *config.Local, words []string) (told []string) {
 	return told
 }
 
-// revertsPeerFile tells that a file has undone what another node's has said: the settings have
-// changed where this node's file says what it said before, and somebody else's did not.
-// As a rule this one is the older one. Empty: nothing of that kind.
+// revertsPeerFile returns a warning if this reload has undone a change from another node's file, or
+// else "". That is so when a setting has changed although this node's file still says the same
+// about it, and another node changed it last. Usually this node's file is the outdated one.
 func (m *member) revertsPeerFile(last, now *config.Plan, before, after *state.View) string {
 	own := map[string]bool{}
 	for _, x := range config.Differences(last.View, now.View) {

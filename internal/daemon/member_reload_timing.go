@@ -8,10 +8,11 @@ import (
 	"pen/internal/config"
 )
 
-// timingConfirmTimeout is how long a reload waits for the holder to know of a shorter time.
+// timingConfirmTimeout is how long a reload waits for the leader to confirm a shorter timing.
 const timingConfirmTimeout = time.Second
 
-// changeTiming has this node go by the timing of its file. The note tells what keeps it from counting.
+// changeTiming applies the timing of this node's file. The note says why it is not in force yet, if
+// so.
 func (m *member) changeTiming(file *config.Membership) (note string) {
 	before := m.node.Heartbeat()
 	if err := m.node.SetHeartbeat(file.Timing()); err != nil {
@@ -30,5 +31,5 @@ func (m *member) changeTiming(file *config.Membership) (note string) {
 	return ""
 }
 
-// fenceTimeout is for how long the kernel answers without being told again.
+// fenceTimeout is how long the kernel keeps answering for the addresses without a renewal.
 func fenceTimeout(m *config.Membership) time.Duration { return m.Timing() / 2 }

@@ -11,22 +11,22 @@ import (
 	"pen/vip"
 )
 
-// Other virtual addresses in the file of one node count when the files of all nodes that may hold them have
-// the same: one that only some could hold would be gone with the next holder. Each node asks the others,
-// when it has read its file and then once a second, and changes when all agree. Who is away does not
-// count: it reads its file when it starts.
+// Changed virtual addresses take effect only when the files of all possible holders agree: an
+// address that only some nodes know would vanish at the next failover. Each node queries the others
+// after a reload and then once a second, and switches when all agree. Nodes that are down do not
+// count: they read their file when they start.
 
 // vipQuery is how a node asks another for the addresses of its file.
 const vipQuery = "vip"
 
-// How often nodes are asked while their files differ, and how long they may take.
+// Interval and timeout of the queries while the files differ.
 const (
 	vipQueryInterval = time.Second
 	vipQueryTimeout  = time.Second
 )
 
-// readVIPs takes note of the addresses that this node's file has now. The note tells what keeps them from being in
-// force; restart says that only a start helps.
+// readVIPs records the addresses in the reloaded file and tries to switch to them. The note says
+// why they are not in force yet; restart means that they need a restart.
 func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 	now := m.local.Load().VIPs
 	switch {
@@ -79,7 +79,8 @@ func (m *member) followVIPs(ctx context.Context) {
 	}
 }
 
-// switchToFileVIPs changes to the addresses of this node's file, or returns the nodes that do not have them.
+// switchToFileVIPs switches to the addresses of this node's file, or returns the nodes whose files
+// do not have them yet.
 func (m *member) switchToFileVIPs(ctx context.Context) (missing []string, err error) {
 	m.vipChange.Lock()
 	defer m.vipChange.Unlock()
@@ -98,7 +99,7 @@ func (m *member) switchToFileVIPs(ctx context.Context) (missing []string, err er
 	return nil, nil
 }
 
-// useVIPs has services that listen on a port alone listen there.
+// useVIPs makes services with a bare port listen on vips.
 func (m *member) useVIPs(vips []config.VIP) {
 	m.setLocal(func(l *config.Local) { l.VIPs = vips })
 	m.proxy.SetVirtual(virtual(m.local.Load()))
@@ -130,7 +131,8 @@ func (m *member) nodesWithoutVIPs(ctx context.Context, want string) (missing []s
 	return missing
 }
 
-// vipsText is the same for the same addresses. The interfaces are each node's own.
+// vipsText returns a canonical form of the addresses. It omits the interfaces, which differ between
+// nodes.
 func vipsText(vips []config.VIP) string {
 	var all []string
 	for _, v := range vips {

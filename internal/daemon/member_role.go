@@ -13,24 +13,25 @@ import (
 
 // mayHold reports whether this node may take the addresses.
 func (m *member) mayHold() bool {
-	// What this node goes by the leader's loop has to know: it would transfer the address
-	// again for a reason that is over.
+	// Report eligibility here too: with stale information the leader's loop would transfer the
+	// address away for a reason that no longer holds.
 	if !m.reportEligibility() && !m.readiness().MayTake(m.node.HasBetterHolder(), m.node.HasPossibleHolder()) {
 		return false
 	}
 	return !m.node.View().Drained(m.node.ID())
 }
 
-// sharesClients reports whether another node has clients too: in a cluster without virtual
-// addresses, and while they move. This node still has clients then, and the new leader already
-// tries the servers for them.
+// sharesClients reports whether another node serves clients too: in a cluster without virtual
+// addresses, and during a transfer, when this node still has clients and the new leader already
+// tries the servers.
 func (m *member) sharesClients() bool {
 	leader, _ := m.node.Leader()
 	return m.vip == nil || leader != "" && leader != m.node.ID()
 }
 
-// roleChanged tells of each change of this node's role, see holder.RoleKeeper. The other nodes, the
-// service manager and the metrics are told what it is when they are told something.
+// roleChanged logs each change of this node's role and passes it to `notify`, see
+// holder.RoleKeeper. The other nodes, systemd and the metrics read the current role at their next
+// update.
 func (m *member) roleChanged(before, now holder.Role) {
 	switch {
 	case now.State == holder.Taking:
@@ -48,7 +49,8 @@ func (m *member) roleChanged(before, now holder.Role) {
 	}
 }
 
-// role is what this node is now. That the kernel has the addresses it tells who asks.
+// role returns this node's current role. It first moves from Taking to Holding if the kernel has
+// the addresses by now.
 func (m *member) role() holder.Role {
 	if r := m.roles.Role(); r.State == holder.Taking && m.vip.State().Held {
 		m.roles.Handle(holder.AddressesUp, r.Term)
@@ -56,11 +58,11 @@ func (m *member) role() holder.Role {
 	return m.roles.Role()
 }
 
-// reportEvery is how often report looks for what nobody tells.
+// reportEvery is how often report polls for changes that trigger no event.
 const reportEvery = 500 * time.Millisecond
 
-// report keeps the cluster informed of what this node could do, and the guard
-// able to speak for it.
+// report keeps the cluster informed of this node's eligibility and status, and keeps the guard's
+// connections to the peers current.
 func (m *member) report(ctx context.Context) {
 	var spoken []cluster.ReleaseConn
 	heard := map[cluster.ID]time.Time{}
@@ -69,7 +71,7 @@ func (m *member) report(ctx context.Context) {
 		switch able := m.reportEligibility(); {
 		case able:
 			m.roles.Handle(holder.Able, 0)
-		case m.vip == nil || !errors.Is(*m.listenErr.Load(), holder.ErrNotOpen): // which is no fault
+		case m.vip == nil || !errors.Is(*m.listenErr.Load(), holder.ErrNotOpen): // not open yet is no fault
 			m.roles.Handle(holder.Unable, 0)
 		}
 		m.node.SetHolderStatus(m.holderStatus())
@@ -90,13 +92,12 @@ func (m *member) report(ctx context.Context) {
 	}
 }
 
-// memberSilence is for how long a member must have been silent to be one that has
-// come back: it speaks twice a second.
+// memberSilence is how long a member must have been silent to count as having come back. Members
+// report twice a second.
 const memberSilence = time.Second
 
-// memberBack reports whether a member is heard again after a silence. The network
-// between may have been cut, and neighbours on its side may still believe in
-// another holder.
+// memberBack reports whether a member is heard again after a silence. The network may have been
+// partitioned, and neighbours on its side may still have another holder's MAC address.
 func memberBack(heard map[cluster.ID]time.Time, members []cluster.MemberStatus) (some bool) {
 	for _, o := range members {
 		if o.Self || o.Heard.IsZero() {
@@ -116,11 +117,11 @@ func (m *member) addressChanged() <-chan struct{} {
 	return m.vip.Changed()
 }
 
-// holderStatus is what the others show of this node.
+// holderStatus returns the status that this node publishes to the others.
 func (m *member) holderStatus() cluster.HolderStatus {
 	var h cluster.HolderStatus
-	// Who transfers the addresses goes by it, and the kernel may need its time. What
-	// others remove later is added again, and no end of the holding.
+	// A transfer waits for Holding, so it is set only once the kernel has the addresses. It stays
+	// set if another program removes one, since that is added again.
 	switch r := m.role(); {
 	case r.State == holder.Holding:
 		h.Holding, h.Since = true, r.Since
@@ -135,8 +136,8 @@ func (m *member) holderStatus() cluster.HolderStatus {
 	return h
 }
 
-// reportEligibility tells the cluster how many addresses this node could hold, and reports whether
-// all is well.
+// reportEligibility publishes how many addresses this node could hold, and reports whether it is
+// fully eligible.
 func (m *member) reportEligibility() bool {
 	m.eligibilityMu.Lock()
 	defer m.eligibilityMu.Unlock()
@@ -157,7 +158,7 @@ func (m *member) readiness() holder.Readiness {
 	return r
 }
 
-// directErr tells why this node can not forward although the settings ask for it.
+// directErr returns an error if direct server return is configured but does not work on this node.
 func (m *member) directErr() error {
 	if err := m.direct.Err(); err != nil {
 		return err
@@ -168,7 +169,7 @@ func (m *member) directErr() error {
 	return nil
 }
 
-// holding is what the control port, the service manager and Prometheus are told.
+// holding returns the status shown to the control port, systemd and Prometheus.
 func (m *member) holding() commands.Holding {
 	h := commands.Holding{Readiness: m.readiness(), VIP: m.vip != nil, Witness: m.self.Witness, Status: m.holderStatus(), Lease: m.node.Lease()}
 	if m.vip == nil {

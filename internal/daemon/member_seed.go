@@ -10,8 +10,8 @@ import (
 	"pen/state"
 )
 
-// seedNewCluster gives a new cluster its settings. In one that has some this node
-// compares them with its file.
+// seedNewCluster gives a new cluster its first settings from this node's file. If the cluster has
+// settings already, it only compares them with the file.
 func (m *member) seedNewCluster(ctx context.Context) {
 	select {
 	case <-ctx.Done():
@@ -27,9 +27,9 @@ func (m *member) seedNewCluster(ctx context.Context) {
 			break
 		}
 		if leader, _ := m.node.Leader(); seeded && leader != "" && leader != m.node.ID() {
-			break // who leads now has no file to merge; the difference will be told
+			break // another node leads, so this file is not merged; adoptSettings logs the difference
 		}
-		// A state that a single node brings along comes first.
+		// State imported from a standalone node must be committed before the file is merged.
 		if l := m.node.Lease(); l.Valid && l.CaughtUp && (seeded || merged) {
 			if err := m.seedCluster(ctx); err != nil && m.node.View().SeedSum() != before {
 				continue // another node was quicker
@@ -58,9 +58,9 @@ func (m *member) seedNewCluster(ctx context.Context) {
 	}
 }
 
-// seedCluster makes this node's file the settings of the cluster, unless another
-// node's was quicker. A file with words of level 3 raises the level at once: no older program could
-// start with it, and until all nodes were heard clients would be served without routes, checks or TLS to servers.
+// seedCluster merges this node's file into the cluster's settings, unless another node was quicker.
+// A file with keywords of level 3 raises the level at once: no older program could start with it,
+// and waiting for all nodes would serve clients without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
 	c, err := m.file.seed(m.fileSettingsView, "start")
 	if err != nil {
@@ -73,8 +73,7 @@ func (m *member) seedCluster(ctx context.Context) error {
 	return errors.Join(err, res.Err)
 }
 
-// adoptSettings takes the cluster's settings as this node's, and tells if the file says
-// something else.
+// adoptSettings puts the cluster's settings in force on this node, and warns if its file differs.
 func (m *member) adoptSettings() {
 	if before, err := lastFileSettings(m.node.View()); err == nil {
 		if want, err := dns.FillAddresses(m.fileSettingsView.View, before, m.node.View()); err == nil && want != m.fileSettingsView.View {
@@ -91,12 +90,13 @@ func (m *member) adoptSettings() {
 		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", changeCount(c))
 	}
 	m.roles.Handle(holder.SettingsKnown, 0)
-	m.reportEligibility() // now: another node that is a moment quicker would get the address
+	m.reportEligibility() // at once, or a node that reports a moment earlier gets the address
 	m.wake()
 }
 
-// applyNewServiceLimits gives the services of a cluster that this node has bootstrapped the limits and names which
-// are known at a later level only: a new cluster begins at the first one, and rises when all nodes were heard.
+// applyNewServiceLimits completes the seed of a cluster that this node has bootstrapped with the
+// limits and names that need a higher state level. A new cluster begins at level 1, and rises once
+// all nodes have been heard.
 func (m *member) applyNewServiceLimits(ctx context.Context) {
 	for m.node.View().Level() < state.NewestLevel {
 		views := m.node.Watch()

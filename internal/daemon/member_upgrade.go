@@ -11,11 +11,11 @@ import (
 	"pen/internal/holder"
 )
 
-// A member of a cluster is upgraded by a restart: two processes never share a vote, and the others serve
-// meanwhile. It asks for a permit, moves the addresses away, ends and begins anew. Where it may not restart
-// yet it goes on, says so, and asks again.
+// A cluster member is upgraded by a restart: two processes must never share a vote, and the other
+// nodes serve meanwhile. It requests a restart permit, transfers the addresses, and restarts.
+// Without a permit it keeps running, logs why, and retries.
 
-// upgradeRetry is how often a node that waits asks again.
+// upgradeRetry is the interval between requests for a restart permit.
 const upgradeRetry = 2 * time.Second
 
 // memberUpgrade is an upgrade that has been asked for.
@@ -25,7 +25,7 @@ type memberUpgrade struct {
 	reason string // why it waits
 }
 
-// begin reports whether nobody has asked before.
+// begin marks the upgrade as requested, and reports whether this is the first request.
 func (u *memberUpgrade) begin() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -48,7 +48,7 @@ func (u *memberUpgrade) giveUp() {
 	u.asked, u.reason = false, ""
 }
 
-// UpgradeWaits tells what an upgrade of this node waits for; empty: nobody has asked for one.
+// UpgradeWaits returns what an upgrade of this node waits for; empty if none was requested.
 func (d *daemon) UpgradeWaits() string {
 	d.upgrade.mu.Lock()
 	defer d.upgrade.mu.Unlock()
@@ -78,7 +78,7 @@ func (d *daemon) upgradeMember(ctx context.Context, m *member, by string) (strin
 	return "this node restarts with the new program", nil
 }
 
-// tryRestart ends this process for a restart, or tells what keeps it from that.
+// tryRestart stops this process for a restart, or returns what prevents that.
 func (d *daemon) tryRestart(ctx context.Context, m *member) error {
 	if err := m.node.RequestRestart(ctx); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (d *daemon) tryRestart(ctx context.Context, m *member) error {
 	return nil
 }
 
-// runUpgrade goes on with an upgrade that waits.
+// runUpgrade retries a waiting upgrade until it succeeds.
 func (d *daemon) runUpgrade(ctx context.Context, m *member) {
 	select {
 	case <-ctx.Done():
@@ -123,9 +123,9 @@ func (d *daemon) runUpgrade(ctx context.Context, m *member) {
 	}
 }
 
-// retryRestart is tryRestart after a wait, which may have lasted for days: program and file are checked
-// again when the node's turn has come. A node whose last check was refused asks for no permit until one
-// passes, since that would keep the others waiting.
+// retryRestart is tryRestart after a wait, which may have lasted for days, so program and file are
+// checked again once the permit is granted. After a failed check the node requests no permit until
+// a check passes, since holding one would block the other nodes.
 func (d *daemon) retryRestart(ctx context.Context, m *member, wasRefused bool) (refused bool, err error) {
 	if !wasRefused {
 		if err := m.node.RequestRestart(ctx); err != nil {

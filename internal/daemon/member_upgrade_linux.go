@@ -14,19 +14,19 @@ import (
 	"pen/internal/privileges"
 )
 
-// checkTimeout is how long the new program may take to look at its settings.
+// checkTimeout is how long the new program's --check may take.
 const checkTimeout = 10 * time.Second
 
-// errRestartByManager ends a process that can not become the new program itself.
+// errRestartByManager ends a process that can not exec the new program itself.
 var errRestartByManager = errors.New("ended for an upgrade: the service manager starts the new program")
 
-// hasDropped reports whether this process has given up what a start needs.
+// hasDropped reports whether this process has given up privileges that a start needs.
 func (d *daemon) hasDropped() bool {
 	local := d.local.Load()
 	return local.Chroot != "" || local.User != "" && d.startedAsRoot && os.Geteuid() != 0
 }
 
-// canRestart tells why this process can not be followed by the new program.
+// canRestart returns an error if this process can not be restarted with the new program.
 func (d *daemon) canRestart() error {
 	switch {
 	case d.file.line.Local.File == "-":
@@ -37,8 +37,9 @@ func (d *daemon) canRestart() error {
 	return nil
 }
 
-// checkProgram runs the new program on the settings: what it refuses would be missing in the cluster. Who
-// has given up rights can not tell what root could read.
+// checkProgram runs the new program with --check, since a node that fails to start would be missing
+// from the cluster. It is skipped after privileges were dropped: root may read files that this
+// process can not.
 func (d *daemon) checkProgram(ctx context.Context) error {
 	if d.hasDropped() {
 		return nil
@@ -58,8 +59,8 @@ func (d *daemon) checkProgram(ctx context.Context) error {
 	return nil
 }
 
-// becomeNewProgram ends this program and begins the new one in its place, with the same number: whoever
-// watches the process sees none end. It comes back with an error only.
+// becomeNewProgram execs the new program. The process id stays, so a supervisor sees no exit. It
+// returns only on an error.
 func (d *daemon) becomeNewProgram() error {
 	if d.hasDropped() {
 		return errRestartByManager

@@ -1,14 +1,14 @@
 package daemon
 
-// A connection with its two sockets costs the kernel about 8 KiB while it is quiet, and
-// with TLS this process 19 more. Buffers grow with what is on its way.
+// An idle connection's two sockets cost the kernel about 8 KiB; TLS costs this process 19 KiB more.
+// Buffers grow with the data in flight.
 const memoryPerConn = 32 << 10
 
-// defaultConns is for systems that do not tell how much memory there is.
+// defaultConns is the connection limit where the amount of memory is unknown.
 const defaultConns = 10_000
 
-// connsForMemory is how many connections half of so many bytes are enough for. The
-// other half is for known clients, and for whatever else runs here.
+// connsForMemory returns how many connections fit into half of memory, in bytes. The other half is
+// for the affinity tables and for other programs.
 func connsForMemory(memory int64) int {
 	if memory <= 0 {
 		return defaultConns

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// memoryLimit is how many bytes this process and its sockets may have: what the machine has, or
-// less where a control group says so. 0: nobody tells.
+// memoryLimit returns the memory available to this process and its sockets, in bytes: that of the
+// machine, or a lower cgroup limit. 0 means unknown.
 func memoryLimit() int64 {
 	var info unix.Sysinfo_t
 	var most int64
@@ -24,8 +24,7 @@ func memoryLimit() int64 {
 	return most
 }
 
-// cgroupLimit is the least that the control groups of this process allow, or 0. Groups lie in each
-// other, and each may have a limit.
+// cgroupLimit returns the lowest memory limit of this process's cgroups and their ancestors, or 0.
 func cgroupLimit(root fs.FS) (least int64) {
 	groups, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {
@@ -41,7 +40,7 @@ func cgroupLimit(root fs.FS) (least int64) {
 			if parts[1] != "memory" {
 				continue
 			}
-			top, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes" // the first version
+			top, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes" // cgroup v1
 		}
 		for group := path.Join("/", parts[2]); ; group = path.Dir(group) {
 			b, err := fs.ReadFile(root, path.Join(top, group, file))

@@ -2,5 +2,5 @@
 
 package daemon
 
-// memoryLimit would be how many bytes this process may have.
+// memoryLimit returns 0, unknown, on this system.
 func memoryLimit() int64 { return 0 }

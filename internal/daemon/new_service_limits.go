@@ -5,10 +5,10 @@ import (
 	"pen/state"
 )
 
-// withNewServiceLimits is what a plan for a new machine asks for of this one: a service that is new has
-// the limits of new ones, and its servers weights, as far as the plan names none. One that stands keeps
-// its numbers, which may be an older program's, until somebody names others. before is what
-// was asked for when files were last read.
+// withNewServiceLimits adapts a plan, made as if for an empty state, to the current state. A new
+// service gets the default limits and server weights, unless the plan sets them. An existing
+// service keeps its values, which may be an older program's defaults, until the operator sets
+// others. before is the seed.
 func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.View) (*state.View, error) {
 	have, usual := f.state.View(), state.Defaults()
 	usual.Hash = state.HashOn // of clusters, at the first level
@@ -47,8 +47,8 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 	return plan.View.Preview(state.Command{Ops: append(ops, plan.DefaultWeights(before)...)})
 }
 
-// supportsSetting reports whether a setting can be had at the level of the state, which a node
-// that stands alone raises.
+// supportsSetting reports whether the state level allows an operation. On a standalone node it
+// always does, since that raises the level as needed.
 func (f *fileSettings) supportsSetting(o state.Op) bool {
 	level := state.NewestLevel
 	if f.member != nil {
@@ -57,7 +57,7 @@ func (f *fileSettings) supportsSetting(o state.Op) bool {
 	return state.RequiredLevel([]state.Op{o}) <= level
 }
 
-// seedFor remembers what a plan for a new machine asks for of this one.
+// seedFor returns the operation that records a plan, after withNewServiceLimits, as the seed.
 func (f *fileSettings) seedFor(plan *config.Plan) (state.SetSeed, error) {
 	before, err := lastFileSettings(f.state.View())
 	if err != nil {

@@ -12,57 +12,57 @@ import (
 	"pen/vip"
 )
 
-// node is what a node that stands alone and one of a cluster (member) do in their own way.
+// node is what differs between a standalone node (alone) and a cluster member (member).
 type node interface {
-	// connect introduces what carries clients' bytes. It comes before all else.
+	// connect connects the node to the data plane. It is called first.
 	connect(*proxy.Proxy, *direct.Forwarder)
 	// run keeps the state, and takes part in the cluster, until ctx ends.
 	run(ctx context.Context) error
-	// shutdown ends the service in good order, before the parts of the process end.
+	// shutdown stops serving gracefully, before the components of the process stop.
 	shutdown(ctx context.Context)
-	// start makes the settings of a start those of the state, unless that is for later.
+	// start commits the seed; a cluster member does that later.
 	start(ctx context.Context, seed state.Command) error
 
-	// ready tells why the settings are not known here yet.
+	// ready returns an error while this node does not know the settings.
 	ready() error
-	// changeable tells why they can not be changed now; forced: without a quorum.
+	// changeable returns an error if they can not be changed now; forced means without a quorum.
 	changeable(forced bool) error
 	// commit makes a command part of the state.
 	commit(ctx context.Context, c state.Command, forced bool) (state.Result, error)
-	// latest is the state with all that was changed before, also by way of other nodes.
+	// latest returns a view with all earlier changes, including those made on other nodes.
 	latest(ctx context.Context) *state.View
-	// withLevel makes a command one that a state of the present level can take.
+	// withLevel raises the state level along with a command that needs it, or refuses the command.
 	withLevel(state.Command) (state.Command, error)
-	// author names who asks for a change, for people on other nodes.
+	// author returns the name under which a change is recorded; in a cluster it includes the node.
 	author(by string) string
-	// learns reports whether this node takes into the state what servers and names show.
+	// learns reports whether this node records observations of servers and DNS names in the state.
 	learns() bool
 
-	// apply brings the data plane up to the settings, and takes note of how that went.
+	// apply calls configure, which applies the settings to the data plane, and records the result.
 	apply(configure func() error) error
 	// dropPorts keeps the kernel from answering on them.
 	dropPorts([]vip.Port)
 	// sharesClients reports whether another node has clients at the same time, or is about to take them over.
 	sharesClients() bool
-	// findChallenge returns the answer to a challenge of ACME that another node has, or nothing.
+	// findChallenge returns the response to an ACME challenge that another node has, or nil.
 	findChallenge(ctx context.Context, service, token string) []byte
-	// mayForward tells what direct server return may do now.
+	// mayForward reports whether direct server return may now forward packets, and whether it may
+	// answer ARP and neighbour discovery.
 	mayForward() (packets, answers bool)
 
-	// fileRead is told what a start with the file that was just read would ask for, and the settings before
-	// it. It returns what to change in this process, the words that count from the next start, and notes for
-	// who asked.
+	// fileRead is called after a reload, with the file's plan and the settings before it. It
+	// returns the change to the local settings, the keywords that need a restart, and notes for the
+	// requester.
 	fileRead(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
 
 	holding() commands.Holding
 	counters(metrics.Sink)
-	// afterDrop returns a function that tells, when the process is in its jail and its user, what is out
-	// of its reach there.
+	// afterDrop returns a function to call after chroot and the change of user. That function
+	// returns an error for what the node needs and can no longer reach.
 	afterDrop(*config.Local) (func() error, error)
 }
 
-// stateStore makes changes of the state: a standalone.Store for a node that stands
-// alone, a cluster.Node for one of several.
+// stateStore keeps the state: a standalone.Store on a standalone node, a cluster.Node on a member.
 type stateStore interface {
 	Propose(context.Context, state.Command) (state.Result, error)
 	View() *state.View

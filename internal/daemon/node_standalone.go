@@ -17,7 +17,7 @@ import (
 	"pen/vip"
 )
 
-// alone is a node that agrees with itself.
+// alone is a standalone node: it commits commands without a cluster.
 type alone struct {
 	*standalone.Store
 	drain       func(context.Context) // lets connections finish
@@ -54,8 +54,8 @@ func (a alone) commit(ctx context.Context, c state.Command, _ bool) (state.Resul
 
 func (a alone) latest(context.Context) *state.View { return a.View() }
 
-// withLevel raises the level when a command needs that, and begins a new state at the newest: there is no
-// program before this one that would want to read it.
+// withLevel raises the level when a command needs that. A new state begins at the newest level,
+// since no older program will have to read it.
 func (a alone) withLevel(c state.Command) (state.Command, error) {
 	need := state.RequiredLevel(c.Ops)
 	if a.View().Index == 0 {
@@ -101,12 +101,12 @@ func (a alone) counters(m metrics.Sink) {
 	m.Gauge("state_disk_ok", st.Err == nil, "Whether the last write of the state worked.")
 }
 
-// stateIndex is the one figure of every state.
+// stateIndex reports the one metric that standalone nodes and members share.
 func stateIndex(s interface{ View() *state.View }, m metrics.Sink) {
 	m.Gauge("state_index", s.View().Index, "Changes of the state so far.")
 }
 
-// ageOf is in whole seconds; -1 for what has never happened.
+// ageOf returns the seconds since t; -1 for the zero time.
 func ageOf(t time.Time) int64 {
 	if t.IsZero() {
 		return -1

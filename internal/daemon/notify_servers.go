@@ -12,14 +12,15 @@ import (
 	"pen/state"
 )
 
-// openServersNotifier is for the program of `notify_servers`, if there is one. A witness has no clients.
+// openServersNotifier sets up the `notify_servers` program, if there is one. A witness runs none,
+// since it has no clients.
 func (d *daemon) openServersNotifier(l *config.Local) {
 	if l.NotifyServers != "" && !d.witness {
 		d.serversNotifier = notify.NewServers(l.NotifyServers, d.log)
 	}
 }
 
-// onServerTransition is told by the data plane.
+// onServerTransition is called by the data plane when a server goes down or comes up.
 func (d *daemon) onServerTransition(t proxy.ServerTransition) {
 	d.commands.NoteTransition(&t)
 	if d.serversNotifier == nil {
@@ -37,8 +38,8 @@ func (d *daemon) onServerTransition(t proxy.ServerTransition) {
 	})
 }
 
-// checkServersNotifier tells why this process could not run the program, as the user and in the jail that
-// it has by now.
+// checkServersNotifier returns an error if the process can not run the program after chroot and the
+// change of user.
 func (d *daemon) checkServersNotifier(l *config.Local) error {
 	if d.serversNotifier == nil {
 		return nil

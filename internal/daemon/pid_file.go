@@ -12,15 +12,14 @@ import (
 
 // pidFile names this process for scripts.
 type pidFile struct {
-	path    string // empty: nobody wants one
+	path    string // empty: no pid file
 	written bool
 }
 
 const pidRetry = 10 * time.Second // between two attempts to write it
 
-// write writes the decimal number of the process without a line end, as the
-// original does, over what an earlier process left. It is written in place: the
-// user that pen has become may be allowed to write the file, but not the
+// write writes the process id in decimal without a newline, as the original does. It overwrites the
+// file in place: after dropping privileges pen may be allowed to write the file but not its
 // directory.
 func (p *pidFile) write() error {
 	if p.path == "" || p.written {
@@ -45,7 +44,7 @@ func (p *pidFile) writeAtStart(log *slog.Logger) {
 	}
 }
 
-// run tries until it is written or ctx ends.
+// run retries until the file is written or ctx ends.
 func (p *pidFile) run(ctx context.Context) {
 	for p.write() != nil {
 		select {
@@ -56,8 +55,8 @@ func (p *pidFile) run(ctx context.Context) {
 	}
 }
 
-// remove removes the file, unless another process has put its own number there.
-// Where the directory is not ours the file stays, and is empty.
+// remove removes the file, unless it has another process's id by now. If the directory is not
+// writable, it empties the file instead.
 func (p *pidFile) remove() {
 	if !p.written {
 		return

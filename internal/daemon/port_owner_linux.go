@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// portOwner tells which other program listens where a service shall. Nobody is found by who may
-// not look into other processes; and pen itself, which may run while its file is checked, is
-// no other program.
+// portOwner returns an error that names the program listening at that address. It finds none
+// without permission to inspect other processes. Another pen does not count: it may be running
+// while its file is checked.
 func portOwner(at netip.AddrPort) error {
 	if at.Port() == 0 || !errors.Is(tryBind(at), unix.EADDRINUSE) {
 		return nil
@@ -31,7 +31,7 @@ func portOwner(at netip.AddrPort) error {
 	return nil
 }
 
-// tryBind binds a socket and does not listen, so that no client meets it.
+// tryBind binds a socket without listening, so that no client can connect to it.
 func tryBind(at netip.AddrPort) error {
 	domain, address := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Port: int(at.Port()), Addr: at.Addr().As16()})
 	if at.Addr().Is4() {
@@ -65,7 +65,7 @@ func listeningSockets(port uint16) (sockets []string) {
 	return sockets
 }
 
-// processOfSocket is the number of a process that has a socket.
+// processOfSocket returns the id of a process that has the socket open.
 func processOfSocket(socket string) string {
 	all, _ := filepath.Glob("/proc/[0-9]*/fd/*")
 	for _, name := range all {

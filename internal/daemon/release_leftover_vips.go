@@ -13,10 +13,9 @@ import (
 	"pen/vip"
 )
 
-// Release takes the virtual addresses of these settings away from this machine,
-// if a pen that was killed together with its guard has left any, and the packet
-// filter's rules for them. It says on w what it has found. While a pen serves
-// here it refuses.
+// Release removes the configured virtual addresses and their nftables rules from this machine, if a
+// pen that was killed together with its guard has left them. It writes what it found to w. It
+// refuses while a pen runs here.
 func Release(line *config.CommandLine, w io.Writer) error {
 	file := readStart(line.Local.File)
 	if file.err != nil {
@@ -41,7 +40,7 @@ func Release(line *config.CommandLine, w io.Writer) error {
 	return err
 }
 
-// checkPortUnused returns an error if somebody has the cluster's port of this node.
+// checkPortUnused returns an error if this node's cluster port is in use.
 func checkPortUnused(self netip.AddrPort) error {
 	ln, err := net.Listen("tcp", self.String())
 	if err == nil {
@@ -53,5 +52,5 @@ func checkPortUnused(self netip.AddrPort) error {
 		}
 		return fmt.Errorf("%s is in use: pen runs on this node; to move the addresses say `cluster transfer` on its control port, or end it first", self)
 	}
-	return nil // without its own address it can not run either
+	return nil // pen can not run without this address either
 }

@@ -18,11 +18,11 @@ import (
 	"pen/state"
 )
 
-// Reload reads the file again and takes it over whole, or changes nothing. What is told
-// is for who asked: what has changed, and what can not.
+// Reload reads the file again and applies all of it, or nothing. It returns lines for the
+// requester: what has changed, and what could not.
 //
-// What becomes of a setting depends on what the file said when it was last read, what it says now, and
-// what is in force:
+// What becomes of a setting depends on what the file said when it was last read, what it says now,
+// and what is in force:
 //
 //	last  now  in force   merged    classic
 //	a     a    b          b         a         somebody has changed it since
@@ -31,9 +31,10 @@ import (
 //	-     c    b          c         c
 //	-     -    b          b         b
 //
-// Merged, which state.Merge works out, is for a state that outlives the process or is that of several
-// nodes, see keepsState. A node alone that keeps nothing is a classic one: the file wins, as with the
-// original. The settings of the process are in no state: there the file wins always, as at a start.
+// The merge, see state.Merge, is used when the state outlives the process or is shared by a
+// cluster, see keepsState. On a standalone node without data_dir the file wins, as with the
+// original ("classic"). Local settings are not in the state: for them the file always wins, as at a
+// start.
 func (d *daemon) Reload(ctx context.Context, by string) (told []string, err error) {
 	file := d.local.Load().File
 	if file == "" {
@@ -59,14 +60,14 @@ func (d *daemon) Reload(ctx context.Context, by string) (told []string, err erro
 	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), notes...), nil
 }
 
-// keepsState reports whether what was changed by hand is there after a restart, or on other nodes.
+// keepsState reports whether changes made at run time survive a restart or reach other nodes.
 func keepsState(l *config.Local) bool { return l.DataDir != "" || l.Clustered() }
 
-// applyFile brings the statements of a file into force, as one command, and then what is read with them.
-// The notes are about what stays as it was.
+// applyFile applies the statements of a file as one command, then reloads certificates, cluster
+// settings and ports. The notes say what stays unchanged.
 func (d *daemon) applyFile(ctx context.Context, by string, statements []config.Statement) (notes []string, err error) {
 	fresh := d.file.fresh()
-	fresh.Resolve, fresh.AllowUnresolved = resolveOnce(config.SystemResolver), true // names of the command line are not what is read again
+	fresh.Resolve, fresh.AllowUnresolved = resolveOnce(config.SystemResolver), true // only names in the file must resolve, see unresolvedIn
 	plan, err := fresh.Plan(ctx, d.file.line.With(statements))
 	if err != nil {
 		return nil, err
@@ -100,7 +101,8 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	return notes, nil
 }
 
-// overruledByOptions tells which changes of the file do not count, now or after a restart.
+// overruledByOptions returns a note for each change in the file that the command line overrides,
+// also after a restart.
 func overruledByOptions(line *config.CommandLine, last, now *config.Local) (notes []string) {
 	for _, word := range slices.Sorted(maps.Keys(now.Filed)) {
 		if now.Filed[word] != last.Filed[word] && line.Says(word) && !config.Lookup(word).Repeatable {
@@ -110,7 +112,7 @@ func overruledByOptions(line *config.CommandLine, last, now *config.Local) (note
 	return notes
 }
 
-// unresolvedIn tells which names of the file have no address.
+// unresolvedIn returns an error for each name in the file that has no address.
 func unresolvedIn(file []config.Statement, names []config.UnresolvedName) error {
 	var errs []error
 	for _, n := range names {
@@ -121,12 +123,11 @@ func unresolvedIn(file []config.Statement, names []config.UnresolvedName) error 
 	return errors.Join(errs...)
 }
 
-// maxMergeTries is how often a file is merged anew because another node's was read at
-// the same time.
+// maxMergeTries is how often a merge is tried when other nodes reload at the same time.
 const maxMergeTries = 10
 
-// mergeFile proposes what a file asks for, see Reload. After that the others' reload of the same file
-// finds nothing to do.
+// mergeFile proposes the changes that a file asks for, see Reload. After that, a reload of the same
+// file on another node changes nothing.
 func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement) error {
 	for range maxMergeTries {
 		now := d.state.View()
@@ -148,7 +149,7 @@ func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner,
 	return errors.New("other files are read all the time: try again")
 }
 
-// mergedOps are what the file asks for otherwise than when one was last read.
+// mergedOps returns the operations for what has changed in the file since the seed.
 func (d *daemon) mergedOps(plan *config.Plan, statements []config.Statement) ([]state.Op, error) {
 	if err := d.checkReload(plan, statements); err != nil {
 		return nil, err
@@ -156,11 +157,12 @@ func (d *daemon) mergedOps(plan *config.Plan, statements []config.Statement) ([]
 	c, err := d.file.seed(plan, "")
 	if changeCount(c) == 0 && !d.local.Load().Clustered() {
 		return nil, err
-	} // and a node of a cluster may be behind
+	} // a member proposes even then: its view may be stale
 	return c.Ops, err
 }
 
-// classicOps are that, and on top all that the file says. Where it says nothing the command line counts.
+// classicOps returns the merged operations with every statement of the file applied on top. Where
+// the file says nothing, the command line counts.
 func (d *daemon) classicOps(ctx context.Context, now *state.View, fresh config.Planner, plan *config.Plan, statements []config.Statement) ([]state.Op, error) {
 	last, err := fresh.Plan(ctx, d.file.line.ForReload(statements))
 	if err != nil {
@@ -197,7 +199,7 @@ func (d *daemon) classicOps(ctx context.Context, now *state.View, fresh config.P
 	return ops, nil
 }
 
-// failureOps is what operations do that state.Diff leaves alone.
+// failureOps returns the parts of ops that set FailedAt or OutUntil, which state.Diff ignores.
 func failureOps(ops []state.Op) (all []state.Op) {
 	for _, o := range ops {
 		if s, ok := o.(state.SetServer); ok && setsFailure(o) {
@@ -208,8 +210,8 @@ func failureOps(ops []state.Op) (all []state.Op) {
 	return all
 }
 
-// resolveOnce asks r about each name one time: the answers of a name server vary, and what one
-// reading of a file comes to must not.
+// resolveOnce wraps r so that each name is resolved once: DNS answers vary, and one reload must use
+// the same address throughout.
 func resolveOnce(r config.Resolver) config.Resolver {
 	var mu sync.Mutex
 	answers := map[string]func() (netip.Addr, error){}
@@ -225,8 +227,8 @@ func resolveOnce(r config.Resolver) config.Resolver {
 	}
 }
 
-// applyReload changes the settings of this process as a file that was read again says. What
-// matters only at start is left for the next one. The caller holds reloadMu.
+// applyReload returns the change that a reloaded file makes to the local settings. Start-only
+// settings are skipped. The caller holds reloadMu.
 func (d *daemon) applyReload(plan *config.Plan, statements []config.Statement) func(*config.Local) {
 	before := d.lastLocal
 	return func(l *config.Local) {
@@ -236,8 +238,8 @@ func (d *daemon) applyReload(plan *config.Plan, statements []config.Statement) f
 	}
 }
 
-// setAll carries out the settings of this process among the statements. Those
-// that matter only at start are left for the next one.
+// setAll returns a function that applies the local settings among the statements, except the
+// start-only ones.
 func setAll(statements []config.Statement) func(*config.Local) {
 	return func(l *config.Local) {
 		for i := range statements {

@@ -1,7 +1,7 @@
 package daemon
 
-// whyRestart tells for each word why a reload can not change it. Ports, addresses, peers and timing
-// can as a rule, and have a note of their own where that fails.
+// whyRestart explains for each keyword why a reload can not change it. Ports, addresses, peers and
+// timing usually can be changed, and get their own note when that fails.
 func whyRestart(words []string) (notes []string) {
 	for _, word := range words {
 		why := ""

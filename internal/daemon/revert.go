@@ -8,8 +8,8 @@ import (
 	"pen/state"
 )
 
-// Revert makes the settings what a file asks for, as one change, and returns what that changes. With
-// check it only tells.
+// Revert resets the settings to those of a file, in one change, and returns the differences. With
+// check it changes nothing.
 func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check bool) ([]config.Difference, error) {
 	d.reloadMu.Lock()
 	defer d.reloadMu.Unlock()

@@ -28,14 +28,14 @@ func (d *daemon) drain(ctx context.Context) {
 	d.log.Info("draining", "at_most", patience)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	// A second signal means: now.
+	// A second signal ends the drain at once.
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	d.proxy.Drain(ctx)
 }
 
-// shutdown transfers the addresses, if they are here, before anything else of this
-// process ends: to another node, or else to nobody.
+// shutdown gives up the addresses, if this node holds them, before anything else stops. It
+// transfers them to another node if one can take them.
 func (m *member) shutdown(ctx context.Context) {
 	if m.vip != nil && m.node.Lease().Valid {
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -49,8 +49,8 @@ func (m *member) shutdown(ctx context.Context) {
 	m.roles.Handle(holder.Stop, 0)
 	m.reportEligibility()
 	m.stop()
-	// Listeners that close while the addresses are here refuse clients. Each step of
-	// a term's end has its own limit.
+	// Wait until the addresses are gone: closing the listeners earlier would refuse clients. Each
+	// step of ending a term has its own timeout.
 	select {
 	case <-m.held:
 	case <-time.After(4 * holder.TransferTimeout):

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// catchSignals hears nothing: this system has no signals of the kind.
+// catchSignals catches nothing: this system does not have these signals.
 func catchSignals() (heard <-chan os.Signal, end func()) { return nil, func() {} }
 
 // signals has nothing to wait for.

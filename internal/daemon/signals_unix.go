@@ -9,9 +9,9 @@ import (
 	"syscall"
 )
 
-// catchSignals takes signals from now on, until end. It comes before anything is opened: a
-// signal that nobody has asked for ends the process, and who sees a port open may
-// send one. TERM and INT are not among them: main ends the context for those.
+// catchSignals catches HUP, USR1 and USR2 until end is called. It must run before anything is
+// opened: an uncaught signal ends the process, and a script may send one as soon as it sees a port
+// open. main handles TERM and INT by ending the context.
 func catchSignals() (heard <-chan os.Signal, end func()) {
 	c := make(chan os.Signal, 4)
 	signal.Notify(c, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)

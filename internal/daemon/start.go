@@ -31,16 +31,16 @@ type Config struct {
 	Stdout  io.Writer // replies of -O and of the file
 	Stderr  io.Writer // the log in the foreground
 
-	// Stay serves in this process whatever the command line says of the foreground:
-	// who has started it watches it.
+	// Stay keeps pen in the foreground regardless of the settings, for a caller that supervises
+	// this process.
 	Stay bool
-	// Serving is called when all is open, once; nil: nobody waits for it.
+	// Serving is called once, when everything is open. It may be nil.
 	Serving func()
-	// ForceExit ends the process. It is called when a start does not end soon after ctx has:
-	// a long file or a disk that hangs can not be interrupted. nil: it is waited for.
+	// ForceExit ends the process. It is called if a start does not return soon after ctx has ended:
+	// reading a long file or a hanging disk can not be interrupted. If nil, Run waits.
 	ForceExit func()
 
-	toSyslog bool // this process is in the background, and its log the system's
+	toSyslog bool // this process runs in the background and logs to syslog
 }
 
 // Run does what the command line asks until ctx, a signal or the control port
@@ -64,12 +64,12 @@ func Run(ctx context.Context, c Config) error {
 		case !listening:
 			from.refuse(ErrNothingToDo)
 			return ErrNothingToDo
-		case from != nil: // it has a session of its own, if that was wanted
+		case from != nil: // the old process has detached already, if that was wanted
 			c.toSyslog = !foreground
 		case !foreground && file.Stream:
 			return errPipeInBackground
 		case !foreground:
-			started() // the other process has a start of its own to end
+			started() // the background process watches its own start
 			return background.Start(ctx)
 		}
 	}
@@ -88,11 +88,11 @@ func Run(ctx context.Context, c Config) error {
 	return nil
 }
 
-// startAbortGrace is how long a start may take to notice that it is not wanted any more.
+// startAbortGrace is how long a start may take to return after ctx has ended.
 const startAbortGrace = time.Second
 
-// watchStart sees to it that a start ends with ctx, until it is called done. What is on the disk
-// stands a process that dies.
+// watchStart calls ForceExit if ctx ends and done is not called within startAbortGrace. The data on
+// disk survives such an exit.
 func (c *Config) watchStart(ctx context.Context) (done func()) {
 	starting, done := context.WithCancel(context.WithoutCancel(ctx))
 	if c.ForceExit != nil {
@@ -107,7 +107,7 @@ func (c *Config) watchStart(ctx context.Context) (done func()) {
 	return done
 }
 
-// The errors that Run's caller treats apart.
+// Errors that Run's caller handles specially.
 var (
 	// ErrReported ends a background process whose parent tells the operator why.
 	ErrReported = errors.New("the start failed, as reported")
@@ -133,10 +133,10 @@ func readStart(name string) startFile {
 	return startFile{file, err}
 }
 
-// peekSettings tells where to run, and whether there is anything to do, before
-// anything is checked: mistakes are for the process that serves to find, once.
+// peekSettings reports whether to stay in the foreground and whether there is anything to listen
+// on. It validates nothing: the serving process reports mistakes, so that they appear once.
 func peekSettings(line *config.CommandLine, file startFile) (foreground, listening bool) {
-	listening = file.err != nil // who knows; that process will say
+	listening = file.err != nil // unknown; the serving process reports the error
 	var local config.Local
 	for _, s := range line.With(file.Statements) {
 		s.Set(&local)
@@ -167,7 +167,7 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 	d.logs = logs.NewClients(d.log, c.Stderr, func(file string) error { return commands.CheckNotDataDir(d.local.Load().DataDir, file) })
 	plan, err := d.firstPlan(ctx, c, file)
 	if err != nil {
-		// `systemctl status` often lacks the log of a process that has lived so short.
+		// `systemctl status` often misses the log of a process that exits so quickly.
 		d.sdNotifier.SetPhase(systemd.PhaseStopping, err.Error())
 		return err
 	}
@@ -180,9 +180,9 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 	return d.becomeNewProgram()
 }
 
-// firstPlan works out the settings that command line and file ask for. Replies
-// go to standard output, where the original sends them, but not into a journal: there
-// they are numbers of which nobody knows what they mean.
+// firstPlan computes the settings from the command line and the file. Replies to their statements
+// go to standard output, as in the original, unless that is the journal: there they would be
+// numbers without context.
 func (d *daemon) firstPlan(ctx context.Context, c Config, start startFile) (*config.Plan, error) {
 	for _, notice := range c.Line.Notices {
 		fmt.Fprintln(c.Stderr, notice)
@@ -209,7 +209,7 @@ func (d *daemon) firstPlan(ctx context.Context, c Config, start startFile) (*con
 	return plan, err
 }
 
-// initCommand is what writes the file that is missing.
+// initCommand returns the command that creates the missing configuration file.
 func initCommand(file string) string {
 	if file == "/etc/pen/pen.conf" {
 		return "pen --init"
@@ -217,8 +217,8 @@ func initCommand(file string) string {
 	return "pen --init -F " + file
 }
 
-// firstFile takes what the start has read. As with the original a file that is
-// not there yet is no reason to stay away: `write` can make it.
+// firstFile returns the statements of the file and logs its warnings. As in the original, a missing
+// file is no error: `write` can create it.
 func (d *daemon) firstFile(file startFile) ([]config.Statement, error) {
 	if file.Missing {
 		d.log.Warn("no configuration file", "err", file.err)
@@ -285,7 +285,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 		return err
 	}
 	if d.toSyslog {
-		d.syslog = logs.ConnectSyslog() // before the jail, which has no /dev/log
+		d.syslog = logs.ConnectSyslog() // before the chroot, which has no /dev/log
 	}
 	defer d.logs.Close()
 	if err := d.logs.OpenBeforeJail(ctx, local); err != nil {
@@ -312,13 +312,13 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	if err := d.detach(parent); err != nil {
 		return err
 	}
-	d.logOutput.SetPreface(func() {}) // this line says as much
+	d.logOutput.SetPreface(func() {}) // the next line replaces the preface
 	d.log.Info("pen serves", "version", d.version, "file", d.file.line.Local.File)
 	serving()
 	return d.serve(ctx)
 }
 
-// openState opens the state as it is on this node's disk, alone or with others.
+// openState opens the state, as a cluster member or as a standalone node.
 func (d *daemon) openState(local *config.Local, plan *config.Plan) error {
 	if local.Clustered() {
 		m, err := d.openMember(plan)
@@ -339,8 +339,8 @@ func (d *daemon) openState(local *config.Local, plan *config.Plan) error {
 	return nil
 }
 
-// commitStart brings the settings of this start into force, now that nothing that
-// can go wrong is left, but for the disk.
+// commitStart commits and applies the seed. It comes late in the start, when only a disk error can
+// still make that fail.
 func (d *daemon) commitStart(ctx context.Context, seed state.Command) error {
 	if err := d.node.start(ctx, seed); err != nil {
 		return err
@@ -348,8 +348,7 @@ func (d *daemon) commitStart(ctx context.Context, seed state.Command) error {
 	return d.node.apply(d.applyState)
 }
 
-// detach lets the process that waits for this one go. From then on the log is
-// the system's.
+// detach switches the log to syslog and lets the waiting parent process exit.
 func (d *daemon) detach(p *background.Parent) error {
 	if !d.toSyslog {
 		return nil

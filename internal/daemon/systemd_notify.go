@@ -7,14 +7,14 @@ import (
 	"pen/internal/systemd"
 )
 
-// sdNotifyEvery is how often the service manager is told what has changed.
+// sdNotifyEvery is how often the status for systemd is updated.
 const sdNotifyEvery = time.Second
 
-// runSDNotify keeps the service manager informed until ctx ends. The first word is
-// that the service is ready: everything is open and runs. A node that waits for
-// others is ready, too: who starts nodes one after the other would wait for ever.
+// runSDNotify keeps systemd informed until ctx ends. The first message is READY, since everything
+// is open and running. A node that still waits for its peers is ready too, or starting the nodes
+// one after the other would hang.
 func (d *daemon) runSDNotify(ctx context.Context) error {
-	d.awaitOwnership(ctx) // until then another process is the service
+	d.awaitOwnership(ctx) // until then the old process is the main one
 	look := time.NewTicker(sdNotifyEvery)
 	defer look.Stop()
 	for {
@@ -27,8 +27,7 @@ func (d *daemon) runSDNotify(ctx context.Context) error {
 	}
 }
 
-// reloading tells that the file is read again. The function that it returns
-// tells the end of it.
+// reloading tells systemd that a reload has begun; done tells it that the reload has ended.
 func (d *daemon) reloading() (done func()) {
 	d.sdNotifier.SetPhase(systemd.PhaseReloading, "reading the settings again")
 	return func() { d.sdNotifier.SetPhase(systemd.PhaseReady, d.commands.StatusLine()) }

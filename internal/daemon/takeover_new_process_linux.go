@@ -19,7 +19,8 @@ import (
 	"pen/state"
 )
 
-// predecessor is the process whose place this one takes.
+// predecessor is the old process, which this one replaces. The protocol is in package takeover; the
+// old process's side is in takeover_old_process_linux.go.
 type predecessor struct {
 	conn     *takeover.Conn
 	pid      int
@@ -32,12 +33,12 @@ type predecessor struct {
 	flows       []proxy.FlowRecord
 	flowSockets []int
 
-	yours chan struct{} // closed when the other process has let go of everything but its connections
+	yours chan struct{} // closed when the old process has released all but its connections
 	gone  chan struct{} // closed when it has ended
-	conns atomic.Int64  // that it still has
+	conns atomic.Int64  // connections that it still has
 }
 
-// The first word of a socket's name says whose it is.
+// The prefix of a socket's name says which component it belongs to.
 const (
 	ofServices = "service "
 	ofControl  = "control "
@@ -49,7 +50,7 @@ func newPredecessor(conn *takeover.Conn) *predecessor {
 	return &predecessor{conn: conn, services: proxy.Sockets{}, control: control.Sockets{}, metrics: control.Sockets{}, web: control.Sockets{}, yours: make(chan struct{}), gone: make(chan struct{})}
 }
 
-// startedByPredecessor finds the process that has started this one to take its place; nil: there is none.
+// startedByPredecessor returns the process that has started this one for an upgrade, or nil.
 func startedByPredecessor() *predecessor {
 	if conn := takeover.Started(); conn != nil {
 		return newPredecessor(conn)
@@ -57,8 +58,7 @@ func startedByPredecessor() *predecessor {
 	return nil
 }
 
-// findPredecessor is the one that has started this process, or that the command line names; nil: there is
-// none.
+// findPredecessor returns started, or else the process that --takeover names, or nil.
 func findPredecessor(ctx context.Context, started *predecessor, address string) (*predecessor, error) {
 	if started != nil || address == "" {
 		return started, nil
@@ -67,7 +67,7 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 	if err != nil {
 		return nil, fmt.Errorf("takeover: %w: expected the Unix socket on which pen answers, see the word control", err)
 	}
-	// What is sent before that could be taken for a part of the line.
+	// Wait for Welcome: anything sent earlier could be read as part of the command line.
 	conn.SetTimeout(handoverPatience)
 	defer conn.SetTimeout(0)
 	m, fds, err := conn.Receive()
@@ -83,15 +83,15 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 	return newPredecessor(conn), nil
 }
 
-// refuse tells the other process why this one does not take its place.
+// refuse tells the old process why this one does not take over.
 func (p *predecessor) refuse(err error) {
 	if p != nil {
-		_ = p.conn.Send(takeover.Message{Kind: takeover.Refusal, Text: err.Error()}) // it sees the end, too
+		_ = p.conn.Send(takeover.Message{Kind: takeover.Refusal, Text: err.Error()}) // if this fails, it still sees the close
 		p.conn.Close()
 	}
 }
 
-// ask gets the sockets and the state.
+// ask requests and receives the listening sockets and a snapshot of the state.
 func (p *predecessor) ask(version string, local *config.Local) error {
 	p.conn.SetTimeout(handoverPatience)
 	defer p.conn.SetTimeout(0)
@@ -119,7 +119,7 @@ func (p *predecessor) ask(version string, local *config.Local) error {
 	}
 }
 
-// keep sorts sockets by whose they are.
+// keep sorts received sockets by component.
 func (p *predecessor) keep(names []string, fds []int) {
 	for i, fd := range fds {
 		if i >= len(names) {
@@ -140,7 +140,7 @@ func (p *predecessor) keep(names []string, fds []int) {
 	}
 }
 
-// loops is how many loops this process needs: each has a socket of every listener of datagrams.
+// loops returns how many loops this process needs: each loop has one socket of every UDP listener.
 func (p *predecessor) loops() (n int) {
 	for name, fds := range p.services {
 		if strings.HasPrefix(name, "udp ") {
@@ -150,7 +150,7 @@ func (p *predecessor) loops() (n int) {
 	return n
 }
 
-// inherit lets the data plane begin with what the other process has.
+// inherit sets the proxy up to start paused, on the old process's sockets.
 func (p *predecessor) inherit(o *proxy.Options) {
 	if p != nil {
 		o.Inherited, o.Paused, o.Loops = p.services, true, p.loops()
@@ -178,7 +178,8 @@ func (p *predecessor) webSockets() control.Sockets {
 	return p.web
 }
 
-// openStore opens the state: as another process has sent it, or as it is on the disk.
+// openStore opens the state: from the old process's snapshot in a takeover, otherwise from the
+// disk.
 func (d *daemon) openStore(local *config.Local) (*standalone.Store, error) {
 	p := d.predecessor
 	if p == nil {
@@ -191,7 +192,7 @@ func (d *daemon) openStore(local *config.Local) (*standalone.Store, error) {
 	return standalone.OpenSuccessor(local.DataDir, &p.snapshot, d.log)
 }
 
-// awaitOwnership returns when no other process is the service any more.
+// awaitOwnership waits until the old process, if there is one, has handed over completely.
 func (d *daemon) awaitOwnership(ctx context.Context) {
 	if d.predecessor != nil {
 		select {
@@ -201,7 +202,7 @@ func (d *daemon) awaitOwnership(ctx context.Context) {
 	}
 }
 
-// awaitTurn says that everything is open, and waits for the word to serve.
+// awaitTurn sends Ready to the old process and waits for Serve.
 func (d *daemon) awaitTurn() error {
 	p := d.predecessor
 	if p == nil {
@@ -238,7 +239,7 @@ func (d *daemon) awaitTurn() error {
 	}
 }
 
-// closeUnwanted closes the sockets that the settings of this process do not have any more.
+// closeUnwanted closes the inherited sockets that the new settings do not use.
 func (d *daemon) closeUnwanted() {
 	d.proxy.CloseInherited()
 	for _, some := range []control.Sockets{d.predecessor.control, d.predecessor.metrics, d.predecessor.web} {
@@ -249,8 +250,8 @@ func (d *daemon) closeUnwanted() {
 	}
 }
 
-// runAsSuccessor begins to accept, says so, and then hears what the other process learns and counts until that
-// has ended.
+// runAsSuccessor begins to accept and sends Serving. Then it receives the old process's commands
+// and counters until that process has ended.
 func (d *daemon) runAsSuccessor(ctx context.Context) error {
 	p := d.predecessor
 	if p == nil {
@@ -301,7 +302,7 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 	}
 }
 
-// reopenPredecessorLogs has the process before this one open its logs again: it writes to them until its last
+// reopenPredecessorLogs tells the old process to reopen its logs: it writes to them until its last
 // connection has ended.
 func (d *daemon) reopenPredecessorLogs() {
 	if p := d.predecessor; p != nil && isClosed(p.yours) {
@@ -309,7 +310,7 @@ func (d *daemon) reopenPredecessorLogs() {
 	}
 }
 
-// predecessorConns is how many connections the process before this one has; false: there was none.
+// predecessorConns returns how many connections the old process has; false if there was none.
 func (d *daemon) predecessorConns() (int64, bool) {
 	if d.predecessor == nil {
 		return 0, false
@@ -334,7 +335,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// readPredecessor takes what the other process has learned and counted.
+// readPredecessor applies a message with the old process's counters or with one of its commands.
 func (d *daemon) readPredecessor(m takeover.Message) {
 	switch m.Kind {
 	case takeover.Figures:

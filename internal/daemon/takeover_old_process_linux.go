@@ -17,20 +17,21 @@ import (
 )
 
 const (
-	// handoverPatience is how long a new process may take to open everything. Who asks for an upgrade on
-	// the control port gets the answer in time.
+	// handoverPatience is how long the new process may take to open everything. It is short enough
+	// for `upgrade` on the control port to be answered in time.
 	handoverPatience = 15 * time.Second
-	// serveTimeout is how long clients may wait in the queues of the listeners until the new process
+	// serveTimeout is how long clients may wait in the listen backlog until the new process
 	// accepts. It has opened everything by then.
 	serveTimeout = 3 * time.Second
 
-	learnedMax    = 1 << 14 // commands on their way to the successor
+	learnedMax    = 1 << 14 // commands queued for the successor
 	figuresEvery  = time.Second
 	flowsAtOnce   = 200
 	socketsAtOnce = 200
 )
 
-// successor is the process that has taken the place of this one.
+// successor is the new process, which replaces this one. The protocol is in package takeover; the
+// new process's side is in takeover_new_process_linux.go.
 type successor struct {
 	conn    *takeover.Conn
 	pid     int
@@ -38,12 +39,12 @@ type successor struct {
 	learned chan []byte
 }
 
-// takeoverHandler answers processes that ask on the control port.
+// takeoverHandler returns the handler for takeover requests on the control port.
 func (d *daemon) takeoverHandler() func(context.Context, control.Peer, *net.UnixConn) {
 	return d.serveTakeover
 }
 
-// serveTakeover is what a process gets that was started from outside and asks on the control port.
+// serveTakeover handles the request of a process that was started with --takeover.
 func (d *daemon) serveTakeover(ctx context.Context, from control.Peer, c *net.UnixConn) {
 	conn, err := takeover.Own(c)
 	if err != nil {
@@ -68,8 +69,8 @@ func (d *daemon) serveTakeover(ctx context.Context, from control.Peer, c *net.Un
 	}
 }
 
-// handOver gives the place of this process to the one at the other end. After an error everything is as
-// before.
+// handOver hands the service over to the process at the other end of conn. After an error
+// everything is as before.
 func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successor, err error) {
 	if !d.handingOver.CompareAndSwap(false, true) {
 		return nil, errHandingOver
@@ -94,7 +95,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	if err := d.sendSockets(conn); err != nil {
 		return nil, err
 	}
-	_ = d.proxy.Flush(ctx) // what is not there yet follows
+	_ = d.proxy.Flush(ctx) // what this misses is sent later as Learned
 	snap := store.Follow(s.learn)
 	_, err = snap.WriteTo(conn.Stream(takeover.State))
 	snap.Release()
@@ -110,7 +111,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	if err := d.yieldListeners(s); err != nil {
 		return nil, err
 	}
-	// From here on the other one serves.
+	// From here on the new process serves.
 	if err := errors.Join(store.Detach(), d.sendLearned(s)); err != nil {
 		d.log.Warn("handing over", "err", err)
 	}
@@ -123,8 +124,8 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	return s, nil
 }
 
-// yieldListeners stops accepting and lets the other process begin. If it does not, this one accepts again; who
-// came meanwhile has waited.
+// yieldListeners stops accepting and tells the new process to begin. If that fails, this one
+// resumes; clients have waited in the backlog meanwhile.
 func (d *daemon) yieldListeners(s *successor) error {
 	flows, sockets := d.proxy.Pause()
 	err := d.sendFigures(s)
@@ -144,7 +145,7 @@ func (d *daemon) yieldListeners(s *successor) error {
 		_, err = receive(s.conn, takeover.Serving)
 	}
 	if err != nil {
-		s.conn.Close() // the other one ends, if it is alive
+		s.conn.Close() // makes the new process exit, if it is alive
 		d.proxy.Resume()
 	}
 	return err
@@ -199,8 +200,8 @@ func (d *daemon) sendSockets(conn *takeover.Conn) error {
 	return nil
 }
 
-// learn keeps a command for the successor. It does not wait: who falls behind by so much misses visits of
-// clients.
+// learn queues a command for the successor. It never blocks: a successor that is learnedMax
+// commands behind loses affinity updates.
 func (s *successor) learn(c state.Command) {
 	if b, err := c.Append(nil); err == nil {
 		select {
@@ -210,7 +211,7 @@ func (s *successor) learn(c state.Command) {
 	}
 }
 
-// sendLearned sends what there is to learn now.
+// sendLearned sends the queued commands.
 func (d *daemon) sendLearned(s *successor) error {
 	for {
 		select {
@@ -224,7 +225,7 @@ func (d *daemon) sendLearned(s *successor) error {
 	}
 }
 
-// connsLeft is how many connections this process has, and the one before it.
+// connsLeft returns how many connections this process and its own predecessor have.
 func (d *daemon) connsLeft() int {
 	there, _ := d.predecessorConns()
 	return d.proxy.ConnsLeft() + int(there)
@@ -234,8 +235,8 @@ func (d *daemon) sendFigures(s *successor) error {
 	return s.conn.Send(takeover.Message{Kind: takeover.Figures, Figures: d.commands.Figures(), Conns: d.connsLeft()})
 }
 
-// retire carries the connections that are left until they have ended, or a signal asks for the end. It
-// reports whether there is a successor.
+// retire serves the remaining connections after a takeover, until they have ended or TERM or INT
+// arrives. It reports whether there is a successor.
 func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool {
 	s := d.successor.Load()
 	if s == nil {
@@ -252,7 +253,7 @@ func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool 
 		d.proxy.Rest(ctx)
 		if d.predecessor != nil {
 			select {
-			case <-d.predecessor.gone: // until then what it counts goes through this process
+			case <-d.predecessor.gone: // until then its counters are relayed by this process
 			case <-ctx.Done():
 			}
 		}
@@ -270,7 +271,7 @@ func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool 
 		case <-tick.C:
 		}
 		if errors.Join(d.sendLearned(s), d.sendFigures(s)) != nil && !ended {
-			<-done.Done() // nobody listens any more; the connections go on
+			<-done.Done() // the successor is gone; the connections go on
 			ended = true
 		}
 	}
@@ -278,7 +279,7 @@ func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool 
 	return true
 }
 
-// readSuccessor opens logs again when the successor was told to, until that has ended.
+// readSuccessor reopens the logs whenever the successor asks for it, until the successor is gone.
 func (d *daemon) readSuccessor(ctx context.Context, s *successor) {
 	s.conn.SetTimeout(0)
 	for {

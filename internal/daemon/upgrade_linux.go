@@ -19,9 +19,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// programFile is where a new version of this program is: the name by which this one was started, if that
-// still leads to it, as a link to a newer version may take its place; else its own file. It is asked for at
-// the start: later the file may be another, or the process in a jail.
+// programFile returns the path that an upgrade will run. That is the name by which this process was
+// started, if it still leads to this executable, since it may be a symlink that is later pointed at
+// a new version; otherwise the executable itself. It is called at the start: later the file may
+// have been replaced, or the process be in a chroot.
 func programFile() string {
 	own, _ := os.Executable()
 	named, err := exec.LookPath(os.Args[0])
@@ -39,7 +40,7 @@ func programFile() string {
 	return named
 }
 
-// upgradeAlone starts the program that is on the disk now, and gives it the place of this process.
+// upgradeAlone starts the program now on disk and hands over to it.
 func (d *daemon) upgradeAlone(ctx context.Context, by string) (string, error) {
 	if err := d.mayStartSuccessor(); err != nil {
 		return "", err
@@ -65,7 +66,7 @@ func (d *daemon) upgradeAlone(ctx context.Context, by string) (string, error) {
 	return fmt.Sprintf("process %d serves, version %s; process %d ends with its last connection, of %d", s.pid, s.version, os.Getpid(), d.proxy.ConnsLeft()), nil
 }
 
-// mayStartSuccessor tells why this process can not start another one that could take its place.
+// mayStartSuccessor returns an error if this process can not start its own replacement.
 func (d *daemon) mayStartSuccessor() error {
 	local := d.local.Load()
 	switch {
@@ -79,7 +80,8 @@ func (d *daemon) mayStartSuccessor() error {
 	return nil
 }
 
-// outsideHint is the command that starts a successor from outside, where this process lacks the rights.
+// outsideHint returns advice on starting the successor by hand, if this process has dropped
+// privileges.
 func (d *daemon) outsideHint() string {
 	local := d.local.Load()
 	if local.Chroot == "" && local.User == "" {
@@ -99,20 +101,20 @@ func (d *daemon) outsideHint() string {
 	return "; start it as root: " + program.CommandLine(append(args, "--takeover", local.Control)...)
 }
 
-// child is the new process, as long as it is nobody's successor.
+// child is the new process, until it has become the successor.
 type child struct {
 	process *os.Process
 	ended   chan error // nil: it is not this process's child
 }
 
-// startSuccessor starts the program with the same arguments. It has all that this process may do.
+// startSuccessor starts the program with the same arguments and this process's capabilities.
 func (d *daemon) startSuccessor(other *os.File) (*child, error) {
 	cmd := &exec.Cmd{Path: d.program, Args: os.Args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, ExtraFiles: []*os.File{other}}
 	cmd.Env = append(cmd.Environ(), takeover.Env(3))
 	cmd.Env = append(cmd.Env, d.sdNotifier.Env()...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{AmbientCaps: privileges.ToPassOn()}
 	if d.sdNotifier != nil {
-		// A service manager notices the end of its own children.
+		// Make it systemd's child: systemd notices only the exit of its own children.
 		cmd.SysProcAttr.Cloneflags = unix.CLONE_PARENT
 	}
 	if err := cmd.Start(); err != nil {
@@ -126,7 +128,8 @@ func (d *daemon) startSuccessor(other *os.File) (*child, error) {
 	return c, nil
 }
 
-// whyEnded ends a process that has not become the successor, and says what is known of it.
+// whyEnded kills a process that has failed to take over, and returns err or, if that says more, its
+// exit status.
 func (c *child) whyEnded(err error) error {
 	if c.ended == nil {
 		_ = c.process.Kill() // it may have ended

@@ -14,7 +14,8 @@ import (
 	"pen/proxy"
 )
 
-// Without descriptors that go from process to process a restart is all there is.
+// Takeover needs descriptor passing, which is implemented for Linux only. Here pen must be
+// restarted.
 
 type (
 	predecessor struct{}

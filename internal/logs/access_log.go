@@ -21,13 +21,13 @@ type accessFormat struct {
 // accessLineSize is what a line mostly needs.
 const accessLineSize = 768
 
-// writeAccess writes the line about a visit.
+// writeAccess writes the line for one connection or flow.
 func (c *Clients) writeAccess(v *proxy.AccessRecord) {
 	var room [accessLineSize]byte
 	c.access.put(c.format.append(room[:0], v))
 }
 
-// append appends the line, with its end. A fact that is not there is left out.
+// append appends the line with its newline. Fields without a value are omitted.
 func (a *accessFormat) append(b []byte, v *proxy.AccessRecord) []byte {
 	w := fields{b: b, json: a.json.Load()}
 	w.open()
@@ -64,7 +64,7 @@ func (a *accessFormat) append(b []byte, v *proxy.AccessRecord) []byte {
 	return w.close()
 }
 
-// fields writes a line of named facts, as logfmt or as a JSON object.
+// fields writes a line of named values, as logfmt or as a JSON object.
 type fields struct {
 	b    []byte
 	json bool
@@ -111,7 +111,7 @@ func (w *fields) quoted(value func([]byte) []byte) {
 	}
 }
 
-// maxLogText is how much of one text is written. Some are the client's to choose.
+// maxLogText limits the length of a value. Some values are chosen by the client.
 const maxLogText = 300
 
 func (w *fields) text(name, s string) {
@@ -129,7 +129,7 @@ func (w *fields) number(name string, n uint64) {
 	w.b = strconv.AppendUint(w.b, n, 10)
 }
 
-// seconds leaves out what has not happened. Six places are microseconds.
+// seconds writes a duration with microsecond precision, and omits one of zero.
 func (w *fields) seconds(name string, d time.Duration) {
 	if d == 0 {
 		return
@@ -148,7 +148,7 @@ func (w *fields) address(name string, a netip.AddrPort) {
 	w.quoted(a.AppendTo)
 }
 
-// client is unknown on a Unix socket.
+// client writes the client's address, or "unix" on a Unix socket.
 func (w *fields) client(a netip.AddrPort) {
 	if a.Addr().IsValid() {
 		w.address("client", a)
@@ -157,7 +157,7 @@ func (w *fields) client(a netip.AddrPort) {
 	}
 }
 
-// server is the server's place in the list, and its address.
+// server writes the server's slot, name and address.
 func (w *fields) server(v *proxy.AccessRecord) {
 	switch v.Server {
 	case state.None:

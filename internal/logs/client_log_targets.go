@@ -46,8 +46,8 @@ func (c *Clients) openTarget(ctx context.Context, t *logTarget) (err error) {
 	return err
 }
 
-// mayReopen reports whether another file can be opened. Those of a moment ago, as when
-// somebody asks several times, get the time to be done.
+// mayReopen reports whether another file may be opened, which needs fewer than maxHanging earlier
+// ones to be still open. It waits up to flushTime for them, in case of several reopens in a row.
 func (c *clientLog) mayReopen() bool {
 	late := time.After(flushTime)
 	for c.countHanging() >= maxHanging {
@@ -84,7 +84,7 @@ func (c *Clients) connect(ctx context.Context, t *logTarget) (to spool.Target, e
 	return to, nil
 }
 
-// dialLog finds the host of a network log, once; HUP looks again.
+// dialLog resolves the host of a network log once; a reopen resolves it again.
 func dialLog(ctx context.Context, target string) (spool.Target, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTime)
 	defer cancel()
@@ -98,7 +98,7 @@ func dialLog(ctx context.Context, target string) (spool.Target, error) {
 	return spool.Datagrams(conn), nil
 }
 
-// CheckLogHost tells why the host of a network log can not be found. Nothing is sent.
+// CheckLogHost returns an error if the host of a network log can not be resolved. Nothing is sent.
 func CheckLogHost(ctx context.Context, target string) error {
 	to, err := dialLog(ctx, target)
 	if err != nil {
@@ -107,7 +107,7 @@ func CheckLogHost(ctx context.Context, target string) error {
 	return to.Close()
 }
 
-// openLogFile does not wait for a disk that does not answer.
+// openLogFile opens a file, and gives up after openTime if the disk hangs.
 func openLogFile(name string) (spool.Target, error) {
 	type opened struct {
 		to  spool.Target
@@ -134,13 +134,13 @@ func openLogFile(name string) (spool.Target, error) {
 	}
 }
 
-// errNoSyslog is for systems without one, and jails without a way to it.
+// errNoSyslog is for systems without syslog, and for a chroot without its socket.
 var errNoSyslog = errors.New("the system's log can not be reached: in a jail set access_log syslog at the start, or name a file")
 
 // syslogTarget sends each line as a message of its own.
 type syslogTarget struct{ *Syslog }
 
-// openSyslogTarget connects at once: after the start it may be too late.
+// openSyslogTarget connects at once: after chroot the socket may be out of reach.
 func openSyslogTarget() (spool.Target, error) {
 	s := newSyslog(dialSyslog)
 	if s.conn == nil {

@@ -14,13 +14,13 @@ import (
 	"pen/proxy"
 )
 
-// Clients are what this node writes down of clients: the request log of the original,
-// and the access log. Nobody who serves clients waits for either.
+// Clients are the two logs of clients: the original's request log, and the access log. The data
+// plane never blocks on either.
 type Clients struct {
 	log    *slog.Logger
 	stderr io.Writer
-	refuse func(file string) error // why a file may not be a log
-	watch  func(proxy.Hooks)       // nil: nothing is told yet
+	refuse func(file string) error // returns an error for a file that must not be a log
+	watch  func(proxy.Hooks)       // installs the data plane's hooks; nil before Attach
 	format accessFormat
 
 	request, access clientLog
@@ -31,22 +31,23 @@ type Clients struct {
 
 // clientLog is one of the two logs.
 type clientLog struct {
-	name   string // its word
+	name   string // its keyword
 	spool  atomic.Pointer[spool.Spool]
 	counts spool.Counts
 
 	// Guarded by Clients.mu.
-	target  string         // as the word said
-	closing []*spool.Spool // that may not be done yet
+	target  string         // as configured
+	closing []*spool.Spool // spools that may still be writing
 }
 
 const (
-	openTime   = 2 * time.Second // for a file, which may be on a disk that does not answer
-	flushTime  = time.Second     // at the end, and for what a log that is left has taken
-	maxHanging = 4               // logs of before that may hang in a write
+	openTime   = 2 * time.Second // for opening a file, whose disk may hang
+	flushTime  = time.Second     // for flushing a log that is closed or replaced
+	maxHanging = 4               // replaced logs that may still hang in a write
 )
 
-// NewClients writes nothing down yet. refuse tells why a file may not be a log.
+// NewClients returns logs that have no targets yet. refuse returns an error for a file that must
+// not be used as a log.
 func NewClients(log *slog.Logger, stderr io.Writer, refuse func(string) error) *Clients {
 	c := &Clients{log: log, stderr: stderr, refuse: refuse}
 	c.request.name, c.access.name = "log", "access_log"
@@ -56,7 +57,7 @@ func NewClients(log *slog.Logger, stderr io.Writer, refuse func(string) error) *
 // Change is a change of the logs that has been prepared.
 type Change struct {
 	logs    *Clients
-	json    bool // as the lines of the access log will look
+	json    bool // the access log will be JSON
 	targets []logTarget
 }
 
@@ -67,13 +68,14 @@ type logTarget struct {
 	to     spool.Target // nil: nowhere
 }
 
-// Prepare opens what the settings name and the logs do not have yet. Nothing is
-// written there before use; discard undoes it.
+// Prepare opens the targets in want that differ from the current ones. Nothing is written to them
+// before Commit; Discard closes them.
 func (c *Clients) Prepare(ctx context.Context, want *config.Local) (*Change, error) {
 	return c.prepareWith(ctx, want, func(_ *logTarget, err error) error { return err })
 }
 
-// prepareWith asks without what is to be done when a log can not be opened.
+// prepareWith is Prepare, but calls without for a target that can not be opened. If that returns
+// nil, it goes on.
 func (c *Clients) prepareWith(ctx context.Context, want *config.Local, without func(*logTarget, error) error) (*Change, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +95,7 @@ func (c *Clients) prepareWith(ctx context.Context, want *config.Local, without f
 	return o, nil
 }
 
-// countHanging forgets the spools that are done and counts the others that should be.
+// countHanging drops the finished spools and counts the replaced ones that are still writing.
 func (c *clientLog) countHanging() int {
 	var left []*spool.Spool
 	n := 0
@@ -125,7 +127,7 @@ func (c *Change) Discard() {
 	c.targets = nil
 }
 
-// Commit makes the change. What the logs have taken until now goes where they went.
+// Commit switches to the new targets. Lines that are already queued go to the old ones.
 func (c *Change) Commit() {
 	l := c.logs
 	l.mu.Lock()
@@ -154,7 +156,8 @@ func (c *Clients) switchTarget(t logTarget) {
 	}
 }
 
-// errorLogger says when a log can not be written, and when it can again.
+// errorLogger returns a function that logs when writing to a log begins to fail, and when it
+// recovers.
 func (c *Clients) errorLogger(name, target string) func(error) {
 	return func(err error) {
 		if err != nil {
@@ -165,7 +168,7 @@ func (c *Clients) errorLogger(name, target string) func(error) {
 	}
 }
 
-// updateHooks has the data plane say what the logs want to know. The caller holds mu.
+// updateHooks installs the data plane's hooks for the logs that are in use. The caller holds mu.
 func (c *Clients) updateHooks() {
 	if c.watch == nil {
 		return
@@ -183,7 +186,7 @@ func (c *Clients) updateHooks() {
 	c.watch(w)
 }
 
-// Attach begins to write down what the data plane tells.
+// Attach connects the logs to the data plane; watch installs the hooks.
 func (c *Clients) Attach(watch func(proxy.Hooks)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -191,8 +194,8 @@ func (c *Clients) Attach(watch func(proxy.Hooks)) {
 	c.updateHooks()
 }
 
-// Reopen opens files again, for who has renamed them, and looks for the host of a
-// network log again. What can not be opened stays as it is.
+// Reopen reopens the files after rotation, and resolves the host of a network log again. A log that
+// can not be reopened keeps its old target.
 func (c *Clients) Reopen(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -211,8 +214,8 @@ func (c *Clients) Reopen(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// OpenAtStart opens the logs that the settings name, as far as they are not open. Clients are
-// served also where they can not be written down.
+// OpenAtStart opens the configured logs that are not open yet. One that can not be opened is
+// retried later and does not stop the start, see deferOpening.
 func (c *Clients) OpenAtStart(ctx context.Context, local *config.Local) error {
 	opened, err := c.prepareWith(ctx, local, c.deferOpening)
 	if err == nil {
@@ -221,14 +224,13 @@ func (c *Clients) OpenAtStart(ctx context.Context, local *config.Local) error {
 	return err
 }
 
-// OpenBeforeJail is OpenAtStart for what is not in the file system. It comes before the process goes
-// into its jail and becomes another user; the files come after that, because they are opened again
-// later.
+// OpenBeforeJail is OpenAtStart for targets that are not files. Call it before chroot and the
+// change of user. Files are opened after those, because they must be reopenable later.
 func (c *Clients) OpenBeforeJail(ctx context.Context, local *config.Local) error {
 	return c.OpenAtStart(ctx, c.nonFileTargets(local))
 }
 
-// Files are those that the settings name for the logs.
+// Files returns the configured log targets that are files.
 func (c *Clients) Files(local *config.Local) (all []string) {
 	if c.kind(&c.request, local.Log) == logFile {
 		all = append(all, local.Log)
@@ -239,7 +241,7 @@ func (c *Clients) Files(local *config.Local) (all []string) {
 	return all
 }
 
-// nonFileTargets is what of the logs is not in the file system.
+// nonFileTargets returns settings with only those log targets that are not files.
 func (c *Clients) nonFileTargets(local *config.Local) *config.Local {
 	var first config.Local
 	if c.kind(&c.request, local.Log) == logHost {
@@ -251,8 +253,7 @@ func (c *Clients) nonFileTargets(local *config.Local) *config.Local {
 	return &first
 }
 
-// Close writes what is left, for a moment at most. It comes when nobody is told
-// any more.
+// Close flushes the logs, for at most flushTime. Call it after the data plane has stopped.
 func (c *Clients) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -270,13 +271,13 @@ func (c *Clients) Close() {
 	}
 }
 
-// put hands a line over. Whoever finds the log closed finds its successor.
+// put queues a line. If the spool was just replaced, it retries with the new one.
 func (c *clientLog) put(line []byte) {
 	for s := c.spool.Load(); s != nil && !s.Put(line); s = c.spool.Load() {
 	}
 }
 
-// EachCount tells how many lines were written and lost, for the logs that are in use, or were.
+// EachCount calls tell with the lines written and lost, for each log that is or was in use.
 func (c *Clients) EachCount(tell func(log string, written, lost uint64)) {
 	for _, g := range []*clientLog{&c.request, &c.access} {
 		written, lost := g.counts.Written.Load(), g.counts.Lost.Load()

@@ -10,9 +10,8 @@ import (
 	"pen/internal/spool"
 )
 
-// deferredTarget is a log that could not be opened when pen started, which is no reason to
-// serve nobody. It is tried again when there are lines for it; until it opens they are
-// lost, and counted.
+// deferredTarget is a log that could not be opened at the start, which must not keep pen from
+// serving. Opening is retried when lines arrive; until it succeeds they are dropped and counted.
 type deferredTarget struct {
 	open    func() (spool.Target, error)
 	lastTry time.Time
@@ -58,7 +57,7 @@ type rejectedLogError struct{ error }
 
 func (r rejectedLogError) Unwrap() error { return r.error }
 
-// deferOpening makes a log that can not be opened one that is opened later.
+// deferOpening gives a log that could not be opened a deferredTarget, unless its file was rejected.
 func (c *Clients) deferOpening(t *logTarget, why error) error {
 	if _, never := errors.AsType[rejectedLogError](why); never {
 		return why

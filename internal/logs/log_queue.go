@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// logQueue stands between those who log and a reader that may be slow, stall or be
-// gone. Whoever logs never waits: what the queue has no room for is dropped,
-// counted, and reported when there is room again. The order stays.
+// logQueue decouples logging from a reader that may be slow, stalled or gone. Logging never blocks:
+// messages that do not fit are dropped, counted, and reported when there is room again. Order is
+// preserved.
 type logQueue struct {
 	// send delivers one message and reports whether that was possible. It may take
 	// until end, and longer only if it can not be interrupted.
@@ -20,7 +20,7 @@ type logQueue struct {
 	dropped  atomic.Uint64
 }
 
-// message is one line of the log, without its end.
+// message is one line of the log, without its newline.
 type message struct {
 	at    time.Time
 	level slog.Level

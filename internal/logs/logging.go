@@ -1,8 +1,8 @@
-// Package logs writes down what this process has to say, and what it has seen of clients: its own log
-// (stderr, the journal, syslog), the request log of the original, and the access log.
+// Package logs writes the log of the process (stderr, the journal, syslog) and the two logs of
+// clients: the original's request log, and the access log.
 //
-// Whoever logs waits for no disk, no reader and no network. What there is no room for is dropped,
-// counted and told of.
+// Logging never blocks on a disk, a reader or the network. Lines that do not fit into the queue are
+// dropped, counted and reported.
 package logs
 
 import (
@@ -18,9 +18,8 @@ import (
 	"unicode"
 )
 
-// levelOf is the least level that is logged when debug has been asked for so
-// many times. The levels of package slog are four apart: -d shows
-// slog.LevelDebug, -dd what lies four below.
+// levelOf returns the lowest level that is logged at a debug level. The levels of package slog are
+// four apart: -d shows slog.LevelDebug, -dd the level four below.
 func levelOf(debug int) slog.Level {
 	return slog.LevelInfo - slog.Level(4*max(debug, 0))
 }
@@ -31,18 +30,17 @@ type Output struct {
 	Logger *slog.Logger
 	level  slog.LevelVar
 	sink   atomic.Pointer[sink]
-	direct sink      // to the writer, while who logs waits
-	queue  *logQueue // that run serves: the writer's, or syslog's
+	direct sink      // writes synchronously to the writer
+	queue  *logQueue // served by Run: the writer's, or syslog's
 
-	preface atomic.Pointer[func()] // nil: there is none, or it was said
+	preface atomic.Pointer[func()] // nil: none, or already called
 }
 
-// sink takes one message, which is one line without its end. The bytes are its
-// own.
+// sink takes one message, which is one line without its newline. It owns the bytes.
 type sink func(at time.Time, level slog.Level, line []byte)
 
-// NewOutput logs to w, one write for each message. Until run begins whoever
-// logs waits for w: what a start has to say is not lost when that fails.
+// NewOutput logs to w, one write for each message. Until Run begins, logging is synchronous, so
+// that the messages of a failed start are not lost.
 func NewOutput(w io.Writer, debug int) *Output {
 	write := writeLines(w)
 	l := &Output{queue: newLogQueue(write)}
@@ -56,28 +54,27 @@ func NewOutput(w io.Writer, debug int) *Output {
 // SetLevel changes what is logged, from now on.
 func (l *Output) SetLevel(n int) { l.level.Set(levelOf(n)) }
 
-// SetPreface has say called before the next message, once. It may log. So a start that fails
-// with one line, or has nothing to say, says no more.
+// SetPreface makes the next message call say first, once. say may log. This way a start that logs
+// nothing, or fails with a single error, prints no preface.
 func (l *Output) SetPreface(say func()) { l.preface.Store(&say) }
 
 // setSink sends what is logged from now on elsewhere.
 func (l *Output) setSink(s sink) { l.sink.Store(&s) }
 
-// ToSyslog logs to s from now on. It comes before run.
+// ToSyslog logs to s from now on. Call it before Run.
 func (l *Output) ToSyslog(s *Syslog) {
 	l.queue, l.direct = s.logQueue, nil
 	l.setSink(s.put)
 }
 
-// Run delivers the log until ctx ends, and for at most a second after that.
-// Meanwhile nobody who logs waits, however slow the reader is. Afterwards a
-// writer that has taken everything is written to directly again; one that has
-// not gets nothing more.
+// Run delivers the log until ctx ends, and for at most a second after that. Meanwhile logging never
+// blocks, however slow the reader is. Afterwards logging is synchronous again if the writer has
+// kept up; otherwise further messages are lost.
 func (l *Output) Run(ctx context.Context) {
 	l.setSink(l.queue.put)
 	if l.queue.run(ctx) && l.direct != nil {
 		l.setSink(l.direct)
-		l.queue.flush(time.Now().Add(queueFlush)) // who was on the way to the queue
+		l.queue.flush(time.Now().Add(queueFlush)) // messages queued during the switch
 	}
 }
 
@@ -100,13 +97,13 @@ func writeLines(w io.Writer) func(message, time.Time) bool {
 	}
 }
 
-// lineHandler makes a line of a record: the message, then the attributes as
-// key=value. Nothing that a peer or a file has a say in can end the line or
-// reach the terminal as a control sequence.
+// lineHandler formats a record as a line: the message, then the attributes as key=value. Text from
+// a peer or a file is escaped, so it can neither end the line nor send control sequences to a
+// terminal.
 type lineHandler struct {
 	output *Output
 	group  string // with its dot
-	attrs  []byte // of With, ready
+	attrs  []byte // from WithAttrs, already formatted
 }
 
 func (h *lineHandler) Enabled(_ context.Context, level slog.Level) bool {

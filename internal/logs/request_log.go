@@ -8,7 +8,7 @@ import (
 	"pen/proxy"
 )
 
-// The forms of the original, which penlogd and mergelogs read, to the byte.
+// The formats match the original's byte for byte, since penlogd and mergelogs parse them.
 const (
 	requestText   = 100                  // bytes of text in a line of a file
 	requestPacket = proxy.MaxRequestData // bytes of a datagram, its end included
@@ -50,7 +50,7 @@ func appendDatagram(b []byte, r *proxy.Request) []byte {
 	return append(b, '\n')
 }
 
-// appendClient leaves out who is on a Unix socket.
+// appendClient appends the client's address; nothing for a client on a Unix socket.
 func appendClient(b []byte, r *proxy.Request) []byte {
 	if !r.Client.IsValid() {
 		return b

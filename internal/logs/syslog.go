@@ -14,7 +14,7 @@ import (
 type Syslog struct {
 	*logQueue
 	dial  func() (net.Conn, error)
-	conn  net.Conn // of the queue's goroutine, once that has begun
+	conn  net.Conn // owned by the queue's goroutine once that runs
 	tried time.Time
 }
 
@@ -34,8 +34,8 @@ func newSyslog(dial func() (net.Conn, error)) *Syslog {
 // ConnectSyslog reaches the system's log daemon where it usually is.
 func ConnectSyslog() *Syslog { return newSyslog(dialSyslog) }
 
-// send tries twice: the log daemon may have been started anew. It reports whether the message was
-// written.
+// send tries twice, since the log daemon may have been restarted. It reports whether the message
+// was written.
 func (s *Syslog) send(m message, end time.Time) bool {
 	for range 2 {
 		if !s.connect(m.at) {
@@ -60,7 +60,7 @@ func (s *Syslog) send(m message, end time.Time) bool {
 func (m message) encode(network string) []byte {
 	const user = 1 << 3
 	b := fmt.Appendf(nil, "<%d>%s pen: %s", user|severity(m.level), m.at.Local().Format(time.Stamp), m.line)
-	if network == "unix" { // a stream needs an end
+	if network == "unix" { // a stream needs a terminator
 		b = append(b, '\n')
 	}
 	return b

@@ -11,34 +11,33 @@ import (
 	"pen/internal/privileges"
 )
 
-// A Program runs the operator's program when the part of this node in the
-// cluster changes: FILE STATE CLUSTER TERM. STATE is holder, standby or fault.
+// A Program runs the operator's program when this node's role in the cluster changes: FILE STATE
+// CLUSTER TERM. STATE is holder, standby or fault.
 //
-// One runs at a time, in the order of the changes. Of the changes that come
-// while one runs only the newest is told: the program is told what is, and not
-// what was. Nothing waits for it.
+// Runs are sequential and in order. Of the changes that arrive during a run, only the newest is
+// passed on, so the program always gets the current role. Nothing waits for it.
 //
-// The program has PEN_CLUSTER, PEN_NODE, PEN_STATE and PEN_TERM in its environment, and else what
-// program.Run gives. After 30 seconds it is killed; after 5 when the process ends.
+// The environment has PEN_CLUSTER, PEN_NODE, PEN_STATE and PEN_TERM, beside what program.Run sets.
+// The program is killed after 30 seconds, or 5 seconds after pen begins to stop.
 type Program struct {
 	runner
 	cluster, node string
 
-	next chan change // the newest, if it was not told yet
+	next chan change // the newest change that is still pending
 }
 
-// A change is what the program is told.
+// A change is a new role to pass to the program.
 type change struct {
 	state string
 	term  uint64
 }
 
-// New is for the program file on a node of that name.
+// New returns a Program that runs file for that cluster and node.
 func New(file, cluster, node string, log *slog.Logger) *Program {
 	return &Program{runner: newRunner(file, log), cluster: cluster, node: node, next: make(chan change, 1)}
 }
 
-// SetRole says what this node is now. It never waits, and is called by one at a time.
+// SetRole queues this node's new role. It never blocks, and must not be called concurrently.
 func (n *Program) SetRole(state string, term uint64) {
 	select {
 	case <-n.next:
@@ -47,8 +46,8 @@ func (n *Program) SetRole(state string, term uint64) {
 	n.next <- change{state, term}
 }
 
-// Run runs the programs until ctx ends. What was told before that is still
-// told: the last change is the end of the service on this node.
+// Run runs the program for each change until ctx ends. A change pending then is still delivered: it
+// is the end of the service on this node.
 func (n *Program) Run(ctx context.Context) error {
 	if err := privileges.ClearInheritable(); err != nil {
 		return err
@@ -68,8 +67,8 @@ func (n *Program) Run(ctx context.Context) error {
 	}
 }
 
-// notify runs the program once, to its end. When the process is about to end it
-// waits less, but it does wait.
+// notify runs the program once and waits for it. During shutdown it still waits, with a shorter
+// timeout.
 func (n *Program) notify(parent context.Context, c change) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), n.limit)
 	defer cancel()

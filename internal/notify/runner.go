@@ -9,7 +9,7 @@ import (
 	"pen/internal/program"
 )
 
-// What a program may use.
+// Limits on one run of a program.
 const (
 	notifyTime  = 30 * time.Second // to run
 	notifyLast  = 5 * time.Second  // to run when the process is about to end
@@ -17,7 +17,7 @@ const (
 	notifyLine  = 512              // bytes of each of them
 )
 
-// runner runs a program, and tells the log what became of it.
+// runner runs a program and logs its output and result.
 type runner struct {
 	file        string
 	log         *slog.Logger
@@ -28,8 +28,8 @@ func newRunner(file string, log *slog.Logger) runner {
 	return runner{file: file, log: log, limit: notifyTime, last: notifyLast}
 }
 
-// run runs the program once, until it or ctx ends. The log tells about what it was, and also more
-// where it tells how that went. It reports whether the program has succeeded.
+// run runs the program once, until it exits or ctx ends, and reports whether it succeeded. about
+// are log attributes for its output and result, more for the result only.
 func (r *runner) run(ctx context.Context, args, env []string, about []any, more ...any) (ok bool) {
 	out := &lines{log: r.log.With(about...)}
 	began := time.Now()
@@ -49,7 +49,7 @@ func (r *runner) run(ctx context.Context, args, env []string, about []any, more 
 	return false
 }
 
-// lines logs what a program says, line by line, up to a bound.
+// lines logs a program's output line by line, up to notifyLines.
 type lines struct {
 	log   *slog.Logger
 	rest  []byte // of the last line
@@ -69,7 +69,7 @@ func (l *lines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// end logs the line that is there.
+// end logs the buffered line.
 func (l *lines) end() {
 	line := bytes.TrimRight(l.rest, "\r\n")
 	l.rest = l.rest[:0]

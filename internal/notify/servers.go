@@ -12,22 +12,22 @@ import (
 	"pen/internal/privileges"
 )
 
-// maxWaiting bounds the servers of which a change waits to be told.
+// maxWaiting limits the number of servers with a pending change.
 const maxWaiting = 10_000
 
-// Servers runs the operator's program when a server goes down or comes back:
-// FILE SERVICE N up|down REASON.
+// Servers runs the operator's program when a server goes down or comes back: FILE SERVICE N up|down
+// REASON.
 //
-// One runs at a time. While it does, only the last state of each server counts: one that is again as
-// the program knows it is not told. Nothing waits for it.
+// Runs are sequential. Only the last state of each server is kept meanwhile: a change that is
+// undone before its run is skipped. Nothing waits for the program.
 //
-// The program has PEN_SERVICE, PEN_SERVER, PEN_SERVER_NAME, PEN_ADDRESS, PEN_STATE and PEN_REASON
-// in its environment, and else what program.Run gives. After 30 seconds it is killed; when the process
-// ends, all that waits has 5 seconds.
+// The environment has PEN_SERVICE, PEN_SERVER, PEN_SERVER_NAME, PEN_ADDRESS, PEN_STATE and
+// PEN_REASON, beside what program.Run sets. The program is killed after 30 seconds; when pen stops,
+// all pending changes together get 5 seconds.
 type Servers struct {
 	runner
-	notify func(context.Context, ServerChange) bool // runs the program; else in tests
-	wake   chan struct{}                            // asks for a look; room for one
+	notify func(context.Context, ServerChange) bool // runs the program; replaced in tests
+	wake   chan struct{}                            // wakes Run; capacity 1
 
 	mu      sync.Mutex // guards the rest
 	waiting map[serverOf]*list.Element
@@ -35,7 +35,7 @@ type Servers struct {
 	figures ServerFigures
 }
 
-// ServerChange is what the program is told of a server.
+// ServerChange is a server transition as it is passed to the program.
 type ServerChange struct {
 	Service string
 	Server  string // its number, or emergency or abuse
@@ -49,14 +49,14 @@ type serverOf struct{ service, server string }
 
 // ServerFigures are what Servers has counted.
 type ServerFigures struct {
-	Waiting int    // changes that have yet to be told
-	Told    uint64 // that the program was run for, with success
-	Failed  uint64 // that it was run for, and failed or took too long
-	Merged  uint64 // that were over before they were told
-	Dropped uint64 // that were not told because too many waited, or the process ended
+	Waiting int    // pending changes
+	Told    uint64 // changes for which the program succeeded
+	Failed  uint64 // changes for which it failed or timed out
+	Merged  uint64 // changes superseded before their run
+	Dropped uint64 // changes dropped because too many were pending, or at shutdown
 }
 
-// NewServers is for the program file.
+// NewServers returns a Servers that runs file.
 func NewServers(file string, log *slog.Logger) *Servers {
 	n := &Servers{runner: newRunner(file, log), wake: make(chan struct{}, 1), waiting: map[serverOf]*list.Element{}}
 	n.notify = n.runFor
@@ -73,7 +73,7 @@ func (n *Servers) Enqueue(c ServerChange) {
 		n.order.Remove(at)
 		delete(n.waiting, key)
 		n.figures.Merged += 2
-	case at != nil: // that number has another server now
+	case at != nil: // the slot has another server now
 		at.Value = c
 		n.figures.Merged++
 	case len(n.waiting) >= maxWaiting:
@@ -119,7 +119,7 @@ func (n *Servers) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(n.last, cancel) })
 	defer stop()
 	for {
-		ended := ctx.Err() != nil // what comes from here on is not told
+		ended := ctx.Err() != nil // changes that arrive after this are not delivered
 		c, any := n.next()
 		switch {
 		case any && ending.Err() != nil:
@@ -152,8 +152,8 @@ func (n *Servers) deliver(ctx context.Context, c ServerChange) {
 	}
 }
 
-// giveUp is for the end of the process, when the time for the last changes is over. One was taken
-// already.
+// giveUp counts and logs the pending changes as dropped when the time for shutdown is over. That
+// includes the one that Run has just dequeued.
 func (n *Servers) giveUp() {
 	n.mu.Lock()
 	left := len(n.waiting) + 1
@@ -175,7 +175,8 @@ func (n *Servers) runFor(ctx context.Context, c ServerChange) bool {
 	}, []any{"service", c.Service, "server", c.Server, "state", word})
 }
 
-// printable makes one line of a text that may quote a server. A program can not be given a zero byte.
+// printable replaces unprintable characters in a text that may quote a server. An argument can not
+// contain a NUL byte.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

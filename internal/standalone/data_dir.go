@@ -17,15 +17,15 @@ import (
 	"pen/state"
 )
 
-// files keeps a machine's commands and snapshots in a directory:
+// files keeps a state machine's commands and snapshots in a directory:
 //
 //	lock                      held by the process that has it open
 //	00000000000000000000.log  the commands after the one with that number
 //	00000000000000004711.snap the state after the command with that number
 //	reached                   how far the log has been on the disk, see there
 //
-// What holds at every moment: the newest snapshot, or the empty state, and the
-// segments from the last one that begins at or before it give the state.
+// Invariant: the state is the newest snapshot, or the empty state, plus the segments from the last
+// one that begins at or before it.
 type files struct {
 	disk *durable.Disk
 	dir  string
@@ -34,7 +34,7 @@ type files struct {
 	tail *segment
 
 	older        int64  // bytes in segments before the tail that no snapshot covers
-	durableIndex uint64 // what the file of that name says
+	durableIndex uint64 // see durable_index.go
 	snapshot     snapshotFile
 }
 
@@ -59,8 +59,8 @@ func (s *files) path(index uint64, kind string) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%020d%s", index, kind))
 }
 
-// openFiles locks the directory and brings the machine, which must be new, to
-// the state that is kept there. Fresh tells that nothing was.
+// openFiles locks the directory and restores m, which must be new, from it. fresh reports that it
+// had no state.
 func openFiles(d *durable.Disk, dir string, m *state.Machine, log *slog.Logger) (s *files, fresh bool, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, false, err
@@ -92,7 +92,7 @@ func (s *files) unlock() {
 	s.lock.Close()
 }
 
-// chown gives the directory and what is in it to somebody else.
+// chown changes the owner of the directory and its files.
 func (s *files) chown(uid, gid int) error {
 	snaps, segments, err := s.list()
 	if err != nil {
@@ -140,8 +140,8 @@ func (s *files) load(m *state.Machine) (fresh bool, err error) {
 	return false, s.removeOld()
 }
 
-// list returns the numbers of the snapshots and segments, in order, and
-// removes what was never finished.
+// list returns the numbers of the snapshots and segments, in order, and removes unfinished
+// temporary files.
 func (s *files) list() (snaps, segments []uint64, err error) {
 	entries, err := fs.ReadDir(s.disk.Root.FS(), ".")
 	if err != nil {
@@ -274,7 +274,7 @@ func applyRecord(m *state.Machine, r record, last uint64) error {
 		return err
 	}
 	if r.index == m.View().Index+1 {
-		m.Apply(c) // one that was refused then is refused now
+		m.Apply(c) // deterministic: a command that failed then fails again
 	}
 	return nil
 }
@@ -312,7 +312,7 @@ func (s *files) beginSegment(index uint64) error {
 	return nil
 }
 
-// writeSnapshot writes a snapshot. It uses nothing of the store that changes.
+// writeSnapshot writes a snapshot. It reads no mutable field, so it needs no lock.
 func (s *files) writeSnapshot(snap *state.Snapshot) (snapshotFile, error) {
 	var size int64
 	err := s.disk.Create(s.path(snap.Index(), snapshotSuffix), func(w io.Writer) (err error) {

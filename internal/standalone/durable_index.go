@@ -13,10 +13,9 @@ import (
 	"pen/internal/durable"
 )
 
-// A log that was deleted, or that ends at an earlier command, looks like one that has
-// just begun, or like what a crash leaves. So a file beside it says how far it has been
-// on the disk for certain: the log may have more, never less. Older versions pass over
-// the file, and what they add to the log contradicts nothing in it.
+// A deleted or truncated log looks like a new one, or like the result of a crash. So a separate
+// file records the last index known to be on disk: the log may have more, never less. Older
+// versions ignore the file, and their appends do not contradict it.
 
 const (
 	durableIndexName  = "reached"
@@ -25,7 +24,7 @@ const (
 
 var errLogLost = errors.New("restore the files from a copy; to go on with what is there, remove " + durableIndexName + " beside them")
 
-// readDurableIndex gives the number of the command that the log has reached; 0: nobody knows.
+// readDurableIndex returns the recorded index; 0 if there is no such file.
 func (s *files) readDurableIndex() (uint64, error) {
 	b, err := s.disk.Read(filepath.Join(s.dir, durableIndexName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,7 +42,7 @@ func (s *files) readDurableIndex() (uint64, error) {
 	return index, nil
 }
 
-// checkDurableIndex refuses a log that ends before that.
+// checkDurableIndex refuses a log that ends before the recorded index.
 func (s *files) checkDurableIndex(path string, last uint64) error {
 	if last >= s.durableIndex {
 		return nil
@@ -51,8 +50,8 @@ func (s *files) checkDurableIndex(path string, last uint64) error {
 	return fmt.Errorf("%s: the log had reached command %d, and ends with command %d now: %w", path, s.durableIndex, last, errLogLost)
 }
 
-// saveDurableIndex says that all up to a command is on the disk. That it can not be kept
-// makes nothing worse than it was.
+// saveDurableIndex records that all commands up to index are on disk. A failure is only logged: the
+// log itself is no worse for it.
 func (s *files) saveDurableIndex(index uint64) {
 	if index <= s.durableIndex {
 		return

@@ -13,15 +13,15 @@ import (
 	"pen/state"
 )
 
-// One process can take the state over from another. The successor gets a snapshot, and the commands
-// that the other one has made since: both have the same state in memory. The directory goes over when
-// the successor serves: one of them has it at any time.
+// In a takeover the successor gets a snapshot and the commands applied since, so both processes
+// have the same state in memory. The directory is handed over once the successor serves; only one
+// process has it at a time.
 
-// errNotAttached is why a log has to begin: the state of this process has none yet.
+// errNotAttached marks the log as damaged after Attach, so that a new one is begun.
 var errNotAttached = errors.New("the log of this process has not begun")
 
-// OpenSuccessor opens a state that another process has sent, to be kept in a directory which that one
-// still has: Attach takes it. With an empty dir the state stays in memory. The caller closes it.
+// OpenSuccessor opens a state from the old process's snapshot. dir stays with that process until
+// Attach. With an empty dir the state stays in memory. The caller closes the Store.
 func OpenSuccessor(dir string, snapshot io.Reader, log *slog.Logger) (*Store, error) {
 	s := &Store{machine: state.New(), log: log, minLogSize: minLogSize}
 	s.machine.Yield = yield.CPU
@@ -44,8 +44,8 @@ func OpenSuccessor(dir string, snapshot io.Reader, log *slog.Logger) (*Store, er
 	return s, nil
 }
 
-// Follow calls f with each command from now on, in their order, and returns the state before the first.
-// The caller releases it. f must not wait. Nil: nobody wants to know any more.
+// Follow calls f with each command from now on, in order, and returns a snapshot of the state
+// before the first, which the caller releases. f must not block. A nil f stops following.
 func (s *Store) Follow(f func(state.Command)) *state.Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,8 +56,7 @@ func (s *Store) Follow(f func(state.Command)) *state.Snapshot {
 	return s.machine.Snapshot()
 }
 
-// Detach brings everything to the disk and lets another process have the directory. The state goes on
-// in memory.
+// Detach syncs the log and unlocks the directory for another process. The state lives on in memory.
 func (s *Store) Detach() error {
 	s.rotating.Lock()
 	defer s.rotating.Unlock()
@@ -74,9 +73,8 @@ func (s *Store) Detach() error {
 	return errors.Join(err, durable.Unlock(s.files.lock))
 }
 
-// Attach takes the directory that another process has let go of: the state of this one takes the place of
-// what is there. An error of the disk is no reason to end: the log begins with the first command for which
-// there is room.
+// Attach locks the directory that the old process has released, and replaces its contents with this
+// Store's state. A disk error is not fatal: it is retried with later commands.
 func (s *Store) Attach() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,16 +13,14 @@ import (
 	"pen/state"
 )
 
-// A segment is a file of the log: a header, then records. All numbers are
-// little endian.
+// A segment is a file of the log: a header, then records. All numbers are little endian.
 //
 //	header:  magic, version u32, base u64, CRC-32C of these u32
 //	record:  length u32, CRC-32C of the rest u32, index u64, safe u64, command
 //
-// base is the number of the last command before the segment. safe is how far
-// this file was known to be on the disk when the record was written; see torn.
-// A record without a command is a mark: it brings no command and repeats the
-// index of the last.
+// base is the index of the last command before the segment. safe is the offset up to which this
+// file was synced when the record was written; see torn. A record without a command is a mark; it
+// repeats the last index.
 const (
 	segmentMagic   = "pen\x00log\n"
 	segmentVersion = 1
@@ -30,13 +28,13 @@ const (
 	recordHead     = 24
 )
 
-// segment is one that is being written to.
+// segment is a segment that is open for writing.
 type segment struct {
 	disk *durable.Disk
 	f    *os.File
 	path string
 	end  int64 // where the next record goes
-	safe int64 // so much is on the disk for certain
+	safe int64 // synced up to here
 	buf  []byte
 }
 
@@ -85,8 +83,7 @@ func recordSum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:4], durable.Castagnoli), durable.Castagnoli, b[8:])
 }
 
-// truncate takes away what was written after a place, because of err, which it
-// returns.
+// truncate cuts the segment back to offset at after err, which it returns.
 func (s *segment) truncate(at int64, err error) error {
 	s.end = at
 	if cut := s.disk.Truncate(s.f, at); cut != nil {
@@ -95,9 +92,9 @@ func (s *segment) truncate(at int64, err error) error {
 	return err
 }
 
-// sync makes what was appended survive a power cut. After an error nobody knows
-// what the disk holds: a second attempt may succeed without having written
-// anything. So the segment is broken.
+// sync makes what was appended survive a power cut. After an error the contents on disk are
+// unknown, and a second fsync may succeed without writing anything, so the segment counts as
+// damaged.
 func (s *segment) sync() error {
 	if s.safe == s.end {
 		return nil
@@ -117,8 +114,7 @@ type record struct {
 	size    int64
 }
 
-// readRecord reads the record at the beginning of b, which is at a place in
-// the file, if there is a good one.
+// readRecord reads and verifies the record at the beginning of b, which is at file offset at.
 func readRecord(b []byte, at int64) (record, error) {
 	if len(b) < recordHead {
 		return record{}, errors.New("incomplete head of a record")
@@ -163,19 +159,16 @@ func checkHeader(b []byte, base uint64) error {
 	return nil
 }
 
-// torn reports whether a bad record may be what a crash left: its writing was
-// under way, or had not reached the disk.
+// torn reports whether the bad record at offset bad may be a write torn by a crash. next is the
+// index that it should have.
 //
-// After a crash a part of what was written since the last sync may be missing,
-// at the end or, as disks do not keep the order, in front of records that made
-// it. None of it was promised to anybody. But when a later good record says that
-// the place had been on the disk before it was written, then the place has been
-// damaged since, and what was promised is lost. The record is returned then.
-// Next is the index that the bad record should have.
+// After a crash, data written since the last sync may be missing, at the end or, since disks
+// reorder writes, before intact records. None of that was acknowledged. But if a later intact
+// record says that the offset had already been synced, then acknowledged data was damaged
+// afterwards; proof is that record's offset.
 //
-// Damage to the very last of the promised records, with nothing after it,
-// looks like a crash. A segment that was closed ends with a mark, so that it
-// does not.
+// Damage to the last acknowledged record, with nothing after it, looks like a crash. To rule that
+// out, a cleanly closed segment ends with a mark.
 func torn(b []byte, bad int64, next uint64) (proof int64, ok bool) {
 	most := next + uint64(len(b)-int(bad))/recordHead
 	for at := bad + 1; at+recordHead <= int64(len(b)); {

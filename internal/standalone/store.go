@@ -1,9 +1,8 @@
-// Package standalone keeps the state of a node that stands alone: agreement with
-// oneself.
+// Package standalone keeps the state of a node without a cluster, in a write-ahead log with
+// snapshots.
 //
-// A command that Propose has returned is part of the state and stays so: it survives a
-// restart and a power cut. The exception are visits of clients, which are on the disk
-// within about a second.
+// Once Propose has returned, the command survives a restart and a power cut. The exception is
+// client affinity, which is synced within about a second.
 package standalone
 
 import (
@@ -20,37 +19,34 @@ import (
 	"pen/state"
 )
 
-// Store is one machine, kept in a directory or only in memory. Its methods may be
-// called by any goroutine.
+// Store is one state machine, kept in a directory or only in memory. It is safe for concurrent use.
 type Store struct {
 	machine *state.Machine
 	log     *slog.Logger
 	fresh   bool
-	// minLogSize is how long the log may become at least before a snapshot takes its
-	// place.
+	// minLogSize is the size below which the log is never compacted into a snapshot.
 	minLogSize int64
 
-	rotating sync.Mutex // held while a snapshot takes the place of the log
+	rotating sync.Mutex // held during compaction
 
-	// mu is held while a command is written and applied, as both go in one
-	// order. Who proposes expects to wait for the disk; who reads does not come
-	// by here.
+	// mu is held while a command is written and applied, so that both happen in the same order.
+	// That is over disk I/O: proposers expect to wait for it, and View does not take mu.
 	mu         sync.Mutex
 	closed     bool
 	files      *files // nil: in memory only
 	detached   bool   // another process has the files now
 	follow     func(state.Command)
 	damaged    error     // why the tail of the log can not be written to
-	lastRepair time.Time // when mending was last tried
+	lastRepair time.Time // when beginNewLog was last tried
 	err        error     // the last error of the disk, nil after a success
 }
 
-// Status is how keeping the state on the disk goes.
+// Status describes the state's files.
 type Status struct {
 	Dir      string    // empty: the state is in memory only
 	Bytes    int64     // of log since the last snapshot
 	Snapshot time.Time // when the last snapshot was taken; zero: never
-	Err      error     // what went wrong last, nil if it went right again
+	Err      error     // the last disk error; nil after a success
 }
 
 const (
@@ -133,7 +129,7 @@ func (s *Store) Propose(ctx context.Context, c state.Command) (state.Result, err
 	return s.machine.Apply(c), nil
 }
 
-// write puts the command into the log, and unless it is soft on the disk.
+// write appends the command to the log, and syncs unless it has only client visits.
 func (s *Store) write(c state.Command) error {
 	b, err := c.Append(nil)
 	if err != nil {
@@ -155,7 +151,8 @@ func (s *Store) write(c state.Command) error {
 	return s.recordError(err)
 }
 
-// recordError remembers how the disk does.
+// recordError records the result of a disk operation, and marks the log as damaged after a
+// DamagedError.
 func (s *Store) recordError(err error) error {
 	if _, ok := errors.AsType[durable.DamagedError](err); ok && s.damaged == nil {
 		s.damaged = err
@@ -165,8 +162,8 @@ func (s *Store) recordError(err error) error {
 	return err
 }
 
-// beginNewLog leaves a log behind of which nobody knows what the disk holds: the state
-// that is in memory is written as a snapshot, and a new log follows it.
+// beginNewLog replaces a damaged log: it writes the state in memory as a snapshot, and begins a new
+// segment after it.
 func (s *Store) beginNewLog() error {
 	if time.Since(s.lastRepair) < repairInterval {
 		return s.damaged
@@ -180,7 +177,7 @@ func (s *Store) beginNewLog() error {
 	}
 	s.files.snapshot = saved
 	if s.files.tail != nil {
-		s.files.tail.f.Close() // not everywhere can an open file be replaced
+		s.files.tail.f.Close() // some systems can not replace an open file
 	}
 	if err := s.files.beginSegment(saved.index); err != nil {
 		return s.recordError(err)
@@ -193,9 +190,8 @@ func (s *Store) beginNewLog() error {
 	return nil
 }
 
-// Run does what is not done by Propose: it brings visits to the disk every
-// second, and lets a snapshot take the place of a log that has become long. It
-// returns nil when ctx has ended.
+// Run does the background work: it syncs client visits every second, and compacts a long log into a
+// snapshot. It returns nil when ctx has ended.
 func (s *Store) Run(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -231,10 +227,10 @@ func (s *Store) sync() error {
 	return s.recordError(s.files.tail.sync())
 }
 
-// durableIndexEvery is how many ticks are between two notes of how far the log is.
+// durableIndexEvery is the number of ticks between two saves of the durable index.
 const durableIndexEvery = 60
 
-// saveDurableIndex notes how far the log is, if all of it is on the disk.
+// saveDurableIndex records the last index, if the whole log is synced.
 func (s *Store) saveDurableIndex() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +249,8 @@ func (s *Store) needsSnapshot() bool {
 	return s.files.tail.end > max(s.minLogSize, s.files.snapshot.size)
 }
 
-// rotate begins a new segment and writes the state before it as a snapshot.
-// Proposals wait for the first only.
+// rotate begins a new segment and writes the state before it as a snapshot. Only the first step
+// blocks proposals.
 func (s *Store) rotate() error {
 	s.rotating.Lock()
 	defer s.rotating.Unlock()
@@ -296,7 +292,7 @@ func (s *Store) splitLog() (*state.Snapshot, error) {
 	return s.machine.Snapshot(), nil
 }
 
-// Status reports how keeping the state on the disk goes.
+// Status returns the status of the state's files.
 func (s *Store) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -314,8 +310,8 @@ func (s *Store) Status() Status {
 	}
 }
 
-// Close brings everything to the disk and lets go of the directory. Run must
-// have returned. Nothing can be proposed afterwards; the view stays.
+// Close syncs the log and unlocks the directory. Run must have returned. Propose fails afterwards;
+// View still works.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -340,7 +336,8 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// seal ends the segment with a mark: what is before it was on the disk.
+// seal syncs the segment and ends it with a mark, which proves that everything before it was on
+// disk.
 func (s *Store) seal() error {
 	if err := s.files.tail.sync(); err != nil {
 		return err

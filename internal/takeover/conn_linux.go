@@ -28,7 +28,7 @@ const (
 	chunk   = 1 << 20 // of a stream
 )
 
-// NewConn speaks over a connected socket.
+// NewConn wraps a connected socket.
 func NewConn(c *net.UnixConn) *Conn { return &Conn{UnixConn: c} }
 
 // Pair returns a connection, and the file that gives another process its other end.
@@ -138,7 +138,7 @@ func descriptors(rights []byte) (fds []int, err error) {
 	return fds, err
 }
 
-// CloseAll closes descriptors that nobody wants.
+// CloseAll closes the descriptors.
 func CloseAll(fds []int) {
 	for _, fd := range fds {
 		unix.Close(fd)
@@ -166,7 +166,7 @@ func (w streamWriter) Write(b []byte) (sent int, err error) {
 // Stream returns a writer that sends what is written to it as messages of a kind.
 func (c *Conn) Stream(kind Kind) io.Writer { return streamWriter{c, kind} }
 
-// SetTimeout is how long each message may be waited for from now on; 0: for ever.
+// SetTimeout sets the read deadline to d from now; 0 removes it.
 func (c *Conn) SetTimeout(d time.Duration) {
 	var until time.Time
 	if d > 0 {

@@ -1,8 +1,9 @@
-// Package takeover is how one pen takes the place of another on the same machine: what the two
-// processes say to each other over a Unix socket, by which the listening sockets go over.
+// Package takeover is the protocol by which a new pen process (the successor) replaces the old one
+// (the predecessor) on the same machine. It runs over a Unix socket, which also passes the
+// listening sockets.
 //
-// The successor opens all that it needs, and only then the other one stops accepting. Until it has
-// been told that the successor serves, the other one can go on as if nothing had happened.
+// The predecessor stops accepting only after the successor has opened everything. Until it receives
+// Serving, it can resume as if nothing had happened.
 //
 //	successor                     predecessor
 //	Request                  ->
@@ -13,32 +14,32 @@
 //	                         <-   Yours; then Learned and Figures, until its last connection has ended
 //	Reopen                   ->   (whenever logs are rotated)
 //
-// Whoever can not go on says Refusal and why, or just ends. Kinds and fields that a program does not know
-// are passed over: the two are of different versions.
+// A process that can not go on sends Refusal with the reason, or just exits. Unknown kinds and
+// fields are ignored, since the two are of different versions.
 package takeover
 
-// Kind is what a message says.
+// Kind is the type of a message.
 type Kind string
 
 // The messages.
 const (
-	Welcome Kind = "welcome" // to who came over the control port: go on
-	Request Kind = "request" // give me your place
-	Refusal Kind = "refusal" // no, or not any more: Text has the reason
+	Welcome Kind = "welcome" // to a successor that came over the control port: go on
+	Request Kind = "request" // asks for the takeover
+	Refusal Kind = "refusal" // refuses or aborts it; Text has the reason
 	Sockets Kind = "sockets" // Names of descriptors that come with it
 	State   Kind = "state"   // a piece of a snapshot of the state
-	Prepare Kind = "prepare" // that was all
+	Prepare Kind = "prepare" // all sockets and the snapshot have been sent
 	Ready   Kind = "ready"   // everything is open
 	Flows   Kind = "flows"   // flows of UDP, with the sockets to their servers
 	Serve   Kind = "serve"   // accept from now on
-	Serving Kind = "serving" // done
+	Serving Kind = "serving" // the successor accepts now
 	Yours   Kind = "yours"   // data_dir is free
-	Learned Kind = "learned" // a command of the state: what the predecessor has learned since the snapshot
+	Learned Kind = "learned" // a command that the predecessor has applied since the snapshot
 	Figures Kind = "figures" // what the predecessor has counted
 	Reopen  Kind = "reopen"  // to the predecessor: logs are rotated
 )
 
-// Message is one of them.
+// Message is one message of the protocol.
 type Message struct {
 	Kind    Kind     `json:"kind"`
 	Text    string   `json:"text,omitempty"`

@@ -9,11 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// env tells a successor which descriptor leads to the process that has started it, and the number of that
-// process, so that a variable left over from elsewhere does no harm.
+// env is the environment variable that gives a successor the descriptor to its predecessor. It also
+// has the predecessor's process id, so that a stale variable does no harm.
 const env = "PEN_TAKEOVER"
 
-// Env is what a successor has in its environment when the other end of a pair is its descriptor fd.
+// Env returns the environment entry for a successor that gets the other end of a Pair as descriptor
+// fd.
 func Env(fd int) string { return fmt.Sprintf("%s=%d %d", env, fd, os.Getpid()) }
 
 // Started returns the connection to the process that has started this one as its successor; nil: there is
@@ -35,7 +36,7 @@ func Started() *Conn {
 	return c
 }
 
-// Dial asks the process whose control port is the Unix socket at path for its place.
+// Dial connects to the control socket at path and sends line, which requests the takeover.
 func Dial(ctx context.Context, path, line string) (*Conn, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "unix", path)
@@ -49,7 +50,7 @@ func Dial(ctx context.Context, path, line string) (*Conn, error) {
 	return NewConn(c.(*net.UnixConn)), nil
 }
 
-// Own returns a connection of its own to the same peer: the one that it is made from may be closed.
+// Own duplicates c, so that the original may be closed.
 func Own(c *net.UnixConn) (*Conn, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// The browser of an operator has other sites open. None of them may read or press anything here:
+// An operator's browser has other sites open, which must not read or trigger anything here:
 //
-//   - A name of theirs that leads to this address is not answered: the node is called by an address, or by a name that
-//     is its own.
-//   - A request that another site's page has made is not answered, whatever it is.
-//   - The token is in a header. Browsers add cookies by themselves, and no headers.
+//   - Against DNS rebinding, the Host header must be an address or one of this node's own names.
+//   - Against cross-site request forgery, every request made by another site's page is refused.
+//   - The token travels in a header, which browsers, unlike cookies, never add by themselves.
 
-// policy lets the page have what it came with, and nothing else.
+// policy is the Content-Security-Policy: the page may load only its own resources.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// guard is before every page.
+// guard sets the security headers and refuses foreign host names and cross-site requests. It wraps
+// every route.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -47,7 +47,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// mayAnswer gives the peer its time to take an answer, or the next piece of one.
+// mayAnswer gives the peer answerTime to read a response, or the next part of one.
 func mayAnswer(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTime)) // TCP has deadlines
 }
@@ -60,13 +60,14 @@ func hostOf(host string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 }
 
-// isOwn reports whether a browser may call this node so. An address can not be made to lead elsewhere.
+// isOwn reports whether host is a valid name for this node. Any IP address is, since it can not be
+// rebound by DNS.
 func (f *loadedSettings) isOwn(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true
 	}
 	host = strings.TrimSuffix(host, ".")
-	if host == "" { // HTTP/1.0, as some programs speak that look whether a node is well; a browser always says it
+	if host == "" { // HTTP/1.0, as some health checkers speak; browsers always send Host
 		return true
 	}
 	if strings.EqualFold(host, "localhost") {
@@ -80,10 +81,11 @@ func (f *loadedSettings) isOwn(host string) bool {
 	return f.cert != nil && f.cert.Leaf != nil && f.cert.Leaf.VerifyHostname(host) == nil
 }
 
-// sameOrigin reports whether no other site's page has made the request. What is no browser says nothing of it.
+// sameOrigin reports whether the request does not come from another site's page. Clients other than
+// browsers send neither header, and pass.
 func sameOrigin(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-		// A link that somebody follows is no request of a page: it shows the page as if it were typed.
+		// Following a link to the page is allowed: it is the same as typing its URL.
 		return r.Method == http.MethodGet && r.URL.Path == "/" && r.Header.Get("Sec-Fetch-Mode") == "navigate"
 	}
 	for _, origin := range r.Header.Values("Origin") {

@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dropVanished has the kernel close a connection whose peer takes nothing for as long as an answer may take. Else it
-// tries for a quarter of an hour, and keeps what it could not deliver.
+// dropVanished sets TCP_USER_TIMEOUT, so that the kernel closes a connection whose peer
+// acknowledges nothing for answerTime. By default it would retransmit for 15 minutes and keep the
+// data.
 func dropVanished(c syscall.Conn) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

@@ -4,5 +4,6 @@ package web
 
 import "syscall"
 
-// dropVanished does nothing here: a browser that has vanished is found out when the kernel takes no more for it.
+// dropVanished does nothing here: a dead peer is detected when the send buffer is full and a write
+// times out.
 func dropVanished(syscall.Conn) {}

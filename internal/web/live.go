@@ -10,25 +10,26 @@ import (
 	"time"
 )
 
-// live sends the same words to all who look: one look each second, however many there are, and none while there
-// is nobody. Where there is much to tell it looks less often, so that the data plane does not feel it.
+// live broadcasts the same server-sent events to all browsers. It collects once a second, however
+// many there are, and not at all when there is none. With large updates it collects less often, to
+// spare the data plane.
 type live struct {
 	feeds []feed
 
 	mu       sync.Mutex
-	browsers map[chan struct{}]bool // guarded by mu; each is told that something is new, and has room for that
-	latest   []frame                // of each feed, without text while nobody watches; guarded by mu, the texts never change
-	arrived  chan struct{}          // somebody has come; room for one
+	browsers map[chan struct{}]bool // guarded by mu; each is signalled on an update and has capacity 1
+	latest   []frame                // one for each feed, empty while no browser is connected; guarded by mu; texts are immutable
+	arrived  chan struct{}          // signalled when a browser connects; capacity 1
 }
 
 // feed is one kind of events.
 type feed struct {
 	name  string // of the events; empty: message
-	every int    // look at each so-manieth turn
+	every int    // collect on every nth turn
 	look  func(context.Context) any
 }
 
-// frame is what a feed has told last. Its number grows.
+// frame is a feed's latest update, with its sequence number.
 type frame struct {
 	text   []byte
 	number int
@@ -36,7 +37,7 @@ type frame struct {
 
 const (
 	looksEvery   = time.Second
-	bytesPerLook = 64 << 10 // for each of which a turn waits another second
+	bytesPerLook = 64 << 10 // each multiple of this delays the next turn by a second
 )
 
 func newLive(feeds ...feed) *live {
@@ -52,7 +53,7 @@ func (l *live) count() int {
 	return len(l.browsers)
 }
 
-// add returns where a browser is told that there is something new; nil: there are too many.
+// add registers a browser and returns the channel that signals updates; nil if there are too many.
 func (l *live) add() chan struct{} {
 	c := make(chan struct{}, 1)
 	l.mu.Lock()
@@ -78,7 +79,7 @@ func notify(c chan struct{}) {
 	}
 }
 
-// run looks while somebody watches, until ctx ends.
+// run collects and broadcasts while a browser is connected, until ctx ends.
 func (l *live) run(ctx context.Context) {
 	for {
 		select {
@@ -103,7 +104,7 @@ func (l *live) run(ctx context.Context) {
 	}
 }
 
-// forget drops what was told last: it gets old while nobody watches.
+// forget drops the latest updates if no browser is connected: they would go stale.
 func (l *live) forget() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,7 +117,7 @@ func (l *live) forget() {
 // one gets the newest when it is ready.
 func (l *live) broadcast(ctx context.Context, i int) (size int) {
 	text, err := json.Marshal(l.feeds[i].look(ctx))
-	if err != nil { // a mistake of ours; the page says that nothing comes
+	if err != nil { // a bug; the page shows that updates have stopped
 		return 0
 	}
 	l.mu.Lock()
@@ -146,7 +147,7 @@ func (l *live) writeUpdates(b *bytes.Buffer, seen []int) {
 	}
 }
 
-// serveLive sends what is new, until the peer goes or takes nothing any more.
+// serveLive streams updates until the peer disconnects or stops reading.
 func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	c := s.live.add()
 	if c == nil {
@@ -158,7 +159,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	out := http.NewResponseController(w)
 	b, seen := bytes.NewBufferString("retry: 1000\n\n"), make([]int, len(s.live.feeds))
-	s.live.writeUpdates(b, seen) // what the others have
+	s.live.writeUpdates(b, seen) // begin with the latest updates
 	for {
 		mayAnswer(w)
 		if _, err := b.WriteTo(w); err != nil || out.Flush() != nil {

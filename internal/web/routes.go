@@ -16,7 +16,7 @@ import (
 //go:embed page
 var page embed.FS
 
-// pages are all there are. The patterns see to the methods.
+// pages returns the handler for all routes. The patterns also restrict the methods.
 func (s *Server) pages() http.Handler {
 	mux := http.NewServeMux()
 	for path, file := range map[string]struct{ name, kind string }{
@@ -27,7 +27,7 @@ func (s *Server) pages() http.Handler {
 	} {
 		text, err := page.ReadFile("page/" + file.name)
 		if err != nil {
-			panic(err) // a mistake of ours
+			panic(err) // a bug: the files are embedded
 		}
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", file.kind+"; charset=utf-8")
@@ -65,7 +65,7 @@ func (s *Server) pages() http.Handler {
 	return mux
 }
 
-// plain answers in a line, for programs that look at the status alone.
+// plain answers with one line of text and 200 or 503, for health checkers.
 func plain(ask func() (string, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		text, err := ask()
@@ -78,10 +78,10 @@ func plain(ask func() (string, error)) http.HandlerFunc {
 	}
 }
 
-// maxEvents are told at once.
+// maxEvents is the most events in one response.
 const maxEvents = 100
 
-// events are the last ones.
+// events returns the latest events.
 func (s *Server) events(ctx context.Context) any {
 	var told struct {
 		Events []facts.Event `json:"events"`
@@ -104,7 +104,7 @@ func refuse(w http.ResponseWriter, status int, why string) {
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": why}) // the peer may have gone
 }
 
-// action does what a request asks for.
+// action returns a handler that checks the token, decodes the request's action and passes it to do.
 func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) (string, error)) http.HandlerFunc {
 	return s.withToken(func(w http.ResponseWriter, r *http.Request, t *control.Token) {
 		var a facts.Action
@@ -126,7 +126,7 @@ func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) 
 		ctx, cancel := context.WithTimeout(r.Context(), actionTime)
 		defer cancel()
 		text, err := do(ctx, t.Name, a)
-		mayAnswer(w) // it may have taken longer than an answer does
+		mayAnswer(w) // the action may have outlasted the write deadline
 		if err != nil {
 			refuse(w, http.StatusConflict, err.Error())
 			return

@@ -1,9 +1,8 @@
-// Package web shows a node to people with a browser, and to programs that ask by HTTP: one page, the same facts as
-// JSON, and what a load balancer or an orchestrator wants to know. With a token it also acts.
+// Package web serves a node's status over HTTP: a page for browsers, the same facts as JSON, and
+// health endpoints for load balancers and orchestrators. With a token it also carries out actions.
 //
-// It promises that nobody who looks can hold up anything, that no other web site can read or press anything here,
-// and that nothing which clients or users have typed is ever markup. What the facts are, and what an
-// action does, is the caller's business.
+// No peer can block anything, no other web site can read or trigger anything here, and text from
+// clients or users is never treated as markup. The caller defines the facts and the actions.
 package web
 
 import (
@@ -25,27 +24,27 @@ import (
 // The bounds of the server.
 const (
 	MaxPeers    = 64 // connections at once; a browser has a few
-	maxBrowsers = 48 // of them, for pages that are open: programs that ask whether the node is well have the others
+	maxBrowsers = 48 // of them for live pages; the rest is kept for health checks
 
-	answerTime = 10 * time.Second // for the peer to take an answer, or a piece of the live page
+	answerTime = 10 * time.Second // for the peer to read a response, or one live update
 	idleTime   = 30 * time.Second
-	actionTime = 25 * time.Second // as long as a command of the control port has
+	actionTime = 25 * time.Second // the same as for a command on the control port
 	bodySize   = 4 << 10
 )
 
 // Node is what the page is about.
 type Node interface {
-	// Facts are those of this moment.
+	// Facts returns the current status.
 	Facts(context.Context) *facts.Node
-	// Events are what has happened, the newest last, and the nodes that did not tell theirs.
+	// Events returns the recent events, the newest last, and the nodes that did not answer.
 	Events(context.Context) (all []facts.Event, silent []string)
 	// Client answers what is known of a client's address.
 	Client(ctx context.Context, address string) (any, error)
-	// Preview tells in a sentence what an action will do, or why it can not be done.
+	// Preview describes in a sentence what an action will do, or returns why it is impossible.
 	Preview(context.Context, facts.Action) (string, error)
-	// Act does it, for somebody who has a token.
+	// Act carries out an action for the owner of a token.
 	Act(ctx context.Context, by string, a facts.Action) (string, error)
-	// ReadyText and HolderText answer in a line; an error says why it is not so.
+	// ReadyText and HolderText answer /readyz and /holder in one line; an error means no, and why.
 	ReadyText() (string, error)
 	HolderText() (string, error)
 }
@@ -63,22 +62,22 @@ type Options struct {
 	Log       *slog.Logger // nil: none
 }
 
-// Settings are what the operator says of the port.
+// Settings are the operator's settings for the port.
 type Settings struct {
 	Listen      string   // [HOST:]PORT; empty: no port
 	Restricted  bool     // the access list has entries; else only loopback addresses are listened on
-	Names       []string // by which browsers may call this node, beside its addresses and the names of the certificate
+	Names       []string // host names accepted beside IP addresses and the certificate's names
 	Certificate string   // file with certificate and key; empty: no TLS
 }
 
-// Counters tell what became of connections and requests since the start.
+// Counters count the outcomes of connections and requests since the start.
 type Counters struct {
 	control.HTTPCounters
-	Answers uint64 // requests, of whatever
-	Watched int    // browsers that are sent what is new
-	Crowded uint64 // browsers that are not, because there were too many
+	Answers uint64 // requests of any kind
+	Watched int    // browsers that get live updates
+	Crowded uint64 // browsers refused live updates because there were too many
 	Actions uint64 // that were carried out
-	Foreign uint64 // requests by a name that is not this node's, or from another site's page
+	Foreign uint64 // requests with a foreign host name, or from another site's page
 	Tokens  uint64 // requests with a wrong token, or one that may not do it
 }
 
@@ -88,7 +87,7 @@ type Server struct {
 	opts     Options
 	live     *live
 	settings atomic.Pointer[loadedSettings]
-	warnings control.LogLimiter // that somebody may not act
+	warnings control.LogLimiter // for refused tokens
 
 	answers, actions, foreign, badTokens, crowded atomic.Uint64
 }
@@ -176,7 +175,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// wrapTLS does so where there is a certificate at that moment.
+// wrapTLS makes c a TLS connection if a certificate is configured at that moment.
 func (s *Server) wrapTLS(c net.Conn) net.Conn {
 	dropVanished(c.(syscall.Conn))
 	if config := s.settings.Load().tls; config != nil {

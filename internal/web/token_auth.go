@@ -10,7 +10,7 @@ import (
 	"pen/internal/control"
 )
 
-// Why nobody acts.
+// Why an action is refused.
 var (
 	errNoTokens  = errors.New("this page only reads: no tokens are set, see control_tokens")
 	errExposed   = errors.New("a token is taken over TLS only, or on this machine: see web_certificate")
@@ -19,7 +19,7 @@ var (
 	errReadToken = errors.New("this token may only read")
 )
 
-// withToken is for who has a token that permits to act.
+// withToken wraps a handler that needs a token of level Operate or higher.
 func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *control.Token)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		t, status, err := s.authorize(r)
@@ -35,7 +35,8 @@ func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *control.
 	}
 }
 
-// authorize finds who has the token of a request, if it permits to act.
+// authorize returns the request's token if it permits actions, or else the HTTP status and the
+// reason.
 func (s *Server) authorize(r *http.Request) (t *control.Token, status int, err error) {
 	known := s.opts.Tokens()
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
@@ -57,7 +58,7 @@ func (s *Server) authorize(r *http.Request) (t *control.Token, status int, err e
 	return t, 0, nil
 }
 
-// isConfidential reports whether nobody on the way can read what a peer sends.
+// isConfidential reports whether the request is safe from eavesdropping: over TLS or loopback.
 func isConfidential(r *http.Request) bool {
 	if r.TLS != nil {
 		return true
