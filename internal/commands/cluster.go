@@ -9,8 +9,8 @@ import (
 
 var errNotClustered = errors.New("this node stands alone: the words cluster, cluster_key and peers make it one of several")
 
-// answered finishes a cluster command: it replies with err, or logs the success.
-func (h *Handler) answered(r request, err error) error {
+// finishClusterCommand finishes a cluster command: it replies with err, or logs the success.
+func (h *Handler) finishClusterCommand(r request, err error) error {
 	if err != nil {
 		return replyError(r.w, err)
 	}
@@ -19,7 +19,7 @@ func (h *Handler) answered(r request, err error) error {
 }
 
 func (h *Handler) transfer(ctx context.Context, r request) error {
-	return h.answered(r, h.Node.Transfer(ctx, r.arg(0)))
+	return h.finishClusterCommand(r, h.Node.Transfer(ctx, r.arg(0)))
 }
 
 func (h *Handler) drain(ctx context.Context, r request) error {
@@ -27,30 +27,30 @@ func (h *Handler) drain(ctx context.Context, r request) error {
 	if err == nil {
 		h.clusterStatus().warnLastHolder(r.w)
 	}
-	return h.answered(r, err)
+	return h.finishClusterCommand(r, err)
 }
 
 func (h *Handler) undrain(ctx context.Context, r request) error {
-	return h.answered(r, h.Node.Undrain(ctx, h.Author(r.by), r.arg(0)))
+	return h.finishClusterCommand(r, h.Node.Undrain(ctx, h.Author(r.by), r.arg(0)))
 }
 
 // remove is `cluster remove NODE [force]`.
 func (h *Handler) remove(ctx context.Context, r request) error {
-	return h.answered(r, h.Node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != ""))
+	return h.finishClusterCommand(r, h.Node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != ""))
 }
 
-// recoverPatience is how long the requester waits for a recovery, which continues in the background
+// recoverTimeout is how long the requester waits for a recovery, which continues in the background
 // after that.
-const recoverPatience = 10 * time.Second
+const recoverTimeout = 10 * time.Second
 
 // recover is `cluster recover [NAME]`. Without the cluster's name it tells what would be lost.
 func (h *Handler) recover(ctx context.Context, r request) error {
-	ctx, cancel := context.WithTimeout(ctx, recoverPatience)
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	err := h.Node.Recover(ctx, h.Author(r.by), r.arg(0))
 	if err == nil {
 		fmt.Fprintf(r.w, "recovered: this node is the only member of generation %d; wipe the others (the directory cluster in their data_dir), then start them\n",
 			h.Node.Status().Generation)
 	}
-	return h.answered(r, err)
+	return h.finishClusterCommand(r, err)
 }

@@ -15,7 +15,8 @@ import (
 // maxConnections is how many connections are listed at most.
 const maxConnections = 1000
 
-// connections answers `connections [close] [client ADDRESS|server N]`: a line for each, or how many were ended.
+// connections answers `connections [close] [client ADDRESS|server N]`: a line for each, or how many
+// were ended.
 func (h *Handler) connections(ctx context.Context, r request) error {
 	asked := r.Connections()
 	services, index, err := h.connectionsOf(r, asked)

@@ -26,7 +26,7 @@ func (h *Handler) diff(ctx context.Context, r request) error {
 		fmt.Fprintln(r.w, "no difference")
 	}
 	for i, x := range all {
-		line := signed(x)
+		line := diffLine(x)
 		// Author and time go on the last line about a subject.
 		if i+1 == len(all) || all[i+1].Subject != x.Subject {
 			if c := LastAbout(now.Changes(), x.Subject); c != nil {
@@ -82,8 +82,8 @@ func ChangeAuthor(c *state.Change) string {
 	return c.Time.Time().Format(time.DateTime) + " " + by
 }
 
-// signed formats a difference as a line with + or -.
-func signed(x config.Difference) string {
+// diffLine formats a difference as a line with + or -.
+func diffLine(x config.Difference) string {
 	if x.Second {
 		return "+ " + x.Line
 	}
@@ -102,7 +102,7 @@ func ChangeLines(all []config.Difference, most int) (lines []string) {
 		if i == most {
 			return append(lines, fmt.Sprintf("and %d more lines", len(all)-most))
 		}
-		lines = append(lines, signed(x))
+		lines = append(lines, diffLine(x))
 	}
 	return lines
 }

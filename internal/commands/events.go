@@ -23,8 +23,8 @@ import (
 // askEvents asks a node for its refusals, as JSON.
 const askEvents = "refusals"
 
-// eventsPatience is how long to wait for the refusals of the other nodes.
-const eventsPatience = 500 * time.Millisecond
+// eventsTimeout is how long to wait for the refusals of the other nodes.
+const eventsTimeout = 500 * time.Millisecond
 
 // defaultEvents is how many events are shown by default.
 const defaultEvents = 50
@@ -136,7 +136,7 @@ func (h *Handler) answerEvents() ([]byte, error) {
 }
 
 func (h *Handler) refusalsOfOthers(ctx context.Context, s *clusterStatus) (all []facts.Event, silent []string) {
-	ctx, cancel := context.WithTimeout(ctx, eventsPatience)
+	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards the results
 	var wait sync.WaitGroup

@@ -15,8 +15,8 @@ import (
 // askFacts asks a node for its facts, as JSON.
 const askFacts = "facts"
 
-// holderPatience is how long a standby waits for the holder's statistics.
-const holderPatience = 500 * time.Millisecond
+// holderTimeout is how long a standby waits for the holder's statistics.
+const holderTimeout = 500 * time.Millisecond
 
 // Facts returns this node's status. A standby shows the services as the holder reports them, since
 // that has the connections, if it answers in time.
@@ -28,7 +28,7 @@ func (h *Handler) Facts(ctx context.Context) *facts.Node {
 	if own := h.Holding(); !own.VIP || own.Role.Holds() || s.Holder == "" || s.Holder == s.Self.String() {
 		return n
 	}
-	ctx, cancel := context.WithTimeout(ctx, holderPatience)
+	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
 	var holder facts.Node
 	b, err := h.Node.Query(ctx, s.Holder, askFacts)

@@ -79,9 +79,9 @@ func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, sile
 	return conns, silent
 }
 
-// answerFor answers a command that another node has forwarded. Changes of settings are never
+// answerForwarded answers a command that another node has forwarded. Changes of settings are never
 // forwarded this way.
-func (h *Handler) answerFor(ctx context.Context, asked string) ([]byte, error) {
+func (h *Handler) answerForwarded(ctx context.Context, asked string) ([]byte, error) {
 	by, line, _ := strings.Cut(asked, "\n")
 	s, reply := config.ParseControl(line)
 	if reply != nil {
@@ -106,7 +106,7 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 	line, forHolder := strings.CutPrefix(what, queryHolder)
 	switch {
 	case forHolder:
-		return h.answerFor(ctx, line)
+		return h.answerForwarded(ctx, line)
 	case what == askEvents:
 		return h.answerEvents()
 	case what == askFacts:

@@ -19,11 +19,11 @@ func CheckNotDataDir(dir, path string) error {
 		return nil
 	}
 	dir = filepath.Join(dir, "cluster")
-	whole, err := resolved(path, 0)
+	whole, err := resolvePath(path, 0)
 	if err != nil {
 		return nil // writing will fail too, with a better error
 	}
-	own, err := resolved(dir, 0)
+	own, err := resolvePath(dir, 0)
 	if err != nil {
 		return nil // there is no such directory
 	}
@@ -35,9 +35,9 @@ func CheckNotDataDir(dir, path string) error {
 
 const maxLinks = 40 // the kernel's limit
 
-// resolved returns the absolute path of a file with all symlinks followed. The file need not exist,
+// resolvePath returns the absolute path of a file with all symlinks followed. The file need not exist,
 // but its directory must.
-func resolved(path string, links int) (string, error) {
+func resolvePath(path string, links int) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return "", err
@@ -50,7 +50,7 @@ func resolved(path string, links int) (string, error) {
 		if !filepath.IsAbs(to) {
 			to = filepath.Join(filepath.Dir(path), to)
 		}
-		return resolved(to, links+1)
+		return resolvePath(to, links+1)
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	return filepath.Join(dir, filepath.Base(path)), err

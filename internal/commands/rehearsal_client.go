@@ -23,11 +23,11 @@ const (
 )
 
 const (
-	probeEvery    = 5 * time.Millisecond
-	probePatience = 250 * time.Millisecond // a slower connect counts as lost: a real client would wait a second
-	probeMost     = 20 * time.Second       // then probing stops by itself
-	probesAtOnce  = 2 * int(probePatience/probeEvery)
-	probeFirst    = time.Second // for the first answers
+	probeEvery       = 5 * time.Millisecond
+	probeTimeout     = 250 * time.Millisecond // a slower connect counts as lost: a real client would wait a second
+	probeMaxDuration = 20 * time.Second       // then probing stops by itself
+	probesAtOnce     = 2 * int(probeTimeout/probeEvery)
+	probeFirst       = time.Second // for the first answers
 )
 
 // probeResult is what a prober has seen since it was last asked.
@@ -151,7 +151,7 @@ func (r *rehearsalClient) read(now time.Time) ([]byte, error) {
 }
 
 func (r *rehearsalClient) probe(ctx context.Context, to netip.AddrPort) {
-	ctx, stop := context.WithTimeout(ctx, probeMost)
+	ctx, stop := context.WithTimeout(ctx, probeMaxDuration)
 	defer stop()
 	r.mu.Lock()
 	r.stop = stop
@@ -185,7 +185,7 @@ func (r *rehearsalClient) probe(ctx context.Context, to netip.AddrPort) {
 }
 
 func (r *rehearsalClient) connect(ctx context.Context, to netip.AddrPort) {
-	try, cancel := context.WithTimeout(ctx, probePatience)
+	try, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	c, err := r.dial(try, to.String())
 	if err == nil {

@@ -182,7 +182,7 @@ func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to stri
 		return err
 	}
 	select {
-	case <-time.After(probePatience + rehearseCalm): // until lost connects have timed out
+	case <-time.After(probeTimeout + rehearseCalm): // until lost connects have timed out
 	case <-ctx.Done():
 	}
 	p, err := h.readProbe(ctx, r.prober)

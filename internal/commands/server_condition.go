@@ -18,7 +18,7 @@ import (
 func (l *serverLines) conditionOf(i int) facts.Condition {
 	s, f := &l.Servers[i], l.of(i)
 	if !s.Usable() && !config.Direct(l.Service) || !s.Path() && (!s.IP.IsValid() || s.IP.IsUnspecified()) {
-		return notUsed(s)
+		return unusedCondition(s)
 	}
 	if s.State != state.Ready {
 		return facts.Condition{State: s.State.String(), By: l.by(i)}
@@ -53,8 +53,8 @@ func (l *serverLines) conditionOf(i int) facts.Condition {
 
 func (l *serverLines) secondsSince(t state.Time) int64 { return int64(max(l.now-t, 0)) / 1000 }
 
-// notUsed returns the condition of a server that lacks an address or a port.
-func notUsed(s *state.Server) facts.Condition {
+// unusedCondition returns the condition of a server that lacks an address or a port.
+func unusedCondition(s *state.Server) facts.Condition {
 	c := facts.Condition{State: "unused", Why: "no address"}
 	switch {
 	case s.Host != "" && !s.Path() && !s.IP.IsValid():

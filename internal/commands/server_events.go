@@ -110,7 +110,7 @@ func (h *Handler) NoteView() {
 			srv := s.Server(id.server)
 			return id.service == s.Name && (srv == nil || *srv == (state.Server{}))
 		})
-		if h.Node == nil || h.hasClientsAlone() {
+		if h.Node == nil || h.holdsAddresses() {
 			continue
 		}
 		for i := range s.Servers {
@@ -131,9 +131,9 @@ func isDown(s *state.Service, srv *state.Server) bool {
 	return srv.Down.Since != 0 || s.Blacklist > 0 && (srv.FailedAt != 0 || srv.Silent.Since != 0)
 }
 
-// hasClientsAlone reports whether this node holds the addresses, and so is the only one with
+// holdsAddresses reports whether this node holds the addresses, and so is the only one with
 // clients.
-func (h *Handler) hasClientsAlone() bool {
+func (h *Handler) holdsAddresses() bool {
 	self := h.Holding()
 	return self.VIP && self.Role.Holds()
 }

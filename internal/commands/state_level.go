@@ -12,7 +12,7 @@ func (h *Handler) raiseLevel(ctx context.Context, r request) error {
 	if err == nil {
 		fmt.Fprintf(r.w, "state level %d\n", level)
 	}
-	return h.answered(r, err)
+	return h.finishClusterCommand(r, err)
 }
 
 // levelText describes the state level, and why it has not risen.

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	connectTime     = 5 * time.Second
-	defaultPatience = 30 * time.Second
-	maxReply        = 512 << 20 // of Ask: a status page of four million clients
+	connectTime    = 5 * time.Second
+	defaultTimeout = 30 * time.Second
+	maxReply       = 512 << 20 // of Ask: a status page of four million clients
 )
 
 // Client asks a control port, ours or the original's.
@@ -41,18 +41,18 @@ func Ask(ctx context.Context, addr string, words ...string) ([]byte, error) {
 
 // Ask is like the function Ask, with the client's timeout and token.
 func (c Client) Ask(ctx context.Context, words ...string) ([]byte, error) {
-	reply := limited{max: maxReply}
+	reply := limitedBuffer{max: maxReply}
 	err := c.Copy(ctx, &reply, words...)
 	return reply.buf.Bytes(), err
 }
 
-// limited is a buffer that fails beyond max bytes.
-type limited struct {
+// limitedBuffer is a buffer that fails beyond max bytes.
+type limitedBuffer struct {
 	buf bytes.Buffer
 	max int
 }
 
-func (l *limited) Write(b []byte) (int, error) {
+func (l *limitedBuffer) Write(b []byte) (int, error) {
 	if l.buf.Len()+len(b) > l.max {
 		return 0, fmt.Errorf("longer than %d bytes", l.max)
 	}
@@ -110,7 +110,7 @@ func (c Client) timeout() time.Duration {
 	if c.Patience > 0 {
 		return c.Patience
 	}
-	return defaultPatience
+	return defaultTimeout
 }
 
 // connect dials the server. Its error messages are the original's.

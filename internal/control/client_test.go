@@ -188,7 +188,7 @@ func TestAskEndsWithItsContext(t *testing.T) {
 }
 
 func TestReplyIsBounded(t *testing.T) {
-	l := limited{max: 5}
+	l := limitedBuffer{max: 5}
 	if _, err := io.WriteString(&l, "12345"); err != nil {
 		t.Error(err)
 	}

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// Sockets are the descriptors of listening sockets, by network and address, as one process hands them to
-// another.
+// Sockets are the descriptors of listening sockets, by network and address, as one process hands
+// them to another.
 type Sockets map[string]int
 
 // inheritListener returns a listener that takes ownership of the inherited socket of that name; nil

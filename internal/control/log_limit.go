@@ -12,8 +12,8 @@ const (
 	logInterval = 10 * time.Second
 )
 
-// LogLimiter bounds the lines that peers can cause: five at once, then one in ten seconds. The zero value is
-// ready, and safe for concurrent use.
+// LogLimiter bounds the lines that peers can cause: five at once, then one in ten seconds. The zero
+// value is ready, and safe for concurrent use.
 type LogLimiter struct {
 	mu     sync.Mutex // guards fullAt
 	fullAt time.Time  // when a full burst is allowed again

@@ -41,20 +41,20 @@ func isRefusalLine(line string) bool {
 // and the last KiB.
 type RefusalDetector struct{ head, tail []byte }
 
-const verdictSize = 1024
+const refusalWindow = 1024
 
 // Write never fails.
 func (r *RefusalDetector) Write(b []byte) (int, error) {
-	n := min(len(b), verdictSize-len(r.head))
+	n := min(len(b), refusalWindow-len(r.head))
 	r.head = append(r.head, b[:n]...)
-	r.tail = append(r.tail, b[max(n, len(b)-verdictSize):]...)
-	r.tail = r.tail[max(0, len(r.tail)-verdictSize):]
+	r.tail = append(r.tail, b[max(n, len(b)-refusalWindow):]...)
+	r.tail = r.tail[max(0, len(r.tail)-refusalWindow):]
 	return len(b), nil
 }
 
 // Refused reports whether the whole reply is a refusal, as the function of that name would.
 func (r *RefusalDetector) Refused() bool {
-	if len(r.tail) < verdictSize {
+	if len(r.tail) < refusalWindow {
 		return Refused(append(bytes.Clone(r.head), r.tail...))
 	}
 	// The tail begins anywhere, perhaps within a line.

@@ -63,7 +63,7 @@ func FuzzVerdict(f *testing.F) {
 		if one.Refused() != two.Refused() {
 			t.Errorf("cut at %d matters", n)
 		}
-		if len(reply) < verdictSize && one.Refused() != Refused([]byte(reply)) {
+		if len(reply) < refusalWindow && one.Refused() != Refused([]byte(reply)) {
 			t.Errorf("%q: got %v", reply, one.Refused())
 		}
 	})

@@ -45,8 +45,8 @@ type Tokens []Token
 
 // The bounds of the file with tokens.
 const (
-	tokensSize   = 64 << 10
-	shortestWord = 20 // minimum length of a token, against brute force
+	tokensSize     = 64 << 10
+	minTokenLength = 20 // minimum length of a token, against brute force
 )
 
 var errPublicTokens = errors.New("others on this machine can read it: chmod o-rwx")
@@ -101,8 +101,8 @@ func parseTokens(text []byte) (all Tokens, err error) {
 		if level == None {
 			return nil, fmt.Errorf("line %d: expected read, operate or all after the name", n)
 		}
-		if len(words[2]) < shortestWord {
-			return nil, fmt.Errorf("line %d: the token has less than %d characters: make one with `openssl rand -hex 24`", n, shortestWord)
+		if len(words[2]) < minTokenLength {
+			return nil, fmt.Errorf("line %d: the token has less than %d characters: make one with `openssl rand -hex 24`", n, minTokenLength)
 		}
 		if all.Find(words[2]) != nil {
 			return nil, fmt.Errorf("line %d: an earlier line has the same token", n)

@@ -23,9 +23,9 @@ func inspectFiles(s *state.Service) (all []config.Problem) {
 	return all
 }
 
-// servesTLS returns only the problem that keeps a service from speaking TLS. Other problems with
+// tlsProblems returns only the problem that keeps a service from speaking TLS. Other problems with
 // its files do not stop a start.
-func servesTLS(s *state.Service) []config.Problem {
+func tlsProblems(s *state.Service) []config.Problem {
 	if err := proxy.CheckTLS(s); err != nil {
 		return []config.Problem{{Keyword: state.OptTLSCertificate.String(), Err: err}}
 	}

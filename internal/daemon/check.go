@@ -27,37 +27,37 @@ func Check(ctx context.Context, line *config.CommandLine) config.Report {
 // newChecker returns a checker that also inspects this machine; judge adjusts the severity of
 // problems. A witness serves no clients, so the checks for serving are skipped there.
 func newChecker(judge func([]config.Problem) []config.Problem) config.Checker {
-	idle := false
+	witness := false
 	return config.Checker{
 		Cluster: func(l *config.Local) []config.Problem { // called before the other checks
-			idle = self.Witness(l)
+			witness = self.Witness(l)
 			return judge(clusterProblems(l))
 		},
-		Files:       unless(&idle, inspectFiles),
-		Transparent: unless(&idle, checkTransparent),
+		Files:       unless(&witness, inspectFiles),
+		Transparent: unless(&witness, checkTransparent),
 		Ports: func(s *state.Service) (listener, connections error) {
-			if idle {
+			if witness {
 				return nil, nil
 			}
 			return proxy.CheckPorts(s)
 		},
-		GeoIP: unless(&idle, proxy.CheckGeoIP),
+		GeoIP: unless(&witness, proxy.CheckGeoIP),
 		Logs:  func(l *config.Local) []config.Problem { return judge(checkLogTargets(l)) },
 		Needs: func(l *config.Local, v *state.View) []config.Problem { return judge(missingRequirements(l, v)) },
 		Direct: func(s *state.Service, l *config.Local) []config.Problem {
-			if err := checkDirect(l, s); err != nil && !idle {
+			if err := checkDirect(l, s); err != nil && !witness {
 				return judge([]config.Problem{{Keyword: "dsr_if", Err: err}})
 			}
 			return nil
 		},
-		Fits: unless(&idle, checkFileLimit),
+		Fits: unless(&witness, checkFileLimit),
 	}
 }
 
 // unless wraps f so that it returns the zero value while *idle is set.
-func unless[A, R any](idle *bool, f func(A) R) func(A) R {
+func unless[A, R any](witness *bool, f func(A) R) func(A) R {
 	return func(a A) (none R) {
-		if *idle {
+		if *witness {
 			return none
 		}
 		return f(a)
@@ -82,9 +82,9 @@ func privilegesAsWarnings(all []config.Problem) []config.Problem {
 	return all
 }
 
-// unchanged turns errors about a virtual address into warnings, for a start. They may be temporary,
-// and the cluster needs this node's vote.
-func unchanged(all []config.Problem) []config.Problem {
+// addressErrorsAsWarnings turns errors about a virtual address into warnings, for a start. They may
+// be temporary, and the cluster needs this node's vote.
+func addressErrorsAsWarnings(all []config.Problem) []config.Problem {
 	for i := range all {
 		if _, now := errors.AsType[*vip.AddressError](all[i].Err); now {
 			all[i].Warning = true
@@ -97,7 +97,7 @@ func unchanged(all []config.Problem) []config.Problem {
 // chroot.
 func checkLogTargets(l *config.Local) (all []config.Problem) {
 	who, _ := targetUser(l)
-	doubt := func(word, target string) {
+	addProblem := func(word, target string) {
 		var err error
 		if word == "log" && config.NetworkLog(target) {
 			err = logs.CheckLogHost(context.Background(), target)
@@ -109,10 +109,10 @@ func checkLogTargets(l *config.Local) (all []config.Problem) {
 		}
 	}
 	if l.Log != "" {
-		doubt("log", l.Log)
+		addProblem("log", l.Log)
 	}
 	if l.AccessLog != "" && l.AccessLog != config.LogToStderr && l.AccessLog != config.LogToSyslog {
-		doubt("access_log", l.AccessLog)
+		addProblem("access_log", l.AccessLog)
 	}
 	return all
 }
@@ -136,10 +136,10 @@ func splitErrors(err error) []error {
 // checkStart checks the settings of a start. It logs warnings and returns errors.
 func (d *daemon) checkStart(plan *config.Plan, statements []config.Statement) error {
 	var errs []error
-	c := newChecker(unchanged)
+	c := newChecker(addressErrorsAsWarnings)
 	c.Logs = nil  // an unwritable log does not stop the start, see logs.Clients
 	c.Needs = nil // the start itself fails on what is missing
-	if c.Files = servesTLS; self.Witness(&plan.Local) {
+	if c.Files = tlsProblems; self.Witness(&plan.Local) {
 		c.Files = nil
 	}
 	for _, f := range c.Examine(plan, statements) {

@@ -17,28 +17,28 @@ import (
 
 // clusterProblems returns what keeps this machine from being a node of the configured cluster.
 func clusterProblems(l *config.Local) (all []config.Problem) {
-	doubt := func(word string, err error) {
+	addProblem := func(word string, err error) {
 		for _, e := range splitErrors(err) {
 			all = append(all, config.Problem{Keyword: word, Err: e})
 		}
 	}
 	if l.ClusterKey != "" {
 		_, old, err := cluster.ReadKey(l.ClusterKey)
-		doubt("cluster_key", err)
+		addProblem("cluster_key", err)
 		if old != (cluster.Key{}) {
 			err := fmt.Errorf("cluster key: %s has two: whoever has the old one can join until its line is removed on all nodes", l.ClusterKey)
 			all = append(all, config.Problem{Keyword: "cluster_key", Err: err, Warning: true})
 		}
 	}
 	if l.Notify != "" {
-		doubt("notify", checkNotify(l.Notify))
+		addProblem("notify", checkNotify(l.Notify))
 	}
 	self, err := self.Of(l)
 	if err != nil {
-		doubt("peers", err)
+		addProblem("peers", err)
 		return all
 	}
-	doubt("self", checkSelfAddr(l))
+	addProblem("self", checkSelfAddr(l))
 	if len(l.VIPs) > 0 && !self.Witness {
 		for _, e := range splitErrors(vip.Check(vipConfig(l, slog.New(slog.DiscardHandler)))) {
 			all = append(all, config.Problem{Keyword: "vip", Index: vipOfError(l, e), Err: e})

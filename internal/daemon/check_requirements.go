@@ -27,7 +27,7 @@ import (
 // missingRequirements returns what a start would need and not find on this machine: users,
 // directories, addresses.
 func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) {
-	doubt := func(word, path string, err error) {
+	addProblem := func(word, path string, err error) {
 		if err != nil {
 			all = append(all, config.Problem{Keyword: word, Err: fmt.Errorf("%s: %w", word, err), Warning: isMadeAtStart(path, err)})
 		}
@@ -38,34 +38,34 @@ func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) 
 	}
 	if l.Chroot != "" {
 		if err := isDirectory(l.Chroot); err != nil {
-			doubt("chroot", "", err)
+			addProblem("chroot", "", err)
 			return all // all paths inside it are missing too
 		}
 	}
 	if l.PidFile != "" {
-		doubt("pid_file", l.PidFile, who.CheckWritable(filepath.Join(l.Chroot, l.PidFile), true))
+		addProblem("pid_file", l.PidFile, who.CheckWritable(filepath.Join(l.Chroot, l.PidFile), true))
 	}
 	if l.WebStats != "" {
-		doubt("web_stats", l.WebStats, who.CheckWritable(filepath.Join(l.Chroot, l.WebStats), false))
+		addProblem("web_stats", l.WebStats, who.CheckWritable(filepath.Join(l.Chroot, l.WebStats), false))
 	}
 	if l.DataDir != "" {
-		doubt("data_dir", "", checkStateDir(l.DataDir))
+		addProblem("data_dir", "", checkStateDir(l.DataDir))
 	}
 	if db := v.Global.GeoIPDB; who.Denied(db) != "" {
 		err := fmt.Errorf("geoip_db: user %s can not read %s: a new one counts after a restart only", l.User, db)
 		all = append(all, config.Problem{Keyword: "geoip_db", Err: err, Warning: true})
 	}
-	all = append(all, hiddenFromService(l, v)...)
-	doubt("control", l.Control, ownPort(l, l.Control))
-	doubt("metrics", "", ownPort(l, l.Metrics))
-	doubt("web", "", ownPort(l, l.Web))
-	doubt("web", "", web.CheckFiles(webSettings(l, v)))
+	all = append(all, unreadableByServiceUser(l, v)...)
+	addProblem("control", l.Control, checkManagementPort(l, l.Control))
+	addProblem("metrics", "", checkManagementPort(l, l.Metrics))
+	addProblem("web", "", checkManagementPort(l, l.Web))
+	addProblem("web", "", web.CheckFiles(webSettings(l, v)))
 	if _, err := control.ReadTokens(l.Tokens); err != nil {
 		all = append(all, config.Problem{Keyword: "control_tokens", Err: err})
 	}
 	if !self.Witness(l) {
 		if l.NotifyServers != "" {
-			doubt("notify_servers", "", program.Check(filepath.Join(l.Chroot, l.NotifyServers)))
+			addProblem("notify_servers", "", program.Check(filepath.Join(l.Chroot, l.NotifyServers)))
 		}
 		for _, s := range v.Services {
 			all = append(all, missingForService(l, who, s)...)
@@ -91,7 +91,7 @@ func isDirectory(name string) error {
 // missingForService is missingRequirements for one service. Files that are read at run time must be
 // readable by pen's user.
 func missingForService(l *config.Local, who *privileges.User, s *state.Service) (all []config.Problem) {
-	doubt := func(o state.Option, err error) {
+	addProblem := func(o state.Option, err error) {
 		if err != nil {
 			all = append(all, config.Problem{
 				Service: s.Name, Keyword: o.String(), Err: fmt.Errorf("%v: %w", o, err), Warning: isMadeAtStart(s.Listen.Path(), err),
@@ -100,10 +100,10 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	}
 	switch path := s.Listen.Path(); {
 	case path != "":
-		doubt(state.OptListen, checkSocketPath(path))
-	case s.Listen.Text != "" && !config.Direct(s) && !slices.Contains(virtual(l), s.Listen.Addr.Addr()):
-		if err := ownsAddress(s.Listen.Addr.Addr()); err != nil {
-			doubt(state.OptListen, err)
+		addProblem(state.OptListen, checkSocketPath(path))
+	case s.Listen.Text != "" && !config.Direct(s) && !slices.Contains(virtualAddrs(l), s.Listen.Addr.Addr()):
+		if err := checkLocalAddress(s.Listen.Addr.Addr()); err != nil {
+			addProblem(state.OptListen, err)
 		} else if s.Protocol == state.TCP && (!s.Listen.Bare() || len(l.VIPs) == 0) {
 			// Only a warning: the other program may be stopped just before pen starts.
 			if err := portOwner(s.Listen.Addr); err != nil {
@@ -112,7 +112,7 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 		}
 	}
 	if c, err := health.ParseText(s.Health.Check); err == nil && c.Program() != "" {
-		doubt(state.OptHealth, program.Check(filepath.Join(l.Chroot, c.Program())))
+		addProblem(state.OptHealth, program.Check(filepath.Join(l.Chroot, c.Program())))
 	}
 	if s.TLS.Certificate == "" {
 		return all
@@ -132,7 +132,7 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	certificates, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.crt"))
 	keys, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.key"))
 	if name := who.Denied(append(certificates, keys...)...); name != "" { // the first one is enough; the others are probably alike
-		doubt(state.OptTLSSNIPath, fmt.Errorf("user %s can not read %s, and it is read when a client asks for the name: chgrp and chmod 0640", l.User, name))
+		addProblem(state.OptTLSSNIPath, fmt.Errorf("user %s can not read %s, and it is read when a client asks for the name: chgrp and chmod 0640", l.User, name))
 	}
 	return all
 }
@@ -184,9 +184,9 @@ func checkStateDir(dir string) error {
 	}
 }
 
-// ownPort returns an error if this process could not listen at text, the address of the control,
-// metrics or web port.
-func ownPort(l *config.Local, text string) error {
+// checkManagementPort returns an error if this process could not listen at text, the address of the
+// control, metrics or web port.
+func checkManagementPort(l *config.Local, text string) error {
 	if text == "" {
 		return nil
 	}
@@ -198,16 +198,16 @@ func ownPort(l *config.Local, text string) error {
 		return checkSocketPath(a.Path)
 	}
 	for _, at := range a.TCP {
-		if err = ownsAddress(at.Addr()); err == nil {
+		if err = checkLocalAddress(at.Addr()); err == nil {
 			return nil // of several, one is enough
 		}
 	}
 	return err
 }
 
-// ownsAddress returns an error if the kernel can not bind to a. It binds an ephemeral port, so it
-// is in no program's way.
-func ownsAddress(a netip.Addr) error {
+// checkLocalAddress returns an error if the kernel can not bind to a. It binds an ephemeral port,
+// so it is in no program's way.
+func checkLocalAddress(a netip.Addr) error {
 	if a.IsUnspecified() {
 		return nil
 	}

@@ -12,9 +12,9 @@ import (
 // serviceUser is the user that the systemd unit runs pen as.
 const serviceUser = "pen"
 
-// hiddenFromService warns of files that root, who runs the check, can read but the service's user
-// can not. It skips settings with `user`, which are not meant for that unit.
-func hiddenFromService(l *config.Local, v *state.View) (all []config.Problem) {
+// unreadableByServiceUser warns of files that root, who runs the check, can read but the service's
+// user can not. It skips settings with `user`, which are not meant for that unit.
+func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Problem) {
 	if l.User != "" || os.Geteuid() != 0 {
 		return nil
 	}
@@ -22,20 +22,20 @@ func hiddenFromService(l *config.Local, v *state.View) (all []config.Problem) {
 	if err != nil {
 		return nil // the service is not installed here
 	}
-	doubt := func(service, word, name string) {
+	addProblem := func(service, word, name string) {
 		if name != "" && who.Denied(name) != "" {
 			err := fmt.Errorf("the service runs as user %s, who can not read %s: chown root:%[1]s %[2]s && chmod 0640 %[2]s", serviceUser, name)
 			all = append(all, config.Problem{Service: service, Keyword: word, Err: err, Warning: true})
 		}
 	}
-	doubt("", "", l.File)
-	doubt("", "cluster_key", l.ClusterKey)
+	addProblem("", "", l.File)
+	addProblem("", "cluster_key", l.ClusterKey)
 	for _, s := range v.Services {
-		doubt(s.Name, state.OptTLSCertificate.String(), s.TLS.Certificate)
-		doubt(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)
-		doubt(s.Name, state.OptErrorPage.String(), s.HTTP.ErrorPage)
+		addProblem(s.Name, state.OptTLSCertificate.String(), s.TLS.Certificate)
+		addProblem(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)
+		addProblem(s.Name, state.OptErrorPage.String(), s.HTTP.ErrorPage)
 		if s.TLS.Key != s.TLS.Certificate {
-			doubt(s.Name, state.OptTLSKey.String(), s.TLS.Key)
+			addProblem(s.Name, state.OptTLSKey.String(), s.TLS.Key)
 		}
 	}
 	return all

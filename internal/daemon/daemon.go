@@ -111,24 +111,24 @@ func (d *daemon) serve(ctx context.Context) error {
 		group.Go(func() error { d.runUpgrade(parts, m); return nil })
 	}
 	// These stop as soon as another process takes over, while connections are still open here.
-	front, stopFront := context.WithCancel(parts)
-	defer stopFront()
-	group.Go(func() error { return d.direct.Run(front) }) // or both processes would forward each frame
-	group.Go(func() error { d.dnsRefresher.Run(front); return nil })
-	group.Go(func() error { d.pid.run(front); return nil })
-	group.Go(func() error { return d.runSDNotify(front) })
-	group.Go(func() error { return d.control.Run(front) })
-	group.Go(func() error { return d.metrics.Run(front) })
-	group.Go(func() error { return d.web.Run(front) })
+	untilTakeover, stopOnTakeover := context.WithCancel(parts)
+	defer stopOnTakeover()
+	group.Go(func() error { return d.direct.Run(untilTakeover) }) // or both processes would forward each frame
+	group.Go(func() error { d.dnsRefresher.Run(untilTakeover); return nil })
+	group.Go(func() error { d.pid.run(untilTakeover); return nil })
+	group.Go(func() error { return d.runSDNotify(untilTakeover) })
+	group.Go(func() error { return d.control.Run(untilTakeover) })
+	group.Go(func() error { return d.metrics.Run(untilTakeover) })
+	group.Go(func() error { return d.web.Run(untilTakeover) })
 	if d.serversNotifier != nil {
-		group.Go(func() error { return d.serversNotifier.Run(front) })
+		group.Go(func() error { return d.serversNotifier.Run(untilTakeover) })
 	}
 	select {
 	case <-ctx.Done():
-		if d.retire(parts, stopFront) {
+		if d.serveRemainingConns(parts, stopOnTakeover) {
 			break
 		}
-		if d.restarting.Load() && !d.hasDropped() {
+		if d.restarting.Load() && !d.droppedPrivileges() {
 			d.sdNotifier.SetPhase(systemd.PhaseReloading, "restarting with the new program")
 		} else {
 			d.logStop(ctx)

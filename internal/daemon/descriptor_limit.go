@@ -20,18 +20,18 @@ import (
 // This file computes how many descriptors the process needs, and how many of them traffic may use.
 // proxy/file_budget.go keeps traffic within that share.
 
-// reserve returns how many descriptors traffic may never use, so that commands and changes still
+// reservedFiles returns how many descriptors traffic may never use, so that commands and changes still
 // work at the connection limit: one for each control connection and one for its command, which may
 // open a file or look up a name; two for each loop; a listener for each service and some for new
 // services; and the process's own.
-func reserve(services int) int {
+func reservedFiles(services int) int {
 	const itself, more = 16, 16
 	return 2*control.MaxPeers + 2*runtime.NumCPU() + services + more + itself
 }
 
 // filesFor returns how many descriptors services with these conn_max need.
 func filesFor(connMax ...int) int {
-	need := reserve(len(connMax))
+	need := reservedFiles(len(connMax))
 	for _, n := range connMax {
 		if n > (math.MaxInt-need)/proxy.FilesPerConn {
 			return math.MaxInt
@@ -107,16 +107,16 @@ func (f files) checkConnMax(connMax ...int) error {
 	}
 	return fmt.Errorf("conn_max %s needs %d descriptors (%d for each connection and %d in reserve), but the limit is %d: "+
 		`at most %d fit; raise it with "ulimit -n" or LimitNOFILE=`,
-		strings.Join(sum, " + "), need, proxy.FilesPerConn, reserve(len(connMax)), f, f.forTraffic(len(connMax))/proxy.FilesPerConn)
+		strings.Join(sum, " + "), need, proxy.FilesPerConn, reservedFiles(len(connMax)), f, f.forTraffic(len(connMax))/proxy.FilesPerConn)
 }
 
 // forTraffic is how many descriptors connections may use.
-func (f files) forTraffic(services int) int { return max(int(f)-reserve(services), 0) }
+func (f files) forTraffic(services int) int { return max(int(f)-reservedFiles(services), 0) }
 
 // checkFileLimit raises the limit of open files as far as the settings need, and returns an error
 // if it is still too low.
 func checkFileLimit(v *state.View) error {
-	limit, err := raiseFiles(filesOf(v))
+	limit, err := raiseFileLimit(filesOf(v))
 	if err != nil {
 		return err
 	}

@@ -6,5 +6,5 @@ import (
 	"math"
 )
 
-// raiseFiles has nothing to raise here.
-func raiseFiles(int) (files, error) { return math.MaxInt, nil }
+// raiseFileLimit has nothing to raise here.
+func raiseFileLimit(int) (files, error) { return math.MaxInt, nil }

@@ -9,14 +9,14 @@ import (
 )
 
 func TestFilesForConnections(t *testing.T) {
-	one, two := files(reserve(1)), files(reserve(2))
+	one, two := files(reservedFiles(1)), files(reservedFiles(2))
 	for _, tt := range []struct {
 		limit   files
 		connMax []int
 		want    string
 	}{
 		{one + 1000, []int{500}, ""},
-		{files(reserve(0)), nil, ""},
+		{files(reservedFiles(0)), nil, ""},
 		{one + 999, []int{500}, `conn_max 500 needs %[2]d descriptors (2 for each connection and %[1]d in reserve), but the limit is %[3]d: at most 499 fit; raise it with "ulimit -n" or LimitNOFILE=`},
 		{two + 20000, []int{500, 12000}, `conn_max 500 + 12000 needs %[2]d descriptors (2 for each connection and %[1]d in reserve), but the limit is %[3]d: at most 10000 fit; raise it with "ulimit -n" or LimitNOFILE=`},
 		{10, []int{1}, `conn_max 1 needs %[2]d descriptors (2 for each connection and %[1]d in reserve), but the limit is %[3]d: at most 0 fit; raise it with "ulimit -n" or LimitNOFILE=`},
@@ -27,7 +27,7 @@ func TestFilesForConnections(t *testing.T) {
 		}
 		want := tt.want
 		if want != "" {
-			want = fmt.Sprintf(want, reserve(len(tt.connMax)), filesFor(tt.connMax...), tt.limit)
+			want = fmt.Sprintf(want, reservedFiles(len(tt.connMax)), filesFor(tt.connMax...), tt.limit)
 		}
 		if got != want {
 			t.Errorf("%v of %d:\ngot  %s\nwant %s", tt.connMax, tt.limit, got, want)
@@ -41,10 +41,10 @@ func TestFilesForConnections(t *testing.T) {
 func TestFilesForServices(t *testing.T) {
 	v := &state.View{Services: []*state.Service{{}, {}}}
 	v.Services[0].ConnMax, v.Services[1].ConnMax = 1000, 200
-	if err := files(2400 + reserve(2)).check(v); err != nil {
+	if err := files(2400 + reservedFiles(2)).check(v); err != nil {
 		t.Error(err)
 	}
-	if err := files(2399 + reserve(2)).check(v); err == nil {
+	if err := files(2399 + reservedFiles(2)).check(v); err == nil {
 		t.Error("one too few")
 	}
 	v.Services[0].ConnMax, v.Services[1].ConnMax = 500, 500

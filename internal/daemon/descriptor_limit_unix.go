@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// raiseFiles raises the limit of open files as far as the process may, and
+// raiseFileLimit raises the limit of open files as far as the process may, and
 // beyond the hard limit if need asks for it and the process has the privilege.
 // It returns the limit that is now in force.
-func raiseFiles(need int) (files, error) {
+func raiseFileLimit(need int) (files, error) {
 	var r syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil {
 		return 0, fmt.Errorf("limit of open files: %w", err)

@@ -18,7 +18,7 @@ func TestRaiseFiles(t *testing.T) {
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &low); err != nil {
 		t.Fatal(err)
 	}
-	got, err := raiseFiles(0)
+	got, err := raiseFileLimit(0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestRaiseFilesBeyondTheHardLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	hard := files(before.Max)
-	got, err := raiseFiles(int(hard) + 1)
+	got, err := raiseFileLimit(int(hard) + 1)
 	t.Cleanup(func() { syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before) })
 	if err != nil || got != hard && got != hard+1 {
 		t.Errorf("got %d, %v, the hard limit was %d", got, err, hard)

@@ -23,11 +23,11 @@ func directService(l *config.Local, s *state.Service) (direct.Service, bool) {
 	}
 	c := direct.Service{Name: s.Name, Interface: s.DirectLink, Port: s.Listen.Addr.Port(), UDP: s.Protocol == state.UDP}
 	c.Addrs = []netip.Addr{s.Listen.Addr.Addr()}
-	if virtual := virtual(l); len(virtual) > 0 {
+	if vips := virtualAddrs(l); len(vips) > 0 {
 		if s.Listen.Bare() {
-			c.Addrs = virtual
+			c.Addrs = vips
 		}
-		c.Kernel = slices.Contains(virtual, c.Addrs[0])
+		c.Kernel = slices.Contains(vips, c.Addrs[0])
 	}
 	if c.Interface == direct.Auto {
 		c.Interface = linkOf(l, c.Addrs[0])

@@ -20,7 +20,7 @@ func (d *daemon) newDNSRefresher() *dns.Refresher {
 		r, err := d.proposeLearned(ctx, state.Command{Time: d.clock.At(time.Now()), By: d.node.author("resolve"), Ops: ops})
 		return errors.Join(err, r.Err)
 	}
-	return dns.NewRefresher(d.state, d.node.learns, propose, d.log)
+	return dns.NewRefresher(d.state, d.node.recordsObservations, propose, d.log)
 }
 
 // addressUpdatesLevel1 rewrites address updates as SetServer, for a standalone node that is still

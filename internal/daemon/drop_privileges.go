@@ -11,9 +11,9 @@ import (
 	"pen/state"
 )
 
-// makeFiles creates the pid file and the logs before the change of user, since that user usually
+// createUserFiles creates the pid file and the logs before the change of user, since that user usually
 // can not create files in /run and /var/log. A failure shows later, when the file is opened.
-func (d *daemon) makeFiles(local *config.Local, who *privileges.User) {
+func (d *daemon) createUserFiles(local *config.Local, who *privileges.User) {
 	if who == nil {
 		return
 	}

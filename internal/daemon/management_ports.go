@@ -78,12 +78,12 @@ func (d *daemon) listenForControl(ctx context.Context, v *state.View, l *config.
 	if l.Control != "" && os.Geteuid() == 0 && l.User == "" {
 		return errRootControl
 	}
-	return d.control.Listen(ctx, localAddress(l, l.Control), restricted(v))
+	return d.control.Listen(ctx, localAddress(l, l.Control), controlACLRestricts(v))
 }
 
 // listenForMetrics is the same for the metrics port.
 func (d *daemon) listenForMetrics(ctx context.Context, v *state.View, l *config.Local) error {
-	return d.metrics.Listen(ctx, localAddress(l, l.Metrics), restricted(v))
+	return d.metrics.Listen(ctx, localAddress(l, l.Metrics), controlACLRestricts(v))
 }
 
 // webSettings returns the settings of the web port.
@@ -92,7 +92,7 @@ func webSettings(l *config.Local, v *state.View) web.Settings {
 	if host, _, err := net.SplitHostPort(l.Web); err == nil {
 		names = append(names, host)
 	}
-	return web.Settings{Listen: localAddress(l, l.Web), Restricted: restricted(v), Names: names, Certificate: l.WebCert}
+	return web.Settings{Listen: localAddress(l, l.Web), Restricted: controlACLRestricts(v), Names: names, Certificate: l.WebCert}
 }
 
 // errJailedSocket is why a reload can not move the control port to a Unix socket in a chroot.

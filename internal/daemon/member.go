@@ -199,8 +199,8 @@ func vipConfig(l *config.Local, log *slog.Logger) vip.Config {
 	return c
 }
 
-// virtual returns the virtual addresses, on which a service with a bare port listens.
-func virtual(l *config.Local) []netip.Addr {
+// virtualAddrs returns the virtual addresses, on which a service with a bare port listens.
+func virtualAddrs(l *config.Local) []netip.Addr {
 	var all []netip.Addr
 	for _, a := range l.VIPs {
 		all = append(all, a.Prefix.Addr())
@@ -213,30 +213,30 @@ func virtual(l *config.Local) []netip.Addr {
 func (m *member) run(ctx context.Context) error {
 	always := context.WithoutCancel(ctx)
 	group, parts := errgroup.WithContext(always)
-	agreeing, leave := context.WithCancel(parts)
+	clusterCtx, leave := context.WithCancel(parts)
 	defer leave()
-	group.Go(func() error { return m.node.Run(agreeing) })
-	group.Go(func() error { m.seedNewCluster(agreeing); return nil })
-	group.Go(func() error { m.report(agreeing); return nil })
-	group.Go(func() error { m.watchForced(agreeing); return nil })
-	group.Go(func() error { m.followVIPs(agreeing); return nil })
-	telling, told := context.WithCancel(always)
-	defer told()
+	group.Go(func() error { return m.node.Run(clusterCtx) })
+	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
+	group.Go(func() error { m.report(clusterCtx); return nil })
+	group.Go(func() error { m.watchForced(clusterCtx); return nil })
+	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
+	notifyCtx, stopNotify := context.WithCancel(always)
+	defer stopNotify()
 	if m.notify != nil {
-		group.Go(func() error { return m.notify.Run(telling) })
+		group.Go(func() error { return m.notify.Run(notifyCtx) })
 	}
-	addressing, letGo := context.WithCancel(always)
-	defer letGo()
+	vipCtx, stopVIP := context.WithCancel(always)
+	defer stopVIP()
 	var gone sync.WaitGroup
 	go m.holdVIPs()
 	if m.vip != nil {
 		ended := make(chan error, 1)
-		gone.Go(func() { ended <- m.vip.Run(addressing) })
+		gone.Go(func() { ended <- m.vip.Run(vipCtx) })
 		group.Go(func() error { return <-ended })
-		gone.Go(func() { m.networkProbe.Run(addressing) })
-		gone.Go(func() { m.neighbourProbe.Run(addressing) })
-		gone.Go(func() { m.fallback.Run(addressing) })
-		gone.Go(func() { m.reachMonitor.Run(addressing, func() bool { return m.roles.Role().Holds() }) })
+		gone.Go(func() { m.networkProbe.Run(vipCtx) })
+		gone.Go(func() { m.neighbourProbe.Run(vipCtx) })
+		gone.Go(func() { m.fallback.Run(vipCtx) })
+		gone.Go(func() { m.reachMonitor.Run(vipCtx, func() bool { return m.roles.Role().Holds() }) })
 	}
 	select {
 	case <-ctx.Done():
@@ -244,10 +244,10 @@ func (m *member) run(ctx context.Context) error {
 	}
 	m.stop()
 	<-m.held
-	letGo()
+	stopVIP()
 	gone.Wait()
 	leave()
-	told()
+	stopNotify()
 	return group.Wait()
 }
 
@@ -303,8 +303,9 @@ func (m *member) start(context.Context, state.Command) error { return nil }
 
 func (m *member) author(by string) string { return by + " at " + m.self.Addr.Addr().String() }
 
-// learns reports whether this node is the leader, which records observations for all nodes.
-func (m *member) learns() bool {
+// recordsObservations reports whether this node is the leader, which records observations for all
+// nodes.
+func (m *member) recordsObservations() bool {
 	l := m.node.Lease()
 	return l.Valid && l.CaughtUp && m.ready() == nil
 }

@@ -11,10 +11,10 @@ import (
 	"pen/state"
 )
 
-// fileRead applies a reload's changes to peers, preempt, timing and the virtual addresses. Other
-// cluster settings, and changes that this node can not make while running, take effect at the next
-// start: words lists them. The notes are for the requester.
-func (m *member) fileRead(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
+// applyReloadedFile applies a reload's changes to peers, preempt, timing and the virtual addresses.
+// Other cluster settings, and changes that this node can not make while running, take effect at the
+// next start: words lists them. The notes are for the requester.
+func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
 	back := m.revertsPeerFile(m.fileSettingsView, plan, before, m.node.View())
 	now, file := m.local.Load().Membership, plan.Local.Membership
 	if words := now.Differs(file); slices.Contains(words, "peers") || slices.Contains(words, "preempt") {

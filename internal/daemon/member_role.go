@@ -64,7 +64,7 @@ const reportEvery = 500 * time.Millisecond
 // report keeps the cluster informed of this node's eligibility and status, and keeps the guard's
 // connections to the peers current.
 func (m *member) report(ctx context.Context) {
-	var spoken []cluster.ReleaseConn
+	var guardConns []cluster.ReleaseConn
 	heard := map[cluster.ID]time.Time{}
 	for {
 		changed := m.node.Changed()
@@ -76,7 +76,7 @@ func (m *member) report(ctx context.Context) {
 		}
 		m.node.SetHolderStatus(m.holderStatus())
 		if m.vip != nil {
-			spoken = m.updateGuardConns(spoken)
+			guardConns = m.updateGuardConns(guardConns)
 			if memberBack(heard, m.node.Status().Members) {
 				m.vip.Announce()
 			}

@@ -20,8 +20,8 @@ const checkTimeout = 10 * time.Second
 // errRestartByManager ends a process that can not exec the new program itself.
 var errRestartByManager = errors.New("ended for an upgrade: the service manager starts the new program")
 
-// hasDropped reports whether this process has given up privileges that a start needs.
-func (d *daemon) hasDropped() bool {
+// droppedPrivileges reports whether this process has given up privileges that a start needs.
+func (d *daemon) droppedPrivileges() bool {
 	local := d.local.Load()
 	return local.Chroot != "" || local.User != "" && d.startedAsRoot && os.Geteuid() != 0
 }
@@ -31,7 +31,7 @@ func (d *daemon) canRestart() error {
 	switch {
 	case d.file.line.Local.File == "-":
 		return errors.New("the settings came from standard input, which can not be read again: restart pen")
-	case d.hasDropped() && d.sdNotifier == nil:
+	case d.droppedPrivileges() && d.sdNotifier == nil:
 		return errors.New("this process has given up the rights that a start needs: move the address with `cluster transfer`, then restart pen as root")
 	}
 	return nil
@@ -41,7 +41,7 @@ func (d *daemon) canRestart() error {
 // from the cluster. It is skipped after privileges were dropped: root may read files that this
 // process can not.
 func (d *daemon) checkProgram(ctx context.Context) error {
-	if d.hasDropped() {
+	if d.droppedPrivileges() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -62,7 +62,7 @@ func (d *daemon) checkProgram(ctx context.Context) error {
 // becomeNewProgram execs the new program. The process id stays, so a supervisor sees no exit. It
 // returns only on an error.
 func (d *daemon) becomeNewProgram() error {
-	if d.hasDropped() {
+	if d.droppedPrivileges() {
 		return errRestartByManager
 	}
 	env := append(os.Environ(), d.sdNotifier.Env()...)

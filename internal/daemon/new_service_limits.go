@@ -14,14 +14,14 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 	usual.Hash = state.HashOn // of clusters, at the first level
 	fresh := len(have.Seed) == 0
 	unsettled := fresh || f.member != nil && !f.member.known() // see applyNewServiceLimits
-	stands := func(v *state.View, s state.Set) bool {
+	hasOldDefault := func(v *state.View, s state.Set) bool {
 		service := v.Service(s.Service)
 		return service != nil && service.Get(s.Option) == usual.Get(s.Option)
 	}
 	var ops []state.Op
 	for _, s := range plan.DefaultLimits {
-		young := fresh || f.member != nil && f.member.raising.Load() && stands(have, s)
-		if (young || !stands(before, s)) && f.supportsSetting(s) {
+		young := fresh || f.member != nil && f.member.raising.Load() && hasOldDefault(have, s)
+		if (young || !hasOldDefault(before, s)) && f.supportsSetting(s) {
 			ops = append(ops, s)
 		}
 	}

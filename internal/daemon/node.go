@@ -35,14 +35,16 @@ type node interface {
 	withLevel(state.Command) (state.Command, error)
 	// author returns the name under which a change is recorded; in a cluster it includes the node.
 	author(by string) string
-	// learns reports whether this node records observations of servers and DNS names in the state.
-	learns() bool
+	// recordsObservations reports whether this node records observations of servers and DNS names
+	// in the state.
+	recordsObservations() bool
 
 	// apply calls configure, which applies the settings to the data plane, and records the result.
 	apply(configure func() error) error
 	// dropPorts keeps the kernel from answering on them.
 	dropPorts([]vip.Port)
-	// sharesClients reports whether another node has clients at the same time, or is about to take them over.
+	// sharesClients reports whether another node has clients at the same time, or is about to take
+	// them over.
 	sharesClients() bool
 	// findChallenge returns the response to an ACME challenge that another node has, or nil.
 	findChallenge(ctx context.Context, service, token string) []byte
@@ -50,10 +52,10 @@ type node interface {
 	// answer ARP and neighbour discovery.
 	mayForward() (packets, answers bool)
 
-	// fileRead is called after a reload, with the file's plan and the settings before it. It
+	// applyReloadedFile is called after a reload, with the file's plan and the settings before it. It
 	// returns the change to the local settings, the keywords that need a restart, and notes for the
 	// requester.
-	fileRead(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
+	applyReloadedFile(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
 
 	holding() commands.Holding
 	counters(metrics.Sink)

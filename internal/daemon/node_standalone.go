@@ -69,7 +69,7 @@ func (a alone) withLevel(c state.Command) (state.Command, error) {
 
 func (alone) author(by string) string { return by }
 
-func (alone) learns() bool { return true }
+func (alone) recordsObservations() bool { return true }
 
 func (alone) apply(configure func() error) error { return configure() }
 
@@ -81,7 +81,7 @@ func (alone) findChallenge(context.Context, string, string) []byte { return nil 
 
 func (alone) mayForward() (packets, answers bool) { return true, true }
 
-func (alone) fileRead(*config.Plan, *state.View) (change func(*config.Local), words, notes []string) {
+func (alone) applyReloadedFile(*config.Plan, *state.View) (change func(*config.Local), words, notes []string) {
 	return func(*config.Local) {}, nil, nil
 }
 

@@ -25,7 +25,7 @@ import (
 // and what is in force:
 //
 //	last  now  in force   merged    classic
-//	a     a    b          b         a         somebody has changed it since
+//	a     a    b          b         a         changed at run time since
 //	a     c    b          c         c
 //	a     -    b          default   default   a line was deleted
 //	-     c    b          c         c
@@ -84,7 +84,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	if notes, err = d.reloadFiles(); err != nil {
 		return nil, err
 	}
-	change, words, more := d.node.fileRead(plan, before)
+	change, words, more := d.node.applyReloadedFile(plan, before)
 	movePorts, stay := d.movePorts(ctx, &plan.Local)
 	d.change.Lock()
 	now := *d.local.Load()

@@ -148,9 +148,9 @@ func peekSettings(line *config.CommandLine, file startFile) (foreground, listeni
 func run(ctx context.Context, c Config, file startFile, parent *background.Parent, from *predecessor) (err error) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	heard, deaf := catchSignals()
-	defer deaf()
-	d := &daemon{signalCh: heard, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(), logOutput: logs.NewOutput(c.Stderr, 0), wakeup: make(chan struct{}, 1)}
+	signalCh, stopSignals := catchSignals()
+	defer stopSignals()
+	d := &daemon{signalCh: signalCh, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(), logOutput: logs.NewOutput(c.Stderr, 0), wakeup: make(chan struct{}, 1)}
 	d.log = d.logOutput.Logger
 	d.startedAsRoot, d.upgradeWaiting = os.Geteuid() == 0, make(chan struct{}, 1)
 	d.program, d.toSyslog = programFile(), c.toSyslog || parent.Waits()
@@ -246,7 +246,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 		need = filesFor()
 	}
 	beside := filesOfMember(local) + filesOfMetrics(local) + filesOfWeb(local)
-	if d.files, err = raiseFiles(need + beside); err != nil {
+	if d.files, err = raiseFileLimit(need + beside); err != nil {
 		return err
 	}
 	d.files -= files(beside)
@@ -268,13 +268,13 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct, Node: d.cluster,
 	})
 	d.control = control.New(control.Options{
-		Handler: d.commands.Handle, Allow: d.permits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,
+		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,
 	})
 	d.metrics = metrics.New(metrics.Options{
-		Collect: d.commands.CollectMetrics, Allow: d.permits, Inherited: d.predecessor.metricsSockets(), Log: d.log,
+		Collect: d.commands.CollectMetrics, Allow: d.controlACLPermits, Inherited: d.predecessor.metricsSockets(), Log: d.log,
 	})
 	d.web = web.New(web.Options{
-		Node: d.commands, Metrics: d.metrics.ServeMetrics, Tokens: d.control.Tokens, Allow: d.permits, Inherited: d.predecessor.webSockets(), Log: d.log,
+		Node: d.commands, Metrics: d.metrics.ServeMetrics, Tokens: d.control.Tokens, Allow: d.controlACLPermits, Inherited: d.predecessor.webSockets(), Log: d.log,
 	})
 	d.logs.Attach(d.proxy.SetHooks)
 	d.proxy.Dump(dumpOf(local))
@@ -291,7 +291,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	if err := d.logs.OpenBeforeJail(ctx, local); err != nil {
 		return err
 	}
-	d.makeFiles(local, who)
+	d.createUserFiles(local, who)
 	if err := d.dropPrivileges(local, who, plan.View); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 		return nil, fmt.Errorf("takeover: %w: expected the Unix socket on which pen answers, see the word control", err)
 	}
 	// Wait for Welcome: anything sent earlier could be read as part of the command line.
-	conn.SetTimeout(handoverPatience)
+	conn.SetTimeout(handoverTimeout)
 	defer conn.SetTimeout(0)
 	m, fds, err := conn.Receive()
 	takeover.CloseAll(fds)
@@ -93,7 +93,7 @@ func (p *predecessor) refuse(err error) {
 
 // ask requests and receives the listening sockets and a snapshot of the state.
 func (p *predecessor) ask(version string, local *config.Local) error {
-	p.conn.SetTimeout(handoverPatience)
+	p.conn.SetTimeout(handoverTimeout)
 	defer p.conn.SetTimeout(0)
 	if err := p.conn.Send(takeover.Message{Kind: takeover.Request, Version: version, PID: os.Getpid(), DataDir: local.DataDir}); err != nil {
 		return fmt.Errorf("takeover: %w", err)
@@ -209,7 +209,7 @@ func (d *daemon) awaitTurn() error {
 		return nil
 	}
 	d.closeUnwanted()
-	p.conn.SetTimeout(handoverPatience)
+	p.conn.SetTimeout(handoverTimeout)
 	defer p.conn.SetTimeout(0)
 	if err := p.conn.Send(takeover.Message{Kind: takeover.Ready}); err != nil {
 		return fmt.Errorf("takeover: %w", err)

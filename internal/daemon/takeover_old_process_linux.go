@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// handoverPatience is how long the new process may take to open everything. It is short enough
+	// handoverTimeout is how long the new process may take to open everything. It is short enough
 	// for `upgrade` on the control port to be answered in time.
-	handoverPatience = 15 * time.Second
+	handoverTimeout = 15 * time.Second
 	// serveTimeout is how long clients may wait in the listen backlog until the new process
 	// accepts. It has opened everything by then.
 	serveTimeout = 3 * time.Second
@@ -83,7 +83,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 		}
 	}()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })()
-	conn.SetTimeout(handoverPatience)
+	conn.SetTimeout(handoverTimeout)
 	m, err := receive(conn, takeover.Request)
 	if err != nil {
 		return nil, err
@@ -235,14 +235,14 @@ func (d *daemon) sendFigures(s *successor) error {
 	return s.conn.Send(takeover.Message{Kind: takeover.Figures, Figures: d.commands.Figures(), Conns: d.connsLeft()})
 }
 
-// retire serves the remaining connections after a takeover, until they have ended or TERM or INT
-// arrives. It reports whether there is a successor.
-func (d *daemon) retire(ctx context.Context, stopFront context.CancelFunc) bool {
+// serveRemainingConns serves the remaining connections after a takeover, until they have ended or
+// TERM or INT arrives. It reports whether there is a successor.
+func (d *daemon) serveRemainingConns(ctx context.Context, stopOnTakeover context.CancelFunc) bool {
 	s := d.successor.Load()
 	if s == nil {
 		return false
 	}
-	stopFront()
+	stopOnTakeover()
 	d.proxy.Leave()
 	defer s.conn.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)

@@ -59,7 +59,7 @@ func (d *daemon) upgradeAlone(ctx context.Context, by string) (string, error) {
 	s, err := d.handOver(ctx, conn)
 	if err != nil {
 		conn.Close()
-		err = child.whyEnded(err)
+		err = child.killAndExplain(err)
 		d.log.Error("no upgrade: this process goes on", "err", err)
 		return "", fmt.Errorf("%w; process %d goes on%s", err, os.Getpid(), d.outsideHint())
 	}
@@ -128,9 +128,9 @@ func (d *daemon) startSuccessor(other *os.File) (*child, error) {
 	return c, nil
 }
 
-// whyEnded kills a process that has failed to take over, and returns err or, if that says more, its
-// exit status.
-func (c *child) whyEnded(err error) error {
+// killAndExplain kills a process that has failed to take over, and returns err or, if that says
+// more, its exit status.
+func (c *child) killAndExplain(err error) error {
 	if c.ended == nil {
 		_ = c.process.Kill() // it may have ended
 		return err

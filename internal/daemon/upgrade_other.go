@@ -37,17 +37,17 @@ func findPredecessor(_ context.Context, _ *predecessor, address string) (*predec
 	return nil, fmt.Errorf("takeover: %w on this system", errors.ErrUnsupported)
 }
 
-func (*predecessor) refuse(error)                                 {}
-func (*predecessor) inherit(*proxy.Options)                       {}
-func (*predecessor) controlSockets() control.Sockets              { return nil }
-func (*predecessor) metricsSockets() control.Sockets              { return nil }
-func (*predecessor) webSockets() control.Sockets                  { return nil }
-func (d *daemon) reopenPredecessorLogs()                          {}
-func (d *daemon) predecessorConns() (int64, bool)                 { return 0, false }
-func (d *daemon) awaitTurn() error                                { return nil }
-func (d *daemon) runAsSuccessor(context.Context) error            { return nil }
-func (d *daemon) awaitOwnership(context.Context)                  {}
-func (d *daemon) retire(context.Context, context.CancelFunc) bool { return false }
+func (*predecessor) refuse(error)                                              {}
+func (*predecessor) inherit(*proxy.Options)                                    {}
+func (*predecessor) controlSockets() control.Sockets                           { return nil }
+func (*predecessor) metricsSockets() control.Sockets                           { return nil }
+func (*predecessor) webSockets() control.Sockets                               { return nil }
+func (d *daemon) reopenPredecessorLogs()                                       {}
+func (d *daemon) predecessorConns() (int64, bool)                              { return 0, false }
+func (d *daemon) awaitTurn() error                                             { return nil }
+func (d *daemon) runAsSuccessor(context.Context) error                         { return nil }
+func (d *daemon) awaitOwnership(context.Context)                               {}
+func (d *daemon) serveRemainingConns(context.Context, context.CancelFunc) bool { return false }
 
 func (d *daemon) openStore(local *config.Local) (*standalone.Store, error) {
 	return standalone.Open(local.DataDir, d.log)

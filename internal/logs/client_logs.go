@@ -74,9 +74,9 @@ func (c *Clients) Prepare(ctx context.Context, want *config.Local) (*Change, err
 	return c.prepareWith(ctx, want, func(_ *logTarget, err error) error { return err })
 }
 
-// prepareWith is Prepare, but calls without for a target that can not be opened. If that returns
+// prepareWith is Prepare, but calls onError for a target that can not be opened. If that returns
 // nil, it goes on.
-func (c *Clients) prepareWith(ctx context.Context, want *config.Local, without func(*logTarget, error) error) (*Change, error) {
+func (c *Clients) prepareWith(ctx context.Context, want *config.Local, onError func(*logTarget, error) error) (*Change, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	o := &Change{logs: c, json: want.AccessJSON}
@@ -85,7 +85,7 @@ func (c *Clients) prepareWith(ctx context.Context, want *config.Local, without f
 			continue
 		}
 		if err := c.openTarget(ctx, &t); err != nil {
-			if err = without(&t, err); err != nil {
+			if err = onError(&t, err); err != nil {
 				o.Discard()
 				return nil, err
 			}

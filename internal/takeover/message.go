@@ -8,7 +8,7 @@
 //	successor                     predecessor
 //	Request                  ->
 //	                         <-   Sockets..., State..., Prepare
-//	Ready                    ->   (accepts nobody now; who comes waits in the queue of the sockets)
+//	Ready                    ->   (stops accepting; clients wait in the listen backlog)
 //	                         <-   Figures, Flows..., Serve
 //	Serving                  ->   (lets go of data_dir)
 //	                         <-   Yours; then Learned and Figures, until its last connection has ended

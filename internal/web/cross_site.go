@@ -19,9 +19,9 @@ import (
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// guard sets the security headers and refuses foreign host names and cross-site requests. It wraps
-// every route.
-func (s *Server) guard(next http.Handler) http.Handler {
+// rejectCrossSite sets the security headers and refuses foreign host names and cross-site requests.
+// It wraps every route.
+func (s *Server) rejectCrossSite(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", policy)
@@ -33,9 +33,9 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		}
 		h.Set("Cache-Control", "no-store")
 		s.answers.Add(1)
-		mayAnswer(w)
+		extendWriteDeadline(w)
 		switch {
-		case !s.settings.Load().isOwn(hostOf(r.Host)):
+		case !s.settings.Load().isOwnHost(hostOf(r.Host)):
 			s.foreign.Add(1)
 			refuse(w, http.StatusMisdirectedRequest, "this node is not called so: use its address, its host name, or a name of its certificate")
 		case !sameOrigin(r):
@@ -47,8 +47,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// mayAnswer gives the peer answerTime to read a response, or the next part of one.
-func mayAnswer(w http.ResponseWriter) {
+// extendWriteDeadline gives the peer answerTime to read a response, or the next part of one.
+func extendWriteDeadline(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTime)) // TCP has deadlines
 }
 
@@ -60,9 +60,9 @@ func hostOf(host string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 }
 
-// isOwn reports whether host is a valid name for this node. Any IP address is, since it can not be
+// isOwnHost reports whether host is a valid name for this node. Any IP address is, since it can not be
 // rebound by DNS.
-func (f *loadedSettings) isOwn(host string) bool {
+func (f *loadedSettings) isOwnHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true
 	}

@@ -24,9 +24,9 @@ type live struct {
 
 // feed is one kind of events.
 type feed struct {
-	name  string // of the events; empty: message
-	every int    // collect on every nth turn
-	look  func(context.Context) any
+	name    string // of the events; empty: message
+	every   int    // collect on every nth turn
+	collect func(context.Context) any
 }
 
 // frame is a feed's latest update, with its sequence number.
@@ -36,8 +36,8 @@ type frame struct {
 }
 
 const (
-	looksEvery   = time.Second
-	bytesPerLook = 64 << 10 // each multiple of this delays the next turn by a second
+	collectEvery        = time.Second
+	bytesPerExtraSecond = 64 << 10 // each multiple of this delays the next turn by a second
 )
 
 func newLive(feeds ...feed) *live {
@@ -45,7 +45,7 @@ func newLive(feeds ...feed) *live {
 }
 
 // pause is how long to wait after a turn that had so many bytes.
-func pause(size int) time.Duration { return looksEvery * time.Duration(1+size/bytesPerLook) }
+func pause(size int) time.Duration { return collectEvery * time.Duration(1+size/bytesPerExtraSecond) }
 
 func (l *live) count() int {
 	l.mu.Lock()
@@ -116,7 +116,7 @@ func (l *live) forget() {
 // broadcast collects the facts of a feed and hands them to all browsers. It waits for none: a slow
 // one gets the newest when it is ready.
 func (l *live) broadcast(ctx context.Context, i int) (size int) {
-	text, err := json.Marshal(l.feeds[i].look(ctx))
+	text, err := json.Marshal(l.feeds[i].collect(ctx))
 	if err != nil { // a bug; the page shows that updates have stopped
 		return 0
 	}
@@ -161,7 +161,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	b, seen := bytes.NewBufferString("retry: 1000\n\n"), make([]int, len(s.live.feeds))
 	s.live.writeUpdates(b, seen) // begin with the latest updates
 	for {
-		mayAnswer(w)
+		extendWriteDeadline(w)
 		if _, err := b.WriteTo(w); err != nil || out.Flush() != nil {
 			return
 		}

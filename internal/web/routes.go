@@ -16,8 +16,8 @@ import (
 //go:embed page
 var page embed.FS
 
-// pages returns the handler for all routes. The patterns also restrict the methods.
-func (s *Server) pages() http.Handler {
+// routes returns the handler for all routes. The patterns also restrict the methods.
+func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	for path, file := range map[string]struct{ name, kind string }{
 		"/{$}":      {"index.html", "text/html"},
@@ -126,7 +126,7 @@ func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) 
 		ctx, cancel := context.WithTimeout(r.Context(), actionTime)
 		defer cancel()
 		text, err := do(ctx, t.Name, a)
-		mayAnswer(w) // the action may have outlasted the write deadline
+		extendWriteDeadline(w) // the action may have outlasted the write deadline
 		if err != nil {
 			refuse(w, http.StatusConflict, err.Error())
 			return

@@ -111,17 +111,17 @@ func New(o Options) *Server {
 	s := &Server{opts: o}
 	s.settings.Store(&loadedSettings{})
 	s.live = newLive(
-		feed{every: 1, look: func(ctx context.Context) any { return o.Node.Facts(ctx) }},
-		feed{every: 5, name: "events", look: s.events},
+		feed{every: 1, collect: func(ctx context.Context) any { return o.Node.Facts(ctx) }},
+		feed{every: 5, name: "events", collect: s.events},
 	)
 	s.HTTPServer = control.NewHTTPServer(control.HTTPOptions{
-		What: "web", Handler: s.guard(s.pages()), Places: MaxPeers, IdleTime: idleTime, Allow: o.Allow, Inherited: o.Inherited, Wrap: s.wrapTLS, Log: o.Log,
+		What: "web", Handler: s.rejectCrossSite(s.routes()), Places: MaxPeers, IdleTime: idleTime, Allow: o.Allow, Inherited: o.Inherited, Wrap: s.wrapTLS, Log: o.Log,
 	})
 	return s
 }
 
-// Configure reads the files that the settings name, then opens the port or moves it. An error leaves everything as
-// it was.
+// Configure reads the files that the settings name, then opens the port or moves it. An error
+// leaves everything as it was.
 func (s *Server) Configure(ctx context.Context, want Settings) error {
 	next, err := read(want)
 	if err != nil {
@@ -149,7 +149,7 @@ func read(want Settings) (f *loadedSettings, err error) {
 	return f, err
 }
 
-// CheckFiles tells what is wrong with the files that settings name.
+// CheckFiles returns an error if the certificate can not be loaded.
 func CheckFiles(want Settings) error {
 	_, err := read(want)
 	return err
@@ -177,7 +177,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 // wrapTLS makes c a TLS connection if a certificate is configured at that moment.
 func (s *Server) wrapTLS(c net.Conn) net.Conn {
-	dropVanished(c.(syscall.Conn))
+	setDeadPeerTimeout(c.(syscall.Conn))
 	if config := s.settings.Load().tls; config != nil {
 		return tls.Server(c, config)
 	}

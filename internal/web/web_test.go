@@ -443,7 +443,7 @@ func TestOneLookForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var looks, size atomic.Int64
 		size.Store(10)
-		l := newLive(feed{every: 1, look: func(context.Context) any { looks.Add(1); return strings.Repeat("x", int(size.Load())) }})
+		l := newLive(feed{every: 1, collect: func(context.Context) any { looks.Add(1); return strings.Repeat("x", int(size.Load())) }})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go l.run(ctx)
@@ -459,7 +459,7 @@ func TestOneLookForAll(t *testing.T) {
 		if n := looks.Swap(0); n < 59 || n > 61 {
 			t.Errorf("%d looks in a minute", n)
 		}
-		size.Store(9 * bytesPerLook)
+		size.Store(9 * bytesPerExtraSecond)
 		time.Sleep(time.Minute)
 		if n := looks.Load(); n < 6 || n > 8 {
 			t.Errorf("%d looks at much", n)
@@ -479,7 +479,7 @@ func TestOneLookForAll(t *testing.T) {
 // TestWhoComesLaterWaitsForNothing: he gets what the others have at once, but nothing from before all had gone.
 func TestWhoComesLaterWaitsForNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLive(feed{every: 1, look: func(context.Context) any { return strings.Repeat("x", 9*bytesPerLook) }})
+		l := newLive(feed{every: 1, collect: func(context.Context) any { return strings.Repeat("x", 9*bytesPerExtraSecond) }})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go l.run(ctx)
@@ -533,7 +533,7 @@ func TestSlowActionIsAnswered(t *testing.T) {
 		r.Header.Set("Authorization", "Bearer "+operators)
 		r.Header.Set("Content-Type", "application/json")
 		w := &deadlined{ResponseRecorder: httptest.NewRecorder()}
-		s.guard(s.pages()).ServeHTTP(w, r)
+		s.rejectCrossSite(s.routes()).ServeHTTP(w, r)
 		if w.Code != 200 || !strings.Contains(w.Body.String(), "done") {
 			t.Errorf("%d %q", w.Code, w.Body)
 		}
