@@ -12,20 +12,20 @@ import (
 // otherLinksInterval is how often the addresses of all interfaces are read.
 const otherLinksInterval = 2 * time.Second
 
-// An addressLister reads the addresses of the interfaces that matter at each look, and those of all
-// others now and then: where kube-proxy runs there are thousands, and a list of
-// them is as good as never whole.
+// An addressLister reads the addresses of our interfaces on every check, and those of all other
+// interfaces only now and then: on a kube-proxy host there are thousands, and a dump of them is
+// almost always interrupted.
 type addressLister struct {
-	socket *nl.SocketHandle // nil: the kernel lists everything or nothing (before Linux 4.20)
+	socket *nl.SocketHandle // nil: the kernel cannot dump a single interface (before Linux 4.20)
 	opened bool
 
-	links        []int // interfaces that matter
+	links        []int // indexes of our interfaces
 	otherAddrs   []kernelAddr
-	othersReadAt time.Time   // when the others were
-	stale        atomic.Bool // one of ours has come or gone somewhere
+	othersReadAt time.Time   // when otherAddrs was read
+	stale        atomic.Bool // one of our addresses was added or removed on some interface
 }
 
-// list returns what readAddresses does. whole is about the interfaces that matter.
+// list returns the same as readAddresses, but whole refers only to the interfaces in on.
 func (a *addressLister) list(on []int, now time.Time) (have []kernelAddr, whole bool, err error) {
 	if !a.opened {
 		a.opened = true
@@ -57,7 +57,7 @@ func (a *addressLister) list(on []int, now time.Time) (have []kernelAddr, whole 
 	return append(have, a.otherAddrs...), whole, nil
 }
 
-// close lets the next look begin with another socket.
+// close closes the socket; the next list opens a new one.
 func (a *addressLister) close() {
 	if a.socket != nil {
 		a.socket.Socket.Close()
@@ -65,8 +65,8 @@ func (a *addressLister) close() {
 	a.socket, a.opened = nil, false
 }
 
-// strictSocket is one whose questions about one interface the kernel answers with that
-// interface alone.
+// strictSocket opens a netlink socket with strict checking, on which the kernel filters dumps by
+// interface. It returns nil if that is not supported.
 func strictSocket() *nl.SocketHandle {
 	s, err := nl.Subscribe(unix.NETLINK_ROUTE)
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// proto marks our addresses (IFA_PROTO, since Linux 5.18): the letter p. Values
-// above 3 are free for anybody.
+// proto marks our addresses (IFA_PROTO, since Linux 5.18): the letter p. Values above 3 are not
+// reserved by the kernel.
 const proto = 'p'
 
-// labelOf marks our IPv4 addresses where proto is not known. A label has room
-// for 15 bytes and begins with the interface's name. Empty: no room.
+// labelOf returns the label that marks our IPv4 addresses on kernels without IFA_PROTO, or "" if it
+// does not fit. A label has at most 15 bytes and begins with the interface's name.
 func labelOf(link string) string {
 	if l := link + ":pen"; len(l) <= 15 {
 		return l
@@ -21,9 +21,9 @@ func labelOf(link string) string {
 	return ""
 }
 
-// isOurs reports whether a process of ours has added the address. For want of any mark
-// (IPv6, or a long name, on an old kernel) the unusual form of it has to do: a
-// host's own, about to end, deprecated.
+// isOurs reports whether a pen process added the address. Without any mark (IPv6 or a long
+// interface name, on an old kernel) it goes by the unusual form: a deprecated /32 or /128 with a
+// short lifetime.
 func (k kernelAddr) isOurs() bool {
 	if k.Proto != 0 {
 		return k.Proto == proto
@@ -34,8 +34,8 @@ func (k kernelAddr) isOurs() bool {
 	return k.Prefix.IsSingleIP() && k.Preferred == 0 && k.Valid <= uint32(lifetime/time.Second)
 }
 
-// checkForeign finds the targets that somebody else has configured on this machine,
-// on whatever interface: the kernel would answer for them always.
+// checkForeign returns an error for each target that something other than pen has configured on any
+// interface of this machine: the kernel would always answer for it.
 func checkForeign(targets []target, links []link, have []kernelAddr) error {
 	var errs []error
 	for _, t := range targets {

@@ -13,7 +13,7 @@ type link struct {
 	Name     string
 	MAC      net.HardwareAddr
 	Ethernet bool
-	Up       bool // by the operator's will
+	Up       bool // administratively up
 	Carrier  bool
 	IPv6     ipv6State
 }
@@ -38,25 +38,25 @@ type target struct {
 	Addr netip.Addr
 	Link string
 
-	index int // of the interface, where it was last seen; 0: nowhere
+	index int // of the interface when last seen; 0: never seen
 }
 
-// lacksSubnetAddress reports whether the machine has no address of its own on an interface in the subnet
-// of a virtual one, given as the configuration has it.
+// lacksSubnetAddress reports whether the interface has no non-virtual address in the subnet of vip,
+// which is the prefix as configured.
 func lacksSubnetAddress(vip netip.Prefix, on link, have []kernelAddr) bool {
 	if vip.IsSingleIP() || vip.Bits() == 0 || vip.Addr().IsLinkLocalUnicast() {
-		return false // no subnet is promised, or there is always a route
+		return false // the prefix implies no subnet, or a route always exists
 	}
 	return !slices.ContainsFunc(have, func(k kernelAddr) bool {
 		return k.Link == on.Index && !k.isOurs() && !k.Prefix.IsSingleIP() && k.Prefix.Contains(vip.Addr())
 	})
 }
 
-// A plan leads from what the kernel has to what it should have.
+// A plan is the changes that bring the kernel's addresses to the desired state.
 type plan struct {
 	Remove []kernelAddr // ours, and not where it should be
 	Add    []linkAddr   // missing
-	Renew  []linkAddr   // there, and no longer fresh
+	Renew  []linkAddr   // present, and its lifetime needs renewal
 	Lost   []target     // no such interface at the moment
 }
 
@@ -66,8 +66,8 @@ type linkAddr struct {
 	Link link
 }
 
-// makePlan compares. Addresses that are not ours, by their mark, are never part
-// of a plan.
+// makePlan compares the kernel's addresses with the targets. It never touches an address without
+// our mark.
 func makePlan(targets []target, links []link, have []kernelAddr, hold bool) plan {
 	var p plan
 	for _, t := range targets {
@@ -95,9 +95,9 @@ func makePlan(targets []target, links []link, have []kernelAddr, hold bool) plan
 	return p
 }
 
-// needsRenewal reports whether the lifetime of an address has to be renewed. It asks the kernel's
-// own count of the rest, so no clock of ours is needed. An address that somebody made permanent is
-// stale too.
+// needsRenewal reports whether the address's lifetime must be renewed. It uses the remaining
+// lifetime that the kernel reports, so it needs no clock. An address that was made permanent needs
+// renewal too.
 func needsRenewal(k kernelAddr) bool {
 	return k.Valid > uint32(lifetime/time.Second) || k.Valid <= uint32((lifetime-renewal)/time.Second)
 }

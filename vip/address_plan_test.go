@@ -155,7 +155,7 @@ func TestKernelTimeout(t *testing.T) {
 		{0, 100 * ms, 4 * ms, 0},
 		{-time.Hour, 100 * ms, 4 * ms, 0},
 	} {
-		if got := timeout(c.left, c.lease, c.tick); got != c.want {
+		if got := elementTimeout(c.left, c.lease, c.tick); got != c.want {
 			t.Errorf("timeout(%v, %v, %v) = %v, want %v", c.left, c.lease, c.tick, got, c.want)
 		}
 	}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// probeSeries is the probes for the addresses, as RFC 5227 2.1.1 has them but for the
-// time between them: a living holder's kernel answers at once.
+// probeSeries schedules address probes as in RFC 5227 2.1.1, but with shorter intervals: a live
+// holder's kernel replies at once.
 type probeSeries struct {
-	interval    time.Duration
-	began, next time.Time
-	sent        int
-	endedLate   bool      // this process was late to end it
-	whole, over time.Time // beginning and end of the last one
+	interval             time.Duration
+	began, next          time.Time
+	sent                 int
+	endedLate            bool      // the series was extended by readTimeout because this process was late
+	lastBegan, lastEnded time.Time // of the last complete series
 }
 
 // shouldProbe reports whether a probe is to be sent now.
@@ -29,9 +29,9 @@ func (p *probeSeries) shouldProbe(now time.Time, every time.Duration) bool {
 		p.endedLate, p.next = true, now.Add(readTimeout)
 		return false
 	}
-	if p.sent == probeTimes { // the last one had its time; who asked decides before the next series
+	if p.sent == probeTimes { // the last probe has timed out; let the caller decide before the next series
 		p.endedLate = false
-		p.whole, p.over, p.sent, p.next = p.began, now, 0, now.Add(every)
+		p.lastBegan, p.lastEnded, p.sent, p.next = p.began, now, 0, now.Add(every)
 		return false
 	}
 	if p.sent == 0 {
@@ -42,16 +42,16 @@ func (p *probeSeries) shouldProbe(now time.Time, every time.Duration) bool {
 	return true
 }
 
-// free reports whether a whole series has just ended and nobody has claimed an
+// free reports whether a whole series has just ended and no machine has claimed an
 // address since it began.
 func (p *probeSeries) free(now, claimed time.Time) bool {
-	return !p.over.IsZero() && now.Sub(p.over) < freeFor && claimed.Before(p.whole)
+	return !p.lastEnded.IsZero() && now.Sub(p.lastEnded) < freeFor && claimed.Before(p.lastBegan)
 }
 
 func (p *probeSeries) stop() { *p = probeSeries{} }
 
-// addressProbers are machines that ask for an address of ours before they take it. Who hears
-// that it is in use stops; who goes on does not hear it.
+// addressProbers tracks machines that probe for one of our addresses before taking it. A prober
+// stops when it hears our reply, so one that keeps probing does not hear us.
 type addressProbers struct {
 	all []addressProber
 }
@@ -63,12 +63,12 @@ type addressProber struct {
 
 const (
 	maxAddressProbers = 8
-	// probeSpan is what three probes of a node take that is about to take the address,
-	// of an earlier version, too. It is shorter than three beacons.
+	// probeSpan is the longest time that three probes take from a node about to take the address,
+	// including nodes of an earlier version. Three beacons take longer.
 	probeSpan = 1200 * time.Millisecond
 )
 
-// recordProbe takes a probe, and reports whether it is one too many.
+// recordProbe records a probe and reports whether it is the machine's third within probeSpan.
 func (a *addressProbers) recordProbe(mac net.HardwareAddr, at time.Time) bool {
 	name := mac.String()
 	i := slices.IndexFunc(a.all, func(o addressProber) bool { return o.mac == name })
@@ -85,8 +85,8 @@ func (a *addressProbers) recordProbe(mac net.HardwareAddr, at time.Time) bool {
 	return !t[0].IsZero() && at.Sub(t[0]) <= probeSpan
 }
 
-// forget is called at each claim of a machine. One that has the address asks beside its
-// claims; one that had it a moment ago may want it back.
+// forget clears a machine's probes when it claims an address. A holder probes alongside its
+// announcements, and a recent holder may want the address back.
 func (a *addressProbers) forget(mac net.HardwareAddr) {
 	name := mac.String()
 	a.all = slices.DeleteFunc(a.all, func(o addressProber) bool { return o.mac == name })

@@ -10,7 +10,7 @@ import (
 	"pen/internal/neigh"
 )
 
-// sendProbes asks for the addresses.
+// sendProbes sends the address probes or beacons that are due.
 func (n *NetworkWatch) sendProbes(e ProbeTasks, now time.Time) {
 	send := false
 	switch {
@@ -19,7 +19,7 @@ func (n *NetworkWatch) sendProbes(e ProbeTasks, now time.Time) {
 	default:
 		n.series.stop()
 		if !e.Beacon {
-			n.beacon = now // the first one is not beside the first announcements
+			n.beacon = now // keeps the first beacon apart from the first announcements
 		}
 		if e.Beacon && now.Sub(n.beacon) >= beaconEvery {
 			n.beacon, send = now, true
@@ -34,14 +34,14 @@ func (n *NetworkWatch) sendProbes(e ProbeTasks, now time.Time) {
 	for _, t := range n.set.Load().targets {
 		l := n.sockets[t.Link]
 		if l != nil {
-			_ = l.send(neigh.Request(l.link.MAC, netip.Addr{}, t.Addr, nil)) // nobody answers then
+			_ = l.send(neigh.Request(l.link.MAC, netip.Addr{}, t.Addr, nil)) // a send error looks like no reply
 		}
 	}
 }
 
-// onAddressProbe notes that another machine wants one of the addresses. Of two that ask at the
-// same time the one with the lower address of its interface goes on (RFC 5227 2.1.1
-// knows only that both see a conflict). It is called with mu held.
+// onAddressProbe records that another machine probes for one of the addresses. If two probe at the
+// same time, the one with the lower MAC proceeds (in RFC 5227 2.1.1 both see a conflict). It is
+// called with mu held.
 func (n *NetworkWatch) onAddressProbe(on string, mac net.HardwareAddr, at time.Time) {
 	if n.tasks.Probe > 0 {
 		i := slices.IndexFunc(n.ownLinks, func(l link) bool { return l.Name == on })

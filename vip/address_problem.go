@@ -11,12 +11,12 @@ import (
 type AddressProblem struct {
 	Addr netip.Addr
 	Why  string
-	// Flapping says that there is a carrier, which has gone too often lately. Where
-	// nobody else can have the address it may come all the same.
+	// Flapping means that the link has a carrier but lost it too often recently. The node may still
+	// take the address if no other node can.
 	Flapping bool
 }
 
-// ipv6State is what an interface has of it.
+// ipv6State is whether IPv6 is enabled, disabled or unavailable on an interface.
 type ipv6State uint8
 
 const (
@@ -25,8 +25,7 @@ const (
 	ipv6None
 )
 
-// unsupportedReason tells why the kernel would not take an address on an interface; empty: it
-// would.
+// unsupportedReason returns why the kernel would reject the address on this interface, or "".
 func (l link) unsupportedReason(a netip.Addr) string {
 	switch {
 	case a.Is4(), l.IPv6 == ipv6On:
@@ -37,8 +36,8 @@ func (l link) unsupportedReason(a netip.Addr) string {
 	return fmt.Sprintf("%s has no IPv6: the kernel has none, or the MTU is below 1280", l.Name)
 }
 
-// An AddressError says that an address can not be held here as things are now. That may
-// change while the process runs, so it keeps nobody from starting.
+// An AddressError says that an address cannot be held on this node at the moment. That may change
+// at run time, so it does not prevent startup.
 type AddressError struct {
 	Addr netip.Addr
 	Why  string
@@ -59,7 +58,7 @@ func checkSupported(targets []target, links []link) error {
 	return errors.Join(errs...)
 }
 
-// cannotAddReason tells why an address can not be added where it belongs; empty: it can.
+// cannotAddReason returns why the address cannot be added to its interface, or "".
 func cannotAddReason(t target, links []link) string {
 	i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
 	if i < 0 {
@@ -68,8 +67,8 @@ func cannotAddReason(t target, links []link) string {
 	return links[i].unsupportedReason(t.Addr)
 }
 
-// noCarrierReason tells that the interface of an address is there, and of no use; empty: it is of
-// use. several says that there are other interfaces with addresses.
+// noCarrierReason returns a message if the address's interface exists but is down or has no
+// carrier, else "". several means that the addresses span more than one interface.
 func noCarrierReason(t target, links []link, several bool) string {
 	i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
 	switch {

@@ -33,7 +33,7 @@ func readLinks() ([]link, error) {
 			continue
 		}
 		if i := slices.IndexFunc(links, func(o link) bool { return o.Index == l.Index }); i >= 0 {
-			links[i] = l // of a later dump
+			links[i] = l // duplicate from a repeated dump: the later one wins
 			continue
 		}
 		links = append(links, l)
@@ -43,8 +43,8 @@ func readLinks() ([]link, error) {
 
 const (
 	skipStatistics = 1 << 3 // RTEXT_FILTER_SKIP_STATS
-	// inet6Conf is IFLA_INET6_CONF: what net.ipv6.conf says of the interface, in the
-	// order of linux/ipv6.h. It is read here since a jail may have no /proc.
+	// inet6Conf is IFLA_INET6_CONF: the interface's net.ipv6.conf values, in the order of
+	// linux/ipv6.h. They are read by netlink because a jail may have no /proc.
 	inet6Conf, disableIPv6 = 2, 26
 	attributeKind          = 0x3fff // NLA_TYPE_MASK
 )
@@ -73,7 +73,7 @@ func parseLink(m []byte) (link, bool) {
 	return l, l.Name != ""
 }
 
-// ipv6Of reads from what the families say of an interface whether IPv6 works there.
+// ipv6Of extracts an interface's IPv6 state from its IFLA_AF_SPEC attribute.
 func ipv6Of(families []byte) ipv6State {
 	inet6 := attribute(families, unix.AF_INET6)
 	conf := attribute(inet6, inet6Conf)
@@ -86,7 +86,7 @@ func ipv6Of(families []byte) ipv6State {
 	return ipv6On
 }
 
-// attribute returns the value of one of nested attributes; nil: it is not there.
+// attribute returns the value of a nested netlink attribute, or nil if it is absent.
 func attribute(b []byte, kind uint16) []byte {
 	all, err := nl.ParseRouteAttr(b)
 	if err != nil {
@@ -106,8 +106,8 @@ func readAddresses() (have []kernelAddr, whole bool, err error) {
 	return readAddressesOf(nil, unix.AF_UNSPEC, 0)
 }
 
-// readAddressesOf lists those of one family and interface, by a socket whose questions the
-// kernel takes at their word.
+// readAddressesOf lists the addresses of one family on one interface. The kernel applies that
+// filter only if by comes from strictSocket.
 func readAddressesOf(by *nl.SocketHandle, family, index int) (have []kernelAddr, whole bool, err error) {
 	messages, whole, err := dump(func() *nl.NetlinkRequest {
 		req := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
@@ -135,7 +135,7 @@ func readAddressesOf(by *nl.SocketHandle, family, index int) (have []kernelAddr,
 		}
 		key := place{k.Link, k.Prefix}
 		if i, again := at[key]; again {
-			have[i] = k // of a later dump
+			have[i] = k // duplicate from a repeated dump: the later one wins
 			continue
 		}
 		at[key] = len(have)

@@ -7,8 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// addressSet are the addresses of a VIP and what follows from them. It is never changed, only
-// replaced.
+// An addressSet is the configured addresses and the values derived from them. It is immutable.
 type addressSet struct {
 	addresses []Address
 	targets   []target // where each of them should be
@@ -19,14 +18,14 @@ func newAddressSet(addresses []Address, targets []target) *addressSet {
 	return &addressSet{addresses, targets, addressesOf(targets)}
 }
 
-// SetAddresses has these addresses held from now on, and no others. Those that stay notice nothing. It
-// never waits for the change. An error is that of Check, and changes nothing.
+// SetAddresses replaces the set of virtual addresses without disturbing those that stay. It does
+// not wait for the change. On an error, which is that of Check, nothing changes.
 //
-// The guard and the kernel lease know an address before it is there and until it has gone: fenceLoop covers
-// those of both sets first, then addressLoop changes from one to the other, and then fenceLoop forgets the old ones.
+// The guard and the fence must cover an address for as long as it is in the kernel. So fenceLoop
+// first covers both sets, then addressLoop switches over, and then fenceLoop drops the old set.
 func (v *VIP) SetAddresses(addresses []Address) error {
 	cfg := v.cfg
-	cfg.Addresses, cfg.fenceless = addresses, true // the kernel has been asked for nf_tables
+	cfg.Addresses, cfg.fenceless = addresses, true // nf_tables support was checked by New
 	targets, _, err := check(cfg)
 	if err != nil {
 		return err
@@ -56,8 +55,8 @@ func (v *VIP) possibleAddresses() []netip.Addr {
 	return all
 }
 
-// continueChange wakes addressLoop if there are other addresses to change to. fenceLoop calls it when it
-// has covered them.
+// continueChange wakes addressLoop if a new address set is pending. fenceLoop calls it once the
+// guard and the fence cover that set.
 func (v *VIP) continueChange() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -66,7 +65,8 @@ func (v *VIP) continueChange() {
 	}
 }
 
-// changeAddresses changes to the next set, once that is covered. It is for addressLoop.
+// changeAddresses switches to the pending address set once the guard and the fence cover it. Only
+// addressLoop calls it.
 func (v *VIP) changeAddresses() {
 	v.mu.Lock()
 	next, covered := v.nextSet, v.loopState.covered
@@ -79,7 +79,7 @@ func (v *VIP) changeAddresses() {
 	if len(gone) > 0 {
 		if _, err := removeOwnAddresses(gone); err != nil {
 			v.log.Warn("addresses that are not wanted any more can not be removed yet", "err", err)
-			return // the next look tries again
+			return // the next check retries
 		}
 		v.forget(gone)
 	}
@@ -94,12 +94,12 @@ func (v *VIP) changeAddresses() {
 		rewatch()
 	}
 	v.lister.stale.Store(true)
-	v.announces.stop() // and begin anew, for all
+	v.announces.stop() // the next step starts a new burst for all addresses
 	v.log.Info("virtual addresses changed", "vip", next.addrs, "before", before)
 	wake(v.wakeFence)
 }
 
-// forget drops what is known of addresses that have gone.
+// forget drops the bookkeeping and subnet routes of removed addresses.
 func (v *VIP) forget(gone []netip.Addr) {
 	for _, a := range gone {
 		delete(v.additions, a)
@@ -111,7 +111,7 @@ func (v *VIP) forget(gone []netip.Addr) {
 			continue
 		}
 		if from.Is6() {
-			_ = subnetRoute(unix.RTM_DELROUTE, 0, s, from) // or it ends by itself
+			_ = subnetRoute(unix.RTM_DELROUTE, 0, s, from) // on failure the route expires
 		}
 		delete(v.subnetRoutes, s)
 	}

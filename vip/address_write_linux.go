@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// replaceAddress adds the address for a time, or renews it. The machine's own connections
-// should not come from it: for IPv6 it is deprecated from the start (RFC 6724), for IPv4
-// see scopeOn.
+// replaceAddress adds or renews the address with the given lifetime. The machine's outgoing
+// connections should not use it as their source: for IPv6 it is deprecated from the start (RFC
+// 6724), for IPv4 see scopeOn.
 func replaceAddress(to linkAddr, valid time.Duration) error {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK)
 	addrAttributes(req, to.Addr, to.Link.Index, to.Addr.BitLen(), unix.IFA_F_NODAD, scopeOn(to.Link.Name))
@@ -41,10 +41,10 @@ func deleteAddress(k kernelAddr) error {
 	return fmt.Errorf("delete %v: %w", k.Prefix.Addr(), err)
 }
 
-// scopeOn is the scope of IPv4 addresses. For a connection that names no source the kernel
-// takes the first address of the interface whose scope reaches as far as the route: with
-// scope host never ours. Where arp_ignore is 3 it would not answer for that, and there ours
-// is of scope link, which a route without a gateway may take.
+// scopeOn returns the scope for our IPv4 addresses. For an unbound socket the kernel picks the
+// interface's first address whose scope is at least as wide as the route's, so it never picks one
+// of scope host. With arp_ignore=3 it does not answer ARP for scope host; there we use scope link,
+// which a route without a gateway may pick.
 func scopeOn(link string) uint8 {
 	for _, of := range []string{"all", link} {
 		b, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + of + "/arp_ignore")
@@ -69,10 +69,9 @@ func addrAttributes(req *nl.NetlinkRequest, addr netip.Addr, index, bits int, fl
 	req.AddData(nl.NewRtAttr(unix.IFA_ADDRESS, addr.AsSlice()))
 }
 
-// removeOwnAddresses removes the addresses that a process of ours has left. Marks alone
-// do not say whose they are: another cluster on this machine has the same, so
-// only what is in addrs counts. The rest of an older configuration ends with its
-// lifetime.
+// removeOwnAddresses removes those of addrs that carry pen's mark, and returns how many. The mark
+// alone is not enough, because another cluster on this machine uses the same one. Addresses of an
+// older configuration expire with their lifetime.
 func removeOwnAddresses(addrs []netip.Addr) (int, error) {
 	have, _, err := readAddresses()
 	if err != nil {
@@ -94,11 +93,11 @@ func removeOwnAddresses(addrs []netip.Addr) (int, error) {
 	return gone, errors.Join(errs...)
 }
 
-// addAddress adds or renews an address, and remembers what the kernel says. have is what the
-// kernel had before.
+// addAddress adds or renews an address, and records whether the kernel accepted it. have is the
+// kernel's addresses before the call.
 func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
 	if to.Addr.Is4() {
-		// The scope of an address that is there stays as it is.
+		// Replacing an address does not change its scope, so delete it first.
 		scope := scopeOn(to.Link.Name)
 		if was, had := v.scopes[to.Addr]; had && was != scope {
 			_ = deleteAddress(kernelAddr{Prefix: netip.PrefixFrom(to.Addr, to.Addr.BitLen()), Link: to.Link.Index})

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Whether announcements reach the other machines of the segments where the addresses are, only these can
-// tell. One node announces an address of its own as it would announce a virtual one, others count.
+// Only other machines on the segment can tell whether announcements reach them. In a trial one node
+// announces its own address as it would a virtual one, and the other nodes count the frames.
 
 // TrialLength is how long TryAnnouncing takes.
 const TrialLength = 100 * time.Millisecond
 
-// trialOffsets are the first of burstOffsets: what has to come through when the addresses move.
+// trialOffsets are the first burstOffsets: the announcements that a failover depends on.
 var trialOffsets = burstOffsets[:4]
 
-// An Announced tells of a trial: which address, and how often.
+// An Announced is the result of a trial: the address, and how often it was announced.
 type Announced struct {
 	Addr  netip.Addr `json:"addr"`
 	Count int        `json:"count"`

@@ -11,8 +11,8 @@ import (
 	"pen/internal/neigh"
 )
 
-// TryAnnouncing announces an address of this machine on each interface of the addresses. Nobody's mind
-// is changed by that: it is where the neighbours know it to be.
+// TryAnnouncing announces one of this machine's own addresses on each interface that has virtual
+// addresses. That is harmless: neighbours already map the address to this machine.
 func TryAnnouncing(addresses []Address) (all []Announced, err error) {
 	links, own, err := trialLinks(addresses)
 	if err != nil {
@@ -40,7 +40,7 @@ func TryAnnouncing(addresses []Address) (all []Announced, err error) {
 	return all, nil
 }
 
-// An AnnouncementCounter hears what others announce, until Close.
+// An AnnouncementCounter counts other machines' announcements until Close.
 type AnnouncementCounter struct {
 	sockets []*linkSocket
 
@@ -66,7 +66,7 @@ func CountAnnouncements(addresses []Address) (*AnnouncementCounter, error) {
 	return a, nil
 }
 
-// maxHeard bounds how many addresses are counted: anybody can announce any.
+// maxHeard bounds the number of addresses counted: any machine can announce any address.
 const maxHeard = 1024
 
 func (a *AnnouncementCounter) hear(_ string, frame []byte, _ time.Duration) {
@@ -88,7 +88,7 @@ func (a *AnnouncementCounter) Heard() map[netip.Addr]int {
 	return maps.Clone(a.heard)
 }
 
-// Close ends it.
+// Close stops counting.
 func (a *AnnouncementCounter) Close() {
 	for _, s := range a.sockets {
 		s.close()
@@ -123,7 +123,7 @@ func trialLinks(addresses []Address) (links []link, own []netip.Addr, err error)
 	return links, own, nil
 }
 
-// ownAddress is one that is the machine's, of the same family as a virtual one.
+// ownAddress returns a non-virtual address of the interface in the same family as like.
 func ownAddress(on link, like netip.Addr, have []kernelAddr) netip.Addr {
 	for _, k := range have {
 		a := k.Prefix.Addr()

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// heldCapabilities are those of the given ones that this process may use.
+// heldCapabilities returns those of wanted that are in this process's effective set.
 func heldCapabilities(wanted ...uintptr) []uintptr {
 	var data [2]unix.CapUserData
 	head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
@@ -23,7 +23,7 @@ func heldCapabilities(wanted ...uintptr) []uintptr {
 	return held
 }
 
-// checkCapabilities says which one is missing, for what, and how to get it.
+// checkCapabilities returns a CapabilityError for each required capability that is missing.
 func checkCapabilities(addresses []Address) error {
 	needs := []struct {
 		capability uintptr

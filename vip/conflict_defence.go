@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// defenceInterval is the shortest time between two announcements against a claim: two
-// machines that both believe in themselves must not flood everybody's network.
+// defenceInterval is the minimum time between two defensive announcements: two machines that both
+// consider themselves the holder must not flood the network.
 const defenceInterval = time.Second
 
-// A defence says when to announce because somebody else has claimed an address:
-// at once, and a second later for who has missed that. The zero value says never.
+// A defence schedules announcements in response to another machine's claim on an address: one at
+// once, and one a second later in case it was lost. The zero value schedules nothing.
 type defence struct {
 	last, next time.Time
 	more       bool
 }
 
-// claim is told of every claim, however many there are.
+// claim records a conflicting claim. It may be called at any rate.
 func (d *defence) claim(now time.Time) {
 	d.more = true
 	if !d.next.IsZero() {
@@ -29,10 +29,10 @@ func (d *defence) claim(now time.Time) {
 	}
 }
 
-// nextSendTime is when the next announcement is to be sent. False: never.
+// nextSendTime returns when the next announcement is due, or false if none is scheduled.
 func (d *defence) nextSendTime() (time.Time, bool) { return d.next, !d.next.IsZero() }
 
-// fire reports whether one is due.
+// fire reports whether an announcement is due, and if so counts it as sent.
 func (d *defence) fire(now time.Time) bool {
 	if d.next.IsZero() || d.next.After(now) {
 		return false
@@ -44,10 +44,10 @@ func (d *defence) fire(now time.Time) bool {
 	return true
 }
 
-// stop forgets what was to come, but not when the last one was.
+// stop cancels pending announcements but keeps the time of the last one.
 func (d *defence) stop() { d.next, d.more = time.Time{}, false }
 
-// conflict notes a claim, and reports whether it is news.
+// conflict records a claim, and reports whether it is new or the first for over a minute.
 func (s *State) conflict(on string, addr netip.Addr, mac string, now time.Time) bool {
 	i := slices.IndexFunc(s.Conflicts, func(c Conflict) bool { return c.Addr == addr && c.Link == on && c.MAC == mac })
 	c := Conflict{Addr: addr, Link: on, MAC: mac, First: now}

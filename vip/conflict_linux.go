@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// onClaim is told of every claim on a segment, most of which are none of ours,
-// and for how long it has waited to be read.
+// onClaim handles every address claim seen on a segment, most of which are not about our addresses.
+// age is how long the frame waited in the socket.
 func (v *VIP) onClaim(on string, addr netip.Addr, mac net.HardwareAddr, age time.Duration) {
 	if !slices.Contains(v.set.Load().addrs, addr) {
 		return
 	}
-	// The lease itself is asked, and since when it stands: after a pause of this
-	// process what waits to be read are the rightful claims of who had the address
-	// meanwhile, and the rest of us does not know yet that it is over.
+	// Check the lease itself and its start time. After a pause of this process the socket holds
+	// legitimate claims of the node that held the address meanwhile, and the loops may not have
+	// noticed yet that our lease ended.
 	w, left := v.currentDesired()
 	now := time.Now()
 	v.mu.Lock()

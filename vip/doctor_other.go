@@ -22,7 +22,7 @@ func (*AnnouncementCounter) Heard() map[netip.Addr]int { return nil }
 // Close does nothing.
 func (*AnnouncementCounter) Close() {}
 
-// A DroppedPort is one to which a rule of this machine lets no new client come.
+// A DroppedPort is a port on which this machine's firewall drops new connections.
 type DroppedPort struct {
 	Port
 	Chain string

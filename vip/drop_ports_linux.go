@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DropPorts says which packets the kernel shall not hear although it holds the address:
-// somebody else has taken them before it, and it would answer that nobody listens there.
-// It replaces what an earlier call said, and never waits. Without the kernel lease it
-// can not be done; then Allowed is never true.
+// DropPorts makes the fence drop packets to these ports although the address is held. It is for
+// ports that are served from a packet socket, for which the kernel would otherwise reply that the
+// port is closed. It replaces the previous list and never blocks. It needs the nftables fence;
+// without one Allowed always returns false.
 func (v *VIP) DropPorts(ports []Port) {
 	v.mu.Lock()
 	same := slices.Equal(v.dropPorts, ports)
@@ -24,10 +24,9 @@ func (v *VIP) DropPorts(ports []Port) {
 	}
 }
 
-// Allowed reports whether, at this moment, packets to the addresses may be taken and
-// whether anybody may be told where they are: the lease stands, and the kernel lease has
-// been opened. It is for those who take packets past the kernel, where its fences do not
-// reach, and who ask just before they do anything with them.
+// Allowed reports whether packets to the addresses may be accepted right now, and whether ARP and
+// neighbour solicitations may be answered: the lease is valid and the fence is open. Callers that
+// bypass the kernel's stack, and with it the fence, call it just before handling packets.
 func (v *VIP) Allowed() (packets, answers bool) {
 	v.mu.Lock()
 	fence := v.loopState.fenced
@@ -38,14 +37,14 @@ func (v *VIP) Allowed() (packets, answers bool) {
 	return v.holdAllowed()
 }
 
-// droppedPorts is what DropPorts has said last.
+// droppedPorts returns the list last passed to DropPorts.
 func (v *VIP) droppedPorts() []Port {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.dropPorts
 }
 
-// addPortRules adds the rules for the ports that the kernel shall not hear.
+// addPortRules adds the drop rules for the ports given to DropPorts.
 func (f *fence) addPortRules(c *nftables.Conn, in *nftables.Chain) {
 	for _, p := range f.dropPorts {
 		if !slices.Contains(f.addrs, p.Addr) {

@@ -10,12 +10,12 @@ import (
 	"pen/internal/ticks"
 )
 
-// Between attempts to have a fence on a kernel that refuses.
+// fenceRetry is the time between attempts to create the fence after the kernel refused it.
 const fenceRetry = 5 * time.Second
 
-// fenceLoop renews the kernel lease and the guard's until ctx ends, and then
-// closes it. Nothing here waits for the lock of the routing tables, which
-// others on a busy machine hold for long.
+// fenceLoop renews the nftables fence and the guard's deadline until ctx ends, then closes the
+// fence. It never takes the kernel's routing lock (RTNL), which other processes on a busy machine
+// hold for long.
 func (v *VIP) fenceLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -34,11 +34,12 @@ func (v *VIP) fenceLoop(ctx context.Context) {
 	}
 }
 
-// fenceStep makes the lease what it should be and returns when to look again.
+// fenceStep brings the guard and the fence in line with Desired, and returns the time until the
+// next step.
 func (v *VIP) fenceStep() time.Duration {
 	w, left := v.currentDesired()
 	v.covers = v.possibleAddresses()
-	// First the guard, so that it knows whatever the kernel is told.
+	// The guard goes first, so that it knows about everything the kernel is told.
 	v.orderGuard(w, left)
 	if v.ensureFence(left, w.Answer) {
 		v.fence.lease = v.fenceTimeout()
@@ -53,10 +54,10 @@ func (v *VIP) fenceStep() time.Duration {
 	if left == 0 {
 		return ticks.Until(idleInterval)
 	}
-	return min(v.fenceTimeout()/2, left) // SetDesired comes before that while the lease goes on
+	return min(v.fenceTimeout()/2, left) // SetDesired wakes the loop earlier while the lease is being renewed
 }
 
-// SetFenceTimeout changes Config.FenceTimeout. It counts from the next renewal on.
+// SetFenceTimeout changes Config.FenceTimeout, effective from the next renewal.
 func (v *VIP) SetFenceTimeout(d time.Duration) {
 	v.fenceTime.Store(int64(min(max(d, minLease), maxLease)))
 	wake(v.wakeFence)
@@ -64,19 +65,18 @@ func (v *VIP) SetFenceTimeout(d time.Duration) {
 
 func (v *VIP) fenceTimeout() time.Duration { return time.Duration(v.fenceTime.Load()) }
 
-// setFence opens, renews or closes.
+// setFence opens, renews or closes the fence.
 func (v *VIP) setFence(w Desired, left time.Duration) {
 	if left > 0 {
 		v.update(func(f *loopState, _ *State) { f.maybePassing, f.maybeAnswering = true, f.maybeAnswering || w.Answer })
 	}
 	err := v.fence.open(left, w.Answer)
 	if errors.Is(err, errLapsed) {
-		// We were late. The lease is asked again: only one that still stands
-		// opens what has closed.
+		// The fence expired before the renewal. Reopen it only if the lease is still valid.
 		err = v.reopen()
 	}
 	if _, still := v.currentDesired(); left > 0 && still == 0 && err == nil {
-		// It ended while we were busy, or frozen, in between.
+		// The lease ended during the call, while this process was busy or frozen.
 		err = v.fence.close()
 	}
 	if err != nil {
@@ -86,14 +86,14 @@ func (v *VIP) setFence(w Desired, left time.Duration) {
 	v.update(v.copyFence)
 }
 
-// copyFence takes over what the fence has become.
+// copyFence publishes the fence's state in loopState.
 func (v *VIP) copyFence(f *loopState, _ *State) {
 	f.fenced, f.unfenced = true, false
 	f.maybePassing, f.passing = v.fence.passing != closed, v.fence.passing == opened
 	f.maybeAnswering, f.answering = v.fence.answering != closed, v.fence.answering == opened
 }
 
-// reopen opens a fence that is in any state, or that somebody has removed.
+// reopen opens a fence that has expired, rebuilding its tables if another program changed them.
 func (v *VIP) reopen() error {
 	w, left := v.currentDesired()
 	if ok, err := v.fence.inspect(); err != nil || !ok {
@@ -104,7 +104,7 @@ func (v *VIP) reopen() error {
 	return v.fence.open(left, w.Answer)
 }
 
-// recordRepair counts and tells that the tables were not as we made them.
+// recordRepair counts and logs that another program changed our tables.
 func (v *VIP) recordRepair() {
 	v.update(func(_ *loopState, s *State) { s.Repaired++ })
 	if times, ok := v.repairLog.allow(time.Now()); ok {
@@ -112,8 +112,7 @@ func (v *VIP) recordRepair() {
 	}
 }
 
-// ensureFence reports whether there is a kernel lease, after making one if
-// necessary and possible.
+// ensureFence creates or repairs the fence if necessary, and reports whether there is one.
 func (v *VIP) ensureFence(left time.Duration, answer bool) bool {
 	if v.cfg.fenceless {
 		return false
@@ -135,15 +134,15 @@ func (v *VIP) ensureFence(left time.Duration, answer bool) bool {
 		return true
 	}
 	ok, err := v.fence.intact()
-	deaf := v.droppedPorts()
-	changed := !slices.Equal(deaf, v.fence.dropPorts) || !slices.Equal(v.covers, v.fence.addrs)
+	ports := v.droppedPorts()
+	changed := !slices.Equal(ports, v.fence.dropPorts) || !slices.Equal(v.covers, v.fence.addrs)
 	if err == nil && ok && !changed {
 		return true
 	}
 	if err != nil || !ok {
 		v.recordRepair()
 	}
-	v.fence.dropPorts, v.fence.addrs = deaf, v.covers
+	v.fence.dropPorts, v.fence.addrs = ports, v.covers
 	if err := v.fence.build(left, answer); err != nil {
 		v.dropFence(err)
 		return false
@@ -151,8 +150,8 @@ func (v *VIP) ensureFence(left time.Duration, answer bool) bool {
 	return true
 }
 
-// dropFence goes on without a kernel lease, and tries again soon: a fence that
-// can not be renewed closes by itself, and holding back would not open it.
+// dropFence continues without the fence; the next step tries to create a new one. A fence that
+// cannot be renewed closes by itself, and delaying would not reopen it.
 func (v *VIP) dropFence(err error) {
 	v.log.Warn("nftables fence lost: guard and address lifetime remain", "err", err)
 	v.fence.disconnect()
@@ -164,18 +163,17 @@ func (v *VIP) dropFence(err error) {
 	wake(v.wakeAddresses)
 }
 
-// orderGuard gives the guard its order. It has a deadline for as long as
-// anything may be left, also after the lease.
+// orderGuard sends the guard its order. The order carries a deadline for as long as an address or
+// an open fence may remain, even after the lease has ended.
 func (v *VIP) orderGuard(w Desired, left time.Duration) {
 	v.mu.Lock()
 	clear, fenced, released, words := v.state.Clear, v.loopState.fenced, v.released, v.releaseVersion
 	v.mu.Unlock()
 	switch {
 	case left > 0:
-		// Where the kernel lease ends the answers to the millisecond, the guard leaves
-		// a busy holder a little longer before it takes the addresses away. That is
-		// still before anybody else can be elected: the lease is at most half of the
-		// time that takes.
+		// If the fence stops the answers on time, the guard gives a busy process a grace period
+		// before removing the addresses. That still ends before another node can be elected: the
+		// lease is at most half of the time an election takes.
 		grace := time.Duration(0)
 		if fenced {
 			grace = v.fenceTimeout() / 2

@@ -15,15 +15,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A DroppedPort is one to which a rule of this machine lets no new client come.
+// A DroppedPort is a port on which this machine's firewall drops new connections.
 type DroppedPort struct {
 	Port
 	Chain string // with its table, as nft writes it
 }
 
-// DroppedPorts finds the ports to which the machine's packet filter lets nobody come by an interface. It follows the
-// rules as a first packet would. Where that depends on what only the packet could tell, such as who the client is, the port
-// counts as open. Rules of iptables-legacy are not seen.
+// DroppedPorts returns the ports on which this machine's firewall drops all new connections that
+// arrive on link. It evaluates the nftables rules for a client's first packet. If the verdict
+// depends on something unknown, such as the source address, the port counts as open. Rules of
+// iptables-legacy are not seen.
 func DroppedPorts(link string, ports []Port) (all []DroppedPort, err error) {
 	c, err := nftables.New()
 	if err != nil {
@@ -69,7 +70,7 @@ func filters(f nftables.TableFamily, a netip.Addr) bool {
 	return f == nftables.TableFamilyINet || f == nftables.TableFamilyIPv4 && a.Is4() || f == nftables.TableFamilyIPv6 && a.Is6()
 }
 
-// packetFacts is what is known of the first packet of a client, by what a rule would load.
+// packetFacts is what is known about a client's first packet.
 type packetFacts struct {
 	link *net.Interface
 	Port
@@ -82,7 +83,7 @@ func (p packetFacts) protocol() byte {
 	return unix.IPPROTO_TCP
 }
 
-// meta is what the expression meta loads; nil: nobody knows.
+// meta returns the value that a meta expression would load, or nil if unknown.
 func (p packetFacts) meta(k expr.MetaKey) []byte {
 	switch k {
 	case expr.MetaKeyL4PROTO:
@@ -102,7 +103,7 @@ func (p packetFacts) meta(k expr.MetaKey) []byte {
 	return nil
 }
 
-// payload is what the expression payload loads; nil: nobody knows.
+// payload returns the value that a payload expression would load, or nil if unknown.
 func (p packetFacts) payload(e *expr.Payload) []byte {
 	to, protocol := uint32(16), uint32(9)
 	if p.Addr.Is6() {
@@ -119,12 +120,12 @@ func (p packetFacts) payload(e *expr.Payload) []byte {
 	return nil
 }
 
-// What becomes of a packet in a chain.
+// A packetVerdict is the outcome of a chain for a packet.
 type packetVerdict int
 
 const (
 	passed   packetVerdict = iota // no rule has decided
-	accepted                      // or nobody can tell
+	accepted                      // also used when the outcome is unknown
 	dropped
 )
 
@@ -134,7 +135,7 @@ type ruleWalk struct {
 	rules  map[*nftables.Chain][]*nftables.Rule
 }
 
-// maxJumps is the kernel's, too.
+// maxJumps is the kernel's limit on nested jumps.
 const maxJumps = 16
 
 func (w *ruleWalk) follow(c *nftables.Chain, p packetFacts, depth int) (packetVerdict, error) {
@@ -179,7 +180,7 @@ func (w *ruleWalk) follow(c *nftables.Chain, p packetFacts, depth int) (packetVe
 		}
 		switch {
 		case matches == maybe && (verdict == dropped || verdict == passed && !returns):
-			// Others may come through.
+			// Packets that do not match may still be accepted by a later rule.
 		case matches == maybe:
 			return accepted, nil
 		case verdict != passed || returns:
@@ -197,7 +198,7 @@ const (
 	maybe
 )
 
-// apply tells whether a packet is one that a rule is about, and what the rule does with it; nil: nothing.
+// apply returns whether the packet matches a rule, and the rule's verdict (nil if it has none).
 func (w *ruleWalk) apply(r *nftables.Rule, p packetFacts) (m match, action *expr.Verdict, err error) {
 	registers := map[uint32][]byte{}
 	verdict := func(holds, known bool) {
@@ -281,7 +282,7 @@ func compare(got []byte, e *expr.Cmp) (holds, known bool) {
 	if got == nil || len(got) < len(e.Data) {
 		return false, false
 	}
-	c := bytes.Compare(got[:len(e.Data)], e.Data) // names may be compared by how they begin
+	c := bytes.Compare(got[:len(e.Data)], e.Data) // interface names may be matched by prefix
 	switch e.Op {
 	case expr.CmpOpEq:
 		return c == 0, true
@@ -297,7 +298,8 @@ func compare(got []byte, e *expr.Cmp) (holds, known bool) {
 	return c >= 0, true
 }
 
-// element is what a set or a map has for a key; nil: nothing. One with intervals has their begins and their ends.
+// element looks key up in a set or map, and returns nil if it is absent. An interval set stores the
+// start and the end of each interval as separate elements.
 func (w *ruleWalk) element(t *nftables.Table, e *expr.Lookup, key []byte) (found *nftables.SetElement, err error) {
 	set, err := w.conn.GetSetByName(t, e.SetName)
 	if err != nil {
@@ -323,7 +325,7 @@ func (w *ruleWalk) element(t *nftables.Table, e *expr.Lookup, key []byte) (found
 	return found, nil
 }
 
-// matchesXT reads what iptables-nft leaves to the modules of iptables.
+// matchesXT evaluates the xtables matches that iptables-nft embeds in its rules.
 func matchesXT(e *expr.Match, p packetFacts) (holds, known bool) {
 	port := p.Port.Port
 	switch i := e.Info.(type) {

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// A Gateway is who has to answer.
+// A Gateway is the host whose replies show that this node is connected.
 type Gateway struct {
 	Addr netip.Addr // invalid: the router of the default route on the interface of the addresses
-	None bool       // nobody is asked, and that counts as an answer
+	None bool       // ask no host, and count as connected
 }
 
 // String is what the configuration says.
@@ -24,7 +24,7 @@ func (g Gateway) String() string {
 	return "auto"
 }
 
-// gatewayReplies is the questions to the gateway and its answers.
+// gatewayReplies tracks the requests to the gateway and its replies.
 type gatewayReplies struct {
 	asked, answered, steadySince time.Time
 	unanswered                   int // in a row
@@ -41,8 +41,8 @@ func (g *gatewayReplies) onReply(at time.Time) {
 	g.answered, g.unanswered = at, 0
 }
 
-// nextRequest is when to ask the next time: a lost question is soon made up for, but who is
-// gone is not asked more often than who is there, as some switches count.
+// nextRequest returns when to send the next request. A lost one is retried quickly, but a dead
+// gateway is asked no more often than a live one, because some switches rate-limit ARP.
 func (g *gatewayReplies) nextRequest() time.Time {
 	if g.isWaiting() && g.unanswered < maxGatewayRetries {
 		return g.asked.Add(gatewayRetry)
@@ -50,10 +50,10 @@ func (g *gatewayReplies) nextRequest() time.Time {
 	return g.asked.Add(askEvery)
 }
 
-// isWaiting reports whether the last question has no answer.
+// isWaiting reports whether the last request is unanswered.
 func (g *gatewayReplies) isWaiting() bool { return !g.asked.IsZero() && g.answered.Before(g.asked) }
 
-// next begins another question. It reports whether the last one was lost.
+// next records a new request and reports whether the previous one was lost.
 func (g *gatewayReplies) next(now time.Time) (lost bool) {
 	if lost = g.isWaiting(); lost {
 		g.unanswered++
@@ -72,8 +72,8 @@ type route struct {
 // ErrNoGateway says that `auto` finds no router to ask.
 var ErrNoGateway = errors.New("gateway auto: no default route on the interface of the address: name a router with the word gateway")
 
-// gatewayOf finds whom to ask on which link: what was named, or the router of the
-// best default route on the link of an address.
+// gatewayOf returns the gateway and its link: the configured address, or else the router of the
+// best default route on a link with a virtual address.
 func gatewayOf(g Gateway, targets []target, links []link, routes []route) (on link, addr netip.Addr, err error) {
 	var best *route
 	for _, t := range targets {

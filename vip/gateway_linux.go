@@ -10,8 +10,8 @@ import (
 	"pen/internal/neigh"
 )
 
-// CheckGateway says why there is nobody to ask on this machine as it is now: no
-// default route leads through an interface of the addresses. Nothing is asked.
+// CheckGateway returns an error if `gateway auto` would find no router: no default route uses an
+// interface of the virtual addresses. It sends no packets.
 func CheckGateway(cfg Config, g Gateway) error {
 	if g.None || g.Addr.IsValid() {
 		return nil
@@ -32,8 +32,8 @@ func CheckGateway(cfg Config, g Gateway) error {
 	return err
 }
 
-// askGateway asks the gateway, when it is time: everybody at first, then the machine
-// that has answered.
+// askGateway sends a request to the gateway if one is due: by broadcast at first, then by unicast
+// to the MAC that replied.
 func (n *NetworkWatch) askGateway(e ProbeTasks, now time.Time) {
 	n.mu.Lock()
 	if !e.Gateway || !n.gatewayAddr.IsValid() {
@@ -61,10 +61,10 @@ func (n *NetworkWatch) askGateway(e ProbeTasks, now time.Time) {
 	if !ask.Is4() {
 		at = nil
 	}
-	_ = l.send(neigh.Request(n.gatewayLink.MAC, askFrom(n.gatewayLink, n.kernelAddrs, ask), ask, at)) // what is not sent is not answered
+	_ = l.send(neigh.Request(n.gatewayLink.MAC, senderAddr(n.gatewayLink, n.kernelAddrs, ask), ask, at)) // a send error counts as a missing reply
 }
 
-// readRoutes lists the default routes, and those others that lead over a router.
+// readRoutes returns the default routes and, separately, the other routes that have a gateway.
 func readRoutes() (all, others []route, err error) {
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		found, err := dumpParsed(func() ([]netlink.Route, error) { return netlink.RouteList(nil, family) })
@@ -90,5 +90,5 @@ func readRoutes() (all, others []route, err error) {
 	return all, others, nil
 }
 
-// maxRoutes bounds what is looked at where a router has the routes of the world.
+// maxRoutes bounds the routes considered on a machine with a full Internet routing table.
 const maxRoutes = 64

@@ -2,12 +2,12 @@ package vip
 
 import "time"
 
-// This is when gratuitous ARP, and what IPv6 has for it, is sent. neigh.Gratuitous builds the
-// frame, and VIP.sendAnnouncements sends it.
+// This file decides when gratuitous ARP and unsolicited neighbour advertisements are sent.
+// neigh.Gratuitous builds the frame, and VIP.sendAnnouncements sends it.
 
-// burstOffsets are when the addresses are announced, counted from the claim. The first moves
-// every neighbour at once. The others are for lost frames, for late answers of
-// the node that had the address before, and for switches.
+// burstOffsets are the send times of the announcements, relative to taking the addresses. The first
+// updates all neighbours at once. The others cover lost frames, late replies from the previous
+// holder, and switches.
 var burstOffsets = [...]time.Duration{
 	0, 5 * time.Millisecond, 20 * time.Millisecond, 100 * time.Millisecond, 500 * time.Millisecond,
 	time.Second, 2 * time.Second, 5 * time.Second,
@@ -16,23 +16,23 @@ var burstOffsets = [...]time.Duration{
 const (
 	// announceInterval is the time between announcements after the burst.
 	announceInterval = 15 * time.Second
-	// minBurstInterval is the shortest time between bursts. Two nodes that both believe in
-	// themselves would otherwise answer each other's announcements for ever.
+	// minBurstInterval is the minimum time between bursts. Two nodes that both consider themselves
+	// the holder would otherwise answer each other's announcements forever.
 	minBurstInterval = 200 * time.Millisecond
-	// announceOnlyTime is for how long a burst tells and asks nothing: switches that inspect
-	// ARP switch a port off that sends more than 15 packets a second, and an owner who
-	// keeps quiet is found soon enough.
+	// announceOnlyTime is how long a burst sends announcements without probes. Switches with ARP
+	// inspection disable a port above 15 packets a second, and a silent owner of the address is
+	// still found soon enough.
 	announceOnlyTime = minBurstInterval
 )
 
-// A schedule says when to announce. The zero value says never.
+// A schedule decides when to announce. The zero value schedules nothing.
 type schedule struct {
 	start time.Time
 	sent  int
-	again bool // a burst was asked for while the last one was young
+	again bool // a burst was requested within minBurstInterval of the last one
 }
 
-// burst begins anew: now, or as soon as the last burst is old enough.
+// burst starts a new burst, now or as soon as minBurstInterval allows.
 func (s *schedule) burst(now time.Time) {
 	if !s.start.IsZero() && now.Sub(s.start) < minBurstInterval {
 		s.again = true
@@ -47,7 +47,7 @@ func (s *schedule) withProbe(now time.Time) bool { return now.Sub(s.start) >= an
 // stop announces nothing more, and lets the next burst begin at once.
 func (s *schedule) stop() { *s = schedule{} }
 
-// nextSendTime is when the next announcement is to be sent. False: never.
+// nextSendTime returns when the next announcement is due, or false if none is scheduled.
 func (s *schedule) nextSendTime() (time.Time, bool) {
 	if s.start.IsZero() {
 		return time.Time{}, false
@@ -64,8 +64,8 @@ func (s *schedule) nextSendTime() (time.Time, bool) {
 	return s.start.Add(after), true
 }
 
-// fire reports whether an announcement is due. Those that were missed count as
-// made: one frame does the work of all of them.
+// fire reports whether an announcement is due. Missed ones count as sent: one frame replaces them
+// all.
 func (s *schedule) fire(now time.Time) bool {
 	some := false
 	if s.again && now.Sub(s.start) >= minBurstInterval {

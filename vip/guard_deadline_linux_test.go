@@ -21,7 +21,7 @@ func TestDeadlineMovesOnInMemory(t *testing.T) {
 	g := &guardSupervisor{fd: pair[0], shared: &deadline, reported: guardReport{Seq: 1}}
 	ordered := func(until int64) *guardOrder {
 		t.Helper()
-		g.heard = time.Now()
+		g.lastReportAt = time.Now()
 		g.send(guardOrder{Holder: 1, Deadline: until, Message: []byte("released")})
 		if deadline.Load() != until {
 			t.Errorf("deadline %d, want %d", deadline.Load(), until)

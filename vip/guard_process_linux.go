@@ -15,16 +15,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The guard is a second process of the same program that outlives the first by
-// a moment. It knows what the holder last said and when that ends. When the
-// holder dies or stays silent it takes the addresses away.
+// The guard is a child process that runs the same program and briefly outlives its parent, the pen
+// daemon. The parent sends it orders with a deadline. If the parent dies or misses the deadline,
+// the guard removes the addresses.
 //
-// When the holder has died, and only then, it says so over the connections that
-// it was given. A holder that is frozen may wake up and find its lease standing:
-// a word given on its behalf would bind nobody.
+// Only if the parent has died does the guard send the release message, over the peer connections it
+// was given. A frozen parent may wake up with its lease still valid, so a release sent on its
+// behalf could be false.
 
-// guardEnv marks the guard's process; its value is the descriptor of the
-// socket to the holder. The next one is the memory with the deadline.
+// guardEnv marks the guard process. Its value is the file descriptor of the socket to the parent;
+// the next descriptor is the shared memory with the deadline.
 const guardEnv = "PEN_VIP_GUARD"
 
 const (
@@ -32,37 +32,35 @@ const (
 	maxConns   = 64
 	maxMessage = 16 << 10
 
-	// resetGrace is for how long at most the dead holder's kernel may still tell
-	// its clients that their connections are over. Nobody is told where the address
-	// is any more, and nothing is accepted.
+	// resetGrace is the longest time for which packets still pass after the parent died, so that
+	// the kernel's FIN or RST reaches its clients. Meanwhile ARP is not answered and no connection
+	// is accepted.
 	resetGrace = 500 * time.Millisecond
-	// resetGraceNoPidfd is for kernels that do not tell when a process has ended
-	// (before Linux 5.3).
+	// resetGraceNoPidfd replaces it on kernels without pidfd (before Linux 5.3).
 	resetGraceNoPidfd = 20 * time.Millisecond
 )
 
-// A guardOrder is all that the guard has to know. The newest one counts.
+// A guardOrder is the complete state that the guard needs. Each order replaces the previous one.
 type guardOrder struct {
 	Seq    uint64
-	Holder int // its process
+	Holder int // pid of the parent
 	Addrs  []netip.Addr
 	Table  string
-	// Fence says that the kernel lease is there to be closed.
+	// Fence means that there is an nftables fence, which the guard must close.
 	Fence bool
-	// Deadline is when the addresses go, on the clock that counts through a
-	// suspend; 0 while nothing is held. Where it moves on without an order, the memory
-	// that both share says so.
+	// Deadline is when to remove the addresses, on CLOCK_BOOTTIME; 0 while nothing is held. The
+	// parent extends it through shared memory, without a new order.
 	Deadline int64
-	// Message is what to say when the holder has died; empty: nothing.
+	// Message is the release message to send if the parent dies; empty: send nothing.
 	Message []byte
-	// Conns says that descriptors come along, in place of the earlier ones.
+	// Conns means that the order carries descriptors, which replace the earlier ones.
 	Conns bool
-	// Answer asks for a report. To hear now and then that the guard lives is enough.
+	// Answer requests a guardReport. Most orders do not: an occasional one proves liveness.
 	Answer bool
 }
 
-// A guardReport is the guard's answer to an order that asks for one, and what it says when
-// it has acted.
+// A guardReport is sent by the guard when an order requests one, and after it has removed the
+// addresses.
 type guardReport struct {
 	Seq   uint64
 	Fired uint64 // how often it took the addresses away
@@ -78,12 +76,12 @@ func bootTime() int64 {
 	return ts.Nano()
 }
 
-// IsGuard reports whether this process was started to be the guard. The main
-// function asks first of all, and if so ends with the status of RunGuard.
+// IsGuard reports whether this process was started as the guard. main checks it first, and if so
+// exits with the status of RunGuard.
 func IsGuard() bool { return os.Getenv(guardEnv) != "" }
 
-// RunGuard is the whole life of the guard. It returns when the holder has ended
-// and everything is done that there was to do.
+// RunGuard is the guard's main function. It returns the exit status after the parent has exited and
+// the cleanup is done.
 func RunGuard() int {
 	fd, err := strconv.Atoi(os.Getenv(guardEnv))
 	if err != nil {
@@ -100,36 +98,36 @@ func RunGuard() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	// It does one thing at a time. With more, Go's scheduler would look for other work at each order.
+	// The guard is sequential. With more Ps the scheduler would search for work on every order.
 	runtime.GOMAXPROCS(1)
 	runtime.LockOSThread()
 	hardenProcess()
-	g := guard{fd: fd, deadline: deadline, holder: -1, b: make([]byte, maxOrder), oob: make([]byte, unix.CmsgSpace(4*maxConns))}
+	g := guard{fd: fd, deadline: deadline, parentPidfd: -1, b: make([]byte, maxOrder), oob: make([]byte, unix.CmsgSpace(4*maxConns))}
 	g.run()
 	return 0
 }
 
-// hardenProcess makes it likely that the guard runs when the holder does not. All of
-// it is best effort: what is not permitted is not had.
+// hardenProcess makes it likely that the guard still runs when the parent cannot. All steps are
+// best effort; permission errors are ignored.
 func hardenProcess() {
-	// Those who stop a service stop all its processes. The guard ends when the
-	// holder has, not before.
+	// A service manager signals all processes of the service. The guard must exit after the parent,
+	// not before.
 	signal.Ignore(unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT, unix.SIGPIPE)
 	_ = unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT)
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0)
 }
 
 type guard struct {
-	fd       int
-	deadline *atomic.Int64 // counts while the order has one
-	holder   int           // its pidfd; -1: none
-	order    guardOrder
-	conns    []int
-	fence    *fence
-	removals uint64
-	done     bool // with the deadline of the last order
-	err      error
-	b, oob   []byte // what an order is read into
+	fd          int
+	deadline    *atomic.Int64 // in shared memory; valid only while order.Deadline is not 0
+	parentPidfd int           // -1: none
+	order       guardOrder
+	conns       []int
+	fence       *fence
+	removals    uint64
+	done        bool // already acted on the deadline of the last order
+	err         error
+	b, oob      []byte // receive buffers
 }
 
 func (g *guard) run() {
@@ -137,15 +135,14 @@ func (g *guard) run() {
 		if !g.wait() {
 			continue
 		}
-		// Everything that waits is read before anything is judged: a guard that was
-		// stopped for a while must not act on old news. The clock is read before that:
-		// an order that was sent in time counts, however long we are kept from running
-		// in between.
+		// Drain all queued orders before checking the deadline: a guard that was stopped for a
+		// while must not act on a stale order. Read the clock first, so that an order sent in time
+		// is honoured however long the guard is descheduled in between.
 		now := bootTime()
 		for {
 			more, alive := g.receive()
 			if !alive {
-				g.onHolderExit()
+				g.onParentExit()
 				return
 			}
 			if !more {
@@ -158,7 +155,7 @@ func (g *guard) run() {
 	}
 }
 
-// wait waits, and reports whether there is something to look at.
+// wait blocks until an order arrives or the deadline passes. It returns false if interrupted.
 func (g *guard) wait() bool {
 	timeout := -1
 	if deadline := g.nextDeadline(); deadline != 0 {
@@ -169,9 +166,9 @@ func (g *guard) wait() bool {
 	return err == nil
 }
 
-// overdue reports whether the deadline has passed. It is read after the clock was: a holder
-// that moves it on looks at the clock after that, and so knows whether this guard may have
-// seen the earlier one pass.
+// overdue reports whether the deadline has passed. The guard reads the clock, then the deadline;
+// the parent writes the deadline, then reads the clock. So the parent always knows whether the
+// guard may have seen the previous deadline pass.
 func (g *guard) overdue(now int64) bool {
 	deadline := g.nextDeadline()
 	return deadline != 0 && now >= deadline
@@ -185,8 +182,7 @@ func (g *guard) nextDeadline() int64 {
 	return g.deadline.Load()
 }
 
-// receive takes one order. It reports whether there was one, and whether the
-// holder is alive.
+// receive reads one order. It reports whether there was one, and whether the parent is alive.
 func (g *guard) receive() (more, alive bool) {
 	b, oob := g.b, g.oob
 	n, oobn, _, _, err := unix.Recvmsg(g.fd, b, oob, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
@@ -211,9 +207,9 @@ func (g *guard) receive() (more, alive bool) {
 	}
 	if g.fence == nil {
 		g.fence = newFence(o.Table, o.Addrs, 0)
-		_ = g.fence.dial() // now, or when it is needed
-		if holder, err := unix.PidfdOpen(o.Holder, 0); err == nil {
-			g.holder = holder
+		_ = g.fence.dial() // on failure it is retried when needed
+		if pidfd, err := unix.PidfdOpen(o.Holder, 0); err == nil {
+			g.parentPidfd = pidfd
 		}
 	}
 	g.fence.addrs = o.Addrs
@@ -231,13 +227,14 @@ func (g *guard) sendReport() {
 	}
 	b, err := json.Marshal(r)
 	if err != nil {
-		return // a report of numbers and text always can be written
+		return // cannot happen: the report has only numbers and strings
 	}
-	// A holder that does not listen is dead or frozen, and this is how we learn.
+	// Never block: a parent that does not read is dead or frozen, which run detects.
 	_ = unix.Send(g.fd, b, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 }
 
-// onDeadline is for a holder that has not spoken in time: silence, and no word.
+// onDeadline handles a parent that missed its deadline: it closes the fence and removes the
+// addresses, but sends no release message.
 func (g *guard) onDeadline() {
 	g.done = true
 	g.removals++
@@ -245,15 +242,15 @@ func (g *guard) onDeadline() {
 	g.sendReport()
 }
 
-// onHolderExit is for a holder that has died. Its kernel still has much to tell to its
-// clients, so the answers end first, then the word is given, and the rest is
-// taken away a moment later.
-func (g *guard) onHolderExit() {
+// onParentExit handles the parent's death. The kernel still has to send FIN or RST to its clients,
+// so the guard first stops ARP answers, then sends the release message, and removes the addresses a
+// moment later.
+func (g *guard) onParentExit() {
 	if g.order.Deadline == 0 {
 		return
 	}
 	if err := g.closeFence(func(f *fence) error { return f.stopAnswers(resetGrace) }); err != nil || !g.order.Fence {
-		// Without a kernel lease nothing but the end of the address ends the answers.
+		// Without the fence, only removing the addresses stops the answers.
 		if g.removeAddresses() != nil {
 			return
 		}
@@ -261,25 +258,24 @@ func (g *guard) onHolderExit() {
 		return
 	}
 	g.sendRelease()
-	g.awaitHolderExit()
-	// The connections stay until here: an early end of one would be taken for the
-	// death of a guard that has said nothing. Errors have no reader any more; the
-	// lifetime is left.
+	g.awaitParentExit()
+	// The peer connections stay open until here: a peer would read an early close as a guard that
+	// died without releasing. Errors cannot be reported any more; the address lifetime is the last
+	// resort.
 	_ = g.removeAddresses()
 	_ = g.closeFence((*fence).close)
 }
 
-// awaitHolderExit waits until the holder has closed its connections: a process has ended
-// when all its threads have, and the last one closes the files. That the guard
-// has another parent says less, it is so when one thread has ended.
-func (g *guard) awaitHolderExit() {
-	if g.holder < 0 {
+// awaitParentExit waits until the parent's connections are closed, which its last exiting thread
+// does. Being reparented is no proof of that: it happens as soon as one thread has exited.
+func (g *guard) awaitParentExit() {
+	if g.parentPidfd < 0 {
 		time.Sleep(resetGraceNoPidfd)
 		return
 	}
 	for end := bootTime() + int64(resetGrace); ; {
 		left := (end - bootTime()) / int64(time.Millisecond)
-		_, err := unix.Poll([]unix.PollFd{{Fd: int32(g.holder), Events: unix.POLLIN}}, int(max(left, 0)))
+		_, err := unix.Poll([]unix.PollFd{{Fd: int32(g.parentPidfd), Events: unix.POLLIN}}, int(max(left, 0)))
 		if !errors.Is(err, unix.EINTR) {
 			return
 		}
@@ -291,13 +287,13 @@ func (g *guard) closeFence(how func(*fence) error) error {
 		return nil
 	}
 	if err := how(g.fence); err != nil {
-		// Once more by a new connection to the kernel.
+		// Retry once; the failure has reset the netlink connection.
 		return how(g.fence)
 	}
 	return nil
 }
 
-// removeAddresses takes the addresses away. It tries again for as long as they would live.
+// removeAddresses removes the addresses, with up to three attempts.
 func (g *guard) removeAddresses() error {
 	var err error
 	for range 3 {
@@ -314,12 +310,12 @@ func (g *guard) sendRelease() {
 		return
 	}
 	for _, fd := range g.conns {
-		// What does not fit at once has no reader who could be quick.
+		// Do not block: a peer whose socket is full would not react quickly anyway.
 		_ = unix.Send(fd, g.order.Message, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 	}
 }
 
-// descriptors reads those that came with a message.
+// descriptors returns the file descriptors passed in a message's ancillary data.
 func descriptors(oob []byte) []int {
 	messages, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {

@@ -21,43 +21,43 @@ import (
 )
 
 const (
-	// guardTimeout is how long a guard may leave an order without an answer, and calls between
-	// two that ask for one.
+	// guardTimeout is how long the guard may take to answer a ping (an order with Answer set).
+	// pingInterval is the time between pings.
 	guardTimeout = 2 * time.Second
-	calls        = guardTimeout / 4
-	// Between starts of a guard that does not live.
+	pingInterval = guardTimeout / 4
+	// Bounds of the backoff between restarts of the guard.
 	restartMin, restartMax = 50 * time.Millisecond, 5 * time.Second
 )
 
-// A guardSupervisor is the holder's side of the guard: it keeps one running, and
-// tells it what counts.
+// A guardSupervisor is the parent's side of the guard: it keeps a guard running and sends it
+// orders.
 type guardSupervisor struct {
 	command  func() *exec.Cmd
 	log      *slog.Logger
-	changed  func()            // the guard came or went
-	ended    func()            // it ended although nobody wanted it to
-	onAction func(guardReport) // the guard acted, or complains
+	changed  func()            // called when a guard becomes ready or goes away
+	ended    func()            // called when a guard exits unexpectedly
+	onAction func(guardReport) // called when the guard removed the addresses or reports an error
 
 	mu              sync.Mutex
 	fd              int           // to the guard; -1 while there is none
 	shared          *atomic.Int64 // the deadline, as the guard sees it
-	sent            guardOrder    // the newest one; of nothing at first
+	sent            guardOrder    // the last order sent; zero for a new guard
 	seq             uint64
-	unansweredSince time.Time   // since when an order has no answer that asks for one
-	asking          uint64      // the newest of those
-	heard           time.Time   // when the guard last answered
-	answered        uint64      // the newest order that has one
+	unansweredSince time.Time   // since when a ping is unanswered; zero: none is
+	lastPingSeq     uint64      // Seq of the last ping
+	lastReportAt    time.Time   // when the guard last reported
+	answeredSeq     uint64      // Seq of the last order that was answered
 	conns           []*os.File  // ours; the guard has copies
-	stale           bool        // the guard does not have conns yet
+	connsChanged    bool        // conns has not been sent to the guard yet
 	reported        guardReport // the last one
 	deadline        int64       // of the newest order that was sent
-	lapsed          uint64      // the newest order that was sent after the deadline of the one before
-	acted           uint64      // how often guards said that they took the addresses away
-	actedBefore     uint64      // acted, when nothing was late last
+	lateSeq         uint64      // Seq of the last order sent after the previous deadline had passed
+	removalCount    uint64      // how often guards reported removing the addresses
+	settledRemovals uint64      // removalCount when maybeActing was last false
 }
 
-// guardCommand is this program again, as it was when it was started: another
-// version may have taken its place on the disk.
+// guardCommand runs this process's own executable, even if the file on disk has been replaced by
+// another version.
 func guardCommand() *exec.Cmd {
 	return &exec.Cmd{Path: "/proc/self/exe", Args: []string{"pen-guard"}, Stderr: os.Stderr}
 }
@@ -85,7 +85,7 @@ func (g *guardSupervisor) run(ctx context.Context) {
 	}
 }
 
-// runOnce is the life of one guard.
+// runOnce starts one guard and supervises it until it exits.
 func (g *guardSupervisor) runOnce(ctx context.Context) error {
 	memory, err := newDeadline()
 	if err != nil {
@@ -104,24 +104,24 @@ func (g *guardSupervisor) runOnce(ctx context.Context) error {
 	g.attach(fd, deadline)
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	heard := make(chan struct{})
-	go g.listen(fd, heard)
+	listenDone := make(chan struct{})
+	go g.listen(fd, listenDone)
 
 	var overdue <-chan time.Time
 	for done := ctx.Done(); ; {
 		select {
 		case err = <-ended:
-			g.detach(fd, heard)
+			g.detach(fd, listenDone)
 			return err
 		case <-done:
-			// The end of the socket is the guard's end. It has been told that nothing is
-			// held, or it does what it is there for.
+			// Shutting the socket down makes the guard exit. Unless its last order said that
+			// nothing is held, it cleans up first.
 			done, overdue = nil, time.After(guardTimeout)
 			_ = unix.Shutdown(fd, unix.SHUT_RDWR)
 		case <-overdue:
 			_ = cmd.Process.Kill()
 		case <-time.After(ticks.Until(guardTimeout / 4)):
-			// One that is stopped or stuck is of no use.
+			// Replace a guard that is stopped or stuck.
 			if g.isStuck() {
 				_ = cmd.Process.Kill()
 			}
@@ -139,10 +139,10 @@ func (g *guardSupervisor) start(memory *os.File) (*exec.Cmd, int, error) {
 	cmd := g.command()
 	cmd.ExtraFiles = []*os.File{theirs, memory}
 	cmd.Env = append(cmd.Environ(), guardEnv+"="+strconv.Itoa(3))
-	// A session of its own: what a terminal sends to the holder is not for it.
+	// A separate session, so that terminal signals for the parent do not reach the guard.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if os.Geteuid() != 0 {
-		// A user who was left with a few capabilities passes them on only so.
+		// A non-root process can pass capabilities across exec only as ambient ones.
 		cmd.SysProcAttr.AmbientCaps = heldCapabilities(unix.CAP_NET_ADMIN, unix.CAP_IPC_LOCK, unix.CAP_SYS_NICE)
 	}
 	if err := cmd.Start(); err != nil {
@@ -155,32 +155,31 @@ func (g *guardSupervisor) start(memory *os.File) (*exec.Cmd, int, error) {
 func (g *guardSupervisor) attach(fd int, deadline *atomic.Int64) {
 	g.mu.Lock()
 	g.shared, g.sent = deadline, guardOrder{}
-	g.fd, g.stale, g.answered, g.unansweredSince = fd, true, g.seq, time.Now()
+	g.fd, g.connsChanged, g.answeredSeq, g.unansweredSince = fd, true, g.seq, time.Now()
 	g.reported = guardReport{}
 	g.mu.Unlock()
 	g.changed()
 }
 
-// detach waits for the listener before the number of the descriptor can mean
-// something else.
-func (g *guardSupervisor) detach(fd int, heard <-chan struct{}) {
+// detach waits for listen to return before closing fd, whose number could otherwise be reused.
+func (g *guardSupervisor) detach(fd int, listenDone <-chan struct{}) {
 	g.mu.Lock()
 	g.fd = -1
 	g.mu.Unlock()
 	_ = unix.Shutdown(fd, unix.SHUT_RDWR)
-	<-heard
+	<-listenDone
 	unix.Close(fd)
 	g.changed()
 }
 
-// listen reads the guard's reports until the end of the socket. It waits as other
-// goroutines do: for a thread that waits in the kernel Go's scheduler looks many times
-// until it has given its place to others, and the guard answers dozens of times a second.
-func (g *guardSupervisor) listen(fd int, heard chan<- struct{}) {
-	defer close(heard)
+// listen reads the guard's reports until the socket closes. It reads through an os.File to use Go's
+// netpoller: a thread blocked in a system call makes the scheduler poll repeatedly before it hands
+// the P off, which is costly for frequent reports.
+func (g *guardSupervisor) listen(fd int, listenDone chan<- struct{}) {
+	defer close(listenDone)
 	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
-		return // it counts as silent
+		return // isStuck will notice the missing reports
 	}
 	f := os.NewFile(uintptr(own), "guard")
 	defer f.Close()
@@ -203,16 +202,16 @@ func (g *guardSupervisor) onReport(r guardReport) {
 	fired := r.Fired != g.reported.Fired
 	news := fired || r.Err != g.reported.Err
 	if fired {
-		g.acted++
+		g.removalCount++
 	}
-	g.reported, g.answered, g.heard = r, r.Seq, time.Now()
-	if g.answered >= g.asking {
+	g.reported, g.answeredSeq, g.lastReportAt = r, r.Seq, time.Now()
+	if g.answeredSeq >= g.lastPingSeq {
 		g.unansweredSince = time.Time{}
 	} else {
 		g.unansweredSince = time.Now()
 	}
 	if !g.maybeActing() {
-		g.actedBefore = g.acted
+		g.settledRemovals = g.removalCount
 	}
 	g.mu.Unlock()
 	if news {
@@ -223,22 +222,22 @@ func (g *guardSupervisor) onReport(r guardReport) {
 	}
 }
 
-// removals counts how often the addresses were taken away because this process was
-// silent, and this time, too, if that can be so: the deadline has passed, and the
-// guard has not answered an order that came after it. The kernel may tell of it
-// before the guard does.
+// removals returns how often the guard removed the addresses after a missed deadline. It includes a
+// removal that may be in progress (see maybeActing), because the kernel's event can arrive before
+// the guard's report.
 func (g *guardSupervisor) removals() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.maybeActing() {
-		return max(g.acted, g.actedBefore+1)
+		return max(g.removalCount, g.settledRemovals+1)
 	}
-	return g.acted
+	return g.removalCount
 }
 
-// maybeActing reports whether the guard may have acted, or may be about to, and has not said
-// yet whether it did. It is called with mu held.
-func (g *guardSupervisor) maybeActing() bool { return g.overdue() || g.lapsed > g.answered }
+// maybeActing reports whether the guard may have removed the addresses, or be about to, without
+// having reported it: the deadline has passed, or an order sent after a missed deadline is
+// unanswered. It is called with mu held.
+func (g *guardSupervisor) maybeActing() bool { return g.overdue() || g.lateSeq > g.answeredSeq }
 
 func (g *guardSupervisor) overdue() bool { return g.deadline != 0 && bootTime() >= g.deadline }
 
@@ -264,49 +263,48 @@ func (g *guardSupervisor) send(o guardOrder) {
 		return
 	}
 	g.shared.Store(o.Deadline)
-	// Whether it has acted it has to say when it may have, see maybeActing. The clock is read
-	// after the deadline has moved, see guard.overdue.
-	o.Answer = g.reported.Seq == 0 || time.Since(g.heard) >= calls || g.maybeActing()
-	if !o.Answer && !g.stale && o.extends(g.sent) {
+	// Request a report whenever the guard may have acted. The clock must be read after the deadline
+	// is stored, see guard.overdue.
+	o.Answer = g.reported.Seq == 0 || time.Since(g.lastReportAt) >= pingInterval || g.maybeActing()
+	if !o.Answer && !g.connsChanged && o.extends(g.sent) {
 		g.deadline = o.Deadline
 		return
 	}
 	g.seq++
-	o.Seq, o.Conns = g.seq, g.stale
+	o.Seq, o.Conns = g.seq, g.connsChanged
 	if o.Answer {
-		g.asking = g.seq
+		g.lastPingSeq = g.seq
 		if g.unansweredSince.IsZero() {
 			g.unansweredSince = time.Now()
 		}
 	}
 	var rights []byte
-	if g.stale && len(g.conns) > 0 {
+	if g.connsChanged && len(g.conns) > 0 {
 		rights = unix.UnixRights(fdsOf(g.conns)...)
 	}
 	b, err := json.Marshal(o)
 	if err != nil {
-		return // numbers, addresses and bytes always can be written
+		return // cannot happen: the order has only numbers, addresses and bytes
 	}
 	// A guard that does not read is found by isStuck.
 	if unix.Sendmsg(g.fd, b, rights, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) != nil {
 		return
 	}
-	g.stale, g.sent = false, o
+	g.connsChanged, g.sent = false, o
 	if g.overdue() {
-		g.lapsed = g.seq
+		g.lateSeq = g.seq
 	}
 	g.deadline = o.Deadline
 }
 
-// extends reports whether an order says no more than the one before, but for a deadline
-// that has moved on.
+// extends reports whether o differs from before only in its deadline.
 func (o *guardOrder) extends(before guardOrder) bool {
 	return o.Deadline != 0 && before.Deadline != 0 && o.Holder == before.Holder && o.Table == before.Table && o.Fence == before.Fence &&
 		bytes.Equal(o.Message, before.Message) && slices.Equal(o.Addrs, before.Addrs)
 }
 
-// fdsOf gives the descriptors. File.Fd would make them blocking, and with
-// them the caller's own connections, which are the same to the kernel.
+// fdsOf returns the files' descriptors. File.Fd would switch them to blocking mode, and with them
+// the caller's connections, which share the open file description.
 func fdsOf(files []*os.File) []int {
 	fds := make([]int, 0, len(files))
 	for _, f := range files {
@@ -318,11 +316,11 @@ func fdsOf(files []*os.File) []int {
 	return fds
 }
 
-// setConns replaces the connections. They are the guardSupervisor's from now on.
+// setConns replaces the peer connections and takes ownership of the files.
 func (g *guardSupervisor) setConns(conns []*os.File) {
 	g.mu.Lock()
 	old := g.conns
-	g.conns, g.stale = slices.Clone(conns[:min(len(conns), maxConns)]), true
+	g.conns, g.connsChanged = slices.Clone(conns[:min(len(conns), maxConns)]), true
 	g.mu.Unlock()
 	for _, c := range append(old, conns[min(len(conns), maxConns):]...) {
 		c.Close()

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// holderPresence is what a node that stands by sees of the holder on one link, where it
-// asks for the addresses once a second.
+// holderPresence tracks whether the holder is visible to a standby on one link, on which the
+// standby sends an ARP or neighbour request for the addresses once a second.
 type holderPresence struct {
-	unanswered    int              // questions since the last answer
-	holderMAC     net.HardwareAddr // who gave it; nil: there was none
-	othersHeardAt time.Time        // when another machine than that was last heard there
+	unanswered    int              // requests since the last reply
+	holderMAC     net.HardwareAddr // sender of the last reply; nil: none yet
+	othersHeardAt time.Time        // when a machine other than the holder was last heard on the link
 }
 
 // observe notes what a machine claims on the link.
@@ -24,20 +24,20 @@ func (h *holderPresence) observe(virtual bool, mac net.HardwareAddr, at time.Tim
 	}
 }
 
-// maxUnansweredRequests is how many questions in a row have no answer when the holder is
-// missed.
+// maxUnansweredRequests is the number of consecutive unanswered requests after which the holder
+// counts as missing.
 const maxUnansweredRequests = 3
 
-// isMissing reports whether the holder is not there although others are. Who has never
-// seen it there may be on a network that keeps neighbours apart; who hears nobody is
-// cut off itself, or all are.
+// isMissing reports whether the holder has stopped answering while other machines are still heard.
+// It is false if the holder was never seen (the network may isolate neighbours), and if no machine
+// is heard (this node, or every node, is cut off).
 func (h *holderPresence) isMissing(now time.Time) bool {
 	return h.holderMAC != nil && h.unanswered > maxUnansweredRequests && now.Sub(h.othersHeardAt) < maxUnansweredRequests*beaconEvery
 }
 
-// linksWithout are the links of the targets on which the address of a node is not: what
-// happens there the cluster does not notice by itself.
-func linksWithout(node netip.Addr, targets []target, links []link, have []kernelAddr) (apart []link) {
+// separateLinks returns the targets' links that do not have the node's cluster address. The
+// cluster's own traffic does not reveal failures on those.
+func separateLinks(node netip.Addr, targets []target, links []link, have []kernelAddr) (apart []link) {
 	for _, l := range links {
 		wanted, with := false, false
 		for _, t := range targets {

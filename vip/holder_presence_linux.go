@@ -9,9 +9,9 @@ import (
 	"pen/internal/neigh"
 )
 
-// HolderMissing names an interface on which nobody answers for the addresses any more,
-// while other machines are heard there; empty: there is none. It is about those on
-// which the nodes do not talk to each other, and takes ProbeTasks.WatchHolder.
+// HolderMissing returns an interface on which the virtual addresses are no longer answered for
+// while other machines are still heard, or "". It covers only interfaces that carry no cluster
+// traffic, and requires ProbeTasks.WatchHolder.
 func (n *NetworkWatch) HolderMissing() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -24,7 +24,8 @@ func (n *NetworkWatch) HolderMissing() string {
 	return ""
 }
 
-// HolderAnswers reports whether somebody answers for the addresses wherever HolderMissing looks.
+// HolderAnswers reports whether the addresses are answered for on every interface that
+// HolderMissing covers.
 func (n *NetworkWatch) HolderAnswers() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -36,14 +37,14 @@ func (n *NetworkWatch) HolderAnswers() bool {
 	return true
 }
 
-// OnSeparateLink reports whether an address of the cluster is on another interface than the one
-// by which this node talks to the others.
+// OnSeparateLink reports whether a virtual address is on an interface other than the one that
+// carries this node's cluster traffic.
 func (v *VIP) OnSeparateLink(node netip.Addr) bool {
 	links, have, err := readKernel()
-	return err == nil && len(linksWithout(node, v.set.Load().targets, links, have)) > 0
+	return err == nil && len(separateLinks(node, v.set.Load().targets, links, have)) > 0
 }
 
-// watchHolder asks for the addresses where the nodes do not talk to each other.
+// watchHolder sends requests for the addresses on the links that carry no cluster traffic.
 func (n *NetworkWatch) watchHolder(e ProbeTasks, now time.Time) {
 	if !e.WatchHolder {
 		n.mu.Lock()
@@ -55,7 +56,7 @@ func (n *NetworkWatch) watchHolder(e ProbeTasks, now time.Time) {
 		return
 	}
 	n.lastHolderRequest = now
-	links := linksWithout(n.node, n.set.Load().targets, n.links, n.kernelAddrs)
+	links := separateLinks(n.node, n.set.Load().targets, n.links, n.kernelAddrs)
 	n.mu.Lock()
 	ask := n.gatewayAddr
 	for name := range n.holders {
@@ -77,7 +78,7 @@ func (n *NetworkWatch) watchHolder(e ProbeTasks, now time.Time) {
 			}
 		}
 		if ask.IsValid() && n.gatewayLink.Index == l.Index {
-			n.requestAddress(l, ask) // on a quiet network there may be nobody else to hear
+			n.requestAddress(l, ask) // on a quiet network the gateway may be the only other machine to hear
 		}
 	}
 }
@@ -87,7 +88,7 @@ func (n *NetworkWatch) requestAddress(l link, addr netip.Addr) {
 	if s == nil {
 		return
 	}
-	_ = s.send(neigh.Request(l.MAC, askFrom(l, n.kernelAddrs, addr), addr, nil)) // what is not sent is not answered
+	_ = s.send(neigh.Request(l.MAC, senderAddr(l, n.kernelAddrs, addr), addr, nil)) // a send error counts as a missing reply
 }
 
 // recordClaim notes for watchHolder what a machine claims. It is called with mu held.

@@ -57,7 +57,7 @@ func TestApart(t *testing.T) {
 		node string
 		want int
 	}{{"10.0.0.1", 0}, {"10.1.0.1", 1}} {
-		got := linksWithout(netip.MustParseAddr(c.node), []target{{Addr: netip.MustParseAddr("10.0.0.10"), Link: "eth0"}}, links, have)
+		got := separateLinks(netip.MustParseAddr(c.node), []target{{Addr: netip.MustParseAddr("10.0.0.10"), Link: "eth0"}}, links, have)
 		if len(got) != c.want {
 			t.Errorf("node at %s: %v is apart, want %d", c.node, got, c.want)
 		}

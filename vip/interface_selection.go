@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// relocate finds the interfaces of the targets again. One that was named is known
-// by its name, whatever now has it. One that was found by the subnet stays the
-// same also under a new name; if it is gone, the subnet is searched again, and a
-// new one of the same name will do. What is not found stays as it is.
+// relocate updates the targets' interfaces after links have changed. An interface that was
+// configured by name is whichever has that name now. One that was found by subnet is followed by
+// its index across renames; if it is gone, the subnet is searched again, and failing that a new
+// interface of the same name is used. A target with no match stays unchanged.
 //
-// A subnet that comes up elsewhere moves nothing: it may be a container's.
+// The same subnet appearing on another interface moves nothing: it may be a container's.
 func relocate(addresses []Address, targets []target, links []link, have []kernelAddr) []target {
 	next := slices.Clone(targets)
 	for n := range next {

@@ -184,12 +184,12 @@ func hush(g *guardSupervisor, atMost time.Duration) error {
 		if g.fd < 0 || g.deadline == 0 || g.overdue() {
 			return false // a lease has ended, or the guard: the machine is busy
 		}
-		fd, fires, g.fd = g.fd, g.acted, -1
+		fd, fires, g.fd = g.fd, g.removalCount, -1
 		return true
 	}) {
 		return errors.New("no guard with a deadline")
 	}
-	fired := until(func() bool { return g.acted > fires })
+	fired := until(func() bool { return g.removalCount > fires })
 	g.mu.Lock()
 	g.fd = fd
 	g.mu.Unlock()

@@ -5,29 +5,28 @@ import (
 	"time"
 )
 
-// A link that comes and goes would take the address along each time: whoever
-// gets it must tell all neighbours, and the connections of the one before are lost.
+// Flap damping. Without it a flapping link would move the address every time, and each move must be
+// announced to all neighbours and drops the previous holder's connections.
 const (
-	// flapWindow is for how long a loss of the carrier is held against the link.
+	// flapWindow is how long a carrier loss counts against the link.
 	flapWindow = time.Minute
-	// minDamping is for how long the carrier must stand after the second loss, and
-	// maxDamping after any further one. All nodes may hang on the same switch: so
-	// long nobody has the address after it has come to rest.
+	// minDamping is how long the carrier must be stable after the second loss, maxDamping after any
+	// further one. They are short because all nodes may share one switch, and then no node holds
+	// the address for that long after the flapping stops.
 	minDamping, maxDamping = time.Second, 2 * time.Second
-	// maxLosses are remembered: more would not make the wait longer.
+	// maxLosses is the number of losses remembered; more would not lengthen the wait.
 	maxLosses = 6
 )
 
-// A flapHistory is what is remembered of the links' ups and downs, all taken as one.
-// The zero value has seen nothing.
+// A flapHistory records the carrier changes of one interface. The zero value is ready to use.
 type flapHistory struct {
 	seen, up bool
-	since    time.Time   // of being up or down
-	losses   []time.Time // the newest, oldest first
+	since    time.Time   // time of the last change
+	losses   []time.Time // the most recent ones, oldest first
 	total    uint64
 }
 
-// observe takes over what the links are now, and reports whether that is a loss.
+// observe records the link's current state and reports whether it just lost its carrier.
 func (f *flapHistory) observe(now time.Time, up bool) (lost bool) {
 	if f.seen && f.up == up {
 		return false
@@ -42,8 +41,8 @@ func (f *flapHistory) observe(now time.Time, up bool) (lost bool) {
 	return lost
 }
 
-// damping is for how long the carrier must stand before an address may come here.
-// The first loss costs nothing: a switch that starts once is no flapping.
+// damping returns how long the carrier must be stable before this node may take an address. The
+// first loss is free: one switch restart is not flapping.
 func (f *flapHistory) damping(now time.Time) (d time.Duration, losses int) {
 	for _, at := range f.losses {
 		if now.Sub(at) < flapWindow {
@@ -56,8 +55,7 @@ func (f *flapHistory) damping(now time.Time) (d time.Duration, losses int) {
 	return min(minDamping<<(losses-2), maxDamping), losses
 }
 
-// dampingError says what keeps addresses from coming here although there is a
-// carrier. Nil: nothing.
+// dampingError returns an error if the link has a carrier but is still in its damping period.
 func (f *flapHistory) dampingError(now time.Time) error {
 	d, losses := f.damping(now)
 	if !f.up || now.Sub(f.since) >= d {

@@ -18,8 +18,8 @@ import (
 	"pen/internal/neigh"
 )
 
-// A linkSocket is one interface's piece of network: what we announce there and
-// who else claims our addresses.
+// A linkSocket is the packet sockets of one interface, for sending and receiving ARP and neighbour
+// discovery frames.
 type linkSocket struct {
 	link  link                    // owned by the opener
 	conns map[uint16]*packet.Conn // by EtherType
@@ -27,14 +27,13 @@ type linkSocket struct {
 	ended chan struct{}
 }
 
-// claimFunc is told who claims which address on which interface, and for how long
-// the frame had waited.
+// claimFunc receives a claim on an address, and how long its frame waited in the socket.
 type claimFunc func(link string, addr netip.Addr, mac net.HardwareAddr, age time.Duration)
 
-// frameFunc is told of a frame, which it must not keep.
+// frameFunc receives a frame, which it must not retain.
 type frameFunc func(link string, frame []byte, age time.Duration)
 
-// claimHandler tells of the frames that claim an address, by any node.
+// claimHandler returns a frameFunc that calls claim for every frame that claims an address.
 func claimHandler(claim claimFunc) frameFunc {
 	return func(name string, frame []byte, age time.Duration) {
 		if m, ok := neigh.Parse(frame); ok && m.Claims() {
@@ -43,9 +42,9 @@ func claimHandler(claim claimFunc) frameFunc {
 	}
 }
 
-// openLinkSocket listens on the interface. hear is called for every frame of ARP or
-// neighbour discovery until close.
-func openLinkSocket(l link, four, six bool, hear frameFunc) (*linkSocket, error) {
+// openLinkSocket listens on the interface. onFrame is called for every ARP or neighbour discovery
+// frame until close.
+func openLinkSocket(l link, four, six bool, onFrame frameFunc) (*linkSocket, error) {
 	s := &linkSocket{link: l, conns: map[uint16]*packet.Conn{}, ended: make(chan struct{})}
 	for _, kind := range []struct {
 		wanted    bool
@@ -77,21 +76,21 @@ func openLinkSocket(l link, four, six bool, hear frameFunc) (*linkSocket, error)
 			s.close()
 			return nil, err
 		}
-		s.wg.Go(func() { s.listen(raw, l.Name, hear) })
+		s.wg.Go(func() { s.listen(raw, l.Name, onFrame) })
 	}
 	return s, nil
 }
 
-func (l *linkSocket) listen(raw syscall.RawConn, name string, hear frameFunc) {
+func (l *linkSocket) listen(raw syscall.RawConn, name string, onFrame frameFunc) {
 	b, oob := make([]byte, 512), make([]byte, 256)
 	for {
 		n, age, err := receive(raw, b, oob)
 		if err == nil {
-			hear(name, b[:n], age)
+			onFrame(name, b[:n], age)
 			continue
 		}
-		// The network being down is reported once and ends nothing. Any other error
-		// is not ours to understand; what must not happen is a loop without pause.
+		// ENETDOWN is reported once and is harmless. After any other error, pause to avoid a busy
+		// loop.
 		pause := time.Duration(0)
 		if !errors.Is(err, unix.ENETDOWN) {
 			pause = period
@@ -104,7 +103,7 @@ func (l *linkSocket) listen(raw syscall.RawConn, name string, hear frameFunc) {
 	}
 }
 
-// send puts a frame on the wire, if it could be built. The network's address is in it.
+// send sends a complete Ethernet frame. err is the error from building it, returned if not nil.
 func (l *linkSocket) send(frame []byte, err error) error {
 	if err != nil {
 		return err
@@ -113,7 +112,7 @@ func (l *linkSocket) send(frame []byte, err error) error {
 	return err
 }
 
-// close ends the calls of claim before it returns.
+// close closes the sockets. The frameFunc is not called after it returns.
 func (l *linkSocket) close() {
 	close(l.ended)
 	for _, c := range l.conns {
@@ -122,8 +121,8 @@ func (l *linkSocket) close() {
 	l.wg.Wait()
 }
 
-// enableTimestamps makes the kernel note when each frame came: this process may have been
-// frozen since, or slow.
+// enableTimestamps makes the kernel record each frame's arrival time: this process may read it much
+// later if it is frozen or slow.
 func enableTimestamps(c *packet.Conn) (syscall.RawConn, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -139,7 +138,7 @@ func enableTimestamps(c *packet.Conn) (syscall.RawConn, error) {
 	return raw, nil
 }
 
-// receive reads one frame, and for how long it has been waiting.
+// receive reads one frame and returns how long it waited in the socket.
 func receive(raw syscall.RawConn, b, oob []byte) (n int, age time.Duration, err error) {
 	var oobn int
 	ended := raw.Read(func(fd uintptr) bool {
@@ -152,8 +151,8 @@ func receive(raw syscall.RawConn, b, oob []byte) (n int, age time.Duration, err 
 	return n, ageOf(oob[:oobn], time.Now()), nil
 }
 
-// ageOf reads the kernel's time of a frame. It is on the wall clock; where that
-// has been set in between, the frame counts as new.
+// ageOf computes a frame's age from its kernel timestamp. That is wall-clock time; if the result is
+// implausible because the clock was stepped, the frame counts as new.
 func ageOf(oob []byte, now time.Time) time.Duration {
 	const longest = time.Hour
 	messages, err := unix.ParseSocketControlMessage(oob)

@@ -2,18 +2,17 @@ package vip
 
 import "time"
 
-// A logLimiter lets a line of the log through once in a while, however often there is
-// reason for it: what others do to us must not fill a disk. The zero value is
-// ready.
+// A logLimiter rate-limits one log message, so that external events cannot fill the disk. The zero
+// value is ready to use.
 type logLimiter struct {
 	last    time.Time
-	pending int // out since then
+	pending int // occurrences since last
 }
 
 // logInterval is the shortest time between two lines.
 const logInterval = time.Second
 
-// allow reports whether to speak, and how often there was reason since it last did.
+// allow reports whether to log now, and the number of occurrences since the last logged line.
 func (l *logLimiter) allow(now time.Time) (times int, ok bool) {
 	l.pending++
 	if !l.last.IsZero() && now.Sub(l.last) < logInterval {

@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// maxNeighbours bounds what is remembered of the others on a network.
+// maxNeighbours bounds the number of neighbours remembered.
 const maxNeighbours = 8
 
-// neighbours are machines of a network without a router. Whoever answers shows that
-// this machine is on it, the other node's kernel too.
+// neighbours stand in for the gateway on a network without a router. A reply from any of them,
+// including the other node's kernel, shows that this machine is connected.
 type neighbours struct {
-	all []neighbour // the one to ask is the first
+	all []neighbour // the first is the one being asked
 }
 
 type neighbour struct {
 	addr    netip.Addr
-	answers bool // it has answered this machine, be it a question of the kernel's
+	answers bool // it has replied to this machine, if only to a request from the kernel
 }
 
-// observe remembers who was heard. Where there is no room who has answered takes the
-// place of one who has not: some only ask, and under many addresses.
+// observe records a neighbour. If the list is full, one that has replied replaces one that has not:
+// some hosts only send requests, and from many addresses.
 func (n *neighbours) observe(addr netip.Addr, answers bool) {
 	i := slices.IndexFunc(n.all, func(o neighbour) bool { return o.addr == addr })
 	if i < 0 && len(n.all) < maxNeighbours {
@@ -35,7 +35,7 @@ func (n *neighbours) observe(addr netip.Addr, answers bool) {
 	}
 }
 
-// current is whom to ask; invalid: nobody was heard yet.
+// current returns the neighbour to ask, or the zero Addr if none is known.
 func (n *neighbours) current() netip.Addr {
 	if len(n.all) == 0 {
 		return netip.Addr{}
@@ -43,8 +43,8 @@ func (n *neighbours) current() netip.Addr {
 	return n.all[0].addr
 }
 
-// next is called when the one to ask has not answered. It is the turn of one who has
-// answered lately, and then of the others. Who never did makes room.
+// next moves on after the current neighbour failed to reply. Neighbours that replied recently come
+// first. The failed one is dropped unless it had replied before.
 func (n *neighbours) next() {
 	if len(n.all) == 0 {
 		return

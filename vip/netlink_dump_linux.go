@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dumpTries is how often a dump is repeated that something interrupted.
+// dumpTries is the number of attempts at a dump that gets interrupted.
 const dumpTries = 3
 
-// dump asks the kernel for all that it has of a kind. While others change the same list,
-// as containers and kube-proxy do by the hundred, the kernel says that something may
-// be missing. Then all answers together count: what none of them has is hardly there,
-// and the next look is soon. whole is false for those.
+// dump runs a netlink dump request. If the list changes meanwhile, as it constantly does with
+// containers or kube-proxy, the kernel flags the dump as possibly incomplete. If every attempt is
+// flagged, dump returns their union and whole is false: an entry missing from all of them most
+// likely does not exist, and the next check comes soon.
 func dump(request func() *nl.NetlinkRequest, kind uint16) (messages [][]byte, whole bool, err error) {
 	for range dumpTries {
 		some, err := request().Execute(unix.NETLINK_ROUTE, kind)
@@ -29,7 +29,7 @@ func dump(request func() *nl.NetlinkRequest, kind uint16) (messages [][]byte, wh
 	return messages, false, nil
 }
 
-// dumpParsed is dump for lists that the netlink package reads: what came counts.
+// dumpParsed is like dump, for lists that the netlink package parses.
 func dumpParsed[T any](list func() ([]T, error)) (all []T, err error) {
 	for range dumpTries {
 		some, err := list()

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// filterEvents keeps events about addresses of others from waking who listens to the kernel.
+// filterEvents attaches a socket filter that drops netlink events about addresses other than addrs,
+// so that they do not wake the listener.
 func filterEvents(fd int, addrs []netip.Addr) error {
 	raw, err := bpf.Assemble(eventFilter(addrs))
 	if err != nil {
@@ -22,16 +23,15 @@ func filterEvents(fd int, addrs []netip.Addr) error {
 	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 }
 
-// eventFilter lets through whatever is no event about an address, and those about addresses
-// that look like ours: the last four bytes are compared, where the kernel puts the first
-// attribute.
+// eventFilter returns a BPF program that accepts all non-address events, and address events whose
+// first attribute matches one of addrs in its last four bytes.
 func eventFilter(addrs []netip.Addr) []bpf.Instruction {
-	// The head is in the machine's own order, and what a filter loads in the network's.
+	// The netlink header is in host byte order, but BPF loads in network byte order.
 	kind := func(k uint16) uint32 {
 		return uint32(binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, k)))
 	}
 	const typeAt, valueAt = 4, unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg + unix.SizeofRtAttr
-	accept := func(from int) uint8 { return uint8(2*len(addrs) + 3 - from) } // how far the last instruction is behind that one
+	accept := func(from int) uint8 { return uint8(2*len(addrs) + 3 - from) } // jump offset from that instruction to the final accept
 	program := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: typeAt, Size: 2},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: kind(unix.RTM_NEWADDR), SkipTrue: 1},

@@ -14,9 +14,9 @@ import (
 	"pen/internal/neigh"
 )
 
-// A NetworkWatch looks at the segment of the addresses: whether the gateway answers,
-// and whether another machine has an address. It changes nothing. Its methods may
-// be called by any goroutine.
+// A NetworkWatch monitors the segment of the virtual addresses: whether the gateway replies, and
+// whether another machine has one of the addresses. It changes nothing. Its methods are safe for
+// concurrent use.
 type NetworkWatch struct {
 	set     *atomic.Pointer[addressSet]
 	gateway Gateway
@@ -37,9 +37,9 @@ type NetworkWatch struct {
 	gatewayLink      link       // where the gateway is; Run alone changes it
 	tasks            ProbeTasks
 	replies          gatewayReplies
-	gatewayAddr      netip.Addr       // whom
-	gatewayMAC       net.HardwareAddr // where that is, as of the last answer
-	noGatewayReason  string           // nobody is asked
+	gatewayAddr      netip.Addr       // the gateway, or the neighbour that stands in for it
+	gatewayMAC       net.HardwareAddr // from the last reply
+	noGatewayReason  string           // why there is no gatewayAddr
 	noRouter         bool             // there is no router: one of the neighbours is asked
 	ownMACs          []net.HardwareAddr
 	ownLinks         []link // of this machine; replaced, never changed
@@ -52,8 +52,8 @@ type NetworkWatch struct {
 	holders          map[string]*holderPresence // by link
 }
 
-// NewNetworkWatch makes one for the addresses of v. Node is the address by which this node
-// talks to the others.
+// NewNetworkWatch returns a NetworkWatch for the addresses of v. node is this node's cluster
+// address.
 func (v *VIP) NewNetworkWatch(g Gateway, node netip.Addr) *NetworkWatch {
 	return &NetworkWatch{
 		set: &v.set, gateway: g, node: node, log: v.log, holders: map[string]*holderPresence{},
@@ -72,7 +72,7 @@ func (n *NetworkWatch) SetTasks(e ProbeTasks) {
 	}
 }
 
-// Result returns what is seen. It never waits.
+// Result returns the current observations. It never blocks.
 func (n *NetworkWatch) Result() ProbeResult {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -91,7 +91,7 @@ func (n *NetworkWatch) Result() ProbeResult {
 	return s
 }
 
-// Run looks until ctx ends.
+// Run monitors the network until ctx ends.
 func (n *NetworkWatch) Run(ctx context.Context) {
 	defer n.close()
 	tick := time.NewTicker(askEvery)
@@ -128,7 +128,7 @@ func (n *NetworkWatch) Run(ctx context.Context) {
 	}
 }
 
-// refresh takes in links and routes, twice a second at most.
+// refresh rereads links and routes, at most twice a second.
 func (n *NetworkWatch) refresh(now time.Time) {
 	if now.Sub(n.refreshedAt) < 500*time.Millisecond {
 		return
@@ -160,7 +160,7 @@ func (n *NetworkWatch) refresh(now time.Time) {
 		n.gatewayLink = n.firstLink()
 		for _, r := range others {
 			if r.Link == n.gatewayLink.Index {
-				n.neighbours.observe(r.Gateway, true) // who leads to some network is there as a rule
+				n.neighbours.observe(r.Gateway, true) // the next hop of any route is likely to reply
 			}
 		}
 		ask = n.neighbours.current()
@@ -186,7 +186,7 @@ func (n *NetworkWatch) fault(err error) {
 	n.gatewayAddr, n.noGatewayReason, n.noRouter = netip.Addr{}, err.Error(), false
 }
 
-// open has a socket for each link.
+// open makes sure that each link has a socket.
 func (n *NetworkWatch) open() {
 	for _, t := range n.set.Load().targets {
 		i := slices.IndexFunc(n.links, func(l link) bool { return l.Name == t.Link })
@@ -209,7 +209,7 @@ func (n *NetworkWatch) open() {
 	}
 }
 
-// close wakes nobody any more.
+// close closes the sockets, so that frames no longer wake this process.
 func (n *NetworkWatch) close() {
 	for name, l := range n.sockets {
 		l.close()
@@ -218,7 +218,7 @@ func (n *NetworkWatch) close() {
 	n.refreshedAt = time.Time{}
 }
 
-// onFrame is told of every frame that tells where somebody is, or asks for that.
+// onFrame handles every ARP and neighbour discovery frame.
 func (n *NetworkWatch) onFrame(on string, frame []byte, age time.Duration) {
 	m, _ := neigh.Parse(frame)
 	addr, mac, claims, seeks := m.Sender, m.MAC, m.Claims(), m.Probes()

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// tableName is the name of our nftables tables. Characters that nft's own
-// language can not have in a name are replaced, and then a sum keeps two names
-// apart that became alike.
+// tableName returns the name of our nftables tables. Characters that nft's syntax does not allow
+// are replaced, and a hash is then appended to keep different cluster names apart.
 func tableName(cluster string) string {
 	if cluster == "" {
 		return "pen"
@@ -30,9 +29,9 @@ func tableName(cluster string) string {
 	return fmt.Sprintf("pen_%s_%08x", plain[:min(len(plain), longest)], sum)
 }
 
-// timeout is what an element gets: never past the lease's end, although the
-// kernel rounds up.
-func timeout(left, lease, tick time.Duration) time.Duration {
+// elementTimeout returns the timeout for a fence set element. It subtracts a tick, because the
+// kernel rounds up and the element must not outlive the lease.
+func elementTimeout(left, lease, tick time.Duration) time.Duration {
 	t := (min(left, lease) - tick).Truncate(time.Millisecond)
 	return max(t, 0)
 }

@@ -13,26 +13,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errLapsed says that a renewal came too late: the kernel had closed already.
+// errLapsed means that a renewal came too late: the fence had already closed.
 var errLapsed = errors.New("the kernel lease had run out")
 
 // netlinkTimeout bounds the wait for the kernel's answer to one batch.
 const netlinkTimeout = time.Second
 
-// A fence is the kernel lease: packets to and from the addresses, and answers
-// for them, pass only while an element of a set lives. The sets are empty when
-// nobody holds the addresses, so closed is the normal state.
+// A fence is a pair of nftables tables that enforce the lease in the kernel. Packets to and from
+// the addresses, and ARP and neighbour answers for them, pass only while a set element with a
+// timeout exists. The sets are empty while the addresses are not held, so it is closed by default.
 //
-// A fence is for one goroutine.
+// A fence is not safe for concurrent use.
 type fence struct {
 	addrs     []netip.Addr
 	lease     time.Duration
 	tick      time.Duration // of the kernel's clock
-	dropPorts []Port        // what the kernel shall not hear
+	dropPorts []Port        // see DropPorts
 
 	conn  *nftables.Conn
-	nl    *netlink.Conn // the same, for deadlines
-	quick *nftSocket    // for what is said all the time
+	nl    *netlink.Conn // the socket under conn, for setting deadlines
+	quick *nftSocket    // for the frequent requests: renewals and the generation
 
 	arp, inet *nftables.Table
 	// Elements of pass let packets through, those of answer let the kernel say
@@ -41,14 +41,14 @@ type fence struct {
 
 	passing, answering phase
 
-	ruleCount  int      // rules of the last construction
+	ruleCount  int      // number of rules in the last build
 	rules      []ruleID // as we made them
 	checkedAt  time.Time
-	generation uint32 // the kernel's count of changes when rules were last seen
+	generation uint32 // nftables' change counter when the rules were last verified
 	ownChanges uint32 // our changes since
 }
 
-// A phase is what we know about elements of a set.
+// A phase is the known state of a set: opened if it has our elements, closed if not.
 type phase int
 
 const (
@@ -63,8 +63,7 @@ type ruleID struct {
 	handle uint64
 }
 
-// newFence changes nothing in the kernel. A lease of nothing is for those who
-// only close.
+// newFence changes nothing in the kernel. Callers that only close the fence pass a zero lease.
 func newFence(table string, addrs []netip.Addr, lease time.Duration) *fence {
 	f := &fence{
 		addrs: addrs, lease: lease, tick: tick(),
@@ -90,8 +89,8 @@ func tick() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// flush sends the batch. After an error the connection is a new one, so that
-// no late answer is taken for another's.
+// flush sends the batch. After an error it drops the connection, so that a late reply is not
+// mistaken for the reply to the next request.
 func (f *fence) flush(batch func(*nftables.Conn)) error {
 	if err := f.dial(); err != nil {
 		return err
@@ -135,8 +134,8 @@ func (f *fence) disconnect() {
 	}
 }
 
-// build makes the tables anew and opens them as open does, all in one step:
-// there is no moment without them if they were there before.
+// build recreates the tables and opens them as open does, in one transaction, so that existing
+// tables are replaced without a gap.
 func (f *fence) build(left time.Duration, answer bool) error {
 	pass, wantPass, wantAnswer := f.wanted(left, answer)
 	f.passing, f.answering = unknown, unknown
@@ -164,8 +163,8 @@ func (f *fence) build(left time.Duration, answer bool) error {
 	return nil
 }
 
-// checkSupport makes the tables and deletes them in one step: nothing changes, and
-// the kernel has said whether it could.
+// checkSupport tests for nf_tables by creating and deleting the tables in one transaction, which
+// changes nothing.
 func (f *fence) checkSupport() error {
 	defer f.disconnect()
 	return f.flush(func(c *nftables.Conn) {
@@ -190,12 +189,12 @@ func (f *fence) remove() error {
 	return nil
 }
 
-// A batch can not fail to be put together: our sets are neither anonymous nor
-// intervals, and that is all that the builder refuses.
+// addTables queues the tables, sets, chains and rules. AddSet errors are ignored: it rejects only
+// anonymous and interval sets, and ours are neither.
 func (f *fence) addTables(c *nftables.Conn) {
 	f.ruleCount = 0
 	for _, t := range []*nftables.Table{f.arp, f.inet} {
-		// A table that is there, in whatever state, goes in the same step.
+		// Add, delete, add replaces the table whether or not it exists.
 		c.AddTable(t)
 		c.DelTable(t)
 		c.AddTable(t)
@@ -263,12 +262,12 @@ func matchProtocol(p byte) []expr.Any {
 	}
 }
 
-// open lets packets pass for the given time, at most the lease, and lets the
-// kernel answer for as long if answer says so. A time of nothing closes.
+// open lets packets pass for left, at most f.lease, and lets the kernel answer for as long if
+// answer is set. A zero duration closes the fence.
 //
-// What is open already is renewed under the condition that it is still open:
-// errLapsed otherwise, and then nothing has changed. A process that was frozen
-// between its decision and this call does not open a fence that has closed.
+// An open fence is renewed only if it is still open in the kernel; otherwise open returns errLapsed
+// and changes nothing. So a process that was frozen between its decision and this call cannot
+// reopen a fence that has closed.
 func (f *fence) open(left time.Duration, answer bool) error {
 	pass, wantPass, wantAnswer := f.wanted(left, answer)
 	passing, answering := f.passing, f.answering
@@ -295,7 +294,7 @@ func (f *fence) open(left time.Duration, answer bool) error {
 	return nil
 }
 
-// renew lets what is open be so for longer.
+// renew extends the timeouts of an open fence.
 func (f *fence) renew(pass time.Duration, answer bool) error {
 	if err := f.dial(); err != nil {
 		return err
@@ -313,7 +312,7 @@ func (f *fence) renew(pass time.Duration, answer bool) error {
 }
 
 func (f *fence) wanted(left time.Duration, answer bool) (pass time.Duration, wantPass, wantAnswer phase) {
-	pass, wantPass, wantAnswer = timeout(left, f.lease, f.tick), closed, closed
+	pass, wantPass, wantAnswer = elementTimeout(left, f.lease, f.tick), closed, closed
 	if pass > 0 {
 		wantPass = opened
 		if answer {
@@ -323,7 +322,7 @@ func (f *fence) wanted(left time.Duration, answer bool) (pass time.Duration, wan
 	return pass, wantPass, wantAnswer
 }
 
-// setElements makes elements of every address in the two sets.
+// setElements queues the changes that take the two sets from phase have to phase want.
 func (f *fence) setElements(c *nftables.Conn, have, want phase, pass time.Duration, four, six *nftables.Set) {
 	if have == closed && want == closed {
 		return
@@ -339,8 +338,8 @@ func (f *fence) setElements(c *nftables.Conn, have, want phase, pass time.Durati
 			continue
 		}
 		if have != opened || want != opened {
-			// With this the deletion always finds one. It must not end before, or the
-			// whole would be refused; nobody sees it in between.
+			// Add the elements first so that the deletion cannot fail. Their long timeout keeps
+			// them from expiring within the transaction, outside of which they are never visible.
 			_ = c.SetAddElements(set, lasting[i])
 		}
 		_ = c.SetDeleteElements(set, elements[i])
@@ -357,8 +356,8 @@ func b2i(b bool) int {
 	return 0
 }
 
-// stopAnswers ends the answers, and lets packets pass for a time that is not part
-// of any lease, from whatever state.
+// stopAnswers stops ARP and neighbour answers, and lets packets pass for the given time regardless
+// of the lease. It works from any state.
 func (f *fence) stopAnswers(pass time.Duration) error {
 	f.passing, f.answering = unknown, unknown
 	return f.flush(func(c *nftables.Conn) {
@@ -367,16 +366,15 @@ func (f *fence) stopAnswers(pass time.Duration) error {
 	})
 }
 
-// close ends both, from whatever state.
+// close stops both packets and answers, from any state.
 func (f *fence) close() error {
 	f.passing, f.answering = unknown, unknown
 	return f.open(0, false)
 }
 
-// intact reports whether our rules were as we made them when it last looked,
-// at most half a period ago. It asks the kernel for
-// its count of changes first, which is cheap, and looks closer only when
-// somebody else has changed something.
+// intact reports whether our rules were unchanged at the last inspection, and inspects again if
+// that is half a period old. inspect reads nftables' change counter, which is cheap, and lists the
+// rules only if another program has changed something.
 func (f *fence) intact() (bool, error) {
 	if time.Since(f.checkedAt) < period/2 {
 		return true, nil

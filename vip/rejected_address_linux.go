@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A rejectedAddress is the kernel's no to an address. It counts on a standby, too, until the
-// kernel has agreed: who has the address elsewhere would otherwise give it to a node
-// that can not hold it, again and again.
+// A rejectedAddress records that the kernel refused to add an address. It stays in effect on a
+// standby until the kernel accepts the address; otherwise the holder would keep transferring the
+// address to a node that cannot hold it.
 type rejectedAddress struct {
 	reason  string
 	retryAt time.Time // when to ask again
@@ -17,12 +17,12 @@ type rejectedAddress struct {
 const (
 	// rejectedRetry is when a standby asks the kernel again.
 	rejectedRetry = time.Minute
-	// rejectedTTL is when it takes the no for over without asking: where there is no
-	// kernel lease an address can not be tried in silence.
+	// rejectedTTL is when a rejection is forgotten without a retry. That is for nodes without the
+	// fence, where a trial add would make the kernel answer for the address.
 	rejectedTTL = time.Hour
 )
 
-// recordAddResult remembers what the kernel has said of an address.
+// recordAddResult records whether the kernel accepted an address, and returns err.
 func (v *VIP) recordAddResult(addr netip.Addr, err error) error {
 	if err != nil {
 		v.rejected[addr] = rejectedAddress{err.Error(), time.Now().Add(rejectedRetry)}
@@ -32,8 +32,8 @@ func (v *VIP) recordAddResult(addr netip.Addr, err error) error {
 	return nil
 }
 
-// retryRejected tries the addresses on a standby that the kernel has refused here: for a
-// moment, and shut.
+// retryRejected briefly adds each rejected address on a standby, behind the closed fence, to find
+// out whether the kernel accepts it now.
 func (v *VIP) retryRejected(links []link) {
 	now := time.Now()
 	for addr, r := range v.rejected {
@@ -55,7 +55,7 @@ func (v *VIP) retryRejected(links []link) {
 			continue
 		}
 		if v.recordAddResult(addr, replaceAddress(linkAddr{addr, links[on]}, time.Second)) == nil {
-			// If that fails the next look finds it, or its lifetime ends.
+			// If this fails, the next check removes the address or it expires.
 			_ = deleteAddress(kernelAddr{Link: links[on].Index, Prefix: netip.PrefixFrom(addr, addr.BitLen())})
 		}
 	}

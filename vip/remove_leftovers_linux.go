@@ -1,13 +1,11 @@
 package vip
 
-// RemoveLeftovers takes away what a process has left in this kernel that was ended with
-// its guard: the addresses, and then the rules that shut them. It must not be
-// called while anybody may hold them here. It returns how many addresses were
-// left.
+// RemoveLeftovers cleans up after a process that was killed together with its guard: it removes the
+// addresses, then the fence's tables. It must not be called while a process on this machine may
+// hold the addresses. It returns the number of addresses removed.
 //
-// Nothing is wrong without it. The rules are shut by then, and the addresses end
-// with their lifetime. But shut rules are also in the way of another program
-// that is to have the address on this machine.
+// It is not needed for safety: the fence has closed by then, and the addresses expire. But a closed
+// fence also blocks any other program that is to use the address on this machine.
 func RemoveLeftovers(cfg Config) (int, error) {
 	if err := cfg.validate(); err != nil {
 		return 0, err
@@ -18,7 +16,7 @@ func RemoveLeftovers(cfg Config) (int, error) {
 	}
 	gone, err := removeOwnAddresses(f.addrs)
 	if err != nil || cfg.fenceless {
-		return gone, err // an address that is still there stays shut
+		return gone, err // keep the fence while an address may remain
 	}
 	return gone, f.remove()
 }

@@ -10,8 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// subnetMetric is that of the route to the subnet of an address: any other route there
-// is better.
+// subnetMetric is the metric of our subnet routes, high enough that any other route wins.
 const subnetMetric = 10000
 
 // A subnet is one that only the holder of an address reaches directly.
@@ -20,10 +19,10 @@ type subnet struct {
 	prefix netip.Prefix
 }
 
-// addSubnetRoute adds the route that the length of the address promises, where the machine
-// has no address of its own in that subnet: answers to clients there would go to a
-// router, or nowhere. For IPv4 the route goes with the address, by the kernel; for IPv6
-// it ends like the address when nobody renews it.
+// addSubnetRoute adds the route implied by the address's prefix length if the machine has no
+// address of its own in that subnet. Without it, replies to clients there would go to a router, or
+// nowhere. The kernel removes an IPv4 route with the address; an IPv6 route expires like the
+// address unless renewed.
 func (v *VIP) addSubnetRoute(to linkAddr, have []kernelAddr) error {
 	for _, a := range v.set.Load().addresses {
 		if a.Prefix.Addr() != to.Addr || !lacksSubnetAddress(a.Prefix, to.Link, have) {
@@ -31,7 +30,7 @@ func (v *VIP) addSubnetRoute(to linkAddr, have []kernelAddr) error {
 		}
 		s := subnet{to.Link.Index, a.Prefix.Masked()}
 		if from, there := v.subnetRoutes[s]; there && from != to.Addr {
-			return nil // another address has seen to it
+			return nil // already added for another address
 		}
 		if err := subnetRoute(unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, s, to.Addr); err != nil {
 			return fmt.Errorf("add a route to %v on %s: %w", s.prefix, to.Link.Name, err)
@@ -41,11 +40,11 @@ func (v *VIP) addSubnetRoute(to linkAddr, have []kernelAddr) error {
 	return nil
 }
 
-// removeSubnetRoutes is for when the addresses are gone.
+// removeSubnetRoutes removes our subnet routes after the addresses have been removed.
 func (v *VIP) removeSubnetRoutes() {
 	for s, from := range v.subnetRoutes {
 		if from.Is6() {
-			_ = subnetRoute(unix.RTM_DELROUTE, 0, s, from) // or it ends by itself
+			_ = subnetRoute(unix.RTM_DELROUTE, 0, s, from) // on failure the route expires
 		}
 	}
 	clear(v.subnetRoutes)

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CheckTransparent tells why this process may not connect from addresses that are not
-// its own.
+// CheckTransparent returns an error if this process lacks the capability to connect from non-local
+// addresses (IP_TRANSPARENT).
 func CheckTransparent() error {
 	if len(heldCapabilities(unix.CAP_NET_RAW, unix.CAP_NET_ADMIN)) > 0 {
 		return nil
@@ -17,9 +17,8 @@ func CheckTransparent() error {
 	return errors.New("this process has neither CAP_NET_RAW nor CAP_NET_ADMIN, and without one of them servers see this machine's address; start pen as root (with -u it keeps what it needs), or let systemd give it AmbientCapabilities=CAP_NET_RAW")
 }
 
-// HasLocalRoute reports whether some rule has packets taken in here that are for
-// addresses which are not: a route of type local for all addresses, in a table that
-// a rule leads to.
+// HasLocalRoute reports whether policy routing delivers packets for non-local addresses to this
+// machine: a rule points to a table with a catch-all route of type local.
 func HasLocalRoute(six bool) (bool, error) {
 	family := unix.AF_INET
 	if six {
@@ -37,7 +36,7 @@ func HasLocalRoute(six bool) (bool, error) {
 	}
 	for _, r := range routes {
 		if r.Dst != nil {
-			if ones, _ := r.Dst.Mask.Size(); ones > 1 { // 0.0.0.0/1 and 128.0.0.0/1 are everybody, too
+			if ones, _ := r.Dst.Mask.Size(); ones > 1 { // 0.0.0.0/1 and 128.0.0.0/1 count as catch-all, too
 				continue
 			}
 		}

@@ -4,8 +4,8 @@ package vip
 
 import "errors"
 
-// CheckTransparent is for Linux.
+// CheckTransparent returns nil: the check applies only to Linux.
 func CheckTransparent() error { return nil }
 
-// HasLocalRoute is for Linux.
+// HasLocalRoute returns errors.ErrUnsupported.
 func HasLocalRoute(bool) (bool, error) { return false, errors.ErrUnsupported }

@@ -1,16 +1,14 @@
-// Package vip holds virtual addresses: it makes this node's kernel answer for
-// them, and makes sure that it stops.
+// Package vip holds virtual addresses: it makes this node's kernel answer for them, and makes sure
+// that it stops.
 //
-// The caller says what should be (Desired), as often as it likes. The package
-// compares that with what the kernel says and mends the difference, on every
-// event and every 250 ms. It promises that nothing of this node answers for an
-// address after the end of the lease that came with the last Desired, also when
-// the process is killed, frozen or stuck; DESIGN.md tells by which fences. It
-// does not decide who may hold the addresses, and it serves nobody: both are
-// for others.
+// The caller sets the desired state (Desired) as often as it likes. The package reconciles the
+// kernel with it on every netlink event and every 250 ms. It guarantees that this node does not
+// answer for an address after the lease in the last Desired has ended, even if the process is
+// killed, frozen or stuck; DESIGN.md explains how. It does not decide which node may hold the
+// addresses, and it serves no clients.
 //
-// All addresses move together. Only Linux can hold one; elsewhere the
-// functions return errors.ErrUnsupported.
+// All addresses move together. Only Linux can hold one; elsewhere the functions return
+// errors.ErrUnsupported.
 package vip
 
 import (
@@ -46,9 +44,8 @@ type Config struct {
 	// Name is the cluster's. It is part of the name of the nftables tables, so
 	// that two clusters can share a machine.
 	Name string
-	// FenceTimeout is the longest time for which the kernel is allowed to answer
-	// without being told again: half the heartbeat timeout, or less. It is
-	// renewed every quarter.
+	// FenceTimeout is the longest time for which the nftables fence stays open without a renewal:
+	// half the heartbeat timeout, or less. It is renewed at least twice in that time.
 	FenceTimeout time.Duration
 	// Guard makes the command that runs the guard; it must end in RunGuard. Nil
 	// means this program again. The command gets its descriptor and its
@@ -61,33 +58,31 @@ type Config struct {
 	fenceless bool
 }
 
-// A Desired is what should be. The zero value wants nothing held.
+// A Desired is the desired state. The zero value holds nothing.
 type Desired struct {
 	// Hold says that the addresses should be on this node, until Until.
 	Hold bool
-	// Until is the end of the lease, on the monotonic clock. It is as good as
-	// Hold being false from then on, so a holder gives a later one in time. It
-	// may reach as far as it likes while Answer is false, for then nobody is
-	// answered.
+	// Until is the end of the lease, on the monotonic clock. After it Hold counts as false, so the
+	// holder must extend it in time. While Answer is false it may lie arbitrarily far ahead,
+	// because nothing is answered.
 	Until time.Time
-	// Answer says that the kernel shall answer ARP and neighbour solicitations,
-	// and that the addresses are announced. False with Hold: packets to and from
-	// the addresses pass, but nobody is told where they are. This is how a
-	// holder transfers them. Where the kernel lease is missing it is as good as
-	// Hold being false.
+	// Answer makes the kernel answer ARP and neighbour solicitations, and has the addresses
+	// announced. With Hold but not Answer, packets to and from the addresses pass, but neighbours
+	// are not told where they are; a holder uses that during a transfer. Without the nftables
+	// fence, Answer false is the same as Hold false.
 	Answer bool
 	// Term is the term that the lease belongs to. It goes to the guard.
 	Term uint64
 }
 
-// A Port is what comes for an address from outside.
+// A Port is a TCP or UDP port of a virtual address.
 type Port struct {
 	Addr netip.Addr
 	UDP  bool   // or else TCP
 	Port uint16 // 0: every port
 }
 
-// A State is what is, as far as this process knows.
+// A State is the actual state, as far as this process knows.
 type State struct {
 	// Term is that of the last Desired that was carried out, wholly or in part.
 	Term uint64
@@ -105,34 +100,33 @@ type State struct {
 	Carrier bool
 	// Connected: at least one is.
 	Connected bool
-	// Problems are what keeps addresses from being held here, one for each of those.
-	// Empty: all of them could be, or are.
+	// Problems has one entry for each address that cannot be held on this node.
 	Problems []AddressProblem
-	// Fences that stand at this moment, beside the lifetime of the addresses.
+	// Fences are the safeguards in effect now, in addition to the address lifetime.
 	Fences Fences
-	// Readded counts addresses that somebody else had removed.
+	// Readded counts addresses that were added again after another program removed them.
 	Readded uint64
-	// Lapsed counts kernel leases that ran out before their renewal although
-	// the lease still stood: short silences of a busy node.
+	// Lapsed counts how often the fence expired before its renewal although the lease was still
+	// valid: short outages of a busy node.
 	Lapsed uint64
 	// Repaired counts how often others had changed the nftables tables.
 	Repaired uint64
 	// GuardEnds counts guards that ended, or were found stuck, and were replaced.
 	GuardEnds uint64
-	// Losses counts how often the carrier went.
+	// Losses counts carrier losses.
 	Losses uint64
 	// Announced counts gratuitous ARPs and neighbour advertisements.
 	Announced uint64
 	// Conflicts are other nodes that claimed an address while this one answered
 	// for it; the newest last, at most 16.
 	Conflicts []Conflict
-	// Err is what stands in the way of what is wanted. Nil: nothing.
+	// Err is why the desired state cannot be reached, or nil.
 	Err error
 }
 
-// Fences says which of the optional fences stand.
+// Fences says which of the optional safeguards are in effect.
 type Fences struct {
-	NFT   bool // the kernel lease by nftables
+	NFT   bool // the nftables fence
 	Guard bool // the guard process answers
 }
 
@@ -146,13 +140,13 @@ type Conflict struct {
 }
 
 const (
-	// lifetime is for how long the kernel keeps an address that nobody renews.
+	// lifetime is how long the kernel keeps an address that is not renewed.
 	lifetime = 10 * time.Second
 	// renewal is how old an address gets before it is renewed.
 	renewal = 2 * time.Second
-	// period is the longest time between two looks at the kernel.
+	// period is the longest time between two checks of the kernel's state.
 	period = 250 * time.Millisecond
-	// idleInterval is the same where nothing is held: the kernel tells of most changes.
+	// idleInterval replaces period while nothing is held; netlink events report most changes.
 	idleInterval = time.Second
 
 	maxAddresses = 64
@@ -213,7 +207,7 @@ func (e *CapabilityError) Error() string {
 // equalMAC reports whether two hardware addresses are the same. They are nil on links without one.
 func equalMAC(a, b net.HardwareAddr) bool { return len(a) > 0 && string(a) == string(b) }
 
-// errorText is for errors that are compared, or are absent.
+// errorText returns err's message, or "" for nil.
 func errorText(err error) string {
 	if err == nil {
 		return ""

@@ -896,7 +896,7 @@ func TestRenewalReplacesTheTimeout(t *testing.T) {
 			c, err := nftables.New()
 			must(t, err)
 			e, err := c.GetSetElements(s)
-			if err != nil || len(e) != 1 || e[0].Timeout != timeout(40*time.Second, time.Minute, f.tick) {
+			if err != nil || len(e) != 1 || e[0].Timeout != elementTimeout(40*time.Second, time.Minute, f.tick) {
 				t.Errorf("%s: %v, %v", s.Name, e, err)
 			}
 		}

@@ -27,7 +27,7 @@ func Check(cfg Config) error {
 	return fmt.Errorf("hold a virtual address: %w", errors.ErrUnsupported)
 }
 
-// CheckGateway returns nil: nobody is asked.
+// CheckGateway returns nil: no gateway is used on this system.
 func CheckGateway(Config, Gateway) error { return nil }
 
 // New returns what Check returns.
@@ -48,7 +48,7 @@ func (*VIP) SetDesired(Desired) {}
 // DropPorts does nothing.
 func (*VIP) DropPorts([]Port) {}
 
-// Allowed reports whether nothing may pass.
+// Allowed returns false, false.
 func (*VIP) Allowed() (packets, answers bool) { return false, false }
 
 // Announce does nothing.
@@ -85,13 +85,13 @@ func (*VIP) OnSeparateLink(netip.Addr) bool { return false }
 // SetTasks does nothing.
 func (*NetworkWatch) SetTasks(ProbeTasks) {}
 
-// Result sees nothing.
+// Result returns the zero ProbeResult.
 func (*NetworkWatch) Result() ProbeResult { return ProbeResult{} }
 
-// HolderMissing returns that nothing is.
+// HolderMissing returns "".
 func (*NetworkWatch) HolderMissing() string { return "" }
 
-// HolderAnswers reports whether all is well.
+// HolderAnswers returns true.
 func (*NetworkWatch) HolderAnswers() bool { return true }
 
 // Run returns when ctx ends.
