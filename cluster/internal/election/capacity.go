@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// Capacity is how many of the virtual addresses a node could hold now. All of them
-// stay on one node, so nodes are compared by it: the addresses are with the one that
-// can hold most, and move only to one that can hold more. The zero value is none.
+// Capacity is how many of the virtual addresses a node could hold now. All addresses stay on one
+// node, so nodes are compared by capacity: the addresses belong on the node that can hold the most,
+// and move only to one that can hold more. The zero value is no address.
 //
-// What is here is pure: every node comes to the same answer from what it hears.
+// This file is pure: nodes with the same reports reach the same decision.
 type Capacity struct {
-	// All says that it is every address that the node knows of, however many: files
-	// differ while an address is added to one after the other. A node of an older
-	// version says no more than that.
+	// All means every address that the node knows of, whatever their number: configuration files
+	// differ while an address is rolled out node by node. Older versions report only this field.
 	All bool
-	// Addresses is how many.
+	// Addresses is the number of addresses.
 	Addresses int
 }
 
@@ -36,7 +35,7 @@ func (c Capacity) Compare(o Capacity) int {
 	return cmp.Compare(max(c.Addresses, 0), max(o.Addresses, 0))
 }
 
-// Candidate is a node that could take the addresses, as the one sees it who leads.
+// Candidate is the leader's view of a node that could take the addresses.
 type Candidate struct {
 	ID       string
 	Capacity Capacity
@@ -59,19 +58,19 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// TransferCriteria is what a leader weighs: whether the addresses are with it.
+// TransferCriteria is the leader's own situation when it considers transferring the addresses.
 type TransferCriteria struct {
 	Own Capacity
-	// MustMove says that it should give them to any other that can hold as many: it is
-	// drained, or its disk does not work.
+	// MustMove means that any node with at least the same capacity should get them: the leader is
+	// drained, or its disk has failed.
 	MustMove bool
-	// InCooldown says that they have moved for a gain lately, see CapacityMoves.
+	// InCooldown means that they recently moved to gain capacity, see CapacityMoves.
 	InCooldown bool
 }
 
-// Prefers reports whether the addresses should be with a node of that capacity instead.
-// A leader that can hold nothing has nothing to lose. One that can hold some lets
-// clients wait for the others sooner than it cuts the connections of all again.
+// Prefers reports whether the addresses should move to a node with capacity to. A leader that can
+// hold none ignores the cooldown. One that holds some respects it: leaving the other addresses
+// unserved for a while is better than cutting all connections again.
 func (c TransferCriteria) Prefers(to Capacity) bool {
 	switch more := to.Compare(c.Own); {
 	case to.IsZero() || more < 0:
@@ -82,9 +81,9 @@ func (c TransferCriteria) Prefers(to Capacity) bool {
 	return c.Own.IsZero() || !c.InCooldown
 }
 
-// A CapacityMove is a move of addresses that were held, to a node that promised more. What
-// was promised may turn out to be wrong, and then the next one promises as much. So
-// every node remembers such moves, whoever decided them, and tells the others.
+// A CapacityMove is a transfer of held addresses to a node that reported more capacity. Such a
+// report can be wrong, and the addresses would then bounce between nodes. So every node remembers
+// these moves, whichever leader made them, and reports them to the others.
 type CapacityMove struct {
 	Term  uint64 `json:"term"` // in which the addresses were transferred
 	AgoMS int64  `json:"ago_ms"`
@@ -92,20 +91,19 @@ type CapacityMove struct {
 	At time.Time `json:"-"`
 }
 
-// CapacityMoves are the newest ones, oldest first.
+// CapacityMoves are the most recent moves, oldest first.
 type CapacityMoves []CapacityMove
 
 const (
-	// moveCooldown is from one gain to the next, at least; it doubles each time, up to
+	// moveCooldown is the minimum time between two capacity moves. It doubles with each move, up to
 	// maxMoveCooldown.
 	moveCooldown, maxMoveCooldown = time.Minute, 4 * time.Minute
-	// moveCooldownReset is how long nothing may have moved for a gain until the first rest
-	// is a short one again.
+	// moveCooldownReset is the time without a capacity move after which the doubling starts over.
 	moveCooldownReset = 15 * time.Minute
 	maxMoves          = 8
 )
 
-// CooldownEnd is when the addresses may move for a gain again.
+// CooldownEnd returns when the next capacity move is allowed.
 func (c CapacityMoves) CooldownEnd() time.Time {
 	if len(c) == 0 {
 		return time.Time{}
@@ -117,7 +115,7 @@ func (c CapacityMoves) CooldownEnd() time.Time {
 	return c[len(c)-1].At.Add(wait)
 }
 
-// Add adds one that is not known yet.
+// Add adds a move unless it is already known.
 func (c CapacityMoves) Add(o CapacityMove) CapacityMoves {
 	if slices.ContainsFunc(c, func(k CapacityMove) bool { return k.Term == o.Term }) {
 		return c
@@ -127,10 +125,10 @@ func (c CapacityMoves) Add(o CapacityMove) CapacityMoves {
 	return all[max(0, len(all)-maxMoves):]
 }
 
-// Merge adds what another node remembers, said at that time.
+// Merge adds the moves in another node's report, which was received at the given time.
 func (c CapacityMoves) Merge(said CapacityMoves, at time.Time) CapacityMoves {
 	for _, o := range said[:min(len(said), maxMoves)] {
-		// What is forgotten anyway would only push out what counts.
+		// Skip expired moves, which would only push out relevant ones.
 		if age := AgeOf(o.AgoMS); age < moveCooldownReset {
 			c = c.Add(CapacityMove{Term: o.Term, At: at.Add(-age)})
 		}
@@ -138,7 +136,7 @@ func (c CapacityMoves) Merge(said CapacityMoves, at time.Time) CapacityMoves {
 	return c
 }
 
-// ForReport is what is said of them at that time: clocks differ, so times are ages.
+// ForReport returns the moves to put in a report. It uses ages, because clocks differ.
 func (c CapacityMoves) ForReport(now time.Time) CapacityMoves {
 	var said CapacityMoves
 	for _, o := range c {
@@ -149,10 +147,10 @@ func (c CapacityMoves) ForReport(now time.Time) CapacityMoves {
 	return said
 }
 
-// AgeOf reads an age on the wire.
+// AgeOf converts an age in milliseconds from a peer's message, clamped to 0..maxAge.
 func AgeOf(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), maxAge.Milliseconds())) * time.Millisecond
 }
 
-// maxAge bounds what others can claim: a year is more than any age of use.
+// maxAge bounds the ages that peers can report; no useful age is longer.
 const maxAge = 365 * 24 * time.Hour

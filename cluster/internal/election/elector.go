@@ -1,11 +1,10 @@
-// Package election decides when a leader counts as dead, who may vote, how long a lease lasts
-// and who should have the addresses; and it keeps raft to that, on both sides of what it sends.
+// Package election decides when a leader counts as dead, when a node may vote, how long a lease
+// lasts and which node should hold the addresses. It enforces that by wrapping raft's transport.
 //
-// The rules are in vote_rule.go, where State.voteAllowedAt is when a vote may leave this node and
-// State.nextPollTime when the silence of the leader is long enough to stand, and in lease_rule.go, where
-// State.renewLease is how long the lease lasts. Elector gives them time and a lock. Who should have
-// the addresses is in preference.go and capacity.go; raft_transport.go and raft_incoming.go keep
-// raft to the rules.
+// The rules are pure methods of State: voteAllowedAt (when this node may vote) and nextPollTime
+// (when it may start an election) in vote_rule.go, renewLease in lease_rule.go. Elector adds the
+// clock and the lock. priority.go, capacity.go, preempt.go and transfer_policy.go choose the
+// holder. raft_transport.go applies the rules to outgoing RPCs, raft_incoming.go to incoming ones.
 package election
 
 import (
@@ -22,41 +21,41 @@ import (
 	"pen/internal/ticks"
 )
 
-// Elector finds out that the leader is gone, asks the others and makes raft
-// stand; and it keeps votes and the lease to the rules.
+// Elector detects a failed leader, polls the voters and makes raft a candidate. It also enforces
+// the vote and lease rules.
 type Elector struct {
 	id       string
 	rank     Rank
 	hb       atomic.Int64  // see Timeout
-	raftHB   time.Duration // that of raft's timers, which stay as they are
+	raftHB   time.Duration // the timeout that raft's own timers started with; it never changes
 	log      *slog.Logger
 	Raft     atomic.Pointer[raft.Raft] // nil until raft is there
 	SendPoll func(ctx context.Context, id string, q Poll) (bool, error)
 	// StartElection makes raft a candidate.
 	StartElection func()
-	// DiskStuck tells that raft here waits for its disk: it can neither vote nor
-	// lead. Nil: never.
+	// DiskStuck reports whether the local raft is blocked on its disk, and so can neither vote nor
+	// lead. It may be nil.
 	DiskStuck func() bool
 
 	mu              sync.Mutex
 	State           *State
-	peers           map[string]Peer // of the others
-	voteRuleChanged chan struct{}   // closed and replaced when the rule may have opened early
-	leaseChanged    chan struct{}   // closed and replaced when the lease came, went, or is being transferred
-	wasValid        bool            // whether leaseChanged last told of a lease
+	peers           map[string]Peer // by node id
+	voteRuleChanged chan struct{}   // closed and replaced when voting may be allowed earlier than computed
+	leaseChanged    chan struct{}   // closed and replaced when the lease starts, ends, or enters a transfer
+	wasValid        bool            // the lease was valid or transferring at the last renewLease
 	wakeup          chan struct{}   // ends a wait of Run
-	LeaseRenewed    chan<- struct{} // the lease has moved on; may be nil
-	announcedEnd    time.Time       // its end when that was said last
-	expiryTimer     *time.Timer     // nudges when the lease ends, or the leader has been silent for HB
-	candidacy       candidacy       // of the last time that this node stood, and of the next
-	voteWantedAt    time.Time       // when another last needed the vote of this node, which holds without a quorum
+	LeaseRenewed    chan<- struct{} // signalled when the lease is extended; may be nil
+	announcedEnd    time.Time       // the lease's end at the last such signal
+	expiryTimer     *time.Timer     // wakes Run when the lease ends, or the leader has been silent for HB
+	candidacy       candidacy       // the reason for this node's last or next candidacy
+	voteWantedAt    time.Time       // when a candidate last needed this node's vote during fallback
 
-	votesInRaft atomic.Int32 // requests for a vote or a pre-vote that raft here is deciding on
+	votesInRaft atomic.Int32 // vote and pre-vote requests that the local raft is processing
 
-	DelayedVotes, DroppedVotes atomic.Int64 // votes that had to wait, votes that did not leave
+	DelayedVotes, DroppedVotes atomic.Int64 // votes that were held back; votes that were never sent
 }
 
-// New makes an elector that is silent for so long at first.
+// New returns an Elector that does not vote during the initial quiet period.
 func New(id string, r Rank, hb, quiet time.Duration, log *slog.Logger) *Elector {
 	e := &Elector{
 		id: id, rank: r, log: log, raftHB: hb,
@@ -68,18 +67,18 @@ func New(id string, r Rank, hb, quiet time.Duration, log *slog.Logger) *Elector 
 	return e
 }
 
-// RecordPeer notes what a peer said about itself.
+// RecordPeer records the contents of a peer's hello.
 func (e *Elector) RecordPeer(h transport.Hello) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.State.meetProcess(h.Node.String(), h.Boot)
+	e.State.dropStaleConfirmation(h.Node.String(), h.Boot)
 	if h.Heartbeat > 0 {
 		e.State.recordHello(time.Now(), h.Node.String(), h.Boot, h.Heartbeat)
 	}
 	e.recordStart(h)
 }
 
-// onLeaderContact notes a sign of life of a leader, which is that process, and reports whether it may be acknowledged.
+// onLeaderContact records a request from a leader, and reports whether raft may acknowledge it.
 func (e *Elector) onLeaderContact(from string, process ident.ID, term uint64) bool {
 	var current uint64
 	if r := e.Raft.Load(); r != nil {
@@ -87,13 +86,13 @@ func (e *Elector) onLeaderContact(from string, process ident.ID, term uint64) bo
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.State.meetProcess(from, process)
+	e.State.dropStaleConfirmation(from, process)
 	ok := e.State.onLeaderContact(time.Now(), from, term, current)
 	e.expiryTimer.Reset(time.Until(e.State.silenceStart.Add(e.Timeout())))
 	return ok
 }
 
-// recordMatch notes what a follower has confirmed.
+// recordMatch updates a follower's LogMatch after it accepted q.
 func (e *Elector) recordMatch(id string, q *raft.AppendEntriesRequest) {
 	m := LogMatch{q.Term, q.PrevLogEntry, q.LeaderCommitIndex}
 	if n := len(q.Entries); n > 0 {
@@ -111,8 +110,7 @@ func (e *Elector) recordMatch(id string, q *raft.AppendEntriesRequest) {
 	e.peers[id] = p
 }
 
-// LogOf tells how far a follower has the log of that term, and how far it knows what was
-// committed.
+// LogOf returns a follower's LogMatch in the given term, or the zero value if it is unknown.
 func (e *Elector) LogOf(id string, term uint64) LogMatch {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -130,7 +128,7 @@ func (e *Elector) onPeerDeath(id string) {
 	e.signalVoteRule()
 }
 
-// WakeLoop makes Run look now.
+// WakeLoop makes Run check immediately.
 func (e *Elector) WakeLoop() {
 	select {
 	case e.wakeup <- struct{}{}:
@@ -138,7 +136,7 @@ func (e *Elector) WakeLoop() {
 	}
 }
 
-// Run looks for silence and acts on it until ctx ends.
+// Run starts a poll whenever the leader has been silent for too long, until ctx ends.
 func (e *Elector) Run(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -160,7 +158,7 @@ func (e *Elector) Run(ctx context.Context) {
 	}
 }
 
-// check reports whether it is time to ask, and when to look again.
+// check returns the time until the next check, and whether to start a poll now.
 func (e *Elector) check() (wait time.Duration, ask bool) {
 	r := e.Raft.Load()
 	if r == nil {
@@ -173,7 +171,7 @@ func (e *Elector) check() (wait time.Duration, ask bool) {
 	switch l := e.renewLease(r); {
 	case state == raft.Leader:
 		e.State.restartTimer(now)
-		if l.Valid { // expiryTimer tells of its end
+		if l.Valid { // expiryTimer fires when it ends
 			return ticks.Until(5 * e.Timeout()), false
 		}
 		return e.Timeout() / 20, false

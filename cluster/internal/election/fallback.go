@@ -2,7 +2,8 @@ package election
 
 import "time"
 
-// SetFallback begins or ends to hold without a quorum, and reports whether it is so now.
+// SetFallback enters or leaves fallback (holding without a quorum), and reports whether it
+// succeeded.
 func (e *Elector) SetFallback(on bool) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -24,9 +25,9 @@ func (e *Elector) InFallback() bool {
 	return e.State.inFallback
 }
 
-// awaitFallbackEnd waits, for a node that needs this one's vote, until this node does not hold
-// alone, and reports whether that is so. Only one that knows more can lead instead of this node;
-// the others hear no at once, for this node to stand.
+// awaitFallbackEnd waits for this node to leave fallback so that it can vote for a candidate, and
+// reports whether it has. It waits only if the candidate's log (term, index) is newer than its own.
+// Other candidates are refused at once, so that this node can run instead.
 func (e *Elector) awaitFallbackEnd(term, index uint64, down <-chan struct{}) bool {
 	if !e.InFallback() {
 		return true

@@ -7,29 +7,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The reasons of moves. A transfer that the leader has decided on says why after
-// a colon, as in "transfer: drained".
+// The reasons for a change of leader. A transfer initiated by the leader appends its cause after a
+// colon, as in "transfer: drained".
 const (
 	ChangeTransfer  = "transfer"
 	ChangeReleased  = "released by the holder" // which has stopped
 	ChangeGuard     = "released by the guard"  // of a process that was killed
 	ChangeDead      = "process gone"
 	ChangeTimeout   = "silent"
-	ChangeStart     = "start" // the new leader had heard of none since it started
+	ChangeStart     = "start" // the new leader had seen no leader since it started
 	ChangeRaftTimer = "raft's own timer"
-	ChangeFallback  = "fallback: without a quorum" // nobody was elected
+	ChangeFallback  = "fallback: without a quorum" // no election took place
 )
 
-// candidacy is why this node stands for leader.
+// candidacy records why this node became a candidate.
 type candidacy struct {
-	transferReason string // the reason that came with a release to this node
-	byGuard        bool   // a guard has said the last release
+	transferReason string // from a release that named this node as successor
+	byGuard        bool   // the last release was sent by a guard
 	reason         string
-	afterTerm      uint64 // the term in which it stood
+	afterTerm      uint64 // the current term when it became a candidate
 	at             time.Time
 }
 
-// candidacyReason is the reason to stand now. It is called with mu held.
+// candidacyReason returns the reason for a candidacy that starts now. It is called with mu held.
 func (e *Elector) candidacyReason() string {
 	r := e.State
 	switch {
@@ -53,10 +53,10 @@ func (e *Elector) recordCandidacy(after uint64) {
 	e.candidacy.reason, e.candidacy.afterTerm, e.candidacy.at = e.candidacyReason(), after, time.Now()
 }
 
-// onTransferRequest notes that the leader of before wants this node to lead.
+// onTransferRequest records that the leader has asked this node to take over (TimeoutNow).
 func (e *Elector) onTransferRequest() {
 	r := e.Raft.Load()
-	if r == nil || r.State() != raft.Follower { // it stands already
+	if r == nil || r.State() != raft.Follower { // already a candidate or the leader
 		return
 	}
 	e.mu.Lock()

@@ -6,15 +6,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// AckedWithin reports whether a node has acknowledged something of this leader's that
-// is no older than that.
+// AckedWithin reports whether the node has acknowledged a request that this leader sent within the
+// given time.
 func (e *Elector) AckedWithin(id string, within time.Duration) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return time.Since(e.State.acks[id].sent) <= within
 }
 
-// recordAck counts what a voter has acknowledged, and with it the lease.
+// recordAck records a voter's acknowledgement and extends the lease accordingly.
 func (e *Elector) recordAck(id string, term uint64, sent time.Time) {
 	r := e.Raft.Load()
 	if r == nil {
@@ -39,7 +39,7 @@ func (e *Elector) recordAck(id string, term uint64, sent time.Time) {
 	}
 }
 
-// renewLease is called with mu held.
+// renewLease recomputes the lease and signals a change of its validity. It is called with mu held.
 func (e *Elector) renewLease(r *raft.Raft) Lease {
 	now, term := time.Now(), r.CurrentTerm()
 	leads := r.State() == raft.Leader
@@ -60,7 +60,7 @@ func (e *Elector) isLeaderOf(term uint64) bool {
 	return r == nil || r.State() == raft.Leader && r.CurrentTerm() == term
 }
 
-// shortestTimeout is the one for which the heartbeats of this node have to suffice.
+// shortestTimeout returns the timeout that determines the heartbeat interval.
 func (e *Elector) shortestTimeout() time.Duration {
 	var voters []string
 	if r := e.Raft.Load(); r != nil {
@@ -71,7 +71,7 @@ func (e *Elector) shortestTimeout() time.Duration {
 	return e.State.shortestTimeout(voters)
 }
 
-// countVoters counts them.
+// countVoters returns the number of voters.
 func (e *Elector) countVoters() int {
 	r := e.Raft.Load()
 	if r == nil {
@@ -86,7 +86,7 @@ func (e *Elector) signalLease() {
 	e.leaseChanged = make(chan struct{})
 }
 
-// Lease is the own lease as it is now.
+// Lease returns this node's current lease.
 func (e *Elector) Lease() Lease {
 	r := e.Raft.Load()
 	if r == nil {
@@ -97,21 +97,21 @@ func (e *Elector) Lease() Lease {
 	return e.renewLease(r)
 }
 
-// HasSuccessor reports whether another node was heard to lead in a later term.
+// HasSuccessor reports whether another node is known to be the leader of a later term.
 func (e *Elector) HasSuccessor(term uint64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.State.leaderTerm > term && e.State.leader != e.id
 }
 
-// WatchLease returns a channel that is closed when the lease comes, goes, or is being transferred.
+// WatchLease returns a channel that is closed when the lease starts, ends, or enters a transfer.
 func (e *Elector) WatchLease() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.leaseChanged
 }
 
-// Voters returns the ids of those who vote, in raft's latest configuration.
+// Voters returns the ids of the voters in raft's latest configuration.
 func Voters(r *raft.Raft) []string {
 	var ids []string
 	for _, s := range r.GetConfiguration().Configuration().Servers {
@@ -122,8 +122,8 @@ func Voters(r *raft.Raft) []string {
 	return ids
 }
 
-// BeginTransfer ends the own lease of that term in order to transfer it. It reports
-// until when the others must wait if nobody says that the address is free.
+// BeginTransfer ends this node's lease of the given term in order to transfer it. It returns the
+// time until which the other nodes must wait if no release arrives.
 func (e *Elector) BeginTransfer(term uint64) (time.Time, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

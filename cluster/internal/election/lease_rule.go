@@ -7,19 +7,18 @@ import (
 
 // Lease is the right to hold the address.
 type Lease struct {
-	// Valid tells that no other node can have a lease before Until.
+	// Valid means that no other node can have a lease before Until.
 	Valid bool `json:"valid"`
-	// Until is the end of the lease as far as it is known now, on the monotonic
-	// clock. While it is Valid it moves on several times each heartbeat timeout,
-	// of which Changed does not tell.
+	// Until is the currently known end of the lease, on the monotonic clock. While the lease is
+	// Valid it advances several times per heartbeat timeout, without a signal on Changed.
 	Until time.Time `json:"until"`
 	Term  uint64    `json:"term"`
-	// Transferring tells that this node is transferring the address: it answers for it
-	// no longer, and calls AnnounceRelease when it does so no longer in truth. Until is
-	// then the moment at which the others stop waiting for that call.
+	// Transferring means that this node is transferring the address: it must stop answering for it,
+	// and call AnnounceRelease once it has. Until is then the time at which the other nodes stop
+	// waiting for that release.
 	Transferring bool `json:"handing"`
-	// CaughtUp tells that this node has applied everything that was committed
-	// before the term. Changed tells when it has.
+	// CaughtUp means that this node has applied everything that was committed before the term.
+	// Changed signals when it becomes true.
 	CaughtUp bool `json:"current"`
 }
 
@@ -29,7 +28,7 @@ type ack struct {
 	sent time.Time
 }
 
-// recordAck notes that a voter has acknowledged, in this term, what was sent then.
+// recordAck records that a voter has acknowledged, in the given term, a request sent at sent.
 func (e *State) recordAck(id string, term uint64, sent time.Time) {
 	a := e.acks[id]
 	if a.term < term || a.term == term && sent.After(a.sent) {
@@ -37,11 +36,12 @@ func (e *State) recordAck(id string, term uint64, sent time.Time) {
 	}
 }
 
-// renewLease moves the own lease on and returns it. Raft says that self leads in
-// this term; voters are those of raft's latest configuration.
+// renewLease extends this node's lease and returns it. The lease runs from the newest send time
+// that a quorum has acknowledged, for half of the shortest heartbeat timeout among the voters. self
+// must be raft's leader in term; voters come from raft's latest configuration.
 func (e *State) renewLease(now time.Time, self string, term uint64, voters []string) Lease {
 	if term <= e.releasedTerm || term == e.ownLease.Term && e.ownLease.Transferring {
-		return e.ownLease // what was transferred does not come back in this term
+		return e.ownLease // a released or transferred lease is never renewed in the same term
 	}
 	length, sent := e.HB, make([]time.Time, 0, len(voters))
 	for _, id := range voters {
@@ -50,7 +50,7 @@ func (e *State) renewLease(now time.Time, self string, term uint64, voters []str
 			sent = append(sent, now)
 		case a.term == term:
 			sent = append(sent, a.sent)
-			length = min(length, e.countsFor(now, id, a.sent))
+			length = min(length, e.ackTimeout(now, id, a.sent))
 		default:
 			length = min(length, e.timeoutOf(id))
 		}
@@ -60,7 +60,7 @@ func (e *State) renewLease(now time.Time, self string, term uint64, voters []str
 		return e.ownLease
 	}
 	slices.SortFunc(sent, func(a, b time.Time) int { return b.Compare(a) })
-	until := sent[quorum-1].Add(e.leaseOf(length))
+	until := sent[quorum-1].Add(e.leaseLength(length))
 	if e.ownLease.Term != term {
 		e.ownLease = Lease{Term: term}
 	}
@@ -70,8 +70,8 @@ func (e *State) renewLease(now time.Time, self string, term uint64, voters []str
 	return e.ownLease
 }
 
-// leaseOf is the length of a lease that counts with that timeout.
-func (e *State) leaseOf(hb time.Duration) time.Duration {
+// leaseLength returns the lease length for a heartbeat timeout: half of it.
+func (e *State) leaseLength(hb time.Duration) time.Duration {
 	switch {
 	case e.TestLease > 0:
 		return e.TestLease
@@ -81,8 +81,7 @@ func (e *State) leaseOf(hb time.Duration) time.Duration {
 	return hb / 2
 }
 
-// lease is the own lease at this moment, if raft says that this node leads in
-// that term.
+// lease returns this node's lease with Valid evaluated at now. leads and term are raft's state.
 func (e *State) lease(now time.Time, leads bool, term uint64) Lease {
 	l := e.ownLease
 	l.Valid = leads && l.Term == term && l.Term > e.releasedTerm && !l.Transferring && now.Before(l.Until)

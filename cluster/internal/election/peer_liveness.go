@@ -7,44 +7,44 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// Peer is what this node has seen of another: of its process, its log and its words.
+// Peer is what this node knows about another: its process, its log and when it was last heard.
 type Peer struct {
 	rank Rank
 	log  LogMatch
 
-	State     ProcessState
-	Process   ident.ID  // the newest one that is known; zero: none
-	endedFrom ident.ID  // the one that has ended
-	EndSeenAt time.Time // when that was last seen
-	// PortClosedAt is when its port was first found closed since there was a connection with
-	// it; zero: it was not.
+	State        ProcessState
+	Process      ident.ID  // boot id of its newest known process; zero: none
+	endedProcess ident.ID  // boot id of the process that ended
+	EndSeenAt    time.Time // when that end was last observed
+	// PortClosedAt is when its port was first found closed after the last connection to it; zero:
+	// it was not.
 	PortClosedAt time.Time
 
-	SpokeAt    time.Time // when it last spoke on a stream of raft's
-	AnsweredAt time.Time // when that was said to it which it has answered last: it had to hear it
+	SpokeAt    time.Time // when it last sent a raft request
+	AnsweredAt time.Time // send time of the last request that it answered, and so has received
 }
 
-// ProcessState is what is known of the process of another node. That it has ended is a proof
-// where silence is none. It counts until that node is heard again.
+// ProcessState is what is known about a peer's process. Unlike silence, an observed exit proves
+// that the peer is down. It applies until the peer is heard again.
 type ProcessState uint8
 
 // The states.
 const (
 	processRunning ProcessState = iota // as far as is known
-	ProcessEnded                       // its port was found closed by who had a connection with it
-	AddressFree                        // its guard has said so, and that nothing there answers for the address any more
+	ProcessEnded                       // its port was found closed after this node had been connected to it
+	AddressFree                        // its guard reported the exit, and that the host no longer answers for the address
 )
 
-// LogMatch is how far the log of a follower is known to be that of the leader, and how
-// far it knows what was committed.
+// LogMatch is how far a follower's log is known to match the leader's (Raft's matchIndex), and the
+// commit index that the follower has received.
 type LogMatch struct{ term, Index, Committed uint64 }
 
-// Signs is what PeerEvidence is made of, at one moment.
+// Signs is a snapshot of the facts from which cluster.PeerEvidence is built.
 type Signs struct {
 	Peer
-	MayHaveLease bool // a lease of the other may still stand
-	NeedsVote    bool // it needs this node's vote to lead, and knows more
-	LeaderHeard  bool // lately
+	MayHaveLease bool // the peer's lease may still be valid
+	NeedsVote    bool // the peer has a newer log and needs this node's vote to lead
+	LeaderHeard  bool // within the last two heartbeat timeouts
 }
 
 // SignsOf is what is known of a node.
@@ -60,7 +60,7 @@ func (e *Elector) SignsOf(id string) Signs {
 	return s
 }
 
-// Note changes what is known of a node.
+// Note updates the record of a peer under the lock.
 func (e *Elector) Note(id string, change func(*Peer)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -69,8 +69,8 @@ func (e *Elector) Note(id string, change func(*Peer)) {
 	e.peers[id] = p
 }
 
-// OnPortClosed notes that a host is there and its process is not: its lease ends, and nobody
-// renews it.
+// OnPortClosed records that a peer's host is up but its process is gone, so that its lease will not
+// be renewed.
 func (e *Elector) OnPortClosed(h transport.Hello) {
 	id := h.Node.String()
 	e.onPeerDeath(id)
@@ -93,25 +93,26 @@ func (e *Elector) DiedSince(id string, heard time.Time) bool {
 func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 	e.Note(h.Node.String(), func(p *Peer) {
 		was := p.State
-		if was != processRunning && p.endedFrom == h.Boot {
+		if was != processRunning && p.endedProcess == h.Boot {
 			how = max(how, was)
 		} else if p.Process != h.Boot && !p.Process.IsZero() {
 			return // another process is there by now
 		}
-		p.State, p.endedFrom, p.EndSeenAt = how, h.Boot, time.Now()
+		p.State, p.endedProcess, p.EndSeenAt = how, h.Boot, time.Now()
 		if how != was {
 			e.signalLease()
 		}
 	})
 }
 
-// recordStart notes the process that a node is now. A guard's word about it stands: what
-// came before that word may be read after it. It is called with mu held.
+// recordStart records a peer's current process from its hello. It does not undo AddressFree for the
+// same process: a hello sent before the guard's release may be read after it. It is called with mu
+// held.
 func (e *Elector) recordStart(h transport.Hello) {
 	id := h.Node.String()
 	p := e.peers[id]
 	p.rank, p.Process = Rank{h.Witness, int(h.Priority)}, h.Boot
-	if p.State != processRunning && (p.endedFrom != h.Boot || p.State != AddressFree) {
+	if p.State != processRunning && (p.endedProcess != h.Boot || p.State != AddressFree) {
 		p.State = processRunning
 		e.signalLease()
 	}

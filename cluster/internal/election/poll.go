@@ -9,23 +9,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Poll is what a node asks before it stands: is your rule open, too?
+// Poll is the request that a node sends before becoming a candidate: would you vote for me now?
 type Poll struct {
 	From      string `json:"from"`
 	Rank      Rank   `json:"rank"`
-	LastIndex uint64 `json:"index"` // how far its log reaches
+	LastIndex uint64 `json:"index"` // of its last log entry
 	LastTerm  uint64 `json:"term"`
-	Holds     bool   `json:"holds,omitempty"` // it has the address, without a quorum
+	Holds     bool   `json:"holds,omitempty"` // it holds the addresses in fallback
 }
 
-// poll asks the others and stands if a majority says yes.
+// poll polls the voters and starts an election if a majority says yes.
 func (e *Elector) poll(ctx context.Context) {
 	r := e.Raft.Load()
-	// Raft may be writing a vote to a slow disk: to stand right after it would depose who got it.
+	// Raft may be writing a vote to a slow disk. An election right after that would depose the node
+	// that got the vote.
 	yes := e.pollMajority(ctx, r) && e.votesInRaft.Load() == 0
 	e.mu.Lock()
 	term := r.CurrentTerm()
-	// It may stand already: the leader of before has told it to.
+	// The old leader's TimeoutNow may have made this node a candidate already.
 	stand := e.State.endPoll(time.Now(), yes) && r.State() == raft.Follower
 	if stand {
 		e.recordCandidacy(term)
@@ -38,8 +39,8 @@ func (e *Elector) poll(ctx context.Context) {
 	e.WakeLoop()
 }
 
-// pollMajority asks all voters at once, and reports whether a majority said yes. It does not wait
-// for the leader that is missed when the answers of the others have decided.
+// pollMajority polls all voters in parallel and reports whether a majority said yes. It does not
+// wait for the silent leader if the other replies decide the outcome.
 func (e *Elector) pollMajority(ctx context.Context, r *raft.Raft) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*e.Timeout())
 	var asking sync.WaitGroup
@@ -72,7 +73,7 @@ func (e *Elector) pollMajority(ctx context.Context, r *raft.Raft) bool {
 			replies <- reply{err == nil && yes, id != missing}
 		})
 	}
-	var grace <-chan time.Time // what the missed leader has left when the others are not enough
+	var grace <-chan time.Time // a short wait for the silent leader, once its reply is needed
 	for need > 0 && open > 0 {
 		if need > possible && grace == nil {
 			grace = time.After(PromiseTime / 2)
@@ -93,8 +94,8 @@ func (e *Elector) pollMajority(ctx context.Context, r *raft.Raft) bool {
 	return need <= 0
 }
 
-// lastLogEntry tells how far the log reaches. Raft votes for nobody whose log reaches
-// less far than its own.
+// lastLogEntry returns the index and term of the last log entry. Raft does not vote for a candidate
+// whose log is less up to date.
 func lastLogEntry(r *raft.Raft) (index, term uint64) {
 	stats := r.Stats()
 	index, _ = strconv.ParseUint(stats["last_log_index"], 10, 64)
@@ -102,8 +103,8 @@ func lastLogEntry(r *raft.Raft) (index, term uint64) {
 	return index, term
 }
 
-// AnswerPoll reports whether this node would vote for the one that asks. Like a vote
-// the answer is held back until the rule is open.
+// AnswerPoll reports whether this node would vote for the polling node. Like a vote, the answer is
+// delayed until the vote rule allows it.
 func (e *Elector) AnswerPoll(q Poll, down <-chan struct{}) bool {
 	r := e.Raft.Load()
 	if r == nil || !e.awaitFallbackEnd(q.LastTerm, q.LastIndex, down) || !e.awaitVoteAllowed(down) || r.State() == raft.Leader || e.DiskStuck != nil && e.DiskStuck() {

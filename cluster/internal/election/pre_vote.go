@@ -6,19 +6,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// preVotes keeps a poll and raft's own pre-vote, or two pre-votes, from making two candidates
-// in one term. Raft's pre-vote binds nobody: it counts on random timers to keep candidates apart.
-// But requests that a partition or the vote rule has held back all arrive in the same moment.
+// preVotes keeps a poll and raft's own pre-vote, or two pre-votes, from producing two candidates in
+// one term. Raft's pre-vote is not binding; it relies on random timers to keep candidates apart.
+// But requests delayed by a partition or by the vote rule all arrive at the same moment.
 //
-// A yes to a poll does not hold up a pre-vote: a node that polls for ever without a majority
-// would put raft's timers out of work.
+// A yes to a poll does not block a pre-vote: a node that polls forever without a majority would
+// otherwise disable raft's own timers.
 type preVotes struct {
-	grantedTo    string    // who was granted the last one
-	grantedUntil time.Time // this node does not stand against it before
-	standsUntil  time.Time // this node has begun to stand, and grants none before
+	grantedTo    string    // the node that was granted the last pre-vote
+	grantedUntil time.Time // until then this node does not run against it
+	standsUntil  time.Time // this node is becoming a candidate, and grants none until then
 }
 
-// grant reports whether a pre-vote may leave this node, and notes it.
+// grant reports whether this node may grant a pre-vote, and if so records it.
 func (p *preVotes) grant(now time.Time, to string) bool {
 	if now.Before(p.standsUntil) {
 		return false
@@ -27,8 +27,8 @@ func (p *preVotes) grant(now time.Time, to string) bool {
 	return true
 }
 
-// stand reports whether this node may stand now, and notes it. Of two that have granted each
-// other a pre-vote one has to go on: that one has precedence.
+// stand reports whether this node may become a candidate now, and if so records it. If two nodes
+// have granted each other a pre-vote, the one with precedence proceeds.
 func (p *preVotes) stand(now time.Time, hasPrecedence bool) bool {
 	if now.Before(p.grantedUntil) && !hasPrecedence {
 		return false
@@ -37,7 +37,7 @@ func (p *preVotes) stand(now time.Time, hasPrecedence bool) bool {
 	return true
 }
 
-// confirmPreVote reports whether a pre-vote that raft has granted may leave this node.
+// confirmPreVote reports whether a pre-vote that raft has granted may be sent.
 func (e *Elector) confirmPreVote(to string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -2,16 +2,16 @@ package election
 
 import "time"
 
-// Preemptor is a node that would have the address rather than the one that has it.
+// Preemptor is a node that may take the address from the holder because of its priority.
 type Preemptor struct {
 	ID    string
 	Since time.Time // since when it has been ready without a break
-	Ready bool      // it is now: eligible, of a better priority, caught up
+	Ready bool      // it is eligible, has a better priority and is caught up
 }
 
-// ShouldPreempt reports whether the address should move to a preemptor: when it has been ready
-// for as long as asked, in the eyes of this leader too. Asked is zero for never.
-// One that was not ready for a moment, or was started again, begins anew.
+// ShouldPreempt reports whether the address should move to the preemptor: it has been ready for the
+// delay asked, both by its own account and as observed by this leader. A zero delay disables
+// preemption. The delay starts over if the preemptor restarts or is briefly not ready.
 func (p *TransferPolicy) ShouldPreempt(now time.Time, s Preemptor, asked time.Duration) bool {
 	if !s.Ready {
 		p.preemptor = ""

@@ -13,7 +13,7 @@ func (a Rank) Compare(b Rank) int {
 	return cmp.Or(compareBool(a.Witness, b.Witness), cmp.Compare(b.Priority, a.Priority))
 }
 
-// outranksLocked reports whether another node comes before this one.
+// outranksLocked is Outranks with mu held.
 func (e *Elector) outranksLocked(id string, r Rank) bool {
 	if c := r.Compare(e.rank); c != 0 {
 		return c < 0
@@ -21,14 +21,14 @@ func (e *Elector) outranksLocked(id string, r Rank) bool {
 	return id < e.id
 }
 
-// Outranks reports whether another node comes before this one.
+// Outranks reports whether the given node is preferred over this one. The lower id breaks ties.
 func (e *Elector) Outranks(id string, r Rank) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.outranksLocked(id, r)
 }
 
-// SetRank says how this node stands among those that could lead.
+// SetRank sets this node's rank.
 func (e *Elector) SetRank(r Rank) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -36,7 +36,7 @@ func (e *Elector) SetRank(r Rank) {
 	e.WakeLoop()
 }
 
-// OwnRank is how this node stands.
+// OwnRank returns this node's rank.
 func (e *Elector) OwnRank() Rank {
 	e.mu.Lock()
 	defer e.mu.Unlock()

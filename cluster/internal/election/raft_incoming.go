@@ -12,10 +12,9 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// connListener is a stream of raft's protocol that another node has dialed, as a listener
-// that accepts just that one. A request does not tell on which stream it came, so
-// each stream has a transport of raft's of its own: what is asked there counts
-// for the node that has proved itself there, and for no other.
+// connListener is a listener that accepts exactly one incoming raft stream. A raft RPC does not say
+// on which stream it arrived, so each stream gets its own raft transport. That ties every request
+// to the node that authenticated on the stream.
 type connListener struct {
 	conn      *closeNotifyConn
 	pending   chan struct{} // holds the one accept
@@ -44,15 +43,15 @@ func (c *connListener) Close() error {
 	return nil
 }
 
-// closeNotifyConn tells when it is over.
+// closeNotifyConn closes a channel when the connection is closed.
 type closeNotifyConn struct {
 	*trackedConn
 	closed    chan struct{}
 	closeOnce sync.Once
 }
 
-// Read says of any end of the stream that it is the end: raft would log the
-// others as errors, and they are what happens when a process ends.
+// Read reports every kind of closed connection as io.EOF. Raft would log the other errors, although
+// they are normal when a process exits.
 func (c *closeNotifyConn) Read(b []byte) (int, error) {
 	n, err := c.trackedConn.Read(b)
 	if err != nil && transport.IsConnClosed(err) {
@@ -66,7 +65,7 @@ func (c *closeNotifyConn) Close() error {
 	return c.trackedConn.Close()
 }
 
-// acceptLoop takes what others have dialed.
+// acceptLoop accepts incoming raft streams.
 func (t *Transport) acceptLoop() {
 	for {
 		select {
@@ -84,8 +83,7 @@ func (t *Transport) acceptLoop() {
 	}
 }
 
-// serveConn hands what a peer asks to raft, until its stream ends. The rules see it
-// first.
+// serveConn passes a peer's requests through handleRPC to raft, until the stream ends.
 func (t *Transport) serveConn(c *trackedConn) {
 	e := &connListener{conn: &closeNotifyConn{trackedConn: c, closed: make(chan struct{})}, pending: make(chan struct{}, 1), closed: make(chan struct{})}
 	e.pending <- struct{}{}
@@ -94,16 +92,16 @@ func (t *Transport) serveConn(c *trackedConn) {
 	below := raft.NewNetworkTransportWithConfig(&config)
 	defer e.conn.Close()
 	defer func() { _ = below.Close() }()
-	said := liveness{last: time.Now()}
+	live := liveness{last: time.Now()}
 	below.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if !t.handleRPC(rpc, c, &said) {
+		if !t.handleRPC(rpc, c, &live) {
 			e.conn.Close()
 		}
 	})
 	for {
 		select {
 		case rpc := <-below.Consumer():
-			if !t.handleRPC(rpc, c, &said) {
+			if !t.handleRPC(rpc, c, &live) {
 				return
 			}
 		case <-e.conn.closed:
@@ -114,13 +112,12 @@ func (t *Transport) serveConn(c *trackedConn) {
 	}
 }
 
-// liveness finds out whether what arrives on a stream shows that its sender is alive now.
-// The kernel of a dead process still delivers what was sent before, as soon as the
-// network lets it: after a silence the first words may be that. They count again when
-// more have followed for a heartbeat.
+// liveness decides whether data on a stream proves that the sender is alive now. The kernel still
+// delivers what a dead process had sent once the network recovers, so the first requests after a
+// silence may be old. Requests count again once they have kept arriving for a heartbeat timeout.
 type liveness struct {
-	last    time.Time // when it spoke
-	resumed time.Time // when it broke its last silence
+	last    time.Time // arrival of the last request
+	resumed time.Time // end of the last silence
 }
 
 // observe notes that something has arrived, and reports whether it is a sign of life.
@@ -132,19 +129,19 @@ func (l *liveness) observe(now time.Time, hb time.Duration) bool {
 	return l.resumed.IsZero() || now.Sub(l.resumed) >= hb
 }
 
-// errWrongSender answers who asks in the name of another.
+// errWrongSender is the reply to a request that names a node other than the stream's.
 var errWrongSender = errors.New("asked in the name of another node")
 
-// handleRPC looks at one request of a node, and reports whether the stream is of further use. It
-// is called once at a time for each stream, as raft answers before it reads on.
-func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) bool {
+// handleRPC handles one incoming request and reports whether to keep the stream open. Calls for one
+// stream do not overlap, because raft replies before it reads the next request.
+func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, live *liveness) bool {
 	h := rpc.Command.(raft.WithRPCHeader).GetRPCHeader()
 	if string(h.ID) != from.node {
 		t.elector.log.Warn("raft request rejected: it names another node", "member", from.node, "name", transport.Sanitize(string(h.ID)))
 		rpc.Respond(nil, errWrongSender)
 		return false
 	}
-	if now := time.Now(); said.observe(now, t.elector.Timeout()) {
+	if now := time.Now(); live.observe(now, t.elector.Timeout()) {
 		t.elector.Note(from.node, func(p *Peer) { p.SpokeAt = now })
 	}
 	switch q := rpc.Command.(type) {
@@ -160,7 +157,7 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) b
 	case *raft.InstallSnapshotRequest:
 		if !t.elector.onLeaderContact(from.node, from.process, q.Term) {
 			rpc.Respond(nil, errInFallback)
-			return false // a snapshot follows, which nobody reads
+			return false // the unread snapshot data follows on the stream
 		}
 		return t.installSnapshot(rpc, q.LastLogIndex)
 	case *raft.TimeoutNowRequest:
@@ -169,8 +166,9 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) b
 			return true
 		}
 		t.elector.onTransferRequest()
-		// A successor stands as soon as it hears the release. Told again once it has won, raft
-		// would give up the new term, and nobody may vote for a heartbeat timeout.
+		// A successor starts its election as soon as it receives the release. If TimeoutNow arrived
+		// after it had won, raft would abandon the new term, and no node could vote for a heartbeat
+		// timeout.
 		if r := t.elector.Raft.Load(); r != nil && r.State() != raft.Follower {
 			rpc.Respond(&raft.TimeoutNowResponse{}, nil)
 			return true
@@ -182,10 +180,10 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, said *liveness) b
 	return t.deliver(rpc)
 }
 
-// installSnapshot gives a snapshot to raft, and reports whether the stream is of further use. Raft
-// removes its log then. Where the log went on beyond the snapshot raft 1.8.0 keeps believing that
-// it does: it refuses what comes next, and gets the same snapshot again and again. A new life
-// reads what is there.
+// installSnapshot passes a snapshot to raft and reports whether to keep the stream open. Raft then
+// deletes its log. If the log extended beyond the snapshot, raft 1.8.0 keeps the old last index,
+// rejects the following entries and is sent the same snapshot forever. Restarting raft makes it
+// reread the log.
 func (t *Transport) installSnapshot(rpc raft.RPC, last uint64) bool {
 	answer := make(chan raft.RPCResponse, 1)
 	if !t.deliver(raft.RPC{Command: rpc.Command, Reader: rpc.Reader, RespChan: answer}) {
@@ -206,9 +204,9 @@ func (t *Transport) installSnapshot(rpc raft.RPC, last uint64) bool {
 	}
 }
 
-// heartbeat is called beside raft's main loop, which may be waiting for the
-// disk. What could change raft's term or state nevertheless goes there: raft's
-// own fast path would race with the votes it handles.
+// heartbeat handles an incoming heartbeat outside raft's main loop, which may be blocked on the
+// disk. A heartbeat that could change raft's term or state still goes through the main loop: raft's
+// fast path would race with the votes handled there.
 func (t *Transport) heartbeat(rpc raft.RPC, from *trackedConn) {
 	q := rpc.Command.(*raft.AppendEntriesRequest)
 	if !t.elector.onLeaderContact(from.node, from.process, q.Term) {
@@ -223,7 +221,7 @@ func (t *Transport) heartbeat(rpc raft.RPC, from *trackedConn) {
 	t.deliver(rpc)
 }
 
-// deliver gives a request to raft, and reports whether raft took it before its end.
+// deliver passes a request to raft's main loop. It returns false if the transport closes first.
 func (t *Transport) deliver(rpc raft.RPC) bool {
 	select {
 	case t.rpcs <- rpc:
@@ -234,8 +232,8 @@ func (t *Transport) deliver(rpc raft.RPC) bool {
 	}
 }
 
-// handleVote holds a request back until this node may vote, and looks again before the
-// vote leaves: a heartbeat may have been acknowledged in between.
+// handleVote delays a vote or pre-vote request until this node may vote, and checks again before
+// sending the reply: a heartbeat may have been acknowledged in between.
 func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
 	term, index := candidateLogEntry(rpc.Command)
 	if !t.elector.awaitFallbackEnd(term, index, t.stopped) || !t.elector.awaitVoteAllowed(t.stopped) {
@@ -270,7 +268,8 @@ func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
 	}
 }
 
-// candidateLogEntry is how far the log of one reaches who wants to be elected.
+// candidateLogEntry returns the candidate's last log term and index from a vote or pre-vote
+// request.
 func candidateLogEntry(command any) (term, index uint64) {
 	switch q := command.(type) {
 	case *raft.RequestVoteRequest:

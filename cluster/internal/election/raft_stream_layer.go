@@ -15,7 +15,7 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// streamLayer gives raft's transports their streams.
+// streamLayer is the raft.StreamLayer that dials streams on the cluster port.
 type streamLayer struct {
 	streams   transport.Streams
 	self      netip.AddrPort
@@ -27,7 +27,7 @@ type streamLayer struct {
 	conns map[net.Conn]bool // open ones; nil after the end
 }
 
-// Dial connects to the node of that id, and to no other that is at its address.
+// Dial connects to a dialTarget, and fails if another node answers at its address.
 func (l *streamLayer) Dial(a raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	id, at, _ := strings.Cut(string(a), idSeparator)
 	to, err := netip.ParseAddrPort(at)
@@ -91,11 +91,11 @@ func (l *streamLayer) Close() error { return nil }
 
 func (l *streamLayer) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.self) }
 
-// trackedConn is a stream that the layer closes at the end.
+// trackedConn is a stream that streamLayer.closeAll closes.
 type trackedConn struct {
 	net.Conn
 	layer   *streamLayer
-	node    string // who has proved itself at the other end
+	node    string // the authenticated node at the other end
 	process ident.ID
 }
 

@@ -16,18 +16,18 @@ import (
 	"pen/internal/yield"
 )
 
-// Transport is raft's transport with the rules of the elector on both sides of
-// it. Outside it is raft's own protocol over streams of the port.
+// Transport is a raft.Transport that applies the Elector's rules to outgoing and incoming RPCs. On
+// the wire it is raft's own protocol, over streams of the cluster port.
 //
-// Below are two of raft's transports that dial. A request that got lost blocks
-// the heartbeats to that peer until it times out, so they have a short time; a
-// follower with a slow disk needs a long one. What others ask comes by raft_incoming.go.
+// It dials through two raft transports. quick has a short timeout, because a lost request blocks
+// the heartbeats to that peer until it times out. bulk has a long one, for followers with a slow
+// disk. Incoming RPCs are handled in raft_incoming.go.
 //
-// Whatever counts for a node, a vote or an acknowledgement, comes on a stream on
-// which that node has proved itself: at its address there may be another by now.
+// Votes and acknowledgements count only from a stream on which that node has authenticated: its
+// address may belong to another node by now.
 type Transport struct {
 	quick, bulk      *raft.NetworkTransport
-	acceptConfig     *raft.NetworkTransportConfig // of what others have dialed
+	acceptConfig     *raft.NetworkTransportConfig // for incoming streams
 	elector          *Elector
 	Layer            *streamLayer
 	rpcs             chan raft.RPC
@@ -36,19 +36,20 @@ type Transport struct {
 	closeOnce        sync.Once // closes stopped
 	goroutines       sync.WaitGroup
 	AddrOf           func(id string) (netip.AddrPort, bool) // nil: as raft's configuration says
-	RequestRestart   func()                                 // raft has a wrong idea of its log, see installSnapshot; may be nil
+	RequestRestart   func()                                 // restarts raft, see installSnapshot; may be nil
 	heartbeats       *heartbeatSender
-	MutedTerm        atomic.Uint64 // a leader of this term or an earlier one says nothing, see MuteTerm
+	MutedTerm        atomic.Uint64 // no AppendEntries is sent for this term or earlier ones, see MuteTerm
 }
 
 const connsKept = 2
 
 var errVoteTooEarly = errors.New("no vote leaves this node yet")
 
-// errInFallback answers a leader whose word this node can not acknowledge.
+// errInFallback is the reply to a leader's request while this node is in fallback.
 var errInFallback = errors.New("this node holds the address without a quorum")
 
-// NewTransport makes the transport of one life of raft. Raft, or who makes it, closes it.
+// NewTransport returns the transport for one raft instance. Raft closes it on shutdown; otherwise
+// the caller must.
 func NewTransport(e *Elector, s transport.Streams, self netip.AddrPort, logger hclog.Logger) *Transport {
 	down := make(chan struct{})
 	l := &streamLayer{streams: s, self: self, elector: e, stopped: down, conns: map[net.Conn]bool{}}
@@ -90,26 +91,26 @@ func (t *Transport) close() {
 	t.goroutines.Wait()
 }
 
-// Consumer is of raft.Transport.
+// Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
-// LocalAddr is of raft.Transport.
+// LocalAddr implements raft.Transport.
 func (t *Transport) LocalAddr() raft.ServerAddress {
 	return raft.ServerAddress(t.Layer.self.String())
 }
 
-// EncodePeer is of raft.Transport.
+// EncodePeer implements raft.Transport.
 func (t *Transport) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
 
-// DecodePeer is of raft.Transport.
+// DecodePeer implements raft.Transport.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler is of raft.Transport.
+// SetHeartbeatHandler implements raft.Transport.
 func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { t.heartbeatHandler.Store(&f) }
 
-// dialTarget returns whom to dial, and where, for streamLayer.Dial: the address may be newer
-// than raft's. As raft keeps connections by that name, those to one node are
-// never used for another.
+// dialTarget returns "id@address" for streamLayer.Dial, using an address that may be newer than
+// raft's. Raft pools connections by this string, so a connection to one node is never reused for
+// another.
 func (t *Transport) dialTarget(id raft.ServerID, a raft.ServerAddress) raft.ServerAddress {
 	if t.AddrOf != nil {
 		if to, ok := t.AddrOf(string(id)); ok {
@@ -119,14 +120,14 @@ func (t *Transport) dialTarget(id raft.ServerID, a raft.ServerAddress) raft.Serv
 	return raft.ServerAddress(id) + idSeparator + a
 }
 
-// idSeparator is between the id and the address of whom to dial.
+// idSeparator separates id and address in a dial target.
 const idSeparator = "@"
 
 func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && q.PrevLogTerm == 0 && len(q.Entries) == 0 && q.LeaderCommitIndex == 0
 }
 
-// AppendEntries is of raft.Transport.
+// AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress, q *raft.AppendEntriesRequest, p *raft.AppendEntriesResponse) error {
 	if isHeartbeat(q) {
 		return t.heartbeats.heartbeat(id, a, q, p)
@@ -152,7 +153,7 @@ func (t *Transport) append(id raft.ServerID, a raft.ServerAddress, q *raft.Appen
 	return err
 }
 
-// InstallSnapshot is of raft.Transport.
+// InstallSnapshot implements raft.Transport.
 func (t *Transport) InstallSnapshot(id raft.ServerID, a raft.ServerAddress, q *raft.InstallSnapshotRequest, p *raft.InstallSnapshotResponse, data io.Reader) error {
 	sent := time.Now()
 	err := t.bulk.InstallSnapshot(id, t.dialTarget(id, a), q, p, data)
@@ -162,12 +163,13 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, a raft.ServerAddress, q *r
 	return err
 }
 
-// TimeoutNow is of raft.Transport.
+// TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, a raft.ServerAddress, q *raft.TimeoutNowRequest, p *raft.TimeoutNowResponse) error {
 	return t.quick.TimeoutNow(id, t.dialTarget(id, a), q, p)
 }
 
-// RequestVote carries this node's own vote: it waits until that may leave.
+// RequestVote implements raft.Transport. A candidate votes for itself, so the request waits until
+// this node may vote.
 func (t *Transport) RequestVote(id raft.ServerID, a raft.ServerAddress, q *raft.RequestVoteRequest, p *raft.RequestVoteResponse) error {
 	if !t.elector.awaitVoteAllowed(t.stopped) {
 		return errVoteTooEarly
@@ -175,7 +177,7 @@ func (t *Transport) RequestVote(id raft.ServerID, a raft.ServerAddress, q *raft.
 	return t.retryStale(func() error { return t.quick.RequestVote(id, t.dialTarget(id, a), q, p) })
 }
 
-// RequestPreVote waits too: it would end in a higher term that is of no use.
+// RequestPreVote waits like RequestVote: an earlier pre-vote would only raise the term uselessly.
 func (t *Transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress, q *raft.RequestPreVoteRequest, p *raft.RequestPreVoteResponse) error {
 	if !t.elector.awaitVoteAllowed(t.stopped) {
 		return errVoteTooEarly
@@ -192,13 +194,12 @@ func (t *Transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress, q *ra
 
 var errResigned = errors.New("this node has resigned")
 
-// MuteTerm ends what this node says as the leader of a term. Raft here may not know
-// yet that it leads no more, and would keep the others from following.
+// MuteTerm stops this node's AppendEntries requests for the given term. The local raft may not know
+// yet that it is no longer the leader, and would keep the others from following a new one.
 func (t *Transport) MuteTerm(term uint64) { t.MutedTerm.Store(term) }
 
-// retryStale tries once more for each connection that may have been kept from before
-// the peer was started anew: raft asks for a vote once in an election, and would
-// wait for its timer.
+// retryStale retries call once for each pooled connection, which may predate a restart of the peer.
+// Raft requests a vote only once per election, and would otherwise wait for its timer.
 func (t *Transport) retryStale(call func() error) error {
 	start := time.Now()
 	err := call()
@@ -233,7 +234,7 @@ type pipeline struct {
 	relay   sync.WaitGroup
 }
 
-// AppendEntries is of raft.AppendPipeline.
+// AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if q.Term <= p.trans.MutedTerm.Load() {
 		return nil, errResigned
@@ -255,9 +256,8 @@ func (p *pipeline) Close() error {
 	return err
 }
 
-// run takes every answer at once, whether raft wants it or not: raft stops
-// listening when it sees a newer term, while it is still sending, and a sender
-// that finds the pipeline full then would wait for ever.
+// run drains every response at once and queues it for raft. Raft stops consuming when it sees a
+// newer term while it is still sending, and the sender would then block forever on a full pipeline.
 func (p *pipeline) run() {
 	var waiting []raft.AppendFuture
 	for {

@@ -11,35 +11,35 @@ import (
 	"time"
 )
 
-// LogWriter passes raft's warnings on. Of what goes on for long there is a line at once, and
-// then each time that it has lasted twice as long as at the last one.
+// LogWriter forwards raft's warnings to the log. A recurring warning is logged at once, and again
+// each time its total duration has doubled.
 type LogWriter struct {
 	log      *slog.Logger
-	Stopping atomic.Bool // this node is
+	Stopping atomic.Bool // this node is shutting down
 
 	mu      sync.Mutex
 	repeats map[string]repeatedLine // by kind
 }
 
-// repeatedLine is a kind of line that raft says again and again.
+// repeatedLine tracks one kind of recurring warning.
 type repeatedLine struct{ since, last, loggedAt time.Time }
 
 const (
-	// unreachableDelay is how long raft does not reach a node before the log has its word for it. That a node is
-	// gone is told at once, and by its name.
+	// unreachableDelay is how long a node must be unreachable before raft's warning about it is
+	// logged. The loss of a node is logged elsewhere at once, with its name.
 	unreachableDelay  = 30 * time.Second
 	minRepeatInterval = 5 * time.Second  // between two lines of a kind, at least
-	repeatReset       = 10 * time.Minute // after which it is said as if for the first time
+	repeatReset       = 10 * time.Minute // after this long without it, a warning counts as new
 )
 
-// NewLogWriter makes one for a life of raft.
+// NewLogWriter returns a LogWriter for one raft instance.
 func NewLogWriter(log *slog.Logger) *LogWriter {
 	return &LogWriter{log: log, repeats: map[string]repeatedLine{}}
 }
 
-// expectedWarnings is what raft warns of whenever a node starts, catches up or stops, and an
-// end is what it says when this node stops: it keeps no vote and no entry any more, and
-// sends none.
+// These warnings are logged at debug level. expectedWarnings occur whenever a node starts, catches
+// up or stops. shutdownWarnings occur while this node shuts down, when it no longer stores or sends
+// votes and entries.
 var (
 	expectedWarnings = []string{
 		errVoteTooEarly.Error(), errInFallback.Error(), "appendEntries rejected, sending older logs", "failed to get previous log", "duplicate requestVote from",
@@ -49,10 +49,10 @@ var (
 	shutdownWarnings = []string{"use of closed network connection", "transport shutdown", "failed to decode incoming command", "raft is already shutdown", os.ErrClosed.Error()}
 )
 
-// unreachableErrors is what raft says of a node that it does not reach, each in one go.
+// unreachableErrors are raft's warnings about an unreachable node; they count as one kind.
 var unreachableErrors = []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC", "failed to contact"}
 
-// level tells how much a line is worth.
+// level returns the log level for a line.
 func (w *LogWriter) level(line string) slog.Level {
 	in := func(s string) bool { return strings.Contains(line, s) }
 	if slices.ContainsFunc(expectedWarnings, in) || w.Stopping.Load() && slices.ContainsFunc(shutdownWarnings, in) {
@@ -78,7 +78,8 @@ func (w *LogWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// shouldLog notes a line of a kind and reports whether the log gets it. What has a delay is told when it has lasted that long.
+// shouldLog records a warning of the given kind and reports whether to log it. It is first logged
+// once it has recurred for delay.
 func (w *LogWriter) shouldLog(kind string, now time.Time, delay time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,17 +8,18 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// Release says that a leader has let the address go, or is about to.
+// Release is the message that a leader has given up the address, or is about to.
 type Release struct {
 	Term      uint64 `json:"term"`
 	Successor string `json:"heir,omitempty"`
 	Why       string `json:"why,omitempty"` // of the transfer, for people
 
-	From string `json:"-"` // who has said so; empty: this node
+	From string `json:"-"` // the sender; empty: this node
 }
 
-// OnRelease notes that a leader has let the address go: this node or another. The
-// reason is for people; a guard has none. Nobody can say it for another.
+// OnRelease records that a leader, this node or another, has released the address. guard means that
+// the message came from its guard, which gives no reason. A release of the current leader's term
+// from any other node is ignored.
 func (e *Elector) OnRelease(w Release, guard bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -36,8 +37,8 @@ func (e *Elector) OnRelease(w Release, guard bool) {
 	e.signalVoteRule()
 }
 
-// AwaitRelease waits until the address of that term is free: this node said so,
-// or its lease has run out.
+// AwaitRelease waits until the address of that term is free: this node has released it, or its
+// lease has expired.
 func (e *Elector) AwaitRelease(ctx context.Context, term uint64, until time.Time) error {
 	free := e.await(ctx.Done(), time.Hour, func() time.Duration {
 		if e.State.releasedTerm >= term {

@@ -8,13 +8,12 @@ import (
 	"time"
 )
 
-// sparesPerPeer is how many connections to a peer wait to be used: one for the
-// first vote, one for the first entry of the log. A new leader needs both at
-// once, in the milliseconds that count.
+// sparesPerPeer is the number of idle connections kept to each peer: one for the first vote
+// request, one for the first log entry. A new leader needs both immediately during a failover.
 const sparesPerPeer = 2
 
-// sparePool are connections for raft that were dialled before anybody needs them.
-// They live as long as the link to the peer, which notices its end.
+// sparePool holds raft connections that are dialled in advance. They live as long as the link to
+// the peer, which detects the peer's exit.
 type sparePool struct {
 	dial func(ctx context.Context, to netip.AddrPort) (*trackedConn, error)
 
@@ -25,10 +24,10 @@ type sparePool struct {
 // idleConns is the connections to one address.
 type idleConns struct {
 	conns []*trackedConn
-	taken chan struct{} // one was
+	taken chan struct{} // signalled when get takes one
 }
 
-// get gives a connection that waits for that node, or nil.
+// get returns an idle connection to that node, or nil.
 func (s *sparePool) get(to netip.AddrPort, id string) net.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,8 +44,8 @@ func (s *sparePool) get(to netip.AddrPort, id string) net.Conn {
 	return c
 }
 
-// Refill keeps connections to an address ready until ctx ends. It is called once
-// at a time for each address.
+// Refill keeps idle connections to an address ready until ctx ends. Only one call per address may
+// run at a time.
 func (s *sparePool) Refill(ctx context.Context, to netip.AddrPort, pause time.Duration) {
 	set := &idleConns{taken: make(chan struct{}, 1)}
 	s.mu.Lock()
@@ -63,7 +62,7 @@ func (s *sparePool) Refill(ctx context.Context, to netip.AddrPort, pause time.Du
 			case <-ctx.Done():
 				return
 			}
-			// Who takes one is in a hurry, and a handshake would delay it.
+			// Pause first: the taker is in a hurry, and a new handshake would delay it.
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
@@ -86,7 +85,7 @@ func (s *sparePool) Refill(ctx context.Context, to netip.AddrPort, pause time.Du
 	}
 }
 
-// closeIdle closes what waits: it may lead to a process that is gone.
+// closeIdle closes the idle connections to an address; their process may be gone.
 func (s *sparePool) closeIdle(to netip.AddrPort) {
 	s.mu.Lock()
 	set := s.idle[to]

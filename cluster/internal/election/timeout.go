@@ -7,10 +7,11 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// Timeout is the own heartbeat timeout.
+// Timeout returns this node's heartbeat timeout.
 func (e *Elector) Timeout() time.Duration { return time.Duration(e.hb.Load()) }
 
-// SetTimeout changes it. What that means for votes and leases is in timeout_rule.go.
+// SetTimeout changes this node's heartbeat timeout. See timeout_rule.go for the effect on votes and
+// leases.
 func (e *Elector) SetTimeout(hb time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -19,30 +20,30 @@ func (e *Elector) SetTimeout(hb time.Duration) {
 	e.signalVoteRule()
 }
 
-// Continue makes this elector go on with what the one before it in this process has told of its timeout, and with what
-// that one was told: the others take its word for what this process counts with.
+// Continue takes over the timeout history of the previous Elector in this process: the timeouts it
+// reported and those reported to it. Peers still rely on those reports.
 func (e *Elector) Continue(before *Elector) {
 	before.mu.Lock()
 	was := before.State
-	change, known, timeouts, told := was.change, was.ownTimeouts, maps.Clone(was.timeouts), maps.Clone(was.told)
+	change, known, timeouts, reported := was.change, was.ownTimeouts, maps.Clone(was.timeouts), maps.Clone(was.reported)
 	before.mu.Unlock()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.State.change = change + 1
 	e.State.ownTimeouts.add(known.least)
 	e.State.ownTimeouts.add(known.greatest)
-	e.State.timeouts, e.State.told = timeouts, told
+	e.State.timeouts, e.State.reported = timeouts, reported
 }
 
-// Timing is what the next report says of it.
+// Timing returns the timeouts to put in this node's next report.
 func (e *Elector) Timing() *Timing {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return &Timing{Change: e.State.change, Heartbeat: e.State.HB, Raft: e.raftHB}
 }
 
-// RecordTiming notes what another node has reported, and reports whether this node counts with no
-// longer timeout of that one from now on.
+// RecordTiming records the timeouts in a peer's report. It reports whether they were accepted, in
+// which case this node assumes no longer timeout for that peer from now on.
 func (e *Elector) RecordTiming(from transport.Hello, t Timing) bool {
 	if min(t.Heartbeat, t.Raft) <= 0 || max(t.Heartbeat, t.Raft) > time.Hour {
 		return false
@@ -52,23 +53,24 @@ func (e *Elector) RecordTiming(from transport.Hello, t Timing) bool {
 	return e.State.recordTiming(time.Now(), from.Node.String(), from.Boot, t)
 }
 
-// RecordConfirmation notes that another node has taken over what this one has reported.
+// RecordConfirmation records that a peer has accepted the Timing that this node reported.
 func (e *Elector) RecordConfirmation(from transport.Hello, t Timing) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.State.recordConfirmation(from.Node.String(), from.Boot, t.Change)
 }
 
-// PairTimeout is the timeout by which this node decides without a quorum, where the other of two has that id.
+// PairTimeout returns the timeout for fallback decisions in a two-node cluster; other is the peer.
 func (e *Elector) PairTimeout(other string, holds bool) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.State.pairTimeout(other, holds)
 }
 
-// KnowsTimeout reports whether another node counts with no longer timeout than this one has now.
+// KnowsTimeout reports whether the node assumes no longer timeout for this node than its current
+// one.
 func (e *Elector) KnowsTimeout(id string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return id == e.id || e.State.knownTo(id).greatest <= e.State.HB
+	return id == e.id || e.State.timeoutsKnownTo(id).greatest <= e.State.HB
 }

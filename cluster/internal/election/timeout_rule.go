@@ -6,30 +6,31 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// Timing is the heartbeat timeout that a node has now. It goes with each of its reports, as its hello has
-// the one with which its process began.
+// Timing is a node's current heartbeat timeout. It is part of each of the node's reports; the hello
+// carries the timeout with which its process started.
 type Timing struct {
 	Change    uint64        `json:"n"` // grows with each change in a process; the first is 1
 	Heartbeat time.Duration `json:"heartbeat_ns"`
-	// Raft is the timeout with which raft's life there began. Its own timers follow from it.
+	// Raft is the timeout with which the node's raft instance started, and which its timers use.
 	Raft time.Duration `json:"raft_ns"`
 }
 
-// peerTimeout is what another node has said of its timeout.
+// peerTimeout records how a peer's heartbeat timeout became known.
 type peerTimeout struct {
-	process ident.ID // that has said it in a report; zero: there is only a hello
+	process ident.ID // boot id of the process that reported it; zero: known only from a hello
 	change  uint64
 	raft    time.Duration
 
-	// A longer timeout than before counts for what was sent after it was told.
+	// An increased timeout applies only to requests sent after longerSince; before applies to
+	// earlier ones.
 	longerSince time.Time
 	before      time.Duration
 }
 
-// knownTimeouts are those of this node with which another may count: what it has confirmed last, and what was
-// told since.
+// knownTimeouts is the range of this node's timeouts that a peer may be assuming: the one it last
+// confirmed, and all those reported since.
 type knownTimeouts struct {
-	process         ident.ID // that has confirmed; another one knows what this process had at any time
+	process         ident.ID // the peer process that confirmed; any other may know any of our past timeouts
 	least, greatest time.Duration
 }
 
@@ -37,7 +38,7 @@ func (k *knownTimeouts) add(hb time.Duration) {
 	k.least, k.greatest = min(k.least, hb), max(k.greatest, hb)
 }
 
-// setTimeout changes the own timeout. The next report tells the others.
+// setTimeout changes this node's timeout. Peers learn it from the next report.
 func (e *State) setTimeout(hb time.Duration) {
 	if hb == e.HB {
 		return
@@ -49,85 +50,86 @@ func (e *State) setTimeout(hb time.Duration) {
 	}
 }
 
-// recordConfirmation notes that a process counts with what it was told as that change.
+// recordConfirmation records that a peer process has accepted the timeout with that change number.
 func (e *State) recordConfirmation(id string, process ident.ID, change uint64) {
 	if change == e.change {
 		e.confirmed[id] = &knownTimeouts{process, e.HB, e.HB}
 	}
 }
 
-// meetProcess forgets what an earlier process of a node has confirmed.
-func (e *State) meetProcess(id string, process ident.ID) {
+// dropStaleConfirmation forgets a confirmation that came from an earlier process of the node.
+func (e *State) dropStaleConfirmation(id string, process ident.ID) {
 	if c, ok := e.confirmed[id]; ok && c.process != process {
 		delete(e.confirmed, id)
 	}
 }
 
-// knownTo are the own timeouts with which another node may count.
-func (e *State) knownTo(id string) *knownTimeouts {
+// timeoutsKnownTo returns the range of this node's timeouts that the peer may be assuming.
+func (e *State) timeoutsKnownTo(id string) *knownTimeouts {
 	if k := e.confirmed[id]; k != nil {
 		return k
 	}
 	return &e.ownTimeouts
 }
 
-// promiseTo is for how long this voter lets no vote out after it has acknowledged something of that leader:
-// the longest timeout with which that one may count.
-func (e *State) promiseTo(leader string) time.Duration { return e.knownTo(leader).greatest }
+// promiseTo returns how long this node must not vote after acknowledging a request from leader: the
+// longest timeout that the leader may be assuming for it.
+func (e *State) promiseTo(leader string) time.Duration { return e.timeoutsKnownTo(leader).greatest }
 
-// pairTimeout is the timeout by which a node of two decides without a quorum. Who holds goes by the shortest
-// that either may count with, who would take the address by the longest.
+// pairTimeout returns the timeout for fallback decisions in a two-node cluster. The holder uses the
+// shortest that either node may assume; the node that would take over uses the longest.
 func (e *State) pairTimeout(other string, holds bool) time.Duration {
 	if holds {
-		return min(e.knownTo(other).least, e.timeoutOf(other))
+		return min(e.timeoutsKnownTo(other).least, e.timeoutOf(other))
 	}
 	return max(e.HB, e.timeoutOf(other))
 }
 
 // recordTiming notes the timeout in a report, and reports whether it is the latest one.
 func (e *State) recordTiming(now time.Time, id string, process ident.ID, t Timing) bool {
-	told := e.told[id]
-	if told.process == process && t.Change < told.change {
+	reported := e.reported[id]
+	if reported.process == process && t.Change < reported.change {
 		return false
 	}
 	e.recordTimeout(now, id, t.Heartbeat)
-	told = e.told[id]
-	told.process, told.change, told.raft = process, t.Change, t.Raft
-	e.told[id] = told
+	reported = e.reported[id]
+	reported.process, reported.change, reported.raft = process, t.Change, t.Raft
+	e.reported[id] = reported
 	return true
 }
 
 // recordHello notes the timeout in a hello. What the same process has reported is newer.
 func (e *State) recordHello(now time.Time, id string, process ident.ID, hb time.Duration) {
-	if told := e.told[id]; told.process.IsZero() || told.process != process {
+	if reported := e.reported[id]; reported.process.IsZero() || reported.process != process {
 		e.recordTimeout(now, id, hb)
-		told = e.told[id]
-		told.process, told.change, told.raft = ident.ID{}, 0, hb
-		e.told[id] = told
+		reported = e.reported[id]
+		reported.process, reported.change, reported.raft = ident.ID{}, 0, hb
+		e.reported[id] = reported
 	}
 }
 
-// recordTimeout notes the timeout of another node. A longer one counts only for what is sent from now on: what
-// that node has acknowledged before was promised for the shorter one.
+// recordTimeout records a peer's timeout. An increase applies only to requests sent from now on:
+// the peer's earlier acknowledgements promised only the shorter timeout.
 func (e *State) recordTimeout(now time.Time, id string, hb time.Duration) {
 	was, known := e.timeouts[id]
 	e.timeouts[id] = hb
 	if !known || hb <= was {
 		return
 	}
-	told := e.told[id]
-	if now.Before(told.longerSince.Add(e.leaseOf(was))) {
-		was = min(was, told.before) // something from before that one may still count
+	reported := e.reported[id]
+	if now.Before(reported.longerSince.Add(e.leaseLength(was))) {
+		was = min(was, reported.before) // an acknowledgement from before the previous increase may still count
 	}
-	told.longerSince, told.before = now, was
-	e.told[id] = told
+	reported.longerSince, reported.before = now, was
+	e.reported[id] = reported
 }
 
-// countsFor is the timeout for which an acknowledgement of something sent then counts.
-func (e *State) countsFor(now time.Time, id string, sent time.Time) time.Duration {
-	hb, told := e.timeoutOf(id), e.told[id]
-	if sent.Before(told.longerSince) && now.Before(sent.Add(e.leaseOf(hb))) {
-		return min(hb, told.before)
+// ackTimeout returns the peer's heartbeat timeout that applies to its acknowledgement of a request
+// sent at sent: the old, shorter one if the request predates an increase.
+func (e *State) ackTimeout(now time.Time, id string, sent time.Time) time.Duration {
+	hb, reported := e.timeoutOf(id), e.reported[id]
+	if sent.Before(reported.longerSince) && now.Before(sent.Add(e.leaseLength(hb))) {
+		return min(hb, reported.before)
 	}
 	return hb
 }
@@ -139,16 +141,16 @@ func (e *State) timeoutOf(id string) time.Duration {
 	return e.HB
 }
 
-// MinTimeout is the shortest heartbeat timeout: below it, pauses of the scheduler are elections.
+// MinTimeout is the shortest heartbeat timeout: below it, scheduler pauses would cause elections.
 const MinTimeout = 100 * time.Millisecond
 
-// shortestTimeout is what heartbeats have to suffice for: the shortest timeout of the voters, and of raft
-// there.
+// shortestTimeout returns the timeout that determines the heartbeat interval: the shortest among
+// the voters' own timeouts and those of their raft instances.
 func (e *State) shortestTimeout(voters []string) time.Duration {
 	hb := e.HB
 	for _, id := range voters {
 		hb = min(hb, e.timeoutOf(id))
-		if raft := e.told[id].raft; raft > 0 {
+		if raft := e.reported[id].raft; raft > 0 {
 			hb = min(hb, raft)
 		}
 	}

@@ -41,7 +41,7 @@ func TestVoteAfterTimeoutChange(t *testing.T) {
 		{"confirmed by the process before", func(e *State) {
 			e.setTimeout(100 * ms)
 			e.recordConfirmation("a", first, 2)
-			e.meetProcess("a", second)
+			e.dropStaleConfirmation("a", second)
 			hear(e, 1000)
 		}, 1200},
 		{"confirmed, but there is a later change", func(e *State) {

@@ -7,23 +7,25 @@ import (
 	"time"
 )
 
-// TransferPolicy remembers what a leader has tried in order to transfer the address.
+// TransferPolicy is the leader's state for deciding when, and to which node, to transfer the
+// address.
 type TransferPolicy struct {
-	preemptor      string // who has a better priority, and since when
+	preemptor      string // the ready node with a better priority
 	preemptorSince time.Time
 	NotBefore      time.Time // nothing is transferred before
-	LargerSince    time.Time // since when another could hold more than this node, which holds some
+	LargerSince    time.Time // since when another node has had more capacity than this one, which holds some
 
-	// NobodyReady is the term in which the last SuccessorWait has found nobody; zero: it has found somebody.
+	// NobodyReady is the term in which the last SuccessorWait found no successor; zero if it found
+	// one.
 	NobodyReady atomic.Uint64
 
 	mu         sync.Mutex           // guards what follows
-	retryAfter map[string]time.Time // who did not take it, and until when it is not asked again; another need not wait
+	retryAfter map[string]time.Time // end of the backoff for each node to which a transfer failed
 }
 
-// IsSustained reports whether it has been so for a moment that another could hold more. When a
-// switch dies all nodes lose it, and not all of them have noticed: a move would cut the
-// connections of the healthy network for nothing.
+// IsSustained reports whether another node has had more capacity for at least moment. When a switch
+// fails all nodes lose it, but do not notice at the same time; a move then would needlessly cut the
+// connections on the healthy network.
 func (p *TransferPolicy) IsSustained(now time.Time, moment time.Duration) bool {
 	if p.LargerSince.IsZero() {
 		p.LargerSince = now
@@ -31,10 +33,9 @@ func (p *TransferPolicy) IsSustained(now time.Time, moment time.Duration) bool {
 	return now.Sub(p.LargerSince) >= moment
 }
 
-// Successor is who gets the address now, if it is to be the best one and has to be
-// transferred; empty: nobody yet. Who did not take it a moment ago is asked again after
-// a pause. A leader that can not hold the address does not wait for that one while
-// there is another: nobody has the address meanwhile.
+// Successor returns the node to transfer the address to now, or "" to wait. That is best, unless
+// best is in backoff after a failed transfer. Then a leader that still serves waits, while one that
+// cannot hold the address picks another, because no node holds it meanwhile.
 func (p *TransferPolicy) Successor(now time.Time, best string, serves bool, another func() string) string {
 	switch {
 	case now.Before(p.NotBefore):
@@ -47,7 +48,7 @@ func (p *TransferPolicy) Successor(now time.Time, best string, serves bool, anot
 	return another()
 }
 
-// RecordFailure notes that a node did not take the address, and is not asked again before then.
+// RecordFailure records a failed transfer to a node, which is not tried again before until.
 func (p *TransferPolicy) RecordFailure(id string, until time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,32 +58,32 @@ func (p *TransferPolicy) RecordFailure(id string, until time.Time) {
 	p.retryAfter[id] = until
 }
 
-// ClearFailures forgets them: somebody took it.
+// ClearFailures ends all backoffs after a successful transfer.
 func (p *TransferPolicy) ClearFailures() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.retryAfter = nil
 }
 
-// InBackoff reports whether a node did not take the address a moment ago.
+// InBackoff reports whether a transfer to the node failed recently.
 func (p *TransferPolicy) InBackoff(id string, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return now.Before(p.retryAfter[id])
 }
 
-// SuccessorWait is how a leader that can not hold the address chooses who gets it. Nobody has it
-// meanwhile, and who is still thought to be there may have gone a moment ago: only who has
-// the log of this term and answers is ready.
+// SuccessorWait chooses the successor of a leader that cannot hold the address. No node holds it
+// meanwhile, and a node that seems alive may have just failed, so only a node that responds and has
+// this term's log counts as ready.
 type SuccessorWait struct {
-	Moment  time.Duration        // for the best one, until another that can hold as many will do
-	Timeout time.Duration        // until any will do, and the end
-	Leads   func() bool          // this node still does
-	IsReady func(id string) bool // it can take over now
+	Moment  time.Duration        // wait for the best node; then one with the same capacity will do
+	Timeout time.Duration        // then any ready node will do, or the wait fails
+	Leads   func() bool          // reports whether this node is still the leader
+	IsReady func(id string) bool // reports whether the node can take over now
 	Other   func() Candidate     // the best one that is ready; zero: none is
 }
 
-// Run waits, with the best node by rank to begin with; empty: nobody is ready.
+// Run waits for a ready successor, preferring best, and returns its id, or "" if there is none.
 func (w SuccessorWait) Run(ctx context.Context, best Candidate) string {
 	began, look := time.Now(), time.NewTicker(time.Millisecond)
 	defer look.Stop()

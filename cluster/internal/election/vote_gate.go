@@ -2,13 +2,13 @@ package election
 
 import "time"
 
-// await waits as long as look, which is called with mu held, says: it looks again when the time is
-// over that it gave, and when the rule may have opened early. It reports whether the wait was over
-// in time, and before this node ends.
-func (e *Elector) await(down <-chan struct{}, most time.Duration, look func() time.Duration) bool {
+// await blocks until remaining, which is called with mu held, returns no more time to wait. It
+// calls remaining again when that time has passed or voteRuleChanged fires. It returns false if
+// most has elapsed or down is closed.
+func (e *Elector) await(down <-chan struct{}, most time.Duration, remaining func() time.Duration) bool {
 	for start := time.Now(); ; {
 		e.mu.Lock()
-		wait, wake := look(), e.voteRuleChanged
+		wait, wake := remaining(), e.voteRuleChanged
 		e.mu.Unlock()
 		if wait <= 0 {
 			return true
@@ -28,8 +28,8 @@ func (e *Elector) await(down <-chan struct{}, most time.Duration, look func() ti
 	}
 }
 
-// awaitVoteAllowed waits until a vote may leave this node, and reports whether it may. It gives up
-// when the request is so old that it could depose a later leader.
+// awaitVoteAllowed waits until this node may vote, and reports whether it may. It gives up when the
+// request is so old that it could depose a later leader.
 func (e *Elector) awaitVoteAllowed(down <-chan struct{}) bool {
 	return e.await(down, 2*e.Timeout(), func() time.Duration {
 		wait := time.Until(e.State.voteAllowedAt())
@@ -40,7 +40,7 @@ func (e *Elector) awaitVoteAllowed(down <-chan struct{}) bool {
 	})
 }
 
-// confirmVote reports whether a vote that raft has granted may still leave this node.
+// confirmVote reports whether a vote that raft has granted may still be sent.
 func (e *Elector) confirmVote() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -51,8 +51,8 @@ func (e *Elector) confirmVote() bool {
 	return true
 }
 
-// onVoteRefused notes that raft refused a vote: as a rule an entry has arrived here since
-// the yes, and it is for this node to stand now.
+// onVoteRefused records that raft refused a vote. Usually this node has received a log entry since
+// it said yes to the poll, so it should now run itself.
 func (e *Elector) onVoteRefused() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -60,7 +60,7 @@ func (e *Elector) onVoteRefused() {
 	e.WakeLoop()
 }
 
-// signalVoteRule lets everybody who waits look at the rule again. Called with mu held.
+// signalVoteRule makes all waiters re-evaluate the vote rule. It is called with mu held.
 func (e *Elector) signalVoteRule() {
 	close(e.voteRuleChanged)
 	e.voteRuleChanged = make(chan struct{})

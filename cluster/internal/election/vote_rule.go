@@ -2,77 +2,76 @@ package election
 
 import "time"
 
-const rankDelay = 15 * time.Millisecond // between one rank and the next
+const rankDelay = 15 * time.Millisecond // delay of the poll for each better-ranked voter
 
-// PromiseTime is how long a yes binds.
+// PromiseTime is how long a yes to a poll or a pre-vote is binding.
 const PromiseTime = 40 * time.Millisecond
 
-// State is what one life of a node remembers of leaders, and what follows from
-// it: when the node may let a vote out, when it asks to be leader, and how long
-// its own lease lasts. DESIGN.md has the proof.
+// State is what a running node remembers about leaders, and the rules that follow from it: when the
+// node may vote, when it starts a poll, and how long its own lease lasts. cluster/DESIGN.md has the
+// proof.
 //
-// It is pure: no clock, no lock, no I/O. Nodes are named by their ids; the empty
-// id is nobody.
+// It is pure: no clock, no lock, no I/O. Nodes are named by their ids; the empty id means none.
 type State struct {
-	HB             time.Duration // the heartbeat timeout: what this voter promises
+	HB             time.Duration // this node's heartbeat timeout
 	startedAt      time.Time
-	startupSilence time.Duration // how long this voter says nothing after its birth
+	startupSilence time.Duration // how long after startedAt this node does not vote
 
-	// What was heard of the leader: noted before raft sees it, as raft may
-	// acknowledge it at once.
+	// The last contact with the leader. It is recorded before raft sees the request, because raft
+	// may acknowledge it at once.
 	lastContact time.Time
 	leaderTerm  uint64
 	leader      string
-	silentUntil time.Time // what was promised to it, see promiseTo
-	leaseUntil  time.Time // no lease that this voter has helped to lasts longer
+	silentUntil time.Time // this node has promised not to vote before then, see promiseTo
+	leaseUntil  time.Time // no lease based on this node's acknowledgements lasts longer
 
 	releasedTerm uint64    // the highest term that is known to be released
-	mayFollow    bool      // this node may follow the released leader at once
+	maySucceed   bool      // the release named no other successor: this node may run at once
 	deadTerm     uint64    // the highest term whose leader's process is known to be gone
-	silenceStart time.Time // silence begins here: a poll is due HB and rankDelay later
+	silenceStart time.Time // start of the election timer: a poll is due HB plus the rank delay later
 
 	polling       bool
-	pollAfter     time.Time // after a no
-	promisedTo    string    // the last yes that was given
+	pollAfter     time.Time // earliest retry after a failed poll
+	promisedTo    string    // the node whose poll last got a yes
 	promisedUntil time.Time
 	preVotes      preVotes
 
-	lastVote   time.Time // when a vote or a yes last left this node
+	lastVote   time.Time // when this node last granted a vote or said yes to a poll
 	inFallback bool      // this node holds without a quorum, see enterFallback
 
-	change      uint64                    // of the own timeout
-	ownTimeouts knownTimeouts             // all of this process
-	confirmed   map[string]*knownTimeouts // what others know of that, who have confirmed some
+	change      uint64                    // Timing.Change of this node's timeout
+	ownTimeouts knownTimeouts             // range of all timeouts that this process has had
+	confirmed   map[string]*knownTimeouts // what each peer that has confirmed one may be assuming
 
 	timeouts map[string]time.Duration // heartbeat timeouts of the others
-	told     map[string]peerTimeout   // and how they are known
+	reported map[string]peerTimeout   // and how each became known
 	acks     map[string]ack
 	ownLease Lease
 
-	// The controls of the simulation break rules on purpose; nobody else.
-	TestLease      time.Duration // of the lease, instead of half the timeout
-	TestNoVoteRule bool          // no voter's rule
+	// Only the simulation's negative controls set these, to break the rules on purpose.
+	TestLease      time.Duration // lease length, instead of half the timeout
+	TestNoVoteRule bool          // disables the vote rule
 	TestFullLease  bool          // the lease lasts for the whole timeout
-	TestForgetful  bool          // the voter keeps to its present timeout alone
+	TestForgetful  bool          // the voter honours only its current timeout, not earlier promises
 }
 
 func newState(now time.Time, hb, quiet time.Duration) *State {
 	return &State{
 		HB: hb, startedAt: now, startupSilence: quiet, silenceStart: now,
 		change: 1, ownTimeouts: knownTimeouts{least: hb, greatest: hb}, confirmed: map[string]*knownTimeouts{},
-		timeouts: map[string]time.Duration{}, told: map[string]peerTimeout{}, acks: map[string]ack{},
+		timeouts: map[string]time.Duration{}, reported: map[string]peerTimeout{}, acks: map[string]ack{},
 	}
 }
 
-// maxLease is the longest lease that this voter can have helped to, when it has promised that, and a margin
-// for what clocks may differ.
+// maxLease returns the longest lease that a leader can derive from an acknowledgement with the
+// given promise, plus a margin for clock drift.
 func (e *State) maxLease(promise time.Duration) time.Duration {
-	return e.leaseOf(promise) + promise/40 + time.Millisecond
+	return e.leaseLength(promise) + promise/40 + time.Millisecond
 }
 
-// onLeaderContact notes a sign of life of a leader, and reports whether raft may answer it: not
-// while this node holds without a quorum. One of an older term than raft's can not be acknowledged
-// any more, so it does not count.
+// onLeaderContact records a request from a leader and reports whether raft may answer it, which it
+// may not during fallback. A request from a term older than raft's current one is not recorded,
+// because raft will not acknowledge it.
 func (e *State) onLeaderContact(now time.Time, from string, term, current uint64) bool {
 	if e.inFallback {
 		return false
@@ -87,16 +86,17 @@ func (e *State) onLeaderContact(now time.Time, from string, term, current uint64
 	e.lastContact, e.leaderTerm, e.leader = now, term, from
 	promise := e.promiseTo(from)
 	e.silentUntil, e.leaseUntil = later(e.silentUntil, now.Add(promise)), later(e.leaseUntil, now.Add(e.maxLease(promise)))
-	if term <= e.releasedTerm && e.mayFollow {
-		return true // it may not have fallen silent yet, but nothing is held in that term any more
+	if term <= e.releasedTerm && e.maySucceed {
+		return true // the old leader may still be sending, but it holds nothing in that term
 	}
 	e.silenceStart = now
 	return true
 }
 
-// enterFallback begins to hold without a quorum, and reports whether it could. From now on nothing
-// of this node helps another to lead: no vote, no yes, no acknowledgement. It is refused while
-// another may have a lease, and when a vote has just left: then there may be a quorum.
+// enterFallback starts holding without a quorum, and reports whether that is allowed. From then on
+// this node helps no other to lead: it sends no vote, no yes to a poll and no acknowledgement.
+// Fallback is refused while another node may have a lease, and shortly after a vote, which may have
+// completed a quorum.
 func (e *State) enterFallback(now time.Time) bool {
 	switch {
 	case e.inFallback:
@@ -114,10 +114,10 @@ func (e *State) otherMayHaveLease(now time.Time) bool {
 	return e.leaderTerm > e.releasedTerm && now.Before(e.leaseUntil)
 }
 
-// leaveFallback ends it: this node has let go, or has a lease of its own.
+// leaveFallback ends fallback: this node has released the address or has a regular lease.
 func (e *State) leaveFallback() { e.inFallback = false }
 
-// voteAllowedAt is when this node may let a vote out, its own included.
+// voteAllowedAt returns the earliest time at which this node may vote, including for itself.
 func (e *State) voteAllowedAt() time.Time {
 	at := e.startedAt.Add(e.startupSilence)
 	if e.ownLease.Term > e.releasedTerm {
@@ -139,20 +139,20 @@ func (e *State) voteAllowedAt() time.Time {
 	return at
 }
 
-// onRelease notes that the leader of a term has let the address go. Unless it has
-// named another successor, this node may follow at once.
+// onRelease records that the leader of a term has released the address. Unless it named another
+// successor, this node may start an election at once.
 func (e *State) onRelease(now time.Time, term uint64, successor, self string) {
 	if term <= e.releasedTerm {
 		return
 	}
 	e.releasedTerm = term
-	e.mayFollow = successor == "" || successor == self
-	if e.leaderTerm <= term && e.mayFollow {
+	e.maySucceed = successor == "" || successor == self
+	if e.leaderTerm <= term && e.maySucceed {
 		e.silenceStart = earlier(e.silenceStart, now.Add(-e.HB))
 	}
 }
 
-// onLeaderDeath notes that the process of the leader of that term is gone.
+// onLeaderDeath records that a node's process is gone; it matters only if that is the leader.
 func (e *State) onLeaderDeath(from string) {
 	if from != e.leader || e.leaderTerm == 0 || e.deadTerm >= e.leaderTerm {
 		return
@@ -161,33 +161,33 @@ func (e *State) onLeaderDeath(from string) {
 	e.silenceStart = earlier(e.silenceStart, e.leaseUntil.Add(-e.HB))
 }
 
-// nextPollTime is when this node should ask the others to let it stand, with so many
-// nodes before it in rank.
+// nextPollTime returns when this node should poll the voters, given the number of better-ranked
+// voters.
 func (e *State) nextPollTime(before int) time.Time {
 	at := e.silenceStart.Add(e.HB + time.Duration(before)*rankDelay)
 	return later(later(at, e.voteAllowedAt()), later(e.promisedUntil, e.pollAfter))
 }
 
-// beginPoll begins a question to the others.
+// beginPoll records that a poll is in progress.
 func (e *State) beginPoll() { e.polling = true }
 
-// endPoll ends it and reports whether to stand now.
+// endPoll ends the poll and reports whether to become a candidate now.
 func (e *State) endPoll(now time.Time, yes bool) bool {
 	e.polling = false
-	// The silence is looked at again: the leader may have spoken meanwhile.
+	// Check the election timer again: the leader may have been heard during the poll.
 	earliest := later(later(e.silenceStart.Add(e.HB), e.voteAllowedAt()), e.promisedUntil)
 	if yes && !now.Before(earliest) && e.preVotes.stand(now, false) {
 		e.silenceStart = now
 		return true
 	}
-	// A wait, not a promise: two nodes that take it for one refuse each other
-	// until raft's own timer ends it.
+	// Back off without making a promise: two nodes that treated it as one would refuse each other
+	// until raft's own timer fired.
 	e.pollAfter = now.Add(PromiseTime / 2)
 	return false
 }
 
-// answerPoll reports whether this voter says yes to a poll, and notes the promise. Better tells
-// that this node comes before the one that asks.
+// answerPoll reports whether this voter says yes to a poll, and records the promise. better means
+// that this node outranks the polling one.
 func (e *State) answerPoll(now time.Time, to string, better bool) bool {
 	switch {
 	case e.inFallback, now.Before(e.voteAllowedAt()),
@@ -199,7 +199,7 @@ func (e *State) answerPoll(now time.Time, to string, better bool) bool {
 	return true
 }
 
-// recordVote reports whether a vote may leave, and notes that it does.
+// recordVote reports whether a vote may be sent, and if so records it.
 func (e *State) recordVote(now time.Time) bool {
 	if e.inFallback || now.Before(e.voteAllowedAt()) {
 		return false
@@ -209,12 +209,12 @@ func (e *State) recordVote(now time.Time) bool {
 	return true
 }
 
-// clearPromise ends the last yes: nothing came of it.
+// clearPromise cancels the last yes to a poll and the last pre-vote grant.
 func (e *State) clearPromise() {
 	e.promisedTo, e.promisedUntil, e.preVotes.grantedUntil = "", time.Time{}, time.Time{}
 }
 
-// restartTimer begins the silence anew: a vote was granted, or this node leads.
+// restartTimer restarts the election timer: a vote was granted, or this node leads.
 func (e *State) restartTimer(now time.Time) { e.silenceStart = now }
 
 func later(a, b time.Time) time.Time {
