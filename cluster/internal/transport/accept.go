@@ -44,9 +44,9 @@ func (m *Mux) acceptLoop(ctx context.Context, serving *sync.WaitGroup) error {
 	}
 }
 
-// admitConn counts a connection in, and reports whether it is admitted. Where its address or the
-// strangers have their share already, the oldest of them has to go: an honest handshake takes
-// milliseconds, so it is hardly ever the oldest.
+// admitConn registers a new connection for its handshake, and reports whether it is admitted. If
+// its address, or all non-peers together, have reached their limit, their oldest handshake is
+// evicted. A legitimate handshake takes milliseconds, so it is rarely the oldest.
 func (m *Mux) admitConn(c *rawConn) bool {
 	share := m.quotaKey(c.addr)
 	m.mu.Lock()
@@ -81,8 +81,8 @@ func (m *Mux) admitConn(c *rawConn) bool {
 	return !closed
 }
 
-// quotaKey is what counts as one address. A stranger with IPv6 has a whole subnet
-// of them.
+// quotaKey returns the address under which a connection counts for the per-address limit. For an
+// IPv6 non-peer that is its /64, since one host can use all of it.
 func (m *Mux) quotaKey(a netip.Addr) netip.Addr {
 	if a.Is6() && !m.isPeer(a) {
 		if p, err := a.Prefix(64); err == nil {
@@ -108,8 +108,8 @@ func (m *Mux) serve(ctx context.Context, c *rawConn) {
 	m.endHandshake(c)
 	if refused != nil {
 		c.Close()
-		// A process that was stopped finds what its mates have tried meanwhile, all
-		// at once: that the last of it goes before the rest is no refusal.
+		// A process that was stopped finds all of its peers' connection attempts queued at once.
+		// Evicting some of those is not a refusal.
 		queued := c.evicted.Load() && m.isPeer(c.addr)
 		if ctx.Err() != context.Canceled && refused.Reason != Itself && !queued {
 			m.refusals.add(c.addr, refused, false)
@@ -117,7 +117,7 @@ func (m *Mux) serve(ctx context.Context, c *rawConn) {
 		return
 	}
 	if s == nil {
-		return // a probe, which has its answer
+		return // a probe, already answered
 	}
 	select {
 	case m.accepted[s.hello.Purpose] <- Stream{Conn: s, Hello: s.hello}:

@@ -9,10 +9,10 @@ import (
 
 // connect opens a TCP connection to a peer.
 //
-// The kernel repeats a lost SYN after a second, so a connect that began during a partition
-// outlasts it by as much. Where an election may wait for it, another attempt begins each half
-// heartbeat timeout. The earlier ones go on, since the peer may only be far away, and the first
-// to end decides. The deadline of ctx bounds their number.
+// The kernel retransmits a lost SYN after a second, so a connect started during a partition can
+// outlast it by that much. For purposes that an election may wait for, a new attempt starts every
+// half heartbeat timeout. Earlier attempts continue, since the peer may just be far away, and the
+// first to finish decides. The deadline of ctx bounds their number.
 func (m *Mux) connect(ctx context.Context, to netip.AddrPort, p Purpose) (net.Conn, error) {
 	interval := m.Hello().Heartbeat / 2
 	if interval <= 0 || p != PurposeRaft && p != PurposePeer {

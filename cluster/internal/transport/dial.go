@@ -8,11 +8,10 @@ import (
 	"net/netip"
 )
 
-// Dial opens a stream to a peer. It takes at most 3 s. A RefusedError says that
-// somebody is there, but must not be talked to. Any other error means that nobody
-// was reached; that the port is closed (the process is gone, the machine is not)
-// is found with errors.Is(err, syscall.ECONNREFUSED). The caller closes the
-// stream.
+// Dial opens a stream to a peer, within 3 s. A RefusedError means that the other end was reached
+// but one side rejected the other. Any other error means that it was not reached; errors.Is(err,
+// syscall.ECONNREFUSED) identifies a closed port (the host is up, the process is gone). The caller
+// closes the stream.
 func (m *Mux) Dial(ctx context.Context, to netip.AddrPort, p Purpose) (Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTime)
 	defer cancel()
@@ -34,7 +33,7 @@ func (m *Mux) Dial(ctx context.Context, to netip.AddrPort, p Purpose) (Stream, e
 	return Stream{Conn: s, Hello: s.hello}, nil
 }
 
-// dialAs proves one of the keys.
+// dialAs connects and authenticates with one key.
 func (m *Mux) dialAs(ctx context.Context, as *identity, to netip.AddrPort, p Purpose) (*muxConn, error) {
 	conn, err := m.connect(ctx, to, p)
 	if err != nil {
@@ -48,7 +47,7 @@ func (m *Mux) dialAs(ctx context.Context, as *identity, to netip.AddrPort, p Pur
 	return s, err
 }
 
-// clientHandshake does TLS and the hellos on a connection of ours.
+// clientHandshake does TLS and the hellos on an outgoing connection.
 func (m *Mux) clientHandshake(ctx context.Context, c *rawConn, as *identity, p Purpose) (*muxConn, error) {
 	deadline, _ := ctx.Deadline()
 	c.SetDeadline(deadline)

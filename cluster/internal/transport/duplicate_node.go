@@ -10,24 +10,23 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// nodeProcess is which process had a node id, and where.
+// nodeProcess is the process that last used a node id, and its address.
 type nodeProcess struct {
 	boot ident.ID
 	addr netip.AddrPort
 	last time.Time
 }
 
-// register takes a stream among those that stand, unless another process has its
-// node id. A process that does not answer for its id any more has lost it, and
-// with it what is left of its streams. Two live ones happen when a data directory
-// is copied; the first stays.
+// register adds a stream to the open ones, unless another live process has its node id. A process
+// that no longer answers loses the id, and its remaining streams are closed. Two live processes
+// share an id when a data directory was copied; the first one keeps it.
 func (m *Mux) register(ctx context.Context, s *muxConn) *RefusedError {
 	for {
 		rival, refused := m.tryRegister(s)
 		if rival == nil {
 			return refused
 		}
-		// Whoever answers at its address now is what became of it.
+		// Probe the rival's address to see whether it is still alive.
 		if s.dialed != rival.addr && m.whoIsAt(ctx, rival.addr).Boot == rival.boot {
 			return &RefusedError{Reason: DuplicateNode, Hello: s.hello, Detail: duplicateNodeText(s.hello.Node, rival.addr, s.hello.Addr)}
 		}
@@ -58,8 +57,8 @@ func (m *Mux) tryRegister(s *muxConn) (rival *nodeProcess, refused *RefusedError
 	return nil, nil
 }
 
-// recordProcess remembers a process. Whoever has the key could make up nodes without
-// end: the one seen longest ago is forgotten then.
+// recordProcess remembers a peer's process. Anyone with the key could invent node ids without
+// limit, so the least recently seen is evicted at NodesMax.
 func (m *Mux) recordProcess(h Hello) {
 	if _, ok := m.processes[h.Node]; !ok && len(m.processes) >= NodesMax {
 		var oldest ident.ID
@@ -73,8 +72,8 @@ func (m *Mux) recordProcess(h Hello) {
 	m.processes[h.Node] = nodeProcess{boot: h.Boot, addr: h.Addr, last: time.Now()}
 }
 
-// whoIsAt asks who answers at an address now; the zero hello: nobody. A restarted node has
-// the address of its predecessor as a rule, so that this takes as long as a handshake.
+// whoIsAt returns the hello of the process at an address, or the zero Hello if none answers. A
+// restarted node usually keeps its address, so this normally takes only one handshake.
 func (m *Mux) whoIsAt(ctx context.Context, at netip.AddrPort) Hello {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
@@ -89,7 +88,7 @@ func (m *Mux) whoIsAt(ctx context.Context, at netip.AddrPort) Hello {
 	return Hello{}
 }
 
-// hasNode reports whether a process at an address has a node id now.
+// hasNode reports whether the process now at that address has the given node id.
 func (m *Mux) hasNode(ctx context.Context, id ident.ID, at netip.AddrPort) bool {
 	h := m.Hello()
 	return h.Node == id && h.Addr == at || m.whoIsAt(ctx, at).Node == id
@@ -101,18 +100,18 @@ func (m *Mux) dropProcess(node ident.ID, seen nodeProcess) {
 	if now := m.processes[node]; now.boot == seen.boot && now.addr == seen.addr {
 		delete(m.processes, node)
 	}
-	gone := m.streamsThat(func(s *muxConn) bool {
+	gone := m.streamsMatching(func(s *muxConn) bool {
 		return s.hello.Node == node && s.hello.Boot == seen.boot && s.hello.Addr == seen.addr
 	})
 	m.mu.Unlock()
 	for _, s := range gone {
-		s.raw.Close() // there is nobody to say good-bye to
+		s.raw.Close() // skip the TLS close_notify: the process is gone
 		_ = s.Close()
 	}
 }
 
-// streamsThat are those of a kind. It is called with mu held.
-func (m *Mux) streamsThat(is func(*muxConn) bool) (all []*muxConn) {
+// streamsMatching returns the streams for which is returns true. It is called with mu held.
+func (m *Mux) streamsMatching(is func(*muxConn) bool) (all []*muxConn) {
 	for s := range m.streams {
 		if is(s) {
 			all = append(all, s)
@@ -127,7 +126,7 @@ func (m *Mux) unregister(s *muxConn) {
 	m.mu.Unlock()
 }
 
-// duplicateNodeText tells what happens when a data directory is copied, and what to do.
+// duplicateNodeText describes a duplicate node id and how to fix it.
 func duplicateNodeText(node ident.ID, lives, claims netip.AddrPort) string {
 	return fmt.Sprintf("%s lives at %s and claims to at %s, too: stop the copy, and remove its data_dir/cluster", node, lives, claims)
 }

@@ -6,19 +6,19 @@ import (
 	"fmt"
 )
 
-// generationShift is where the count of a generation begins. What is below is random.
+// generationShift is the position of the counter within a generation. The lower bits are random.
 const generationShift = 32
 
-// NextGeneration is the generation that a recovery begins: greater than the one of
-// before, and another one than any other node's recovery begins at the same time.
-// Two logs that went their own ways in one generation would be taken for one.
+// NextGeneration returns the generation that a recovery starts: greater than now, and different
+// from that of a concurrent recovery on another node. Otherwise two diverged logs would be taken
+// for the same one.
 func NextGeneration(now uint64) uint64 {
 	var b [4]byte
 	_, _ = rand.Read(b[:]) // never returns an error
 	return (GenerationNumber(now)+1)<<generationShift | uint64(binary.BigEndian.Uint32(b[:]))
 }
 
-// GenerationNumber is a generation as people count: 1 as it was bootstrapped, and one more by each
+// GenerationNumber returns a generation's counter for display: 1 after bootstrap, plus one for each
 // recovery.
 func GenerationNumber(generation uint64) uint64 {
 	if n := generation >> generationShift; n > 0 {
@@ -27,9 +27,9 @@ func GenerationNumber(generation uint64) uint64 {
 	return generation
 }
 
-// generationMismatch says what is to be done about a peer of another generation. It is
-// for both ends, each in its own words. Of two recoveries that knew nothing of each
-// other the greater one counts, so that both ends say the same.
+// generationMismatch tells the operator what to do about a peer of another generation, from this
+// node's point of view. Of two independent recoveries the greater generation wins, so both ends
+// give the same advice.
 func (h Hello) generationMismatch(peer Hello) string {
 	ours, theirs := GenerationNumber(h.Generation), GenerationNumber(peer.Generation)
 	behind := h.Generation < peer.Generation
@@ -44,11 +44,11 @@ func (h Hello) generationMismatch(peer Hello) string {
 	return fmt.Sprintf("generation %d here, %d there: it is from before the cluster was recovered; stop pen there, remove %s, start it again", ours, theirs, WipeHint)
 }
 
-// WipeHint is what makes a node a new one.
+// WipeHint names what the operator removes to turn a node into a new one.
 const WipeHint = "the directory cluster in its data_dir"
 
-// reportNewerGeneration tells of a peer that belongs to a later generation. Its certificate is
-// one of the cluster's key.
+// reportNewerGeneration calls OnNewerGeneration if the refused peer belongs to a later generation.
+// The peer has already authenticated with the cluster key.
 func (m *Mux) reportNewerGeneration(r *RefusedError) {
 	if m.OnNewerGeneration == nil || r == nil || r.Reason != OtherFormation {
 		return

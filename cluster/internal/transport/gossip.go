@@ -21,7 +21,7 @@ import (
 	"pen/internal/ticks"
 )
 
-// Times of gossip. It informs; what moves the address is quicker and elsewhere.
+// Gossip's intervals and limits. Gossip is informational; failover uses faster mechanisms.
 const (
 	probeEvery  = 500 * time.Millisecond
 	gossipEvery = 500 * time.Millisecond
@@ -31,13 +31,13 @@ const (
 	streamTime  = time.Second
 	leaveTime   = 300 * time.Millisecond
 	membersMax  = 64             // beside this node
-	deadKept    = 24 * time.Hour // a member that is not listed
+	deadKept    = 24 * time.Hour // how long a dead member that is not a configured peer is remembered
 )
 
 // bye begins the message of a process that is about to stop; its boot id follows.
 const bye = "bye 1 "
 
-// aliveMessage is the message of a process that is there. Who gets it has noted the packet.
+// aliveMessage is a keepalive. Its content is ignored; the receiver records the packet's arrival.
 const aliveMessage = "here 1"
 
 // MemberState is what gossip knows of a node. It is some seconds late.
@@ -45,10 +45,10 @@ type MemberState uint8
 
 // The states.
 const (
-	Unseen MemberState = iota // listed, and never heard of
+	Unseen MemberState = iota // a configured peer that was never heard from
 	Alive
 	Dead // it does not answer
-	Left // it said good-bye
+	Left // it announced its shutdown
 )
 
 func (s MemberState) String() string { return [...]string{"unseen", "alive", "dead", "left"}[s] }
@@ -75,20 +75,19 @@ type Member struct {
 	Generation   uint64
 	Meta         Meta // as it was last heard
 
-	bye bool // this process has said it
+	bye bool // its process sent the bye message
 }
 
-// Gossip finds the other nodes and tells them about this one, for as long as it
-// runs: every listed peer that is not alive is called every two seconds, for
-// ever. Nothing may depend on it but what people read: it never moves the
-// address.
+// Gossip discovers the other nodes and publishes this node's metadata. It tries to rejoin every
+// configured peer that is not alive every two seconds, indefinitely. Its data is only for display:
+// it never moves the address.
 type Gossip struct {
 	mux  *Mux
 	log  *slog.Logger
 	name string // of the cluster
 	keys *memberlist.Keyring
 
-	hasNode func(ctx context.Context, id ident.ID, at netip.AddrPort) bool // that node is there
+	hasNode func(ctx context.Context, id ident.ID, at netip.AddrPort) bool // Mux.hasNode
 	wakeup  chan struct{}                                                  // there is something to announce or to log
 
 	mu      sync.Mutex       // guards what follows
@@ -101,8 +100,8 @@ type Gossip struct {
 	events  []event // to be logged
 }
 
-// NewGossip prepares gossip over a Mux, whose keys and name it has. The peers may
-// contain this node. Only one can run on a Mux.
+// NewGossip prepares gossip over a Mux, using the Mux's keys and cluster name. peers may include
+// this node. Only one Gossip can run on a Mux.
 func NewGossip(m *Mux, peers []netip.AddrPort, log *slog.Logger) *Gossip {
 	h := m.Hello()
 	g := &Gossip{
@@ -118,10 +117,10 @@ func NewGossip(m *Mux, peers []netip.AddrPort, log *slog.Logger) *Gossip {
 	return g
 }
 
-// event is what announce logs, as callbacks of memberlist must not.
+// event is a membership change queued for announce to log, since memberlist's callbacks must not.
 type event struct {
 	Member
-	rival netip.AddrPort // valid: another process has its id
+	rival netip.AddrPort // if valid, the address of another process with the same id
 }
 
 // SetMeta says what the others should see of this node. They see it within a
@@ -148,8 +147,8 @@ func (g *Gossip) Changed() <-chan struct{} {
 	return g.changed
 }
 
-// Members lists this node, every listed peer, in the order of the list, and
-// whoever else was heard of lately.
+// Members returns this node, all configured peers in their configured order, and any other node
+// heard from recently.
 func (g *Gossip) Members() []Member {
 	peers := g.listed()
 	g.mu.Lock()
@@ -193,8 +192,8 @@ func memberOf(h Hello, meta Meta) Member {
 	}
 }
 
-// Run gossips until ctx ends; then it says good-bye and returns nil. The Mux
-// must run as long.
+// Run gossips until ctx ends, then leaves the cluster and returns nil. The Mux must keep running
+// until then.
 func (g *Gossip) Run(ctx context.Context) error {
 	g.mu.Lock()
 	g.since = time.Now()
@@ -212,7 +211,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	g.mu.Lock()
 	g.list = list
 	g.mu.Unlock()
-	_ = g.mux.udp.SetReadDeadline(time.Time{}) // of who ran before
+	_ = g.mux.udp.SetReadDeadline(time.Time{}) // clear the deadline left by a previous Run
 	var running sync.WaitGroup
 	running.Go(transport.readPackets)
 	running.Go(transport.acceptStreams)
@@ -250,7 +249,7 @@ func (g *Gossip) config(t *gossipTransport) *memberlist.Config {
 	return c
 }
 
-// nameOf is what people call the node with an id.
+// nameOf returns the name of the node with that id, or the id if it has none.
 func (g *Gossip) nameOf(id string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -262,13 +261,13 @@ func (g *Gossip) nameOf(id string) string {
 	return id
 }
 
-// rejoin calls every listed peer that is not alive, for ever: memberlist forgets
-// the dead, and two halves of a healed network would never meet again.
+// rejoin keeps joining every configured peer that is not alive. memberlist forgets dead nodes, so
+// the two sides of a healed partition would otherwise never meet again.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		var calls sync.WaitGroup
 		for _, p := range g.missingPeers() {
-			calls.Go(func() { _, _ = list.Join([]string{p.String()}) }) // who is missing is known
+			calls.Go(func() { _, _ = list.Join([]string{p.String()}) }) // a failure only confirms that it is missing
 		}
 		calls.Wait()
 		select {
@@ -302,10 +301,10 @@ func (g *Gossip) aliveAt(p netip.AddrPort) bool {
 	return false
 }
 
-// announce tells the others what is new here, and logs what is new of them.
+// announce publishes changes of this node's metadata and logs membership events.
 func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 	defer g.logEvents(context.WithoutCancel(ctx))
-	// Not everything that is told comes by SetMeta.
+	// Compare the encoded metadata: changes of the hello do not come through SetMeta.
 	told := g.localMeta()
 	for {
 		select {
@@ -342,15 +341,15 @@ func (g *Gossip) logEvents(ctx context.Context) {
 			continue
 		}
 		about := []any{"member", e.Name, "id", e.ID, "addr", e.Addr}
-		if e.Meta.Version != "" { // told once it is in the cluster
+		if e.Meta.Version != "" { // published only once the node has joined the cluster
 			about = append(about, "version", e.Meta.Version)
 		}
 		g.log.Info("member "+e.State.String(), about...)
 	}
 }
 
-// leave lets the others know that this is not a failure. memberlist does not
-// tell them which it was, so they hear it from us, before or after.
+// leave tells the others that this is a shutdown, not a failure. memberlist's events do not
+// distinguish the two, so we send our own bye message, before and after leaving.
 func (g *Gossip) leave(list *memberlist.Memberlist) {
 	g.sayBye(list)
 	_ = list.Leave(leaveTime)
@@ -370,15 +369,15 @@ func (g *Gossip) Bye() {
 
 func (g *Gossip) sayBye(list *memberlist.Memberlist) {
 	h := g.mux.Hello()
-	// Not memberlist's own list: it changes what it has given out.
+	// Do not use list.Members: memberlist mutates the nodes that it returns.
 	for _, m := range g.Members() {
 		if m.State == Alive && m.ID != h.Node {
-			_ = list.SendToAddress(memberlist.Address{Addr: m.Addr.String()}, append([]byte(bye), h.Boot[:]...)) // without it, they see it die
+			_ = list.SendToAddress(memberlist.Address{Addr: m.Addr.String()}, append([]byte(bye), h.Boot[:]...)) // if it is lost, the peer shows this node as dead
 		}
 	}
 }
 
-// SendAlive sends a packet that says nothing but who it is from.
+// SendAlive sends a keepalive packet.
 func (g *Gossip) SendAlive(to netip.AddrPort) {
 	g.mu.Lock()
 	list := g.list
@@ -388,7 +387,7 @@ func (g *Gossip) SendAlive(to netip.AddrPort) {
 	}
 }
 
-// Ping asks a node for an answer in a packet, and waits for it: where connections pass, packets need not.
+// Ping sends a UDP ping and waits for the reply: UDP may be blocked where TCP is not.
 func (g *Gossip) Ping(id ident.ID, at netip.AddrPort) error {
 	g.mu.Lock()
 	list := g.list
@@ -400,7 +399,7 @@ func (g *Gossip) Ping(id ident.ID, at netip.AddrPort) error {
 	return err
 }
 
-// SetPeers says who is called from now on.
+// SetPeers replaces the list of configured peers.
 func (g *Gossip) SetPeers(peers []netip.AddrPort) {
 	unmapped := unmap(peers)
 	g.mu.Lock()

@@ -11,8 +11,8 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// gossipDelegate is what memberlist calls. It holds locks of its own then, so
-// nothing here waits, logs or calls it.
+// gossipDelegate implements memberlist's callbacks. memberlist holds its locks during them, so they
+// must not block, log or call back into it.
 type gossipDelegate struct{ g *Gossip }
 
 func (d gossipDelegate) NodeMeta(int) []byte                  { return d.g.localMeta() }
@@ -40,7 +40,7 @@ func (d gossipDelegate) NotifyMsg(b []byte) {
 	}
 }
 
-// onBye notes that a process said good-bye.
+// onBye records that a process announced its shutdown.
 func (g *Gossip) onBye(boot ident.ID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,7 +69,7 @@ func (g *Gossip) localMeta() []byte {
 func (g *Gossip) onNodeEvent(n *memberlist.Node, state MemberState) {
 	m, err := memberFrom(n)
 	if err != nil || m.ID == g.mux.Hello().Node {
-		return // it was let in, so it has no error
+		return // checkNode has already rejected nodes that do not parse
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -82,7 +82,7 @@ func (g *Gossip) onNodeEvent(n *memberlist.Node, state MemberState) {
 	g.setMember(m)
 }
 
-// setMember is how a member is from now on.
+// setMember stores a member's new state and signals the change.
 func (g *Gossip) setMember(m Member) {
 	now := time.Now()
 	old, known := g.members[m.ID]
@@ -119,7 +119,7 @@ func (g *Gossip) queueEvent(e event) {
 	g.wake()
 }
 
-// checkNode tells why a node can not be a member, nil if it can.
+// checkNode returns why a node cannot be a member, or nil.
 func (g *Gossip) checkNode(n *memberlist.Node) error {
 	m, err := memberFrom(n)
 	if err != nil {

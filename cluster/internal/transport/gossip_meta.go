@@ -47,7 +47,7 @@ func truncateText(s string, most int) string {
 	return s[:most]
 }
 
-// ReasonText is what a node gives as a reason, fit to be shown.
+// ReasonText sanitizes and truncates a reason from a peer for display.
 func ReasonText(s string) string { return truncateText(Sanitize(s), reasonMax) }
 
 // metadata is what gossip carries for a node. Later versions append fields.

@@ -21,11 +21,11 @@ type Purpose uint8
 const (
 	PurposeRaft      Purpose = 1 // log, votes, heartbeats
 	PurposeGossip    Purpose = 2 // streams of memberlist
-	PurposePeer      Purpose = 3 // changes on their way to the leader, figures on their way back
-	PurposeRelease   Purpose = 4 // "the address is free", see Stream.UnwrapTLS
-	PurposeBootstrap Purpose = 5 // who are you, promises, joining
+	PurposePeer      Purpose = 3 // changes forwarded to the leader, and statistics sent back
+	PurposeRelease   Purpose = 4 // a guard's release message, see Stream.UnwrapTLS
+	PurposeBootstrap Purpose = 5 // discovery, bootstrap promises and joining
 
-	// purposeProbe asks who is there and ends. Nobody accepts it.
+	// purposeProbe only exchanges hellos. It is never passed to Accept.
 	purposeProbe Purpose = 6
 )
 
@@ -72,10 +72,10 @@ type Hello struct {
 	Priority     int32
 	Witness      bool
 	StateVersion uint32 // the newest state level that it knows
-	Level        uint32 // the state level in use, as far as it has heard; zero: none said
+	Level        uint32 // the state level in use, as far as it knows; zero: not given
 }
 
-// Check reports whether a hello can be sent.
+// Check returns an error if the hello is invalid.
 func (h Hello) Check() error {
 	switch {
 	case h.Min == 0 || h.Min > h.Max:
@@ -109,8 +109,8 @@ func printable(s string) bool {
 	return true
 }
 
-// appendTo encodes the hello. Later versions append fields; the order of these
-// stays for ever, so that versions that do not fit can tell each other so.
+// appendTo encodes the hello. Later versions may only append fields, so that even incompatible
+// versions can read each other's hello and report the mismatch.
 func (h Hello) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint16(b, h.Min)
 	b = binary.BigEndian.AppendUint16(b, h.Max)
@@ -139,8 +139,7 @@ func boolByte(b bool) byte {
 
 func appendText(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) }
 
-// decodeHello reads what appendTo wrote; what follows it is of a later version
-// and passed over.
+// decodeHello reads what appendTo wrote, ignoring trailing fields of later versions.
 func decodeHello(b []byte) (Hello, error) {
 	f := fieldReader{b: b}
 	h := Hello{Min: f.u16(), Max: f.u16(), Cluster: f.text(), Formation: f.id(), Generation: f.u64(), Node: f.id(), Boot: f.id(), Name: f.text()}
@@ -161,7 +160,7 @@ func decodeHello(b []byte) (Hello, error) {
 	return h, h.Check()
 }
 
-// fieldReader takes fields off the front. After the end it gives zeros and says so.
+// fieldReader reads fields from the front of b. Past the end it returns zeros and sets short.
 type fieldReader struct {
 	b     []byte
 	short bool
@@ -184,10 +183,10 @@ func (f *fieldReader) u64() uint64  { return binary.BigEndian.Uint64(f.next(8)) 
 func (f *fieldReader) id() ident.ID { return ident.ID(f.next(16)) }
 func (f *fieldReader) text() string { return string(f.next(int(f.u8()))) }
 
-// helloReply is what the accepting end says to a hello: its own, and whether it goes
-// on. It is told even when it does not, so that both ends know what differs.
+// helloReply is the accepting end's reply: its own hello, and a reason if it refuses. The hello is
+// sent with a refusal too, so that both ends know what differs.
 type helloReply struct {
-	reason Reason // zero: welcome
+	reason Reason // zero: accepted
 	detail string
 	hello  Hello
 }
@@ -209,7 +208,7 @@ func decodeHelloReply(b []byte) (helloReply, error) {
 	return h, err
 }
 
-// Sanitize makes the words of a peer fit for a log line.
+// Sanitize makes text from a peer safe for a log line.
 func Sanitize(s string) string {
 	if len(s) > detailMax {
 		s = s[:detailMax]
@@ -256,8 +255,8 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return body, err
 }
 
-// CheckCompatible tells why a node must not talk to another, nil if it may. It sees only
-// the two hellos.
+// CheckCompatible returns why two nodes must not talk to each other, or nil. It uses only the two
+// hellos.
 func (h Hello) CheckCompatible(peer Hello) *RefusedError {
 	no := func(r Reason, format string, args ...any) *RefusedError {
 		return &RefusedError{Reason: r, Detail: fmt.Sprintf(format, args...), Hello: peer}
@@ -285,7 +284,7 @@ func (h Hello) CheckCompatible(peer Hello) *RefusedError {
 	return nil
 }
 
-// outdatedText tells why a node can not take part at a level.
+// outdatedText explains that the node's version is too old for the state level.
 func (h Hello) outdatedText(level uint32) string {
 	return fmt.Sprintf("state level %d is in use, %s knows up to %d: install a newer version there", level, cmp.Or(h.Name, h.Node.String()), max(h.StateVersion, 1))
 }

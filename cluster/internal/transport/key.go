@@ -17,14 +17,13 @@ import (
 	"strconv"
 )
 
-// Key is what the nodes of a cluster share and nobody else knows. Whoever has it
-// can join. It is never used itself: everything that protects something is
-// derived from it, each for one purpose.
+// Key is the cluster's shared secret. Anyone who has it can join. It is never used directly: a
+// separate secret is derived from it for each purpose.
 //
 // A Key does not show its value when it is printed or logged.
 type Key [32]byte
 
-// keyFileMax is more than any way to write a key down takes.
+// keyFileMax is the size limit of a key file, more than any valid one needs.
 const keyFileMax = 4096
 
 // GenerateKey makes a new key.
@@ -34,9 +33,9 @@ func GenerateKey() Key {
 	return k
 }
 
-// ReadKey reads a key from a file that others can not read: 64 hexadecimal
-// digits or 44 characters of base64, and nothing else but white space around it.
-// While the key is changed the one before it may follow; else old is zero.
+// ReadKey reads a key from a file that others cannot read: 64 hexadecimal digits or 44 characters
+// of base64, surrounded only by white space. During a key rotation the previous key may follow;
+// otherwise old is zero.
 func ReadKey(path string) (key, old Key, err error) {
 	b, err := readKeyFile(path)
 	if err == nil {
@@ -68,7 +67,7 @@ func parseKeys(b []byte) (key, old Key, err error) {
 }
 
 func readKeyFile(path string) ([]byte, error) {
-	// Looked at before it is opened, too: opening a pipe waits for its writer.
+	// Stat before opening, too: opening a FIFO would block until it has a writer.
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -78,7 +77,7 @@ func readKeyFile(path string) ([]byte, error) {
 	}
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, fmt.Errorf("%w: the user that pen runs as has to read it: %s", err, keyRights(path))
+		return nil, fmt.Errorf("%w: the user that pen runs as has to read it: %s", err, keyPermissionHint(path))
 	}
 	if err != nil {
 		return nil, err
@@ -87,22 +86,21 @@ func readKeyFile(path string) ([]byte, error) {
 	if info, err = f.Stat(); err != nil {
 		return nil, err
 	}
-	if mode := info.Mode().Perm(); mode&0o027 != 0 && runtime.GOOS != "windows" { // it says nothing there
-		return nil, fmt.Errorf("%s: mode %04o lets others at it: %s", path, mode, keyRights(path))
+	if mode := info.Mode().Perm(); mode&0o027 != 0 && runtime.GOOS != "windows" { // mode bits mean nothing on Windows
+		return nil, fmt.Errorf("%s: mode %04o lets others at it: %s", path, mode, keyPermissionHint(path))
 	}
 	return io.ReadAll(io.LimitReader(f, keyFileMax+1))
 }
 
-// keyRights is what to type so that pen reads a key and others do not.
-func keyRights(path string) string {
+// keyPermissionHint returns the shell command that gives a key file the right permissions.
+func keyPermissionHint(path string) string {
 	return fmt.Sprintf("chown root:%s %s && chmod 0640 %[2]s", readerGroup(), path)
 }
 
 // serviceGroup is the group of the user that the unit runs pen as.
 const serviceGroup = "pen"
 
-// ProtectKey closes the file of a key to all but those who need it: its owner, and where root
-// makes it for the service, the service's group.
+// ProtectKey restricts a key file to its owner and, if root creates it, the service's group.
 func ProtectKey(f *os.File) error {
 	if err := f.Chmod(0o600); err != nil || os.Geteuid() != 0 {
 		return err
@@ -118,8 +116,8 @@ func ProtectKey(f *os.File) error {
 	return errors.Join(f.Chown(-1, gid), f.Chmod(0o640))
 }
 
-// readerGroup is the group that has to read the key: for root that of the service, if
-// there is one, and otherwise that of this process. It is a name if there is one.
+// readerGroup returns the group that must be able to read the key: for root the service's group if
+// it exists, otherwise this process's group. It returns a name if there is one, else the gid.
 func readerGroup() string {
 	if _, err := user.LookupGroup(serviceGroup); err == nil && os.Geteuid() == 0 {
 		return serviceGroup
@@ -134,7 +132,7 @@ func readerGroup() string {
 // ParseKey reads a key from the content of a key file. The error never shows
 // what was there.
 func ParseKey(b []byte) (Key, error) {
-	text := bytes.TrimSpace(bytes.TrimPrefix(b, []byte("\ufeff"))) // some editors begin with that mark
+	text := bytes.TrimSpace(bytes.TrimPrefix(b, []byte("\ufeff"))) // some editors write a byte order mark
 	var raw []byte
 	var err error
 	switch {
@@ -182,14 +180,14 @@ func (k Key) Derive(purpose string, size int) []byte {
 	return b
 }
 
-// The purposes. What is exchanged in the open tells nothing about the others.
+// authority is the seed of the certificate authority's key. Each purpose has its own derived
+// secret, so one that is sent in the clear reveals nothing about the others.
 func (k Key) authority() []byte { return k.Derive("certificate authority", 32) }
 
-// gossip belongs to one cluster of those that use the key.
+// gossip is the gossip encryption key. It differs between clusters that share a Key.
 func (k Key) gossip(name string) []byte { return k.Derive("gossip "+name, 32) }
 
 const labelPrefix = "pen-"
 
-// label is a name for the key that may be seen by anybody. Two nodes that differ
-// in it have different keys.
+// label is a public fingerprint of the key. Nodes with different labels have different keys.
 func (k Key) label() string { return labelPrefix + hex.EncodeToString(k.Derive("label", 16)) }

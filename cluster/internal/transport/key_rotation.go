@@ -6,7 +6,9 @@ import (
 	"net/netip"
 )
 
-// dial does not look at who else is connected. A peer may have only one of two keys.
+// dial connects and authenticates, without the check for duplicate node ids. If the peer rejects
+// the current key it tries the other one: during a key rotation a peer may have only one of the
+// two.
 func (m *Mux) dial(ctx context.Context, to netip.AddrPort, p Purpose) (*muxConn, error) {
 	first := m.identity.Load()
 	s, err := m.dialAs(ctx, first, to, p)
@@ -22,7 +24,8 @@ func (m *Mux) dial(ctx context.Context, to netip.AddrPort, p Purpose) (*muxConn,
 			continue
 		}
 		if other == m.identities[0] {
-			// The key is changed on one node after the other. Where the old one is gone, all have the new one.
+			// Keys are rotated node by node. Once a peer has dropped the old key, all have the new
+			// one.
 			m.useNewKey(first, other)
 		}
 		return s, nil
@@ -30,7 +33,7 @@ func (m *Mux) dial(ctx context.Context, to netip.AddrPort, p Purpose) (*muxConn,
 	return nil, err
 }
 
-// useNewKey begins with the new key from now on.
+// useNewKey makes the new key the first that dial tries.
 func (m *Mux) useNewKey(before, now *identity) {
 	if !m.identity.CompareAndSwap(before, now) {
 		return
@@ -41,10 +44,10 @@ func (m *Mux) useNewKey(before, now *identity) {
 	}
 }
 
-// Key is the one that all peers know, as far as this node has heard.
+// Key returns the key that all peers have, as far as this node knows.
 func (m *Mux) Key() Key { return m.identity.Load().key }
 
-// Keys are all that count, the newest first.
+// Keys returns all accepted keys, the newest first.
 func (m *Mux) Keys() (all []Key) {
 	for _, id := range m.identities {
 		all = append(all, id.key)

@@ -1,5 +1,5 @@
-// Package transport is the one port of a node: streams and packets between those who have
-// the same key, and gossip about who is there.
+// Package transport implements a node's single cluster port: authenticated streams and packets
+// between nodes that share the key, and gossip about membership.
 package transport
 
 import (
@@ -19,28 +19,28 @@ import (
 // DefaultPort is the one port of the cluster, TCP and UDP.
 const DefaultPort = 7950
 
-// What others can take from us at most. Addresses of the list of peers have
-// their own share of handshakes, so that strangers can not take theirs.
+// Limits on the resources that remote hosts can use. Configured peers have their own handshake
+// quota, so that other hosts cannot exhaust it.
 const (
 	handshakeTime  = 3 * time.Second // from the connect to the end of the hellos
-	handshakeBytes = 16 << 10        // read from one connection until then
-	handshakesMax  = 64              // at once, of all strangers together
-	handshakesEach = 16              // at once, of one address
-	streamsEach    = 64              // accepted from one node that has proved itself
-	NodesMax       = 64              // remembered
-	acceptBacklog  = 16              // of one purpose that nobody has taken yet
-	probeTime      = time.Second     // for a process to show that it lives
+	handshakeBytes = 16 << 10        // read from one connection during that time
+	handshakesMax  = 64              // concurrent, of all non-peers together
+	handshakesEach = 16              // concurrent, per address
+	streamsEach    = 64              // accepted streams per authenticated node
+	NodesMax       = 64              // nodes remembered
+	acceptBacklog  = 16              // streams per purpose waiting for Accept
+	probeTime      = time.Second     // for a process to answer a probe
 	closeTime      = 100 * time.Millisecond
 	pauseFirst     = 5 * time.Millisecond
 	pauseMax       = 100 * time.Millisecond
 )
 
-// MuxConfig is what a Mux is made of.
+// MuxConfig configures a Mux.
 type MuxConfig struct {
 	Key    Key
-	OldKey Key            // that some peers may still have alone; zero: none
+	OldKey Key            // the previous key, during a key rotation; zero: none
 	Listen netip.AddrPort // where others reach this node; its own connections leave from this address, too
-	Peers  []netip.Addr   // who is expected
+	Peers  []netip.Addr   // addresses of the configured peers
 	// Hello is what this node says about itself. Min, Max, Purpose and, where it
 	// is missing, Addr are filled in.
 	Hello   Hello
@@ -48,32 +48,31 @@ type MuxConfig struct {
 	Network Network // nil: the kernel's
 }
 
-// Mux is the one port of a node, TCP and UDP. What comes out of it are streams
-// of peers that have the same key, belong to the same cluster, speak a common
-// protocol and are who they say they are. No byte of others reaches anything
-// else, and what they can take is bounded. Its methods may be called by any
-// goroutine.
+// Mux is a node's single cluster port, TCP and UDP. It yields streams only from authenticated peers
+// that have the same key, belong to the same cluster and speak a common protocol. Data from other
+// hosts goes no further, and the resources they can use are bounded. Its methods are safe for
+// concurrent use.
 type Mux struct {
 	log               *slog.Logger
 	network           Network
 	identities        []*identity              // one for each key, the newest first
 	server            *tls.Config              // for all of them
-	identity          atomic.Pointer[identity] // with which this node begins; see dial
+	identity          atomic.Pointer[identity] // the one that dial tries first
 	localAddr         netip.Addr
-	knownPeers        atomic.Pointer[map[netip.Addr]bool] // who is expected
+	knownPeers        atomic.Pointer[map[netip.Addr]bool] // addresses of the configured peers
 	tcp               net.Listener
 	udp               net.PacketConn
 	accepted          map[Purpose]chan Stream
 	refusals          refusals
-	OnKeyChange       func()           // Key is another one; nil: nobody wants to know; set before Run
-	OnNewerGeneration func(peer Hello) // one of a later generation was met; nil: nobody wants to know; set before Run
+	OnKeyChange       func()           // called when Key changes; may be nil; set before Run
+	OnNewerGeneration func(peer Hello) // called for a peer of a later generation; may be nil; set before Run
 
 	mu          sync.Mutex // guards what follows
 	hello       Hello
 	handshaking []*rawConn // accepted and not yet through their hellos, oldest first
 	streams     map[*muxConn]struct{}
-	processes   map[ident.ID]nodeProcess     // the process that each node was last
-	lastPackets map[netip.AddrPort]time.Time // when a sealed packet last came from an expected address
+	processes   map[ident.ID]nodeProcess     // the last known process of each node
+	lastPackets map[netip.AddrPort]time.Time // arrival of the last authenticated packet from each peer
 	closed      bool
 }
 
@@ -111,7 +110,7 @@ func NewMux(cfg MuxConfig) (*Mux, error) {
 			return nil, fmt.Errorf("cluster port: %w", err)
 		}
 		m.identities = append(m.identities, id)
-		m.identity.Store(id) // the oldest: all peers know it as long as one has no other
+		m.identity.Store(id) // ends as the oldest key, which all peers know until one drops it
 	}
 	m.server = serverConfig(m.identities)
 	if err := m.listen(cfg.Listen); err != nil {
@@ -123,8 +122,8 @@ func NewMux(cfg MuxConfig) (*Mux, error) {
 	return m, nil
 }
 
-// listen opens both halves of the port. When the kernel chooses it, the number
-// may be taken in the other half.
+// listen opens the TCP and the UDP socket. A TCP port chosen by the kernel may be in use for UDP,
+// so it then retries.
 func (m *Mux) listen(at netip.AddrPort) error {
 	tries := 1
 	if at.Port() == 0 {
@@ -159,21 +158,20 @@ func (m *Mux) SetFormation(id ident.ID, generation uint64) {
 	m.UpdateHello(func(h *Hello) { h.Formation, h.Generation = id, generation })
 }
 
-// UpdateHello makes this node say something else of itself. Streams of peers that do
-// not fit any more are closed.
+// UpdateHello changes this node's hello, and closes the streams of peers that are no longer
+// compatible.
 func (m *Mux) UpdateHello(what func(*Hello)) {
 	m.mu.Lock()
 	what(&m.hello)
-	gone := m.streamsThat(func(s *muxConn) bool { return m.hello.CheckCompatible(s.hello) != nil })
+	gone := m.streamsMatching(func(s *muxConn) bool { return m.hello.CheckCompatible(s.hello) != nil })
 	m.mu.Unlock()
 	for _, s := range gone {
 		_ = s.Close()
 	}
 }
 
-// Accept gives the streams that peers opened for a purpose. Whoever takes one
-// closes it. A stream that nobody takes in time is closed. The channel is closed
-// when Run ends.
+// Accept returns the incoming streams for a purpose. The receiver must close each stream; one that
+// is not received in time is closed. The channel is closed when Run ends.
 func (m *Mux) Accept(p Purpose) <-chan Stream {
 	if m.accepted[p] == nil {
 		panic("cluster: accept " + p.String())
@@ -181,14 +179,14 @@ func (m *Mux) Accept(p Purpose) <-chan Stream {
 	return m.accepted[p]
 }
 
-// Refused lists who was refused lately, the latest first.
+// Refused returns the recent refusals, the latest first.
 func (m *Mux) Refused() []Refusal { return m.refusals.list() }
 
 // RefusedTotal counts refusals by reason since the start.
 func (m *Mux) RefusedTotal() map[Reason]uint64 { return m.refusals.totals() }
 
-// Run serves the port until ctx ends. Then it closes the port and all streams,
-// waits for what it started and returns nil. Any error is one of the port.
+// Run serves the port until ctx ends. Then it closes the port and all streams, waits for its
+// goroutines and returns nil. An error means that the listener failed.
 func (m *Mux) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -208,7 +206,7 @@ func (m *Mux) Run(ctx context.Context) error {
 	return err
 }
 
-// Close gives up a Mux that is not run.
+// Close releases a Mux on which Run was never called.
 func (m *Mux) Close() error {
 	m.shutdown()
 	return nil
@@ -221,13 +219,13 @@ func (m *Mux) isClosed() bool {
 	return m.closed
 }
 
-// shutdown closes everything, so that whoever waits for any of it stops waiting.
+// shutdown closes all sockets and streams, which unblocks their users.
 func (m *Mux) shutdown() {
 	m.mu.Lock()
 	m.closed = true
 	waiting := m.handshaking
 	m.handshaking = nil
-	streams := m.streamsThat(func(*muxConn) bool { return true })
+	streams := m.streamsMatching(func(*muxConn) bool { return true })
 	m.mu.Unlock()
 	m.tcp.Close()
 	_ = m.udp.Close()
@@ -241,8 +239,8 @@ func (m *Mux) shutdown() {
 	closing.Wait()
 }
 
-// SetPeers says who is expected from now on, and what of this node's hello
-// follows the list. Streams that stand keep the hello that they began with.
+// SetPeers replaces the configured peers, and this node's priority and witness flag, which come
+// from the same list. Open streams keep the hello that they began with.
 func (m *Mux) SetPeers(peers []netip.Addr, priority int32, witness bool) {
 	known := addrSet(peers)
 	m.knownPeers.Store(&known)
@@ -251,7 +249,7 @@ func (m *Mux) SetPeers(peers []netip.Addr, priority int32, witness bool) {
 	m.hello.Priority, m.hello.Witness = priority, witness
 }
 
-// addrSet is a set of the addresses as connections have them.
+// addrSet returns the addresses as a set, normalized like a connection's remote address.
 func addrSet(peers []netip.Addr) map[netip.Addr]bool {
 	known := map[netip.Addr]bool{}
 	for _, p := range peers {
@@ -263,7 +261,7 @@ func addrSet(peers []netip.Addr) map[netip.Addr]bool {
 // isPeer reports whether an address is one of a peer.
 func (m *Mux) isPeer(a netip.Addr) bool { return (*m.knownPeers.Load())[a] }
 
-// RecordPacket notes a packet that has the key, of an expected address.
+// RecordPacket records the arrival of an authenticated packet from a configured peer.
 func (m *Mux) RecordPacket(from netip.AddrPort) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -275,7 +273,7 @@ func (m *Mux) RecordPacket(from netip.AddrPort) {
 	}
 }
 
-// LastPacket is when one last came from an address.
+// LastPacket returns when the last such packet arrived from an address.
 func (m *Mux) LastPacket(a netip.AddrPort) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -12,16 +12,16 @@ const (
 	OtherVersion   Reason = 3  // no protocol in common
 	DuplicateNode  Reason = 4  // two live processes with one node id
 	OtherFormation Reason = 5  // the same name, bootstrapped or recovered apart
-	Itself         Reason = 6  // a node that called itself
-	NotTLS         Reason = 7  // something else speaks there
-	NoCertificate  Reason = 8  // TLS, but nobody we know
+	Itself         Reason = 6  // a node that dialled itself
+	NotTLS         Reason = 7  // the other end does not speak TLS
+	NoCertificate  Reason = 8  // TLS without a client certificate
 	BadHello       Reason = 9  // the key is right, the hello is not
 	TooSlow        Reason = 10 // no hello in time
 	TooMuch        Reason = 11 // more bytes than a handshake has
 	TooMany        Reason = 12 // more connections than one peer may have
-	Busy           Reason = 13 // nobody took the connection in time
-	Closed         Reason = 14 // gone before it said who it is
-	BadPacket      Reason = 15 // a packet that was not sealed with our key for our cluster
+	Busy           Reason = 13 // the stream was not accepted in time
+	Closed         Reason = 14 // closed before its hello
+	BadPacket      Reason = 15 // a packet not encrypted with our key for our cluster
 
 	reasonEnd Reason = 16
 )
@@ -42,8 +42,8 @@ func (r Reason) String() string {
 // MarshalText makes documents and logs show what String shows.
 func (r Reason) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
-// RefusedError is the error of Dial when the two ends found that they must not
-// talk. Any other error means that the peer was not reached, see Mux.Dial.
+// RefusedError is the error of Dial when one end rejected the other. Any other error means that the
+// peer was not reached, see Mux.Dial.
 type RefusedError struct {
 	Reason Reason
 	Detail string // what differs

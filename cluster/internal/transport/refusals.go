@@ -16,13 +16,13 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// Refusal is what happened with one address for one reason.
+// Refusal summarizes the refused connections of one address for one reason.
 type Refusal struct {
 	Peer   netip.Addr `json:"peer"`
 	Reason Reason     `json:"reason"`
-	Detail string     `json:"detail,omitempty"` // what differs, at the last time
-	Node   ident.ID   `json:"node"`             // what the peer called itself; zero: it did not come that far
-	Dialed bool       `json:"dialed"`           // we had called, at the last time
+	Detail string     `json:"detail,omitempty"` // what differed, the last time
+	Node   ident.ID   `json:"node"`             // the id that the peer gave; zero: it did not get that far
+	Dialed bool       `json:"dialed"`           // this node had dialled, the last time
 	First  time.Time  `json:"first"`
 	Last   time.Time  `json:"last"`
 	Count  uint64     `json:"count"`
@@ -41,8 +41,7 @@ func (r Refusal) String() string {
 	return s
 }
 
-// merge takes in what happened with the same address for the same reason when
-// the other end had called.
+// merge combines the incoming and the outgoing refusals of one address and reason.
 func (r Refusal) merge(o Refusal) Refusal {
 	if o.Last.After(r.Last) {
 		r, o = o, r
@@ -56,16 +55,16 @@ func (r Refusal) merge(o Refusal) Refusal {
 	return r
 }
 
-// Bounds: an attacker makes neither the table nor the log grow, nor the noise
-// push out what somebody has to mend.
+// Limits that keep an attacker from growing the table or the log, and keep noise (see isNoise) from
+// evicting refusals that an operator must fix.
 const (
-	refusalsMax  = 32          // of noise; and as many of the rest
-	refusalAgain = time.Minute // one address, one reason: logged once in
-	linesMax     = 10          // logged in
+	refusalsMax  = 32          // entries for noise, and as many for the rest
+	refusalAgain = time.Minute // between two log lines for one address and reason
+	linesMax     = 10          // log lines per linesWindow
 	linesWindow  = 10 * time.Second
 )
 
-// lineLimit bounds what is logged because of others.
+// lineLimit rate-limits log lines caused by remote hosts.
 type lineLimit struct {
 	since time.Time
 	lines int
@@ -91,7 +90,7 @@ type refusalEntry struct {
 	logged time.Time
 }
 
-// refusals remembers, counts and logs who was refused.
+// refusals records, counts and logs refused connections.
 type refusals struct {
 	log *slog.Logger
 
@@ -111,7 +110,7 @@ func (r *refusals) add(peer netip.Addr, e *RefusedError, dialed bool) {
 	}
 	key := refusalKey{peer, e.Reason, dialed}
 	if e.Reason == BadPacket {
-		key.peer = netip.Addr{} // whose address it bears is anybody's guess
+		key.peer = netip.Addr{} // a UDP source address may be forged
 	}
 	entry := r.entry(key, now)
 	entry.Peer, entry.Detail, entry.Node, entry.Last = peer, e.Detail, e.Hello.Node, now
@@ -134,8 +133,7 @@ func (r *refusals) add(peer netip.Addr, e *RefusedError, dialed bool) {
 	r.log.Log(context.Background(), e.Reason.level(), "cluster connection refused", args...)
 }
 
-// level: a mistake of the operator's is worth a warning, noise of the network is
-// not.
+// level returns the log level: an operator's mistake deserves a warning, network noise does not.
 func (r Reason) level() slog.Level {
 	switch {
 	case r == DuplicateNode:
@@ -157,7 +155,7 @@ func (r Reason) isNoise() bool {
 	return false
 }
 
-// entry finds or makes room for one.
+// entry returns the entry for k, creating it and evicting the oldest of its class if necessary.
 func (r *refusals) entry(k refusalKey, now time.Time) *refusalEntry {
 	if e := r.entries[k]; e != nil {
 		return e
@@ -213,7 +211,7 @@ func (r *refusals) totals() map[Reason]uint64 {
 	return out
 }
 
-// acceptFailed logs that the port itself does not work, now and then.
+// acceptFailed logs a failed accept, rate-limited.
 func (r *refusals) acceptFailed(err error) {
 	r.mu.Lock()
 	loud := r.lines.allow(time.Now())

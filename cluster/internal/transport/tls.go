@@ -19,18 +19,17 @@ import (
 // alpn keeps us and other users of TLS apart, should one meet the other's port.
 const alpn = "pen-cluster"
 
-// The certificates do not expire: whoever has the key mints a new one whenever it
-// likes, so an end would protect nobody, and nodes whose clocks are wrong (after
-// a start without a battery, say) could not talk. No clock is asked.
+// The certificates do not expire. Any holder of the key can issue a new one, so expiry would
+// protect nothing, and it would lock out nodes with a wrong clock (after booting without an RTC
+// battery, say). Verification uses the fixed time certNow.
 var (
 	certStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 	certEnd   = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) // "none", RFC 5280 4.1.2.5
 	certNow   = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 )
 
-// identity is how a node proves that it has the key, and finds out whether
-// others do: a certificate that lives in memory only, signed by an authority
-// that every holder of the key can be.
+// identity is the TLS configuration with which a node proves that it has the key, and verifies that
+// peers do: an in-memory certificate, signed by a CA that is derived from the key.
 type identity struct {
 	key    Key
 	label  string
@@ -83,8 +82,8 @@ func serverConfig(identities []*identity) *tls.Config {
 				return id.server, nil
 			}
 		}
-		// It has another key and says so. Nothing is signed for it: it is told
-		// "unrecognized name".
+		// The SNI is the label of another key. Offer no certificate, so that the client gets the
+		// alert "unrecognized name".
 		if c, ok := hi.Conn.(*rawConn); ok {
 			c.otherKey.Store(true)
 		}
@@ -95,7 +94,7 @@ func serverConfig(identities []*identity) *tls.Config {
 	return cfg
 }
 
-// authority is the same certificate and key on every node that has the key.
+// authority derives the CA certificate and private key, which are the same on every node.
 func authority(key Key) (*x509.Certificate, ed25519.PrivateKey, error) {
 	private := ed25519.NewKeyFromSeed(key.authority())
 	template := &x509.Certificate{
@@ -111,8 +110,7 @@ func authority(key Key) (*x509.Certificate, ed25519.PrivateKey, error) {
 	return cert, private, err
 }
 
-// issueCert makes the certificate of a process. It names the node, and the key as
-// every certificate of the cluster does.
+// issueCert issues this process's certificate. Its DNS names are the node id and the key's label.
 func issueCert(ca *x509.Certificate, caKey ed25519.PrivateKey, node ident.ID, label string) (tls.Certificate, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -141,11 +139,10 @@ func certNodeID(c *tls.Conn) (ident.ID, error) {
 	return ident.ID{}, errors.New("a certificate without a node id")
 }
 
-// certAlerts are what a peer says to a certificate that it does not accept.
+// certAlerts are the TLS alerts with which a peer rejects our certificate.
 var certAlerts = []string{"bad certificate", "unknown certificate authority", "certificate required"}
 
-// acceptRefusal finds the reason for a handshake that an accepted connection did not
-// get through.
+// acceptRefusal classifies a failed handshake on an incoming connection.
 func acceptRefusal(c *rawConn, err error) *RefusedError {
 	var header tls.RecordHeaderError
 	var cert *tls.CertificateVerificationError
@@ -170,8 +167,8 @@ func acceptRefusal(c *rawConn, err error) *RefusedError {
 	return &RefusedError{Reason: NotTLS, Detail: Sanitize(err.Error())}
 }
 
-// dialRefusal does the same for a connection of ours; nil: nothing was refused, the
-// peer was not there or went away.
+// dialRefusal classifies a failed handshake on an outgoing connection. It returns nil if nothing
+// was refused: the peer was unreachable or went away.
 func dialRefusal(err error) *RefusedError {
 	var header tls.RecordHeaderError
 	var cert *tls.CertificateVerificationError

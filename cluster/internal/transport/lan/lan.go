@@ -1,5 +1,4 @@
-// Package lan is a network in memory for the one port of a node, in bubbles where time is
-// not real.
+// Package lan is an in-memory transport.Network for tests that run a real Mux in a synctest bubble.
 package lan
 
 import (
@@ -12,8 +11,8 @@ import (
 	"time"
 )
 
-// Net is a network in memory, for bubbles where time is not real. A cut takes
-// effect on what is dialled and sent from then on, and ends what stands.
+// Net is an in-memory network. A partition blocks new dials and packets, and closes established
+// connections.
 type Net struct {
 	Mu      sync.Mutex // guards what follows
 	ports   map[netip.AddrPort]*Port
@@ -22,7 +21,7 @@ type Net struct {
 	Cut     func(a, b netip.Addr) bool
 }
 
-// New makes one without cuts.
+// New returns a Net without partitions.
 func New() *Net {
 	return &Net{ports: map[netip.AddrPort]*Port{}, sockets: map[netip.AddrPort]*socket{}, conns: map[*conn]struct{}{}, Cut: func(_, _ netip.Addr) bool { return false }}
 }
@@ -46,7 +45,7 @@ func (l *Net) Partition(cut func(a, b netip.Addr) bool) {
 	}
 }
 
-// Port is one that listens.
+// Port is a listener on a Net.
 type Port struct {
 	lan    *Net
 	at     netip.AddrPort
@@ -55,7 +54,7 @@ type Port struct {
 	once   sync.Once
 }
 
-// Listen is of transport.Network.
+// Listen implements transport.Network.
 func (l *Net) Listen(at netip.AddrPort) (net.Listener, error) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
@@ -67,7 +66,7 @@ func (l *Net) Listen(at netip.AddrPort) (net.Listener, error) {
 	return p, nil
 }
 
-// Accept is of net.Listener.
+// Accept implements net.Listener.
 func (p *Port) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.Queue:
@@ -77,7 +76,7 @@ func (p *Port) Accept() (net.Conn, error) {
 	}
 }
 
-// Close is of net.Listener.
+// Close implements net.Listener.
 func (p *Port) Close() error {
 	p.once.Do(func() {
 		p.lan.Mu.Lock()
@@ -88,10 +87,10 @@ func (p *Port) Close() error {
 	return nil
 }
 
-// Addr is of net.Listener.
+// Addr implements net.Listener.
 func (p *Port) Addr() net.Addr { return net.TCPAddrFromAddrPort(p.at) }
 
-// Dial is of transport.Network.
+// Dial implements transport.Network.
 func (l *Net) Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
 	l.Mu.Lock()
 	p, cut := l.ports[to], l.Cut(from, to.Addr())
@@ -155,7 +154,7 @@ type socket struct {
 	moved chan struct{} // closed when until changes
 }
 
-// ListenPacket is of transport.Network.
+// ListenPacket implements transport.Network.
 func (l *Net) ListenPacket(at netip.AddrPort) (net.PacketConn, error) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()

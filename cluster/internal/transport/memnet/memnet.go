@@ -1,4 +1,4 @@
-// Package memnet is a network in memory for tests, where time is theirs.
+// Package memnet is an in-memory transport.Streams that replaces the Mux in tests with fake time.
 package memnet
 
 import (
@@ -16,19 +16,19 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// Net is a network in memory: streams with delays, one-way cuts, and ends
-// that vanish with or without a word.
+// Net is an in-memory network: streams with delays, one-way partitions, and hosts that go away with
+// or without closing their connections.
 type Net struct {
 	Mu    sync.Mutex
 	Rng   *rand.Rand
 	Slow  int // percent of slow chunks
 	Cut   map[[2]int]bool
-	Hosts map[netip.AddrPort]*Host // who listens
+	Hosts map[netip.AddrPort]*Host // the running hosts
 	off   map[int]bool             // hosts without power
 	conns map[*conn]bool
 }
 
-// Host is one life of one node on the network.
+// Host is one run of one node on the network.
 type Host struct {
 	net    *Net
 	place  int
@@ -51,7 +51,7 @@ func Addr(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), transport.DefaultPort)
 }
 
-// Host begins a life of a host, which says that of itself.
+// Host starts host i with the given hello.
 func (n *Net) Host(i int, h transport.Hello) *Host {
 	m := &Host{net: n, place: i, addr: Addr(i), Hello: h, accept: map[transport.Purpose]chan transport.Stream{}}
 	for p := transport.PurposeRaft; p <= transport.PurposeBootstrap; p++ {
@@ -71,7 +71,7 @@ func (n *Net) Delay() time.Duration { // mu held
 	return time.Duration(n.Rng.Intn(1500)) * time.Microsecond
 }
 
-// Vanish takes a life off the network. With power lost nobody is told.
+// Vanish takes the host off the network. If power is set, its peers get no EOF.
 func (m *Host) Vanish(power bool) {
 	n := m.net
 	n.Mu.Lock()
@@ -93,10 +93,10 @@ func (m *Host) Vanish(power bool) {
 	}
 }
 
-// Accept gives what others have dialled.
+// Accept returns the incoming streams for a purpose.
 func (m *Host) Accept(p transport.Purpose) <-chan transport.Stream { return m.accept[p] }
 
-// Dial connects to who listens at an address.
+// Dial connects to the host at an address.
 func (m *Host) Dial(ctx context.Context, to netip.AddrPort, p transport.Purpose) (transport.Stream, error) {
 	n := m.net
 	n.Mu.Lock()
