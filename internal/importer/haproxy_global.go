@@ -43,8 +43,8 @@ func (h *haproxy) globalWord(s *statement) {
 			h.env.set[s.arg(1)] = s.arg(2)
 		}
 		h.markTranslated(s.at)
-	case t.take != nil:
-		t.take(h.global, s)
+	case t.translate != nil:
+		t.translate(h.global, s)
 	default:
 		h.notes.add(t.severity, s.at, s.subject(1), t.text)
 	}

@@ -161,7 +161,7 @@ func (s *scanner) variable() error {
 	return nil
 }
 
-// haproxySection are the words that begin a section.
+// haproxySections are the words that begin a section.
 var haproxySections = map[string]bool{
 	"global": true, "defaults": true, "listen": true, "frontend": true, "backend": true,
 	"peers": true, "resolvers": true, "userlist": true, "mailers": true, "program": true, "cache": true, "ring": true,

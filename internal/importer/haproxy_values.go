@@ -63,7 +63,7 @@ func parseSize(text string) (int, error) {
 	return int(min(n<<shift, math.MaxInt32)), nil
 }
 
-// parsePort reads a port, or a range of them.
+// parsePorts reads a port, or a range of them.
 func parsePorts(text string) (first, last int, err error) {
 	low, high, isRange := strings.Cut(text, "-")
 	if !isRange {

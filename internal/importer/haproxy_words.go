@@ -6,9 +6,9 @@ import (
 
 // treatment is what becomes of a word of haproxy.
 type treatment struct {
-	severity severity
-	text     string                   // what is to be said, if it is not taken over
-	take     func(*proxy, *statement) // takes it over
+	severity  severity
+	text      string                   // what is to be said, if it is not translated
+	translate func(*proxy, *statement) // nil if pen has nothing like it
 }
 
 // What is said about several words is the same text, so that it is said once.
@@ -39,7 +39,9 @@ func unneeded(text string, words ...string) map[string]treatment {
 }
 
 // kept are settings of which the last one counts.
-func kept(words ...string) map[string]treatment { return all(treatment{take: (*proxy).keep}, words) }
+func kept(words ...string) map[string]treatment {
+	return all(treatment{translate: (*proxy).keep}, words)
+}
 
 func all(t treatment, words []string) map[string]treatment {
 	m := map[string]treatment{}
@@ -71,34 +73,34 @@ var proxyWords = merged(
 		"option tcpka", "option srvtcpka", "option httplog", "option tcplog", "option httpslog",
 		"option mysql-check", "option pgsql-check", "option redis-check", "option smtpchk", "option ldap-check", "option ssl-hello-chk", "option tcp-check", "option external-check"),
 	map[string]treatment{
-		"bind":            {take: (*proxy).bind},
-		"server":          {take: func(p *proxy, s *statement) { p.servers = append(p.servers, s) }},
-		"server-template": {take: func(p *proxy, s *statement) { p.servers = append(p.servers, s) }},
-		"default-server": {take: func(p *proxy, s *statement) {
+		"bind":            {translate: (*proxy).bind},
+		"server":          {translate: func(p *proxy, s *statement) { p.servers = append(p.servers, s) }},
+		"server-template": {translate: func(p *proxy, s *statement) { p.servers = append(p.servers, s) }},
+		"default-server": {translate: func(p *proxy, s *statement) {
 			p.defaultServer = append(p.defaultServer, s.words[1:]...)
 			p.defaultFrom = append(p.defaultFrom, s.at)
 		}},
-		"acl":         {take: func(p *proxy, s *statement) { p.lists[s.arg(1)] = append(p.lists[s.arg(1)], s) }},
-		"use_backend": {take: func(p *proxy, s *statement) { p.backends = append(p.backends, s) }},
-		"http-check":  {take: func(p *proxy, s *statement) { p.checkRules = append(p.checkRules, s) }},
-		"tcp-check":   {take: func(p *proxy, s *statement) { p.checkRules = append(p.checkRules, s) }},
-		"dispatch": {take: func(p *proxy, s *statement) {
+		"acl":         {translate: func(p *proxy, s *statement) { p.lists[s.arg(1)] = append(p.lists[s.arg(1)], s) }},
+		"use_backend": {translate: func(p *proxy, s *statement) { p.backends = append(p.backends, s) }},
+		"http-check":  {translate: func(p *proxy, s *statement) { p.checkRules = append(p.checkRules, s) }},
+		"tcp-check":   {translate: func(p *proxy, s *statement) { p.checkRules = append(p.checkRules, s) }},
+		"dispatch": {translate: func(p *proxy, s *statement) {
 			p.servers = append(p.servers, &statement{at: s.at, words: []word{{text: "server"}, {text: "dispatch"}, {text: s.arg(1), column: s.pos(1).Column}}})
 		}},
-		"stats":                  {take: func(p *proxy, s *statement) { p.stats = true; p.note(needless, s.at, "stats", noStats) }},
-		"enabled":                {take: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
-		"no":                     {take: (*proxy).switchOff},
-		"contimeout":             {take: renamed("timeout", "connect")},
-		"clitimeout":             {take: renamed("timeout", "client")},
-		"srvtimeout":             {take: renamed("timeout", "server")},
-		"tcp-request connection": {take: (*proxy).accessRule},
-		"tcp-request session":    {take: (*proxy).accessRule},
-		"tcp-request content":    {take: (*proxy).accessRule},
-		"http-request":           {take: (*proxy).httpRequest},
-		"block":                  {take: (*proxy).accessRule},
-		"redirect":               {take: (*proxy).redirect},
-		"errorfile":              {take: (*proxy).errorFile},
-		"reqadd":                 {take: (*proxy).oldHeader},
+		"stats":                  {translate: func(p *proxy, s *statement) { p.stats = true; p.note(needless, s.at, "stats", noStats) }},
+		"enabled":                {translate: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
+		"no":                     {translate: (*proxy).switchOff},
+		"contimeout":             {translate: renamed("timeout", "connect")},
+		"clitimeout":             {translate: renamed("timeout", "client")},
+		"srvtimeout":             {translate: renamed("timeout", "server")},
+		"tcp-request connection": {translate: (*proxy).accessRule},
+		"tcp-request session":    {translate: (*proxy).accessRule},
+		"tcp-request content":    {translate: (*proxy).accessRule},
+		"http-request":           {translate: (*proxy).httpRequest},
+		"block":                  {translate: (*proxy).accessRule},
+		"redirect":               {translate: (*proxy).redirect},
+		"errorfile":              {translate: (*proxy).errorFile},
+		"reqadd":                 {translate: (*proxy).oldHeader},
 	},
 	lost(noRules, "use-server", "force-persist", "ignore-persist", "use-fcgi-app", "tcp-request", "tcp-response", "option http_proxy"),
 	lost(noChange, "http-response", "http-after-response", "rspadd", "rspdel", "rspidel", "rsprep", "rspirep", "reqrep", "reqirep", "reqdel", "reqidel",
@@ -146,7 +148,7 @@ func treatmentOf(table map[string]treatment, s *statement) (t treatment, words i
 	}
 	t, ok = table[s.arg(0)]
 	words = 1
-	if ok && t.take == nil && len(s.words) > 1 && strings.Contains(" stats http-response http-after-response tcp-request monitor ", " "+s.arg(0)+" ") {
+	if ok && t.translate == nil && len(s.words) > 1 && strings.Contains(" stats http-response http-after-response tcp-request monitor ", " "+s.arg(0)+" ") {
 		words = 2
 	}
 	return t, words, ok
@@ -164,8 +166,8 @@ func (h *haproxy) word(p *proxy, s *statement) {
 		p.note(missing, s.at, s.subject(2), unknownWord)
 	case !ok:
 		p.note(missing, s.at, s.subject(1), unknownWord)
-	case t.take != nil:
-		t.take(p, s)
+	case t.translate != nil:
+		t.translate(p, s)
 	default:
 		p.note(t.severity, s.at, s.subject(words), t.text)
 	}
