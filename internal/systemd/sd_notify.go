@@ -40,10 +40,10 @@ type Notifier struct {
 	// now is the monotonic clock of the system, in microseconds.
 	now func() int64
 
-	mu    sync.Mutex // guards what is below, and that words leave in their order
-	phase phase
-	told  string // what was said last
-	left  bool   // another process speaks for the service now
+	mu         sync.Mutex // guards what is below, and that words leave in their order
+	phase      phase
+	lastSent   string
+	handedOver bool // another process speaks for the service now
 }
 
 // SetStatus tells how things are, if that is news. While something else goes on
@@ -87,19 +87,19 @@ func (s *Notifier) HandOver(pid int) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.left = true
+	s.handedOver = true
 	_ = s.send(fmt.Sprintf("MAINPID=%d", pid)) // it is a datagram: with room it arrives
 }
 
 func (s *Notifier) sendStatus(status string) {
-	if s.left {
+	if s.handedOver {
 		return
 	}
 	// One line, and short enough for a line of `systemctl status`.
 	const longest = 256
 	status = strings.ReplaceAll(status, "\n", "; ")
 	text := s.phase.state() + "\nSTATUS=" + strings.ToValidUTF8(status[:min(len(status), longest)], "")
-	if text == s.told {
+	if text == s.lastSent {
 		return
 	}
 	whole := text
@@ -109,6 +109,6 @@ func (s *Notifier) sendStatus(status string) {
 		whole += fmt.Sprintf("\nMONOTONIC_USEC=%d", s.now())
 	}
 	if s.send(whole) == nil {
-		s.told = text
+		s.lastSent = text
 	}
 }
