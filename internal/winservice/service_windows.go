@@ -57,17 +57,17 @@ func managed() bool {
 
 // handler answers the service manager.
 type handler struct {
-	serve  func(ctx context.Context, serving func()) int
-	status svc.Status
-	tell   chan<- svc.Status
+	serve   func(ctx context.Context, serving func()) int
+	status  svc.Status
+	updates chan<- svc.Status
 }
 
 // Execute is called by package svc. The arguments of a start by hand are not looked
 // at: a service does the same however it is started.
-func (h *handler) Execute(_ []string, requests <-chan svc.ChangeRequest, tell chan<- svc.Status) (specific bool, code uint32) {
+func (h *handler) Execute(_ []string, requests <-chan svc.ChangeRequest, updates chan<- svc.Status) (specific bool, code uint32) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	h.tell = tell
+	h.updates = updates
 	serving, ended := make(chan struct{}), make(chan int, 1)
 	go h.run(ctx, serving, ended)
 	h.enter(svc.StartPending)
@@ -105,7 +105,7 @@ func (h *handler) handleRequest(r svc.ChangeRequest) (stop bool) {
 		h.enter(svc.StopPending)
 		return true
 	case svc.Interrogate:
-		h.tell <- h.status
+		h.updates <- h.status
 	}
 	return false
 }
@@ -118,7 +118,7 @@ func (h *handler) enter(s svc.State) {
 	default:
 		h.status.WaitHint = uint32(patience.Milliseconds())
 	}
-	h.tell <- h.status
+	h.updates <- h.status
 }
 
 // stillPending says that a start or a stop goes on: names are looked up, connections
@@ -126,6 +126,6 @@ func (h *handler) enter(s svc.State) {
 func (h *handler) stillPending() {
 	if h.status.State != svc.Running {
 		h.status.CheckPoint++
-		h.tell <- h.status
+		h.updates <- h.status
 	}
 }
