@@ -23,17 +23,17 @@ func (k *known) prepareData(ctx context.Context, r request, size int) error {
 		return err
 	}
 	st.strike()
-	solo, err := standalone.Open(r.data, slog.New(slog.DiscardHandler))
+	store, err := standalone.Open(r.data, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	return errors.Join(addVisits(ctx, solo, size), solo.Close())
+	return errors.Join(addVisits(ctx, store, size), store.Close())
 }
 
 // addVisits records one visit of each client.
-func addVisits(ctx context.Context, solo *standalone.Store, size int) error {
+func addVisits(ctx context.Context, store *standalone.Store, size int) error {
 	const together = 10_000
-	service := solo.View().Service(state.DefaultService)
+	service := store.View().Service(state.DefaultService)
 	for begin := 0; begin < size; begin += together {
 		visits := state.Visits{Service: service.ID}
 		for i := begin; i < min(begin+together, size); i++ {
@@ -41,7 +41,7 @@ func addVisits(ctx context.Context, solo *standalone.Store, size int) error {
 				Client: clientAddr(firstKnown, uint32(i)), Server: i % len(serverAddrs),
 			})
 		}
-		result, err := solo.Propose(ctx, state.Command{
+		result, err := store.Propose(ctx, state.Command{
 			Time: state.At(time.Now()), By: "bench", Ops: []state.Op{visits},
 		})
 		if err := errors.Join(err, result.Err); err != nil {
@@ -49,7 +49,7 @@ func addVisits(ctx context.Context, solo *standalone.Store, size int) error {
 		}
 	}
 	// The probe's client may be one more.
-	if n := solo.View().Service(state.DefaultService).Clients().Len(); n < size {
+	if n := store.View().Service(state.DefaultService).Clients().Len(); n < size {
 		return fmt.Errorf("%d clients are known, want %d", n, size)
 	}
 	return nil
