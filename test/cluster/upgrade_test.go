@@ -4,8 +4,10 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,6 +148,55 @@ func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
 		t.Errorf("want %q:\n%s", want, s.ask(t, s.holder(t), "cluster"))
 	}
 	s.logs(t, last, want)
+}
+
+// Until the state level rises the whole cluster can go back to the released version, node by
+// node. What either version was told stays, and so does every client's server.
+func TestRollingDowngrade(t *testing.T) {
+	rig.Long(t)
+	old, now := rig.Released(t), rig.Bin(t)
+	s := prepare(t, "no hash")
+	for _, n := range s.Nodes {
+		s.Install(n, old)
+	}
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	settingsSum := func() string {
+		return regexp.MustCompile(`settings \w+`).FindString(s.same(t, "cluster", "digest"))
+	}
+	var known []string // the server of each client
+	for round, to := range []struct{ name, bin string }{{"upgrade", now}, {"downgrade", old}, {"second upgrade", now}} {
+		// The version that is about to go leaves a setting and clients behind.
+		s.ask(t, s.Nodes[round], "server", strconv.Itoa(round), "max", strconv.Itoa(70+round))
+		for range 10 {
+			known = append(known, s.visit(t, len(known)))
+		}
+		before := settingsSum()
+		for _, n := range s.Nodes {
+			s.exchange(t, n, to.bin)
+		}
+
+		if to.bin == old {
+			s.level(t, 2)
+		} else {
+			s.until(t, "state level 2, and 3 in 24 h")
+		}
+		if got := settingsSum(); got != before || got == "" {
+			t.Errorf("digest after the %s: got %q, want %q", to.name, got, before)
+		}
+		for _, n := range s.Nodes {
+			servers := s.ask(t, n, "servers")
+			for i := range round + 1 {
+				matches(t, n.Name+" after the "+to.name, servers, fmt.Sprintf(`(?m)^%d .* max %d `, i, 70+i))
+			}
+		}
+		// Backwards: in the same order a cluster that had forgotten them might choose as before.
+		for client, want := range slices.Backward(known) {
+			if got := s.visit(t, client); got != want {
+				t.Errorf("client %d after the %s: got %s, want %s", client, to.name, got, want)
+			}
+		}
+	}
 }
 
 // until waits until every node has a line that begins like this in what it says of the cluster.
