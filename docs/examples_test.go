@@ -1,9 +1,11 @@
 package docs_test
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -108,25 +110,55 @@ func TestCommandsAreUnderstood(t *testing.T) {
 	}
 }
 
+// foreignWords are those of other programs, and of examples, that look like ours.
+var foreignWords = map[string]string{
+	"keepalived": "advert_int notify_down notify_master notify_up preempt_delay track_interface track_script virtual_ipaddress virtual_router_id",
+	"haproxy":    "path_beg use_backend",
+	"others":     "close_notify ip_forward network_mode postscreen_upstream_proxy_protocol proxy_protocol rp_filter",
+	"examples":   "pen_shop",
+}
+
 // TestWordsAndOptionsExist looks up what the pages set in the type of code and begin
-// like a word of the configuration with an argument, or like an option.
+// like a word of the configuration with an argument, or like an option. Where a page is about
+// what the program reports, the names of counters, metrics and fields count too.
 func TestWordsAndOptionsExist(t *testing.T) {
-	// Not ours: counters and fields of logs are compared in internal/daemon and proxy.
-	others := regexp.MustCompile(`^(stick_|virtual_|track_|advert_int|preempt_delay|notify_master|network_mode|proxy_protocol|postscreen|close_notify|ip_forward)`)
-	for _, page := range []string{"configuration.md", "http.md", "cluster.md", "install.md", "../README.md"} {
+	foreign := strings.Join(slices.Collect(maps.Values(foreignWords)), " ")
+	reported := reportedNames(t)
+	name, option := regexp.MustCompile(`^[a-z]+_[a-z_]+$`), regexp.MustCompile(`^-[A-Za-z]$`)
+	for _, page := range pages(t) {
+		reports := page == "monitoring.md" || page == "cluster.md"
 		for _, m := range regexp.MustCompile("`([^`\n]+)`").FindAllStringSubmatch(read(t, page), -1) {
 			word, _, _ := strings.Cut(strings.TrimPrefix(m[1], "no "), " ")
 			switch {
-			case regexp.MustCompile(`^[a-z]+_[a-z_]+$`).MatchString(word) && !others.MatchString(word):
-				if config.Lookup(word) == nil && !strings.HasPrefix(word, "vip_") && word != "cluster_refused" && word != "pen_shop" {
+			case name.MatchString(word):
+				if config.Lookup(word) == nil && !names(foreign, word) && (!reports || !reported(word)) {
 					t.Errorf("%s: `%s`: %s is no word", page, m[1], word)
 				}
-			case regexp.MustCompile(`^-[A-Za-z]$`).MatchString(word):
+			case option.MatchString(word):
 				if !known(word[1]) {
 					t.Errorf("%s: `%s`: the program has no such option", page, m[1])
 				}
 			}
 		}
+	}
+}
+
+// reportedNames returns a function that reports whether the source spells out the name of a
+// counter, metric or field, whole or behind the prefix of its family.
+func reportedNames(t *testing.T) func(name string) bool {
+	t.Helper()
+	spelled := map[string]bool{}
+	tag := regexp.MustCompile(`^json:"(\w+).*`)
+	for _, text := range sourceStrings(t) {
+		spelled[tag.ReplaceAllString(text, "$1")] = true
+	}
+	spelled["bad_tokens"] = spelled["control_bad_tokens"] // the page has it as the end of a name
+	families := []string{"", "refused_", "pen_", "pen_cluster_", "pen_server_", "pen_service_", "access_log", "request_log"}
+	return func(name string) bool {
+		return slices.ContainsFunc(families, func(prefix string) bool {
+			rest, ok := strings.CutPrefix(name, prefix)
+			return ok && (prefix == "" || spelled[prefix]) && (spelled[rest] || spelled[strings.TrimSuffix(rest, "_total")])
+		})
 	}
 }
 
