@@ -57,13 +57,15 @@ func (l *iface) setRoutes(rt *routeTable) error {
 			return err
 		}
 	}
-	l.routes.Store(rt)
 	if before != nil {
+		l.routes.Store(rt)
 		return nil
 	}
+	// Routes are stored only once the socket is bound: close takes them to mean that receive runs.
 	if err := l.socket.bind(); err != nil {
 		return err
 	}
+	l.routes.Store(rt)
 	go l.receive()
 	return nil
 }
