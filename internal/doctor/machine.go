@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net"
 	"net/netip"
@@ -154,12 +155,10 @@ func (m *machine) routes() (all []route, err error) {
 	return all, nil
 }
 
-// hexAddress parses an address as /proc/net prints it: hexadecimal, little-endian.
+// hexAddress parses an address as /proc/net prints it: hexadecimal, in host byte order.
 func hexAddress(text string) (netip.Addr, bool) {
 	n, err := strconv.ParseUint(text, 16, 32)
 	var b [4]byte
-	for i := range b {
-		b[i] = byte(n >> (8 * i))
-	}
+	binary.NativeEndian.PutUint32(b[:], uint32(n))
 	return netip.AddrFrom4(b), err == nil && len(text) == 8
 }
