@@ -3,12 +3,14 @@ package config
 import (
 	"fmt"
 	"strings"
+
+	"pen/state"
 )
 
 // settingKey is what a line of a file gives a value to.
 type settingKey struct {
 	service, word string
-	index         int    // of a server
+	slot          int    // of a server
 	key           string // of a server
 }
 
@@ -28,7 +30,7 @@ func (c *checks) duplicates(statements []Statement) {
 		if s.inherited || s.context != InFile || s.Keyword.Kind != KindReplicated && s.Keyword.Kind != KindLocal {
 			continue
 		}
-		for at, now := range s.slots(first) {
+		for at, now := range s.assignments(first) {
 			before, again := first[at]
 			first[at] = now
 			if !again || before.text == now.text || before.File != now.File && at.word != "server" && at.word != "listen" {
@@ -36,7 +38,7 @@ func (c *checks) duplicates(statements []Statement) {
 			}
 			what := at.word
 			if at.word == "server" {
-				what = fmt.Sprintf("server %d %s", at.index, at.key)
+				what = fmt.Sprintf("server %d %s", at.slot, at.key)
 			}
 			where := fmt.Sprintf("line %d", before.Line)
 			if before.File != now.File {
@@ -56,20 +58,22 @@ func (c *checks) duplicates(statements []Statement) {
 	}
 }
 
-// slots yields the settings that a statement assigns. Those that it removes are deleted from known,
-// so they may be set again.
-func (s *Statement) slots(known map[settingKey]assignment) func(func(settingKey, assignment) bool) {
+// assignments yields the settings that a statement assigns. Those that it removes are deleted from
+// known, so they may be set again.
+func (s *Statement) assignments(known map[settingKey]assignment) func(func(settingKey, assignment) bool) {
 	return func(yield func(settingKey, assignment) bool) {
 		switch name := s.Keyword.Name; {
 		case s.No && (name == "server" || name == "service"):
+			removed := s.slotAmong(known)
 			for at := range known {
-				if name == "service" && at.service == s.Args[0].Text || name == "server" && at.service == s.Service && at.word == name && at.index == s.Args[0].Int {
+				if name == "service" && at.service == s.Args[0].Text || name == "server" && at.service == s.Service && at.word == name && at.slot == removed {
 					delete(known, at)
 				}
 			}
 		case name == "server":
-			for i := 1; i+1 < len(s.Args); i += 2 {
-				if !yield(settingKey{s.Service, name, s.Args[0].Int, s.Args[i].Text}, assignment{s.at(i), s.Args[i+1].Text}) {
+			slot := s.slotAmong(known)
+			for i := 1; slot != state.None && i+1 < len(s.Args); i += 2 {
+				if !yield(settingKey{s.Service, name, slot, s.Args[i].Text}, assignment{s.at(i), s.Args[i+1].Text}) {
 					return
 				}
 			}
@@ -89,4 +93,18 @@ func (s *Statement) slots(known map[settingKey]assignment) func(func(settingKey,
 			yield(at, assignment{s.Pos, strings.Join(append([]string{name}, s.texts(0)...), " ")})
 		}
 	}
+}
+
+// slotAmong returns the slot of the server that the statement is about. A name is looked up among
+// the known assignments, and gives state.None if none of them has named a server so.
+func (s *Statement) slotAmong(known map[settingKey]assignment) int {
+	if s.Args[0].Int != state.None {
+		return s.Args[0].Int
+	}
+	for at, value := range known {
+		if at.service == s.Service && at.word == "server" && at.key == "name" && value.text == s.Args[0].Text {
+			return at.slot
+		}
+	}
+	return state.None
 }
