@@ -183,7 +183,6 @@ const (
 	stepWait    bootstrapStep = iota
 	stepJoin                  // an existing cluster
 	stepPropose               // a new cluster to the others
-	stepAbort                 // this node's proposal is obsolete
 )
 
 // nextStep chooses the step from this node's position in the list, its promise and the replies.
