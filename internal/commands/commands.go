@@ -205,6 +205,14 @@ func (r request) arg(i int) string {
 	return r.Args[i].Text
 }
 
+// nodeAndCheck returns the arguments `[NODE] [check]`.
+func (r request) nodeAndCheck() (node string, check bool) {
+	if r.arg(0) == "check" {
+		return "", true
+	}
+	return r.arg(0), r.arg(1) == "check"
+}
+
 // Handle answers a line from the control port.
 func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w io.Writer) {
 	h.Log.Debug("control", "peer", from, "line", line)

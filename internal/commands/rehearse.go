@@ -98,11 +98,7 @@ func (h *Handler) probeAt() (netip.AddrPort, error) {
 // rehearse moves the address away and back, and tells what clients would have
 // noticed.
 func (h *Handler) rehearse(ctx context.Context, q request) error {
-	wish := q.arg(0)
-	check := wish == "check"
-	if check {
-		wish = ""
-	}
+	wish, check := q.nodeAndCheck()
 	r, err := planRehearsal(h.clusterStatus(), wish)
 	if err == nil {
 		r.at, err = h.probeAt()

@@ -15,10 +15,7 @@ import (
 // revert resets the settings to those of a node's file, in one change: it undoes what `cluster
 // diff` shows. With check it changes nothing.
 func (h *Handler) revert(ctx context.Context, r request) error {
-	node, check := r.arg(0), r.arg(1) == "check"
-	if node == "check" {
-		node, check = "", true
-	}
+	node, check := r.nodeAndCheck()
 	if err := h.revertTo(ctx, r, node, check); err != nil {
 		return replyError(r.w, fmt.Errorf("revert: %w", err))
 	}

@@ -18,7 +18,7 @@ func clusterArgsCheck(s *Statement, what string) *Error {
 	if len(s.Args) < 3 {
 		return nil
 	}
-	how, allowed := s.Args[2].Text, map[string]string{"backup": "clients", "remove": "force", "restore": "force", "revert": "check"}[what]
+	how, allowed := s.Args[2].Text, map[string]string{"backup": "clients", "rehearse": "check", "remove": "force", "restore": "force", "revert": "check"}[what]
 	switch {
 	case allowed == "":
 		return &Error{Pos: s.at(2), What: fmt.Sprintf("%q is too much for cluster %s", how, what), Want: "the end of the line"}

@@ -170,6 +170,7 @@ func TestTheControlPortTellsOfTheCluster(t *testing.T) {
 		{"cluster log 5", "(handler)"},
 		{"cluster log many", "error: cluster log \"many\", expected how many changes, 1 or more\n"},
 		{"cluster rehearse check", "(handler)"},
+		{"cluster rehearse n-1 check", "(handler)"},
 		{"cluster backup", "error: cluster backup without a file, expected its name\n"},
 		{"cluster backup /b clients", "(handler)"},
 		{"cluster backup /b force", "error: cluster backup with \"force\", expected the word clients, or the end of the line\n"},
