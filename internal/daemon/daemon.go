@@ -64,10 +64,9 @@ type daemon struct {
 	successor   atomic.Pointer[successor] // the process that has replaced this one; nil: none
 	handingOver atomic.Bool               // a takeover is in progress or complete
 
-	startedAsRoot  bool
-	upgrade        memberUpgrade // of a member of a cluster
-	upgradeWaiting chan struct{} // signalled when the upgrade has to wait; capacity 1
-	restarting     atomic.Bool   // the process is stopping to run the new program
+	startedAsRoot bool
+	upgrader      upgrader
+	restarting    atomic.Bool // the process is stopping to run the new program
 
 	version string
 	started time.Time
@@ -107,9 +106,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	group.Go(func() error { d.commands.Run(parts); return nil })
 	group.Go(func() error { return d.signals(parts) })
 	group.Go(func() error { return d.runAsSuccessor(parts) })
-	if m, ok := d.node.(*member); ok {
-		group.Go(func() error { d.runUpgrade(parts, m); return nil })
-	}
+	group.Go(func() error { d.upgrader.run(parts); return nil })
 	// These stop as soon as another process takes over, while connections are still open here.
 	untilTakeover, stopOnTakeover := context.WithCancel(parts)
 	defer stopOnTakeover()

@@ -18,15 +18,23 @@ import (
 // upgradeRetry is the interval between requests for a restart permit.
 const upgradeRetry = 2 * time.Second
 
-// memberUpgrade is an upgrade that has been asked for.
-type memberUpgrade struct {
-	mu     sync.Mutex
+// memberUpgrader is the upgrader of a cluster member.
+type memberUpgrader struct {
+	*daemon
+	member  *member
+	waiting chan struct{} // signalled when the upgrade has to wait; capacity 1
+
+	mu     sync.Mutex // guards what follows
 	asked  bool
 	reason string // why it waits
 }
 
+func newMemberUpgrader(d *daemon, m *member) *memberUpgrader {
+	return &memberUpgrader{daemon: d, member: m, waiting: make(chan struct{}, 1)}
+}
+
 // begin marks the upgrade as requested, and reports whether this is the first request.
-func (u *memberUpgrade) begin() bool {
+func (u *memberUpgrader) begin() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.asked {
@@ -36,41 +44,40 @@ func (u *memberUpgrade) begin() bool {
 	return true
 }
 
-func (u *memberUpgrade) wait(why error) {
+func (u *memberUpgrader) wait(why error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.reason = strings.ReplaceAll(why.Error(), "\n", "; ") // it is one line of `cluster`
 }
 
-func (u *memberUpgrade) giveUp() {
+func (u *memberUpgrader) giveUp() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.asked, u.reason = false, ""
 }
 
-// UpgradeWaits returns what an upgrade of this node waits for; empty if none was requested.
-func (d *daemon) UpgradeWaits() string {
-	d.upgrade.mu.Lock()
-	defer d.upgrade.mu.Unlock()
-	return d.upgrade.reason
+func (u *memberUpgrader) waitReason() string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.reason
 }
 
-// upgradeMember restarts this node with the new program as soon as the others can do without it.
-func (d *daemon) upgradeMember(ctx context.Context, m *member, by string) (string, error) {
-	if !d.upgrade.begin() {
-		return "upgrade waits: " + d.UpgradeWaits(), nil
+// upgrade restarts this node with the new program as soon as the others can do without it.
+func (u *memberUpgrader) upgrade(ctx context.Context, by string) (string, error) {
+	if !u.begin() {
+		return "upgrade waits: " + u.waitReason(), nil
 	}
-	err := errors.Join(d.canRestart(), d.checkProgram(ctx))
+	err := errors.Join(u.canRestart(), u.checkProgram(ctx))
 	if err != nil {
-		d.upgrade.giveUp()
+		u.giveUp()
 		return "", fmt.Errorf("%w; this node goes on", err)
 	}
-	d.log.Info("upgrade", "by", by, "program", d.program)
-	if err := d.tryRestart(ctx, m); err != nil {
-		d.upgrade.wait(err)
-		d.log.Info("upgrade waits", "why", err)
+	u.log.Info("upgrade", "by", by, "program", u.program)
+	if err := u.tryRestart(ctx); err != nil {
+		u.wait(err)
+		u.log.Info("upgrade waits", "why", err)
 		select {
-		case d.upgradeWaiting <- struct{}{}:
+		case u.waiting <- struct{}{}:
 		default:
 		}
 		return fmt.Sprintf("upgrade waits: %v; it goes on by itself, see the word cluster", err), nil
@@ -79,28 +86,28 @@ func (d *daemon) upgradeMember(ctx context.Context, m *member, by string) (strin
 }
 
 // tryRestart stops this process for a restart, or returns what prevents that.
-func (d *daemon) tryRestart(ctx context.Context, m *member) error {
-	if err := m.node.RequestRestart(ctx); err != nil {
+func (u *memberUpgrader) tryRestart(ctx context.Context) error {
+	if err := u.member.node.RequestRestart(ctx); err != nil {
 		return err
 	}
-	if m.role().Holds() {
+	if u.member.role().Holds() {
 		// If nobody takes the addresses, this node goes on serving.
-		if err := m.node.Transfer(ctx, ""); err != nil {
+		if err := u.member.node.Transfer(ctx, ""); err != nil {
 			return err
 		}
-		m.holder.WaitFor(ctx, holder.TransferTimeout+m.holder.Heartbeat(), func() bool { return !m.role().Holds() })
+		u.member.holder.WaitFor(ctx, holder.TransferTimeout+u.member.holder.Heartbeat(), func() bool { return !u.member.role().Holds() })
 	}
-	d.restarting.Store(true)
-	d.end()
+	u.restarting.Store(true)
+	u.end()
 	return nil
 }
 
-// runUpgrade retries a waiting upgrade until it succeeds.
-func (d *daemon) runUpgrade(ctx context.Context, m *member) {
+// run retries a waiting upgrade until it succeeds.
+func (u *memberUpgrader) run(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
-	case <-d.upgradeWaiting:
+	case <-u.waiting:
 	}
 	tick := time.NewTicker(upgradeRetry)
 	defer tick.Stop()
@@ -112,13 +119,13 @@ func (d *daemon) runUpgrade(ctx context.Context, m *member) {
 		case <-tick.C:
 		}
 		var err error
-		if refused, err = d.retryRestart(ctx, m, refused); err == nil {
+		if refused, err = u.retryRestart(ctx, refused); err == nil {
 			return
 		}
-		before := d.UpgradeWaits()
-		d.upgrade.wait(err)
-		if why := d.UpgradeWaits(); why != before {
-			d.log.Info("upgrade waits", "why", why)
+		before := u.waitReason()
+		u.wait(err)
+		if why := u.waitReason(); why != before {
+			u.log.Info("upgrade waits", "why", why)
 		}
 	}
 }
@@ -126,14 +133,14 @@ func (d *daemon) runUpgrade(ctx context.Context, m *member) {
 // retryRestart is tryRestart after a wait, which may have lasted for days, so program and file are
 // checked again once the permit is granted. After a failed check the node requests no permit until
 // a check passes, since holding one would block the other nodes.
-func (d *daemon) retryRestart(ctx context.Context, m *member, wasRefused bool) (refused bool, err error) {
+func (u *memberUpgrader) retryRestart(ctx context.Context, wasRefused bool) (refused bool, err error) {
 	if !wasRefused {
-		if err := m.node.RequestRestart(ctx); err != nil {
+		if err := u.member.node.RequestRestart(ctx); err != nil {
 			return false, err
 		}
 	}
-	if err := d.checkProgram(ctx); err != nil {
+	if err := u.checkProgram(ctx); err != nil {
 		return true, err
 	}
-	return false, d.tryRestart(ctx, m) // with a fresh permit: a check can outlast one
+	return false, u.tryRestart(ctx) // with a fresh permit: a check can outlast one
 }

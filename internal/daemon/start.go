@@ -152,7 +152,7 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 	defer stopSignals()
 	d := &daemon{signalCh: signalCh, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(), logOutput: logs.NewOutput(c.Stderr, 0), wakeup: make(chan struct{}, 1)}
 	d.log = d.logOutput.Logger
-	d.startedAsRoot, d.upgradeWaiting = os.Geteuid() == 0, make(chan struct{}, 1)
+	d.startedAsRoot = os.Geteuid() == 0
 	d.program, d.toSyslog = programFile(), c.toSyslog || parent.Waits()
 	if d.predecessor, err = findPredecessor(ctx, from, c.Line.Takeover); err != nil {
 		return err
@@ -325,14 +325,14 @@ func (d *daemon) openState(local *config.Local, plan *config.Plan) error {
 		if err != nil {
 			return err
 		}
-		d.node, d.state, d.cluster = m, m.node, m.node
+		d.node, d.state, d.cluster, d.upgrader = m, m.node, m.node, newMemberUpgrader(d, m)
 		d.logs.SetNode(self.Name())
 	} else {
 		store, err := d.openStore(local)
 		if err != nil {
 			return err
 		}
-		d.node, d.state = alone{store, d.drain, &d.handingOver}, store
+		d.node, d.state, d.upgrader = alone{store, d.drain, &d.handingOver}, store, standaloneUpgrader{d}
 	}
 	d.clock = state.NewClock(func() state.Time { return d.state.View().Time })
 	d.file.state, d.file.clock = d.state, d.clock

@@ -7,12 +7,28 @@ import (
 
 var errHandingOver = errors.New("an upgrade is under way: try again in a moment")
 
-// Upgrade switches to the program now on disk. A standalone node hands over to a new process
-// without refusing or cutting any connection. A cluster member restarts when the others can do
-// without it.
-func (d *daemon) Upgrade(ctx context.Context, by string) (string, error) {
-	if m, ok := d.node.(*member); ok {
-		return d.upgradeMember(ctx, m, by)
-	}
-	return d.upgradeAlone(ctx, by)
+// upgrader switches to the program now on disk: a standaloneUpgrader or a memberUpgrader.
+type upgrader interface {
+	// upgrade begins the switch. The text is for the requester.
+	upgrade(ctx context.Context, by string) (string, error)
+	// waitReason returns what a requested upgrade waits for, or "".
+	waitReason() string
+	// run retries an upgrade that waits, until ctx ends.
+	run(ctx context.Context)
 }
+
+// Upgrade is of commands.Daemon.
+func (d *daemon) Upgrade(ctx context.Context, by string) (string, error) {
+	return d.upgrader.upgrade(ctx, by)
+}
+
+// UpgradeWaits is of commands.Daemon.
+func (d *daemon) UpgradeWaits() string { return d.upgrader.waitReason() }
+
+// standaloneUpgrader hands over to a new process without refusing or cutting any connection. It
+// never waits.
+type standaloneUpgrader struct{ *daemon }
+
+func (standaloneUpgrader) waitReason() string { return "" }
+
+func (standaloneUpgrader) run(context.Context) {}

@@ -40,8 +40,8 @@ func programFile() string {
 	return named
 }
 
-// upgradeAlone starts the program now on disk and hands over to it.
-func (d *daemon) upgradeAlone(ctx context.Context, by string) (string, error) {
+// upgrade starts the program now on disk and hands over to it.
+func (d standaloneUpgrader) upgrade(ctx context.Context, by string) (string, error) {
 	if err := d.mayStartSuccessor(); err != nil {
 		return "", err
 	}
