@@ -51,21 +51,20 @@ func (h *Handler) events(ctx context.Context, r request) error {
 // Events returns the recent events of all nodes, the newest last. silent lists the nodes whose
 // refusals are missing.
 func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []string) {
-	all = append(h.transitions.list(), h.settingEvents()...)
-	if h.Node == nil {
-		all = append(all, h.refusalEvents("")...)
-	} else {
-		s := h.clusterStatus()
-		all = append(append(all, h.moveEvents(s)...), h.refusalEvents(s.name(s.Self.String()))...)
-		theirs, missing := h.refusalsOfOthers(ctx, s)
-		all, silent = append(all, theirs...), missing
-	}
+	ofNodes, silent := h.reporter.nodeEvents(ctx)
+	all = slices.Concat(h.transitions.list(), h.settingEvents(), ofNodes)
 	for i := range all {
 		all[i].Time = all[i].Time.Local()                        // other nodes may be in another zone
 		all[i].Text = strings.Map(printableOrBlank, all[i].Text) // a reason may quote a server
 	}
 	slices.SortStableFunc(all, func(a, b facts.Event) int { return a.Time.Compare(b.Time) })
 	return all, silent
+}
+
+func (m memberReporter) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
+	s := m.clusterStatus()
+	theirs, silent := m.refusalsOfOthers(ctx, s)
+	return slices.Concat(m.moveEvents(s), m.refusalEvents(s.name(s.Self.String())), theirs), silent
 }
 
 func printableOrBlank(c rune) rune {

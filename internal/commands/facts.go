@@ -22,9 +22,6 @@ const holderTimeout = 500 * time.Millisecond
 // that has the connections, if it answers in time.
 func (h *Handler) Facts(ctx context.Context) *facts.Node {
 	n, s := h.ownFacts()
-	if h.Node == nil {
-		return n
-	}
 	if own := h.Holding(); !own.VIP || own.Role.Holds() || s.Holder == "" || s.Holder == s.Self.String() {
 		return n
 	}
@@ -58,19 +55,21 @@ func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
 			n.Services = append(n.Services, h.serviceFacts(s))
 		}
 	}
-	var c *clusterStatus
-	if h.Node != nil {
-		c = h.clusterStatus()
-		n.Name, n.Cluster = c.name(c.Self.String()), c.facts(h.Local())
-	}
+	c := h.reporter.addClusterFacts(n)
 	n.FiguresOf = n.Name
-	if c != nil && c.Address != nil && c.Holder == "" {
+	n.Problems = problems(n, c)
+	return n, c
+}
+
+func (m memberReporter) addClusterFacts(n *facts.Node) *clusterStatus {
+	c := m.clusterStatus()
+	n.Name, n.Cluster = c.name(c.Self.String()), c.facts(m.Local())
+	if c.Address != nil && c.Holder == "" {
 		for i := range n.Services {
 			n.Services[i].Text = "no node has the address, and takes clients"
 		}
 	}
-	n.Problems = problems(n, c)
-	return n, c
+	return c
 }
 
 // isPlaceholder reports whether s is the default service, left empty because all others have names.

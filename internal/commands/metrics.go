@@ -28,10 +28,12 @@ func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 	}
 	h.upkeepMetrics(set)
 	h.processFigures(set.Sink("pen_"))
-	if h.Node != nil {
-		self := h.Holding()
-		h.clusterStatus().collectMetrics(set, &self)
-	}
+	h.reporter.addClusterMetrics(set)
+}
+
+func (m memberReporter) addClusterMetrics(set *metrics.Set) {
+	self := m.Holding()
+	m.clusterStatus().collectMetrics(set, &self)
 }
 
 // serversMetrics reports the servers of a service: the regular ones by slot number, then the

@@ -24,14 +24,11 @@ const queryHolder = "holder "
 // forwardToHolder forwards a command that only the holder can answer, and reports whether it was
 // answered. If not, the caller answers it.
 func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
-	if r.forwarded || h.Node == nil {
+	if r.forwarded {
 		return false
 	}
-	if self := h.Holding(); !self.VIP || self.Role.Holds() {
-		return false
-	}
-	s := h.clusterStatus()
-	if s.Holder == "" || s.Holder == s.Self.String() {
+	s := h.standbyStatus()
+	if s == nil || s.Holder == "" || s.Holder == s.Self.String() {
 		return false
 	}
 	reply, err := h.Node.Query(ctx, s.Holder, queryHolder+h.Author(r.by)+"\n"+r.Text)

@@ -1,6 +1,11 @@
 package commands
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+
+	"pen/internal/holder"
+)
 
 // holderName says which node holds the address, as far as is known.
 func (s *clusterStatus) holderName() string {
@@ -12,29 +17,33 @@ func (s *clusterStatus) holderName() string {
 	return "nobody is known to hold the address"
 }
 
+// standbyStatus returns the status of the cluster if this node stands by, so that its clients are
+// another node's. It returns nil on the holder and where there is no virtual address.
+func (h *Handler) standbyStatus() *clusterStatus {
+	if self := h.Holding(); !self.VIP || self.Role.Holds() {
+		return nil
+	}
+	return h.clusterStatus()
+}
+
 // standbyNote returns a note that a report has the figures of a node that is not the holder;
 // otherwise "".
 func (h *Handler) standbyNote() string {
-	if h.Node == nil {
+	s := h.standbyStatus()
+	switch {
+	case s == nil:
 		return ""
-	}
-	if self := h.Holding(); !self.VIP || self.Role.Holds() {
-		return ""
-	}
-	s := h.clusterStatus()
-	if s.NotMemberReason != "" {
+	case s.NotMemberReason != "":
 		return "figures of " + s.name(s.Self.String()) + ", which is not part of the cluster: " + s.NotMemberReason
 	}
 	return "figures of " + s.name(s.Self.String()) + ", which stands by; " + s.holderName()
 }
 
-// roleText describes this node's role for a status report, and how much affinity would be lost if
-// it died now.
-func (h *Handler) roleText() string {
-	if whose := h.standbyNote(); whose != "" || h.Node == nil {
+func (m memberReporter) roleText() string {
+	if whose := m.standbyNote(); whose != "" {
 		return whose
 	}
-	self := h.Holding()
+	self := m.Holding()
 	text := fmt.Sprintf("%d clients are not replicated yet", self.Status.Unreplicated)
 	if self.Status.Unreplicated > 0 {
 		text += fmt.Sprintf(", the oldest for %d ms", self.Status.UnreplicatedAge.Milliseconds())
@@ -49,31 +58,41 @@ func (h *Handler) roleText() string {
 	return text
 }
 
-// StatusLine returns the one-line status for the service manager.
-func (h *Handler) StatusLine() string {
-	if h.Node == nil {
-		return "serving"
-	}
-	s, self := h.clusterStatus(), h.Holding()
+func (m memberReporter) statusLine() string { return m.clusterStatus().statusLine(m.Holding()) }
+
+// statusLine describes self for the service manager. The role decides what is said, so that the
+// line agrees with the log and `notify`.
+func (s *clusterStatus) statusLine(self Holding) string {
 	switch {
+	case self.Role.Holds() && self.Alone:
+		return "holds the address without a quorum"
 	case s.Voters == 0 || !s.Quorum:
 		return s.quorum()
 	case self.Witness:
 		return "a witness, which votes and holds no address"
-	case !s.Settled:
+	case !self.Role.KnowsSettings():
 		return "waiting for the cluster's settings"
 	case !self.VIP:
 		return "serving, as a node of cluster " + s.Cluster
 	case self.Role.Holds():
 		return fmt.Sprintf("holds the address, term %d", self.Role.Term)
-	}
-	switch c, why := self.Capacity(); {
-	case c.IsZero():
-		return "can not take the address: " + why
-	case !c.All:
-		return "stands by, and could hold " + why
-	case self.Disk != nil:
-		return "can not take the address: " + self.Disk.Error()
+	case self.Role.State == holder.Fault && !self.Eligible():
+		return "fault: " + self.IneligibleReason()
 	}
 	return "stands by; " + s.holderName()
+}
+
+func (m memberReporter) holderText() (string, error) {
+	if m.Holding().Status.Holding {
+		return "this node holds the address", nil
+	}
+	return "", errors.New(m.clusterStatus().holderName())
+}
+
+func (m memberReporter) checkQuorum() error {
+	s := m.clusterStatus()
+	if s.NotMemberReason != "" || s.Voters == 0 || !s.Quorum && (s.Alone == nil || !s.Alone.Holder) {
+		return errors.New(s.quorum())
+	}
+	return nil
 }

@@ -14,6 +14,9 @@ const sdNotifyEvery = time.Second
 // is open and running. A node that still waits for its peers is ready too, or starting the nodes
 // one after the other would hang.
 func (d *daemon) runSDNotify(ctx context.Context) error {
+	if d.sdNotifier == nil {
+		return nil
+	}
 	d.awaitOwnership(ctx) // until then the old process is the main one
 	look := time.NewTicker(sdNotifyEvery)
 	defer look.Stop()

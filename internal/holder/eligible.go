@@ -68,9 +68,17 @@ func (r Readiness) Capacity() (c cluster.Capacity, why string) {
 
 // Eligible reports whether this node could hold all addresses, has a working disk and is not
 // impaired.
-func (r Readiness) Eligible() bool {
-	c, _ := r.Capacity()
-	return c.All && r.Disk == nil && r.Impaired == ""
+func (r Readiness) Eligible() bool { return r.IneligibleReason() == "" }
+
+// IneligibleReason returns why this node is not eligible, or "" if it is.
+func (r Readiness) IneligibleReason() string {
+	switch c, why := r.Capacity(); {
+	case !c.All:
+		return why
+	case r.Disk != nil:
+		return r.Disk.Error()
+	}
+	return r.Impaired
 }
 
 // MayTake reports whether this node, drained or not, may take addresses once it has the lease.
