@@ -28,7 +28,7 @@ linters:
         proxy:
           files: ["**/proxy/**", "!$test"]
           list-mode: lax
-          allow: [pen/internal/health]
+          allow: [pen/internal/health, pen/internal/wait]
           deny: [{pkg: pen/cluster, desc: the daemon introduces them}, {pkg: pen/vip, desc: the daemon introduces them}, {pkg: pen/internal/direct, desc: the daemon introduces them}, {pkg: pen/internal, desc: imports point down}]
         cluster:
           files: ["**/cluster/*.go", "**/cluster/internal/**/*.go", "!$test"]
@@ -36,17 +36,17 @@ linters:
         vip:
           files: ["**/vip/*.go", "!$test"]
           list-mode: lax
-          allow: [pen/internal/neigh, pen/internal/ticks]
+          allow: [pen/internal/neigh, pen/internal/ticks, pen/internal/wait]
           deny: [{pkg: pen/proxy, desc: the daemon introduces them}, {pkg: pen/cluster, desc: the daemon introduces them}, {pkg: pen/internal, desc: imports point down}]
         direct:
           files: ["**/internal/direct/*.go", "!$test"]
           list-mode: lax
-          allow: [pen/internal/neigh]
+          allow: [pen/internal/neigh, pen/internal/wait]
           deny: [{pkg: pen/proxy, desc: the daemon introduces them}, {pkg: pen/cluster, desc: the daemon introduces them}, {pkg: pen/vip, desc: the daemon introduces them}, {pkg: pen/internal, desc: imports point down}]
         health:
           files: ["**/internal/health/*.go", "**/internal/program/*.go", "!$test"]
           list-mode: lax
-          allow: [pen/internal/program]
+          allow: [pen/internal/program, pen/internal/wait]
           deny: [{pkg: pen, desc: usable without the rest of the program}]
         language:
           files: ["**/internal/config/*.go", "**/internal/control/*.go", "!$test"]

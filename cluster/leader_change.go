@@ -172,10 +172,7 @@ func (n *Node) updateLeader(c *raftCore) {
 	n.mu.Unlock()
 	if begun {
 		c.peers.pushReport()
-		select {
-		case n.newTerm <- struct{}{}:
-		default:
-		}
+		n.newTerm.Send()
 	}
 	if news {
 		n.log.Info("new leader", about...)

@@ -22,6 +22,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -94,7 +95,7 @@ type Node struct {
 	digest          atomic.Uint64              // see SetDigest
 	uncommitted     atomic.Pointer[state.View] // see LoadUncommitted; nil: not loaded
 	unreplicated    unreplicatedClients
-	newTerm         chan struct{}           // signalled when this node begins to lead a term
+	newTerm         wait.Signal             // signalled when this node begins to lead a term
 	stopped         chan struct{}           // closed when Run ends
 	transferring    atomic.Bool             // a transfer is in progress
 	newerGeneration atomic.Uint64           // the generation that made this node stale; zero: none
@@ -119,7 +120,7 @@ type Node struct {
 	lastTransfer     election.Release // the release of the current or last transfer
 	peers            map[ident.ID]peer
 	changed          chan struct{}
-	leaseRenewed     chan struct{} // room for one
+	leaseRenewed     wait.Signal
 	leaders          leaders
 	holder           HolderStatus
 	removedBy        string         // who has removed this node; empty: nobody

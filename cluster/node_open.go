@@ -15,6 +15,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -30,8 +31,8 @@ func Open(cfg Config) (*Node, error) {
 
 func openNode(cfg Config) (_ *Node, err error) {
 	n := &Node{
-		recoveries: make(chan recovery), restartRaft: make(chan struct{}, 1), cfg: cfg, log: cfg.Log, startedAt: time.Now(), machine: newMachine(), ineligibleReason: "not ready yet",
-		joined: make(chan struct{}), caughtUp: make(chan struct{}), newTerm: make(chan struct{}, 1), stopped: make(chan struct{}), changed: make(chan struct{}), leaseRenewed: make(chan struct{}, 1),
+		recoveries: make(chan recovery), restartRaft: wait.NewSignal(), cfg: cfg, log: cfg.Log, startedAt: time.Now(), machine: newMachine(), ineligibleReason: "not ready yet",
+		joined: make(chan struct{}), caughtUp: make(chan struct{}), newTerm: wait.NewSignal(), stopped: make(chan struct{}), changed: make(chan struct{}), leaseRenewed: wait.NewSignal(),
 		peers: map[ident.ID]peer{},
 	}
 	i := slices.IndexFunc(cfg.Peers, func(p Peer) bool { return p.Addr == cfg.Self })

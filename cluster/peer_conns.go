@@ -14,6 +14,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/transport"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 )
 
 const (
@@ -39,7 +40,7 @@ type peerConns struct {
 	unreplicated *unreplicatedClients                         // sent with a release; may be nil
 	refillSpares func(ctx context.Context, to netip.AddrPort) // keeps spare raft connections to that peer open
 
-	peersChanged chan struct{} // see refreshPeers; capacity 1
+	peersChanged wait.Signal // see refreshPeers
 
 	mu            sync.Mutex
 	conns         map[string]*peerConn
@@ -62,7 +63,7 @@ type peerConn struct {
 
 func newPeerConns(e *election.Elector, s transport.Streams, log *slog.Logger) *peerConns {
 	return &peerConns{
-		streams: s, elector: e, log: log, peersChanged: make(chan struct{}, 1),
+		streams: s, elector: e, log: log, peersChanged: wait.NewSignal(),
 		conns: map[string]*peerConn{}, reportChanged: make(chan struct{}), releasesSent: make(chan struct{}),
 	}
 }
@@ -116,10 +117,7 @@ func (p *perPeer) start(peers []netip.AddrPort) {
 
 // refreshPeers makes run reread the peer addresses now.
 func (p *peerConns) refreshPeers() {
-	select {
-	case p.peersChanged <- struct{}{}:
-	default:
-	}
+	p.peersChanged.Send()
 }
 
 // maintain keeps a connection to an address open, for as long as it is a peer's address.

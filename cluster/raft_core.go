@@ -16,6 +16,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/internal/wait"
 )
 
 // raftCore is one raft instance with our failure detection, vote rules and lease. A Node is built
@@ -66,7 +67,7 @@ type coreConfig struct {
 	// health is that of the disk under logs and stable; may be nil.
 	health *storage.Health
 	// leaseRenewed is signalled when the lease is extended; may be nil.
-	leaseRenewed chan<- struct{}
+	leaseRenewed wait.Signal
 }
 
 // newRaftCore configures and starts a raft instance. It gives up when ctx ends, even if disk writes

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"pen/internal/wait"
 	"pen/proxy/internal/localports"
-	"pen/proxy/internal/wait"
 	"pen/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"pen/internal/health"
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 	"pen/state"
 )
 

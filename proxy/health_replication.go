@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 	"pen/state"
 )
 

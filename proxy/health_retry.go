@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 	"pen/state"
 )
 

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"pen/internal/wait"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/http2"
-	"pen/proxy/internal/wait"
 	"pen/state"
 )
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/wait"
 	"pen/proxy/internal/http1"
-	"pen/proxy/internal/wait"
 )
 
 const (

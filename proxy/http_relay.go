@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"pen/internal/wait"
 	"pen/proxy/internal/http1"
-	"pen/proxy/internal/wait"
 	"pen/state"
 )
 

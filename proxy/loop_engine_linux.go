@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 )
 
 // engine is the Linux engine: it runs the event loops, and a netEngine for TLS.

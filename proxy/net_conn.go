@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/internal/wait"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http2"
 	"pen/proxy/internal/proxyproto"
-	"pen/proxy/internal/wait"
 	"pen/state"
 )
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 	"pen/state"
 )
 

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/wait"
 	"pen/proxy/internal/localports"
 	"pen/proxy/internal/proxyproto"
-	"pen/proxy/internal/wait"
 	"pen/state"
 )
 

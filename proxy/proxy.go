@@ -24,10 +24,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/internal/wait"
 	"pen/proxy/internal/acl"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http1"
-	"pen/proxy/internal/wait"
 	"pen/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 	"pen/state"
 )
 

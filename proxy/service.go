@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"pen/internal/health"
+	"pen/internal/wait"
 	"pen/proxy/internal/acl"
 	"pen/proxy/internal/affinity"
 	"pen/proxy/internal/balance"
-	"pen/proxy/internal/wait"
 	"pen/state"
 )
 

@@ -243,7 +243,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	err = errors.Join(errs...)
 	if still, _ := v.holdAllowed(); hold && !still && len(p.Add)+len(p.Renew) > 0 {
 		// The lease ended while we were busy, or frozen, in between.
-		wake(v.wakeAddresses)
+		v.wakeAddresses.Send()
 		look.upWhenRead = false
 		_, sweepErr := removeOwnAddresses(v.set.Load().addrs)
 		return look, errors.Join(err, sweepErr)
@@ -302,7 +302,7 @@ func (v *VIP) add(to linkAddr, have []kernelAddr, whole bool) (addOutcome, error
 		return addRenewed, v.addAddress(to, have) // it is there, as a rule
 	}
 	if wait := readdInterval - time.Since(last.at); had && wait > 0 {
-		time.AfterFunc(wait, func() { wake(v.wakeAddresses) })
+		time.AfterFunc(wait, v.wakeAddresses.Send)
 		return addPaused, nil
 	}
 	taken := v.guard.removals() // asked before: it was gone by then

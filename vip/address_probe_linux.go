@@ -47,7 +47,7 @@ func (n *NetworkWatch) onAddressProbe(on string, mac net.HardwareAddr, at time.T
 		i := slices.IndexFunc(n.ownLinks, func(l link) bool { return l.Name == on })
 		if i >= 0 && bytes.Compare(mac, n.ownLinks[i].MAC) < 0 {
 			n.claimed, n.by = at, mac
-			wake(n.wakeup)
+			n.wakeup.Send()
 		}
 	}
 	if n.addressProbers.recordProbe(mac, at) {

@@ -33,7 +33,7 @@ func (v *VIP) SetAddresses(addresses []Address) error {
 	v.mu.Lock()
 	v.nextSet = newAddressSet(slices.Clone(addresses), targets)
 	v.mu.Unlock()
-	wake(v.wakeFence)
+	v.wakeFence.Send()
 	return nil
 }
 
@@ -61,7 +61,7 @@ func (v *VIP) continueChange() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.nextSet != nil {
-		wake(v.wakeAddresses)
+		v.wakeAddresses.Send()
 	}
 }
 
@@ -96,7 +96,7 @@ func (v *VIP) changeAddresses() {
 	v.lister.stale.Store(true)
 	v.announces.stop() // the next step starts a new burst for all addresses
 	v.log.Info("virtual addresses changed", "vip", next.addrs, "before", before)
-	wake(v.wakeFence)
+	v.wakeFence.Send()
 }
 
 // forget drops the bookkeeping and subnet routes of removed addresses.

@@ -35,5 +35,5 @@ func (v *VIP) onClaim(on string, addr netip.Addr, mac net.HardwareAddr, age time
 	v.mu.Lock()
 	v.contested = true
 	v.mu.Unlock()
-	wake(v.wakeAddresses)
+	v.wakeAddresses.Send()
 }

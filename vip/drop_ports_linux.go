@@ -20,7 +20,7 @@ func (v *VIP) DropPorts(ports []Port) {
 	v.dropPorts = slices.Clone(ports)
 	v.mu.Unlock()
 	if !same {
-		wake(v.wakeFence)
+		v.wakeFence.Send()
 	}
 }
 

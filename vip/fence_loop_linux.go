@@ -49,7 +49,7 @@ func (v *VIP) fenceStep() time.Duration {
 	v.continueChange()
 	if open, answer := left > 0, left > 0 && w.Answer; open != v.open || answer != v.answered {
 		v.open, v.answered = open, answer
-		wake(v.wakeAddresses)
+		v.wakeAddresses.Send()
 	}
 	if left == 0 {
 		return ticks.Until(idleInterval)
@@ -60,7 +60,7 @@ func (v *VIP) fenceStep() time.Duration {
 // SetFenceTimeout changes Config.FenceTimeout, effective from the next renewal.
 func (v *VIP) SetFenceTimeout(d time.Duration) {
 	v.fenceTime.Store(int64(min(max(d, minLease), maxLease)))
-	wake(v.wakeFence)
+	v.wakeFence.Send()
 }
 
 func (v *VIP) fenceTimeout() time.Duration { return time.Duration(v.fenceTime.Load()) }
@@ -160,7 +160,7 @@ func (v *VIP) dropFence(err error) {
 	v.update(func(f *loopState, _ *State) {
 		*f = loopState{noAddress: f.noAddress, addressesUp: f.addressesUp, announcing: f.announcing, unfenced: !f.noAddress, covered: f.covered}
 	})
-	wake(v.wakeAddresses)
+	v.wakeAddresses.Send()
 }
 
 // orderGuard sends the guard its order. The order carries a deadline for as long as an address or

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/internal/neigh"
+	"pen/internal/wait"
 )
 
 // A NetworkWatch monitors the segment of the virtual addresses: whether the gateway replies, and
@@ -22,7 +23,7 @@ type NetworkWatch struct {
 	gateway Gateway
 	node    netip.Addr
 	log     *slog.Logger
-	wakeup  chan struct{}
+	wakeup  wait.Signal
 
 	// Owned by Run.
 	sockets           map[string]*linkSocket
@@ -57,7 +58,7 @@ type NetworkWatch struct {
 func (v *VIP) NewNetworkWatch(g Gateway, node netip.Addr) *NetworkWatch {
 	return &NetworkWatch{
 		set: &v.set, gateway: g, node: node, log: v.log, holders: map[string]*holderPresence{},
-		wakeup: make(chan struct{}, 1), sockets: map[string]*linkSocket{}, noGatewayReason: "the gateway",
+		wakeup: wait.NewSignal(), sockets: map[string]*linkSocket{}, noGatewayReason: "the gateway",
 	}
 }
 
@@ -68,7 +69,7 @@ func (n *NetworkWatch) SetTasks(e ProbeTasks) {
 	n.tasks = e
 	n.mu.Unlock()
 	if !same {
-		wake(n.wakeup)
+		n.wakeup.Send()
 	}
 }
 
@@ -241,7 +242,7 @@ func (n *NetworkWatch) onFrame(on string, frame []byte, age time.Duration) {
 	case ours:
 		n.claimed, n.by = at, mac
 		n.addressProbers.forget(mac)
-		wake(n.wakeup)
+		n.wakeup.Send()
 	default:
 		answers := m.Reply && slices.ContainsFunc(n.ownMACs, func(own net.HardwareAddr) bool { return equalMAC(own, m.To) })
 		if n.noRouter && on == n.gatewayLink.Name {

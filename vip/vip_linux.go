@@ -16,6 +16,8 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"pen/internal/wait"
 )
 
 // Check says why the addresses can not be held on this machine: an interface
@@ -79,7 +81,7 @@ type VIP struct {
 	fenceTime atomic.Int64 // see SetFenceTimeout
 
 	// Wake the loops; room for one.
-	wakeFence, wakeAddresses chan struct{}
+	wakeFence, wakeAddresses wait.Signal
 
 	// Owned by fenceLoop.
 	fence          *fence
@@ -159,7 +161,7 @@ func New(cfg Config) (*VIP, error) {
 	}
 	v := &VIP{
 		cfg: cfg, log: cfg.logger(),
-		wakeFence: make(chan struct{}, 1), wakeAddresses: make(chan struct{}, 1),
+		wakeFence: wait.NewSignal(), wakeAddresses: wait.NewSignal(),
 		sockets: map[string]*linkSocket{}, flapHistory: map[string]*flapHistory{}, additions: map[netip.Addr]addition{}, rejected: map[netip.Addr]rejectedAddress{}, scopes: map[netip.Addr]uint8{}, subnetRoutes: map[subnet]netip.Addr{},
 		changed: make(chan struct{}),
 	}
@@ -186,7 +188,7 @@ func (v *VIP) SetDesired(w Desired) {
 	v.want, v.offset = w, clockOffset()
 	v.mu.Unlock()
 	if old != w {
-		wake(v.wakeFence)
+		v.wakeFence.Send()
 	}
 }
 
@@ -200,7 +202,7 @@ func (v *VIP) GuardConns(conns []*os.File, released func(term uint64) []byte) {
 	v.mu.Lock()
 	v.released, v.releaseVersion = released, v.releaseVersion+1
 	v.mu.Unlock()
-	wake(v.wakeFence)
+	v.wakeFence.Send()
 }
 
 // Announce begins the announcements anew, if there is anything to announce. It
@@ -210,7 +212,7 @@ func (v *VIP) Announce() {
 	v.mu.Lock()
 	v.restart = true
 	v.mu.Unlock()
-	wake(v.wakeAddresses)
+	v.wakeAddresses.Send()
 }
 
 // State returns what is. It is the caller's copy.
@@ -323,7 +325,7 @@ func (v *VIP) update(change func(*loopState, *State)) {
 	}
 	if s.Clear && !wasClear {
 		// The guard hears at once that it has nothing to take away any more.
-		wake(v.wakeFence)
+		v.wakeFence.Send()
 	}
 	v.mu.Unlock()
 }
@@ -351,14 +353,14 @@ func visibleOf(s *State) visibleState {
 
 func (v *VIP) guardChanged() {
 	v.update(func(*loopState, *State) {})
-	wake(v.wakeFence)
+	v.wakeFence.Send()
 }
 
 func (v *VIP) guardEnded() { v.update(func(_ *loopState, s *State) { s.GuardEnds++ }) }
 
 func (v *VIP) guardFired(r guardReport) {
 	v.log.Warn("guard removed the virtual addresses: this process did not renew them in time", "times", r.Fired, "err", r.Err)
-	wake(v.wakeAddresses)
+	v.wakeAddresses.Send()
 }
 
 // watchKernel wakes the loop of the addresses whenever the kernel reports a
@@ -369,7 +371,7 @@ func (v *VIP) watchKernel(ctx context.Context) {
 		s, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
 		if err != nil {
 			v.log.Warn("no events of the kernel, looking every 250 ms", "err", err)
-			sleep(ctx, time.Second)
+			wait.Sleep(ctx, time.Second)
 			continue
 		}
 		watching, again := context.WithCancel(ctx)
@@ -386,12 +388,12 @@ func (v *VIP) watchKernel(ctx context.Context) {
 				v.lister.stale.Store(true)
 			}
 			if err != nil || slices.ContainsFunc(events, v.isRelevant) {
-				wake(v.wakeAddresses)
+				v.wakeAddresses.Send()
 			}
 		}
 		if stop() {
 			s.Close()
-			sleep(ctx, period)
+			wait.Sleep(ctx, period)
 		}
 		again()
 	}
@@ -407,18 +409,4 @@ func (v *VIP) isRelevant(event syscall.NetlinkMessage) bool {
 	}
 	v.lister.stale.Store(true)
 	return true
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -26,6 +26,7 @@ import (
 	"pen/internal/metrics"
 	"pen/internal/notify"
 	"pen/internal/systemd"
+	"pen/internal/wait"
 	"pen/internal/web"
 	"pen/proxy"
 	"pen/state"
@@ -75,7 +76,7 @@ type daemon struct {
 	end context.CancelFunc
 
 	// wakeup triggers reconcile; capacity 1.
-	wakeup chan struct{}
+	wakeup wait.Signal
 
 	witness bool // this node votes but serves no clients
 

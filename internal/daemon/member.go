@@ -20,6 +20,7 @@ import (
 	"pen/internal/notify"
 	"pen/internal/reach"
 	"pen/internal/self"
+	"pen/internal/wait"
 	"pen/proxy"
 	"pen/state"
 	"pen/vip"
@@ -57,14 +58,14 @@ type member struct {
 	held  chan struct{}      // closed when the last term has been cleaned up
 
 	roles         holder.RoleKeeper
-	roleChange    chan struct{}         // signalled when the role changes; capacity 1
+	roleChange    wait.Signal           // signalled when the role changes
 	eligibilityMu sync.Mutex            // held from evaluation to report, so that the newest result wins
 	listenErr     atomic.Pointer[error] // why not all listeners are open
 
 	setLocal  func(func(*config.Local))    // changes the settings of this process
 	configure func()                       // applies them to the data plane
 	fileVIPs  atomic.Pointer[[]config.VIP] // the virtual addresses of this node's file, if it could hold them
-	vipsRead  chan struct{}                // signalled when fileVIPs wait to be applied; capacity 1
+	vipsRead  wait.Signal                  // signalled when fileVIPs wait to be applied
 	vipChange sync.Mutex                   // held while switching to fileVIPs
 
 	fileSettingsView *config.Plan // what this node's file and command line ask for
@@ -76,15 +77,12 @@ type member struct {
 func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	local := d.local.Load()
 	m = &member{
-		local: &d.local, file: d.file, log: d.log, fileSettingsView: plan, held: make(chan struct{}), roleChange: make(chan struct{}, 1),
+		local: &d.local, file: d.file, log: d.log, fileSettingsView: plan, held: make(chan struct{}), roleChange: wait.NewSignal(),
 		wake: func() {
-			select {
-			case d.wakeup <- struct{}{}:
-			default:
-			}
+			d.wakeup.Send()
 		},
 	}
-	m.setLocal, m.configure, m.vipsRead = d.setLocal, d.configure, make(chan struct{}, 1)
+	m.setLocal, m.configure, m.vipsRead = d.setLocal, d.configure, wait.NewSignal()
 	m.fileVIPs.Store(&local.VIPs)
 	m.holds, m.stop = context.WithCancel(context.Background())
 	m.roles.OnChange = m.roleChanged

@@ -49,10 +49,7 @@ func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 	case err != nil:
 		return err.Error(), true
 	case len(missing) > 0:
-		select {
-		case m.vipsRead <- struct{}{}:
-		default:
-		}
+		m.vipsRead.Send()
 		return "vip: in force when all nodes have read the same; not yet: " + strings.Join(missing, ", "), false
 	}
 	return "", false

@@ -43,10 +43,7 @@ func (m *member) roleChanged(before, now holder.Role) {
 		m.notifiedRole = word
 		m.notify.SetRole(word, now.Term)
 	}
-	select {
-	case m.roleChange <- struct{}{}:
-	default:
-	}
+	m.roleChange.Send()
 }
 
 // role returns this node's current role. It first moves from Taking to Holding if the kernel has

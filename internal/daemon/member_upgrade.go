@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pen/internal/holder"
+	"pen/internal/wait"
 )
 
 // A cluster member is upgraded by a restart: two processes must never share a vote, and the other
@@ -22,7 +23,7 @@ const upgradeRetry = 2 * time.Second
 type memberUpgrader struct {
 	*daemon
 	member  *member
-	waiting chan struct{} // signalled when the upgrade has to wait; capacity 1
+	waiting wait.Signal // signalled when the upgrade has to wait
 
 	mu     sync.Mutex // guards what follows
 	asked  bool
@@ -30,7 +31,7 @@ type memberUpgrader struct {
 }
 
 func newMemberUpgrader(d *daemon, m *member) *memberUpgrader {
-	return &memberUpgrader{daemon: d, member: m, waiting: make(chan struct{}, 1)}
+	return &memberUpgrader{daemon: d, member: m, waiting: wait.NewSignal()}
 }
 
 // begin marks the upgrade as requested, and reports whether this is the first request.
@@ -76,10 +77,7 @@ func (u *memberUpgrader) upgrade(ctx context.Context, by string) (string, error)
 	if err := u.tryRestart(ctx); err != nil {
 		u.wait(err)
 		u.log.Info("upgrade waits", "why", err)
-		select {
-		case u.waiting <- struct{}{}:
-		default:
-		}
+		u.waiting.Send()
 		return fmt.Sprintf("upgrade waits: %v; it goes on by itself, see the word cluster", err), nil
 	}
 	return "this node restarts with the new program", nil

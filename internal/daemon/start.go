@@ -19,6 +19,7 @@ import (
 	"pen/internal/privileges"
 	"pen/internal/self"
 	"pen/internal/systemd"
+	"pen/internal/wait"
 	"pen/internal/web"
 	"pen/proxy"
 	"pen/state"
@@ -150,7 +151,7 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 	defer end()
 	signalCh, stopSignals := catchSignals()
 	defer stopSignals()
-	d := &daemon{signalCh: signalCh, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(), logOutput: logs.NewOutput(c.Stderr, 0), wakeup: make(chan struct{}, 1)}
+	d := &daemon{signalCh: signalCh, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(), logOutput: logs.NewOutput(c.Stderr, 0), wakeup: wait.NewSignal()}
 	d.log = d.logOutput.Logger
 	d.startedAsRoot = os.Geteuid() == 0
 	d.program, d.toSyslog = programFile(), c.toSyslog || parent.Waits()

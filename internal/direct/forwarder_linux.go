@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"pen/internal/wait"
 )
 
 const (
@@ -25,7 +27,7 @@ type Forwarder struct {
 	opts   Options
 	log    *slog.Logger
 	totals totals
-	wakeup chan struct{} // wakes Run; capacity 1
+	wakeup wait.Signal // wakes Run
 
 	mu       sync.Mutex // guards what follows
 	wanted   []Service
@@ -53,7 +55,7 @@ func New(opts Options) *Forwarder {
 		opts.Allowed = func() (packets, answers bool) { return true, true }
 	}
 	return &Forwarder{
-		opts: opts, log: opts.Log, wakeup: make(chan struct{}, 1),
+		opts: opts, log: opts.Log, wakeup: wait.NewSignal(),
 		services: map[string]*service{}, ifaces: map[string]*iface{},
 	}
 }
@@ -84,14 +86,7 @@ func (f *Forwarder) Configure(services []Service) {
 	f.mu.Lock()
 	f.wanted, f.changed = services, true
 	f.mu.Unlock()
-	f.wake()
-}
-
-func (f *Forwarder) wake() {
-	select {
-	case f.wakeup <- struct{}{}:
-	default:
-	}
+	f.wakeup.Send()
 }
 
 // Err returns why some service cannot be served on this node, or nil.
@@ -226,7 +221,7 @@ func (f *Forwarder) open(i *net.Interface) error {
 		return err
 	}
 	l.totals, l.allowed = &f.totals, f.opts.Allowed
-	l.onReachable = func() { f.serverUp.Store(true); f.wake() }
+	l.onReachable = func() { f.serverUp.Store(true); f.wakeup.Send() }
 	f.ifaces[i.Name] = l
 	f.reopened = true
 	return nil

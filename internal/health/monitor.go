@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // Plan is how one server is watched.
@@ -46,7 +48,7 @@ const RehearsalPause = 20 * time.Millisecond
 // interval and uses the monotonic clock.
 type Monitor[K comparable] struct {
 	report func(K, Result)
-	wake   chan struct{} // wakes Run; capacity 1
+	wake   wait.Signal // wakes Run
 	checks sync.WaitGroup
 
 	mu      sync.Mutex // guards the rest
@@ -85,7 +87,7 @@ type watch[K comparable] struct {
 // NewMonitor returns a Monitor that calls report with each result. A server's next check waits
 // until report has returned.
 func NewMonitor[K comparable](report func(K, Result)) *Monitor[K] {
-	return &Monitor[K]{report: report, wake: make(chan struct{}, 1), all: map[K]*watch[K]{}}
+	return &Monitor[K]{report: report, wake: wait.NewSignal(), all: map[K]*watch[K]{}}
 }
 
 // Set says which servers are watched from now on. What is known of those that stay is kept.
@@ -155,10 +157,7 @@ func (m *Monitor[K]) Figures() Figures {
 
 // wakeUp wakes Run.
 func (m *Monitor[K]) wakeUp() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	m.wake.Send()
 }
 
 // Run checks what is due until ctx ends, and then waits for what is under way.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/wait"
 	"pen/vip"
 )
 
@@ -230,16 +231,7 @@ func (v *Holder) hasLease() bool { l := v.Lease(); return l.Valid }
 
 // WaitFor polls done until it is true, the time most has passed, or ctx ends.
 func (v *Holder) WaitFor(ctx context.Context, most time.Duration, done func() bool) {
-	look, late := time.NewTicker(v.Heartbeat()/40), time.NewTimer(most)
-	defer look.Stop()
-	defer late.Stop()
-	for !done() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-late.C:
-			return
-		case <-look.C:
-		}
-	}
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	_ = wait.Until(ctx, v.Heartbeat()/40, done) // callers look at the state themselves
 }

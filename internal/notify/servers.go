@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"pen/internal/privileges"
+	"pen/internal/wait"
 )
 
 // maxWaiting limits the number of servers with a pending change.
@@ -27,7 +28,7 @@ const maxWaiting = 10_000
 type Servers struct {
 	runner
 	notify func(context.Context, ServerChange) bool // runs the program; replaced in tests
-	wake   chan struct{}                            // wakes Run; capacity 1
+	wake   wait.Signal                              // wakes Run
 
 	mu      sync.Mutex // guards the rest
 	waiting map[serverOf]*list.Element
@@ -58,7 +59,7 @@ type ServerFigures struct {
 
 // NewServers returns a Servers that runs file.
 func NewServers(file string, log *slog.Logger) *Servers {
-	n := &Servers{runner: newRunner(file, log), wake: make(chan struct{}, 1), waiting: map[serverOf]*list.Element{}}
+	n := &Servers{runner: newRunner(file, log), wake: wait.NewSignal(), waiting: map[serverOf]*list.Element{}}
 	n.notify = n.runFor
 	return n
 }
@@ -80,10 +81,7 @@ func (n *Servers) Enqueue(c ServerChange) {
 		n.figures.Dropped++
 	default:
 		n.waiting[key] = n.order.PushBack(c)
-		select {
-		case n.wake <- struct{}{}:
-		default:
-		}
+		n.wake.Send()
 	}
 }
 

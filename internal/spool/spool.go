@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"pen/internal/wait"
 )
 
 const (
@@ -52,7 +54,7 @@ type Spool struct {
 	to      Target
 	counts  *Counts
 	onError func(error)
-	wakeup  chan struct{} // signalled by Put; capacity 1
+	wakeup  wait.Signal   // signalled by Put
 	closing chan struct{} // closed by Close
 	done    chan struct{}
 	once    sync.Once
@@ -67,7 +69,7 @@ type Spool struct {
 func New(to Target, counts *Counts, onError func(error)) *Spool {
 	return &Spool{
 		to: to, counts: counts, onError: onError,
-		wakeup: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{}),
+		wakeup: wait.NewSignal(), closing: make(chan struct{}), done: make(chan struct{}),
 	}
 }
 
@@ -88,10 +90,7 @@ func (s *Spool) Put(line []byte) bool {
 	s.lines = append(s.lines, line...)
 	s.mu.Unlock()
 	if first {
-		select {
-		case s.wakeup <- struct{}{}:
-		default:
-		}
+		s.wakeup.Send()
 	}
 	return true
 }

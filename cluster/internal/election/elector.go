@@ -19,6 +19,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 )
 
 // Elector detects a failed leader, polls the voters and makes raft a candidate. It also enforces
@@ -43,8 +44,8 @@ type Elector struct {
 	voteRuleChanged chan struct{}   // closed and replaced when voting may be allowed earlier than computed
 	leaseChanged    chan struct{}   // closed and replaced when the lease starts, ends, or enters a transfer
 	wasValid        bool            // the lease was valid or transferring at the last renewLease
-	wakeup          chan struct{}   // ends a wait of Run
-	LeaseRenewed    chan<- struct{} // signalled when the lease is extended; may be nil
+	wakeup          wait.Signal     // ends a wait of Run
+	LeaseRenewed    wait.Signal     // signalled when the lease is extended; may be nil
 	announcedEnd    time.Time       // the lease's end at the last such signal
 	expiryTimer     *time.Timer     // wakes Run when the lease ends, or the leader has been silent for HB
 	candidacy       candidacy       // the reason for this node's last or next candidacy
@@ -60,7 +61,7 @@ func New(id string, r Rank, hb, quiet time.Duration, log *slog.Logger) *Elector 
 	e := &Elector{
 		id: id, rank: r, log: log, raftHB: hb,
 		State: newState(time.Now(), hb, quiet),
-		peers: map[string]Peer{}, voteRuleChanged: make(chan struct{}), leaseChanged: make(chan struct{}), wakeup: make(chan struct{}, 1),
+		peers: map[string]Peer{}, voteRuleChanged: make(chan struct{}), leaseChanged: make(chan struct{}), wakeup: wait.NewSignal(),
 	}
 	e.hb.Store(int64(hb))
 	e.expiryTimer = time.AfterFunc(hb, e.WakeLoop)
@@ -130,10 +131,7 @@ func (e *Elector) onPeerDeath(id string) {
 
 // WakeLoop makes Run check immediately.
 func (e *Elector) WakeLoop() {
-	select {
-	case e.wakeup <- struct{}{}:
-	default:
-	}
+	e.wakeup.Send()
 }
 
 // Run starts a poll whenever the leader has been silent for too long, until ctx ends.

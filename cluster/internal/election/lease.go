@@ -33,10 +33,7 @@ func (e *Elector) recordAck(id string, term uint64, sent time.Time) {
 		return // this was the other follower's answer to the same heartbeat
 	}
 	e.announcedEnd = l.Until
-	select {
-	case e.LeaseRenewed <- struct{}{}:
-	default:
-	}
+	e.LeaseRenewed.Send()
 }
 
 // renewLease recomputes the lease and signals a change of its validity. It is called with mu held.

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // sparesPerPeer is the number of idle connections kept to each peer: one for the first vote
@@ -24,7 +26,7 @@ type sparePool struct {
 // idleConns is the connections to one address.
 type idleConns struct {
 	conns []*trackedConn
-	taken chan struct{} // signalled when get takes one
+	taken wait.Signal // signalled when get takes one
 }
 
 // get returns an idle connection to that node, or nil.
@@ -37,17 +39,14 @@ func (s *sparePool) get(to netip.AddrPort, id string) net.Conn {
 	}
 	c := set.conns[0]
 	set.conns = set.conns[1:]
-	select {
-	case set.taken <- struct{}{}:
-	default:
-	}
+	set.taken.Send()
 	return c
 }
 
 // Refill keeps idle connections to an address ready until ctx ends. Only one call per address may
 // run at a time.
 func (s *sparePool) Refill(ctx context.Context, to netip.AddrPort, pause time.Duration) {
-	set := &idleConns{taken: make(chan struct{}, 1)}
+	set := &idleConns{taken: wait.NewSignal()}
 	s.mu.Lock()
 	s.idle[to] = set
 	s.mu.Unlock()

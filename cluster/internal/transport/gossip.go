@@ -19,6 +19,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 )
 
 // Gossip's intervals and limits. Gossip is informational; failover uses faster mechanisms.
@@ -88,7 +89,7 @@ type Gossip struct {
 	keys *memberlist.Keyring
 
 	hasNode func(ctx context.Context, id ident.ID, at netip.AddrPort) bool // Mux.hasNode
-	wakeup  chan struct{}                                                  // there is something to announce or to log
+	wakeup  wait.Signal                                                    // there is something to announce or to log
 
 	mu      sync.Mutex       // guards what follows
 	peers   []netip.AddrPort // replaced, never changed
@@ -106,7 +107,7 @@ func NewGossip(m *Mux, peers []netip.AddrPort, log *slog.Logger) *Gossip {
 	h := m.Hello()
 	g := &Gossip{
 		mux: m, log: log, hasNode: m.hasNode, name: h.Cluster,
-		wakeup: make(chan struct{}, 1), members: map[ident.ID]Member{}, changed: make(chan struct{}), peers: unmap(peers),
+		wakeup: wait.NewSignal(), members: map[ident.ID]Member{}, changed: make(chan struct{}), peers: unmap(peers),
 	}
 	var keys [][]byte
 	for _, k := range m.Keys() {
@@ -130,14 +131,7 @@ func (g *Gossip) SetMeta(m Meta) {
 	g.mu.Lock()
 	g.meta = m
 	g.mu.Unlock()
-	g.wake()
-}
-
-func (g *Gossip) wake() {
-	select {
-	case g.wakeup <- struct{}{}:
-	default:
-	}
+	g.wakeup.Send()
 }
 
 // Changed returns a channel that is closed at the next change of a member.
@@ -405,7 +399,7 @@ func (g *Gossip) SetPeers(peers []netip.AddrPort) {
 	g.mu.Lock()
 	g.peers = unmapped
 	g.mu.Unlock()
-	g.wake()
+	g.wakeup.Send()
 }
 
 // listed are the peers as they are now.

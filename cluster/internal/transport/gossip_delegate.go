@@ -116,7 +116,7 @@ func (g *Gossip) queueEvent(e event) {
 	if len(g.events) < membersMax {
 		g.events = append(g.events, e)
 	}
-	g.wake()
+	g.wakeup.Send()
 }
 
 // checkNode returns why a node cannot be a member, or nil.

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 	"pen/state"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/proxy/internal/wait"
+	"pen/internal/wait"
 	"pen/state"
 )
 

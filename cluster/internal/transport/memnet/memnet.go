@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport"
+	"pen/internal/wait"
 )
 
 // Net is an in-memory network: streams with delays, one-way partitions, and hosts that go away with
@@ -155,7 +156,7 @@ type pipe struct {
 	over   error
 	overAt time.Time
 	limit  time.Time
-	wake   chan struct{}
+	wake   wait.Signal
 }
 
 type chunk struct {
@@ -164,14 +165,11 @@ type chunk struct {
 }
 
 func newPipe(n *Net, from, to int) *pipe {
-	return &pipe{net: n, from: from, to: to, wake: make(chan struct{}, 1)}
+	return &pipe{net: n, from: from, to: to, wake: wait.NewSignal()}
 }
 
 func (p *pipe) nudge() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	p.wake.Send()
 }
 
 func (p *pipe) end(err error, at time.Time) {

@@ -1,4 +1,4 @@
-// Package wait has a mutex and a sleep that end with a context, and a wake-up signal.
+// Package wait has a mutex, a sleep and a poll that end with a context, and a wake-up signal.
 package wait
 
 import (
@@ -52,4 +52,19 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// Until calls done at once and then every interval, until it reports true or ctx ends. It returns
+// nil in the first case and the cause of the end in the second.
+func Until(ctx context.Context, interval time.Duration, done func() bool) error {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for !done() {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
 }
