@@ -94,22 +94,6 @@ func (n *raftNode) resign(ctx context.Context, f *storage.Fault) {
 	_ = n.transferWithoutRaft(ctx, to, f.Text) // it fails only when this node stops
 }
 
-// transferWithoutRaft transfers the leadership while the local raft is blocked on the disk. The
-// successor starts an election when it receives the release message, and wins without this node's
-// vote. This node sends nothing more in the term: if the successor failed, its heartbeats would
-// delay the next election. The local raft becomes a follower when the disk works again.
-func (n *raftNode) transferWithoutRaft(ctx context.Context, to, why string) error {
-	w := transferRelease(n.core.raft.CurrentTerm(), to, why)
-	if err := n.endLease(ctx, w); err != nil {
-		return err
-	}
-	n.core.elector.OnRelease(w, false)
-	n.core.trans.MuteTerm(w.Term)
-	n.core.peers.broadcastRelease(w)
-	n.signalChange()
-	return nil
-}
-
 // hasMajority reports whether able other voters can elect a leader without this node.
 func hasMajority(voters, able int) bool { return able >= voters/2+1 }
 

@@ -46,6 +46,22 @@ func (n *raftNode) transferWithRaft(ctx context.Context, to, why string) error {
 	return err
 }
 
+// transferWithoutRaft transfers the leadership while the local raft is blocked on the disk. The
+// successor starts an election when it receives the release message, and wins without this node's
+// vote. This node sends nothing more in the term: if the successor failed, its heartbeats would
+// delay the next election. The local raft becomes a follower when the disk works again.
+func (n *raftNode) transferWithoutRaft(ctx context.Context, to, why string) error {
+	w := transferRelease(n.core.raft.CurrentTerm(), to, why)
+	if err := n.endLease(ctx, w); err != nil {
+		return err
+	}
+	n.core.elector.OnRelease(w, false)
+	n.core.trans.MuteTerm(w.Term)
+	n.core.peers.broadcastRelease(w)
+	n.signalChange()
+	return nil
+}
+
 // transferRelease builds the release message for a transfer.
 func transferRelease(term uint64, to, why string) election.Release {
 	w := election.Release{Term: term, Successor: to, Why: election.ChangeTransfer}
