@@ -32,6 +32,21 @@ func (p *play) separate(f lab.BackFault, n int) (join func() error, err error) {
 	}, p.Nodes[n].BackDown(f)
 }
 
+// stillCutOff names a node whose network to the servers was healed a moment ago and which does not
+// reach them yet, or returns "". Such a holder rightly gives the address away, and that must not
+// be held against the next round.
+func (p *play) stillCutOff() string {
+	for i, n := range p.Nodes {
+		p.world.mu.Lock()
+		healed := p.world.nodes[i].whole
+		p.world.mu.Unlock()
+		if time.Since(healed) < impairedTime && !n.ReachesServers() {
+			return n.Name + " does not reach the servers yet"
+		}
+	}
+	return ""
+}
+
 // giveTime is how long a holder may take to give the address to a node that reaches
 // servers, when it reaches none.
 const giveTime = 12 * time.Second

@@ -127,6 +127,9 @@ func (p *play) well() error {
 			told = true
 			p.say("         not well for %v: %s", slowTime, why)
 		}
+		if why = p.stillCutOff(); why != "" {
+			continue
+		}
 		all := p.statuses()
 		if two := twoClusters(all); two != "" {
 			return fmt.Errorf("two clusters: %s", two)

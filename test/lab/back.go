@@ -2,7 +2,13 @@
 
 package lab
 
-import "golang.org/x/sys/unix"
+import (
+	"net"
+	"net/netip"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
 
 // BackFault is what separates a node from the servers' network, and from nothing else.
 type BackFault uint8
@@ -38,4 +44,19 @@ func (n *Node) BackUp(f BackFault) error {
 		return n.lab.sw.do(func() error { return setUp(n.backPort(), true) })
 	}
 	return n.lab.sw.do(func() error { return setPort("back", n.backPort(), unix.SIOCBRADDIF) })
+}
+
+// ReachesServers reports whether the node can connect to every server at once. After BackUp that
+// may take a second: the kernel repeats an unanswered ARP request no sooner.
+func (n *Node) ReachesServers() bool {
+	return n.cell.do(func() error {
+		for _, s := range n.lab.Servers {
+			c, err := net.DialTimeout("tcp4", netip.AddrPortFrom(s.Addr, Port).String(), 100*time.Millisecond)
+			if err != nil {
+				return err
+			}
+			c.Close()
+		}
+		return nil
+	}) == nil
 }
