@@ -304,7 +304,7 @@ func TestStateAfterCrash(t *testing.T) {
 		d.Close()
 		c.start(0)
 		await(t, "the state of the single node", 10*time.Second, func() bool { return len(entries(c.nodes[0])) == 1 })
-		if !c.nodes[0].ImportedStandalone() || c.nodes[0].Fresh() {
+		if !c.nodes[0].ImportedStandalone() || c.nodes[0].NeedsInitialSettings() {
 			t.Error("the node does not say that it brought its state")
 		}
 		await(t, "papers that say so", 2*time.Second, func() bool { return !c.nodes[0].bootstrap.nodeMeta().ImportPending })

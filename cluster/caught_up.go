@@ -33,7 +33,7 @@ func (n *raftNode) catchUpLoop(ctx context.Context) {
 			return
 		}
 		if again = nil; n.core.raft.State() == raft.Leader && !n.catchUp(ctx) {
-			again = time.After(n.Heartbeat() / 4)
+			again = time.After(n.HeartbeatTimeout() / 4)
 		}
 	}
 }

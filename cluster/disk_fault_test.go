@@ -124,7 +124,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 	}
 	// Its connections are reset then, and raft there still waits for the disk.
 	await(t, "the old holder to know that another leads", c.hb, func() bool { return c.nodes[old].HasSuccessor(term) })
-	if got := c.nodes[next].ConsumeUnsaved(); !reflect.DeepEqual(got, visitOf(old)) {
+	if got := c.nodes[next].ConsumeUnreplicated(); !reflect.DeepEqual(got, visitOf(old)) {
 		t.Errorf("the next holder knows %v, want %v", got, visitOf(old))
 	}
 	c.propose(next, 2)

@@ -66,7 +66,7 @@ func (n *Node) SetFallbackEnabled(enabled bool) {
 	n.fallbackEnabled = enabled
 }
 
-// FallbackTimeout returns the heartbeat timeout to pass to Decide. The two nodes' timeouts may
+// FallbackTimeout returns the heartbeat timeout to pass to DecideFallback. The two nodes' timeouts may
 // differ, and may change during a partition; the result ensures that the holder releases the
 // address before the other node takes it.
 func (n *Node) FallbackTimeout(holds bool) time.Duration {
@@ -77,7 +77,7 @@ func (n *Node) FallbackTimeout(holds bool) time.Duration {
 			}
 		}
 	}
-	return n.Heartbeat()
+	return n.HeartbeatTimeout()
 }
 
 // PeerEvidence returns what this node knows of the other node of a pair.
@@ -113,20 +113,20 @@ func (n *Node) PeerEvidence() PeerEvidence {
 	if at, ok := n.raftAddrOf(c, other); ok {
 		heard(n.mux.LastPacket(at), "gossip")
 	}
-	signs := c.elector.SignsOf(other)
+	signs := c.elector.StatusOf(other)
 	heard(signs.SpokeAt, "agreement")
 	heard(signs.AnsweredAt, "agreement")
 	s.Silence, s.MayHaveLease, s.NeedsVote = now.Sub(last), signs.MayHaveLease, signs.NeedsVote
 	// Data that the dead process sent may still arrive after its exit was seen. A restarted process
 	// waits a long time before it takes the address, and is recognised when it connects.
-	if signs.State >= election.ProcessEnded && last.Sub(signs.EndSeenAt) < FallbackHoldTime(n.Heartbeat()) {
+	if signs.State >= election.ProcessEnded && last.Sub(signs.EndSeenAt) < FallbackHoldTime(n.HeartbeatTimeout()) {
 		s.ProcessEnded, s.ProcessEndedAge, s.AddressFree = true, now.Sub(signs.EndSeenAt), signs.State == election.AddressFree
 	}
 	// Raft remembers a leader for longer than that leader can have a lease.
 	_, leader := c.raft.LeaderWithID()
 	s.Leader = leader != "" && string(leader) != c.id && signs.LeaderHeard && !s.ProcessEnded
 	// The peer's report is valid only while the process that sent it is alive.
-	if h.heard() && now.Sub(h.at) < 3*reportInterval && s.Silence < 2*n.Heartbeat() && !s.ProcessEnded && h.hello.Boot == signs.Process {
+	if h.heard() && now.Sub(h.at) < 3*reportInterval && s.Silence < 2*n.HeartbeatTimeout() && !s.ProcessEnded && h.hello.Boot == signs.Process {
 		s.Fallback, s.HasLease = h.Fallback.unpack(h.at), h.Leased
 	}
 	if signs.AnsweredAt.After(n.startedAt) {

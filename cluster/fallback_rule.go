@@ -29,7 +29,7 @@ type Evidence struct {
 	Carrier  bool // the address's interfaces have a carrier
 	Gateway
 	Claimed bool // another machine has claimed the address on its segment since the peer fell silent
-	// Free is set when repeated probes for the address, sent for as long as Decide asked for them,
+	// Free is set when repeated probes for the address, sent for as long as DecideFallback asked for them,
 	// got no answer.
 	Free bool
 	// RepliesUnheard is set when another machine keeps probing for the address: it does not receive
@@ -147,9 +147,9 @@ type Decision struct {
 
 func waitDecision(why string) Decision { return Decision{Act: ActWait, Why: why} }
 
-// Decide returns what a node with fallback enabled should do with the address. hb is the heartbeat
+// DecideFallback returns what a node with fallback enabled should do with the address. hb is the heartbeat
 // timeout, see Node.FallbackTimeout.
-func Decide(e Evidence, hb time.Duration) Decision {
+func DecideFallback(e Evidence, hb time.Duration) Decision {
 	if e.Holds == HoldsNothing {
 		return e.decideTakeover(hb)
 	}

@@ -96,7 +96,7 @@ func TestFallback(t *testing.T) {
 	} {
 		e := c.from
 		c.do(&e)
-		if got := Decide(e, 200*ms); got.Act != c.want || !strings.Contains(got.Why, c.why) {
+		if got := DecideFallback(e, 200*ms); got.Act != c.want || !strings.Contains(got.Why, c.why) {
 			t.Errorf("%s: got %v, want %v and %q", c.name, got, c.want, c.why)
 		}
 	}
@@ -108,14 +108,14 @@ func TestFallbackRightEndsFirst(t *testing.T) {
 	for _, hb := range []time.Duration{100 * ms, 200 * ms, 500 * ms, time.Second} {
 		e := evidence()
 		e.Holds, e.Age = HoldsIncumbent, 100*ms
-		d := Decide(e, hb)
+		d := DecideFallback(e, hb)
 		e.Holds, e.Age = HoldsNothing, 0
-		for e.Silence = 0; Decide(e, hb).Act != ActTake; e.Silence += ms {
+		for e.Silence = 0; DecideFallback(e, hb).Act != ActTake; e.Silence += ms {
 		}
 		if d.Act != ActKeep || e.Silence-100*ms-d.HoldTime < fallbackMargin {
 			t.Errorf("heartbeat timeout %v: %v for %v, and taken after %v", hb, d.Act, d.HoldTime, e.Silence)
 		}
-		if p := Decide(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, PeerEvidence: PeerEvidence{Pair: true, Path: "x", Silence: hb, KeepsToHoldTime: true}}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
+		if p := DecideFallback(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, PeerEvidence: PeerEvidence{Pair: true, Path: "x", Silence: hb, KeepsToHoldTime: true}}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
 			t.Errorf("heartbeat timeout %v: asking takes until %v, and the silence only %v", hb, hb+probeCount*p.ProbeInterval, e.Silence)
 		}
 	}
@@ -138,7 +138,7 @@ func TestFallbackHasOneWinner(t *testing.T) {
 		}
 		a := side(bit(0), bit(2), bit(4), FallbackStatus{Since: t0, Gateway: bit(1), Incumbent: bit(3)})
 		b := side(bit(1), bit(3), !bit(4), FallbackStatus{Since: t0, Gateway: bit(0), Incumbent: bit(2)})
-		x, y := Decide(a, 200*ms).Act, Decide(b, 200*ms).Act
+		x, y := DecideFallback(a, 200*ms).Act, DecideFallback(b, 200*ms).Act
 		if (x == ActKeep) == (y == ActKeep) {
 			t.Errorf("%+v: %v, and %+v: %v", a, x, b, y)
 		}

@@ -95,7 +95,7 @@ func (n *raftNode) doAsLeader(ctx context.Context, q forwardedRequest) error {
 func (n *Node) untilLeaderChange(ctx context.Context, id string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		tick := time.NewTicker(n.Heartbeat()) // under load Changed may be signalled late
+		tick := time.NewTicker(n.HeartbeatTimeout()) // under load Changed may be signalled late
 		defer tick.Stop()
 		for {
 			changed := n.Changed()
@@ -150,7 +150,7 @@ func (n *Node) forward(ctx context.Context, id string, a raft.ServerAddress, c f
 // dialLeader opens a stream to the leader. A live leader completes the handshake within a heartbeat
 // timeout.
 func (n *Node) dialLeader(ctx context.Context, id string, to netip.AddrPort) (transport.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(n.Heartbeat(), minDialTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(n.HeartbeatTimeout(), minDialTimeout))
 	defer cancel()
 	s, err := n.streams.Dial(ctx, to, transport.PurposePeer)
 	switch {

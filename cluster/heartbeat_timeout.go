@@ -9,12 +9,12 @@ import (
 	"pen/cluster/internal/storage"
 )
 
-// Heartbeat is the heartbeat timeout that this node has now.
-func (n *Node) Heartbeat() time.Duration { return time.Duration(n.timeout.Load()) }
+// HeartbeatTimeout is the heartbeat timeout that this node has now.
+func (n *Node) HeartbeatTimeout() time.Duration { return time.Duration(n.timeout.Load()) }
 
-// SetHeartbeat changes Config.Heartbeat. A longer timeout binds this node's vote at once, a shorter
+// SetHeartbeatTimeout changes Config.HeartbeatTimeout. A longer timeout binds this node's vote at once, a shorter
 // one only after the leader has confirmed it; DESIGN.md explains why.
-func (n *Node) SetHeartbeat(hb time.Duration) error {
+func (n *Node) SetHeartbeatTimeout(hb time.Duration) error {
 	if err := checkHeartbeat(hb); err != nil {
 		return err
 	}
@@ -36,9 +36,9 @@ func (n *Node) SetHeartbeat(hb time.Duration) error {
 	return nil
 }
 
-// AwaitHeartbeat waits until the leader has confirmed the timeout from SetHeartbeat, and returns
+// AwaitHeartbeatTimeout waits until the leader has confirmed the timeout from SetHeartbeatTimeout, and returns
 // "". If ctx ends first it returns the leader's name; an older version never confirms.
-func (n *Node) AwaitHeartbeat(ctx context.Context) string {
+func (n *Node) AwaitHeartbeatTimeout(ctx context.Context) string {
 	for {
 		leader, _ := n.Leader()
 		if c := n.core.Load(); c == nil || leader == "" || c.elector.KnowsTimeout(leader) {

@@ -14,10 +14,10 @@ import (
 // setHeartbeat is a reload of one node.
 func (c *testCluster) setHeartbeat(i int, hb time.Duration) {
 	c.t.Helper()
-	must(c.t, c.nodes[i].SetHeartbeat(hb))
+	must(c.t, c.nodes[i].SetHeartbeatTimeout(hb))
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 	defer cancel()
-	if leader := c.nodes[i].AwaitHeartbeat(ctx); leader != "" {
+	if leader := c.nodes[i].AwaitHeartbeatTimeout(ctx); leader != "" {
 		c.t.Fatalf("%s has not confirmed %v of node %d", leader, hb, i)
 	}
 }
@@ -97,16 +97,16 @@ func TestDiskRemembersTheLongestTimeout(t *testing.T) {
 		c.setHeartbeat(0, time.Second)
 		c.setHeartbeat(0, 100*ms)
 		again(100*ms, time.Second, "longer and then shorter")
-		if n := c.nodes[0]; n.startupSilence != time.Second || n.Heartbeat() != 100*ms {
-			t.Errorf("silent for %v, with a timeout of %v", n.startupSilence, n.Heartbeat())
+		if n := c.nodes[0]; n.startupSilence != time.Second || n.HeartbeatTimeout() != 100*ms {
+			t.Errorf("silent for %v, with a timeout of %v", n.startupSilence, n.HeartbeatTimeout())
 		}
 		time.Sleep(900 * ms)
 		again(100*ms, time.Second, "ended within its silence")
 		time.Sleep(1100 * ms)
 		again(100*ms, 100*ms, "ended after it")
 
-		if err := c.nodes[0].SetHeartbeat(10 * ms); err == nil || c.nodes[0].Heartbeat() != 100*ms {
-			t.Errorf("10 ms: %v, it has %v", err, c.nodes[0].Heartbeat())
+		if err := c.nodes[0].SetHeartbeatTimeout(10 * ms); err == nil || c.nodes[0].HeartbeatTimeout() != 100*ms {
+			t.Errorf("10 ms: %v, it has %v", err, c.nodes[0].HeartbeatTimeout())
 		}
 	})
 }

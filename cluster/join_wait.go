@@ -23,7 +23,7 @@ func (n *Node) joinWaitLoop(ctx context.Context) {
 	logged, at, began := "", time.Time{}, time.Now()
 	select { // stay quiet on a restart, or when all nodes start together
 	case <-n.joined:
-	case <-time.After(n.Heartbeat()):
+	case <-time.After(n.HeartbeatTimeout()):
 	case <-ctx.Done():
 	}
 	for {

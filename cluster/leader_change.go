@@ -80,8 +80,8 @@ type leaders struct {
 // maxMoves is how many changes of the leader are remembered.
 const maxMoves = 100
 
-// Moves returns the most recent LeaderChanges that this node has seen, oldest first.
-func (n *Node) Moves() []LeaderChange {
+// LeaderChanges returns the most recent LeaderChanges that this node has seen, oldest first.
+func (n *Node) LeaderChanges() []LeaderChange {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := slices.Clone(n.leaders.earlier)

@@ -31,7 +31,7 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 				_ = n.core.await(ctx, n.core.raft.Snapshot()) // raft logs a failure; the next round retries
 			}
 			if n.applyTransferPolicy(ctx) {
-				again = max(2*n.Heartbeat()/election.HeartbeatsPerTimeout, 40*time.Millisecond)
+				again = max(2*n.HeartbeatTimeout()/election.HeartbeatsPerTimeout, 40*time.Millisecond)
 			}
 			n.updateMembership(ctx)
 			n.raiseLevel(ctx)

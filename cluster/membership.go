@@ -65,7 +65,7 @@ func (n *raftNode) membership() membership {
 		// A report may be more than a second old, but a vote that is counted must be available now.
 		// So a raft member must also be acknowledging heartbeats.
 		member := m.server(id.String()) >= 0
-		if n.isAlive(p.peerReport) && n.core.peers.connected(id.String()) && (!member || n.core.elector.AckedWithin(id.String(), 2*n.Heartbeat())) {
+		if n.isAlive(p.peerReport) && n.core.peers.connected(id.String()) && (!member || n.core.elector.AckedWithin(id.String(), 2*n.HeartbeatTimeout())) {
 			m.alive[id] = p
 		}
 	}

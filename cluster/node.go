@@ -33,17 +33,17 @@ type Peer struct {
 	Priority int
 }
 
-// Config is what a Node is made of. Name, Key, Peers and Heartbeat are the same
+// Config is what a Node is made of. Name, Key, Peers and HeartbeatTimeout are the same
 // on all nodes.
 type Config struct {
-	Name      string // of the cluster
-	Key       transport.Key
-	OldKey    transport.Key // the previous key during a rotation; zero: none
-	Peers     []Peer
-	Self      netip.AddrPort // which of the peers this node is
-	Node      string         // this node's name, for messages
-	Dir       string
-	Heartbeat time.Duration // a leader that is silent for this long is presumed dead
+	Name             string // of the cluster
+	Key              transport.Key
+	OldKey           transport.Key // the previous key during a rotation; zero: none
+	Peers            []Peer
+	Self             netip.AddrPort // which of the peers this node is
+	Node             string         // this node's name, for messages
+	Dir              string
+	HeartbeatTimeout time.Duration // a leader that is silent for this long is presumed dead
 	// Preempt is how long a node of a better priority must have been ready until
 	// the address moves to it; zero: the address stays where it is.
 	Preempt time.Duration
@@ -55,15 +55,15 @@ type Config struct {
 	// BeforeTransfer is called before this node transfers the leadership; the successor will have
 	// whatever it proposes. It must return quickly, and may be nil.
 	BeforeTransfer func(context.Context)
-	// Unsaved returns the client visits that this node has not proposed yet, or does not know to be
-	// committed. They are sent with the release message, see ConsumeUnsaved. It may be nil.
-	Unsaved func() state.Command
-	Log     *slog.Logger
+	// Unreplicated returns the client visits that this node has not proposed yet, or does not know to be
+	// committed. They are sent with the release message, see ConsumeUnreplicated. It may be nil.
+	Unreplicated func() state.Command
+	Log          *slog.Logger
 
 	network transport.Network // nil: the kernel's
 }
 
-// The bounds of Config.Heartbeat.
+// The bounds of Config.HeartbeatTimeout.
 const (
 	MinHeartbeat = election.MinTimeout
 	MaxHeartbeat = 10 * time.Second
@@ -107,7 +107,7 @@ type Node struct {
 	recoveries  chan recovery
 	restartRaft chan struct{} // see triggerRaftRestart
 
-	timeout        atomic.Int64  // see SetHeartbeat
+	timeout        atomic.Int64  // see SetHeartbeatTimeout
 	timeoutMu      sync.Mutex    // held while it changes; guards what follows
 	longestTimeout time.Duration // of this process
 
@@ -159,9 +159,9 @@ func (n *Node) Changed() <-chan struct{} {
 // Joined returns a channel that is closed when this node is part of a cluster.
 func (n *Node) Joined() <-chan struct{} { return n.joined }
 
-// Fresh reports whether this process has bootstrapped the cluster without standalone state, so that
+// NeedsInitialSettings reports whether this process has bootstrapped the cluster without standalone state, so that
 // the caller has to propose the initial settings. It is valid after Joined.
-func (n *Node) Fresh() bool {
+func (n *Node) NeedsInitialSettings() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.bootstrapped && n.standaloneState == nil

@@ -39,15 +39,15 @@ func openNode(cfg Config) (_ *Node, err error) {
 	switch {
 	case i < 0:
 		return nil, fmt.Errorf("%s is not among the peers", cfg.Self)
-	case checkHeartbeat(cfg.Heartbeat) != nil:
-		return nil, checkHeartbeat(cfg.Heartbeat)
+	case checkHeartbeat(cfg.HeartbeatTimeout) != nil:
+		return nil, checkHeartbeat(cfg.HeartbeatTimeout)
 	case cfg.Dir == "":
 		return nil, errors.New("a cluster needs a directory for its log")
 	}
 	n.peerList.Store(&peerList{peers: cfg.Peers, self: cfg.Peers[i], preempt: cfg.Preempt})
 	n.digest.Store(cfg.Digest)
 	n.fsm = newFSM(n.machine)
-	n.unreplicated.own, n.unreplicated.log = cfg.Unsaved, cfg.Log
+	n.unreplicated.own, n.unreplicated.log = cfg.Unreplicated, cfg.Log
 	n.logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: election.NewLogWriter(cfg.Log), DisableTime: true})
 	// Parent directories are world-readable: the process may switch to another user later.
 	if err = os.MkdirAll(filepath.Dir(filepath.Clean(cfg.Dir)), 0o755); err != nil {
@@ -70,12 +70,12 @@ func openNode(cfg Config) (_ *Node, err error) {
 	}
 	if n.store.Existed {
 		// The previous process's last acknowledgements were given under its timeout.
-		n.startupSilence = max(cfg.Heartbeat, p.Heartbeat)
+		n.startupSilence = max(cfg.HeartbeatTimeout, p.Heartbeat)
 	}
-	n.timeout.Store(int64(cfg.Heartbeat))
-	n.longestTimeout = cfg.Heartbeat
-	if p.Heartbeat < cfg.Heartbeat { // for a shorter one see forgetTimeout
-		p.Heartbeat = cfg.Heartbeat
+	n.timeout.Store(int64(cfg.HeartbeatTimeout))
+	n.longestTimeout = cfg.HeartbeatTimeout
+	if p.Heartbeat < cfg.HeartbeatTimeout { // for a shorter one see forgetTimeout
+		p.Heartbeat = cfg.HeartbeatTimeout
 		if err := n.store.Save(p); err != nil {
 			return nil, err
 		}
@@ -102,7 +102,7 @@ func (n *Node) openMux(p storage.NodeMeta) (err error) {
 	n.mux, err = transport.NewMux(transport.MuxConfig{
 		Key: cfg.Key, OldKey: cfg.OldKey, Listen: cfg.Self, Peers: addrs, Log: cfg.Log, Network: cfg.network,
 		Hello: transport.Hello{
-			Cluster: cfg.Name, Node: p.Node, Boot: ident.New(), Name: cfg.Node, Heartbeat: cfg.Heartbeat,
+			Cluster: cfg.Name, Node: p.Node, Boot: ident.New(), Name: cfg.Node, Heartbeat: cfg.HeartbeatTimeout,
 			Formation: p.Formation, Generation: p.Generation, Priority: int32(self.Priority), Witness: self.Witness, StateVersion: uint32(state.NewestLevel), Level: p.Level,
 		},
 	})
@@ -113,7 +113,7 @@ func (n *Node) openMux(p storage.NodeMeta) (err error) {
 	n.newerGeneration.Store(p.NewerGeneration)
 	n.mux.OnNewerGeneration = n.onNewerGeneration
 	n.gossip = transport.NewGossip(n.mux, listed, cfg.Log)
-	n.bootstrap = newBootstrap(cfg.Self, listed, n.streams, p, n.store.Save, max(cfg.Heartbeat/2, 100*time.Millisecond), cfg.Log)
+	n.bootstrap = newBootstrap(cfg.Self, listed, n.streams, p, n.store.Save, max(cfg.HeartbeatTimeout/2, 100*time.Millisecond), cfg.Log)
 	n.bootstrap.standaloneState = n.standaloneState
 	n.bootstrap.isListed = func(a netip.AddrPort) bool {
 		return slices.ContainsFunc(n.peerList.Load().peers, func(p Peer) bool { return p.Addr == a })

@@ -133,7 +133,7 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 	}
 	p, self := n.bootstrap.nodeMeta(), n.peerList.Load().self
 	c := coreConfig{
-		id: p.Node.String(), self: n.cfg.Self, rank: election.Rank{Witness: self.Witness, Priority: self.Priority}, hb: n.Heartbeat(), startupSilence: quiet,
+		id: p.Node.String(), self: n.cfg.Self, rank: election.Rank{Witness: self.Witness, Priority: self.Priority}, hb: n.HeartbeatTimeout(), startupSilence: quiet,
 		streams: n.streams, fsm: n.fsm, logs: recent, stable: n.store.Log, snaps: n.store.Snapshots, log: n.log, addrOf: n.addrOf, health: n.store.Health, requestRestart: n.triggerRaftRestart,
 		leaseRenewed: n.leaseRenewed,
 	}
@@ -150,7 +150,7 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 	if n.core.Swap(k) == nil {
 		close(n.joined)
 	}
-	k.elector.SetTimeout(n.Heartbeat()) // it may have changed meanwhile
+	k.elector.SetTimeout(n.HeartbeatTimeout()) // it may have changed meanwhile
 	n.signalChange()
 	return k, nil
 }

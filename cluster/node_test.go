@@ -113,7 +113,7 @@ func (c *testCluster) start(i int) *testNode {
 	}
 	cfg := Config{
 		Name: "shop", Key: c.key, Peers: c.peers, Self: c.peers[i].Addr, Node: fmt.Sprint("lb", i),
-		Dir: c.path(i), Heartbeat: c.hb, Preempt: c.preempt, Log: log, AnswerQuery: c.answer, network: c.lan,
+		Dir: c.path(i), HeartbeatTimeout: c.hb, Preempt: c.preempt, Log: log, AnswerQuery: c.answer, network: c.lan,
 	}
 	var n *Node
 	if c.settling != nil {
@@ -227,7 +227,7 @@ func TestCluster(t *testing.T) {
 		fresh := 0
 		for _, n := range c.nodes {
 			<-n.Joined()
-			if n.Fresh() {
+			if n.NeedsInitialSettings() {
 				fresh++
 			}
 		}
@@ -287,7 +287,7 @@ func TestCluster(t *testing.T) {
 			}
 			return true
 		})
-		if c.nodes[0].Fresh() || c.nodes[1].Fresh() || c.nodes[2].Fresh() {
+		if c.nodes[0].NeedsInitialSettings() || c.nodes[1].NeedsInitialSettings() || c.nodes[2].NeedsInitialSettings() {
 			t.Error("a node that was restarted says that it bootstrapped the cluster")
 		}
 	})
@@ -498,7 +498,7 @@ func TestRelease(t *testing.T) {
 	n.stop() // with its process the holder falls silent
 	start := time.Now()
 	await(t, "the others know", 2*time.Second, func() bool {
-		return other.SignsOf(n.ID()).State == election.AddressFree
+		return other.StatusOf(n.ID()).State == election.AddressFree
 	})
 	await(t, "a lease in a later term", 2*time.Second, func() bool {
 		for _, n := range c.nodes {
@@ -532,7 +532,7 @@ func TestJoinLate(t *testing.T) {
 		await(t, "the state of the single node on both", 5*time.Second, func() bool {
 			return len(entries(c.nodes[0])) == 1 && len(entries(c.nodes[1])) == 1
 		})
-		if c.nodes[0].Fresh() || c.nodes[1].Fresh() {
+		if c.nodes[0].NeedsInitialSettings() || c.nodes[1].NeedsInitialSettings() {
 			t.Error("the cluster was begun with a state, and a node wants settings")
 		}
 		c.propose(h, 8)

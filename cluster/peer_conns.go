@@ -156,7 +156,7 @@ func (p *peerConns) runConn(ctx context.Context, s transport.Stream, to netip.Ad
 	p.mu.Lock()
 	p.conns[id] = k
 	p.mu.Unlock()
-	p.elector.Note(id, func(s *election.Peer) { s.PortClosedAt = time.Time{} })
+	p.elector.UpdatePeer(id, func(s *election.Peer) { s.PortClosedAt = time.Time{} })
 	ctx, cancel := context.WithCancel(ctx)
 	var notes sync.WaitGroup
 	notes.Go(func() { p.sendReports(ctx, k) })
@@ -218,7 +218,7 @@ func (p *peerConns) sendReports(ctx context.Context, k *peerConn) {
 		if r.Counts && n.Timing != nil {
 			p.elector.RecordConfirmation(k.hello, *n.Timing)
 		}
-		p.elector.Note(k.hello.Node.String(), func(s *election.Peer) { s.AnsweredAt = said })
+		p.elector.UpdatePeer(k.hello.Node.String(), func(s *election.Peer) { s.AnsweredAt = said })
 		pause := reportInterval
 		if p.elector.InFallback() {
 			pause = p.elector.Timeout() / 2 // see PeerEvidence.HearsUs

@@ -76,7 +76,7 @@ func newRaftCore(ctx context.Context, c coreConfig) (*raftCore, error) {
 	e := election.New(c.id, c.rank, c.hb, c.startupSilence, c.log)
 	e.LeaseRenewed = c.leaseRenewed
 	if c.before != nil {
-		e.Continue(c.before)
+		e.InheritTimeouts(c.before)
 	}
 	if c.tuneState != nil {
 		c.tuneState(e.State)

@@ -90,9 +90,9 @@ func (n *Node) flushReleases() {
 	if c == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), n.Heartbeat())
+	ctx, cancel := context.WithTimeout(context.Background(), n.HeartbeatTimeout())
 	defer cancel()
-	err := n.waitUntil(ctx, transferPoll, n.Heartbeat(), os.ErrDeadlineExceeded, func() (bool, error) { return n.transferring.CompareAndSwap(false, true), nil })
+	err := n.waitUntil(ctx, transferPoll, n.HeartbeatTimeout(), os.ErrDeadlineExceeded, func() (bool, error) { return n.transferring.CompareAndSwap(false, true), nil })
 	if err != nil { // a transfer is under way
 		return
 	}

@@ -74,14 +74,14 @@ func (n *Node) maintainReleaseConn(ctx context.Context, to netip.AddrPort) {
 			n.offerReleaseConn(ctx, s)
 		}
 		select {
-		case <-time.After(n.Heartbeat()):
+		case <-time.After(n.HeartbeatTimeout()):
 		case <-ctx.Done():
 		}
 	}
 }
 
 func (n *Node) dialRelease(ctx context.Context, to netip.AddrPort) (transport.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(time.Second, 3*n.Heartbeat()))
+	ctx, cancel := context.WithTimeout(ctx, max(time.Second, 3*n.HeartbeatTimeout()))
 	defer cancel()
 	return n.streams.Dial(ctx, to, transport.PurposeRelease)
 }

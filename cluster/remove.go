@@ -113,7 +113,7 @@ func (n *Node) onRemoved(r removal) {
 // suspended. A leader contacts only members, so later contact shows that this node is one.
 func (n *raftNode) clearRemoval() {
 	n.mu.Lock()
-	late := n.removedBy != "" && n.core.raft.LastContact().After(n.removedAt.Add(2*n.Heartbeat()))
+	late := n.removedBy != "" && n.core.raft.LastContact().After(n.removedAt.Add(2*n.HeartbeatTimeout()))
 	if late {
 		n.removedBy = ""
 	}

@@ -22,19 +22,19 @@ func TestRestartPermits(t *testing.T) {
 		c.settle(all[0])
 		refused := func(n *testNode, want string) {
 			t.Helper()
-			if err := n.RequestRestart(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			if err := n.RequestRestartPermit(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
 		}
 		refused(all[0], "the leader has changed")
 		time.Sleep(restartExclusive)
-		if err := all[0].RequestRestart(t.Context()); err != nil {
+		if err := all[0].RequestRestartPermit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		refused(all[1], " restarts")
 		refused(all[2], " restarts")
 		time.Sleep(restartExclusive)
-		if err := all[1].RequestRestart(t.Context()); err != nil {
+		if err := all[1].RequestRestartPermit(t.Context()); err != nil {
 			t.Errorf("after the first one: %v", err)
 		}
 		c.kill(2)

@@ -20,7 +20,7 @@ import (
 // gatewayPlace is the router's in the network of a simulated pair.
 const gatewayPlace = 2
 
-// pairNode is one life of one of two nodes, with a holder that goes by Decide as that
+// pairNode is one life of one of two nodes, with a holder that goes by DecideFallback as that
 // of the daemon does, and what it would see in ARP.
 type pairNode struct {
 	*Node
@@ -76,7 +76,7 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 	hello := transport.Hello{Node: s.ids[i], Boot: ident.New(), Heartbeat: hb, Addr: memnet.Addr(i)}
 	log := slog.New(slog.DiscardHandler)
 	n := &pairNode{
-		Node: &Node{cfg: Config{Heartbeat: hb}, log: log, peers: map[ident.ID]peer{}, startedAt: time.Now(), mux: &transport.Mux{}},
+		Node: &Node{cfg: Config{HeartbeatTimeout: hb}, log: log, peers: map[ident.ID]peer{}, startedAt: time.Now(), mux: &transport.Mux{}},
 		host: s.net.Host(i, hello), done: make(chan struct{}), acts: map[Action]bool{},
 	}
 	if found != nil {
@@ -196,7 +196,7 @@ func (s *pairSim) look(i int, now time.Time) {
 		e.RepliesUnheard = now.Sub(n.sought[len(n.sought)-1]) < hb && n.sought[len(n.sought)-1].Sub(n.sought[last]) < 1200*ms
 	}
 	e.Claimed = e.Holds == HoldsNothing && !n.claimed.IsZero() && now.Sub(n.claimed) < min(1500*ms, seen.Silence-hb-50*ms)
-	d := Decide(e, hb)
+	d := DecideFallback(e, hb)
 	n.acts[d.Act] = true
 	if len(n.probes) == probeCount && now.Sub(n.probes[probeCount-1]) >= 2*n.every || d.ProbeInterval != n.every {
 		n.probes = nil

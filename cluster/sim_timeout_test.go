@@ -43,7 +43,7 @@ func (s *sim) forgetTimeout(i int) {
 	}
 }
 
-// retime gives a node another timeout, as Node.SetHeartbeat does. One that does not run begins with it.
+// retime gives a node another timeout, as Node.SetHeartbeatTimeout does. One that does not run begins with it.
 func (s *sim) retime(i int, hb time.Duration) {
 	h := &s.hb[i]
 	if s.nodes[i] == nil || !s.knowsTiming(i) {

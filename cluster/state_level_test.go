@@ -114,7 +114,7 @@ func TestLevelRisesWhenAllAreThere(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = Open(Config{Name: "shop", Key: c.key, Peers: c.peers, Self: c.peers[2].Addr, Dir: c.path(2), Heartbeat: c.hb, Log: slog.New(slog.DiscardHandler)})
+		_, err = Open(Config{Name: "shop", Key: c.key, Peers: c.peers, Self: c.peers[2].Addr, Dir: c.path(2), HeartbeatTimeout: c.hb, Log: slog.New(slog.DiscardHandler)})
 		if want := fmt.Sprintf("the cluster uses state level %d, and this program knows up to %d: install a version that knows it", state.NewestLevel+1, state.NewestLevel); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}

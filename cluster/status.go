@@ -209,7 +209,7 @@ func (n *Node) memberStatus(id ident.ID, s NodeStatus) MemberStatus {
 	var o nodeReport
 	if m.Self {
 		o = n.report()
-		m.Name, m.Addr, m.Alive, m.Heard, m.Heartbeat = n.cfg.Node, n.cfg.Self, true, time.Now(), n.Heartbeat()
+		m.Name, m.Addr, m.Alive, m.Heard, m.Heartbeat = n.cfg.Node, n.cfg.Self, true, time.Now(), n.HeartbeatTimeout()
 		self := n.peerList.Load().self
 		m.Priority, m.StateVersion = self.Priority, uint32(state.NewestLevel)
 		if self.Witness {

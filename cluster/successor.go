@@ -65,13 +65,13 @@ func (n *raftNode) successorExcept(not func(id string, now time.Time) bool) (bes
 func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
 	term, last := n.core.raft.CurrentTerm(), n.core.raft.LastIndex()
 	isReady := func(id string) bool {
-		return n.core.elector.LogOf(id, term).Index >= last && n.core.elector.AckedWithin(id, n.Heartbeat())
+		return n.core.elector.LogOf(id, term).Index >= last && n.core.elector.AckedWithin(id, n.HeartbeatTimeout())
 	}
 	w := election.SuccessorWait{
-		Moment:  n.Heartbeat() / 8,
-		Timeout: n.Heartbeat(),
-		Leads:   func() bool { return n.core.elector.Lease().Valid },
-		IsReady: isReady,
+		PreferBestFor: n.HeartbeatTimeout() / 8,
+		Timeout:       n.HeartbeatTimeout(),
+		Leads:         func() bool { return n.core.elector.Lease().Valid },
+		IsReady:       isReady,
 		Other: func() election.Candidate {
 			return n.successorExcept(func(id string, now time.Time) bool { return !isReady(id) || n.transferPolicy.InBackoff(id, now) })
 		},

@@ -32,7 +32,7 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	}
 	// While this node holds nothing a move breaks no connections, so it is not delayed.
 	serves = serves && (!gain || n.isHolding())
-	if gain && serves && !p.IsSustained(time.Now(), n.Heartbeat()) {
+	if gain && serves && !p.IsSustained(time.Now(), n.HeartbeatTimeout()) {
 		return true
 	}
 	to := p.Successor(time.Now(), best.ID, serves, func() string {
@@ -56,16 +56,16 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 		return true // the lease has ended, so this node holds nothing
 	case err != nil:
 		n.log.Warn("transfer of the address failed", "reason", why, "err", err)
-		pause := max(time.Second, 2*n.Heartbeat())
+		pause := max(time.Second, 2*n.HeartbeatTimeout())
 		if !serves {
-			pause = n.Heartbeat() // it may be the only candidate, and no node has the address
+			pause = n.HeartbeatTimeout() // it may be the only candidate, and no node has the address
 		}
 		p.RecordFailure(to, time.Now().Add(pause))
 		return true
 	}
 	// The leadership may come straight back if no other node can hold the address.
 	p.ClearFailures()
-	p.NotBefore = time.Now().Add(n.Heartbeat() / 2)
+	p.NotBefore = time.Now().Add(n.HeartbeatTimeout() / 2)
 	return true
 }
 

@@ -95,14 +95,14 @@ func (n *raftNode) syncSuccessorLog(ctx context.Context, to string, term uint64)
 	case err != nil:
 		return err
 	}
-	return n.waitUntil(ctx, time.Millisecond, n.Heartbeat(), errors.New("its log did not catch up in time"), func() (bool, error) {
+	return n.waitUntil(ctx, time.Millisecond, n.HeartbeatTimeout(), errors.New("its log did not catch up in time"), func() (bool, error) {
 		return n.core.elector.LogOf(to, term).Index >= n.core.raft.LastIndex(), nil
 	})
 }
 
 // awaitLeader waits until the successor is known to lead in a later term.
 func (n *Node) awaitLeader(ctx context.Context, to string, term uint64) error {
-	return n.waitUntil(ctx, leaderRetry, 2*n.Heartbeat(), ErrNoLeader, func() (bool, error) {
+	return n.waitUntil(ctx, leaderRetry, 2*n.HeartbeatTimeout(), ErrNoLeader, func() (bool, error) {
 		leader, now := n.Leader()
 		if leader == "" || now <= term {
 			return false, nil

@@ -23,7 +23,7 @@ const (
 
 // unreplicatedClients sends this node's unreplicated clients, and keeps those last received.
 type unreplicatedClients struct {
-	own func() state.Command // Config.Unsaved; may be nil
+	own func() state.Command // Config.Unreplicated; may be nil
 	log *slog.Logger
 
 	mu      sync.Mutex
@@ -84,6 +84,6 @@ func (u *unreplicatedClients) consume() state.Command {
 	return c
 }
 
-// ConsumeUnsaved returns the result of Config.Unsaved on the previous holder, if that node could
+// ConsumeUnreplicated returns the result of Config.Unreplicated on the previous holder, if that node could
 // still send it. The command is empty if there is none, or if it was already consumed.
-func (n *Node) ConsumeUnsaved() state.Command { return n.unreplicated.consume() }
+func (n *Node) ConsumeUnreplicated() state.Command { return n.unreplicated.consume() }

@@ -52,8 +52,8 @@ func (f *frontend) tryAcquire() bool {
 	return false
 }
 
-// denies reports whether client_acl denies the client and there is no abuse server to take it.
-func (s *service) denies(client netip.Addr) bool {
+// deniedByACL reports whether client_acl denies the client and there is no abuse server to take it.
+func (s *service) deniedByACL(client netip.Addr) bool {
 	cfg := s.config.Load()
 	return cfg.abuse == nil && !cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
 }
@@ -72,7 +72,7 @@ func (s *service) refusesAllDown(client netip.Addr) bool {
 // counts the refusal. It lets the caller refuse before the cost of a TLS handshake.
 func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 	sel := selection{refusal: refusedACL}
-	if !s.denies(client) {
+	if !s.deniedByACL(client) {
 		sel.refusal = refusedAllDown
 		if !s.refusesAllDown(client) {
 			return causeUnset, false
@@ -89,7 +89,7 @@ func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 // refusesAtAccept is refusesEarly for an entry. That the entry's own servers are down is no reason
 // to refuse a client that may be routed elsewhere or get a response from pen.
 func (f *frontend) refusesAtAccept(client netip.Addr) (Cause, bool) {
-	if (f.dispatches() || f.errorPage.Load() != nil) && !f.denies(client) {
+	if (f.dispatches() || f.errorPage.Load() != nil) && !f.deniedByACL(client) {
 		return causeUnset, false
 	}
 	return f.refusesEarly(client)

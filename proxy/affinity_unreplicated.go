@@ -6,18 +6,18 @@ import (
 	"pen/state"
 )
 
-// unsavedMax limits how many clients Unsaved returns, because the next holder waits for them.
-const unsavedMax = 16 << 10
+// maxUnreplicated limits how many clients are passed on, because the next holder waits for them.
+const maxUnreplicated = 16 << 10
 
-// Unsaved returns the affinity entries that may not be replicated yet, as the command that Flush
+// UnreplicatedAffinity returns the affinity entries that may not be replicated yet, as the command that Flush
 // would propose. A holder that can no longer commit passes it directly to the next holder. The
 // command has no operations if there are no such entries.
-func (p *Proxy) Unsaved() state.Command {
+func (p *Proxy) UnreplicatedAffinity() state.Command {
 	now := p.opts.Clock.At(time.Now())
 	c := state.Command{Time: now}
-	room := unsavedMax
+	room := maxUnreplicated
 	for _, f := range *p.frontends.Load() {
-		visits, left := f.affinity.Unsaved(now, room)
+		visits, left := f.affinity.Unreplicated(now, room)
 		if left > 0 {
 			p.log.Warn("too many clients are not saved: the next node learns of the latest only", "service", f.name, "others", left)
 		}
@@ -29,8 +29,8 @@ func (p *Proxy) Unsaved() state.Command {
 	return c
 }
 
-// AdoptUnsaved adopts the affinity entries that Unsaved returned on the previous holder.
-func (p *Proxy) AdoptUnsaved(c state.Command) {
+// AdoptAffinity adopts the affinity entries that UnreplicatedAffinity returned on the previous holder.
+func (p *Proxy) AdoptAffinity(c state.Command) {
 	now := p.opts.Clock.At(time.Now())
 	for _, f := range *p.frontends.Load() {
 		for _, o := range c.Ops {

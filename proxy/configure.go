@@ -136,7 +136,7 @@ func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *f
 		f.idlers.wakeup, f.fullSignal = wait.NewSignal(), wait.NewSignal()
 		f.silence = cmp.Or(p.opts.silence, f.silence)
 		f.retrier = p.retrier
-		f.transitionHook = &transitionHook{notify: p.opts.OnServerTransition, serving: p.serving, shared: p.opts.Shared}
+		f.transitionHook = &transitionHook{notify: p.opts.OnServerTransition, serving: p.serving, shared: p.opts.OtherNodeServes}
 		f.affinity.Clock, f.reporter.clock = p.opts.Clock, p.opts.Clock
 	}
 	f.configure(view, sv, p.acls)

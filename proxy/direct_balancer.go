@@ -80,7 +80,7 @@ func (d *DirectBalancer) inputs(at state.Time, now time.Time, reachable func(int
 		slot.server.noteReachable(in.Available)
 		d.service.notePresence(d.config, slot.server, at)
 		if !d.config.isSkipped(slot.server, at) {
-			if in.Held = d.config.heldSteps(slot.server, at); in.Held > 0 {
+			if in.WithheldSteps = d.config.heldSteps(slot.server, at); in.WithheldSteps > 0 {
 				earlier(balance.NextStep(at, d.config.slowStart()))
 			}
 			return

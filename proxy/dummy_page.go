@@ -17,9 +17,9 @@ const dummyPage = "HTTP/1.1 200 OK\r\nContent-Length: 15\r\nContent-Type: text/h
 // not sent anything yet.
 const stateDummyPage = StateConnected | StateServerClosed
 
-// visitDummyPage records a client that gets the page in the affinity table. The client keeps its
+// recordDummyClient records a client that gets the page in the affinity table. The client keeps its
 // server, if it has one.
-func (s *service) visitDummyPage(client netip.Addr, now state.Time) selection {
+func (s *service) recordDummyClient(client netip.Addr, now state.Time) selection {
 	known, slot := s.affinity.Record(canonicalAddr(client), now)
 	return selection{clientSlot: int32(slot), index: state.None, remembered: int16(known), stage: exhausted}
 }
@@ -27,8 +27,8 @@ func (s *service) visitDummyPage(client netip.Addr, now state.Time) selection {
 // serveDummyPage waits for data from the client and responds with the page.
 func (c *netConn) serveDummyPage() {
 	f := c.frontend
-	c.selection = f.visitDummyPage(c.client, c.engine.opts.Clock.At(time.Now()))
-	if f.denies(c.client) {
+	c.selection = f.recordDummyClient(c.client, c.engine.opts.Clock.At(time.Now()))
+	if f.deniedByACL(c.client) {
 		f.countRefusal(refusedACL, c.client)
 		c.setCause(ClientDenied)
 		return

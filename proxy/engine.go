@@ -16,7 +16,7 @@ import (
 // goroutines elsewhere (net_*.go). L is its listener type. Server selection, admission, health,
 // statistics and settings are shared code outside the engines.
 type engineOf[L any] interface {
-	visitor // iterates over the engine's connections
+	connIterator // iterates over the engine's connections
 
 	// run serves until ctx ends, and returns when no connection is left.
 	run(ctx context.Context) error

@@ -2,18 +2,18 @@ package proxy
 
 import "time"
 
-// Statistics and control commands iterate over a service's connections through visitor, which both
+// Statistics and control commands iterate over a service's connections through connIterator, which both
 // engines implement. This is unrelated to state.Visits, which are affinity updates.
 
-// visitor iterates over the connections of an engine.
-type visitor interface {
-	// visit calls look for each connection of f. The loops do so concurrently, each with its own
+// connIterator iterates over the connections of an engine.
+type connIterator interface {
+	// forEachConn calls look for each connection of f. The loops do so concurrently, each with its own
 	// result; the result of a loop that responds too late is omitted.
-	visit(f *frontend, look func(visitedConn, *visitResult)) []visitResult
+	forEachConn(f *frontend, look func(iteratedConn, *iterResult)) []iterResult
 }
 
-// visitedConn is a connection as the callback of visit sees it.
-type visitedConn interface {
+// iteratedConn is a connection as the callback of forEachConn sees it.
+type iteratedConn interface {
 	stats() ConnStats
 	// countTraffic brings the counters of its server and client up to date.
 	countTraffic()
@@ -28,20 +28,20 @@ type visitedConn interface {
 	endProbe(v *server, asked time.Duration, gone bool) bool
 }
 
-// visitResult accumulates the result of one iteration.
-type visitResult struct {
+// iterResult accumulates the result of one iteration.
+type iterResult struct {
 	conns []ConnStats // maybe not all of them
 	all   int
 }
 
 // countTraffic brings the counters of f's servers and clients up to date.
-func countTraffic(v visitor, f *frontend) {
-	v.visit(f, func(c visitedConn, _ *visitResult) { c.countTraffic() })
+func countTraffic(v connIterator, f *frontend) {
+	v.forEachConn(f, func(c iteratedConn, _ *iterResult) { c.countTraffic() })
 }
 
 // matchingConns returns up to limit matching connections of f, and the total number of matches.
-func matchingConns(v visitor, f *frontend, match func(*ConnStats) bool, limit int) (conns []ConnStats, all int) {
-	for _, here := range v.visit(f, func(c visitedConn, r *visitResult) {
+func matchingConns(v connIterator, f *frontend, match func(*ConnStats) bool, limit int) (conns []ConnStats, all int) {
+	for _, here := range v.forEachConn(f, func(c iteratedConn, r *iterResult) {
 		if st := c.stats(); match(&st) {
 			if r.all++; r.all <= limit {
 				r.conns = append(r.conns, st)
@@ -56,8 +56,8 @@ func matchingConns(v visitor, f *frontend, match func(*ConnStats) bool, limit in
 
 // endConns ends the connections of f that match, and returns how many were ended, and how many of
 // these had a client.
-func endConns(v visitor, f *frontend, match func(*ConnStats) bool) (all, clients int) {
-	for _, here := range v.visit(f, func(c visitedConn, r *visitResult) {
+func endConns(v connIterator, f *frontend, match func(*ConnStats) bool) (all, clients int) {
+	for _, here := range v.forEachConn(f, func(c iteratedConn, r *iterResult) {
 		if st := c.stats(); match(&st) {
 			r.all++
 			if !st.Idler {

@@ -38,7 +38,7 @@ func (cfg *serviceConfig) whenAllDown(now state.Time) string {
 
 // refusesWhenDown reports whether clients must never be sent to a server that fails its checks.
 func (cfg *serviceConfig) refusesWhenDown() bool {
-	return cfg.check != nil && (cfg.check.Exclusive() || cfg.Health.AllDown == state.AllDownRefuse)
+	return cfg.check != nil && (cfg.check.ChecksRole() || cfg.Health.AllDown == state.AllDownRefuse)
 }
 
 // noneUp reports whether all servers fail their checks, ignoring those that are taken out.

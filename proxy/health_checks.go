@@ -68,7 +68,7 @@ func (h *healthMonitor) update() {
 			switch key := (checkedServer{f.service, v}); {
 			case watched:
 				plans[key] = h.plan(f, cfg, v, cfg.check)
-			case h.proxy.opts.Rehearse && !h.proxy.serving() && cfg.canCheckOnStandby() && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint:
+			case h.proxy.opts.CheckOnStandby && !h.proxy.serving() && cfg.canCheckOnStandby() && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint:
 				plans[key] = h.standbyPlan(f, cfg, v)
 				onStandby = append(onStandby, key)
 			default:
@@ -140,7 +140,7 @@ func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, networ
 		conn = &countedConn{Conn: conn, release: sync.OnceFunc(func() { engine.releaseFiles(1) })}
 		if network == "udp" && settings.Protocol == state.UDP && address == v.String() {
 			if header := datagramHeader(settings, proxyproto.Addrs{}); header != nil {
-				conn = &behindHeader{Conn: conn, header: header}
+				conn = &headerPrefixConn{Conn: conn, header: header}
 			}
 		}
 		if asClient {
@@ -228,7 +228,7 @@ func (h *healthMonitor) note(k checkedServer, r health.Result) {
 	s, v := k.service, k.server
 	v.checks.Add(1)
 	v.noteCheckResult(r.Err)
-	if r.Rehearsal {
+	if r.ObserveOnly {
 		return
 	}
 	s.noteCheckWithoutConnect(v, r)

@@ -48,9 +48,9 @@ func (p *Proxy) AnyFailedSince(since time.Time) bool {
 // reachability is worth checking.
 const unansweredAfter = state.Time(100)
 
-// AnyUnanswered reports whether any server has pending connects and has completed none for
+// AnyConnectStalled reports whether any server has pending connects and has completed none for
 // unansweredAfter. Such a server has not failed yet: that takes the full connect timeout.
-func (p *Proxy) AnyUnanswered() bool {
+func (p *Proxy) AnyConnectStalled() bool {
 	now := p.opts.Clock.At(time.Now())
 	for _, f := range *p.frontends.Load() {
 		cfg := f.config.Load()

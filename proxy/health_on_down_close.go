@@ -76,7 +76,7 @@ func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 		for slot := range f.config.Load().allSlots() {
 			if v := slot.server; v.failedTries.Load() > 0 && v.conns.Load() > 0 && f.config.Load().OnDown == state.OnDownClose {
 				asked = append(asked, v)
-				p.engine.visit(f, func(c visitedConn, _ *visitResult) { c.probeServer(v) })
+				p.engine.forEachConn(f, func(c iteratedConn, _ *iterResult) { c.probeServer(v) })
 			}
 		}
 		began := time.Now()
@@ -88,7 +88,7 @@ func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 		}
 		for _, v := range asked {
 			gone, ended := f.config.Load().isGone(v, p.opts.Clock.At(time.Now())), 0
-			for _, here := range p.engine.visit(f, func(c visitedConn, r *visitResult) {
+			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
 				if c.endProbe(v, time.Since(began), gone) {
 					r.all++
 				}

@@ -182,8 +182,8 @@ func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 	eventually(t, "it is gone", func() bool { return s.frontend("").config.Load().isGone(v, present()) })
 	asked := func() bool { // as closeGone does
 		n := 0
-		s.engine.visit(s.frontend(""), func(c visitedConn, _ *visitResult) { c.probeServer(v) })
-		for _, here := range s.engine.visit(s.frontend(""), func(c visitedConn, r *visitResult) {
+		s.engine.forEachConn(s.frontend(""), func(c iteratedConn, _ *iterResult) { c.probeServer(v) })
+		for _, here := range s.engine.forEachConn(s.frontend(""), func(c iteratedConn, r *iterResult) {
 			if c.endProbe(v, 2*probeTimeout, true) {
 				r.all++
 			}

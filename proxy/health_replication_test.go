@@ -184,7 +184,7 @@ func TestAFailureThatIsAppliedLateIsTakenBack(t *testing.T) {
 		v.conns.Add(1)
 		w.failed(v, errRefused, present())
 		synctest.Wait()
-		v.retriedFailure.Store(v.failedAt.Load())
+		v.clearableMark.Store(v.failedAt.Load())
 		w.pending.Add(1)
 		w.connected(v, present())
 		time.Sleep(3 * time.Second)

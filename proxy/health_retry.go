@@ -163,7 +163,7 @@ func (r *retrier) retry(ctx context.Context, s *service, v *server, failedAt sta
 	v.confirmedFailure.Store(int64(failedAt))
 	now := r.clock.At(time.Now())
 	if err == nil {
-		v.retriedFailure.Store(int64(failedAt))
+		v.clearableMark.Store(int64(failedAt))
 		s.serverUp(v, now)
 		return
 	}

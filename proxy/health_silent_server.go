@@ -51,9 +51,9 @@ func (v *silence) answerTimeout(least time.Duration) time.Duration {
 	return max(least, min(2*time.Duration(v.slowest.Load()), maxAnswerTimeout))
 }
 
-// noteAnswer records v's first byte on a connection, which took waited. spoke reports that the
+// recordFirstByte records v's first byte on a connection, which took waited. spoke reports that the
 // client had sent data before.
-func (s *service) noteAnswer(v *server, waited time.Duration, spoke bool, now state.Time) {
+func (s *service) recordFirstByte(v *server, waited time.Duration, spoke bool, now state.Time) {
 	v.lastFirstByte.Store(int64(now))
 	if speaksFirst := !spoke && waited < s.silence; speaksFirst != v.speaksFirst.Load() {
 		v.speaksFirst.Store(speaksFirst)
@@ -75,7 +75,7 @@ func (v *silence) averageFirstByte(waited time.Duration) {
 	v.firstByteTime.Store(last)
 }
 
-// noteLateAnswer is noteAnswer's slow path: the response was slow, or other clients timed out.
+// noteLateAnswer is recordFirstByte's slow path: the response was slow, or other clients timed out.
 func (s *service) noteLateAnswer(v *server, waited time.Duration, now state.Time) {
 	v.mu.Lock()
 	v.waiting = v.waiting[:0]
@@ -104,8 +104,8 @@ func (v *silence) slowestExpired(now state.Time) bool {
 	return v.slowest.Load() != 0 && now-state.Time(v.slowAt.Load()) > slowAnswerWindow
 }
 
-// noteWait records that a client has waited for v's response for answerTimeout, starting at since.
-func (s *service) noteWait(v *server, client netip.Addr, since, now state.Time) {
+// recordResponseTimeout records that a client has waited for v's response for answerTimeout, starting at since.
+func (s *service) recordResponseTimeout(v *server, client netip.Addr, since, now state.Time) {
 	answered := state.Time(v.lastFirstByte.Load())
 	if answered == 0 || since+idleClockSlack < answered {
 		return // the protocol may have no responses, or other clients get theirs

@@ -12,11 +12,13 @@ import (
 
 // waits lets a client wait for server i in vain.
 func (w *observed) waits(i int, client string) {
-	w.noteWait(w.at(i), netip.MustParseAddr(client), w.now-5000, w.now)
+	w.recordResponseTimeout(w.at(i), netip.MustParseAddr(client), w.now-5000, w.now)
 }
 
 // answers lets server i send the first byte of an answer.
-func (w *observed) answers(i int, after time.Duration) { w.noteAnswer(w.at(i), after, true, w.now) }
+func (w *observed) answers(i int, after time.Duration) {
+	w.recordFirstByte(w.at(i), after, true, w.now)
+}
 
 func (w *world) at(i int) *server { return w.config.Load().slot(i).server }
 
@@ -194,7 +196,7 @@ func TestAnHourOfSyslog(t *testing.T) {
 			switch second - s.at {
 			case 5:
 				w.addUnanswered(s.v, 1)
-				w.noteWait(s.v, netip.MustParseAddr(client), w.now-5000, w.now)
+				w.recordResponseTimeout(s.v, netip.MustParseAddr(client), w.now-5000, w.now)
 			case 240:
 				w.addUnanswered(s.v, -1)
 				w.release(s.v)

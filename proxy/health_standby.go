@@ -49,11 +49,11 @@ func (cfg *serviceConfig) canCheckOnStandby() bool {
 func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) health.Plan {
 	if cfg.check != nil && cfg.check.Program() == "" {
 		p := h.plan(f, cfg, v, cfg.check)
-		p.Rehearsal = true
+		p.ObserveOnly = true
 		return p
 	}
 	p := h.plan(f, cfg, v, connectOnlyCheck)
-	p.Rehearsal, p.Timeout = true, retryTimeout
+	p.ObserveOnly, p.Timeout = true, retryTimeout
 	if dial := p.Server.Dial; cfg.Protocol == state.UDP {
 		p.Server.Open = nil // force every connect through the Dial below
 		p.Server.Dial = func(ctx context.Context, network string) (net.Conn, error) {
@@ -72,7 +72,7 @@ func (h *healthMonitor) standbyPlan(f *frontend, cfg *serviceConfig, v *server) 
 func setStandbyInterval(plans map[checkedServer]health.Plan, these []checkedServer) {
 	for _, key := range these {
 		p := plans[key]
-		p.Interval = max(p.Interval, standbyCheckInterval, time.Duration(len(these))*health.RehearsalPause)
+		p.Interval = max(p.Interval, standbyCheckInterval, time.Duration(len(these))*health.ObserveOnlyPause)
 		plans[key] = p
 	}
 }

@@ -63,7 +63,7 @@ func (c *netConn) countAsSlow() (over func()) {
 	}, f.maxSlowClients())
 	return func() {
 		if f.readingHead.remove(slow) {
-			f.countFault(http1.FaultCrowd, c.client)
+			f.countFault(http1.FaultTooManySlow, c.client)
 		}
 	}
 }

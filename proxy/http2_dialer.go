@@ -191,7 +191,7 @@ func (d *http2Dialer) awaitAdmission(request context.Context, end time.Time) *ne
 
 func (h *http2Client) pooledConn(f *frontend, number int, lender wait.Signal) *netConn {
 	c := h.sibling(f)
-	c.pooled, c.number, c.lender = true, number, lender
+	c.pooled, c.number, c.admissionOwner = true, number, lender
 	if f.sendsProxyHeader() {
 		c.addrs = h.clientAddrs()
 	}

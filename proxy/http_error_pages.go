@@ -41,7 +41,7 @@ func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
 // explainsRefusal reports whether an HTTP/1 client that gets no server of f is sent an error
 // response. Otherwise the connection is just closed, as by the original pen.
 func (f *frontend) explainsRefusal(entry *frontend, sel *selection) bool {
-	return sel.hasWaited() || f != entry || f.errorPage.Load() != nil
+	return sel.refusedByQueue() || f != entry || f.errorPage.Load() != nil
 }
 
 const maxErrorPage = 256 << 10

@@ -379,7 +379,7 @@ func TestHTTPSlowHeads(t *testing.T) {
 	}
 	// Two may take their time at once; the oldest goes after a second.
 	cut(t, "the first", slow[0])
-	s.faulty(http1.FaultCrowd, 1)
+	s.faulty(http1.FaultTooManySlow, 1)
 	for _, c := range slow[1:] {
 		if got := all(t, c); !strings.HasPrefix(got, "HTTP/1.1 408 ") {
 			t.Errorf("got %q", got)

@@ -91,13 +91,13 @@ func (h *httpConn) findServer(ctx context.Context) bool {
 	}
 	if next != h.netConn {
 		h.attach(next)
-		next.asked.Store(true)
+		next.requestPending.Store(true)
 	}
 	_ = h.responses.add(h.requests.Request, nil) // the first one does not wait
 	if h.selectServer(ctx) {
 		return true
 	}
-	if h.frontend.explainsRefusal(h.entry, &h.selection) && !h.locked(&h.closed) {
+	if h.frontend.explainsRefusal(h.entry, &h.selection) && !h.loadFlag(&h.closed) {
 		h.sendLastResponse(h.frontend.refusalResponse(h.entry, h.selection.cause()), h.requests.Request)
 	}
 	return false
@@ -119,7 +119,7 @@ type countingReader struct {
 
 func (c countingReader) read(limit int) ([]byte, error) {
 	c.limit = limit
-	if c.c.locked(&c.c.readClosed[clientSide]) { // the deadline that signaled this may have been cleared
+	if c.c.loadFlag(&c.c.readClosed[clientSide]) { // the deadline that signaled this may have been cleared
 		return nil, os.ErrDeadlineExceeded
 	}
 	data, err := c.connReader.read()
@@ -139,7 +139,7 @@ func (h *httpConn) limitHeadTime() (over func() http1.Fault) {
 	_ = h.conns[clientSide].SetReadDeadline(time.Now().Add(h.engine.headTime))
 	return func() http1.Fault {
 		if f.readingHead.remove(el) {
-			return http1.FaultCrowd
+			return http1.FaultTooManySlow
 		}
 		_ = h.conns[clientSide].SetReadDeadline(time.Time{})
 		return http1.FaultNone
@@ -179,11 +179,11 @@ func (h *httpConn) relay() (rerouted bool) {
 	if switched {
 		h.netConn.relay()
 	}
-	if rerouted && h.locked(&h.endForwarded[clientSide]) { // the server closed first
+	if rerouted && h.loadFlag(&h.endForwarded[clientSide]) { // the server closed first
 		h.streamEnded(clientSide)
 		return false
 	}
-	return rerouted && h.responses.pendingExactly(0) && !h.locked(&h.flushing)
+	return rerouted && h.responses.pendingExactly(0) && !h.loadFlag(&h.flushing)
 }
 
 // leaveServer closes the server side once all requests are answered, and reports whether it did. If
@@ -231,7 +231,7 @@ func (h *httpConn) endRequests(err error) {
 		// relayResponses delivers what the server has sent, and then ends, as the server is gone.
 	case faulty:
 		h.rejectRequest(f)
-	case h.locked(&h.readClosed[clientSide]): // pen stopped reading on purpose
+	case h.loadFlag(&h.readClosed[clientSide]): // pen stopped reading on purpose
 	case timedOut(err):
 		h.rejectRequest(http1.FaultTime)
 	case h.requests.flush() != nil:
@@ -336,7 +336,7 @@ func causeOfFault(f http1.Fault) Cause {
 	switch f {
 	case http1.FaultTime:
 		return RequestTimeout
-	case http1.FaultCrowd:
+	case http1.FaultTooManySlow:
 		return RequestCrowded
 	}
 	return BadRequest

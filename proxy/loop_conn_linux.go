@@ -73,7 +73,7 @@ const (
 	responseOverdue                   // client: the server's first byte is overdue, see onSilence
 	idleHalfClosed                    // client: half-closed, and idle for long
 	spoke                             // something was read from it
-	waitNoted                         // client: its unanswered wait was reported, see noteWait
+	waitNoted                         // client: its unanswered wait was reported, see recordResponseTimeout
 	speaksHTTP                        // client: its requests are parsed, see httpState
 	speaksTLS                         // client: see loopTLS
 	heldBack                          // client: buffered requests may not be forwarded yet

@@ -15,19 +15,19 @@ func (l *loop) eachConn(f *frontend, do func(*conn)) {
 	})
 }
 
-// visit calls look for each connection of f, in every loop and in the goroutine engine.
-func (e *engine) visit(f *frontend, look func(visitedConn, *visitResult)) []visitResult {
-	return append(callLoops(e, func(l *loop) (r visitResult) {
+// forEachConn calls look for each connection of f, in every loop and in the goroutine engine.
+func (e *engine) forEachConn(f *frontend, look func(iteratedConn, *iterResult)) []iterResult {
+	return append(callLoops(e, func(l *loop) (r iterResult) {
 		here := &loopConn{loop: l}
 		l.eachConn(f, func(c *conn) {
 			here.conn = c
 			look(here, &r)
 		})
 		return r
-	}), e.goroutines.visit(f, look)...)
+	}), e.goroutines.forEachConn(f, look)...)
 }
 
-// loopConn is a loop's connection as a visitedConn.
+// loopConn is a loop's connection as a iteratedConn.
 type loopConn struct {
 	loop *loop
 	*conn

@@ -28,7 +28,7 @@ func (l *loop) connectNext(c *conn) {
 					l.refuseRequest(c, c.frontend, c.selection.cause())
 					return
 				}
-			} else if h.read > 0 || c.selection.hasWaited() {
+			} else if h.read > 0 || c.selection.refusedByQueue() {
 				resetOnClose(h.fd) // what the client sent is lost
 			}
 			l.close(c)

@@ -7,8 +7,8 @@ import "golang.org/x/sys/unix"
 func (l *loop) startDummyPage(c *conn, early int) {
 	f := c.frontend
 	c.phase, c.lastActive = phaseDummyPage, l.tick
-	c.selection = f.visitDummyPage(c.client, l.stateTime)
-	if f.denies(c.client) {
+	c.selection = f.recordDummyClient(c.client, l.stateTime)
+	if f.deniedByACL(c.client) {
 		f.countRefusal(refusedACL, c.client)
 		l.closeWithCause(c, ClientDenied)
 		return

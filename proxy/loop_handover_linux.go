@@ -120,9 +120,9 @@ func (p *Proxy) Resume() {
 	}
 }
 
-// Leave ends a pause for good: another process now has the listeners and the flows. This process
+// FinishHandover ends a pause for good: another process now has the listeners and the flows. This process
 // closes its copies, which clients do not notice.
-func (p *Proxy) Leave() {
+func (p *Proxy) FinishHandover() {
 	p.mu.Lock()
 	for _, ln := range p.listeners() {
 		ln.mu.Lock()
@@ -144,10 +144,10 @@ func (l *loop) recordFlow(c *conn) FlowRecord {
 	}
 }
 
-// Adopt takes over the flows of another process. Call it while Run runs and before any client is
+// AdoptFlows takes over the flows of another process. Call it while Run runs and before any client is
 // accepted, see Options.Paused. A flow that exceeds a limit here, or whose slot now has another
 // server, is closed: its client gets a new flow with the next datagram.
-func (p *Proxy) Adopt(flows []FlowRecord, sockets []int) error {
+func (p *Proxy) AdoptFlows(flows []FlowRecord, sockets []int) error {
 	if len(flows) != len(sockets) {
 		return fmt.Errorf("%d flows with %d sockets", len(flows), len(sockets))
 	}
@@ -209,8 +209,8 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 	return true
 }
 
-// Rest returns when no connection is left, or ctx has ended.
-func (p *Proxy) Rest(ctx context.Context) {
+// WaitIdle returns when no connection is left, or ctx has ended.
+func (p *Proxy) WaitIdle(ctx context.Context) {
 	p.wakeIdlers()
 	p.engine.waitIdle(ctx)
 }

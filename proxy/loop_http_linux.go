@@ -261,7 +261,7 @@ func (l *loop) noteSlowHead(c *conn, h *httpState) {
 	h.slow = c.frontend.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {
 		post(func(c *conn) {
 			if h.slow != nil {
-				h.fault = http1.FaultCrowd
+				h.fault = http1.FaultTooManySlow
 				l.rejectRequest(c, h)
 			}
 		})

@@ -21,7 +21,7 @@ func (c *conn) silenceDeadline() tick {
 }
 
 // awaitsAnswer reports whether the client is waiting for the server's first byte, and that wait has
-// not been reported to noteWait yet.
+// not been reported to recordResponseTimeout yet.
 func (c *conn) awaitsAnswer() bool {
 	d := &c.half[clientSide]
 	return (c.phase == phaseOpen || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.speaksFirst.Load())
@@ -35,7 +35,7 @@ func (l *loop) onSilence(c *conn) {
 	d := &c.half[clientSide]
 	if c.awaitsAnswer() && c.lastActive+ticks(c.server.answerTimeout(c.frontend.silence)) <= l.tick {
 		d.flags |= waitNoted
-		c.frontend.noteWait(c.server, c.client, l.stateTime-state.Time(l.quietFor(c).Milliseconds()), l.stateTime)
+		c.frontend.recordResponseTimeout(c.server, c.client, l.stateTime-state.Time(l.quietFor(c).Milliseconds()), l.stateTime)
 	}
 	if c.phase != phaseOpen {
 		return
@@ -60,7 +60,7 @@ func (l *loop) quietFor(c *conn) time.Duration {
 func (l *loop) onFirstByte(c *conn) {
 	l.noteFirstByte(c)
 	l.onServerData(c)
-	c.frontend.noteAnswer(c.server, l.quietFor(c), c.half[clientSide].is(spoke), l.stateTime)
+	c.frontend.recordFirstByte(c.server, l.quietFor(c), c.half[clientSide].is(spoke), l.stateTime)
 }
 
 // onServerData clears responseOverdue, because the server has sent data or its connection ends.

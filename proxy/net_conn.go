@@ -33,12 +33,12 @@ type netConn struct {
 
 	serverProtocols []string    // offered to a server by ALPN
 	pooled          bool        // server side only, for the requests of an HTTP/2 client
-	lender          wait.Signal // signalled on release if c borrows that client's admission
+	admissionOwner  wait.Signal // signalled on release if c borrows that client's admission
 
-	read   [2]atomic.Uint64 // bytes read from each side
-	sent   atomic.Uint64    // bytes written to the client
-	asked  atomic.Bool      // a pending request was read before c took the client over
-	active atomic.Int64     // when bytes moved last, in nanoseconds since origin
+	read           [2]atomic.Uint64 // bytes read from each side
+	sent           atomic.Uint64    // bytes written to the client
+	requestPending atomic.Bool      // a pending request was read before c took the client over
+	active         atomic.Int64     // when bytes moved last, in nanoseconds since origin
 
 	mu          sync.Mutex // guards the rest
 	conns       [2]net.Conn
@@ -62,7 +62,7 @@ type netConn struct {
 	counted  struct{ client, server, sent uint64 }
 
 	unanswered      bool // the server has been silent for too long
-	waitNoted       bool // the unanswered wait was reported, see noteWait
+	waitNoted       bool // the unanswered wait was reported, see recordResponseTimeout
 	idleHalfClosed  bool // the client has half-closed, and c is idle for long
 	inEvictionQueue bool // guarded by netEvictor.mu
 }
@@ -119,7 +119,7 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 		}
 		if c.connect(ctx, tg, ok) {
 			c.relay()
-		} else if c.selection.hasWaited() {
+		} else if c.selection.refusedByQueue() {
 			c.reset()
 		}
 	})
@@ -186,7 +186,7 @@ func (c *netConn) serveStream(ctx context.Context) {
 		next.onFreshStack(next.relay)
 		return
 	}
-	if next.selection.hasWaited() {
+	if next.selection.refusedByQueue() {
 		next.reset()
 	}
 	next.release()

@@ -90,8 +90,8 @@ func (c *netConn) rawSide(side int) net.Conn {
 	return c.raw
 }
 
-// locked returns the value of one of c's flags, read under mu.
-func (c *netConn) locked(what *bool) bool {
+// loadFlag returns the value of one of c's flags, read under mu.
+func (c *netConn) loadFlag(what *bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return *what
@@ -124,7 +124,7 @@ func (c *netConn) closeFinished() {
 func (c *netConn) waitDelivered(side int) {
 	c.startFlush()
 	begun := time.Now()
-	for pause := time.Millisecond; !c.locked(&c.closed) && undelivered(c.rawSide(side), begun); pause = min(2*pause, deliveryPoll) {
+	for pause := time.Millisecond; !c.loadFlag(&c.closed) && undelivered(c.rawSide(side), begun); pause = min(2*pause, deliveryPoll) {
 		time.Sleep(pause)
 	}
 }
@@ -221,8 +221,8 @@ func (c *netConn) release() {
 // releasePlace releases c's share of the service's connection limit and of the descriptor budget.
 func (c *netConn) releasePlace() {
 	f := c.frontend
-	if c.lender != nil {
-		c.lender.Send()
+	if c.admissionOwner != nil {
+		c.admissionOwner.Send()
 		return
 	}
 	f.connNumbers.release(c.number)
@@ -241,7 +241,7 @@ func (c *netConn) evict() {
 }
 
 func (c *netConn) endByOperator() {
-	if c.locked(&c.flushing) {
+	if c.loadFlag(&c.flushing) {
 		c.reset()
 		return
 	}

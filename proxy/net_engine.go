@@ -223,11 +223,11 @@ func (e *netEngine) connsOf(f *frontend) (conns []*netConn) {
 	return conns
 }
 
-// visit calls look for each connection of f.
-func (e *netEngine) visit(f *frontend, look func(visitedConn, *visitResult)) []visitResult {
-	var r visitResult
+// forEachConn calls look for each connection of f.
+func (e *netEngine) forEachConn(f *frontend, look func(iteratedConn, *iterResult)) []iterResult {
+	var r iterResult
 	for _, c := range e.connsOf(f) {
 		look(c, &r)
 	}
-	return []visitResult{r}
+	return []iterResult{r}
 }

@@ -31,7 +31,7 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 	return c.frontend.silence
 }
 
-// checkAnswerTimeout calls noteWait if the server's first byte is overdue. It returns the time left
+// checkAnswerTimeout calls recordResponseTimeout if the server's first byte is overdue. It returns the time left
 // until then; 0: no further check is needed. The caller holds mu.
 func (c *netConn) checkAnswerTimeout(quiet time.Duration) time.Duration {
 	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.speaksFirst.Load() {
@@ -42,12 +42,12 @@ func (c *netConn) checkAnswerTimeout(quiet time.Duration) time.Duration {
 	}
 	c.waitNoted = true
 	now := c.engine.opts.Clock.At(time.Now())
-	c.frontend.noteWait(c.server, c.client, now-state.Time(quiet.Milliseconds()), now)
+	c.frontend.recordResponseTimeout(c.server, c.client, now-state.Time(quiet.Milliseconds()), now)
 	return 0
 }
 
 // clientSpoke reports whether the server has something to answer.
-func (c *netConn) clientSpoke() bool { return c.read[clientSide].Load() > 0 || c.asked.Load() }
+func (c *netConn) clientSpoke() bool { return c.read[clientSide].Load() > 0 || c.requestPending.Load() }
 
 // onServerData records the server's first byte. last is the time of the previous activity.
 func (c *netConn) onServerData(last int64) {
@@ -55,7 +55,7 @@ func (c *netConn) onServerData(last int64) {
 		c.mu.Lock()
 		c.clearOverdue()
 		c.mu.Unlock()
-		c.frontend.noteAnswer(c.server, time.Duration(at-last), c.clientSpoke(), c.engine.opts.Clock.At(time.Now()))
+		c.frontend.recordFirstByte(c.server, time.Duration(at-last), c.clientSpoke(), c.engine.opts.Clock.At(time.Now()))
 	}
 }
 

@@ -271,17 +271,17 @@ func (c *netConn) withDatagramHeader(conn net.Conn, settings *state.Settings) ne
 	if header == nil {
 		return conn
 	}
-	return &behindHeader{Conn: conn, header: header}
+	return &headerPrefixConn{Conn: conn, header: header}
 }
 
-// behindHeader is a UDP connection that puts a header in front of each datagram.
-type behindHeader struct {
+// headerPrefixConn is a UDP connection that puts a header in front of each datagram.
+type headerPrefixConn struct {
 	net.Conn
 	header []byte
 }
 
 // Write sends the header and b as one datagram. If that is too large, it is dropped silently.
-func (h *behindHeader) Write(b []byte) (int, error) {
+func (h *headerPrefixConn) Write(b []byte) (int, error) {
 	n, err := h.Conn.Write(append(h.header[:len(h.header):len(h.header)], b...))
 	if errors.Is(err, syscall.EMSGSIZE) {
 		return len(b), nil

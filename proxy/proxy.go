@@ -54,8 +54,8 @@ type Options struct {
 
 	// Standby starts the proxy on standby, see Proxy.Standby.
 	Standby bool
-	// Rehearse makes a standby check the servers periodically, see TryServer.
-	Rehearse bool
+	// CheckOnStandby makes a standby check the servers periodically, see TryServer.
+	CheckOnStandby bool
 
 	// Clock is the logical time of the replicated state; nil: the wall clock.
 	Clock *state.Clock
@@ -64,9 +64,9 @@ type Options struct {
 	// applied. The proxy calls it from goroutines of its own, never from a loop.
 	Propose func(context.Context, state.Command) (state.Result, error)
 
-	// Shared reports whether another node serves clients at the same time, or is about to take them
+	// OtherNodeServes reports whether another node serves clients at the same time, or is about to take them
 	// over, and so announces server transitions itself. nil means never. It must not block.
-	Shared func() bool
+	OtherNodeServes func() bool
 
 	// OnServerTransition, if not nil, is called for each server that goes down or comes back while
 	// this node is serving. It must not block: the data path calls it.

@@ -296,7 +296,7 @@ func (s *service) closeQueue() {
 	}
 }
 
-// hasWaited reports whether the client found the queue full, or timed out in it.
-func (sel *selection) hasWaited() bool {
+// refusedByQueue reports whether the client found the queue full, or timed out in it.
+func (sel *selection) refusedByQueue() bool {
 	return sel.refusal == refusedQueueFull || sel.refusal == refusedQueueTimeout
 }

@@ -166,7 +166,7 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 func (s *service) attempt(cfg *serviceConfig, sel *selection, v *server, now state.Time) target {
 	if cfg.ignoresMark(sel, v, now) {
 		sel.stage = tryingMarked
-		v.retriedFailure.Store(v.failedAt.Load())
+		v.clearableMark.Store(v.failedAt.Load())
 	}
 	return s.countAttempt(sel, cfg.Source, v, now)
 }
@@ -356,7 +356,7 @@ func (s *service) pickServer(cfg *serviceConfig, q balance.Params, now state.Tim
 		}
 		if cfg.SlowStart > 0 {
 			s.notePresence(cfg, slot.server, now)
-			c.Held = cfg.heldSteps(slot.server, now)
+			c.WithheldSteps = cfg.heldSteps(slot.server, now)
 		}
 		return c
 	}

@@ -29,7 +29,7 @@ func (s *service) addUnanswered(v *server, n int64) {
 }
 
 // A server is hanging if minHangingConns connections wait for its first byte and it has sent no
-// first byte for hangingAfter. Unlike noteWait, this needs neither distinct clients nor an earlier
+// first byte for hangingAfter. Unlike recordResponseTimeout, this needs neither distinct clients nor an earlier
 // response. It therefore detects a server that has hung ever since this node began serving, or
 // whose clients share one address. The server is marked silent if mayMarkSilent allows, and
 // otherwise just skipped.

@@ -62,7 +62,7 @@ func (cfg *serviceConfig) retryFailed(sel *selection, slot *serverSlot, failed i
 	if slot == nil || !slot.usable || int(sel.tries) >= failed || cfg.mayBeTakenOut(slot.server, now) {
 		return nil
 	}
-	slot.server.retriedFailure.Store(slot.server.failedAt.Load())
+	slot.server.clearableMark.Store(slot.server.failedAt.Load())
 	return cfg.reserveSlot(sel, slot)
 }
 

@@ -46,7 +46,7 @@ type server struct {
 	operatorMark       atomic.Int64  // a mark that may be an operator's, see hasOperatorMark
 	outUntil           atomic.Int64  // state.Time until which an operator has taken it out
 	wanted             atomic.Uint32 // the state.ServerState that an operator has set
-	retriedFailure     atomic.Int64  // a mark that a success clears before it expires
+	clearableMark      atomic.Int64  // a mark that a success clears before it expires
 	confirmedFailure   atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
 
 	down    atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not

@@ -9,7 +9,7 @@ import (
 
 // A server is back when it is available to new clients again: it is unmarked and passes its checks,
 // an operator has returned it to service, or its slot has a new address. With slow_start its share
-// of new clients then grows in steps, see balance.Held.
+// of new clients then grows in steps, see balance.WithheldSteps.
 //
 // Slow start itself is not replicated: each node derives it from the replicated marks, verdicts and
 // server states. A standby records when they end, and continues the ramp after a failover. A node
@@ -103,7 +103,7 @@ func (s *service) isStarting(cfg *serviceConfig, now state.Time) bool {
 
 // heldSteps returns how many steps of its share v does not get yet.
 func (cfg *serviceConfig) heldSteps(v *server, now state.Time) int {
-	return balance.Held(state.Time(v.backAt.Load()), now, cfg.slowStart())
+	return balance.WithheldSteps(state.Time(v.backAt.Load()), now, cfg.slowStart())
 }
 
 // sharePercent returns how much of its share v gets. Shares are relative: if all servers are

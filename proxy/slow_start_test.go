@@ -54,7 +54,7 @@ func TestAServerThatIsBackStartsSlowly(t *testing.T) {
 			func(w *world) { w.failed(w.config.Load().slots[1].server, errRefused, w.now) },
 			func(w *world) {
 				v := w.config.Load().slots[1].server
-				v.retriedFailure.Store(v.failedAt.Load())
+				v.clearableMark.Store(v.failedAt.Load())
 				w.serverUp(v, w.now)
 			},
 		},
@@ -163,7 +163,7 @@ func TestANewHolderGoesOnWithTheSlowStart(t *testing.T) {
 		serving = true
 		v := w.config.Load().slots[2].server
 		w.newClients(0)
-		v.retriedFailure.Store(v.failedAt.Load())
+		v.clearableMark.Store(v.failedAt.Load())
 		v.confirmedFailure.Store(v.failedAt.Load())
 		w.serverUp(v, w.now)
 		if got := w.shares(); got != "[100 40 100 100]" {

@@ -203,9 +203,9 @@ func (p *Proxy) MatchingConnections(service string, match func(*ConnStats) bool,
 	return conns, all
 }
 
-// Recent returns the Recent and RecentAge fields of Stats: the clients that are not replicated yet.
+// ReplicationBacklog returns how many clients are not replicated yet, and the age of the oldest.
 // Unlike Stats it wakes no loop.
-func (p *Proxy) Recent(service string) (clients int, age time.Duration) {
+func (p *Proxy) ReplicationBacklog(service string) (clients int, age time.Duration) {
 	if f := p.frontend(service); f != nil {
 		return f.affinity.Pending(p.opts.Clock.At(time.Now()))
 	}

@@ -106,10 +106,10 @@ func (p *Proxy) configureTLS(f *frontend, sv *state.Service) error {
 	return nil
 }
 
-// CertificateEnd returns the earliest expiry of a service's certificates; zero if it has none.
-func (p *Proxy) CertificateEnd(service string) time.Time {
+// CertificateExpiry returns the earliest expiry of a service's certificates; zero if it has none.
+func (p *Proxy) CertificateExpiry(service string) time.Time {
 	if f := p.frontend(service); f != nil {
-		return f.tls.Load().End()
+		return f.tls.Load().EarliestExpiry()
 	}
 	return time.Time{}
 }

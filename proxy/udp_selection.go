@@ -47,7 +47,7 @@ func (s *service) noteAnsweredCheck(v *server, now state.Time) {
 	if !asClient || failedAt == 0 || int64(now)-failedAt < int64(cfg.Health.Timeout) || !cfg.clearsOnRecovery() {
 		return
 	}
-	v.retriedFailure.Store(failedAt)
+	v.clearableMark.Store(failedAt)
 	s.serverUp(v, now)
 }
 

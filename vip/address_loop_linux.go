@@ -129,7 +129,7 @@ func (v *VIP) check(hold bool) {
 	v.checkDuration = time.Since(v.seenAt)
 	v.update(func(f *loopState, s *State) {
 		f.addressesUp = look.up
-		s.Carrier, s.Connected, s.Losses = down == 0, up > 0, v.carrierLosses
+		s.Carrier, s.Connected, s.CarrierLosses = down == 0, up > 0, v.carrierLosses
 		for _, o := range obstacles {
 			if o.Flapping && !slices.Contains(s.Problems, o) {
 				v.log.Warn("link is flapping: not eligible for the address", "vip", o.Addr, "err", o.Why)

@@ -19,8 +19,8 @@ type ProbeResult struct {
 	NoRouter bool
 	// Claimed is when another machine last claimed one of the addresses; zero: never.
 	Claimed time.Time
-	// By is that machine.
-	By string
+	// ClaimedBy is that machine.
+	ClaimedBy string
 	// Free means that a probe series ended within the last second, and no machine has claimed an
 	// address since that series began.
 	Free bool

@@ -79,7 +79,7 @@ func (n *NetworkWatch) Result() ProbeResult {
 	defer n.mu.Unlock()
 	s := ProbeResult{
 		Asked: n.noGatewayReason, Gateway: time.Since(n.replies.answered) < maxSteadyGap, LastAnswer: n.replies.answered, SteadySince: n.replies.steadySince, NoRouter: n.noRouter,
-		Claimed: n.claimed, By: n.by.String(), Free: n.free && n.tasks.Probe > 0, RepliesUnheard: n.repliesUnheardAt,
+		Claimed: n.claimed, ClaimedBy: n.by.String(), Free: n.free && n.tasks.Probe > 0, RepliesUnheard: n.repliesUnheardAt,
 	}
 	switch {
 	case n.gateway.None:

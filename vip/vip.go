@@ -113,8 +113,8 @@ type State struct {
 	Repaired uint64
 	// GuardEnds counts guards that ended, or were found stuck, and were replaced.
 	GuardEnds uint64
-	// Losses counts carrier losses.
-	Losses uint64
+	// CarrierLosses counts carrier losses.
+	CarrierLosses uint64
 	// Announced counts gratuitous ARPs and neighbour advertisements.
 	Announced uint64
 	// Conflicts are other nodes that claimed an address while this one answered

@@ -340,7 +340,7 @@ type visibleState struct {
 }
 
 func visibleOf(s *State) visibleState {
-	w := visibleState{term: s.Term, held: s.Held, answering: s.Answering, clear: s.Clear, carrier: s.Carrier, fences: s.Fences, readded: s.Readded, lapsed: s.Lapsed, repaired: s.Repaired, guards: s.GuardEnds, losses: s.Losses}
+	w := visibleState{term: s.Term, held: s.Held, answering: s.Answering, clear: s.Clear, carrier: s.Carrier, fences: s.Fences, readded: s.Readded, lapsed: s.Lapsed, repaired: s.Repaired, guards: s.GuardEnds, losses: s.CarrierLosses}
 	for _, c := range s.Conflicts {
 		w.conflicts += c.Count
 	}

@@ -139,7 +139,7 @@ func openNode(o nodeOrders) (*cluster.Node, error) {
 	}
 	return cluster.Open(cluster.Config{
 		Name: "newcomers", Key: key, Peers: peers, Self: peers[o.Index].Addr, Node: filepath.Base(o.Dir),
-		Dir: o.Dir, Heartbeat: time.Second, Log: slog.New(slog.DiscardHandler),
+		Dir: o.Dir, HeartbeatTimeout: time.Second, Log: slog.New(slog.DiscardHandler),
 	})
 }
 

@@ -104,7 +104,7 @@ func runAsService(ctx context.Context, words []string, serving func()) int {
 	line, err := config.ParseArgs(words)
 	if err == nil {
 		err = daemon.Run(ctx, daemon.Config{
-			Line: line, Version: version, Stdout: log, Stderr: log, Stay: true, Serving: serving,
+			Line: line, Version: version, Stdout: log, Stderr: log, Foreground: true, Serving: serving,
 		})
 	}
 	if err != nil {

@@ -193,7 +193,7 @@ func (r *request) setTimeout(value string) error {
 	if err != nil || n == 0 {
 		return errors.New("expected a number of seconds")
 	}
-	r.Patience = time.Duration(n) * time.Second
+	r.Timeout = time.Duration(n) * time.Second
 	return nil
 }
 

@@ -18,7 +18,7 @@ func (h *Handler) clusterJSON(_ context.Context, r request) error {
 
 func (h *Handler) statusAndFile() *clusterStatus {
 	s := h.clusterStatus()
-	s.DiffersFromFile = s.Settled && h.differsFromFile()
+	s.DiffersFromFile = s.KnowsSettings && h.differsFromFile()
 	s.UpgradeWaits = h.UpgradeWaits()
 	return s
 }
@@ -31,7 +31,7 @@ type clusterStatus struct {
 	Address         *vipStatus      `json:"address,omitempty"` // on this node; nil: it has no address to hold
 	Clients         int             `json:"clients"`           // in the tables of all services
 	Services        int             `json:"services"`
-	Settled         bool            `json:"settled"`         // this node knows the settings
+	KnowsSettings   bool            `json:"settled"`         // this node knows the settings
 	DiffersFromFile bool            `json:"settings_differ"` // from this node's file, see diff
 	UpgradeWaits    string          `json:"upgrade_waits,omitempty"`
 	Alone           *FallbackStatus `json:"fallback,omitempty"` // nil: fallback is not configured
@@ -58,7 +58,7 @@ type vipStatus struct {
 
 func (h *Handler) clusterStatus() *clusterStatus {
 	v, self := h.State.View(), h.Holding()
-	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), Settled: self.Role.KnowsSettings(), Alone: self.Fallback}
+	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Alone: self.Fallback}
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}
@@ -87,7 +87,7 @@ func (h *Handler) vipStatus(self *Holding) *vipStatus {
 	a := &vipStatus{
 		Held: s.Held, Answering: s.Answering, Carrier: s.Carrier, Fences: s.Fences,
 		Readded: s.Readded, Lapsed: s.Lapsed, Repaired: s.Repaired,
-		GuardEnds: s.GuardEnds, Losses: s.Losses, Announced: s.Announced, Conflicts: s.Conflicts, KeepReason: self.KeepReason,
+		GuardEnds: s.GuardEnds, Losses: s.CarrierLosses, Announced: s.Announced, Conflicts: s.Conflicts, KeepReason: self.KeepReason,
 	}
 	for _, v := range h.Local().VIPs {
 		a.Addresses = append(a.Addresses, vip.Address(v).String())

@@ -16,7 +16,7 @@ import (
 // the second is asked.
 func three() *clusterStatus {
 	now := time.Date(2026, 11, 23, 14, 0, 0, 0, time.UTC)
-	s := &clusterStatus{Now: now, Clients: 1234, Services: 1, Settled: true, Address: &vipStatus{Carrier: true}}
+	s := &clusterStatus{Now: now, Clients: 1234, Services: 1, KnowsSettings: true, Address: &vipStatus{Carrier: true}}
 	s.Level = cluster.LevelStatus{Now: 2, Known: 2}
 	s.Cluster, s.Term, s.Quorum, s.Voters, s.LiveVoters = "shop", 7, true, 3, 3
 	for i := range 3 {

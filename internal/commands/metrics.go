@@ -142,7 +142,7 @@ func (s *clusterStatus) collectMetrics(set *metrics.Set, self *Holding) {
 	level("has_leader", "Whether this node knows of a leader.", metrics.Bool(s.Leader != ""))
 	level("has_quorum", "Whether a majority of the voters is alive, this node's among them.", metrics.Bool(s.Quorum))
 	level("is_member", "Whether this node is part of the cluster.", metrics.Bool(s.NotMemberReason == "" && s.Voters > 0))
-	level("settled", "Whether this node knows the settings.", metrics.Bool(s.Settled))
+	level("settled", "Whether this node knows the settings.", metrics.Bool(s.KnowsSettings))
 	if m := s.LastChange; m.To != "" {
 		add(metrics.Gauge, "last_move_info", "The last move of the addresses, and why; always 1.", 1,
 			metrics.Label{Name: "from", Value: s.formerName(m.From)}, metrics.Label{Name: "to", Value: s.formerName(m.To)}, metrics.Label{Name: "reason", Value: cmp.Or(m.Reason, "unknown")})
@@ -222,7 +222,7 @@ func (h *Handler) upkeepMetrics(set *metrics.Set) {
 		}
 	}
 	for _, s := range h.State.View().Services {
-		if end := h.Proxy.CertificateEnd(s.Name); !end.IsZero() {
+		if end := h.Proxy.CertificateExpiry(s.Name); !end.IsZero() {
 			set.Add(metrics.Gauge, "pen_service_certificate_end_timestamp_seconds", "When the first certificate of a service ends, in seconds since 1970.",
 				float64(end.Unix()), metrics.Label{Name: "service", Value: s.Name})
 		}

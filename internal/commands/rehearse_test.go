@@ -122,12 +122,12 @@ func TestLevelInWords(t *testing.T) {
 		"state level 2, and 3 in 2 min, or now with `cluster level`; until then each node can go back to the version before": {Now: 2, Known: 3, Delay: 60},
 		"state level 1, and 2 when all know it: pen3 knows up to 1":                                                          {Now: 1, Known: 2, Waits: []string{"pen3 knows up to 1"}},
 	} {
-		s := &clusterStatus{Settled: true}
+		s := &clusterStatus{KnowsSettings: true}
 		s.Level = l
 		if got := s.level(); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
-		s.Settled = false
+		s.KnowsSettings = false
 		if got, want := s.level(), "state level unknown until this node hears from a leader"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

@@ -31,7 +31,7 @@ func (h *Handler) servers(_ context.Context, r request) error {
 // server answers a query about one server, or closes its connections.
 func (h *Handler) server(ctx context.Context, r request) error {
 	r.service = h.State.View().Service(r.Service)
-	if r.service == nil || !r.Asks() && !r.Acts("close") {
+	if r.service == nil || !r.IsServerQuery() && !r.HasAction("close") {
 		return nil // it was a setting, and has been carried out
 	}
 	i := r.Slot(r.service)
@@ -42,7 +42,7 @@ func (h *Handler) server(ctx context.Context, r request) error {
 		return nil
 	}
 	elsewhere, silent := h.countOnOthers(ctx, r)
-	if r.Acts("close") {
+	if r.HasAction("close") {
 		n := h.Proxy.CloseServer(r.Service, i)
 		h.Log.Info("connections of a server closed", "service", r.service.Name, "server", i, "connections", n, "by", r.by)
 		fmt.Fprintf(r.w, "closed %d\n", n+elsewhere)

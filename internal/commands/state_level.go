@@ -17,7 +17,7 @@ func (h *Handler) raiseLevel(ctx context.Context, r request) error {
 
 // levelText describes the state level, and why it has not risen.
 func (h *Handler) levelText() string {
-	s := &clusterStatus{NodeStatus: h.Node.Status(), Settled: h.Ready() == nil}
+	s := &clusterStatus{NodeStatus: h.Node.Status(), KnowsSettings: h.Ready() == nil}
 	return s.level()
 }
 
@@ -25,7 +25,7 @@ func (h *Handler) levelText() string {
 func (s *clusterStatus) level() string {
 	l := s.Level
 	switch {
-	case !s.Settled:
+	case !s.KnowsSettings:
 		return "state level unknown until this node hears from a leader"
 	case l.Now >= l.Known:
 		return fmt.Sprintf("state level %d", l.Now)

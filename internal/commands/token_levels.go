@@ -54,7 +54,7 @@ func (h *Handler) levelFor(r request) control.Level {
 // levelForServer lets Operate take a server out and back, and neither add nor change one.
 func (h *Handler) levelForServer(r request) control.Level {
 	switch {
-	case r.Asks():
+	case r.IsServerQuery():
 		return control.Read
 	case r.No:
 		return control.All

@@ -35,8 +35,8 @@ type Report []Finding
 
 // Checker validates a whole configuration without starting anything (pen --check).
 type Checker struct {
-	Resolve  Resolver      // nil: the system's
-	Patience time.Duration // timeout for all DNS lookups together; 0: 5 seconds
+	Resolve        Resolver      // nil: the system's
+	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 5 seconds
 	// Fits returns an error if the settings exceed the limits of this process; nil: not checked.
 	Fits func(*state.View) error
 	// Files checks the files of a service on this machine, mainly certificates. Each problem names
@@ -77,7 +77,7 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 	report.add(line.Warnings)
 	report = append(report, line.Conflicts(file)...)
 	statements := line.With(file)
-	plan, errs := Planner{Resolve: c.Resolve, Patience: c.Patience, Now: time.Now(), Local: line.Local}.plan(ctx, statements)
+	plan, errs := Planner{Resolve: c.Resolve, ResolveTimeout: c.ResolveTimeout, Now: time.Now(), Local: line.Local}.plan(ctx, statements)
 	report.add(errs)
 	return append(report, c.examine(plan, statements, !report.OK())...)
 }

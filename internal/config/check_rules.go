@@ -221,7 +221,7 @@ func (c *checks) servers(s *state.Service) {
 		if server.Path() {
 			t = target{address: server.Host}
 		}
-		if s.Resolve > 0 && Named(server.Address) {
+		if s.Resolve > 0 && IsHostName(server.Address) {
 			continue // servers that share a name get different addresses from it
 		}
 		if other, twice := first[t]; twice {

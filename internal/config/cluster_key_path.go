@@ -25,9 +25,9 @@ func sameDir(a, b string) bool { return a == b || canonicalPath(a) == canonicalP
 
 // forFile returns l adjusted for being saved to path.
 func (l Local) forFile(path string) Local {
-	if text := l.Filed["cluster_key"]; text != "" {
-		l.Filed = maps.Clone(l.Filed)
-		l.Filed["cluster_key"] = relocateKeyPath(text, filepath.Dir(l.File), filepath.Dir(path))
+	if text := l.StartLines["cluster_key"]; text != "" {
+		l.StartLines = maps.Clone(l.StartLines)
+		l.StartLines["cluster_key"] = relocateKeyPath(text, filepath.Dir(l.File), filepath.Dir(path))
 	}
 	return l
 }

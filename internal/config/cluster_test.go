@@ -94,8 +94,8 @@ func TestWordsOfAClusterAsOptions(t *testing.T) {
 		Peers: []Peer{{Addr: netip.MustParseAddrPort("10.0.0.1:7950")}, {Addr: netip.MustParseAddrPort("10.0.0.2:8000"), Priority: -1}},
 		VIPs:  []VIP{{Prefix: netip.MustParsePrefix("10.0.0.10/24")}, {netip.MustParsePrefix("10.0.1.10/16"), "eth0"}}, Heartbeat: 500 * time.Millisecond,
 	})
-	if local.Filed != nil || line.Genkey {
-		t.Errorf("filed %v, genkey %v", local.Filed, line.Genkey)
+	if local.StartLines != nil || line.Genkey {
+		t.Errorf("filed %v, genkey %v", local.StartLines, line.Genkey)
 	}
 	if line, err := ParseArgs([]string{"--genkey"}); err != nil || !line.Genkey {
 		t.Errorf("--genkey: got %+v, %v", line, err)
@@ -199,7 +199,7 @@ func TestTheKeyLiesBesideTheFileThatNamesIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return plan.Local.ClusterKey, plan.Local.Filed["cluster_key"]
+		return plan.Local.ClusterKey, plan.Local.StartLines["cluster_key"]
 	}
 	if key, line := keys("a/pen.conf"); key != filepath.Join("a", "k") || line != "cluster_key k" {
 		t.Errorf("included from the same directory: got %q and %q", key, line)
@@ -212,11 +212,11 @@ func TestTheKeyLiesBesideTheFileThatNamesIt(t *testing.T) {
 		t.Errorf("from another directory: got %q and %q", key, line)
 	}
 	// Saved somewhere else, the same file is meant.
-	l := Local{File: filepath.Join("b", "pen.conf"), Filed: map[string]string{"cluster_key": "cluster_key k"}}
+	l := Local{File: filepath.Join("b", "pen.conf"), StartLines: map[string]string{"cluster_key": "cluster_key k"}}
 	if err := Save(filepath.Join("a", "new.conf"), state.New().View(), l, noon); err != nil {
 		t.Fatal(err)
 	}
-	if text := string(mustRead(t, "a/new.conf")); !strings.Contains(text, "\ncluster_key "+abs+"\n") || l.Filed["cluster_key"] != "cluster_key k" {
+	if text := string(mustRead(t, "a/new.conf")); !strings.Contains(text, "\ncluster_key "+abs+"\n") || l.StartLines["cluster_key"] != "cluster_key k" {
 		t.Errorf("got\n%s", text)
 	}
 }

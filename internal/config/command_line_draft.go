@@ -61,7 +61,7 @@ func (s *ServerSpec) words(c *CommandLine) []string {
 	return all
 }
 
-// Says reports whether an option sets the keyword.
-func (c *CommandLine) Says(word string) bool {
+// Sets reports whether an option sets the keyword.
+func (c *CommandLine) Sets(word string) bool {
 	return slices.ContainsFunc(c.Statements, func(s Statement) bool { return s.Keyword.Name == word && !s.No })
 }

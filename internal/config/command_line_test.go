@@ -212,7 +212,7 @@ func TestTheFileComesAfterTheOptionsAndBeforeTheServers(t *testing.T) {
 	s := p.View.Services[0]
 	got := fmt.Sprint(s.Blacklist, s.Timeout, p.Local.Control, s.Listen.Text, s.Servers[0].Host, s.Servers[0].ACL, s.Servers[1].Host)
 	equal(t, "settings", got, fmt.Sprint(7, 9, "1111", "8080", "10.0.0.1", 3, "10.0.0.2"))
-	equal(t, "filed", p.Local.Filed, map[string]string{"control": "control 2222"})
+	equal(t, "filed", p.Local.StartLines, map[string]string{"control": "control 2222"})
 }
 
 func TestEveryOptionOfTheOriginalIsThere(t *testing.T) {

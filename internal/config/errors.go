@@ -101,9 +101,9 @@ func (e Errors) Unwrap() []error {
 	return all
 }
 
-// HideForeign removes quoted file content from err where the line resembles no statement. The file
+// RedactFileContent removes quoted file content from err where the line resembles no statement. The file
 // may be a key, and a user who may name it may not be allowed to read it.
-func HideForeign(err error) error {
+func RedactFileContent(err error) error {
 	all, _ := errors.AsType[Errors](err)
 	for _, one := range all {
 		if one.foreign {

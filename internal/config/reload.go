@@ -18,7 +18,7 @@ func (l *Local) MergeFile(before, want *Local) {
 	applyIfChanged(&l.Log, before.Log, want.Log)
 	applyIfChanged(&l.AccessLog, before.AccessLog, want.AccessLog)
 	applyIfChanged(&l.AccessJSON, before.AccessJSON, want.AccessJSON)
-	l.Filed, l.Programs, l.PublicFiles = want.Filed, want.Programs, want.PublicFiles
+	l.StartLines, l.Programs, l.PublicFiles = want.StartLines, want.Programs, want.PublicFiles
 }
 
 func applyIfChanged[T comparable](now *T, before, want T) {

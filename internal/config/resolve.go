@@ -90,9 +90,9 @@ func (s *Statement) hosts() []string {
 	return all
 }
 
-// Named reports whether a server's host is a name, which is looked up: neither an
+// IsHostName reports whether a server's host is a name, which is looked up: neither an
 // address nor a path.
-func Named(a state.Address) bool {
+func IsHostName(a state.Address) bool {
 	if _, is := inet.ParseAddr(a.Host); is || a.Host == "" || a.Path() {
 		return false
 	}
@@ -101,7 +101,7 @@ func Named(a state.Address) bool {
 
 // resolve warns about `resolve` in a service without host names.
 func (c *checks) resolve(s *state.Service) {
-	named := func(v *state.Server) bool { return v != nil && Named(v.Address) }
+	named := func(v *state.Server) bool { return v != nil && IsHostName(v.Address) }
 	for i := range s.Servers {
 		if named(&s.Servers[i]) {
 			return

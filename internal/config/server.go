@@ -40,7 +40,7 @@ func serverOps(s *Statement, e *environment) ([]state.Op, error) {
 		return nil, nil // it is not there
 	case err != nil:
 		return nil, err
-	case s.Asks():
+	case s.IsServerQuery():
 		return nil, nil
 	}
 	if s.No {
@@ -53,7 +53,7 @@ func serverOps(s *Statement, e *environment) ([]state.Op, error) {
 		return nil, rejectedWith("there is ", fmt.Errorf("no server %d", index))
 	}
 	op := state.SetServer{Service: s.Service, Index: index}
-	if s.Acts("close") && len(s.Args) == 3 {
+	if s.HasAction("close") && len(s.Args) == 3 {
 		return nil, nil
 	}
 	for i := 1; i+1 < len(s.Args); i += 2 {
@@ -152,12 +152,12 @@ func (e *environment) takeOutForever(server *state.Server, blacklist int) state.
 	return state.FieldOutUntil
 }
 
-// Asks reports whether the statement is the query `server N`. In a file the same line creates a
+// IsServerQuery reports whether the statement is the query `server N`. In a file the same line creates a
 // server.
-func (s *Statement) Asks() bool { return s.context == InControl && !s.No && len(s.Args) == 1 }
+func (s *Statement) IsServerQuery() bool { return s.context == InControl && !s.No && len(s.Args) == 1 }
 
-// Acts reports whether the statement contains the given server action.
-func (s *Statement) Acts(act string) bool {
+// HasAction reports whether the statement contains the given server action.
+func (s *Statement) HasAction(act string) bool {
 	for i := 1; i+1 < len(s.Args); i += 2 {
 		if s.Args[i].Text == act && s.Args[i+1] == actionMarker {
 			return true

@@ -16,11 +16,11 @@ import (
 // Planner translates statements into the operations of one state command. It changes nothing
 // itself. What a reload has changed is computed elsewhere, see Differences.
 type Planner struct {
-	Resolve  Resolver      // nil: the system's
-	Patience time.Duration // timeout for all DNS lookups together; 0: 5 seconds
-	View     *state.View   // the current state; nil: the empty state of a new node
-	Local    Local         // the current process settings
-	Now      time.Time
+	Resolve        Resolver      // nil: the system's
+	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 5 seconds
+	View           *state.View   // the current state; nil: the empty state of a new node
+	Local          Local         // the current process settings
+	Now            time.Time
 	// Rebuild first clears each access list that the statements append to, so that rereading a file
 	// does not duplicate its entries. Everything else is additive, as in the original.
 	Rebuild bool
@@ -101,10 +101,10 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 	if p.View == nil {
 		p.View = state.New().View()
 	}
-	if p.Patience == 0 {
-		p.Patience = defaultResolveTimeout
+	if p.ResolveTimeout == 0 {
+		p.ResolveTimeout = defaultResolveTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.Patience)
+	ctx, cancel := context.WithTimeout(ctx, p.ResolveTimeout)
 	defer cancel()
 
 	plan := &Plan{Local: p.settings(statements), Mentioned: newMentioned(statements), explicitWeights: explicitWeights{}}
@@ -178,17 +178,17 @@ func (p Planner) settings(statements []Statement) Local {
 		}
 	}
 	if len(lines) > 0 {
-		l.Filed = maps.Clone(p.Local.Filed)
-		if l.Filed == nil {
-			l.Filed = map[string]string{}
+		l.StartLines = maps.Clone(p.Local.StartLines)
+		if l.StartLines == nil {
+			l.StartLines = map[string]string{}
 		}
-		maps.Copy(l.Filed, lines)
+		maps.Copy(l.StartLines, lines)
 	}
 	l.fillDefaults()
 	return l
 }
 
-// recordStartLine records a start-only line of a file in lines, see Local.Filed. home is the
+// recordStartLine records a start-only line of a file in lines, see Local.StartLines. home is the
 // directory of the file that Write will save it to.
 func (s *Statement) recordStartLine(lines map[string]string, home string) {
 	text := strings.Join(append([]string{s.what()}, s.texts(0)...), " ")

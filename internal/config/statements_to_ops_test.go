@@ -95,8 +95,8 @@ func TestStartSettingsStayWhileRunning(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "local", got.Local, Local{Control: "1111", Debug: 3, Filed: map[string]string{"control": "control 2222", "user": "user nobody"}})
-	if p.Local.Filed != nil {
+	equal(t, "local", got.Local, Local{Control: "1111", Debug: 3, StartLines: map[string]string{"control": "control 2222", "user": "user nobody"}})
+	if p.Local.StartLines != nil {
 		t.Error("the planner's own settings have changed")
 	}
 }

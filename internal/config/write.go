@@ -292,11 +292,11 @@ func listenText(text string) string {
 	return normalizeIP(text[:i]) + text[i:]
 }
 
-// start writes the start-only lines that came from files, see Local.Filed.
+// start writes the start-only lines that came from files, see Local.StartLines.
 func (w writer) start(l *Local) {
 	for _, rows := range [][]Keyword{processKeywords, clusterKeywords} {
 		for i := range rows {
-			if text := l.Filed[rows[i].Name]; text != "" {
+			if text := l.StartLines[rows[i].Name]; text != "" {
 				w.line("%s", text)
 			}
 		}

@@ -110,7 +110,7 @@ func (w writer) startedWith(l *Local) {
 		{"data_dir", l.DataDir},
 		{"notify_servers", l.NotifyServers},
 	} {
-		if set.text != "" && l.Filed[set.word] == "" {
+		if set.text != "" && l.StartLines[set.word] == "" {
 			w.line("%s %s", set.word, set.text)
 		}
 	}

@@ -138,8 +138,8 @@ func TestWhatIsWrittenReadsBackAsTheSameState(t *testing.T) {
 		}
 		local := Local{
 			ASCII: rapid.Bool().Draw(t, "ascii"), AbortOnError: rapid.Bool().Draw(t, "abort"), Debug: number.Draw(t, "debug"), Foreground: true, User: "nobody",
-			WebStats: rapid.SampledFrom([]string{"", "/run/pen.html"}).Draw(t, "web_stats"),
-			Filed:    map[string]string{"user": "user nobody", "foreground": "foreground"},
+			WebStats:   rapid.SampledFrom([]string{"", "/run/pen.html"}).Draw(t, "web_stats"),
+			StartLines: map[string]string{"user": "user nobody", "foreground": "foreground"},
 			Mentioned: rapid.SampledFrom([]*Mentioned{
 				nil, newMentioned(read(t, "listen 80")), newMentioned(read(t, "blacklist 5\nno acl 3\nservice s-0\nidle_timeout 4")),
 			}).Draw(t, "said"),

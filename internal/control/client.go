@@ -25,9 +25,9 @@ type Client struct {
 	// Addr is a path, or HOST:PORT with an IPv6 address in brackets or, as the
 	// original has it, without. A bare port is on this machine.
 	Addr string
-	// Patience is how long the server may be silent; zero means 30 s. Connecting may take at most 5
+	// Timeout is how long the server may be silent; zero means 30 s. Connecting may take at most 5
 	// s.
-	Patience time.Duration
+	Timeout time.Duration
 	// Token signs each command; empty: none.
 	Token string
 }
@@ -107,8 +107,8 @@ func (c Client) confirm(ctx context.Context) error {
 }
 
 func (c Client) timeout() time.Duration {
-	if c.Patience > 0 {
-		return c.Patience
+	if c.Timeout > 0 {
+		return c.Timeout
 	}
 	return defaultTimeout
 }

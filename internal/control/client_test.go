@@ -156,7 +156,7 @@ func TestAskGivesUpOnSilence(t *testing.T) {
 	defer close(hang)
 	addr := original(t, func(c net.Conn, _ string) { io.WriteString(c, "begin"); <-hang })
 	var got bytes.Buffer
-	err := Client{Addr: addr, Patience: 50 * time.Millisecond}.Copy(t.Context(), &got, "mode")
+	err := Client{Addr: addr, Timeout: 50 * time.Millisecond}.Copy(t.Context(), &got, "mode")
 	if err == nil || !strings.Contains(err.Error(), "no reply") || got.String() != "begin" {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
@@ -170,7 +170,7 @@ func TestAskTakesItsTimeWhileSomethingComes(t *testing.T) {
 		}
 	})
 	var got bytes.Buffer
-	err := Client{Addr: addr, Patience: 200 * time.Millisecond}.Copy(t.Context(), &got, "mode")
+	err := Client{Addr: addr, Timeout: 200 * time.Millisecond}.Copy(t.Context(), &got, "mode")
 	if got.Len() != 20 || err != nil {
 		t.Errorf("got %q, %v", got.String(), err)
 	}

@@ -155,10 +155,10 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// Leave is Close after a takeover: the other process keeps using the sockets, so the file of a Unix
+// CloseAfterTakeover is Close after a takeover: the other process keeps using the sockets, so the file of a Unix
 // socket stays. Clients that have already connected are still answered here, and notice no
 // interruption.
-func (s *Server) Leave() {
+func (s *Server) CloseAfterTakeover() {
 	s.left.Store(true)
 	s.port.leave()
 	_ = s.Close() // never fails

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// httpGate admits connections to an HTTPServer: those that the access list permits, up to Places at
+// httpGate admits connections to an HTTPServer: those that the access list permits, up to MaxConns at
 // once. It counts each refusal.
 type httpGate struct {
 	HTTPOptions

@@ -21,7 +21,7 @@ const (
 type HTTPOptions struct {
 	What       string // names the port in errors and the log
 	Handler    http.Handler
-	Places     int                   // connections at once
+	MaxConns   int                   // connections at once
 	AnswerTime time.Duration         // from a request to the end of the answer; 0: the handler sets deadlines
 	IdleTime   time.Duration         // for the next request; 0: no keep-alive
 	Allow      func(netip.Addr) bool // is asked about the address of every peer; nil allows all
@@ -52,7 +52,7 @@ func NewHTTPServer(o HTTPOptions) *HTTPServer {
 		o.Allow = func(netip.Addr) bool { return true }
 	}
 	s := &HTTPServer{what: o.What, port: Port{Inherited: o.Inherited}, stopped: make(chan struct{})}
-	s.gate = &httpGate{HTTPOptions: o, places: make(chan struct{}, o.Places), stopped: s.stopped}
+	s.gate = &httpGate{HTTPOptions: o, places: make(chan struct{}, o.MaxConns), stopped: s.stopped}
 	s.http = &http.Server{
 		Handler:           o.Handler,
 		ReadHeaderTimeout: httpReadTime,

@@ -357,7 +357,7 @@ func TestLeaveAnswersWhoHadCome(t *testing.T) {
 			defer s.conns.mu.Unlock()
 			return len(s.conns.conns) == 1
 		})
-		s.Leave()
+		s.CloseAfterTakeover()
 		cancel()
 		eventually(t, "closed", func() bool { return s.Addr() == "" })
 		io.WriteString(c, "mode\n")

@@ -15,8 +15,8 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	local := d.local.Load()
 	o := proxy.Options{
 		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), MaxConns: connsForMemory(memoryLimit()),
-		Virtual: virtualAddrs(local), Standby: len(local.VIPs) > 0, Rehearse: true,
-		Shared: d.node.sharesClients, OnServerTransition: d.onServerTransition, FindChallenge: d.node.findChallenge,
+		Virtual: virtualAddrs(local), Standby: len(local.VIPs) > 0, CheckOnStandby: true,
+		OtherNodeServes: d.node.sharesClients, OnServerTransition: d.onServerTransition, FindChallenge: d.node.findChallenge,
 	}
 	d.predecessor.inherit(&o)
 	return o

@@ -12,7 +12,7 @@ import (
 func (d *daemon) Include(ctx context.Context, by, file string) error {
 	statements, err := config.ParseFile(file)
 	if err != nil {
-		return config.HideForeign(err)
+		return config.RedactFileContent(err)
 	}
 	for i := range statements {
 		if statements[i].NamesPublicFile() {
@@ -31,6 +31,6 @@ func (d *daemon) Include(ctx context.Context, by, file string) error {
 	}
 	return d.Change(ctx, by, plan.Ops, func(l *config.Local) {
 		setAll(statements)(l)
-		l.Filed = plan.Local.Filed
+		l.StartLines = plan.Local.StartLines
 	}, false)
 }

@@ -101,7 +101,7 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	}
 	c := cluster.Config{
 		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: self.Name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
-		Heartbeat: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local.Membership), Log: d.log,
+		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local.Membership), Log: d.log,
 		AnswerQuery: func(ctx context.Context, what string) ([]byte, error) {
 			switch {
 			case what == reach.Query && m.reachMonitor != nil:
@@ -114,7 +114,7 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 			return d.commands.AnswerNode(ctx, what)
 		},
 		BeforeTransfer: func(ctx context.Context) { d.commands.Flush(ctx) },
-		Unsaved:        func() state.Command { return d.proxy.Unsaved() },
+		Unreplicated:   func() state.Command { return d.proxy.UnreplicatedAffinity() },
 	}
 	if local.Notify != "" {
 		m.notify = notify.New(local.Notify, local.Cluster, c.Node, d.log)
@@ -138,8 +138,8 @@ func (m *member) openVIP(local *config.Local) {
 	m.fallback.UseDiskState = m.useDiskState
 	m.fallback.Configured = func() bool { return m.local.Load().Fallback() }
 	m.holder = holder.Holder{
-		Leases: m.fallback, Address: m.vip, Log: m.log, Heartbeat: func() time.Duration { return m.local.Load().Timing() },
-		Eligible: m.mayHold, NewLeader: m.node.HasSuccessor, Taken: m.node.SuccessorHolds, Continues: m.fallback.Follows, OnEvent: m.roles.Handle,
+		Leases: m.fallback, Address: m.vip, Log: m.log, HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },
+		Eligible: m.mayHold, NewLeader: m.node.HasSuccessor, SuccessorHolds: m.node.SuccessorHolds, Continues: m.fallback.Follows, OnEvent: m.roles.Handle,
 	}
 	gateway.None = false // reachMonitor needs real replies, even with `gateway none`
 	m.neighbourProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
@@ -148,7 +148,7 @@ func (m *member) openVIP(local *config.Local) {
 // connect connects the member to the data plane.
 func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
 	m.proxy, m.direct, m.holder.Traffic = p, f, p
-	m.holder.BeforeServe = func() { p.AdoptUnsaved(m.node.ConsumeUnsaved()) }
+	m.holder.BeforeServe = func() { p.AdoptAffinity(m.node.ConsumeUnreplicated()) }
 	if m.vip == nil {
 		return
 	}
@@ -156,7 +156,7 @@ func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
 	m.reachMonitor = &reach.Monitor{
 		Probe: reach.NewProbe(m.node.View, now, p), Neighbours: m.neighbourProbe, Log: m.log,
 		OnSeparateLink: func() bool { return m.vip.OnSeparateLink(m.self.Addr.Addr()) },
-		FailedServices: p.FailedServices, AnyFailedSince: p.AnyFailedSince, AnyUnanswered: p.AnyUnanswered,
+		FailedServices: p.FailedServices, AnyFailedSince: p.AnyFailedSince, AnyConnectStalled: p.AnyConnectStalled,
 		Members: func() []cluster.MemberStatus { return m.node.Status().Members },
 		QueryPeer: func(ctx context.Context, node cluster.ID) ([]byte, error) {
 			return m.node.Query(ctx, node.String(), reach.Query)

@@ -22,7 +22,7 @@ func (m *member) counters(t metrics.Sink) {
 	t.Counter("vip_lapsed", v.Lapsed, "Times that the kernel's permission to answer ended before it was renewed.")
 	t.Counter("vip_repaired", v.Repaired, "Times that others had changed the nftables rules of the address.")
 	t.Counter("vip_guard_ends", v.GuardEnds, "Guards that ended or stood still, and were replaced.")
-	t.Counter("vip_carrier_losses", v.Losses, "Times that the carrier went.")
+	t.Counter("vip_carrier_losses", v.CarrierLosses, "Times that the carrier went.")
 	t.Counter("vip_announced", v.Announced, "Announcements of the address that were sent.")
 	conflicts := uint64(0)
 	for _, c := range v.Conflicts {

@@ -34,7 +34,7 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 		if note := m.changeTiming(&file); note != "" {
 			notes = append(notes, note)
 		}
-		now.Heartbeat = m.node.Heartbeat()
+		now.Heartbeat = m.node.HeartbeatTimeout()
 	}
 	now.VIPs = m.local.Load().VIPs
 	words = now.Differs(file)

@@ -14,8 +14,8 @@ const timingConfirmTimeout = time.Second
 // changeTiming applies the timing of this node's file. The note says why it is not in force yet, if
 // so.
 func (m *member) changeTiming(file *config.Membership) (note string) {
-	before := m.node.Heartbeat()
-	if err := m.node.SetHeartbeat(file.Timing()); err != nil {
+	before := m.node.HeartbeatTimeout()
+	if err := m.node.SetHeartbeatTimeout(file.Timing()); err != nil {
 		return fmt.Sprintf("timing: stays at %s: %v", before, err)
 	}
 	if m.vip != nil {
@@ -24,7 +24,7 @@ func (m *member) changeTiming(file *config.Membership) (note string) {
 	m.log.Info("timing taken over", "timeout", file.Timing(), "before", before)
 	ctx, cancel := context.WithTimeout(m.holds, timingConfirmTimeout)
 	defer cancel()
-	if leader := m.node.AwaitHeartbeat(ctx); leader != "" {
+	if leader := m.node.AwaitHeartbeatTimeout(ctx); leader != "" {
 		return fmt.Sprintf("timing: %s counts for votes of this node when %s, which leads, has confirmed it, or another node leads; until then %s does. "+
 			"A version that can not confirm it has to be upgraded", file.Timing(), leader, before)
 	}

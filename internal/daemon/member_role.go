@@ -67,9 +67,9 @@ func (m *member) report(ctx context.Context) {
 		changed := m.node.Changed()
 		switch able := m.reportEligibility(); {
 		case able:
-			m.roles.Handle(holder.Able, 0)
+			m.roles.Handle(holder.BecameEligible, 0)
 		case m.vip == nil || !errors.Is(*m.listenErr.Load(), holder.ErrNotOpen): // not open yet is no fault
-			m.roles.Handle(holder.Unable, 0)
+			m.roles.Handle(holder.BecameIneligible, 0)
 		}
 		m.node.SetHolderStatus(m.holderStatus())
 		if m.vip != nil {
@@ -126,7 +126,7 @@ func (m *member) holderStatus() cluster.HolderStatus {
 		h.Missing = m.neighbourProbe.HolderMissing()
 	}
 	for _, s := range m.node.View().Services {
-		clients, age := m.proxy.Recent(s.Name)
+		clients, age := m.proxy.ReplicationBacklog(s.Name)
 		h.Unreplicated += clients
 		h.UnreplicatedAge = max(h.UnreplicatedAge, age)
 	}

@@ -85,7 +85,7 @@ func (u *memberUpgrader) upgrade(ctx context.Context, by string) (string, error)
 
 // tryRestart stops this process for a restart, or returns what prevents that.
 func (u *memberUpgrader) tryRestart(ctx context.Context) error {
-	if err := u.member.node.RequestRestart(ctx); err != nil {
+	if err := u.member.node.RequestRestartPermit(ctx); err != nil {
 		return err
 	}
 	if u.member.role().Holds() {
@@ -93,7 +93,7 @@ func (u *memberUpgrader) tryRestart(ctx context.Context) error {
 		if err := u.member.node.Transfer(ctx, ""); err != nil {
 			return err
 		}
-		u.member.holder.WaitFor(ctx, holder.TransferTimeout+u.member.holder.Heartbeat(), func() bool { return !u.member.role().Holds() })
+		u.member.holder.WaitFor(ctx, holder.TransferTimeout+u.member.holder.HeartbeatTimeout(), func() bool { return !u.member.role().Holds() })
 	}
 	u.restarting.Store(true)
 	u.end()
@@ -133,7 +133,7 @@ func (u *memberUpgrader) run(ctx context.Context) {
 // a check passes, since holding one would block the other nodes.
 func (u *memberUpgrader) retryRestart(ctx context.Context, wasRefused bool) (refused bool, err error) {
 	if !wasRefused {
-		if err := u.member.node.RequestRestart(ctx); err != nil {
+		if err := u.member.node.RequestRestartPermit(ctx); err != nil {
 			return false, err
 		}
 	}

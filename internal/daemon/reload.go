@@ -104,8 +104,8 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 // overruledByOptions returns a note for each change in the file that the command line overrides,
 // also after a restart.
 func overruledByOptions(line *config.CommandLine, last, now *config.Local) (notes []string) {
-	for _, word := range slices.Sorted(maps.Keys(now.Filed)) {
-		if now.Filed[word] != last.Filed[word] && line.Says(word) && !config.Lookup(word).Repeatable {
+	for _, word := range slices.Sorted(maps.Keys(now.StartLines)) {
+		if now.StartLines[word] != last.StartLines[word] && line.Sets(word) && !config.Lookup(word).Repeatable {
 			notes = append(notes, word+": the command line of pen has it, too, and overrules the file")
 		}
 	}

@@ -43,7 +43,7 @@ func (m *member) shutdown(ctx context.Context) {
 		if err := m.node.TransferBeforeExit(asking); err != nil {
 			m.log.Warn("nobody takes the addresses over", "err", err)
 		} else {
-			m.holder.WaitFor(ctx, holder.TransferTimeout+m.holder.Heartbeat(), func() bool { return m.vip.State().Clear })
+			m.holder.WaitFor(ctx, holder.TransferTimeout+m.holder.HeartbeatTimeout(), func() bool { return m.vip.State().Clear })
 		}
 	}
 	m.roles.Handle(holder.Stop, 0)

@@ -32,9 +32,9 @@ type Config struct {
 	Stdout  io.Writer // replies of -O and of the file
 	Stderr  io.Writer // the log in the foreground
 
-	// Stay keeps pen in the foreground regardless of the settings, for a caller that supervises
+	// Foreground keeps pen in the foreground regardless of the settings, for a caller that supervises
 	// this process.
-	Stay bool
+	Foreground bool
 	// Serving is called once, when everything is open. It may be nil.
 	Serving func()
 	// ForceExit ends the process. It is called if a start does not return soon after ctx has ended:
@@ -60,7 +60,7 @@ func Run(ctx context.Context, c Config) error {
 	from := startedByPredecessor()
 	if !parent.Waits() {
 		foreground, listening := peekSettings(c.Line, file)
-		foreground = foreground || c.Stay
+		foreground = foreground || c.Foreground
 		switch {
 		case !listening:
 			from.refuse(ErrNothingToDo)

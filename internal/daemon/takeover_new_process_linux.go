@@ -264,7 +264,7 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	if err := d.proxy.Adopt(p.flows, p.flowSockets); err != nil {
+	if err := d.proxy.AdoptFlows(p.flows, p.flowSockets); err != nil {
 		d.log.Warn("flows of UDP begin anew", "err", err)
 		takeover.CloseAll(p.flowSockets)
 	}
@@ -290,7 +290,7 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 			return nil
 		case m.Kind == takeover.Refusal && !owned:
 			return fmt.Errorf("takeover: %s", m.Text)
-		case m.Kind == takeover.Yours && !owned:
+		case m.Kind == takeover.DataDirReleased && !owned:
 			if err := d.attachState(); err != nil {
 				d.log.Error("the state is not on the disk yet; it is tried again with each change", "err", err)
 			}

@@ -116,10 +116,10 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 		d.log.Warn("handing over", "err", err)
 	}
 	d.sdNotifier.HandOver(s.pid)
-	_ = conn.Send(takeover.Message{Kind: takeover.Yours, Conns: d.connsLeft()})
+	_ = conn.Send(takeover.Message{Kind: takeover.DataDirReleased, Conns: d.connsLeft()})
 	d.log.Info("another process has taken over; this one ends with its last connection", "pid", s.pid, "version", s.version)
 	d.successor.Store(s)
-	d.control.Leave() // before the answer: the next command is for the new process
+	d.control.CloseAfterTakeover() // before the answer: the next command is for the new process
 	d.end()
 	return s, nil
 }
@@ -243,14 +243,14 @@ func (d *daemon) serveRemainingConns(ctx context.Context, stopOnTakeover context
 		return false
 	}
 	stopOnTakeover()
-	d.proxy.Leave()
+	d.proxy.FinishHandover()
 	defer s.conn.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	done, idle := context.WithCancel(ctx)
 	go func() {
 		defer idle()
-		d.proxy.Rest(ctx)
+		d.proxy.WaitIdle(ctx)
 		if d.predecessor != nil {
 			select {
 			case <-d.predecessor.gone: // until then its counters are relayed by this process

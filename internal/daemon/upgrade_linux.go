@@ -112,7 +112,7 @@ func (d *daemon) startSuccessor(other *os.File) (*child, error) {
 	cmd := &exec.Cmd{Path: d.program, Args: os.Args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, ExtraFiles: []*os.File{other}}
 	cmd.Env = append(cmd.Environ(), takeover.Env(3))
 	cmd.Env = append(cmd.Env, d.sdNotifier.Env()...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{AmbientCaps: privileges.ToPassOn()}
+	cmd.SysProcAttr = &syscall.SysProcAttr{AmbientCaps: privileges.AmbientCapabilities()}
 	if d.sdNotifier != nil {
 		// Make it systemd's child: systemd notices only the exit of its own children.
 		cmd.SysProcAttr.Cloneflags = unix.CLONE_PARENT

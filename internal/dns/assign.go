@@ -17,7 +17,7 @@ type Server struct {
 // Servers are the servers of s that are given by names.
 func Servers(s *state.Service) (all []Server) {
 	add := func(i int) {
-		if v := s.Server(i); v != nil && config.Named(v.Address) {
+		if v := s.Server(i); v != nil && config.IsHostName(v.Address) {
 			all = append(all, Server{i, v})
 		}
 	}

@@ -50,7 +50,7 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 	say := func(word, value string) { options = append(options, "--"+word+"="+value) }
 
 	known := settings(d.typed)
-	if d.lines != nil && !d.typed.Says("peers") {
+	if d.lines != nil && !d.typed.Sets("peers") {
 		text, err := d.askPeers(ctx)
 		if err != nil {
 			return nil, err
@@ -60,8 +60,8 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 			known = settings(parsed("--peers=" + text))
 		}
 	}
-	clustered := len(known.Peers) > 0 || d.typed.Says("cluster") || d.typed.Says("vip")
-	if clustered && d.lines != nil && !d.typed.Says("vip") {
+	clustered := len(known.Peers) > 0 || d.typed.Sets("cluster") || d.typed.Sets("vip")
+	if clustered && d.lines != nil && !d.typed.Sets("vip") {
 		text, err := d.askAddress(ctx, known.Peers)
 		if err != nil {
 			return nil, err
@@ -70,13 +70,13 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 			say("vip", text)
 		}
 	}
-	if clustered && !d.typed.Says("cluster") {
+	if clustered && !d.typed.Sets("cluster") {
 		say("cluster", "pen")
 	}
-	if clustered && !d.typed.Says("cluster_key") {
+	if clustered && !d.typed.Sets("cluster_key") {
 		say("cluster-key", keyName)
 	}
-	if d.typed.Listen == "" && !d.typed.Says("listen") {
+	if d.typed.Listen == "" && !d.typed.Sets("listen") {
 		port, err := d.ask(ctx, "Port that clients connect to", "80", func(text string) (string, error) {
 			return text, check("--listen=" + text)
 		})
@@ -85,7 +85,7 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 		}
 		words = append(words, port)
 	}
-	if len(d.typed.Servers) == 0 && !d.typed.Says("server") {
+	if len(d.typed.Servers) == 0 && !d.typed.Sets("server") {
 		servers, err := d.ask(ctx, "Servers, HOST or HOST:PORT each", "", func(text string) (string, error) {
 			if text == "" {
 				return "", errors.New("pen passes clients on to them: name one at least")

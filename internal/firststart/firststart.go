@@ -107,7 +107,7 @@ func render(line *config.CommandLine, file string) (string, error) {
 	}
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "# The words are in the manual page pen.conf(5). Look at changes with\n# pen --check -F %s\n", file)
-	if line.Says("cluster") {
+	if line.Sets("cluster") {
 		fmt.Fprintln(&text, "# All nodes have the same file.")
 	}
 	_, err = draft.WriteTo(&text)

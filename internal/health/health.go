@@ -107,9 +107,9 @@ func (c *Check) None() bool { return c.talk == nil && c.file == "" }
 // Program is the file that the check runs, if it does.
 func (c *Check) Program() string { return c.file }
 
-// Exclusive reports whether a server that fails the check must get no clients under any
+// ChecksRole reports whether a server that fails the check must get no clients under any
 // circumstances, because it has the wrong role: a database standby.
-func (c *Check) Exclusive() bool {
+func (c *Check) ChecksRole() bool {
 	p, ok := c.talk.(postgres)
 	return ok && p.primary
 }

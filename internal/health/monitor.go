@@ -19,19 +19,19 @@ type Plan struct {
 	Rise     int           // consecutive passes that bring a server up
 	Fall     int           // consecutive failures that take a server down
 	Down     bool          // the initial status
-	// Rehearsal means that another node decides whether the server is down, as for the checks of a
+	// ObserveOnly means that another node decides whether the server is down, as for the checks of a
 	// standby. Results are reported but do not change the status. When the rehearsal ends, Down
 	// applies again and its last results count towards Rise or Fall, so one more like them can
 	// decide.
-	Rehearsal bool
+	ObserveOnly bool
 }
 
 // Result is what a check has found.
 type Result struct {
-	Err       error // why it failed; nil: it passed
-	Down      bool  // the server's status now
-	Changed   bool  // this result changed the status
-	Rehearsal bool  // see Plan.Rehearsal
+	Err         error // why it failed; nil: it passed
+	Down        bool  // the server's status now
+	Changed     bool  // this result changed the status
+	ObserveOnly bool  // see Plan.ObserveOnly
 }
 
 // maxRunning bounds how many checks are under way at once, for all servers.
@@ -40,9 +40,9 @@ const maxRunning = 512
 // firstPause separates the first checks of new servers.
 const firstPause = 2 * time.Millisecond
 
-// RehearsalPause replaces firstPause in a rehearsal, where nothing waits for the results. The
+// ObserveOnlyPause replaces firstPause in a rehearsal, where nothing waits for the results. The
 // interval should be at least this times the number of servers.
-const RehearsalPause = 20 * time.Millisecond
+const ObserveOnlyPause = 20 * time.Millisecond
 
 // A Monitor checks servers periodically; K identifies a server. It spreads the checks over the
 // interval and uses the monotonic clock.
@@ -116,10 +116,10 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 			if other {
 				w.streak = 0
 			}
-			if other || p.Rehearsal != w.Rehearsal {
+			if other || p.ObserveOnly != w.ObserveOnly {
 				begin = append(begin, w)
 			}
-			if p.Rehearsal == w.Rehearsal {
+			if p.ObserveOnly == w.ObserveOnly {
 				p.Down = w.Down
 			}
 		}
@@ -139,8 +139,8 @@ func (m *Monitor[K]) spread(all []*watch[K]) {
 	now := time.Now()
 	for i, w := range all {
 		pause := firstPause
-		if w.Rehearsal {
-			pause = RehearsalPause
+		if w.ObserveOnly {
+			pause = ObserveOnlyPause
 		}
 		if w.due = now.Add(min(pause, w.Interval/time.Duration(len(all))) * time.Duration(i)); w.at >= 0 {
 			heap.Fix(&m.next, w.at)

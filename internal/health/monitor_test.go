@@ -256,7 +256,7 @@ func TestRehearsal(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			watching(t, func(f *fleet) {
 				p := everySecond
-				p.Rise, p.Fall, p.Interval, p.Rehearsal = 3, 3, 10*time.Second, true
+				p.Rise, p.Fall, p.Interval, p.ObserveOnly = 3, 3, 10*time.Second, true
 				f.set(f.ill, c.ill, 0)
 				f.Set(f.plans(1, p))
 				time.Sleep(time.Minute)
@@ -267,7 +267,7 @@ func TestRehearsal(t *testing.T) {
 				if n := len(f.tried[0]); n < 6 || n > 7 {
 					t.Errorf("%d checks in a minute", n)
 				}
-				p.Rehearsal, p.Down, p.Interval = false, c.down, time.Second
+				p.ObserveOnly, p.Down, p.Interval = false, c.down, time.Second
 				f.Set(f.plans(1, p))
 				time.Sleep(time.Millisecond)
 				if got := fmt.Sprint(append(f.happened(), "")[0]); got != c.want {
@@ -285,7 +285,7 @@ func TestAThousandRehearsals(t *testing.T) {
 		f.Set(f.plans(1000, everySecond))
 		time.Sleep(5 * time.Second)
 		p := everySecond
-		p.Interval, p.Rehearsal = 20*time.Second, true
+		p.Interval, p.ObserveOnly = 20*time.Second, true
 		f.Set(f.plans(1000, p))
 		from := time.Since(f.began)
 		time.Sleep(time.Minute)

@@ -7,7 +7,7 @@ import "errors"
 const fastIntervalDivisor = 4
 
 // inTransition reports whether the last result contradicts the server's status.
-func (w *watch[K]) inTransition() bool { return !w.Rehearsal && w.streak > 0 && w.failed != w.Down }
+func (w *watch[K]) inTransition() bool { return !w.ObserveOnly && w.streak > 0 && w.failed != w.Down }
 
 // evaluate records a result and updates the server's status. The result does not count if the check
 // could not be made (ErrUnable) or the server is no longer watched.
@@ -29,7 +29,7 @@ func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
 	if r.Changed = w.recordResult(err); r.Changed {
 		w.Down = !w.Down
 	}
-	r.Down, r.Rehearsal = w.Down, w.Rehearsal
+	r.Down, r.ObserveOnly = w.Down, w.ObserveOnly
 	return r, true
 }
 

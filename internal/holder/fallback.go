@@ -31,7 +31,7 @@ type networkProbe interface {
 
 // Fallback supplies a Holder with leases. It passes on the cluster's lease and, when a two-node
 // cluster has lost its quorum, issues a local one, called a grant, for as long as the evidence
-// allows. cluster.Decide makes the decisions; Fallback schedules them and carries them out.
+// allows. cluster.DecideFallback makes the decisions; Fallback schedules them and carries them out.
 //
 // An incumbent's grant keeps the term of the lease that it follows. A challenger's grant has the
 // newest term that this node knows. It did not lead that term, so it never sends a release for it.
@@ -215,7 +215,7 @@ const (
 	checkUrgent   = 5 * time.Millisecond
 )
 
-// evaluate gathers the evidence, calls cluster.Decide and acts on the result. It returns the time
+// evaluate gathers the evidence, calls cluster.DecideFallback and acts on the result. It returns the time
 // until the next evaluation.
 func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Lock()
@@ -255,7 +255,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		e.Holds = cluster.HoldsQuorum
 	}
 	e.Claimed = addrClaimed(e, state, net, now, f.heartbeat)
-	d := cluster.Decide(e, f.heartbeat)
+	d := cluster.DecideFallback(e, f.heartbeat)
 	useDisk := f.holding == cluster.HoldsNothing && !eligible && f.wouldTakeIfEligible(e)
 	f.act(now, l, e, d, newest)
 	f.unblockVotes(now, l, state)
@@ -297,7 +297,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	return checkNoQuorum
 }
 
-// gatewayEvidence converts the result of the gateway probes for cluster.Decide.
+// gatewayEvidence converts the result of the gateway probes for cluster.DecideFallback.
 func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 	g := cluster.Gateway{Name: net.Asked, NotRequired: net.NotRequired, NoRouter: net.NoRouter}
 	if !net.LastAnswer.IsZero() {
@@ -310,7 +310,7 @@ func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 // eligible.
 func (f *Fallback) wouldTakeIfEligible(e cluster.Evidence) bool {
 	e.Eligible = true
-	action := cluster.Decide(e, f.heartbeat).Act
+	action := cluster.DecideFallback(e, f.heartbeat).Act
 	return e.Holds == cluster.HoldsNothing && (action == cluster.ActProbe || action == cluster.ActTake)
 }
 

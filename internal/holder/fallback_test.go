@@ -96,8 +96,8 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 		f.Eligible, f.Configured = func() bool { return true }, func() bool { return true }
 		f.Announce, f.UseDiskState = func() {}, func() {}
 		v := &Holder{
-			Leases: f, Address: kernel{p.world}, Traffic: p.world, Log: log, Heartbeat: func() time.Duration { return beat },
-			Eligible: f.Eligible, NewLeader: p.led, Taken: p.led, OnEvent: p.became, Continues: f.Follows,
+			Leases: f, Address: kernel{p.world}, Traffic: p.world, Log: log, HeartbeatTimeout: func() time.Duration { return beat },
+			Eligible: f.Eligible, NewLeader: p.led, SuccessorHolds: p.led, OnEvent: p.became, Continues: f.Follows,
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup

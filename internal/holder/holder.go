@@ -43,13 +43,13 @@ type Holder struct {
 	Traffic traffic
 	Log     *slog.Logger
 
-	Heartbeat func() time.Duration // the timeout, as it is now
+	HeartbeatTimeout func() time.Duration // the timeout, as it is now
 	// Eligible reports whether this node may take the addresses now.
 	Eligible func() bool
 	// NewLeader reports whether another node leads by now, in a later term.
 	NewLeader func(term uint64) bool
-	// Taken reports whether that new leader also holds the addresses.
-	Taken func(term uint64) bool
+	// SuccessorHolds reports whether that new leader also holds the addresses.
+	SuccessorHolds func(term uint64) bool
 	// Continues reports whether a lease of the later term goes on without a break where
 	// that of the earlier one ended; nil: none does.
 	Continues func(before, after uint64) bool
@@ -70,7 +70,7 @@ func (v *Holder) Run(ctx context.Context) {
 		}
 		var look <-chan time.Time
 		if l.Valid { // poll: Changed does not signal a change of Eligible
-			look = time.After(v.Heartbeat() / 4)
+			look = time.After(v.HeartbeatTimeout() / 4)
 		}
 		select {
 		case <-ctx.Done():
@@ -146,7 +146,7 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 func (v *Holder) leaseLost(ctx context.Context, term uint64) {
 	v.removeAddrs(term)
 	v.Log.Warn("lease lost", "term", term)
-	v.WaitFor(ctx, v.Heartbeat(), func() bool { return v.hasLease() || v.NewLeader(term) })
+	v.WaitFor(ctx, v.HeartbeatTimeout(), func() bool { return v.hasLease() || v.NewLeader(term) })
 	if !v.hasLease() {
 		v.resetConns(term)
 	}
@@ -170,7 +170,7 @@ func (v *Holder) transfer(ctx context.Context, term uint64) {
 	v.AnnounceRelease(term)
 	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
 	// has the addresses.
-	v.WaitFor(context.WithoutCancel(ctx), TransferTimeout, func() bool { return v.hasLease() || v.Taken(term) })
+	v.WaitFor(context.WithoutCancel(ctx), TransferTimeout, func() bool { return v.hasLease() || v.SuccessorHolds(term) })
 	if v.hasLease() {
 		return // the transfer failed; connections are unaffected
 	}
@@ -190,7 +190,7 @@ func (v *Holder) stop(term uint64) {
 
 // stopAnswering stops answering ARP and neighbour discovery. Packets are still accepted.
 func (v *Holder) stopAnswering(term uint64) {
-	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(TransferTimeout + v.Heartbeat()), Term: term})
+	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(TransferTimeout + v.HeartbeatTimeout()), Term: term})
 	v.waitVIP(func(s vip.State) bool { return !s.Answering })
 }
 
@@ -233,5 +233,5 @@ func (v *Holder) hasLease() bool { l := v.Lease(); return l.Valid }
 func (v *Holder) WaitFor(ctx context.Context, most time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	_ = wait.Until(ctx, v.Heartbeat()/40, done) // callers look at the state themselves
+	_ = wait.Until(ctx, v.HeartbeatTimeout()/40, done) // callers look at the state themselves
 }

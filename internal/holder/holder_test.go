@@ -144,8 +144,8 @@ const beat = 200 * time.Millisecond
 
 func (w *world) holder() *Holder {
 	return &Holder{
-		Leases: w, Address: kernel{w}, Traffic: w, Log: slog.New(slog.DiscardHandler), Heartbeat: func() time.Duration { return beat },
-		Eligible: func() bool { return true }, NewLeader: w.led, Taken: w.led, OnEvent: w.became,
+		Leases: w, Address: kernel{w}, Traffic: w, Log: slog.New(slog.DiscardHandler), HeartbeatTimeout: func() time.Duration { return beat },
+		Eligible: func() bool { return true }, NewLeader: w.led, SuccessorHolds: w.led, OnEvent: w.became,
 	}
 }
 
@@ -249,7 +249,7 @@ func TestHolderWaitsForTheClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		v, claimed := w.holder(), atomic.Bool{}
-		v.Taken = func(uint64) bool { return claimed.Load() }
+		v.SuccessorHolds = func(uint64) bool { return claimed.Load() }
 		got := play(t, w, v, func() {
 			w.set(stands(3))
 			time.Sleep(beat)

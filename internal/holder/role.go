@@ -33,34 +33,34 @@ type Event uint8
 
 // The events.
 const (
-	SettingsKnown Event = iota
-	Able                // a check found that this node could hold all addresses
-	Unable              // a check found that it could not
-	TermBegan           // this node has the lease and takes the addresses, see Holder
-	AddressesUp         // the kernel has the addresses
-	TermEnding          // connections are about to be reset, or the addresses transferred
-	TermEnded           // nothing of the term is left
-	Stop                // the process is about to end
+	SettingsKnown    Event = iota
+	BecameEligible         // a check found that this node could hold all addresses
+	BecameIneligible       // a check found that it could not
+	TermBegan              // this node has the lease and takes the addresses, see Holder
+	AddressesUp            // the kernel has the addresses
+	TermEnding             // connections are about to be reset, or the addresses transferred
+	TermEnded              // nothing of the term is left
+	Stop                   // the process is about to end
 )
 
 // transitions has for each event the states that it changes.
 var transitions = map[Event]map[State]State{
-	SettingsKnown: {Joining: Idle},
-	Able:          {Idle: Standby, Fault: Standby},
-	Unable:        {Idle: Fault, Standby: Fault},
-	TermBegan:     {Idle: Taking, Standby: Taking, Fault: Taking},
-	AddressesUp:   {Taking: Holding},
-	TermEnding:    {Taking: Leaving, Holding: Leaving},
-	TermEnded:     {Taking: Idle, Holding: Idle, Leaving: Idle},
-	Stop:          {Fault: Standby},
+	SettingsKnown:    {Joining: Idle},
+	BecameEligible:   {Idle: Standby, Fault: Standby},
+	BecameIneligible: {Idle: Fault, Standby: Fault},
+	TermBegan:        {Idle: Taking, Standby: Taking, Fault: Taking},
+	AddressesUp:      {Taking: Holding},
+	TermEnding:       {Taking: Leaving, Holding: Leaving},
+	TermEnded:        {Taking: Idle, Holding: Idle, Leaving: Idle},
+	Stop:             {Fault: Standby},
 }
 
 // Next returns the role after an event. term is recorded for the events of a term, at only for
 // TermBegan. A stopping node that can hold nothing is not in Fault.
 func (r Role) Next(e Event, term uint64, at time.Time) Role {
 	r.Stopping = r.Stopping || e == Stop
-	if e == Unable && r.Stopping {
-		e = Able
+	if e == BecameIneligible && r.Stopping {
+		e = BecameEligible
 	}
 	next, changes := transitions[e][r.State]
 	if !changes {

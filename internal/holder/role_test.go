@@ -8,7 +8,7 @@ import (
 
 // TestRole has every event in every state: where it leads, and what is told then.
 func TestRole(t *testing.T) {
-	events := []Event{SettingsKnown, Able, Unable, TermBegan, AddressesUp, TermEnding, TermEnded, Stop}
+	events := []Event{SettingsKnown, BecameEligible, BecameIneligible, TermBegan, AddressesUp, TermEnding, TermEnded, Stop}
 	for _, c := range []struct {
 		state State
 		word  string
@@ -48,14 +48,14 @@ func TestRoleOfATerm(t *testing.T) {
 		end   bool // the process is about to end
 	}{
 		{SettingsKnown, 0, false, false},
-		{Unable, 0, false, false},
-		{Able, 0, false, false},
+		{BecameIneligible, 0, false, false},
+		{BecameEligible, 0, false, false},
 		{TermBegan, 3, true, false},
 		{AddressesUp, 3, true, false},
 		{Stop, 0, true, true},
 		{TermEnding, 4, false, true},
 		{TermEnded, 4, false, true},
-		{Unable, 0, false, true}, // no fault: it ends
+		{BecameIneligible, 0, false, true}, // no fault: it ends
 	} {
 		r = r.Next(step.e, step.term, began)
 		k.Handle(step.e, step.term)

@@ -59,7 +59,7 @@ func New(o Options) *Server {
 	s := &Server{collect: o.Collect}
 	// A connection that is kept between two looks would have a place that nobody else has.
 	s.HTTPServer = control.NewHTTPServer(control.HTTPOptions{
-		What: "metrics", Handler: s.pages(), Places: MaxPeers, AnswerTime: answerTime, Allow: o.Allow, Inherited: o.Inherited, Log: o.Log,
+		What: "metrics", Handler: s.pages(), MaxConns: MaxPeers, AnswerTime: answerTime, Allow: o.Allow, Inherited: o.Inherited, Log: o.Log,
 	})
 	return s
 }

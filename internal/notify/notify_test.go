@@ -272,7 +272,7 @@ func TestProgramForServersIsTold(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
 	}
-	if got, want := n.Figures(), (ServerFigures{Told: 1, Failed: 1}); got != want {
+	if got, want := n.Figures(), (ServerFigures{Delivered: 1, Failed: 1}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

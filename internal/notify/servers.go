@@ -50,11 +50,11 @@ type serverOf struct{ service, server string }
 
 // ServerFigures are what Servers has counted.
 type ServerFigures struct {
-	Waiting int    // pending changes
-	Told    uint64 // changes for which the program succeeded
-	Failed  uint64 // changes for which it failed or timed out
-	Merged  uint64 // changes superseded before their run
-	Dropped uint64 // changes dropped because too many were pending, or at shutdown
+	Waiting   int    // pending changes
+	Delivered uint64 // changes for which the program succeeded
+	Failed    uint64 // changes for which it failed or timed out
+	Merged    uint64 // changes superseded before their run
+	Dropped   uint64 // changes dropped because too many were pending, or at shutdown
 }
 
 // NewServers returns a Servers that runs file.
@@ -144,7 +144,7 @@ func (n *Servers) deliver(ctx context.Context, c ServerChange) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if ok {
-		n.figures.Told++
+		n.figures.Delivered++
 	} else {
 		n.figures.Failed++
 	}

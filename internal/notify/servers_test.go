@@ -78,7 +78,7 @@ func TestBurstsArePutTogether(t *testing.T) {
 		if got, want := told(), []string{"web 1 false answers"}; !slices.Equal(got, want) {
 			t.Errorf("told %q, want %q", got, want)
 		}
-		if got, want := n.Figures(), (ServerFigures{Told: 4, Merged: 200}); got != want {
+		if got, want := n.Figures(), (ServerFigures{Delivered: 4, Merged: 200}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})
@@ -116,7 +116,7 @@ func TestTheEndTellsWhatItCan(t *testing.T) {
 			t.Errorf("the end took %v, want %v", took, notifyLast)
 		}
 		f := n.Figures()
-		if n := len(told()); n < 5 || uint64(n) != f.Told+f.Failed || f.Dropped != 10-uint64(n) {
+		if n := len(told()); n < 5 || uint64(n) != f.Delivered+f.Failed || f.Dropped != 10-uint64(n) {
 			t.Errorf("the program was run %d times, and counted were %+v", n, f)
 		}
 	})

@@ -242,9 +242,9 @@ func CheckGuard() error {
 	return fmt.Errorf("vip: user %d may not execute %s, which is also the guard: chmod a+x, and no noexec mount: %w", os.Geteuid(), name, err)
 }
 
-// ToPassOn returns the capabilities that a new pen process must get as ambient ones to match this
+// AmbientCapabilities returns the capabilities that a new pen process must get as ambient ones to match this
 // process. Root needs none: the kernel grants them at exec.
-func ToPassOn() (all []uintptr) {
+func AmbientCapabilities() (all []uintptr) {
 	if os.Geteuid() == 0 {
 		return nil
 	}
@@ -259,7 +259,7 @@ func ToPassOn() (all []uintptr) {
 
 // KeepOverExec makes this process's capabilities ambient, so that they survive exec.
 func KeepOverExec() error {
-	all := ToPassOn()
+	all := AmbientCapabilities()
 	if len(all) == 0 {
 		return nil
 	}

@@ -55,8 +55,8 @@ type Monitor struct {
 	// AnyFailedSince reports whether a server has failed here since then. The others may be
 	// unreachable too, and clients would find that out one timeout at a time.
 	AnyFailedSince func(since time.Time) bool
-	// AnyUnanswered reports whether clients wait for a server to accept them. It has not failed yet.
-	AnyUnanswered func() bool
+	// AnyConnectStalled reports whether clients wait for a server to accept them. It has not failed yet.
+	AnyConnectStalled func() bool
 	// Members are the nodes of the cluster as this one sees them.
 	Members func() []cluster.MemberStatus
 	// QueryPeer sends Query to another node.
@@ -194,7 +194,7 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 		r.holdingSince, r.nextQuery = time.Now(), time.Time{}
 	}
 	failed, isolated := r.FailedServices(), r.isIsolated()
-	if len(failed) == 0 && !isolated && !r.AnyFailedSince(r.lastQuery) && !r.AnyUnanswered() {
+	if len(failed) == 0 && !isolated && !r.AnyFailedSince(r.lastQuery) && !r.AnyConnectStalled() {
 		r.setKeepReason("")
 		return
 	}

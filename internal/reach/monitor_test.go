@@ -77,12 +77,12 @@ func newMonitored(t *testing.T, services ...*state.Service) *monitored {
 	probe := NewProbe(func() *state.View { return ask(m, &m.view) }, func() state.Time { return 1 }, m)
 	m.Monitor = &Monitor{
 		Probe: probe, Neighbours: m, Log: slog.New(slog.DiscardHandler),
-		OnSeparateLink:  func() bool { return ask(m, &m.away) },
-		FailedServices:  func() []string { return ask(m, &m.failing) },
-		AnyFailedSince:  func(time.Time) bool { return ask(m, &m.news) },
-		AnyUnanswered:   func() bool { return ask(m, &m.silent) },
-		MoveCooldownEnd: func() time.Time { return ask(m, &m.resting) },
-		SetImpaired:     func(why string) { m.set(func() { m.why = why }) },
+		OnSeparateLink:    func() bool { return ask(m, &m.away) },
+		FailedServices:    func() []string { return ask(m, &m.failing) },
+		AnyFailedSince:    func(time.Time) bool { return ask(m, &m.news) },
+		AnyConnectStalled: func() bool { return ask(m, &m.silent) },
+		MoveCooldownEnd:   func() time.Time { return ask(m, &m.resting) },
+		SetImpaired:       func(why string) { m.set(func() { m.why = why }) },
 		Members: func() []cluster.MemberStatus {
 			return []cluster.MemberStatus{
 				{ID: cluster.ID{1}, Name: "pen1", Self: true, Eligible: true, Priority: 9},

@@ -23,20 +23,20 @@ type Kind string
 
 // The messages.
 const (
-	Welcome Kind = "welcome" // to a successor that came over the control port: go on
-	Request Kind = "request" // asks for the takeover
-	Refusal Kind = "refusal" // refuses or aborts it; Text has the reason
-	Sockets Kind = "sockets" // Names of descriptors that come with it
-	State   Kind = "state"   // a piece of a snapshot of the state
-	Prepare Kind = "prepare" // all sockets and the snapshot have been sent
-	Ready   Kind = "ready"   // everything is open
-	Flows   Kind = "flows"   // flows of UDP, with the sockets to their servers
-	Serve   Kind = "serve"   // accept from now on
-	Serving Kind = "serving" // the successor accepts now
-	Yours   Kind = "yours"   // data_dir is free
-	Learned Kind = "learned" // a command that the predecessor has applied since the snapshot
-	Figures Kind = "figures" // what the predecessor has counted
-	Reopen  Kind = "reopen"  // to the predecessor: logs are rotated
+	Welcome         Kind = "welcome" // to a successor that came over the control port: go on
+	Request         Kind = "request" // asks for the takeover
+	Refusal         Kind = "refusal" // refuses or aborts it; Text has the reason
+	Sockets         Kind = "sockets" // Names of descriptors that come with it
+	State           Kind = "state"   // a piece of a snapshot of the state
+	Prepare         Kind = "prepare" // all sockets and the snapshot have been sent
+	Ready           Kind = "ready"   // everything is open
+	Flows           Kind = "flows"   // flows of UDP, with the sockets to their servers
+	Serve           Kind = "serve"   // accept from now on
+	Serving         Kind = "serving" // the successor accepts now
+	DataDirReleased Kind = "yours"   // data_dir is free
+	Learned         Kind = "learned" // a command that the predecessor has applied since the snapshot
+	Figures         Kind = "figures" // what the predecessor has counted
+	Reopen          Kind = "reopen"  // to the predecessor: logs are rotated
 )
 
 // Message is one message of the protocol.

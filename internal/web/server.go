@@ -115,7 +115,7 @@ func New(o Options) *Server {
 		feed{every: 5, name: "events", collect: s.events},
 	)
 	s.HTTPServer = control.NewHTTPServer(control.HTTPOptions{
-		What: "web", Handler: s.rejectCrossSite(s.routes()), Places: MaxPeers, IdleTime: idleTime, Allow: o.Allow, Inherited: o.Inherited, Wrap: s.wrapTLS, Log: o.Log,
+		What: "web", Handler: s.rejectCrossSite(s.routes()), MaxConns: MaxPeers, IdleTime: idleTime, Allow: o.Allow, Inherited: o.Inherited, Wrap: s.wrapTLS, Log: o.Log,
 	})
 	return s
 }

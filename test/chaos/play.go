@@ -277,7 +277,7 @@ func (p *play) owner() int {
 
 // ask gives a command to a node.
 func (p *play) ask(ctx context.Context, n int, words ...string) (string, error) {
-	reply, err := control.Client{Addr: p.Control(p.Nodes[n]), Patience: 3 * time.Second}.Ask(ctx, words...)
+	reply, err := control.Client{Addr: p.Control(p.Nodes[n]), Timeout: 3 * time.Second}.Ask(ctx, words...)
 	switch {
 	case err != nil:
 		return "", err

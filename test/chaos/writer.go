@@ -199,7 +199,7 @@ func (w *writer) look(n, key int) {
 
 // tell gives a node a line, which it answers with a number.
 func (w *writer) tell(n int, line string) (value int, o outcome) {
-	reply, err := control.Client{Addr: w.p.Control(w.p.Nodes[n]), Patience: 4 * time.Second}.Ask(context.Background(), line)
+	reply, err := control.Client{Addr: w.p.Control(w.p.Nodes[n]), Timeout: 4 * time.Second}.Ask(context.Background(), line)
 	text := strings.TrimSpace(string(reply))
 	switch {
 	case err != nil && neverSent(err):

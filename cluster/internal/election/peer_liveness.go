@@ -39,20 +39,20 @@ const (
 // commit index that the follower has received.
 type LogMatch struct{ term, Index, Committed uint64 }
 
-// Signs is a snapshot of the facts from which cluster.PeerEvidence is built.
-type Signs struct {
+// PeerStatus is a snapshot of the facts from which cluster.PeerEvidence is built.
+type PeerStatus struct {
 	Peer
 	MayHaveLease bool // the peer's lease may still be valid
 	NeedsVote    bool // the peer has a newer log and needs this node's vote to lead
 	LeaderHeard  bool // within the last two heartbeat timeouts
 }
 
-// SignsOf is what is known of a node.
-func (e *Elector) SignsOf(id string) Signs {
+// StatusOf is what is known of a node.
+func (e *Elector) StatusOf(id string) PeerStatus {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
-	s := Signs{
+	s := PeerStatus{
 		Peer: e.peers[id], MayHaveLease: e.State.otherMayHaveLease(now),
 		NeedsVote: now.Sub(e.voteWantedAt) < 2*e.Timeout(), LeaderHeard: now.Sub(e.State.lastContact) < 2*e.Timeout(),
 	}
@@ -60,8 +60,8 @@ func (e *Elector) SignsOf(id string) Signs {
 	return s
 }
 
-// Note updates the record of a peer under the lock.
-func (e *Elector) Note(id string, change func(*Peer)) {
+// UpdatePeer updates the record of a peer under the lock.
+func (e *Elector) UpdatePeer(id string, change func(*Peer)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.peers[id]
@@ -75,7 +75,7 @@ func (e *Elector) OnPortClosed(h transport.Hello) {
 	id := h.Node.String()
 	e.onPeerDeath(id)
 	e.RecordExit(h, ProcessEnded)
-	e.Note(id, func(p *Peer) {
+	e.UpdatePeer(id, func(p *Peer) {
 		if p.PortClosedAt.IsZero() {
 			p.PortClosedAt = time.Now()
 		}
@@ -91,7 +91,7 @@ func (e *Elector) DiedSince(id string, heard time.Time) bool {
 
 // RecordExit notes that a process has ended.
 func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
-	e.Note(h.Node.String(), func(p *Peer) {
+	e.UpdatePeer(h.Node.String(), func(p *Peer) {
 		was := p.State
 		if was != processRunning && p.endedProcess == h.Boot {
 			how = max(how, was)

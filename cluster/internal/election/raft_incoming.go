@@ -142,7 +142,7 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, live *liveness) b
 		return false
 	}
 	if now := time.Now(); live.observe(now, t.elector.Timeout()) {
-		t.elector.Note(from.node, func(p *Peer) { p.SpokeAt = now })
+		t.elector.UpdatePeer(from.node, func(p *Peer) { p.SpokeAt = now })
 	}
 	switch q := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:

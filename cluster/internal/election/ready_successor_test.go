@@ -32,7 +32,7 @@ func TestAWitnessGivesTheAddressToWhoAnswers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				w := SuccessorWait{
-					Moment: 25 * ms, Timeout: 200 * ms,
+					PreferBestFor: 25 * ms, Timeout: 200 * ms,
 					Leads:   func() bool { return time.Since(began) < c.leads },
 					IsReady: func(string) bool { return time.Since(began) >= c.best },
 					Other: func() Candidate {

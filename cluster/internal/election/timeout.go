@@ -20,9 +20,9 @@ func (e *Elector) SetTimeout(hb time.Duration) {
 	e.signalVoteRule()
 }
 
-// Continue takes over the timeout history of the previous Elector in this process: the timeouts it
+// InheritTimeouts takes over the timeout history of the previous Elector in this process: the timeouts it
 // reported and those reported to it. Peers still rely on those reports.
-func (e *Elector) Continue(before *Elector) {
+func (e *Elector) InheritTimeouts(before *Elector) {
 	before.mu.Lock()
 	was := before.State
 	change, known, timeouts, reported := was.change, was.ownTimeouts, maps.Clone(was.timeouts), maps.Clone(was.reported)

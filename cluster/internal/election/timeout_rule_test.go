@@ -147,7 +147,7 @@ func TestTimeoutsOutliveRaft(t *testing.T) {
 		t.Fatal("a new timeout is not confirmed")
 	}
 	e := New("me", Rank{}, time.Second, 0, log)
-	e.Continue(before)
+	e.InheritTimeouts(before)
 	e.RecordPeer(hello)
 	if got := e.State.timeoutOf(hello.Node.String()); got != 100*ms {
 		t.Errorf("it counts with %v", got)

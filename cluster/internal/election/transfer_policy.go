@@ -76,11 +76,11 @@ func (p *TransferPolicy) InBackoff(id string, now time.Time) bool {
 // meanwhile, and a node that seems alive may have just failed, so only a node that responds and has
 // this term's log counts as ready.
 type SuccessorWait struct {
-	Moment  time.Duration        // wait for the best node; then one with the same capacity will do
-	Timeout time.Duration        // then any ready node will do, or the wait fails
-	Leads   func() bool          // reports whether this node is still the leader
-	IsReady func(id string) bool // reports whether the node can take over now
-	Other   func() Candidate     // the best one that is ready; zero: none is
+	PreferBestFor time.Duration        // wait for the best node; then one with the same capacity will do
+	Timeout       time.Duration        // then any ready node will do, or the wait fails
+	Leads         func() bool          // reports whether this node is still the leader
+	IsReady       func(id string) bool // reports whether the node can take over now
+	Other         func() Candidate     // the best one that is ready; zero: none is
 }
 
 // Run waits for a ready successor, preferring best, and returns its id, or "" if there is none.
@@ -92,7 +92,7 @@ func (w SuccessorWait) Run(ctx context.Context, best Candidate) string {
 			return best.ID
 		}
 		waited := time.Since(began)
-		if waited >= w.Moment {
+		if waited >= w.PreferBestFor {
 			if o := w.Other(); o.ID != "" && (waited >= w.Timeout || o.Capacity.Compare(best.Capacity) >= 0) {
 				return o.ID
 			}

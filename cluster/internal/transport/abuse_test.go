@@ -274,7 +274,7 @@ func TestHandshakeWithoutEndIsCut(t *testing.T) {
 	if err == nil {
 		t.Error("it took everything")
 	}
-	w.listed(TooMuch, netip.MustParseAddr("127.0.0.1"), "")
+	w.listed(HandshakeTooLarge, netip.MustParseAddr("127.0.0.1"), "")
 }
 
 // Strangers who hold on to their handshakes do not keep out other strangers.

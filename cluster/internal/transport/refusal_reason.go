@@ -7,21 +7,21 @@ type Reason uint8
 
 // The reasons. Their numbers are on the wire.
 const (
-	WrongKey       Reason = 1  // the peer has another cluster key
-	OtherCluster   Reason = 2  // the same key, another cluster's name
-	OtherVersion   Reason = 3  // no protocol in common
-	DuplicateNode  Reason = 4  // two live processes with one node id
-	OtherFormation Reason = 5  // the same name, bootstrapped or recovered apart
-	Itself         Reason = 6  // a node that dialled itself
-	NotTLS         Reason = 7  // the other end does not speak TLS
-	NoCertificate  Reason = 8  // TLS without a client certificate
-	BadHello       Reason = 9  // the key is right, the hello is not
-	TooSlow        Reason = 10 // no hello in time
-	TooMuch        Reason = 11 // more bytes than a handshake has
-	TooMany        Reason = 12 // more connections than one peer may have
-	Busy           Reason = 13 // the stream was not accepted in time
-	Closed         Reason = 14 // closed before its hello
-	BadPacket      Reason = 15 // a packet not encrypted with our key for our cluster
+	WrongKey          Reason = 1  // the peer has another cluster key
+	OtherCluster      Reason = 2  // the same key, another cluster's name
+	OtherVersion      Reason = 3  // no protocol in common
+	DuplicateNode     Reason = 4  // two live processes with one node id
+	OtherFormation    Reason = 5  // the same name, bootstrapped or recovered apart
+	Itself            Reason = 6  // a node that dialled itself
+	NotTLS            Reason = 7  // the other end does not speak TLS
+	NoCertificate     Reason = 8  // TLS without a client certificate
+	BadHello          Reason = 9  // the key is right, the hello is not
+	TooSlow           Reason = 10 // no hello in time
+	HandshakeTooLarge Reason = 11 // more bytes than a handshake has
+	TooMany           Reason = 12 // more connections than one peer may have
+	Busy              Reason = 13 // the stream was not accepted in time
+	Closed            Reason = 14 // closed before its hello
+	BadPacket         Reason = 15 // a packet not encrypted with our key for our cluster
 
 	reasonEnd Reason = 16
 )
@@ -29,7 +29,7 @@ const (
 var reasons = [...]string{
 	WrongKey: "wrong key", OtherCluster: "other cluster", OtherVersion: "incompatible version", DuplicateNode: "duplicate node id",
 	OtherFormation: "other formation", Itself: "itself", NotTLS: "not tls", NoCertificate: "no certificate", BadHello: "bad hello", TooSlow: "too slow",
-	TooMuch: "too much", TooMany: "too many", Busy: "busy", Closed: "closed", BadPacket: "bad packet",
+	HandshakeTooLarge: "too much", TooMany: "too many", Busy: "busy", Closed: "closed", BadPacket: "bad packet",
 }
 
 func (r Reason) String() string {

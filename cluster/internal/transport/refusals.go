@@ -149,7 +149,7 @@ func (r Reason) level() slog.Level {
 // isNoise reports whether anybody can cause that refusal, without the key.
 func (r Reason) isNoise() bool {
 	switch r {
-	case NotTLS, NoCertificate, TooSlow, TooMuch, TooMany, BadPacket, Closed, Itself:
+	case NotTLS, NoCertificate, TooSlow, HandshakeTooLarge, TooMany, BadPacket, Closed, Itself:
 		return true
 	}
 	return false

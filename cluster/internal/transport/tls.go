@@ -150,7 +150,7 @@ func acceptRefusal(c *rawConn, err error) *RefusedError {
 	case c.otherKey.Load():
 		return &RefusedError{Reason: WrongKey, Detail: "the peer has another cluster key"}
 	case errors.Is(err, errTooMuch):
-		return &RefusedError{Reason: TooMuch}
+		return &RefusedError{Reason: HandshakeTooLarge}
 	case IsTimeout(err):
 		return &RefusedError{Reason: TooSlow}
 	case errors.As(err, &header):
@@ -182,7 +182,7 @@ func dialRefusal(err error) *RefusedError {
 	case errors.As(err, &header):
 		return &RefusedError{Reason: NotTLS}
 	case errors.Is(err, errTooMuch):
-		return &RefusedError{Reason: TooMuch}
+		return &RefusedError{Reason: HandshakeTooLarge}
 	}
 	return nil
 }

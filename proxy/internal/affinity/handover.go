@@ -7,10 +7,10 @@ import (
 	"pen/state"
 )
 
-// Unsaved returns the clients whose server may not be in the table yet, in order of last use. It
+// Unreplicated returns the clients whose server may not be in the table yet, in order of last use. It
 // examines only the newest entries of the overlay, up to most, because those clients return first.
 // left is the number of entries not examined.
-func (at *Table) Unsaved(now state.Time, most int) (visits []state.Visit, left int) {
+func (at *Table) Unreplicated(now state.Time, most int) (visits []state.Visit, left int) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
 	for i, looked := at.tail, 0; i >= 0 && looked < most; i, looked = at.entry(i).prev, looked+1 {
@@ -22,7 +22,7 @@ func (at *Table) Unsaved(now state.Time, most int) (visits []state.Visit, left i
 	return visits, max(0, len(at.index)-most)
 }
 
-// Adopt takes over what Unsaved returned at sentAt on the node that served the clients before. A
+// Adopt takes over what Unreplicated returned at sentAt on the node that served the clients before. A
 // client that was seen later keeps its server. The others enter the overlay: they take effect at
 // once and are flushed into the table.
 func (at *Table) Adopt(visits []state.Visit, sentAt, now state.Time) {

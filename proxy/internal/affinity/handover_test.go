@@ -36,11 +36,11 @@ func TestTheNextHolderKnowsWhomThisOneHasPlaced(t *testing.T) {
 		time.Sleep(2 * time.Second)
 
 		told := present()
-		visits, left := old.Unsaved(told, 100)
+		visits, left := old.Unreplicated(told, 100)
 		if want := []state.Visit{{Client: clients[1], Server: 2, Ago: 2}, {Client: clients[2], Server: 3, Ago: 2}}; !reflect.DeepEqual(visits, want) || left != 0 {
 			t.Errorf("unsaved %v and %d more, want %v", visits, left, want)
 		}
-		if visits, left := old.Unsaved(told, 2); len(visits) != 1 || visits[0].Client != clients[2] || left != 2 {
+		if visits, left := old.Unreplicated(told, 2); len(visits) != 1 || visits[0].Client != clients[2] || left != 2 {
 			t.Errorf("of the latest two unsaved %v and %d more", visits, left)
 		}
 		next.Adopt(visits, told, present())

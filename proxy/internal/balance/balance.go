@@ -37,13 +37,13 @@ func MethodOf(s *state.Settings) Method {
 
 // Server is the input to Pick for one slot of the server list.
 type Server struct {
-	Usable  bool // names a server: an address, a port, not retired
-	Skipped bool // failed a short while ago
-	Weight  int
-	Prio    int
-	Conns   int64  // connections counted against the server
-	Key     uint64 // hash of the address, see AddrKey
-	Held    int    // slow start: tenths of its share still withheld; 0: full share
+	Usable        bool // names a server: an address, a port, not retired
+	Skipped       bool // failed a short while ago
+	Weight        int
+	Prio          int
+	Conns         int64  // connections counted against the server
+	Key           uint64 // hash of the address, see AddrKey
+	WithheldSteps int    // slow start: tenths of its share still withheld; 0: full share
 }
 
 func (c *Server) available() bool { return c.Usable && !c.Skipped }

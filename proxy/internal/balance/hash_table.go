@@ -25,10 +25,10 @@ type Table struct {
 
 // TableServer is what the choice depends on, of one server.
 type TableServer struct {
-	Key       uint64 // see AddrKey and PathKey
-	Weight    int    // 1 at least
-	Available bool
-	Held      int // as in Server
+	Key           uint64 // see AddrKey and PathKey
+	Weight        int    // 1 at least
+	Available     bool
+	WithheldSteps int // as in Server
 }
 
 // NewTable computes the table: with compat as the original does, with machines by host.
@@ -36,7 +36,7 @@ func NewTable(servers []TableServer, compat bool, machines *Machines) *Table {
 	t := &Table{servers: servers, machines: machines, equalWeights: true, compat: compat}
 	for i := range servers {
 		t.equalWeights = t.equalWeights && servers[i].Weight == servers[0].Weight
-		t.starting = t.starting || servers[i].Held > 0
+		t.starting = t.starting || servers[i].WithheldSteps > 0
 	}
 	if compat {
 		t.fillCompat()
@@ -62,7 +62,7 @@ func (t *Table) ServerAmong(client netip.Addr, port uint16, may func(int) bool) 
 func (t *Table) winner(slot int, may func(int) bool) int {
 	at := func(i int) Server {
 		s := &t.servers[i]
-		return Server{Usable: true, Skipped: !s.Available || !may(i), Weight: s.Weight, Key: s.Key, Held: s.Held}
+		return Server{Usable: true, Skipped: !s.Available || !may(i), Weight: s.Weight, Key: s.Key, WithheldSteps: s.WithheldSteps}
 	}
 	if t.machines != nil {
 		return t.machines.pick(mix(uint64(slot)), t.equalWeights, t.starting, at)
@@ -74,7 +74,7 @@ func (t *Table) winner(slot int, may func(int) bool) int {
 // that are left, three apart.
 func (t *Table) fillCompat() {
 	weights := 0
-	weight := func(s *TableServer) int { return s.Weight * (Steps - s.Held) }
+	weight := func(s *TableServer) int { return s.Weight * (Steps - s.WithheldSteps) }
 	for i := range t.servers {
 		if s := &t.servers[i]; s.Available {
 			weights += weight(s)

@@ -13,10 +13,10 @@ import "pen/state"
 // Steps is the number of steps in which a server reaches its full share.
 const Steps = 10
 
-// Held returns how many of the Steps are still withheld from a server that came back at since, when
+// WithheldSteps returns how many of the Steps are still withheld from a server that came back at since, when
 // slow start takes duration: Steps-1 at first, 0 at the full share. A since of 0 means that the
 // server was never away.
-func Held(since, now, duration state.Time) int {
+func WithheldSteps(since, now, duration state.Time) int {
 	if since == 0 || duration < Steps || now-since >= duration || since-now >= duration {
 		return 0
 	}
@@ -31,7 +31,7 @@ func NextStep(now, duration state.Time) state.Time {
 }
 
 // steps returns the server's current share, from 1 to Steps.
-func (c *Server) steps() uint64 { return uint64(Steps - c.Held) }
+func (c *Server) steps() uint64 { return uint64(Steps - c.WithheldSteps) }
 
 // A slowStartFilter skips a server in slow start in a fraction of the choices, in proportion to the
 // steps withheld. The original's hash has no weights, so there it skips the server for a fixed

@@ -16,7 +16,7 @@ const minute state.Time = 60_000
 func startingList(list []Server, since []state.Time, now state.Time) []Server {
 	list = slices.Clone(list)
 	for i := range since {
-		list[i].Held = Held(since[i], now, minute)
+		list[i].WithheldSteps = WithheldSteps(since[i], now, minute)
 	}
 	return list
 }
@@ -40,10 +40,10 @@ func TestStepsAreMadeAtTheSameMoments(t *testing.T) {
 		{60_000, 60_050, 1000, 9},
 		{60_000, 60_950, 1000, 0},
 	} {
-		if got := Held(c.since, c.now, c.duration); got != c.want {
+		if got := WithheldSteps(c.since, c.now, c.duration); got != c.want {
 			t.Errorf("since %d, now %d, in %d: got %d, want %d", c.since, c.now, c.duration, got, c.want)
 		}
-		if next := NextStep(c.now, c.duration); next <= c.now || c.want > 0 && c.since < c.now && Held(c.since, next, c.duration) != c.want-1 {
+		if next := NextStep(c.now, c.duration); next <= c.now || c.want > 0 && c.since < c.now && WithheldSteps(c.since, next, c.duration) != c.want-1 {
 			t.Errorf("since %d, now %d, in %d: the next step is at %d", c.since, c.now, c.duration, next)
 		}
 	}
@@ -114,7 +114,7 @@ func TestLeastConnectionsWhileAServerIsStarting(t *testing.T) {
 		{9, 500, 30, 70}, {9, 5000, 200, 300}, {5, 500, 200, 300}, {0, 1000, 950, 1000},
 	} {
 		list := slices.Clone(list)
-		list[2].Held = c.held
+		list[2].WithheldSteps = c.held
 		for range c.clients {
 			q.Turn++
 			list[pickFrom(q, list)].Conns++
@@ -201,7 +201,7 @@ func TestSomebodyIsChosenWhateverIsHeld(t *testing.T) {
 		for held := range 1 << 6 {
 			list := up(3)
 			for i := range list {
-				list[i].Held, list[i].Weight = held>>(2*i)&3*3, i
+				list[i].WithheldSteps, list[i].Weight = held>>(2*i)&3*3, i
 			}
 			list[0].Skipped = held%5 == 0
 			for turn := range uint64(20) {
@@ -216,7 +216,7 @@ func TestSomebodyIsChosenWhateverIsHeld(t *testing.T) {
 
 func TestTableOfServersThatAreStarting(t *testing.T) {
 	for _, compat := range []bool{false, true} {
-		servers := []TableServer{{Key: 1, Weight: 1, Available: true, Held: 5}, {Key: 2, Weight: 1, Available: true}}
+		servers := []TableServer{{Key: 1, Weight: 1, Available: true, WithheldSteps: 5}, {Key: 2, Weight: 1, Available: true}}
 		got := tableShares(NewTable(servers, compat, nil), 0)
 		if got[0] < 6000 || got[0] > 7300 {
 			t.Errorf("compat %v: shares %v, want a third for the first", compat, got)

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// End returns the earliest expiry of the default certificate and of those loaded for server names.
+// EarliestExpiry returns the earliest expiry of the default certificate and of those loaded for server names.
 // It is zero if none is loaded.
-func (t *Store) End() (first time.Time) {
+func (t *Store) EarliestExpiry() (first time.Time) {
 	if t == nil || t.main == nil {
 		return first
 	}

@@ -8,24 +8,24 @@ type Fault uint8
 
 // The faults.
 const (
-	FaultNone       Fault = iota
-	FaultLine             // malformed request line
-	FaultVersion          // neither HTTP/1.0 nor HTTP/1.1
-	FaultField            // a header line is not NAME ":" VALUE
-	FaultFold             // obsolete line folding
-	FaultLineEnd          // bare CR or LF
-	FaultControl          // NUL or another control character
-	FaultHost             // two Host fields, or one that differs from the target's host
-	FaultConnection       // Connection lists a framing field, Host or X-Forwarded-*
-	FaultLength           // Content-Length is repeated, invalid, or combined with chunked
-	FaultEncoding         // Transfer-Encoding other than one "chunked"
-	FaultChunk            // malformed chunk
-	FaultTrailer          // a trailer has a field that belongs in the head
-	FaultTarget           // no valid host to redirect to, or a path whose route is ambiguous
-	FaultLarge            // a head or trailer beyond MaxHeadSize
-	FaultTime             // a head took too long
-	FaultCrowd            // too many clients are slow with their heads, and this is the oldest
-	Faults                // how many there are
+	FaultNone        Fault = iota
+	FaultLine              // malformed request line
+	FaultVersion           // neither HTTP/1.0 nor HTTP/1.1
+	FaultField             // a header line is not NAME ":" VALUE
+	FaultFold              // obsolete line folding
+	FaultLineEnd           // bare CR or LF
+	FaultControl           // NUL or another control character
+	FaultHost              // two Host fields, or one that differs from the target's host
+	FaultConnection        // Connection lists a framing field, Host or X-Forwarded-*
+	FaultLength            // Content-Length is repeated, invalid, or combined with chunked
+	FaultEncoding          // Transfer-Encoding other than one "chunked"
+	FaultChunk             // malformed chunk
+	FaultTrailer           // a trailer has a field that belongs in the head
+	FaultTarget            // no valid host to redirect to, or a path whose route is ambiguous
+	FaultLarge             // a head or trailer beyond MaxHeadSize
+	FaultTime              // a head took too long
+	FaultTooManySlow       // too many clients are slow with their heads, and this is the oldest
+	Faults                 // how many there are
 )
 
 // String is the reason's name in counters.
@@ -34,7 +34,7 @@ func (f Fault) String() string {
 		FaultNone: "http_none", FaultLine: "http_line", FaultVersion: "http_version", FaultField: "http_field", FaultFold: "http_fold",
 		FaultLineEnd: "http_line_end", FaultControl: "http_control", FaultHost: "http_host", FaultConnection: "http_connection",
 		FaultLength: "http_length", FaultEncoding: "http_encoding", FaultChunk: "http_chunk", FaultTrailer: "http_trailer",
-		FaultTarget: "http_target", FaultLarge: "http_large", FaultTime: "http_timeout", FaultCrowd: "http_crowded",
+		FaultTarget: "http_target", FaultLarge: "http_large", FaultTime: "http_timeout", FaultTooManySlow: "http_crowded",
 	}[f]
 }
 
