@@ -2,10 +2,7 @@ package proxy
 
 import "time"
 
-// Statistics and control commands iterate over a service's connections through connIterator, which both
-// engines implement. This is unrelated to state.Visits, which are affinity updates.
-
-// connIterator iterates over the connections of an engine.
+// connIterator iterates over the connections of an engine, for statistics and control commands.
 type connIterator interface {
 	// forEachConn calls look for each connection of f. The loops do so concurrently, each with its own
 	// result; the result of a loop that responds too late is omitted.
