@@ -10,7 +10,8 @@ import (
 )
 
 // selection is the state of one connection's search for a server: the current candidate, and what
-// remains if that one is unavailable. It is kept in the connection.
+// remains if that one is unavailable. It is kept in the connection. The first candidate comes from
+// the affinity table or, for a new client, from the algorithms of package balance.
 type selection struct {
 	clientSlot int32 // the client's slot in the affinity table; -1: none yet
 	index      int16 // the server to try next, or tried last
