@@ -3,6 +3,9 @@
 package cluster
 
 import (
+	"io"
+	"net"
+	"os/exec"
 	"slices"
 	"syscall"
 	"testing"
@@ -44,6 +47,7 @@ func BenchmarkHealing(b *testing.B) {
 
 // BenchmarkIdle measures the percent of a core that nodes take without any client.
 func BenchmarkIdle(b *testing.B) {
+	b.Run("bare", bareHeartbeats)
 	for _, timing := range []string{"lan", "vm", "wan"} {
 		b.Run(timing, func(b *testing.B) {
 			s := begin(b, "timing "+timing)
@@ -63,4 +67,45 @@ func BenchmarkIdle(b *testing.B) {
 			b.ReportMetric(100*(cpu(standby)-standbyBefore)/b.Elapsed().Seconds(), "standby-%")
 		})
 	}
+}
+
+// bareHeartbeats is the floor for a holder with `timing lan`: a Go program that does nothing but
+// one round trip to another process every 40 ms, without TLS, raft or a fence.
+func bareHeartbeats(b *testing.B) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(b, err)
+	defer ln.Close()
+	conn, err := net.Dial("tcp", ln.Addr().String())
+	must(b, err)
+	defer conn.Close()
+	accepted, err := ln.Accept()
+	must(b, err)
+	defer accepted.Close()
+	far, err := accepted.(*net.TCPConn).File()
+	must(b, err)
+	defer far.Close()
+	must(b, syscall.SetNonblock(int(far.Fd()), false))
+	echo := exec.CommandContext(b.Context(), "cat")
+	echo.Stdin, echo.Stdout = far, far
+	must(b, echo.Start())
+	b.Cleanup(func() { echo.Wait() })
+
+	cpu := func() time.Duration {
+		var used syscall.Rusage
+		must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &used))
+		return time.Duration(used.Utime.Nano() + used.Stime.Nano())
+	}
+	tick := time.NewTicker(40 * time.Millisecond)
+	defer tick.Stop()
+	message, before := make([]byte, 100), cpu()
+	for b.Loop() {
+		for range 500 {
+			<-tick.C
+			_, err := conn.Write(message)
+			must(b, err)
+			_, err = io.ReadFull(conn, message)
+			must(b, err)
+		}
+	}
+	b.ReportMetric(100*(cpu()-before).Seconds()/b.Elapsed().Seconds(), "holder-%")
 }
