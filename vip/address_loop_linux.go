@@ -14,13 +14,12 @@ import (
 	"pen/internal/ticks"
 )
 
-// readdInterval is the shortest time between two additions of the same address: two
-// programs that disagree about it must not do so at full speed.
+// readdInterval is the minimum time between two additions of the same address, so that two programs
+// that fight over it do not spin.
 const readdInterval = 20 * time.Millisecond
 
-// addressLoop makes the kernel's addresses what they should be, announces
-// them, and watches for other claims, until ctx ends. Then it lets go. The
-// error says that an address may be left.
+// addressLoop reconciles the kernel's addresses with the desired state, announces them, and watches
+// for conflicting claims. When ctx ends it removes them; an error means that one may remain.
 func (v *VIP) addressLoop(ctx context.Context) error {
 	defer v.lister.close()
 	defer v.closeSockets()
@@ -39,7 +38,7 @@ func (v *VIP) addressLoop(ctx context.Context) error {
 	}
 }
 
-// removeAll is the last look. The lease has been closed before.
+// removeAll removes the addresses at shutdown. The fence is already closed.
 func (v *VIP) removeAll() error {
 	var err error
 	for range 3 {
@@ -51,14 +50,14 @@ func (v *VIP) removeAll() error {
 	return fmt.Errorf("let go of the addresses: %w", err)
 }
 
-// addressStep looks, if an event or the time asks for it, and announces
-// what is due. It returns when to come again.
+// addressStep runs a check if an event or the schedule calls for one, and sends the announcements
+// that are due. It returns the time until the next step.
 func (v *VIP) addressStep(event bool) time.Duration {
 	now := time.Now()
 	hold, answer := v.holdAllowed()
 	v.checkRequested = v.checkRequested || event
-	// Where others change thousands of addresses a look takes long, and there are as
-	// many events: looking is then the smaller part of what this loop does.
+	// Where other programs change thousands of addresses, checks are slow and events frequent. The
+	// pause limits checks to a small share of this loop's time.
 	rest := v.checkDuration*checkPauseFactor - now.Sub(v.seenAt)
 	if hold != v.holding || !now.Before(v.nextCheck) || v.checkRequested && rest <= 0 {
 		v.check(hold)
@@ -77,12 +76,12 @@ func (v *VIP) addressStep(event bool) time.Duration {
 	return max(next, 0)
 }
 
-// checkPauseFactor is how many times as long as the last look took must pass before an event
-// begins another.
+// checkPauseFactor is the minimum time from one check to the next that an event triggers, as a
+// multiple of the last check's duration.
 const checkPauseFactor = 4
 
-// holdAllowed reports whether the addresses may be here: the lease stands and, where
-// there is a kernel lease, that has been opened first.
+// holdAllowed reports whether the addresses may be configured, and whether they may be answered
+// for. The lease must be valid, and the fence, if there is one, already open.
 func (v *VIP) holdAllowed() (hold, answer bool) {
 	w, left := v.currentDesired()
 	v.mu.Lock()
@@ -92,7 +91,7 @@ func (v *VIP) holdAllowed() (hold, answer bool) {
 		return false, false
 	}
 	if !f.fenced {
-		// The kernel can not be silenced otherwise.
+		// Without a fence, only removing the address stops the kernel from answering.
 		return w.Answer, w.Answer
 	}
 	return f.passing, f.answering && w.Answer
@@ -105,7 +104,8 @@ func checkInterval(hold bool) time.Duration {
 	return idleInterval
 }
 
-// check compares what the kernel has with what should be, mends that, and tells the world.
+// check reconciles the kernel's addresses with the desired state, and publishes the result in
+// State.
 func (v *VIP) check(hold bool) {
 	v.seenAt, v.holding, v.checkRequested = time.Now(), hold, false
 	v.changeAddresses()
@@ -115,14 +115,14 @@ func (v *VIP) check(hold bool) {
 	if look.added {
 		v.burstBegun = false
 	}
-	// Also while it is elsewhere: this node must not take it then.
+	// Check this on a standby too: it must not take such an address.
 	err = errors.Join(err, checkForeign(v.set.Load().targets, look.links, look.kernelAddrs))
 	for _, t := range v.set.Load().targets {
 		if why := cannotAddReason(t, look.links); why != "" {
 			err = errors.Join(err, errors.New(why))
 		}
 	}
-	// In this order: a carrier is of use where there is a socket, and flapping is a problem.
+	// The order matters: a carrier counts only with a socket, and flapping counts as a problem.
 	v.openSockets(look.links)
 	up, down, returned := v.countCarriers(look.links)
 	obstacles := v.addressProblems(look, hold, v.seenAt)
@@ -144,13 +144,13 @@ func (v *VIP) check(hold bool) {
 		}
 	})
 	if returned {
-		// Switches have forgotten us, and neighbours may have looked elsewhere.
+		// Switches have forgotten our MAC address, and neighbours may have learned another.
 		v.announces.stop()
 	}
 }
 
-// addressProblems finds what keeps each address from being held here. What others have
-// configured, and a carrier that flaps, are no reason to give away what is held.
+// addressProblems returns what keeps each address from being held here. A foreign configuration of
+// the address or a flapping carrier is no reason to give up an address that is already held.
 func (v *VIP) addressProblems(look addressLook, hold bool, now time.Time) (all []AddressProblem) {
 	several := slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link != v.set.Load().targets[0].Link })
 	for _, t := range v.set.Load().targets {
@@ -175,19 +175,20 @@ func (v *VIP) addressProblems(look addressLook, hold bool, now time.Time) (all [
 	return all
 }
 
-// addressLook is what one look at the kernel has found, and what came of mending it.
+// addressLook is what one check read from the kernel, and the result of reconciling it.
 type addressLook struct {
 	links       []link
 	kernelAddrs []kernelAddr
-	readAt      time.Time    // when the kernel last told these
-	failedAdds  []netip.Addr // ours that could not be added
-	// up tells that every address is there that can be, and that at least one is. upWhenRead
-	// is what it was in the last look that the kernel answered.
+	readAt      time.Time    // when these were last read
+	failedAdds  []netip.Addr // our addresses that could not be added
+	// up means that all possible addresses are present, and at least one. upWhenRead is its value
+	// at the last check that could read the kernel's state.
 	up, upWhenRead bool
-	added          bool // an address is there that was not: it has to be announced
+	added          bool // an address was added and must be announced
 }
 
-// reconcile compares and mends. What the kernel does not tell is as in the look before.
+// reconcile adds, renews and removes addresses as needed. If the kernel's state cannot be read, it
+// keeps the values from before.
 func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	look := before
 	look.up, look.added = false, false
@@ -198,7 +199,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 		have, whole, err = v.lister.list(v.linkIndexes(links), v.seenAt)
 	}
 	if err != nil {
-		// What was there still is, for as long as it lives without us.
+		// The addresses remain until their lifetime expires.
 		look.up = hold && before.upWhenRead && time.Since(before.readAt) < lifetime-renewal
 		return look, err
 	}
@@ -225,7 +226,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	paused := false
 	for _, a := range p.Add {
 		if a.Link.unsupportedReason(a.Addr) != "" {
-			delete(v.rejected, a.Addr) // it can be read when that is over
+			delete(v.rejected, a.Addr) // the link's state shows when this ends
 			look.failedAdds = append(look.failedAdds, a.Addr)
 			continue
 		}
@@ -242,7 +243,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	}
 	err = errors.Join(errs...)
 	if still, _ := v.holdAllowed(); hold && !still && len(p.Add)+len(p.Renew) > 0 {
-		// The lease ended while we were busy, or frozen, in between.
+		// The lease ended meanwhile, while this process was busy or frozen.
 		v.wakeAddresses.Send()
 		look.upWhenRead = false
 		_, sweepErr := removeOwnAddresses(v.set.Load().addrs)
@@ -264,7 +265,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	return look, err
 }
 
-// linkIndexes are those of the interfaces that matter.
+// linkIndexes returns the indexes of the addresses' interfaces.
 func (v *VIP) linkIndexes(links []link) (all []int) {
 	for _, l := range links {
 		if slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link == l.Name || t.index == l.Index }) {
@@ -274,38 +275,38 @@ func (v *VIP) linkIndexes(links []link) (all []int) {
 	return all
 }
 
-// addition is when an address was last added, and how often the guard had taken the
+// addition records when an address was last added, and how often the guard had removed the
 // addresses by then.
 type addition struct {
 	at    time.Time
 	taken uint64
 }
 
-// addOutcome is what became of an address that was missing.
+// addOutcome is the result of adding a missing address.
 type addOutcome uint8
 
 const (
 	addFailed addOutcome = iota
 	addDone
-	addRenewed // it may have been there all the time
-	addPaused  // not yet, it has just been added
+	addRenewed // it may have been present all along
+	addPaused  // postponed, see readdInterval
 )
 
-// add counts and names what others have removed; of what our own guard has removed
-// the guard tells. That it pauses is no error: who has to fight for an address still is
-// its holder.
+// add adds a missing address. It counts and logs removals by other programs; the guard reports its
+// own. A pause is not an error: a node that has to fight for an address is still its holder.
 //
-// have is what the kernel has; whole says that the address really was missing, see dump.
+// have is the kernel's address list; whole means that the list is complete, so the address really
+// was missing, see dump.
 func (v *VIP) add(to linkAddr, have []kernelAddr, whole bool) (addOutcome, error) {
 	last, had := v.additions[to.Addr]
 	if had && !whole {
-		return addRenewed, v.addAddress(to, have) // it is there, as a rule
+		return addRenewed, v.addAddress(to, have) // it is probably present
 	}
 	if wait := readdInterval - time.Since(last.at); had && wait > 0 {
 		time.AfterFunc(wait, v.wakeAddresses.Send)
 		return addPaused, nil
 	}
-	taken := v.guard.removals() // asked before: it was gone by then
+	taken := v.guard.removals() // read before adding: the removal came earlier
 	if err := v.addAddress(to, have); err != nil {
 		return addFailed, err
 	}
@@ -320,7 +321,7 @@ func (v *VIP) add(to linkAddr, have []kernelAddr, whole bool) (addOutcome, error
 	return addDone, nil
 }
 
-// updateTargets notices interfaces that have another name, or are others.
+// updateTargets follows interfaces that were renamed or replaced.
 func (v *VIP) updateTargets(links []link, have []kernelAddr) {
 	set := v.set.Load()
 	next := relocate(set.addresses, set.targets, links, have)
@@ -332,8 +333,8 @@ func (v *VIP) updateTargets(links []link, have []kernelAddr) {
 	v.set.Store(&addressSet{set.addresses, next, set.addrs})
 }
 
-// countCarriers counts the interfaces that are of use, and those that are there and are not.
-// returned says that one is of use again, or for the first time.
+// countCarriers counts the usable interfaces, and those that exist but are unusable. returned means
+// that one has become usable, again or for the first time.
 func (v *VIP) countCarriers(links []link) (up, down int, returned bool) {
 	for name := range v.flapHistory {
 		if !slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link == name }) {
@@ -370,7 +371,7 @@ func (v *VIP) countCarriers(links []link) (up, down int, returned bool) {
 	return up, down, returned
 }
 
-// announce sends what is due, and begins a burst where there was none.
+// announce sends the announcements that are due, and starts a burst if none has begun.
 func (v *VIP) announce(answering bool) {
 	v.mu.Lock()
 	f, restart, contested := v.loopState, v.restart, v.contested
@@ -390,26 +391,26 @@ func (v *VIP) announce(answering bool) {
 		v.announces.burst(now)
 	}
 	v.burstBegun = f.addressesUp
-	// What is due while an address is away is not made up for: there will be a burst.
+	// Announcements due while an address is missing are skipped: a burst follows its return.
 	defend, scheduled := v.defence.fire(now), v.announces.fire(now)
 	if f.addressesUp && (defend || scheduled) {
 		v.sendAnnouncements(v.announces.withProbe(now))
 	}
 }
 
-// sendAnnouncements announces every address on every link that can carry it. The
-// probe beside it makes another owner speak up.
+// sendAnnouncements announces every address whose link is usable. With ask it also sends a probe,
+// which makes any other owner reply.
 func (v *VIP) sendAnnouncements(ask bool) {
 	sent, errs := uint64(0), []error(nil)
-	// Said before the lease is asked: a transfer that ends the answers in between
-	// waits for the frames.
+	// Set this before checking the lease, so that a transfer that stops the answers in between
+	// waits for these frames.
 	v.update(func(f *loopState, _ *State) { f.announcing = true })
 	for _, t := range v.set.Load().targets {
 		l := v.sockets[t.Link]
 		if l == nil || !l.link.ready() || slices.Contains(v.look.failedAdds, t.Addr) {
 			continue
 		}
-		// Asked before each frame: a stale announcement moves every neighbour.
+		// Check before each frame: a stale announcement redirects every neighbour.
 		if hold, answer := v.holdAllowed(); !hold || !answer {
 			break
 		}
@@ -431,7 +432,8 @@ func (v *VIP) sendAnnouncements(ask bool) {
 	})
 }
 
-// openSockets has a socket for every interface, as it is now, if it works.
+// openSockets keeps one socket open per interface, where possible, and reopens it if the interface
+// was replaced.
 func (v *VIP) openSockets(links []link) {
 	own := make([]net.HardwareAddr, 0, len(links))
 	for _, l := range links {
@@ -470,7 +472,7 @@ func (v *VIP) openSockets(links []link) {
 	}
 }
 
-// families says which ones an interface has addresses of.
+// families reports whether an interface has IPv4 and IPv6 virtual addresses.
 func (v *VIP) families(name string) (four, six bool) {
 	for _, t := range v.set.Load().targets {
 		if t.Link == name {

@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The guard's deadline is in memory that it shares with the holder. A lease goes on dozens
-// of times a second, and neither has to wake the other for that.
+// The guard's deadline is in memory shared with the holder. The lease is renewed dozens of times a
+// second, and this way neither process has to wake the other.
 
-// newDeadline makes the memory, as a file for the guard.
+// newDeadline creates the shared memory, as a file to pass to the guard.
 func newDeadline() (*os.File, error) {
-	// Kernels may refuse one that could hold a program, and older ones do not know the word for it.
+	// A kernel may refuse an executable memfd, and older ones do not know MFD_NOEXEC_SEAL.
 	fd, err := unix.MemfdCreate("pen-guard", unix.MFD_CLOEXEC|unix.MFD_NOEXEC_SEAL)
 	if errors.Is(err, unix.EINVAL) {
 		fd, err = unix.MemfdCreate("pen-guard", unix.MFD_CLOEXEC)
@@ -31,7 +31,7 @@ func newDeadline() (*os.File, error) {
 	return f, nil
 }
 
-// mapDeadline maps it. The memory stays for as long as the process does or unmap is called.
+// mapDeadline maps the shared memory, until unmap is called or the process exits.
 func mapDeadline(fd int) (deadline *atomic.Int64, unmap func(), err error) {
 	b, err := unix.Mmap(fd, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {

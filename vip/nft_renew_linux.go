@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nftSocket says the two things that a holder says dozens of times a second: that elements of the
-// sets live on, and how many changes nftables has counted. The kernel does both before
-// the write returns, so nothing here waits for an answer, has a timer or wakes a goroutine.
+// nftSocket makes the two requests that a holder makes dozens of times a second: renewing the sets'
+// elements, and reading the ruleset generation. The kernel handles both before the write returns,
+// so nothing here blocks on a reply, needs a timer or wakes a goroutine.
 type nftSocket struct {
 	fd  int
 	seq uint32
-	b   []byte // a request
+	b   []byte // the request being built
 	in  [4 << 10]byte
 }
 
@@ -31,8 +31,8 @@ func openNFTSocket() (*nftSocket, error) {
 
 func (s *nftSocket) close() { unix.Close(s.fd) }
 
-// renew makes elements of the sets live for so long, if all of them still do. ENOENT says
-// that one does not, and then nothing has changed.
+// renew resets the timeout of the sets' elements to live. If one has already expired, it returns
+// ENOENT and changes nothing.
 func (s *nftSocket) renew(sets []*nftables.Set, addrs []netip.Addr, live time.Duration) error {
 	const create = unix.NLM_F_CREATE
 	s.b = s.b[:0]
@@ -49,7 +49,7 @@ func (s *nftSocket) renew(sets []*nftables.Set, addrs []netip.Addr, live time.Du
 	if last == 0 {
 		return nil
 	}
-	// One answer to the whole is enough. Errors come without being asked for, and first.
+	// One acknowledgement for the batch is enough. Errors are sent unrequested, and come first.
 	flags := s.b[last+6:]
 	binary.NativeEndian.PutUint16(flags, binary.NativeEndian.Uint16(flags)|unix.NLM_F_ACK)
 	want := s.seq
@@ -70,7 +70,7 @@ func (s *nftSocket) renew(sets []*nftables.Set, addrs []netip.Addr, live time.Du
 	return nil
 }
 
-// generation is how many changes nftables has counted.
+// generation returns the ruleset generation, which counts the changes to nftables.
 func (s *nftSocket) generation() (uint32, error) {
 	s.b = s.b[:0]
 	s.message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETGEN, 0, unix.AF_UNSPEC, 0, nil)
@@ -96,7 +96,7 @@ func (s *nftSocket) generation() (uint32, error) {
 
 var errBadReply = errors.New("nftables: unexpected answer")
 
-// exchange sends the request and reads the first answer.
+// exchange sends the request and reads the first reply.
 func (s *nftSocket) exchange() (kind uint16, seq uint32, body []byte, err error) {
 	if _, err := unix.Write(s.fd, s.b); err != nil {
 		return 0, 0, nil, fmt.Errorf("write to nftables: %w", err)
@@ -112,7 +112,7 @@ func (s *nftSocket) exchange() (kind uint16, seq uint32, body []byte, err error)
 	return binary.NativeEndian.Uint16(h[4:]), binary.NativeEndian.Uint32(h[8:]), h[unix.NLMSG_HDRLEN:], nil
 }
 
-// message adds a message of nfnetlink.
+// message appends an nfnetlink message to the request.
 func (s *nftSocket) message(kind int, flags uint16, family byte, resource uint16, attributes func()) {
 	s.seq++
 	start := len(s.b)
@@ -129,19 +129,19 @@ func (s *nftSocket) message(kind int, flags uint16, family byte, resource uint16
 	binary.NativeEndian.PutUint32(s.b[start:], uint32(len(s.b)-start))
 }
 
-// attribute adds one whose value is what value adds.
+// attribute appends a netlink attribute whose payload is what value appends.
 func (s *nftSocket) attribute(kind uint16, value func()) {
 	start := len(s.b)
 	s.b = append(s.b, 0, 0, 0, 0)
 	value()
 	binary.NativeEndian.PutUint16(s.b[start:], uint16(len(s.b)-start))
 	binary.NativeEndian.PutUint16(s.b[start+2:], kind)
-	for len(s.b)%4 != 0 { // all that comes before is aligned
+	for len(s.b)%4 != 0 { // everything before start is aligned
 		s.b = append(s.b, 0)
 	}
 }
 
-// elements adds the elements of a set, with a timeout if there is one.
+// elements appends the elements of a set, with a timeout if live is positive.
 func (s *nftSocket) elements(set *nftables.Set, addrs []netip.Addr, live time.Duration) {
 	text := func(t string) func() { return func() { s.b = append(append(s.b, t...), 0) } }
 	s.attribute(unix.NFTA_SET_ELEM_LIST_TABLE, text(set.Table.Name))

@@ -20,12 +20,12 @@ import (
 	"pen/internal/wait"
 )
 
-// Check says why the addresses can not be held on this machine: an interface
-// that is not found, an address that the machine's own configuration holds, a
-// missing capability and what it is needed for. What makes holding less safe,
-// but not impossible, is logged as a warning. Nothing in the kernel changes.
+// Check returns why the addresses cannot be held on this machine: a missing interface, an address
+// that the machine's own configuration holds, or a missing capability and what it is needed for.
+// Anything that only makes holding them less safe is logged as a warning. Check changes nothing in
+// the kernel.
 //
-// An AddressError does not keep New from doing its work.
+// An AddressError does not make New fail.
 func Check(cfg Config) error {
 	_, obstacles, err := check(cfg)
 	return errors.Join(err, obstacles)
@@ -70,28 +70,28 @@ func addressesOf(targets []target) []netip.Addr {
 	return addrs
 }
 
-// A VIP holds the addresses of one cluster. Its methods may be called from
-// any goroutine, before, while and after Run runs.
+// A VIP holds the addresses of one cluster. Its methods may be called from any goroutine, before,
+// during and after Run.
 type VIP struct {
 	cfg   Config
 	log   *slog.Logger
-	set   atomic.Pointer[addressSet] // replaced by the addressLoop alone
+	set   atomic.Pointer[addressSet] // replaced only by addressLoop
 	guard *guardSupervisor
 
 	fenceTime atomic.Int64 // see SetFenceTimeout
 
-	// Wake the loops; room for one.
+	// These wake the loops; each buffers one signal.
 	wakeFence, wakeAddresses wait.Signal
 
 	// Owned by fenceLoop.
 	fence          *fence
 	covers         []netip.Addr // the addresses that may be in the kernel, now or next
-	retry          time.Time    // when to try again to have a fence
-	deadline       int64        // the guard's
+	retry          time.Time    // when to retry creating the fence
+	deadline       int64        // the guard's deadline
 	releaseMessage releaseMessage
 	repairLog      logLimiter
-	open           bool // the lease stood at the last look
-	answered       bool // and was one for answers
+	open           bool // the lease was valid at the last step
+	answered       bool // and allowed answering
 
 	// Owned by addressLoop.
 	sockets        map[string]*linkSocket
@@ -99,25 +99,25 @@ type VIP struct {
 	nextCheck      time.Time
 	holding        bool
 	announces      schedule
-	burstBegun     bool // for all addresses that are there
+	burstBegun     bool // a burst has begun for all present addresses
 	defence        defence
-	flapHistory    map[string]*flapHistory // of each interface
+	flapHistory    map[string]*flapHistory // by interface name
 	readdLog       logLimiter
-	look           addressLook             // the last one
-	carrierLosses  uint64                  // of carriers
-	additions      map[netip.Addr]addition // in this holding
+	look           addressLook             // result of the last check
+	carrierLosses  uint64                  // on all interfaces
+	additions      map[netip.Addr]addition // since this node began to hold
 	lister         addressLister
 	rejected       map[netip.Addr]rejectedAddress // by the kernel
-	scopes         map[netip.Addr]uint8           // of ours, see scopeOn
-	subnetRoutes   map[subnet]netip.Addr          // with a route of ours, and for which address
-	checkRequested bool                           // an event has asked for one
-	checkDuration  time.Duration                  // the last one
+	scopes         map[netip.Addr]uint8           // of our addresses, see scopeOn
+	subnetRoutes   map[subnet]netip.Addr          // subnets with our route, and its address
+	checkRequested bool                           // an event has requested a check
+	checkDuration  time.Duration                  // of the last check
 
-	mu             sync.Mutex  // guards what is below
-	nextSet        *addressSet // see SetAddresses; nil: no other
-	rewatch        func()      // has watchKernel begin anew
+	mu             sync.Mutex  // guards the fields below
+	nextSet        *addressSet // see SetAddresses; nil: no change pending
+	rewatch        func()      // makes watchKernel resubscribe
 	want           Desired
-	offset         int64 // between the boot time and the monotonic clock when want came
+	offset         int64 // clockOffset when want was set
 	ending         bool
 	dropPorts      []Port // replaced, never changed
 	released       func(term uint64) []byte
@@ -125,35 +125,35 @@ type VIP struct {
 	loopState      loopState
 	state          State
 	changed        chan struct{}
-	restart        bool               // of the announcements
-	leaseStart     time.Time          // of the lease that want is part of
-	contested      bool               // somebody else has claimed an address
+	restart        bool               // restart the announcements
+	leaseStart     time.Time          // start of the lease that want belongs to
+	contested      bool               // another machine has claimed an address
 	ownMACs        []net.HardwareAddr // the MACs of this machine
 }
 
-// releaseMessage is the word that the guard would give for a term.
+// releaseMessage is the release message that the guard would send for a term.
 type releaseMessage struct {
 	term    uint64
 	words   int
 	message []byte
 }
 
-// loopState are what the two loops tell each other.
+// loopState is the state that the two loops share.
 type loopState struct {
-	fenced         bool // there is a kernel lease
+	fenced         bool // the nftables fence exists
 	maybePassing   bool // it may be open for packets
 	maybeAnswering bool // it may be open for answers
 	passing        bool // it is open for packets
 	answering      bool // it is open for answers
 	noAddress      bool // no address is in the kernel
-	addressesUp    bool // every address is there that can be, and at least one is
-	announcing     bool // announcements may be on their way
-	unfenced       bool // an address may be there without a kernel lease
+	addressesUp    bool // all possible addresses are present, and at least one
+	announcing     bool // announcements may be in flight
+	unfenced       bool // an address may be present without a fence
 
-	covered []netip.Addr // of which the guard and the kernel lease know; never changed, only replaced
+	covered []netip.Addr // known to the guard and the fence; replaced, never changed
 }
 
-// New checks as Check does and prepares to hold the addresses. It starts nothing.
+// New runs the checks of Check and prepares to hold the addresses. It starts nothing.
 func New(cfg Config) (*VIP, error) {
 	targets, _, err := check(cfg)
 	if err != nil {
@@ -177,8 +177,8 @@ func New(cfg Config) (*VIP, error) {
 	return v, nil
 }
 
-// SetDesired says what should be from now on. It never waits; State tells when it has
-// been done. Before Run, and after it, nothing is done.
+// SetDesired sets the desired state. It never blocks; State shows when that state is reached. It
+// has no effect on the kernel before or after Run.
 func (v *VIP) SetDesired(w Desired) {
 	v.mu.Lock()
 	old, now := v.want, time.Now()
@@ -192,11 +192,10 @@ func (v *VIP) SetDesired(w Desired) {
 	}
 }
 
-// GuardConns gives the guard the connections over which it shall say that this
-// node has let go, if this node dies, and the words for it. It replaces what an
-// earlier call gave. The files are the package's from now on, which closes
-// them; at most 64 are used. They must be sockets. released is called for the term of a Desired,
-// from a goroutine of Run, and must return at once.
+// GuardConns gives the guard the connections on which to send the release message if this process
+// dies, and the function that builds the message. It replaces those of an earlier call. The package
+// takes ownership of the files and closes them; they must be sockets, and at most 64 are used.
+// released is called with the term of a Desired, from a goroutine of Run, and must not block.
 func (v *VIP) GuardConns(conns []*os.File, released func(term uint64) []byte) {
 	v.guard.setConns(conns)
 	v.mu.Lock()
@@ -205,9 +204,8 @@ func (v *VIP) GuardConns(conns []*os.File, released func(term uint64) []byte) {
 	v.wakeFence.Send()
 }
 
-// Announce begins the announcements anew, if there is anything to announce. It
-// is for news that only the caller has: that a partition of the network has
-// healed. It never waits.
+// Announce restarts the announcements, if there is anything to announce. It is for an event that
+// only the caller knows of: a network partition has healed. It never blocks.
 func (v *VIP) Announce() {
 	v.mu.Lock()
 	v.restart = true
@@ -215,7 +213,7 @@ func (v *VIP) Announce() {
 	v.wakeAddresses.Send()
 }
 
-// State returns what is. It is the caller's copy.
+// State returns a copy of the current state.
 func (v *VIP) State() State {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -224,17 +222,17 @@ func (v *VIP) State() State {
 	return s
 }
 
-// Changed returns a channel that is closed at the next change of State, other
-// than of its counters. Ask for it before State, or a change may be missed.
+// Changed returns a channel that is closed at the next change of State, counters excepted. Call it
+// before State, or a change may be missed.
 func (v *VIP) Changed() <-chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.changed
 }
 
-// Run does what SetDesired says until ctx ends; then it lets go of everything. It
-// begins with what an earlier process has left. It may be called once. An error
-// says that something may be left; the addresses then end with their lifetime.
+// Run applies the desired state until ctx ends, then releases everything. It first removes what an
+// earlier process left. It may be called once. An error means that addresses may remain, until
+// their lifetime expires.
 func (v *VIP) Run(ctx context.Context) error {
 	gone, err := removeOwnAddresses(v.set.Load().addrs)
 	if err != nil {
@@ -243,8 +241,8 @@ func (v *VIP) Run(ctx context.Context) error {
 	if gone > 0 {
 		v.log.Warn("removed addresses that an earlier process left", "count", gone)
 	}
-	// What began first ends last. The lease closes before the addresses go, and
-	// the guard watches over both.
+	// Stop in the reverse order of starting: the fence closes before the addresses are removed, and
+	// the guard outlasts both.
 	late := context.WithoutCancel(ctx)
 	guarding, endGuard := context.WithCancel(late)
 	addressing, endAddresses := context.WithCancel(late)
@@ -254,7 +252,7 @@ func (v *VIP) Run(ctx context.Context) error {
 	defer endGuard()
 
 	var guard, addresses, watch sync.WaitGroup
-	v.fenceStep() // closed before anything can be added
+	v.fenceStep() // close the fence before any address can be added
 	guard.Go(func() { v.guard.run(guarding) })
 	watch.Go(func() { v.watchKernel(watching) })
 	addresses.Go(func() { err = v.addressLoop(addressing) })
@@ -278,8 +276,8 @@ func (v *VIP) endFence() error {
 	return v.fence.remove()
 }
 
-// currentDesired returns what is wanted and how long that lease still lasts; nothing if
-// it does not stand.
+// currentDesired returns the desired state and the time left on its lease; 0 if the lease is not
+// valid.
 func (v *VIP) currentDesired() (Desired, time.Duration) {
 	v.mu.Lock()
 	w, offset, ending := v.want, v.offset, v.ending
@@ -288,8 +286,7 @@ func (v *VIP) currentDesired() (Desired, time.Duration) {
 		return w, 0
 	}
 	left := time.Until(w.Until)
-	// The monotonic clock does not count while the machine is suspended, and the
-	// lease does.
+	// The monotonic clock stops while the machine is suspended, but the lease keeps running out.
 	if slept := clockOffset() - offset; slept > int64(time.Millisecond) {
 		left -= time.Duration(slept)
 	}
@@ -305,7 +302,7 @@ func clockOffset() int64 {
 	return bootTime() - ts.Nano()
 }
 
-// update changes the loops' state, and what the world sees of them.
+// update applies change to the loops' state, and derives the public State from it.
 func (v *VIP) update(change func(*loopState, *State)) {
 	v.mu.Lock()
 	before, wasClear := visibleOf(&v.state), v.state.Clear
@@ -324,7 +321,7 @@ func (v *VIP) update(change func(*loopState, *State)) {
 		v.changed = make(chan struct{})
 	}
 	if s.Clear && !wasClear {
-		// The guard hears at once that it has nothing to take away any more.
+		// Tell the guard at once that there is nothing left to remove.
 		v.wakeFence.Send()
 	}
 	v.mu.Unlock()
@@ -363,9 +360,9 @@ func (v *VIP) guardFired(r guardReport) {
 	v.wakeAddresses.Send()
 }
 
-// watchKernel wakes the loop of the addresses whenever the kernel reports a
-// change of an interface, or of an address that is ours. What has changed is found by
-// looking. Other addresses come and go by the thousand where kube-proxy runs.
+// watchKernel wakes addressLoop whenever the kernel reports a change to an interface or to one of
+// our addresses; the loop reads what has changed. Other addresses are ignored: they come and go by
+// the thousand where kube-proxy runs.
 func (v *VIP) watchKernel(ctx context.Context) {
 	for ctx.Err() == nil {
 		s, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
@@ -378,12 +375,12 @@ func (v *VIP) watchKernel(ctx context.Context) {
 		v.mu.Lock()
 		v.rewatch = again
 		v.mu.Unlock()
-		_ = filterEvents(s.GetFd(), v.set.Load().addrs) // or we wake up for nothing
+		_ = filterEvents(s.GetFd(), v.set.Load().addrs) // a failure only costs needless wake-ups
 		stop := context.AfterFunc(watching, s.Close)
 		for err == nil || errors.Is(err, unix.ENOBUFS) {
 			var events []syscall.NetlinkMessage
 			events, _, err = s.Receive()
-			// An overflow means many events: one look does for all.
+			// An overflow means many events: one check covers them all.
 			if err != nil {
 				v.lister.stale.Store(true)
 			}
@@ -399,7 +396,7 @@ func (v *VIP) watchKernel(ctx context.Context) {
 	}
 }
 
-// isRelevant reports whether an event may be about us.
+// isRelevant reports whether an event may concern our addresses.
 func (v *VIP) isRelevant(event syscall.NetlinkMessage) bool {
 	if event.Header.Type != unix.RTM_NEWADDR && event.Header.Type != unix.RTM_DELADDR {
 		return true

@@ -12,34 +12,33 @@ import (
 	"pen/internal/ticks"
 )
 
-// heartbeatSender sends a leader's heartbeats: to all followers at the same moment, since a
-// process that wakes up costs more than what it does then. Raft has a timer for each
-// follower, and asks for one heartbeat after the other. It gets an answer when there is
-// one, and the heartbeats go on meanwhile.
+// heartbeatSender sends a leader's heartbeats to all followers at the same moment, since waking the
+// process costs more than the work itself. Raft has a timer per follower and requests one heartbeat
+// at a time. Its call returns when there is a reply, and the heartbeats continue meanwhile.
 type heartbeatSender struct {
-	raft     time.Duration        // the timeout of this life of raft, by which raft asks
-	shortest func() time.Duration // the shortest timeout for which heartbeats have to suffice
-	timeout  func() time.Duration // of this node now
+	raft     time.Duration        // this raft instance's timeout, which paces its calls
+	shortest func() time.Duration // the shortest timeout that the heartbeats must satisfy
+	timeout  func() time.Duration // this node's current timeout
 	ask      func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
-	isLeader func(term uint64) bool // this node still does
-	voters   func() int             // this node, too
+	isLeader func(term uint64) bool // whether this node still leads in term
+	voters   func() int             // including this node
 	down     <-chan struct{}
 	inFlight sync.WaitGroup
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	to    map[raft.ServerID]*heartbeatTarget
 	next  *time.Timer // calls beat
-	idle  bool        // there is nobody to send to, and next does not run
+	idle  bool        // there are no targets, and next is stopped
 	over  bool
-	count int // of heartbeats
+	count int // heartbeat rounds so far
 }
 
 const (
-	// HeartbeatsPerTimeout are the heartbeats in a heartbeat timeout, which is two leases. One may get
-	// lost in each lease.
+	// HeartbeatsPerTimeout is the number of heartbeats per heartbeat timeout, which is two leases
+	// long. One may be lost in each lease.
 	HeartbeatsPerTimeout = 5
-	// maxUnanswered is how many heartbeats to a follower may be without an answer. The next
-	// one takes another connection: what is late on the first does not hold it up.
+	// maxUnanswered is how many heartbeats to a follower may be in flight. Each uses its own
+	// connection, so a late one does not delay the next.
 	maxUnanswered = 2
 )
 
@@ -50,7 +49,7 @@ func newHeartbeatSender(hb time.Duration, down <-chan struct{}) *heartbeatSender
 	return h
 }
 
-// period is the time from one heartbeat to the next.
+// period returns the heartbeat interval.
 func (h *heartbeatSender) period() time.Duration { return h.shortest() / HeartbeatsPerTimeout }
 
 // heartbeatTarget is a follower that gets heartbeats.
@@ -58,16 +57,16 @@ type heartbeatTarget struct {
 	id      raft.ServerID
 	at      raft.ServerAddress
 	request raft.AppendEntriesRequest
-	until   time.Time                  // raft may come again by then
-	sent    int                        // and not answered
-	newest  time.Time                  // when the newest one that has an answer was sent
-	answer  raft.AppendEntriesResponse // to that one
+	until   time.Time                  // raft's next call is expected by then
+	sent    int                        // heartbeats in flight
+	newest  time.Time                  // send time of the newest answered heartbeat
+	answer  raft.AppendEntriesResponse // its reply
 	waiting []raftCall
 }
 
-// raftCall is a call of raft's.
+// raftCall is a heartbeat call from raft that waits for a reply.
 type raftCall struct {
-	after time.Time // only what was sent after that is an answer
+	after time.Time // only replies to heartbeats sent after this count
 	done  chan heartbeatReply
 }
 
@@ -78,8 +77,8 @@ type heartbeatReply struct {
 
 var errNotLeader = errors.New("this node does not lead any more")
 
-// heartbeat is one heartbeat as raft sees it. It takes a few of ours: raft only has to know
-// now and then that there is a quorum.
+// heartbeat serves one heartbeat call from raft. The call spans several real heartbeats: raft needs
+// only occasional confirmation that there is a quorum.
 func (h *heartbeatSender) heartbeat(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, p *raft.AppendEntriesResponse) error {
 	now := time.Now()
 	w := raftCall{after: now.Add(h.period()), done: make(chan heartbeatReply, 1)}
@@ -96,7 +95,7 @@ func (h *heartbeatSender) heartbeat(id raft.ServerID, at raft.ServerAddress, q *
 	f.at, f.request, f.until = at, *q, now.Add(2*h.raft)
 	f.waiting = append(f.waiting, w)
 	h.mu.Unlock()
-	var late <-chan time.Time // nil: raft here is as patient as this node
+	var late <-chan time.Time // nil: raft's timeout is at least this node's
 	if h.timeout() > h.raft {
 		timer := time.NewTimer(h.raft / 2)
 		defer timer.Stop()
@@ -119,9 +118,9 @@ func (h *heartbeatSender) heartbeat(id raft.ServerID, at raft.ServerAddress, q *
 	}
 }
 
-// lastAnswer gives raft the last answer once more. Raft's leader steps down when it has had none for
-// LeaderLeaseTimeout, which stays what it was when the timeout of this node becomes longer. So raft hears of the silence
-// when it has lasted for as long as it would with the timers of now.
+// lastAnswer repeats the last reply to raft. Raft's leader steps down after LeaderLeaseTimeout
+// without replies, and that does not grow with this node's timeout. So raft sees a silence only
+// once it has lasted as long as the current timeout would allow.
 func (h *heartbeatSender) lastAnswer(f *heartbeatTarget, w raftCall, term uint64) (raft.AppendEntriesResponse, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -132,7 +131,7 @@ func (h *heartbeatSender) lastAnswer(f *heartbeatTarget, w raftCall, term uint64
 	return f.answer, true
 }
 
-// beat sends what is due.
+// beat sends the heartbeats that are due.
 func (h *heartbeatSender) beat() {
 	now := time.Now()
 	h.mu.Lock()
@@ -151,15 +150,15 @@ func (h *heartbeatSender) beat() {
 			go h.send(f, now)
 			continue
 		}
-		h.send(f, now) // here, which wakes nobody else
+		h.send(f, now) // on this goroutine, to save a wake-up
 	}
 }
 
-// nextTargets are the followers that get a heartbeat now. It is called with mu held.
+// nextTargets returns the followers that get a heartbeat now. It is called with mu held.
 //
-// A quorum needs the answers of half of the others. While all of them answer, one half
-// gets every other heartbeat, and the other half those between: the lease moves on as
-// often, and of two that notice the silence of a leader one has just heard it.
+// A quorum needs replies from half of the followers. While all of them reply, the two halves get
+// the heartbeats in turn: the lease is renewed just as often, and of two followers that notice a
+// leader's silence, one has heard its last heartbeat.
 func (h *heartbeatSender) nextTargets(now time.Time) (all []*heartbeatTarget) {
 	h.count++
 	others := h.voters() - 1
@@ -175,7 +174,7 @@ func (h *heartbeatSender) nextTargets(now time.Time) (all []*heartbeatTarget) {
 		case !h.isLeader(f.request.Term):
 			f.finish(errNotLeader)
 			delete(h.to, id)
-		case now.After(f.until) && len(f.waiting) == 0: // raft has stopped, or waits after an error
+		case now.After(f.until) && len(f.waiting) == 0: // raft has stopped, or is backing off
 			if f.sent == 0 {
 				delete(h.to, id)
 			}
@@ -188,7 +187,7 @@ func (h *heartbeatSender) nextTargets(now time.Time) (all []*heartbeatTarget) {
 	return all
 }
 
-// send is one heartbeat and its answer.
+// send sends one heartbeat and handles its reply.
 func (h *heartbeatSender) send(f *heartbeatTarget, now time.Time) {
 	defer h.inFlight.Done()
 	h.mu.Lock()
@@ -198,7 +197,7 @@ func (h *heartbeatSender) send(f *heartbeatTarget, now time.Time) {
 	h.answered(f, now, &p, h.ask(f.id, at, &q, &p))
 }
 
-// close ends the heartbeats. The transport has closed its connections before.
+// close stops the heartbeats. The transport has already closed its connections.
 func (h *heartbeatSender) close() {
 	h.mu.Lock()
 	h.over = true
@@ -207,7 +206,8 @@ func (h *heartbeatSender) close() {
 	h.inFlight.Wait()
 }
 
-// answered tells raft what it waits for. An error counts if nothing has succeeded since.
+// answered passes a heartbeat's result to raft's waiting calls. An error counts only if no later
+// heartbeat has succeeded.
 func (h *heartbeatSender) answered(f *heartbeatTarget, sent time.Time, p *raft.AppendEntriesResponse, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -215,7 +215,7 @@ func (h *heartbeatSender) answered(f *heartbeatTarget, sent time.Time, p *raft.A
 	if err != nil {
 		if f.newest.Before(sent) {
 			f.finish(err)
-			f.until = time.Time{} // raft's pause after an error counts for us, too
+			f.until = time.Time{} // follow raft's backoff after an error
 		}
 		return
 	}
@@ -234,7 +234,7 @@ func (h *heartbeatSender) answered(f *heartbeatTarget, sent time.Time, p *raft.A
 	f.waiting = rest
 }
 
-// finish ends all calls of raft's for a follower. It is called with mu held.
+// finish fails all of raft's waiting calls for a follower. It is called with mu held.
 func (h *heartbeatTarget) finish(err error) {
 	for _, w := range h.waiting {
 		w.done <- heartbeatReply{err: err}

@@ -23,16 +23,15 @@ const (
 	packetsWait = 256
 )
 
-// gossipTransport is memberlist's way to the one port. Packets that were not
-// sealed with the key of this cluster, and streams of strangers, do not reach
-// memberlist.
+// gossipTransport is memberlist's transport over the cluster port. Packets not sealed with the
+// cluster's key, and unauthenticated streams, never reach memberlist.
 type gossipTransport struct {
 	mux     *Mux
-	label   []byte        // what every packet of this cluster begins with
+	label   []byte        // the prefix of every packet of this cluster
 	seals   []cipher.AEAD // one for each key
 	packets chan *memberlist.Packet
 	streams chan net.Conn
-	ctx     context.Context // of the whole life
+	ctx     context.Context // the transport's lifetime
 }
 
 func newGossipTransport(ctx context.Context, m *Mux, name string, keys [][]byte) (*gossipTransport, error) {
@@ -58,8 +57,8 @@ func newGossipTransport(ctx context.Context, m *Mux, name string, keys [][]byte)
 	}, nil
 }
 
-// isSealed reports whether a packet was made by somebody with the key, for this
-// cluster: label, version, nonce, ciphertext (memberlist's security.go).
+// isSealed reports whether a packet was sealed for this cluster with one of its keys. The format is
+// label, version, nonce, ciphertext (memberlist's security.go).
 func (t *gossipTransport) isSealed(b, scratch []byte) bool {
 	body, ok := bytes.CutPrefix(b, t.label)
 	const version, nonce = 1, 12
@@ -72,8 +71,8 @@ func (t *gossipTransport) isSealed(b, scratch []byte) bool {
 	})
 }
 
-// readPackets hands on what others sent. When memberlist does not keep up,
-// packets are lost, which it expects of packets.
+// readPackets passes incoming packets to memberlist. If it does not keep up they are dropped, which
+// it tolerates.
 func (t *gossipTransport) readPackets() {
 	var buf, scratch [packetMax + 1]byte
 	for {
@@ -149,7 +148,7 @@ func (t *gossipTransport) DialTimeout(addr string, timeout time.Duration) (net.C
 	defer cancel()
 	s, err := t.mux.Dial(ctx, to, PurposeGossip)
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		return nil, op // memberlist looks at the type
+		return nil, op // memberlist checks the error's type
 	}
 	if err != nil {
 		return nil, err
@@ -163,17 +162,17 @@ func (t *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time.
 
 func (t *gossipTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 func (t *gossipTransport) StreamCh() <-chan net.Conn           { return t.streams }
-func (t *gossipTransport) Shutdown() error                     { return nil } // the port is the Mux's
+func (t *gossipTransport) Shutdown() error                     { return nil } // the Mux owns the port
 
-// gossipLog turns the lines of memberlist into ours. What it calls an error is a
-// nuisance at most: it has no say in anything, and who is alive we say ourselves. Only that packets do not
-// pass where connections do is news to people.
+// gossipLog forwards memberlist's log lines to our log. Its errors are minor, because it decides
+// nothing and we determine liveness ourselves. The only line that matters to an operator is that
+// UDP is blocked where TCP works.
 type gossipLog struct {
 	log  *slog.Logger
 	name func(id string) string
-	over func() bool // the port is closed: that it is, is no news
+	over func() bool // the port is closed, so failed probes are expected
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards lines
 	lines lineLimit
 }
 
@@ -193,7 +192,7 @@ func (l *gossipLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// idPattern finds the ids of nodes, by which memberlist calls them.
+// idPattern matches node ids, which memberlist uses as names.
 var idPattern = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
 
 func (l *gossipLog) allowed() bool {

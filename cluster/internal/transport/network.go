@@ -7,16 +7,15 @@ import (
 	"time"
 )
 
-// Network is what a Mux is built on. Tests have one in memory, where time is
-// theirs.
+// Network is the network under a Mux. Tests use an in-memory one with virtual time.
 type Network interface {
 	Listen(at netip.AddrPort) (net.Listener, error)
 	ListenPacket(at netip.AddrPort) (net.PacketConn, error)
-	// Dial connects from an address; from any if it is not valid.
+	// Dial connects from the given local address, or from any if it is not valid.
 	Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error)
 }
 
-// addrPort is the address of one of our sockets.
+// addrPort converts a socket address, unmapping IPv4 and dropping the zone.
 func addrPort(a net.Addr) netip.AddrPort {
 	var p netip.AddrPort
 	switch a := a.(type) {
@@ -34,7 +33,7 @@ func addrPort(a net.Addr) netip.AddrPort {
 // osNetwork is the real network.
 type osNetwork struct{}
 
-// A peer that is gone without a word is found out by this, if by nothing else.
+// keepAlive is the last resort for detecting a peer that vanished without closing its connections.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5}
 
 func (osNetwork) Listen(at netip.AddrPort) (net.Listener, error) {

@@ -12,26 +12,23 @@ import (
 	"time"
 )
 
-// Stream is a connection to a peer that has the key, whose hello fits, and that
-// is meant for one purpose. Whoever got it closes it. Close does not wait for the
-// peer.
+// Stream is a connection, for one purpose, to a peer that has the key and a compatible hello. Its
+// receiver must close it. Close does not wait for the peer.
 type Stream struct {
 	net.Conn
 	Hello Hello // the peer's
 }
 
-// Protocol is the newest wire protocol that both ends speak.
+// Protocol returns the newest wire protocol that both ends speak.
 func (s Stream) Protocol() uint16 { return min(ProtocolMax, s.Hello.Max) }
 
-// UnwrapTLS ends TLS on a stream for PurposeRelease, at either end, before
-// anything was sent on it. It gives the bare connection, which another process
-// can inherit, and a secret that only the two ends of this one connection have:
-// what goes over it from now on can be seen and cut off by others, but a message
-// with a MAC under the secret was made for this connection. The stream is still
-// what must be closed.
+// UnwrapTLS leaves TLS on a PurposeRelease stream, at either end, before anything is sent on it. It
+// returns the bare connection, which another process can inherit, and a secret known only to the
+// two ends of this connection. Others can read or cut off the traffic from then on, but a message
+// with a MAC under the secret was made for this connection. The caller must still close the stream.
 //
-// Only the end that dialled may send. It can do so at once: the other has read
-// its hello and nothing beyond.
+// Only the end that dialled may send. It can do so at once: the other end has read its hello and
+// nothing more.
 func (s Stream) UnwrapTLS() (net.Conn, [32]byte, error) {
 	m, ok := s.Conn.(*muxConn)
 	if !ok || s.Hello.Purpose != PurposeRelease {
@@ -46,14 +43,14 @@ func (s Stream) UnwrapTLS() (net.Conn, [32]byte, error) {
 	return m.raw.Conn, [32]byte(secret), nil
 }
 
-// muxConn is a stream as the Mux knows it.
+// muxConn is the Mux's record of a stream.
 type muxConn struct {
 	*tls.Conn
 	hello     Hello // the peer's
 	mux       *Mux
 	raw       *rawConn
 	dialed    netip.AddrPort // not valid: it was accepted
-	unwrapped atomic.Bool    // TLS is over, see Stream.UnwrapTLS
+	unwrapped atomic.Bool    // TLS was left, see Stream.UnwrapTLS
 	closed    atomic.Bool
 }
 
@@ -61,7 +58,7 @@ func (m *muxConn) accepted() bool { return !m.dialed.IsValid() }
 
 func (m *muxConn) Close() error {
 	if m.closed.Swap(true) {
-		return nil // somebody else is at it; nobody waits for that
+		return nil // another call is closing it; do not wait for that
 	}
 	m.mux.unregister(m)
 	if m.unwrapped.Load() {
@@ -74,9 +71,9 @@ func (m *muxConn) Close() error {
 type rawConn struct {
 	net.Conn
 	addr     netip.Addr   // of the other end
-	budget   atomic.Int64 // what may still be read; negative: anything
+	budget   atomic.Int64 // bytes that may still be read; negative: unlimited
 	otherKey atomic.Bool  // the peer has named another key
-	evicted  atomic.Bool  // closed in favour of others
+	evicted  atomic.Bool  // closed to make room for others
 	closing  atomic.Bool
 }
 
@@ -101,14 +98,14 @@ func (c *rawConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// liftLimits lifts the limits of the handshake.
+// liftLimits removes the handshake's read limit and deadline.
 func (c *rawConn) liftLimits() {
 	c.budget.Store(-1)
 	c.SetDeadline(time.Time{})
 }
 
-// SetWriteDeadline lets nobody wait long for the end of TLS: crypto/tls would
-// wait 5 s for a peer that does not read.
+// SetWriteDeadline caps the deadline while the connection is closing: crypto/tls would wait 5 s for
+// a peer that does not read.
 func (c *rawConn) SetWriteDeadline(t time.Time) error {
 	if limit := time.Now().Add(closeTime); c.closing.Load() && t.After(limit) {
 		t = limit
@@ -116,28 +113,28 @@ func (c *rawConn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(t)
 }
 
-// closeTLS closes a connection with the good-bye of TLS.
+// closeTLS closes a connection with a TLS close_notify alert.
 func (c *rawConn) closeTLS(t net.Conn) error {
 	c.closing.Store(true)
 	return t.Close()
 }
 
-// IsConnClosed reports whether the peer closed the connection, or we did.
+// IsConnClosed reports whether err means that either end closed the connection.
 func IsConnClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, net.ErrClosed) || isReset(err)
 }
 
-// IsTimeout reports whether something took too long.
+// IsTimeout reports whether err is a network timeout.
 func IsTimeout(err error) bool {
 	t, ok := errors.AsType[net.Error](err)
 	return ok && t.Timeout()
 }
 
-// Streams is what agreement needs of the one port: Mux, or a network in memory.
+// Streams is what the cluster needs from its port. Mux and the in-memory network implement it.
 type Streams interface {
-	// Dial connects to the node at that address. The error is or wraps
-	// syscall.ECONNREFUSED if there is a host but no process.
+	// Dial connects to the node at that address. The error is or wraps syscall.ECONNREFUSED if the
+	// host is up but no process listens.
 	Dial(ctx context.Context, to netip.AddrPort, p Purpose) (Stream, error)
-	// Accept gives what others have dialed.
+	// Accept returns the channel of incoming streams for a purpose.
 	Accept(p Purpose) <-chan Stream
 }
