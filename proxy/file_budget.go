@@ -9,7 +9,7 @@ const FilesPerConn = 2
 const filesPerFlow = 1
 
 // fileBudget counts the descriptors of connections and pipes, so that some always remain for other
-// uses. internal/daemon/limits.go derives the budget from the limit on open files.
+// uses. internal/daemon/descriptor_limit.go derives the budget from the limit on open files.
 type fileBudget struct {
 	maxFiles int64 // 0: no bound
 	inUse    atomic.Int64

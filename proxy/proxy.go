@@ -11,8 +11,8 @@
 // It leaves out replication: settings, failure marks of servers and the affinity tables come from
 // package state, and the proxy's changes to them go back through Options.Propose.
 //
-// On Linux the bytes are moved by event loops (loop_linux.go); elsewhere, and for most of TLS, by
-// goroutines (net_relay.go).
+// On Linux the bytes are moved by event loops (loop_*.go); elsewhere, and for most of TLS, by
+// goroutines (net_*.go).
 package proxy
 
 import (
