@@ -48,6 +48,9 @@ func Read(webRoot, token string) ([]byte, error) {
 	if !seen.Mode().IsRegular() || seen.Size() > maxAnswer {
 		return nil, fmt.Errorf("%s is no plain file of %d bytes at most", name, maxAnswer)
 	}
+	if isHardLinked(seen) {
+		return nil, errors.New(name + " is a hard link")
+	}
 	f, err := root.Open(name)
 	if err != nil {
 		return nil, err
