@@ -94,9 +94,15 @@ func (c *checks) routeTarget(at position, from, to *state.Service) {
 		c.errorf(at, "%s would pass by http of service %s: only the service that listens reads requests", at.word, to.Name)
 	case to.Listen.Text == "" && to.TLS.Certificate != "" && to.TLS != from.TLS:
 		c.warnf(at, "%s: ssl_certificate of service %s has no effect: put it into ssl_sni_path of the service that listens", at.word, to.Name)
-	case len(to.Servers) == 0 && to.Emergency == nil && !to.Serverless() && to.HTTP.ErrorPage == "" && !c.broken:
+	case len(to.Servers) == 0 && to.Emergency == nil && !answersItself(to) && !c.broken:
 		c.warnf(at, "%s: service %s has no servers", at.word, to.Name)
 	}
+}
+
+// answersItself reports whether a service answers routed clients without a server. Its own routes
+// do not count: a client takes only one.
+func answersItself(s *state.Service) bool {
+	return s.HTTP.RedirectPort != 0 || s.HTTP.ACMEDir != "" || s.HTTP.ErrorPage != ""
 }
 
 // connects reports whether a service makes a connection to a server for each client.

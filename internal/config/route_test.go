@@ -27,6 +27,8 @@ func TestCheckOfRoutes(t *testing.T) {
 		"http\nroute a.test/x shop\nroute * shop\n" + shopService:                 "",
 		"http\nredirect https\n":                                                  "",
 		"redirect https\n":                                                        "2 error: redirect needs http",
+		"http\nroute a.test default\n":                                            "3 warning: route a.test: service default has no servers",
+		"http\nroute a.test default\nredirect https\n":                            "",
 		"route a.test shpo\n":                                                     "2 error: route a.test: there has to be a service shpo",
 		"route a.test/x shop\n" + shopService:                                     "2 error: route a.test/x can never match",
 		"route 10.0.0.10 shop\n" + shopService:                                    "2 error: route 10.0.0.10 can never match",
