@@ -28,7 +28,7 @@ type Range struct {
 	rotation []uint16
 }
 
-// ReservedShare: 1/ReservedShare of the local ports is left to other programs. UDP flows to all
+// ReservedShare leaves one in that many local ports to other programs. UDP flows to all
 // servers share the range, and without a free port no DNS lookup works.
 const ReservedShare = 8
 
