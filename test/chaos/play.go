@@ -197,6 +197,11 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
 			strings.Join(slices.Sorted(maps.Keys(v.owners)), " and "), p.statuses()[0].LastMove.Reason))
 	}
 	*wrong = append(*wrong, v.wrong...)
+	if len(v.missed) > 0 { // a lapse shorter than the observer's pace shows nowhere else
+		for i, s := range p.statuses() {
+			*wrong = append(*wrong, fmt.Sprintf("the fence of %s has lapsed %d times since its start", p.Nodes[i].Name, s.Address.Lapsed))
+		}
+	}
 	if p.six != nil {
 		*wrong = append(*wrong, p.six.look(p.Lab, dues, to, &v)...)
 	}

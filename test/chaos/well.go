@@ -37,7 +37,8 @@ type status struct {
 		Reason string `json:"reason"`
 	} `json:"last_move"`
 	Address struct {
-		Stays string `json:"stays"`
+		Stays  string `json:"stays"`
+		Lapsed int    `json:"lapsed"` // times that the fence closed before it was renewed
 	} `json:"address"`
 	err error
 }
