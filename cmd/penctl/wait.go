@@ -70,7 +70,7 @@ func (r *request) connections(ctx context.Context) (int, error) {
 
 // waitUntilUnused returns when the server has no connections any more, or errConnectionsLeft when the time is up.
 func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
-	terminal, began, told, before := isTerminal(w), time.Now(), time.Time{}, -1
+	terminal, began, lastPrinted, before := isTerminal(w), time.Now(), time.Time{}, -1
 	for {
 		left, err := r.connections(ctx)
 		now := time.Now()
@@ -80,9 +80,9 @@ func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 			return err
 		case err != nil: // the node may be back in time
 			left = -1
-			if r.format != "json" && !terminal && now.Sub(told) >= printEvery {
+			if r.format != "json" && !terminal && now.Sub(lastPrinted) >= printEvery {
 				fmt.Fprintln(w, err)
-				told = now
+				lastPrinted = now
 			}
 		case r.format == "json":
 			if left == 0 || over {
@@ -90,9 +90,9 @@ func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 			}
 		case terminal && left != before:
 			fmt.Fprintf(w, "\r%-30s", fmt.Sprintf("%d connections left", left)) // padded to overwrite a longer line
-		case !terminal && (left == 0 || over || now.Sub(told) >= printEvery):
+		case !terminal && (left == 0 || over || now.Sub(lastPrinted) >= printEvery):
 			fmt.Fprintf(w, "%d connections left\n", left)
-			told = now
+			lastPrinted = now
 		}
 		if before = left; terminal && err == nil && (left == 0 || over) {
 			fmt.Fprintln(w)

@@ -39,7 +39,7 @@ type Daemon interface {
 	// Change changes the state and the local settings, completely or not at all.
 	Change(ctx context.Context, by string, ops []state.Op, local func(*config.Local), forced bool) error
 	// Reload and Include apply a file. The lines that Reload returns are for the requester.
-	Reload(ctx context.Context, by string) (told []string, err error)
+	Reload(ctx context.Context, by string) (reply []string, err error)
 	Include(ctx context.Context, by, file string) error
 	// Revert resets the settings to those of a file and returns the differences. With check it
 	// changes nothing.
@@ -56,7 +56,7 @@ type Daemon interface {
 	// End shuts the process down gracefully.
 	End()
 	// Upgrade replaces this process with the program now on disk. The text is for the requester.
-	Upgrade(ctx context.Context, by string) (told string, err error)
+	Upgrade(ctx context.Context, by string) (reply string, err error)
 	// UpgradeWaits returns what an upgrade waits for; empty if none was requested.
 	UpgradeWaits() string
 }

@@ -25,11 +25,11 @@ func (h *Handler) reload(ctx context.Context, r request) error {
 	if err := h.ReopenLogs(ctx); err != nil {
 		return replyError(r.w, err)
 	}
-	told, err := h.Reload(ctx, r.by)
+	reply, err := h.Reload(ctx, r.by)
 	if err != nil {
 		return replyError(r.w, err)
 	}
-	for _, line := range told {
+	for _, line := range reply {
 		fmt.Fprintln(r.w, line)
 	}
 	return nil
@@ -47,11 +47,11 @@ func (h *Handler) reopen(ctx context.Context, r request) error {
 // upgrade switches to the program now on disk. The new process takes its settings from the state
 // and the file, as at every start.
 func (h *Handler) upgrade(ctx context.Context, r request) error {
-	told, err := h.Upgrade(ctx, r.by)
+	reply, err := h.Upgrade(ctx, r.by)
 	if err != nil {
 		return replyError(r.w, err)
 	}
-	fmt.Fprintln(r.w, told)
+	fmt.Fprintln(r.w, reply)
 	return nil
 }
 

@@ -18,12 +18,12 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 	back := m.revertsPeerFile(m.fileSettingsView, plan, before, m.node.View())
 	now, file := m.local.Load().Membership, plan.Local.Membership
 	if words := now.Differs(file); slices.Contains(words, "peers") || slices.Contains(words, "preempt") {
-		peers, told := m.adaptPeers(file.Peers)
+		peers, remarks := m.adaptPeers(file.Peers)
 		if err := m.node.SetPeers(peersOf(peers), file.Preempt); err != nil {
 			notes = append(notes, fmt.Sprintf("peers: %v", err)) // the rest is in force
 		} else {
 			m.log.Info("peers taken over", "peers", file.Peers, "preempt", file.Preempt, "before", now.Peers)
-			notes, now = told, mergedMembership(now, file)
+			notes, now = remarks, mergedMembership(now, file)
 		}
 	}
 	note, restart := m.readVIPs(&plan.Local)
@@ -65,18 +65,18 @@ func mergedMembership(now, file config.Membership) config.Membership {
 
 // adaptPeers adjusts a new list of peers to what this process can apply without a restart, and
 // returns notes on the rest.
-func (m *member) adaptPeers(peers []config.Peer) (all []config.Peer, told []string) {
+func (m *member) adaptPeers(peers []config.Peer) (all []config.Peer, remarks []string) {
 	all = slices.Clone(peers)
 	i := slices.IndexFunc(all, func(p config.Peer) bool { return p.Addr == m.self.Addr })
 	switch {
 	case i < 0:
-		told = append(told, fmt.Sprintf("peers: %s, this node's own address, is not among them: another address of its own counts when pen is started again; "+
+		remarks = append(remarks, fmt.Sprintf("peers: %s, this node's own address, is not among them: another address of its own counts when pen is started again; "+
 			"if it is to leave, reload the others, then stop pen here", m.self.Addr.Addr()))
 	case m.self.Witness && !all[i].Witness:
 		all[i].Witness = true
-		told = append(told, "peers: this node stays a witness until pen is started again")
+		remarks = append(remarks, "peers: this node stays a witness until pen is started again")
 	}
-	return all, told
+	return all, remarks
 }
 
 func peersOf(peers []config.Peer) (all []cluster.Peer) {
@@ -88,16 +88,16 @@ func peersOf(peers []config.Peer) (all []cluster.Peer) {
 
 // nextStartErrors returns the errors that the next start would find in those keywords, as far as
 // can be seen now. In a chroot it checks nothing, since paths differ from those at a start.
-func nextStartErrors(l *config.Local, words []string) (told []string) {
+func nextStartErrors(l *config.Local, words []string) (remarks []string) {
 	if l.Chroot != "" {
 		return nil
 	}
 	for _, p := range privilegesAsWarnings(clusterProblems(l)) {
 		if !p.Warning && slices.Contains(words, p.Keyword) {
-			told = append(told, fmt.Sprintf("%s: the next start would refuse that: %v", p.Keyword, p.Err))
+			remarks = append(remarks, fmt.Sprintf("%s: the next start would refuse that: %v", p.Keyword, p.Err))
 		}
 	}
-	return told
+	return remarks
 }
 
 // revertsPeerFile returns a warning if this reload has undone a change from another node's file, or

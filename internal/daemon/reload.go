@@ -35,7 +35,7 @@ import (
 // cluster, see keepsState. On a standalone node without data_dir the file wins, as with the
 // original ("classic"). Local settings are not in the state: for them the file always wins, as at a
 // start.
-func (d *daemon) Reload(ctx context.Context, by string) (told []string, err error) {
+func (d *daemon) Reload(ctx context.Context, by string) (reply []string, err error) {
 	file := d.local.Load().File
 	if file == "" {
 		return nil, errors.New("there is no file to read again: start with -F FILE")

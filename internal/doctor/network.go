@@ -82,14 +82,14 @@ func sharedSubnet(m *machine) (all []Finding, err error) {
 	if err != nil {
 		return nil, err
 	}
-	told := map[string]bool{}
+	reported := map[string]bool{}
 	for _, v := range vips {
 		a := v.Prefix.Addr()
 		for _, l := range links {
-			if l.Index == v.link.Index || told[l.Name] || l.subnetWith(a) < 0 || v.Link != "" && (a.Is6() || m.sysctl(l.Name, "arp_ignore") > 0) {
+			if l.Index == v.link.Index || reported[l.Name] || l.subnetWith(a) < 0 || v.Link != "" && (a.Is6() || m.sysctl(l.Name, "arp_ignore") > 0) {
 				continue
 			}
-			told[l.Name] = true
+			reported[l.Name] = true
 			f := Finding{
 				What: fmt.Sprintf("%s and %s are both in the subnet of %s", v.link.Name, l.Name, a),
 				Why:  "Linux answers ARP for the address on both, and clients learn the one or the other",

@@ -220,9 +220,9 @@ func check(args ...string) error {
 	}
 	var all []string
 	for _, e := range mistakes {
-		told := *e
-		told.Pos = config.Pos{}
-		all = append(all, told.Error())
+		shown := *e
+		shown.Pos = config.Pos{}
+		all = append(all, shown.Error())
 	}
 	return errors.New(strings.Join(all, "; "))
 }

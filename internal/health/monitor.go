@@ -72,10 +72,10 @@ type Figures struct {
 type watch[K comparable] struct {
 	key K
 	Plan
-	due   time.Time
-	at    int // in the queue; -1: it is being checked
-	late  bool
-	ended bool
+	nextCheck time.Time
+	at        int // in the queue; -1: it is being checked
+	late      bool
+	ended     bool
 
 	began time.Time // of the check that is under way
 	now   Plan      // the plan of that check
@@ -124,8 +124,8 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 			}
 		}
 		w.Plan = p
-		if latest := time.Now().Add(p.Interval); w.at >= 0 && w.due.After(latest) {
-			w.due = latest
+		if latest := time.Now().Add(p.Interval); w.at >= 0 && w.nextCheck.After(latest) {
+			w.nextCheck = latest
 			heap.Fix(&m.next, w.at)
 		}
 	}
@@ -142,7 +142,7 @@ func (m *Monitor[K]) spread(all []*watch[K]) {
 		if w.ObserveOnly {
 			pause = ObserveOnlyPause
 		}
-		if w.due = now.Add(min(pause, w.Interval/time.Duration(len(all))) * time.Duration(i)); w.at >= 0 {
+		if w.nextCheck = now.Add(min(pause, w.Interval/time.Duration(len(all))) * time.Duration(i)); w.at >= 0 {
 			heap.Fix(&m.next, w.at)
 		}
 	}
@@ -174,8 +174,8 @@ func (m *Monitor[K]) Run(ctx context.Context) {
 		case <-timer.C:
 		}
 		m.advancePolled()
-		due, wait := m.popExpired()
-		for _, w := range due {
+		expired, wait := m.popExpired()
+		for _, w := range expired {
 			m.start(ctx, w)
 		}
 		if m.polled.any() {
@@ -195,28 +195,28 @@ const minWakeInterval = 10 * time.Millisecond
 
 // popExpired returns the servers that are due, and the time until the next one is. A wait of 0
 // means that only a finished check or a call of Set can bring more.
-func (m *Monitor[K]) popExpired() (due []*watch[K], wait time.Duration) {
+func (m *Monitor[K]) popExpired() (expired []*watch[K], wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
 	for len(m.next) > 0 {
 		w := m.next[0]
-		if wait = w.due.Sub(now); wait > 0 {
-			return due, max(wait, minWakeInterval)
+		if wait = w.nextCheck.Sub(now); wait > 0 {
+			return expired, max(wait, minWakeInterval)
 		}
 		if m.running >= maxRunning {
 			if !w.late {
 				w.late = true
 				m.figures.Late++
 			}
-			return due, 0
+			return expired, 0
 		}
 		heap.Pop(&m.next)
 		m.running++
 		w.began, w.now = now, w.Plan
-		due = append(due, w)
+		expired = append(expired, w)
 	}
-	return due, 0
+	return expired, 0
 }
 
 // start begins a check.
@@ -254,7 +254,7 @@ func (m *Monitor[K]) reschedule(w *watch[K]) {
 	if w.inTransition() {
 		pause /= fastIntervalDivisor
 	}
-	w.due, w.late = w.began.Add(pause), false
+	w.nextCheck, w.late = w.began.Add(pause), false
 	heap.Push(&m.next, w)
 }
 
@@ -262,7 +262,7 @@ func (m *Monitor[K]) reschedule(w *watch[K]) {
 type queue[K comparable] []*watch[K]
 
 func (q queue[K]) Len() int           { return len(q) }
-func (q queue[K]) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
+func (q queue[K]) Less(i, j int) bool { return q[i].nextCheck.Before(q[j].nextCheck) }
 
 func (q queue[K]) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]

@@ -278,12 +278,12 @@ func (c *clientLog) put(line []byte) {
 }
 
 // EachCount calls tell with the lines written and lost, for each log that is or was in use.
-func (c *Clients) EachCount(tell func(log string, written, lost uint64)) {
+func (c *Clients) EachCount(report func(log string, written, lost uint64)) {
 	for _, g := range []*clientLog{&c.request, &c.access} {
 		written, lost := g.counts.Written.Load(), g.counts.Lost.Load()
 		if g.spool.Load() == nil && written+lost == 0 {
 			continue
 		}
-		tell(map[*clientLog]string{&c.request: "request_log", &c.access: "access_log"}[g], written, lost)
+		report(map[*clientLog]string{&c.request: "request_log", &c.access: "access_log"}[g], written, lost)
 	}
 }

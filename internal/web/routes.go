@@ -56,11 +56,11 @@ func (s *Server) routes() http.Handler {
 		return s.opts.Node.Preview(ctx, a)
 	}))
 	mux.HandleFunc("POST /api/v1/act", s.action(func(ctx context.Context, by string, a facts.Action) (string, error) {
-		told, err := s.opts.Node.Act(ctx, by, a)
+		reply, err := s.opts.Node.Act(ctx, by, a)
 		if err == nil {
 			s.actions.Add(1)
 		}
-		return told, err
+		return reply, err
 	}))
 	return mux
 }
@@ -83,14 +83,14 @@ const maxEvents = 100
 
 // events returns the latest events.
 func (s *Server) events(ctx context.Context) any {
-	var told struct {
+	var reply struct {
 		Events []facts.Event `json:"events"`
 		Silent []string      `json:"silent"` // nodes of which the refusals are missing
 	}
 	all, silent := s.opts.Node.Events(ctx)
-	told.Events = append([]facts.Event{}, all[max(0, len(all)-maxEvents):]...)
-	told.Silent = append([]string{}, silent...)
-	return told
+	reply.Events = append([]facts.Event{}, all[max(0, len(all)-maxEvents):]...)
+	reply.Silent = append([]string{}, silent...)
+	return reply
 }
 
 func answer(w http.ResponseWriter, v any) {

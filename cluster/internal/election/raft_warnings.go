@@ -92,13 +92,13 @@ func (w *LogWriter) shouldLog(kind string, now time.Time, delay time.Duration) b
 		r = repeatedLine{since: now}
 	}
 	r.last = now
-	due := now.Sub(r.since) >= delay
+	shouldLog := now.Sub(r.since) >= delay
 	if !r.loggedAt.IsZero() {
-		due = now.Sub(r.loggedAt) >= max(minRepeatInterval, r.loggedAt.Sub(r.since))
+		shouldLog = now.Sub(r.loggedAt) >= max(minRepeatInterval, r.loggedAt.Sub(r.since))
 	}
-	if due {
+	if shouldLog {
 		r.loggedAt = now
 	}
 	w.repeats[kind] = r
-	return due
+	return shouldLog
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestPapersFormatStays: with the checksum, and as they were before it.
-func TestPapersFormatStays(t *testing.T) {
+// TestNodeMetaFormatStays: with the checksum, and as they were before it.
+func TestNodeMetaFormatStays(t *testing.T) {
 	want := somePapers()
 	now, err := want.Encode()
 	must(t, err)

@@ -299,7 +299,7 @@ func (g *Gossip) aliveAt(p netip.AddrPort) bool {
 func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 	defer g.logEvents(context.WithoutCancel(ctx))
 	// Compare the encoded metadata: changes of the hello do not come through SetMeta.
-	told := g.localMeta()
+	announced := g.localMeta()
 	for {
 		select {
 		case <-g.wakeup:
@@ -308,8 +308,8 @@ func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 			return
 		}
 		g.logEvents(ctx)
-		if now := g.localMeta(); !bytes.Equal(now, told) {
-			told = now
+		if now := g.localMeta(); !bytes.Equal(now, announced) {
+			announced = now
 			_ = list.UpdateNode(metaEvery) // if nobody gets it now, it goes out with the next sync
 		}
 		select {
