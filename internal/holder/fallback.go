@@ -370,6 +370,8 @@ func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.Holding
 	case withoutQuorum(was) && f.holding == cluster.HoldsNothing && f.logged:
 		f.logged = false
 		f.log.Warn("HOLDER(fallback) ends", "why", d.Why, "alone", now.Sub(f.since).Round(time.Millisecond))
+	case withoutQuorum(was) && d.Act == cluster.ActRelease: // so soon that its beginning was not logged
+		f.log.Info("the address is not kept without a quorum", "why", d.Why)
 	case decisionChanged && f.holding == cluster.HoldsNothing && e.Holds == cluster.HoldsNothing && e.Pair && !e.Leader && (e.ProcessEnded || e.Path == "" || e.Silence > 2*f.heartbeat):
 		f.log.Info("no quorum", "fallback", d.Act, "why", d.Why)
 	}
