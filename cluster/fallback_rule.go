@@ -75,6 +75,13 @@ type PeerEvidence struct {
 	HearsUsAge time.Duration // since that message was sent
 }
 
+// MissesReplies reports whether three probes for the address, the first and the last of those ages,
+// show that the peer does not receive this node's replies and is about to take the address. They do
+// not if the peer has heard this node since the first: its wait has begun anew.
+func (e PeerEvidence) MissesReplies(firstAge, lastAge, hb time.Duration) bool {
+	return lastAge < hb && (!e.HearsUs || firstAge < e.HearsUsAge)
+}
+
 // FallbackStatus is what a node reports while it holds the address without a quorum. The zero value
 // means that it is not in fallback.
 type FallbackStatus struct {

@@ -193,7 +193,8 @@ func (s *pairSim) look(i int, now time.Time) {
 		e.Holds = HoldsQuorum
 	}
 	if last := len(n.sought) - probeCount; last >= 0 {
-		e.RepliesUnheard = now.Sub(n.sought[len(n.sought)-1]) < hb && n.sought[len(n.sought)-1].Sub(n.sought[last]) < 1200*ms
+		first, newest := n.sought[last], n.sought[len(n.sought)-1]
+		e.RepliesUnheard = newest.Sub(first) < 1200*ms && seen.MissesReplies(now.Sub(first), now.Sub(newest), hb)
 	}
 	e.Claimed = e.Holds == HoldsNothing && !n.claimed.IsZero() && now.Sub(n.claimed) < min(1500*ms, seen.Silence-hb-50*ms)
 	d := DecideFallback(e, hb)

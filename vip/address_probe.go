@@ -69,7 +69,7 @@ const (
 )
 
 // recordProbe records a probe and reports whether it is the machine's third within probeSpan.
-func (a *addressProbers) recordProbe(mac net.HardwareAddr, at time.Time) bool {
+func (a *addressProbers) recordProbe(mac net.HardwareAddr, at time.Time) (ProbeRun, bool) {
 	name := mac.String()
 	i := slices.IndexFunc(a.all, func(o addressProber) bool { return o.mac == name })
 	if i < 0 {
@@ -82,7 +82,7 @@ func (a *addressProbers) recordProbe(mac net.HardwareAddr, at time.Time) bool {
 	t := &a.all[i].probeTimes
 	copy(t[:], t[1:])
 	t[probeTimes-1] = at
-	return !t[0].IsZero() && at.Sub(t[0]) <= probeSpan
+	return ProbeRun{First: t[0], Last: at}, !t[0].IsZero() && at.Sub(t[0]) <= probeSpan
 }
 
 // forget clears a machine's probes when it claims an address. A holder probes alongside its

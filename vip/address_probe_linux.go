@@ -50,7 +50,7 @@ func (n *NetworkWatch) onAddressProbe(on string, mac net.HardwareAddr, at time.T
 			n.wakeup.Send()
 		}
 	}
-	if n.addressProbers.recordProbe(mac, at) {
-		n.repliesUnheardAt = at
+	if run, ok := n.addressProbers.recordProbe(mac, at); ok {
+		n.repeatedProbes = run
 	}
 }

@@ -24,10 +24,13 @@ type ProbeResult struct {
 	// Free means that a probe series ended within the last second, and no machine has claimed an
 	// address since that series began.
 	Free bool
-	// RepliesUnheard is when another machine last probed for an address three times within about a
-	// second, which shows that it does not hear our replies.
-	RepliesUnheard time.Time
+	// RepeatedProbes is when another machine last probed for an address three times within about a
+	// second. If they were answered, it does not hear the replies. Zero: never.
+	RepeatedProbes ProbeRun
 }
+
+// ProbeRun is when the first and the last of several probes of one machine arrived.
+type ProbeRun struct{ First, Last time.Time }
 
 // ProbeTasks selects what a NetworkWatch sends in addition to listening.
 type ProbeTasks struct {

@@ -34,23 +34,23 @@ type NetworkWatch struct {
 	kernelAddrs       []kernelAddr
 	lastHolderRequest time.Time // when watchHolder last asked
 
-	mu               sync.Mutex // guards what follows
-	gatewayLink      link       // where the gateway is; Run alone changes it
-	tasks            ProbeTasks
-	replies          gatewayReplies
-	gatewayAddr      netip.Addr       // the gateway, or the neighbour that stands in for it
-	gatewayMAC       net.HardwareAddr // from the last reply
-	noGatewayReason  string           // why there is no gatewayAddr
-	noRouter         bool             // there is no router: one of the neighbours is asked
-	ownMACs          []net.HardwareAddr
-	ownLinks         []link // of this machine; replaced, never changed
-	neighbours       neighbours
-	claimed          time.Time
-	by               net.HardwareAddr
-	free             bool
-	addressProbers   addressProbers
-	repliesUnheardAt time.Time
-	holders          map[string]*holderPresence // by link
+	mu              sync.Mutex // guards what follows
+	gatewayLink     link       // where the gateway is; Run alone changes it
+	tasks           ProbeTasks
+	replies         gatewayReplies
+	gatewayAddr     netip.Addr       // the gateway, or the neighbour that stands in for it
+	gatewayMAC      net.HardwareAddr // from the last reply
+	noGatewayReason string           // why there is no gatewayAddr
+	noRouter        bool             // there is no router: one of the neighbours is asked
+	ownMACs         []net.HardwareAddr
+	ownLinks        []link // of this machine; replaced, never changed
+	neighbours      neighbours
+	claimed         time.Time
+	by              net.HardwareAddr
+	free            bool
+	addressProbers  addressProbers
+	repeatedProbes  ProbeRun
+	holders         map[string]*holderPresence // by link
 }
 
 // NewNetworkWatch returns a NetworkWatch for the addresses of v. node is this node's cluster
@@ -79,7 +79,7 @@ func (n *NetworkWatch) Result() ProbeResult {
 	defer n.mu.Unlock()
 	s := ProbeResult{
 		Asked: n.noGatewayReason, Gateway: time.Since(n.replies.answered) < maxSteadyGap, LastAnswer: n.replies.answered, SteadySince: n.replies.steadySince, NoRouter: n.noRouter,
-		Claimed: n.claimed, ClaimedBy: n.by.String(), Free: n.free && n.tasks.Probe > 0, RepliesUnheard: n.repliesUnheardAt,
+		Claimed: n.claimed, ClaimedBy: n.by.String(), Free: n.free && n.tasks.Probe > 0, RepeatedProbes: n.repeatedProbes,
 	}
 	switch {
 	case n.gateway.None:

@@ -114,14 +114,18 @@ func TestWhoDoesNotHear(t *testing.T) {
 		var a addressProbers
 		got := 0
 		for i := range 10 {
-			if a.recordProbe(mac, time.Unix(1000, 0).Add(time.Duration(i)*every)) {
+			if run, ok := a.recordProbe(mac, time.Unix(1000, 0).Add(time.Duration(i)*every)); ok {
 				got++
+				if span := run.Last.Sub(run.First); span != 2*every {
+					t.Errorf("one probe every %v: three took %v", every, span)
+				}
 			}
 		}
 		if got != want {
 			t.Errorf("one probe every %v: %d too many of 10, want %d", every, got, want)
 		}
-		if a.forget(mac); a.recordProbe(mac, time.Unix(1010, 0)) {
+		a.forget(mac)
+		if _, ok := a.recordProbe(mac, time.Unix(1010, 0)); ok {
 			t.Error("who has the address is taken for one that wants it")
 		}
 	}

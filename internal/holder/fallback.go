@@ -246,7 +246,8 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.endGrantIfLeased(now, l)
 	e := cluster.Evidence{
 		Holds: f.holding, Eligible: eligible, Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
-		Free: net.Free, RepliesUnheard: !net.RepliesUnheard.IsZero() && now.Sub(net.RepliesUnheard) < f.heartbeat, RunningFor: now.Sub(f.runningSince), PeerEvidence: seen,
+		Free: net.Free, RunningFor: now.Sub(f.runningSince), PeerEvidence: seen,
+		RepliesUnheard: seen.MissesReplies(now.Sub(net.RepeatedProbes.First), now.Sub(net.RepeatedProbes.Last), f.heartbeat),
 	}
 	switch {
 	case l.Transferring:

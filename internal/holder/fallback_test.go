@@ -155,6 +155,35 @@ func TestAHolderWithoutAGatewayLetsGo(t *testing.T) {
 	})
 }
 
+// Two probes from the end of one partition and the first of the next one are not a peer that
+// fails to hear the replies.
+func TestAHolderYieldsOnlyToProbesSinceThePeerHeardIt(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		heardAgo time.Duration // zero: never
+		keeps    bool
+	}{
+		{"the peer has never answered", 0, false},
+		{"it answered before the first probe", 800 * time.Millisecond, false},
+		{"it answered between the probes", 400 * time.Millisecond, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			alongside(t, func(p *two, f *Fallback) {
+				p.set(leaseOf(5, time.Second))
+				time.Sleep(5 * time.Second)
+				p.change(func() {
+					p.net.RepeatedProbes = vip.ProbeRun{First: time.Now().Add(-700 * time.Millisecond), Last: time.Now()}
+					p.seen.HearsUs, p.seen.HearsUsAge = c.heardAgo > 0, c.heardAgo
+				})
+				time.Sleep(checkNoQuorum + time.Millisecond)
+				if on, d, _ := f.Status(); on != c.keeps {
+					t.Errorf("holds %t (%s), want %t", on, d.Why, c.keeps)
+				}
+			})
+		})
+	}
+}
+
 func TestVotesStayShutUntilTheAddressIsGone(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.set(leaseOf(5, time.Second))
