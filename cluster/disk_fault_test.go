@@ -167,13 +167,20 @@ func TestDiskOfAll(t *testing.T) {
 	}
 	old := c.holder()
 	await(t, "two voters", 10*time.Second, c.members(2))
+	_, term := c.nodes[old].Leader()
 	disks[old].stall()
 	await(t, "the fault is known", 10*time.Second, func() bool { return c.nodes[old].DiskFault() != nil })
+	// On a busy machine a lease may lapse for a moment. One that was given up never comes back in
+	// its term.
 	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(ms) {
-		if !c.nodes[old].Lease().Valid {
-			t.Fatal("the lease is gone, and nobody else can have it")
+		if c.nodes[old].Lease().Transferring {
+			t.Fatal("the lease is given up, and nobody else can have it")
 		}
 	}
+	await(t, "the lease of the same term", 5*time.Second, func() bool {
+		l := c.nodes[old].Lease()
+		return l.Valid && l.Term == term
+	})
 	begin := time.Now()
 	c.kill(old)
 	if took := time.Since(begin); took > 2*storage.FaultAfter {

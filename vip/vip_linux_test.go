@@ -78,7 +78,9 @@ func TestNothingIsAnnouncedBeforeItWorks(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
 	e := l.listen()
-	a.start("10.9.0.100/24")
+	// A fence of 100 ms lapses on a busy machine, and that loses a SYN too.
+	a.do(line{Do: "config", Vips: []string{"10.9.0.100/24"}, Name: "lab", Lease: time.Second})
+	a.until("ready", func(s State) bool { return s.Fences == Fences{true, true} && s.Carrier })
 	for term := range uint64(8) {
 		before := len(e.claims(a, vip4, true))
 		a.hold(term+1, time.Second)
