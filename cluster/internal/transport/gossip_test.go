@@ -308,8 +308,10 @@ func TestNodesMeetWhileTheKeyIsChanged(t *testing.T) {
 			change(i, testKey(2), testKey(1))
 		}
 		for i, n := range nodes {
-			if len(n.Refused()) != 0 {
-				t.Errorf("n%d refused %+v", i+1, n.Refused())
+			for _, r := range n.Refused() {
+				if r.Reason != Closed { // by a node that was stopped in the middle of a handshake
+					t.Errorf("n%d refused %+v", i+1, r)
+				}
 			}
 		}
 		for i := range nodes {
