@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -117,16 +118,19 @@ func (s *suite) ask(t testing.TB, n *lab.Node, words ...string) string {
 // holds the address, and that is the one that clients are answered through.
 func (s *suite) well(t testing.TB) {
 	t.Helper()
-	holder := ""
 	why := "?"
 	if !rig.Eventually(30*time.Second, func() bool {
-		holder, why = s.agreed(t.Context())
+		var holder string
+		if holder, why = s.agreed(t.Context()); why != "" {
+			return false
+		}
+		// A holder by fallback may give way to a longer log between the two looks.
+		if got := s.holder(t); !strings.HasPrefix(holder, got.Addr.String()) {
+			why = fmt.Sprintf("clients are answered through %s, and status says that %s holds the address", got.Name, holder)
+		}
 		return why == ""
 	}) {
 		t.Fatalf("the cluster is not well: %s", why)
-	}
-	if got := s.holder(t); !strings.HasPrefix(holder, got.Addr.String()) {
-		t.Fatalf("clients are answered through %s, and status says that %s holds the address", got.Name, holder)
 	}
 }
 
