@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,6 +32,9 @@ type Health struct {
 	// retrying is set once the stores are open. Before that an error is returned instead of
 	// retried, and the node does not start.
 	retrying atomic.Bool
+	// finishing counts the changes of several steps that are under way. Even after Close each of
+	// their steps is tried once.
+	finishing atomic.Int32
 
 	mu           sync.Mutex    // guards what follows
 	stopped      chan struct{} // closed when the node ends
@@ -65,7 +67,7 @@ func NewHealth(dir string, log *slog.Logger) *Health {
 	return &Health{dir: dir, log: log, stopped: make(chan struct{}), ops: map[*diskOp]bool{}, lastSuccess: time.Now()}
 }
 
-// Close stops all retries: from now on disk operations return errors.
+// Close stops all retries: from now on disk operations return errors, but see finishing.
 func (h *Health) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -105,17 +107,10 @@ func (h *Health) run(op, path string, do func() error) error {
 	h.ops[d] = true
 	h.mu.Unlock()
 	defer h.finish(d)
-	pause := time.NewTimer(0)
-	defer pause.Stop()
+	if h.closed() && h.finishing.Load() == 0 {
+		return os.ErrClosed
+	}
 	for {
-		select {
-		case <-h.done():
-			return cmp.Or(d.err, os.ErrClosed)
-		case <-pause.C:
-		}
-		if h.closed() {
-			return cmp.Or(d.err, os.ErrClosed)
-		}
 		err := h.attempt(op, path, do)
 		if err == nil {
 			h.mu.Lock()
@@ -134,7 +129,13 @@ func (h *Health) run(op, path string, do func() error) error {
 			h.log.Error("disk write failed: this node can not vote or lead until a retry succeeds",
 				"do", op, "file", path, "err", err, "remedy", remedy(err))
 		}
-		pause.Reset(diskRetry)
+		select {
+		case <-h.done():
+		case <-time.After(diskRetry):
+		}
+		if h.closed() {
+			return err
+		}
 	}
 }
 

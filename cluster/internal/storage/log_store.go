@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -34,6 +35,10 @@ type walStore struct {
 	meta      *logMeta
 	hardState *hardStateFile
 	health    *Health
+
+	// halfTruncated is set when a truncation has failed: the log on disk may be shorter than
+	// LastIndex says.
+	halfTruncated atomic.Bool
 }
 
 // OpenLog opens the log in a directory, which is made if need be. A damaged one is an error.
@@ -64,8 +69,11 @@ func openWAL(dir string, h *Health, logger hclog.Logger) (_ *walStore, err error
 	if err = errors.Join(s.meta.checkFiles(dir), checkLog(dir, s.meta.state(), unfinished)); err != nil {
 		return nil, err
 	}
-	s.WAL, err = wal.Open(dir, wal.WithMetaStore(s.meta), wal.WithSegmentFiler(walsegment.NewFiler(dir, retryFS{walfs.New(), h, s.meta.recordUse})),
-		wal.WithSegmentSize(segmentBytes), wal.WithLogger(logger))
+	files := walsegment.NewFiler(dir, retryFS{walfs.New(), h, s.meta.recordUse})
+	if err = finishRotation(dir, s.meta, files); err != nil {
+		return nil, err
+	}
+	s.WAL, err = wal.Open(dir, wal.WithMetaStore(s.meta), wal.WithSegmentFiler(files), wal.WithSegmentSize(segmentBytes), wal.WithLogger(logger))
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +92,7 @@ func openWAL(dir string, h *Health, logger hclog.Logger) (_ *walStore, err error
 // Close waits for writes in progress, and stops retrying failed ones.
 func (w *walStore) Close() error {
 	last, err := w.LastIndex()
-	if err == nil && w.health.Fault(time.Now()) == nil {
+	if err == nil && !w.halfTruncated.Load() && w.health.Fault(time.Now()) == nil {
 		err = w.meta.recordClose(last)
 	}
 	w.health.Close()
@@ -103,6 +111,22 @@ func (w *walStore) close() error {
 		errs = append(errs, w.meta.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// DeleteRange implements raft.LogStore. A truncation has several steps, and raft-wal's memory does
+// not match the disk between them. So the end of raft does not interrupt one while the disk works:
+// this process may use the log again.
+func (w *walStore) DeleteRange(first, last uint64) error {
+	if w.health.closed() {
+		return os.ErrClosed
+	}
+	w.health.finishing.Add(1)
+	defer w.health.finishing.Add(-1)
+	err := w.WAL.DeleteRange(first, last)
+	if err != nil {
+		w.halfTruncated.Store(true)
+	}
+	return err
 }
 
 // Set implements raft.StableStore.
