@@ -179,7 +179,7 @@ func TestADirectServiceComesBack(t *testing.T) {
 	if out := n.tell("no service d"); out != "" {
 		t.Errorf("no service d: %q", out)
 	}
-	if got := s.whose(client4(0)); got == "s1" {
+	if !rig.Eventually(rig.Patience, func() bool { return !served() }) { // the forwarder follows a moment later
 		t.Error("served without a service")
 	}
 	if out := n.tell("reload"); !strings.HasPrefix(out, "+ service d\n") {
