@@ -97,7 +97,8 @@ func newPlayer(t *testing.T, bin string, nodes int) *player {
 	var table string
 	if !rig.Eventually(3*rig.Patience, func() bool {
 		table = p.ask(t, l.Nodes[0], "cluster")
-		return strings.Count(table, " yes ") == nodes && strings.Count(table, " voter ") == nodes && strings.Contains(table, "HOLDER(quorum)")
+		// The version comes by gossip, later than the rest.
+		return strings.Count(table, " yes unknown same") == nodes && strings.Count(table, " voter ") == nodes && strings.Contains(table, "HOLDER(quorum)")
 	}) {
 		t.Fatalf("no cluster of %d:\n%s\n%s", nodes, table, c.Pen(l.Nodes[0]).Log())
 	}
@@ -160,7 +161,8 @@ var masks = []struct {
 }{
 	{regexp.MustCompile(`\b(\d+m)?\d+(\.\d+)? ?(ms|µs|s)\b`), "~"},
 	{regexp.MustCompile(`\b(term|moves|changes|entry|clients|state level) \d+`), "$1 ~"},
-	{regexp.MustCompile(`the last from \S+ to \S+ (.*): .*`), "the last from ~ to ~ $1: ~"},
+	// Whether the address has moved depends on who was elected first.
+	{regexp.MustCompile(`moves ~(, the last from \S+ to \S+ ~ ago in term ~: .*| since this node started)`), "moves ~"},
 	{regexp.MustCompile(`to pen\d and takes it back; pen\d`), "to ~ and takes it back; ~"},
 	{regexp.MustCompile(`\d+ of \d+ connects`), "~ of ~ connects"},
 	{regexp.MustCompile(`(settings|table) [0-9a-f]{16}`), "$1 ~"},
