@@ -84,7 +84,7 @@ type Config struct {
 // Handler carries out the commands of the control port.
 type Handler struct {
 	Config
-	reporter        reporter
+	kind            nodeKind
 	restorer        *restorer
 	rehearsalClient *rehearsalClient
 	fileDiff        fileDiffCache
@@ -99,9 +99,9 @@ type Handler struct {
 // New returns a handler that can answer at once. Background work waits for Run.
 func New(c Config) *Handler {
 	h := &Handler{Config: c}
-	h.reporter = standaloneReporter{h}
+	h.kind = standaloneNode{h}
 	if c.Node != nil {
-		h.reporter = memberReporter{h}
+		h.kind = memberNode{h}
 	}
 	h.restorer = newRestorer(h.recordClients, c.Log)
 	h.rehearsalClient = newRehearsalClient(h.isVirtual)

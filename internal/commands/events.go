@@ -51,7 +51,7 @@ func (h *Handler) events(ctx context.Context, r request) error {
 // Events returns the recent events of all nodes, the newest last. silent lists the nodes whose
 // refusals are missing.
 func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []string) {
-	ofNodes, silent := h.reporter.nodeEvents(ctx)
+	ofNodes, silent := h.kind.nodeEvents(ctx)
 	all = slices.Concat(h.transitions.list(), h.settingEvents(), ofNodes)
 	for i := range all {
 		all[i].Time = all[i].Time.Local()                        // other nodes may be in another zone
@@ -61,7 +61,7 @@ func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []strin
 	return all, silent
 }
 
-func (m memberReporter) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
+func (m memberNode) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
 	s := m.clusterStatus()
 	theirs, silent := m.refusalsOfOthers(ctx, s)
 	return slices.Concat(m.moveEvents(s), m.refusalEvents(s.name(s.Self.String())), theirs), silent

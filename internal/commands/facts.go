@@ -55,13 +55,13 @@ func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
 			n.Services = append(n.Services, h.serviceFacts(s))
 		}
 	}
-	c := h.reporter.addClusterFacts(n)
+	c := h.kind.addClusterFacts(n)
 	n.FiguresOf = n.Name
 	n.Problems = problems(n, c)
 	return n, c
 }
 
-func (m memberReporter) addClusterFacts(n *facts.Node) *clusterStatus {
+func (m memberNode) addClusterFacts(n *facts.Node) *clusterStatus {
 	c := m.clusterStatus()
 	n.Name, n.Cluster = c.name(c.Self.String()), c.facts(m.Local())
 	if c.Address != nil && c.Holder == "" {

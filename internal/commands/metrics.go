@@ -28,10 +28,10 @@ func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 	}
 	h.upkeepMetrics(set)
 	h.processFigures(set.Sink("pen_"))
-	h.reporter.addClusterMetrics(set)
+	h.kind.addClusterMetrics(set)
 }
 
-func (m memberReporter) addClusterMetrics(set *metrics.Set) {
+func (m memberNode) addClusterMetrics(set *metrics.Set) {
 	self := m.Holding()
 	m.clusterStatus().collectMetrics(set, &self)
 }

@@ -39,7 +39,7 @@ func (h *Handler) standbyNote() string {
 	return "figures of " + s.name(s.Self.String()) + ", which stands by; " + s.holderName()
 }
 
-func (m memberReporter) roleText() string {
+func (m memberNode) roleText() string {
 	if whose := m.standbyNote(); whose != "" {
 		return whose
 	}
@@ -58,7 +58,7 @@ func (m memberReporter) roleText() string {
 	return text
 }
 
-func (m memberReporter) statusLine() string { return m.clusterStatus().statusLine(m.Holding()) }
+func (m memberNode) statusLine() string { return m.clusterStatus().statusLine(m.Holding()) }
 
 // statusLine describes self for the service manager. The role decides what is said, so that the
 // line agrees with the log and `notify`.
@@ -82,14 +82,14 @@ func (s *clusterStatus) statusLine(self Holding) string {
 	return "stands by; " + s.holderName()
 }
 
-func (m memberReporter) holderText() (string, error) {
+func (m memberNode) holderText() (string, error) {
 	if m.Holding().Status.Holding {
 		return "this node holds the address", nil
 	}
 	return "", errors.New(m.clusterStatus().holderName())
 }
 
-func (m memberReporter) checkQuorum() error {
+func (m memberNode) checkQuorum() error {
 	s := m.clusterStatus()
 	if s.NotMemberReason != "" || s.Voters == 0 || !s.Quorum && (s.Alone == nil || !s.Alone.Holder) {
 		return errors.New(s.quorum())

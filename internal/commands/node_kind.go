@@ -7,8 +7,8 @@ import (
 	"pen/internal/metrics"
 )
 
-// reporter is the part of reports that differs between a standalone node and a cluster member.
-type reporter interface {
+// nodeKind is the part of the commands that differs between a standalone node and a cluster member.
+type nodeKind interface {
 	// roleText describes the node's role for the status page, and how much affinity would be lost
 	// if it died now.
 	roleText() string
@@ -27,30 +27,30 @@ type reporter interface {
 	addClusterMetrics(*metrics.Set)
 }
 
-// memberReporter is the reporter of a cluster member. Its methods are in the files of their topics.
-type memberReporter struct{ *Handler }
+// memberNode is the nodeKind of a cluster member. Its methods are in the files of their topics.
+type memberNode struct{ *Handler }
 
-// standaloneReporter is the reporter of a node without a cluster.
-type standaloneReporter struct{ *Handler }
+// standaloneNode is the nodeKind of a node without a cluster.
+type standaloneNode struct{ *Handler }
 
-func (standaloneReporter) roleText() string { return "" }
+func (standaloneNode) roleText() string { return "" }
 
-func (standaloneReporter) statusLine() string { return "serving" }
+func (standaloneNode) statusLine() string { return "serving" }
 
-func (standaloneReporter) holderText() (string, error) { return "this node stands alone", nil }
+func (standaloneNode) holderText() (string, error) { return "this node stands alone", nil }
 
-func (standaloneReporter) checkQuorum() error { return nil }
+func (standaloneNode) checkQuorum() error { return nil }
 
-func (s standaloneReporter) nodeEvents(context.Context) (all []facts.Event, silent []string) {
+func (s standaloneNode) nodeEvents(context.Context) (all []facts.Event, silent []string) {
 	return s.refusalEvents(""), nil
 }
 
-func (standaloneReporter) addClusterFacts(*facts.Node) *clusterStatus { return nil }
+func (standaloneNode) addClusterFacts(*facts.Node) *clusterStatus { return nil }
 
-func (standaloneReporter) addClusterMetrics(*metrics.Set) {}
+func (standaloneNode) addClusterMetrics(*metrics.Set) {}
 
 // StatusLine returns the one-line status for the service manager.
-func (h *Handler) StatusLine() string { return h.reporter.statusLine() }
+func (h *Handler) StatusLine() string { return h.kind.statusLine() }
 
 // ReadyText answers /readyz: it returns an error unless this node knows the settings and, in a
 // cluster, has a quorum or holds the addresses by fallback.
@@ -58,7 +58,7 @@ func (h *Handler) ReadyText() (string, error) {
 	if err := h.Ready(); err != nil {
 		return "", err
 	}
-	if err := h.reporter.checkQuorum(); err != nil {
+	if err := h.kind.checkQuorum(); err != nil {
 		return "", err
 	}
 	return "ready", nil
@@ -66,4 +66,4 @@ func (h *Handler) ReadyText() (string, error) {
 
 // HolderText answers /holder: it returns an error unless this node holds the virtual addresses. A
 // standalone node counts as holder.
-func (h *Handler) HolderText() (string, error) { return h.reporter.holderText() }
+func (h *Handler) HolderText() (string, error) { return h.kind.holderText() }
