@@ -22,6 +22,7 @@ import (
 	"pen/internal/doctor"
 	"pen/internal/facts"
 	"pen/internal/metrics"
+	"pen/internal/self"
 	"pen/proxy"
 	"pen/state"
 )
@@ -100,12 +101,12 @@ type Handler struct {
 func New(c Config) *Handler {
 	h := &Handler{Config: c}
 	h.kind = standaloneNode{h}
+	h.doctor = doctor.New(doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name()})
 	if c.Node != nil {
-		h.kind = memberNode{h}
+		h.kind, h.doctor.Cluster = memberNode{h}, c.Node
 	}
 	h.restorer = newRestorer(h.recordClients, c.Log)
 	h.rehearsalClient = newRehearsalClient(h.isVirtual)
-	h.doctor = h.newDoctor()
 	return h
 }
 
@@ -281,9 +282,10 @@ func (h *Handler) execute(ctx context.Context, r request) error {
 
 // refusal returns an error if the command can not be carried out on this node, or not now.
 func (h *Handler) refusal(r request, word word) error {
+	if err := h.kind.checkClustered(); err != nil && (word.clustered || r.force) {
+		return err
+	}
 	switch {
-	case h.Node == nil && (word.clustered || r.force):
-		return errNotClustered
 	case r.force && r.Keyword.Kind != config.KindReplicated:
 		return errNoForce
 	case r.force:

@@ -42,12 +42,9 @@ func (h *Handler) diff(ctx context.Context, r request) error {
 func (h *Handler) fileOf(ctx context.Context, node string) (*state.View, error) {
 	var b []byte
 	var err error
-	switch {
-	case node == "":
+	if node == "" {
 		b, err = h.FileSettings(ctx, nil)
-	case h.Node == nil:
-		err = errNotClustered
-	default:
+	} else if err = h.kind.checkClustered(); err == nil {
 		b, err = h.Node.Query(ctx, node, askFile)
 	}
 	if err != nil {

@@ -1,21 +1,6 @@
 package commands
 
-import (
-	"context"
-
-	"pen/internal/doctor"
-	"pen/internal/self"
-)
-
-// newDoctor creates the doctor, which finds what keeps this node or its cluster from working as
-// configured.
-func (h *Handler) newDoctor() *doctor.Doctor {
-	c := doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name()}
-	if h.Node != nil {
-		c.Cluster = h.Node
-	}
-	return doctor.New(c)
-}
+import "context"
 
 // examine answers `doctor`.
 func (h *Handler) examine(ctx context.Context, r request) error {

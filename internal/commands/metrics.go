@@ -32,8 +32,9 @@ func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 }
 
 func (m memberNode) addClusterMetrics(set *metrics.Set) {
-	self := m.Holding()
+	self, l := m.Holding(), m.Local()
 	m.clusterStatus().collectMetrics(set, &self)
+	set.Add(metrics.Gauge, "pen_cluster_addresses", "Virtual addresses of the cluster.", float64(len(l.VIPs)), metrics.Label{Name: "cluster", Value: l.Cluster})
 }
 
 // serversMetrics reports the servers of a service: the regular ones by slot number, then the
@@ -209,12 +210,8 @@ func (s *clusterStatus) remaining(self *Holding) float64 {
 	return max(self.Lease.Until.Sub(s.Now).Seconds(), 0)
 }
 
-// upkeepMetrics reports what runs out without maintenance: disk space and certificates. It also
-// reports the number of virtual addresses.
+// upkeepMetrics reports what runs out without maintenance: disk space and certificates.
 func (h *Handler) upkeepMetrics(set *metrics.Set) {
-	if l := h.Local(); l.Clustered() {
-		set.Add(metrics.Gauge, "pen_cluster_addresses", "Virtual addresses of the cluster.", float64(len(l.VIPs)), metrics.Label{Name: "cluster", Value: l.Cluster})
-	}
 	if dir := h.Local().DataDir; dir != "" {
 		if free, size, ok := durable.Space(dir); ok {
 			set.Add(metrics.Gauge, "pen_data_dir_free_bytes", "What can still be written to the disk of data_dir.", float64(free))

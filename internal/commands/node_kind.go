@@ -5,10 +5,25 @@ import (
 
 	"pen/internal/facts"
 	"pen/internal/metrics"
+	"pen/state"
 )
 
 // nodeKind is the part of the commands that differs between a standalone node and a cluster member.
 type nodeKind interface {
+	// checkClustered returns errNotClustered on a standalone node.
+	checkClustered() error
+	// seesAllClients reports whether this node is the only one with clients.
+	seesAllClients() bool
+	// countOnOthers forwards a command about a server to the other nodes that have clients. It
+	// returns the sum of their connections, and the nodes that did not answer.
+	countOnOthers(context.Context, request) (conns int, silent []string)
+	// agreeOnFile returns an error unless the files of all live nodes agree with mine. silent lists
+	// the nodes that are not heard.
+	agreeOnFile(ctx context.Context, mine *state.View) (silent []string, err error)
+	// raiseLevelOp returns the operation that raises the state level as part of a change, or an
+	// error that says what the level waits for.
+	raiseLevelOp(state.Level) (state.Op, error)
+
 	// roleText describes the node's role for the status page, and how much affinity would be lost
 	// if it died now.
 	roleText() string
@@ -30,8 +45,22 @@ type nodeKind interface {
 // memberNode is the nodeKind of a cluster member. Its methods are in the files of their topics.
 type memberNode struct{ *Handler }
 
+func (memberNode) checkClustered() error { return nil }
+
 // standaloneNode is the nodeKind of a node without a cluster.
 type standaloneNode struct{ *Handler }
+
+func (standaloneNode) checkClustered() error { return errNotClustered }
+
+func (standaloneNode) seesAllClients() bool { return true }
+
+func (standaloneNode) countOnOthers(context.Context, request) (int, []string) { return 0, nil }
+
+func (standaloneNode) agreeOnFile(context.Context, *state.View) ([]string, error) { return nil, nil }
+
+func (standaloneNode) raiseLevelOp(l state.Level) (state.Op, error) {
+	return state.SetLevel{Level: l}, nil
+}
 
 func (standaloneNode) roleText() string { return "" }
 

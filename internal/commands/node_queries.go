@@ -44,30 +44,29 @@ func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 // connsInReply finds how many connections a server has, or how many were closed.
 var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
 
-// countOnOthers forwards a command about a server to the other live nodes of a cluster without
-// virtual addresses, where all nodes have clients. It returns the sum of their connections, and the
-// nodes that did not answer.
-func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
-	if r.forwarded || h.Node == nil || h.Holding().VIP {
+// countOnOthers asks the other live nodes if the cluster has no virtual addresses: then all nodes
+// have clients.
+func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
+	if r.forwarded || m.Holding().VIP {
 		return 0, nil
 	}
-	s := h.clusterStatus()
+	s := m.clusterStatus()
 	var mu sync.Mutex // guards the results
 	var asking sync.WaitGroup
 	for i := range s.Members {
-		m := &s.Members[i]
-		if m.Self || !m.Alive || m.Role == "witness" {
+		o := &s.Members[i]
+		if o.Self || !o.Alive || o.Role == "witness" {
 			continue
 		}
 		asking.Go(func() {
-			reply, err := h.Node.Query(ctx, m.ID.String(), queryHolder+h.Author(r.by)+"\n"+r.Text)
+			reply, err := m.Node.Query(ctx, o.ID.String(), queryHolder+m.Author(r.by)+"\n"+r.Text)
 			mu.Lock()
 			defer mu.Unlock()
 			if found := connsInReply.FindSubmatch(reply); err == nil && found != nil {
 				n, _ := strconv.Atoi(string(found[1]))
 				conns += n
 			} else {
-				silent = append(silent, s.nameOf(m))
+				silent = append(silent, s.nameOf(o))
 			}
 		})
 	}

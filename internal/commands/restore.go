@@ -50,11 +50,12 @@ func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) 
 	changes, clients, left := len(ops), 0, 0
 	var later []batch
 	if head.Clients {
-		if have.Level() < 2 && h.Node != nil {
-			return "", fmt.Errorf("%s: known clients can not be restored yet: %s", path, h.levelText())
-		}
 		if have.Level() < 2 {
-			ops = append(ops, state.SetLevel{Level: 2})
+			raise, err := h.kind.raiseLevelOp(2)
+			if err != nil {
+				return "", fmt.Errorf("%s: known clients can not be restored yet: %w", path, err)
+			}
+			ops = append(ops, raise)
 		}
 		var known []state.Op
 		known, clients, left = knownClients(v, backupMax)

@@ -110,7 +110,7 @@ func (h *Handler) NoteView() {
 			srv := s.Server(id.server)
 			return id.service == s.Name && (srv == nil || *srv == (state.Server{}))
 		})
-		if h.Node == nil || h.holdsAddresses() {
+		if h.kind.seesAllClients() {
 			continue
 		}
 		for i := range s.Servers {
@@ -131,9 +131,8 @@ func isDown(s *state.Service, srv *state.Server) bool {
 	return srv.Down.Since != 0 || s.Blacklist > 0 && (srv.FailedAt != 0 || srv.Silent.Since != 0)
 }
 
-// holdsAddresses reports whether this node holds the addresses, and so is the only one with
-// clients.
-func (h *Handler) holdsAddresses() bool {
-	self := h.Holding()
+// seesAllClients reports whether this node holds the addresses.
+func (m memberNode) seesAllClients() bool {
+	self := m.Holding()
 	return self.VIP && self.Role.Holds()
 }

@@ -2,8 +2,11 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+
+	"pen/state"
 )
 
 // raiseLevel is `cluster level`.
@@ -13,6 +16,11 @@ func (h *Handler) raiseLevel(ctx context.Context, r request) error {
 		fmt.Fprintf(r.w, "state level %d\n", level)
 	}
 	return h.finishClusterCommand(r, err)
+}
+
+// raiseLevelOp refuses: only the leader raises the level, once all nodes support it.
+func (m memberNode) raiseLevelOp(state.Level) (state.Op, error) {
+	return nil, errors.New(m.levelText())
 }
 
 // levelText describes the state level, and why it has not risen.

@@ -84,8 +84,8 @@ func openConnsText(connections int) string {
 }
 
 func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, error) {
-	if h.Node == nil {
-		return planned{}, errNotClustered
+	if err := h.kind.checkClustered(); err != nil {
+		return planned{}, err
 	}
 	n := h.Facts(ctx)
 	c, to := n.Cluster, "the best standby"
