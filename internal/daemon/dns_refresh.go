@@ -38,13 +38,11 @@ func addressUpdatesLevel1(moves []state.Op) []state.Op {
 }
 
 // trackUnresolved logs the names that had no address at the start, and has them retried until they
-// have one. In a cluster the leader does that, from the replicated settings.
+// have one.
 func (d *daemon) trackUnresolved(all []config.UnresolvedName) {
 	for _, n := range all {
 		d.log.Warn("a name has no address: the last one that is known counts, if there is one, until it has",
 			"name", n.Name, "at", n.Pos.String(), "err", n.Err)
-		if !d.local.Load().Clustered() {
-			d.dnsRefresher.Retry(n.Name)
-		}
+		d.node.retryName(d.dnsRefresher, n.Name)
 	}
 }

@@ -18,16 +18,12 @@ import (
 // fileSettings computes the settings that the files and the command line ask for, and which changes
 // of the state follow from them.
 type fileSettings struct {
-	line   *config.CommandLine
-	state  interface{ View() *state.View }
-	clock  *state.Clock
-	member *memberSettings // nil on a standalone node
-}
+	line  *config.CommandLine
+	state interface{ View() *state.View }
+	clock *state.Clock
+	node  node
 
-// memberSettings is a cluster member's progress in getting its settings.
-type memberSettings struct {
-	known   func() bool // whether the cluster's settings are known here
-	raising atomic.Bool // the limits of its new services are being set, see applyNewServiceLimits
+	raising atomic.Bool // the limits of a new cluster's services are being set, see applyNewServiceLimits
 }
 
 // seed returns the command that merges the files and the command line into the state. A state that

@@ -16,6 +16,7 @@ import (
 	"pen/cluster"
 	"pen/internal/config"
 	"pen/internal/direct"
+	"pen/internal/dns"
 	"pen/internal/holder"
 	"pen/internal/notify"
 	"pen/internal/reach"
@@ -86,7 +87,6 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	m.fileVIPs.Store(&local.VIPs)
 	m.holds, m.stop = context.WithCancel(context.Background())
 	m.roles.OnChange = m.roleChanged
-	m.file.member = &memberSettings{known: func() bool { return m.ready() == nil }}
 	if m.self, err = self.Of(local); err != nil {
 		return nil, err
 	}
@@ -307,3 +307,6 @@ func (m *member) recordsObservations() bool {
 	l := m.node.Lease()
 	return l.Valid && l.CaughtUp && m.ready() == nil
 }
+
+// retryName leaves that to the leader, which looks up the names in the replicated settings.
+func (m *member) retryName(*dns.Refresher, string) {}

@@ -109,8 +109,8 @@ func (m *member) applyNewServiceLimits(ctx context.Context) {
 		case <-views:
 		}
 	}
-	m.file.member.raising.Store(true)
-	defer m.file.member.raising.Store(false)
+	m.file.raising.Store(true)
+	defer m.file.raising.Store(false)
 	if err := m.seedCluster(ctx); err != nil {
 		m.log.Warn("new services keep the limits of old ones", "err", err)
 	}

@@ -9,12 +9,17 @@ import (
 	"time"
 
 	"pen/internal/holder"
+	"pen/internal/standalone"
 	"pen/internal/wait"
 )
 
 // A cluster member is upgraded by a restart: two processes must never share a vote, and the other
 // nodes serve meanwhile. It requests a restart permit, transfers the addresses, and restarts.
 // Without a permit it keeps running, logs why, and retries.
+
+func (m *member) takeoverStore() (*standalone.Store, error) {
+	return nil, errors.New("a member of a cluster is not taken over: two processes would share a vote; see the word upgrade")
+}
 
 // upgradeRetry is the interval between requests for a restart permit.
 const upgradeRetry = 2 * time.Second

@@ -13,14 +13,14 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 	have, usual := f.state.View(), state.Defaults()
 	usual.Hash = state.HashOn // of clusters, at the first level
 	fresh := len(have.Seed) == 0
-	unsettled := fresh || f.member != nil && !f.member.known() // see applyNewServiceLimits
+	unsettled := fresh || f.node.ready() != nil // see applyNewServiceLimits
 	hasOldDefault := func(v *state.View, s state.Set) bool {
 		service := v.Service(s.Service)
 		return service != nil && service.Get(s.Option) == usual.Get(s.Option)
 	}
 	var ops []state.Op
 	for _, s := range plan.DefaultLimits {
-		young := fresh || f.member != nil && f.member.raising.Load() && hasOldDefault(have, s)
+		young := fresh || f.raising.Load() && hasOldDefault(have, s)
 		if (young || !hasOldDefault(before, s)) && f.supportsSetting(s) {
 			ops = append(ops, s)
 		}
@@ -50,11 +50,7 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 // supportsSetting reports whether the state level allows an operation. On a standalone node it
 // always does, since that raises the level as needed.
 func (f *fileSettings) supportsSetting(o state.Op) bool {
-	level := state.NewestLevel
-	if f.member != nil {
-		level = f.state.View().Level()
-	}
-	return state.RequiredLevel([]state.Op{o}) <= level
+	return state.RequiredLevel([]state.Op{o}) <= f.node.usableLevel()
 }
 
 // seedFor returns the operation that records a plan, after withNewServiceLimits, as the seed.

@@ -31,6 +31,22 @@ func (m memory) Apply(c state.Command) state.Result {
 	return state.Result{Err: errors.Join(res.Err, err)}
 }
 
+// memberOf is a cluster member with that state, as far as fileSettings needs one.
+type memberOf struct {
+	node
+	state memory
+	known bool // it knows the cluster's settings
+}
+
+func (m memberOf) usableLevel() state.Level { return m.state.View().Level() }
+
+func (m memberOf) ready() error {
+	if m.known {
+		return nil
+	}
+	return errNoLeaderYet
+}
+
 // planned is what a file asks for.
 func planned(t *testing.T, text string) (*config.Plan, error) {
 	t.Helper()
@@ -66,7 +82,7 @@ func TestNewServicesTakeWhatTheNodeAllows(t *testing.T) {
 		},
 	} {
 		machine := newMemory(t)
-		f := &fileSettings{state: machine}
+		f := &fileSettings{state: machine, node: alone{}}
 		for _, step := range steps {
 			text, aged := strings.CutPrefix(step[0], old)
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")
@@ -103,7 +119,7 @@ func TestNewServicesTakeWhatTheNodeAllows(t *testing.T) {
 // A cluster begins at a level that does not know the new limits: they come when it has risen.
 func TestAYoungClusterGetsTheLimitsOfNewServices(t *testing.T) {
 	machine := newMemory(t)
-	f := &fileSettings{state: machine, member: &memberSettings{known: func() bool { return false }}}
+	f := &fileSettings{state: machine, node: memberOf{state: machine}}
 	plan, err := planned(t, "listen 80\n")
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +136,7 @@ func TestAYoungClusterGetsTheLimitsOfNewServices(t *testing.T) {
 			t.Errorf("conn_max %d, want %d", got, want)
 		}
 		if machine.View().Level() == state.NewestLevel {
-			f.member.raising.Store(true)
+			f.raising.Store(true)
 		}
 		machine.Apply(state.Command{Ops: []state.Op{state.SetLevel{Level: state.NewestLevel}}})
 	}
@@ -129,7 +145,7 @@ func TestAYoungClusterGetsTheLimitsOfNewServices(t *testing.T) {
 // TestAYoungClusterGetsTheNamesOfServers: not before all nodes can read them.
 func TestAYoungClusterGetsTheNamesOfServers(t *testing.T) {
 	machine := newMemory(t)
-	f := &fileSettings{state: machine, member: &memberSettings{known: func() bool { return false }}}
+	f := &fileSettings{state: machine, node: memberOf{state: machine}}
 	plan, err := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80 name web1\n")
 	if err != nil {
 		t.Fatal(err)
@@ -168,7 +184,7 @@ func TestWeightsOfAFileTakeNobodyOut(t *testing.T) {
 		},
 	} {
 		machine := newMemory(t)
-		f := &fileSettings{state: machine}
+		f := &fileSettings{state: machine, node: alone{}}
 		for _, step := range steps {
 			text, aged := strings.CutPrefix(step[0], "old: ")
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")
@@ -224,8 +240,8 @@ func TestHashOfAClustersServices(t *testing.T) {
 		machine := newMemory(t)
 		for _, step := range steps {
 			text, old := strings.CutPrefix(step.text, "old: ")
-			f := &fileSettings{state: machine, member: &memberSettings{known: func() bool { return old }}}
-			f.member.raising.Store(!old && step.level > machine.View().Level())
+			f := &fileSettings{state: machine, node: memberOf{state: machine, known: old}}
+			f.raising.Store(!old && step.level > machine.View().Level())
 			machine.Apply(state.Command{Ops: []state.Op{state.SetLevel{Level: step.level}}})
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")
 			if err != nil {

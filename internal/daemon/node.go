@@ -6,7 +6,9 @@ import (
 	"pen/internal/commands"
 	"pen/internal/config"
 	"pen/internal/direct"
+	"pen/internal/dns"
 	"pen/internal/metrics"
+	"pen/internal/standalone"
 	"pen/proxy"
 	"pen/state"
 	"pen/vip"
@@ -31,6 +33,10 @@ type node interface {
 	commit(ctx context.Context, c state.Command, forced bool) (state.Result, error)
 	// latest returns a view with all earlier changes, including those made on other nodes.
 	latest(ctx context.Context) *state.View
+	// viewMayLag reports whether other nodes may have made changes that the view does not have yet.
+	viewMayLag() bool
+	// usableLevel returns the highest state level that a command may need.
+	usableLevel() state.Level
 	// withLevel raises the state level along with a command that needs it, or refuses the command.
 	withLevel(state.Command) (state.Command, error)
 	// author returns the name under which a change is recorded; in a cluster it includes the node.
@@ -38,6 +44,10 @@ type node interface {
 	// recordsObservations reports whether this node records observations of servers and DNS names
 	// in the state.
 	recordsObservations() bool
+	// retryName has a name that had no address at the start looked up until it has one.
+	retryName(r *dns.Refresher, name string)
+	// takeoverStore returns the store that a takeover passes on, or why there can be no takeover.
+	takeoverStore() (*standalone.Store, error)
 
 	// apply calls configure, which applies the settings to the data plane, and records the result.
 	apply(configure func() error) error

@@ -10,6 +10,7 @@ import (
 	"pen/internal/commands"
 	"pen/internal/config"
 	"pen/internal/direct"
+	"pen/internal/dns"
 	"pen/internal/metrics"
 	"pen/internal/standalone"
 	"pen/proxy"
@@ -54,6 +55,10 @@ func (a alone) commit(ctx context.Context, c state.Command, _ bool) (state.Resul
 
 func (a alone) latest(context.Context) *state.View { return a.View() }
 
+func (alone) viewMayLag() bool { return false }
+
+func (alone) usableLevel() state.Level { return state.NewestLevel }
+
 // withLevel raises the level when a command needs that. A new state begins at the newest level,
 // since no older program will have to read it.
 func (a alone) withLevel(c state.Command) (state.Command, error) {
@@ -70,6 +75,10 @@ func (a alone) withLevel(c state.Command) (state.Command, error) {
 func (alone) author(by string) string { return by }
 
 func (alone) recordsObservations() bool { return true }
+
+func (alone) retryName(r *dns.Refresher, name string) { r.Retry(name) }
+
+func (a alone) takeoverStore() (*standalone.Store, error) { return a.Store, nil }
 
 func (alone) apply(configure func() error) error { return configure() }
 

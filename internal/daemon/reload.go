@@ -155,9 +155,9 @@ func (d *daemon) mergedOps(plan *config.Plan, statements []config.Statement) ([]
 		return nil, err
 	}
 	c, err := d.file.seed(plan, "")
-	if changeCount(c) == 0 && !d.local.Load().Clustered() {
+	if changeCount(c) == 0 && !d.node.viewMayLag() {
 		return nil, err
-	} // a member proposes even then: its view may be stale
+	}
 	return c.Ops, err
 }
 

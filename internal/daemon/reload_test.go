@@ -39,7 +39,7 @@ func started(t *testing.T, file string) *daemon {
 		control: control.New(control.Options{}), metrics: metrics.New(metrics.Options{}),
 	}
 	d.clock = state.NewClock(func() state.Time { return store.View().Time })
-	d.file = &fileSettings{line: &config.CommandLine{Local: config.Local{File: path}}, state: store, clock: d.clock}
+	d.file = &fileSettings{line: &config.CommandLine{Local: config.Local{File: path}}, state: store, clock: d.clock, node: d.node}
 	d.logs = logs.NewClients(quiet, io.Discard, func(string) error { return nil })
 	d.proxy = proxy.New(proxy.Options{Log: quiet, Clock: d.clock, Propose: d.proposeLearned})
 	d.direct = direct.New(direct.Options{Log: quiet})

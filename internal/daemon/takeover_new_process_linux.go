@@ -319,10 +319,11 @@ func (d *daemon) predecessorConns() (int64, bool) {
 }
 
 func (d *daemon) attachState() error {
-	if a, ok := d.node.(alone); ok {
-		return a.Attach()
+	store, err := d.node.takeoverStore()
+	if err != nil {
+		return err
 	}
-	return nil
+	return store.Attach()
 }
 
 // isClosed reports whether c is closed, without waiting.

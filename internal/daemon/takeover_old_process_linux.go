@@ -53,8 +53,8 @@ func (d *daemon) serveTakeover(ctx context.Context, from control.Peer, c *net.Un
 	}
 	if from.UID != 0 && from.UID != os.Geteuid() {
 		err = fmt.Errorf("only root and user %d may take over", os.Geteuid())
-	} else if d.cluster != nil {
-		err = errors.New("a member of a cluster is not taken over: two processes would share a vote; see the word upgrade")
+	} else {
+		_, err = d.node.takeoverStore()
 	}
 	if err == nil {
 		err = conn.Send(takeover.Message{Kind: takeover.Welcome})
@@ -72,10 +72,13 @@ func (d *daemon) serveTakeover(ctx context.Context, from control.Peer, c *net.Un
 // handOver hands the service over to the process at the other end of conn. After an error
 // everything is as before.
 func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successor, err error) {
+	store, err := d.node.takeoverStore()
+	if err != nil {
+		return nil, err
+	}
 	if !d.handingOver.CompareAndSwap(false, true) {
 		return nil, errHandingOver
 	}
-	store := d.node.(alone).Store
 	defer func() {
 		if err != nil {
 			store.Follow(nil)
