@@ -58,6 +58,7 @@ type daemon struct {
 	signalCh <-chan os.Signal // signals; see catchSignals
 
 	sdNotifier *systemd.Notifier // nil: no service manager listens
+	sdUpdate   wait.Signal       // triggers a new status for it
 
 	toSyslog    bool                      // the log goes to syslog
 	program     string                    // path of the executable that an upgrade runs

@@ -35,12 +35,13 @@ var (
 
 // member is a node of a cluster.
 type member struct {
-	node  *cluster.Node
-	self  config.Peer
-	local *atomic.Pointer[config.Local] // the daemon's
-	file  *fileSettings
-	log   *slog.Logger
-	wake  func() // triggers the daemon's reconcile
+	node          *cluster.Node
+	self          config.Peer
+	local         *atomic.Pointer[config.Local] // the daemon's
+	file          *fileSettings
+	log           *slog.Logger
+	wake          func() // triggers the daemon's reconcile
+	updateSystemd func() // triggers a new status for systemd
 
 	proxy  *proxy.Proxy
 	direct *direct.Forwarder
@@ -79,9 +80,7 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	local := d.local.Load()
 	m = &member{
 		local: &d.local, file: d.file, log: d.log, fileSettingsView: plan, held: make(chan struct{}), roleChange: wait.NewSignal(),
-		wake: func() {
-			d.wakeup.Send()
-		},
+		wake: d.wakeup.Send, updateSystemd: d.sdUpdate.Send,
 	}
 	m.setLocal, m.configure, m.vipsRead = d.setLocal, d.configure, wait.NewSignal()
 	m.fileVIPs.Store(&local.VIPs)

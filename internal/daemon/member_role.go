@@ -29,9 +29,8 @@ func (m *member) sharesClients() bool {
 	return m.vip == nil || leader != "" && leader != m.node.ID()
 }
 
-// roleChanged logs each change of this node's role and passes it to `notify`, see
-// holder.RoleKeeper. The other nodes, systemd and the metrics read the current role at their next
-// update.
+// roleChanged passes each transition of this node's role to the log, `notify`, systemd and the other
+// nodes, see holder.RoleKeeper. Metrics and commands read the role when they are asked.
 func (m *member) roleChanged(before, now holder.Role) {
 	switch {
 	case now.State == holder.Taking:
@@ -43,6 +42,7 @@ func (m *member) roleChanged(before, now holder.Role) {
 		m.notifiedRole = word
 		m.notify.SetRole(word, now.Term)
 	}
+	m.updateSystemd()
 	m.roleChange.Send()
 }
 

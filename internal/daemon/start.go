@@ -164,7 +164,7 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 		}
 	}()
 	d.logOutput.SetPreface(func() { d.log.Info("pen starts", "version", d.version, "file", c.Line.Local.File) })
-	d.sdNotifier = systemd.NewNotifier(d.log)
+	d.sdNotifier, d.sdUpdate = systemd.NewNotifier(d.log), wait.NewSignal()
 	d.logs = logs.NewClients(d.log, c.Stderr, func(file string) error { return commands.CheckNotDataDir(d.local.Load().DataDir, file) })
 	plan, err := d.firstPlan(ctx, c, file)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"pen/internal/systemd"
 )
 
-// sdNotifyEvery is how often the status for systemd is updated.
+// sdNotifyEvery is how often the status for systemd is updated while the role stays the same. It
+// also names the quorum and the holder, and a message that found no room has to be repeated.
 const sdNotifyEvery = time.Second
 
 // runSDNotify keeps systemd informed until ctx ends. The first message is READY, since everything
@@ -25,6 +26,7 @@ func (d *daemon) runSDNotify(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-d.sdUpdate:
 		case <-look.C:
 		}
 	}
