@@ -10,6 +10,7 @@ import (
 
 	"pen/internal/facts"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -42,13 +43,8 @@ type loggedRefusal struct {
 // reason.
 func logRefusals(ctx context.Context, log *slog.Logger, refused func() []facts.Event) {
 	logged := map[refusalKind]loggedRefusal{}
-	for {
-		select {
-		case <-time.After(ticks.Until(refusalLogEvery)):
-			logRefusal(log, refused(), logged, time.Now())
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, ticks.Until(refusalLogEvery)) {
+		logRefusal(log, refused(), logged, time.Now())
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -158,10 +159,7 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 		if again := h.Node.Transfer(back, r.from); again == nil {
 			_ = h.waitHolds(back, r.from)
 		}
-		select {
-		case <-time.After(rehearseCalm):
-		case <-back.Done():
-		}
+		wait.Sleep(back, rehearseCalm)
 	}
 	if err != nil && !h.holds(r.from) {
 		return fmt.Errorf("the address is not back at %s: %w; the word cluster tells where it is, and cluster transfer %s moves it", r.names[0], err, r.names[0])
@@ -177,10 +175,7 @@ func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to stri
 	if err := h.waitHolds(ctx, to); err != nil {
 		return err
 	}
-	select {
-	case <-time.After(probeTimeout + rehearseCalm): // until lost connects have timed out
-	case <-ctx.Done():
-	}
+	wait.Sleep(ctx, probeTimeout+rehearseCalm) // until lost connects have timed out
 	p, err := h.readProbe(ctx, r.prober)
 	if err != nil {
 		return fmt.Errorf("the address is at %s now, but the measurement is missing: %w", r.nameOf(to), err)
@@ -204,14 +199,9 @@ func (r rehearsal) nameOf(addr string) string {
 func (h *Handler) waitHolds(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, rehearseArrive)
 	defer cancel()
-	for !h.holds(node) {
-		changed := h.Node.Changed()
-		select {
-		case <-changed:
-		case <-time.After(10 * time.Millisecond): // a holder's status does not trigger Changed
-		case <-ctx.Done():
-			return errors.New("the new leader does not hold the address in time")
-		}
+	// Poll: a holder's status does not trigger the node's Changed.
+	if wait.Until(ctx, 10*time.Millisecond, func() bool { return h.holds(node) }) != nil {
+		return errors.New("the new leader does not hold the address in time")
 	}
 	return nil
 }

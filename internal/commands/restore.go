@@ -12,6 +12,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/config"
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -147,14 +148,8 @@ func awaitChange(ctx context.Context, s interface{ View() *state.View }, by stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
 	defer cancel()
-	for {
-		if slices.ContainsFunc(s.View().Changes(), func(c state.Change) bool { return c.By == by }) {
-			return true
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return false
-		}
+	applied := func() bool {
+		return slices.ContainsFunc(s.View().Changes(), func(c state.Change) bool { return c.By == by })
 	}
+	return wait.Until(ctx, 100*time.Millisecond, applied) == nil
 }

@@ -98,11 +98,7 @@ func (m *member) adoptSettings() {
 // limits and names that need a higher state level. A new cluster begins at level 1, and rises once
 // all nodes have been heard.
 func (m *member) applyNewServiceLimits(ctx context.Context) {
-	for m.node.View().Level() < state.NewestLevel {
-		views := m.node.Watch()
-		if m.node.View().Level() == state.NewestLevel {
-			break
-		}
+	for views := m.node.Watch(); m.node.View().Level() < state.NewestLevel; views = m.node.Watch() {
 		select {
 		case <-ctx.Done():
 			return

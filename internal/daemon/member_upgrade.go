@@ -112,25 +112,22 @@ func (u *memberUpgrader) run(ctx context.Context) {
 		return
 	case <-u.waiting:
 	}
-	tick := time.NewTicker(upgradeRetry)
-	defer tick.Stop()
+	if !wait.Sleep(ctx, upgradeRetry) {
+		return
+	}
 	refused := false
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	_ = wait.Until(ctx, upgradeRetry, func() bool {
 		var err error
 		if refused, err = u.retryRestart(ctx, refused); err == nil {
-			return
+			return true
 		}
 		before := u.waitReason()
 		u.wait(err)
 		if why := u.waitReason(); why != before {
 			u.log.Info("upgrade waits", "why", why)
 		}
-	}
+		return false
+	})
 }
 
 // retryRestart is tryRestart after a wait, which may have lasted for days, so program and file are

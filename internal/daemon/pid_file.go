@@ -8,6 +8,8 @@ import (
 	"os"
 	"strconv"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // pidFile names this process for scripts.
@@ -46,13 +48,7 @@ func (p *pidFile) writeAtStart(log *slog.Logger) {
 
 // run retries until the file is written or ctx ends.
 func (p *pidFile) run(ctx context.Context) {
-	for p.write() != nil {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pidRetry):
-		}
-	}
+	_ = wait.Until(ctx, pidRetry, func() bool { return p.write() == nil })
 }
 
 // remove removes the file, unless it has another process's id by now. If the directory is not

@@ -98,9 +98,7 @@ func (c *Config) watchStart(ctx context.Context) (done func()) {
 	starting, done := context.WithCancel(context.WithoutCancel(ctx))
 	if c.ForceExit != nil {
 		context.AfterFunc(ctx, func() {
-			select {
-			case <-starting.Done():
-			case <-time.After(startAbortGrace):
+			if wait.Sleep(starting, startAbortGrace) {
 				c.ForceExit()
 			}
 		})

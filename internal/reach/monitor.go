@@ -15,6 +15,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 	"pen/state"
 	"pen/vip"
 )
@@ -100,10 +101,8 @@ func (r *Monitor) Run(ctx context.Context, holds func() bool) {
 			r.checkAsStandby(ctx)
 			again *= 2
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, ticks.Until(again)) {
 			return
-		case <-time.After(ticks.Until(again)):
 		}
 	}
 }

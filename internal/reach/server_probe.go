@@ -13,6 +13,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/health"
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -45,14 +46,14 @@ type Probe struct {
 	now     func() state.Time
 	servers Servers
 
-	busy  chan struct{} // held during a round; guards what follows
+	busy  wait.Mutex // held during a round; guards what follows
 	began time.Time
 	found reachability
 }
 
 // NewProbe tries the servers of that state, at that time.
 func NewProbe(view func() *state.View, now func() state.Time, servers Servers) *Probe {
-	return &Probe{view: view, now: now, servers: servers, busy: make(chan struct{}, 1)}
+	return &Probe{view: view, now: now, servers: servers, busy: wait.NewMutex()}
 }
 
 // serveQuery answers another node. It only confirms what the last checks found, so the answer takes
@@ -66,12 +67,10 @@ func (p *Probe) serveQuery(ctx context.Context) ([]byte, error) {
 // last check gets only lostProbeTimeout.
 func (p *Probe) probeAll(ctx context.Context, timeout time.Duration, useLastChecks bool) reachability {
 	called := time.Now()
-	select {
-	case p.busy <- struct{}{}:
-		defer func() { <-p.busy }()
-	case <-ctx.Done():
+	if p.busy.Lock(ctx) != nil {
 		return reachability{}
 	}
+	defer p.busy.Unlock()
 	if !p.began.Before(called) {
 		return p.found
 	}
@@ -142,11 +141,7 @@ func (p *Probe) probeService(ctx context.Context, s *probedService, timeout time
 				s.failed.Add(1)
 			}
 		})
-		next := time.NewTimer(min(maxGap, timeout/time.Duration(n)))
-		select {
-		case <-next.C:
-		case <-ctx.Done():
-			next.Stop()
+		if !wait.Sleep(ctx, min(maxGap, timeout/time.Duration(n))) {
 			return
 		}
 	}
