@@ -41,8 +41,8 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	}
 	now := h.Clock.At(time.Now())
 	for _, s := range services {
-		if name == "" && len(services) > 1 && s.Listen.Text == "" && len(s.Servers) == 0 {
-			continue // the unused default service
+		if name == "" && h.isPlaceholder(s) {
+			continue
 		}
 		w, ok := h.Proxy.FindClient(s.Name, address)
 		if !ok {
@@ -59,8 +59,6 @@ func (h *Handler) client(ctx context.Context, r request) error {
 		fmt.Fprintf(r.w, " conn %d", w.Current)
 		if !config.Direct(s) { // direct server return chooses per packet, see direct.Choice
 			fmt.Fprintf(r.w, " next %s why %s", slotText(w.Next), w.NextReason)
-		}
-		if !config.Direct(s) {
 			h.writeRefusal(r.w, s, address, &w)
 		}
 		h.writeSpeed(r.w, s, w.Server)

@@ -11,7 +11,6 @@ import (
 	"time"
 	"unicode"
 
-	"pen/cluster"
 	"pen/internal/facts"
 	"pen/state"
 )
@@ -151,7 +150,8 @@ func (h *Handler) refusalsOfOthers(ctx context.Context, s *clusterStatus) (all [
 			continue
 		}
 		wait.Go(func() {
-			theirs, err := h.refusalsOf(ctx, m)
+			var theirs []facts.Event
+			err := h.queryJSON(ctx, m.ID.String(), askEvents, &theirs)
 			mu.Lock()
 			defer mu.Unlock()
 			if all = append(all, theirs...); err != nil {
@@ -163,12 +163,4 @@ func (h *Handler) refusalsOfOthers(ctx context.Context, s *clusterStatus) (all [
 	wait.Wait()
 	slices.Sort(silent)
 	return all, silent
-}
-
-func (h *Handler) refusalsOf(ctx context.Context, m *cluster.MemberStatus) (all []facts.Event, err error) {
-	b, err := h.Node.Query(ctx, m.ID.String(), askEvents)
-	if err == nil {
-		err = json.Unmarshal(b, &all)
-	}
-	return all, err
 }

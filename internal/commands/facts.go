@@ -28,11 +28,7 @@ func (h *Handler) Facts(ctx context.Context) *facts.Node {
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
 	var holder facts.Node
-	b, err := h.Node.Query(ctx, s.Holder, askFacts)
-	if err == nil {
-		err = json.Unmarshal(b, &holder)
-	}
-	if err != nil { // an older program, or it has just died
+	if err := h.queryJSON(ctx, s.Holder, askFacts, &holder); err != nil { // an older program, or it has just died
 		h.Log.Debug("the holder does not tell its figures", "member", s.name(s.Holder), "err", err)
 		return n
 	}

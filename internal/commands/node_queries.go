@@ -75,6 +75,15 @@ func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, si
 	return conns, silent
 }
 
+// queryJSON asks a node and decodes its answer.
+func (h *Handler) queryJSON(ctx context.Context, node, what string, answer any) error {
+	b, err := h.Node.Query(ctx, node, what)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, answer)
+}
+
 // answerForwarded answers a command that another node has forwarded. Changes of settings are never
 // forwarded this way.
 func (h *Handler) answerForwarded(ctx context.Context, asked string) ([]byte, error) {

@@ -3,7 +3,6 @@ package commands
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -143,7 +142,7 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 		defer cancel()
 		_, _ = h.Node.Query(ctx, r.prober, askProbeStop) // it ends by itself, too
 	}()
-	if _, err := h.readProbe(ctx, r.prober); err != nil {
+	if err := h.queryJSON(ctx, r.prober, askProbeRead, new(probeResult)); err != nil {
 		return fmt.Errorf("nothing was moved: %w", err)
 	}
 	if err := h.moveAndMeasure(ctx, r, r.from, r.to, say); err != nil {
@@ -176,8 +175,8 @@ func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to stri
 		return err
 	}
 	wait.Sleep(ctx, probeTimeout+rehearseCalm) // until lost connects have timed out
-	p, err := h.readProbe(ctx, r.prober)
-	if err != nil {
+	var p probeResult
+	if err := h.queryJSON(ctx, r.prober, askProbeRead, &p); err != nil {
 		return fmt.Errorf("the address is at %s now, but the measurement is missing: %w", r.nameOf(to), err)
 	}
 	text := ""
@@ -210,12 +209,4 @@ func (h *Handler) waitHolds(ctx context.Context, node string) error {
 func (h *Handler) holds(node string) bool {
 	p := h.clusterStatus()
 	return slices.ContainsFunc(p.Members, func(s cluster.MemberStatus) bool { return s.Holding && s.Addr.String() == node })
-}
-
-func (h *Handler) readProbe(ctx context.Context, prober string) (p probeResult, err error) {
-	b, err := h.Node.Query(ctx, prober, askProbeRead)
-	if err == nil {
-		err = json.Unmarshal(b, &p)
-	}
-	return p, err
 }

@@ -26,12 +26,10 @@ func (d *daemon) Change(ctx context.Context, by string, ops []state.Op, local fu
 			return err
 		}
 	}
-	d.change.Lock()
-	defer d.change.Unlock()
-	next = *d.local.Load() // may have changed meanwhile
-	local(&next)
-	opened.Commit()
-	d.applyLocal(next)
+	d.setLocal(func(l *config.Local) { // not next: they may have changed meanwhile
+		local(l)
+		opened.Commit()
+	})
 	return nil
 }
 

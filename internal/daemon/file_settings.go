@@ -82,16 +82,14 @@ func seedOf(v *state.View) (state.SetSeed, error) {
 	return state.SetSeed{Seed: b}, err
 }
 
-// planStart returns the plan for a start with the command line and these statements of the file. An
-// unresolvable name is no error.
+// planStart returns the plan for a start with the command line and these statements of the file.
 func (f *fileSettings) planStart(ctx context.Context, file []config.Statement) (*config.Plan, error) {
-	p := f.fresh()
-	p.AllowUnresolved = true
-	return p.Plan(ctx, f.line.With(file))
+	return f.planner(nil).Plan(ctx, f.line.With(file))
 }
 
-func (f *fileSettings) fresh() config.Planner {
-	return config.Planner{View: state.New().View(), Local: config.Local{File: f.line.Local.File}, Now: time.Now()}
+// planner plans for an empty state. An unresolvable name is no error, but listed in the plan.
+func (f *fileSettings) planner(r config.Resolver) config.Planner {
+	return config.Planner{View: state.New().View(), Local: config.Local{File: f.line.Local.File}, Now: time.Now(), Resolve: r, AllowUnresolved: true}
 }
 
 // digest is a hash of the configuration, by which operators compare the files of nodes.
@@ -116,9 +114,7 @@ func (d *daemon) FileSettings(ctx context.Context, r config.Resolver) ([]byte, e
 			return nil, err
 		}
 	}
-	p := d.file.fresh()
-	p.AllowUnresolved, p.Resolve = true, r
-	plan, err := p.Plan(ctx, d.file.line.With(statements))
+	plan, err := d.file.planner(r).Plan(ctx, d.file.line.With(statements))
 	if err != nil {
 		return nil, err
 	}

@@ -66,8 +66,7 @@ func keepsState(l *config.Local) bool { return l.DataDir != "" || l.Clustered() 
 // applyFile applies the statements of a file as one command, then reloads certificates, cluster
 // settings and ports. The notes say what stays unchanged.
 func (d *daemon) applyFile(ctx context.Context, by string, statements []config.Statement) (notes []string, err error) {
-	fresh := d.file.fresh()
-	fresh.Resolve, fresh.AllowUnresolved = resolveOnce(config.SystemResolver), true // only names in the file must resolve, see unresolvedIn
+	fresh := d.file.planner(resolveOnce(config.SystemResolver))
 	plan, err := fresh.Plan(ctx, d.file.line.With(statements))
 	if err != nil {
 		return nil, err
@@ -86,14 +85,12 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	}
 	change, words, more := d.node.applyReloadedFile(plan, before)
 	movePorts, stay := d.movePorts(ctx, &plan.Local)
-	d.change.Lock()
-	now := *d.local.Load()
-	change(&now)
-	movePorts(&now)
-	d.applyLocal(now)
-	d.change.Unlock()
+	d.setLocal(func(l *config.Local) {
+		change(l)
+		movePorts(l)
+	})
 	notes = slices.Concat(notes, more, stay, overruled)
-	if words = append(now.NeedsRestart(&plan.Local), words...); len(words) > 0 {
+	if words = append(d.local.Load().NeedsRestart(&plan.Local), words...); len(words) > 0 {
 		notes = append(notes, strings.Join(words, ", ")+": as before until pen is started again")
 		notes = slices.Concat(notes, whyRestart(words), nextStartErrors(&plan.Local, words))
 		d.log.Warn("the file has changed what counts only at the start", "words", words)

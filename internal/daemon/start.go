@@ -276,9 +276,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 		Node: d.commands, Metrics: d.metrics.ServeMetrics, Tokens: d.control.Tokens, Allow: d.controlACLPermits, Inherited: d.predecessor.webSockets(), Log: d.log,
 	})
 	d.logs.Attach(d.proxy.SetHooks)
-	d.proxy.Dump(dumpOf(local))
-	d.proxy.AllowPrograms(local.Programs)
-	d.proxy.AllowPublicFiles(local.PublicFiles)
+	d.applyLocal(*local) // again, now that there is a proxy
 	defer d.closePorts()
 	if err := d.openPorts(ctx, seed, local, who); err != nil {
 		return err
