@@ -41,34 +41,38 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	}
 	now := h.Clock.At(time.Now())
 	for _, s := range services {
-		if name == "" && h.isPlaceholder(s) {
-			continue
-		}
-		w, ok := h.Proxy.FindClient(s.Name, address)
-		if !ok {
-			continue
-		}
-		fmt.Fprintf(r.w, "%s service %s known %s", address, s.Name, yesNo(w.Known))
-		if w.Known {
-			fmt.Fprintf(r.w, " server %s%s", slotText(w.Server), serverText(s, w.Server))
-			if w.Since != 0 {
-				fmt.Fprintf(r.w, " since %d got %s", max(now-w.Since, 0)/1000, w.Reason)
-			}
-			fmt.Fprintf(r.w, " used %d connects %d sx %d rx %d", max(now-w.Used, 0)/1000, w.Connects, w.Sent, w.Received)
-		}
-		fmt.Fprintf(r.w, " conn %d", w.Current)
-		if !config.Direct(s) { // direct server return chooses per packet, see direct.Choice
-			fmt.Fprintf(r.w, " next %s why %s", slotText(w.Next), w.NextReason)
-			h.writeRefusal(r.w, s, address, &w)
-		}
-		h.writeSpeed(r.w, s, w.Server)
-		fmt.Fprintln(r.w)
-		for _, c := range w.Conns {
-			fmt.Fprintf(r.w, "connection %d service %s server %s state %s%s\n", c.Slot, s.Name, slotText(c.Server), connText(&c), waitText(&c))
+		if name != "" || !h.isPlaceholder(s) {
+			h.writeClient(r.w, s, address, now)
 		}
 	}
 	h.writeStandbyNote(r.w)
 	return nil
+}
+
+// writeClient writes the lines about a client in one service.
+func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.Addr, now state.Time) {
+	found, ok := h.Proxy.FindClient(s.Name, address)
+	if !ok {
+		return
+	}
+	fmt.Fprintf(w, "%s service %s known %s", address, s.Name, yesNo(found.Known))
+	if found.Known {
+		fmt.Fprintf(w, " server %s%s", slotText(found.Server), serverText(s, found.Server))
+		if found.Since != 0 {
+			fmt.Fprintf(w, " since %d got %s", max(now-found.Since, 0)/1000, found.Reason)
+		}
+		fmt.Fprintf(w, " used %d connects %d sx %d rx %d", max(now-found.Used, 0)/1000, found.Connects, found.Sent, found.Received)
+	}
+	fmt.Fprintf(w, " conn %d", found.Current)
+	if !config.Direct(s) { // direct server return chooses per packet, see direct.Choice
+		fmt.Fprintf(w, " next %s why %s", slotText(found.Next), found.NextReason)
+		h.writeRefusal(w, s, address, &found)
+	}
+	h.writeSpeed(w, s, found.Server)
+	fmt.Fprintln(w)
+	for _, c := range found.Conns {
+		fmt.Fprintf(w, "connection %d service %s server %s state %s%s\n", c.Slot, s.Name, slotText(c.Server), connText(&c), waitText(&c))
+	}
 }
 
 // Client returns the reply to `client` as structured data, with a description in sentences.

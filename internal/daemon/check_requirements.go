@@ -114,9 +114,14 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	if c, err := health.ParseText(s.Health.Check); err == nil && c.Program() != "" {
 		addProblem(state.OptHealth, program.Check(filepath.Join(l.Chroot, c.Program())))
 	}
-	if s.TLS.Certificate == "" {
-		return all
+	if s.TLS.Certificate != "" {
+		all = append(all, unreadableCertificates(l, who, s)...)
 	}
+	return all
+}
+
+// unreadableCertificates returns the TLS files of a service that pen's user can not read.
+func unreadableCertificates(l *config.Local, who *privileges.User, s *state.Service) (all []config.Problem) {
 	for _, f := range []struct {
 		state.Option
 		name string
@@ -132,7 +137,8 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	certificates, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.crt"))
 	keys, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.key"))
 	if name := who.Denied(append(certificates, keys...)...); name != "" { // the first one is enough; the others are probably alike
-		addProblem(state.OptTLSSNIPath, fmt.Errorf("user %s can not read %s, and it is read when a client asks for the name: chgrp and chmod 0640", l.User, name))
+		err := fmt.Errorf("%v: user %s can not read %s, and it is read when a client asks for the name: chgrp and chmod 0640", state.OptTLSSNIPath, l.User, name)
+		all = append(all, config.Problem{Service: s.Name, Keyword: state.OptTLSSNIPath.String(), Err: err})
 	}
 	return all
 }

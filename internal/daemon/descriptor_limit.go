@@ -70,6 +70,19 @@ func filesOfWeb(l *config.Local) int {
 // files is the limit of open files that is in force for this process.
 type files int
 
+// reserveFiles raises the limit of open files as far as a start needs, and sets aside those for the
+// cluster, the metrics port and the web port.
+func (d *daemon) reserveFiles(l *config.Local, v *state.View) error {
+	need := filesOf(v)
+	if d.witness {
+		need = filesFor()
+	}
+	beside := filesOfMember(l) + filesOfMetrics(l) + filesOfWeb(l)
+	limit, err := raiseFileLimit(need + beside)
+	d.files = limit - files(beside)
+	return err
+}
+
 // filesOf returns how many descriptors the settings need.
 func filesOf(v *state.View) int { return filesFor(connMaxOf(v)...) }
 

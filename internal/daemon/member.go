@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pen/cluster"
+	"pen/internal/commands"
 	"pen/internal/config"
 	"pen/internal/direct"
 	"pen/internal/dns"
@@ -101,17 +102,7 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	c := cluster.Config{
 		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: self.Name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
 		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local.Membership), Log: d.log,
-		AnswerQuery: func(ctx context.Context, what string) ([]byte, error) {
-			switch {
-			case what == reach.Query && m.reachMonitor != nil:
-				return m.reachMonitor.Answer(ctx)
-			case strings.HasPrefix(what, challengeQuery):
-				return answerChallengeQuery(d.proxy, what), nil
-			case what == vipQuery:
-				return []byte(vipsText(*m.fileVIPs.Load())), nil
-			}
-			return d.commands.AnswerNode(ctx, what)
-		},
+		AnswerQuery:    func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
 		BeforeTransfer: func(ctx context.Context) { d.commands.Flush(ctx) },
 		Unreplicated:   func() state.Command { return d.proxy.UnreplicatedAffinity() },
 	}
@@ -126,6 +117,19 @@ func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 		m.openVIP(local)
 	}
 	return m, nil
+}
+
+// answerQuery answers another node, see cluster.Node.Query.
+func (m *member) answerQuery(ctx context.Context, what string, h *commands.Handler) ([]byte, error) {
+	switch {
+	case what == reach.Query && m.reachMonitor != nil:
+		return m.reachMonitor.Answer(ctx)
+	case strings.HasPrefix(what, challengeQuery):
+		return answerChallengeQuery(m.proxy, what), nil
+	case what == vipQuery:
+		return []byte(vipsText(*m.fileVIPs.Load())), nil
+	}
+	return h.AnswerNode(ctx, what)
 }
 
 // openVIP creates and connects the components that hold the virtual addresses.

@@ -240,43 +240,19 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	if err != nil {
 		return err
 	}
-	need := filesOf(plan.View)
-	if d.witness = self.Witness(local); d.witness {
-		need = filesFor()
-	}
-	beside := filesOfMember(local) + filesOfMetrics(local) + filesOfWeb(local)
-	if d.files, err = raiseFileLimit(need + beside); err != nil {
+	d.witness = self.Witness(local)
+	if err := d.reserveFiles(local, plan.View); err != nil {
 		return err
 	}
-	d.files -= files(beside)
 	if err := d.openState(local, plan); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.state.Close()) }()
-	d.dnsRefresher = d.newDNSRefresher()
 	seed, err := d.file.seed(plan, "start")
 	if err != nil {
 		return err
 	}
-	d.trackUnresolved(plan.Unresolved)
-	d.openServersNotifier(local)
-	d.proxy = proxy.New(d.proxyOptions(plan))
-	d.direct = direct.New(direct.Options{Log: d.log, Allowed: d.node.mayForward})
-	d.node.connect(d.proxy, d.direct)
-	d.commands = commands.New(commands.Config{
-		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct, Node: d.cluster,
-	})
-	d.control = control.New(control.Options{
-		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,
-	})
-	d.metrics = metrics.New(metrics.Options{
-		Collect: d.commands.CollectMetrics, Allow: d.controlACLPermits, Inherited: d.predecessor.metricsSockets(), Log: d.log,
-	})
-	d.web = web.New(web.Options{
-		Node: d.commands, Metrics: d.metrics.ServeMetrics, Tokens: d.control.Tokens, Allow: d.controlACLPermits, Inherited: d.predecessor.webSockets(), Log: d.log,
-	})
-	d.logs.Attach(d.proxy.SetHooks)
-	d.applyLocal(*local) // again, now that there is a proxy
+	d.build(local, plan)
 	defer d.closePorts()
 	if err := d.openPorts(ctx, seed, local, who); err != nil {
 		return err
@@ -313,6 +289,30 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	d.log.Info("pen serves", "version", d.version, "file", d.file.line.Local.File)
 	serving()
 	return d.serve(ctx)
+}
+
+// build creates the components and connects them to the state and to each other. It opens nothing.
+func (d *daemon) build(local *config.Local, plan *config.Plan) {
+	d.dnsRefresher = d.newDNSRefresher()
+	d.trackUnresolved(plan.Unresolved)
+	d.openServersNotifier(local)
+	d.proxy = proxy.New(d.proxyOptions(plan))
+	d.direct = direct.New(direct.Options{Log: d.log, Allowed: d.node.mayForward})
+	d.node.connect(d.proxy, d.direct)
+	d.commands = commands.New(commands.Config{
+		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct, Node: d.cluster,
+	})
+	d.control = control.New(control.Options{
+		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,
+	})
+	d.metrics = metrics.New(metrics.Options{
+		Collect: d.commands.CollectMetrics, Allow: d.controlACLPermits, Inherited: d.predecessor.metricsSockets(), Log: d.log,
+	})
+	d.web = web.New(web.Options{
+		Node: d.commands, Metrics: d.metrics.ServeMetrics, Tokens: d.control.Tokens, Allow: d.controlACLPermits, Inherited: d.predecessor.webSockets(), Log: d.log,
+	})
+	d.logs.Attach(d.proxy.SetHooks)
+	d.applyLocal(*local) // again, now that there is a proxy
 }
 
 // openState opens the state, as a cluster member or as a standalone node.

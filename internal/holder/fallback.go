@@ -289,8 +289,13 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		probeTasks.Probe = d.ProbeInterval
 	}
 	f.probe.SetTasks(probeTasks)
+	return f.interval(right, probeTasks.Probe > 0, seen)
+}
+
+// interval returns the time until the next evaluation.
+func (f *Fallback) interval(right cluster.Holding, probing bool, seen cluster.PeerEvidence) time.Duration {
 	switch {
-	case probeTasks.Probe > 0, right == cluster.HoldsNothing && seen.ProcessEnded:
+	case probing, right == cluster.HoldsNothing && seen.ProcessEnded:
 		return checkUrgent
 	case right == cluster.HoldsQuorum, right == cluster.HoldsNothing && seen.Silence < f.heartbeat/2:
 		return ticks.Until(min(checkQuorum, f.heartbeat/5))
