@@ -86,7 +86,9 @@ type daemon struct {
 	// change is held while a change is checked or applied, never while waiting for other nodes.
 	change sync.Mutex
 
-	reloadMu  sync.Mutex   // held while the file is read again
+	// reloadMu is held through a reload or revert, including the wait for other nodes, so that
+	// readings of the file are applied in order. No other command takes it.
+	reloadMu  sync.Mutex
 	lastLocal config.Local // local settings as last read from the file; guarded by reloadMu
 }
 
