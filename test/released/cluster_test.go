@@ -16,13 +16,13 @@ import (
 	"pen/test/rig"
 )
 
-// TestClusterTellsAsMuch runs a cluster of the released version and then one of ours:
+// TestClusterOutputIsKept runs a cluster of the released version and then one of ours:
 // what cluster json and the metrics have, and what notify is called with, is the same
 // or more.
-func TestClusterTellsAsMuch(t *testing.T) {
+func TestClusterOutputIsKept(t *testing.T) {
 	rig.Long(t)
 	rig.NeedRoot(t)
-	released, ours := clusterTells(t, rig.Released(t)), clusterTells(t, rig.Bin(t))
+	released, ours := clusterOutput(t, rig.Released(t)), clusterOutput(t, rig.Bin(t))
 	for what, before := range released {
 		if before == "" {
 			t.Errorf("%s: the released version says nothing", what)
@@ -33,8 +33,8 @@ func TestClusterTellsAsMuch(t *testing.T) {
 	}
 }
 
-// clusterTells starts a cluster, hands its address over, and returns what it said.
-func clusterTells(t *testing.T, bin string) map[string]string {
+// clusterOutput starts a cluster, hands its address over, and returns what it said.
+func clusterOutput(t *testing.T, bin string) map[string]string {
 	t.Helper()
 	l, err := lab.New(lab.Config{})
 	if err != nil {

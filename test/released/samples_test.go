@@ -34,7 +34,7 @@ type sample struct {
 // snapshot after a few changes, and with a build tag that keeps it at the first level.
 var (
 	samples = []sample{
-		{name: "alone", nodes: 1},
+		{name: "alone-level-1", nodes: 1},
 		{name: "pair-level-1", nodes: 2, build: []string{"-tags", "pen_level1"}},
 		{name: "pair-level-2", nodes: 2},
 	}
@@ -117,7 +117,7 @@ func (p *place) ask(n *lab.Node, words ...string) string {
 	return text
 }
 
-// until waits for a word in what a node tells.
+// until waits for a word in a node's reply.
 func (p *place) until(n *lab.Node, want string, words ...string) {
 	p.t.Helper()
 	var text string
@@ -129,8 +129,8 @@ func (p *place) until(n *lab.Node, want string, words ...string) {
 	}
 }
 
-// told returns the questions whose answers a sample keeps.
-func (s sample) told() []string {
+// questions returns the commands whose answers a sample keeps.
+func (s sample) questions() []string {
 	all := []string{"servers", "services", "timeout", "blacklist", "tracking", "conn_max", "clients_max", "service web servers", "service web timeout"}
 	if s.nodes > 1 && !slices.Contains(s.build, "pen_level1") { // which keeps none
 		all = append(all, "cluster log")
@@ -176,7 +176,7 @@ func (s sample) write(t *testing.T, path string) {
 		p.until(holder, "HOLDER(fallback)", "cluster")
 		p.ask(holder, "cluster", "force", "server", "0", "max", "88")
 	}
-	for _, words := range s.told() {
+	for _, words := range s.questions() {
 		said[words] = p.ask(holder, strings.Fields(words)...)
 	}
 	holder.Signal(syscall.SIGKILL)
@@ -255,7 +255,7 @@ var traffic = regexp.MustCompile(`sx \d+ rx \d+`)
 // that choosing anew would give them other servers.
 func (s sample) same(p *place, said map[string]string, holder *lab.Node) {
 	p.t.Helper()
-	for _, words := range s.told() {
+	for _, words := range s.questions() {
 		now := p.ask(holder, strings.Fields(words)...)
 		if gone := missing(traffic.ReplaceAllString(said[words], ""), now); len(gone) > 0 {
 			p.t.Errorf("%s: got\n%s\nwant\n%s", words, now, said[words])

@@ -56,10 +56,10 @@ var asked = []string{
 	"close", "connection", "counters", "exit", "help", "mode", "pid", "recent", "reload", "servers", "services", "socket", "status", "write",
 }
 
-// TestEveryWordIsTaken gives each flag and word of the released version to both: in
+// TestEveryWordIsAccepted gives each flag and word of the released version to both: in
 // files, with no before it, and as a long option. What the released one found nothing
 // wrong with, ours does not complain about either.
-func TestEveryWordIsTaken(t *testing.T) {
+func TestEveryWordIsAccepted(t *testing.T) {
 	rig.Long(t)
 	rig.NeedRoot(t)
 	l, err := lab.New(lab.Config{Nodes: 1, Servers: 1}) // some words want a real interface
