@@ -5,6 +5,7 @@ package released
 import (
 	"encoding/json"
 	"flag"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -27,6 +28,7 @@ var update = flag.Bool("update", false, "let the released version write the samp
 type sample struct {
 	name  string
 	nodes int      // 1 stands alone
+	level int      // of the state
 	build []string // arguments of go build
 }
 
@@ -34,9 +36,10 @@ type sample struct {
 // snapshot after a few changes, and with a build tag that keeps it at the first level.
 var (
 	samples = []sample{
-		{name: "alone-level-1", nodes: 1},
-		{name: "pair-level-1", nodes: 2, build: []string{"-tags", "pen_level1"}},
-		{name: "pair-level-2", nodes: 2},
+		{name: "alone-level-1", nodes: 1, level: 1},
+		{name: "alone-level-2", nodes: 1, level: 2},
+		{name: "pair-level-1", nodes: 2, level: 1, build: []string{"-tags", "pen_level1"}},
+		{name: "pair-level-2", nodes: 2, level: 2},
 	}
 	early = []rig.Edit{
 		{File: "cluster/solo.go", Old: "leastLog  = 16 << 20", New: "leastLog = 1"},
@@ -132,10 +135,19 @@ func (p *place) until(n *lab.Node, want string, words ...string) {
 // questions returns the commands whose answers a sample keeps.
 func (s sample) questions() []string {
 	all := []string{"servers", "services", "timeout", "blacklist", "tracking", "conn_max", "clients_max", "service web servers", "service web timeout"}
-	if s.nodes > 1 && !slices.Contains(s.build, "pen_level1") { // which keeps none
+	if s.nodes > 1 && s.level > 1 { // the first level keeps no changes
 		all = append(all, "cluster log")
 	}
 	return all
+}
+
+// accessLists returns the lists that a sample has. A standalone node raises its level only
+// for a setting that needs it, as a list with a name does.
+func (s sample) accessLists() []string {
+	if s.nodes == 1 && s.level > 1 {
+		return []string{"3", "office"}
+	}
+	return []string{"3"}
 }
 
 // write lets the released version write a sample.
@@ -160,9 +172,12 @@ func (s sample) write(t *testing.T, path string) {
 	}
 	for _, line := range []string{
 		"timeout 7", "tracking 3000", "server 1 max 9", "server 0 weight 3", "service web", "service web timeout 9",
-		"service web server 0 address 10.0.1.3 port 80", "acl 3 permit 10.0.0.0 255.0.0.0", "service web server 0 blacklist 70",
+		"service web server 0 address 10.0.1.3 port 80", "service web server 0 blacklist 70",
 	} {
 		p.ask(holder, strings.Fields(line)...)
+	}
+	for _, list := range s.accessLists() {
+		p.ask(holder, "acl", list, "permit", "10.0.0.0", "255.0.0.0")
 	}
 	time.Sleep(3 * time.Second) // a snapshot is taken, and clients' visits are written
 	p.ask(holder, "blacklist", "77")
@@ -225,8 +240,14 @@ func (s sample) open(t *testing.T, path string) {
 	}
 	s.same(p, said, holder)
 	// The backup of the same moment changes nothing but what was forced since.
+	backup := filepath.Join(dataOfBackup(t, p), "backup")
+	text, err = os.ReadFile(backup)
+	must(t, err)
+	if want := fmt.Sprintf(`"level":%d,`, s.level); !strings.Contains(string(text), want) {
+		t.Errorf("the backup begins %.120q, want %s in it", text, want)
+	}
 	p.ask(holder, "timeout", "1")
-	got := p.ask(holder, "cluster", "restore", filepath.Join(dataOfBackup(t, p), "backup"))
+	got := p.ask(holder, "cluster", "restore", backup)
 	if !strings.Contains(got, "clients known") {
 		t.Errorf("restore says %q", got)
 	}
@@ -263,6 +284,11 @@ func (s sample) same(p *place, said map[string]string, holder *lab.Node) {
 	}
 	if now := p.ask(holder, "service", "web", "servers"); !strings.Contains(now, " state out ") {
 		p.t.Errorf("the server that was left alone: %s", now)
+	}
+	for _, list := range s.accessLists() {
+		if now := p.ask(holder, "acl", list); !strings.Contains(now, "permit 10.0.0.0") {
+			p.t.Errorf("acl %s: got %q, want its entry", list, now)
+		}
 	}
 	for _, client := range slices.Backward(slices.Sorted(maps.Keys(said))) {
 		for i := range 9 {
