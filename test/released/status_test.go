@@ -32,6 +32,7 @@ pen -f -u nobody-at-all {host}:0 {a}
 pen -f -u root --data-dir {dir}/empty {host}:0 {a}
 pen -f -u root -E {dir}/nothing {host}:0 {a}
 pen --genkey
+pen -i name
 pen --completion bash
 pen --completion nonsense
 penctl
@@ -45,6 +46,7 @@ penctl -t x {control} servers
 penctl {control} nonsense
 penctl {control} service nothing mode
 penctl {control} cluster transfer
+penctl {control} reload
 penctl {control} exit
 penctl {dir}/nothing servers
 penctl {host}:1 servers
@@ -62,6 +64,13 @@ func TestExitStatus(t *testing.T) {
 			status, stdout, stderr := s.run(words[0], words[1:]...)
 			got[strings.TrimSpace(line)] = fmt.Sprintf("%d %t %t", status, stdout != "", stderr != "")
 		}
+		s.Kill()
+		s.start("-X", "-F", rig.WriteFile(t, s.dir, "right", "timeout 7\n"), "{listen}", "{a}")
+		for _, word := range []string{"reload", "exit"} { // above they are refused
+			status, _, stderr := s.run("penctl", "{control}", word)
+			got["with -X and -F: "+word] = fmt.Sprintln(status, stderr)
+		}
+		got["end by exit"] = fmt.Sprintln(s.Wait(rig.Patience))
 		return got
 	})
 	for line, before := range released {

@@ -23,7 +23,7 @@ var flags = map[string]string{
 	"--json": "",
 }
 
-// elsewhere are options that do something else than to configure.
+// elsewhere are options that do something else than to configure; most are in TestExitStatus.
 var elsewhere = []string{"--WORD", "--no-WORD", "--check", "--completion", "--genkey", "--release", "--help", "--version", "-i"}
 
 // words has an example of each word of help that stands in files.
@@ -57,7 +57,7 @@ var asked = []string{
 }
 
 // TestEveryWordIsAccepted gives each flag and word of the released version to both: in
-// files, with no before it, and as a long option. What the released one found nothing
+// files and as a long option, also with no before it. What the released one found nothing
 // wrong with, ours does not complain about either.
 func TestEveryWordIsAccepted(t *testing.T) {
 	rig.Long(t)
@@ -70,13 +70,15 @@ func TestEveryWordIsAccepted(t *testing.T) {
 	released, ours := both(t, func(s *side) map[string]string {
 		prepare(s)
 		got := map[string]string{}
-		check := func(what string, args ...string) {
-			text, err := l.Nodes[0].Run(t.Context(), append([]string{filepath.Join(s.bin, "pen"), "--check"}, s.expandAll(args)...)...)
+		run := func(what string, args ...string) {
+			text, err := l.Nodes[0].Run(t.Context(), append([]string{filepath.Join(s.bin, "pen")}, s.expandAll(args)...)...)
 			if err != nil {
 				text = fmt.Sprintf("%v\n%s", err, text)
 			}
 			got[what] = text
 		}
+		check := func(what string, args ...string) { run(what, append([]string{"--check"}, args...)...) }
+		run("--release", append([]string{"--release", "--vip", words["vip"], "--listen", "80"}, inCluster...)...)
 		_, help, _ := s.run("pen", "--help")
 		for _, m := range regexp.MustCompile(`(?m)^  (-\S+)|^  --help, (--version)`).FindAllStringSubmatch(help, -1) {
 			flag := strings.TrimRight(m[1]+m[2], ",")
@@ -97,7 +99,10 @@ func TestEveryWordIsAccepted(t *testing.T) {
 			word, _, _ := strings.Cut(strings.TrimPrefix(line, "[no] "), " ")
 			value, known := words[word]
 			switch {
-			case !strings.Contains(line, "  "), slices.Contains(asked, word):
+			case !strings.Contains(line, "  "):
+				continue
+			case slices.Contains(asked, word):
+				got[word] = "" // it has to stay in help
 				continue
 			case !known:
 				if s.bin == rig.Released(t) {
@@ -116,13 +121,15 @@ func TestEveryWordIsAccepted(t *testing.T) {
 				return append([]string{"-F", rig.WriteFile(t, s.dir, "pen.cfg", s.expand(text+"\n"))}, more...)
 			}
 			check(word, file(word+" "+value)...)
+			long := strings.ReplaceAll(word, "_", "-")
 			if strings.HasPrefix(line, "[no] ") {
 				check("no "+word, file("no "+word+" "+named[word])...)
+				check("--no-"+word, append(slices.Clone(more), option("--no-"+long, named[word])...)...)
 			}
 			if word == "hash" || word == "ssl_ciphers" {
 				value = "" // an option has no value that may be left out
 			}
-			check("--"+word, append(slices.Clone(more), option("--"+strings.ReplaceAll(word, "_", "-"), value)...)...)
+			check("--"+word, append(slices.Clone(more), option("--"+long, value)...)...)
 		}
 		return got
 	})
