@@ -19,15 +19,28 @@ func pages(t *testing.T) []string {
 	if err != nil || len(all) < 7 {
 		t.Fatalf("got %q, %v, want all pages", all, err)
 	}
-	return append(all, "../README.md")
+	return append(all, "../README.md", "../SECURITY.md")
 }
 
-// block is an example: what stands between two fences.
+// pagesAndManuals adds the manual pages that have examples for pen or penctl.
+func pagesAndManuals(t *testing.T) []string {
+	t.Helper()
+	return append(pages(t), "man/pen.1", "man/pen.conf.5", "man/penctl.1", "man/penlogd.1")
+}
+
+// block is an example: what stands between two fences, or their like in a manual page.
 type block struct{ kind, text string }
 
 func blocks(text string) (all []block) {
 	for _, m := range regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```$").FindAllStringSubmatch(text, -1) {
 		all = append(all, block{m[2], strings.ReplaceAll("\n"+m[3], "\n"+m[1], "\n")[1:]})
+	}
+	for _, m := range regexp.MustCompile(`(?ms)^\.(?:EX|nf)\n(.*?)^\.(?:EE|fi)$`).FindAllStringSubmatch(text, -1) {
+		b := block{"pen", strings.NewReplacer(`\-`, "-", "\\e\n", "").Replace(m[1])}
+		if strings.HasPrefix(b.text, "pen") { // a command line, and no file
+			b.kind = "sh"
+		}
+		all = append(all, b)
 	}
 	return all
 }
@@ -35,7 +48,7 @@ func blocks(text string) (all []block) {
 // TestExamplesOfFilesAreRead reads every example of a configuration file.
 func TestExamplesOfFilesAreRead(t *testing.T) {
 	found := 0
-	for _, page := range pages(t) {
+	for _, page := range pagesAndManuals(t) {
 		for _, b := range blocks(read(t, page)) {
 			if b.kind != "pen" {
 				continue
@@ -55,7 +68,7 @@ func TestExamplesOfFilesAreRead(t *testing.T) {
 // in the indented lines of the README.
 func TestCommandsAreUnderstood(t *testing.T) {
 	found := map[string]int{}
-	for _, page := range pages(t) {
+	for _, page := range pagesAndManuals(t) {
 		text := read(t, page)
 		var lines []string
 		for _, b := range blocks(text) {
@@ -164,7 +177,7 @@ func reportedNames(t *testing.T) func(name string) bool {
 
 // TestLinksLeadSomewhere follows the links to files and chapters.
 func TestLinksLeadSomewhere(t *testing.T) {
-	for _, file := range append(pages(t), "../CHANGELOG.md", "../CONTRIBUTING.md", "../SECURITY.md", "../bench/README.md", "../test/chaos/README.md", "../test/differential/README.md") {
+	for _, file := range append(pages(t), "../CHANGELOG.md", "../CONTRIBUTING.md", "../bench/README.md", "../test/chaos/README.md", "../test/differential/README.md") {
 		for _, m := range regexp.MustCompile(`\]\(([^)]+)\)`).FindAllStringSubmatch(read(t, file), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
