@@ -90,8 +90,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if o.markdown != "" {
-		// A document without its markers is told before the time is spent.
-		if err := checkMarkers(o.markdown); err != nil {
+		if err := measured.Check(o.markdown); err != nil {
 			return err
 		}
 	}
@@ -112,7 +111,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if o.markdown != "" {
 		// Goals are for those who change pen: the document has the figures alone.
 		goals := report.goals()
-		if err := rewrite(o.markdown, strings.Replace(text, goals, "", 1)); err != nil {
+		if err := measured.Rewrite(o.markdown, strings.Replace(text, goals, "", 1)); err != nil {
 			return err
 		}
 		text = goals

@@ -9,30 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestReplaceBetweenLeavesTheProseAlone(t *testing.T) {
-	document := "# Title\n\nProse.\n\n" + beginMarker + "old\n" + endMarker + "\nMore prose.\n"
-	got, err := replaceBetween([]byte(document), "new\n")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := "# Title\n\nProse.\n\n" + beginMarker + "\nnew\n\n" + endMarker + "\nMore prose.\n"
-	if diff := cmp.Diff(want, string(got)); diff != "" {
-		t.Error(diff)
-	}
-	again, err := replaceBetween(got, "new\n")
-	if err != nil || string(again) != want {
-		t.Errorf("a second time: got %q, %v, want the same", again, err)
-	}
-}
-
-func TestMissingMarkersAreAnError(t *testing.T) {
-	for _, document := range []string{"", beginMarker, endMarker, endMarker + beginMarker} {
-		if _, err := replaceBetween([]byte(document), "new"); err == nil {
-			t.Errorf("%q: got no error, want one", document)
-		}
-	}
-}
-
 func TestTable(t *testing.T) {
 	figures := newTable("proxy", "us")
 	if got := figures.text(); got != "" {

@@ -9,7 +9,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -65,8 +64,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if o.markdown != "" {
-		// A document without its markers is told before the time is spent.
-		if err := rewrite(o.markdown, nil); err != nil {
+		if err := measured.Check(o.markdown); err != nil {
 			return err
 		}
 	}
@@ -81,28 +79,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if o.markdown != "" {
-		return rewrite(o.markdown, []byte(r.String()))
+		return measured.Rewrite(o.markdown, r.String())
 	}
 	_, err = io.WriteString(stdout, r.String())
 	return err
-}
-
-// What stands between the markers is written by this program.
-var beginMarker, endMarker = []byte("<!-- begin: measured by go run ./bench/checks -->\n"), []byte("<!-- end: measured by go run ./bench/checks -->\n")
-
-// rewrite puts text between the markers of a file; nil only looks whether they are there.
-func rewrite(path string, text []byte) error {
-	document, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	before, rest, begins := bytes.Cut(document, beginMarker)
-	_, after, ends := bytes.Cut(rest, endMarker)
-	if !begins || !ends {
-		return fmt.Errorf("%s: no lines %q and %q", path, bytes.TrimSpace(beginMarker), bytes.TrimSpace(endMarker))
-	}
-	if text == nil {
-		return nil
-	}
-	return os.WriteFile(path, bytes.Join([][]byte{before, beginMarker, []byte("\n"), text, []byte("\n"), endMarker, after}, nil), 0o644)
 }

@@ -14,6 +14,12 @@ import (
 	"pen/bench/internal/markdown"
 )
 
+// measured is the part of a document that -markdown rewrites.
+var measured = markdown.Section{
+	Begin: "<!-- begin: measured by go run ./bench/checks -->",
+	End:   "<!-- end: measured by go run ./bench/checks -->",
+}
+
 // results are all that was measured.
 type results struct {
 	options

@@ -107,8 +107,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if o.markdown != "" {
-		// A document without its markers is told before the time is spent.
-		if _, err := marked(o.markdown, ""); err != nil {
+		if err := measured.Check(o.markdown); err != nil {
 			return err
 		}
 	}
@@ -129,11 +128,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if o.markdown != "" {
 		// Goals are for those who change pen: the document has the figures alone.
 		goals := r.goals()
-		document, err := marked(o.markdown, strings.Replace(text, goals, "", 1))
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(o.markdown, document, 0o644); err != nil {
+		if err := measured.Rewrite(o.markdown, strings.Replace(text, goals, "", 1)); err != nil {
 			return err
 		}
 		text = goals

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"runtime"
@@ -16,28 +15,10 @@ import (
 	"pen/bench/internal/markdown"
 )
 
-// What stands between the markers is written by this program; the rest of the
-// document belongs to people and to the other measurements.
-const (
-	beginMarker = "<!-- begin: measured by go run ./bench/failover -->\n"
-	endMarker   = "<!-- end: measured by go run ./bench/failover -->\n"
-)
-
-// marked is the document at path with text between the markers.
-func marked(path, text string) ([]byte, error) {
-	document, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	before, rest, ok := bytes.Cut(document, []byte(beginMarker))
-	if !ok {
-		return nil, fmt.Errorf("%s: no line %q", path, strings.TrimSpace(beginMarker))
-	}
-	_, after, ok := bytes.Cut(rest, []byte(endMarker))
-	if !ok {
-		return nil, fmt.Errorf("%s: no line %q after the first", path, strings.TrimSpace(endMarker))
-	}
-	return slices.Concat(before, []byte(beginMarker+"\n"+markdown.Wrap(strings.TrimSpace(text))+"\n\n"+endMarker), after), nil
+// measured is the part of a document that -markdown rewrites.
+var measured = markdown.Section{
+	Begin: "<!-- begin: measured by go run ./bench/failover -->",
+	End:   "<!-- end: measured by go run ./bench/failover -->",
 }
 
 // String is the measured part of the document, in Markdown.

@@ -166,26 +166,6 @@ func TestResultsAreKept(t *testing.T) {
 	}
 }
 
-func TestMarked(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "benchmarks.md")
-	write := func(text string) {
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("before\n" + beginMarker + "old\n" + endMarker + "after\n")
-	got, err := marked(path, "new")
-	if want := "before\n" + beginMarker + "\nnew\n\n" + endMarker + "after\n"; err != nil || string(got) != want {
-		t.Errorf("got %q, %v; want %q", got, err, want)
-	}
-	for _, text := range []string{"", beginMarker, endMarker, endMarker + beginMarker} {
-		write(text)
-		if _, err := marked(path, "new"); err == nil {
-			t.Errorf("%q: got no error", text)
-		}
-	}
-}
-
 func TestOptions(t *testing.T) {
 	o, err := parseOptions([]string{"-rounds", "3", "-run", "killed", "-contenders", "pen"}, io.Discard)
 	if err != nil || o.rounds != 3 || !o.faults.MatchString("all killed") || o.contenders.MatchString("keep") {

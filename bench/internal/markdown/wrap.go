@@ -1,4 +1,4 @@
-// Package markdown fits the reports of the benchmarks to the width of the manual.
+// Package markdown puts the reports of the benchmarks into the manual, fitted to its width.
 // It knows what they consist of: paragraphs, flat lists, headings and tables.
 package markdown
 
