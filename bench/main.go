@@ -17,30 +17,18 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"regexp"
 	"strings"
-	"syscall"
 	"time"
+
+	"pen/bench/internal/cli"
 )
 
 func main() {
 	if isChild, err := child(); isChild {
-		exit(err)
+		cli.Exit("bench", err)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
-	stop()
-	exit(err)
-}
-
-func exit(err error) {
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
-	}
-	os.Exit(0)
+	cli.Main("bench", run)
 }
 
 // options are the flags.
@@ -64,11 +52,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&cases, "run", "", "only the cases whose names match the regular expression")
 	flags.StringVar(&proxies, "proxies", "", "only the proxies whose names match the regular expression")
 	flags.StringVar(&o.markdown, "markdown", "", "the document whose measured part is rewritten")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return o, err
-	}
-	if flags.NArg() > 0 {
-		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
 	if o.rounds < 1 || o.time < 50*time.Millisecond {
 		return o, fmt.Errorf("-rounds must be at least 1 and -time at least 50ms")

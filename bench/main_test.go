@@ -8,12 +8,14 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"pen/bench/internal/cli"
 )
 
 // TestMain lets this test binary be its own children, as the program is.
 func TestMain(m *testing.M) {
 	if isChild, err := child(); isChild {
-		exit(err)
+		cli.Exit("bench", err)
 	}
 	os.Exit(m.Run())
 }

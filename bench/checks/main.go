@@ -12,23 +12,13 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"io"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
+
+	"pen/bench/internal/cli"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "checks:", err)
-		os.Exit(1)
-	}
-}
+func main() { cli.Main("checks", run) }
 
 // options are the flags.
 type options struct {
@@ -46,11 +36,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.DurationVar(&o.busy, "time", 10*time.Second, "for how long the CPU time of a thousand checks a second is counted; 0: not at all")
 	flags.StringVar(&o.pen, "pen", "bin/pen", "the pen to measure")
 	flags.StringVar(&o.markdown, "markdown", "", "the document whose measured part is rewritten")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return o, err
-	}
-	if flags.NArg() > 0 {
-		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
 	if o.rounds < 0 || o.busy < 0 {
 		return o, errors.New("-rounds and -time must not be negative")

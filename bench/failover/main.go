@@ -29,28 +29,18 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"regexp"
 	"strings"
-	"syscall"
 	"time"
+
+	"pen/bench/internal/cli"
 )
 
 func main() {
 	if os.Getenv(nodeEnv) != "" {
-		if err := node(os.Stdin, os.Stdout); err != nil {
-			fmt.Fprintln(os.Stderr, "failover: node:", err)
-			os.Exit(1)
-		}
-		return
+		cli.Exit("failover: node", node(os.Stdin, os.Stdout))
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "failover:", err)
-		os.Exit(1)
-	}
+	cli.Main("failover", run)
 }
 
 // options are the flags.
@@ -78,11 +68,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.results, "results", "", "the file with the figures of earlier runs, which gets those of this one")
 	flags.DurationVar(&o.load, "load", 0, "instead of faults: for so long keep all cores busy with traffic through the holder, and count elections")
 	flags.DurationVar(&o.newcomers, "newcomers", 0, "instead of faults: for so long replicate 50,000 new clients a second, and measure connections beside")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return o, err
-	}
-	if flags.NArg() > 0 {
-		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
 	if o.rounds < 0 || o.load < 0 || o.newcomers < 0 {
 		return o, errors.New("-rounds, -load and -newcomers must not be negative")
