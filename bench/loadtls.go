@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // secureLoad generates clients that talk TLS: a goroutine for each, with package
@@ -67,8 +69,8 @@ func (l *secureLoad) run(ctx context.Context) (outcome, error) {
 	if err := l.awaitAll(ctx); err != nil {
 		return outcome{}, err
 	}
-	if err := rest(ctx, l.job.Warm); err != nil {
-		return outcome{}, err
+	if !wait.Sleep(ctx, l.job.Warm) {
+		return outcome{}, ctx.Err()
 	}
 	l.mu.Lock()
 	l.latency = histogram{}
@@ -78,8 +80,8 @@ func (l *secureLoad) run(ctx context.Context) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	if err := rest(ctx, l.job.Time); err != nil {
-		return outcome{}, err
+	if !wait.Sleep(ctx, l.job.Time) {
+		return outcome{}, ctx.Err()
 	}
 	done := l.now()
 	done.Took = time.Since(begun)
@@ -100,26 +102,16 @@ func (l *secureLoad) run(ctx context.Context) (outcome, error) {
 
 // awaitAll waits until all clients that stay are connected: their handshakes are not the cost of a request.
 func (l *secureLoad) awaitAll(ctx context.Context) error {
-	for l.job.Mode == requestsTLS && l.standing.Load() < int64(l.job.Conns) && l.failures.Load() <= maxFailures {
-		if err := rest(ctx, 50*time.Millisecond); err != nil {
-			return err
-		}
+	if l.job.Mode != requestsTLS {
+		return nil
 	}
-	return nil
+	return wait.Until(ctx, 50*time.Millisecond, func() bool {
+		return l.standing.Load() >= int64(l.job.Conns) || l.failures.Load() > maxFailures
+	})
 }
 
 func (l *secureLoad) now() outcome {
 	return outcome{Ops: l.ops.Load(), Bytes: l.bytes.Load(), Failures: l.failures.Load()}
-}
-
-// rest waits, unless ctx ends before.
-func rest(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // client is one client's life.

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"pen/internal/wait"
 )
 
 const (
@@ -219,9 +221,7 @@ func (r *running) spends(ctx context.Context, d time.Duration) (time.Duration, e
 	if err != nil {
 		return 0, err
 	}
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, d) {
 		return 0, ctx.Err()
 	}
 	after, err := r.cpuTime()

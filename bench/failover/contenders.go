@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/wait"
 	"pen/test/lab"
 )
 
@@ -170,7 +171,7 @@ func (p pens) rest(ctx context.Context) error {
 		if why == nil {
 			return nil
 		}
-		if err := sleep(ctx, 50*time.Millisecond); err != nil {
+		if !wait.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("the cluster does not come to rest: %w", why)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/internal/wait"
 	"pen/test/lab"
 )
 
@@ -53,8 +54,8 @@ func loadFor(ctx context.Context, o options, progress io.Writer) (res *loaded, e
 	defer stop()
 	const threads = 16
 	load := l.Load(loading, threads)
-	if err := sleep(ctx, 2*time.Second); err != nil {
-		return nil, err
+	if !wait.Sleep(ctx, 2*time.Second) {
+		return nil, ctx.Err()
 	}
 	before, err := p.tally(ctx)
 	if err != nil {
@@ -64,8 +65,8 @@ func loadFor(ctx context.Context, o options, progress io.Writer) (res *loaded, e
 	from, idle := time.Now(), idleTime()
 	for left := o.load; left > 0; left = o.load - time.Since(from) {
 		fmt.Fprintf(progress, "%v left, %d requests answered\n", left.Round(time.Second), load.Answered.Load())
-		if err := sleep(ctx, min(left, time.Minute)); err != nil {
-			return nil, err
+		if !wait.Sleep(ctx, min(left, time.Minute)) {
+			return nil, ctx.Err()
 		}
 	}
 	res = &loaded{For: o.load, Busy: 1 - (idleTime()-idle)/time.Since(from).Seconds()/processors()}

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"pen/internal/wait"
 	"pen/test/lab"
 )
 
@@ -112,8 +113,8 @@ func (r *results) contend(ctx context.Context, c contender, progress io.Writer) 
 	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, c.settle+pause); err != nil {
-		return err
+	if !wait.Sleep(ctx, c.settle+pause) {
+		return ctx.Err()
 	}
 	for _, f := range r.faults {
 		delete(r.Samples, nameOf(c.Name, f.Name))
@@ -172,15 +173,15 @@ func (t trial) befall(ctx context.Context, f fault) (s sample, err error) {
 	if err != nil {
 		return s, err
 	}
-	if err := sleep(ctx, rand.N(pause)); err != nil {
-		return s, err
+	if !wait.Sleep(ctx, rand.N(pause)) {
+		return s, ctx.Err()
 	}
 	from := time.Now()
 	if err := f.do(t.cluster, holder); err != nil {
 		return s, err
 	}
-	if err := sleep(ctx, time.Until(from.Add(t.contender.window))); err != nil {
-		return s, err
+	if !wait.Sleep(ctx, time.Until(from.Add(t.contender.window))) {
+		return s, ctx.Err()
 	}
 	back := time.Now()
 	if err := f.undo(holder); err != nil {
@@ -191,23 +192,14 @@ func (t trial) befall(ctx context.Context, f fault) (s sample, err error) {
 			return s, err
 		}
 	}
-	if err := sleep(ctx, time.Until(back.Add(t.contender.settle))); err != nil {
-		return s, err
+	if !wait.Sleep(ctx, time.Until(back.Add(t.contender.settle))) {
+		return s, ctx.Err()
 	}
 	// Both together, since a report waits for requests that are under way.
 	end := time.Now()
 	repair := t.watch.Report(back, end)
 	fault := t.watch.Report(from, from.Add(t.contender.window))
 	return sampleOf(fault, repair), errors.Join(fault.Err, repair.Err, ctx.Err())
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

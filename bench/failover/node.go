@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/cluster"
+	"pen/internal/wait"
 	"pen/proxy"
 	"pen/state"
 )
@@ -180,14 +181,14 @@ func lead(ctx context.Context, n *cluster.Node, server netip.AddrPort, in *json.
 func awaitLease(ctx context.Context, n *cluster.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	for {
-		if l := n.Lease(); l.Valid && l.CaughtUp {
-			return nil
-		}
-		if err := sleep(ctx, 10*time.Millisecond); err != nil {
-			return fmt.Errorf("the first node does not lead: %w", err)
-		}
+	leads := func() bool {
+		l := n.Lease()
+		return l.Valid && l.CaughtUp
 	}
+	if err := wait.Until(ctx, 10*time.Millisecond, leads); err != nil {
+		return fmt.Errorf("the first node does not lead: %w", err)
+	}
+	return nil
 }
 
 // front is a proxy on the node.
