@@ -18,6 +18,8 @@ import (
 	"pen/internal/ticks"
 
 	"golang.org/x/sys/unix"
+
+	"pen/internal/wait"
 )
 
 const (
@@ -65,7 +67,7 @@ func guardCommand() *exec.Cmd {
 // run keeps a guard running until ctx ends. Then the guard is told that nothing
 // is held, and run waits for its end.
 func (g *guardSupervisor) run(ctx context.Context) {
-	wait := restartMin
+	pause := restartMin
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := g.runOnce(ctx)
@@ -73,15 +75,12 @@ func (g *guardSupervisor) run(ctx context.Context) {
 			return
 		}
 		if time.Since(began) > time.Minute {
-			wait = restartMin
+			pause = restartMin
 		}
 		g.ended()
-		g.log.Warn("the guard of the virtual addresses has ended", "err", err, "again", wait)
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
-		wait = min(2*wait, restartMax)
+		g.log.Warn("the guard of the virtual addresses has ended", "err", err, "again", pause)
+		wait.Sleep(ctx, pause)
+		pause = min(2*pause, restartMax)
 	}
 }
 

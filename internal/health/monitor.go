@@ -130,7 +130,7 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 		}
 	}
 	m.spread(begin)
-	m.wakeUp()
+	m.wake.Send()
 }
 
 // spread schedules the first of these servers at once and staggers the others within their
@@ -153,11 +153,6 @@ func (m *Monitor[K]) Figures() Figures {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.figures
-}
-
-// wakeUp wakes Run.
-func (m *Monitor[K]) wakeUp() {
-	m.wake.Send()
 }
 
 // Run checks what is due until ctx ends, and then waits for what is under way.
@@ -239,7 +234,7 @@ func (m *Monitor[K]) check(ctx context.Context, w *watch[K]) {
 		m.report(w.key, r)
 	}
 	m.reschedule(w)
-	m.wakeUp()
+	m.wake.Send()
 }
 
 // reschedule finishes a check and schedules the server's next one.

@@ -54,7 +54,7 @@ func (m *Monitor[K]) startPolled(w *watch[K]) bool {
 	switch {
 	case err != nil:
 		m.conclude(w, err)
-		m.wakeUp()
+		m.wake.Send()
 		return true
 	case x == nil:
 		return false
@@ -138,7 +138,7 @@ func (m *Monitor[K]) conclude(w *watch[K], err error) {
 		m.checks.Go(func() {
 			m.report(w.key, r)
 			m.reschedule(w)
-			m.wakeUp()
+			m.wake.Send()
 		})
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/oschwald/maxminddb-golang/v2"
 
 	"pen/internal/ticks"
+	"pen/internal/wait"
 	"pen/proxy/internal/files"
 )
 
@@ -152,13 +153,8 @@ func readDatabaseFile(file string) databaseFile {
 // Watch reloads the file when it changes, until ctx ends. This is kept off the clients' path
 // because file system calls can block.
 func (g *Countries) Watch(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(ticks.Until(checkEvery)):
-			g.reloadIfChanged()
-		}
+	for wait.Sleep(ctx, ticks.Until(checkEvery)) {
+		g.reloadIfChanged()
 	}
 }
 
