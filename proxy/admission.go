@@ -34,12 +34,12 @@ func (b *fileBudget) admit(f *frontend) shortage {
 
 // isFull reports whether f lacks a connection slot or descriptors for another client.
 func (b *fileBudget) isFull(f *frontend) bool {
-	return f.conns.Load() >= int64(f.settings.Load().ConnMax) || b.filesLeft() < FilesPerConn
+	return f.atConnMax() || b.filesLeft() < FilesPerConn
 }
 
 // releaseAdmission gives back what admit took.
 func (b *fileBudget) releaseAdmission(f *frontend) {
-	f.conns.Add(-1)
+	f.releaseConnSlot()
 	b.releaseFiles(FilesPerConn)
 }
 
@@ -48,9 +48,15 @@ func (f *frontend) tryAcquire() bool {
 	if f.conns.Add(1) <= int64(f.settings.Load().ConnMax) {
 		return true
 	}
-	f.conns.Add(-1)
+	f.releaseConnSlot()
 	return false
 }
+
+// releaseConnSlot gives back what tryAcquire took.
+func (f *frontend) releaseConnSlot() { f.conns.Add(-1) }
+
+// atConnMax reports whether all connection slots of f are taken.
+func (f *frontend) atConnMax() bool { return f.conns.Load() >= int64(f.settings.Load().ConnMax) }
 
 // deniedByACL reports whether client_acl denies the client and there is no abuse server to take it.
 func (s *service) deniedByACL(client netip.Addr) bool {

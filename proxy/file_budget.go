@@ -28,6 +28,9 @@ func (b *fileBudget) reserveFiles(n int64) bool {
 	}
 }
 
+// forceFiles counts n descriptors even beyond the budget: they are open already, or replace others.
+func (b *fileBudget) forceFiles(n int64) { b.inUse.Add(n) }
+
 func (b *fileBudget) releaseFiles(n int64) { b.inUse.Add(-n) }
 
 // filesLeft returns how many descriptors may still be used.

@@ -151,7 +151,7 @@ func (l *loop) close(c *conn) {
 	l.engine.debugConn("closed", f, int(c.number), c.client, slog.Attr{})
 	f.connNumbers.release(int(c.number))
 	l.conns.recycle(c)
-	f.conns.Add(-1)
+	f.releaseConnSlot()
 	l.engine.releaseFiles(files)
 	l.engine.connClosed()
 	l.requestAccept(f)

@@ -34,7 +34,7 @@ type evictionTarget struct {
 // longest idle first, then those whose client does not answer keepalive probes. If the shortage is
 // of descriptors rather than conn_max, connections of any service qualify.
 func (e *engine) evictConns(f *frontend, n int) {
-	if f.conns.Load() < int64(f.settings.Load().ConnMax) {
+	if !f.atConnMax() {
 		f = nil
 	}
 	var all []evictionTarget

@@ -182,7 +182,7 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 		return false
 	}
 	if !l.reserveFlowResources() {
-		f.conns.Add(-1)
+		f.releaseConnSlot()
 		return false
 	}
 	slot.server.reserve(math.MaxInt64)

@@ -68,7 +68,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 	if err != nil {
 		return nil, err
 	}
-	e.inUse.Add(int64(len(ln.sockets()) - 1)) // the first comes out of the reserve
+	e.forceFiles(int64(len(ln.sockets()) - 1)) // the first comes out of the reserve
 	e.mu.Lock()
 	e.lastID++
 	ln.id = e.lastID

@@ -15,7 +15,7 @@ func (l *loop) moveTo(c *conn, to *frontend) Cause {
 	}
 	l.uncountClient(c)
 	from.connNumbers.release(int(c.number))
-	from.conns.Add(-1)
+	from.releaseConnSlot()
 	l.requestAccept(from)
 	number, _ := to.connNumbers.acquire()
 	c.frontend, c.number = to, int32(number)

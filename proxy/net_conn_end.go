@@ -227,7 +227,7 @@ func (c *netConn) releasePlace() {
 	}
 	f.connNumbers.release(c.number)
 	if c.handedOver {
-		f.conns.Add(-1) // the descriptors have gone with the client
+		f.releaseConnSlot() // the descriptors have gone with the client
 	} else {
 		c.engine.releaseAdmission(f)
 	}

@@ -34,7 +34,7 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 			return
 		}
 		if !l.requestEviction(&evictionRequest{flowRequest: *n, data: data, lacksResources: true}) {
-			f.conns.Add(-1)
+			f.releaseConnSlot()
 			f.droppedFull.Add(1)
 		}
 		return
@@ -97,7 +97,7 @@ func (l *loop) releaseFlowResources() {
 func (l *loop) replaceFlow(f *frontend, index int32) {
 	f.conns.Add(1)
 	l.engine.flowCount.Add(1)
-	l.engine.inUse.Add(filesPerFlow)
+	l.engine.forceFiles(filesPerFlow)
 	l.evictFlow(index)
 }
 
@@ -107,7 +107,7 @@ func (l *loop) replaceOldest() bool {
 	index, ok := l.flows.oldest(&l.conns, noConn)
 	if ok {
 		l.engine.flowCount.Add(1)
-		l.engine.inUse.Add(filesPerFlow)
+		l.engine.forceFiles(filesPerFlow)
 		l.evictFlow(index)
 	}
 	return ok
@@ -243,7 +243,7 @@ func (l *loop) cancelEviction(req *evictionRequest, room bool) {
 		l.releaseFlowResources()
 	}
 	if room || req.lacksResources {
-		req.frontend.conns.Add(-1)
+		req.frontend.releaseConnSlot()
 	}
 }
 
