@@ -114,10 +114,7 @@ func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint
 	v, eager := c.server, c.half[clientSide].pending != nil
 	family := unix.AF_UNIX
 	if v.path == "" {
-		family = unix.AF_INET6
-		if v.addr.Addr().Is4() {
-			family = unix.AF_INET
-		}
+		family = addressFamily(v.addr)
 	}
 	fd, err := newSocket(family)
 	if err != 0 {

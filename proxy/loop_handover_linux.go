@@ -46,10 +46,7 @@ func (ln *listener) inherit(from Sockets) (bool, error) {
 		ln.backlog, ln.noDelay = 0, !ln.noDelay // makes attachListener set both again
 		return true, nil
 	}
-	ln.domain = unix.AF_INET6
-	if ln.addr.Addr().Is4() {
-		ln.domain = unix.AF_INET
-	}
+	ln.domain = addressFamily(ln.addr)
 	ln.anyAddr = ln.addr.Addr().IsUnspecified()
 	ln.floodStates = make([]floodState, len(fds))
 	for _, fd := range fds {

@@ -85,10 +85,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 	domain := unix.AF_UNIX
 	if ln.path == "" {
-		domain = unix.AF_INET6
-		if ln.addr.Addr().Is4() {
-			domain = unix.AF_INET
-		}
+		domain = addressFamily(ln.addr)
 	} else if err = clearStaleSocket(ln.path); err != nil {
 		return err
 	}
@@ -195,6 +192,13 @@ func sharePort(fd int32, overlapping []*listener) (stop func()) {
 	}
 	settings(true)
 	return func() { settings(false) }
+}
+
+func addressFamily(ap netip.AddrPort) int {
+	if ap.Addr().Is4() {
+		return unix.AF_INET
+	}
+	return unix.AF_INET6
 }
 
 func socketAddress(ap netip.AddrPort) unix.Sockaddr {

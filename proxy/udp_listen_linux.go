@@ -26,10 +26,7 @@ func (ln *listener) socket(l *loop) int32 {
 // from one client port to the same socket. The first is bound without SO_REUSEPORT, so that the
 // bind fails if another process has the port, even a second pen. For overlapping see bind.
 func (ln *listener) bindUDP(n int, overlapping []*listener, standby bool) (err error) {
-	ln.domain = unix.AF_INET6
-	if ln.addr.Addr().Is4() {
-		ln.domain = unix.AF_INET
-	}
+	ln.domain = addressFamily(ln.addr)
 	ln.anyAddr = ln.addr.Addr().IsUnspecified()
 	ln.udpSockets, ln.floodStates = nil, make([]floodState, n)
 	defer func() {
