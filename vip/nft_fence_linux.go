@@ -11,6 +11,8 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"pen/internal/neigh"
 )
 
 // errLapsed means that a renewal came too late: the fence had already closed.
@@ -220,9 +222,9 @@ func (f *fence) addTables(c *nftables.Conn) {
 		}
 		// Advertisements name the address as their target, and a solicitation tells
 		// its sender's link layer address too.
-		const advertisement, solicitation, targetAt = 136, 135, 8
-		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{advertisement}), matchBytes(transport, targetAt, a.AsSlice()))
-		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{solicitation}), matchFamily(unix.NFPROTO_IPV6), matchBytes(network, ip6From, a.AsSlice()))
+		const targetAt = 8
+		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Advertisement}), matchBytes(transport, targetAt, a.AsSlice()))
+		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Solicitation}), matchFamily(unix.NFPROTO_IPV6), matchBytes(network, ip6From, a.AsSlice()))
 		f.addDropRule(c, in, f.pass6, matchDestination(a))
 		f.addDropRule(c, out, f.pass6, matchFamily(unix.NFPROTO_IPV6), matchBytes(network, ip6From, a.AsSlice()))
 	}

@@ -1,10 +1,13 @@
 package direct
 
 import (
+	"encoding/binary"
 	"net/netip"
 	"slices"
 
 	"golang.org/x/net/bpf"
+
+	"pen/internal/neigh"
 )
 
 // maxFrame is more than any frame has.
@@ -50,8 +53,7 @@ func matchIPv4(addrs []netip.Addr, tarpit bool) []bpf.Instruction {
 	f := []bpf.Instruction{bpf.LoadAbsolute{Off: to, Size: 4}}
 	for _, a := range addrs {
 		if a.Is4() {
-			b := a.As4()
-			f = append(f, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(b[0])<<24 | uint32(b[1])<<16 | uint32(b[2])<<8 | uint32(b[3]), SkipFalse: 1}, bpf.RetConstant{Val: maxFrame})
+			f = append(f, bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(a.AsSlice()), SkipFalse: 1}, bpf.RetConstant{Val: maxFrame})
 		}
 	}
 	if tarpit {
@@ -75,8 +77,8 @@ func matchIPv6(addrs []netip.Addr, tarpit bool) []bpf.Instruction {
 		bpf.LoadAbsolute{Off: ethernetLen + 6, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: icmp6, SkipFalse: 4},
 		bpf.LoadAbsolute{Off: ethernetLen + ipv6Len, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: solicitation, SkipTrue: 1},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: advertisement, SkipFalse: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: neigh.Solicitation, SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: neigh.Advertisement, SkipFalse: 1},
 		bpf.RetConstant{Val: maxFrame},
 	}
 	for _, a := range addrs {
@@ -85,10 +87,9 @@ func matchIPv6(addrs []netip.Addr, tarpit bool) []bpf.Instruction {
 		}
 		b := a.As16()
 		for i := range 4 {
-			word := b[4*i:]
 			// The first word that differs jumps over the rest of this address.
 			f = append(f, bpf.LoadAbsolute{Off: to + uint32(4*i), Size: 4},
-				bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(word[0])<<24 | uint32(word[1])<<16 | uint32(word[2])<<8 | uint32(word[3]), SkipFalse: uint8(7 - 2*i)})
+				bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(b[4*i:]), SkipFalse: uint8(7 - 2*i)})
 		}
 		f = append(f, bpf.RetConstant{Val: maxFrame})
 	}

@@ -31,9 +31,6 @@ const (
 	routing     = 43
 	fragment    = 44
 	destination = 60
-
-	solicitation  = 135
-	advertisement = 136
 )
 
 // kind classifies a frame.
@@ -173,7 +170,7 @@ func (p *packet) ipv6(frame []byte) {
 	switch rest := b[at:total]; {
 	case next != icmp6:
 		p.transport(rest)
-	case len(rest) > 0 && (rest[0] == solicitation || rest[0] == advertisement):
+	case len(rest) > 0 && (rest[0] == neigh.Solicitation || rest[0] == neigh.Advertisement):
 		p.parseNeighbour(frame)
 	default:
 		p.parseICMPError(rest, 8, func(kind uint8) bool { return 1 <= kind && kind <= 4 })

@@ -20,6 +20,12 @@ const (
 	icmpv6        = 58
 )
 
+// The ICMPv6 types of neighbour discovery, for packet filters.
+const (
+	Solicitation  = 135
+	Advertisement = 136
+)
+
 var (
 	broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 	nobody    = net.HardwareAddr{0, 0, 0, 0, 0, 0}

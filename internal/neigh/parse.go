@@ -105,8 +105,8 @@ var DiscoveryFilter = []bpf.Instruction{
 	bpf.LoadAbsolute{Off: ethernetLen + 6, Size: 1}, // next header
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: icmpv6, SkipFalse: 4},
 	bpf.LoadAbsolute{Off: ethernetLen + ipv6Len, Size: 1}, // type
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: 135, SkipTrue: 1},
-	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: 136, SkipTrue: 1},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: Solicitation, SkipTrue: 1},
+	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: Advertisement, SkipTrue: 1},
 	bpf.RetConstant{Val: 512},
 	bpf.RetConstant{Val: 0},
 }
