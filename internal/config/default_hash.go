@@ -56,18 +56,9 @@ func hashMachine(service string) state.Set {
 // insertInto inserts the default hash after each operation that creates or resets a service.
 func (d defaultHash) insertInto(ops []state.Op, exists func(service string) bool) []state.Op {
 	for i := 0; i < len(ops); i++ {
-		var more []state.Op
-		switch op := ops[i].(type) {
-		case state.AddService:
-			if !exists(op.Service) {
-				more = d.opsFor(op.Service)
-			}
-		case state.RemoveService:
-			if op.Service == state.DefaultService { // it is reset, not removed
-				more = d.opsFor(op.Service)
-			}
+		if service, ok := createsService(ops[i], exists); ok {
+			ops = slices.Insert(ops, i+1, d.opsFor(service)...)
 		}
-		ops = slices.Insert(ops, i+1, more...)
 	}
 	return ops
 }

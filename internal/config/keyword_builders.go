@@ -25,18 +25,23 @@ func onOff(o state.Option, help string) Keyword {
 func number(o state.Option, arg Arg, help string) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, PerService: !o.Global(), Args: []Arg{arg}, Help: help,
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			if len(s.Args) == 0 {
-				return nil, nil
-			}
-			return []state.Op{set(s, o, state.Int(s.Args[0].Int))}, nil
-		},
+		ops: setNumber(o),
 		reply: func(s *Statement, v *state.View, _ *Local) string {
 			if n := valueOf(s, v, o); !arg.Auto || n != 0 {
 				return lineInt(n)
 			}
 			return line(auto)
 		},
+	}
+}
+
+// setNumber returns the ops of a keyword that sets o to its argument, or without one only asks.
+func setNumber(o state.Option) func(*Statement, *environment) ([]state.Op, error) {
+	return func(s *Statement, _ *environment) ([]state.Op, error) {
+		if len(s.Args) == 0 {
+			return nil, nil
+		}
+		return []state.Op{set(s, o, state.Int(s.Args[0].Int))}, nil
 	}
 }
 
@@ -148,13 +153,8 @@ func enumWord(o state.Option, among []string, help string) Keyword {
 func milliseconds(o state.Option, help string) Keyword {
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, PerService: true, NotOriginal: true, Help: help,
-		Args: []Arg{{Name: "SECONDS", Type: TypeSeconds, Min: state.MinHealthTime, Max: state.MaxHealthTime}},
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			if len(s.Args) == 0 {
-				return nil, nil
-			}
-			return []state.Op{set(s, o, state.Int(s.Args[0].Int))}, nil
-		},
+		Args:  []Arg{{Name: "SECONDS", Type: TypeSeconds, Min: state.MinHealthTime, Max: state.MaxHealthTime}},
+		ops:   setNumber(o),
 		reply: queryReply(func(s *state.Settings) string { return inSeconds(s.Get(o).Int()) }),
 	}
 }

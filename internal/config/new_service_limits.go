@@ -47,22 +47,26 @@ func (l defaultLimits) insertInto(ops []state.Op, clustered bool, level state.Le
 	}
 	for _, o := range ops {
 		all = append(all, o)
-		var begins []state.Set
-		switch o := o.(type) {
-		case state.AddService:
-			if !exists(o.Service) {
-				begins = l.forService(o.Service)
-			}
-		case state.RemoveService:
-			if o.Service == state.DefaultService { // it is reset, not removed
-				begins = l.forService(o.Service)
-			}
+		service, ok := createsService(o, exists)
+		if !ok {
+			continue
 		}
-		for _, s := range begins {
+		for _, s := range l.forService(service) {
 			if state.RequiredLevel([]state.Op{s}) <= level {
 				all = append(all, s)
 			}
 		}
 	}
 	return all
+}
+
+// createsService reports whether op creates or resets a service, and which.
+func createsService(op state.Op, exists func(service string) bool) (service string, ok bool) {
+	switch op := op.(type) {
+	case state.AddService:
+		return op.Service, !exists(op.Service)
+	case state.RemoveService:
+		return op.Service, op.Service == state.DefaultService // it is reset, not removed
+	}
+	return "", false
 }

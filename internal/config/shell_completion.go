@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -133,22 +134,13 @@ func shortOptions() []choice {
 	return all
 }
 
-func sortedKeys(m map[string][]string) []string {
-	var keys []string
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
-}
-
 func completeBash() string {
 	var b strings.Builder
 	b.WriteString("# bash completion for pen and penctl; source it, or put it where bash-completion looks\n")
 	b.WriteString("_pen() {\n\tlocal cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD-1]}\n\tCOMPREPLY=()\n\tcase $prev in\n")
 	fmt.Fprintf(&b, "\t--completion) COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", strings.Join(shells, " "))
 	values := enums(InArgs)
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		fmt.Fprintf(&b, "\t--%s) COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", dashed(name), strings.Join(values[name], " "))
 	}
 	fmt.Fprintf(&b, "\t%s) COMPREPLY=($(compgen -f -- \"$cur\")); return ;;\n", strings.Join(fileOptions(), "|"))
@@ -158,7 +150,7 @@ func completeBash() string {
 	b.WriteString("_penctl() {\n\tlocal cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD-1]} i\n\tCOMPREPLY=()\n\tcase $prev in\n")
 	fmt.Fprintf(&b, "\tno) COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", strings.Join(noKeywords(), " "))
 	values = enums(InControl)
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		fmt.Fprintf(&b, "\t%s) COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", name, strings.Join(values[name], " "))
 	}
 	b.WriteString("\tpermit|deny) COMPREPLY=($(compgen -W 'country' -- \"$cur\")); return ;;\n\tesac\n")
@@ -185,7 +177,7 @@ func completeZsh() string {
 	b.WriteString("\tcase ${words[CURRENT-1]} in\n")
 	fmt.Fprintf(&b, "\t--completion) compadd %s; return ;;\n", strings.Join(shells, " "))
 	values := enums(InArgs)
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		fmt.Fprintf(&b, "\t--%s) compadd %s; return ;;\n", dashed(name), strings.Join(values[name], " "))
 	}
 	fmt.Fprintf(&b, "\t%s) _files; return ;;\n\tesac\n", strings.Join(fileOptions(), "|"))
@@ -195,7 +187,7 @@ func completeZsh() string {
 	b.WriteString("\tcase ${words[CURRENT-1]} in\n")
 	fmt.Fprintf(&b, "\tno) compadd %s; return ;;\n", strings.Join(noKeywords(), " "))
 	values = enums(InControl)
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		fmt.Fprintf(&b, "\t%s) compadd %s; return ;;\n", name, strings.Join(values[name], " "))
 	}
 	b.WriteString("\tesac\n")
@@ -247,7 +239,7 @@ func completeFish() string {
 	fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_seen_subcommand_from server; and not __fish_seen_subcommand_from no' -a %s\n", quote(strings.Join(slices.Concat(serverKeys, serverActions), " ")))
 	b.WriteString("complete -c penctl -f -n '__fish_seen_subcommand_from acl; and not __fish_seen_subcommand_from no' -a 'permit deny country'\n")
 	controls := enums(InControl)
-	for _, name := range sortedKeys(controls) {
+	for _, name := range slices.Sorted(maps.Keys(controls)) {
 		fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from %s' -a %s\n", name, quote(strings.Join(controls[name], " ")))
 	}
 	return b.String()
