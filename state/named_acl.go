@@ -29,14 +29,6 @@ func (l List) String() string {
 	return strconv.Itoa(l.Number)
 }
 
-// ParseList reads what String writes. What begins with a letter is a name.
-func ParseList(text string) (List, error) {
-	if n, err := strconv.Atoi(text); err == nil {
-		return List{Number: n}, nil
-	}
-	return List{Name: text}, CheckListName(text)
-}
-
 // NamedACL is an access list with a name.
 type NamedACL struct {
 	Name string

@@ -143,11 +143,13 @@ func number10(t *testing.T, s string) int {
 }
 
 func listNamed(t *testing.T, s string) List {
-	l, err := ParseList(s)
-	if err != nil && l.Name == "" {
-		t.Fatal(err)
+	if n, err := strconv.Atoi(s); err == nil {
+		return List{Number: n}
 	}
-	return l // also one with a bad name, which is for the machine to refuse
+	if s == "" {
+		t.Fatal("a list needs a number or a name")
+	}
+	return List{Name: s} // also one with a bad name, which is for the machine to refuse
 }
 
 func clientNamed(t *testing.T, s string) netip.Addr {

@@ -1,15 +1,9 @@
 package vip
 
-import (
-	"net/netip"
-	"time"
-)
+import "net/netip"
 
 // Only other machines on the segment can tell whether announcements reach them. In a trial one node
 // announces its own address as it would a virtual one, and the other nodes count the frames.
-
-// TrialLength is how long TryAnnouncing takes.
-const TrialLength = 100 * time.Millisecond
 
 // trialOffsets are the first burstOffsets: the announcements that a failover depends on.
 var trialOffsets = burstOffsets[:4]
