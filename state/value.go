@@ -64,14 +64,8 @@ func (v Value) Int() int {
 	return v.num
 }
 
-// Bool returns yes or no, and false if v is neither.
-func (v Value) Bool() bool { return v.kind == kindBool && v.num != 0 }
-
 // Text returns the text, and nothing if v is none.
 func (v Value) Text() string { return v.text }
-
-// Listen returns the place to listen, and the zero Listen if v is none.
-func (v Value) Listen() Listen { return v.listen }
 
 // String returns v as a person would write it; choices come as numbers.
 func (v Value) String() string {

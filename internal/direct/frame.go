@@ -10,8 +10,6 @@ import (
 // A mac is an Ethernet address.
 type mac [6]byte
 
-var broadcast = mac{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
-
 const (
 	ethernetLen = 14
 	ipv4Len     = 20

@@ -51,7 +51,7 @@ func TestServersThatDoNotAnswerArePassedBy(t *testing.T) {
 func TestOnlyServersAreLearned(t *testing.T) {
 	n := newNeighbours()
 	n.setServers(servers)
-	for _, m := range []mac{{}, broadcast, {1, 0, 0x5e, 0, 0, 1}} {
+	for _, m := range []mac{{}, {0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, {1, 0, 0x5e, 0, 0, 1}} {
 		if n.learn(servers[0], m) {
 			t.Errorf("learned %v", m)
 		}
