@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -57,9 +58,9 @@ func manualRoff(wanted func(*[]Keyword) bool) string {
 				}
 				fmt.Fprintf(&b, "%s\n", roffUsage(usage, k.Name))
 			}
-			fmt.Fprintf(&b, "%s.\n", roff(upper(k.Help)))
+			b.WriteString(sentence(k.Help, nil))
 			for _, note := range k.notes() {
-				fmt.Fprintf(&b, "%s.\n", roff(upper(note)))
+				b.WriteString(sentence(note, k.literals()))
 			}
 		}
 	}
@@ -76,7 +77,7 @@ func OptionsRoff() string {
 		} else {
 			fmt.Fprintf(&b, ".BI \\-%c \" %s\"\n", o.letter, roff(o.arg))
 		}
-		fmt.Fprintf(&b, "%s.\n", roff(upper(o.help)))
+		b.WriteString(sentence(o.help, nil))
 	}
 	return b.String()
 }
@@ -98,11 +99,21 @@ func sortedLetters() []option {
 	return all
 }
 
-func upper(s string) string {
-	if s == "" {
-		return ""
+// literals are the case-sensitive words that a note on k may begin with: those of its usage, and
+// two that notes name though the usage does not.
+func (k *Keyword) literals() []string {
+	return append(lowerWord.FindAllString(strings.Join(k.usages(), " "), -1), "auto", "listen")
+}
+
+var lowerWord = regexp.MustCompile(`[a-z][a-z0-9_]*`)
+
+// sentence makes a line of roff of s. It begins with a capital unless the first word is to be typed
+// as it is: one of literals, or one with a digit or an underscore.
+func sentence(s string, literals []string) string {
+	if first := lowerWord.FindString(s); !slices.Contains(literals, first) && !strings.ContainsAny(first, "0123456789_") {
+		s = strings.ToUpper(s[:1]) + s[1:]
 	}
-	return strings.ToUpper(s[:1]) + s[1:]
+	return roff(s) + ".\n"
 }
 
 // roff escapes roff's special characters.

@@ -1,0 +1,19 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+// Keywords and their values are case-sensitive, also at the start of a sentence.
+func TestManualKeepsTheCaseOfWhatIsTyped(t *testing.T) {
+	roff := WordsRoff() + OptionsRoff()
+	for _, want := range []string{
+		"health http ", "compat: ", "auto is ", "listen ADDRESS", "no_sslv2, ", "ssl23, ", "v2 says ",
+		"Close the connection ", "About one service.",
+	} {
+		if !strings.Contains(roff, "\n"+want) {
+			t.Errorf("no line begins with %q", want)
+		}
+	}
+}
