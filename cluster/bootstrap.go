@@ -12,6 +12,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/internal/wait"
 )
 
 // The nodes bootstrap a cluster without an operator. A listed node that belongs to no cluster yet
@@ -226,9 +227,7 @@ func (f *bootstrap) run(ctx context.Context) (err error) {
 			return nil
 		}
 		if !first {
-			select {
-			case <-time.After(f.pause):
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, f.pause) {
 				return ctx.Err()
 			}
 		}

@@ -53,7 +53,7 @@ func (n *raftNode) catchUp(ctx context.Context) bool {
 	}
 	n.mu.Lock()
 	if n.leaders.own.Term == term {
-		n.leaders.own.Applied = max(n.fsm.appliedIndex(), 1)
+		n.leaders.own.Applied = max(n.fsm.applied.Load(), 1)
 	}
 	n.mu.Unlock()
 	n.setCaughtUp()
@@ -66,7 +66,7 @@ func (n *Node) onLeaderApplied(entry uint64) {
 	if n.isCaughtUp() {
 		return
 	}
-	if ok, _ := n.fsm.isApplied(entry); ok || entry == 1 {
+	if n.fsm.applied.Load() >= entry || entry == 1 {
 		n.setCaughtUp()
 	}
 }

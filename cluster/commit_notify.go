@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"pen/internal/wait"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -24,7 +26,7 @@ func (n *raftNode) commitNotifyLoop(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for {
-		moved := n.fsm.nextApplied()
+		moved := n.fsm.progress.Next()
 		// Entries in flight carry the commit index, or trigger the next notification.
 		if n.core.raft.State() == raft.Leader && n.core.raft.CommitIndex() == n.core.raft.LastIndex() {
 			sending.Wait()
@@ -39,9 +41,7 @@ func (n *raftNode) commitNotifyLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		select {
-		case <-time.After(commitNotifyDelay):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, commitNotifyDelay) {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 )
 
 // This file handles a disk that fails, is full or hangs. storage.Health decides when the disk
@@ -43,10 +44,8 @@ func (n *raftNode) watchDisk(ctx context.Context) {
 	defer n.store.Health.StopChecks()
 	was := ""
 	for {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, ticks.Until(n.store.Health.NextCheck())) {
 			return
-		case <-time.After(ticks.Until(n.store.Health.NextCheck())):
 		}
 		f, now := n.store.Health.Fault(time.Now()), ""
 		if f != nil {
@@ -67,10 +66,8 @@ func (n *raftNode) watchDisk(ctx context.Context) {
 func (n *Node) probeDisk(ctx context.Context) {
 	for {
 		n.store.Health.Probe(n.store.Disk, filepath.Join(n.store.Path, storage.ProbeName), diskProbeIdle)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, ticks.Until(diskProbeIdle/2)) {
 			return
-		case <-time.After(ticks.Until(diskProbeIdle / 2)):
 		}
 	}
 }

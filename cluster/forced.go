@@ -18,6 +18,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/internal/durable"
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -49,7 +50,7 @@ type forcedChanges struct {
 
 	mu      sync.Mutex // held while the file is written
 	list    atomic.Pointer[forcedList]
-	changed atomic.Pointer[chan struct{}]
+	changed wait.Broadcast
 }
 
 // forcedList is immutable, except for its cache.
@@ -64,7 +65,6 @@ type overlay struct{ base, view *state.View }
 // openForced reads what is kept in the data directory.
 func openForced(d *storage.Dir, log *slog.Logger) (*forcedChanges, error) {
 	f := &forcedChanges{disk: d.Disk, path: filepath.Join(d.Path, forcedName), log: log}
-	f.changed.Store(new(make(chan struct{})))
 	f.list.Store(&forcedList{})
 	b, err := d.Disk.Read(forcedName)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -165,7 +165,7 @@ func (f *forcedChanges) save(all []state.Command) error {
 		return err
 	}
 	f.list.Store(&forcedList{commands: all})
-	close(*f.changed.Swap(new(make(chan struct{}))))
+	f.changed.Send()
 	return nil
 }
 
@@ -208,7 +208,7 @@ func (n *Node) Force(c state.Command) error {
 		return fmt.Errorf("force: %w", err)
 	}
 	n.log.Warn("a change was forced without a quorum", "by", c.By, "change", commandText(c), "waiting", n.Forced())
-	n.signalChange()
+	n.changed.Send()
 	return nil
 }
 
@@ -217,7 +217,7 @@ func (n *Node) Forced() int { return len(n.forced.commands()) }
 
 // WatchForced returns a channel that is closed when the pending forced changes, and so perhaps the
 // view, change.
-func (n *Node) WatchForced() <-chan struct{} { return *n.forced.changed.Load() }
+func (n *Node) WatchForced() <-chan struct{} { return n.forced.changed.Next() }
 
 // forcedRetry is how soon a proposal that failed is made again.
 const forcedRetry = 250 * time.Millisecond
@@ -261,7 +261,7 @@ func (n *Node) proposeFirstForced(ctx context.Context) bool {
 	} else {
 		n.log.Info("forced change committed", "by", c.By, "change", commandText(c))
 	}
-	n.signalChange()
+	n.changed.Send()
 	return true
 }
 

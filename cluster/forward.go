@@ -34,7 +34,7 @@ func (n *Node) runOnLeader(ctx context.Context, q forwardedRequest) error {
 		case <-time.After(leaderRetry):
 		case <-ctx.Done():
 			return n.explainNoLeader(err)
-		case <-n.stopped:
+		case <-n.running.Done():
 			return errStopping
 		}
 	}

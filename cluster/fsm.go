@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pen/internal/wait"
 	"pen/internal/yield"
 	"pen/state"
 )
@@ -21,9 +22,8 @@ type fsm struct {
 	bytes     atomic.Int64 // of commands since the last snapshot
 	machineMu sync.Mutex   // guards machine
 
-	mu       sync.Mutex
-	applied  uint64
-	progress chan struct{} // closed and replaced when applied grows
+	applied  atomic.Uint64  // the log index; raft writes it from one goroutine
+	progress wait.Broadcast // when applied grows
 }
 
 // newMachine returns an empty machine that yields the CPU during long operations.
@@ -33,7 +33,7 @@ func newMachine() *state.Machine {
 	return m
 }
 
-func newFSM(m *state.Machine) *fsm { return &fsm{machine: m, progress: make(chan struct{})} }
+func newFSM(m *state.Machine) *fsm { return &fsm{machine: m} }
 
 // Apply implements raft.FSM. Raft calls ApplyBatch instead.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
@@ -54,44 +54,18 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 }
 
 func (f *fsm) setApplied(index uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if index > f.applied {
-		f.applied = index
-		close(f.progress)
-		f.progress = make(chan struct{})
+	if index > f.applied.Load() {
+		f.applied.Store(index)
+		f.progress.Send()
 	}
-}
-
-// isApplied reports whether an entry is applied, and returns a channel that is closed when the
-// applied index advances.
-func (f *fsm) isApplied(index uint64) (bool, <-chan struct{}) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.applied >= index, f.progress
-}
-
-// nextApplied gives a channel that is closed when more is applied.
-func (f *fsm) nextApplied() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.progress
-}
-
-func (f *fsm) appliedIndex() uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.applied
 }
 
 // Snapshot takes microseconds; Persist runs beside Apply.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.machineMu.Lock()
 	defer f.machineMu.Unlock()
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	f.bytes.Store(0)
-	return &fsmSnapshot{f.applied, f.machine.Snapshot()}, nil
+	return &fsmSnapshot{f.applied.Load(), f.machine.Snapshot()}, nil
 }
 
 // Restore replaces the state with a snapshot.

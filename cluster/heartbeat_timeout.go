@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/storage"
+	"pen/internal/wait"
 )
 
 // HeartbeatTimeout is the heartbeat timeout that this node has now.
@@ -44,10 +45,8 @@ func (n *Node) AwaitHeartbeatTimeout(ctx context.Context) string {
 		if c := n.core.Load(); c == nil || leader == "" || c.elector.KnowsTimeout(leader) {
 			return ""
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, transferPoll) {
 			return cmp.Or(n.lastReport(leader).hello.Name, leader)
-		case <-time.After(transferPoll):
 		}
 	}
 }
@@ -63,9 +62,7 @@ func checkHeartbeat(hb time.Duration) error {
 // process's acknowledgements have expired. If this process dies earlier, the next must still
 // withhold its vote for the longer time.
 func (n *Node) forgetTimeout(ctx context.Context) {
-	select {
-	case <-time.After(time.Until(n.startedAt.Add(n.startupSilence))):
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, time.Until(n.startedAt.Add(n.startupSilence))) {
 		return
 	}
 	n.timeoutMu.Lock()

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // A node that waits to join logs why, at once and then every minute, because to the service manager
@@ -51,9 +53,7 @@ func (n *Node) joinWaitLoop(ctx context.Context) {
 			logged, at = why, time.Now()
 			n.log.Log(ctx, level, "not part of a cluster yet: nobody is served here", "why", why)
 		}
-		select {
-		case <-time.After(joinWaitPoll):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, joinWaitPoll) {
 			return
 		}
 	}

@@ -57,9 +57,9 @@ func (n *raftNode) watchRaft(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-news:
-			n.signalChange()
+			n.changed.Send()
 		case <-lease:
-			n.signalChange()
+			n.changed.Send()
 			n.core.peers.pushReport() // whether the lease is valid is in the report
 		case <-time.After(ticks.Until(reportInterval)):
 		}

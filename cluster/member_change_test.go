@@ -105,7 +105,7 @@ func TestMachineThroughSnapshot(t *testing.T) {
 	_, r, err := store.Open(sink.ID())
 	must(t, err)
 	must(t, to.Restore(r))
-	if ok, _ := to.isApplied(60); !ok || to.machine.View().Index != from.machine.View().Index || len(to.machine.View().ACL[0].Entries) != 50 {
+	if ok := to.applied.Load() >= 60; !ok || to.machine.View().Index != from.machine.View().Index || len(to.machine.View().ACL[0].Entries) != 50 {
 		t.Errorf("restored: entry 60 %v, command %d, %d rules", ok, to.machine.View().Index, len(to.machine.View().ACL[0].Entries))
 	}
 	if err := to.Restore(io.NopCloser(bytes.NewReader([]byte("short")))); err == nil || len(to.machine.View().ACL[0].Entries) != 50 {

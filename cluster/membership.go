@@ -41,7 +41,7 @@ func (n *raftNode) updateMembership(ctx context.Context) {
 		return
 	}
 	n.log.Info("members changed", "member", n.label(string(s.ID)), "id", s.ID, "addr", s.Address, "change", what)
-	n.signalChange()
+	n.changed.Send()
 }
 
 // membership is the input from which the leader decides who should be a member.

@@ -95,8 +95,10 @@ type Node struct {
 	digest          atomic.Uint64              // see SetDigest
 	uncommitted     atomic.Pointer[state.View] // see LoadUncommitted; nil: not loaded
 	unreplicated    unreplicatedClients
-	newTerm         wait.Signal             // signalled when this node begins to lead a term
-	stopped         chan struct{}           // closed when Run ends
+	changed         wait.Broadcast  // see Changed
+	newTerm         wait.Signal     // signalled when this node begins to lead a term
+	running         context.Context // ends with errStopping when Run does
+	stop            context.CancelCauseFunc
 	transferring    atomic.Bool             // a transfer is in progress
 	newerGeneration atomic.Uint64           // the generation that made this node stale; zero: none
 	exiting         atomic.Bool             // see TransferBeforeExit
@@ -105,7 +107,7 @@ type Node struct {
 	restartPermit   restartPermit
 
 	recoveries  chan recovery
-	restartRaft chan struct{} // see triggerRaftRestart
+	restartRaft wait.Signal // see triggerRaftRestart
 
 	timeout        atomic.Int64  // see SetHeartbeatTimeout
 	timeoutMu      sync.Mutex    // held while it changes; guards what follows
@@ -119,7 +121,6 @@ type Node struct {
 	capacityMoves    election.CapacityMoves
 	lastTransfer     election.Release // the release of the current or last transfer
 	peers            map[ident.ID]peer
-	changed          chan struct{}
 	leaseRenewed     wait.Signal
 	leaders          leaders
 	holder           HolderStatus
@@ -133,28 +134,17 @@ type Node struct {
 	closed           bool
 }
 
-func (n *Node) signalChange() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	close(n.changed)
-	n.changed = make(chan struct{})
-}
-
 // announce sends this node's report to the other nodes, and wakes the local watchers of Changed.
 func (n *Node) announce() {
 	if c := n.core.Load(); c != nil {
 		c.peers.pushReport()
 	}
-	n.signalChange()
+	n.changed.Send()
 }
 
 // Changed returns a channel that is closed when a role, a term, the lease or the members change. To
 // miss no change, get the channel before reading the state.
-func (n *Node) Changed() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.changed
-}
+func (n *Node) Changed() <-chan struct{} { return n.changed.Next() }
 
 // Joined returns a channel that is closed when this node is part of a cluster.
 func (n *Node) Joined() <-chan struct{} { return n.joined }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -32,9 +33,10 @@ func Open(cfg Config) (*Node, error) {
 func openNode(cfg Config) (_ *Node, err error) {
 	n := &Node{
 		recoveries: make(chan recovery), restartRaft: wait.NewSignal(), cfg: cfg, log: cfg.Log, startedAt: time.Now(), machine: newMachine(), ineligibleReason: "not ready yet",
-		joined: make(chan struct{}), caughtUp: make(chan struct{}), newTerm: wait.NewSignal(), stopped: make(chan struct{}), changed: make(chan struct{}), leaseRenewed: wait.NewSignal(),
+		joined: make(chan struct{}), caughtUp: make(chan struct{}), newTerm: wait.NewSignal(), leaseRenewed: wait.NewSignal(),
 		peers: map[ident.ID]peer{},
 	}
+	n.running, n.stop = context.WithCancelCause(context.Background())
 	i := slices.IndexFunc(cfg.Peers, func(p Peer) bool { return p.Addr == cfg.Self })
 	switch {
 	case i < 0:

@@ -158,7 +158,7 @@ func (n *Node) onReport(h transport.Hello, o nodeReport) (counts bool) {
 	}
 	if !was.heard() || was.Eligible != o.Eligible || was.Capacity != o.Capacity || was.Leased != o.Leased || was.hello.Witness != h.Witness || was.hello.Priority != h.Priority ||
 		(was.Fallback == nil) != (o.Fallback == nil) {
-		n.signalChange()
+		n.changed.Send()
 	}
 	return counts
 }

@@ -40,13 +40,26 @@ func (n *Node) Run(stop context.Context) error {
 	fail(n.joinAndRun)
 	all.Go(func() { n.joinWaitLoop(ctx) })
 	<-ctx.Done()
-	close(n.stopped)
+	n.stop(errStopping)
 	all.Wait()
 	n.closeOnce()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return err
 	}
 	return nil
+}
+
+// whileRunning returns a context that also ends after the time most, with the cause late, or when Run
+// does.
+func (n *Node) whileRunning(ctx context.Context, most time.Duration, late error) (context.Context, context.CancelFunc) {
+	ctx, end := context.WithCancelCause(ctx)
+	detach := context.AfterFunc(n.running, func() { end(errStopping) })
+	ctx, cancel := context.WithTimeoutCause(ctx, most, late)
+	return ctx, func() {
+		detach()
+		cancel()
+		end(nil)
+	}
 }
 
 func (n *Node) closeOnce() {
@@ -151,7 +164,7 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 		close(n.joined)
 	}
 	k.elector.SetTimeout(n.HeartbeatTimeout()) // it may have changed meanwhile
-	n.signalChange()
+	n.changed.Send()
 	return k, nil
 }
 

@@ -399,7 +399,7 @@ func TestTransfer(t *testing.T) {
 					}
 					select {
 					case <-changed:
-					case <-n.stopped:
+					case <-n.running.Done():
 						return
 					}
 				}

@@ -40,15 +40,15 @@ type peerConns struct {
 	unreplicated *unreplicatedClients                         // sent with a release; may be nil
 	refillSpares func(ctx context.Context, to netip.AddrPort) // keeps spare raft connections to that peer open
 
-	peersChanged wait.Signal // see refreshPeers
+	peersChanged  wait.Signal    // see refreshPeers
+	reportChanged wait.Broadcast // see pushReport
 
-	mu            sync.Mutex
-	conns         map[string]*peerConn
-	lastRequest   uint64
-	reportChanged chan struct{} // closed and replaced by pushReport
+	mu          sync.Mutex
+	conns       map[string]*peerConn
+	lastRequest uint64
 
-	pendingReleases int           // release messages in flight
-	releasesSent    chan struct{} // closed and replaced when that reaches zero
+	pendingReleases int            // release messages in flight
+	releasesSent    wait.Broadcast // when that reaches zero
 }
 
 // peerConn is an open connection that this node has dialed.
@@ -64,7 +64,7 @@ type peerConn struct {
 func newPeerConns(e *election.Elector, s transport.Streams, log *slog.Logger) *peerConns {
 	return &peerConns{
 		streams: s, elector: e, log: log, peersChanged: wait.NewSignal(),
-		conns: map[string]*peerConn{}, reportChanged: make(chan struct{}), releasesSent: make(chan struct{}),
+		conns: map[string]*peerConn{},
 	}
 }
 
@@ -141,10 +141,7 @@ func (p *peerConns) maintain(ctx context.Context, to netip.AddrPort) {
 		if !last.Node.IsZero() && errors.Is(err, syscall.ECONNREFUSED) {
 			p.elector.OnPortClosed(last)
 		}
-		select {
-		case <-time.After(ticks.Until(pause)):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, ticks.Until(pause))
 		pause = min(2*pause, p.elector.Timeout()/2)
 	}
 }
@@ -206,9 +203,7 @@ func (p *peerConn) close() {
 // keepalives.
 func (p *peerConns) sendReports(ctx context.Context, k *peerConn) {
 	for {
-		p.mu.Lock()
-		wake := p.reportChanged
-		p.mu.Unlock()
+		wake := p.reportChanged.Next()
 		n, said := p.report(), time.Now()
 		r, err := p.call(ctx, k, message{Report: &n})
 		if err != nil {
@@ -233,19 +228,17 @@ func (p *peerConns) sendReports(ctx context.Context, k *peerConn) {
 }
 
 // pushReport sends the report on every peer connection again.
-func (p *peerConns) pushReport() {
+func (p *peerConns) pushReport() { p.reportChanged.Send() }
+
+// conn returns the peer connection to a node; nil: there is none.
+func (p *peerConns) conn(id string) *peerConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(p.reportChanged)
-	p.reportChanged = make(chan struct{})
+	return p.conns[id]
 }
 
 // connected reports whether there is a peer connection to a node.
-func (p *peerConns) connected(id string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.conns[id] != nil
-}
+func (p *peerConns) connected(id string) bool { return p.conn(id) != nil }
 
 var errNotConnected = errors.New("not connected")
 
@@ -297,9 +290,7 @@ func (p *peerConns) callWith(ctx context.Context, k *peerConn, m message, body [
 
 // poll asks a node whether it would vote for this one (pre-vote).
 func (p *peerConns) poll(ctx context.Context, id string, q election.Poll) (bool, error) {
-	p.mu.Lock()
-	k := p.conns[id]
-	p.mu.Unlock()
+	k := p.conn(id)
 	if k == nil {
 		return false, errNotConnected
 	}

@@ -111,7 +111,7 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 		case <-time.After(leaderRetry):
 			continue
 		case <-ctx.Done():
-		case <-n.stopped:
+		case <-n.running.Done():
 			p.last = errStopping
 		}
 		break
@@ -153,15 +153,15 @@ func (n *Node) awaitApplied(ctx context.Context, r forwardedResult) (state.Resul
 		out.Err = errors.New(r.Refused)
 	}
 	for {
-		ok, moved := n.fsm.isApplied(r.Entry)
-		if ok {
+		moved := n.fsm.progress.Next()
+		if n.fsm.applied.Load() >= r.Entry {
 			return out, nil
 		}
 		select {
 		case <-moved:
 		case <-ctx.Done():
 			return out, &ProposeError{Applied, ctx.Err()}
-		case <-n.stopped:
+		case <-n.running.Done():
 			return out, &ProposeError{Applied, errStopping}
 		}
 	}

@@ -37,7 +37,7 @@ func (n *Node) Recover(ctx context.Context, by, confirm string) error {
 	case n.recoveries <- r:
 	case <-ctx.Done():
 		return fmt.Errorf("recover: %w", ctx.Err())
-	case <-n.stopped:
+	case <-n.running.Done():
 		return fmt.Errorf("recover: %w", errStopping)
 	}
 	select {
@@ -46,7 +46,7 @@ func (n *Node) Recover(ctx context.Context, by, confirm string) error {
 			return fmt.Errorf("recover: %w", err)
 		}
 		return nil
-	case <-n.stopped:
+	case <-n.running.Done():
 		return fmt.Errorf("recover: %w", errStopping)
 	}
 }

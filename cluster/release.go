@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"context"
-	"os"
 
 	"pen/cluster/internal/election"
+	"pen/internal/wait"
 )
 
 // AnnounceRelease declares that this node has stopped answering for the address, for the rest of
@@ -51,8 +51,7 @@ func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if p.pendingReleases--; p.pendingReleases == 0 {
-				close(p.releasesSent)
-				p.releasesSent = make(chan struct{})
+				p.releasesSent.Send()
 			}
 			if err != nil {
 				return
@@ -72,7 +71,7 @@ func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 // ctx ends.
 func (p *peerConns) awaitReleases(ctx context.Context) {
 	p.mu.Lock()
-	pending, sent := p.pendingReleases, p.releasesSent
+	pending, sent := p.pendingReleases, p.releasesSent.Next()
 	p.mu.Unlock()
 	if pending == 0 {
 		return
@@ -92,9 +91,8 @@ func (n *Node) flushReleases() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), n.HeartbeatTimeout())
 	defer cancel()
-	err := n.waitUntil(ctx, transferPoll, n.HeartbeatTimeout(), os.ErrDeadlineExceeded, func() (bool, error) { return n.transferring.CompareAndSwap(false, true), nil })
-	if err != nil { // a transfer is under way
-		return
+	if wait.Until(ctx, transferPoll, func() bool { return n.transferring.CompareAndSwap(false, true) }) != nil {
+		return // a transfer is under way
 	}
 	defer n.transferring.Store(false)
 	c.peers.awaitReleases(ctx)

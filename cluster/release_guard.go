@@ -17,6 +17,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 )
 
 // serveReleases receives release messages from the guards of other nodes, and keeps connections
@@ -73,10 +74,7 @@ func (n *Node) maintainReleaseConn(ctx context.Context, to netip.AddrPort) {
 		if s, err := n.dialRelease(ctx, to); err == nil {
 			n.offerReleaseConn(ctx, s)
 		}
-		select {
-		case <-time.After(n.HeartbeatTimeout()):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, n.HeartbeatTimeout())
 	}
 }
 
@@ -98,14 +96,14 @@ func (n *Node) offerReleaseConn(ctx context.Context, s transport.Stream) {
 	defer stop()
 	id, own := s.Hello.Node, &ReleaseConn{Peer: s.Hello.Node, Conn: c}
 	n.updatePeer(id, func(p *peer) { p.releaseConn = own })
-	n.signalChange()
+	n.changed.Send()
 	_, _ = c.Read(make([]byte, 1))
 	n.updatePeer(id, func(p *peer) {
 		if p.releaseConn == own {
 			p.releaseConn = nil
 		}
 	})
-	n.signalChange()
+	n.changed.Send()
 }
 
 // ReleaseConn is a plain TCP connection on which another process, the guard, can send this node's

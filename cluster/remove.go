@@ -10,6 +10,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
+	"pen/internal/wait"
 )
 
 // removal tells a node that it is no member any more.
@@ -64,7 +65,7 @@ func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, fo
 	if !n.core.peers.sendRemoval(ctx, who.String(), removal{By: by}) {
 		n.updatePeer(who, func(p *peer) { p.removed = ident.ID{} }) // it comes back when it is heard again
 	}
-	n.signalChange()
+	n.changed.Send()
 	return nil
 }
 
@@ -72,9 +73,7 @@ func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, fo
 // no peer connection to it, so that the node was not notified.
 func (p *peerConns) sendRemoval(ctx context.Context, id string, r removal) bool {
 	for {
-		p.mu.Lock()
-		k := p.conns[id]
-		p.mu.Unlock()
+		k := p.conn(id)
 		if k == nil {
 			return false
 		}
@@ -84,9 +83,7 @@ func (p *peerConns) sendRemoval(ctx context.Context, id string, r removal) bool 
 		if err == nil {
 			return true
 		}
-		select {
-		case <-time.After(leaderRetry):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, leaderRetry) {
 			return true // it may have arrived
 		}
 	}

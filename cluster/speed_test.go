@@ -21,7 +21,7 @@ func (c *testCluster) obey(i int) {
 			}
 			select {
 			case <-changed:
-			case <-n.stopped:
+			case <-n.running.Done():
 				return
 			}
 		}

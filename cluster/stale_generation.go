@@ -43,12 +43,7 @@ func (n *Node) onNewerGeneration(peer transport.Hello) {
 }
 
 // triggerRaftRestart makes joinAndRun stop raft and start it again from the disk.
-func (n *Node) triggerRaftRestart() {
-	select {
-	case n.restartRaft <- struct{}{}:
-	default: // a restart is already pending
-	}
-}
+func (n *Node) triggerRaftRestart() { n.restartRaft.Send() }
 
 // neverMember reports whether this node has joined only in its metadata: it has adopted a
 // formation, but has received no entries and has never voted.

@@ -81,7 +81,7 @@ func TestIneligibleLeader(t *testing.T) {
 				}
 				select {
 				case <-changed:
-				case <-n.stopped:
+				case <-n.running.Done():
 					return
 				}
 			}

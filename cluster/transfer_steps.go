@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/election"
+	"pen/internal/wait"
 )
 
 // transferWithRaft runs the steps of a transfer, ending with raft's leadership transfer. why is the
@@ -58,7 +58,7 @@ func (n *raftNode) transferWithoutRaft(ctx context.Context, to, why string) erro
 	n.core.elector.OnRelease(w, false)
 	n.core.trans.MuteTerm(w.Term)
 	n.core.peers.broadcastRelease(w)
-	n.signalChange()
+	n.changed.Send()
 	return nil
 }
 
@@ -79,7 +79,7 @@ func (n *raftNode) endLease(ctx context.Context, w election.Release) error {
 	if !ok {
 		return nil
 	}
-	n.signalChange()
+	n.changed.Send()
 	return n.core.elector.AwaitRelease(ctx, w.Term, until)
 }
 
@@ -95,43 +95,25 @@ func (n *raftNode) syncSuccessorLog(ctx context.Context, to string, term uint64)
 	case err != nil:
 		return err
 	}
-	return n.waitUntil(ctx, time.Millisecond, n.HeartbeatTimeout(), errors.New("its log did not catch up in time"), func() (bool, error) {
-		return n.core.elector.LogOf(to, term).Index >= n.core.raft.LastIndex(), nil
-	})
+	ctx, cancel := n.whileRunning(ctx, n.HeartbeatTimeout(), errors.New("its log did not catch up in time"))
+	defer cancel()
+	return wait.Until(ctx, time.Millisecond, func() bool { return n.core.elector.LogOf(to, term).Index >= n.core.raft.LastIndex() })
 }
 
 // awaitLeader waits until the successor is known to lead in a later term.
 func (n *Node) awaitLeader(ctx context.Context, to string, term uint64) error {
-	return n.waitUntil(ctx, leaderRetry, 2*n.HeartbeatTimeout(), ErrNoLeader, func() (bool, error) {
-		leader, now := n.Leader()
-		if leader == "" || now <= term {
-			return false, nil
-		}
-		if leader != to {
-			return true, fmt.Errorf("%s became leader first", n.label(leader))
-		}
-		return true, nil
-	})
-}
-
-// waitUntil polls done at the interval each. After the time most it gives up with the error late.
-func (n *Node) waitUntil(ctx context.Context, each, most time.Duration, late error, done func() (bool, error)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, most, late)
+	ctx, cancel := n.whileRunning(ctx, 2*n.HeartbeatTimeout(), ErrNoLeader)
 	defer cancel()
-	look := time.NewTicker(each)
-	defer look.Stop()
-	for {
-		if ok, err := done(); ok {
-			return err
-		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-n.stopped:
-			return os.ErrClosed
-		}
+	var leader string
+	err := wait.Until(ctx, leaderRetry, func() bool {
+		var now uint64
+		leader, now = n.Leader()
+		return leader != "" && now > term
+	})
+	if err == nil && leader != to {
+		return fmt.Errorf("%s became leader first", n.label(leader))
 	}
+	return err
 }
 
 // standAgain starts a new election after a failed transfer: a released lease can not be regained in

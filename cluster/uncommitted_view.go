@@ -34,7 +34,7 @@ func (n *Node) LoadUncommitted() error {
 		return errors.New("no settings of the cluster are on this node's disk")
 	}
 	n.uncommitted.Store(v)
-	n.signalChange()
+	n.changed.Send()
 	return nil
 }
 

@@ -1,8 +1,10 @@
-// Package wait has a mutex, a sleep and a poll that end with a context, and a wake-up signal.
+// Package wait has a mutex, a sleep and a poll that end with a context, and signals that wake
+// one goroutine or all.
 package wait
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -36,6 +38,33 @@ func (s Signal) Send() {
 	select {
 	case s <- struct{}{}:
 	default:
+	}
+}
+
+// Broadcast wakes all goroutines that wait for a change. The zero value is ready for use.
+type Broadcast struct {
+	mu   sync.Mutex
+	next chan struct{} // nil: nobody has asked since the last Send
+}
+
+// Next returns a channel that the next Send closes. To miss no change, get the channel before
+// reading the state.
+func (b *Broadcast) Next() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.next == nil {
+		b.next = make(chan struct{})
+	}
+	return b.next
+}
+
+// Send never waits.
+func (b *Broadcast) Send() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.next != nil {
+		close(b.next)
+		b.next = nil
 	}
 }
 

@@ -41,8 +41,8 @@ type Elector struct {
 	mu              sync.Mutex
 	State           *State
 	peers           map[string]Peer // by node id
-	voteRuleChanged chan struct{}   // closed and replaced when voting may be allowed earlier than computed
-	leaseChanged    chan struct{}   // closed and replaced when the lease starts, ends, or enters a transfer
+	voteRuleChanged wait.Broadcast  // when voting may be allowed earlier than computed
+	leaseChanged    wait.Broadcast  // when the lease starts, ends, or enters a transfer
 	wasValid        bool            // the lease was valid or transferring at the last renewLease
 	wakeup          wait.Signal     // ends a wait of Run
 	LeaseRenewed    wait.Signal     // signalled when the lease is extended; may be nil
@@ -61,7 +61,7 @@ func New(id string, r Rank, hb, quiet time.Duration, log *slog.Logger) *Elector 
 	e := &Elector{
 		id: id, rank: r, log: log, raftHB: hb,
 		State: newState(time.Now(), hb, quiet),
-		peers: map[string]Peer{}, voteRuleChanged: make(chan struct{}), leaseChanged: make(chan struct{}), wakeup: wait.NewSignal(),
+		peers: map[string]Peer{}, wakeup: wait.NewSignal(),
 	}
 	e.hb.Store(int64(hb))
 	e.expiryTimer = time.AfterFunc(hb, e.WakeLoop)

@@ -46,7 +46,7 @@ func (e *Elector) renewLease(r *raft.Raft) Lease {
 	l := e.State.lease(now, leads, term)
 	if (l.Valid || l.Transferring) != e.wasValid {
 		e.wasValid = l.Valid || l.Transferring
-		e.signalLease()
+		e.leaseChanged.Send()
 	}
 	return l
 }
@@ -77,12 +77,6 @@ func (e *Elector) countVoters() int {
 	return len(Voters(r))
 }
 
-// signalLease is called with mu held.
-func (e *Elector) signalLease() {
-	close(e.leaseChanged)
-	e.leaseChanged = make(chan struct{})
-}
-
 // Lease returns this node's current lease.
 func (e *Elector) Lease() Lease {
 	r := e.Raft.Load()
@@ -102,11 +96,7 @@ func (e *Elector) HasSuccessor(term uint64) bool {
 }
 
 // WatchLease returns a channel that is closed when the lease starts, ends, or enters a transfer.
-func (e *Elector) WatchLease() <-chan struct{} {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.leaseChanged
-}
+func (e *Elector) WatchLease() <-chan struct{} { return e.leaseChanged.Next() }
 
 // Voters returns the ids of the voters in raft's latest configuration.
 func Voters(r *raft.Raft) []string {
@@ -128,6 +118,6 @@ func (e *Elector) BeginTransfer(term uint64) (time.Time, bool) {
 		return time.Time{}, false
 	}
 	e.State.ownLease.Transferring = true
-	e.signalLease()
+	e.leaseChanged.Send()
 	return e.State.ownLease.Until, true
 }

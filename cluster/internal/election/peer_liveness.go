@@ -100,7 +100,7 @@ func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 		}
 		p.State, p.endedProcess, p.EndSeenAt = how, h.Boot, time.Now()
 		if how != was {
-			e.signalLease()
+			e.leaseChanged.Send()
 		}
 	})
 }
@@ -114,7 +114,7 @@ func (e *Elector) recordStart(h transport.Hello) {
 	p.rank, p.Process = Rank{h.Witness, int(h.Priority)}, h.Boot
 	if p.State != processRunning && (p.endedProcess != h.Boot || p.State != AddressFree) {
 		p.State = processRunning
-		e.signalLease()
+		e.leaseChanged.Send()
 	}
 	e.peers[id] = p
 }

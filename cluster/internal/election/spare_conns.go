@@ -62,20 +62,14 @@ func (s *sparePool) Refill(ctx context.Context, to netip.AddrPort, pause time.Du
 				return
 			}
 			// Pause first: the taker is in a hurry, and a new handshake would delay it.
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+			wait.Sleep(ctx, pause)
 			continue
 		}
 		dial, cancel := context.WithTimeout(ctx, 6*pause)
 		c, err := s.dial(dial, to)
 		cancel()
 		if err != nil {
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+			wait.Sleep(ctx, pause)
 			continue
 		}
 		s.mu.Lock()

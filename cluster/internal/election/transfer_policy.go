@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // TransferPolicy is the leader's state for deciding when, and to which node, to transfer the
@@ -85,8 +87,7 @@ type SuccessorWait struct {
 
 // Run waits for a ready successor, preferring best, and returns its id, or "" if there is none.
 func (w SuccessorWait) Run(ctx context.Context, best Candidate) string {
-	began, look := time.Now(), time.NewTicker(time.Millisecond)
-	defer look.Stop()
+	began := time.Now()
 	for w.Leads() {
 		if w.IsReady(best.ID) {
 			return best.ID
@@ -97,12 +98,7 @@ func (w SuccessorWait) Run(ctx context.Context, best Candidate) string {
 				return o.ID
 			}
 		}
-		if waited >= w.Timeout {
-			return ""
-		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
+		if waited >= w.Timeout || !wait.Sleep(ctx, time.Millisecond) {
 			return ""
 		}
 	}

@@ -8,7 +8,7 @@ import "time"
 func (e *Elector) await(down <-chan struct{}, most time.Duration, remaining func() time.Duration) bool {
 	for start := time.Now(); ; {
 		e.mu.Lock()
-		wait, wake := remaining(), e.voteRuleChanged
+		wait, wake := remaining(), e.voteRuleChanged.Next()
 		e.mu.Unlock()
 		if wait <= 0 {
 			return true
@@ -62,7 +62,6 @@ func (e *Elector) onVoteRefused() {
 
 // signalVoteRule makes all waiters re-evaluate the vote rule. It is called with mu held.
 func (e *Elector) signalVoteRule() {
-	close(e.voteRuleChanged)
-	e.voteRuleChanged = make(chan struct{})
+	e.voteRuleChanged.Send()
 	e.WakeLoop()
 }

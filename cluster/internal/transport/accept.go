@@ -9,7 +9,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"time"
+
+	"pen/internal/wait"
 )
 
 func (m *Mux) acceptLoop(ctx context.Context, serving *sync.WaitGroup) error {
@@ -27,10 +28,7 @@ func (m *Mux) acceptLoop(ctx context.Context, serving *sync.WaitGroup) error {
 		}
 		if err != nil { // out of descriptors, as a rule
 			m.refusals.acceptFailed(err)
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+			wait.Sleep(ctx, pause)
 			pause = min(2*pause, pauseMax)
 			continue
 		}

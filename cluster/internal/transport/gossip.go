@@ -97,7 +97,7 @@ type Gossip struct {
 	meta    Meta
 	members map[ident.ID]Member // the others
 	list    *memberlist.Memberlist
-	changed chan struct{}
+	changed wait.Broadcast
 	events  []event // to be logged
 }
 
@@ -107,7 +107,7 @@ func NewGossip(m *Mux, peers []netip.AddrPort, log *slog.Logger) *Gossip {
 	h := m.Hello()
 	g := &Gossip{
 		mux: m, log: log, hasNode: m.hasNode, name: h.Cluster,
-		wakeup: wait.NewSignal(), members: map[ident.ID]Member{}, changed: make(chan struct{}), peers: unmap(peers),
+		wakeup: wait.NewSignal(), members: map[ident.ID]Member{}, peers: unmap(peers),
 	}
 	var keys [][]byte
 	for _, k := range m.Keys() {
@@ -135,11 +135,7 @@ func (g *Gossip) SetMeta(m Meta) {
 }
 
 // Changed returns a channel that is closed at the next change of a member.
-func (g *Gossip) Changed() <-chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.changed
-}
+func (g *Gossip) Changed() <-chan struct{} { return g.changed.Next() }
 
 // Members returns this node, all configured peers in their configured order, and any other node
 // heard from recently.
@@ -264,9 +260,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 			calls.Go(func() { _, _ = list.Join([]string{p.String()}) }) // a failure only confirms that it is missing
 		}
 		calls.Wait()
-		select {
-		case <-time.After(ticks.Until(rejoinEvery)):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, ticks.Until(rejoinEvery)) {
 			return
 		}
 	}
@@ -312,9 +306,7 @@ func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 			announced = now
 			_ = list.UpdateNode(metaEvery) // if nobody gets it now, it goes out with the next sync
 		}
-		select {
-		case <-time.After(ticks.Until(metaEvery)):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, ticks.Until(metaEvery)) {
 			return
 		}
 	}

@@ -95,8 +95,7 @@ func (g *Gossip) setMember(m Member) {
 	if !known || old.State != m.State {
 		g.queueEvent(event{Member: m})
 	}
-	close(g.changed)
-	g.changed = make(chan struct{})
+	g.changed.Send()
 }
 
 // forgetReplaced forgets nodes that are gone for good. A wiped machine comes back with
