@@ -3,7 +3,7 @@
 //
 // The rules are pure methods of State: voteAllowedAt (when this node may vote) and nextPollTime
 // (when it may start an election) in vote_rule.go, renewLease in lease_rule.go. Elector adds the
-// clock and the lock. priority.go, capacity.go, preempt.go and transfer_policy.go choose the
+// clock and the lock. priority.go, capacity.go, preempt_delay.go and transfer_policy.go choose the
 // holder. raft_transport.go applies the rules to outgoing RPCs, raft_incoming.go to incoming ones.
 package election
 
@@ -40,16 +40,15 @@ type Elector struct {
 
 	mu              sync.Mutex
 	State           *State
-	peers           map[string]Peer // by node id
-	voteRuleChanged wait.Broadcast  // when voting may be allowed earlier than computed
-	leaseChanged    wait.Broadcast  // when the lease starts, ends, or enters a transfer
-	wasValid        bool            // the lease was valid or transferring at the last renewLease
-	wakeup          wait.Signal     // ends a wait of Run
-	LeaseRenewed    wait.Signal     // signalled when the lease is extended; may be nil
-	announcedEnd    time.Time       // the lease's end at the last such signal
-	expiryTimer     *time.Timer     // wakes Run when the lease ends, or the leader has been silent for HB
-	candidacy       candidacy       // the reason for this node's last or next candidacy
-	voteWantedAt    time.Time       // when a candidate last needed this node's vote during fallback
+	voteRuleChanged wait.Broadcast // when voting may be allowed earlier than computed
+	leaseChanged    wait.Broadcast // when the lease starts, ends, or enters a transfer
+	wasValid        bool           // the lease was valid or transferring at the last renewLease
+	wakeup          wait.Signal    // ends a wait of Run
+	LeaseRenewed    wait.Signal    // signalled when the lease is extended; may be nil
+	announcedEnd    time.Time      // the lease's end at the last such signal
+	expiryTimer     *time.Timer    // wakes Run when the lease ends, or the leader has been silent for HB
+	candidacy       candidacy      // the reason for this node's last or next candidacy
+	voteWantedAt    time.Time      // when a candidate last needed this node's vote during fallback
 
 	votesInRaft atomic.Int32 // vote and pre-vote requests that the local raft is processing
 
@@ -60,8 +59,8 @@ type Elector struct {
 func New(id string, r Rank, hb, quiet time.Duration, log *slog.Logger) *Elector {
 	e := &Elector{
 		id: id, rank: r, log: log, raftHB: hb,
-		State: newState(time.Now(), hb, quiet),
-		peers: map[string]Peer{}, wakeup: wait.NewSignal(),
+		State:  newState(time.Now(), hb, quiet),
+		wakeup: wait.NewSignal(),
 	}
 	e.hb.Store(int64(hb))
 	e.expiryTimer = time.AfterFunc(hb, e.WakeLoop)
@@ -99,23 +98,21 @@ func (e *Elector) recordMatch(id string, q *raft.AppendEntriesRequest) {
 	if n := len(q.Entries); n > 0 {
 		m.Index = q.Entries[n-1].Index
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	p := e.peers[id]
-	if was := p.log; m.term == was.term {
-		m.Index, m.Committed = max(m.Index, was.Index), max(m.Committed, was.Committed)
-	} else if m.term < was.term {
-		return
-	}
-	p.log = m
-	e.peers[id] = p
+	e.UpdatePeer(id, func(p *Peer) {
+		if was := p.log; m.term == was.term {
+			m.Index, m.Committed = max(m.Index, was.Index), max(m.Committed, was.Committed)
+		} else if m.term < was.term {
+			return
+		}
+		p.log = m
+	})
 }
 
 // LogOf returns a follower's LogMatch in the given term, or the zero value if it is unknown.
 func (e *Elector) LogOf(id string, term uint64) LogMatch {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if m := e.peers[id].log; m.term == term {
+	if m := e.State.peers[id].log; m.term == term {
 		return m
 	}
 	return LogMatch{}
@@ -184,7 +181,7 @@ func (e *Elector) check() (wait time.Duration, ask bool) {
 		case id == e.id:
 			votes = true
 		case id == e.State.leader && e.State.leaderTerm > 0:
-		case e.outranksLocked(id, e.peers[id].rank):
+		case e.outranksLocked(id, e.State.peers[id].rank):
 			before++
 		}
 	}

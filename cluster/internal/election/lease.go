@@ -11,7 +11,7 @@ import (
 func (e *Elector) AckedWithin(id string, within time.Duration) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return time.Since(e.State.acks[id].sent) <= within
+	return time.Since(e.State.peers[id].ack.sent) <= within
 }
 
 // recordAck records a voter's acknowledgement and extends the lease accordingly.

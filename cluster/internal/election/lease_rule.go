@@ -30,10 +30,11 @@ type ack struct {
 
 // recordAck records that a voter has acknowledged, in the given term, a request sent at sent.
 func (e *State) recordAck(id string, term uint64, sent time.Time) {
-	a := e.acks[id]
-	if a.term < term || a.term == term && sent.After(a.sent) {
-		e.acks[id] = ack{term, sent}
-	}
+	e.updatePeer(id, func(p *Peer) {
+		if p.ack.term < term || p.ack.term == term && sent.After(p.ack.sent) {
+			p.ack = ack{term, sent}
+		}
+	})
 }
 
 // renewLease extends this node's lease and returns it. The lease runs from the newest send time
@@ -45,7 +46,7 @@ func (e *State) renewLease(now time.Time, self string, term uint64, voters []str
 	}
 	length, sent := e.HB, make([]time.Time, 0, len(voters))
 	for _, id := range voters {
-		switch a := e.acks[id]; {
+		switch a := e.peers[id].ack; {
 		case id == self:
 			sent = append(sent, now)
 		case a.term == term:

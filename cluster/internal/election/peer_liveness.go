@@ -7,10 +7,14 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// Peer is what this node knows about another: its process, its log and when it was last heard.
+// Peer is what this node knows about another: its process, its log, its timeouts and when it
+// was last heard.
 type Peer struct {
-	rank Rank
-	log  LogMatch
+	rank      Rank
+	log       LogMatch
+	ack       ack            // the newest request of this leader that it has acknowledged
+	timeout   peerTimeout    // its own heartbeat timeout
+	confirmed *knownTimeouts // what it may be assuming for this node; nil: it has confirmed none
 
 	State        ProcessState
 	Process      ident.ID  // boot id of its newest known process; zero: none
@@ -53,10 +57,10 @@ func (e *Elector) StatusOf(id string) PeerStatus {
 	defer e.mu.Unlock()
 	now := time.Now()
 	s := PeerStatus{
-		Peer: e.peers[id], MayHaveLease: e.State.otherMayHaveLease(now),
+		Peer: e.State.peers[id], MayHaveLease: e.State.otherMayHaveLease(now),
 		NeedsVote: now.Sub(e.voteWantedAt) < 2*e.Timeout(), LeaderHeard: now.Sub(e.State.lastContact) < 2*e.Timeout(),
 	}
-	s.AnsweredAt = later(s.AnsweredAt, e.State.acks[id].sent)
+	s.AnsweredAt = later(s.AnsweredAt, s.ack.sent)
 	return s
 }
 
@@ -64,9 +68,7 @@ func (e *Elector) StatusOf(id string) PeerStatus {
 func (e *Elector) UpdatePeer(id string, change func(*Peer)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	p := e.peers[id]
-	change(&p)
-	e.peers[id] = p
+	e.State.updatePeer(id, change)
 }
 
 // OnPortClosed records that a peer's host is up but its process is gone, so that its lease will not
@@ -86,7 +88,7 @@ func (e *Elector) OnPortClosed(h transport.Hello) {
 func (e *Elector) DiedSince(id string, heard time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.peers[id].PortClosedAt.After(heard)
+	return e.State.peers[id].PortClosedAt.After(heard)
 }
 
 // RecordExit notes that a process has ended.
@@ -109,12 +111,11 @@ func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 // same process: a hello sent before the guard's release may be read after it. It is called with mu
 // held.
 func (e *Elector) recordStart(h transport.Hello) {
-	id := h.Node.String()
-	p := e.peers[id]
-	p.rank, p.Process = Rank{h.Witness, int(h.Priority)}, h.Boot
-	if p.State != processRunning && (p.endedProcess != h.Boot || p.State != AddressFree) {
-		p.State = processRunning
-		e.leaseChanged.Send()
-	}
-	e.peers[id] = p
+	e.State.updatePeer(h.Node.String(), func(p *Peer) {
+		p.rank, p.Process = Rank{h.Witness, int(h.Priority)}, h.Boot
+		if p.State != processRunning && (p.endedProcess != h.Boot || p.State != AddressFree) {
+			p.State = processRunning
+			e.leaseChanged.Send()
+		}
+	})
 }

@@ -55,5 +55,5 @@ func (e *Elector) acceptPreVote() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	rival := e.State.preVotes.grantedTo
-	return e.State.preVotes.stand(time.Now(), !e.outranksLocked(rival, e.peers[rival].rank))
+	return e.State.preVotes.stand(time.Now(), !e.outranksLocked(rival, e.State.peers[rival].rank))
 }

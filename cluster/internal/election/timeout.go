@@ -25,14 +25,16 @@ func (e *Elector) SetTimeout(hb time.Duration) {
 func (e *Elector) InheritTimeouts(before *Elector) {
 	before.mu.Lock()
 	was := before.State
-	change, known, timeouts, reported := was.change, was.ownTimeouts, maps.Clone(was.timeouts), maps.Clone(was.reported)
+	change, known, peers := was.change, was.ownTimeouts, maps.Clone(was.peers)
 	before.mu.Unlock()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.State.change = change + 1
 	e.State.ownTimeouts.add(known.least)
 	e.State.ownTimeouts.add(known.greatest)
-	e.State.timeouts, e.State.reported = timeouts, reported
+	for id, p := range peers {
+		e.State.peers[id] = Peer{timeout: p.timeout}
+	}
 }
 
 // Timing returns the timeouts to put in this node's next report.

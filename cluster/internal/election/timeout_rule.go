@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"time"
 
 	"pen/cluster/internal/ident"
@@ -15,9 +16,10 @@ type Timing struct {
 	Raft time.Duration `json:"raft_ns"`
 }
 
-// peerTimeout records how a peer's heartbeat timeout became known.
+// peerTimeout is a peer's heartbeat timeout, and how it became known.
 type peerTimeout struct {
-	process ident.ID // boot id of the process that reported it; zero: known only from a hello
+	hb      time.Duration // zero: unknown
+	process ident.ID      // boot id of the process that reported it; zero: known only from a hello
 	change  uint64
 	raft    time.Duration
 
@@ -45,28 +47,30 @@ func (e *State) setTimeout(hb time.Duration) {
 	}
 	e.HB, e.change = hb, e.change+1
 	e.ownTimeouts.add(hb)
-	for _, k := range e.confirmed {
-		k.add(hb)
+	for _, p := range e.peers {
+		if p.confirmed != nil {
+			p.confirmed.add(hb)
+		}
 	}
 }
 
 // recordConfirmation records that a peer process has accepted the timeout with that change number.
 func (e *State) recordConfirmation(id string, process ident.ID, change uint64) {
 	if change == e.change {
-		e.confirmed[id] = &knownTimeouts{process, e.HB, e.HB}
+		e.updatePeer(id, func(p *Peer) { p.confirmed = &knownTimeouts{process, e.HB, e.HB} })
 	}
 }
 
 // dropStaleConfirmation forgets a confirmation that came from an earlier process of the node.
 func (e *State) dropStaleConfirmation(id string, process ident.ID) {
-	if c, ok := e.confirmed[id]; ok && c.process != process {
-		delete(e.confirmed, id)
+	if c := e.peers[id].confirmed; c != nil && c.process != process {
+		e.updatePeer(id, func(p *Peer) { p.confirmed = nil })
 	}
 }
 
 // timeoutsKnownTo returns the range of this node's timeouts that the peer may be assuming.
 func (e *State) timeoutsKnownTo(id string) *knownTimeouts {
-	if k := e.confirmed[id]; k != nil {
+	if k := e.peers[id].confirmed; k != nil {
 		return k
 	}
 	return &e.ownTimeouts
@@ -87,59 +91,47 @@ func (e *State) pairTimeout(other string, holds bool) time.Duration {
 
 // recordTiming notes the timeout in a report, and reports whether it is the latest one.
 func (e *State) recordTiming(now time.Time, id string, process ident.ID, t Timing) bool {
-	reported := e.reported[id]
-	if reported.process == process && t.Change < reported.change {
+	if was := e.peers[id].timeout; was.process == process && t.Change < was.change {
 		return false
 	}
-	e.recordTimeout(now, id, t.Heartbeat)
-	reported = e.reported[id]
-	reported.process, reported.change, reported.raft = process, t.Change, t.Raft
-	e.reported[id] = reported
+	e.recordTimeout(now, id, process, t)
 	return true
 }
 
 // recordHello notes the timeout in a hello. What the same process has reported is newer.
 func (e *State) recordHello(now time.Time, id string, process ident.ID, hb time.Duration) {
-	if reported := e.reported[id]; reported.process.IsZero() || reported.process != process {
-		e.recordTimeout(now, id, hb)
-		reported = e.reported[id]
-		reported.process, reported.change, reported.raft = ident.ID{}, 0, hb
-		e.reported[id] = reported
+	if was := e.peers[id].timeout; was.process.IsZero() || was.process != process {
+		e.recordTimeout(now, id, ident.ID{}, Timing{Heartbeat: hb, Raft: hb})
 	}
 }
 
 // recordTimeout records a peer's timeout. An increase applies only to requests sent from now on:
 // the peer's earlier acknowledgements promised only the shorter timeout.
-func (e *State) recordTimeout(now time.Time, id string, hb time.Duration) {
-	was, known := e.timeouts[id]
-	e.timeouts[id] = hb
-	if !known || hb <= was {
-		return
-	}
-	reported := e.reported[id]
-	if now.Before(reported.longerSince.Add(e.leaseLength(was))) {
-		was = min(was, reported.before) // an acknowledgement from before the previous increase may still count
-	}
-	reported.longerSince, reported.before = now, was
-	e.reported[id] = reported
+func (e *State) recordTimeout(now time.Time, id string, process ident.ID, t Timing) {
+	e.updatePeer(id, func(p *Peer) {
+		k := &p.timeout
+		if was := k.hb; was > 0 && t.Heartbeat > was {
+			if now.Before(k.longerSince.Add(e.leaseLength(was))) {
+				was = min(was, k.before) // an acknowledgement from before the previous increase may still count
+			}
+			k.longerSince, k.before = now, was
+		}
+		k.hb, k.process, k.change, k.raft = t.Heartbeat, process, t.Change, t.Raft
+	})
 }
 
 // ackTimeout returns the peer's heartbeat timeout that applies to its acknowledgement of a request
 // sent at sent: the old, shorter one if the request predates an increase.
 func (e *State) ackTimeout(now time.Time, id string, sent time.Time) time.Duration {
-	hb, reported := e.timeoutOf(id), e.reported[id]
+	hb, reported := e.timeoutOf(id), e.peers[id].timeout
 	if sent.Before(reported.longerSince) && now.Before(sent.Add(e.leaseLength(hb))) {
 		return min(hb, reported.before)
 	}
 	return hb
 }
 
-func (e *State) timeoutOf(id string) time.Duration {
-	if t, ok := e.timeouts[id]; ok {
-		return t
-	}
-	return e.HB
-}
+// timeoutOf returns a peer's heartbeat timeout, or this node's while that is unknown.
+func (e *State) timeoutOf(id string) time.Duration { return cmp.Or(e.peers[id].timeout.hb, e.HB) }
 
 // MinTimeout is the shortest heartbeat timeout: below it, scheduler pauses would cause elections.
 const MinTimeout = 100 * time.Millisecond
@@ -150,7 +142,7 @@ func (e *State) shortestTimeout(voters []string) time.Duration {
 	hb := e.HB
 	for _, id := range voters {
 		hb = min(hb, e.timeoutOf(id))
-		if raft := e.reported[id].raft; raft > 0 {
+		if raft := e.peers[id].timeout.raft; raft > 0 {
 			hb = min(hb, raft)
 		}
 	}

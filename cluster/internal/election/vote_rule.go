@@ -39,13 +39,10 @@ type State struct {
 	lastVote   time.Time // when this node last granted a vote or said yes to a poll
 	inFallback bool      // this node holds without a quorum, see enterFallback
 
-	change      uint64                    // Timing.Change of this node's timeout
-	ownTimeouts knownTimeouts             // range of all timeouts that this process has had
-	confirmed   map[string]*knownTimeouts // what each peer that has confirmed one may be assuming
+	change      uint64        // Timing.Change of this node's timeout
+	ownTimeouts knownTimeouts // range of all timeouts that this process has had
 
-	timeouts map[string]time.Duration // heartbeat timeouts of the others
-	reported map[string]peerTimeout   // and how each became known
-	acks     map[string]ack
+	peers    map[string]Peer // by node id
 	ownLease Lease
 
 	// Only the simulation's negative controls set these, to break the rules on purpose.
@@ -58,9 +55,15 @@ type State struct {
 func newState(now time.Time, hb, quiet time.Duration) *State {
 	return &State{
 		HB: hb, startedAt: now, startupSilence: quiet, silenceStart: now,
-		change: 1, ownTimeouts: knownTimeouts{least: hb, greatest: hb}, confirmed: map[string]*knownTimeouts{},
-		timeouts: map[string]time.Duration{}, reported: map[string]peerTimeout{}, acks: map[string]ack{},
+		change: 1, ownTimeouts: knownTimeouts{least: hb, greatest: hb}, peers: map[string]Peer{},
 	}
+}
+
+// updatePeer changes the record of a peer.
+func (e *State) updatePeer(id string, change func(*Peer)) {
+	p := e.peers[id]
+	change(&p)
+	e.peers[id] = p
 }
 
 // maxLease returns the longest lease that a leader can derive from an acknowledgement with the

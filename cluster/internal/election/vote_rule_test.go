@@ -3,6 +3,8 @@ package election
 import (
 	"testing"
 	"time"
+
+	"pen/cluster/internal/ident"
 )
 
 // The tables count in milliseconds after the start, with a heartbeat timeout of
@@ -160,8 +162,8 @@ func TestLease(t *testing.T) {
 			e.recordAck("b", 3, at(510))
 			e.recordAck("c", 3, at(505))
 		}, 605},
-		{"a voter that promises less", three, func(e *State) { e.timeouts["b"] = 100 * ms; e.recordAck("a", 3, at(500)) }, 550},
-		{"a voter that promises more", three, func(e *State) { e.timeouts["b"] = 900 * ms; e.recordAck("a", 3, at(500)) }, 600},
+		{"a voter that promises less", three, func(e *State) { e.recordHello(at(0), "b", ident.ID{}, 100*ms); e.recordAck("a", 3, at(500)) }, 550},
+		{"a voter that promises more", three, func(e *State) { e.recordHello(at(0), "b", ident.ID{}, 900*ms); e.recordAck("a", 3, at(500)) }, 600},
 		{"alone", []string{"me"}, func(*State) {}, 630},
 		{"itself without a vote", []string{"a", "b", "c"}, func(e *State) { e.recordAck("a", 3, at(500)) }, 0},
 		{"it was released", three, func(e *State) { e.recordAck("a", 3, at(500)); e.onRelease(at(501), 3, "", "me") }, 0},
