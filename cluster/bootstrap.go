@@ -44,48 +44,26 @@ type bootstrapReply struct {
 	Unlisted   bool     `json:"unlisted,omitempty"` // the requester is not in the sender's peer list; older versions omit it
 }
 
-// bootstrap finds the cluster to join, or creates one. It also owns the node's metadata.
+// bootstrap finds the cluster to join, or creates one.
 type bootstrap struct {
 	self            netip.AddrPort
 	listed          []netip.AddrPort // all listed nodes, in list order
 	standaloneState *standaloneState // state to import; nil: none
+	meta            *storage.MetaFile
 	fullListWait    time.Duration
 	streams         transport.Streams
 	log             *slog.Logger
 	pause           time.Duration
 	isListed        func(netip.AddrPort) bool // reports whether an address is in the current peer list; nil: not checked
-
-	mu       sync.Mutex // guards the metadata
-	meta     storage.NodeMeta
-	saveMeta func(storage.NodeMeta) error
 }
 
-func newBootstrap(self netip.AddrPort, peers []netip.AddrPort, s transport.Streams, n storage.NodeMeta, save func(storage.NodeMeta) error, pause time.Duration, log *slog.Logger) *bootstrap {
-	return &bootstrap{self: self, listed: peers, fullListWait: fullListWait, streams: s, meta: n, saveMeta: save, pause: pause, log: log}
+func newBootstrap(self netip.AddrPort, peers []netip.AddrPort, s transport.Streams, meta *storage.MetaFile, pause time.Duration, log *slog.Logger) *bootstrap {
+	return &bootstrap{self: self, listed: peers, fullListWait: fullListWait, streams: s, meta: meta, pause: pause, log: log}
 }
 
 // fullListWait is how long a proposer that has a majority waits for the other listed nodes. It
 // helps nodes that are started together, and applies only to the very first start.
 const fullListWait = 3 * time.Second
-
-func (f *bootstrap) nodeMeta() storage.NodeMeta {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.meta
-}
-
-// updateMeta changes the metadata, on the disk first.
-func (f *bootstrap) updateMeta(change func(*storage.NodeMeta)) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n := f.meta
-	change(&n)
-	if err := f.saveMeta(n); err != nil {
-		return err
-	}
-	f.meta = n
-	return nil
-}
 
 // serve answers bootstrap requests until ctx ends, also after this node has joined a cluster.
 func (f *bootstrap) serve(ctx context.Context) {
@@ -121,27 +99,22 @@ func (f *bootstrap) serveConn(ctx context.Context, s transport.Stream) {
 // handle answers a request. A promise is persisted before it is given. Only the proposer itself may
 // request or abort a promise.
 func (f *bootstrap) handle(q bootstrapRequest, from ident.ID) bootstrapReply {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n := f.meta
 	yes := false
-	switch {
-	case q.Promise != nil && q.Promise.Proposer != from, q.Abort != nil && n.Promise != nil && n.Promise.Proposer != from:
-	case q.Abort != nil && n.Formation.IsZero() && !n.BootstrapPending && n.Promise != nil && n.Promise.Formation == *q.Abort && n.Promise.Proposer != n.Node:
-		n.Promise = nil
-		yes = f.saveMeta(n) == nil
-	case q.Promise != nil && n.Formation.IsZero() && n.Promise == nil:
-		n.Promise = q.Promise
-		yes = f.saveMeta(n) == nil
-	case q.Promise != nil && n.Promise != nil && n.Promise.Formation == q.Promise.Formation:
-		yes = true
-	}
-	if yes && q != (bootstrapRequest{}) {
-		f.meta = n
-	}
-	a := bootstrapReply{Formation: f.meta.Formation, Generation: f.meta.Generation, State: f.standaloneState != nil, Yes: yes}
-	if f.meta.Promise != nil {
-		a.Promised = f.meta.Promise.Formation
+	err := f.meta.Update(func(n *storage.NodeMeta) {
+		switch {
+		case q.Promise != nil && q.Promise.Proposer != from, q.Abort != nil && n.Promise != nil && n.Promise.Proposer != from:
+		case q.Abort != nil && n.Formation.IsZero() && !n.BootstrapPending && n.Promise != nil && n.Promise.Formation == *q.Abort && n.Promise.Proposer != n.Node:
+			n.Promise, yes = nil, true
+		case q.Promise != nil && n.Formation.IsZero() && n.Promise == nil:
+			n.Promise, yes = q.Promise, true
+		case q.Promise != nil && n.Promise != nil && n.Promise.Formation == q.Promise.Formation:
+			yes = true
+		}
+	})
+	n := f.meta.Load()
+	a := bootstrapReply{Formation: n.Formation, Generation: n.Generation, State: f.standaloneState != nil, Yes: yes && err == nil}
+	if n.Promise != nil {
+		a.Promised = n.Promise.Formation
 	}
 	return a
 }
@@ -223,7 +196,7 @@ func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, li
 func (f *bootstrap) run(ctx context.Context) (err error) {
 	var ready time.Time // since when this node could propose
 	for first := true; ; first = false {
-		if n := f.nodeMeta(); !n.Formation.IsZero() {
+		if n := f.meta.Load(); !n.Formation.IsZero() {
 			return nil
 		}
 		if !first {
@@ -231,11 +204,11 @@ func (f *bootstrap) run(ctx context.Context) (err error) {
 				return ctx.Err()
 			}
 		}
-		before := f.nodeMeta()
+		before := f.meta.Load()
 		others := f.askListed(ctx)
 		if promiseVoid(before, others) {
 			// Keep a different promise that was given meanwhile.
-			err = f.updateMeta(func(n *storage.NodeMeta) {
+			err = f.meta.Update(func(n *storage.NodeMeta) {
 				if n.Promise != nil && n.Promise.Formation == before.Promise.Formation {
 					n.Promise = nil
 				}
@@ -244,7 +217,7 @@ func (f *bootstrap) run(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		n := f.nodeMeta()
+		n := f.meta.Load()
 		self := bootstrapPeer{Member: storage.Member{Node: n.Node, Addr: f.self}, bootstrapReply: bootstrapReply{State: f.standaloneState != nil}, index: slices.Index(f.listed, f.self)}
 		switch what, target := nextStep(self, n, others, len(f.listed)); what {
 		case stepJoin:
@@ -314,16 +287,16 @@ func (f *bootstrap) askListed(ctx context.Context) []bootstrapPeer {
 
 // propose collects promises and, with a majority, has this node bootstrap the cluster.
 func (f *bootstrap) propose(ctx context.Context, others []bootstrapPeer) error {
-	n := f.nodeMeta()
+	n := f.meta.Load()
 	if n.Promise == nil {
 		m := &storage.Promise{Formation: ident.New(), Proposer: n.Node, Members: []storage.Member{{Node: n.Node, Addr: f.self}}}
 		for _, o := range others {
 			m.Members = append(m.Members, o.Member)
 		}
-		if err := f.updateMeta(func(n *storage.NodeMeta) { n.Promise = m }); err != nil {
+		if err := f.meta.Update(func(n *storage.NodeMeta) { n.Promise = m }); err != nil {
 			return err
 		}
-		n = f.nodeMeta()
+		n = f.meta.Load()
 	}
 	var mu sync.Mutex
 	yes := []storage.Member{{Node: n.Node, Addr: f.self}}
@@ -345,7 +318,7 @@ func (f *bootstrap) propose(ctx context.Context, others []bootstrapPeer) error {
 	if len(yes) >= len(f.listed)/2+1 {
 		slices.SortFunc(yes, func(a, b storage.Member) int { return slices.Index(f.listed, a.Addr) - slices.Index(f.listed, b.Addr) })
 		f.log.Info("founding the cluster", "formation", n.Promise.Formation, "members", len(yes), "listed", len(f.listed))
-		return f.updateMeta(func(n *storage.NodeMeta) {
+		return f.meta.Update(func(n *storage.NodeMeta) {
 			n.Formation, n.Generation, n.BootstrapPending, n.ImportPending = n.Promise.Formation, 1, true, f.standaloneState != nil
 			n.Promise = &storage.Promise{Formation: n.Promise.Formation, Proposer: n.Node, Members: yes}
 		})
@@ -356,5 +329,5 @@ func (f *bootstrap) propose(ctx context.Context, others []bootstrapPeer) error {
 			_, _, _ = f.ask(ctx, m.Addr, bootstrapRequest{Abort: &n.Promise.Formation})
 		}
 	}
-	return f.updateMeta(func(n *storage.NodeMeta) { n.Promise = nil })
+	return f.meta.Update(func(n *storage.NodeMeta) { n.Promise = nil })
 }

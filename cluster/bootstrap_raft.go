@@ -17,7 +17,7 @@ import (
 // bootstrapRaft writes the initial state if this node is the one to bootstrap. It is called before
 // raft starts.
 func (n *Node) bootstrapRaft() error {
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	bootstraps := p.BootstrapPending
 	if !bootstraps && !p.RecoverPending {
 		// Older versions treated a stored term as a finished bootstrap. The other nodes have joined
@@ -42,7 +42,7 @@ func (n *Node) bootstrapRaft() error {
 		if n.standaloneState != nil {
 			n.log.Info("the state of the single node is the cluster's now", "state", n.standaloneState.what)
 		}
-		if err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) { p.BootstrapPending, p.ImportPending, p.Promise = false, false, nil }); err != nil {
+		if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.BootstrapPending, p.ImportPending, p.Promise = false, false, nil }); err != nil {
 			return err
 		}
 	}

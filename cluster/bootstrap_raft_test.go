@@ -199,7 +199,7 @@ func TestRecoveryDiesAtEveryStep(t *testing.T) {
 		c.holder()
 		c.propose(0, 7)
 		c.kill(0)
-		c.papersOf(0, func(p *storage.NodeMeta) {
+		c.editMeta(0, func(p *storage.NodeMeta) {
 			p.Generation, p.RecoverPending = transport.NextGeneration(p.Generation), true
 		})
 		last := newLastStep(t, c.path(0), at)

@@ -102,15 +102,15 @@ func formThroughFaults(t *testing.T, seed int64, n int) {
 		mu.Lock()
 		p := kept[i]
 		mu.Unlock()
-		f := newBootstrap(memnet.Addr(i), peers, host, p, save, 100*ms, slog.New(slog.DiscardHandler))
+		f := newBootstrap(memnet.Addr(i), peers, host, storage.NewMetaFile(p, save), 100*ms, slog.New(slog.DiscardHandler))
 		f.fullListWait = wait
 		ctx, cancel := context.WithCancel(context.Background())
 		var all sync.WaitGroup
 		all.Go(func() { f.serve(ctx) })
 		all.Go(func() {
-			if err := f.run(ctx); err == nil && f.nodeMeta().BootstrapPending {
+			if err := f.run(ctx); err == nil && f.meta.Load().BootstrapPending {
 				mu.Lock()
-				bootstrapped[f.nodeMeta().Formation]++
+				bootstrapped[f.meta.Load().Formation]++
 				mu.Unlock()
 			}
 		})
@@ -291,14 +291,14 @@ func TestStateAfterCrash(t *testing.T) {
 		log, err := storage.OpenLog(dir, storage.NewHealth(dir, quiet()), hclog.NewNullLogger()) // it is there before the metadata says so
 		must(t, err)
 		must(t, log.Close())
-		n := d.Meta
+		n := d.Meta.Load()
 		self := storage.Member{Node: n.Node, Addr: c.peers[0].Addr}
-		f := newBootstrap(self.Addr, []netip.AddrPort{self.Addr}, nil, n, d.Save, 0, slog.New(slog.DiscardHandler))
+		f := newBootstrap(self.Addr, []netip.AddrPort{self.Addr}, nil, d.Meta, 0, slog.New(slog.DiscardHandler))
 		f.standaloneState = &standaloneState{}
 		if err := f.propose(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.updateMeta(func(n *storage.NodeMeta) { n.Heartbeat = c.hb }); err != nil {
+		if err := f.meta.Update(func(n *storage.NodeMeta) { n.Heartbeat = c.hb }); err != nil {
 			t.Fatal(err)
 		}
 		d.Close()
@@ -307,7 +307,7 @@ func TestStateAfterCrash(t *testing.T) {
 		if !c.nodes[0].ImportedStandalone() || c.nodes[0].NeedsInitialSettings() {
 			t.Error("the node does not say that it brought its state")
 		}
-		await(t, "papers that say so", 2*time.Second, func() bool { return !c.nodes[0].bootstrap.nodeMeta().ImportPending })
+		await(t, "metadata that says so", 2*time.Second, func() bool { return !c.nodes[0].store.Meta.Load().ImportPending })
 		c.kill(0)
 		c.start(0)
 		if c.nodes[0].standaloneState != nil {

@@ -130,7 +130,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 	c.propose(next, 2)
 	self := func() MemberStatus {
 		for _, m := range c.nodes[next].Status().Members {
-			if m.ID == c.nodes[old].bootstrap.nodeMeta().Node {
+			if m.ID == c.nodes[old].store.Meta.Load().Node {
 				return m
 			}
 		}

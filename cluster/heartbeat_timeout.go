@@ -23,7 +23,7 @@ func (n *Node) SetHeartbeatTimeout(hb time.Duration) error {
 	defer n.timeoutMu.Unlock()
 	// Persist a longer timeout before any leader can rely on it.
 	longest := max(n.longestTimeout, hb)
-	if n.bootstrap.nodeMeta().Heartbeat < longest {
+	if n.store.Meta.Load().Heartbeat < longest {
 		if err := n.rememberTimeout(longest); err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ func (n *Node) forgetTimeout(ctx context.Context) {
 	}
 	n.timeoutMu.Lock()
 	defer n.timeoutMu.Unlock()
-	if n.bootstrap.nodeMeta().Heartbeat == n.longestTimeout {
+	if n.store.Meta.Load().Heartbeat == n.longestTimeout {
 		return
 	}
 	if err := n.rememberTimeout(n.longestTimeout); err != nil {
@@ -76,5 +76,5 @@ func (n *Node) forgetTimeout(ctx context.Context) {
 }
 
 func (n *Node) rememberTimeout(hb time.Duration) error {
-	return n.bootstrap.updateMeta(func(m *storage.NodeMeta) { m.Heartbeat = hb })
+	return n.store.Meta.Update(func(m *storage.NodeMeta) { m.Heartbeat = hb })
 }

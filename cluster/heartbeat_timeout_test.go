@@ -83,7 +83,7 @@ func TestDiskRemembersTheLongestTimeout(t *testing.T) {
 		c.start(0)
 		c.holder()
 		onDisk := func() time.Duration {
-			return c.papersOf(0, func(*storage.NodeMeta) {}).Heartbeat
+			return c.editMeta(0, func(*storage.NodeMeta) {}).Heartbeat
 		}
 		again := func(hb, want time.Duration, what string) {
 			t.Helper()

@@ -101,7 +101,7 @@ func TestReplacedIsForgotten(t *testing.T) {
 // TestPromiseToAnother: a promise is given to the proposer only, and only he
 // takes it back.
 func TestPromiseToAnother(t *testing.T) {
-	f := newBootstrap(memnet.Addr(0), nil, nil, storage.NodeMeta{Node: ident.ID{1}}, func(storage.NodeMeta) error { return nil }, 0, slog.New(slog.DiscardHandler))
+	f := newBootstrap(memnet.Addr(0), nil, nil, storage.NewMetaFile(storage.NodeMeta{Node: ident.ID{1}}, func(storage.NodeMeta) error { return nil }), 0, slog.New(slog.DiscardHandler))
 	p := &storage.Promise{Formation: ident.ID{5}, Proposer: ident.ID{2}}
 	if a := f.handle(bootstrapRequest{Promise: p}, ident.ID{3}); a.Yes {
 		t.Error("a promise for another was given")

@@ -82,7 +82,7 @@ func (n *raftNode) importStandaloneState(ctx context.Context) bool {
 		}
 		n.log.Info("the state of the single node is the cluster's now", "state", n.standaloneState.what)
 	}
-	if err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) { p.ImportPending = false }); err != nil {
+	if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.ImportPending = false }); err != nil {
 		n.log.Warn("node.json could not be written", "err", err)
 	}
 	return true

@@ -22,7 +22,7 @@ func (f *bootstrap) join(target *bootstrapPeer) error {
 		return f.errLeftOut(target)
 	}
 	f.log.Info("joining the cluster", "formation", target.Formation, "member", target.Addr)
-	return f.updateMeta(func(n *storage.NodeMeta) {
+	return f.meta.Update(func(n *storage.NodeMeta) {
 		n.Formation, n.Generation, n.Promise = target.Formation, target.Generation, nil
 	})
 }

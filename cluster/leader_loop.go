@@ -24,7 +24,7 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 		n.gossip.SetMeta(transport.Meta{Version: n.cfg.Version, Digest: n.digest.Load(), Applied: o.Applied, Eligible: o.Eligible, Reason: o.Why})
 		again := reportInterval
 		if n.core.raft.State() == raft.Leader {
-			if !imported && n.standaloneState != nil && n.bootstrap.nodeMeta().ImportPending {
+			if !imported && n.standaloneState != nil && n.store.Meta.Load().ImportPending {
 				imported = n.importStandaloneState(ctx)
 			}
 			if n.fsm.bytes.Load() > 32<<20 {

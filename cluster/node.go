@@ -184,7 +184,7 @@ func (n *Node) Chown(uid, gid int) error {
 func (n *Node) SetDigest(digest uint64) { n.digest.Store(digest) }
 
 // ID is this node's id, as the state knows it.
-func (n *Node) ID() string { return n.bootstrap.nodeMeta().Node.String() }
+func (n *Node) ID() string { return n.store.Meta.Load().Node.String() }
 
 // Leader returns the leader's id, empty during an election, and the newest term that this node
 // knows.

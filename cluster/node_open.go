@@ -66,7 +66,7 @@ func openNode(cfg Config) (_ *Node, err error) {
 	if n.forced, err = openForced(n.store.Dir, cfg.Log); err != nil {
 		return nil, err
 	}
-	p := n.store.Meta
+	p := n.store.Meta.Load()
 	if err := checkLevel(p.Level); err != nil {
 		return nil, err
 	}
@@ -77,8 +77,7 @@ func openNode(cfg Config) (_ *Node, err error) {
 	n.timeout.Store(int64(cfg.HeartbeatTimeout))
 	n.longestTimeout = cfg.HeartbeatTimeout
 	if p.Heartbeat < cfg.HeartbeatTimeout { // for a shorter one see forgetTimeout
-		p.Heartbeat = cfg.HeartbeatTimeout
-		if err := n.store.Save(p); err != nil {
+		if err := n.rememberTimeout(cfg.HeartbeatTimeout); err != nil {
 			return nil, err
 		}
 	}
@@ -115,7 +114,7 @@ func (n *Node) openMux(p storage.NodeMeta) (err error) {
 	n.newerGeneration.Store(p.NewerGeneration)
 	n.mux.OnNewerGeneration = n.onNewerGeneration
 	n.gossip = transport.NewGossip(n.mux, listed, cfg.Log)
-	n.bootstrap = newBootstrap(cfg.Self, listed, n.streams, p, n.store.Save, max(cfg.HeartbeatTimeout/2, 100*time.Millisecond), cfg.Log)
+	n.bootstrap = newBootstrap(cfg.Self, listed, n.streams, n.store.Meta, max(cfg.HeartbeatTimeout/2, 100*time.Millisecond), cfg.Log)
 	n.bootstrap.standaloneState = n.standaloneState
 	n.bootstrap.isListed = func(a netip.AddrPort) bool {
 		return slices.ContainsFunc(n.peerList.Load().peers, func(p Peer) bool { return p.Addr == a })

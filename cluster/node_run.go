@@ -91,7 +91,7 @@ func (n *Node) joinAndRun(ctx context.Context) error {
 	if err := n.bootstrap.run(ctx); err != nil {
 		return err
 	}
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	n.mux.SetFormation(p.Formation, p.Generation)
 	err := n.prepareDisk(ctx, n.bootstrapRaft, n.adoptGeneration, n.resetMembership) // the last finishes an interrupted recovery
 	var c *raftCore
@@ -116,7 +116,7 @@ func (n *Node) joinAndRun(ctx context.Context) error {
 				n.peers[id] = p
 			}
 			n.mu.Unlock()
-			c, err = n.startRaft(ctx, n.bootstrap.nodeMeta().Heartbeat) // as after a start
+			c, err = n.startRaft(ctx, n.store.Meta.Load().Heartbeat) // as after a start
 		}
 		if r.done != nil {
 			r.done <- err
@@ -144,7 +144,7 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 	if err != nil {
 		return nil, err
 	}
-	p, self := n.bootstrap.nodeMeta(), n.peerList.Load().self
+	p, self := n.store.Meta.Load(), n.peerList.Load().self
 	c := coreConfig{
 		id: p.Node.String(), self: n.cfg.Self, rank: election.Rank{Witness: self.Witness, Priority: self.Priority}, hb: n.HeartbeatTimeout(), startupSilence: quiet,
 		streams: n.streams, fsm: n.fsm, logs: recent, stable: n.store.Log, snaps: n.store.Snapshots, log: n.log, addrOf: n.addrOf, health: n.store.Health, requestRestart: n.triggerRaftRestart,

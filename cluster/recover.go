@@ -91,13 +91,13 @@ func (n *Node) checkRecoverable(confirm string) error {
 // beginRecovery commits this node to the recovery by persisting the new generation: if the process
 // dies, the next start resumes it. The other nodes see the new generation from now on.
 func (n *Node) beginRecovery(r recovery) error {
-	err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) {
+	err := n.store.Meta.Update(func(p *storage.NodeMeta) {
 		p.Generation, p.RecoverPending = transport.NextGeneration(p.Generation), true
 	})
 	if err != nil {
 		return err
 	}
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	n.log.Warn("the cluster is recovered: this node goes on alone, and the others are refused until their data is wiped", "generation", transport.GenerationNumber(p.Generation), "by", r.by)
 	n.mux.SetFormation(p.Formation, p.Generation)
 	return nil
@@ -106,7 +106,7 @@ func (n *Node) beginRecovery(r recovery) error {
 // resetMembership makes this node raft's only member, if a recovery is pending. Raft must be
 // stopped. The log is compacted into a snapshot, so that no membership change remains in it.
 func (n *Node) resetMembership() error {
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	if !p.RecoverPending {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (n *Node) resetMembership() error {
 	if err := raft.RecoverCluster(rc, newFSM(newMachine()), n.store.Log, n.store.Log, n.store.Snapshots, idle, only); err != nil {
 		return fmt.Errorf("recover the cluster: %w", err)
 	}
-	if err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) { p.RecoverPending = false }); err != nil {
+	if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.RecoverPending = false }); err != nil {
 		return err
 	}
 	n.log.Info("recovered", "generation", transport.GenerationNumber(p.Generation), "took", time.Since(start).Round(time.Millisecond))

@@ -11,20 +11,16 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// papersOf changes what a node that does not run has on its disk.
-func (c *testCluster) papersOf(i int, change func(*storage.NodeMeta)) (n storage.NodeMeta) {
+// editMeta changes what a node that does not run has on its disk.
+func (c *testCluster) editMeta(i int, change func(*storage.NodeMeta)) storage.NodeMeta {
 	c.t.Helper()
 	d, err := storage.OpenDir(filepath.Join(c.path(i), "cluster"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	defer d.Close()
-	n = d.Meta
-	change(&n)
-	if err := d.Save(n); err != nil {
-		c.t.Fatal(err)
-	}
-	return n
+	must(c.t, d.Meta.Update(change))
+	return d.Meta.Load()
 }
 
 // TestRecoveryAfterCrash: the process has died between the word that a recovery is
@@ -42,7 +38,7 @@ func TestRecoveryAfterCrash(t *testing.T) {
 		for i := range 3 {
 			c.kill(i)
 		}
-		c.papersOf(0, func(n *storage.NodeMeta) {
+		c.editMeta(0, func(n *storage.NodeMeta) {
 			n.Generation, n.RecoverPending = transport.NextGeneration(n.Generation), true
 		})
 		c.start(0)
@@ -83,10 +79,10 @@ func TestRecoveryAfterCrash(t *testing.T) {
 		}
 		c.kill(1)
 		c.kill(2)
-		if n := c.papersOf(0, func(*storage.NodeMeta) {}); n.RecoverPending || transport.GenerationNumber(n.Generation) != 2 {
+		if n := c.editMeta(0, func(*storage.NodeMeta) {}); n.RecoverPending || transport.GenerationNumber(n.Generation) != 2 {
 			t.Errorf("papers: %+v", n)
 		}
-		if n := c.papersOf(2, func(*storage.NodeMeta) {}); transport.GenerationNumber(n.NewerGeneration) != 2 || n.Generation != 1 {
+		if n := c.editMeta(2, func(*storage.NodeMeta) {}); transport.GenerationNumber(n.NewerGeneration) != 2 || n.Generation != 1 {
 			t.Errorf("papers of who was left behind: %+v", n)
 		}
 	})

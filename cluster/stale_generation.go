@@ -16,12 +16,12 @@ import (
 //
 // A node that was never a member has no conflicting state, and adopts the later generation instead.
 func (n *Node) onNewerGeneration(peer transport.Hello) {
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	if peer.Formation != p.Formation || peer.Generation <= max(p.Generation, n.newerGeneration.Load()) {
 		return
 	}
 	news := false
-	err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) {
+	err := n.store.Meta.Update(func(p *storage.NodeMeta) {
 		if news = peer.Generation > max(p.Generation, n.newerGeneration.Load()); news {
 			p.NewerGeneration = peer.Generation
 			n.newerGeneration.Store(peer.Generation)
@@ -48,7 +48,7 @@ func (n *Node) triggerRaftRestart() { n.restartRaft.Send() }
 // neverMember reports whether this node has joined only in its metadata: it has adopted a
 // formation, but has received no entries and has never voted.
 func (n *Node) neverMember() bool {
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	has, err := raft.HasExistingState(n.store.Log, n.store.Log, n.store.Snapshots)
 	return err == nil && !has && !p.BootstrapPending && !p.ImportPending && !p.RecoverPending
 }
@@ -59,14 +59,14 @@ func (n *Node) adoptGeneration() error {
 	if n.newerGeneration.Load() == 0 || !n.neverMember() {
 		return nil
 	}
-	err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) {
+	err := n.store.Meta.Update(func(p *storage.NodeMeta) {
 		p.Generation, p.NewerGeneration = n.newerGeneration.Load(), 0
 		n.newerGeneration.Store(0)
 	})
 	if err != nil {
 		return err
 	}
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	n.log.Info("joining the cluster as it was recovered", "formation", p.Formation, "generation", transport.GenerationNumber(p.Generation))
 	n.mux.SetFormation(p.Formation, p.Generation)
 	return nil

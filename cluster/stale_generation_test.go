@@ -33,12 +33,12 @@ func TestWipedOnceBeforeRecovery(t *testing.T) {
 		// One of them learns of it only after another start.
 		c.kill(2)
 		must(t, c.nodes[0].Recover(t.Context(), "ann", "shop"))
-		later := c.nodes[0].bootstrap.nodeMeta().Generation
-		c.papersOf(2, func(p *storage.NodeMeta) { p.NewerGeneration = later })
+		later := c.nodes[0].store.Meta.Load().Generation
+		c.editMeta(2, func(p *storage.NodeMeta) { p.NewerGeneration = later })
 		c.start(2)
 		await(t, "three voters after the recovery", 20*time.Second, c.members(3))
 		for i, n := range c.nodes {
-			if s := n.Status(); s.Generation != 2 || n.staleReason() != "" || s.Self != n.bootstrap.nodeMeta().Node {
+			if s := n.Status(); s.Generation != 2 || n.staleReason() != "" || s.Self != n.store.Meta.Load().Node {
 				t.Errorf("node %d: generation %d, behind %q", i, s.Generation, n.staleReason())
 			}
 			await(t, "the rule to be everywhere", 5*time.Second, func() bool { return len(entries(n)) == 1 })

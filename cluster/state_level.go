@@ -139,7 +139,7 @@ func (n *Node) persistLevel() {
 	if n.mux.Hello().Level >= level {
 		return
 	}
-	if err := n.bootstrap.updateMeta(func(p *storage.NodeMeta) { p.Level = max(p.Level, level) }); err != nil {
+	if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.Level = max(p.Level, level) }); err != nil {
 		n.log.Warn("node.json could not be written", "err", err)
 		return // it is tried again
 	}

@@ -55,7 +55,7 @@ func (c *levelDelayClock) left(level state.Level) time.Duration {
 // updateLevelDelay advances the clock and persists it periodically.
 func (n *raftNode) updateLevelDelay(now time.Time) {
 	level := n.View().Level()
-	saved := n.bootstrap.nodeMeta().LevelKnown
+	saved := n.store.Meta.Load().LevelKnown
 	if level >= state.NewestLevel && saved == 0 {
 		return
 	}
@@ -75,7 +75,7 @@ func (n *raftNode) updateLevelDelay(now time.Time) {
 	if total >= saved && total < saved+levelDelaySaveInterval {
 		return
 	}
-	if err := n.bootstrap.updateMeta(func(m *storage.NodeMeta) { m.LevelKnown = total }); err != nil {
+	if err := n.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = total }); err != nil {
 		n.log.Warn("node.json could not be written", "err", err)
 	}
 }

@@ -84,7 +84,7 @@ type NodeStatus struct {
 // Status returns this node's view of the cluster. It contacts no other node, and works without a
 // leader.
 func (n *Node) Status() NodeStatus {
-	p := n.bootstrap.nodeMeta()
+	p := n.store.Meta.Load()
 	s := NodeStatus{
 		Cluster: n.cfg.Name, Formation: p.Formation, Generation: transport.GenerationNumber(p.Generation), Self: p.Node, Role: "forming",
 		Refused: n.mux.Refused(), Lease: n.Lease(), Forced: n.Forced(),
@@ -173,7 +173,7 @@ func (n *Node) notMemberReason(servers []raft.Server) string {
 	switch {
 	case by != "":
 		return removedBy(by)
-	case len(servers) > 0 && (!slices.ContainsFunc(servers, func(s raft.Server) bool { return parseID(s.ID) == n.bootstrap.nodeMeta().Node }) || n.missingFromLeader()):
+	case len(servers) > 0 && (!slices.ContainsFunc(servers, func(s raft.Server) bool { return parseID(s.ID) == n.store.Meta.Load().Node }) || n.missingFromLeader()):
 		return "not a member; if it is listed on the others it becomes one when they hear it"
 	}
 	return ""
@@ -182,7 +182,7 @@ func (n *Node) notMemberReason(servers []raft.Server) string {
 // missingFromLeader reports whether this node was removed without being notified: the local raft
 // has no leader, and a live leader reports a member list without this node.
 func (n *Node) missingFromLeader() bool {
-	self := n.bootstrap.nodeMeta().Node
+	self := n.store.Meta.Load().Node
 	if leader, _ := n.Leader(); leader != "" {
 		return false
 	}

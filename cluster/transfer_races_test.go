@@ -111,7 +111,7 @@ func TestStatusOfTheKilled(t *testing.T) {
 		t.Error("want another to know that it leads and does not hold yet")
 	}
 	c.nodes[h].SetHolderStatus(HolderStatus{Holding: true, Since: time.Now()})
-	id := c.nodes[h].bootstrap.nodeMeta().Node
+	id := c.nodes[h].store.Meta.Load().Node
 	of := func() (m MemberStatus) {
 		for _, m = range other.Status().Members {
 			if m.ID == id {

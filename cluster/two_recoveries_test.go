@@ -22,7 +22,7 @@ func TestTwoRecoveries(t *testing.T) {
 			c.kill(i)
 		}
 		for i := range 2 {
-			c.papersOf(i, func(n *storage.NodeMeta) {
+			c.editMeta(i, func(n *storage.NodeMeta) {
 				n.Generation, n.RecoverPending = transport.NextGeneration(n.Generation), true
 			})
 			c.start(i)

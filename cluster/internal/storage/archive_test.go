@@ -25,9 +25,7 @@ func TestDirectoryWithoutSomeOfItsFiles(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		n := d.Meta
-		n.Formation = ident.ID{1}
-		must(t, d.Save(n))
+		must(t, d.Meta.Update(func(n *NodeMeta) { n.Formation = ident.ID{1} }))
 		return s.Close()
 	}
 	const help = "remove the cluster directory, and this node joins as a new one"

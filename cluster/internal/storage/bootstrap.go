@@ -36,7 +36,7 @@ func (s *Store) Begin(members raft.Configuration, state []byte) error {
 		return err
 	}
 	if state == nil {
-		return WriteFirstLog(s.Meta.Node.String(), s.Log, s.Log, s.Snapshots, members)
+		return WriteFirstLog(s.Meta.Load().Node.String(), s.Log, s.Log, s.Snapshots, members)
 	}
 	return s.writeFirstSnapshot(members, state)
 }

@@ -17,7 +17,7 @@ type Dir struct {
 	Path    string
 	Disk    *durable.Disk
 	lock    *os.File
-	Meta    NodeMeta
+	Meta    *MetaFile
 	Existed bool // there was metadata
 }
 
@@ -42,19 +42,20 @@ func OpenDir(dir string) (*Dir, error) {
 		lock.Close()
 		return nil, err
 	}
+	var meta NodeMeta
 	b, err := d.Disk.Read(NodeMetaName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && exists(filepath.Join(dir, LogDir, hardStateName)):
 		// A new id must not inherit the log and the votes of the old one.
 		err = fmt.Errorf("%s: it is gone: %w", filepath.Join(dir, NodeMetaName), errLogDamaged)
 	case errors.Is(err, fs.ErrNotExist):
-		d.Meta.Node = ident.New()
-		err = d.Save(d.Meta)
+		meta.Node = ident.New()
+		err = d.saveMeta(meta)
 	case err == nil:
 		d.Existed = true
-		if d.Meta, err = parseNodeMeta(b); err != nil {
+		if meta, err = parseNodeMeta(b); err != nil {
 			err = fmt.Errorf("%s: %w", filepath.Join(dir, NodeMetaName), err)
-		} else if path := filepath.Join(dir, LogDir, hardStateName); !d.Meta.Formation.IsZero() && !exists(path) {
+		} else if path := filepath.Join(dir, LogDir, hardStateName); !meta.Formation.IsZero() && !exists(path) {
 			// The log is created before a node joins a cluster. Without it the node would have
 			// forgotten its votes and the entries it acknowledged.
 			err = fmt.Errorf("%s: it is gone: %w", path, errHardStateLost)
@@ -64,23 +65,20 @@ func OpenDir(dir string) (*Dir, error) {
 		d.Close()
 		return nil, err
 	}
+	d.Meta = NewMetaFile(meta, d.saveMeta)
 	return d, nil
 }
 
-// Save replaces the metadata atomically and durably.
-func (d *Dir) Save(n NodeMeta) error {
+// saveMeta replaces the metadata atomically and durably.
+func (d *Dir) saveMeta(n NodeMeta) error {
 	b, err := n.Encode()
 	if err != nil {
 		return err
 	}
-	err = d.Disk.Create(filepath.Join(d.Path, NodeMetaName), func(w io.Writer) error {
+	return d.Disk.Create(filepath.Join(d.Path, NodeMetaName), func(w io.Writer) error {
 		_, err := w.Write(b)
 		return err
 	})
-	if err == nil {
-		d.Meta = n
-	}
-	return err
 }
 
 // Close unlocks the directory.

@@ -15,27 +15,27 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-func TestPapers(t *testing.T) {
+func TestMetadata(t *testing.T) {
 	dir := t.TempDir()
 	d, err := OpenDir(dir)
 	must(t, err)
-	if d.Existed || d.Meta.Node.IsZero() {
+	if d.Existed || d.Meta.Load().Node.IsZero() {
 		t.Errorf("a new directory: %+v", d)
 	}
 	if _, err := OpenDir(dir); err == nil {
 		t.Error("two have it open")
 	}
-	n := d.Meta
+	n := d.Meta.Load()
 	s, err := OpenLog(filepath.Join(dir, LogDir), NewHealth(dir, quiet()), hclog.NewNullLogger())
 	must(t, err)
 	must(t, s.Close())
 	n.Heartbeat, n.Formation, n.Promise = 200*ms, ident.New(), &Promise{ident.New(), n.Node, []Member{{n.Node, netip.MustParseAddrPort("10.0.0.2:7950")}}}
-	must(t, d.Save(n))
+	must(t, d.Meta.Update(func(m *NodeMeta) { *m = n }))
 	d.Close()
 	d, err = OpenDir(dir)
 	must(t, err)
-	if !d.Existed || d.Meta.Node != n.Node || d.Meta.Formation != n.Formation || d.Meta.Promise.Members[0].Addr != netip.MustParseAddrPort("10.0.0.2:7950") {
-		t.Errorf("read %+v, want %+v", d.Meta, n)
+	if !d.Existed || d.Meta.Load().Node != n.Node || d.Meta.Load().Formation != n.Formation || d.Meta.Load().Promise.Members[0].Addr != netip.MustParseAddrPort("10.0.0.2:7950") {
+		t.Errorf("read %+v, want %+v", d.Meta.Load(), n)
 	}
 	d.Close()
 	must(t, os.WriteFile(filepath.Join(dir, NodeMetaName), []byte("{}"), 0o600))
@@ -51,9 +51,9 @@ func somePapers() NodeMeta {
 	}
 }
 
-// TestPapersFlippedBit: whatever bit turns, the node knows what it knew or does not
+// TestMetadataFlippedBit: whatever bit turns, the node knows what it knew or does not
 // start.
-func TestPapersFlippedBit(t *testing.T) {
+func TestMetadataFlippedBit(t *testing.T) {
 	whole, err := somePapers().Encode()
 	must(t, err)
 	want, err := parseNodeMeta(whole)
@@ -86,9 +86,9 @@ func TestPapersFlippedBit(t *testing.T) {
 	}
 }
 
-// TestPapersOfOtherVersions: those of before have no checksum, later ones have more
+// TestMetadataOfOtherVersions: those of before have no checksum, later ones have more
 // in them, and both read what is written here.
-func TestPapersOfOtherVersions(t *testing.T) {
+func TestMetadataOfOtherVersions(t *testing.T) {
 	n := somePapers()
 	old, err := json.MarshalIndent(n, "", "\t")
 	must(t, err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"net/netip"
+	"sync"
 	"time"
 
 	"pen/cluster/internal/ident"
@@ -52,6 +53,41 @@ type Promise struct {
 type Member struct {
 	Node ident.ID       `json:"node"`
 	Addr netip.AddrPort `json:"addr"`
+}
+
+// MetaFile is a node's current metadata. Any goroutine may use it.
+type MetaFile struct {
+	save func(NodeMeta) error
+
+	mu   sync.Mutex // held while the file is written
+	meta NodeMeta
+}
+
+// NewMetaFile returns a MetaFile that has the given content, and writes changes with save.
+func NewMetaFile(meta NodeMeta, save func(NodeMeta) error) *MetaFile {
+	return &MetaFile{meta: meta, save: save}
+}
+
+// Load returns what is on the disk.
+func (f *MetaFile) Load() NodeMeta {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.meta
+}
+
+// Update changes the metadata, on the disk first. After an error Load returns the old content.
+func (f *MetaFile) Update(change func(*NodeMeta)) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n := f.meta
+	if change(&n); n == f.meta {
+		return nil
+	}
+	if err := f.save(n); err != nil {
+		return err
+	}
+	f.meta = n
+	return nil
 }
 
 // The checksum covers the file's bytes with the sum field zeroed, so it also covers fields that
