@@ -287,16 +287,18 @@ func (f *bootstrap) askListed(ctx context.Context) []bootstrapPeer {
 
 // propose collects promises and, with a majority, has this node bootstrap the cluster.
 func (f *bootstrap) propose(ctx context.Context, others []bootstrapPeer) error {
-	n := f.meta.Load()
-	if n.Promise == nil {
-		m := &storage.Promise{Formation: ident.New(), Proposer: n.Node, Members: []storage.Member{{Node: n.Node, Addr: f.self}}}
+	err := f.meta.Update(func(n *storage.NodeMeta) {
+		if n.Promise != nil {
+			return
+		}
+		n.Promise = &storage.Promise{Formation: ident.New(), Proposer: n.Node, Members: []storage.Member{{Node: n.Node, Addr: f.self}}}
 		for _, o := range others {
-			m.Members = append(m.Members, o.Member)
+			n.Promise.Members = append(n.Promise.Members, o.Member)
 		}
-		if err := f.meta.Update(func(n *storage.NodeMeta) { n.Promise = m }); err != nil {
-			return err
-		}
-		n = f.meta.Load()
+	})
+	n := f.meta.Load()
+	if err != nil || n.Promise == nil || n.Promise.Proposer != n.Node {
+		return err // another proposer has got this node's promise since it decided to propose
 	}
 	var mu sync.Mutex
 	yes := []storage.Member{{Node: n.Node, Addr: f.self}}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"log/slog"
+	"net/netip"
 	"os"
 	"strings"
 	"testing"
@@ -114,5 +115,20 @@ func TestPromiseToAnother(t *testing.T) {
 	}
 	if a := f.handle(bootstrapRequest{Abort: &p.Formation}, ident.ID{2}); !a.Yes {
 		t.Error("the proposer could not take a promise back")
+	}
+}
+
+// TestProposerKeepsAnEarlierPromise: a node decides to propose, and promises to another proposer
+// before it does. That one may count on the promise.
+func TestProposerKeepsAnEarlierPromise(t *testing.T) {
+	meta := storage.NewMetaFile(storage.NodeMeta{Node: ident.ID{1}}, func(storage.NodeMeta) error { return nil })
+	f := newBootstrap(memnet.Addr(0), []netip.AddrPort{memnet.Addr(0), memnet.Addr(1), memnet.Addr(2)}, nil, meta, 0, quiet())
+	given := &storage.Promise{Formation: ident.ID{5}, Proposer: ident.ID{2}}
+	if a := f.handle(bootstrapRequest{Promise: given}, given.Proposer); !a.Yes {
+		t.Fatal("the promise was refused")
+	}
+	must(t, f.propose(t.Context(), nil))
+	if got := meta.Load(); got.Promise != given || !got.Formation.IsZero() {
+		t.Errorf("promise %+v, formation %v; want %+v and none", got.Promise, got.Formation, given)
 	}
 }
