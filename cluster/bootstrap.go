@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/cluster/internal/ident"
@@ -55,6 +56,9 @@ type bootstrap struct {
 	log             *slog.Logger
 	pause           time.Duration
 	isListed        func(netip.AddrPort) bool // reports whether an address is in the current peer list; nil: not checked
+
+	founded    atomic.Bool     // this process has written the initial state of the cluster
+	waitReason guarded[string] // see joinWaitLoop
 }
 
 func newBootstrap(self netip.AddrPort, peers []netip.AddrPort, s transport.Streams, meta *storage.MetaFile, pause time.Duration, log *slog.Logger) *bootstrap {

@@ -14,41 +14,39 @@ import (
 // BootstrapPending stays set in the metadata until all are written, and after a restart the
 // contents of the disk determine what is left to do.
 
-// bootstrapRaft writes the initial state if this node is the one to bootstrap. It is called before
+// writeInitialState writes the initial state if this node is the one to bootstrap. It is called before
 // raft starts.
-func (n *Node) bootstrapRaft() error {
-	p := n.store.Meta.Load()
+func (f *bootstrap) writeInitialState(store *storage.Store) error {
+	p := f.meta.Load()
 	bootstraps := p.BootstrapPending
 	if !bootstraps && !p.RecoverPending {
 		// Older versions treated a stored term as a finished bootstrap. The other nodes have joined
 		// and are waiting for the rest.
 		var err error
-		if bootstraps, err = n.store.IsBegun(); err != nil {
+		if bootstraps, err = store.IsBegun(); err != nil {
 			return err
 		}
 	}
 	if bootstraps {
 		var members raft.Configuration
-		for _, m := range initialMembers(p, n.cfg.Self) {
+		for _, m := range initialMembers(p, f.self) {
 			members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(m.Node.String()), Address: raft.ServerAddress(m.Addr.String())})
 		}
 		var state []byte
-		if n.standaloneState != nil {
-			state = n.standaloneState.bytes
+		if f.standaloneState != nil {
+			state = f.standaloneState.bytes
 		}
-		if err := n.store.Begin(members, state); err != nil {
+		if err := store.Begin(members, state); err != nil {
 			return fmt.Errorf("found cluster: %w", err)
 		}
-		if n.standaloneState != nil {
-			n.log.Info("the state of the single node is the cluster's now", "state", n.standaloneState.what)
+		if f.standaloneState != nil {
+			f.log.Info("the state of the single node is the cluster's now", "state", f.standaloneState.what)
 		}
-		if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.BootstrapPending, p.ImportPending, p.Promise = false, false, nil }); err != nil {
+		if err := f.meta.Update(func(p *storage.NodeMeta) { p.BootstrapPending, p.ImportPending, p.Promise = false, false, nil }); err != nil {
 			return err
 		}
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.bootstrapped = bootstraps || p.ImportPending
+	f.founded.Store(bootstraps || p.ImportPending)
 	return nil
 }
 

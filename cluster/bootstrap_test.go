@@ -304,13 +304,13 @@ func TestStateAfterCrash(t *testing.T) {
 		d.Close()
 		c.start(0)
 		await(t, "the state of the single node", 10*time.Second, func() bool { return len(entries(c.nodes[0])) == 1 })
-		if !c.nodes[0].ImportedStandalone() || c.nodes[0].NeedsInitialSettings() {
+		if !c.nodes[0].ImportedStandalone() || c.nodes[0].foundedEmpty() {
 			t.Error("the node does not say that it brought its state")
 		}
 		await(t, "metadata that says so", 2*time.Second, func() bool { return !c.nodes[0].store.Meta.Load().ImportPending })
 		c.kill(0)
 		c.start(0)
-		if c.nodes[0].standaloneState != nil {
+		if c.nodes[0].bootstrap.standaloneState != nil {
 			t.Error("the state of the single node is brought again")
 		}
 	})

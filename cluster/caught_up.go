@@ -11,16 +11,7 @@ import (
 // committed when this process joined or rejoined the cluster. Until then, even after Joined, View
 // may be stale: log entries after the snapshot are applied only once a leader confirms that they
 // are committed.
-func (n *Node) CaughtUp() <-chan struct{} { return n.caughtUp }
-
-func (n *Node) isCaughtUp() bool {
-	select {
-	case <-n.caughtUp:
-		return true
-	default:
-		return false
-	}
-}
+func (n *Node) CaughtUp() <-chan struct{} { return n.replica.caughtUp }
 
 // catchUpLoop runs catchUp at the start of each term that this node leads, without delay: the
 // holder serves no clients until it is done.
@@ -42,41 +33,20 @@ func (n *raftNode) catchUpLoop(ctx context.Context) {
 // the other nodes. It returns false if it has to be retried.
 func (n *raftNode) catchUp(ctx context.Context) bool {
 	term := n.core.raft.CurrentTerm()
-	n.mu.Lock()
-	done := n.leaders.own.Applied > 0 || n.leaders.own.Term != term
-	n.mu.Unlock()
-	if done {
+	if own := n.leaders.load().own; own.Applied > 0 || own.Term != term {
 		return true
 	}
 	if n.core.await(ctx, n.core.raft.Barrier(time.Second)) != nil || n.core.raft.State() != raft.Leader {
 		return false
 	}
-	n.mu.Lock()
-	if n.leaders.own.Term == term {
-		n.leaders.own.Applied = max(n.fsm.applied.Load(), 1)
-	}
-	n.mu.Unlock()
-	n.setCaughtUp()
+	n.leaders.update(func(l *leaders) {
+		if l.own.Term == term {
+			l.own.Applied = max(n.replica.fsm.applied.Load(), 1)
+		}
+	})
+	n.replica.setCaughtUp()
 	n.announce()
 	return true
-}
-
-// onLeaderApplied marks this node as caught up if it has applied the index that a leader reported.
-func (n *Node) onLeaderApplied(entry uint64) {
-	if n.isCaughtUp() {
-		return
-	}
-	if n.fsm.applied.Load() >= entry || entry == 1 {
-		n.setCaughtUp()
-	}
-}
-
-func (n *Node) setCaughtUp() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.isCaughtUp() {
-		close(n.caughtUp)
-	}
 }
 
 // ApplyLag is how many entries are committed and not applied here.

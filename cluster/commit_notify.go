@@ -26,11 +26,11 @@ func (n *raftNode) commitNotifyLoop(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for {
-		moved := n.fsm.progress.Next()
+		moved := n.replica.fsm.progress.Next()
 		// Entries in flight carry the commit index, or trigger the next notification.
 		if n.core.raft.State() == raft.Leader && n.core.raft.CommitIndex() == n.core.raft.LastIndex() {
 			sending.Wait()
-			for _, s := range n.core.raft.GetConfiguration().Configuration().Servers {
+			for _, s := range n.core.servers() {
 				if q := n.core.commitUpdateFor(string(s.ID)); q != nil {
 					sending.Go(func() { n.core.sendCommitIndex(ctx, s, q) })
 				}

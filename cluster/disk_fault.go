@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"log/slog"
 	"path/filepath"
 	"time"
 
@@ -35,11 +36,7 @@ func (n *Node) DiskFault() error {
 // disk: such a leader can commit nothing, and after the loss of one more node an election might be
 // impossible.
 func (n *raftNode) watchDisk(ctx context.Context) {
-	probing := make(chan struct{})
-	go func() { // not waited for: a write may hang in the kernel
-		defer close(probing)
-		n.probeDisk(ctx)
-	}()
+	go probeDisk(ctx, n.store) // not waited for: a write may hang in the kernel
 	n.store.Health.StartChecks(time.Now())
 	defer n.store.Health.StopChecks()
 	was := ""
@@ -63,9 +60,9 @@ func (n *raftNode) watchDisk(ctx context.Context) {
 	}
 }
 
-func (n *Node) probeDisk(ctx context.Context) {
+func probeDisk(ctx context.Context, s *storage.Store) {
 	for {
-		n.store.Health.Probe(n.store.Disk, filepath.Join(n.store.Path, storage.ProbeName), diskProbeIdle)
+		s.Health.Probe(s.Disk, filepath.Join(s.Path, storage.ProbeName), diskProbeIdle)
 		if !wait.Sleep(ctx, ticks.Until(diskProbeIdle/2)) {
 			return
 		}
@@ -91,15 +88,19 @@ func (n *raftNode) resign(ctx context.Context, f *storage.Fault) {
 	_ = n.transferWithoutRaft(ctx, to, f.Text) // it fails only when this node stops
 }
 
-// hasMajority reports whether able other voters can elect a leader without this node.
-func hasMajority(voters, able int) bool { return able >= voters/2+1 }
-
 // countAbleVoters counts the other voters that answer and whose disk works.
 func (n *raftNode) countAbleVoters(all []string) (able int) {
 	for _, id := range all {
-		if h := n.lastReport(id); id != n.core.id && !h.DiskStuck && n.isAlive(h) && n.core.peers.connected(id) {
+		if h := n.peers.get(id); id != n.core.id && !h.DiskStuck && h.alive() && n.core.peers.connected(id) {
 			able++
 		}
 	}
 	return able
+}
+
+// warnUnsaved logs the error, if any, of a metadata update that the node can go on without.
+func warnUnsaved(log *slog.Logger, err error) {
+	if err != nil {
+		log.Warn("node.json could not be written", "err", err)
+	}
 }

@@ -25,7 +25,7 @@ func (n *Node) setDrained(ctx context.Context, by, node string, drained bool) er
 	if drained {
 		what = "drain"
 	}
-	m, err := n.find(node)
+	m, err := n.Status().find(node)
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}

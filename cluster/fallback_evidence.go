@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"net/netip"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -35,7 +34,7 @@ func (f *fallbackStatusJSON) unpack(at time.Time) *FallbackStatus {
 // fallback only once the address is removed from this node, or this node has a lease.
 func (n *Node) SetFallback(on bool) bool {
 	c := n.core.Load()
-	if c == nil || on && n.staleReason() != "" {
+	if c == nil || on && n.generation.staleReason() != "" {
 		return !on
 	}
 	return c.elector.SetFallback(on)
@@ -45,15 +44,16 @@ func (n *Node) SetFallback(on bool) bool {
 // A change is sent at once.
 func (n *Node) SetFallbackStatus(f FallbackStatus) {
 	c := n.core.Load()
-	n.mu.Lock()
-	same := n.fallback == f
-	if c != nil && n.fallback == (FallbackStatus{}) && !same && !f.Incumbent {
-		// Count the takeover now. A later election of this node is not a second change.
-		n.leaders.move(LeaderChange{To: c.id, At: f.Since, Term: f.Term, Reason: election.ChangeFallback})
-	}
-	n.fallback = f
-	n.mu.Unlock()
-	if c != nil && !same {
+	was := n.own.update(func(s *ownStatus) {
+		if c != nil && s.fallback == (FallbackStatus{}) && f != s.fallback && !f.Incumbent {
+			// Count the takeover now. A later election of this node is not a second change.
+			n.leaders.update(func(l *leaders) {
+				l.move(LeaderChange{To: c.id, At: f.Since, Term: f.Term, Reason: election.ChangeFallback})
+			})
+		}
+		s.fallback = f
+	})
+	if c != nil && was.fallback != f {
 		c.peers.pushReport()
 	}
 }
@@ -61,9 +61,7 @@ func (n *Node) SetFallbackStatus(f FallbackStatus) {
 // SetFallbackEnabled sets whether fallback is configured on this node. While it is, the leader adds
 // no third voter, since the other two could then form a quorum without this node.
 func (n *Node) SetFallbackEnabled(enabled bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.fallbackEnabled = enabled
+	n.own.update(func(s *ownStatus) { s.fallbackEnabled = enabled })
 }
 
 // FallbackTimeout returns the heartbeat timeout to pass to DecideFallback. The two nodes' timeouts may
@@ -94,7 +92,7 @@ func (n *Node) PeerEvidence() PeerEvidence {
 		}
 	}
 	s := PeerEvidence{Pair: len(all) == 2 && other != "" && (all[0] == c.id || all[1] == c.id)}
-	if s.Pair = s.Pair && n.staleReason() == ""; !s.Pair {
+	if s.Pair = s.Pair && n.generation.staleReason() == ""; !s.Pair {
 		return s
 	}
 	last, now := n.startedAt, time.Now()
@@ -103,14 +101,14 @@ func (n *Node) PeerEvidence() PeerEvidence {
 			last, s.Path = at, path
 		}
 	}
-	h := n.lastReport(other)
+	h := n.peers.get(other)
 	if h.heard() {
 		heard(h.at, "the cluster's port")
 		s.Outranks, s.KeepsToHoldTime = c.elector.Outranks(other, h.rank()), h.KeepsToHoldTime
 	} else {
 		s.Outranks = other < c.id
 	}
-	if at, ok := n.raftAddrOf(c, other); ok {
+	if at, ok := c.addrOf(other); ok {
 		heard(n.mux.LastPacket(at), "gossip")
 	}
 	signs := c.elector.StatusOf(other)
@@ -126,7 +124,7 @@ func (n *Node) PeerEvidence() PeerEvidence {
 	_, leader := c.raft.LeaderWithID()
 	s.Leader = leader != "" && string(leader) != c.id && signs.LeaderHeard && !s.ProcessEnded
 	// The peer's report is valid only while the process that sent it is alive.
-	if h.heard() && now.Sub(h.at) < 3*reportInterval && s.Silence < 2*n.HeartbeatTimeout() && !s.ProcessEnded && h.hello.Boot == signs.Process {
+	if h.heard() && now.Sub(h.at) < reportLifetime && s.Silence < 2*n.HeartbeatTimeout() && !s.ProcessEnded && h.hello.Boot == signs.Process {
 		s.Fallback, s.HasLease = h.Fallback.unpack(h.at), h.Leased
 	}
 	if signs.AnsweredAt.After(n.startedAt) {
@@ -138,23 +136,9 @@ func (n *Node) PeerEvidence() PeerEvidence {
 // SendAlive sends a keepalive to the other nodes by UDP. It gets through a one-way partition, which
 // stalls TCP connections in both directions.
 func (n *Node) SendAlive() {
-	if c := n.core.Load(); c != nil {
-		for _, to := range n.peerAddrs() {
+	if r := n.withRaft(); r != nil {
+		for _, to := range r.peerAddrs() {
 			n.gossip.SendAlive(to)
 		}
 	}
-}
-
-// raftAddrOf is the address of a node: the newest, or that of raft's configuration.
-func (n *Node) raftAddrOf(c *raftCore, id string) (netip.AddrPort, bool) {
-	if at, ok := n.addrOf(id); ok {
-		return at, true
-	}
-	for _, s := range c.raft.GetConfiguration().Configuration().Servers {
-		if string(s.ID) == id {
-			at, err := netip.ParseAddrPort(string(s.Address))
-			return at, err == nil
-		}
-	}
-	return netip.AddrPort{}, false
 }

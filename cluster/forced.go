@@ -15,7 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/internal/durable"
 	"pen/internal/wait"
@@ -127,7 +126,7 @@ func decodeForced(b []byte) ([]state.Command, error) {
 		if err != nil {
 			return nil, fmt.Errorf("change %d: %w", len(all)+1, err)
 		}
-		if len(c.Ops) == 0 || !isRequest(c.Ops[0]) {
+		if !hasRequestID(c) {
 			return nil, fmt.Errorf("change %d has no id", len(all)+1)
 		}
 		if all = append(all, c); len(all) > MaxForced {
@@ -198,13 +197,11 @@ func (n *Node) Force(c state.Command) error {
 	if k == nil || !k.elector.InFallback() {
 		return ErrNotInFallback
 	}
-	if len(c.Ops) == 0 || !isRequest(c.Ops[0]) {
-		c.Ops = append([]state.Op{state.Request{ID: state.RequestID(ident.New())}}, c.Ops...)
-	}
+	c = withRequestID(c)
 	if _, err := n.View().Preview(c); err != nil {
 		return err
 	}
-	if err := n.forced.add(c); err != nil {
+	if err := n.replica.forced.add(c); err != nil {
 		return fmt.Errorf("force: %w", err)
 	}
 	n.log.Warn("a change was forced without a quorum", "by", c.By, "change", commandText(c), "waiting", n.Forced())
@@ -213,11 +210,11 @@ func (n *Node) Force(c state.Command) error {
 }
 
 // Forced is how many changes were forced here and are not committed yet.
-func (n *Node) Forced() int { return len(n.forced.commands()) }
+func (n *Node) Forced() int { return len(n.replica.forced.commands()) }
 
 // WatchForced returns a channel that is closed when the pending forced changes, and so perhaps the
 // view, change.
-func (n *Node) WatchForced() <-chan struct{} { return n.forced.changed.Next() }
+func (n *Node) WatchForced() <-chan struct{} { return n.replica.forced.changed.Next() }
 
 // forcedRetry is how soon a proposal that failed is made again.
 const forcedRetry = 250 * time.Millisecond
@@ -228,7 +225,7 @@ func (n *Node) proposeForced(ctx context.Context) {
 		changed := n.Changed()
 		added := n.WatchForced()
 		var pause <-chan time.Time
-		if len(n.forced.commands()) > 0 {
+		if len(n.replica.forced.commands()) > 0 {
 			if leader, _ := n.Leader(); leader != "" && n.proposeFirstForced(ctx) {
 				continue
 			}
@@ -247,12 +244,12 @@ func (n *Node) proposeForced(ctx context.Context) {
 // proposeFirstForced proposes the oldest forced change, and reports whether it is no longer
 // pending.
 func (n *Node) proposeFirstForced(ctx context.Context) bool {
-	c := n.forced.commands()[0]
+	c := n.replica.forced.commands()[0]
 	res, err := n.Propose(ctx, c)
 	if err != nil {
 		return false // a retry is safe: the state recognises the request id
 	}
-	if err := n.forced.dropFirst(); err != nil {
+	if err := n.replica.forced.dropFirst(); err != nil {
 		n.log.Error("committed forced change not removed from disk", "err", err)
 		return false
 	}

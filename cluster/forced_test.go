@@ -135,7 +135,7 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 		// One that nobody takes when there is a quorum.
 		bad := forcedCommand(0)
 		bad.Ops[1] = state.RemoveServer{Index: 7}
-		if err := n.forced.add(bad); err != nil {
+		if err := n.replica.forced.add(bad); err != nil {
 			t.Fatal(err)
 		}
 		c.kill(0)
@@ -159,7 +159,7 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 		if r, err := n.Propose(t.Context(), again); err != nil || r.Err != nil {
 			t.Fatal(err, r.Err)
 		}
-		if err := n.forced.add(again); err != nil {
+		if err := n.replica.forced.add(again); err != nil {
 			t.Fatal(err)
 		}
 		await(t, "it is proposed again", 10*time.Second, func() bool { return n.Forced() == 0 })

@@ -18,22 +18,22 @@ var errNotMember = errors.New("this node is not part of a cluster yet")
 // runOnLeader runs a transfer, removal or restart request on the leader, which may be this node.
 // While the request has had no effect it is retried, for up to two seconds.
 func (n *Node) runOnLeader(ctx context.Context, q forwardedRequest) error {
-	c := n.core.Load()
-	if c == nil {
+	r := n.withRaft()
+	if r == nil {
 		return errNotMember
 	}
 	for end := time.Now().Add(proposeTimeout); ; {
-		again, err := n.withRaft(c).tryOnLeader(ctx, q)
+		again, err := r.tryOnLeader(ctx, q)
 		if err == nil {
 			return nil
 		}
 		if !again || time.Now().After(end) {
-			return n.explainNoLeader(err)
+			return explainNoLeader(err, n.Status())
 		}
 		select {
 		case <-time.After(leaderRetry):
 		case <-ctx.Done():
-			return n.explainNoLeader(err)
+			return explainNoLeader(err, n.Status())
 		case <-n.running.Done():
 			return errStopping
 		}
@@ -56,12 +56,12 @@ func (n *raftNode) tryOnLeader(ctx context.Context, q forwardedRequest) (again b
 		err := n.doAsLeader(ctx, q)
 		return errors.Is(err, errNotLeading), err
 	}
-	if q.Restart && !n.supportsPermits(string(id)) {
+	if q.Restart && !n.peers.get(string(id)).supportsPermits() {
 		return false, fmt.Errorf("%s leads with a version that gives no permits: upgrade it first", n.label(string(id)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	r, sent, err := n.forward(ctx, string(id), addr, q, nil)
+	r, sent, err := n.core.forward(ctx, string(id), addr, q, nil)
 	switch {
 	case err != nil:
 		return !sent, err
@@ -76,14 +76,16 @@ func (n *raftNode) doAsLeader(ctx context.Context, q forwardedRequest) error {
 	if n.core.raft.State() != raft.Leader {
 		return errNotLeading
 	}
-	if q.Restart {
-		return n.permitRestart(q)
-	}
 	if q.Transfer {
 		return n.transferLeadership(ctx, q.To, "")
 	}
 	who, err := ident.Parse(q.To)
 	if err != nil {
+		return err
+	}
+	if q.Restart {
+		s := n.Status()
+		n.restartPermit.update(func(p *restartPermit) { err = p.grant(who, s, time.Now()) })
 		return err
 	}
 	return n.removeMember(ctx, who, transport.Sanitize(q.By), q.Force)
@@ -116,21 +118,21 @@ func (n *Node) untilLeaderChange(ctx context.Context, id string) (context.Contex
 
 // forward sends a request to the leader and waits for the reply. sent reports that the leader may
 // have received it.
-func (n *Node) forward(ctx context.Context, id string, a raft.ServerAddress, c forwardedRequest, b []byte) (r forwardedResult, sent bool, err error) {
-	to, ok := n.addrOf(id)
+func (c *raftCore) forward(ctx context.Context, id string, a raft.ServerAddress, q forwardedRequest, b []byte) (r forwardedResult, sent bool, err error) {
+	to, ok := c.addrOf(id)
 	if !ok {
 		if to, err = netip.ParseAddrPort(string(a)); err != nil {
 			return r, false, err
 		}
 	}
-	s, err := n.dialLeader(ctx, id, to)
+	s, err := c.dialLeader(ctx, id, to)
 	if err != nil {
 		return r, false, err
 	}
 	defer s.Close()
 	stop := context.AfterFunc(ctx, func() { s.Close() })
 	defer stop()
-	if err := sendMessage(s, message{Forwarded: &c}, b); err != nil {
+	if err := sendMessage(s, message{Forwarded: &q}, b); err != nil {
 		return r, true, fmt.Errorf("the leader can not be told: %w", err)
 	}
 	m, _, err := receiveMessage(s, 0)
@@ -149,10 +151,10 @@ func (n *Node) forward(ctx context.Context, id string, a raft.ServerAddress, c f
 
 // dialLeader opens a stream to the leader. A live leader completes the handshake within a heartbeat
 // timeout.
-func (n *Node) dialLeader(ctx context.Context, id string, to netip.AddrPort) (transport.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(n.HeartbeatTimeout(), minDialTimeout))
+func (c *raftCore) dialLeader(ctx context.Context, id string, to netip.AddrPort) (transport.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, max(c.elector.Timeout(), minDialTimeout))
 	defer cancel()
-	s, err := n.streams.Dial(ctx, to, transport.PurposePeer)
+	s, err := c.peers.streams.Dial(ctx, to, transport.PurposePeer)
 	switch {
 	case err == nil && s.Hello.Node.String() != id:
 		s.Close()
@@ -168,23 +170,22 @@ func (n *Node) dialLeader(ctx context.Context, id string, to netip.AddrPort) (tr
 }
 
 // serveForwarded answers a request that another node has forwarded. It never forwards it again.
-func (n *Node) serveForwarded(ctx context.Context, s transport.Stream, m message, b []byte) {
+func (n *raftNode) serveForwarded(ctx context.Context, s transport.Stream, m message, b []byte) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	var r forwardedResult
-	c := n.core.Load()
 	switch {
-	case c == nil || c.raft.State() != raft.Leader:
+	case n.core.raft.State() != raft.Leader:
 		r.Err, r.Again = errNotLeading.Error(), true
-	case n.staleReason() != "":
-		r.Err = n.errStale().Error()
+	case n.generation.isStale():
+		r.Err = n.generation.errStale().Error()
 	case m.Forwarded.Transfer, m.Forwarded.Remove, m.Forwarded.Restart:
-		err := n.withRaft(c).doAsLeader(ctx, *m.Forwarded)
+		err := n.doAsLeader(ctx, *m.Forwarded)
 		if r.Done = err == nil; err != nil {
 			r.Err, r.Again = err.Error(), errors.Is(err, errNotLeading)
 		}
 	default:
-		r = c.proposeAsLeader(ctx, b)
+		r = n.core.proposeAsLeader(ctx, b)
 	}
 	s.SetWriteDeadline(time.Now().Add(proposeTimeout))
 	_ = sendMessage(s, message{Reply: &reply{Change: &r}}, nil)

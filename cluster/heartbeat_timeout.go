@@ -4,37 +4,81 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/cluster/internal/storage"
 	"pen/internal/wait"
 )
 
-// HeartbeatTimeout is the heartbeat timeout that this node has now.
-func (n *Node) HeartbeatTimeout() time.Duration { return time.Duration(n.timeout.Load()) }
+// heartbeatTimeout is this node's heartbeat timeout. It keeps the longest one of the process on the
+// disk, for the next process to honour.
+type heartbeatTimeout struct {
+	meta *storage.MetaFile
+	// startupSilence is how long this process withholds its vote: the previous one's last
+	// acknowledgements were given under its own timeout. It is zero for a new node.
+	startupSilence time.Duration
+	current        atomic.Int64
+	onChange       func(time.Duration) // called with mu held, so in the order of the changes
 
-// SetHeartbeatTimeout changes Config.HeartbeatTimeout. A longer timeout binds this node's vote at once, a shorter
-// one only after the leader has confirmed it; DESIGN.md explains why.
+	mu      sync.Mutex    // held while the timeout changes; guards what follows
+	longest time.Duration // of this process
+}
+
+func newHeartbeatTimeout(hb time.Duration, d *storage.Dir, onChange func(time.Duration)) (*heartbeatTimeout, error) {
+	t := &heartbeatTimeout{meta: d.Meta, onChange: onChange}
+	if d.Existed {
+		t.startupSilence = max(hb, d.Meta.Load().Heartbeat)
+	}
+	return t, t.set(hb)
+}
+
+func (t *heartbeatTimeout) get() time.Duration { return time.Duration(t.current.Load()) }
+
+// set changes the timeout. A longer one is persisted before any leader can rely on it.
+func (t *heartbeatTimeout) set(hb time.Duration) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	longest := max(t.longest, hb)
+	if err := t.meta.Update(func(m *storage.NodeMeta) { m.Heartbeat = max(m.Heartbeat, longest) }); err != nil {
+		return err
+	}
+	t.longest = longest
+	t.current.Store(int64(hb))
+	t.onChange(hb)
+	return nil
+}
+
+// forgetPrevious lowers the persisted timeout from a previous process's longer one, once that
+// process's acknowledgements have expired. If this process dies earlier, the next must still
+// withhold its vote for the longer time.
+func (t *heartbeatTimeout) forgetPrevious(ctx context.Context, startedAt time.Time) error {
+	if !wait.Sleep(ctx, time.Until(startedAt.Add(t.startupSilence))) {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.meta.Update(func(m *storage.NodeMeta) { m.Heartbeat = t.longest })
+}
+
+// HeartbeatTimeout is the heartbeat timeout that this node has now.
+func (n *Node) HeartbeatTimeout() time.Duration { return n.timeout.get() }
+
+// SetHeartbeatTimeout changes Config.HeartbeatTimeout. A longer timeout binds this node's vote at
+// once, a shorter one only after the leader has confirmed it; DESIGN.md explains why.
 func (n *Node) SetHeartbeatTimeout(hb time.Duration) error {
 	if err := checkHeartbeat(hb); err != nil {
 		return err
 	}
-	n.timeoutMu.Lock()
-	defer n.timeoutMu.Unlock()
-	// Persist a longer timeout before any leader can rely on it.
-	longest := max(n.longestTimeout, hb)
-	if n.store.Meta.Load().Heartbeat < longest {
-		if err := n.rememberTimeout(longest); err != nil {
-			return err
-		}
-	}
-	n.longestTimeout = longest
-	n.timeout.Store(int64(hb))
+	return n.timeout.set(hb)
+}
+
+func (n *Node) onTimeoutChange(hb time.Duration) {
 	if c := n.core.Load(); c != nil {
 		c.elector.SetTimeout(hb)
 	}
 	n.announce()
-	return nil
 }
 
 // AwaitHeartbeatTimeout waits until the leader has confirmed the timeout from SetHeartbeatTimeout, and returns
@@ -46,7 +90,7 @@ func (n *Node) AwaitHeartbeatTimeout(ctx context.Context) string {
 			return ""
 		}
 		if !wait.Sleep(ctx, transferPoll) {
-			return cmp.Or(n.lastReport(leader).hello.Name, leader)
+			return cmp.Or(n.peers.get(leader).hello.Name, leader)
 		}
 	}
 }
@@ -56,25 +100,4 @@ func checkHeartbeat(hb time.Duration) error {
 		return fmt.Errorf("heartbeat timeout %s is outside %s..%s", hb, MinHeartbeat, MaxHeartbeat)
 	}
 	return nil
-}
-
-// forgetTimeout lowers the persisted timeout from a previous process's longer one, once that
-// process's acknowledgements have expired. If this process dies earlier, the next must still
-// withhold its vote for the longer time.
-func (n *Node) forgetTimeout(ctx context.Context) {
-	if !wait.Sleep(ctx, time.Until(n.startedAt.Add(n.startupSilence))) {
-		return
-	}
-	n.timeoutMu.Lock()
-	defer n.timeoutMu.Unlock()
-	if n.store.Meta.Load().Heartbeat == n.longestTimeout {
-		return
-	}
-	if err := n.rememberTimeout(n.longestTimeout); err != nil {
-		n.log.Warn("node.json could not be written", "err", err) // the next start only waits longer than needed
-	}
-}
-
-func (n *Node) rememberTimeout(hb time.Duration) error {
-	return n.store.Meta.Update(func(m *storage.NodeMeta) { m.Heartbeat = hb })
 }

@@ -97,8 +97,8 @@ func TestDiskRemembersTheLongestTimeout(t *testing.T) {
 		c.setHeartbeat(0, time.Second)
 		c.setHeartbeat(0, 100*ms)
 		again(100*ms, time.Second, "longer and then shorter")
-		if n := c.nodes[0]; n.startupSilence != time.Second || n.HeartbeatTimeout() != 100*ms {
-			t.Errorf("silent for %v, with a timeout of %v", n.startupSilence, n.HeartbeatTimeout())
+		if n := c.nodes[0]; n.timeout.startupSilence != time.Second || n.HeartbeatTimeout() != 100*ms {
+			t.Errorf("silent for %v, with a timeout of %v", n.timeout.startupSilence, n.HeartbeatTimeout())
 		}
 		time.Sleep(900 * ms)
 		again(100*ms, time.Second, "ended within its silence")
@@ -124,7 +124,7 @@ func TestNewLifeOfRaftKeepsTimeout(t *testing.T) {
 		c.setHeartbeat(i, 500*ms)
 		c.setHeartbeat(i, 100*ms)
 		before := c.nodes[i].core.Load()
-		c.nodes[i].triggerRaftRestart()
+		c.nodes[i].restartRaft.Send()
 		await(t, "another life of raft", 10*time.Second, func() bool { return c.nodes[i].core.Load() != before })
 		e := c.nodes[i].core.Load().elector
 		if got := e.Timing(); got.Heartbeat != 100*ms || got.Change < 3 || got.Raft != 100*ms {

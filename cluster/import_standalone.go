@@ -65,33 +65,29 @@ func stateSummary(v *state.View) string {
 
 // importStandaloneState finishes the import of the standalone state after an older version
 // bootstrapped the cluster and stopped before importing. It reports whether the import is done. The
-// usual import is in bootstrapRaft.
+// usual import is in writeInitialState.
 func (n *raftNode) importStandaloneState(ctx context.Context) bool {
-	if n.machine.View().Index == 0 {
+	if n.replica.fsm.machine.View().Index == 0 {
 		// Raft refuses a restore until it has applied the configuration.
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if n.core.await(short, n.core.raft.Barrier(time.Second)) != nil {
 			return false // it is tried again
 		}
-		meta, state := &raft.SnapshotMeta{Version: 1, Size: int64(len(n.standaloneState.bytes))}, io.NopCloser(bytes.NewReader(n.standaloneState.bytes))
+		meta, state := &raft.SnapshotMeta{Version: 1, Size: int64(len(n.bootstrap.standaloneState.bytes))}, io.NopCloser(bytes.NewReader(n.bootstrap.standaloneState.bytes))
 		err := n.core.await(ctx, raftFuture(func() error { return n.core.raft.Restore(meta, state, 10*time.Second) }))
 		if err != nil {
 			n.log.Error("the state of the single node is not in the cluster yet", "err", err)
 			return false
 		}
-		n.log.Info("the state of the single node is the cluster's now", "state", n.standaloneState.what)
+		n.log.Info("the state of the single node is the cluster's now", "state", n.bootstrap.standaloneState.what)
 	}
-	if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.ImportPending = false }); err != nil {
-		n.log.Warn("node.json could not be written", "err", err)
-	}
+	warnUnsaved(n.log, n.store.Meta.Update(func(p *storage.NodeMeta) { p.ImportPending = false }))
 	return true
 }
 
 // ImportedStandalone reports whether this process has bootstrapped the cluster with its standalone
 // state. It is valid after Joined.
 func (n *Node) ImportedStandalone() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.bootstrapped && n.standaloneState != nil
+	return n.bootstrap.founded.Load() && n.bootstrap.standaloneState != nil
 }

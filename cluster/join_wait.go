@@ -30,15 +30,13 @@ func (n *Node) joinWaitLoop(ctx context.Context) {
 	}
 	for {
 		why := ""
-		if !n.hasConfiguration() {
+		if c := n.core.Load(); c == nil || len(c.servers()) == 0 {
 			why = joinWaitReason(n.cfg.Self, n.peerList.Load().peers, n.bootstrap.askListed(ctx))
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		n.mu.Lock()
-		n.joinWaitReason = why
-		n.mu.Unlock()
+		n.bootstrap.waitReason.store(why)
 		switch {
 		case why == "" && logged != "":
 			n.log.Info("waiting is over: this node is part of the cluster")
@@ -57,12 +55,6 @@ func (n *Node) joinWaitLoop(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// hasConfiguration reports whether raft here knows who the members are.
-func (n *Node) hasConfiguration() bool {
-	c := n.core.Load()
-	return c != nil && len(c.raft.GetConfiguration().Configuration().Servers) > 0
 }
 
 // joinWaitReason explains, from the listed nodes' replies, why this node is not a member yet.

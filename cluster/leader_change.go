@@ -51,7 +51,7 @@ func (n *raftNode) watchRaft(ctx context.Context) {
 	defer n.core.raft.DeregisterObserver(watch)
 	for {
 		lease := n.core.elector.WatchLease()
-		n.updateLeader(n.core)
+		n.updateLeader()
 		n.clearRemoval()
 		select {
 		case <-ctx.Done():
@@ -66,8 +66,7 @@ func (n *raftNode) watchRaft(ctx context.Context) {
 	}
 }
 
-// leaders is this node's record of the current leader and of past changes. It reads no clock, and
-// Node.mu guards it.
+// leaders is this node's record of the current leader and of past changes. It reads no clock.
 type leaders struct {
 	leader  string    // the last one
 	since   time.Time // when this node saw it lead; zero: it sees none now
@@ -77,18 +76,16 @@ type leaders struct {
 	own     leadership     // what this node reports while it leads
 }
 
-// maxMoves is how many changes of the leader are remembered.
-const maxMoves = 100
+// maxLeaderChanges is how many changes of the leader are remembered.
+const maxLeaderChanges = 100
 
 // LeaderChanges returns the most recent LeaderChanges that this node has seen, oldest first.
 func (n *Node) LeaderChanges() []LeaderChange {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	all := slices.Clone(n.leaders.earlier)
-	if n.leaders.last.To != "" {
-		all = append(all, n.leaders.last)
+	l := n.leaders.load()
+	if l.last.To == "" {
+		return nil
 	}
-	return all
+	return append(slices.Clone(l.earlier), l.last)
 }
 
 // observe records that m.To leads; an empty id means no leader. reported is that node's last
@@ -119,7 +116,7 @@ func (l *leaders) move(m LeaderChange) {
 	if m.From != "" && m.From != m.To {
 		l.changes++
 		if l.last.To != "" {
-			l.earlier = append(l.earlier[max(0, len(l.earlier)+2-maxMoves):], l.last)
+			l.earlier = append(l.earlier[max(0, len(l.earlier)+2-maxLeaderChanges):], l.last)
 		}
 		l.last = m
 	}
@@ -153,28 +150,38 @@ func (l *leaders) leadingSince(h peerReport) time.Time {
 }
 
 // updateLeader records and logs the current leader.
-func (n *Node) updateLeader(c *raftCore) {
-	n.mu.Lock()
-	addr, id := c.raft.LeaderWithID()
-	m := LeaderChange{To: string(id), At: time.Now(), Term: c.raft.CurrentTerm()}
-	if m.To != c.id && c.elector.InFallback() { // the local raft is slow to notice that the leader is gone
-		m.To = ""
-	}
-	begun := m.To == c.id && n.leaders.own.Term != m.Term
+func (n *raftNode) updateLeader() {
+	var m LeaderChange
+	var addr raft.ServerAddress
+	var begun, news bool
+	// Raft and the report are read under the lock, so that no older observation overwrites a newer
+	// one, and a report that arrives meanwhile is either seen here or explains the change afterwards.
+	n.leaders.update(func(l *leaders) {
+		var id raft.ServerID
+		addr, id = n.core.raft.LeaderWithID()
+		m = LeaderChange{To: string(id), At: time.Now(), Term: n.core.raft.CurrentTerm()}
+		if m.To != n.core.id && n.core.elector.InFallback() { // the local raft is slow to notice that the leader is gone
+			m.To = ""
+		}
+		if begun = m.To == n.core.id && l.own.Term != m.Term; begun {
+			l.own = leadership{Term: m.Term, Reason: n.core.elector.LeadershipReason(m.Term), From: l.leader, id: m.To, since: m.At}
+		}
+		m, news = l.observe(m, n.peers.get(m.To).Leadership)
+	})
 	if begun {
-		n.leaders.own = leadership{Term: m.Term, Reason: c.elector.LeadershipReason(m.Term), From: n.leaders.leader, id: c.id, since: m.At}
+		n.core.peers.pushReport()
+		n.newTerm.Send()
 	}
-	m, news := n.leaders.observe(m, n.peers[parseID(id)].Leadership)
-	about := []any{"leader", cmp.Or(n.named(parseID(id)), string(addr), m.To), "term", m.Term}
+	if !news {
+		return
+	}
+	name := n.peers.get(m.To).hello.Name
+	if m.To == n.core.id {
+		name = n.cfg.Node
+	}
+	about := []any{"leader", cmp.Or(name, string(addr), m.To), "term", m.Term}
 	if m.Reason != "" { // else it comes with the leader's next report
 		about = append(about, "reason", m.Reason)
 	}
-	n.mu.Unlock()
-	if begun {
-		c.peers.pushReport()
-		n.newTerm.Send()
-	}
-	if news {
-		n.log.Info("new leader", about...)
-	}
+	n.log.Info("new leader", about...)
 }

@@ -24,10 +24,10 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 		n.gossip.SetMeta(transport.Meta{Version: n.cfg.Version, Digest: n.digest.Load(), Applied: o.Applied, Eligible: o.Eligible, Reason: o.Why})
 		again := reportInterval
 		if n.core.raft.State() == raft.Leader {
-			if !imported && n.standaloneState != nil && n.store.Meta.Load().ImportPending {
+			if !imported && n.bootstrap.standaloneState != nil && n.store.Meta.Load().ImportPending {
 				imported = n.importStandaloneState(ctx)
 			}
-			if n.fsm.bytes.Load() > 32<<20 {
+			if n.replica.fsm.bytes.Load() > 32<<20 {
 				_ = n.core.await(ctx, n.core.raft.Snapshot()) // raft logs a failure; the next round retries
 			}
 			if n.applyTransferPolicy(ctx) {

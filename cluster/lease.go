@@ -6,13 +6,11 @@ import "pen/cluster/internal/election"
 // without closing Changed, see LeaseRenewed.
 func (n *Node) Lease() election.Lease {
 	c := n.core.Load()
-	if c == nil || n.newerGeneration.Load() != 0 {
+	if c == nil || n.generation.isStale() {
 		return election.Lease{}
 	}
-	l := c.elector.Lease()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	l.CaughtUp = l.Term != 0 && n.leaders.own.Term == l.Term && n.leaders.own.Applied > 0
+	l, own := c.elector.Lease(), n.leaders.load().own
+	l.CaughtUp = l.Term != 0 && own.Term == l.Term && own.Applied > 0
 	return l
 }
 

@@ -9,17 +9,17 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// findMember is find, but fails if this node has not joined a cluster yet.
+// findMember is NodeStatus.find, but fails if this node has not joined a cluster yet.
 func (n *Node) findMember(node string) (MemberStatus, error) {
 	if n.core.Load() == nil {
 		return MemberStatus{}, errNotMember
 	}
-	return n.find(node)
+	return n.Status().find(node)
 }
 
 // find returns the one member with that name, id or address.
-func (n *Node) find(node string) (MemberStatus, error) {
-	all := n.Status().Members
+func (s NodeStatus) find(node string) (MemberStatus, error) {
+	all := s.Members
 	var found []MemberStatus
 	for _, m := range all {
 		if !m.ID.IsZero() && m.isCalled(node) {
@@ -68,20 +68,15 @@ func labels(all []MemberStatus, whole bool) string {
 	return strings.Join(names, ", ")
 }
 
-// label formats the member with that id for messages.
-func (n *Node) label(id string) string {
-	for _, m := range n.Status().Members {
-		if m.ID.String() == id {
+// labelOf formats the member with that id for messages.
+func (s NodeStatus) labelOf(id ident.ID) string {
+	for _, m := range s.Members {
+		if m.ID == id {
 			return m.label()
 		}
 	}
-	return id
+	return id.String()
 }
 
-// named returns a node's name, if known. It is called with mu held.
-func (n *Node) named(id ident.ID) string {
-	if id == n.mux.Hello().Node {
-		return n.cfg.Node
-	}
-	return n.peers[id].hello.Name
-}
+// label is labelOf by the current status.
+func (n *Node) label(id string) string { return n.Status().labelOf(parseID(id)) }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -22,8 +23,14 @@ import (
 func (n *raftNode) updateMembership(ctx context.Context) {
 	m := n.membership()
 	act, s, what := m.next()
-	if act == changeAddVoter && n.thirdVoterBlocked(m.servers, s.ID, m.alive) {
-		act = changeNone // it stays a learner
+	if act == changeAddVoter {
+		who, blocked := m.thirdVoterBlocked(s.ID)
+		if warned := n.thirdVoterWarned.Swap(blocked); blocked && !warned {
+			n.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too", "member", who)
+		}
+		if blocked {
+			return // it stays a learner
+		}
 	}
 	var f raft.IndexFuture
 	switch act {
@@ -52,20 +59,23 @@ type membership struct {
 	self    string
 	addr    netip.AddrPort // this node's; raft may still have an older one
 	last    uint64         // the last log index
+
+	name            string // this node's
+	fallbackEnabled bool   // on this node
 }
 
 func (n *raftNode) membership() membership {
 	m := membership{
-		servers: n.core.raft.GetConfiguration().Configuration().Servers, alive: map[ident.ID]peer{},
+		servers: n.core.servers(), alive: map[ident.ID]peer{},
 		peers: n.peerList.Load().peers, self: n.core.id, addr: n.cfg.Self, last: n.core.raft.LastIndex(),
+		name: n.cfg.Node, fallbackEnabled: n.own.load().fallbackEnabled,
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for id, p := range n.peers {
+	for _, p := range n.peers.all() {
+		id := p.hello.Node
 		// A report may be more than a second old, but a vote that is counted must be available now.
 		// So a raft member must also be acknowledging heartbeats.
 		member := m.server(id.String()) >= 0
-		if n.isAlive(p.peerReport) && n.core.peers.connected(id.String()) && (!member || n.core.elector.AckedWithin(id.String(), 2*n.HeartbeatTimeout())) {
+		if p.alive() && n.core.peers.connected(id.String()) && (!member || n.core.elector.AckedWithin(id.String(), 2*n.HeartbeatTimeout())) {
 			m.alive[id] = p
 		}
 	}
@@ -83,12 +93,7 @@ const (
 
 // next returns the next change, the server that it concerns, and the reason for the log.
 func (m membership) next() (memberChange, raft.Server, string) {
-	ids := make([]ident.ID, 0, len(m.alive))
-	for id := range m.alive {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, func(a, b ident.ID) int { return bytes.Compare(a[:], b[:]) })
-	for _, id := range ids {
+	for _, id := range slices.SortedFunc(maps.Keys(m.alive), func(a, b ident.ID) int { return bytes.Compare(a[:], b[:]) }) {
 		if act, s, what := m.nextChangeFor(m.alive[id]); act != changeNone {
 			return act, s, what
 		}
@@ -133,16 +138,8 @@ func (m membership) addrOf(s raft.Server) netip.AddrPort {
 // address has a voter: until then the member may be moving to the vacant address, and the set of
 // voters must not shrink meanwhile.
 func (m membership) unlisted() (raft.Server, bool) {
-	filled := map[netip.AddrPort]bool{}
-	for _, s := range m.servers {
-		if s.Suffrage == raft.Voter {
-			filled[m.addrOf(s)] = true
-		}
-	}
-	for _, p := range m.peers {
-		if !filled[p.Addr] {
-			return raft.Server{}, false
-		}
+	if m.hasVacancy() {
+		return raft.Server{}, false
 	}
 	for _, s := range m.servers {
 		if !m.listed(m.addrOf(s)) && string(s.ID) != m.self && m.hasQuorumWithout(s.ID) {
@@ -155,21 +152,19 @@ func (m membership) unlisted() (raft.Server, bool) {
 // selfUnlisted reports whether this leader is itself due for removal, which another leader has to
 // carry out.
 func (m membership) selfUnlisted() bool {
-	if m.listed(m.addr) {
-		return false
-	}
-	for _, p := range m.peers {
-		if !slices.ContainsFunc(m.servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter && m.addrOf(s) == p.Addr }) {
-			return false
-		}
-	}
-	return len(m.peers) > 0
+	return len(m.peers) > 0 && !m.listed(m.addr) && !m.hasVacancy()
+}
+
+// hasVacancy reports whether a listed address has no voter.
+func (m membership) hasVacancy() bool {
+	return slices.ContainsFunc(m.peers, func(p Peer) bool {
+		return !slices.ContainsFunc(m.servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter && m.addrOf(s) == p.Addr })
+	})
 }
 
 // hasQuorumWithout reports whether a majority of the remaining voters is alive.
 func (m membership) hasQuorumWithout(gone raft.ServerID) bool {
-	voters, living := m.countWithout(gone)
-	return voters > 0 && living >= voters/2+1
+	return hasMajority(m.countWithout(gone))
 }
 
 // countWithout counts the remaining voters, and how many of them are alive.
@@ -222,32 +217,24 @@ func (h peer) isRemoved() bool {
 }
 
 // thirdVoterBlocked reports whether a promotion must wait because one of two voters has fallback
-// enabled. With a third voter, the other two could form a quorum while that node holds the address
-// without one.
-func (n *Node) thirdVoterBlocked(servers []raft.Server, third raft.ServerID, alive map[ident.ID]peer) bool {
-	n.mu.Lock()
-	enabled, warned := n.fallbackEnabled, n.thirdVoterWarned
-	n.mu.Unlock()
-	voting, who := 0, n.cfg.Node
-	for _, s := range servers {
+// enabled, and names that one. With a third voter, the other two could form a quorum while that node
+// holds the address without one.
+func (m membership) thirdVoterBlocked(third raft.ServerID) (who string, blocked bool) {
+	voters, who, enabled := 0, m.name, m.fallbackEnabled
+	for _, s := range m.servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
 		if s.ID == third {
-			return false // already a voter: only its address changes
+			return "", false // already a voter: only its address changes
 		}
-		voting++
-		if h, ok := alive[parseID(s.ID)]; !enabled && ok && h.FallbackEnabled {
-			enabled, who = true, h.hello.Name
+		voters++
+		if p := m.alive[parseID(s.ID)]; !enabled && p.FallbackEnabled {
+			enabled, who = true, p.hello.Name
 		}
 	}
-	enabled = enabled && voting == 2
-	if enabled && !warned {
-		n.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too",
-			"member", who)
-	}
-	n.mu.Lock()
-	n.thirdVoterWarned = enabled
-	n.mu.Unlock()
-	return enabled
+	return who, enabled && voters == 2
 }
+
+// hasMajority reports whether some of the voters are a quorum.
+func hasMajority(voters, some int) bool { return some > voters/2 }

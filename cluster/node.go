@@ -16,10 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"pen/cluster/internal/election"
-	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/internal/wait"
@@ -72,66 +69,51 @@ const (
 // transferPoll is the polling interval of short waits, such as for a transfer at shutdown.
 const transferPoll = 2 * time.Millisecond
 
-// Node is this process's part in a cluster. Its methods may be called by any
-// goroutine.
+// Node is this process's part in a cluster. Its methods may be called by any goroutine; each of its
+// parts guards itself.
 type Node struct {
-	cfg             Config
-	peerList        atomic.Pointer[peerList]
-	log             *slog.Logger
-	store           *storage.Store
-	forced          *forcedChanges
-	mux             *transport.Mux
-	gossip          *transport.Gossip
-	streams         transport.Streams
-	machine         *state.Machine
-	fsm             *fsm
-	bootstrap       *bootstrap
-	logger          hclog.Logger
-	startupSilence  time.Duration
-	standaloneState *standaloneState // to import; nil: none
-	core            atomic.Pointer[raftCore]
-	joined          chan struct{}
-	caughtUp        chan struct{}              // see CaughtUp
-	digest          atomic.Uint64              // see SetDigest
-	uncommitted     atomic.Pointer[state.View] // see LoadUncommitted; nil: not loaded
-	unreplicated    unreplicatedClients
-	changed         wait.Broadcast  // see Changed
-	newTerm         wait.Signal     // signalled when this node begins to lead a term
-	running         context.Context // ends with errStopping when Run does
-	stop            context.CancelCauseFunc
-	transferring    atomic.Bool             // a transfer is in progress
-	newerGeneration atomic.Uint64           // the generation that made this node stale; zero: none
-	exiting         atomic.Bool             // see TransferBeforeExit
-	transferPolicy  election.TransferPolicy // state of the automatic transfers
-	levelDelay      levelDelayClock         // before the state's level rises
-	restartPermit   restartPermit
+	cfg       Config
+	log       *slog.Logger
+	startedAt time.Time
 
+	// The disk and the port.
+	store   *storage.Store
+	replica *replica
+	mux     *transport.Mux
+	streams transport.Streams // mux, unless a test stands in between
+	gossip  *transport.Gossip
+
+	// What can be changed while the node runs.
+	peerList atomic.Pointer[peerList]
+	timeout  *heartbeatTimeout
+	digest   atomic.Uint64
+
+	// What this node knows of itself and the others.
+	bootstrap    *bootstrap
+	generation   *generation
+	own          guarded[ownStatus]
+	peers        *peerTable
+	leaders      guarded[leaders]
+	unreplicated unreplicatedClients
+
+	// What it needs while it leads.
+	transfers        transferState
+	levelDelay       guarded[levelDelayClock]
+	restartPermit    guarded[restartPermit]
+	thirdVoterWarned atomic.Bool
+
+	// Raft, and the requests for which joinAndRun restarts it.
+	core        atomic.Pointer[raftCore] // nil until joined is closed
+	joined      chan struct{}
 	recoveries  chan recovery
-	restartRaft wait.Signal // see triggerRaftRestart
+	restartRaft wait.Signal
 
-	timeout        atomic.Int64  // see SetHeartbeatTimeout
-	timeoutMu      sync.Mutex    // held while it changes; guards what follows
-	longestTimeout time.Duration // of this process
-
-	mu               sync.Mutex // guards what follows
-	bootstrapped     bool
-	capacity         election.Capacity
-	ineligibleReason string // why capacity is not all addresses
-	impaired         string // see SetImpaired
-	capacityMoves    election.CapacityMoves
-	lastTransfer     election.Release // the release of the current or last transfer
-	peers            map[ident.ID]peer
-	leaseRenewed     wait.Signal
-	leaders          leaders
-	holder           HolderStatus
-	removedBy        string         // who has removed this node; empty: nobody
-	removedAt        time.Time      // when this node learned of its removal
-	startedAt        time.Time      // set once
-	fallback         FallbackStatus // see SetFallbackStatus
-	fallbackEnabled  bool           // see SetFallbackEnabled
-	thirdVoterWarned bool           // see thirdVoterBlocked
-	joinWaitReason   string         // see joinWaitLoop
-	closed           bool
+	changed      wait.Broadcast
+	leaseRenewed wait.Signal
+	newTerm      wait.Signal     // sent when this node begins to lead a term
+	running      context.Context // ends with Run
+	stop         context.CancelCauseFunc
+	closeStore   sync.Once
 }
 
 // announce sends this node's report to the other nodes, and wakes the local watchers of Changed.
@@ -148,28 +130,6 @@ func (n *Node) Changed() <-chan struct{} { return n.changed.Next() }
 
 // Joined returns a channel that is closed when this node is part of a cluster.
 func (n *Node) Joined() <-chan struct{} { return n.joined }
-
-// NeedsInitialSettings reports whether this process has bootstrapped the cluster without standalone state, so that
-// the caller has to propose the initial settings. It is valid after Joined.
-func (n *Node) NeedsInitialSettings() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.bootstrapped && n.standaloneState == nil
-}
-
-// View returns this node's view of the state, including pending forced changes.
-func (n *Node) View() *state.View { return n.forced.applyTo(n.view()) }
-
-// Snapshot returns the state as this node knows it. The caller releases it.
-func (n *Node) Snapshot() *state.Snapshot {
-	n.fsm.machineMu.Lock()
-	defer n.fsm.machineMu.Unlock()
-	return n.machine.Snapshot()
-}
-
-// Watch returns a channel that is closed when the view changes, see state.Machine. For forced
-// changes use WatchForced.
-func (n *Node) Watch() <-chan struct{} { return n.machine.Watch() }
 
 // Chown gives the directory and the files to another user, whom this process is
 // about to become.

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
@@ -31,12 +29,6 @@ func Open(cfg Config) (*Node, error) {
 }
 
 func openNode(cfg Config) (_ *Node, err error) {
-	n := &Node{
-		recoveries: make(chan recovery), restartRaft: wait.NewSignal(), cfg: cfg, log: cfg.Log, startedAt: time.Now(), machine: newMachine(), ineligibleReason: "not ready yet",
-		joined: make(chan struct{}), caughtUp: make(chan struct{}), newTerm: wait.NewSignal(), leaseRenewed: wait.NewSignal(),
-		peers: map[ident.ID]peer{},
-	}
-	n.running, n.stop = context.WithCancelCause(context.Background())
 	i := slices.IndexFunc(cfg.Peers, func(p Peer) bool { return p.Addr == cfg.Self })
 	switch {
 	case i < 0:
@@ -46,16 +38,13 @@ func openNode(cfg Config) (_ *Node, err error) {
 	case cfg.Dir == "":
 		return nil, errors.New("a cluster needs a directory for its log")
 	}
+	n := newNode(cfg)
 	n.peerList.Store(&peerList{peers: cfg.Peers, self: cfg.Peers[i], preempt: cfg.Preempt})
-	n.digest.Store(cfg.Digest)
-	n.fsm = newFSM(n.machine)
-	n.unreplicated.own, n.unreplicated.log = cfg.Unreplicated, cfg.Log
-	n.logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: election.NewLogWriter(cfg.Log), DisableTime: true})
 	// Parent directories are world-readable: the process may switch to another user later.
 	if err = os.MkdirAll(filepath.Dir(filepath.Clean(cfg.Dir)), 0o755); err != nil {
 		return nil, err
 	}
-	if n.store, err = storage.Open(filepath.Join(cfg.Dir, "cluster"), cfg.Log, n.logger); err != nil {
+	if n.store, err = storage.Open(filepath.Join(cfg.Dir, "cluster"), cfg.Log, election.NewLogWriter(cfg.Log).Logger()); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -63,45 +52,54 @@ func openNode(cfg Config) (_ *Node, err error) {
 			n.store.Close()
 		}
 	}()
-	if n.forced, err = openForced(n.store.Dir, cfg.Log); err != nil {
+	forced, err := openForced(n.store.Dir, cfg.Log)
+	if err != nil {
 		return nil, err
 	}
-	p := n.store.Meta.Load()
-	if err := checkLevel(p.Level); err != nil {
+	n.replica = newReplica(forced)
+	meta := n.store.Meta.Load()
+	if err := checkLevel(meta.Level); err != nil {
 		return nil, err
 	}
-	if n.store.Existed {
-		// The previous process's last acknowledgements were given under its timeout.
-		n.startupSilence = max(cfg.HeartbeatTimeout, p.Heartbeat)
+	if n.timeout, err = newHeartbeatTimeout(cfg.HeartbeatTimeout, n.store.Dir, n.onTimeoutChange); err != nil {
+		return nil, err
 	}
-	n.timeout.Store(int64(cfg.HeartbeatTimeout))
-	n.longestTimeout = cfg.HeartbeatTimeout
-	if p.Heartbeat < cfg.HeartbeatTimeout { // for a shorter one see forgetTimeout
-		if err := n.rememberTimeout(cfg.HeartbeatTimeout); err != nil {
+	var standalone *standaloneState
+	if meta.Formation.IsZero() || meta.ImportPending {
+		if standalone, err = loadStandaloneState(cfg.Dir, cfg.Log); err != nil {
 			return nil, err
 		}
 	}
-	if p.Formation.IsZero() || p.ImportPending {
-		if n.standaloneState, err = loadStandaloneState(cfg.Dir, cfg.Log); err != nil {
-			return nil, err
-		}
-	}
-	if err := n.openMux(p); err != nil {
+	if err := n.openPort(meta); err != nil {
 		return nil, err
 	}
+	n.bootstrap.standaloneState = standalone
 	return n, nil
 }
 
-func (n *Node) openMux(p storage.NodeMeta) (err error) {
-	cfg, self := n.cfg, n.peerList.Load().self
-	var addrs []netip.Addr
-	var listed []netip.AddrPort
-	for _, peer := range cfg.Peers {
-		addrs = append(addrs, peer.Addr.Addr())
-		listed = append(listed, peer.Addr)
+// newNode returns a node with the parts that need neither the disk nor the port.
+func newNode(cfg Config) *Node {
+	n := &Node{
+		cfg: cfg, log: cfg.Log, startedAt: time.Now(), unreplicated: unreplicatedClients{own: cfg.Unreplicated, log: cfg.Log},
+		joined: make(chan struct{}), recoveries: make(chan recovery),
+		restartRaft: wait.NewSignal(), newTerm: wait.NewSignal(), leaseRenewed: wait.NewSignal(),
 	}
+	n.running, n.stop = context.WithCancelCause(context.Background())
+	n.digest.Store(cfg.Digest)
+	n.own.store(ownStatus{ineligibleReason: "not ready yet"})
+	n.peers = newPeerTable(func(id string, t time.Time) bool {
+		c := n.core.Load()
+		return c != nil && c.elector.DiedSince(id, t)
+	})
+	return n
+}
+
+// openPort opens the cluster's port, and builds the parts that use it.
+func (n *Node) openPort(p storage.NodeMeta) (err error) {
+	cfg, self := n.cfg, n.peerList.Load().self
+	listed, hosts := n.peerList.Load().addrs()
 	n.mux, err = transport.NewMux(transport.MuxConfig{
-		Key: cfg.Key, OldKey: cfg.OldKey, Listen: cfg.Self, Peers: addrs, Log: cfg.Log, Network: cfg.network,
+		Key: cfg.Key, OldKey: cfg.OldKey, Listen: cfg.Self, Peers: hosts, Log: cfg.Log, Network: cfg.network,
 		Hello: transport.Hello{
 			Cluster: cfg.Name, Node: p.Node, Boot: ident.New(), Name: cfg.Node, Heartbeat: cfg.HeartbeatTimeout,
 			Formation: p.Formation, Generation: p.Generation, Priority: int32(self.Priority), Witness: self.Witness, StateVersion: uint32(state.NewestLevel), Level: p.Level,
@@ -111,13 +109,11 @@ func (n *Node) openMux(p storage.NodeMeta) (err error) {
 		return err
 	}
 	n.streams = n.mux
-	n.newerGeneration.Store(p.NewerGeneration)
+	n.generation = &generation{store: n.store, mux: n.mux, log: cfg.Log}
+	n.generation.newer.Store(p.NewerGeneration)
 	n.mux.OnNewerGeneration = n.onNewerGeneration
 	n.gossip = transport.NewGossip(n.mux, listed, cfg.Log)
 	n.bootstrap = newBootstrap(cfg.Self, listed, n.streams, n.store.Meta, max(cfg.HeartbeatTimeout/2, 100*time.Millisecond), cfg.Log)
-	n.bootstrap.standaloneState = n.standaloneState
-	n.bootstrap.isListed = func(a netip.AddrPort) bool {
-		return slices.ContainsFunc(n.peerList.Load().peers, func(p Peer) bool { return p.Addr == a })
-	}
+	n.bootstrap.isListed = func(a netip.AddrPort) bool { return n.peerList.Load().has(a) }
 	return nil
 }

@@ -31,6 +31,19 @@ type nodeReport struct {
 	Timing *election.Timing `json:"timing,omitempty"`
 }
 
+// ownStatus is what the daemon, or the leader, has said about this node. Its report is built from
+// it.
+type ownStatus struct {
+	capacity         election.Capacity // see SetCapacity
+	ineligibleReason string            // why capacity is not all addresses
+	impaired         string            // see SetImpaired
+	holder           HolderStatus
+	fallback         FallbackStatus
+	fallbackEnabled  bool
+	removedBy        string    // who has removed this node; empty: nobody
+	removedAt        time.Time // when this node learned of its removal
+}
+
 // HolderStatus is what a node reports about holding the address, for the cluster's status.
 type HolderStatus struct {
 	Holding         bool          // it answers for the address
@@ -77,11 +90,8 @@ func (h *holderStatusJSON) unpack(at time.Time) HolderStatus {
 // SetHolderStatus sets what the other nodes show for this one. Changes of Holding and Missing are
 // sent at once, the figures within half a second.
 func (n *Node) SetHolderStatus(h HolderStatus) {
-	n.mu.Lock()
-	turned := n.holder.Holding != h.Holding || n.holder.Missing != h.Missing
-	n.holder = h
-	n.mu.Unlock()
-	if c := n.core.Load(); c != nil && turned {
+	was := n.own.update(func(s *ownStatus) { s.holder = h }).holder
+	if c := n.core.Load(); c != nil && (was.Holding != h.Holding || was.Missing != h.Missing) {
 		c.peers.pushReport()
 	}
 }
@@ -93,31 +103,28 @@ func (n nodeReport) capacity() election.Capacity {
 
 // report builds this node's current report.
 func (n *Node) report() nodeReport {
-	k := n.core.Load()
-	self := n.peerList.Load().self
-	o := nodeReport{Rank: &election.Rank{Witness: self.Witness, Priority: self.Priority}}
-	leads := false
-	if k != nil {
-		o.Applied, o.Leased = k.raft.AppliedIndex(), k.elector.Lease().Valid
-		leads, o.Timing = k.raft.State() == raft.Leader, k.elector.Timing()
+	own, now := n.own.load(), time.Now()
+	o := nodeReport{
+		Rank: new(n.peerList.Load().rank()), RemovedBy: own.removedBy, Holder: own.holder.pack(now),
+		Fallback: own.fallback.pack(now), FallbackEnabled: own.fallbackEnabled, KeepsToHoldTime: true,
+		CapacityMoves: n.transfers.capacityMoves.load().ForReport(now),
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	o.Fallback, o.FallbackEnabled, o.KeepsToHoldTime = n.fallback.pack(time.Now()), n.fallbackEnabled, true
-	o.RemovedBy = n.removedBy
-	c, why := n.ownCapacity()
-	if n.impaired != "" && !c.IsZero() {
-		c, why = election.Capacity{}, n.impaired
+	c, why := n.ownCapacity(own)
+	if own.impaired != "" && !c.IsZero() {
+		c, why = election.Capacity{}, own.impaired
 	}
-	if f := n.store.Health.Fault(time.Now()); f != nil {
+	if f := n.store.Health.Fault(now); f != nil {
 		c, why, o.DiskStuck = election.Capacity{}, f.Text, f.Blocked
 	}
 	o.Eligible, o.Capacity, o.Why = c.All, c.Addresses, transport.ReasonText(why)
-	o.Holder, o.CapacityMoves = n.holder.pack(time.Now()), n.capacityMoves.ForReport(time.Now())
-	if leads && n.leaders.own.Term > 0 {
-		l := n.leaders.own
+	k := n.core.Load()
+	if k == nil {
+		return o
+	}
+	o.Applied, o.Leased, o.Timing = k.raft.AppliedIndex(), k.elector.Lease().Valid, k.elector.Timing()
+	if l := n.leaders.load().own; k.raft.State() == raft.Leader && l.Term > 0 {
 		l.AgoMS = time.Since(l.since).Milliseconds()
-		for _, s := range k.raft.GetConfiguration().Configuration().Servers {
+		for _, s := range k.servers() {
 			l.Members = append(l.Members, parseID(s.ID))
 		}
 		o.Leadership = &l
@@ -128,35 +135,26 @@ func (n *Node) report() nodeReport {
 // onReport records another node's report. Its texts are sanitised, since any holder of the key can
 // send anything. The result confirms the report's heartbeat timeout: from now on this node assumes
 // no longer one for that peer.
-func (n *Node) onReport(h transport.Hello, o nodeReport) (counts bool) {
-	o.Why = transport.ReasonText(o.Why)
+func (n *raftNode) onReport(h transport.Hello, o nodeReport) (counts bool) {
+	o.Why, o.RemovedBy = transport.ReasonText(o.Why), transport.ReasonText(o.RemovedBy)
 	if o.Leadership != nil {
 		o.Leadership.Reason = transport.ReasonText(o.Leadership.Reason)
 	}
-	o.RemovedBy = transport.ReasonText(o.RemovedBy)
 	if o.Rank != nil {
 		h.Witness, h.Priority = o.Rank.Witness, int32(o.Rank.Priority)
-		if c := n.core.Load(); c != nil {
-			c.elector.RecordPeer(h)
-		}
+		n.core.elector.RecordPeer(h)
 	}
-	if c := n.core.Load(); c != nil && o.Timing != nil {
-		if counts = c.elector.RecordTiming(h, *o.Timing); counts {
-			h.Heartbeat = o.Timing.Heartbeat
-		}
+	if counts = o.Timing != nil && n.core.elector.RecordTiming(h, *o.Timing); counts {
+		h.Heartbeat = o.Timing.Heartbeat
 	}
-	n.mu.Lock()
-	p, now := n.peers[h.Node], time.Now()
-	was := p.peerReport
-	p.peerReport = peerReport{o, h, now, readySince(was, h.Boot, o.Eligible, now)}
-	n.peers[h.Node] = p
-	n.capacityMoves = n.capacityMoves.Merge(o.CapacityMoves, now)
-	n.leaders.explain(h.Node.String(), o.Leadership, now)
-	n.mu.Unlock()
+	now := time.Now()
+	n.transfers.capacityMoves.update(func(m *election.CapacityMoves) { *m = m.Merge(o.CapacityMoves, now) })
+	was := n.peers.record(h, o, now)
+	n.leaders.update(func(l *leaders) { l.explain(h.Node.String(), o.Leadership, now) })
 	if o.Leadership != nil && o.Leadership.Applied > 0 {
-		n.onLeaderApplied(o.Leadership.Applied)
+		n.replica.onLeaderApplied(o.Leadership.Applied)
 	}
-	if !was.heard() || was.Eligible != o.Eligible || was.Capacity != o.Capacity || was.Leased != o.Leased || was.hello.Witness != h.Witness || was.hello.Priority != h.Priority ||
+	if !was.heard() || was.capacity() != o.capacity() || was.Leased != o.Leased || was.hello.Witness != h.Witness || was.hello.Priority != h.Priority ||
 		(was.Fallback == nil) != (o.Fallback == nil) {
 		n.changed.Send()
 	}

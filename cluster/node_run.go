@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"pen/cluster/internal/election"
 )
 
 // Run bootstraps or joins the cluster, and takes part in it until stop is cancelled. It then
@@ -36,13 +34,13 @@ func (n *Node) Run(stop context.Context) error {
 	fail(n.gossip.Run)
 	all.Go(func() { n.bootstrap.serve(ctx) })
 	all.Go(func() { n.proposeForced(ctx) })
-	all.Go(func() { n.forgetTimeout(ctx) })
+	all.Go(func() { warnUnsaved(n.log, n.timeout.forgetPrevious(ctx, n.startedAt)) }) // the next start only waits longer
 	fail(n.joinAndRun)
 	all.Go(func() { n.joinWaitLoop(ctx) })
 	<-ctx.Done()
 	n.stop(errStopping)
 	all.Wait()
-	n.closeOnce()
+	n.closeDisk()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -62,22 +60,15 @@ func (n *Node) whileRunning(ctx context.Context, most time.Duration, late error)
 	}
 }
 
-func (n *Node) closeOnce() {
-	n.mu.Lock()
-	closed := n.closed
-	n.closed = true
-	n.mu.Unlock()
-	if c := n.core.Load(); c != nil && c.stuck.Load() {
-		return // Close would block on the same hung write
-	}
-	if !closed {
-		n.store.Close()
+func (n *Node) closeDisk() {
+	if c := n.core.Load(); c == nil || !c.stuck.Load() { // or it would block on the same hung write
+		n.closeStore.Do(n.store.Close)
 	}
 }
 
 // Close closes the directory and the port. Run must have returned, if it was called.
 func (n *Node) Close() error {
-	n.closeOnce()
+	n.closeDisk()
 	return n.mux.Close()
 }
 
@@ -86,36 +77,33 @@ func (n *Node) Close() error {
 const recentEntries = 32
 
 // joinAndRun bootstraps or joins a cluster, then runs raft. It restarts raft for a recovery, or
-// after triggerRaftRestart.
+// on restartRaft.
 func (n *Node) joinAndRun(ctx context.Context) error {
 	if err := n.bootstrap.run(ctx); err != nil {
 		return err
 	}
 	p := n.store.Meta.Load()
 	n.mux.SetFormation(p.Formation, p.Generation)
-	err := n.prepareDisk(ctx, n.bootstrapRaft, n.adoptGeneration, n.resetMembership) // the last finishes an interrupted recovery
-	var c *raftCore
+	writeInitialState := func() error { return n.bootstrap.writeInitialState(n.store) }
+	resetMembership := func() error { return n.generation.resetMembership(n.cfg.Self) }
+	err := n.prepareDisk(ctx, writeInitialState, n.generation.adoptNewer, resetMembership) // the last finishes an interrupted recovery
+	var c *raftNode
 	if err == nil {
-		c, err = n.startRaft(ctx, n.startupSilence)
+		c, err = n.startRaft(ctx, n.timeout.startupSilence)
 	}
 	for err == nil {
-		r := n.withRaft(c).runRaft(ctx)
+		r := c.runRaft(ctx)
 		if r == nil {
 			return nil
 		}
 		n.store.Health.Reset()
 		if r.done == nil {
-			err = n.prepareDisk(ctx, n.adoptGeneration)
-		} else if err = n.beginRecovery(*r); err == nil {
-			err = n.prepareDisk(ctx, n.resetMembership)
+			err = n.prepareDisk(ctx, n.generation.adoptNewer)
+		} else if err = n.generation.beginRecovery(r.by); err == nil {
+			err = n.prepareDisk(ctx, resetMembership)
 		}
 		if err == nil {
-			n.mu.Lock()
-			for id, p := range n.peers {
-				p.peerReport = peerReport{} // forget reports from before the restart
-				n.peers[id] = p
-			}
-			n.mu.Unlock()
+			n.peers.forgetReports()
 			c, err = n.startRaft(ctx, n.store.Meta.Load().Heartbeat) // as after a start
 		}
 		if r.done != nil {
@@ -138,16 +126,15 @@ func (n *Node) prepareDisk(ctx context.Context, steps ...func() error) error {
 }
 
 // startRaft starts a raft instance that withholds its vote for the time quiet.
-func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, error) {
+func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftNode, error) {
 	// Raft reads the last entries for each heartbeat to each follower.
 	recent, err := raft.NewLogCache(recentEntries, n.store.Log)
 	if err != nil {
 		return nil, err
 	}
-	p, self := n.store.Meta.Load(), n.peerList.Load().self
 	c := coreConfig{
-		id: p.Node.String(), self: n.cfg.Self, rank: election.Rank{Witness: self.Witness, Priority: self.Priority}, hb: n.HeartbeatTimeout(), startupSilence: quiet,
-		streams: n.streams, fsm: n.fsm, logs: recent, stable: n.store.Log, snaps: n.store.Snapshots, log: n.log, addrOf: n.addrOf, health: n.store.Health, requestRestart: n.triggerRaftRestart,
+		id: n.ID(), self: n.cfg.Self, rank: n.peerList.Load().rank(), hb: n.HeartbeatTimeout(), startupSilence: quiet,
+		streams: n.streams, fsm: n.replica.fsm, logs: recent, stable: n.store.Log, snaps: n.store.Snapshots, log: n.log, addrOf: n.peers.addrOf, health: n.store.Health, requestRestart: n.restartRaft.Send,
 		leaseRenewed: n.leaseRenewed,
 	}
 	if before := n.core.Load(); before != nil {
@@ -157,7 +144,8 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 	if err != nil {
 		return nil, err
 	}
-	k.peers.peers, k.peers.report, k.peers.onReport, k.peers.onForwarded = n.peerAddrs, n.report, n.onReport, n.serveForwarded
+	r := &raftNode{n, k}
+	k.peers.peers, k.peers.report, k.peers.onReport, k.peers.onForwarded = r.peerAddrs, n.report, r.onReport, r.serveForwarded
 	k.peers.onQuery, k.peers.unreplicated = n.serveQuery, &n.unreplicated
 	k.peers.onRemoved = n.onRemoved
 	if n.core.Swap(k) == nil {
@@ -165,7 +153,7 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 	}
 	k.elector.SetTimeout(n.HeartbeatTimeout()) // it may have changed meanwhile
 	n.changed.Send()
-	return k, nil
+	return r, nil
 }
 
 // runRaft runs one raft instance until ctx ends, or a recovery or restart is requested. It returns
@@ -190,7 +178,8 @@ func (n *raftNode) runRaft(ctx context.Context) *recovery {
 	all.Go(func() { n.catchUpLoop(ctx) })
 	all.Go(func() { n.commitNotifyLoop(ctx) })
 	all.Go(func() { n.watchRaft(ctx) })
-	all.Go(func() { n.serveReleases(ctx) })
+	guards := guardConns{streams: n.streams, keys: n.mux.Keys, elector: n.core.elector, peers: n.peers, addrs: n.peerAddrs, changed: &n.changed, log: n.log}
+	all.Go(func() { guards.run(ctx) })
 	all.Go(func() { n.watchDisk(ctx) })
 	n.core.run(ctx)
 	all.Wait()

@@ -50,6 +50,9 @@ type testNode struct {
 	done chan error
 }
 
+// foundedEmpty reports whether this process has bootstrapped the cluster without standalone state.
+func (n *testNode) foundedEmpty() bool { return n.bootstrap.founded.Load() && !n.ImportedStandalone() }
+
 // givenPorts are those that twinPort has chosen. One whose node is down looks free to a parallel test.
 var givenPorts sync.Map
 
@@ -227,7 +230,7 @@ func TestCluster(t *testing.T) {
 		fresh := 0
 		for _, n := range c.nodes {
 			<-n.Joined()
-			if n.NeedsInitialSettings() {
+			if n.foundedEmpty() {
 				fresh++
 			}
 		}
@@ -287,7 +290,7 @@ func TestCluster(t *testing.T) {
 			}
 			return true
 		})
-		if c.nodes[0].NeedsInitialSettings() || c.nodes[1].NeedsInitialSettings() || c.nodes[2].NeedsInitialSettings() {
+		if c.nodes[0].foundedEmpty() || c.nodes[1].foundedEmpty() || c.nodes[2].foundedEmpty() {
 			t.Error("a node that was restarted says that it bootstrapped the cluster")
 		}
 	})
@@ -532,7 +535,7 @@ func TestJoinLate(t *testing.T) {
 		await(t, "the state of the single node on both", 5*time.Second, func() bool {
 			return len(entries(c.nodes[0])) == 1 && len(entries(c.nodes[1])) == 1
 		})
-		if c.nodes[0].NeedsInitialSettings() || c.nodes[1].NeedsInitialSettings() {
+		if c.nodes[0].foundedEmpty() || c.nodes[1].foundedEmpty() {
 			t.Error("the cluster was begun with a state, and a node wants settings")
 		}
 		c.propose(h, 8)

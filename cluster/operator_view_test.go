@@ -195,7 +195,7 @@ func TestOnePeer(t *testing.T) {
 			if took := time.Since(start); took > 20*c.hb { // two heartbeats, on a machine that has nothing else to do
 				t.Errorf("it took %v until it led, heartbeat %v", took, c.hb)
 			}
-			await(t, "the log", time.Second, func() bool { return n.isCaughtUp() })
+			await(t, "the log", time.Second, func() bool { return n.replica.isCaughtUp() })
 			if got := len(entries(n)); got != round {
 				t.Errorf("round %d: %d entries when current", round, got)
 			}
@@ -273,7 +273,7 @@ func TestMessages(t *testing.T) {
 	say(n.Drain(t.Context(), "ann", "127.0.0.1"), `"127.0.0.1" could be`, c.peers[0].Addr.String(), "give the address with its port")
 	to := (h + 1) % 3
 	c.nodes[to].SetEligible(false, "no carrier")
-	await(t, "it to be told", 2*time.Second, func() bool { o, _ := n.capacityOf(c.nodes[to].ID()); return o.IsZero() })
+	await(t, "it to be told", 2*time.Second, func() bool { o, _ := n.withRaft().capacityOf(c.nodes[to].ID()); return o.IsZero() })
 	say(n.Transfer(t.Context(), fmt.Sprint("lb", to)), fmt.Sprintf("transfer to lb%d (127.0.0.1): no carrier", to))
 
 	c.kill((h + 1) % 3)

@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -10,12 +12,110 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// peer is what this node knows of another node: its last report, and local state about it. The
-// elector tracks whether its process is alive.
+// peer is what this node knows of another node: its last report, and local state about it.
 type peer struct {
 	peerReport
+	state       peerState    // when the record was read from the table
 	removed     ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
 	releaseConn *ReleaseConn // for this node's guard; nil: none
+}
+
+// peerState is whether a node counts as alive. A report makes it alive in any state.
+type peerState uint8
+
+const (
+	peerUnknown peerState = iota // it has not reported since raft started here
+	peerAlive                    // its last report is recent
+	peerSilent                   // its last report is older than reportLifetime
+	peerExited                   // its port was found closed after its last report
+)
+
+func (p peer) alive() bool { return p.state == peerAlive }
+
+// peerTable has the record of each other node.
+type peerTable struct {
+	// exitedSince reports whether a node's process was seen to exit after that time.
+	exitedSince func(id string, t time.Time) bool
+
+	mu   sync.Mutex
+	byID map[ident.ID]peer
+}
+
+func newPeerTable(exitedSince func(id string, t time.Time) bool) *peerTable {
+	return &peerTable{exitedSince: exitedSince, byID: map[ident.ID]peer{}}
+}
+
+// get returns a node's record; the zero one if it is unknown.
+func (t *peerTable) get(id string) peer { return t.withState(t.stored(id)) }
+
+// all returns all records, in no order.
+func (t *peerTable) all() []peer {
+	t.mu.Lock()
+	all := slices.Collect(maps.Values(t.byID))
+	t.mu.Unlock()
+	for i, p := range all {
+		all[i] = t.withState(p)
+	}
+	return all
+}
+
+// anyAlive reports whether f is true of a live node.
+func (t *peerTable) anyAlive(f func(peer) bool) bool {
+	return slices.ContainsFunc(t.all(), func(p peer) bool { return p.alive() && f(p) })
+}
+
+// addrOf returns the newest address of a node.
+func (t *peerTable) addrOf(id string) (netip.AddrPort, bool) {
+	at := t.stored(id).hello.Addr
+	return at, at.IsValid()
+}
+
+func (t *peerTable) stored(id string) peer {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byID[parseID(id)]
+}
+
+func (t *peerTable) withState(p peer) peer {
+	switch {
+	case !p.heard():
+		p.state = peerUnknown
+	case t.exitedSince(p.hello.Node.String(), p.at):
+		p.state = peerExited
+	case time.Since(p.at) > reportLifetime:
+		p.state = peerSilent
+	default:
+		p.state = peerAlive
+	}
+	return p
+}
+
+// update changes a node's record.
+func (t *peerTable) update(id ident.ID, change func(*peer)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.byID[id]
+	change(&p)
+	t.byID[id] = p
+}
+
+// record stores a node's report, and returns its previous one.
+func (t *peerTable) record(h transport.Hello, r nodeReport, now time.Time) (was peerReport) {
+	t.update(h.Node, func(p *peer) {
+		was = p.peerReport
+		p.peerReport = peerReport{r, h, now, readySince(was, h.Boot, r.Eligible, now)}
+	})
+	return was
+}
+
+// forgetReports makes all nodes unknown.
+func (t *peerTable) forgetReports() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, p := range t.byID {
+		p.peerReport = peerReport{}
+		t.byID[id] = p
+	}
 }
 
 // peerReport is another node's last report, and when it was received.
@@ -33,32 +133,6 @@ func (h peerReport) rank() election.Rank {
 	return election.Rank{Witness: h.hello.Witness, Priority: int(h.hello.Priority)}
 }
 
-// updatePeer changes what is known of a node.
-func (n *Node) updatePeer(id ident.ID, change func(*peer)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := n.peers[id]
-	change(&p)
-	n.peers[id] = p
-}
-
-// lastReport returns a node's last report.
-func (n *Node) lastReport(id string) peerReport {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.peers[parseID(id)].peerReport
-}
-
-// isAlive reports whether the sender of a report is alive: the report is recent, and its process
-// has not been seen to exit since.
-func (n *Node) isAlive(h peerReport) bool {
-	if !h.heard() || time.Since(h.at) > 3*reportInterval {
-		return false
-	}
-	c := n.core.Load()
-	return c == nil || !c.elector.DiedSince(h.hello.Node.String(), h.at)
-}
-
 // parseID parses a raft server id. An invalid one yields the zero ID.
 func parseID[T ~string](s T) ident.ID {
 	id, _ := ident.Parse(string(s))
@@ -71,37 +145,8 @@ func readySince(was peerReport, boot ident.ID, eligible bool, now time.Time) tim
 	switch {
 	case !eligible:
 		return time.Time{}
-	case was.eligibleSince.IsZero() || was.hello.Boot != boot || now.Sub(was.at) > 3*reportInterval:
+	case was.eligibleSince.IsZero() || was.hello.Boot != boot || now.Sub(was.at) > reportLifetime:
 		return now
 	}
 	return was.eligibleSince
-}
-
-// addrOf returns the newest address of a node.
-func (n *Node) addrOf(id string) (netip.AddrPort, bool) {
-	at := n.lastReport(id).hello.Addr
-	return at, at.IsValid()
-}
-
-// peerAddrs returns the addresses to keep connections to: the other listed nodes and raft members.
-func (n *Node) peerAddrs() []netip.AddrPort {
-	var all []netip.AddrPort
-	add := func(a netip.AddrPort) {
-		if a.IsValid() && a != n.cfg.Self && !slices.Contains(all, a) {
-			all = append(all, a)
-		}
-	}
-	for _, p := range n.peerList.Load().peers {
-		add(p.Addr)
-	}
-	if c := n.core.Load(); c != nil {
-		for _, s := range c.raft.GetConfiguration().Configuration().Servers {
-			if a, ok := n.addrOf(string(s.ID)); ok {
-				add(a)
-			} else if a, err := netip.ParseAddrPort(string(s.Address)); err == nil {
-				add(a)
-			}
-		}
-	}
-	return all
 }

@@ -19,6 +19,7 @@ import (
 
 const (
 	reportInterval = 500 * time.Millisecond
+	reportLifetime = 3 * reportInterval // a node is presumed dead after that long without a report
 	maxPolls       = 16
 	// A dying process may close its connections before its listening port. Redialling at once gets
 	// the refusal that shows that it is gone.
@@ -174,7 +175,7 @@ func (p *peerConns) runConn(ctx context.Context, s transport.Stream, to netip.Ad
 // readReplies dispatches replies until the connection breaks or times out.
 func (p *peerConns) readReplies(k *peerConn) {
 	for {
-		k.conn.SetReadDeadline(time.Now().Add(3*reportInterval + p.elector.Timeout()))
+		k.conn.SetReadDeadline(time.Now().Add(reportLifetime + p.elector.Timeout()))
 		m, _, err := receiveMessage(k.conn, 0)
 		if err != nil || m.Reply == nil {
 			return

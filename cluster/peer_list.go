@@ -24,7 +24,7 @@ var errNotJoined = errors.New("this node is not part of a cluster yet, and the l
 // is not touched. This node's own address stays what it is, also if it is not
 // listed any more; its priority and whether it is a witness follow the list.
 //
-// Raft's members follow the list of the node that leads, see Node.updateMembership. It
+// Raft's members follow the list of the node that leads, see updateMembership. It
 // is an error before the node is part of a cluster; nothing has changed then.
 func (n *Node) SetPeers(peers []Peer, preempt time.Duration) error {
 	c := n.core.Load()
@@ -32,19 +32,46 @@ func (n *Node) SetPeers(peers []Peer, preempt time.Duration) error {
 		return errNotJoined
 	}
 	now := &peerList{peers: slices.Clone(peers), self: n.peerList.Load().self, preempt: preempt}
-	var addrs []netip.Addr
-	var ends []netip.AddrPort
 	for _, p := range peers {
-		addrs, ends = append(addrs, p.Addr.Addr()), append(ends, p.Addr)
 		if p.Addr == n.cfg.Self {
 			now.self = p
 		}
 	}
 	n.peerList.Store(now)
-	n.mux.SetPeers(append(addrs, n.cfg.Self.Addr()), int32(now.self.Priority), now.self.Witness)
+	ends, hosts := now.addrs()
+	n.mux.SetPeers(append(hosts, n.cfg.Self.Addr()), int32(now.self.Priority), now.self.Witness)
 	n.gossip.SetPeers(ends)
-	c.elector.SetRank(election.Rank{Witness: now.self.Witness, Priority: now.self.Priority})
+	c.elector.SetRank(now.rank())
 	c.peers.refreshPeers()
 	n.announce()
 	return nil
+}
+
+// has reports whether an address is listed.
+func (l *peerList) has(a netip.AddrPort) bool {
+	return slices.ContainsFunc(l.peers, func(p Peer) bool { return p.Addr == a })
+}
+
+// addrs returns the listed addresses, with and without their ports.
+func (l *peerList) addrs() (ends []netip.AddrPort, hosts []netip.Addr) {
+	for _, p := range l.peers {
+		ends, hosts = append(ends, p.Addr), append(hosts, p.Addr.Addr())
+	}
+	return ends, hosts
+}
+
+// rank returns this node's rank among the candidates for leader.
+func (l *peerList) rank() election.Rank {
+	return election.Rank{Witness: l.self.Witness, Priority: l.self.Priority}
+}
+
+// peerAddrs returns the addresses to keep connections to: the other listed nodes and raft members.
+func (n *raftNode) peerAddrs() []netip.AddrPort {
+	all, _ := n.peerList.Load().addrs()
+	for _, s := range n.core.servers() {
+		if a, ok := n.core.addrOf(string(s.ID)); ok && !slices.Contains(all, a) {
+			all = append(all, a)
+		}
+	}
+	return slices.DeleteFunc(all, func(a netip.AddrPort) bool { return a == n.cfg.Self })
 }

@@ -37,7 +37,7 @@ func (p *peerConns) serve(ctx context.Context, s transport.Stream) {
 	room := make(chan struct{}, maxPolls)
 	writing := make(chan struct{}, 1)
 	for {
-		s.SetReadDeadline(time.Now().Add(3*reportInterval + p.elector.Timeout()))
+		s.SetReadDeadline(time.Now().Add(reportLifetime + p.elector.Timeout()))
 		m, body, err := receiveMessage(s, maxBodyBytes)
 		if err != nil {
 			return

@@ -7,7 +7,7 @@ import "pen/cluster/internal/election"
 // leader, and is eligible, caught up and connected.
 func (n *raftNode) preemptor(id string) election.Preemptor {
 	last := n.core.raft.LastIndex()
-	h := n.lastReport(id)
+	h := n.peers.get(id)
 	above := h.heard() && h.rank().Compare(n.core.elector.OwnRank()) < 0
 	return election.Preemptor{ID: id, Since: h.eligibleSince, Ready: above && !h.eligibleSince.IsZero() && h.Applied+learnerLag >= last && n.core.peers.connected(id)}
 }

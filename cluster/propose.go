@@ -81,9 +81,7 @@ var errStopping = userError{"this node is stopping", os.ErrClosed}
 func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, error) {
 	once := !c.OnlyVisits()
 	if once {
-		if len(c.Ops) == 0 || !isRequest(c.Ops[0]) {
-			c.Ops = append([]state.Op{state.Request{ID: state.RequestID(ident.New())}}, c.Ops...)
-		}
+		c = withRequestID(c)
 	}
 	b, err := c.Append(nil)
 	if err != nil {
@@ -96,7 +94,7 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 	for {
 		// Stale nodes may still form a majority among themselves, but whatever they committed would
 		// be lost when they are wiped.
-		if err := n.errStale(); err != nil {
+		if err := n.generation.errStale(); err != nil {
 			p.last = err
 			break
 		}
@@ -116,7 +114,7 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 		}
 		break
 	}
-	e := &ProposeError{NotApplied, n.explainNoLeader(p.last)}
+	e := &ProposeError{NotApplied, explainNoLeader(p.last, n.Status())}
 	if p.mayBeCommitted {
 		e.Outcome = Unknown
 	}
@@ -127,11 +125,10 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 }
 
 // explainNoLeader adds the cause to ErrNoLeader.
-func (n *Node) explainNoLeader(err error) error {
+func explainNoLeader(err error, s NodeStatus) error {
 	if !errors.Is(err, ErrNoLeader) {
 		return err
 	}
-	s := n.Status()
 	if s.NotMemberReason != "" {
 		return fmt.Errorf("%w: this node is not part of the cluster: %s", err, s.NotMemberReason)
 	}
@@ -141,8 +138,19 @@ func (n *Node) explainNoLeader(err error) error {
 	return fmt.Errorf("%w: an election is under way", err)
 }
 
-func isRequest(o state.Op) bool {
-	_, ok := o.(state.Request)
+// withRequestID returns the command with an id, by which the state recognises a repeated proposal.
+func withRequestID(c state.Command) state.Command {
+	if !hasRequestID(c) {
+		c.Ops = append([]state.Op{state.Request{ID: state.RequestID(ident.New())}}, c.Ops...)
+	}
+	return c
+}
+
+func hasRequestID(c state.Command) bool {
+	if len(c.Ops) == 0 {
+		return false
+	}
+	_, ok := c.Ops[0].(state.Request)
 	return ok
 }
 
@@ -153,8 +161,8 @@ func (n *Node) awaitApplied(ctx context.Context, r forwardedResult) (state.Resul
 		out.Err = errors.New(r.Refused)
 	}
 	for {
-		moved := n.fsm.progress.Next()
-		if n.fsm.applied.Load() >= r.Entry {
+		moved := n.replica.fsm.progress.Next()
+		if n.replica.fsm.applied.Load() >= r.Entry {
 			return out, nil
 		}
 		select {
@@ -194,7 +202,7 @@ func (p *proposal) try(ctx context.Context) (forwardedResult, bool) {
 		var sent bool
 		var err error
 		try, cancel := p.node.untilLeaderChange(ctx, string(id))
-		r, sent, err = p.node.forward(try, string(id), addr, forwardedRequest{}, p.bytes)
+		r, sent, err = c.forward(try, string(id), addr, forwardedRequest{}, p.bytes)
 		cancel()
 		if err != nil {
 			r = forwardedResult{Maybe: sent, Err: err.Error()}

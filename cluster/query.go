@@ -32,14 +32,14 @@ var ErrOldNode = errors.New("it runs a version that can not be asked for this: u
 func (n *Node) Query(ctx context.Context, node, what string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTime)
 	defer cancel()
-	m, err := n.find(node)
+	m, err := n.Status().find(node)
 	switch {
 	case err != nil:
 		return nil, err
 	case m.Self:
 		return n.answerQuery(ctx, what)
 	}
-	b, err := n.query(ctx, m, what)
+	b, err := sendQuery(ctx, n.streams, m, what)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", m.label(), err)
 	}
@@ -53,8 +53,8 @@ func (n *Node) answerQuery(ctx context.Context, what string) ([]byte, error) {
 	return n.cfg.AnswerQuery(ctx, what)
 }
 
-func (n *Node) query(ctx context.Context, m MemberStatus, what string) ([]byte, error) {
-	s, err := n.streams.Dial(ctx, m.Addr, transport.PurposePeer)
+func sendQuery(ctx context.Context, streams transport.Streams, m MemberStatus, what string) ([]byte, error) {
+	s, err := streams.Dial(ctx, m.Addr, transport.PurposePeer)
 	if err != nil {
 		return nil, err
 	}

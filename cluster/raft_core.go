@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/election"
@@ -45,7 +44,13 @@ type raftNode struct {
 	core *raftCore
 }
 
-func (n *Node) withRaft(c *raftCore) *raftNode { return &raftNode{n, c} }
+// withRaft binds the node to its current raft instance; nil: it has not joined a cluster yet.
+func (n *Node) withRaft() *raftNode {
+	if c := n.core.Load(); c != nil {
+		return &raftNode{n, c}
+	}
+	return nil
+}
 
 type coreConfig struct {
 	id             string
@@ -82,7 +87,7 @@ func newRaftCore(ctx context.Context, c coreConfig) (*raftCore, error) {
 		c.tuneState(e.State)
 	}
 	lines := election.NewLogWriter(c.log)
-	logger := hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: lines, DisableTime: true})
+	logger := lines.Logger()
 	k := &raftCore{id: c.id, logs: c.logs, elector: e, peers: newPeerConns(e, c.streams, c.log), logWriter: lines, health: c.health, stopped: make(chan struct{})}
 	if c.health != nil {
 		e.DiskStuck = func() bool { f := c.health.Fault(time.Now()); return f != nil && f.Blocked }
@@ -144,6 +149,25 @@ func (c *raftCore) run(ctx context.Context) {
 		c.stuck.Store(true)
 	}
 	all.Wait()
+}
+
+// servers returns the members in raft's latest configuration.
+func (c *raftCore) servers() []raft.Server { return c.raft.GetConfiguration().Configuration().Servers }
+
+// addrOf returns the address of a node: the newest, or that in raft's configuration.
+func (c *raftCore) addrOf(id string) (netip.AddrPort, bool) {
+	if c.trans.AddrOf != nil {
+		if at, ok := c.trans.AddrOf(id); ok {
+			return at, true
+		}
+	}
+	for _, s := range c.servers() {
+		if string(s.ID) == id {
+			at, err := netip.ParseAddrPort(string(s.Address))
+			return at, err == nil
+		}
+	}
+	return netip.AddrPort{}, false
 }
 
 // stopSending closes raft's transport. After that nothing needs to be persisted, so it also stops

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 )
@@ -29,7 +31,7 @@ type recovery struct {
 // can not tell whether the unreachable nodes are dead; if they are not, two nodes may hold the
 // address.
 func (n *Node) Recover(ctx context.Context, by, confirm string) error {
-	if err := n.checkRecoverable(confirm); err != nil {
+	if err := checkRecoverable(n.Status(), n.generation.staleReason(), confirm); err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
 	r := recovery{by, make(chan error, 1)}
@@ -51,9 +53,8 @@ func (n *Node) Recover(ctx context.Context, by, confirm string) error {
 	}
 }
 
-// checkRecoverable tells why a recovery is refused.
-func (n *Node) checkRecoverable(confirm string) error {
-	s := n.Status()
+// checkRecoverable returns why a recovery is refused. stale is why this node is stale, if it is.
+func checkRecoverable(s NodeStatus, stale, confirm string) error {
 	if s.Formation.IsZero() || s.Voters == 0 {
 		return errors.New("this node is not part of a cluster, and has nothing to recover; to take part, it needs one of the nodes that are")
 	}
@@ -70,8 +71,8 @@ func (n *Node) checkRecoverable(confirm string) error {
 	switch {
 	case self.Role == roleAbsent || self.ID.IsZero():
 		return errors.New("this node is not a member of the cluster; recover on one that is")
-	case n.staleReason() != "":
-		return errors.New(n.staleReason())
+	case stale != "":
+		return errors.New(stale)
 	case s.Quorum:
 		return fmt.Errorf("there is a quorum, %d of %d alive: nothing is lost; a single node is taken out with remove", s.LiveVoters, s.Voters)
 	}
@@ -90,39 +91,39 @@ func (n *Node) checkRecoverable(confirm string) error {
 
 // beginRecovery commits this node to the recovery by persisting the new generation: if the process
 // dies, the next start resumes it. The other nodes see the new generation from now on.
-func (n *Node) beginRecovery(r recovery) error {
-	err := n.store.Meta.Update(func(p *storage.NodeMeta) {
+func (g *generation) beginRecovery(by string) error {
+	err := g.store.Meta.Update(func(p *storage.NodeMeta) {
 		p.Generation, p.RecoverPending = transport.NextGeneration(p.Generation), true
 	})
 	if err != nil {
 		return err
 	}
-	p := n.store.Meta.Load()
-	n.log.Warn("the cluster is recovered: this node goes on alone, and the others are refused until their data is wiped", "generation", transport.GenerationNumber(p.Generation), "by", r.by)
-	n.mux.SetFormation(p.Formation, p.Generation)
+	p := g.store.Meta.Load()
+	g.log.Warn("the cluster is recovered: this node goes on alone, and the others are refused until their data is wiped", "generation", transport.GenerationNumber(p.Generation), "by", by)
+	g.mux.SetFormation(p.Formation, p.Generation)
 	return nil
 }
 
 // resetMembership makes this node raft's only member, if a recovery is pending. Raft must be
 // stopped. The log is compacted into a snapshot, so that no membership change remains in it.
-func (n *Node) resetMembership() error {
-	p := n.store.Meta.Load()
+func (g *generation) resetMembership(self netip.AddrPort) error {
+	p := g.store.Meta.Load()
 	if !p.RecoverPending {
 		return nil
 	}
 	start := time.Now()
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(p.Node.String())
-	rc.Logger, rc.NoLegacyTelemetry = n.logger, true
-	_, idle := raft.NewInmemTransport(raft.ServerAddress(n.cfg.Self.String()))
-	only := raft.Configuration{Servers: []raft.Server{{ID: rc.LocalID, Address: raft.ServerAddress(n.cfg.Self.String())}}}
+	rc.Logger, rc.NoLegacyTelemetry = election.NewLogWriter(g.log).Logger(), true
+	_, idle := raft.NewInmemTransport(raft.ServerAddress(self.String()))
+	only := raft.Configuration{Servers: []raft.Server{{ID: rc.LocalID, Address: raft.ServerAddress(self.String())}}}
 	// Use a scratch state machine: the node's own keeps serving meanwhile.
-	if err := raft.RecoverCluster(rc, newFSM(newMachine()), n.store.Log, n.store.Log, n.store.Snapshots, idle, only); err != nil {
+	if err := raft.RecoverCluster(rc, newFSM(newMachine()), g.store.Log, g.store.Log, g.store.Snapshots, idle, only); err != nil {
 		return fmt.Errorf("recover the cluster: %w", err)
 	}
-	if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.RecoverPending = false }); err != nil {
+	if err := g.store.Meta.Update(func(p *storage.NodeMeta) { p.RecoverPending = false }); err != nil {
 		return err
 	}
-	n.log.Info("recovered", "generation", transport.GenerationNumber(p.Generation), "took", time.Since(start).Round(time.Millisecond))
+	g.log.Info("recovered", "generation", transport.GenerationNumber(p.Generation), "took", time.Since(start).Round(time.Millisecond))
 	return nil
 }

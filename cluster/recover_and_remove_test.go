@@ -51,7 +51,7 @@ func TestRecoveryAfterCrash(t *testing.T) {
 		c.start(1)
 		c.start(2)
 		for _, i := range []int{1, 2} {
-			await(t, "who was left behind to know it", 10*time.Second, func() bool { return c.nodes[i].staleReason() != "" })
+			await(t, "who was left behind to know it", 10*time.Second, func() bool { return c.nodes[i].generation.staleReason() != "" })
 			if s := c.nodes[i].Status(); s.Quorum || !strings.Contains(s.NotMemberReason, "recovered without it, generation 2: remove the directory cluster") {
 				t.Errorf("who was left behind: quorum %v, out %q", s.Quorum, s.NotMemberReason)
 			}

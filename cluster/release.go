@@ -15,9 +15,7 @@ func (n *Node) AnnounceRelease(term uint64) {
 	if c == nil {
 		return
 	}
-	n.mu.Lock()
-	w := n.lastTransfer
-	n.mu.Unlock()
+	w := n.transfers.release.load()
 	if w.Term != term {
 		w = election.Release{Term: term}
 	}
@@ -91,9 +89,9 @@ func (n *Node) flushReleases() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), n.HeartbeatTimeout())
 	defer cancel()
-	if wait.Until(ctx, transferPoll, func() bool { return n.transferring.CompareAndSwap(false, true) }) != nil {
+	if wait.Until(ctx, transferPoll, func() bool { return n.transfers.active.CompareAndSwap(false, true) }) != nil {
 		return // a transfer is under way
 	}
-	defer n.transferring.Store(false)
+	defer n.transfers.active.Store(false)
 	c.peers.awaitReleases(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -20,22 +21,33 @@ import (
 	"pen/internal/wait"
 )
 
-// serveReleases receives release messages from the guards of other nodes, and keeps connections
+// guardConns are the connections on which a dead node's guard releases its address.
+type guardConns struct {
+	streams transport.Streams
+	keys    func() []transport.Key
+	elector *election.Elector
+	peers   *peerTable
+	addrs   func() []netip.AddrPort // to connect to
+	changed *wait.Broadcast         // sent when ReleaseConns changes
+	log     *slog.Logger
+}
+
+// run receives release messages from the guards of other nodes, and keeps connections
 // open for this node's guard.
-func (n *Node) serveReleases(ctx context.Context) {
+func (g *guardConns) run(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	each := perPeer{run: func(to netip.AddrPort) { n.maintainReleaseConn(ctx, to) }}
+	each := perPeer{run: func(to netip.AddrPort) { g.maintain(ctx, to) }}
 	defer each.running.Wait()
 	for {
-		each.start(n.peerAddrs())
+		each.start(g.addrs())
 		select {
 		case <-time.After(ticks.Until(reportInterval)):
-		case s, ok := <-n.streams.Accept(transport.PurposeRelease):
+		case s, ok := <-g.streams.Accept(transport.PurposeRelease):
 			if !ok {
 				return
 			}
-			all.Go(func() { n.readRelease(ctx, s) })
+			all.Go(func() { g.readRelease(ctx, s) })
 		case <-ctx.Done():
 			return
 		}
@@ -44,7 +56,7 @@ func (n *Node) serveReleases(ctx context.Context) {
 
 // readRelease reads one release message from a stream after leaving TLS. The message must match the
 // node and boot id in the hello, which TLS authenticated.
-func (n *Node) readRelease(ctx context.Context, s transport.Stream) {
+func (g *guardConns) readRelease(ctx context.Context, s transport.Stream) {
 	defer s.Close()
 	c, _, err := s.UnwrapTLS()
 	if err != nil {
@@ -57,36 +69,31 @@ func (n *Node) readRelease(ctx context.Context, s transport.Stream) {
 		return
 	}
 	term := binary.BigEndian.Uint64(b[len(releaseMagic)+32:])
-	if !slices.ContainsFunc(n.mux.Keys(), func(k transport.Key) bool { return hmac.Equal(b, releaseMessage(k, s.Hello.Node, s.Hello.Boot, term)) }) {
-		n.log.Warn("invalid release message", "member", cmp.Or(s.Hello.Name, s.Hello.Node.String()), "addr", s.Hello.Addr)
+	if !slices.ContainsFunc(g.keys(), func(k transport.Key) bool { return hmac.Equal(b, releaseMessage(k, s.Hello.Node, s.Hello.Boot, term)) }) {
+		g.log.Warn("invalid release message", "member", cmp.Or(s.Hello.Name, s.Hello.Node.String()), "addr", s.Hello.Addr)
 		return
 	}
-	if k := n.core.Load(); k != nil {
-		n.log.Info("address released by the guard of a peer", "member", cmp.Or(s.Hello.Name, s.Hello.Node.String()), "term", term)
-		k.elector.OnRelease(election.Release{Term: term, From: s.Hello.Node.String()}, true)
-		k.elector.RecordExit(s.Hello, election.AddressFree)
-	}
+	g.log.Info("address released by the guard of a peer", "member", cmp.Or(s.Hello.Name, s.Hello.Node.String()), "term", term)
+	g.elector.OnRelease(election.Release{Term: term, From: s.Hello.Node.String()}, true)
+	g.elector.RecordExit(s.Hello, election.AddressFree)
 }
 
-// maintainReleaseConn keeps a plain TCP connection to a node open, redialling when it breaks.
-func (n *Node) maintainReleaseConn(ctx context.Context, to netip.AddrPort) {
-	for ctx.Err() == nil && slices.Contains(n.peerAddrs(), to) {
-		if s, err := n.dialRelease(ctx, to); err == nil {
-			n.offerReleaseConn(ctx, s)
+// maintain keeps a plain TCP connection to a node open, redialling when it breaks.
+func (g *guardConns) maintain(ctx context.Context, to netip.AddrPort) {
+	for ctx.Err() == nil && slices.Contains(g.addrs(), to) {
+		dial, cancel := context.WithTimeout(ctx, max(time.Second, 3*g.elector.Timeout()))
+		s, err := g.streams.Dial(dial, to, transport.PurposeRelease)
+		cancel()
+		if err == nil {
+			g.offer(ctx, s)
 		}
-		wait.Sleep(ctx, n.HeartbeatTimeout())
+		wait.Sleep(ctx, g.elector.Timeout())
 	}
 }
 
-func (n *Node) dialRelease(ctx context.Context, to netip.AddrPort) (transport.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(time.Second, 3*n.HeartbeatTimeout()))
-	defer cancel()
-	return n.streams.Dial(ctx, to, transport.PurposeRelease)
-}
-
-// offerReleaseConn publishes a connection in ReleaseConns until the peer closes it. The peer never
+// offer publishes a connection in ReleaseConns until the peer closes it. The peer never
 // sends on it.
-func (n *Node) offerReleaseConn(ctx context.Context, s transport.Stream) {
+func (g *guardConns) offer(ctx context.Context, s transport.Stream) {
 	defer s.Close()
 	c, _, err := s.UnwrapTLS()
 	if err != nil {
@@ -95,15 +102,15 @@ func (n *Node) offerReleaseConn(ctx context.Context, s transport.Stream) {
 	stop := context.AfterFunc(ctx, func() { s.Close() })
 	defer stop()
 	id, own := s.Hello.Node, &ReleaseConn{Peer: s.Hello.Node, Conn: c}
-	n.updatePeer(id, func(p *peer) { p.releaseConn = own })
-	n.changed.Send()
+	g.peers.update(id, func(p *peer) { p.releaseConn = own })
+	g.changed.Send()
 	_, _ = c.Read(make([]byte, 1))
-	n.updatePeer(id, func(p *peer) {
+	g.peers.update(id, func(p *peer) {
 		if p.releaseConn == own {
 			p.releaseConn = nil
 		}
 	})
-	n.changed.Send()
+	g.changed.Send()
 }
 
 // ReleaseConn is a plain TCP connection on which another process, the guard, can send this node's
@@ -137,10 +144,8 @@ const releaseSize = len(releaseMagic) + 16 + 16 + 8 + sha256.Size
 // ReleaseConns returns connections to the other nodes that have left TLS, so that another process
 // can inherit them. The Node replaces them when they break, and closes them.
 func (n *Node) ReleaseConns() []ReleaseConn {
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	var all []ReleaseConn
-	for _, p := range n.peers {
+	for _, p := range n.peers.all() {
 		if p.releaseConn != nil {
 			all = append(all, *p.releaseConn)
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,9 +54,9 @@ func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, fo
 	}
 	// Mark it first, or updateMembership would add the live node again.
 	var before ident.ID
-	n.updatePeer(who, func(p *peer) { before, p.removed = p.removed, p.hello.Boot })
+	n.peers.update(who, func(p *peer) { before, p.removed = p.removed, p.hello.Boot })
 	if err := n.core.await(ctx, n.core.raft.RemoveServer(m.servers[i].ID, 0, proposeTimeout)); err != nil {
-		n.updatePeer(who, func(p *peer) { p.removed = before })
+		n.peers.update(who, func(p *peer) { p.removed = before })
 		if errors.Is(err, raft.ErrNotLeader) {
 			return errNotLeading
 		}
@@ -63,7 +64,7 @@ func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, fo
 	}
 	n.log.Warn("member removed", "member", n.label(who.String()), "id", who, "by", by)
 	if !n.core.peers.sendRemoval(ctx, who.String(), removal{By: by}) {
-		n.updatePeer(who, func(p *peer) { p.removed = ident.ID{} }) // it comes back when it is heard again
+		n.peers.update(who, func(p *peer) { p.removed = ident.ID{} }) // it comes back when it is heard again
 	}
 	n.changed.Send()
 	return nil
@@ -91,15 +92,8 @@ func (p *peerConns) sendRemoval(ctx context.Context, id string, r removal) bool 
 
 // onRemoved notes that this node was removed.
 func (n *Node) onRemoved(r removal) {
-	by := transport.ReasonText(r.By)
-	if by == "" {
-		by = "another node"
-	}
-	n.mu.Lock()
-	was := n.removedBy
-	n.removedBy, n.removedAt = by, time.Now()
-	n.mu.Unlock()
-	if was != "" {
+	by := cmp.Or(transport.ReasonText(r.By), "another node")
+	if was := n.own.update(func(s *ownStatus) { s.removedBy, s.removedAt = by, time.Now() }); was.removedBy != "" {
 		return
 	}
 	n.log.Warn("this node was removed from the cluster; it takes part again when it is started again and listed, otherwise stop it", "by", by)
@@ -109,33 +103,17 @@ func (n *Node) onRemoved(r removal) {
 // clearRemoval discards an outdated removal notice, such as one read after the process was
 // suspended. A leader contacts only members, so later contact shows that this node is one.
 func (n *raftNode) clearRemoval() {
-	n.mu.Lock()
-	late := n.removedBy != "" && n.core.raft.LastContact().After(n.removedAt.Add(2*n.HeartbeatTimeout()))
-	if late {
-		n.removedBy = ""
-	}
-	n.mu.Unlock()
+	late, contact := false, n.core.raft.LastContact()
+	n.own.update(func(s *ownStatus) {
+		if late = s.removedBy != "" && contact.After(s.removedAt.Add(2*n.HeartbeatTimeout())); late {
+			s.removedBy = ""
+		}
+	})
 	if !late {
 		return
 	}
 	n.log.Info("this node is a member of the cluster again")
 	n.announce()
-}
-
-// explainRemoved sets Why for absent nodes that were removed.
-func (n *Node) explainRemoved(members []MemberStatus) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for i := range members {
-		m := &members[i]
-		by := n.peers[m.ID].RemovedBy
-		if m.Self {
-			by = n.removedBy
-		}
-		if m.Role == roleAbsent && by != "" {
-			m.Why = removedBy(by)
-		}
-	}
 }
 
 func removedBy(by string) string {

@@ -37,31 +37,22 @@ func (n *Node) RequestRestartPermit(ctx context.Context) error {
 	return n.runOnLeader(ctx, forwardedRequest{Restart: true, To: n.ID()})
 }
 
-// permitRestart grants or refuses a permit, on the leader.
-func (n *raftNode) permitRestart(q forwardedRequest) error {
-	who, err := ident.Parse(q.To)
-	if err != nil {
-		return err
-	}
-	s, now := n.Status(), time.Now()
-	if why := restartObstacle(&s, who); why != "" {
+// grant gives the permit to who, or returns why not. s is the leader's status.
+func (p *restartPermit) grant(who ident.ID, s NodeStatus, now time.Time) error {
+	switch why := restartObstacle(s, who); {
+	case why != "":
 		return errors.New(why)
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := &n.restartPermit
-	switch {
 	case p.to != who && !p.given.IsZero() && now.Sub(p.given) < restartExclusive:
 		return fmt.Errorf("%s restarts", s.labelOf(p.to))
 	case p.to != who && now.Sub(s.Since) < restartExclusive:
 		return errors.New("the leader has changed, and another node may be about to restart")
 	}
-	n.restartPermit = restartPermit{who, now}
+	*p = restartPermit{who, now}
 	return nil
 }
 
 // restartObstacle tells which other node is not ready, and why.
-func restartObstacle(s *NodeStatus, who ident.ID) string {
+func restartObstacle(s NodeStatus, who ident.ID) string {
 	var all []string
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -70,9 +61,9 @@ func restartObstacle(s *NodeStatus, who ident.ID) string {
 		case m.ID == who:
 		case !m.Alive:
 			why = "is not heard of"
-		case m.Role == roleAbsent || m.Role == "learner":
+		case m.Role == roleAbsent || m.Role == roleLearner:
 			why = "is not a voter yet"
-		case m.Role != "witness" && !m.Eligible && !m.Drained && m.Why != noVIP:
+		case m.Role != roleWitness && !m.Eligible && !m.Drained && m.Why != noVIP:
 			why = "is not ready: " + cmp.Or(m.Why, "unknown")
 		}
 		if why != "" {
@@ -85,20 +76,6 @@ func restartObstacle(s *NodeStatus, who ident.ID) string {
 // noVIP is why a node of a cluster without virtual addresses can hold none.
 const noVIP = "no vip"
 
-// labelOf formats a member for messages.
-func (s *NodeStatus) labelOf(id ident.ID) string {
-	for i := range s.Members {
-		if s.Members[i].ID == id {
-			return s.Members[i].label()
-		}
-	}
-	return id.String()
-}
-
 // supportsPermits reports whether a node's version supports restart permits. An older one would
 // treat the request as an empty command.
-func (n *Node) supportsPermits(id string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return state.Level(n.peers[parseID(id)].hello.StateVersion) >= permitsSince
-}
+func (p peer) supportsPermits() bool { return state.Level(p.hello.StateVersion) >= permitsSince }

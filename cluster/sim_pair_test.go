@@ -76,9 +76,10 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 	hello := transport.Hello{Node: s.ids[i], Boot: ident.New(), Heartbeat: hb, Addr: memnet.Addr(i)}
 	log := slog.New(slog.DiscardHandler)
 	n := &pairNode{
-		Node: &Node{cfg: Config{HeartbeatTimeout: hb}, log: log, peers: map[ident.ID]peer{}, startedAt: time.Now(), mux: &transport.Mux{}},
+		Node: newNode(Config{HeartbeatTimeout: hb, Log: log}),
 		host: s.net.Host(i, hello), done: make(chan struct{}), acts: map[Action]bool{},
 	}
+	n.mux, n.timeout, n.generation = &transport.Mux{}, &heartbeatTimeout{}, &generation{}
 	if found != nil {
 		must(s.t, storage.WriteFirstLog(s.ids[i].String(), s.logs[i], s.logs[i], raft.NewInmemSnapshotStore(), *found))
 	}
@@ -91,19 +92,15 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 	}
 	c.peers.peers = func() []netip.AddrPort { return []netip.AddrPort{memnet.Addr(1 - i)} }
 	c.peers.report = func() nodeReport {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.fallback.pack(time.Now())}
+		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.own.load().fallback.pack(time.Now())}
 	}
 	c.peers.onReport = func(h transport.Hello, o nodeReport) bool {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.peers[h.Node] = peer{peerReport: peerReport{nodeReport: o, hello: h, at: time.Now()}}
+		n.peers.record(h, o, time.Now())
 		return c.elector.RecordTiming(h, *o.Timing)
 	}
 	n.core = c
 	n.Node.core.Store(c)
-	n.timeout.Store(int64(hb))
+	n.timeout.current.Store(int64(hb))
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stop = cancel
 	go func() {
@@ -231,11 +228,7 @@ func (s *pairSim) look(i int, now time.Time) {
 	if n.right == HoldsIncumbent || n.right == HoldsChallenger {
 		f = FallbackStatus{Since: n.startedAt, Incumbent: n.right == HoldsIncumbent, Gateway: e.SeesGateway(hb)}
 	}
-	n.mu.Lock()
-	same := n.fallback == f
-	n.fallback = f
-	n.mu.Unlock()
-	if !same {
+	if was := n.own.update(func(s *ownStatus) { s.fallback = f }); was.fallback != f {
 		n.core.peers.pushReport()
 	}
 	if (f != FallbackStatus{} || seen.Silence > hb/2) && now.Sub(n.startedAt)%(100*ms) < 25*ms && s.passes(i, 1-i) && s.nodes[1-i] != nil {

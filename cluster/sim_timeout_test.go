@@ -35,7 +35,7 @@ func (s *sim) beginTimeout(i int) time.Duration {
 	return h.silence
 }
 
-// forgetTimeout is Node.forgetTimeout, done when somebody looks at the disk.
+// forgetTimeout is heartbeatTimeout.forgetPrevious, done when somebody looks at the disk.
 func (s *sim) forgetTimeout(i int) {
 	h := &s.hb[i]
 	if h.disk > h.longest && time.Since(h.begun) >= h.silence {

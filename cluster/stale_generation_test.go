@@ -38,8 +38,8 @@ func TestWipedOnceBeforeRecovery(t *testing.T) {
 		c.start(2)
 		await(t, "three voters after the recovery", 20*time.Second, c.members(3))
 		for i, n := range c.nodes {
-			if s := n.Status(); s.Generation != 2 || n.staleReason() != "" || s.Self != n.store.Meta.Load().Node {
-				t.Errorf("node %d: generation %d, behind %q", i, s.Generation, n.staleReason())
+			if s := n.Status(); s.Generation != 2 || n.generation.staleReason() != "" || s.Self != n.store.Meta.Load().Node {
+				t.Errorf("node %d: generation %d, behind %q", i, s.Generation, n.generation.staleReason())
 			}
 			await(t, "the rule to be everywhere", 5*time.Second, func() bool { return len(entries(n)) == 1 })
 		}

@@ -61,30 +61,23 @@ func disambiguate(all []peerVersion, self string) []peerVersion {
 
 // peerVersions are the other members and listed nodes.
 func (n *raftNode) peerVersions() (all []peerVersion) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	var seen []netip.AddrPort
-	add := func(h peerReport, at netip.AddrPort) {
+	add := func(h peer, at netip.AddrPort) {
 		seen = append(seen, at)
 		all = append(all, peerVersion{
 			name:  cmp.Or(h.hello.Name, at.String()),
-			heard: n.isAlive(h), knows: state.Level(h.hello.StateVersion), at: at,
+			heard: h.alive(), knows: state.Level(h.hello.StateVersion), at: at,
 		})
 	}
-	for _, s := range n.core.raft.GetConfiguration().Configuration().Servers {
-		if string(s.ID) == n.core.id {
-			continue
+	for _, s := range n.core.servers() {
+		if id := string(s.ID); id != n.core.id {
+			at, _ := n.core.addrOf(id)
+			add(n.peers.get(id), at)
 		}
-		h := n.peers[parseID(s.ID)].peerReport
-		at := h.hello.Addr
-		if !h.heard() {
-			at, _ = netip.ParseAddrPort(string(s.Address))
-		}
-		add(h, at)
 	}
 	for _, p := range n.peerList.Load().peers {
 		if p.Addr != n.cfg.Self && !slices.Contains(seen, p.Addr) {
-			add(peerReport{}, p.Addr)
+			add(peer{}, p.Addr)
 		}
 	}
 	return disambiguate(all, n.cfg.Node)
@@ -98,7 +91,7 @@ func (n *raftNode) raiseLevel(ctx context.Context) {
 		return
 	}
 	to, _ := commonLevel(n.peerVersions(), state.NewestLevel)
-	if to <= v.Level() || n.levelDelayLeft() > 0 {
+	if to <= v.Level() || n.levelDelay.load().left(v.Level()) > 0 {
 		return
 	}
 	if err := n.proposeLevel(ctx, "leader "+n.cfg.Self.Addr().String(), to); err != nil {
@@ -118,29 +111,29 @@ func (n *raftNode) proposeLevel(ctx context.Context, by string, to state.Level) 
 // RaiseLevel raises the state level to the newest that all nodes support, skipping the delay. No
 // node can then be downgraded to a version without that level. It may be called on any node.
 func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
-	c, now := n.core.Load(), n.View().Level()
-	if c == nil {
+	r, now := n.withRaft(), n.View().Level()
+	if r == nil {
 		return now, errNotMember
 	}
 	if now >= state.NewestLevel {
 		return now, nil
 	}
-	to, waits := commonLevel(n.withRaft(c).peerVersions(), state.NewestLevel)
+	to, waits := commonLevel(r.peerVersions(), state.NewestLevel)
 	if to <= now {
 		return now, fmt.Errorf("the state stays at level %d until all nodes know a newer one: %s", now, strings.Join(waits, ", "))
 	}
-	return to, n.withRaft(c).proposeLevel(ctx, by, to)
+	return to, r.proposeLevel(ctx, by, to)
 }
 
 // persistLevel records the state level in this node's hello, for the other nodes, and in its
 // metadata, for whichever version starts next.
-func (n *Node) persistLevel() {
+func (n *raftNode) persistLevel() {
 	level := uint32(n.View().Level())
 	if n.mux.Hello().Level >= level {
 		return
 	}
 	if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.Level = max(p.Level, level) }); err != nil {
-		n.log.Warn("node.json could not be written", "err", err)
+		warnUnsaved(n.log, err)
 		return // it is tried again
 	}
 	n.mux.UpdateHello(func(h *transport.Hello) { h.Level = level })
@@ -162,13 +155,13 @@ type LevelStatus struct {
 	Delay int64       `json:"delay_s,omitempty"` // seconds until it rises, once all nodes support it
 }
 
-func (n *Node) levelStatus(c *raftCore) LevelStatus {
-	s := LevelStatus{Now: n.View().Level(), Known: state.NewestLevel}
-	if c != nil && s.Now < s.Known {
-		_, s.Waits = commonLevel(n.withRaft(c).peerVersions(), s.Known)
-		if len(s.Waits) == 0 {
-			s.Delay = int64(n.levelDelayLeft().Seconds())
-		}
+// levelWaits returns what keeps the level from rising: nodes, or else a delay in seconds.
+func (n *raftNode) levelWaits(level state.Level) (nodes []string, delay int64) {
+	if level >= state.NewestLevel {
+		return nil, 0
 	}
-	return s
+	if _, nodes = commonLevel(n.peerVersions(), state.NewestLevel); len(nodes) > 0 {
+		return nodes, 0
+	}
+	return nil, int64(n.levelDelay.load().left(level).Seconds())
 }

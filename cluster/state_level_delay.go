@@ -45,7 +45,7 @@ func (c *levelDelayClock) advance(now time.Time, all []peerVersion, level state.
 
 // left returns the remaining delay. A cluster at level 1 is new and has no delay: no node has an
 // older version to go back to.
-func (c *levelDelayClock) left(level state.Level) time.Duration {
+func (c levelDelayClock) left(level state.Level) time.Duration {
 	if level <= 1 {
 		return 0
 	}
@@ -59,30 +59,15 @@ func (n *raftNode) updateLevelDelay(now time.Time) {
 	if level >= state.NewestLevel && saved == 0 {
 		return
 	}
-	n.mu.Lock()
-	if n.levelDelay.total == 0 && n.levelDelay.last.IsZero() && saved > 0 {
-		n.levelDelay.total = saved // from the previous process
+	c := n.levelDelay.load() // only this goroutine changes it
+	if c == (levelDelayClock{}) {
+		c.total = saved // from the previous process
 	}
-	n.mu.Unlock()
-	all := n.peerVersions()
-	n.mu.Lock()
-	n.levelDelay.advance(now, all, level)
-	if level >= state.NewestLevel {
-		n.levelDelay = levelDelayClock{}
+	if c.advance(now, n.peerVersions(), level); level >= state.NewestLevel {
+		c = levelDelayClock{}
 	}
-	total := n.levelDelay.total
-	n.mu.Unlock()
-	if total >= saved && total < saved+levelDelaySaveInterval {
-		return
+	n.levelDelay.store(c)
+	if c.total < saved || c.total >= saved+levelDelaySaveInterval {
+		warnUnsaved(n.log, n.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = c.total }))
 	}
-	if err := n.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = total }); err != nil {
-		n.log.Warn("node.json could not be written", "err", err)
-	}
-}
-
-// levelDelayLeft is how long the level still waits.
-func (n *Node) levelDelayLeft() time.Duration {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.levelDelay.left(n.View().Level())
 }

@@ -36,7 +36,7 @@ func TestLevelDelayCounts(t *testing.T) {
 			t.Errorf("step %d: %v left, want %v", i, got, step.want)
 		}
 	}
-	if got := (&levelDelayClock{}).left(1); got != 0 {
+	if got := (levelDelayClock{}).left(1); got != 0 {
 		t.Errorf("a new cluster waits for %v", got)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // node that can hold fewer addresses, which would hand them back, unless this node is exiting.
 func (n *raftNode) chooseSuccessor(to string) (string, error) {
 	s, _ := n.transferCriteria()
-	if s.MustMove = true; n.exiting.Load() {
+	if s.MustMove = true; n.transfers.exiting.Load() {
 		s.Own = election.Capacity{}
 	}
 	if to == "" {
@@ -27,6 +27,20 @@ func (n *raftNode) chooseSuccessor(to string) (string, error) {
 		return "", errors.New(cmp.Or(why, "not eligible"))
 	}
 	return to, nil
+}
+
+// capacityOf returns how many of the addresses another node could hold, and why not all.
+func (n *raftNode) capacityOf(id string) (election.Capacity, string) {
+	switch p := n.peers.get(id); {
+	case n.View().Drained(id):
+		return election.Capacity{}, "drained"
+	case !p.alive():
+		return election.Capacity{}, "it does not answer"
+	case p.hello.Witness:
+		return election.Capacity{}, "witness"
+	default:
+		return p.capacity(), p.Why
+	}
 }
 
 // successorMaxLag is how many entries a successor may be behind. It must receive them before it can
@@ -50,7 +64,7 @@ func (n *raftNode) successorExcept(not func(id string, now time.Time) bool) (bes
 		if c.IsZero() {
 			continue
 		}
-		h := n.lastReport(id)
+		h := n.peers.get(id)
 		slow := h.Applied+successorMaxLag < last || !n.core.peers.connected(id)
 		o := election.Candidate{ID: id, Capacity: c, Lagging: slow, Rank: h.rank()}
 		if best.ID == "" || o.Compare(best) < 0 {
@@ -73,15 +87,15 @@ func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
 		Leads:         func() bool { return n.core.elector.Lease().Valid },
 		IsReady:       isReady,
 		Other: func() election.Candidate {
-			return n.successorExcept(func(id string, now time.Time) bool { return !isReady(id) || n.transferPolicy.InBackoff(id, now) })
+			return n.successorExcept(func(id string, now time.Time) bool { return !isReady(id) || n.transfers.policy.InBackoff(id, now) })
 		},
 	}
 	capacity, _ := n.capacityOf(best)
 	to := w.Run(ctx, election.Candidate{ID: best, Capacity: capacity})
 	if to == "" {
-		n.transferPolicy.NobodyReady.Store(term)
+		n.transfers.policy.NobodyReady.Store(term)
 	} else {
-		n.transferPolicy.NobodyReady.Store(0)
+		n.transfers.policy.NobodyReady.Store(0)
 	}
 	return to
 }
@@ -99,15 +113,7 @@ func (n *Node) HasSuccessor(term uint64) bool {
 
 // SuccessorHolds reports whether the leader of a later term reports that it holds the addresses.
 func (n *Node) SuccessorHolds(term uint64) bool {
-	if !n.HasSuccessor(term) {
-		return false
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, p := range n.peers {
-		if p.Leadership != nil && p.Leadership.Term > term && p.Holder != nil && p.Holder.Holding && n.isAlive(p.peerReport) {
-			return true
-		}
-	}
-	return false
+	return n.HasSuccessor(term) && n.peers.anyAlive(func(p peer) bool {
+		return p.Leadership != nil && p.Leadership.Term > term && p.Holder != nil && p.Holder.Holding
+	})
 }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
+	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
 )
@@ -18,6 +20,15 @@ var ErrNoCandidate = errors.New("no other node is eligible")
 
 // errNotLeading means that the request had no effect and may be retried.
 var errNotLeading = userError{"another node leads now", raft.ErrNotLeader}
+
+// transferState is what a node remembers about its transfers.
+type transferState struct {
+	active        atomic.Bool               // one is in progress
+	exiting       atomic.Bool               // see TransferBeforeExit
+	release       guarded[election.Release] // of the current or last one
+	policy        election.TransferPolicy   // of the automatic ones
+	capacityMoves guarded[election.CapacityMoves]
+}
 
 // Transfer moves the leadership, and with it the address, to the node with that name, id or
 // address, or to the best successor if to is empty. The successor first applies everything proposed
@@ -46,16 +57,16 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 // TransferBeforeExit is Transfer for a node that is shutting down. It accepts any successor that
 // can hold an address, and disables this node's automatic transfers.
 func (n *Node) TransferBeforeExit(ctx context.Context) error {
-	n.exiting.Store(true)
+	n.transfers.exiting.Store(true)
 	return n.Transfer(ctx, "")
 }
 
 // transferLeadership is Transfer on the leader. to is an id or empty; why is an optional reason.
 func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error {
-	if !n.transferring.CompareAndSwap(false, true) {
+	if !n.transfers.active.CompareAndSwap(false, true) {
 		return errors.New("another transfer is under way")
 	}
-	defer n.transferring.Store(false)
+	defer n.transfers.active.Store(false)
 	if n.core.raft.State() != raft.Leader {
 		return errNotLeading
 	}
@@ -70,17 +81,18 @@ func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error
 		n.cfg.BeforeTransfer(ctx)
 	}
 	if err := n.transferWithRaft(ctx, to, why); err != nil {
-		return n.transferErrorText(to, err)
+		return explainTransferError(err, n.core.peers.connected(to))
 	}
 	return nil
 }
 
-// transferErrorText translates the error of a transfer for the operator.
-func (n *raftNode) transferErrorText(to string, err error) error {
+// explainTransferError translates the error of a transfer for the operator. connected is whether
+// there is a connection to the successor.
+func explainTransferError(err error, connected bool) error {
 	switch {
 	case errors.Is(err, errNotLeading):
 		return errNotLeading
-	case !n.core.peers.connected(to):
+	case !connected:
 		return errors.New("it does not answer: its process or its network is gone")
 	case errors.Is(err, context.DeadlineExceeded):
 		return userError{"it took too long, and was given up", err}
@@ -100,14 +112,14 @@ func (n *raftNode) transferErrorText(to string, err error) error {
 // reason. It works only on the leader, since the caller compared that node with this one. It starts
 // the cooldown, see MoveCooldownEnd.
 func (n *Node) TransferTo(ctx context.Context, to ident.ID, why string) error {
-	c := n.core.Load()
-	if c == nil {
+	r := n.withRaft()
+	if r == nil {
 		return fmt.Errorf("transfer: %w", errNotMember)
 	}
-	term := c.raft.CurrentTerm()
-	if err := n.withRaft(c).transferLeadership(ctx, to.String(), transport.ReasonText(why)); err != nil {
+	term := r.core.raft.CurrentTerm()
+	if err := r.transferLeadership(ctx, to.String(), transport.ReasonText(why)); err != nil {
 		return fmt.Errorf("transfer to %s: %w", n.label(to.String()), err)
 	}
-	n.withRaft(c).recordCapacityMove(term)
+	r.recordCapacityMove(term)
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 // reports whether to check again soon. A leader that can not hold the addresses transfers without
 // delay, since no node serves them meanwhile.
 func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
-	p := &n.transferPolicy
+	p := &n.transfers.policy
 	// An entry that is not applied yet may undrain this node.
-	if l := n.Lease(); !l.Valid || !l.CaughtUp || n.exiting.Load() {
+	if l := n.Lease(); !l.Valid || !l.CaughtUp || n.transfers.exiting.Load() {
 		return false
 	}
 	s, why := n.transferCriteria()
@@ -31,7 +31,7 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 		return !serves // a successor may turn up
 	}
 	// While this node holds nothing a move breaks no connections, so it is not delayed.
-	serves = serves && (!gain || n.isHolding())
+	serves = serves && (!gain || n.own.load().holder.Holding)
 	if gain && serves && !p.IsSustained(time.Now(), n.HeartbeatTimeout()) {
 		return true
 	}
@@ -72,18 +72,16 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 // transferCriteria returns this leader's side of the comparison with a successor, and why it can
 // not or should not hold all addresses.
 func (n *raftNode) transferCriteria() (s election.TransferCriteria, why string) {
-	drained, disk := n.View().Drained(n.core.id), n.DiskFault()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	s.Own, why = n.ownCapacity()
-	s.InCooldown = time.Now().Before(n.capacityMoves.CooldownEnd())
-	switch {
-	case drained:
+	own := n.own.load()
+	s.Own, why = n.ownCapacity(own)
+	s.InCooldown = time.Now().Before(n.MoveCooldownEnd())
+	switch disk := n.DiskFault(); {
+	case n.View().Drained(n.core.id):
 		s.MustMove, why = true, "drained"
 	case disk != nil:
 		s.MustMove, why = true, disk.Error()
-	case n.impaired != "":
-		s.MustMove, why = true, n.impaired
+	case own.impaired != "":
+		s.MustMove, why = true, own.impaired
 	}
 	return s, why
 }
@@ -93,34 +91,21 @@ func (n *raftNode) transferCriteria() (s election.TransferCriteria, why string) 
 // transfer has just failed do not count, and none does once readySuccessor has timed out in this
 // term: a dead node's last report stays valid for a second or more.
 func (n *Node) HasBetterHolder() bool {
-	c := n.core.Load()
-	if c == nil || n.transferPolicy.NobodyReady.Load() == c.raft.CurrentTerm() {
+	r := n.withRaft()
+	if r == nil || n.transfers.policy.NobodyReady.Load() == r.core.raft.CurrentTerm() {
 		return false
 	}
-	s, _ := n.withRaft(c).transferCriteria()
-	return s.Prefers(n.withRaft(c).successorExcept(n.transferPolicy.InBackoff).Capacity)
-}
-
-// isHolding reports whether this node has the addresses.
-func (n *Node) isHolding() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.holder.Holding
+	s, _ := r.transferCriteria()
+	return s.Prefers(r.successorExcept(n.transfers.policy.InBackoff).Capacity)
 }
 
 // recordCapacityMove records a transfer to a node that can do more, and reports it to the others so
 // that the next leader observes the cooldown.
 func (n *raftNode) recordCapacityMove(term uint64) {
-	n.mu.Lock()
-	n.capacityMoves = n.capacityMoves.Add(election.CapacityMove{Term: term, At: time.Now()})
-	n.mu.Unlock()
+	n.transfers.capacityMoves.update(func(m *election.CapacityMoves) { *m = m.Add(election.CapacityMove{Term: term, At: time.Now()}) })
 	n.core.peers.pushReport()
 }
 
 // MoveCooldownEnd returns the end of the cooldown after a move to a better holder. Until then, held
 // addresses do not move for that reason again.
-func (n *Node) MoveCooldownEnd() time.Time {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.capacityMoves.CooldownEnd()
-}
+func (n *Node) MoveCooldownEnd() time.Time { return n.transfers.capacityMoves.load().CooldownEnd() }

@@ -72,7 +72,7 @@ func TestIneligibleLeader(t *testing.T) {
 		}
 		h := c.holder()
 		await(t, "three voters", 10*time.Second, c.members(3))
-		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].withRaft(c.nodes[h].core.Load()).successor().ID != "" })
+		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].withRaft().successor().ID != "" })
 		go func(n *testNode) { // what the daemon does
 			for {
 				changed := n.Changed()

@@ -34,7 +34,7 @@ func (n *raftNode) transferWithRaft(ctx context.Context, to, why string) error {
 	case <-n.core.peers.broadcastRelease(w):
 	case <-time.After(election.PromiseTime):
 	}
-	at, _ := n.addrOf(to)
+	at, _ := n.peers.addrOf(to)
 	// Ignore ctx: raft times the transfer out, and it must be over before standAgain.
 	err := n.core.await(context.WithoutCancel(ctx), n.core.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(at.String())))
 	if err == nil || n.core.raft.State() != raft.Leader || n.core.raft.CurrentTerm() != term {
@@ -74,7 +74,7 @@ func transferRelease(term uint64, to, why string) election.Release {
 // endLease ends the lease for a transfer, and waits until this node has stopped answering for the
 // address or the lease would have expired.
 func (n *raftNode) endLease(ctx context.Context, w election.Release) error {
-	n.setLastTransfer(w)
+	n.transfers.release.store(w)
 	until, ok := n.core.elector.BeginTransfer(w.Term)
 	if !ok {
 		return nil
@@ -101,7 +101,7 @@ func (n *raftNode) syncSuccessorLog(ctx context.Context, to string, term uint64)
 }
 
 // awaitLeader waits until the successor is known to lead in a later term.
-func (n *Node) awaitLeader(ctx context.Context, to string, term uint64) error {
+func (n *raftNode) awaitLeader(ctx context.Context, to string, term uint64) error {
 	ctx, cancel := n.whileRunning(ctx, 2*n.HeartbeatTimeout(), ErrNoLeader)
 	defer cancel()
 	var leader string
@@ -119,15 +119,9 @@ func (n *Node) awaitLeader(ctx context.Context, to string, term uint64) error {
 // standAgain starts a new election after a failed transfer: a released lease can not be regained in
 // the same term.
 func (n *raftNode) standAgain(term uint64) {
-	n.setLastTransfer(election.Release{})
+	n.transfers.release.store(election.Release{})
 	n.core.elector.OnRelease(election.Release{Term: term}, false)
 	if n.core.raft.State() == raft.Leader && n.core.raft.CurrentTerm() == term {
 		n.core.elector.StartElection()
 	}
-}
-
-func (n *Node) setLastTransfer(w election.Release) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.lastTransfer = w
 }

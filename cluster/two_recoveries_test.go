@@ -33,9 +33,11 @@ func TestTwoRecoveries(t *testing.T) {
 			}
 		}
 		c.start(0)
-		await(t, "one of the two to be left behind", 10*time.Second, func() bool { return c.nodes[0].staleReason() != "" || c.nodes[1].staleReason() != "" })
+		await(t, "one of the two to be left behind", 10*time.Second, func() bool {
+			return c.nodes[0].generation.staleReason() != "" || c.nodes[1].generation.staleReason() != ""
+		})
 		loser, winner := c.nodes[0], c.nodes[1]
-		if winner.staleReason() != "" {
+		if winner.generation.staleReason() != "" {
 			loser, winner = winner, loser
 		}
 		await(t, "the other one to hold", 10*time.Second, func() bool { return winner.Lease().Valid })
@@ -44,8 +46,8 @@ func TestTwoRecoveries(t *testing.T) {
 				t.Fatal("who was left behind has a lease")
 			}
 		}
-		if s := winner.Status(); winner.staleReason() != "" || s.Voters != 1 || s.Generation != 2 || len(entries(winner)) != 1 {
-			t.Errorf("who counts: %q, %d voters, generation %d, %d rules", winner.staleReason(), s.Voters, s.Generation, len(entries(winner)))
+		if s := winner.Status(); winner.generation.staleReason() != "" || s.Voters != 1 || s.Generation != 2 || len(entries(winner)) != 1 {
+			t.Errorf("who counts: %q, %d voters, generation %d, %d rules", winner.generation.staleReason(), s.Voters, s.Generation, len(entries(winner)))
 		}
 	})
 }

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"errors"
-
-	"pen/state"
 )
 
 // LoadUncommitted makes View return the state on this node's disk, treating the whole log as
@@ -14,7 +12,7 @@ import (
 // The committed state then replaces this view entirely. Until then nothing is committed, and this
 // node's proposals wait.
 func (n *Node) LoadUncommitted() error {
-	if n.isCaughtUp() {
+	if n.replica.isCaughtUp() {
 		return errors.New("already caught up")
 	}
 	m := newMachine()
@@ -33,15 +31,7 @@ func (n *Node) LoadUncommitted() error {
 	if len(v.Seed) == 0 {
 		return errors.New("no settings of the cluster are on this node's disk")
 	}
-	n.uncommitted.Store(v)
+	n.replica.uncommitted.Store(v)
 	n.changed.Send()
 	return nil
-}
-
-// view returns the committed state, or that of LoadUncommitted until this node has caught up.
-func (n *Node) view() *state.View {
-	if v := n.uncommitted.Load(); v != nil && !n.isCaughtUp() {
-		return v
-	}
-	return n.machine.View()
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 // LogWriter forwards raft's warnings to the log. A recurring warning is logged at once, and again
@@ -101,4 +103,9 @@ func (w *LogWriter) shouldLog(kind string, now time.Time, delay time.Duration) b
 	}
 	w.repeats[kind] = r
 	return shouldLog
+}
+
+// Logger returns a logger for raft and its stores that writes to w.
+func (w *LogWriter) Logger() hclog.Logger {
+	return hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: w, DisableTime: true})
 }

@@ -1,0 +1,163 @@
+package cluster
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pen/cluster/internal/ident"
+	"pen/cluster/internal/transport"
+	"pen/state"
+)
+
+// MemberStatus is what this node knows of a member.
+type MemberStatus struct {
+	ID       ident.ID       `json:"id"`
+	Name     string         `json:"name"`
+	Addr     netip.AddrPort `json:"addr"`
+	Role     string         `json:"role"` // voter, witness, learner, absent
+	Leader   bool           `json:"leader"`
+	Self     bool           `json:"self"`
+	Alive    bool           `json:"alive"`
+	Heard    time.Time      `json:"heard"` // when it last spoke to this node
+	Priority int            `json:"priority"`
+	Applied  uint64         `json:"applied"`
+	Lag      uint64         `json:"lag"` // entries behind the last that this node knows
+	Eligible bool           `json:"eligible"`
+	Why      string         `json:"why,omitempty"` // why not
+	// Capacity is how many addresses it could hold, drained or not. An eligible node with zero runs
+	// a version that does not report it.
+	Capacity int  `json:"capacity,omitempty"`
+	Drained  bool `json:"drained"`
+	// The following fields are from its report at Heard. Another node's claim to hold the address
+	// is believed only if it is alive, and leads or is in fallback: a killed node can not retract
+	// it.
+	Leased          bool          `json:"leased"`            // its lease is valid
+	Holding         bool          `json:"holding"`           // it answers for the address
+	HoldingSince    time.Time     `json:"holding_since"`     // when that last changed; zero: not told
+	Fallback        bool          `json:"fallback"`          // it does so without a quorum
+	Missing         string        `json:"missing,omitempty"` // see HolderStatus.Missing
+	Unreplicated    int           `json:"unreplicated"`      // clients that are not replicated yet
+	UnreplicatedAge time.Duration `json:"unreplicated_age_ns"`
+	Version         string        `json:"version"`
+	StateVersion    uint32        `json:"state_version"` // the newest state level that its program knows; zero: not told
+	Digest          uint64        `json:"digest"`        // of its configuration file
+	// Heartbeat differs from this node's while the configuration files do; the smallest applies.
+	Heartbeat time.Duration `json:"heartbeat_ns"`
+}
+
+// The values of MemberStatus.Role.
+const (
+	roleVoter   = "voter"
+	roleWitness = "witness"
+	roleLearner = "learner"
+	roleAbsent  = "absent" // listed or known, but not a member
+)
+
+// memberTable builds NodeStatus.Members.
+type memberTable struct {
+	status NodeStatus // all but the members and the counts of voters
+	self   peer
+	peers  *peerTable
+	view   *state.View
+}
+
+// rows returns raft's members, then the listed nodes that only gossip knows.
+func (t memberTable) rows(servers []raft.Server, gossip []transport.Member) (rows []MemberStatus) {
+	seen := map[ident.ID]transport.Member{}
+	for _, g := range gossip {
+		seen[g.ID] = g
+	}
+	for _, s := range servers {
+		rows = append(rows, t.member(s, seen[parseID(s.ID)]))
+	}
+	for _, g := range gossip {
+		if (g.Listed || g.Self) && !isMember(servers, g.ID) && !isReplaced(g, rows) {
+			rows = append(rows, t.absent(g))
+		}
+	}
+	for i := range rows {
+		if m, why := &rows[i], t.status.NotMemberReason; m.Self && why != "" {
+			m.Eligible, m.Capacity, m.Why = false, 0, why
+		}
+	}
+	return rows
+}
+
+// member describes a member of raft's configuration. g is what gossip knows of it, if anything.
+func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
+	id, p := parseID(s.ID), t.self
+	if id != t.status.Self {
+		p = t.peers.get(string(s.ID))
+	}
+	m := MemberStatus{
+		ID: id, Name: cmp.Or(p.hello.Name, g.Name), Addr: p.hello.Addr, Role: roleVoter, Leader: t.status.Leader == string(s.ID), Self: id == t.status.Self,
+		Alive: p.alive(), Heard: p.at, Priority: int(p.hello.Priority), Applied: p.Applied, Lag: max(t.status.Last, p.Applied) - p.Applied,
+		Drained: t.view.Drained(string(s.ID)), Version: g.Meta.Version, StateVersion: p.hello.StateVersion, Digest: g.Meta.Digest, Heartbeat: p.hello.Heartbeat,
+	}
+	if !m.Addr.IsValid() {
+		m.Addr, _ = netip.ParseAddrPort(string(s.Address))
+	}
+	switch {
+	case s.Suffrage != raft.Voter:
+		m.Role = roleLearner
+	case p.hello.Witness:
+		m.Role = roleWitness
+	}
+	m.setHolding(p)
+	switch {
+	case m.Drained:
+		m.Why = "drained"
+	case !m.Alive && t.peers.anyAlive(func(o peer) bool { return o.hello.Addr == m.Addr }):
+		m.Why = "another node is at its address: its disk was replaced"
+	case !m.Alive:
+		m.Why = "not heard of"
+	case p.Eligible:
+		m.Eligible = true
+	default:
+		m.Why = p.Why
+	}
+	return m
+}
+
+// setHolding fills in what the node has reported about the addresses, as far as it is believed.
+func (m *MemberStatus) setHolding(p peer) {
+	h := p.Holder.unpack(p.at)
+	m.Fallback = m.Alive && p.Fallback != nil
+	believed := m.Self || m.Alive && (m.Leader || m.Fallback)
+	if h.Holding && !believed {
+		h = HolderStatus{}
+	}
+	m.Leased, m.Holding, m.HoldingSince = p.Leased && believed, h.Holding, h.Since
+	m.Unreplicated, m.UnreplicatedAge = h.Unreplicated, h.UnreplicatedAge
+	if m.Alive {
+		m.Missing, m.Capacity = h.Missing, max(p.Capacity, 0)
+	}
+}
+
+// absent describes a node that is not a member.
+func (t memberTable) absent(g transport.Member) MemberStatus {
+	m := MemberStatus{
+		ID: g.ID, Name: g.Name, Addr: g.Addr, Role: roleAbsent, Self: g.Self, Alive: g.State == transport.Alive, Why: "not part of the cluster",
+		Priority: int(g.Priority), Heartbeat: g.Heartbeat, StateVersion: g.StateVersion, Version: g.Meta.Version, Digest: g.Meta.Digest,
+	}
+	if by := t.peers.get(g.ID.String()).RemovedBy; by != "" {
+		m.Why = removedBy(by)
+	}
+	return m
+}
+
+func isMember(servers []raft.Server, id ident.ID) bool {
+	return slices.ContainsFunc(servers, func(s raft.Server) bool { return parseID(s.ID) == id })
+}
+
+// isReplaced reports whether a member now has the address of the dead non-member g. That means that
+// g's disk was wiped, and its id will not return.
+func isReplaced(g transport.Member, members []MemberStatus) bool {
+	return g.State != transport.Alive && slices.ContainsFunc(members, func(m MemberStatus) bool {
+		return m.Role != roleAbsent && m.ID != g.ID && m.Addr == g.Addr
+	})
+}
