@@ -80,7 +80,7 @@ func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error
 	if n.cfg.BeforeTransfer != nil {
 		n.cfg.BeforeTransfer(ctx)
 	}
-	if err := n.transferWithRaft(ctx, to, why); err != nil {
+	if err := n.handOver(ctx, handover{to: to, why: why}); err != nil {
 		return explainTransferError(err, n.core.peers.connected(to))
 	}
 	return nil

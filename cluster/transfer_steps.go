@@ -12,63 +12,71 @@ import (
 	"pen/internal/wait"
 )
 
-// transferWithRaft runs the steps of a transfer, ending with raft's leadership transfer. why is the
-// reason to display. If raft is blocked on the disk, transferWithoutRaft is used instead.
-func (n *raftNode) transferWithRaft(ctx context.Context, to, why string) error {
-	term := n.core.raft.CurrentTerm()
-	// A successor that lacks an entry which others have loses the election, and raft's transfer
-	// checks only what was sent to it, not what has arrived.
-	n.core.blockProposals(true)
-	defer n.core.blockProposals(false)
-	if err := n.syncSuccessorLog(ctx, to, term); err != nil {
-		return err
+// handover is one transfer of the leadership, and with it the address.
+type handover struct {
+	to  string // the successor's id
+	why string // the reason to display; may be empty
+	// raftBlocked means that the local raft waits for its disk, and can take no part.
+	raftBlocked bool
+}
+
+// handOver carries out any transfer: the successor gets the whole log, this node's lease ends, and
+// only then are the others told to elect the successor.
+func (n *raftNode) handOver(ctx context.Context, h handover) error {
+	w := election.Release{Term: n.core.raft.CurrentTerm(), Successor: h.to, Why: election.ChangeTransfer}
+	if h.why != "" {
+		w.Why += ": " + h.why
 	}
-	w := transferRelease(term, to, why)
-	if err := n.endLease(ctx, w); err != nil {
-		// The release may have been sent; either way this term's lease is over.
-		n.standAgain(term)
-		return err
+	if !h.raftBlocked {
+		// A successor that lacks an entry which others have loses the election, and raft's transfer
+		// checks only what was sent to it, not what has arrived.
+		n.core.blockProposals(true)
+		defer n.core.blockProposals(false)
+		if err := n.syncSuccessorLog(ctx, h.to, w.Term); err != nil {
+			return err
+		}
 	}
+	switch err := n.endLease(ctx, w); {
+	case err != nil && h.raftBlocked:
+		return err // this node is stopping
+	case err != nil:
+		n.standAgain(w.Term) // the release may have been sent; either way this term's lease is over
+		return err
+	case h.raftBlocked:
+		n.electWithoutRaft(w)
+		return nil
+	}
+	return n.electWithRaft(ctx, w)
+}
+
+// electWithRaft sends the release message, and has raft transfer the leadership.
+func (n *raftNode) electWithRaft(ctx context.Context, w election.Release) error {
 	// The others must know before they are asked to vote.
 	select {
 	case <-n.core.peers.broadcastRelease(w):
 	case <-time.After(election.PromiseTime):
 	}
-	at, _ := n.peers.addrOf(to)
+	at, _ := n.peers.addrOf(w.Successor)
 	// Ignore ctx: raft times the transfer out, and it must be over before standAgain.
-	err := n.core.await(context.WithoutCancel(ctx), n.core.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(at.String())))
-	if err == nil || n.core.raft.State() != raft.Leader || n.core.raft.CurrentTerm() != term {
+	err := n.core.await(context.WithoutCancel(ctx), n.core.raft.LeadershipTransferToServer(raft.ServerID(w.Successor), raft.ServerAddress(at.String())))
+	if err == nil || n.core.raft.State() != raft.Leader || n.core.raft.CurrentTerm() != w.Term {
 		// Raft's success only means that this node no longer leads. Or the successor acted on the
 		// release message before raft's transfer reached it.
-		return n.awaitLeader(ctx, to, term)
+		return n.awaitLeader(ctx, w.Successor, w.Term)
 	}
-	n.standAgain(term)
+	n.standAgain(w.Term)
 	return err
 }
 
-// transferWithoutRaft transfers the leadership while the local raft is blocked on the disk. The
-// successor starts an election when it receives the release message, and wins without this node's
-// vote. This node sends nothing more in the term: if the successor failed, its heartbeats would
-// delay the next election. The local raft becomes a follower when the disk works again.
-func (n *raftNode) transferWithoutRaft(ctx context.Context, to, why string) error {
-	w := transferRelease(n.core.raft.CurrentTerm(), to, why)
-	if err := n.endLease(ctx, w); err != nil {
-		return err
-	}
+// electWithoutRaft only sends the release message. The successor starts an election when it
+// receives it, and wins without this node's vote. This node sends nothing more in the term: if the
+// successor failed, its heartbeats would delay the next election. The local raft becomes a follower
+// when the disk works again.
+func (n *raftNode) electWithoutRaft(w election.Release) {
 	n.core.elector.OnRelease(w, false)
 	n.core.trans.MuteTerm(w.Term)
 	n.core.peers.broadcastRelease(w)
 	n.changed.Send()
-	return nil
-}
-
-// transferRelease builds the release message for a transfer.
-func transferRelease(term uint64, to, why string) election.Release {
-	w := election.Release{Term: term, Successor: to, Why: election.ChangeTransfer}
-	if why != "" {
-		w.Why = election.ChangeTransfer + ": " + why
-	}
-	return w
 }
 
 // endLease ends the lease for a transfer, and waits until this node has stopped answering for the
