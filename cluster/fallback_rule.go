@@ -133,7 +133,7 @@ type Action uint8
 const (
 	ActWait    Action = iota // stand by
 	ActProbe                 // probe for the address: nothing else forbids a takeover
-	ActTake                  // take the address
+	ActAcquire               // take the address
 	ActKeep                  // keep the address; with a lease: keep it even if the lease expires
 	ActRelease               // release the address at once
 )
@@ -148,7 +148,7 @@ type Decision struct {
 	Why string
 	// ProbeInterval is how often to probe for the address, with ActProbe.
 	ProbeInterval time.Duration
-	// HoldTime is how long the address may be held without new evidence, with ActKeep and ActTake.
+	// HoldTime is how long the address may be held without new evidence, with ActKeep and ActAcquire.
 	HoldTime time.Duration
 }
 
@@ -259,7 +259,7 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 	case !e.Free || e.Silence < silence:
 		return Decision{Act: ActProbe, Why: "asking whether anybody has the address", ProbeInterval: every}
 	}
-	return Decision{Act: ActTake, Why: fmt.Sprintf("the other node is silent, %s answers, and nobody has the address", e.Name), HoldTime: e.holdTime(hb)}
+	return Decision{Act: ActAcquire, Why: fmt.Sprintf("the other node is silent, %s answers, and nobody has the address", e.Name), HoldTime: e.holdTime(hb)}
 }
 
 // decideAfterExit decides a takeover after the peer's process has exited. A release from the peer's
@@ -273,7 +273,7 @@ func (e Evidence) decideAfterExit(hb time.Duration) Decision {
 	case !e.Carrier:
 		return waitDecision("no carrier")
 	case e.AddressFree:
-		return Decision{Act: ActTake, Why: "the process of the other node has ended, and the address is free", HoldTime: e.holdTime(hb)}
+		return Decision{Act: ActAcquire, Why: "the process of the other node has ended, and the address is free", HoldTime: e.holdTime(hb)}
 	case e.MayHaveLease:
 		return waitDecision("the process of the other node has ended; waiting for the end of its lease")
 	case e.Claimed:
@@ -281,7 +281,7 @@ func (e Evidence) decideAfterExit(hb time.Duration) Decision {
 	case !e.Free:
 		return Decision{Act: ActProbe, Why: "asking whether anybody has the address", ProbeInterval: probeIntervalExited}
 	}
-	return Decision{Act: ActTake, Why: "the process of the other node has ended, and nobody has the address", HoldTime: e.holdTime(hb)}
+	return Decision{Act: ActAcquire, Why: "the process of the other node has ended, and nobody has the address", HoldTime: e.holdTime(hb)}
 }
 
 func (e Evidence) heardText(hb time.Duration) string {

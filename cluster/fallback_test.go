@@ -32,14 +32,14 @@ func TestFallback(t *testing.T) {
 		want Action
 		why  string
 	}{
-		{"challenger: all is as it should be", free, func(*Evidence) {}, ActTake, "silent"},
+		{"challenger: all is as it should be", free, func(*Evidence) {}, ActAcquire, "silent"},
 		{"challenger: heard a moment ago", free, func(e *Evidence) { e.Silence = 199 * ms }, ActWait, "heard by gossip"},
 		{"challenger: the address is asked for in time", free, func(e *Evidence) { e.Silence, e.Free = 200*ms, false }, ActProbe, "asking"},
 		{"challenger: also while raft still believes in the leader", free, func(e *Evidence) { e.Silence, e.Free, e.Leader = 200*ms, false, true }, ActProbe, "asking"},
 		{"challenger: not silent for long enough", free, func(e *Evidence) { e.Silence = 699 * ms }, ActProbe, "asking"},
 		{"challenger: a leader", free, func(e *Evidence) { e.Leader, e.Silence = true, 10*ms }, ActWait, "leader"},
 		{"challenger: never heard", free, func(e *Evidence) { e.Path, e.Silence = "", 29*time.Second }, ActWait, "never heard"},
-		{"challenger: never heard, later", free, func(e *Evidence) { e.Path, e.Silence = "", 30*time.Second }, ActTake, ""},
+		{"challenger: never heard, later", free, func(e *Evidence) { e.Path, e.Silence = "", 30*time.Second }, ActAcquire, ""},
 		{"challenger: never heard, second in rank", free, func(e *Evidence) { e.Path, e.Silence, e.Outranks = "", 30*time.Second, true }, ActWait, "31s"},
 		{"challenger: no gateway", free, func(e *Evidence) { e.Answers = false }, ActWait, "no answer of the gateway"},
 		{"challenger: the gateway has ceased to answer", free, func(e *Evidence) { e.Age = 500 * ms }, ActWait, "no answer of the gateway"},
@@ -52,19 +52,19 @@ func TestFallback(t *testing.T) {
 
 		{"no evidence: the other is of an earlier version", free, func(e *Evidence) { old(e); e.Silence-- }, ActWait, "not been silent for 3s"},
 		{"no evidence: asking then", free, func(e *Evidence) { old(e); e.Free = false }, ActProbe, ""},
-		{"no evidence: later", free, old, ActTake, ""},
+		{"no evidence: later", free, old, ActAcquire, ""},
 		{"no evidence: second in rank", free, func(e *Evidence) { old(e); e.Outranks = true }, ActWait, "4s"},
 		{"no evidence: nobody is asked", free, func(e *Evidence) { e.NotRequired = true }, ActWait, "3s"},
-		{"no evidence: nobody is asked, later", free, func(e *Evidence) { e.NotRequired, e.Answers, e.Silence = true, false, 3*time.Second }, ActTake, ""},
+		{"no evidence: nobody is asked, later", free, func(e *Evidence) { e.NotRequired, e.Answers, e.Silence = true, false, 3*time.Second }, ActAcquire, ""},
 
-		{"killed: its guard has spoken", ended, func(e *Evidence) { e.AddressFree = true }, ActTake, "ended"},
+		{"killed: its guard has spoken", ended, func(e *Evidence) { e.AddressFree = true }, ActAcquire, "ended"},
 		{"killed: its guard has spoken, but this node is drained", ended, func(e *Evidence) { e.AddressFree, e.Eligible = true, false }, ActWait, "eligible"},
 		{"killed with its guard: its lease stands", ended, func(e *Evidence) { e.MayHaveLease, e.Free = true, true }, ActWait, "end of its lease"},
 		{"killed with its guard: later", ended, func(*Evidence) {}, ActProbe, "asking"},
-		{"killed with its guard: nobody has it", ended, func(e *Evidence) { e.Free = true }, ActTake, "ended"},
+		{"killed with its guard: nobody has it", ended, func(e *Evidence) { e.Free = true }, ActAcquire, "ended"},
 		{"the port is closed by a packet filter", ended, func(e *Evidence) { e.Claimed = true }, ActWait, "claims"},
 		{"killed long ago, and no gateway", ended, func(e *Evidence) { e.AddressFree, e.ProcessEndedAge, e.Silence = true, 20*time.Second, 20*time.Second }, ActWait, "no answer of the gateway"},
-		{"killed long ago, and there is no router", ended, func(e *Evidence) { e.AddressFree, e.ProcessEndedAge, e.NoRouter = true, time.Hour, true }, ActTake, "ended"},
+		{"killed long ago, and there is no router", ended, func(e *Evidence) { e.AddressFree, e.ProcessEndedAge, e.NoRouter = true, time.Hour, true }, ActAcquire, "ended"},
 
 		{"lease: it would go on", kept, func(e *Evidence) { e.Holds, e.Silence = HoldsQuorum, 0 }, ActKeep, "lease"},
 		{"lease: it would not, without a gateway", kept, func(e *Evidence) { e.Holds, e.Answers = HoldsQuorum, false }, ActRelease, "gateway"},
@@ -110,7 +110,7 @@ func TestFallbackRightEndsFirst(t *testing.T) {
 		e.Holds, e.Age = HoldsIncumbent, 100*ms
 		d := DecideFallback(e, hb)
 		e.Holds, e.Age = HoldsNothing, 0
-		for e.Silence = 0; DecideFallback(e, hb).Act != ActTake; e.Silence += ms {
+		for e.Silence = 0; DecideFallback(e, hb).Act != ActAcquire; e.Silence += ms {
 		}
 		if d.Act != ActKeep || e.Silence-100*ms-d.HoldTime < fallbackMargin {
 			t.Errorf("heartbeat timeout %v: %v for %v, and taken after %v", hb, d.Act, d.HoldTime, e.Silence)

@@ -210,7 +210,7 @@ func (s *pairSim) look(i int, now time.Time) {
 			n.shut = false
 			n.SetFallback(false)
 		}
-	case d.Act == ActTake && n.SetFallback(true):
+	case d.Act == ActAcquire && n.SetFallback(true):
 		n.right, n.shut, n.looked, n.until = HoldsChallenger, true, now, now.Add(min(hb, d.HoldTime))
 	case d.Act == ActKeep && (n.right != HoldsQuorum || n.SetFallback(true)):
 		if n.right == HoldsQuorum {

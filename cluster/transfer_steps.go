@@ -40,7 +40,7 @@ func (n *raftNode) handOver(ctx context.Context, h handover) error {
 	case err != nil && h.raftBlocked:
 		return err // this node is stopping
 	case err != nil:
-		n.standAgain(w.Term) // the release may have been sent; either way this term's lease is over
+		n.restartElection(w.Term) // the release may have been sent; either way this term's lease is over
 		return err
 	case h.raftBlocked:
 		n.electWithoutRaft(w)
@@ -57,14 +57,14 @@ func (n *raftNode) electWithRaft(ctx context.Context, w election.Release) error 
 	case <-time.After(election.PromiseTime):
 	}
 	at, _ := n.peers.addrOf(w.Successor)
-	// Ignore ctx: raft times the transfer out, and it must be over before standAgain.
+	// Ignore ctx: raft times the transfer out, and it must be over before restartElection.
 	err := n.core.await(context.WithoutCancel(ctx), n.core.raft.LeadershipTransferToServer(raft.ServerID(w.Successor), raft.ServerAddress(at.String())))
 	if err == nil || n.core.raft.State() != raft.Leader || n.core.raft.CurrentTerm() != w.Term {
 		// Raft's success only means that this node no longer leads. Or the successor acted on the
 		// release message before raft's transfer reached it.
 		return n.awaitLeader(ctx, w.Successor, w.Term)
 	}
-	n.standAgain(w.Term)
+	n.restartElection(w.Term)
 	return err
 }
 
@@ -124,9 +124,9 @@ func (n *raftNode) awaitLeader(ctx context.Context, to string, term uint64) erro
 	return err
 }
 
-// standAgain starts a new election after a failed transfer: a released lease can not be regained in
-// the same term.
-func (n *raftNode) standAgain(term uint64) {
+// restartElection starts a new election after a failed transfer: a released lease can not be
+// regained in the same term.
+func (n *raftNode) restartElection(term uint64) {
 	n.transfers.release.store(election.Release{})
 	n.core.elector.OnRelease(election.Release{Term: term}, false)
 	if n.core.raft.State() == raft.Leader && n.core.raft.CurrentTerm() == term {

@@ -15,7 +15,7 @@ import (
 func (m *member) mayHold() bool {
 	// Report eligibility here too: with stale information the leader's loop would transfer the
 	// address away for a reason that no longer holds.
-	if !m.reportEligibility() && !m.readiness().MayTake(m.node.HasBetterHolder(), m.node.HasPossibleHolder()) {
+	if !m.reportEligibility() && !m.readiness().MayAcquire(m.node.HasBetterHolder(), m.node.HasPossibleHolder()) {
 		return false
 	}
 	return !m.node.View().Drained(m.node.ID())
@@ -33,7 +33,7 @@ func (m *member) sharesClients() bool {
 // nodes, see holder.RoleKeeper. Metrics and commands read the role when they are asked.
 func (m *member) roleChanged(before, now holder.Role) {
 	switch {
-	case now.State == holder.Taking:
+	case now.State == holder.Acquiring:
 		m.log.Info("taking the addresses", "term", now.Term)
 	case now.State == holder.Idle && !before.Since.IsZero():
 		m.log.Info("the addresses are not held any more", "term", now.Term, "held", time.Since(before.Since).Round(time.Millisecond))
@@ -46,10 +46,10 @@ func (m *member) roleChanged(before, now holder.Role) {
 	m.roleChange.Send()
 }
 
-// role returns this node's current role. It first moves from Taking to Holding if the kernel has
+// role returns this node's current role. It first moves from Acquiring to Holding if the kernel has
 // the addresses by now.
 func (m *member) role() holder.Role {
-	if r := m.roles.Role(); r.State == holder.Taking && m.vip.State().Held {
+	if r := m.roles.Role(); r.State == holder.Acquiring && m.vip.State().Held {
 		m.roles.Handle(holder.AddressesUp, r.Term)
 	}
 	return m.roles.Role()

@@ -13,7 +13,7 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 	have, usual := f.state.View(), state.Defaults()
 	usual.Hash = state.HashOn // of clusters, at the first level
 	fresh := len(have.Seed) == 0
-	unsettled := fresh || f.node.ready() != nil // see applyNewServiceLimits
+	levelMayRise := fresh || f.node.ready() != nil // see applyNewServiceLimits
 	hasOldDefault := func(v *state.View, s state.Set) bool {
 		service := v.Service(s.Service)
 		return service != nil && service.Get(s.Option) == usual.Get(s.Option)
@@ -32,13 +32,13 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 			ops = append(ops, asked)
 		}
 		hash := state.Set{Service: s.Name, Option: state.OptHash, Value: s.Get(state.OptHash)}
-		if unsettled && !f.supportsSetting(hash) {
+		if levelMayRise && !f.supportsSetting(hash) {
 			hash.Value = usual.Get(hash.Option)
 			ops = append(ops, hash)
 		}
 		for i := range s.Servers {
 			named := state.SetServer{Service: s.Name, Index: i, Fields: state.FieldName, Server: state.Server{Name: s.Servers[i].Name}}
-			if unsettled && named.Server.Name != "" && !f.supportsSetting(named) {
+			if levelMayRise && named.Server.Name != "" && !f.supportsSetting(named) {
 				named.Server.Name = ""
 				ops = append(ops, named)
 			}

@@ -53,7 +53,7 @@ func (m *Monitor[K]) startPolled(w *watch[K]) bool {
 	x, err := w.now.Check.begin(w.now.Server)
 	switch {
 	case err != nil:
-		m.conclude(w, err)
+		m.finishCheck(w, err)
 		m.wake.Send()
 		return true
 	case x == nil:
@@ -124,15 +124,15 @@ func (m *Monitor[K]) advancePolled() {
 			continue
 		}
 		c.finish(err)
-		m.conclude(c.watch, err)
+		m.finishCheck(c.watch, err)
 	}
 	clear(p.all[len(left):])
 	p.all = left
 }
 
-// conclude evaluates and reports a result. Reporting a change of status may block, so that gets its
-// own goroutine.
-func (m *Monitor[K]) conclude(w *watch[K], err error) {
+// finishCheck evaluates and reports a result. Reporting a change of status may block, so that gets
+// its own goroutine.
+func (m *Monitor[K]) finishCheck(w *watch[K], err error) {
 	r, counts := m.evaluate(w, err)
 	if counts && r.Changed {
 		m.checks.Go(func() {

@@ -81,7 +81,7 @@ func (r Readiness) IneligibleReason() string {
 	return r.Impaired
 }
 
-// MayTake reports whether this node, drained or not, may take addresses once it has the lease.
+// MayAcquire reports whether this node, drained or not, may take addresses once it has the lease.
 // outdone says that there is a better holder, peers that another possible holder is alive.
 //
 // Degraded service is better than none: a node with a failed disk serves although it can not
@@ -89,7 +89,7 @@ func (r Readiness) IneligibleReason() string {
 // After a carrier flap the hold-down is skipped only if there are no peers. If there are, even ones
 // in hold-down themselves, the node waits: otherwise a faulty switch would make the address follow
 // its flapping ports.
-func (r Readiness) MayTake(outdone, peers bool) bool {
+func (r Readiness) MayAcquire(outdone, peers bool) bool {
 	if !peers {
 		r.Address.Problems = slices.DeleteFunc(slices.Clone(r.Address.Problems), func(o vip.AddressProblem) bool { return o.Flapping })
 	}

@@ -52,7 +52,7 @@ func TestCapacity(t *testing.T) {
 }
 
 // Of two evils the smaller one: some faults do not count where nobody else is.
-func TestMayTakeWhereNobodyElseCan(t *testing.T) {
+func TestMayAcquireWhereNobodyElseCan(t *testing.T) {
 	sick := Readiness{Role: Role{State: Standby}, Addresses: 2, Disk: errors.New("disk: a sync takes 3 s")}
 	half := Readiness{Role: Role{State: Standby}, Addresses: 2, Address: shut("no carrier on eth1", 1)}
 	shaky := Readiness{Role: Role{State: Standby}, Addresses: 2, Address: shut("lost 2 times", 2)}
@@ -75,7 +75,7 @@ func TestMayTakeWhereNobodyElseCan(t *testing.T) {
 		{"a carrier that flaps, and nobody is there", shaky, false, false, true},
 		{"no carrier, and nobody is there", dark, false, false, false},
 	} {
-		if got := c.r.MayTake(c.outdone, c.peers); got != c.want {
+		if got := c.r.MayAcquire(c.outdone, c.peers); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}
 	}

@@ -257,7 +257,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	e.Claimed = addrClaimed(e, state, net, now, f.heartbeat)
 	d := cluster.DecideFallback(e, f.heartbeat)
-	useDisk := f.holding == cluster.HoldsNothing && !eligible && f.wouldTakeIfEligible(e)
+	useDisk := f.holding == cluster.HoldsNothing && !eligible && f.wouldAcquireIfEligible(e)
 	f.act(now, l, e, d, newest)
 	f.unblockVotes(now, l, state)
 	right, grant, since := f.holding, f.grant, f.since
@@ -312,12 +312,12 @@ func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 	return g
 }
 
-// wouldTakeIfEligible reports whether this node would probe for or take the address if it were
+// wouldAcquireIfEligible reports whether this node would probe for or take the address if it were
 // eligible.
-func (f *Fallback) wouldTakeIfEligible(e cluster.Evidence) bool {
+func (f *Fallback) wouldAcquireIfEligible(e cluster.Evidence) bool {
 	e.Eligible = true
 	action := cluster.DecideFallback(e, f.heartbeat).Act
-	return e.Holds == cluster.HoldsNothing && (action == cluster.ActProbe || action == cluster.ActTake)
+	return e.Holds == cluster.HoldsNothing && (action == cluster.ActProbe || action == cluster.ActAcquire)
 }
 
 // claimValid is how long another machine's claim of the address counts as evidence.
@@ -346,7 +346,7 @@ func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d clu
 		f.holding, f.term, f.confirmed, f.holdTime = cluster.HoldsQuorum, l.Term, now, d.HoldTime
 	case d.Act == cluster.ActKeep:
 		f.extend(now)
-	case d.Act == cluster.ActTake:
+	case d.Act == cluster.ActAcquire:
 		f.startGrant(now, cluster.HoldsChallenger, newest, d.HoldTime)
 	case d.Act == cluster.ActRelease && f.holding != cluster.HoldsNothing:
 		f.holding = cluster.HoldsNothing

@@ -19,13 +19,13 @@ type State uint8
 
 // The states. A node starts in Joining.
 const (
-	Joining State = iota // it does not know the settings of the cluster
-	Idle                 // it holds nothing, and has not checked its eligibility yet
-	Standby              // it could hold the addresses
-	Fault                // it could not
-	Taking               // its term has begun, and the kernel does not have the addresses yet
-	Holding              // they are here
-	Leaving              // it is releasing the addresses and connections
+	Joining   State = iota // it does not know the settings of the cluster
+	Idle                   // it holds nothing, and has not checked its eligibility yet
+	Standby                // it could hold the addresses
+	Fault                  // it could not
+	Acquiring              // its term has begun, and the kernel does not have the addresses yet
+	Holding                // they are here
+	Leaving                // it is releasing the addresses and connections
 )
 
 // Event is what may change the role of a node.
@@ -48,10 +48,10 @@ var transitions = map[Event]map[State]State{
 	SettingsKnown:    {Joining: Idle},
 	BecameEligible:   {Idle: Standby, Fault: Standby},
 	BecameIneligible: {Idle: Fault, Standby: Fault},
-	TermBegan:        {Idle: Taking, Standby: Taking, Fault: Taking},
-	AddressesUp:      {Taking: Holding},
-	TermEnding:       {Taking: Leaving, Holding: Leaving},
-	TermEnded:        {Taking: Idle, Holding: Idle, Leaving: Idle},
+	TermBegan:        {Idle: Acquiring, Standby: Acquiring, Fault: Acquiring},
+	AddressesUp:      {Acquiring: Holding},
+	TermEnding:       {Acquiring: Leaving, Holding: Leaving},
+	TermEnded:        {Acquiring: Idle, Holding: Idle, Leaving: Idle},
 	Stop:             {Fault: Standby},
 }
 
@@ -83,12 +83,12 @@ func (r Role) Next(e Event, term uint64, at time.Time) Role {
 func (s State) KnowsSettings() bool { return s != Joining }
 
 // Holds reports whether the addresses are this node's, or about to be.
-func (s State) Holds() bool { return s == Taking || s == Holding }
+func (s State) Holds() bool { return s == Acquiring || s == Holding }
 
 // String returns the state's name for the `notify` program; empty: the state is not notified.
 func (s State) String() string {
 	switch s {
-	case Taking, Holding:
+	case Acquiring, Holding:
 		return "holder"
 	case Standby:
 		return "standby"

@@ -16,10 +16,10 @@ func TestRole(t *testing.T) {
 	}{
 		//                   settings  able     unable   began    up       ending   ended    stop
 		{Joining, "", []State{Idle, Joining, Joining, Joining, Joining, Joining, Joining, Joining}},
-		{Idle, "", []State{Idle, Standby, Fault, Taking, Idle, Idle, Idle, Idle}},
-		{Standby, "standby", []State{Standby, Standby, Fault, Taking, Standby, Standby, Standby, Standby}},
-		{Fault, "fault", []State{Fault, Standby, Fault, Taking, Fault, Fault, Fault, Standby}},
-		{Taking, "holder", []State{Taking, Taking, Taking, Taking, Holding, Leaving, Idle, Taking}},
+		{Idle, "", []State{Idle, Standby, Fault, Acquiring, Idle, Idle, Idle, Idle}},
+		{Standby, "standby", []State{Standby, Standby, Fault, Acquiring, Standby, Standby, Standby, Standby}},
+		{Fault, "fault", []State{Fault, Standby, Fault, Acquiring, Fault, Fault, Fault, Standby}},
+		{Acquiring, "holder", []State{Acquiring, Acquiring, Acquiring, Acquiring, Holding, Leaving, Idle, Acquiring}},
 		{Holding, "holder", []State{Holding, Holding, Holding, Holding, Holding, Leaving, Idle, Holding}},
 		{Leaving, "", []State{Leaving, Leaving, Leaving, Leaving, Leaving, Leaving, Idle, Leaving}},
 	} {

@@ -27,12 +27,12 @@ func (e *Elector) poll(ctx context.Context) {
 	e.mu.Lock()
 	term := r.CurrentTerm()
 	// The old leader's TimeoutNow may have made this node a candidate already.
-	stand := e.State.endPoll(time.Now(), yes) && r.State() == raft.Follower
-	if stand {
+	campaign := e.State.endPoll(time.Now(), yes) && r.State() == raft.Follower
+	if campaign {
 		e.recordCandidacy(term)
 	}
 	e.mu.Unlock()
-	if stand {
+	if campaign {
 		e.log.Debug("standing for leader", "term", term+1)
 		e.StartElection()
 	}

@@ -27,9 +27,9 @@ func (p *preVotes) grant(now time.Time, to string) bool {
 	return true
 }
 
-// stand reports whether this node may become a candidate now, and if so records it. If two nodes
-// have granted each other a pre-vote, the one with precedence proceeds.
-func (p *preVotes) stand(now time.Time, hasPrecedence bool) bool {
+// tryCandidacy reports whether this node may become a candidate now, and if so records it. If two
+// nodes have granted each other a pre-vote, the one with precedence proceeds.
+func (p *preVotes) tryCandidacy(now time.Time, hasPrecedence bool) bool {
 	if now.Before(p.grantedUntil) && !hasPrecedence {
 		return false
 	}
@@ -55,5 +55,5 @@ func (e *Elector) acceptPreVote() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	rival := e.State.preVotes.grantedTo
-	return e.State.preVotes.stand(time.Now(), !e.outranksLocked(rival, e.State.peers[rival].rank))
+	return e.State.preVotes.tryCandidacy(time.Now(), !e.outranksLocked(rival, e.State.peers[rival].rank))
 }

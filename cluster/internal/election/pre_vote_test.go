@@ -30,7 +30,7 @@ func TestCrossingPreVotesLeaveOneCandidate(t *testing.T) {
 	now := time.Now()
 	a.grant(now, "b")
 	b.grant(now, "a")
-	if better, worse := a.stand(now, true), b.stand(now, false); !better || worse {
+	if better, worse := a.tryCandidacy(now, true), b.tryCandidacy(now, false); !better || worse {
 		t.Errorf("the better one stands: %v, the worse one: %v", better, worse)
 	}
 }

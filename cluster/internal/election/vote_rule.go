@@ -179,7 +179,7 @@ func (e *State) endPoll(now time.Time, yes bool) bool {
 	e.polling = false
 	// Check the election timer again: the leader may have been heard during the poll.
 	earliest := later(later(e.silenceStart.Add(e.HB), e.voteAllowedAt()), e.promisedUntil)
-	if yes && !now.Before(earliest) && e.preVotes.stand(now, false) {
+	if yes && !now.Before(earliest) && e.preVotes.tryCandidacy(now, false) {
 		e.silenceStart = now
 		return true
 	}
