@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// settle is how long memory is given to come to rest before it is measured.
-const settle = 300 * time.Millisecond
+// restTime is how long memory is given to come to rest before it is measured.
+const restTime = 300 * time.Millisecond
 
 // idle measures what a proxy takes for connections that do nothing. What it
 // takes once and for all, with the first few connections, is not counted: a
@@ -31,7 +31,7 @@ func (s *setup) idle(ctx context.Context, conns int, p *contestant, secure bool)
 	if _, err := st.run(warm); err != nil {
 		return nil, err
 	}
-	time.Sleep(settle)
+	time.Sleep(restTime)
 	before, err := usageOf(st.pids())
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (s *setup) idle(ctx context.Context, conns int, p *contestant, secure bool)
 		if done.Error != "" {
 			return errors.New(done.Error)
 		}
-		time.Sleep(settle)
+		time.Sleep(restTime)
 		after, err = usageOf(st.pids())
 		return err
 	})

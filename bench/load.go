@@ -133,15 +133,15 @@ func (l *load) until(ctx context.Context, end time.Time) error {
 		for _, ev := range events {
 			l.serve(int(ev.Fd))
 		}
-		if err := l.mend(); err != nil {
+		if err := l.reopenFailed(); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// mend opens what has failed anew.
-func (l *load) mend() error {
+// reopenFailed opens what has failed anew.
+func (l *load) reopenFailed() error {
 	if l.done.Failures > maxFailures {
 		return fmt.Errorf("gave up after %d failures, the first: %s", l.done.Failures, l.done.First)
 	}

@@ -21,7 +21,7 @@ func fillStickTable(socket string, size int) error {
 			commands = append(commands, fmt.Sprintf("set table bench key %s data.server_id %d",
 				clientAddr(firstKnown, uint32(i)), i%len(serverAddrs)+1))
 		}
-		answer, err := tell(socket, strings.Join(commands, "; "))
+		answer, err := askSocket(socket, strings.Join(commands, "; "))
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func fillStickTable(socket string, size int) error {
 // checkStickTable may find one more than size: the client that tried whether
 // haproxy answers.
 func checkStickTable(socket string, size int) error {
-	answer, err := tell(socket, "show table")
+	answer, err := askSocket(socket, "show table")
 	if err != nil {
 		return err
 	}
@@ -52,8 +52,8 @@ func entriesUsed(answer string) (int, error) {
 	return strconv.Atoi(used)
 }
 
-// tell sends one line and returns what comes back.
-func tell(socket, line string) (string, error) {
+// askSocket sends one line and returns what comes back.
+func askSocket(socket, line string) (string, error) {
 	c, err := net.Dial("unix", socket)
 	if err != nil {
 		return "", err

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestCommitsAreTold: a follower hears at once that its change was committed. Raft alone
-// would tell it after half of the heartbeat timeout, which is longer than Propose waits.
-func TestCommitsAreTold(t *testing.T) {
+// TestFollowersLearnOfCommitsAtOnce: a follower hears at once that its change was committed. Raft
+// alone would tell it after half of the heartbeat timeout, which is longer than Propose waits.
+func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.hb = 6 * time.Second

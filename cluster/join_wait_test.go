@@ -32,9 +32,9 @@ func TestWaitsFor(t *testing.T) {
 	}
 }
 
-// TestWaitingIsTold: a node that is alone, and one that the others do not list, say so in
+// TestWaitingIsReported: a node that is alone, and one that the others do not list, say so in
 // the log and in their status, until they take part.
-func TestWaitingIsTold(t *testing.T) {
+func TestWaitingIsReported(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	var log lockedBuffer

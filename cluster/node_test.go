@@ -36,12 +36,12 @@ type testCluster struct {
 	nodes []*testNode
 	hb    time.Duration
 
-	preempt  time.Duration
-	log      *slog.Logger // of all nodes, if set
-	answer   func(context.Context, string) ([]byte, error)
-	settling func(context.Context, *Node)                       // what a node does before it transfers the address, if set
-	opened   func(i int, n *Node)                               // sees each node before it runs, if set
-	between  func(i int, s transport.Streams) transport.Streams // what goes between the nodes and the network, if set
+	preempt        time.Duration
+	log            *slog.Logger // of all nodes, if set
+	answer         func(context.Context, string) ([]byte, error)
+	beforeTransfer func(context.Context, *Node)                       // what a node does before it transfers the address, if set
+	opened         func(i int, n *Node)                               // sees each node before it runs, if set
+	between        func(i int, s transport.Streams) transport.Streams // what goes between the nodes and the network, if set
 }
 
 type testNode struct {
@@ -119,8 +119,8 @@ func (c *testCluster) start(i int) *testNode {
 		Dir: c.path(i), HeartbeatTimeout: c.hb, Preempt: c.preempt, Log: log, AnswerQuery: c.answer, network: c.lan,
 	}
 	var n *Node
-	if c.settling != nil {
-		cfg.BeforeTransfer = func(ctx context.Context) { c.settling(ctx, n) }
+	if c.beforeTransfer != nil {
+		cfg.BeforeTransfer = func(ctx context.Context) { c.beforeTransfer(ctx, n) }
 	}
 	n, err := Open(cfg)
 	if err != nil {
@@ -452,11 +452,11 @@ func TestTransfer(t *testing.T) {
 
 // What a node proposes before it transfers the address is known to the successor when
 // it leads, whichever node was asked.
-func TestTransferSettles(t *testing.T) {
+func TestProposalsBeforeATransferReachTheSuccessor(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		var said atomic.Int64
-		c.settling = func(ctx context.Context, n *Node) {
+		c.beforeTransfer = func(ctx context.Context, n *Node) {
 			if _, err := n.Propose(ctx, permit(int(said.Add(1)))); err != nil {
 				t.Error(err)
 			}

@@ -11,9 +11,9 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// told waits until every living node shows a last move to that one, for that
+// awaitLastMove waits until every living node shows a last move to that one, for that
 // reason, in the same term.
-func (c *testCluster) told(to int, reason string) {
+func (c *testCluster) awaitLastMove(to int, reason string) {
 	c.t.Helper()
 	id := c.nodes[to].ID()
 	defer func() {
@@ -46,7 +46,7 @@ func TestReasons(t *testing.T) {
 		c := newTestCluster(t, 3)
 		for i := range 3 {
 			c.start(i)
-			c.obey(i)
+			c.releaseOnRequest(i)
 		}
 		h := c.holder()
 		await(t, "three voters", 10*time.Second, c.members(3))
@@ -63,7 +63,7 @@ func TestReasons(t *testing.T) {
 		if err := c.nodes[h].Transfer(t.Context(), fmt.Sprint("lb", to)); err != nil {
 			t.Fatal(err)
 		}
-		c.told(to, election.ChangeTransfer)
+		c.awaitLastMove(to, election.ChangeTransfer)
 		s := c.nodes[(h+2)%3].Status()
 		if s.LeaderChanges != 1 || s.Since.Before(first.Since) || s.Since.IsZero() || s.LastChange.From != first.Self.String() {
 			t.Errorf("%d moves, since %v, last %+v", s.LeaderChanges, s.Since, s.LastChange)
@@ -73,7 +73,7 @@ func TestReasons(t *testing.T) {
 			t.Fatal(err)
 		}
 		await(t, "the drained holder to give up", 5*time.Second, func() bool { return !c.nodes[to].Lease().Valid && c.holder() != to })
-		c.told(c.holder(), election.ChangeTransfer+": drained")
+		c.awaitLastMove(c.holder(), election.ChangeTransfer+": drained")
 		if err := c.nodes[h].Undrain(t.Context(), "ann", fmt.Sprint("lb", to)); err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func TestReasons(t *testing.T) {
 		h = c.holder()
 		c.kill(h)
 		h2 := c.holder()
-		c.told(h2, election.ChangeDead)
+		c.awaitLastMove(h2, election.ChangeDead)
 	})
 }
 
@@ -131,7 +131,7 @@ func TestStop(t *testing.T) {
 		t.Logf("released and stopped to new lease: %v", leased.Sub(start))
 		c.nodes[h] = nil
 		next := c.holder()
-		c.told(next, election.ChangeReleased)
+		c.awaitLastMove(next, election.ChangeReleased)
 		if err := <-n.done; err != nil {
 			t.Error(err)
 		}

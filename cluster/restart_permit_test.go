@@ -19,7 +19,7 @@ func TestRestartPermits(t *testing.T) {
 		for _, n := range all {
 			<-n.Joined()
 		}
-		c.settle(all[0])
+		c.proposeFirstSettings(all[0])
 		refused := func(n *testNode, want string) {
 			t.Helper()
 			if err := n.RequestRestartPermit(t.Context()); err == nil || !strings.Contains(err.Error(), want) {

@@ -76,11 +76,11 @@ type simFSM struct{}
 // slowStore is a log on a slow disk.
 type slowStore struct {
 	raft.LogStore
-	takes time.Duration
+	delay time.Duration
 }
 
 func (s *slowStore) StoreLogs(l []*raft.Log) error {
-	time.Sleep(s.takes)
+	time.Sleep(s.delay)
 	return s.LogStore.StoreLogs(l)
 }
 func (s *slowStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }

@@ -126,11 +126,11 @@ func TestSimTimeoutsCalm(t *testing.T) {
 // one takes the address, whichever of them is reloaded before and after that.
 func TestPairTimeouts(t *testing.T) {
 	times := []time.Duration{200 * ms, time.Second}
-	for _, told := range times {
-		for _, toldOther := range times {
+	for _, first := range times {
+		for _, firstOther := range times {
 			for _, then := range times {
 				for _, thenOther := range times {
-					t.Run(fmt.Sprint(told, toldOther, then, thenOther), func(t *testing.T) {
+					t.Run(fmt.Sprint(first, firstOther, then, thenOther), func(t *testing.T) {
 						t.Parallel()
 						pairOf(t, 1, func(t *testing.T, s *pairSim) {
 							h := s.holder()
@@ -139,9 +139,9 @@ func TestPairTimeouts(t *testing.T) {
 								s.nodes[i].core.elector.SetTimeout(hb)
 								s.nodes[i].core.peers.pushReport()
 							}
-							set(o, toldOther)
+							set(o, firstOther)
 							s.run(time.Second)
-							set(h, told)
+							set(h, first)
 							s.run(time.Second)
 							s.held, s.overlap, s.both = 0, 0, 0
 							s.cut(true, [2]int{h, o}, [2]int{o, h}, [2]int{h, gatewayPlace}, [2]int{gatewayPlace, h})

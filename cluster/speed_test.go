@@ -10,8 +10,8 @@ import (
 // Rounds: at least so many, as a median of a few says little.
 const speedRounds = 25
 
-// obey does what a daemon does whose holder lets go at once.
-func (c *testCluster) obey(i int) {
+// releaseOnRequest does what a daemon does whose holder lets go at once.
+func (c *testCluster) releaseOnRequest(i int) {
 	n := c.nodes[i].Node
 	go func() {
 		for {
@@ -75,7 +75,7 @@ func (c *testCluster) fresh() {
 	}
 	for i := range c.nodes {
 		c.start(i)
-		c.obey(i)
+		c.releaseOnRequest(i)
 	}
 	c.holder()
 	await(c.t, "three voters", 10*time.Second, c.members(3))

@@ -48,7 +48,7 @@ func TestLevelWaitsForTheOperator(t *testing.T) {
 		a, b := c.start(0), c.start(1)
 		<-a.Joined()
 		<-b.Joined()
-		c.settle(a)
+		c.proposeFirstSettings(a)
 		r, err := a.Propose(t.Context(), state.Command{Ops: []state.Op{state.SetLevel{Level: state.NewestLevel - 1}}})
 		if err = errors.Join(err, r.Err); err != nil {
 			t.Fatal(err)

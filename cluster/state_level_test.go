@@ -39,7 +39,7 @@ func TestLevelThatAllKnow(t *testing.T) {
 	}
 }
 
-func TestNodesOfOneNameAreTold(t *testing.T) {
+func TestNodesOfOneNameAreDistinguished(t *testing.T) {
 	at := func(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
 	_, waits := commonLevel(disambiguate([]peerVersion{
 		{name: "vm", heard: true, knows: 1, at: at("10.0.0.12:7951")},
@@ -58,8 +58,8 @@ func TestNodesOfOneNameAreTold(t *testing.T) {
 	}
 }
 
-// settle gives a cluster its first settings.
-func (c *testCluster) settle(n *testNode) {
+// proposeFirstSettings gives a cluster its first settings.
+func (c *testCluster) proposeFirstSettings(n *testNode) {
 	c.t.Helper()
 	seed, err := state.Command{}.Append(nil)
 	if err != nil {
@@ -77,7 +77,7 @@ func TestLevelRisesWhenAllAreThere(t *testing.T) {
 		a, b := c.start(0), c.start(1)
 		<-a.Joined()
 		<-b.Joined()
-		c.settle(a)
+		c.proposeFirstSettings(a)
 		time.Sleep(2 * reportInterval)
 		if s := a.Status().Level; s.Now != 1 || len(s.Waits) != 1 || !strings.Contains(s.Waits[0], "is not heard of") {
 			t.Errorf("while one is away: got %+v", s)

@@ -72,7 +72,7 @@ type plane struct {
 // planes runs a test on both.
 func planes(t *testing.T, servers func(t *testing.T) []string, test func(t *testing.T, p plane)) {
 	t.Run("loops", func(t *testing.T) {
-		s := newStand(t, Options{Loops: 2}, servers(t)...)
+		s := newTestProxy(t, Options{Loops: 2}, servers(t)...)
 		w := &seen{t: t}
 		s.SetHooks(Hooks{OnClose: w.visit})
 		test(t, plane{
@@ -81,7 +81,7 @@ func planes(t *testing.T, servers func(t *testing.T) []string, test func(t *test
 		})
 	})
 	t.Run("goroutines", func(t *testing.T) {
-		s := newNetStand(t, servers(t)...)
+		s := newNetTestProxy(t, servers(t)...)
 		w := &seen{t: t}
 		s.engine.hooks.Store(&Hooks{OnClose: w.visit})
 		test(t, plane{
@@ -92,7 +92,7 @@ func planes(t *testing.T, servers func(t *testing.T) []string, test func(t *test
 	})
 }
 
-func TestVisitsTellHowTheyEnded(t *testing.T) {
+func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
@@ -160,7 +160,7 @@ func TestVisitsTellHowTheyEnded(t *testing.T) {
 	})
 }
 
-func TestVisitsTellWhyThereWasNoServer(t *testing.T) {
+func TestAccessRecordsShowWhyThereWasNoServer(t *testing.T) {
 	servers := func(t *testing.T) []string { return []string{refusing(t), refusing(t)} }
 	planes(t, servers, func(t *testing.T, p plane) {
 		p.dial()
@@ -180,7 +180,7 @@ func TestVisitsTellWhyThereWasNoServer(t *testing.T) {
 	})
 }
 
-func TestVisitsTellOfFailoverAndLimits(t *testing.T) {
+func TestAccessRecordsShowFailoverAndLimits(t *testing.T) {
 	servers := func(t *testing.T) []string { return []string{backend(t, loopback, echo), refusing(t)} }
 	planes(t, servers, func(t *testing.T, p plane) {
 		c := p.dial()
@@ -215,7 +215,7 @@ func TestFlowsAreVisits(t *testing.T) {
 	}
 }
 
-func TestVisitsTellOfTLS(t *testing.T) {
+func TestAccessRecordsShowTLS(t *testing.T) {
 	s := newSafe(t, Options{}, backend(t, loopback, echo))
 	w := &seen{t: t}
 	s.SetHooks(Hooks{OnClose: w.visit, OnRequest: w.request})
@@ -241,8 +241,8 @@ func TestVisitsTellOfTLS(t *testing.T) {
 
 // What a client sends is told in the pieces in which it is read, also when it comes
 // with the handshake, and when there is so much that it would not be looked at.
-func TestRequestsAreToldAsTheyAreRead(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+func TestRequestsAreReportedAsTheyAreRead(t *testing.T) {
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	w := &seen{t: t}
 	s.SetHooks(Hooks{OnRequest: w.request})
 	c := s.dial()
@@ -278,8 +278,8 @@ func TestRequestsAreToldAsTheyAreRead(t *testing.T) {
 }
 
 // Somebody who is told costs the loops no memory for each connection.
-func TestTellingAllocatesNothing(t *testing.T) {
-	s := newStand(t, Options{Loops: 1}, backend(t, loopback, echo))
+func TestHooksAllocateNothing(t *testing.T) {
+	s := newTestProxy(t, Options{Loops: 1}, backend(t, loopback, echo))
 	s.SetHooks(Hooks{OnClose: func(*AccessRecord) {}, OnRequest: func(*Request) {}})
 	exchange(t, s.dial(), "x")
 	callLoops(s.engine, func(l *loop) struct{} {

@@ -104,7 +104,7 @@ func TestPendingMaxLetsClientsWait(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newStand(t, Options{}, silent(t))
+	s := newTestProxy(t, Options{}, silent(t))
 	s.set(state.OptPendingMax, state.Int(2))
 	s.set(state.OptTimeout, state.Int(1))
 	var clients []duplex
@@ -128,7 +128,7 @@ func TestPendingMaxLetsClientsWait(t *testing.T) {
 }
 
 func TestFilesAreBounded(t *testing.T) {
-	s := newStand(t, Options{Files: 5}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Files: 5}, backend(t, loopback, echo))
 	a, b := s.dial(), s.dial()
 	exchange(t, a, "a")
 	exchange(t, b, "b")
@@ -147,7 +147,7 @@ func TestFilesAreBounded(t *testing.T) {
 
 func TestPausesDoNotFloodTheLog(t *testing.T) {
 	var log bytes.Buffer
-	s := newStill(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0)
+	s := newUnstartedProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0)
 	defer s.Drain(t.Context())
 	f := s.frontend("")
 	l := &loop{engine: s.engine, now: time.Now()}
@@ -168,7 +168,7 @@ func TestPausesDoNotFloodTheLog(t *testing.T) {
 // A listener whose service has no connection is told by nobody when descriptors
 // are there again, so it must look by itself.
 func TestALackOfDescriptorsIsNeverTakenForOneOfPlaces(t *testing.T) {
-	s := newStill(t, Options{Files: 5}, 0)
+	s := newUnstartedProxy(t, Options{Files: 5}, 0)
 	f := s.frontend("")
 	l := &loop{engine: s.engine, now: time.Now()}
 	defer s.Drain(t.Context())
@@ -203,7 +203,7 @@ func TestNoDescriptorsLeft(t *testing.T) {
 		}
 		return
 	}
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	at := s.Address("")
 	var clients []duplex
 	for range 8 {
@@ -269,7 +269,7 @@ func eventually2(t testing.TB, ok func() bool) {
 }
 
 func TestCloseConnection(t *testing.T) {
-	s := newStand(t, Options{Loops: 2}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo))
 	a := s.dial()
 	exchange(t, a, "a")
 	b := s.dial()
@@ -297,7 +297,7 @@ func TestCloseConnection(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	at := s.Address("")
@@ -325,7 +325,7 @@ func TestDrain(t *testing.T) {
 }
 
 func TestRunEndsEverything(t *testing.T) {
-	s := newStand(t, Options{Loops: 2}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo))
 	var clients []duplex
 	for range 20 {
 		c := s.dial()
@@ -348,7 +348,7 @@ func TestRunEndsEverything(t *testing.T) {
 // Many clients come and go at once on two loops while somebody asks for figures
 // and changes settings all the time.
 func TestCommotion(t *testing.T) {
-	s := newStand(t, Options{Loops: 2, Log: quiet}, backend(t, loopback, echo), refusing(t), backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2, Log: quiet}, backend(t, loopback, echo), refusing(t), backend(t, loopback, echo))
 	stop := make(chan struct{})
 	var asking, coming sync.WaitGroup
 	asking.Go(func() {
@@ -398,7 +398,7 @@ func TestCommotion(t *testing.T) {
 
 // TestCloseServer: the connections to one server end, the others go on.
 func TestCloseServer(t *testing.T) {
-	s := newStand(t, Options{Loops: 2}, backend(t, loopback, echo), backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo), backend(t, loopback, echo))
 	s.set(state.OptRoundRobin, state.Bool(true))
 	conns := make([]duplex, 6)
 	for i := range conns {

@@ -117,7 +117,7 @@ func TestLimitsBehindAnotherProxy(t *testing.T) {
 				family = "TCP6"
 			}
 			header := fmt.Sprintf("PROXY %s %s %s 4711 80\r\n", family, client, client)
-			if got := r.tell(header, "hello"); got != "hello" {
+			if got := r.roundTrip(header, "hello"); got != "hello" {
 				t.Errorf("%s: got %q", client, got)
 			}
 			if isServed(t, "127.0.0.1", at, header+"hello") {
@@ -125,7 +125,7 @@ func TestLimitsBehindAnotherProxy(t *testing.T) {
 			}
 		}
 		for range 3 {
-			if got := r.tell("PROXY UNKNOWN\r\n", "check"); got != "check" {
+			if got := r.roundTrip("PROXY UNKNOWN\r\n", "check"); got != "check" {
 				t.Errorf("a check of the proxy's own: got %q", got)
 			}
 		}
@@ -156,7 +156,7 @@ func TestLimitsWithTLSAndHTTP(t *testing.T) {
 }
 
 func TestFlowsOfOneClientHaveALimit(t *testing.T) {
-	s := newStill(t, Options{}, 0, datagrams(t, loopback, called("A")))
+	s := newUnstartedProxy(t, Options{}, 0, datagrams(t, loopback, called("A")))
 	s.set(state.OptProtocol, state.Int(int(state.UDP)))
 	s.set(state.OptClientConnMax, state.Int(2))
 	s.start()
@@ -194,7 +194,7 @@ func (l *lines) String() string {
 
 func TestAClientAtItsLimitIsNamed(t *testing.T) {
 	log := &lines{}
-	s := newStand(t, Options{Log: slog.New(slog.NewTextHandler(log, nil))}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Log: slog.New(slog.NewTextHandler(log, nil))}, backend(t, loopback, echo))
 	var mu sync.Mutex
 	var records []AccessRecord
 	s.SetHooks(Hooks{OnClose: func(r *AccessRecord) {
@@ -224,7 +224,7 @@ func TestAClientAtItsLimitIsNamed(t *testing.T) {
 func BenchmarkConnectionsWithLimits(b *testing.B) {
 	for _, limits := range []string{"off", "on"} {
 		b.Run(limits, func(b *testing.B) {
-			s := newStand(b, Options{Log: discardLog}, backend(b, loopback, echo))
+			s := newTestProxy(b, Options{Log: discardLog}, backend(b, loopback, echo))
 			if limits == "on" {
 				s.apply(state.Set{Option: state.OptClientConnMax, Value: state.Int(1000)}, state.Set{Option: state.OptClientRate, Value: state.Text("10000000/1")})
 			}

@@ -24,7 +24,7 @@ import (
 // road is a way for bytes through a proxy. What dial returns has said hello where clients
 // of that road have to.
 type road struct {
-	*stand
+	*testProxy
 	dial func() net.Conn
 }
 
@@ -79,15 +79,15 @@ func onRoad(t *testing.T, name string, serve func(duplex), test func(t *testing.
 	at := backend(t, loopback, func(c duplex) { open(c); serve(c) })
 	if strings.Contains(name, "TLS") {
 		s := newSafe(t, Options{}, at)
-		r.stand = s.stand
+		r.testProxy = s.testProxy
 		cfg := s.client()
 		if name == "TLS 1.2" {
 			cfg.MaxVersion = tls.VersionTLS12
 		}
 		r.dial = func() net.Conn { return s.connect(cfg) }
 	} else {
-		r.stand = newStand(t, Options{}, at)
-		r.dial = func() net.Conn { return r.stand.dial() }
+		r.testProxy = newTestProxy(t, Options{}, at)
+		r.dial = func() net.Conn { return r.testProxy.dial() }
 	}
 	switch {
 	case strings.HasPrefix(name, "HTTP"):
@@ -118,8 +118,8 @@ func below(c net.Conn) duplex {
 	return c.(duplex)
 }
 
-// settled waits until everything that was written to c has arrived.
-func settled(t testing.TB, c duplex) {
+// awaitDelivered waits until everything that was written to c has arrived.
+func awaitDelivered(t testing.TB, c duplex) {
 	eventually(t, "all has arrived", func() bool { return unsentOf(t, c) == 0 })
 }
 
@@ -129,7 +129,7 @@ func TestBytesBeforeAResetOfTheServerAreDelivered(t *testing.T) {
 	want := random(1 << 20)
 	everyRoad(t, func(c duplex) {
 		c.Write(want)
-		settled(t, c)
+		awaitDelivered(t, c)
 		resetter(t, c)
 	}, func(t *testing.T, r road) {
 		c := r.dial()
@@ -173,7 +173,7 @@ func TestBytesBeforeAResetOfTheClientAreDelivered(t *testing.T) {
 	everyRoad(t, slowly(begin, got), func(t *testing.T, r road) {
 		c := r.dial()
 		c.Write(want)
-		settled(t, below(c))
+		awaitDelivered(t, below(c))
 		resetter(t, below(c))
 		below(c).Close()
 		if h := <-got; !bytes.Equal(h.data, want) || !errors.Is(h.err, syscall.ECONNRESET) {
@@ -329,12 +329,12 @@ func TestHTTPBetweenRequestsIsClosedCleanly(t *testing.T) {
 				_, err := io.Copy(io.Discard, c)
 				ends <- err
 			})
-			var s *stand
+			var s *testProxy
 			var c net.Conn
 			if secure {
 				safe := newSafe(t, Options{}, at)
 				safe.set(state.OptHTTP, state.Bool(true))
-				s, c = safe.stand, safe.connect(safe.client())
+				s, c = safe.testProxy, safe.connect(safe.client())
 			} else {
 				s = newWeb(t, Options{}, at)
 				c = s.dial()
@@ -369,7 +369,7 @@ func TestHTTPBetweenRequestsIsClosedCleanly(t *testing.T) {
 }
 
 // A process that ends waits a moment for who is slow, and no longer.
-func TestTheEndDoesNotWaitForWhoTakesNothing(t *testing.T) {
+func TestShutdownDoesNotWaitForAPeerThatReadsNothing(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
@@ -423,13 +423,13 @@ func TestSlowReadersAreNotIdle(t *testing.T) {
 func TestBytesBeforeAResetReachAUnixSocket(t *testing.T) {
 	want := random(256 << 10) // more than the server's socket takes, and no more than all buffers do
 	begin, got := make(chan struct{}), make(chan upload, 1)
-	s := newStand(t, Options{}, backend(t, filepath.Join(t.TempDir(), "server"), slowly(begin, got)))
+	s := newTestProxy(t, Options{}, backend(t, filepath.Join(t.TempDir(), "server"), slowly(begin, got)))
 	c := s.dial()
 	c.SetWriteBuffer(2 << 20)
 	go func() {
 		defer close(begin)
 		c.Write(want)
-		settled(t, c)
+		awaitDelivered(t, c)
 		resetter(t, c)
 		c.Close()
 	}()
@@ -442,10 +442,10 @@ func TestBytesBeforeAResetReachAUnixSocket(t *testing.T) {
 // Nor is it lost what a client said who has gone before the server answered the connect.
 func TestBytesBeforeAResetWaitForTheServer(t *testing.T) {
 	path, fd := crowded(t)
-	s := newStand(t, Options{}, path)
+	s := newTestProxy(t, Options{}, path)
 	c := s.dial()
 	io.WriteString(c, "last words")
-	settled(t, c)
+	awaitDelivered(t, c)
 	eventually(t, "waits for the server", func() bool { return len(s.Connections("")) == 1 })
 	resetter(t, c)
 	c.Close()
@@ -467,7 +467,7 @@ func TestBytesBeforeAResetWaitForTheServer(t *testing.T) {
 }
 
 // everyLoopTurns returns when the loops have seen what there was to see.
-func (s *stand) everyLoopTurns() {
+func (s *testProxy) everyLoopTurns() {
 	for range 2 {
 		callLoops(s.engine, func(*loop) struct{} { return struct{}{} })
 	}

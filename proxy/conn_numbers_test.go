@@ -40,7 +40,7 @@ type naive struct {
 	last int
 }
 
-func (s *naive) take() (int, bool) {
+func (s *naive) acquire() (int, bool) {
 	for step := range s.busy {
 		i := (s.last + step) % len(s.busy)
 		if !s.busy[i] {
@@ -61,7 +61,7 @@ func TestSlotsAnswerLikeAWalk(t *testing.T) {
 			"take": func(t *rapid.T) {
 				for range rapid.IntRange(1, 100).Draw(t, "n") {
 					got, ok := c.acquire()
-					want, wantOK := model.take()
+					want, wantOK := model.acquire()
 					if got != want || ok != wantOK {
 						t.Fatalf("got %d %v, want %d %v", got, ok, want, wantOK)
 					}

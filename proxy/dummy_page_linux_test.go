@@ -40,7 +40,7 @@ func presents(t *testing.T, dial func() duplex) {
 }
 
 func TestDummy(t *testing.T) {
-	s := newStand(t, Options{})
+	s := newTestProxy(t, Options{})
 	s.set(state.OptDummy, state.Bool(true))
 	presents(t, s.dial)
 	silent := s.dial()
@@ -68,7 +68,7 @@ func TestDummy(t *testing.T) {
 }
 
 func TestDummyAsksNoServer(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	s.set(state.OptDummy, state.Bool(true))
 	presents(t, s.dial)
 	if f := s.Servers("")[0]; f.Attempts != 0 {
@@ -79,7 +79,7 @@ func TestDummyAsksNoServer(t *testing.T) {
 }
 
 func TestDummyKnowsWhoIsDenied(t *testing.T) {
-	s := newStand(t, Options{})
+	s := newTestProxy(t, Options{})
 	s.set(state.OptDummy, state.Bool(true))
 	s.apply(state.AppendACL{List: 1, Entry: state.ACLEntry{Addr: netip.MustParseAddr("127.0.0.1")}})
 	s.set(state.OptClientACL, state.Int(1))
@@ -94,7 +94,7 @@ func TestDummyAndIdleTimeout(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newStand(t, Options{})
+	s := newTestProxy(t, Options{})
 	s.set(state.OptDummy, state.Bool(true))
 	s.set(state.OptIdle, state.Int(1))
 	if got := all(t, s.dial()); got != "" {
@@ -115,7 +115,7 @@ func TestDummyOverTLS(t *testing.T) {
 }
 
 func TestDummyOnGoroutines(t *testing.T) {
-	s := newNetStand(t)
+	s := newNetTestProxy(t)
 	s.setup(state.Set{Option: state.OptDummy, Value: state.Bool(true)})
 	presents(t, s.dial)
 }

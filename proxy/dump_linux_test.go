@@ -55,8 +55,8 @@ func (d *dumped) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// take returns what was dumped since it was last asked, once there is a last line.
-func (d *dumped) take(t *testing.T, last string) string {
+// awaitDump returns what was dumped since it was last asked, once there is a last line.
+func (d *dumped) awaitDump(t *testing.T, last string) string {
 	t.Helper()
 	got := ""
 	eventually(t, "a dump "+last, func() bool {
@@ -73,18 +73,18 @@ func (d *dumped) take(t *testing.T, last string) string {
 
 func TestDumps(t *testing.T) {
 	d := &dumped{}
-	s := newStand(t, Options{Log: slog.New(d)}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Log: slog.New(d)}, backend(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "before")
 	s.Dump(DumpText)
 	exchange(t, c, "hello")
-	if got, want := d.take(t, "server 5: hello"), "client 5: hello\nserver 5: hello"; got != want {
+	if got, want := d.awaitDump(t, "server 5: hello"), "client 5: hello\nserver 5: hello"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	s.Dump(DumpHex)
 	c = s.dial()
 	exchange(t, c, "ab")
-	if got, want := d.take(t, "server 2: 61 62 "), "client 2: 61 62 \nserver 2: 61 62 "; got != want {
+	if got, want := d.awaitDump(t, "server 2: 61 62 "), "client 2: 61 62 \nserver 2: 61 62 "; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	// Bytes in bulk are not spliced past it.
@@ -115,20 +115,20 @@ func TestDumpOverTLS(t *testing.T) {
 	s := newSafe(t, Options{Log: slog.New(d)}, backend(t, loopback, echo))
 	s.Dump(DumpText)
 	exchange(t, s.connect(s.client()), "secret")
-	if got, want := d.take(t, "server 6: secret"), "client 6: secret\nserver 6: secret"; got != want {
+	if got, want := d.awaitDump(t, "server 6: secret"), "client 6: secret\nserver 6: secret"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func TestDumpOfWhoGetsThePage(t *testing.T) {
 	d := &dumped{}
-	s := newStand(t, Options{Log: slog.New(d)})
+	s := newTestProxy(t, Options{Log: slog.New(d)})
 	s.set(state.OptDummy, state.Bool(true))
 	s.Dump(DumpText)
 	c := s.dial()
 	io.WriteString(c, "x")
 	all(t, c)
-	if got, want := d.take(t, "1: x"), "client 1: x"; got != want {
+	if got, want := d.awaitDump(t, "1: x"), "client 1: x"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -12,7 +12,7 @@ func TestAllDownRefuses(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	refused := func(s *stand) {
+	refused := func(s *testProxy) {
 		t.Helper()
 		c := s.dial()
 		defer c.Close()
@@ -22,7 +22,7 @@ func TestAllDownRefuses(t *testing.T) {
 		}
 	}
 	a, b := newPage(t, "A"), newPage(t, "B")
-	s := newStand(t, Options{}, a.at, b.at)
+	s := newTestProxy(t, Options{}, a.at, b.at)
 	s.checked("http /", state.Set{Option: state.OptHealthAllDown, Value: state.Int(int(state.AllDownRefuse))})
 	a.status.Store(503)
 	s.saysDown(0, "HTTP 503 instead of 200-399")

@@ -45,7 +45,7 @@ func newPageAt(t testing.TB, name, at string) *page {
 }
 
 // checked sets a check and times that suit a test.
-func (s *stand) checked(check string, more ...state.Op) {
+func (s *testProxy) checked(check string, more ...state.Op) {
 	s.t.Helper()
 	s.apply(append([]state.Op{
 		state.SetLevel{Level: state.NewestLevel},
@@ -56,7 +56,7 @@ func (s *stand) checked(check string, more ...state.Op) {
 }
 
 // get asks for a page, and returns who has answered.
-func (s *stand) get() string {
+func (s *testProxy) get() string {
 	s.t.Helper()
 	c := s.dial()
 	defer c.Close()
@@ -66,7 +66,7 @@ func (s *stand) get() string {
 }
 
 // reaches tells who answers so many clients.
-func (s *stand) reaches(n int) string {
+func (s *testProxy) reaches(n int) string {
 	s.t.Helper()
 	seen := map[string]bool{}
 	for range n {
@@ -82,7 +82,7 @@ func (s *stand) reaches(n int) string {
 }
 
 // saysDown waits until the state says of a server what is wanted; "": that it is well.
-func (s *stand) saysDown(i int, why string) {
+func (s *testProxy) saysDown(i int, why string) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("server %d: %q", i, why), func() bool {
 		return s.machine.View().Service("").Servers[i].Down.Reason == why
@@ -91,7 +91,7 @@ func (s *stand) saysDown(i int, why string) {
 
 func TestServerThatAnswersWronglyGetsNoClients(t *testing.T) {
 	a, b := newPage(t, "A"), newPage(t, "B")
-	s := newStand(t, Options{}, a.at, b.at)
+	s := newTestProxy(t, Options{}, a.at, b.at)
 	s.checked("http /")
 	if got := s.reaches(4); got != "AB" {
 		t.Errorf("both are well: got %s", got)
@@ -135,7 +135,7 @@ func TestServerThatAnswersWronglyGetsNoClients(t *testing.T) {
 // TestNewHolderKnowsWhoIsDown: and it alone asks.
 func TestNewHolderKnowsWhoIsDown(t *testing.T) {
 	a, b := newPage(t, "A"), newPage(t, "B")
-	s := newStand(t, Options{Standby: true}, a.at, b.at)
+	s := newTestProxy(t, Options{Standby: true}, a.at, b.at)
 	s.checked("http /", state.Set{Option: state.OptHealthInterval, Value: state.Int(state.MaxHealthTime)}, state.Set{Option: state.OptHealthFall, Value: state.Int(1000)})
 	server := s.machine.View().Service("").Servers[0]
 	s.apply(state.UpdateHealth{Index: 0, Was: server.Address, Port: server.Port, To: state.Down{Since: 1, Reason: "HTTP 503 instead of 200-399"}})
@@ -156,7 +156,7 @@ func TestNewHolderKnowsWhoIsDown(t *testing.T) {
 func TestChecksBeginWithAProxyHeader(t *testing.T) {
 	for _, at := range []string{loopback, ordinaryPort(t)} {
 		a := newPageAt(t, "A", at)
-		s := newStand(t, Options{}, a.at)
+		s := newTestProxy(t, Options{}, a.at)
 		s.checked("http /", state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV1))})
 		eventually(t, "a header", func() bool { l := a.first.Load(); return l != nil && *l == "PROXY UNKNOWN\r\n" })
 	}
@@ -164,7 +164,7 @@ func TestChecksBeginWithAProxyHeader(t *testing.T) {
 
 func TestProgramsRunOnlyWhereTheyAreAllowed(t *testing.T) {
 	a, b := newPage(t, "A"), newPage(t, "B")
-	s := newStand(t, Options{}, a.at, b.at)
+	s := newTestProxy(t, Options{}, a.at, b.at)
 	s.checked("exec /bin/false")
 	if got := s.reaches(4); got != "AB" || s.Servers("")[0].Checks != 0 {
 		t.Errorf("got %s, %+v", got, s.Servers("")[0])
@@ -176,7 +176,7 @@ func TestProgramsRunOnlyWhereTheyAreAllowed(t *testing.T) {
 // TestEmergencyServerStandsForAllThatAreDown: it is there for that.
 func TestEmergencyServerStandsForAllThatAreDown(t *testing.T) {
 	a, c := newPage(t, "A"), newPage(t, "C")
-	s := newStand(t, Options{}, a.at)
+	s := newTestProxy(t, Options{}, a.at)
 	s.server(state.Emergency, c.at, nil)
 	s.checked("http /")
 	a.status.Store(503)
@@ -200,7 +200,7 @@ func TestNobodyMeetsAStandbyForThePrimary(t *testing.T) {
 		io.WriteString(c, row+map[bool]string{true: "t", false: "f"}[standby.Load()])
 		io.Copy(io.Discard, c)
 	})
-	s := newStand(t, Options{}, at)
+	s := newTestProxy(t, Options{}, at)
 	s.checked("postgres primary")
 	ask := func() string {
 		c := s.dial()
@@ -234,7 +234,7 @@ func ordinaryPort(t testing.TB) string {
 // TestChecksOfManyServersGiveTheirFilesBack: one goroutine makes them, and no descriptor stays.
 func TestChecksOfManyServersGiveTheirFilesBack(t *testing.T) {
 	a := newPageAt(t, "A", ordinaryPort(t))
-	s := newStand(t, Options{}, a.at)
+	s := newTestProxy(t, Options{}, a.at)
 	before := s.engine.inUse.Load()
 	s.checked("http /")
 	a.status.Store(503)
@@ -251,7 +251,7 @@ func TestServerWhoseNameDoesNotResolve(t *testing.T) {
 		return
 	}
 	a, b := newPage(t, "A"), newPage(t, "B")
-	s := newStand(t, Options{}, a.at, b.at)
+	s := newTestProxy(t, Options{}, a.at, b.at)
 	s.apply(state.SetServer{Index: 2, Fields: state.FieldAddress | state.FieldPort, Server: state.Server{Address: state.Address{Host: "gone.example"}, Port: 80}})
 	s.checked("http /")
 	a.status.Store(503)
@@ -273,7 +273,7 @@ func TestServerWhoseNameDoesNotResolve(t *testing.T) {
 func TestAServerThatIsNotCheckedAnyMoreIsBackOnce(t *testing.T) {
 	var down, up atomic.Int64
 	a, b := newPage(t, "A"), newPage(t, "B")
-	s := newStand(t, Options{OnServerTransition: func(c ServerTransition) {
+	s := newTestProxy(t, Options{OnServerTransition: func(c ServerTransition) {
 		if c.Down {
 			down.Add(1)
 		} else {

@@ -85,13 +85,13 @@ func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 				return
 			}
 			m := newMachine(t)
-			var s *stand
+			var s *testProxy
 			var safely *tls.Config
 			if tt.tls {
 				safe := newSafe(t, Options{})
-				s, safely = safe.stand, safe.client()
+				s, safely = safe.testProxy, safe.client()
 			} else {
-				s = newStand(t, Options{})
+				s = newTestProxy(t, Options{})
 			}
 			var far string
 			m.in(func() { far = backend(t, machineAddress+":0", echo) })
@@ -135,7 +135,7 @@ func TestEveryCheckFindsAServerGone(t *testing.T) {
 	}
 	for _, check := range []string{"tcp", "http /", "redis", "udp a b", "exec /bin/false"} {
 		t.Run(check, func(t *testing.T) {
-			s := newStand(t, Options{}, "127.0.0.1:80")
+			s := newTestProxy(t, Options{}, "127.0.0.1:80")
 			s.AllowPrograms([]string{"/bin/false"})
 			s.checked(check)
 			v := s.frontend("").config.Load().slots[0].server
@@ -150,7 +150,7 @@ func TestEveryCheckFindsAServerGone(t *testing.T) {
 
 // TestAServerThatEndsKeepsItsConnections: it takes no new ones, and serves those that it has.
 func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
-	s := newStand(t, Options{})
+	s := newTestProxy(t, Options{})
 	l, err := net.Listen("tcp", loopback)
 	if err != nil {
 		t.Fatal(err)
@@ -203,7 +203,7 @@ func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 }
 
 // echoed returns a connection to a server that repeats what is said.
-func (s *stand) echoed(safely *tls.Config) net.Conn {
+func (s *testProxy) echoed(safely *tls.Config) net.Conn {
 	s.t.Helper()
 	for range 9 {
 		c := net.Conn(s.dial())

@@ -12,17 +12,17 @@ import (
 	"pen/state"
 )
 
-// told is a world whose failureReporter runs, with a record of what it says.
-type told struct {
+// reporterWorld is a world whose failureReporter runs, with a record of what it says.
+type reporterWorld struct {
 	*world
 	saying sync.Mutex // guards the rest
 	ops    []string
 	err    error
 }
 
-func heralded(t *testing.T, test func(w *told)) {
+func withReporter(t *testing.T, test func(w *reporterWorld)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &told{world: newWorld(t, 3)}
+		w := &reporterWorld{world: newWorld(t, 3)}
 		w.reporter.propose = func(ctx context.Context, c state.Command) (state.Result, error) {
 			w.saying.Lock()
 			defer w.saying.Unlock()
@@ -50,7 +50,7 @@ func heralded(t *testing.T, test func(w *told)) {
 }
 
 // connect is one client's, at the present time of the bubble.
-func (w *told) connect(client string) string {
+func (w *reporterWorld) connect(client string) string {
 	w.now = present()
 	got, v := w.world.connect(client)
 	if v != nil {
@@ -60,9 +60,11 @@ func (w *told) connect(client string) string {
 	return got
 }
 
-func (w *told) mark(i int) state.Time { return w.machine.View().Service("").Servers[i].FailedAt }
+func (w *reporterWorld) mark(i int) state.Time {
+	return w.machine.View().Service("").Servers[i].FailedAt
+}
 
-func (w *told) said(want ...string) {
+func (w *reporterWorld) said(want ...string) {
 	w.t.Helper()
 	w.saying.Lock()
 	defer w.saying.Unlock()
@@ -73,14 +75,14 @@ func (w *told) said(want ...string) {
 }
 
 // fail makes proposals fail with err from now on; nil ends that.
-func (w *told) fail(err error) {
+func (w *reporterWorld) fail(err error) {
 	w.saying.Lock()
 	defer w.saying.Unlock()
 	w.err = err
 }
 
 func TestFailureAndSuccessReachTheState(t *testing.T) {
-	heralded(t, func(w *told) {
+	withReporter(t, func(w *reporterWorld) {
 		w.down[1] = true
 		w.connect("10.0.0.1")
 		w.said("fail 1")
@@ -99,8 +101,8 @@ func TestFailureAndSuccessReachTheState(t *testing.T) {
 	})
 }
 
-func TestNewsOfAServerComeOnceASecondAndEndWithTheTruth(t *testing.T) {
-	heralded(t, func(w *told) {
+func TestReportsOfAServerComeOnceASecondAndEndWithItsLastState(t *testing.T) {
+	withReporter(t, func(w *reporterWorld) {
 		w.set(state.OptBlacklist, state.Int(0)) // so that it is tried all the time
 		v := w.config.Load().slots[1].server
 		for i := range 1000 {
@@ -133,7 +135,7 @@ func TestNewsOfAServerComeOnceASecondAndEndWithTheTruth(t *testing.T) {
 }
 
 func TestOtherHandsWin(t *testing.T) {
-	heralded(t, func(w *told) {
+	withReporter(t, func(w *reporterWorld) {
 		w.down[1] = true
 		w.connect("10.0.0.1")
 		w.server(1, func(srv *state.Server) { srv.FailedAt = 0 }, state.FieldFailedAt) // server 1 blacklist 0
@@ -152,8 +154,8 @@ func TestOtherHandsWin(t *testing.T) {
 	})
 }
 
-func TestTheEchoOfOldNewsDoesNotUndoWhatIsNewer(t *testing.T) {
-	heralded(t, func(w *told) {
+func TestTheEchoOfAnOldReportDoesNotUndoANewerOne(t *testing.T) {
+	withReporter(t, func(w *reporterWorld) {
 		v := w.config.Load().slots[1].server
 		w.late(true)
 		w.pending.Add(1)
@@ -177,7 +179,7 @@ func TestTheEchoOfOldNewsDoesNotUndoWhatIsNewer(t *testing.T) {
 // TestAFailureThatIsAppliedLateIsTakenBack: a leader that is cut off may have it in its log until
 // the server is back for long.
 func TestAFailureThatIsAppliedLateIsTakenBack(t *testing.T) {
-	heralded(t, func(w *told) {
+	withReporter(t, func(w *reporterWorld) {
 		v := w.config.Load().slots[1].server
 		w.late(true)
 		w.pending.Add(1)
@@ -200,7 +202,7 @@ func TestAFailureThatIsAppliedLateIsTakenBack(t *testing.T) {
 
 // refreshSettings makes the service act as with a blacklist time of 0 without
 // showing it the marks.
-func (w *told) refreshSettings() {
+func (w *reporterWorld) refreshSettings() {
 	cfg := *w.config.Load()
 	sv := *cfg.Service
 	sv.Blacklist = 0
@@ -210,7 +212,7 @@ func (w *told) refreshSettings() {
 
 // The state's time never runs backwards; ours may.
 func TestAClockThatWasSetBackDoesNotLengthenAMark(t *testing.T) {
-	heralded(t, func(w *told) {
+	withReporter(t, func(w *reporterWorld) {
 		w.machine.Apply(state.Command{Time: present() + 3_600_000}) // by a clock that is an hour ahead
 		w.down[1] = true
 		w.connect("10.0.0.1")
@@ -228,7 +230,7 @@ func TestAClockThatWasSetBackDoesNotLengthenAMark(t *testing.T) {
 }
 
 func TestAMarkSetBeforeTheClockWasSetBackSaysNothing(t *testing.T) {
-	heralded(t, func(w *told) {
+	withReporter(t, func(w *reporterWorld) {
 		v := w.config.Load().slots[1].server
 		w.pending.Add(1)
 		v.conns.Add(1)
@@ -257,8 +259,8 @@ func TestAMarkSetBeforeTheClockWasSetBackSaysNothing(t *testing.T) {
 	})
 }
 
-func TestNewsAreTriedAgainWhenTheyCouldNotBeTold(t *testing.T) {
-	heralded(t, func(w *told) {
+func TestFailedReportsAreRetried(t *testing.T) {
+	withReporter(t, func(w *reporterWorld) {
 		w.fail(errors.New("no leader"))
 		w.down[1] = true
 		w.connect("10.0.0.1")

@@ -57,7 +57,7 @@ func pageBehind(t testing.TB, g *gate, name string) string {
 func TestSilenceIsSeen(t *testing.T) {
 	const silence = 100 * time.Millisecond
 	request := "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
-	from := func(s *stand, network string, n int) net.Conn {
+	from := func(s *testProxy, network string, n int) net.Conn {
 		at, err := net.ResolveUDPAddr("udp", fmt.Sprintf("127.0.0.%d:0", n))
 		if err != nil {
 			t.Fatal(err)
@@ -74,27 +74,27 @@ func TestSilenceIsSeen(t *testing.T) {
 		c.SetDeadline(time.Now().Add(20 * time.Second))
 		return c
 	}
-	overTCP := func(s *stand, n int) net.Conn { return from(s, "tcp", n) }
+	overTCP := func(s *testProxy, n int) net.Conn { return from(s, "tcp", n) }
 	for _, tt := range []struct {
 		name  string
-		start func(servers ...string) (s *stand, client func(*stand, int) net.Conn)
+		start func(servers ...string) (s *testProxy, client func(*testProxy, int) net.Conn)
 	}{
-		{"loop", func(servers ...string) (*stand, func(*stand, int) net.Conn) {
-			return newStand(t, Options{silence: silence}, servers...), overTCP
+		{"loop", func(servers ...string) (*testProxy, func(*testProxy, int) net.Conn) {
+			return newTestProxy(t, Options{silence: silence}, servers...), overTCP
 		}},
-		{"http", func(servers ...string) (*stand, func(*stand, int) net.Conn) {
+		{"http", func(servers ...string) (*testProxy, func(*testProxy, int) net.Conn) {
 			return newWeb(t, Options{silence: silence}, servers...), overTCP
 		}},
-		{"tls", func(servers ...string) (*stand, func(*stand, int) net.Conn) {
+		{"tls", func(servers ...string) (*testProxy, func(*testProxy, int) net.Conn) {
 			s := newSafe(t, Options{silence: silence}, servers...)
-			return s.stand, func(_ *stand, n int) net.Conn { return tls.Client(from(s.stand, "tcp", n), s.client()) }
+			return s.testProxy, func(_ *testProxy, n int) net.Conn { return tls.Client(from(s.testProxy, "tcp", n), s.client()) }
 		}},
-		{"udp", func(...string) (*stand, func(*stand, int) net.Conn) { return nil, nil }},
+		{"udp", func(...string) (*testProxy, func(*testProxy, int) net.Conn) { return nil, nil }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var g, always gate
-			var s *stand
-			client := func(s *stand, n int) net.Conn { return from(s, "udp", n) }
+			var s *testProxy
+			client := func(s *testProxy, n int) net.Conn { return from(s, "udp", n) }
 			if tt.name == "udp" {
 				answer := func(g *gate) func(string) []string {
 					return func(string) []string { g.pass(); return []string{"x"} }
@@ -148,7 +148,7 @@ func TestSilenceIsSeen(t *testing.T) {
 func TestServersThatNeverAnswerAreWell(t *testing.T) {
 	const silence = 50 * time.Millisecond
 	mute := func(c duplex) { io.Copy(io.Discard, c) }
-	s := newStand(t, Options{silence: silence}, backend(t, loopback, mute), backend(t, loopback, mute))
+	s := newTestProxy(t, Options{silence: silence}, backend(t, loopback, mute), backend(t, loopback, mute))
 	for range 8 {
 		io.WriteString(s.dial(), "<13>hello\n")
 	}

@@ -34,9 +34,9 @@ func TestAServerIsSilent(t *testing.T) {
 	w.waits(1, "10.0.0.1")
 	w.waits(1, "2001:db8::1")
 	w.waits(1, "2001:db8::2") // the same network
-	w.told()
+	w.wantTransitions()
 	w.waits(1, "10.0.0.3")
-	w.told("B 10.0.1.11:80 down=true " + inVain)
+	w.wantTransitions("B 10.0.1.11:80 down=true " + inVain)
 	w.waits(1, "10.0.0.4")
 	for i := range 9 {
 		w.visits(fmt.Sprint("10.0.1.", i), "A")
@@ -54,9 +54,9 @@ func TestAServerIsSilent(t *testing.T) {
 		t.Errorf("%d clients tried it, want 1", tried)
 	}
 	w.connects(1, nil)
-	w.told()
+	w.wantTransitions()
 	w.answers(1, 40*time.Second)
-	w.told("B 10.0.1.11:80 down=false answers again")
+	w.wantTransitions("B 10.0.1.11:80 down=false answers again")
 	w.answers(1, 40*time.Second)
 	if got := w.serverStats()[1].FirstByte; got != time.Millisecond {
 		t.Errorf("its answers take %v: those of the time in which it hung count", got)
@@ -80,13 +80,13 @@ func TestWhoIsNotSilent(t *testing.T) {
 		}
 		w.now += 1000
 	}
-	w.told()
+	w.wantTransitions()
 	w.set(state.OptBlacklist, state.Int(0))
 	w.now += 10_000
 	for i := range 60 {
 		w.waits(1, fmt.Sprint("10.0.1.", i))
 	}
-	w.told()
+	w.wantTransitions()
 }
 
 // TestNotAllAreSilent: a third of the servers at the most, or one of two, and none that is the last.
@@ -203,7 +203,7 @@ func TestAnHourOfSyslog(t *testing.T) {
 			}
 		}
 	}
-	w.told()
+	w.wantTransitions()
 	for i := range 3 {
 		if served[i] != 1200 {
 			t.Errorf("served %v", served)

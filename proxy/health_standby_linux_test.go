@@ -11,7 +11,7 @@ import (
 func TestStandbyKnowsItsServers(t *testing.T) {
 	a, b := newPage(t, "A"), newPage(t, "B")
 	a.status.Store(503)
-	s := newStand(t, Options{Standby: true, CheckOnStandby: true}, a.at, b.at)
+	s := newTestProxy(t, Options{Standby: true, CheckOnStandby: true}, a.at, b.at)
 	s.checked("http /")
 	knows := func(server int, want bool) {
 		t.Helper()
@@ -38,7 +38,7 @@ func TestStandbyKnowsItsServers(t *testing.T) {
 // can reach not at all.
 func TestStandbyConnects(t *testing.T) {
 	a := newPage(t, "A")
-	s := newStand(t, Options{Standby: true, CheckOnStandby: true}, a.at)
+	s := newTestProxy(t, Options{Standby: true, CheckOnStandby: true}, a.at)
 	ctx := t.Context()
 	eventually(t, "a connect of the standby", func() bool {
 		passed, _ := s.LastCheck("", 0)
@@ -61,7 +61,7 @@ func TestStandbyReachesServersOfUDP(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
-	s := newStand(t, Options{Standby: true, CheckOnStandby: true})
+	s := newTestProxy(t, Options{Standby: true, CheckOnStandby: true})
 	s.set(state.OptProtocol, state.Int(int(state.UDP)))
 	s.server(0, "127.0.0.1:514", nil)
 	eventually(t, "a connect of the standby", func() bool {
@@ -76,7 +76,7 @@ func TestStandbyReachesServersOfUDP(t *testing.T) {
 // TestAnyUnanswered: clients wait for a server that accepts nobody.
 func TestAnyUnanswered(t *testing.T) {
 	a := newPage(t, "A")
-	s := newStand(t, Options{}, a.at)
+	s := newTestProxy(t, Options{}, a.at)
 	if s.get(); s.AnyConnectStalled() {
 		t.Error("a server that answers lets nobody wait")
 	}

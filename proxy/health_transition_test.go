@@ -33,8 +33,9 @@ func newObserved(t *testing.T, servers int) *observed {
 	return w
 }
 
-// told compares what was told since the last time, and how many lines the log has about it.
-func (w *observed) told(want ...string) {
+// wantTransitions compares what was told since the last time, and how many lines the log has about
+// it.
+func (w *observed) wantTransitions(want ...string) {
 	w.t.Helper()
 	if !slices.Equal(w.changes, want) {
 		w.t.Errorf("told %q, want %q", w.changes, want)
@@ -67,36 +68,36 @@ func (w *observed) connects(i int, err error) {
 
 var errAnswer = errors.New("HTTP 503 instead of 200")
 
-// TestATransitionIsToldOnce: whoever finds out that a server is down or back, others find it out
-// as well.
-func TestATransitionIsToldOnce(t *testing.T) {
+// TestATransitionIsReportedOnce: whoever finds out that a server is down or back, others find it
+// out as well.
+func TestATransitionIsReportedOnce(t *testing.T) {
 	w := newObserved(t, 2)
 	w.set(state.OptHealth, state.Text("http /"))
 	w.connects(1, errRefused)
 	w.connects(1, errRefused)
 	w.checked(1, errAnswer)
-	w.told("B 10.0.1.11:80 down=true connection refused")
+	w.wantTransitions("B 10.0.1.11:80 down=true connection refused")
 	w.now += 31_000
 	w.connects(1, nil)
-	w.told()
+	w.wantTransitions()
 	w.checked(1, nil)
-	w.told("B 10.0.1.11:80 down=false passes its health checks")
+	w.wantTransitions("B 10.0.1.11:80 down=false passes its health checks")
 	w.checked(1, errAnswer)
-	w.told("B 10.0.1.11:80 down=true HTTP 503 instead of 200")
+	w.wantTransitions("B 10.0.1.11:80 down=true HTTP 503 instead of 200")
 	w.checked(1, errAnswer)
 	w.connects(1, errRefused)
 	w.checked(1, nil)
 	w.now += 31_000
 	w.log.Reset() // the failed connect
 	w.connects(1, nil)
-	w.told("B 10.0.1.11:80 down=false answers again")
+	w.wantTransitions("B 10.0.1.11:80 down=false answers again")
 	if got := w.serverStats()[1]; got.WentDown != 2 || got.CameUp != 2 {
 		t.Errorf("counted %d times down and %d up, want 2 and 2", got.WentDown, got.CameUp)
 	}
 }
 
-// TestANewHolderTellsWhatIsNew: and not what the one before has told.
-func TestANewHolderTellsWhatIsNew(t *testing.T) {
+// TestANewHolderReportsWhatIsNew: and not what the one before has told.
+func TestANewHolderReportsWhatIsNew(t *testing.T) {
 	w := newObserved(t, 3)
 	w.serving = false
 	down := w.machine.View().Service("").Servers
@@ -105,54 +106,54 @@ func TestANewHolderTellsWhatIsNew(t *testing.T) {
 	}
 	w.set(state.OptHealth, state.Text("tcp"))
 	w.apply(state.UpdateHealth{Index: 2, Was: down[2].Address, Port: down[2].Port, To: state.Down{Since: w.now, Reason: "x"}})
-	w.told()
+	w.wantTransitions()
 	w.serving = true
 	w.now += 31_000
 	w.connects(1, nil)
-	w.told("B 10.0.1.11:80 down=false answers again")
+	w.wantTransitions("B 10.0.1.11:80 down=false answers again")
 	w.checked(2, nil)
-	w.told("C 10.0.1.12:80 down=false passes its health checks")
+	w.wantTransitions("C 10.0.1.12:80 down=false passes its health checks")
 	w.connects(0, errRefused)
 	w.log.Reset() // the failed connect
-	w.told()
+	w.wantTransitions()
 }
 
-// TestAClearedFailureIsToldByTheOnlyNodeWithClients: else who was told that a server is down would
-// believe it for ever.
-func TestAClearedFailureIsToldByTheOnlyNodeWithClients(t *testing.T) {
+// TestAClearedFailureIsReportedByTheOnlyNodeWithClients: else who was told that a server is down
+// would believe it for ever.
+func TestAClearedFailureIsReportedByTheOnlyNodeWithClients(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		w := newObserved(t, 1)
 		w.transitionHook.shared = func() bool { return shared }
 		enable := func() { w.apply(state.SetServer{Fields: state.FieldFailedAt | state.FieldOutUntil}) }
 		w.connects(0, errRefused)
 		w.reporter.reportAll(t.Context())
-		w.told("A 10.0.1.10:80 down=true connection refused")
+		w.wantTransitions("A 10.0.1.10:80 down=true connection refused")
 		enable()
 		if shared {
-			w.told()
+			w.wantTransitions()
 			continue
 		}
-		w.told("A 10.0.1.10:80 down=false its failure was cleared")
+		w.wantTransitions("A 10.0.1.10:80 down=false its failure was cleared")
 		w.connects(0, errRefused)
-		w.told("A 10.0.1.10:80 down=true connection refused")
+		w.wantTransitions("A 10.0.1.10:80 down=true connection refused")
 	}
 }
 
-// TestWhileTheClientsMoveTheNewHolderTells: it has found that the server is there, and this node, which
-// still has clients, hears of it by the state. When they come back it knows what was told.
-func TestWhileTheClientsMoveTheNewHolderTells(t *testing.T) {
+// TestWhileTheClientsMoveTheNewHolderReports: it has found that the server is there, and this node,
+// which still has clients, hears of it by the state. When they come back it knows what was told.
+func TestWhileTheClientsMoveTheNewHolderReports(t *testing.T) {
 	w, moving := newObserved(t, 1), false
 	w.transitionHook.shared = func() bool { return moving }
 	w.connects(0, errRefused)
 	w.reporter.reportAll(t.Context())
-	w.told("A 10.0.1.10:80 down=true connection refused")
+	w.wantTransitions("A 10.0.1.10:80 down=true connection refused")
 	moving = true
 	srv := w.machine.View().Service("").Servers[0]
 	w.apply(state.ClearFailed{Was: srv.Address, Port: srv.Port, Mark: srv.FailedAt})
-	w.told()
+	w.wantTransitions()
 	moving = false
 	w.connects(0, errRefused)
-	w.told("A 10.0.1.10:80 down=true connection refused")
+	w.wantTransitions("A 10.0.1.10:80 down=true connection refused")
 }
 
 // TestAnotherAddressIsANewBeginning: as when a name moves away from a dead machine. What becomes of
@@ -169,21 +170,21 @@ func TestAnotherAddressIsANewBeginning(t *testing.T) {
 	before := w.config.Load().slots[1].server
 	before.reserve(1) // a connection that stays
 	w.connects(1, errRefused)
-	w.told("B 10.0.1.11:80 down=true connection refused")
+	w.wantTransitions("B 10.0.1.11:80 down=true connection refused")
 	move("")
-	w.told()
+	w.wantTransitions()
 	move("10.0.1.99")
-	w.told("B 10.0.1.99:80 down=false it has another address")
+	w.wantTransitions("B 10.0.1.99:80 down=false it has another address")
 	w.serverUp(before, w.now)
 	w.blacklist(before, errRefused, w.now)
 	w.log.Reset() // the failed connect
-	w.told()
+	w.wantTransitions()
 	w.connects(1, errRefused)
-	w.told("B 10.0.1.99:80 down=true connection refused")
+	w.wantTransitions("B 10.0.1.99:80 down=true connection refused")
 	move("10.0.1.98")
-	w.told("B 10.0.1.98:80 down=false it has another address")
+	w.wantTransitions("B 10.0.1.98:80 down=false it has another address")
 	move("10.0.1.97")
-	w.told()
+	w.wantTransitions()
 }
 
 // TestWithoutABlacklistTimeNobodyGoesDown: connects fail and succeed by turns, and clients
@@ -196,5 +197,5 @@ func TestWithoutABlacklistTimeNobodyGoesDown(t *testing.T) {
 		w.connects(0, nil)
 	}
 	w.log.Reset()
-	w.told()
+	w.wantTransitions()
 }

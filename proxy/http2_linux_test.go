@@ -184,7 +184,7 @@ func TestHTTP2RequestsShareThePlacesThatThereAre(t *testing.T) {
 	}
 }
 
-func TestHTTP2ServersAreToldWhoseConnectionItIs(t *testing.T) {
+func TestHTTP2ServersGetTheClientsAddress(t *testing.T) {
 	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
 		if line, _ := bufio.NewReader(oneByOne{c}).ReadString('\n'); strings.HasPrefix(line, "PROXY TCP4 127.0.0.1 127.0.0.1 ") {
 			mirror(c)

@@ -14,7 +14,7 @@ import (
 )
 
 // lastAnswer sends a request, and returns all that comes.
-func (s *stand) lastAnswer(request string) (head, body string) {
+func (s *testProxy) lastAnswer(request string) (head, body string) {
 	s.t.Helper()
 	c := s.dial()
 	defer c.Close()
@@ -24,7 +24,7 @@ func (s *stand) lastAnswer(request string) (head, body string) {
 }
 
 func TestRedirectLeavesOutChallengesAndRoutes(t *testing.T) {
-	onEachEngine(t, noServers, func(t *testing.T, s *stand) {
+	onEachEngine(t, noServers, func(t *testing.T, s *testProxy) {
 		dir := t.TempDir()
 		os.MkdirAll(filepath.Join(dir, acme.Path), 0o755)
 		certtest.WriteFile(t, filepath.Join(dir, acme.Path), "token", []byte("token.key"))
@@ -46,7 +46,7 @@ func TestRedirectLeavesOutChallengesAndRoutes(t *testing.T) {
 }
 
 func TestErrorPageInsteadOfAClose(t *testing.T) {
-	alsoOverTLS(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, s *testProxy) {
 		page := strings.Repeat("<p>back soon</p>", maxErrorPage/16)
 		file := certtest.WriteFile(t, t.TempDir(), "503.html", []byte(page))
 		s.set(state.OptErrorPage, state.Text(file))

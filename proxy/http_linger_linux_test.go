@@ -45,7 +45,7 @@ func wantUploadReset(t *testing.T, err error) {
 }
 
 func TestRefusedUploadGetsItsAnswer(t *testing.T) {
-	alsoOverTLS(t, answersAndCloses(earlyAnswer), func(t *testing.T, s *stand) {
+	alsoOverTLS(t, answersAndCloses(earlyAnswer), func(t *testing.T, s *testProxy) {
 		for head, want := range map[string]string{badUploadHead: "HTTP/1.1 400 ", uploadHead: earlyAnswer} {
 			c := s.dial()
 			if err := sendUpload(c, head, 32, 1<<20, 0); err != nil {
@@ -59,7 +59,7 @@ func TestRefusedUploadGetsItsAnswer(t *testing.T) {
 }
 
 func TestUploadWithHalfAnAnswerIsReset(t *testing.T) {
-	alsoOverTLS(t, answersAndCloses(strings.TrimSuffix(earlyAnswer, "ss")), func(t *testing.T, s *stand) {
+	alsoOverTLS(t, answersAndCloses(strings.TrimSuffix(earlyAnswer, "ss")), func(t *testing.T, s *testProxy) {
 		c := s.dial()
 		defer c.Close()
 		wantUploadReset(t, sendUpload(c, uploadHead, 128, 1<<20, 0))
@@ -68,7 +68,7 @@ func TestUploadWithHalfAnAnswerIsReset(t *testing.T) {
 
 func TestLingeringCloseIsBounded(t *testing.T) {
 	sideBySide(t, []string{"loops steady", "loops trickle", "goroutines steady", "goroutines trickle"}, func(t *testing.T, name string) {
-		s := newStill(t, Options{}, 0, refusing(t))
+		s := newUnstartedProxy(t, Options{}, 0, refusing(t))
 		s.engine.noLoops = strings.HasPrefix(name, "goroutines")
 		size, least := 1, time.Second
 		if strings.HasSuffix(name, "steady") {

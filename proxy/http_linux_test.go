@@ -20,16 +20,16 @@ import (
 )
 
 // newWeb starts a proxy that looks at the heads of HTTP requests.
-func newWeb(t testing.TB, opts Options, servers ...string) *stand {
+func newWeb(t testing.TB, opts Options, servers ...string) *testProxy {
 	t.Helper()
-	s := newStill(t, opts, 0, servers...)
+	s := newUnstartedProxy(t, opts, 0, servers...)
 	s.set(state.OptHTTP, state.Bool(true))
 	s.start()
 	return s
 }
 
 // faulty waits until so many clients of this machine have been refused for a fault.
-func (s *stand) faulty(f http1.Fault, want uint64) {
+func (s *testProxy) faulty(f http1.Fault, want uint64) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprint(want, " refused as ", f), func() bool {
 		return slices.ContainsFunc(s.Refusals(""), func(r Refusal) bool {
@@ -290,9 +290,9 @@ func TestHTTPFaultIsAnswered(t *testing.T) {
 	s.faulty(http1.FaultLarge, 1)
 }
 
-// TestHTTPVisitsAreTold: with the bytes that the client sent and got, also where it got them
+// TestHTTPVisitsAreRecorded: with the bytes that the client sent and got, also where it got them
 // from nobody but us.
-func TestHTTPVisitsAreTold(t *testing.T) {
+func TestHTTPVisitsAreRecorded(t *testing.T) {
 	s := newWeb(t, Options{}, backend(t, loopback, mirror))
 	w := &seen{t: t}
 	s.SetHooks(Hooks{OnClose: w.visit, OnRequest: w.request})
@@ -340,14 +340,14 @@ func TestHTTPFaultInABody(t *testing.T) {
 		_, err = io.Copy(io.Discard, in)
 		ends <- err
 	}))
-	for path, told := range map[string]bool{"/": true, "/hasty": false} {
+	for path, answered := range map[string]bool{"/": true, "/hasty": false} {
 		c := s.dial()
 		io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nx\r\n")
 		in := bufio.NewReader(c)
 		if got := hear(t, in, ""); got != "one" {
 			t.Errorf("%s: the one before: %q", path, got)
 		}
-		if told {
+		if answered {
 			if status := headStatus(t, in, ""); status != 400 {
 				t.Errorf("%s: got %d", path, status)
 			}
@@ -366,7 +366,7 @@ func TestHTTPSlowHeads(t *testing.T) {
 		return
 	}
 	heard := make(chan struct{}, 10)
-	s := newStill(t, Options{}, 4, backend(t, loopback, func(duplex) { heard <- struct{}{} }))
+	s := newUnstartedProxy(t, Options{}, 4, backend(t, loopback, func(duplex) { heard <- struct{}{} }))
 	s.set(state.OptHTTP, state.Bool(true))
 	s.engine.goroutines.headTime = 5 * time.Second
 	s.start()
@@ -518,7 +518,7 @@ func TestHTTPOnAUnixSocketHasNoAddress(t *testing.T) {
 
 // Where there are no loops, goroutines carry on.
 func TestNetHTTP(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, mirror))
+	s := newNetTestProxy(t, backend(t, loopback, mirror))
 	s.setup(state.Set{Option: state.OptHTTP, Value: state.Bool(true)}, state.Set{Option: state.OptForwarded, Value: state.Int(int(state.ForwardedAppend))})
 	c := s.dial()
 	in := bufio.NewReader(c)

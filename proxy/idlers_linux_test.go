@@ -47,7 +47,7 @@ func (w *waiting) hangUp() {
 	}
 }
 
-func (s *stand) idlers(n int) { s.t.Helper(); s.set(state.OptIdlers, state.Int(n)) }
+func (s *testProxy) idlers(n int) { s.t.Helper(); s.set(state.OptIdlers, state.Int(n)) }
 
 // spread waits until each server has so many.
 func spread(t *testing.T, want int, servers ...*waiting) {
@@ -62,7 +62,7 @@ func TestIdlersAreOpenedReplacedAndLowered(t *testing.T) {
 		return
 	}
 	a, b := newWaiting(t), newWaiting(t)
-	s := newStand(t, Options{}, a.at, b.at)
+	s := newTestProxy(t, Options{}, a.at, b.at)
 	s.idlers(4)
 	spread(t, 2, a, b)
 	eventually(t, "all are told", func() bool { return s.Stats("").Idlers == 4 })
@@ -97,7 +97,7 @@ func TestIdlersAreOpenedReplacedAndLowered(t *testing.T) {
 // A client gets a connection of its own: what a server that speaks first has said to
 // an idler is gone.
 func TestIdlersAreForNoClient(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
 		io.WriteString(c, "welcome")
 		io.Copy(io.Discard, c)
 	}))
@@ -120,7 +120,7 @@ func TestIdlersKeepToTheLimits(t *testing.T) {
 		return
 	}
 	a, b := newWaiting(t), newWaiting(t)
-	s := newStand(t, Options{}, a.at)
+	s := newTestProxy(t, Options{}, a.at)
 	s.server(0, a.at, func(op *state.SetServer) { op.Fields |= state.FieldSoft; op.Server.Soft = 3 })
 	s.set(state.OptPendingMax, state.Int(1000)) // all at once
 	s.idlers(400)
@@ -139,7 +139,7 @@ func TestIdlersLeaveAServerThatIsRetired(t *testing.T) {
 		return
 	}
 	a, b := newWaiting(t), newWaiting(t)
-	s := newStand(t, Options{}, a.at, b.at)
+	s := newTestProxy(t, Options{}, a.at, b.at)
 	s.idlers(2)
 	spread(t, 1, a, b)
 	s.server(0, "0.0.0.0:1", nil)
@@ -150,7 +150,7 @@ func TestIdlersLeaveAServerThatIsRetired(t *testing.T) {
 
 func TestIdlersOfADeadServer(t *testing.T) {
 	a := newWaiting(t)
-	s := newStand(t, Options{}, refusing(t), a.at)
+	s := newTestProxy(t, Options{}, refusing(t), a.at)
 	s.idlers(3)
 	eventually(t, "all at the one that lives", func() bool { return a.open() == 3 })
 	stats := s.Stats("")
@@ -167,7 +167,7 @@ func TestNoIdlersAtAStandby(t *testing.T) {
 		return
 	}
 	a := newWaiting(t)
-	s := newStand(t, Options{Standby: true}, a.at)
+	s := newTestProxy(t, Options{Standby: true}, a.at)
 	s.idlers(3)
 	s.Serve()
 	eventually(t, "the one that serves has them", func() bool { return a.open() == 3 && s.Stats("").Idlers == 3 })
@@ -186,7 +186,7 @@ func TestNoIdlersAtAStandby(t *testing.T) {
 
 func TestDrainEndsIdlers(t *testing.T) {
 	a := newWaiting(t)
-	s := newStand(t, Options{}, a.at)
+	s := newTestProxy(t, Options{}, a.at)
 	s.idlers(3)
 	spread(t, 3, a)
 	s.Drain(t.Context())
@@ -197,7 +197,7 @@ func TestDrainEndsIdlers(t *testing.T) {
 
 func TestNoIdlersForDatagrams(t *testing.T) {
 	a := newWaiting(t)
-	s := newStand(t, Options{}, a.at)
+	s := newTestProxy(t, Options{}, a.at)
 	s.idlers(3)
 	spread(t, 3, a)
 	s.set(state.OptProtocol, state.Int(int(state.UDP)))

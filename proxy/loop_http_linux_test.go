@@ -27,19 +27,19 @@ import (
 
 // onEachEngine runs a test with requests that loops read, and with those that goroutines read,
 // as on other systems. The servers are made anew for each.
-func onEachEngine(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *stand)) {
+func onEachEngine(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
 	onEngines(t, servers, test, "loops", "goroutines")
 }
 
 // alsoOverTLS is onEachEngine, and the same with clients that talk TLS.
-func alsoOverTLS(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *stand)) {
+func alsoOverTLS(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
 	onEngines(t, servers, test, "loops", "goroutines", "loops TLS", "goroutines TLS")
 }
 
-func onEngines(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *stand), names ...string) {
+func onEngines(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy), names ...string) {
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
-			s := newStill(t, Options{Loops: 2}, 0, servers(t)...)
+			s := newUnstartedProxy(t, Options{Loops: 2}, 0, servers(t)...)
 			s.engine.noLoops = strings.HasPrefix(name, "goroutines")
 			if s.dialsTLS = strings.HasSuffix(name, "TLS"); s.dialsTLS {
 				s.apply(state.SetLevel{Level: 2})
@@ -53,7 +53,7 @@ func onEngines(t *testing.T, servers func(t *testing.T) []string, test func(*tes
 }
 
 // forwarded is what servers are told of the clients that dial makes.
-func (s *stand) forwarded() string {
+func (s *testProxy) forwarded() string {
 	if s.dialsTLS {
 		return strings.Replace(local, "http", "https", 1)
 	}
@@ -113,7 +113,7 @@ func pages(t *testing.T) []string {
 
 // TestHTTPClientsAndServersOfPackageHTTP: all kinds of bodies, one after the other on one connection.
 func TestHTTPClientsAndServersOfPackageHTTP(t *testing.T) {
-	onEachEngine(t, pages, func(t *testing.T, s *stand) {
+	onEachEngine(t, pages, func(t *testing.T, s *testProxy) {
 		transport := &http.Transport{MaxConnsPerHost: 1, ExpectContinueTimeout: 5 * time.Second}
 		defer transport.CloseIdleConnections()
 		up := random(2 << 20)
@@ -171,7 +171,7 @@ func TestHTTPClientsAndServersOfPackageHTTP(t *testing.T) {
 
 // TestHTTPHeadsInPieces: whichever way they are cut, and as large as they may be with what is added.
 func TestHTTPHeadsInPieces(t *testing.T) {
-	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *testProxy) {
 		s.apply(state.SetLevel{Level: 3})
 		s.set(state.OptForwarded, state.Int(int(state.ForwardedAppend)))
 		c := s.dial()
@@ -191,7 +191,7 @@ func TestHTTPHeadsInPieces(t *testing.T) {
 }
 
 // hurries reports whether a client has to go on with a head.
-func (s *stand) hurries() bool {
+func (s *testProxy) hurries() bool {
 	f := s.frontend("")
 	f.readingHead.mu.Lock()
 	n := f.readingHead.byAge.Len()
@@ -211,7 +211,7 @@ func TestHTTPSlowHeadAfterOthers(t *testing.T) {
 		return
 	}
 	sideBySide(t, []string{"loops", "goroutines"}, func(t *testing.T, name string) {
-		s := newStill(t, Options{}, 0, backend(t, loopback, mirror))
+		s := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, mirror))
 		s.engine.noLoops, s.engine.goroutines.headTime = name == "goroutines", 3*time.Second
 		s.set(state.OptHTTP, state.Bool(true))
 		s.start()
@@ -233,7 +233,7 @@ func TestHTTPSlowHeadAfterOthers(t *testing.T) {
 
 // TestHTTPEmptyLineInPiecesBeginsNoHead: some old clients send one after a body.
 func TestHTTPEmptyLineInPiecesBeginsNoHead(t *testing.T) {
-	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *testProxy) {
 		c := s.dial()
 		in := bufio.NewReader(c)
 		post := "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n"
@@ -261,13 +261,13 @@ func TestHTTPWithPROXYHeaders(t *testing.T) {
 		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(text), text)
 		io.Copy(io.Discard, in)
 	}
-	onEachEngine(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *stand) {
+	onEachEngine(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
 		w := &seen{t: t}
 		s.apply(state.SetLevel{Level: 2})
 		s.apply(trust("127.0.0.1")...)
 		s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
-		for _, told := range []bool{false, true} {
-			if told {
+		for _, hooked := range []bool{false, true} {
+			if hooked {
 				s.SetHooks(Hooks{OnRequest: w.request})
 			}
 			for _, pause := range []time.Duration{0, 20 * time.Millisecond} {
@@ -297,7 +297,7 @@ func TestHTTPToTheEndOfTheConnection(t *testing.T) {
 			c.Write(page)
 		}
 	}
-	alsoOverTLS(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
 		for _, half := range []bool{false, true} {
 			c := s.dial()
 			io.WriteString(c, "GET / HTTP/1.0\r\n\r\n")
@@ -352,7 +352,7 @@ func TestHTTPIdleClientsAreCheap(t *testing.T) {
 
 // TestHTTPClientsThatLeaveInTheMiddle: nothing of them is left, wherever that was.
 func TestHTTPClientsThatLeaveInTheMiddle(t *testing.T) {
-	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *testProxy) {
 		get := "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 		for _, sent := range []string{
 			"", "GET", get, get + "GET", get + get, "POST / HTTP/1.1\r\nContent-Length: 500000\r\n\r\nabc",
@@ -425,7 +425,7 @@ func TestHTTPBodiesAreSpliced(t *testing.T) {
 // TestHTTPStreamsOfAllSorts: pipelined requests with bodies of all sizes, cut anywhere, reach the
 // server byte for byte, but for what is added, and so do its answers the client.
 func TestHTTPStreamsOfAllSorts(t *testing.T) {
-	alsoOverTLS(t, mirrors, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, mirrors, func(t *testing.T, s *testProxy) {
 		for seed := range uint64(2) {
 			r := rand.New(rand.NewPCG(seed, 4))
 			var sent []byte

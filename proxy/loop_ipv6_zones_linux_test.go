@@ -20,13 +20,13 @@ func TestServersWithALinkLocalAddress(t *testing.T) {
 	backend(t, server, echo)
 	datagrams(t, server, called("a"))
 	t.Run("TCP", func(t *testing.T) {
-		s := newStand(t, Options{}, server)
+		s := newTestProxy(t, Options{}, server)
 		exchange(t, s.dial(), "hello")
 		s.apply(source)
 		exchange(t, s.dial(), "from there, too")
 	})
 	t.Run("TCP by goroutines", func(t *testing.T) {
-		s := newNetStand(t, server)
+		s := newNetTestProxy(t, server)
 		exchange(t, s.dial(), "hello")
 		s.setup(source)
 		exchange(t, s.dial(), "from there, too")
@@ -44,7 +44,7 @@ func TestServersWithALinkLocalAddress(t *testing.T) {
 		newCaller(t, at).ask("y", "a y")
 	})
 	t.Run("no such interface", func(t *testing.T) {
-		s := newStand(t, Options{}, "[fe80::1%nowhere]:9000", server)
+		s := newTestProxy(t, Options{}, "[fe80::1%nowhere]:9000", server)
 		s.listen(filepath.Join(t.TempDir(), "front"))
 		exchange(t, s.dial(), "hello")
 	})

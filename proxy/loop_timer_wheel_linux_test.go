@@ -17,7 +17,7 @@ func TestWheel(t *testing.T) {
 	var w timerWheel
 	now := tick(1)
 	w.init(now)
-	due := map[*conn]tick{}
+	deadlines := map[*conn]tick{}
 	for range 20_000 {
 		switch rng.IntN(4) {
 		case 0, 1:
@@ -25,30 +25,30 @@ func TestWheel(t *testing.T) {
 			c.phase = phaseOpen
 			at := now + tick(rng.IntN(3000))
 			w.add(&s, c, at)
-			due[c] = max(at, now+1)
+			deadlines[c] = max(at, now+1)
 		case 2:
-			for c := range due { // any of them
+			for c := range deadlines { // any of them
 				if rng.IntN(2) == 0 {
 					w.remove(&s, c)
-					delete(due, c)
+					delete(deadlines, c)
 					s.recycle(c)
 				} else {
-					due[c] = max(now+tick(rng.IntN(100)), now+1)
-					w.add(&s, c, due[c])
+					deadlines[c] = max(now+tick(rng.IntN(100)), now+1)
+					w.add(&s, c, deadlines[c])
 				}
 				break
 			}
 		case 3:
 			step, ok := w.next()
-			if ok != (len(due) > 0) {
-				t.Fatalf("next = %d, %v with %d entries", step, ok, len(due))
+			if ok != (len(deadlines) > 0) {
+				t.Fatalf("next = %d, %v with %d entries", step, ok, len(deadlines))
 			}
 			if rng.IntN(8) == 0 {
 				step += tick(rng.IntN(2000)) // woken late
 			}
 			now += step
 			w.advance(&s, now, func(c *conn) {
-				at, known := due[c]
+				at, known := deadlines[c]
 				if !known {
 					t.Fatal("an entry that was taken out had its turn")
 				}
@@ -56,18 +56,18 @@ func TestWheel(t *testing.T) {
 					w.add(&s, c, at)
 					return
 				}
-				delete(due, c)
+				delete(deadlines, c)
 				s.recycle(c)
 			})
-			for _, at := range due {
+			for _, at := range deadlines {
 				if at <= now {
 					t.Fatalf("at %d an entry of %d still waits", now, at)
 				}
 			}
 		}
 	}
-	if s.used != len(due) {
-		t.Errorf("%d connections in use, want %d", s.used, len(due))
+	if s.used != len(deadlines) {
+		t.Errorf("%d connections in use, want %d", s.used, len(deadlines))
 	}
 }
 

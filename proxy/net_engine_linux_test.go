@@ -21,9 +21,9 @@ import (
 	"pen/state"
 )
 
-// netStand is a service on loopback that the goroutines of netEngine serve. When
+// netTestProxy is a service on loopback that the goroutines of netEngine serve. When
 // its test ends, nothing of it may be left.
-type netStand struct {
+type netTestProxy struct {
 	*world
 	front  *frontend
 	engine *netEngine
@@ -31,10 +31,10 @@ type netStand struct {
 	stop   func()
 }
 
-func newNetStand(t *testing.T, servers ...string) *netStand {
+func newNetTestProxy(t *testing.T, servers ...string) *netTestProxy {
 	t.Helper()
 	checkLeaks(t)
-	s := &netStand{world: newWorld(t, 0)}
+	s := &netTestProxy{world: newWorld(t, 0)}
 	s.front = &frontend{service: s.service}
 	s.engine = newNetEngine(newEngineShare(&Options{Log: discardLog}))
 	for i, at := range servers {
@@ -62,7 +62,7 @@ func newNetStand(t *testing.T, servers ...string) *netStand {
 	return s
 }
 
-func (s *netStand) open(at listenAddr) *netListener {
+func (s *netTestProxy) open(at listenAddr) *netListener {
 	s.t.Helper()
 	ln, err := s.engine.open(at, nil, nil)
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *netStand) open(at listenAddr) *netListener {
 }
 
 // serve makes slot i the server at an address or path.
-func (s *netStand) serve(i int, at string) {
+func (s *netTestProxy) serve(i int, at string) {
 	s.t.Helper()
 	op := state.SetServer{Index: i, Fields: state.FieldAddress | state.FieldPort}
 	if strings.HasPrefix(at, "/") {
@@ -86,7 +86,7 @@ func (s *netStand) serve(i int, at string) {
 }
 
 // setup makes settings count.
-func (s *netStand) setup(ops ...state.Op) {
+func (s *netTestProxy) setup(ops ...state.Op) {
 	s.t.Helper()
 	if len(ops) > 0 {
 		s.apply(ops...)
@@ -97,15 +97,15 @@ func (s *netStand) setup(ops ...state.Op) {
 	s.engine.connFreed(s.front)
 }
 
-func (s *netStand) dial() duplex { return dial(s.t, s.at.String()) }
+func (s *netTestProxy) dial() duplex { return dial(s.t, s.at.String()) }
 
-func (s *netStand) quiet() {
+func (s *netTestProxy) quiet() {
 	s.t.Helper()
 	eventually(s.t, "no connection left", func() bool { return len(s.engine.connsOf(s.front)) == 0 })
 }
 
 func TestNetBytesArriveBothWaysAndAreCounted(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, backend(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "hello")
 	eventually(t, "a connection and 5 bytes each way", func() bool { // bytes are counted after they have arrived
@@ -130,7 +130,7 @@ func TestNetBytesArriveBothWaysAndAreCounted(t *testing.T) {
 }
 
 func TestNetHalfCloseIsPassedOnAndTheLateAnswerArrives(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
 		b, _ := io.ReadAll(c)
 		time.Sleep(20 * time.Millisecond)
 		c.Write(append(b, " and back"...))
@@ -145,7 +145,7 @@ func TestNetHalfCloseIsPassedOnAndTheLateAnswerArrives(t *testing.T) {
 }
 
 func TestNetARefusedConnectFailsOver(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, name("first")), refusing(t), backend(t, loopback, name("third")))
+	s := newNetTestProxy(t, backend(t, loopback, name("first")), refusing(t), backend(t, loopback, name("third")))
 	c := s.dial()
 	if got := all(t, c); got != "third" {
 		t.Errorf("got %q, want the third: the second refuses", got)
@@ -161,7 +161,7 @@ func TestNetARefusedConnectFailsOver(t *testing.T) {
 }
 
 func TestNetWithoutAServerTheClientIsClosed(t *testing.T) {
-	s := newNetStand(t, refusing(t))
+	s := newNetTestProxy(t, refusing(t))
 	if got, err := io.ReadAll(s.dial()); len(got) > 0 {
 		t.Errorf("got %q, %v, want the end", got, err)
 	}
@@ -172,7 +172,7 @@ func TestNetASilentServerTimesOut(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newNetStand(t, backend(t, loopback, name("one")), full(t))
+	s := newNetTestProxy(t, backend(t, loopback, name("one")), full(t))
 	s.setup(state.Set{Option: state.OptTimeout, Value: state.Int(1)})
 	begun := time.Now()
 	if got := all(t, s.dial()); got != "one" {
@@ -205,7 +205,7 @@ func full(t *testing.T) string {
 }
 
 func TestNetAResetIsPassedOn(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
 		io.ReadFull(c, make([]byte, 1))
 		c.(*net.TCPConn).SetLinger(0)
 	}))
@@ -218,7 +218,7 @@ func TestNetAResetIsPassedOn(t *testing.T) {
 }
 
 func TestNetClientsBeyondTheLimitWaitAndAreServed(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, backend(t, loopback, echo))
 	s.setup(state.Set{Option: state.OptPendingMax, Value: state.Int(1)})
 	s.front.settings.Store(func() *state.Settings { settings := *s.front.settings.Load(); settings.ConnMax = 2; return &settings }())
 	first, second := s.dial(), s.dial()
@@ -241,7 +241,7 @@ func TestNetIdleConnectionsAreClosed(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newNetStand(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, backend(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	s.setup(state.Set{Option: state.OptIdle, Value: state.Int(1)})
@@ -251,7 +251,7 @@ func TestNetIdleConnectionsAreClosed(t *testing.T) {
 
 func TestNetFastcloseEndsBothSides(t *testing.T) {
 	quit := make(chan struct{})
-	s := newNetStand(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
 		io.Copy(io.Discard, c)
 		<-quit // never answers
 	}))
@@ -265,7 +265,7 @@ func TestNetFastcloseEndsBothSides(t *testing.T) {
 }
 
 func TestNetConnectionsAreListedAndClosed(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, backend(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	conns, _ := matchingConns(s.engine, s.front, func(*ConnStats) bool { return true }, 99)
@@ -285,7 +285,7 @@ func TestNetConnectionsAreListedAndClosed(t *testing.T) {
 
 func TestNetUnixServerWithFullBacklogIsWaitedFor(t *testing.T) {
 	path, fd := crowded(t)
-	s := newNetStand(t, path)
+	s := newNetTestProxy(t, path)
 	at := filepath.Join(t.TempDir(), "front")
 	s.open(listenAddr{path: at})
 	c := dial(t, at)
@@ -305,7 +305,7 @@ func TestNetUnixServerWithFullBacklogIsWaitedFor(t *testing.T) {
 
 func TestNetUnixSocketsOnBothSides(t *testing.T) {
 	dir := t.TempDir()
-	s := newNetStand(t, backend(t, filepath.Join(dir, "www"), echo))
+	s := newNetTestProxy(t, backend(t, filepath.Join(dir, "www"), echo))
 	at := filepath.Join(dir, "front")
 	ln := s.open(listenAddr{path: at})
 	exchange(t, dial(t, at), "hello")
@@ -327,7 +327,7 @@ func TestNetUnixSocketsOnBothSides(t *testing.T) {
 }
 
 func TestNetDualStackKnowsIPv4ClientsByTheirAddress(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, backend(t, loopback, echo))
 	ln := s.open(listenAddr{addr: netip.MustParseAddrPort("[::]:0")})
 	port := netip.MustParseAddrPort(ln.String()).Port()
 	exchange(t, dial(t, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port).String()), "four")
@@ -338,7 +338,7 @@ func TestNetDualStackKnowsIPv4ClientsByTheirAddress(t *testing.T) {
 
 func TestNetASourceThatCannotBeHadIsLeftOut(t *testing.T) {
 	where := make(chan string, 3)
-	s := newNetStand(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
 		where <- c.RemoteAddr().(*net.TCPAddr).IP.String()
 	}))
 	for source, want := range map[string]string{"127.0.0.9": "127.0.0.9", "192.0.2.1": "127.0.0.1", "::1": "127.0.0.1"} {
@@ -351,7 +351,7 @@ func TestNetASourceThatCannotBeHadIsLeftOut(t *testing.T) {
 }
 
 func TestNetARetiredListenerServesWhoCameBefore(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, backend(t, loopback, echo))
 	first := s.dial()
 	exchange(t, first, "it accepts") // or it would be closed at once
 	first.Close()
@@ -376,7 +376,7 @@ func TestNetARetiredListenerServesWhoCameBefore(t *testing.T) {
 }
 
 func TestNetTheEndClosesEverything(t *testing.T) {
-	s := newNetStand(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, backend(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	s.stop()
@@ -398,7 +398,7 @@ func TestNetTheEndClosesEverything(t *testing.T) {
 func TestNetStandbyResetsEverybody(t *testing.T) {
 	served := make(chan duplex, 2)
 	release := make(chan struct{})
-	s := newNetStand(t, backend(t, loopback, func(c duplex) { served <- c; <-release }))
+	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) { served <- c; <-release }))
 	defer close(release)
 	c := s.dial()
 	server := <-served
@@ -430,7 +430,7 @@ func TestNetStandbyResetsEverybody(t *testing.T) {
 }
 
 func TestNetStandbyEndsConnectsUnderWay(t *testing.T) {
-	s := newNetStand(t, full(t))
+	s := newNetTestProxy(t, full(t))
 	c := s.dial()
 	eventually(t, "connecting", func() bool { return len(s.engine.connsOf(s.front)) == 1 })
 	s.engine.enterStandby()

@@ -9,9 +9,9 @@ import (
 	"pen/state"
 )
 
-// newNetUDP is newNetStand for datagrams. It has its own listener.
-func newNetUDP(t *testing.T, servers ...string) (*netStand, string) {
-	s := newNetStand(t, servers...)
+// newNetUDP is newNetTestProxy for datagrams. It has its own listener.
+func newNetUDP(t *testing.T, servers ...string) (*netTestProxy, string) {
+	s := newNetTestProxy(t, servers...)
 	s.setup(state.Set{Option: state.OptProtocol, Value: state.Int(int(state.UDP))})
 	return s, s.open(listenAddr{addr: netip.MustParseAddrPort(loopback), udp: true}).String()
 }

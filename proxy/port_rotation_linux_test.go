@@ -45,14 +45,14 @@ func TestClientsWhoEndFirstTakeNoPortsAway(t *testing.T) {
 	for name, server := range map[string]string{"IPv4": on(away4, "9000"), "IPv6": on(away6, "9000")} {
 		source := state.Set{Option: state.OptSource, Value: state.Text(netip.MustParseAddrPort(server).Addr().String())}
 		t.Run(name, func(t *testing.T) {
-			s := newStand(t, Options{Loops: 2}, backend(t, server, echo))
+			s := newTestProxy(t, Options{Loops: 2}, backend(t, server, echo))
 			s.listen(filepath.Join(t.TempDir(), "front"))
 			visit(t, s.Address(""))
 			s.apply(source)
 			visit(t, s.Address(""))
 		})
 		t.Run(name+" by goroutines", func(t *testing.T) {
-			s := newNetStand(t, backend(t, server, echo))
+			s := newNetTestProxy(t, backend(t, server, echo))
 			visit(t, s.open(listenAddr{path: filepath.Join(t.TempDir(), "front")}).String())
 			s.setup(source)
 			visit(t, s.open(listenAddr{path: filepath.Join(t.TempDir(), "front")}).String())
@@ -68,7 +68,7 @@ func TestAConnectDoesNotMeetItself(t *testing.T) {
 	}
 	fewPorts(t, "40000 40007")
 	const server = "127.0.0.1:40001"
-	s := newStand(t, Options{}, server)
+	s := newTestProxy(t, Options{}, server)
 	s.listen(filepath.Join(t.TempDir(), "front"))
 	for i := range 100 {
 		c := dial(t, s.Address(""))

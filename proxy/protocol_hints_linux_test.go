@@ -15,7 +15,7 @@ import (
 func TestALogLineNamesTheWrongLanguage(t *testing.T) {
 	for _, tc := range []struct {
 		name string
-		set  func(*stand)
+		set  func(*testProxy)
 		good string // a client that is understood
 		sent string
 		want string // nothing: no line
@@ -29,7 +29,7 @@ func TestALogLineNamesTheWrongLanguage(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var log bytes.Buffer
-			s := newStill(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0, backend(t, loopback, mirror))
+			s := newUnstartedProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0, backend(t, loopback, mirror))
 			tc.set(s)
 			s.engine.goroutines.headTime = 100 * time.Millisecond
 			s.start()
@@ -58,6 +58,6 @@ func TestALogLineNamesTheWrongLanguage(t *testing.T) {
 	}
 }
 
-func speakHTTP(s *stand) { s.set(state.OptHTTP, state.Bool(true)) }
+func speakHTTP(s *testProxy) { s.set(state.OptHTTP, state.Bool(true)) }
 
-func wantHeaders(s *stand) { s.apply(trust("127.0.0.1")...) }
+func wantHeaders(s *testProxy) { s.apply(trust("127.0.0.1")...) }

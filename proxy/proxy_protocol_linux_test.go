@@ -32,7 +32,7 @@ type relay struct {
 func eachWay(t *testing.T, servers func(t *testing.T) []string, do func(*testing.T, *relay)) {
 	sideBySide(t, []string{"loops", "goroutines"}, func(t *testing.T, name string) {
 		if name == "loops" {
-			s := newStand(t, Options{}, servers(t)...)
+			s := newTestProxy(t, Options{}, servers(t)...)
 			s.apply(state.SetLevel{Level: 2})
 			do(t, &relay{t, s.dial, s.apply, s.Proxy.frontend(""), func() (all []netip.Addr) {
 				for c := range s.Clients("") {
@@ -42,7 +42,7 @@ func eachWay(t *testing.T, servers func(t *testing.T) []string, do func(*testing
 			}})
 			return
 		}
-		s := newNetStand(t, servers(t)...)
+		s := newNetTestProxy(t, servers(t)...)
 		s.setup(state.SetLevel{Level: 2})
 		do(t, &relay{t, s.dial, func(ops ...state.Op) { s.setup(ops...) }, s.front, func() (all []netip.Addr) {
 			for c := range s.affinity.All(present()) {
@@ -71,8 +71,8 @@ func trust(client string) []state.Op {
 	}}, state.Set{Option: state.OptProxyIn, Value: state.Int(1)}}
 }
 
-// tell sends pieces and the end, and returns what came back.
-func (r *relay) tell(pieces ...string) string {
+// roundTrip sends pieces and the end, and returns what came back.
+func (r *relay) roundTrip(pieces ...string) string {
 	r.t.Helper()
 	c := r.dial()
 	defer c.Close()
@@ -119,7 +119,7 @@ func announced(version state.ProxyHeader, c net.Conn) string {
 	return string(proxyproto.Append(nil, version, a, nil))
 }
 
-func TestServersAreToldForWhomConnectionsCome(t *testing.T) {
+func TestServersGetAProxyHeader(t *testing.T) {
 	failing := func(t *testing.T) []string {
 		return []string{refusing(t), refusing(t), backend(t, loopback, say(""))}
 	}
@@ -167,7 +167,7 @@ func TestAServerThatSpeaksFirstHasTheHeader(t *testing.T) {
 	})
 }
 
-func TestEmergencyAndAbuseServersAreTold(t *testing.T) {
+func TestEmergencyAndAbuseServersGetAProxyHeader(t *testing.T) {
 	eachWay(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, r *relay) {
 		special := func(i int, word string) state.Op {
 			at := netip.MustParseAddrPort(backend(t, loopback, say(word)))
@@ -177,12 +177,12 @@ func TestEmergencyAndAbuseServersAreTold(t *testing.T) {
 		}
 		r.apply(special(state.Emergency, "emergency "), special(state.Abuse, "abuse "))
 		r.set(state.OptProxyOut, int(state.ProxyV1))
-		if got := r.tell("data"); !strings.HasPrefix(got, "emergency PROXY TCP4 127.0.0.1 127.0.0.1 ") || !strings.HasSuffix(got, "\r\ndata") {
+		if got := r.roundTrip("data"); !strings.HasPrefix(got, "emergency PROXY TCP4 127.0.0.1 127.0.0.1 ") || !strings.HasSuffix(got, "\r\ndata") {
 			t.Errorf("got %q", got)
 		}
 		r.apply(state.AppendACL{List: 2, Entry: state.ACLEntry{Addr: netip.MustParseAddr("127.0.0.1"), Mask: netip.MustParseAddr("255.255.255.255")}})
 		r.set(state.OptClientACL, 2)
-		if got := r.tell("data"); !strings.HasPrefix(got, "abuse PROXY TCP4 127.0.0.1 127.0.0.1 ") || !strings.HasSuffix(got, "\r\ndata") {
+		if got := r.roundTrip("data"); !strings.HasPrefix(got, "abuse PROXY TCP4 127.0.0.1 127.0.0.1 ") || !strings.HasSuffix(got, "\r\ndata") {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -197,12 +197,12 @@ func TestWhoIsTrustedSaysForWhomHeComes(t *testing.T) {
 		r.trust("127.0.0.1")
 		for _, header := range []string{v1, v2, fields} {
 			for _, data := range []string{"", "data", v1, strings.Repeat("x", 200_000)} {
-				if got := r.tell(header + data); got != data {
+				if got := r.roundTrip(header + data); got != data {
 					t.Errorf("%.30q and %.30q: got %.80q, %d bytes", header, data, got, len(got))
 				}
 			}
 			one := strings.Split(header+"data", "")
-			if got := r.tell(one...); got != "data" {
+			if got := r.roundTrip(one...); got != "data" {
 				t.Errorf("%.30q, letter by letter: got %.80q", header, got)
 			}
 		}
@@ -212,7 +212,7 @@ func TestWhoIsTrustedSaysForWhomHeComes(t *testing.T) {
 		// Passed on, with the address that the client had connected to.
 		r.set(state.OptProxyOut, int(state.ProxyV1))
 		for _, header := range []string{v1, v2, fields} {
-			if got := r.tell(header, "data"); got != v1+"data" {
+			if got := r.roundTrip(header, "data"); got != v1+"data" {
 				t.Errorf("passed on: got %.80q", got)
 			}
 		}
@@ -228,7 +228,7 @@ func TestWhoIsTrustedSaysForWhomHeComes(t *testing.T) {
 		if got := r.front.refused[refusedACL].Load(); got != refused+1 {
 			t.Errorf("%d were denied, want %d", got, refused+1)
 		}
-		if got := r.tell("PROXY TCP4 192.0.2.8 192.0.2.99 4444 80\r\n", "data"); !strings.HasSuffix(got, "\r\ndata") {
+		if got := r.roundTrip("PROXY TCP4 192.0.2.8 192.0.2.99 4444 80\r\n", "data"); !strings.HasSuffix(got, "\r\ndata") {
 			t.Errorf("somebody else: got %q", got)
 		}
 	})
@@ -257,7 +257,7 @@ func TestOfOthersAHeaderIsData(t *testing.T) {
 	eachWay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("192.0.2.1")
 		const header = "PROXY TCP4 192.0.2.7 192.0.2.99 4444 80\r\n"
-		if got := r.tell(header + "data"); got != header+"data" {
+		if got := r.roundTrip(header + "data"); got != header+"data" {
 			t.Errorf("got %q", got)
 		}
 		if got := r.clients(); !slices.Equal(got, []netip.Addr{netip.MustParseAddr("127.0.0.1")}) {
@@ -325,7 +325,7 @@ func TestHeadersThatAreWaitedForHaveABound(t *testing.T) {
 func TestHeadersOnUnixSocketsAndOfIPv6(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pen")
 	at := backend(t, loopback, say(""))
-	s := newStand(t, Options{}, at)
+	s := newTestProxy(t, Options{}, at)
 	s.apply(state.SetLevel{Level: 2}, state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV1))})
 	for _, listen := range []string{path, "[::1]:0", "[::]:0"} {
 		s.listen(listen)

@@ -119,7 +119,7 @@ func TestAWaitHasAnEnd(t *testing.T) {
 }
 
 func TestAWaitEndsAtTheEmergencyServer(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	s.server(state.Emergency, backend(t, loopback, name("sorry")), nil)
 	s.apply(limitServer(0, 1, 1), state.Set{Option: state.OptQueue, Value: state.Int(9)}, state.Set{Option: state.OptQueueTimeout, Value: state.Int(50)})
 	exchange(t, s.dial(), "served")
@@ -157,7 +157,7 @@ func TestAWaitWithHTTPEndsWithAnAnswer(t *testing.T) {
 
 func TestANodeThatStandsByLetsNobodyWait(t *testing.T) {
 	for _, heads := range []bool{false, true} {
-		s := newStill(t, Options{}, 0, backend(t, loopback, echo))
+		s := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, echo))
 		s.apply(limitServer(0, 1, 1), state.Set{Option: state.OptQueue, Value: state.Int(9)}, state.Set{Option: state.OptHTTP, Value: state.Bool(heads)})
 		s.start()
 		first, second := s.dial(), s.dial()
@@ -172,7 +172,7 @@ func TestANodeThatStandsByLetsNobodyWait(t *testing.T) {
 }
 
 func TestTheQueueOfAServiceThatIsGone(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	s.apply(state.AddService{Service: "web"}, state.Set{Service: "web", Option: state.OptListen, Value: state.Bind(listenOn("127.0.0.1:0"))},
 		state.Set{Service: "web", Option: state.OptQueue, Value: state.Int(9)})
 	s.server(0, backend(t, loopback, echo), func(o *state.SetServer) {
@@ -198,7 +198,7 @@ func TestNobodyHasMoreThanHisServerMay(t *testing.T) {
 		now.Add(-1)
 		io.WriteString(c, "y")
 	}
-	s := newStand(t, Options{Loops: 2}, backend(t, loopback, serve), backend(t, loopback, serve))
+	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, serve), backend(t, loopback, serve))
 	s.apply(limitServer(0, 2, 2), limitServer(1, 2, 2), state.Set{Option: state.OptQueue, Value: state.Int(100)})
 	var wg sync.WaitGroup
 	var served atomic.Int64

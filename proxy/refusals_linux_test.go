@@ -15,26 +15,26 @@ func TestWhatIsInTheWayOfAClient(t *testing.T) {
 	client := netip.MustParseAddr("127.0.0.1")
 	for _, c := range []struct {
 		name    string
-		set     func(*stand)
+		set     func(*testProxy)
 		want    string // what is in its way
 		refused string // why it was turned away; empty: it waits
 	}{
-		{"nothing", func(*stand) {}, "", ""},
-		{"an access list", func(s *stand) {
+		{"nothing", func(*testProxy) {}, "", ""},
+		{"an access list", func(s *testProxy) {
 			s.apply(state.AppendACL{List: 1, Entry: state.ACLEntry{Addr: client, Mask: netip.MustParseAddr("255.255.255.255")}})
 			s.set(state.OptClientACL, state.Int(1))
 		}, "denied", "denied"},
-		{"its limit", func(s *stand) {
+		{"its limit", func(s *testProxy) {
 			s.set(state.OptClientConnMax, state.Int(1))
 			exchange(t, s.dial(), "hello")
 		}, "client_conn_max", "client_conn_max"},
-		{"servers without a place", func(s *stand) {
+		{"servers without a place", func(s *testProxy) {
 			s.apply(state.SetServer{Index: 0, Fields: state.FieldSoft, Server: state.Server{Soft: 1}})
 			exchange(t, s.dial(), "hello")
 		}, "servers_full", "no_server"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newStand(t, Options{}, backend(t, loopback, echo))
+			s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 			c.set(s)
 			began := time.Now().Truncate(time.Microsecond)
 			if w, _ := s.FindClient("", client); w.Refusal != c.want || w.Refused.Reason != "" {

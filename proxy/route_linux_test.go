@@ -18,7 +18,7 @@ import (
 )
 
 // route makes a service with these servers, and a route to it.
-func (s *stand) route(pattern, service string, servers ...string) {
+func (s *testProxy) route(pattern, service string, servers ...string) {
 	s.t.Helper()
 	s.apply(state.AddService{Service: service}, state.SetRoute{Pattern: pattern, To: service})
 	for i, at := range servers {
@@ -27,7 +27,7 @@ func (s *stand) route(pattern, service string, servers ...string) {
 }
 
 // holds waits until a service has so many connections.
-func (s *stand) holds(service string, n int) {
+func (s *testProxy) holds(service string, n int) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("%d connections of service %q", n, service), func() bool {
 		return s.Stats(service).Used == n && s.frontend(service).conns.Load() == int64(n)
@@ -50,7 +50,7 @@ func requestFor(url string) string {
 }
 
 // answers sends a request on a connection of its own, which stays open, and looks at the status.
-func (s *stand) answers(url string, want int) duplex {
+func (s *testProxy) answers(url string, want int) duplex {
 	s.t.Helper()
 	c := s.dial()
 	io.WriteString(c, requestFor(url))
@@ -61,11 +61,11 @@ func (s *stand) answers(url string, want int) duplex {
 }
 
 func TestEachRequestTakesItsRoute(t *testing.T) {
-	alsoOverTLS(t, func(t *testing.T) []string { return []string{site(t, "own")} }, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, func(t *testing.T) []string { return []string{site(t, "own")} }, func(t *testing.T, s *testProxy) {
 		s.route("a.test", "a", site(t, "a"))
 		s.route("a.test/api", "api", site(t, "api"))
-		told := make(chan string, 10)
-		s.SetHooks(Hooks{OnClose: func(r *AccessRecord) { told <- r.Service + " " + r.Cause.String() }})
+		closed := make(chan string, 10)
+		s.SetHooks(Hooks{OnClose: func(r *AccessRecord) { closed <- r.Service + " " + r.Cause.String() }})
 		c := s.dial()
 		in := bufio.NewReader(c)
 		for _, step := range [][3]string{{"A.test.:80/", "a", "a / 0"}, {"a.test/x", "a", "a /x 0"}, {"a.test/api?x", "api", "api /api?x 0"}, {"b.test/", "", "own / 0"}} {
@@ -75,7 +75,7 @@ func TestEachRequestTakesItsRoute(t *testing.T) {
 			s.holds(step[1], 1)
 		}
 		c.Close()
-		if got, want := []string{<-told, <-told, <-told}, []string{"a rerouted", "api rerouted", "default client_closed"}; !slices.Equal(got, want) {
+		if got, want := []string{<-closed, <-closed, <-closed}, []string{"a rerouted", "api rerouted", "default client_closed"}; !slices.Equal(got, want) {
 			t.Errorf("access log %q, want %q", got, want)
 		}
 		for _, service := range []string{"", "a", "api"} {
@@ -89,7 +89,7 @@ func TestEachRequestTakesItsRoute(t *testing.T) {
 }
 
 func TestPipelinedRequestsForSeveralServices(t *testing.T) {
-	alsoOverTLS(t, noServers, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, noServers, func(t *testing.T, s *testProxy) {
 		s.route("*/a", "a", site(t, "a"))
 		s.route("*/b", "b", site(t, "b"))
 		var sent strings.Builder
@@ -138,7 +138,7 @@ func TestNoRequestPassesUnreadBehindAPROXYHeader(t *testing.T) {
 
 func TestAnswerThatEndsTheConnectionIsTheLast(t *testing.T) {
 	const answer = "HTTP/1.0 200 OK\r\n\r\nto the end"
-	alsoOverTLS(t, noServers, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, noServers, func(t *testing.T, s *testProxy) {
 		s.route("old.test", "old", backend(t, loopback, func(c duplex) {
 			http.ReadRequest(bufio.NewReader(c))
 			io.WriteString(c, answer)
@@ -155,7 +155,7 @@ func TestAnswerThatEndsTheConnectionIsTheLast(t *testing.T) {
 }
 
 func TestLimitsAreThoseOfTheServiceThatIsReached(t *testing.T) {
-	alsoOverTLS(t, noServers, func(t *testing.T, s *stand) {
+	alsoOverTLS(t, noServers, func(t *testing.T, s *testProxy) {
 		for _, service := range []string{"small", "strict", "closed", "open"} {
 			s.route("*/"+service, service, site(t, service))
 		}
@@ -219,7 +219,7 @@ func (p inPackets) Write(b []byte) (int, error) {
 }
 
 func TestUnopenedTLSIsRoutedByItsName(t *testing.T) {
-	onEachEngine(t, noServers, func(t *testing.T, s *stand) {
+	onEachEngine(t, noServers, func(t *testing.T, s *testProxy) {
 		s.set(state.OptHTTP, state.Bool(false))
 		root := certtest.NewAuthority(t, "root", nil)
 		s.route("a.test", "a", tlsBackend(t, root.Issue("a.test"), echoTLS))
@@ -269,7 +269,7 @@ func TestEndedTLSIsRoutedByItsName(t *testing.T) {
 
 func TestClientLeavesWhileARequestIsHeldBack(t *testing.T) {
 	for _, noLoops := range []bool{false, true} {
-		s := newStill(t, Options{Loops: 1}, 0)
+		s := newUnstartedProxy(t, Options{Loops: 1}, 0)
 		s.engine.noLoops, s.engine.goroutines.headTime = noLoops, 500*time.Millisecond
 		s.set(state.OptHTTP, state.Bool(true))
 		s.start()

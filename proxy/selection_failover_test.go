@@ -124,7 +124,7 @@ func TestStubbornClosesAndTheServerIsStillShunned(t *testing.T) {
 	w.visits("10.0.0.1", "-")
 }
 
-func TestTheEmergencyServerTakesWhomNobodyTakes(t *testing.T) {
+func TestTheEmergencyServerServesWhomNoOtherDoes(t *testing.T) {
 	w := newWorld(t, 2)
 	w.special(state.Emergency)
 	w.down[0], w.down[1] = true, true

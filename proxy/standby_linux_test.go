@@ -38,7 +38,7 @@ func cut(t testing.TB, who string, c io.Reader) {
 }
 
 // spotless fails the test if something is still counted as in use.
-func (s *stand) spotless() {
+func (s *testProxy) spotless() {
 	s.t.Helper()
 	st, f := s.Stats(""), s.frontend("")
 	if st.Used != 0 || f.conns.Load() != 0 || f.pending.Load() != 0 || f.draining.Load() != 0 || s.engine.conns.Load() != 0 {
@@ -59,7 +59,7 @@ func (s *stand) spotless() {
 }
 
 func TestWhoStandsByDoesNotAnswer(t *testing.T) {
-	s := newStill(t, Options{Loops: 2, Standby: true}, 0, backend(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, backend(t, loopback, echo))
 	unanswered(t, s.Address("")) // before Run
 	s.start()
 	s.listen(free(t)) // opened meanwhile
@@ -77,7 +77,7 @@ func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 
 // Who tries to connect before its node serves is served without trying anew.
 func TestWhoCameBeforeServeIsServed(t *testing.T) {
-	s := newStand(t, Options{Standby: true}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Standby: true}, backend(t, loopback, echo))
 	came := make(chan duplex)
 	go func() {
 		c, err := (&net.Dialer{Timeout: 5 * time.Second}).Dial("tcp", s.Address(""))
@@ -104,7 +104,7 @@ func TestStandbyResetsBothSides(t *testing.T) {
 		release := make(chan struct{})
 		at := backend(t, loopback, func(c duplex) { served <- c; <-release })
 		defer close(release)
-		s := newStand(t, Options{Loops: loops}, at)
+		s := newTestProxy(t, Options{Loops: loops}, at)
 		pair := func() (client, server duplex) {
 			client = s.dial()
 			return client, <-served
@@ -156,7 +156,7 @@ func TestStandbyResetsBothSides(t *testing.T) {
 }
 
 func TestStandbyEndsConnectsUnderWay(t *testing.T) {
-	s := newStand(t, Options{}, silent(t))
+	s := newTestProxy(t, Options{}, silent(t))
 	c := s.dial()
 	io.WriteString(c, "early")
 	eventually(t, "connecting", func() bool { return len(s.Connections("")) == 1 })
@@ -193,7 +193,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 		c.Close()
 	}
 
-	early := newStill(t, Options{}, 0, backend(t, loopback, echo))
+	early := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, echo))
 	c := early.dial()
 	early.Standby()
 	cut(t, "who came early", c)
@@ -204,7 +204,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 }
 
 func TestUnixClientsAreTurnedAwayInStandby(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	s.listen(filepath.Join(t.TempDir(), "front"))
 	c := s.dial()
 	exchange(t, c, "in")
@@ -221,10 +221,10 @@ func TestUnixClientsAreTurnedAwayInStandby(t *testing.T) {
 
 // Under load each exchange is whole, or the client is told that it is not.
 func TestStandbyAndServeByTurns(t *testing.T) {
-	s := newStand(t, Options{Loops: 2}, backend(t, loopback, echo), backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo), backend(t, loopback, echo))
 	at := s.Address("")
 	var wg sync.WaitGroup
-	var whole, told atomic.Int64
+	var whole, resets atomic.Int64
 	stop := make(chan struct{})
 	word := strings.Repeat("word", 5000)
 	for range 8 {
@@ -254,7 +254,7 @@ func TestStandbyAndServeByTurns(t *testing.T) {
 				case err == nil && string(got) == word:
 					whole.Add(1)
 				case errors.Is(err, unix.ECONNRESET) || errors.Is(err, unix.EPIPE):
-					told.Add(1)
+					resets.Add(1)
 				default:
 					t.Errorf("%d bytes and %v", len(got), err)
 				}
@@ -277,14 +277,14 @@ func TestStandbyAndServeByTurns(t *testing.T) {
 	if st := s.Stats(""); st.Refused["no_server"] > 0 || t.Failed() {
 		t.Errorf("refused %v, servers %+v", st.Refused, s.Servers(""))
 	}
-	if n := s.Stats("").Reset; told.Load() > int64(n) || whole.Load() == 0 {
-		t.Errorf("%d clients were reset, %d resets are counted; %d were served", told.Load(), n, whole.Load())
+	if n := s.Stats("").Reset; resets.Load() > int64(n) || whole.Load() == 0 {
+		t.Errorf("%d clients were reset, %d resets are counted; %d were served", resets.Load(), n, whole.Load())
 	}
 }
 
 // Every method may be called at any moment.
 func TestStandbyAtAnyMoment(t *testing.T) {
-	s := newStill(t, Options{Loops: 2, Standby: true}, 0, backend(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, backend(t, loopback, echo))
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
 	often := func(do func()) {

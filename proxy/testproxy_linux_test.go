@@ -23,9 +23,9 @@ import (
 	"pen/state"
 )
 
-// stand is a proxy that runs on loopback over a real state machine. When its
+// testProxy is a proxy that runs on loopback over a real state machine. When its
 // test ends, nothing of it may be left: no goroutine and no descriptor.
-type stand struct {
+type testProxy struct {
 	t       testing.TB
 	machine *state.Machine
 	mu      sync.Mutex // one change at a time
@@ -36,7 +36,7 @@ type stand struct {
 }
 
 // view returns the view that the proxy should have.
-func (s *stand) view() *state.View {
+func (s *testProxy) view() *state.View {
 	view := *s.machine.View()
 	view.Services = slices.Clone(view.Services)
 	for i, service := range view.Services {
@@ -49,27 +49,27 @@ func (s *stand) view() *state.View {
 	return &view
 }
 
-// newStand starts a proxy that listens on a free port of 127.0.0.1 and has the
+// newTestProxy starts a proxy that listens on a free port of 127.0.0.1 and has the
 // given servers.
-func newStand(t testing.TB, opts Options, servers ...string) *stand {
+func newTestProxy(t testing.TB, opts Options, servers ...string) *testProxy {
 	t.Helper()
-	s := newStill(t, opts, 0, servers...)
+	s := newUnstartedProxy(t, opts, 0, servers...)
 	s.start()
 	return s
 }
 
 // newSmall starts a proxy with so few connection slots.
-func newSmall(t testing.TB, opts Options, conns int, servers ...string) *stand {
+func newSmall(t testing.TB, opts Options, conns int, servers ...string) *testProxy {
 	t.Helper()
-	s := newStill(t, opts, conns, servers...)
+	s := newUnstartedProxy(t, opts, conns, servers...)
 	s.start()
 	return s
 }
 
-// newStill is newStand without Run.
-func newStill(t testing.TB, opts Options, conns int, servers ...string) *stand {
+// newUnstartedProxy is newTestProxy without Run.
+func newUnstartedProxy(t testing.TB, opts Options, conns int, servers ...string) *testProxy {
 	t.Helper()
-	s := &stand{t: t, machine: state.New(), conns: conns}
+	s := &testProxy{t: t, machine: state.New(), conns: conns}
 	if opts.Loops == 0 {
 		opts.Loops = 1
 	}
@@ -92,14 +92,14 @@ func newStill(t testing.TB, opts Options, conns int, servers ...string) *stand {
 }
 
 // leave leaves so few places from the next change on.
-func (s *stand) leave(conns int) {
+func (s *testProxy) leave(conns int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conns = conns
 }
 
 // start runs the proxy until the test ends.
-func (s *stand) start() {
+func (s *testProxy) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -112,14 +112,14 @@ func (s *stand) start() {
 }
 
 // apply changes the state and the proxy.
-func (s *stand) apply(ops ...state.Op) {
+func (s *testProxy) apply(ops ...state.Op) {
 	s.t.Helper()
 	if _, err := s.opts.Propose(s.t.Context(), state.Command{Time: state.At(time.Now()), Ops: ops}); err != nil {
 		s.t.Fatalf("%v: %v", ops, err)
 	}
 }
 
-func (s *stand) set(o state.Option, v state.Value) {
+func (s *testProxy) set(o state.Option, v state.Value) {
 	s.t.Helper()
 	s.apply(state.Set{Option: o, Value: v})
 }
@@ -132,13 +132,13 @@ func listenOn(text string) state.Listen {
 	return l
 }
 
-func (s *stand) listen(text string) {
+func (s *testProxy) listen(text string) {
 	s.t.Helper()
 	s.set(state.OptListen, state.Bind(listenOn(text)))
 }
 
 // server makes slot i the server at an address or path.
-func (s *stand) server(i int, at string, more func(*state.SetServer)) {
+func (s *testProxy) server(i int, at string, more func(*state.SetServer)) {
 	s.t.Helper()
 	op := state.SetServer{Index: i, Fields: state.FieldAddress | state.FieldPort}
 	if strings.HasPrefix(at, "/") {
@@ -154,7 +154,7 @@ func (s *stand) server(i int, at string, more func(*state.SetServer)) {
 }
 
 // dial connects as a client.
-func (s *stand) dial() duplex {
+func (s *testProxy) dial() duplex {
 	c := dial(s.t, s.Address(""))
 	if s.dialsTLS {
 		return duplexTLS{c, tls.Client(c, &tls.Config{InsecureSkipVerify: true})}

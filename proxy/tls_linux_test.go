@@ -22,7 +22,7 @@ import (
 
 // safe is a proxy that uses TLS, with an authority that its clients trust.
 type safe struct {
-	*stand
+	*testProxy
 	root *certtest.Cert
 	dir  string
 }
@@ -30,7 +30,7 @@ type safe struct {
 // newSafe starts one with a certificate for localhost.
 func newSafe(t testing.TB, opts Options, servers ...string) *safe {
 	t.Helper()
-	s := &safe{stand: newStill(t, opts, 0, servers...), root: certtest.NewAuthority(t, "root", nil), dir: t.TempDir()}
+	s := &safe{testProxy: newUnstartedProxy(t, opts, 0, servers...), root: certtest.NewAuthority(t, "root", nil), dir: t.TempDir()}
 	s.apply(state.SetLevel{Level: 2})
 	s.text(state.OptTLSCertificate, certtest.WriteFile(t, s.dir, "cert.pem", s.root.Issue("localhost").Both()))
 	s.start()
@@ -323,7 +323,7 @@ func TestTLSBadFilesChangeNothing(t *testing.T) {
 // A node that gets settings from others, and has not the files, neither talks plain
 // text nor goes back to it.
 func TestTLSWithoutFilesServesNobody(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	exchange(t, s.dial(), "plain")
 	c := state.Command{Ops: []state.Op{state.Set{Option: state.OptTLSCertificate, Value: state.Text("/none.pem")}}}
 	if _, err := s.opts.Propose(t.Context(), c); err == nil || err.Error() != "read /none.pem: no such file or directory" {
@@ -342,12 +342,12 @@ func TestTLSWithoutFilesServesNobody(t *testing.T) {
 }
 
 // deny lets a list deny everybody.
-func (s *stand) deny(list int) {
+func (s *testProxy) deny(list int) {
 	nobody := netip.IPv4Unspecified()
 	s.apply(state.AppendACL{List: list, Entry: state.ACLEntry{Addr: nobody, Mask: nobody}})
 }
 
-func (s *stand) text(v string) { s.t.Helper(); s.set(state.OptTLSCertificate, state.Text(v)) }
+func (s *testProxy) text(v string) { s.t.Helper(); s.set(state.OptTLSCertificate, state.Text(v)) }
 
 // Sessions are resumed by another node that has the same state.
 func TestTLSSessionsAreResumedElsewhere(t *testing.T) {

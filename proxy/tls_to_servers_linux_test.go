@@ -14,7 +14,7 @@ import (
 )
 
 // verify has a service talk TLS to servers that an authority knows as inner.test.
-func (s *stand) verify(service string, root *certtest.Cert) {
+func (s *testProxy) verify(service string, root *certtest.Cert) {
 	s.t.Helper()
 	s.apply(state.SetLevel{Level: 3},
 		state.Set{Service: service, Option: state.OptServerTLS, Value: state.Int(int(state.ServerTLSVerify))},
@@ -33,7 +33,7 @@ func answerOK(c *tls.Conn) {
 
 func TestTLSToServersCarriesStreamsAndTheirEnds(t *testing.T) {
 	root := certtest.NewAuthority(t, "root", nil)
-	s := newStand(t, Options{}, tlsBackend(t, root.Issue("inner.test"), echoTLS))
+	s := newTestProxy(t, Options{}, tlsBackend(t, root.Issue("inner.test"), echoTLS))
 	s.verify("", root)
 	c, data := s.dial(), random(3<<20)
 	go func() {
@@ -65,7 +65,7 @@ func TestServersThatFailTheHandshakeGetNothing(t *testing.T) {
 	}
 }
 
-func TestInsecureTakesAnyCertificateAndPassesALPNOn(t *testing.T) {
+func TestInsecureAcceptsAnyCertificateAndPassesALPNOn(t *testing.T) {
 	s := newSafe(t, Options{}, tlsBackend(t, certtest.NewAuthority(t, "self", nil), func(c *tls.Conn) {
 		fmt.Fprint(c, c.ConnectionState().ServerName, " ", c.ConnectionState().NegotiatedProtocol)
 	}))

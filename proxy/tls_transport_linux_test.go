@@ -15,27 +15,27 @@ import (
 	"pen/proxy/internal/certs/certtest"
 )
 
-// tellTale counts how often it is written to, and tells when a read has to wait.
-type tellTale struct {
+// spyConn counts how often it is written to, and tells when a read has to wait.
+type spyConn struct {
 	net.Conn
 	writes atomic.Int64
 	waits  func() // nil: nobody wants to know
 }
 
-func (c *tellTale) Write(b []byte) (int, error) {
+func (c *spyConn) Write(b []byte) (int, error) {
 	c.writes.Add(1)
 	return c.Conn.Write(b)
 }
 
 // SyscallConn is for reading without waiting.
-func (c *tellTale) SyscallConn() (syscall.RawConn, error) {
+func (c *spyConn) SyscallConn() (syscall.RawConn, error) {
 	raw, err := c.Conn.(*net.TCPConn).SyscallConn()
 	return watchedRaw{raw, c}, err
 }
 
 type watchedRaw struct {
 	syscall.RawConn
-	of *tellTale
+	of *spyConn
 }
 
 func (r watchedRaw) Read(f func(uintptr) bool) error {
@@ -50,7 +50,7 @@ func (r watchedRaw) Read(f func(uintptr) bool) error {
 
 // wired is the server's half of a TLS connection on a wire, after the handshake, and
 // the client's; below is the bare one of the server.
-func wired(t *testing.T, below func(net.Conn) net.Conn) (server, client *tls.Conn, bare *tellTale) {
+func wired(t *testing.T, below func(net.Conn) net.Conn) (server, client *tls.Conn, bare *spyConn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -72,7 +72,7 @@ func wired(t *testing.T, below func(net.Conn) net.Conn) (server, client *tls.Con
 		t.Fatal(err)
 	}
 	client = tls.Client(below(conn), &tls.Config{RootCAs: root.Pool(), ServerName: "localhost"})
-	bare = &tellTale{Conn: accepted}
+	bare = &spyConn{Conn: accepted}
 	tt := newTLSTransport(bare, make(cpuLimiter, 1))
 	server = tls.Server(tt, &tls.Config{Certificates: []tls.Certificate{cert}})
 	t.Cleanup(func() { client.Close(); accepted.Close() })

@@ -10,7 +10,7 @@ import (
 )
 
 // busy keeps the only loop from its work until the function that it returns is called.
-func (s *stand) busy() (release func()) {
+func (s *testProxy) busy() (release func()) {
 	begun, over := make(chan struct{}), make(chan struct{})
 	s.engine.runningLoops()[0].post(func(*loop) { close(begun); <-over })
 	<-begun

@@ -63,7 +63,7 @@ func forger(ctx context.Context, t testing.TB, to netip.AddrPort, rate int, on *
 		_ = unix.SchedSetaffinity(0, on)
 		defer unix.Close(fd)
 		for begun := time.Now(); ctx.Err() == nil; time.Sleep(200 * time.Microsecond) {
-			for due := int64(time.Since(begun).Seconds() * float64(rate)); sent.Load() < due && ctx.Err() == nil; {
+			for target := int64(time.Since(begun).Seconds() * float64(rate)); sent.Load() < target && ctx.Err() == nil; {
 				forge()
 			}
 		}

@@ -97,18 +97,18 @@ func (c caller) ask(text, want string) {
 }
 
 // newUDP starts a proxy that carries datagrams. With conns it has so few places.
-func newUDP(t testing.TB, opts Options, conns int, servers ...string) *stand {
+func newUDP(t testing.TB, opts Options, conns int, servers ...string) *testProxy {
 	t.Helper()
-	s := newStill(t, opts, conns, servers...)
+	s := newUnstartedProxy(t, opts, conns, servers...)
 	s.set(state.OptProtocol, state.Int(int(state.UDP)))
 	s.start()
 	return s
 }
 
-func (s *stand) call() caller { return newCaller(s.t, s.Address("")) }
+func (s *testProxy) call() caller { return newCaller(s.t, s.Address("")) }
 
 // mark marks server i as failed at that time.
-func (s *stand) mark(i int, at time.Time) {
+func (s *testProxy) mark(i int, at time.Time) {
 	s.t.Helper()
 	s.apply(state.SetServer{Index: i, Fields: state.FieldFailedAt, Server: state.Server{FailedAt: state.At(at)}})
 }
@@ -313,7 +313,7 @@ func TestOneClientDoesNotPushOutTheOthers(t *testing.T) {
 }
 
 func TestUDPStandsBy(t *testing.T) {
-	s := newStill(t, Options{Loops: 2, Standby: true}, 0, datagrams(t, loopback, called("a")))
+	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, datagrams(t, loopback, called("a")))
 	s.set(state.OptProtocol, state.Int(int(state.UDP)))
 	s.start()
 	c := s.call()
@@ -350,7 +350,7 @@ func TestUDPEmergencyAbuseAndNobody(t *testing.T) {
 // The port of a TCP service and of a UDP service may be the same, and a service
 // may change what it carries.
 func TestProtocolsShareAPort(t *testing.T) {
-	s := newStand(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
 	at := s.Address("")
 	s.apply(state.AddService{Service: "dns"},
 		state.Set{Service: "dns", Option: state.OptProtocol, Value: state.Int(int(state.UDP))},
@@ -368,7 +368,7 @@ func TestProtocolsShareAPort(t *testing.T) {
 func TestSecondUDPListenerIsRefused(t *testing.T) {
 	s := newUDP(t, Options{Loops: 3}, 0, datagrams(t, loopback, called("a")))
 	s.call().ask("x", "a x") // its loops are there then
-	other := newStill(t, Options{}, 0)
+	other := newUnstartedProxy(t, Options{}, 0)
 	_, err := other.opts.Propose(t.Context(), state.Command{Ops: []state.Op{
 		state.Set{Option: state.OptProtocol, Value: state.Int(int(state.UDP))},
 		state.Set{Option: state.OptListen, Value: state.Bind(listenOn(s.Address("")))},

@@ -11,7 +11,7 @@ import (
 )
 
 // callFrom is a caller from another address of this machine.
-func (s *stand) callFrom(host string) caller {
+func (s *testProxy) callFrom(host string) caller {
 	s.t.Helper()
 	c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(host), 0)), net.UDPAddrFromAddrPort(netip.MustParseAddrPort(s.Address(""))))
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"pen/state"
 )
 
-// toldOf answers with a name and what it was told by the header of a datagram.
-func toldOf(name string) func(string) []string {
+// echoProxyHeader answers with a name and what it was told by the header of a datagram.
+func echoProxyHeader(name string) func(string) []string {
 	return func(s string) []string {
 		a, size, err := proxyproto.ParseDatagram([]byte(s))
 		if err != nil {
@@ -42,7 +42,7 @@ func udpEngines(t *testing.T, test func(t *testing.T, at string, setup func(...s
 	})
 }
 
-func TestEachDatagramTellsServersOfItsClient(t *testing.T) {
+func TestEachDatagramCarriesItsClientsAddress(t *testing.T) {
 	udpEngines(t, func(t *testing.T, at string, setup func(...state.Op)) {
 		setup(state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV2))})
 		c := newCaller(t, at)
@@ -53,7 +53,7 @@ func TestEachDatagramTellsServersOfItsClient(t *testing.T) {
 		c.ask(large, fmt.Sprintf("a %s %v to %s", large, c.LocalAddr(), at))
 		c.say(strings.Repeat("x", 65_500)) // with the header it is more than a datagram can be
 		c.ask("three", fmt.Sprintf("a three %v to %s", c.LocalAddr(), at))
-	}, toldOf("a"))
+	}, echoProxyHeader("a"))
 }
 
 // A balancer sends what many clients say from one port of its own. Each of them is a client.
@@ -96,5 +96,5 @@ func TestDatagramsOfABalancerAreThoseOfItsClients(t *testing.T) {
 		if got, want := other.hear(5*time.Second), fmt.Sprintf(" %s %v to %s", forged, stranger.LocalAddr(), at); !strings.HasSuffix(got, want) {
 			t.Errorf("a stranger: got %q, want %q", got, want)
 		}
-	}, toldOf("a"), toldOf("b"))
+	}, echoProxyHeader("a"), echoProxyHeader("b"))
 }

@@ -80,10 +80,10 @@ func TestEachDatagramHasItsSender(t *testing.T) {
 
 // Who answers with one datagram has it taken by the cheaper call, and who sends a
 // stream has it taken by the batch.
-func TestFlowTakesAsManyAsComeTogether(t *testing.T) {
+func TestFlowReceivesAsManyAsComeTogether(t *testing.T) {
 	fd, from := datagramPair(t)
 	p, fl := newPackets(), &flow{}
-	take := func() int {
+	receive := func() int {
 		t.Helper()
 		n, err := fl.receive(p, fd)
 		if err != 0 {
@@ -93,21 +93,21 @@ func TestFlowTakesAsManyAsComeTogether(t *testing.T) {
 	}
 	sendMany(t, from, maxSingleReads+batchSize)
 	for i := range maxSingleReads {
-		if n := take(); n != 1 || p.data(0)[0] != byte(i) {
+		if n := receive(); n != 1 || p.data(0)[0] != byte(i) {
 			t.Fatalf("%d: got %d datagrams, the first %v, want one, %d", i, n, p.data(0), i)
 		}
 	}
-	if n := take(); n != batchSize {
+	if n := receive(); n != batchSize {
 		t.Errorf("a stream: got %d datagrams, want %d", n, batchSize)
 	}
 	sendMany(t, from, 2)
-	if n := take(); n != 2 {
+	if n := receive(); n != 2 {
 		t.Errorf("a stream goes on: got %d datagrams, want 2", n)
 	}
 	sendMany(t, from, 1)
-	take()
+	receive()
 	sendMany(t, from, 2)
-	if n := take(); n != 1 {
+	if n := receive(); n != 1 {
 		t.Errorf("after one that came alone: got %d datagrams, want 1", n)
 	}
 }

@@ -27,14 +27,14 @@ func portOnly(port string) state.Listen {
 	return state.Listen{Text: port, Addr: netip.MustParseAddrPort("[::]:" + port)}
 }
 
-func (s *stand) bare(service, port string) state.Op {
+func (s *testProxy) bare(service, port string) state.Op {
 	return state.Set{Service: service, Option: state.OptListen, Value: state.Bind(portOnly(port))}
 }
 
 func on(a netip.Addr, port string) string { return net.JoinHostPort(a.String(), port) }
 
 // words makes the service "other" beside the default one; each answers with its name.
-func (s *stand) words() {
+func (s *testProxy) words() {
 	s.t.Helper()
 	s.apply(state.AddService{Service: "other"})
 	for _, service := range []string{"default", "other"} {
@@ -46,7 +46,7 @@ func (s *stand) words() {
 }
 
 func TestAPortIsMeantOnEachVirtualAddress(t *testing.T) {
-	s := newStand(t, Options{Loops: 2, Virtual: []netip.Addr{local4, local6, local4}}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2, Virtual: []netip.Addr{local4, local6, local4}}, backend(t, loopback, echo))
 	port := freeEverywhere(t)
 	s.apply(s.bare("", port))
 	if got, want := s.Address(""), on(local4, port)+","+on(local6, port); got != want {
@@ -75,7 +75,7 @@ func TestAPortIsMeantOnEachVirtualAddress(t *testing.T) {
 }
 
 func TestServicesExchangeTheirPortsOnAllAddresses(t *testing.T) {
-	s := newStand(t, Options{Loops: 2, Virtual: []netip.Addr{local4, local6}})
+	s := newTestProxy(t, Options{Loops: 2, Virtual: []netip.Addr{local4, local6}})
 	s.words()
 	a, b := freeEverywhere(t), freeEverywhere(t)
 	check := func(first, second string) {
@@ -98,7 +98,7 @@ func TestServicesExchangeTheirPortsOnAllAddresses(t *testing.T) {
 
 // A service gets all of its listeners, or keeps those it had.
 func TestServiceMovesAltogetherOrNotAtAll(t *testing.T) {
-	s := newStand(t, Options{Virtual: []netip.Addr{local4, local6}}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, local6}}, backend(t, loopback, echo))
 	before, after := freeEverywhere(t), freeEverywhere(t)
 	s.apply(s.bare("", before))
 	taken, err := net.Listen("tcp", on(local6, after))
@@ -133,7 +133,7 @@ func TestServiceMovesAltogetherOrNotAtAll(t *testing.T) {
 
 // What another service takes from one that can not move is lost to it, and no more.
 func TestServiceThatCanNotMoveKeepsWhatIsLeft(t *testing.T) {
-	s := newStand(t, Options{Virtual: []netip.Addr{local4, local6}})
+	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, local6}})
 	s.words()
 	port, after := freeEverywhere(t), freeEverywhere(t)
 	s.apply(s.bare("", port))
@@ -159,7 +159,7 @@ func TestServiceThatCanNotMoveKeepsWhatIsLeft(t *testing.T) {
 }
 
 func TestTwoServicesWantTheSamePlace(t *testing.T) {
-	s := newStand(t, Options{Virtual: []netip.Addr{local4, local6}})
+	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, local6}})
 	s.words()
 	port := freeEverywhere(t)
 	next, err := s.machine.View().Preview(state.Command{Ops: []state.Op{
@@ -228,7 +228,7 @@ func TestVirtualAddressThatIsNotThere(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
-	s := newStand(t, Options{Virtual: []netip.Addr{away4, away6}, Standby: true}, backend(t, "127.0.0.1:9000", echo))
+	s := newTestProxy(t, Options{Virtual: []netip.Addr{away4, away6}, Standby: true}, backend(t, "127.0.0.1:9000", echo))
 	s.apply(s.bare("", "80"))
 	if got, want := s.Address(""), on(away4, "80")+","+on(away6, "80"); got != want {
 		t.Errorf("listens on %s, want %s", got, want)

@@ -2,9 +2,9 @@ package state
 
 import "testing"
 
-// TestAVisitThatIsToldLateTakesNoServerAway: a node that was cut off tells where it had sent a
+// TestALateVisitDoesNotReplaceTheServer: a node that was cut off tells where it had sent a
 // client when that one has long been elsewhere.
-func TestAVisitThatIsToldLateTakesNoServerAway(t *testing.T) {
+func TestALateVisitDoesNotReplaceTheServer(t *testing.T) {
 	for level, late := range map[Level]int{2: 0, 3: 1} {
 		m := New()
 		apply := func(now Time, ops ...Op) {

@@ -25,10 +25,10 @@ type contender struct {
 	Package  string
 	// How long it is looked at after a fault, and how long it is left in peace after
 	// a repair.
-	window, settle time.Duration
-	extra          bool // measured only when -contenders asks for it
-	nodes          int  // 0: 3
-	build          func(l *lab.Lab) (programs, error)
+	window, recovery time.Duration
+	extra            bool // measured only when -contenders asks for it
+	nodes            int  // 0: 3
+	build            func(l *lab.Lab) (programs, error)
 }
 
 // programs is a contender on the nodes of a lab.
@@ -55,32 +55,32 @@ func contenders(bin string) []contender {
 	return []contender{
 		{
 			Name: ours, Config: "defaults (`timing lan`)", Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
-			window: 2 * time.Second, settle: 1500 * time.Millisecond,
+			window: 2 * time.Second, recovery: 1500 * time.Millisecond,
 			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, false) },
 		},
 		{
 			Name: "pen, two and a witness", Config: "the same, the third node votes only", extra: true, Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
-			window: 2 * time.Second, settle: 1500 * time.Millisecond,
+			window: 2 * time.Second, recovery: 1500 * time.Millisecond,
 			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, true) },
 		},
 		{
 			Name: "pen, two", Config: "two nodes, which decide by evidence when one is gone", extra: true, nodes: 2, Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
-			window: 3 * time.Second, settle: 2 * time.Second,
+			window: 3 * time.Second, recovery: 2 * time.Second,
 			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, false, "gateway "+router) },
 		},
 		{
 			Name: "pen, two without a router", Config: "the same where no default route names a gateway", extra: true, nodes: 2, Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
-			window: 3 * time.Second, settle: 2 * time.Second,
+			window: 3 * time.Second, recovery: 2 * time.Second,
 			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, false) },
 		},
 		{
 			Name: "keepalived 1s + haproxy", Config: "VRRPv2, advert_int 1, the defaults; haproxy with peers and a stick table", Programs: peers, Package: packages,
-			window: 5 * time.Second, settle: 5 * time.Second,
+			window: 5 * time.Second, recovery: 5 * time.Second,
 			build: func(l *lab.Lab) (programs, error) { return newPair(l, false) },
 		},
 		{
 			Name: "keepalived 0.1s + haproxy", Config: "VRRPv3, advert_int 0.1, garp_master_delay 1; haproxy the same with checks every 200 ms", Programs: peers, Package: packages,
-			window: 2 * time.Second, settle: 2500 * time.Millisecond,
+			window: 2 * time.Second, recovery: 2500 * time.Millisecond,
 			build: func(l *lab.Lab) (programs, error) { return newPair(l, true) },
 		},
 	}

@@ -54,7 +54,7 @@ const pause = time.Second
 func (r *results) estimate() (all time.Duration) {
 	const starts = 400 * time.Millisecond // of programs, and looking for the holder
 	for _, c := range r.contenders {
-		all += time.Duration(r.rounds*len(r.faults)) * (c.window + c.settle + pause/2 + starts)
+		all += time.Duration(r.rounds*len(r.faults)) * (c.window + c.recovery + pause/2 + starts)
 	}
 	return all
 }
@@ -113,7 +113,7 @@ func (r *results) contend(ctx context.Context, c contender, progress io.Writer) 
 	if err != nil {
 		return err
 	}
-	if !wait.Sleep(ctx, c.settle+pause) {
+	if !wait.Sleep(ctx, c.recovery+pause) {
 		return ctx.Err()
 	}
 	for _, f := range r.faults {
@@ -122,7 +122,7 @@ func (r *results) contend(ctx context.Context, c contender, progress io.Writer) 
 	t := trial{contender: c, cluster: cl, lab: l, watch: w}
 	for round := range r.rounds {
 		for _, f := range r.faults {
-			s, err := r.take(ctx, t, f, progress)
+			s, err := r.measureFault(ctx, t, f, progress)
 			if err != nil {
 				return fmt.Errorf("%s, round %d: %w", f.Name, round+1, err)
 			}
@@ -138,10 +138,10 @@ func (s sample) String() string {
 		ms(s.Gap), ms(s.Overlap), s.Refused, s.Lost, s.Moved, s.Clients, ms(s.Return), ms(s.Late), ms(s.Stall))
 }
 
-// take is one fault. A gap in which the observers did not run is taken again, twice at
+// measureFault is one fault. A gap in which the observers did not run is taken again, twice at
 // most, whoever the contender is; so that a bad result is not the cause of another try
 // the gap itself plays no part in that.
-func (r *results) take(ctx context.Context, t trial, f fault, progress io.Writer) (s sample, err error) {
+func (r *results) measureFault(ctx context.Context, t trial, f fault, progress io.Writer) (s sample, err error) {
 	const most = 2
 	for again := 0; ; again++ {
 		if s, err = t.befall(ctx, f); err != nil || !s.stalled() {
@@ -192,7 +192,7 @@ func (t trial) befall(ctx context.Context, f fault) (s sample, err error) {
 			return s, err
 		}
 	}
-	if !wait.Sleep(ctx, time.Until(back.Add(t.contender.settle))) {
+	if !wait.Sleep(ctx, time.Until(back.Add(t.contender.recovery))) {
 		return s, ctx.Err()
 	}
 	// Both together, since a report waits for requests that are under way.

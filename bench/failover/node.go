@@ -252,9 +252,9 @@ func (c *crowd) come(ctx context.Context) error {
 		case <-ctx.Done():
 			last = true
 		}
-		due := before + int(time.Since(began).Seconds()*newRate) - c.Sent
+		behind := before + int(time.Since(began).Seconds()*newRate) - c.Sent
 		batch = batch[:0]
-		for range min(due, batchMost) {
+		for range min(behind, batchMost) {
 			batch = append(batch, state.Visit{Client: newClient(c.Sent)})
 			c.Sent++
 		}

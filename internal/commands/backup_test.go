@@ -88,7 +88,7 @@ func TestBackupThatIsRefused(t *testing.T) {
 	}
 }
 
-func TestBackupTakesThePlaceOfABackupOnly(t *testing.T) {
+func TestBackupReplacesOnlyABackup(t *testing.T) {
 	dir := t.TempDir()
 	for name, c := range map[string]struct {
 		text string
@@ -108,11 +108,11 @@ func TestBackupTakesThePlaceOfABackupOnly(t *testing.T) {
 			}
 		}
 		var said bytes.Buffer
-		solo, err := standalone.Open("", slog.New(slog.DiscardHandler))
+		store, err := standalone.Open("", slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := New(Config{Daemon: alone{local: config.Local{DataDir: dir}}, State: solo, Log: slog.New(slog.DiscardHandler)})
+		h := New(Config{Daemon: alone{local: config.Local{DataDir: dir}}, State: store, Log: slog.New(slog.DiscardHandler)})
 		w := bufio.NewWriter(&said)
 		err = h.backup(t.Context(), request{Statement: &config.Statement{Keyword: config.Lookup("cluster"), Args: []config.Value{{Text: "backup"}, {Text: name}}}, w: w})
 		w.Flush()

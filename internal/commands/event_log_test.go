@@ -65,12 +65,12 @@ func TestRefusalsAreFewLines(t *testing.T) {
 	})
 }
 
-func TestRefusalsOfANewServiceAreTold(t *testing.T) {
+func TestRefusalsOfANewServiceAreLogged(t *testing.T) {
 	var log bytes.Buffer
-	told := map[refusalKind]loggedRefusal{}
+	logged := map[refusalKind]loggedRefusal{}
 	now := time.Now()
 	for _, count := range []uint64{0, 7, 7, 2} { // of another service with the name, at last
-		logRefusal(logTo(&log), []facts.Event{{Service: "web", Why: "denied", Count: count}}, told, now)
+		logRefusal(logTo(&log), []facts.Event{{Service: "web", Why: "denied", Count: count}}, logged, now)
 		now = now.Add(refusalLogAgain)
 	}
 	for _, want := range []string{"count=7\n", "count=2\n"} {
@@ -89,19 +89,19 @@ type late struct {
 func (l late) Ready() error { return *l.err }
 
 // The log tells who has changed what, and nothing that was so before this process knew the settings.
-func TestChangesAreTold(t *testing.T) {
-	solo, err := standalone.Open("", slog.New(slog.DiscardHandler))
+func TestChangesAreLogged(t *testing.T) {
+	store, err := standalone.Open("", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	ready := errors.New("not yet")
 	var log bytes.Buffer
-	h := New(Config{Daemon: late{err: &ready}, State: solo, Log: logTo(&log)})
+	h := New(Config{Daemon: late{err: &ready}, State: store, Log: logTo(&log)})
 	at := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 	change := func(by string, ops ...state.Op) {
 		t.Helper()
 		at = at.Add(time.Second)
-		if _, err := solo.Propose(t.Context(), state.Command{By: by, Ops: append(ops, state.Timestamp{Wall: state.At(at)})}); err != nil {
+		if _, err := store.Propose(t.Context(), state.Command{By: by, Ops: append(ops, state.Timestamp{Wall: state.At(at)})}); err != nil {
 			t.Fatal(err)
 		}
 	}

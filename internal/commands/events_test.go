@@ -9,7 +9,7 @@ import (
 	"pen/proxy"
 )
 
-func TestTransitionsAreToldOnceAndBounded(t *testing.T) {
+func TestTransitionsAreReportedOnceAndBounded(t *testing.T) {
 	var l serverEvents
 	at := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 	down := proxy.ServerTransition{Service: "web", Server: 1, Name: "web2", Address: "10.0.1.2:80", Down: true, Reason: "connection refused"}

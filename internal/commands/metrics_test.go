@@ -118,15 +118,15 @@ func TestManualHasEveryClusterSeries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := map[string]bool{"pen_cluster_moves_total": true} // a row of counters
+	logged := map[string]bool{"pen_cluster_moves_total": true} // a row of counters
 	for _, name := range regexp.MustCompile(`pen_cluster_[a-z_]+`).FindAllString(string(guide), -1) {
-		if families[name] == nil && !told[name] {
+		if families[name] == nil && !logged[name] {
 			t.Errorf("monitoring.md has %s, which is not there", name)
 		}
-		told[name] = true
+		logged[name] = true
 	}
 	for name := range families {
-		if !told[name] {
+		if !logged[name] {
 			t.Errorf("monitoring.md does not have %s", name)
 		}
 	}

@@ -34,7 +34,7 @@ func TestWordsLeaveTheClusterItsFiles(t *testing.T) {
 	} {
 		must(t, os.Symlink(to, filepath.Join(dir, name)))
 	}
-	solo, err := standalone.Open("", slog.New(slog.DiscardHandler))
+	store, err := standalone.Open("", slog.New(slog.DiscardHandler))
 	must(t, err)
 	for name, c := range map[string]struct {
 		path string
@@ -50,7 +50,7 @@ func TestWordsLeaveTheClusterItsFiles(t *testing.T) {
 		"beside it":         {filepath.Join(data, "cluster.conf"), true},
 		"elsewhere":         {filepath.Join(dir, "pen.conf"), true},
 	} {
-		h := New(Config{Daemon: alone{local: config.Local{DataDir: filepath.Join(dir, "data2")}}, State: solo, Log: slog.New(slog.DiscardHandler)})
+		h := New(Config{Daemon: alone{local: config.Local{DataDir: filepath.Join(dir, "data2")}}, State: store, Log: slog.New(slog.DiscardHandler)})
 		for word, write := range map[string]func(r request) error{
 			"write":  func(r request) error { return h.write(t.Context(), r) },
 			"backup": func(r request) error { return h.backup(t.Context(), r) },

@@ -29,7 +29,7 @@ func digestText(t *testing.T, v *state.View) string {
 	return d.String()
 }
 
-func TestDigestTellsStatesApart(t *testing.T) {
+func TestDigestDistinguishesStates(t *testing.T) {
 	visit := func(last byte, server int) state.Op {
 		return state.Visits{Service: 1, Clients: []state.Visit{{Client: netip.AddrFrom4([4]byte{10, 0, 2, last}), Server: server}}}
 	}

@@ -35,7 +35,7 @@ func example() *report {
 	}
 }
 
-func TestReportTellsWhoWasTakenOut(t *testing.T) {
+func TestReportShowsWhoWasTakenOut(t *testing.T) {
 	r := example()
 	r.service.Servers[0].OutUntil = r.clock + 3600_000
 	r.service.Servers[1].OutUntil = r.clock // it is back
@@ -123,7 +123,7 @@ func TestTextReportHasOneLineForEachRow(t *testing.T) {
 
 func itoa(n int64) string { return seconds(state.Time(n * 1000)) }
 
-func TestPageTellsOfTLSAndDatagrams(t *testing.T) {
+func TestPageShowsTLSAndDatagrams(t *testing.T) {
 	r := example()
 	r.service.TLS.Certificate = "/etc/pen/cert.pem"
 	r.service.Servers[1].Host = "/run/<b>&web"
@@ -161,15 +161,15 @@ func TestPageTellsOfTLSAndDatagrams(t *testing.T) {
 // A service may be removed, or get another server, while somebody asks about it. USR1 and
 // Prometheus ask where nobody would catch a panic.
 func TestReportOfWhatTheDataPlaneDoesNotHave(t *testing.T) {
-	solo, err := standalone.Open("", slog.New(slog.DiscardHandler))
+	store, err := standalone.Open("", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	h := New(Config{
-		Daemon: alone{}, State: solo, Clock: state.NewClock(func() state.Time { return 0 }),
+		Daemon: alone{}, State: store, Clock: state.NewClock(func() state.Time { return 0 }),
 		Proxy: proxy.New(proxy.Options{}), Direct: direct.New(direct.Options{Log: slog.New(slog.DiscardHandler)}),
 	})
-	view, err := solo.View().Preview(state.Command{Ops: []state.Op{
+	view, err := store.View().Preview(state.Command{Ops: []state.Op{
 		state.AddService{Service: "leaving"},
 		state.SetServer{Service: "leaving", Fields: state.FieldPort, Server: state.Server{Port: 80}},
 		state.SetServer{Service: "leaving", Index: 1, Fields: state.FieldPort, Server: state.Server{Port: 80}},

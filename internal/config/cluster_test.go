@@ -118,7 +118,7 @@ func TestWrongOptionsOfACluster(t *testing.T) {
 	}
 }
 
-func TestTheControlPortTellsOfTheCluster(t *testing.T) {
+func TestTheControlPortShowsClusterSettings(t *testing.T) {
 	s := newSession(t)
 	for _, c := range []struct{ ask, want string }{
 		{"peers", ""},

@@ -100,7 +100,7 @@ func TestPositionalWordsMayStandAnywhere(t *testing.T) {
 	}
 }
 
-func TestServerWithoutPortTakesThatOfTheListener(t *testing.T) {
+func TestServerWithoutPortUsesThatOfTheListener(t *testing.T) {
 	for _, args := range []string{"8081 10.0.0.1", "-C 9999 8081 10.0.0.1", "-O listen=8081 10.0.0.1", "-e 10.0.0.1 8081"} {
 		words := strings.Fields(args)
 		for i := range words {

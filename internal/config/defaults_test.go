@@ -10,8 +10,8 @@ import (
 	"pen/state"
 )
 
-// settled is what a service has after a file has been read.
-func settled(t *testing.T, text, service string) *state.Service {
+// serviceFrom is what a service has after a file has been read.
+func serviceFrom(t *testing.T, text, service string) *state.Service {
 	t.Helper()
 	statements, err := ParseReader("pen.conf", strings.NewReader(text))
 	if err != nil {
@@ -43,12 +43,12 @@ service web
 tracking 8
 `
 	for name, want := range map[string][3]int{"default": {9, 30, 0}, "web": {6, 7, 8}, "mail": {5, 7, 0}, "dns": {4, 30, 0}} {
-		s := settled(t, text, name)
+		s := serviceFrom(t, text, name)
 		if got := [3]int{s.Timeout, s.Blacklist, s.Tracking}; got != want {
 			t.Errorf("%s: timeout, blacklist, tracking %v, want %v", name, got, want)
 		}
 	}
-	if s := settled(t, "defaults\ntimeout 5\nservice default\nlisten 8000\n", "default"); s.Timeout != 5 {
+	if s := serviceFrom(t, "defaults\ntimeout 5\nservice default\nlisten 8000\n", "default"); s.Timeout != 5 {
 		t.Errorf("the service default, named: timeout %d", s.Timeout)
 	}
 }
@@ -59,7 +59,7 @@ func TestDefaultsOfAnotherFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := fmt.Sprintf("include %s\nlisten 8000\ntimeout 9\nservice web\nlisten 8001\n", shared)
-	if a, b := settled(t, text, "default"), settled(t, text, "web"); a.Timeout != 9 || b.Timeout != 5 {
+	if a, b := serviceFrom(t, text, "default"), serviceFrom(t, text, "web"); a.Timeout != 9 || b.Timeout != 5 {
 		t.Errorf("timeouts %d and %d", a.Timeout, b.Timeout)
 	}
 }

@@ -40,7 +40,7 @@ func TestDraftHasWhatServicesShareInDefaults(t *testing.T) {
 		}
 	}
 	for service, want := range map[string]int{"web": 60, "mail": 60, "dns": 5} {
-		if s := settled(t, got, service); s.Idle != want {
+		if s := serviceFrom(t, got, service); s.Idle != want {
 			t.Errorf("service %s: idle_timeout %d, want %d", service, s.Idle, want)
 		}
 	}
@@ -53,7 +53,7 @@ func TestDraftOfOneServiceNamesNone(t *testing.T) {
 	equal(t, "file", drafted(t, &d), "listen 80\n# two lines\n")
 }
 
-func TestDraftTakesNothingThatPenRefuses(t *testing.T) {
+func TestDraftAcceptsNothingThatPenRefuses(t *testing.T) {
 	var d Draft
 	for _, words := range [][]string{{"listne", "80"}, {"listen"}, {"listen", "80 81"}, {"listen", ""}, {"listen", "80", "#"}, {"timeout", "1\n2"}} {
 		if err := d.Add("web", words...); err == nil {

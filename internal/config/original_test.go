@@ -112,8 +112,8 @@ func TestServersOfTheCommandLineAreThoseOfTheOriginal(t *testing.T) {
 	equal(t, "servers", serversText(plan(t, line.With(nil)).View), o.ask("servers"))
 }
 
-// settle makes both the same where their defaults differ.
-var settle = []string{"no tcp_nodelay"}
+// alignDefaults makes both the same where their defaults differ.
+var alignDefaults = []string{"no tcp_nodelay"}
 
 func TestSessionWithTheOriginal(t *testing.T) {
 	o := startOriginal(t, "LISTEN", "127.0.0.1:9", "127.0.0.1:10")
@@ -122,7 +122,7 @@ func TestSessionWithTheOriginal(t *testing.T) {
 	s.ask("listen " + o.listen)
 	s.ask("server 0 address 127.0.0.1 port 9")
 	s.ask("server 1 address 127.0.0.1 port 10")
-	for _, line := range append(settle, strings.Split(`blacklist
+	for _, line := range append(alignDefaults, strings.Split(`blacklist
 blacklist 45
 blacklist	7
 #blacklist 8
@@ -281,7 +281,7 @@ func TestWhatTheOriginalWritesIsWrittenAlike(t *testing.T) {
 	s.m.Apply(state.Command{Time: state.At(noon), Ops: start.Ops})
 	s.local = start.Local
 	// With both modes on the original writes weights and priorities too.
-	for _, line := range append(settle, "weight", "prio", "hash", "ascii", "debug 2", "stubborn", "tcp_fastclose up", "timeout 7", "tracking 8", "blacklist 9",
+	for _, line := range append(alignDefaults, "weight", "prio", "hash", "ascii", "debug 2", "stubborn", "tcp_fastclose up", "timeout 7", "tracking 8", "blacklist 9",
 		"client_acl 3", "control_acl 4", "acl 1 permit 10.0.0.0 255.0.0.0", "acl 1 permit 127.1", "acl 2 deny fd00::/8", "acl 2 deny ::1",
 		"acl 3 permit country SE", "acl 8 permit 1.0.3.0 255.0.255.0", "server 2 acl 9 max -1") {
 		if got, want := s.ask(line), o.ask(line); got != want {

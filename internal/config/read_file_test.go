@@ -188,7 +188,7 @@ func TestByteOrderMarkIsSkipped(t *testing.T) {
 	}
 }
 
-func TestMissingFilesAreTold(t *testing.T) {
+func TestMissingFilesAreReported(t *testing.T) {
 	put(t, map[string]string{"a.conf": "include nosuch\n"})
 	_, err := ParseFile("nosuch")
 	if !errors.Is(err, fs.ErrNotExist) || err.Error() != "nosuch: no such file or directory" {

@@ -38,7 +38,7 @@ func TestWhatTheStateRefusesHasItsPlace(t *testing.T) {
 }
 
 // One entry too many is told once, and all that follow cost nothing.
-func TestAListThatIsTooLongIsToldOnce(t *testing.T) {
+func TestAListThatIsTooLongIsReportedOnce(t *testing.T) {
 	for _, list := range []string{"1", "office"} {
 		text := strings.Repeat("acl "+list+" permit 10.0.0.1\n", state.MaxACLEntries+50) + "acl 2 permit 10.0.0.1\nsource nosuch\n"
 		_, err := planner().Plan(t.Context(), read(t, text))

@@ -162,7 +162,7 @@ func TestAskGivesUpOnSilence(t *testing.T) {
 	}
 }
 
-func TestAskTakesItsTimeWhileSomethingComes(t *testing.T) {
+func TestAskWaitsWhileDataArrives(t *testing.T) {
 	addr := original(t, func(c net.Conn, _ string) {
 		for range 20 {
 			io.WriteString(c, "x")

@@ -32,7 +32,7 @@ func send(size int, pause time.Duration) (n int, broken bool, took time.Duration
 	return n, broken, took, err
 }
 
-func TestReplyTakesItsTimeWhileThePeerTakesIt(t *testing.T) {
+func TestReplyContinuesWhileThePeerReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 20 * chunkSize
 		if n, broken, _, err := send(size, chunkTimeout-time.Second); n != size || broken || err != nil {
@@ -41,7 +41,7 @@ func TestReplyTakesItsTimeWhileThePeerTakesIt(t *testing.T) {
 	})
 }
 
-func TestReplyEndsWhenThePeerTakesNothing(t *testing.T) {
+func TestReplyEndsWhenThePeerReadsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, broken, took, err := send(20*chunkSize, time.Hour)
 		if n != 0 || !broken || !errors.Is(err, os.ErrDeadlineExceeded) {

@@ -68,8 +68,8 @@ func dial(t *testing.T, s *Server) net.Conn {
 	return c
 }
 
-// tell sends raw bytes and returns all that comes back.
-func tell(t *testing.T, s *Server, sent string) string {
+// sendRaw sends raw bytes and returns all that comes back.
+func sendRaw(t *testing.T, s *Server, sent string) string {
 	t.Helper()
 	c := dial(t, s)
 	if _, err := io.WriteString(c, sent); err != nil {
@@ -103,7 +103,7 @@ func TestOneLineOneReply(t *testing.T) {
 				" a  b \x00":     "< a  b >\n\x00",
 				"\n":             "",
 			} {
-				if got := tell(t, s, sent); got != want {
+				if got := sendRaw(t, s, sent); got != want {
 					t.Errorf("%q: got %q, want %q", sent, got, want)
 				}
 			}
@@ -126,7 +126,7 @@ func TestHalfCloseEndsTheLine(t *testing.T) {
 func TestReplySurvivesUnreadInput(t *testing.T) {
 	s := start(t, "0", Options{})
 	for range 20 {
-		if got := tell(t, s, "mode\n"+strings.Repeat("more\n", 20_000)); got != "<mode>\n" {
+		if got := sendRaw(t, s, "mode\n"+strings.Repeat("more\n", 20_000)); got != "<mode>\n" {
 			t.Fatalf("got %q", got)
 		}
 	}
@@ -134,7 +134,7 @@ func TestReplySurvivesUnreadInput(t *testing.T) {
 
 func TestTooLongLineIsRefused(t *testing.T) {
 	s := start(t, "0", Options{})
-	got := tell(t, s, strings.Repeat("x", 1<<20))
+	got := sendRaw(t, s, strings.Repeat("x", 1<<20))
 	if !Refused([]byte(got)) || !strings.Contains(got, "4096") {
 		t.Errorf("got %q", got)
 	}
@@ -167,7 +167,7 @@ func TestDeniedPeerGetsNothing(t *testing.T) {
 
 func TestUnixPeersAlwaysPass(t *testing.T) {
 	s := start(t, t.TempDir()+"/ctl", Options{Allow: func(netip.Addr) bool { return false }})
-	if got := tell(t, s, "mode\n"); got != "<mode>\n" {
+	if got := sendRaw(t, s, "mode\n"); got != "<mode>\n" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -195,7 +195,7 @@ func TestSilentPeersDoNotLockOutTheOperator(t *testing.T) {
 	}
 	begin := time.Now()
 	for range 10 {
-		if got := tell(t, s, "mode\n"); got != "<mode>\n" {
+		if got := sendRaw(t, s, "mode\n"); got != "<mode>\n" {
 			t.Fatalf("got %q", got)
 		}
 	}
@@ -241,7 +241,7 @@ func TestBusyPlacesAreKept(t *testing.T) {
 	}
 	close(release)
 	replies.Wait()
-	if got := tell(t, s, "mode\n"); got != "done\n" {
+	if got := sendRaw(t, s, "mode\n"); got != "done\n" {
 		t.Errorf("afterwards: got %q", got)
 	}
 }
@@ -255,7 +255,7 @@ func TestPanicIsAnErrorReply(t *testing.T) {
 			panic("boom")
 		},
 	})
-	if got := tell(t, s, "mode\n"); !Refused([]byte(got)) {
+	if got := sendRaw(t, s, "mode\n"); !Refused([]byte(got)) {
 		t.Errorf("got %q", got)
 	}
 	if text := log.String(); !strings.Contains(text, "boom") || !strings.Contains(text, "server_test.go") {
@@ -323,7 +323,7 @@ func TestRunLetsTheReplyUnderWayOut(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- s.Run(ctx) }()
 	silent := dial(t, s)
-	if got := tell(t, s, "exit\n"); got != "bye\n" {
+	if got := sendRaw(t, s, "exit\n"); got != "bye\n" {
 		t.Errorf("got %q", got)
 	}
 	select {
@@ -417,7 +417,7 @@ func TestMoves(t *testing.T) {
 	if got := <-reply; got != "here\n" {
 		t.Errorf("what was asked before gets %q", got)
 	}
-	if got := tell(t, s, "x\n"); got != "here\n" {
+	if got := sendRaw(t, s, "x\n"); got != "here\n" {
 		t.Errorf("the new address answers %q", got)
 	}
 
@@ -429,7 +429,7 @@ func TestMoves(t *testing.T) {
 	if err := s.Listen(t.Context(), taken.Addr().String(), false); err == nil || !strings.Contains(err.Error(), "address already in use") {
 		t.Errorf("an address that is taken: %v", err)
 	}
-	if got := tell(t, s, "x\n"); got != "here\n" || s.Addr() != one {
+	if got := sendRaw(t, s, "x\n"); got != "here\n" || s.Addr() != one {
 		t.Errorf("after that %q answers %q", s.Addr(), got)
 	}
 	if err := s.Listen(t.Context(), "", false); err != nil || s.Addr() != "" {
@@ -446,7 +446,7 @@ func TestHalfLinesBesideWholeOnes(t *testing.T) {
 	s := start(t, "0", Options{})
 	for range 200 {
 		io.WriteString(dial(t, s), "half a li")
-		if got := tell(t, s, "mode\n"); got != "<mode>\n" {
+		if got := sendRaw(t, s, "mode\n"); got != "<mode>\n" {
 			t.Fatalf("got %q", got)
 		}
 	}

@@ -80,7 +80,7 @@ func TestStaleSocketIsReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ctl")
 	leave(t, path)
 	s := start(t, path, Options{})
-	if got := tell(t, s, "mode\n"); got != "<mode>\n" {
+	if got := sendRaw(t, s, "mode\n"); got != "<mode>\n" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -94,7 +94,7 @@ func TestLiveSocketIsNotReplaced(t *testing.T) {
 	} else if !strings.Contains(err.Error(), "another process listens on it") {
 		t.Error(err)
 	}
-	if got := tell(t, first, "mode\n"); got != "<mode>\n" {
+	if got := sendRaw(t, first, "mode\n"); got != "<mode>\n" {
 		t.Errorf("first server: got %q", got)
 	}
 }

@@ -19,9 +19,9 @@ func TestManualHasEveryCounter(t *testing.T) {
 	}
 	_, table, _ := strings.Cut(string(guide), "\n## Counters\n")
 	table, _, _ = strings.Cut(table, "\n## ")
-	told := regexp.MustCompile("`([a-z_]+)(\\.\\.\\.)?`").FindAllStringSubmatch(table, -1)
+	documented := regexp.MustCompile("`([a-z_]+)(\\.\\.\\.)?`").FindAllStringSubmatch(table, -1)
 	has := func(name string) bool {
-		for _, m := range told {
+		for _, m := range documented {
 			if m[1] == name || m[2] != "" && strings.HasPrefix(name, m[1]) {
 				return true
 			}

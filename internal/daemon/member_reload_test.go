@@ -22,7 +22,7 @@ func TestAListComesWithItsRule(t *testing.T) {
 	of := func(n int, rule string) config.Membership {
 		return config.Membership{Cluster: "shop", Peers: peers[:n], QuorumLoss: rule}
 	}
-	solo, err := standalone.Open("", slog.New(slog.DiscardHandler))
+	store, err := standalone.Open("", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestAListComesWithItsRule(t *testing.T) {
 		{name: "a pair is left that wants an outage", now: of(3, ""), file: of(2, "hold")},
 		{name: "the rule alone waits for a start", now: of(2, "fallback"), file: of(2, "hold"), fallback: true},
 	} {
-		m := daemon{state: solo}
+		m := daemon{state: store}
 		m.local.Store(&config.Local{Membership: c.now})
 		err := m.checkReload(&config.Plan{View: state.New().View(), Local: config.Local{Membership: c.file}}, nil)
 		if c.err == "" && err != nil || c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)) {

@@ -58,7 +58,7 @@ func planned(t *testing.T, text string) (*config.Plan, error) {
 }
 
 // Each step is a start with another file, on what the one before has left.
-func TestNewServicesTakeWhatTheNodeAllows(t *testing.T) {
+func TestNewServicesGetWhatTheNodeAllows(t *testing.T) {
 	const old = "old program: "
 	for _, steps := range [][][2]string{
 		{

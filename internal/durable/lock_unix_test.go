@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestLockTellsWhoseFilesTheyMustBe(t *testing.T) {
+func TestLockErrorNamesTheRequiredOwner(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root may write everywhere")
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRefusedRequestsAreToldInWords(t *testing.T) {
+func TestRefusedRequestsAreDescribedInWords(t *testing.T) {
 	for reason, want := range map[string]string{
 		"http_control": "TLS", "http_timeout": "too long", "http_fold": "malformed (http_fold)",
 	} {

@@ -178,7 +178,7 @@ func FuzzAnswers(f *testing.F) {
 	})
 }
 
-func TestShortTimeoutsAreToldAsTheyAreSet(t *testing.T) {
+func TestShortTimeoutsAreReportedAsTheyAreSet(t *testing.T) {
 	for limit, want := range map[time.Duration]string{30 * time.Millisecond: "0.03 s", 250 * time.Millisecond: "0.25 s", 1140 * time.Millisecond: "1.14 s"} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)

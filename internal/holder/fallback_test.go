@@ -216,7 +216,7 @@ func TestAHolderThatTransfersDoesNotKeepTheAddress(t *testing.T) {
 	})
 }
 
-func TestAChallengerTakesTheAddressAndTellsNobodyOfItsTerm(t *testing.T) {
+func TestAChallengerAcquiresTheAddressWithoutPublishingItsTerm(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.change(func() { p.seen.Silence = 10 * time.Second })
 		time.Sleep(time.Second)

@@ -267,7 +267,7 @@ func TestHolderWaitsForTheClaim(t *testing.T) {
 	})
 }
 
-func TestHolderTakesBackWhatNobodyTook(t *testing.T) {
+func TestHolderReacquiresWhatNobodyAcquired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		v := w.holder()

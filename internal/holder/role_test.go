@@ -38,8 +38,8 @@ func TestRole(t *testing.T) {
 func TestRoleOfATerm(t *testing.T) {
 	began := time.Unix(100, 0)
 	k := RoleKeeper{}
-	var told []string
-	k.OnChange = func(_, now Role) { told = append(told, fmt.Sprintf("%s %d", now, now.Term)) }
+	var reported []string
+	k.OnChange = func(_, now Role) { reported = append(reported, fmt.Sprintf("%s %d", now, now.Term)) }
 	r := Role{}
 	for _, step := range []struct {
 		e     Event
@@ -66,7 +66,7 @@ func TestRoleOfATerm(t *testing.T) {
 	if r.State != Standby || r.Term != 4 || !r.Since.IsZero() {
 		t.Errorf("at the end: %+v", r)
 	}
-	if got, want := fmt.Sprint(told), "[ 0 fault 0 standby 0 holder 3 holder 3 holder 3  4  4 standby 4]"; got != want {
+	if got, want := fmt.Sprint(reported), "[ 0 fault 0 standby 0 holder 3 holder 3 holder 3  4  4 standby 4]"; got != want {
 		t.Errorf("told %s, want %s", got, want)
 	}
 }

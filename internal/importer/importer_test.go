@@ -30,15 +30,15 @@ func parseSource(t testing.TB, name, text string) *source {
 // translated is the new file, and the notes about the old ones.
 func translated(t testing.TB, sources ...*source) (file, notes string, complete bool) {
 	t.Helper()
-	var out, told bytes.Buffer
+	var out, report bytes.Buffer
 	n, err := translate(&out, noEnvironment, sources...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.WriteTo(&told); err != nil {
+	if _, err := n.WriteTo(&report); err != nil {
 		t.Fatal(err)
 	}
-	return out.String(), told.String(), n.Complete()
+	return out.String(), report.String(), n.Complete()
 }
 
 // The samples show what becomes of whole files: testdata/NAME has the old ones, the new one in

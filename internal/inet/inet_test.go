@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAtonTakesWhatCTakes(t *testing.T) {
+func TestAtonAcceptsWhatCAccepts(t *testing.T) {
 	for text, want := range map[string]string{
 		"127.0.0.1": "127.0.0.1", "127.1": "127.0.0.1", "0x7f.1": "127.0.0.1", "010.1.2.3": "8.1.2.3", "1.2.515": "1.2.2.3",
 		"16909060": "1.2.3.4", "255.255.255.255": "255.255.255.255",

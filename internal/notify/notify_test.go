@@ -83,7 +83,7 @@ func logged(t *testing.T, log *safeBuffer, words ...string) string {
 	}
 }
 
-func TestNotifyProgramIsToldAndNothingElse(t *testing.T) {
+func TestNotifyProgramGetsItsArgumentsAndNothingElse(t *testing.T) {
 	t.Setenv("PEN_TEST_SECRET", "x")
 	// A descriptor as a careless parent leaves it.
 	fd, err := syscall.Open(os.DevNull, syscall.O_RDONLY, 0)
@@ -243,8 +243,8 @@ func waitForFile(t *testing.T, path string) string {
 	}
 }
 
-// TestProgramForServersIsTold: with what a server has answered, whatever is in it.
-func TestProgramForServersIsTold(t *testing.T) {
+// TestProgramForServersIsNotified: with what a server has answered, whatever is in it.
+func TestProgramForServersIsNotified(t *testing.T) {
 	dir, log := t.TempDir(), &safeBuffer{}
 	file := filepath.Join(dir, "tell me")
 	script := "#!/bin/sh\nfor a; do echo \"arg $a\"; done\nenv | grep ^PEN_ | sort\n[ \"$3\" = up ]\n"

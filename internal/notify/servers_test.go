@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// telling runs a Servers whose program takes a second and is only noted. told returns what it has been
-// run for since the last time, when all is quiet.
-func telling(t *testing.T, test func(n *Servers, told func() []string, end func())) {
+// withServers runs a Servers whose program takes a second and is only noted. told returns what it
+// has been run for since the last time, when all is quiet.
+func withServers(t *testing.T, test func(n *Servers, runs func() []string, end func())) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -58,7 +58,7 @@ func server(i int, down bool, reason string) ServerChange {
 
 // TestBurstsArePutTogether: while the program runs, only the last state of each server counts.
 func TestBurstsArePutTogether(t *testing.T) {
-	telling(t, func(n *Servers, told func() []string, _ func()) {
+	withServers(t, func(n *Servers, runs func() []string, _ func()) {
 		n.Enqueue(server(0, true, "first"))
 		synctest.Wait() // the program runs
 		for i := range 100 {
@@ -71,11 +71,11 @@ func TestBurstsArePutTogether(t *testing.T) {
 			t.Errorf("%d wait, want 2", got)
 		}
 		want := []string{"web 0 true first", "web 2 true refused", "web 1 true stays away"}
-		if got := told(); !slices.Equal(got, want) {
+		if got := runs(); !slices.Equal(got, want) {
 			t.Errorf("told %q, want %q", got, want)
 		}
 		n.Enqueue(server(1, false, "answers"))
-		if got, want := told(), []string{"web 1 false answers"}; !slices.Equal(got, want) {
+		if got, want := runs(), []string{"web 1 false answers"}; !slices.Equal(got, want) {
 			t.Errorf("told %q, want %q", got, want)
 		}
 		if got, want := n.Figures(), (ServerFigures{Delivered: 4, Merged: 200}); got != want {
@@ -84,8 +84,8 @@ func TestBurstsArePutTogether(t *testing.T) {
 	})
 }
 
-func TestWhatWaitsToBeToldHasABound(t *testing.T) {
-	telling(t, func(n *Servers, _ func() []string, _ func()) {
+func TestPendingNotificationsAreBounded(t *testing.T) {
+	withServers(t, func(n *Servers, _ func() []string, _ func()) {
 		n.Enqueue(server(-1, true, ""))
 		synctest.Wait()
 		for i := range maxWaiting + 7 {
@@ -103,9 +103,9 @@ func TestWhatWaitsToBeToldHasABound(t *testing.T) {
 	})
 }
 
-// TestTheEndTellsWhatItCan: for as long as a process may wait with its end.
-func TestTheEndTellsWhatItCan(t *testing.T) {
-	telling(t, func(n *Servers, told func() []string, end func()) {
+// TestShutdownDeliversWhatItCan: for as long as a process may wait with its end.
+func TestShutdownDeliversWhatItCan(t *testing.T) {
+	withServers(t, func(n *Servers, runs func() []string, end func()) {
 		for i := range 10 {
 			n.Enqueue(server(i, true, ""))
 		}
@@ -116,7 +116,7 @@ func TestTheEndTellsWhatItCan(t *testing.T) {
 			t.Errorf("the end took %v, want %v", took, notifyLast)
 		}
 		f := n.Figures()
-		if n := len(told()); n < 5 || uint64(n) != f.Delivered+f.Failed || f.Dropped != 10-uint64(n) {
+		if n := len(runs()); n < 5 || uint64(n) != f.Delivered+f.Failed || f.Dropped != 10-uint64(n) {
 			t.Errorf("the program was run %d times, and counted were %+v", n, f)
 		}
 	})

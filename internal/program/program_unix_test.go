@@ -27,7 +27,7 @@ func script(t *testing.T, text string) string {
 	return file
 }
 
-func TestProgramGetsWhatItIsToldAndNothingElse(t *testing.T) {
+func TestProgramGetsWhatIsPassedAndNothingElse(t *testing.T) {
 	t.Setenv("PEN_TEST_SECRET", "x")
 	var out bytes.Buffer
 	file := script(t, `for a; do echo "<$a>"; done; env | grep -v -e ^PWD= -e ^SHLVL= -e ^_= | sort; cat; ls /proc/self/fd | tr '\n' ' '; echo to stderr >&2`)

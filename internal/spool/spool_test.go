@@ -157,12 +157,12 @@ func TestALineIsNeverCut(t *testing.T) {
 	}
 }
 
-func TestAFullDiskIsToldOnceAndCounted(t *testing.T) {
+func TestAFullDiskIsReportedOnceAndCounted(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip("no /dev/full here")
 	}
-	counts, told := new(Counts), make(chan error, 10)
-	s := New(open(t, "/dev/full"), counts, func(err error) { told <- err })
+	counts, reported := new(Counts), make(chan error, 10)
+	s := New(open(t, "/dev/full"), counts, func(err error) { reported <- err })
 	go s.Run(nil, 0)
 	for range 3 {
 		before := counts.Lost.Load()
@@ -174,8 +174,8 @@ func TestAFullDiskIsToldOnceAndCounted(t *testing.T) {
 		}
 	}
 	finish(t, s)
-	if len(told) != 1 {
-		t.Errorf("told %d times, want once", len(told))
+	if len(reported) != 1 {
+		t.Errorf("told %d times, want once", len(reported))
 	}
 }
 

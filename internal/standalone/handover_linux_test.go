@@ -17,7 +17,7 @@ func apply(t *testing.T, s *Store, c state.Command) {
 
 // A successor has the state that the other process had when it let go of the directory, with what it was
 // told meanwhile, and writes it where the other one did.
-func TestSuccessorTakesTheDirectory(t *testing.T) {
+func TestSuccessorTakesOverTheDirectory(t *testing.T) {
 	dir := t.TempDir()
 	old := open(t, dir)
 	for i := range 5 {
@@ -30,35 +30,35 @@ func TestSuccessorTakesTheDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	snap.Release()
-	heir, err := OpenSuccessor(dir, &b, quiet())
+	successor, err := OpenSuccessor(dir, &b, quiet())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := 5; i < 8; i++ {
 		apply(t, old, command(i+1))
 	}
-	if err := heir.Attach(); err == nil || !strings.Contains(err.Error(), "in use by process") {
+	if err := successor.Attach(); err == nil || !strings.Contains(err.Error(), "in use by process") {
 		t.Errorf("attached while the other process has the directory: %v", err)
 	}
 	for _, c := range later {
-		apply(t, heir, c)
+		apply(t, successor, c)
 	}
 	if err := old.Detach(); err != nil {
 		t.Fatal(err)
 	}
 	apply(t, old, command(9)) // in memory
-	if err := heir.Attach(); err != nil {
+	if err := successor.Attach(); err != nil {
 		t.Fatal(err)
 	}
-	wantState(t, heir, 8)
+	wantState(t, successor, 8)
 	if err := old.Attach(); err == nil {
 		t.Error("two processes have the directory")
 	}
 	if err := old.Close(); err != nil {
 		t.Error(err)
 	}
-	apply(t, heir, command(9))
-	if err := heir.Close(); err != nil {
+	apply(t, successor, command(9))
+	if err := successor.Close(); err != nil {
 		t.Fatal(err)
 	}
 	wantState(t, open(t, dir), 9)

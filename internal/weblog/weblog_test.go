@@ -90,7 +90,7 @@ nonsense
 	}
 }
 
-func TestMergeTellsWhereALogIsNone(t *testing.T) {
+func TestMergeReportsWhereAFileIsNoLog(t *testing.T) {
 	disk := strings.NewReader("x\n" + strings.Repeat("a", 2*maxLine))
 	err := (&Merge{}).Run(&bytes.Buffer{}, strings.NewReader(""), []Log{{"10.0.0.1", "disk.img", disk}})
 	if err == nil || !strings.Contains(err.Error(), "disk.img, line 2") {

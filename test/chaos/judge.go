@@ -48,7 +48,7 @@ type verdict struct {
 	taken    time.Duration   // the same where one of two nodes had to find out that it is alone
 	doubles  int             // times in which two answered, which was to be expected
 	void     int             // spans that would be too long if the observer had run
-	dues     int             // spans in which a holder was due
+	duties   int             // spans in which a holder was due
 	answered []time.Time     // when clients were
 	stalls   []lab.Stall     // of the observers
 	owners   map[string]bool // who answered for the address
@@ -56,8 +56,8 @@ type verdict struct {
 }
 
 // look judges all that was seen since the last one.
-func (j *judge) look(s lab.Sight, dues []duty, excuses []span, to time.Time) verdict {
-	v := verdict{stalls: s.Stalls, dues: len(dues), owners: map[string]bool{}}
+func (j *judge) look(s lab.Sight, duties []duty, excuses []span, to time.Time) verdict {
+	v := verdict{stalls: s.Stalls, duties: len(duties), owners: map[string]bool{}}
 	if s.Err != nil {
 		v.wrong = append(v.wrong, "the observers are not to be trusted: "+s.Err.Error())
 	}
@@ -74,7 +74,7 @@ func (j *judge) look(s lab.Sight, dues []duty, excuses []span, to time.Time) ver
 				strings.Join(a.Nodes, " and "), a.Questions, clock(a.From), clock(a.To)))
 		}
 	}
-	for _, d := range dues {
+	for _, d := range duties {
 		v.held(d, s, j.limit)
 	}
 	if j.servers == nil {
@@ -106,10 +106,10 @@ func clock(t time.Time) string { return t.Format("15:04:05.000") }
 
 // held looks for the longest span without a holder in one in which there must be
 // one. Where the observers themselves did not run for a part of it, it is void.
-func (v *verdict) held(due duty, s lab.Sight, limit time.Duration) {
-	gap := unheld(due.span, s.Answers)
+func (v *verdict) held(required duty, s lab.Sight, limit time.Duration) {
+	gap := unheld(required.span, s.Answers)
 	switch {
-	case due.late:
+	case required.late:
 		limit += evidence
 		v.taken = max(v.taken, gap.length())
 	case gap.length() > v.worst.length():
@@ -123,7 +123,7 @@ func (v *verdict) held(due duty, s lab.Sight, limit time.Duration) {
 		return
 	}
 	v.wrong = append(v.wrong, fmt.Sprintf("nobody held the address for %d ms, from %s on, where somebody could (due from %s to %s)",
-		gap.length().Milliseconds(), clock(gap.from), clock(due.from), clock(due.to)))
+		gap.length().Milliseconds(), clock(gap.from), clock(required.from), clock(required.to)))
 }
 
 // excused reports whether two may have answered: all of it is in a span in which
@@ -133,15 +133,15 @@ func excused(a lab.Answer, excuses []span) bool {
 }
 
 // unheld is the longest span in due without an answer.
-func unheld(due span, answers []lab.Answer) (gap span) {
-	last := due.from
+func unheld(required span, answers []lab.Answer) (gap span) {
+	last := required.from
 	look := func(to time.Time) {
 		if g := (span{last, to}); g.length() > gap.length() {
 			gap = g
 		}
 	}
 	for _, a := range answers {
-		if len(a.Nodes) == 0 || a.To.Before(due.from) || a.From.After(due.to) {
+		if len(a.Nodes) == 0 || a.To.Before(required.from) || a.From.After(required.to) {
 			continue
 		}
 		look(a.From)
@@ -149,7 +149,7 @@ func unheld(due span, answers []lab.Answer) (gap span) {
 			last = a.To
 		}
 	}
-	look(due.to)
+	look(required.to)
 	return gap
 }
 
@@ -233,7 +233,7 @@ func (v verdict) gap(from, to time.Time) time.Duration {
 func (v verdict) summary(from, healed, to time.Time) string {
 	text := fmt.Sprintf("well %d ms after the last healing; clients waited %d ms at most",
 		to.Sub(healed).Milliseconds(), v.gap(from, to).Milliseconds())
-	if v.dues > 0 {
+	if v.duties > 0 {
 		text += fmt.Sprintf(", the address %d ms where a holder was due", v.worst.length().Milliseconds())
 	}
 	if v.taken > 0 {

@@ -22,35 +22,35 @@ func visit(client int, server string, when int) lab.Visit {
 }
 
 func TestJudge(t *testing.T) {
-	due := []duty{{span: span{at(0), at(3000)}}}
+	always := []duty{{span: span{at(0), at(3000)}}}
 	whole := row(0, 3000, "pen1")
 	for name, c := range map[string]struct {
-		sight lab.Sight
-		dues  []duty
-		want  string // empty: nothing is wrong
-		void  int
+		sight  lab.Sight
+		duties []duty
+		want   string // empty: nothing is wrong
+		void   int
 	}{
-		"all is well":             {lab.Sight{Answers: []lab.Answer{whole}}, due, "", 0},
-		"two answer":              {lab.Sight{Answers: []lab.Answer{whole, row(10, 10, "pen1", "pen2")}}, due, "two nodes answered for the address: pen1 and pen2", 0},
+		"all is well":             {lab.Sight{Answers: []lab.Answer{whole}}, always, "", 0},
+		"two answer":              {lab.Sight{Answers: []lab.Answer{whole, row(10, 10, "pen1", "pen2")}}, always, "two nodes answered for the address: pen1 and pen2", 0},
 		"nobody, and none is due": {lab.Sight{}, nil, "", 0},
-		"nobody":                  {lab.Sight{}, due, "nobody held the address for 3000 ms", 0},
-		"nobody for 800 ms":       {lab.Sight{Answers: []lab.Answer{row(800, 1000, "pen1"), row(1000, 1700), row(1800, 3000, "pen2")}}, due, "", 0},
-		"nobody for 801 ms":       {lab.Sight{Answers: []lab.Answer{row(0, 1000, "pen1"), row(1801, 3000, "pen2")}}, due, "nobody held the address for 801 ms", 0},
-		"nobody at the end":       {lab.Sight{Answers: []lab.Answer{row(0, 2000, "pen1")}}, due, "nobody held the address for 1000 ms", 0},
+		"nobody":                  {lab.Sight{}, always, "nobody held the address for 3000 ms", 0},
+		"nobody for 800 ms":       {lab.Sight{Answers: []lab.Answer{row(800, 1000, "pen1"), row(1000, 1700), row(1800, 3000, "pen2")}}, always, "", 0},
+		"nobody for 801 ms":       {lab.Sight{Answers: []lab.Answer{row(0, 1000, "pen1"), row(1801, 3000, "pen2")}}, always, "nobody held the address for 801 ms", 0},
+		"nobody at the end":       {lab.Sight{Answers: []lab.Answer{row(0, 2000, "pen1")}}, always, "nobody held the address for 1000 ms", 0},
 		"the observer slept": {lab.Sight{
 			Answers: []lab.Answer{row(0, 1000, "pen1"), row(1900, 3000, "pen2")},
 			Stalls:  []lab.Stall{{At: at(1500), By: 150 * ms}},
-		}, due, "", 1},
+		}, always, "", 1},
 		"the observer slept at another time": {lab.Sight{
 			Answers: []lab.Answer{row(0, 1000, "pen1"), row(1900, 3000, "pen2")},
 			Stalls:  []lab.Stall{{At: at(2500), By: 150 * ms}},
-		}, due, "nobody held the address for 900 ms", 0},
+		}, always, "nobody held the address for 900 ms", 0},
 		"a client is moved":     {lab.Sight{Visits: []lab.Visit{visit(1, "web1", 10), visit(1, "web1", 1100), visit(1, "web2", 2100)}}, nil, "client 1, at web1 since", 0},
 		"a new client is moved": {lab.Sight{Visits: []lab.Visit{visit(1, "web1", 10), visit(1, "web2", 1000)}}, nil, "", 0},
 		"blind":                 {lab.Sight{Err: errBlind}, nil, "not to be trusted", 0},
 	} {
 		j := judge{limit: holdTime, since: at(0)}
-		v := j.look(c.sight, c.dues, nil, at(3000))
+		v := j.look(c.sight, c.duties, nil, at(3000))
 		got := strings.Join(v.wrong, "\n")
 		if !strings.Contains(got, c.want) || (c.want == "") != (got == "") || v.void != c.void {
 			t.Errorf("%s: got %q and %d void, want %q and %d", name, got, v.void, c.want, c.void)
@@ -197,7 +197,7 @@ func TestForgottenClientsMayMove(t *testing.T) {
 	}
 }
 
-func TestHolderIsDue(t *testing.T) {
+func TestWhenAHolderIsRequired(t *testing.T) {
 	for name, c := range map[string]struct {
 		witness bool
 		do      func(w *world)
@@ -229,7 +229,7 @@ func TestHolderIsDue(t *testing.T) {
 			}
 			c.do(w)
 		})
-		if got := len(w.dues(from, time.Now())) > 0; got != c.want {
+		if got := len(w.duties(from, time.Now())) > 0; got != c.want {
 			t.Errorf("%s: got due %t, want %t", name, got, c.want)
 		}
 	}
@@ -275,7 +275,7 @@ func TestTwoNodes(t *testing.T) {
 			w.nodes[0].sure, w.nodes[1].sure, w.keeper = true, true, 0
 			c.do(w)
 		})
-		if got := w.phases[len(w.phases)-1].due; got != c.want {
+		if got := w.phases[len(w.phases)-1].need; got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}

@@ -170,7 +170,7 @@ func (o options) rounds(ctx context.Context, e episode, t *tally, say func(strin
 		if len(wrong) == 0 {
 			continue
 		}
-		if err := o.confess(p, r, wrong, t, say); err != nil {
+		if err := o.reportViolations(p, r, wrong, t, say); err != nil {
 			return nil, err
 		}
 		if o.first || wrong[len(wrong)-1] == notWell {
@@ -180,8 +180,8 @@ func (o options) rounds(ctx context.Context, e episode, t *tally, say func(strin
 	return nil, nil
 }
 
-// confess tells of violations and keeps what is needed to understand them.
-func (o options) confess(p *play, r round, wrong []string, t *tally, say func(string, ...any)) error {
+// reportViolations tells of violations and keeps what is needed to understand them.
+func (o options) reportViolations(p *play, r round, wrong []string, t *tally, say func(string, ...any)) error {
 	text := fmt.Sprintf("VIOLATION in the round of fault %d, seed %d (replay: -seed %d -faults %d -from %d -to %d)\n%s",
 		r.strikes[0].number, o.seed, o.seed, o.faults, r.strikes[0].number, r.strikes[0].number, strings.Join(wrong, "\n"))
 	dir := o.logs

@@ -57,7 +57,7 @@ func report(o outing, t *tally) string {
 	row("**violations**", "**%d**", len(t.violations))
 	row("well again after the last healing", "%s", spread(t.healing))
 	row("without a holder where one was due, the longest of each round", "%s; %d is the limit with `timing lan`", spread(t.worst), o.limit.Milliseconds())
-	row("times in which a holder was due", "%d, %d of them void since the observer itself did not run", t.dues, t.void)
+	row("times in which a holder was due", "%d, %d of them void since the observer itself did not run", t.duties, t.void)
 	row("observer did not run", "%d times, %d ms at most", t.stalls, t.stall.Milliseconds())
 	row("requests of clients answered", "%d", t.visits)
 	row("changes of settings", "%d in force, %d not applied, %d of unknown outcome", t.writes.done, t.writes.refused, t.writes.unknown)

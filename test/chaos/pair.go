@@ -58,8 +58,8 @@ func (w *world) both() time.Time {
 	return w.apart
 }
 
-// duePair tells whether one of two nodes has to hold the address.
-func (w *world) duePair() (n need) {
+// pairNeed tells whether one of two nodes has to hold the address.
+func (w *world) pairNeed() (n need) {
 	if w.counts(0) && w.counts(1) && w.joined && (w.nodes[0].able() || w.nodes[1].able()) {
 		return soon
 	}

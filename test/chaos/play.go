@@ -121,15 +121,15 @@ func (p *play) prepare(bin string, limit time.Duration) (err error) {
 		}
 	}
 	p.writer = newWriter(p)
-	if err := p.settle(); err != nil {
+	if err := p.awaitSteady(); err != nil {
 		return err
 	}
 	p.writer.start()
 	return nil
 }
 
-// settle waits until the cluster is well and every client was there.
-func (p *play) settle() error {
+// awaitSteady waits until the cluster is well and every client was there.
+func (p *play) awaitSteady() error {
 	if err := p.well(); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (p *play) round(r round) (wrong []string) {
 		}
 	}
 	if r.strikes[0].kind.anew {
-		if err := p.settle(); err != nil {
+		if err := p.awaitSteady(); err != nil {
 			return append(wrong, err.Error())
 		}
 	}
@@ -184,14 +184,14 @@ const notWell = "the episode ends here"
 func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
 	to := time.Now()
 	s := p.watch.Sight(p.judge.since, to)
-	dues := p.world.dues(p.judge.since, to)
+	duties := p.world.duties(p.judge.since, to)
 	p.judge.served = r.promises(p.episode.lineup, func(k *kind) when { return k.served })
 	var owners []string
 	for _, a := range s.Answers {
 		owners = append(owners, a.Nodes...)
 	}
 	p.judge.outages = p.world.suffered(p.judge.since, owners)
-	v := p.judge.look(s, dues, p.world.excuses(), to)
+	v := p.judge.look(s, duties, p.world.excuses(), to)
 	if r.promises(p.episode.lineup, func(k *kind) when { return k.stays }) && v.moved() {
 		*wrong = append(*wrong, fmt.Sprintf("the address was with %s, and nothing was a reason to move it; the nodes say %q",
 			strings.Join(slices.Sorted(maps.Keys(v.owners)), " and "), p.statuses()[0].LastMove.Reason))
@@ -203,7 +203,7 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
 		}
 	}
 	if p.six != nil {
-		*wrong = append(*wrong, p.six.look(p.Lab, dues, to, &v)...)
+		*wrong = append(*wrong, p.six.look(p.Lab, duties, to, &v)...)
 	}
 	p.tally.round(r, v, from, healed, well)
 	p.say("         %s", v.summary(from, healed, well))

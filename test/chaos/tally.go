@@ -19,7 +19,7 @@ type tally struct {
 	healing    []time.Duration // from the last healing until the cluster was well
 	worst      []time.Duration // without a holder where one was due, per round
 	void       int
-	dues       int
+	duties     int
 	visits     int
 	stall      time.Duration // the longest of an observer
 	stalls     int
@@ -57,7 +57,7 @@ func (t *tally) round(r round, v verdict, from, healed, to time.Time) {
 	t.healing = append(t.healing, to.Sub(healed))
 	t.worst = append(t.worst, v.worst.length())
 	t.void += v.void
-	t.dues += v.dues
+	t.duties += v.duties
 	t.visits += len(v.answered)
 	t.stalls += len(v.stalls)
 	for _, s := range v.stalls {

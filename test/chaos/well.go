@@ -119,13 +119,13 @@ func (p *play) statuses() []status {
 // address, the one that answers for it.
 func (p *play) well() error {
 	why := ""
-	began, told := time.Now(), false
+	began, logged := time.Now(), false
 	for time.Since(began) < wellTime {
 		if why != "" {
 			time.Sleep(20 * ms)
 		}
-		if !told && time.Since(began) > slowTime {
-			told = true
+		if !logged && time.Since(began) > slowTime {
+			logged = true
 			p.say("         not well for %v: %s", slowTime, why)
 		}
 		if why = p.stillCutOff(); why != "" {

@@ -53,7 +53,7 @@ const gatewaySide = -1
 // phase is what was due since a moment, until the next one.
 type phase struct {
 	since time.Time
-	due   need
+	need  need
 }
 
 // need is whether somebody has to hold the address.
@@ -111,16 +111,16 @@ func (w *world) mark() {
 	switch {
 	case w.busy > 0:
 	case w.pair:
-		p.due = w.duePair()
-	case w.due():
-		p.due = soon
+		p.need = w.pairNeed()
+	case w.needsHolder():
+		p.need = soon
 	}
 	w.phases = append(w.phases, p)
 }
 
-// due reports whether somebody has to hold the address: a majority of sure nodes hear
+// needsHolder reports whether somebody has to hold the address: a majority of sure nodes hear
 // each other, and one of them can.
-func (w *world) due() bool {
+func (w *world) needsHolder() bool {
 	for first := range w.nodes {
 		party := []int{}
 		able := false
@@ -185,9 +185,9 @@ type duty struct {
 	late bool // it may take the time that one of two nodes needs
 }
 
-// dues are the spans between two moments in which nothing changed and somebody had
+// duties are the spans between two moments in which nothing changed and somebody had
 // to hold the address. What is before is forgotten.
-func (w *world) dues(from, to time.Time) (all []duty) {
+func (w *world) duties(from, to time.Time) (all []duty) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, p := range w.phases {
@@ -199,8 +199,8 @@ func (w *world) dues(from, to time.Time) (all []duty) {
 		if begin.Before(from) {
 			begin = from
 		}
-		if p.due != none && begin.Before(end) {
-			all = append(all, duty{span{begin, end}, p.due == late})
+		if p.need != none && begin.Before(end) {
+			all = append(all, duty{span{begin, end}, p.need == late})
 		}
 	}
 	for len(w.phases) > 1 && w.phases[1].since.Before(to) {

@@ -155,7 +155,7 @@ func (w *writer) keep(e entry) {
 // write changes a register through a node.
 func (w *writer) write(n, key int) entry {
 	e := entry{key: key, write: true, value: int(w.value.Add(1)), called: time.Now()}
-	_, e.outcome = w.tell(n, fmt.Sprintf("%s %d", keys[key], e.value))
+	_, e.outcome = w.ask(n, fmt.Sprintf("%s %d", keys[key], e.value))
 	e.ending = time.Now()
 	return e
 }
@@ -165,10 +165,10 @@ func (w *writer) write(n, key int) entry {
 func (w *writer) behind(n, key int) (entry, bool) {
 	e := entry{key: key, called: time.Now()}
 	life := w.p.world.life(n)
-	if _, told := w.tell(n, fmt.Sprintf("%s %d", barrier, w.value.Add(1))); told != done {
+	if _, result := w.ask(n, fmt.Sprintf("%s %d", barrier, w.value.Add(1))); result != done {
 		return e, false
 	}
-	value, ok := w.tell(n, keys[key])
+	value, ok := w.ask(n, keys[key])
 	e.value, e.ending = value, time.Now()
 	// A process that has begun anew meanwhile does not know what the other one did.
 	return e, ok == done && w.p.world.life(n) == life
@@ -177,7 +177,7 @@ func (w *writer) behind(n, key int) (entry, bool) {
 // look reads a register as a node has it. It may be old, but never goes back.
 func (w *writer) look(n, key int) {
 	life := w.p.world.life(n)
-	value, ok := w.tell(n, keys[key])
+	value, ok := w.ask(n, keys[key])
 	if ok != done || w.p.world.life(n) != life {
 		return
 	}
@@ -197,8 +197,8 @@ func (w *writer) look(n, key int) {
 	w.local[at] = append(seen, value)
 }
 
-// tell gives a node a line, which it answers with a number.
-func (w *writer) tell(n int, line string) (value int, o outcome) {
+// ask gives a node a line, which it answers with a number.
+func (w *writer) ask(n int, line string) (value int, o outcome) {
 	reply, err := control.Client{Addr: w.p.Control(w.p.Nodes[n]), Timeout: 4 * time.Second}.Ask(context.Background(), line)
 	text := strings.TrimSpace(string(reply))
 	switch {

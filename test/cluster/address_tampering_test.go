@@ -212,7 +212,7 @@ func (m meddling) befall(t *testing.T, s *suite, w *lab.Watch) {
 	if busy && !slices.Equal(r.Owners, []string{holder.Name}) && !m.moves {
 		t.Logf("the machine did not run everybody, and the address moved: what %s tells is not all", holder.Name)
 	} else {
-		m.told(t, s, holder, before)
+		m.checkReported(t, s, holder, before)
 	}
 	if t.Failed() {
 		t.Logf("all that was seen, in ms:\n%s", w.Trace(from, time.Now()))
@@ -248,8 +248,8 @@ func (m meddling) judge(t testing.TB, r lab.Report, length time.Duration, holder
 	}
 }
 
-// told checks what an operator can read about it.
-func (m meddling) told(t testing.TB, s *suite, holder *lab.Node, before map[string]uint64) {
+// checkReported checks what an operator can read about it.
+func (m meddling) checkReported(t testing.TB, s *suite, holder *lab.Node, before map[string]uint64) {
 	t.Helper()
 	if after := s.counts(t, holder); m.counts != "" && after[m.counts] <= before[m.counts] {
 		t.Errorf("%s was %d and is %d, want more", m.counts, before[m.counts], after[m.counts])
@@ -310,7 +310,7 @@ func (s *suite) cpu(t testing.TB, n *lab.Node) time.Duration {
 
 // A node that wakes from a freeze reads what its heir has announced meanwhile. That
 // is no claim of a stranger, however often it happens.
-func TestAnHeirIsNoStranger(t *testing.T) {
+func TestASuccessorIsNoAddressConflict(t *testing.T) {
 	rig.Long(t)
 	s := begin(t)
 	for range pick(2, 100) {

@@ -101,7 +101,7 @@ func TestServersKnowTheirClientsAfterAFailover(t *testing.T) {
 	}
 	look("at first")
 	follows("at first", s.Servers[1])
-	s.settled(t, callers, "heads", "clear")
+	s.awaitClients(t, callers, "heads", "clear")
 
 	before := s.holder(t)
 	s.Pen(before).Signal(syscall.SIGKILL)
@@ -112,8 +112,8 @@ func TestServersKnowTheirClientsAfterAFailover(t *testing.T) {
 	}
 }
 
-// settled waits until all nodes know so many clients of the services.
-func (s *suite) settled(t testing.TB, clients int, services ...string) {
+// awaitClients waits until all nodes know so many clients of the services.
+func (s *suite) awaitClients(t testing.TB, clients int, services ...string) {
 	t.Helper()
 	for _, n := range s.Nodes {
 		for _, service := range services {

@@ -12,7 +12,7 @@ import (
 )
 
 // Whoever is asked tells what has happened in the cluster: also whom another node has refused.
-func TestAnyNodeTellsWhatHasHappened(t *testing.T) {
+func TestAnyNodeReportsEvents(t *testing.T) {
 	s := begin(t)
 	s.level(t, 3)
 	before := s.holder(t)

@@ -27,8 +27,8 @@ func pair(t *testing.T, more ...string) *suite {
 	return s
 }
 
-// tells waits until a node's table has all the words.
-func (s *suite) tells(t testing.TB, n *lab.Node, most time.Duration, words ...string) {
+// awaitStatus waits until a node's table has all the words.
+func (s *suite) awaitStatus(t testing.TB, n *lab.Node, most time.Duration, words ...string) {
 	t.Helper()
 	text := ""
 	if !rig.Eventually(most, func() bool {
@@ -111,11 +111,11 @@ func TestPair(t *testing.T) {
 			other := s.others(holder)[0]
 			from := time.Now()
 			f.do(t, holder, other)
-			heir := other
+			successor := other
 			if f.stays {
-				heir = holder
+				successor = holder
 			}
-			s.tells(t, heir, f.lasts, f.says...)
+			s.awaitStatus(t, successor, f.lasts, f.says...)
 			new := map[int]string{}
 			for i := clients; f.comes && i < clients+20; i++ {
 				new[i] = s.visit(t, i)
@@ -131,7 +131,7 @@ func TestPair(t *testing.T) {
 			}
 			s.restart(t)
 			s.well(t)
-			s.tells(t, s.holder(t), rig.Patience, "HOLDER(quorum)", "quorum, 2 of 2 alive")
+			s.awaitStatus(t, s.holder(t), rig.Patience, "HOLDER(quorum)", "quorum, 2 of 2 alive")
 			all := time.Now().Add(1100 * time.Millisecond)
 			time.Sleep(time.Until(all))
 			if f.comes {
@@ -169,8 +169,8 @@ func TestPairCutApart(t *testing.T) {
 	holder := s.holder(t)
 	other := s.others(holder)[0]
 	must(t, s.Partition(one(holder), one(other)))
-	s.tells(t, other, fallbackLimit, "HOLDER(fallback)", "the other node is silent")
-	s.tells(t, holder, rig.Patience, "HOLDER(fallback)")
+	s.awaitStatus(t, other, fallbackLimit, "HOLDER(fallback)", "the other node is silent")
+	s.awaitStatus(t, holder, rig.Patience, "HOLDER(fallback)")
 	if said, _ := s.Ask(t.Context(), holder, "server", "0", "weight", "3"); !strings.Contains(said, "error: no quorum (fallback): nothing was changed") {
 		t.Errorf("a change was answered %q", said)
 	}
@@ -206,12 +206,12 @@ func TestPairForces(t *testing.T) {
 	}
 	refused("error: there is a quorum: ask without force", change...)
 	other.Signal(syscall.SIGKILL)
-	s.tells(t, holder, rig.Patience, "HOLDER(fallback)")
+	s.awaitStatus(t, holder, rig.Patience, "HOLDER(fallback)")
 	refused("cluster force COMMAND changes them here now, and there when it is back", change[2:]...)
 	refused("error: only what the control port sets for the whole cluster can be forced", "cluster", "force", "reload")
 	s.ask(t, holder, change...)
 	const waits = "forced changes that the cluster has not agreed on yet: 1"
-	s.tells(t, holder, rig.Patience, waits)
+	s.awaitStatus(t, holder, rig.Patience, waits)
 	has := func(n *lab.Node) bool {
 		text, err := s.Ask(t.Context(), n, "servers")
 		return err == nil && strings.Contains(text, " max 77 ")
@@ -222,7 +222,7 @@ func TestPairForces(t *testing.T) {
 	holder.Signal(syscall.SIGKILL)
 	s.Pen(holder).Wait(rig.Patience)
 	must(t, s.Start(holder))
-	s.tells(t, holder, rig.Patience, waits)
+	s.awaitStatus(t, holder, rig.Patience, waits)
 	s.restart(t)
 	s.well(t)
 	for _, n := range s.Nodes {
@@ -263,7 +263,7 @@ func TestPairWithoutRouter(t *testing.T) {
 		}
 		s.Pen(holder).Signal(sign)
 		s.Pen(holder).Wait(rig.Patience)
-		s.tells(t, other, rig.Patience, "HOLDER(fallback)", "the process of the other node has ended")
+		s.awaitStatus(t, other, rig.Patience, "HOLDER(fallback)", "the process of the other node has ended")
 		s.restart(t)
 	}
 }
@@ -273,7 +273,7 @@ func TestPairHolds(t *testing.T) {
 	s := pair(t, "quorum_loss hold")
 	holder := s.holder(t)
 	s.others(holder)[0].Signal(syscall.SIGKILL)
-	s.tells(t, holder, rig.Patience, "no quorum, 1 of 2 alive: nothing can be changed, and the address is not held here", "holder unknown")
+	s.awaitStatus(t, holder, rig.Patience, "no quorum, 1 of 2 alive: nothing can be changed, and the address is not held here", "holder unknown")
 	if server, _, err := s.Fetch(0); err == nil {
 		t.Errorf("answered by %s without a quorum", server)
 	}
@@ -297,7 +297,7 @@ func TestPairColdStart(t *testing.T) {
 	}
 	from := time.Now()
 	must(t, s.Start(s.Nodes[1]))
-	s.tells(t, s.Nodes[1], 40*time.Second, "HOLDER(fallback)")
+	s.awaitStatus(t, s.Nodes[1], 40*time.Second, "HOLDER(fallback)")
 	if took := time.Since(from); took < 30*time.Second {
 		t.Errorf("taken after %v, want at least 30 s", took)
 	}
@@ -322,7 +322,7 @@ func TestPairGrows(t *testing.T) {
 	}
 	must(t, s.Start(first, second))
 	holder := s.holder(t)
-	s.tells(t, holder, rig.Patience, "quorum, 2 of 2 alive", "HOLDER(quorum)")
+	s.awaitStatus(t, holder, rig.Patience, "quorum, 2 of 2 alive", "HOLDER(quorum)")
 	for _, n := range s.Nodes {
 		must(t, os.WriteFile(filepath.Join(n.Dir, "pen.cfg"), []byte(s.Config), 0o644))
 	}
@@ -338,16 +338,16 @@ func TestPairGrows(t *testing.T) {
 	if !rig.Eventually(rig.Patience, warned) {
 		t.Error("no word on why the third node has no vote")
 	}
-	s.tells(t, holder, rig.Patience, "quorum, 2 of 2 alive")
+	s.awaitStatus(t, holder, rig.Patience, "quorum, 2 of 2 alive")
 	s.ask(t, other, "reload")
-	s.tells(t, holder, rig.Patience, "quorum, 3 of 3 alive")
+	s.awaitStatus(t, holder, rig.Patience, "quorum, 3 of 3 alive")
 	s.well(t)
 	// The rule of two is over: the last of three gives the address up.
 	last := s.holder(t)
 	for _, n := range s.others(last) {
 		n.Signal(syscall.SIGKILL)
 	}
-	s.tells(t, last, rig.Patience, "no quorum, 1 of 3 alive: nothing can be changed, and the address is not held here", "holder unknown")
+	s.awaitStatus(t, last, rig.Patience, "no quorum, 1 of 3 alive: nothing can be changed, and the address is not held here", "holder unknown")
 	s.restart(t)
 	s.well(t)
 }

@@ -199,7 +199,7 @@ func befall(t *testing.T, s *suite, w *lab.Watch, f fault) {
 	from := time.Now()
 	f.do(t, s, holder)
 	time.Sleep(time.Until(from.Add(lasts)))
-	f.tell(t, s, holder)
+	f.checkStatus(t, s, holder)
 	healing := time.Now()
 	f.heal(t, s, holder)
 	s.well(t)
@@ -271,9 +271,9 @@ func (f fault) judgeOwners(t testing.TB, during, after lab.Report, holder *lab.N
 	case !f.stays && (len(owners) < 1 || len(owners) > 2 || owners[len(owners)-1] == holder.Name):
 		t.Errorf("%v answered for the address, want %s and then another", owners, holder.Name)
 	}
-	heir := during.Owners[max(0, len(during.Owners)-1):]
-	if !f.stays && !slices.ContainsFunc(during.Announcements, func(a lab.Announcement) bool { return slices.Contains(heir, a.Node) }) {
-		t.Errorf("%v has not announced that it has the address", heir)
+	successor := during.Owners[max(0, len(during.Owners)-1):]
+	if !f.stays && !slices.ContainsFunc(during.Announcements, func(a lab.Announcement) bool { return slices.Contains(successor, a.Node) }) {
+		t.Errorf("%v has not announced that it has the address", successor)
 	}
 	if len(after.Owners) != 1 {
 		idle(after, "after the healing %v answered, want one node: nothing has happened to it", after.Owners)

@@ -62,7 +62,7 @@ func TestNewHolderKnowsWhichServersAreDown(t *testing.T) {
 	if !rig.Eventually(rig.Patience, func() bool { return !strings.Contains(s.ask(t, next, "servers"), said) }) {
 		t.Errorf("%s: %s", next.Name, s.ask(t, next, "servers"))
 	}
-	told := func() (all string) {
+	notified := func() (all string) {
 		for _, n := range []*lab.Node{holder, next} {
 			text, _ := os.ReadFile(filepath.Join(n.Dir, "told"))
 			all += n.Name + ": " + string(text)
@@ -70,7 +70,7 @@ func TestNewHolderKnowsWhichServersAreDown(t *testing.T) {
 		return all
 	}
 	want := holder.Name + ": default 0 down accepted, no answer in 1 s\n" + next.Name + ": default 0 up passes its health checks\n"
-	if !rig.Eventually(rig.Patience, func() bool { return told() == want }) {
-		t.Errorf("told\n%s\nwant\n%s", told(), want)
+	if !rig.Eventually(rig.Patience, func() bool { return notified() == want }) {
+		t.Errorf("told\n%s\nwant\n%s", notified(), want)
 	}
 }

@@ -363,7 +363,7 @@ func TestRemoveUnheard(t *testing.T) {
 		t.Fatalf("who is not listed is still a member:\n%s", s.ask(t, holder, "cluster"))
 	}
 	must(t, s.Heal())
-	s.tells(t, out, rig.Patience, "NOT PART OF THE CLUSTER", "if it is listed on the others it becomes one")
+	s.awaitStatus(t, out, rig.Patience, "NOT PART OF THE CLUSTER", "if it is listed on the others it becomes one")
 	s.list(t, "11 12 13", s.Nodes...)
 	for _, n := range apart.Nodes {
 		s.ask(t, n, "reload")

@@ -93,9 +93,9 @@ func TestChangesAreKnownEverywhere(t *testing.T) {
 	before := s.same(t, "cluster", "log")
 	s.Pen(holder).Signal(9)
 	s.Pen(holder).Wait(rig.Patience)
-	heir := s.others(holder)[0]
-	if !rig.Eventually(rig.Patience, func() bool { return s.ask(t, heir, "cluster", "log") == before }) {
-		t.Errorf("after the death of the holder: got\n%s\nwant\n%s", s.ask(t, heir, "cluster", "log"), before)
+	successor := s.others(holder)[0]
+	if !rig.Eventually(rig.Patience, func() bool { return s.ask(t, successor, "cluster", "log") == before }) {
+		t.Errorf("after the death of the holder: got\n%s\nwant\n%s", s.ask(t, successor, "cluster", "log"), before)
 	}
 	must(t, os.WriteFile(filepath.Join(b.Dir, "pen.cfg"), []byte(s.Config), 0o644))
 	s.restart(t)

@@ -24,7 +24,7 @@ func TestPairGetsAWitness(t *testing.T) {
 	must(t, s.Start(two...))
 	s.seen(t, "11 voter, 12 voter", two...)
 	holder := s.holder(t)
-	s.tells(t, holder, rig.Patience, "quorum, 2 of 2 alive", "HOLDER(quorum)")
+	s.awaitStatus(t, holder, rig.Patience, "quorum, 2 of 2 alive", "HOLDER(quorum)")
 	w, err := s.Watch(clients)
 	must(t, err)
 	time.Sleep(1500 * time.Millisecond)
@@ -35,7 +35,7 @@ func TestPairGetsAWitness(t *testing.T) {
 	}
 	must(t, s.Start(witness))
 	s.seen(t, "11 voter, 12 voter, 13 witness", s.Nodes...)
-	s.tells(t, holder, rig.Patience, "quorum, 3 of 3 alive", "HOLDER(quorum)")
+	s.awaitStatus(t, holder, rig.Patience, "quorum, 3 of 3 alive", "HOLDER(quorum)")
 	r := w.Report(from, time.Now())
 	t.Log(r)
 	must(t, r.Err)
@@ -44,12 +44,12 @@ func TestPairGetsAWitness(t *testing.T) {
 	}
 
 	holder = s.holder(t)
-	heir := two[0]
-	if heir == holder {
-		heir = two[1]
+	successor := two[0]
+	if successor == holder {
+		successor = two[1]
 	}
 	holder.Signal(syscall.SIGKILL)
-	s.tells(t, heir, 3*rig.Patience, "quorum, 2 of 3 alive", "HOLDER(quorum)")
+	s.awaitStatus(t, successor, 3*rig.Patience, "quorum, 2 of 3 alive", "HOLDER(quorum)")
 	t.Log(w.Report(from, time.Now()))
 	s.restart(t)
 	s.seen(t, "11 voter, 12 voter, 13 witness", s.Nodes...)
@@ -66,15 +66,15 @@ func TestPairForcesApart(t *testing.T) {
 	holder := s.holder(t)
 	other := s.others(holder)[0]
 	must(t, s.Partition(one(holder), one(other)))
-	s.tells(t, other, fallbackLimit, "HOLDER(fallback)")
-	s.tells(t, holder, fallbackLimit, "HOLDER(fallback)")
+	s.awaitStatus(t, other, fallbackLimit, "HOLDER(fallback)")
+	s.awaitStatus(t, holder, fallbackLimit, "HOLDER(fallback)")
 	s.ask(t, holder, "cluster", "force", "server", "0", "max", "77")
 	s.ask(t, holder, "cluster", "force", "server", "1", "max", "78")
 	s.ask(t, other, "cluster", "force", "server", "0", "max", "88")
 	s.ask(t, other, "cluster", "force", "server", "2", "max", "89")
 	const waits = "forced changes that the cluster has not agreed on yet: 2"
-	s.tells(t, holder, rig.Patience, waits)
-	s.tells(t, other, rig.Patience, waits)
+	s.awaitStatus(t, holder, rig.Patience, waits)
+	s.awaitStatus(t, other, rig.Patience, waits)
 	must(t, s.Heal())
 	s.well(t)
 	servers := func(n *lab.Node) string { return s.ask(t, n, "servers") }
@@ -131,7 +131,7 @@ func TestPairIPv6(t *testing.T) {
 	// The other one is gone: the holder keeps it.
 	other.Signal(syscall.SIGKILL)
 	s.Pen(other).Wait(rig.Patience)
-	s.tells(t, holder, rig.Patience, "HOLDER(fallback)", "1 of 2 alive")
+	s.awaitStatus(t, holder, rig.Patience, "HOLDER(fallback)", "1 of 2 alive")
 	s.restart(t)
 	if got := s.holder6(t); got != holder {
 		t.Errorf("%s holds the address, want %s as before", got.Name, holder.Name)
@@ -140,7 +140,7 @@ func TestPairIPv6(t *testing.T) {
 	from := time.Now()
 	holder.Signal(syscall.SIGKILL)
 	s.Pen(holder).Wait(rig.Patience)
-	s.tells(t, other, 2*fallbackLimit, "HOLDER(fallback)")
+	s.awaitStatus(t, other, 2*fallbackLimit, "HOLDER(fallback)")
 	t.Logf("taken after %v", time.Since(from).Round(time.Millisecond))
 	s.restart(t)
 	s.holder6(t)
@@ -148,8 +148,8 @@ func TestPairIPv6(t *testing.T) {
 	holder = s.holder6(t)
 	other = s.others(holder)[0]
 	must(t, s.Partition(lab.Side{Nodes: []*lab.Node{holder}}, lab.Side{Nodes: []*lab.Node{other}, Clients: true}))
-	s.tells(t, holder, 2*fallbackLimit, "no answer of the gateway")
-	s.tells(t, other, 2*fallbackLimit, "HOLDER(fallback)")
+	s.awaitStatus(t, holder, 2*fallbackLimit, "no answer of the gateway")
+	s.awaitStatus(t, other, 2*fallbackLimit, "HOLDER(fallback)")
 	must(t, s.Heal())
 	s.holder6(t)
 	close(stop)

@@ -14,7 +14,7 @@ import (
 
 // Every node tells how the servers are and which one a client has; about connections the
 // one answers that holds the address, whoever is asked.
-func TestAnyNodeTellsOfServersAndClients(t *testing.T) {
+func TestAnyNodeReportsServersAndClients(t *testing.T) {
 	s := begin(t)
 	s.level(t, 3)
 	holder := s.holder(t)

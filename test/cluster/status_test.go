@@ -124,8 +124,8 @@ func (st status) files() int {
 	return len(all)
 }
 
-// tell checks what the nodes say while the fault lasts.
-func (f fault) tell(t testing.TB, s *suite, holder *lab.Node) {
+// checkStatus checks what the nodes say while the fault lasts.
+func (f fault) checkStatus(t testing.TB, s *suite, holder *lab.Node) {
 	t.Helper()
 	struck := holder
 	if f.other {

@@ -69,14 +69,14 @@ func prepareOf(t testing.TB, size lab.Config, more ...string) *suite {
 	s := &suite{l, c, t}
 	t.Cleanup(func() {
 		if t.Failed() {
-			s.confess(t)
+			s.dumpLogs(t)
 		}
 	})
 	return s
 }
 
-// confess shows what the nodes have said, for who has to find out.
-func (s *suite) confess(t testing.TB) {
+// dumpLogs shows what the nodes have said, for who has to find out.
+func (s *suite) dumpLogs(t testing.TB) {
 	for _, n := range s.Nodes {
 		if p := s.Pen(n); p != nil {
 			t.Logf("%s said:\n%s", n.Name, p.Log())

@@ -43,8 +43,8 @@ func TestTimingWithoutARestart(t *testing.T) {
 			must(t, get(standing, answers))
 		}
 		s.well(t)
-		if told := s.ask(t, before, "cluster"); strings.Contains(told, "another timing") {
-			t.Errorf("after %s everywhere: %s", step.timing, told)
+		if table := s.ask(t, before, "cluster"); strings.Contains(table, "another timing") {
+			t.Errorf("after %s everywhere: %s", step.timing, table)
 		}
 	}
 	if now := s.holder(t); now != before || strings.Contains(s.Pen(before).Log(), "lease lost") {

@@ -222,18 +222,18 @@ func TestUpgradeTogether(t *testing.T) {
 	rig.Long(t)
 	s := begin(t)
 	starts := func(n *lab.Node) int { return strings.Count(s.Pen(n).Log(), "pen serves") }
-	var told sync.WaitGroup
+	var asked sync.WaitGroup
 	for _, n := range s.Nodes {
 		if got := starts(n); got != 1 {
 			t.Fatalf("%s has started %d times", n.Name, got)
 		}
-		told.Go(func() {
+		asked.Go(func() {
 			if text, err := s.Ask(t.Context(), n, "upgrade"); err != nil || !strings.Contains(text, "restarts with the new program") && !strings.Contains(text, "upgrade waits: ") {
 				t.Errorf("%s: %q, %v", n.Name, text, err)
 			}
 		})
 	}
-	told.Wait()
+	asked.Wait()
 	waits := map[string]bool{}
 	allDone := func() bool {
 		away, done := 0, 0

@@ -22,7 +22,7 @@ func TestAnsible(t *testing.T) {
 		_, err := exec.LookPath(program)
 		rig.Need(t, err == nil, program)
 	}
-	s := settle(t, 3, "three.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "three.conf", readUnit(t, "pen.service"))
 	var hosts strings.Builder
 	for i, m := range s.nodes {
 		m.installed(4100 + i)

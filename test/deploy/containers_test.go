@@ -29,7 +29,7 @@ func TestContainers(t *testing.T) {
 		_, err := exec.LookPath(program)
 		rig.Need(t, err == nil, program)
 	}
-	s := settle(t, 3, "three.conf", nil)
+	s := newSite(t, 3, "three.conf", nil)
 	e := s.newEngine()
 	for _, m := range s.nodes {
 		e.compose(m)

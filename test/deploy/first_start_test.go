@@ -15,7 +15,7 @@ import (
 // TestFirstStart makes a cluster as somebody does who has only installed pen: one command on the
 // first node, and there the lines that it prints.
 func TestFirstStart(t *testing.T) {
-	s := settle(t, 3, "three.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "three.conf", readUnit(t, "pen.service"))
 	for i, m := range s.nodes {
 		m.installed(4100 + i) // each machine numbers its users by itself
 	}

@@ -37,7 +37,7 @@ func TestProgramsNeedNothing(t *testing.T) {
 // The image is a root with the two programs and what the Dockerfile copies. Three
 // nodes run in such roots, as an engine starts them that gives capabilities to root alone.
 func TestImage(t *testing.T) {
-	s := settle(t, 3, "three.conf", nil)
+	s := newSite(t, 3, "three.conf", nil)
 	var argv []string
 	must(t, json.Unmarshal([]byte(first(t, `(?m)^ENTRYPOINT (\[.*\])$`, file(t, "Dockerfile"))), &argv))
 	caps := capabilities(t, strings.Split(first(t, `(?m)^  cap_add: \[(.*)\]$`, file(t, "compose.yaml")), ", "))

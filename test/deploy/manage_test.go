@@ -99,7 +99,7 @@ func (m *machine) kill() {
 }
 
 func TestManagingACluster(t *testing.T) {
-	s := settle(t, 3, "three.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "three.conf", readUnit(t, "pen.service"))
 	a := s.nodes[0]
 	a.types("pen --genkey > /etc/pen/cluster.key")
 	key, err := os.ReadFile(a.at("etc/cluster.key"))
@@ -369,7 +369,7 @@ func TestComingFromKeepalivedAndHaproxy(t *testing.T) {
 		_, err := os.Stat(p)
 		rig.Need(t, err == nil, p)
 	}
-	s := settle(t, 2, "two.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 2, "two.conf", readUnit(t, "pen.service"))
 	var before []*lab.Process
 	for _, m := range s.nodes {
 		before = append(before, m.startPair()...)
@@ -410,7 +410,7 @@ func (m *machine) startPair() (all []*lab.Process) {
 
 // A classic command line is understood, and its file has the same settings.
 func TestComingFromPen(t *testing.T) {
-	s := settle(t, 1, "one.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 1, "one.conf", readUnit(t, "pen.service"))
 	m := s.nodes[0]
 	classic := strings.Fields(blocks(t, migration(t), "classic")[0])
 	out, err := m.Run(t.Context(), append([]string{filepath.Join(s.bin, classic[0]), "--check"}, strings.Fields(strings.ReplaceAll(strings.Join(classic[1:], " "), "-u pen", "-u nobody"))...)...)

@@ -11,7 +11,7 @@ import (
 // The worst that a service manager can do: it kills the holder and its guard at
 // one moment. The kernel's own fences end the answers; ExecStopPost takes away what is left.
 func TestReleaseOfWhatWasLeft(t *testing.T) {
-	s := settle(t, 3, "three.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "three.conf", readUnit(t, "pen.service"))
 	s.startAll()
 	s.answers(address, "web")
 	m := s.holder(s.nodes...)

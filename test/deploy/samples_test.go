@@ -53,7 +53,7 @@ func (s *site) startAll() {
 }
 
 func TestOneNode(t *testing.T) {
-	s := settle(t, 1, "one.conf", readUnit(t, "pen.service", "single.conf"))
+	s := newSite(t, 1, "one.conf", readUnit(t, "pen.service", "single.conf"))
 	m := s.nodes[0]
 	s.checked(m)
 	m.start()
@@ -74,7 +74,7 @@ func TestOneNode(t *testing.T) {
 }
 
 func TestThreeNodes(t *testing.T) {
-	s := settle(t, 3, "three.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "three.conf", readUnit(t, "pen.service"))
 	s.startAll()
 	s.answers(address, "web")
 	first := s.holder(s.nodes...)
@@ -115,7 +115,7 @@ func TestThreeNodes(t *testing.T) {
 }
 
 func TestTwoNodesAndAWitness(t *testing.T) {
-	s := settle(t, 3, "witness.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "witness.conf", readUnit(t, "pen.service"))
 	s.startAll()
 	witness := s.nodes[2]
 	witness.hear("STATUS=a witness")
@@ -133,7 +133,7 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 }
 
 func TestTwoNodes(t *testing.T) {
-	s := settle(t, 2, "two.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 2, "two.conf", readUnit(t, "pen.service"))
 	first := s.nodes[0]
 	const unasked = "gateway auto: no default route on the interface of the address; when the two peers lose each other, some neighbour has to answer: say gateway ADDR"
 	if out := s.checked(first); !strings.Contains(out, "warning: two peers") || strings.Contains(out, unasked) {
@@ -175,7 +175,7 @@ func TestTwoNodes(t *testing.T) {
 }
 
 func TestIPv6(t *testing.T) {
-	s := settle(t, 3, "ipv6.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "ipv6.conf", readUnit(t, "pen.service"))
 	const on = "echo 0 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip addr add $0/64 dev eth0 nodad"
 	for i, m := range s.nodes {
 		_, err := m.Run(t.Context(), "sh", "-c", on, []string{"2001:db8::11", "2001:db8::12", "2001:db8::13"}[i])
@@ -194,7 +194,7 @@ func TestIPv6(t *testing.T) {
 }
 
 func TestSeveralServices(t *testing.T) {
-	s := settle(t, 3, "services.conf", readUnit(t, "pen.service"))
+	s := newSite(t, 3, "services.conf", readUnit(t, "pen.service"))
 	s.serveAlso("10.0.1.1:443", "10.0.1.2:443", "10.0.1.2:25", "10.0.1.3:25")
 	s.startAll()
 	s.answers(address, "web")
@@ -204,7 +204,7 @@ func TestSeveralServices(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	s := settle(t, 1, "tls.conf", readUnit(t, "pen.service", "single.conf"))
+	s := newSite(t, 1, "tls.conf", readUnit(t, "pen.service", "single.conf"))
 	m := s.nodes[0]
 	const certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=shop.example -days 2 -out www.pem -keyout www.key; chown root:65534 www.key; chmod 0640 www.key"
 	if _, err := exec.LookPath("openssl"); err != nil {
@@ -222,7 +222,7 @@ func TestTLS(t *testing.T) {
 }
 
 func TestAccessLists(t *testing.T) {
-	s := settle(t, 1, "access.conf", readUnit(t, "pen.service", "single.conf"))
+	s := newSite(t, 1, "access.conf", readUnit(t, "pen.service", "single.conf"))
 	m := s.nodes[0]
 	if out := s.checked(m); out != "" {
 		t.Errorf("--check says %s", out)

@@ -38,8 +38,8 @@ type machine struct {
 	user    int    // see installed
 }
 
-// settle builds a lab, and puts the sample's file and a key on all nodes.
-func settle(t *testing.T, nodes int, sample string, u unit) *site {
+// newSite builds a lab, and puts the sample's file and a key on all nodes.
+func newSite(t *testing.T, nodes int, sample string, u unit) *site {
 	t.Helper()
 	rig.NeedRoot(t)
 	rig.ParallelUnlessLong(t)

@@ -53,15 +53,15 @@ func TestDifferencesAreListed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := map[string]bool{"name": true, "---": true}
+	documented := map[string]bool{"name": true, "---": true}
 	for _, m := range difference.FindAllStringSubmatch(string(page), -1) {
-		if _, ok := listed[m[1]]; !ok && !told[m[1]] {
+		if _, ok := listed[m[1]]; !ok && !documented[m[1]] {
 			t.Errorf("%s: %s names nothing that shows %s", compatibility, matrix, m[1])
 		}
-		told[m[1]] = true
+		documented[m[1]] = true
 	}
 	for id := range listed {
-		if !told[id] {
+		if !documented[id] {
 			t.Errorf("%s does not have the difference %s", compatibility, id)
 		}
 	}

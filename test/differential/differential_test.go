@@ -76,7 +76,7 @@ func attempts(on side) int {
 // run returns what was not as the session says.
 func (x *session) run() (wrong []string) {
 	for _, s := range x.script.steps {
-		got := x.settled(s)
+		got := x.runUntilExpected(s)
 		if *update {
 			x.keep(s, got)
 			continue
@@ -89,9 +89,9 @@ func (x *session) run() (wrong []string) {
 	return wrong
 }
 
-// settled runs a step. One that only looks is repeated until it sees what it
+// runUntilExpected runs a step. One that only looks is repeated until it sees what it
 // should: closing a connection and counting it takes the daemon a moment.
-func (x *session) settled(s *step) string {
+func (x *session) runUntilExpected(s *step) string {
 	text, eventually := strings.CutPrefix(s.text, "eventually ")
 	patience := time.Duration(0)
 	switch {

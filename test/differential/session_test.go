@@ -21,19 +21,19 @@ import (
 
 // session is one side's run of a script.
 type session struct {
-	t        testing.TB
-	script   *script
-	on       side // which program runs
-	expect   side // whose output it has to print
-	block    rig.Block
-	dir      string
-	bin      string
-	pen      *rig.Process
-	backends map[string]*rig.Backend
-	held     map[string]*rig.Client
-	ports    map[string]string   // numbers of {port1}, {port2}
-	deafen   map[string]func()   // close the ports of those who answer datagrams
-	callers  map[string]net.Conn // who asks them, by address
+	t             testing.TB
+	script        *script
+	on            side // which program runs
+	expect        side // whose output it has to print
+	block         rig.Block
+	dir           string
+	bin           string
+	pen           *rig.Process
+	backends      map[string]*rig.Backend
+	held          map[string]*rig.Client
+	ports         map[string]string   // numbers of {port1}, {port2}
+	stopListening map[string]func()   // close the ports of those who answer datagrams
+	callers       map[string]net.Conn // who asks them, by address
 
 	collected net.PacketConn // where a network log goes
 }
@@ -43,7 +43,7 @@ func newSession(t testing.TB, sc *script, on side) *session {
 	x := &session{
 		t: t, script: sc, on: on, expect: on, block: rig.NewBlock(t), dir: rig.Dir(t),
 		backends: map[string]*rig.Backend{}, held: map[string]*rig.Client{}, ports: map[string]string{},
-		deafen: map[string]func(){}, callers: map[string]net.Conn{},
+		stopListening: map[string]func(){}, callers: map[string]net.Conn{},
 	}
 	switch {
 	case on == original || *self:
@@ -173,7 +173,7 @@ func init() {
 		">": (*session).control, "split": (*session).split,
 		"fetch": (*session).fetch, "hold": (*session).hold, "say": (*session).say,
 		"request": (*session).request,
-		"open":    (*session).open, "answer": (*session).answer, "tell": (*session).tell,
+		"open":    (*session).open, "answer": (*session).answer, "tell": (*session).sendLine,
 		"raw": (*session).raw, "quiet": (*session).quiet,
 		"finish": (*session).finish, "drop": (*session).drop, "gone": (*session).gone,
 		"refuse": each((*rig.Backend).Refuse), "stop": each((*rig.Backend).Stop),
@@ -441,7 +441,7 @@ func (x *session) open(args string) (string, error) {
 		return "", fate(err)
 	}
 	x.held[name] = c
-	return x.tell(name + " hi")
+	return x.sendLine(name + " hi")
 }
 
 // quiet is a client who says nothing.
@@ -479,7 +479,7 @@ func (x *session) raw(args string) (string, error) {
 	return strconv.Quote(string(got)) + "\n", silent(err)
 }
 
-func (x *session) tell(args string) (string, error) {
+func (x *session) sendLine(args string) (string, error) {
 	name, line, _ := strings.Cut(args, " ")
 	_, err := fmt.Fprintf(x.held[name], "%s\n", line)
 	return "", err

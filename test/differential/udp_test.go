@@ -33,8 +33,8 @@ func (x *session) answerers(args string) (string, error) {
 				}
 			}
 		})
-		x.deafen[name] = sync.OnceFunc(func() { c.Close(); wg.Wait() })
-		x.t.Cleanup(x.deafen[name])
+		x.stopListening[name] = sync.OnceFunc(func() { c.Close(); wg.Wait() })
+		x.t.Cleanup(x.stopListening[name])
 	}
 	return "", nil
 }
@@ -42,7 +42,7 @@ func (x *session) answerers(args string) (string, error) {
 // deaf closes their ports.
 func (x *session) deaf(args string) (string, error) {
 	for _, name := range strings.Fields(args) {
-		x.deafen[name]()
+		x.stopListening[name]()
 	}
 	return "", nil
 }

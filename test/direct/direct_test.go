@@ -39,8 +39,8 @@ func (s *segment) pen(name string, lines ...string) *node {
 	return n
 }
 
-// tell gives a command.
-func (n *node) tell(words ...string) string {
+// ask gives a command.
+func (n *node) ask(words ...string) string {
 	n.t.Helper()
 	c, err := net.Dial("unix", n.control)
 	if err != nil {
@@ -59,7 +59,7 @@ func (n *node) tell(words ...string) string {
 // counter reads one; -1: there is none.
 func (n *node) counter(name string, service ...string) int {
 	n.t.Helper()
-	for line := range strings.Lines(n.tell(append(service, "counters")...)) {
+	for line := range strings.Lines(n.ask(append(service, "counters")...)) {
 		var got string
 		var value int
 		if _, err := fmt.Sscan(line, &got, &value); err == nil && got == name {
@@ -97,7 +97,7 @@ func TestDirectServerReturn(t *testing.T) {
 	s := newSegment(t, "p")
 	n := s.pen("p", alone...)
 	n.reaches(2)
-	if got, want := strings.TrimSpace(n.tell("listen")), fmt.Sprintf("%s:%d", address4, port); got != want {
+	if got, want := strings.TrimSpace(n.ask("listen")), fmt.Sprintf("%s:%d", address4, port); got != want {
 		t.Errorf("listen: %q, want %q", got, want)
 	}
 
@@ -163,7 +163,7 @@ func TestHealthChecksOfADirectService(t *testing.T) {
 		}
 		return true
 	}) {
-		t.Errorf("clients are served by %v\n%s", s.spread(), n.tell("servers"))
+		t.Errorf("clients are served by %v\n%s", s.spread(), n.ask("servers"))
 	}
 }
 
@@ -176,13 +176,13 @@ func TestADirectServiceComesBack(t *testing.T) {
 	if !rig.Eventually(rig.Patience, served) {
 		t.Fatalf("not served: %s", n.process.Stderr())
 	}
-	if out := n.tell("no service d"); out != "" {
+	if out := n.ask("no service d"); out != "" {
 		t.Errorf("no service d: %q", out)
 	}
 	if !rig.Eventually(rig.Patience, func() bool { return !served() }) { // the forwarder follows a moment later
 		t.Error("served without a service")
 	}
-	if out := n.tell("reload"); !strings.HasPrefix(out, "+ service d\n") {
+	if out := n.ask("reload"); !strings.HasPrefix(out, "+ service d\n") {
 		t.Errorf("reload: %q", out)
 	}
 	if !rig.Eventually(rig.Patience, served) {
@@ -208,12 +208,12 @@ func (n *node) changes(t *testing.T, had [clients]string) {
 			t.Errorf("clients have %v, want all %s", n.spread(), want)
 		}
 	}
-	n.tell("server", "0", "blacklist", "100")
+	n.ask("server", "0", "blacklist", "100")
 	all("s2")
-	n.tell("server", "0", "blacklist", "0")
-	n.tell("server", "1", "address", "0.0.0.0")
+	n.ask("server", "0", "blacklist", "0")
+	n.ask("server", "1", "address", "0.0.0.0")
 	all("s1")
-	n.tell("server", "1", "address", "10.9.0.22")
+	n.ask("server", "1", "address", "10.9.0.22")
 	if !rig.Eventually(rig.Patience, func() bool { return n.spread() == had }) {
 		t.Errorf("clients have %v, had %v", n.spread(), had)
 	}
@@ -267,7 +267,7 @@ func (n *node) refused(t *testing.T) {
 		{"tarpit_acl 5", "access list 5 is empty"},
 		{"server 1 address " + address4, "the address that clients talk to"},
 	} {
-		out := n.tell(c.words)
+		out := n.ask(c.words)
 		if !strings.Contains(out, "error: ") || !strings.Contains(out, c.want) {
 			t.Errorf("%s: %q, want an error with %q", c.words, out, c.want)
 		}
@@ -298,7 +298,7 @@ func TestTarpitHoldsAClient(t *testing.T) {
 	if got := n.counter("process_tarpit_connections"); got < 2 {
 		t.Errorf("%d connections counted", got)
 	}
-	n.tell("tarpit_acl", "-1")
+	n.ask("tarpit_acl", "-1")
 }
 
 func stateOf(t *testing.T, c net.Conn) (state uint8) {
@@ -345,7 +345,7 @@ func TestDirectInACluster(t *testing.T) {
 		var found *node
 		holds := func() bool {
 			for _, n := range nodes {
-				if n != frozen && !n.process.Exited() && strings.Contains(n.tell("counters"), "vip_held true\n") {
+				if n != frozen && !n.process.Exited() && strings.Contains(n.ask("counters"), "vip_held true\n") {
 					found = n
 				}
 			}

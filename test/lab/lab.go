@@ -106,7 +106,7 @@ func New(c Config) (*Lab, error) {
 }
 
 func (l *Lab) build(c Config) (err error) {
-	if err := alone(func() (err error) { l.lock, err = take(l.prefix); return err }); err != nil {
+	if err := alone(func() (err error) { l.lock, err = createLockFile(l.prefix); return err }); err != nil {
 		return err
 	}
 	if l.Dir, err = os.MkdirTemp("", dirPattern); err != nil {

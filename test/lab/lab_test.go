@@ -68,8 +68,8 @@ func announce(t testing.TB, n *Node) {
 	must(t, n.cell.do(func() error { return gratuitous(n) }))
 }
 
-// settled waits until the clients are answered.
-func settled(t testing.TB, l *Lab) {
+// awaitAnswers waits until the clients are answered.
+func awaitAnswers(t testing.TB, l *Lab) {
 	t.Helper()
 	ok := rig.Eventually(rig.Patience, func() bool {
 		_, err := l.RunClient(t.Context(), "curl", "-sf", "-m", "1", "http://"+VIP.String()+"/")
@@ -101,7 +101,7 @@ func observe(t testing.TB, w *Watch, from time.Time, d time.Duration) Report {
 func TestQuietNetwork(t *testing.T) {
 	l := newLab(t, 2)
 	claim(t, l.Nodes[0], 0)
-	settled(t, l)
+	awaitAnswers(t, l)
 	w := watch(t, l, 50)
 	time.Sleep(400 * time.Millisecond)
 	r := observe(t, w, time.Now(), 500*time.Millisecond)
@@ -123,7 +123,7 @@ func TestQuietNetwork(t *testing.T) {
 func TestTwoNodesAnswering(t *testing.T) {
 	l := newLab(t, 2)
 	claim(t, l.Nodes[0], 0)
-	settled(t, l)
+	awaitAnswers(t, l)
 	w := watch(t, l, 50)
 	time.Sleep(200 * time.Millisecond)
 	from := time.Now()
@@ -178,7 +178,7 @@ func TestStray(t *testing.T) {
 func TestGap(t *testing.T) {
 	l := newLab(t, 1)
 	claim(t, l.Nodes[0], 0)
-	settled(t, l)
+	awaitAnswers(t, l)
 	w := watch(t, l, 20)
 	for name, fault := range map[string]struct{ begin, end func() error }{
 		"link":  {l.Nodes[0].LinkDown, l.Nodes[0].LinkUp},
@@ -237,7 +237,7 @@ func TestPartitionLeavesTheOthersAlone(t *testing.T) {
 func TestRefusedAndReset(t *testing.T) {
 	l := newLab(t, 1)
 	claim(t, l.Nodes[0], 0)
-	settled(t, l)
+	awaitAnswers(t, l)
 	w := watch(t, l, 20)
 	l.Servers[0].Stop()
 	from := time.Now()
@@ -256,7 +256,7 @@ func TestPowerOff(t *testing.T) {
 	l := newLab(t, 2)
 	n := l.Nodes[0]
 	claim(t, n, 0)
-	settled(t, l)
+	awaitAnswers(t, l)
 	p, err := n.Start("sleep", "1000")
 	must(t, err)
 	w := watch(t, l, 20)

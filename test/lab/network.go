@@ -46,7 +46,7 @@ func feed(lines, name string, args ...string) error {
 // wire lays the cables and gives out the addresses.
 func (l *Lab) wire(servers int) error {
 	for _, c := range l.cells() {
-		if err := c.do(settle); err != nil {
+		if err := c.do(setSysctls); err != nil {
 			return fmt.Errorf("settings of %s: %w", c.name, err)
 		}
 		if err := ip(c.name, "link set lo up"); err != nil {
@@ -144,8 +144,8 @@ func up(link string, addr netip.Addr) string {
 	return fmt.Sprintf("link set %s up\naddr add %s/24 dev %s\n", link, addr, link)
 }
 
-// settle sets what must not depend on the machine.
-func settle() error {
+// setSysctls sets what must not depend on the machine.
+func setSysctls() error {
 	for name, value := range map[string]string{
 		"ipv6/conf/all/disable_ipv6":     "1",
 		"ipv6/conf/default/disable_ipv6": "1",

@@ -38,8 +38,8 @@ func alone(f func() error) error {
 	return f()
 }
 
-// take makes the lab's file and locks it. It will say where the lab's directory is.
-func take(prefix string) (*os.File, error) {
+// createLockFile makes the lab's file and locks it. It will say where the lab's directory is.
+func createLockFile(prefix string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(lockDir, prefix), os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, err

@@ -173,7 +173,7 @@ func TestRevertAlone(t *testing.T) {
 }
 
 // What counts only when pen starts is told, and does not come into force by a reload.
-func TestReloadTellsWhatWaits(t *testing.T) {
+func TestReloadReportsWhatNeedsARestart(t *testing.T) {
 	t.Parallel()
 	d := place(t)
 	d.backend(0)

@@ -54,11 +54,11 @@ func TestSocketsBelongToConnections(t *testing.T) {
 	d.start("{listen}", "{a}")
 	d.hold(2)
 	d.hold(3)
-	settled()
+	waitForSync()
 	var slot, state, down, up int
-	told := d.ask("connection 1")
-	if _, err := fmt.Sscanf(told, "Connection %d:\nstate = %d\ndownfd = %d, upfd = %d\n", &slot, &state, &down, &up); err != nil || slot != 1 {
-		t.Fatalf("connection 1: %q, %v", told, err)
+	reply := d.ask("connection 1")
+	if _, err := fmt.Sscanf(reply, "Connection %d:\nstate = %d\ndownfd = %d, upfd = %d\n", &slot, &state, &down, &up); err != nil || slot != 1 {
+		t.Fatalf("connection 1: %q, %v", reply, err)
 	}
 	for _, fd := range []int{down, up} {
 		if got, want := d.ask(fmt.Sprintf("socket %d", fd)), fmt.Sprintf("Socket %d belongs to connection 1\n", fd); got != want {
@@ -190,7 +190,7 @@ func TestRefusedCommandsDoNotFloodTheLog(t *testing.T) {
 	}
 }
 
-func TestLogTellsLocalChangesAndTheEnd(t *testing.T) {
+func TestLogShowsLocalChangesAndShutdown(t *testing.T) {
 	t.Parallel()
 	d := serve(t, "{listen}", "{a}")
 	d.ask("web_stats page.html")

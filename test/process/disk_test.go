@@ -43,14 +43,14 @@ func (d *daemon) remembered() {
 	}
 }
 
-// settled waits until the visits of clients must be on disk: they are written
+// waitForSync waits until the visits of clients must be on disk: they are written
 // every 20 ms.
-func settled() { time.Sleep(300 * time.Millisecond) }
+func waitForSync() { time.Sleep(300 * time.Millisecond) }
 
 func TestKilledProcessKeepsItsClients(t *testing.T) {
 	t.Parallel()
 	d, args := remembering(t)
-	settled()
+	waitForSync()
 	for range 2 {
 		d.Kill()
 		d.start(args...)
@@ -87,7 +87,7 @@ func newest(t *testing.T, dir string) string {
 func TestTornTailIsCut(t *testing.T) {
 	t.Parallel()
 	d, args := remembering(t)
-	settled()
+	waitForSync()
 	d.Kill()
 	log := newest(t, filepath.Join(d.dir, "data"))
 	for _, tail := range []string{"\x07", strings.Repeat("\x00", 40), "\x40\x00\x00\x00torn"} {
@@ -99,7 +99,7 @@ func TestTornTailIsCut(t *testing.T) {
 		f.Close()
 		d.start(args...)
 		d.remembered()
-		settled()
+		waitForSync()
 		d.Kill()
 	}
 }
@@ -107,7 +107,7 @@ func TestTornTailIsCut(t *testing.T) {
 func TestDamagedDataIsRefused(t *testing.T) {
 	t.Parallel()
 	d, args := remembering(t)
-	settled()
+	waitForSync()
 	d.Kill()
 	log := newest(t, filepath.Join(d.dir, "data"))
 	b, err := os.ReadFile(log)

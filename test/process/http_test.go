@@ -51,7 +51,7 @@ func TestNginxLearnsFromHeadsWhoAsks(t *testing.T) {
 			t.Errorf("an offer of HTTP/2: got %q, want %q", got, want)
 		}
 	}
-	d.tells("http_forwarded append", "")
+	d.wantReply("http_forwarded append", "")
 	if got, want := d.curl(t, client, "http://"+d.block.Listen()+"/", "--header", "X-Forwarded-For: 9.9.9.9"), "GET http 9.9.9.9, "+client+" 1\n"; got != want {
 		t.Errorf("append: got %q, want %q", got, want)
 	}

@@ -84,8 +84,8 @@ http {
 	d.up(rig.Start(t, d.dir, peer(t, "nginx"), "-p", d.dir, "-e", "stderr", "-c", file), at)
 }
 
-// tells is a question with the answer that it has to get.
-func (d *daemon) tells(question, want string) {
+// wantReply is a question with the answer that it has to get.
+func (d *daemon) wantReply(question, want string) {
 	d.t.Helper()
 	if got := d.ask(question); got != want {
 		d.t.Errorf("%s: got %q, want %q", question, got, want)
@@ -121,12 +121,12 @@ func TestServersUnderstandOurProxyHeaders(t *testing.T) {
 	secure := d.block.Addr(2, 8443)
 	d.start("-F", rig.WriteFile(t, d.dir, "conf", fmt.Sprintf(
 		"blacklist 0\nroundrobin\nservice secure\nlisten %s\nssl_certificate %s\n", secure, cert)), "{listen}")
-	told := func(version, server, want, asked string) {
+	wantHeader := func(version, server, want, asked string) {
 		t.Helper()
 		at, port, _ := net.SplitHostPort(server)
 		for _, service := range []string{"default", "secure"} {
-			d.tells("service "+service+" proxy_out "+version, "")
-			d.tells("service "+service+" server 0 address "+at+" port "+port, "")
+			d.wantReply("service "+service+" proxy_out "+version, "")
+			d.wantReply("service "+service+" server 0 address "+at+" port "+port, "")
 		}
 		client := d.block.Host(77)
 		got := d.curl(t, client, "http://"+d.block.Listen()+"/")
@@ -138,10 +138,10 @@ func TestServersUnderstandOurProxyHeaders(t *testing.T) {
 			t.Errorf("proxy_out %s, %s, TLS: got %q, want %q", version, server, got, want)
 		}
 	}
-	told("v1", haproxy, "%s to %s asked for ", "")
-	told("v2", haproxy, "%s to %s asked for ", "localhost")
-	told("v1", nginx, "%s to %s", "")
-	told("v2", nginx, "%s to %s", "")
+	wantHeader("v1", haproxy, "%s to %s asked for ", "")
+	wantHeader("v2", haproxy, "%s to %s asked for ", "localhost")
+	wantHeader("v1", nginx, "%s to %s", "")
+	wantHeader("v2", nginx, "%s to %s", "")
 }
 
 // TestWeUnderstandProxyHeadersOfOthers: haproxy and curl say for whom they come, a
@@ -187,7 +187,7 @@ listen v2
 		t.Errorf("from somebody else: got %q", got)
 	}
 	file := filepath.Join(d.dir, "saved")
-	d.tells("write "+file, "")
+	d.wantReply("write "+file, "")
 	saved, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -198,9 +198,9 @@ listen v2
 func TestProxyHeaderWordsRefuse(t *testing.T) {
 	t.Parallel()
 	d := serve(t, "-F", "/dev/null", "{listen}", "{a}")
-	d.tells("proxy_out v3", "error: \"v3\" for proxy_out, expected v1 or v2, did you mean \"v1\"\n")
-	d.tells("proxy_in 10", "error: \"10\" for proxy_in, expected a number from 0 to 9, or a name of letters, digits, '-', '_' and '.' that begins with a letter\n")
-	d.tells("proxy_out v1", "")
-	d.tells("protocol udp", "error: proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2\n")
-	d.tells("resolve 0", "error: \"0\" for resolve, expected a number, 1 or more\n")
+	d.wantReply("proxy_out v3", "error: \"v3\" for proxy_out, expected v1 or v2, did you mean \"v1\"\n")
+	d.wantReply("proxy_in 10", "error: \"10\" for proxy_in, expected a number from 0 to 9, or a name of letters, digits, '-', '_' and '.' that begins with a letter\n")
+	d.wantReply("proxy_out v1", "")
+	d.wantReply("protocol udp", "error: proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2\n")
+	d.wantReply("resolve 0", "error: \"0\" for resolve, expected a number, 1 or more\n")
 }

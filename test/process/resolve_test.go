@@ -107,6 +107,6 @@ func TestNamesOfServersAreLookedUpAgain(t *testing.T) {
 	if log := d.Stderr(); strings.Count(log, "does not resolve; an address that it had stays") != 1 || !strings.Contains(log, "server has another address") {
 		t.Errorf("log:\n%s", log)
 	}
-	d.tells("no resolve", "")
-	d.tells("resolve", "off\n")
+	d.wantReply("no resolve", "")
+	d.wantReply("resolve", "off\n")
 }

@@ -33,8 +33,8 @@ func TestSitesBehindOneAddress(t *testing.T) {
 		}
 	}
 	visit("localhost /cart?x " + client + "\n2 200")
-	d.tells("service front route localhost/cart closed", "")
-	d.tells("service front route", "route localhost shop\nroute localhost/cart closed\n")
+	d.wantReply("service front route localhost/cart closed", "")
+	d.wantReply("service front route", "route localhost shop\nroute localhost/cart closed\n")
 	visit("back soon\n2 503")
 	for command, want := range map[string]string{
 		"no service shop":                      "there has to be a service shop",
@@ -46,8 +46,8 @@ func TestSitesBehindOneAddress(t *testing.T) {
 	} {
 		contains(t, command, d.ask(command), "error: ", want)
 	}
-	d.tells("service front no route localhost/cart", "")
-	d.tells("no service closed", "")
+	d.wantReply("service front no route localhost/cart", "")
+	d.wantReply("no service closed", "")
 	contains(t, "services that need no servers", d.ask("facts"), `"problems":[]`)
 }
 

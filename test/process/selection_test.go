@@ -240,7 +240,7 @@ func TestUnixListener(t *testing.T) {
 		t.Errorf("recent %q", got)
 	}
 	rig.Fetch("", socket)
-	settled()
+	waitForSync()
 	if got := d.ask("recent"); got != " connects 1 sx 5 rx 3\n" {
 		t.Errorf("recent %q", got)
 	}

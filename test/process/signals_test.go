@@ -134,7 +134,7 @@ func TestUSR1Reports(t *testing.T) {
 	d.backend(0)
 	d.start("-x", "500", "{listen}", "{a}")
 	d.hold(2)
-	settled()
+	waitForSync()
 	d.Signal(syscall.SIGUSR1)
 	if !rig.Eventually(rig.Patience, func() bool { return strings.Contains(d.Stderr(), "Connection 0 status") }) {
 		t.Error("no report")

@@ -53,8 +53,8 @@ func TestSyslogInTheBackground(t *testing.T) {
 	form := regexp.MustCompile(`^<(\d+)>[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d pen: \S`)
 	var all strings.Builder
 	buf := make([]byte, 4096)
-	told, visited := false, false
-	for end := time.Now().Add(rig.Patience); (!told || !visited) && time.Now().Before(end); {
+	logged, visited := false, false
+	for end := time.Now().Add(rig.Patience); (!logged || !visited) && time.Now().Before(end); {
 		log.SetReadDeadline(end)
 		n, err := log.Read(buf)
 		if err != nil {
@@ -66,10 +66,10 @@ func TestSyslogInTheBackground(t *testing.T) {
 			t.Errorf("not the form of a log message: %q", line)
 		}
 		access := strings.Contains(line, " pen: time=")
-		told = told || !access && (strings.Contains(line, d.backendAddr(1)) || strings.Contains(line, "refused"))
+		logged = logged || !access && (strings.Contains(line, d.backendAddr(1)) || strings.Contains(line, "refused"))
 		visited = visited || access && strings.Contains(line, " server=0 ") && strings.Contains(line, " end=") && !strings.Contains(line, "\n")
 	}
-	if !told || !visited {
-		t.Errorf("the server that refused is told of: %v; the visit: %v:\n%s", told, visited, all.String())
+	if !logged || !visited {
+		t.Errorf("the server that refused is told of: %v; the visit: %v:\n%s", logged, visited, all.String())
 	}
 }

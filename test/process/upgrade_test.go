@@ -374,7 +374,7 @@ func TestTakeoverOfAJail(t *testing.T) {
 }
 
 // A service manager is told by the old process which one is the service now, and by that one that it is ready.
-func TestUpgradeTellsTheServiceManager(t *testing.T) {
+func TestUpgradeNotifiesTheServiceManager(t *testing.T) {
 	t.Parallel()
 	d := place(t)
 	d.backend(0)

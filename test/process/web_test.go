@@ -29,7 +29,7 @@ type browser struct {
 }
 
 // newBrowser skips the test where there is none. PEN_CI does not ask for one: it is big, and
-// TestAPITellsWhatPenctlTells compares the same words without.
+// TestAPIAgreesWithPenctl compares the same words without.
 func newBrowser(t testing.TB) *browser {
 	t.Helper()
 	chrome, err := exec.LookPath("chromium")
@@ -104,7 +104,7 @@ var spans = regexp.MustCompile(`\d+ (s|min) ago`)
 
 // threeServers starts a node with a page on a port, and a server that is up, one that is away and one that is taken out.
 // It returns what penctl tells of them: a line for each, in cells.
-func threeServers(t *testing.T, port string) (told [][]string) {
+func threeServers(t *testing.T, port string) (listed [][]string) {
 	t.Helper()
 	d := place(t)
 	d.backend(0)
@@ -127,26 +127,26 @@ func threeServers(t *testing.T, port string) (told [][]string) {
 		t.Fatalf("too little to compare:\n%s", table)
 	}
 	for _, line := range strings.Split(strings.TrimSpace(string(table)), "\n")[1:] {
-		told = append(told, regexp.MustCompile(`  +`).Split(line, -1)) // SERVER ADDRESS STATE CONN ...
+		listed = append(listed, regexp.MustCompile(`  +`).Split(line, -1)) // SERVER ADDRESS STATE CONN ...
 	}
-	return told
+	return listed
 }
 
 // compareServers compares the number, address, state and connections of each server.
-func compareServers(t *testing.T, shown, told [][]string) {
+func compareServers(t *testing.T, shown, listed [][]string) {
 	t.Helper()
-	for i, cells := range told {
-		if len(shown) != len(told) || spans.ReplaceAllString(strings.Join(shown[i], "|"), "") != spans.ReplaceAllString(strings.Join(cells[:4], "|"), "") {
+	for i, cells := range listed {
+		if len(shown) != len(listed) || spans.ReplaceAllString(strings.Join(shown[i], "|"), "") != spans.ReplaceAllString(strings.Join(cells[:4], "|"), "") {
 			t.Errorf("shown is %q, penctl tells %q", shown, cells)
 		}
 	}
 }
 
-// TestAPITellsWhatPenctlTells: the same states, in the same words.
-func TestAPITellsWhatPenctlTells(t *testing.T) {
+// TestAPIAgreesWithPenctl: the same states, in the same words.
+func TestAPIAgreesWithPenctl(t *testing.T) {
 	t.Parallel()
 	port := strconv.Itoa(rig.NewPort(t))
-	told := threeServers(t, port)
+	listed := threeServers(t, port)
 	a, err := http.Get("http://127.0.0.1:" + port + "/api/v1")
 	if err != nil {
 		t.Fatal(err)
@@ -160,15 +160,15 @@ func TestAPITellsWhatPenctlTells(t *testing.T) {
 	for _, s := range n.Services[0].Servers {
 		shown = append(shown, []string{strconv.Itoa(s.Number), cmp.Or(s.Name, s.Address), s.Text, strconv.Itoa(s.Connections)})
 	}
-	compareServers(t, shown, told)
+	compareServers(t, shown, listed)
 }
 
-// TestPageShowsWhatPenctlTells compares what a browser makes of it, which complains of nothing.
-func TestPageShowsWhatPenctlTells(t *testing.T) {
+// TestPageAgreesWithPenctl compares what a browser makes of it, which complains of nothing.
+func TestPageAgreesWithPenctl(t *testing.T) {
 	t.Parallel()
 	page := newBrowser(t)
 	port := strconv.Itoa(rig.NewPort(t))
-	told := threeServers(t, port)
+	listed := threeServers(t, port)
 	page.do("POST", "/url", map[string]string{"url": "http://127.0.0.1:" + port + "/"}, nil)
 	var shown [][]string
 	if !rig.Eventually(rig.Patience, func() bool {
@@ -177,11 +177,11 @@ func TestPageShowsWhatPenctlTells(t *testing.T) {
 			const [address, number] = who.split("\nserver ");
 			return [number, address, state, connections];
 		})`, &shown)
-		return len(shown) == len(told)
+		return len(shown) == len(listed)
 	}) {
 		t.Fatalf("the page shows %q", shown)
 	}
-	compareServers(t, shown, told)
+	compareServers(t, shown, listed)
 	var errors []any
 	page.do("POST", "/se/log", map[string]string{"type": "browser"}, &errors)
 	if len(errors) > 0 {

@@ -89,7 +89,7 @@ func (b *Backend) Refuse() {
 	b.ln, b.mute = nil, nil
 	b.mu.Unlock()
 	if ln != nil {
-		deafen(ln)
+		stopListening(ln)
 		ln.Close()
 	}
 	for _, fd := range mute {
@@ -98,10 +98,10 @@ func (b *Backend) Refuse() {
 	}
 }
 
-// deafen ends listening at once. A close alone ends it when the last copy of
+// stopListening ends listening at once. A close alone ends it when the last copy of
 // the descriptor is gone, and a child that another test forks just now has one
 // until it has executed its program.
-func deafen(ln net.Listener) {
+func stopListening(ln net.Listener) {
 	if c, ok := ln.(syscall.Conn); ok {
 		if raw, err := c.SyscallConn(); err == nil {
 			raw.Control(func(fd uintptr) { unix.Shutdown(int(fd), unix.SHUT_RDWR) })

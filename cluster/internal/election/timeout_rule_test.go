@@ -79,7 +79,7 @@ func TestVoteAfterTimeoutChange(t *testing.T) {
 // leader and the other voter have a second.
 func TestLeaseAfterTimeoutChange(t *testing.T) {
 	boot, next := ident.ID{1}, ident.ID{2}
-	told := func(e *State, n int, change uint64, hb time.Duration) bool {
+	announce := func(e *State, n int, change uint64, hb time.Duration) bool {
 		return e.recordTiming(at(n), "a", boot, Timing{Change: change, Heartbeat: hb, Raft: 200 * ms})
 	}
 	for _, c := range []struct {
@@ -88,39 +88,39 @@ func TestLeaseAfterTimeoutChange(t *testing.T) {
 		want int // the end of the lease; 0: there is none
 	}{
 		{"as it was", func(e *State) { e.recordAck("a", 3, at(1000)) }, 1100},
-		{"longer, sent after it was told", func(e *State) { told(e, 1000, 2, 400*ms); e.recordAck("a", 3, at(1000)) }, 1200},
-		{"longer, sent before", func(e *State) { told(e, 1005, 2, 400*ms); e.recordAck("a", 3, at(1000)) }, 1100},
+		{"longer, sent after it was told", func(e *State) { announce(e, 1000, 2, 400*ms); e.recordAck("a", 3, at(1000)) }, 1200},
+		{"longer, sent before", func(e *State) { announce(e, 1005, 2, 400*ms); e.recordAck("a", 3, at(1000)) }, 1100},
 		{"longer twice, sent before both", func(e *State) {
-			told(e, 1005, 2, 400*ms)
-			told(e, 1006, 3, 800*ms)
+			announce(e, 1005, 2, 400*ms)
+			announce(e, 1006, 3, 800*ms)
 			e.recordAck("a", 3, at(1000))
 		}, 1100},
 		{"longer twice, sent in between", func(e *State) {
-			told(e, 700, 2, 400*ms)
-			told(e, 1006, 3, 800*ms)
+			announce(e, 700, 2, 400*ms)
+			announce(e, 1006, 3, 800*ms)
 			e.recordAck("a", 3, at(1000))
 		}, 1200},
-		{"a lease that had run out does not come back", func(e *State) { told(e, 1005, 2, 800*ms); e.recordAck("a", 3, at(900)) }, 0},
-		{"shorter, sent before", func(e *State) { told(e, 1005, 2, 100*ms); e.recordAck("a", 3, at(1000)) }, 1050},
+		{"a lease that had run out does not come back", func(e *State) { announce(e, 1005, 2, 800*ms); e.recordAck("a", 3, at(900)) }, 0},
+		{"shorter, sent before", func(e *State) { announce(e, 1005, 2, 100*ms); e.recordAck("a", 3, at(1000)) }, 1050},
 		{"shorter, and the lease that there is", func(e *State) {
 			e.recordAck("a", 3, at(1000))
 			e.renewLease(at(1001), "me", 3, []string{"me", "a", "b"})
-			told(e, 1005, 2, 100*ms)
+			announce(e, 1005, 2, 100*ms)
 		}, 1100},
 		{"an older change comes late", func(e *State) {
-			told(e, 900, 3, 100*ms)
-			if told(e, 905, 2, 400*ms) {
+			announce(e, 900, 3, 100*ms)
+			if announce(e, 905, 2, 400*ms) {
 				t.Error("an older change was confirmed")
 			}
 			e.recordAck("a", 3, at(1000))
 		}, 1050},
 		{"the hello of the same process comes late", func(e *State) {
-			told(e, 900, 2, 100*ms)
+			announce(e, 900, 2, 100*ms)
 			e.recordHello(at(905), "a", boot, 200*ms)
 			e.recordAck("a", 3, at(1000))
 		}, 1050},
 		{"another process, with a longer one", func(e *State) {
-			told(e, 900, 2, 100*ms)
+			announce(e, 900, 2, 100*ms)
 			e.recordHello(at(1005), "a", next, 800*ms)
 			e.recordAck("a", 3, at(1000))
 		}, 1050},

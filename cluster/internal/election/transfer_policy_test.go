@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestHeirAfterAFailure: the best successor did not take the address a moment ago, and
+// TestSuccessorAfterAFailure: the best successor did not take the address a moment ago, and
 // is still the best by its rank.
-func TestHeirAfterAFailure(t *testing.T) {
+func TestSuccessorAfterAFailure(t *testing.T) {
 	now := time.Now()
 	soon, past := now.Add(time.Second), now.Add(-time.Second)
 	failed := func(ids ...string) *TransferPolicy {

@@ -29,15 +29,15 @@ func TestDirectoryWithoutSomeOfItsFiles(t *testing.T) {
 		return s.Close()
 	}
 	const help = "remove the cluster directory, and this node joins as a new one"
-	ballot, segments := filepath.Join(LogDir, hardStateName), filepath.Join(LogDir, logMetaName)
+	hardState, segments := filepath.Join(LogDir, hardStateName), filepath.Join(LogDir, logMetaName)
 	for name, c := range map[string]struct {
 		gone []string
 		want string
 	}{
 		"nothing":              {},
 		"all":                  {gone: []string{NodeMetaName, "log"}},
-		"the log":              {[]string{"log"}, ballot + ": it is gone: raft's term and vote are missing: " + help},
-		"the vote":             {[]string{ballot}, ballot + ": it is gone: raft's term and vote are missing: " + help},
+		"the log":              {[]string{"log"}, hardState + ": it is gone: raft's term and vote are missing: " + help},
+		"the vote":             {[]string{hardState}, hardState + ": it is gone: raft's term and vote are missing: " + help},
 		"the list of files":    {[]string{segments}, segments + ": it is gone: it is damaged: " + help},
 		"the list and the log": {[]string{segments, "log/*.wal"}, segments + ": it is gone: it is damaged: " + help},
 		"the id":               {[]string{NodeMetaName}, NodeMetaName + ": it is gone: it is damaged: " + help},

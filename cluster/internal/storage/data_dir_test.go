@@ -44,7 +44,7 @@ func TestMetadata(t *testing.T) {
 	}
 }
 
-func somePapers() NodeMeta {
+func someNodeMeta() NodeMeta {
 	return NodeMeta{
 		Node: ident.ID{1}, Heartbeat: 200 * ms, Formation: ident.ID{2}, Generation: 3, Level: 2, NewerGeneration: 4, BootstrapPending: true, ImportPending: true, RecoverPending: true,
 		Promise: &Promise{ident.ID{5}, ident.ID{1}, []Member{{ident.ID{1}, netip.MustParseAddrPort("10.0.0.1:7950")}}},
@@ -54,7 +54,7 @@ func somePapers() NodeMeta {
 // TestMetadataFlippedBit: whatever bit turns, the node knows what it knew or does not
 // start.
 func TestMetadataFlippedBit(t *testing.T) {
-	whole, err := somePapers().Encode()
+	whole, err := someNodeMeta().Encode()
 	must(t, err)
 	want, err := parseNodeMeta(whole)
 	must(t, err)
@@ -89,7 +89,7 @@ func TestMetadataFlippedBit(t *testing.T) {
 // TestMetadataOfOtherVersions: those of before have no checksum, later ones have more
 // in them, and both read what is written here.
 func TestMetadataOfOtherVersions(t *testing.T) {
-	n := somePapers()
+	n := someNodeMeta()
 	old, err := json.MarshalIndent(n, "", "\t")
 	must(t, err)
 	if got, err := parseNodeMeta(old); err != nil || !reflect.DeepEqual(got, n) {
@@ -121,8 +121,8 @@ func resum(b []byte) []byte {
 	return b
 }
 
-func FuzzPapers(f *testing.F) {
-	b, err := somePapers().Encode()
+func FuzzNodeMeta(f *testing.F) {
+	b, err := someNodeMeta().Encode()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestBallot: what was kept is there again; a vote is kept whole or not at all.
-func TestBallot(t *testing.T) {
+// TestHardState: what was kept is there again; a vote is kept whole or not at all.
+func TestHardState(t *testing.T) {
 	dir := t.TempDir()
 	open := func() Log {
 		t.Helper()
@@ -93,8 +93,8 @@ func TestBallot(t *testing.T) {
 	}
 }
 
-// TestBallotFull: a write that fails changes nothing.
-func TestBallotFull(t *testing.T) {
+// TestHardStateFull: a write that fails changes nothing.
+func TestHardStateFull(t *testing.T) {
 	h, err := openHardState(t.TempDir(), raft.NewInmemStore(), NewHealth("", quiet()))
 	must(t, err)
 	defer h.close()
@@ -115,7 +115,7 @@ func TestBallotFull(t *testing.T) {
 	}
 }
 
-func FuzzBallot(f *testing.F) {
+func FuzzHardState(f *testing.F) {
 	f.Add(hardState{term: 3, voteTerm: 2, voteFor: []byte("10.0.0.1:7950")}.encode(7))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		seq, h, ok := parseSlot(b)

@@ -205,8 +205,8 @@ func TestSegmentsFlippedBit(t *testing.T) {
 	}
 }
 
-// TestBallotFlippedBit: no bit makes a node forget its vote.
-func TestBallotFlippedBit(t *testing.T) {
+// TestHardStateFlippedBit: no bit makes a node forget its vote.
+func TestHardStateFlippedBit(t *testing.T) {
 	dir := t.TempDir()
 	s, err := OpenLog(dir, NewHealth(dir, quiet()), hclog.NewNullLogger())
 	must(t, err)
@@ -249,7 +249,7 @@ func FuzzSegment(f *testing.F) {
 	})
 }
 
-func FuzzLogPapers(f *testing.F) {
+func FuzzLogMeta(f *testing.F) {
 	b, err := logState{PersistentState: types.PersistentState{NextSegmentID: 2, Segments: []types.SegmentInfo{{ID: 1, BaseIndex: 1}}}, Closed: 7}.encode()
 	if err != nil {
 		f.Fatal(err)

@@ -7,7 +7,7 @@ import (
 
 // TestNodeMetaFormatStays: with the checksum, and as they were before it.
 func TestNodeMetaFormatStays(t *testing.T) {
-	want := somePapers()
+	want := someNodeMeta()
 	now, err := want.Encode()
 	must(t, err)
 	kept := golden(t, "node-2.json", now)

@@ -168,7 +168,7 @@ func dialTLS(t *testing.T, to netip.AddrPort, cfg *tls.Config) *tls.Conn {
 	return tls.Client(raw, cfg)
 }
 
-func TestEveryKindOfStrangerIsTold(t *testing.T) {
+func TestEveryKindOfRefusedPeerIsReported(t *testing.T) {
 	strange := newTestIdentity(t, testKey(2), ident.ID{5})
 	ours := newTestIdentity(t, testKey(1), ident.ID{5})
 	local := netip.MustParseAddr("127.0.0.1")

@@ -427,7 +427,7 @@ func TestSlowHandshakeIsCut(t *testing.T) {
 	})
 }
 
-func TestStreamsThatNobodyTakesAreBounded(t *testing.T) {
+func TestUnacceptedStreamsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := lan.New()
 		a, b := startWire(t, nodeConfig(1, net)), startWire(t, nodeConfig(2, net))

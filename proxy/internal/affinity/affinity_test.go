@@ -18,9 +18,9 @@ import (
 	"pen/state"
 )
 
-// book is a real state machine that records what is proposed to it, takes its
+// fakeStore is a real state machine that records what is proposed to it, takes its
 // time, and fails when told to.
-type book struct {
+type fakeStore struct {
 	machine *state.Machine
 	took    time.Duration // for a proposal
 
@@ -32,7 +32,7 @@ type book struct {
 	together int // the most of them at once
 }
 
-func (b *book) propose(ctx context.Context, c state.Command) (state.Result, error) {
+func (b *fakeStore) propose(ctx context.Context, c state.Command) (state.Result, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.under++
@@ -57,14 +57,14 @@ func (b *book) propose(ctx context.Context, c state.Command) (state.Result, erro
 }
 
 // fail makes proposals fail with err from now on; nil ends that.
-func (b *book) fail(err error) {
+func (b *fakeStore) fail(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = err
 }
 
-func newBook(t *testing.T, settings ...state.Op) (*book, *Table) {
-	b := &book{machine: state.New()}
+func newFakeStore(t *testing.T, settings ...state.Op) (*fakeStore, *Table) {
+	b := &fakeStore{machine: state.New()}
 	settings = append(settings, state.SetServer{Index: 9}) // the state remembers only servers that there are
 	if r := b.machine.Apply(state.Command{Time: state.At(time.Now()), Ops: settings}); r.Err != nil {
 		t.Fatal(r.Err)
@@ -74,7 +74,7 @@ func newBook(t *testing.T, settings ...state.Op) (*book, *Table) {
 
 func set(o state.Option, n int) state.Op { return state.Set{Option: o, Value: state.Int(n)} }
 
-func (b *book) entry(a netip.Addr) (state.Entry, bool) {
+func (b *fakeStore) entry(a netip.Addr) (state.Entry, bool) {
 	return b.machine.View().Service("").Clients().Lookup(a)
 }
 
@@ -105,7 +105,7 @@ func running(t *testing.T, at *Table, test func(stop func())) {
 // way, and who asks to have the latest told waits no longer than it wants to.
 func TestAReportDoesNotWaitForAnAgreement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		b.took = 2 * time.Second
 		running(t, at, func(func()) {
 			at.SetServer(clientN(1), 0, ByTurn, present())
@@ -130,7 +130,7 @@ func size(at *Table) int {
 
 func TestANewClientIsKnownAtOnceAndInTheTableSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		a := clientN(1)
 		running(t, at, func(func()) {
 			if server, slot := at.Record(a, present()); server != state.None || slot != -1 {
@@ -163,7 +163,7 @@ func TestANewClientIsKnownAtOnceAndInTheTableSoon(t *testing.T) {
 func TestOneProposalAtATimeAndAtMostOneEach20ms(t *testing.T) {
 	for _, took := range []time.Duration{0, 70 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			b, at := newBook(t)
+			b, at := newFakeStore(t)
 			b.took = took
 			running(t, at, func(func()) {
 				for i := range 1000 {
@@ -189,7 +189,7 @@ func TestOneProposalAtATimeAndAtMostOneEach20ms(t *testing.T) {
 
 func TestBatchesAreCoalescedBoundedAndInOrderOfLastUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t, set(state.OptClientsMax, 20_000))
+		b, at := newFakeStore(t, set(state.OptClientsMax, 20_000))
 		for i := range 10_000 {
 			at.SetServer(clientN(i), i%5, ByTurn, present())
 		}
@@ -226,7 +226,7 @@ func TestBatchesAreRarerWhileManyClientsCome(t *testing.T) {
 		{150, 30, 50}, // every other one is full, and the next does not wait
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b, at := newBook(t, set(state.OptClientsMax, 200_000))
+			b, at := newFakeStore(t, set(state.OptClientsMax, 200_000))
 			running(t, at, func(func()) {
 				for ms := range 1000 {
 					for i := range c.each {
@@ -247,7 +247,7 @@ func TestBatchesAreRarerWhileManyClientsCome(t *testing.T) {
 
 func TestSlotsAreGivenInTheOrderOfArrival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		for _, i := range []int{2, 3, 4, 2, 5, 3} {
 			at.Record(clientN(i), present())
 			at.SetServer(clientN(i), i, ByTurn, present())
@@ -275,7 +275,7 @@ func TestSlotsAreGivenInTheOrderOfArrival(t *testing.T) {
 
 func TestWhatChangesUnderAProposalStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		b.took = 50 * time.Millisecond
 		running(t, at, func(func()) {
 			at.SetServer(clientN(1), 1, ByTurn, present())
@@ -296,7 +296,7 @@ func TestWhatChangesUnderAProposalStays(t *testing.T) {
 
 func TestTouchesAreCoarse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		running(t, at, func(func()) {
 			at.SetServer(clientN(1), 1, ByTurn, present())
 			for range 500 {
@@ -319,7 +319,7 @@ func TestTouchesAreCoarse(t *testing.T) {
 
 func TestTheRecordedUseIsTheSecondOfTheLastUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		time.Sleep(900 * time.Millisecond)
 		used := present()
 		at.SetServer(clientN(1), 1, ByTurn, used)
@@ -333,7 +333,7 @@ func TestTheRecordedUseIsTheSecondOfTheLastUse(t *testing.T) {
 
 func TestFailedProposalsAreKeptAndTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		b.fail(errors.New("no leader"))
 		running(t, at, func(func()) {
 			at.SetServer(clientN(1), 1, ByTurn, present())
@@ -359,7 +359,7 @@ func TestFailedProposalsAreKeptAndTriedAgain(t *testing.T) {
 
 func TestFailingRecordsAreTwoLinesInTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		var log bytes.Buffer
 		at.log = slog.New(slog.NewTextHandler(&log, nil))
 		lines := func(want ...string) {
@@ -405,7 +405,7 @@ func TestFailingRecordsAreTwoLinesInTheLog(t *testing.T) {
 
 func TestWhatTheStateRefusesIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		at.id = 4711 // a service that is gone
 		running(t, at, func(func()) {
 			at.SetServer(clientN(1), 1, ByTurn, present())
@@ -419,7 +419,7 @@ func TestWhatTheStateRefusesIsDropped(t *testing.T) {
 
 func TestTheEndFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t, set(state.OptClientsMax, 20_000))
+		b, at := newFakeStore(t, set(state.OptClientsMax, 20_000))
 		running(t, at, func(stop func()) {
 			for i := range 9000 {
 				at.SetServer(clientN(i), 1, ByTurn, present())
@@ -434,7 +434,7 @@ func TestTheEndFlushes(t *testing.T) {
 
 func TestTheEndWaitsNoLongerThanASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		b.took = time.Hour
 		running(t, at, func(stop func()) {
 			at.SetServer(clientN(1), 1, ByTurn, present())
@@ -450,7 +450,7 @@ func TestTheEndWaitsNoLongerThanASecond(t *testing.T) {
 
 func TestAFullOverlayServesAndCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, at := newBook(t)
+		_, at := newFakeStore(t)
 		at.limit = 10
 		for i := range 15 {
 			at.Record(clientN(i), present())
@@ -470,7 +470,7 @@ func TestAFullOverlayServesAndCounts(t *testing.T) {
 
 func TestTrackingForgetsInTheOverlayAndInTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t, set(state.OptTracking, 60))
+		b, at := newFakeStore(t, set(state.OptTracking, 60))
 		b.fail(errors.New("no leader"))
 		at.SetServer(clientN(1), 1, ByTurn, present())
 		time.Sleep(59 * time.Second)
@@ -504,7 +504,7 @@ func TestTrackingForgetsInTheOverlayAndInTheTable(t *testing.T) {
 
 func TestTheOverlayGivesItsMemoryBackAfterACrowd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, at := newBook(t, set(state.OptClientsMax, 100_000))
+		_, at := newFakeStore(t, set(state.OptClientsMax, 100_000))
 		for i := range 50_000 {
 			at.SetServer(clientN(i), 1, ByTurn, present())
 		}
@@ -523,7 +523,7 @@ func TestTheOverlayGivesItsMemoryBackAfterACrowd(t *testing.T) {
 // latest nevertheless.
 func TestUsesAreRecordedAfterTheClockWasSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, at := newBook(t)
+		b, at := newFakeStore(t)
 		now := present()
 		first, second := clientN(1), clientN(2)
 		for _, c := range []netip.Addr{first, second} {

@@ -17,9 +17,9 @@ import (
 func TestTheNextHolderKnowsWhomThisOneHasPlaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := []netip.Addr{clientN(1), clientN(2), clientN(3)}
-		before, old := newBook(t)
-		after, next := newBook(t)
-		for _, b := range []*book{before, after} { // what both know of the first two
+		before, old := newFakeStore(t)
+		after, next := newFakeStore(t)
+		for _, b := range []*fakeStore{before, after} { // what both know of the first two
 			b.machine.Apply(state.Command{Time: present(), Ops: []state.Op{state.Visits{Service: next.id, Clients: []state.Visit{{Client: clients[0], Server: 1}, {Client: clients[1], Server: 1}}}}})
 		}
 		time.Sleep(5 * time.Second)
@@ -35,16 +35,16 @@ func TestTheNextHolderKnowsWhomThisOneHasPlaced(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 
-		told := present()
-		visits, left := old.Unreplicated(told, 100)
+		sentAt := present()
+		visits, left := old.Unreplicated(sentAt, 100)
 		if want := []state.Visit{{Client: clients[1], Server: 2, Ago: 2}, {Client: clients[2], Server: 3, Ago: 2}}; !reflect.DeepEqual(visits, want) || left != 0 {
 			t.Errorf("unsaved %v and %d more, want %v", visits, left, want)
 		}
-		if visits, left := old.Unreplicated(told, 2); len(visits) != 1 || visits[0].Client != clients[2] || left != 2 {
+		if visits, left := old.Unreplicated(sentAt, 2); len(visits) != 1 || visits[0].Client != clients[2] || left != 2 {
 			t.Errorf("of the latest two unsaved %v and %d more", visits, left)
 		}
-		next.Adopt(visits, told, present())
-		next.Adopt([]state.Visit{{Client: clients[0], Server: 4, Ago: 60}, {Client: clients[1], Server: 4, Ago: 4}, {Client: clientN(9), Server: state.MaxServers}}, told, present())
+		next.Adopt(visits, sentAt, present())
+		next.Adopt([]state.Visit{{Client: clients[0], Server: 4, Ago: 60}, {Client: clients[1], Server: 4, Ago: 4}, {Client: clientN(9), Server: state.MaxServers}}, sentAt, present())
 		for i, want := range []int{1, 2, 3} {
 			if got := next.ServerOf(clients[i], present()); got != want {
 				t.Errorf("the next holder sends client %d to server %d, want %d", i, got, want)

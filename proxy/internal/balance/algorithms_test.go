@@ -25,8 +25,8 @@ func with(list []Server, i int, change func(*Server)) []Server {
 	return list
 }
 
-func shun(c *Server)   { c.Skipped = true }
-func retire(c *Server) { c.Usable = false }
+func blacklist(c *Server) { c.Skipped = true }
+func retire(c *Server)    { c.Usable = false }
 
 func pickFrom(q Params, list []Server) int {
 	return Pick(q, len(list), func(i int) Server { return list[i] })
@@ -95,23 +95,23 @@ func TestFirstChoice(t *testing.T) {
 		{"prio: smallest prio number among available servers", held(prio, prios(3, 1, 2), 2), "BB"},
 		{"prio: a negative number is smaller still", held(prio, prios(0, -1, 2), 1), "B"},
 		{"prio: ties: lowest index", held(prio, prios(2, 1, 1), 2), "BB"},
-		{"prio: a blacklisted server is not available", held(prio, with(prios(1, 2, 3), 0, shun), 1), "B"},
+		{"prio: a blacklisted server is not available", held(prio, with(prios(1, 2, 3), 0, blacklist), 1), "B"},
 		{"prio: a retired server is not available, slot 0 included", held(prio, with(prios(1, 2, 3), 0, retire), 1), "B"},
-		{"prio: nobody available is nobody", held(prio, with(with(prios(1, 2), 0, shun), 1, retire), 1), "-"},
+		{"prio: nobody available is nobody", held(prio, with(with(prios(1, 2), 0, blacklist), 1, retire), 1), "-"},
 		{"weight: holding connections open with weights 1, 2: A B B A B B", held(weight, weights(1, 2), 6), "ABBABB"},
 		{"weight: weights 1, 1 take turns", held(weight, weights(1, 1), 4), "ABAB"},
 		{"weight: smallest 256*conn/weight (integer division): 256/300 is 0", held(weight, weights(300, 1), 3), "AAB"},
 		{"weight: ties: lowest index", held(weight, weights(5, 5, 5), 3), "ABC"},
 		{"weight: among servers with weight != 0", held(weight, weights(0, 1), 3), "BBB"},
 		{"weight: -W without weights finds none", held(weight, weights(0, 0), 1), "-"},
-		{"weight: a blacklisted server is not available", held(weight, with(weights(9, 1), 0, shun), 2), "BB"},
+		{"weight: a blacklisted server is not available", held(weight, with(weights(9, 1), 0, blacklist), 2), "BB"},
 		{"weight: a retired server is not available, slot 0 included", held(weight, with(weights(9, 1), 0, retire), 2), "BB"},
 		{"round robin: the first client ever goes to server 1, then 2, ..., n-1, 0", turns(up(4), 6), "BCDABC"},
 		{"round robin: with one server that one", turns(up(1), 2), "AA"},
-		{"round robin: a blacklisted server is skipped", turns(with(up(3), 1, shun), 4), "CACA"},
+		{"round robin: a blacklisted server is skipped", turns(with(up(3), 1, blacklist), 4), "CACA"},
 		{"round robin: a retired server is skipped, slot 0 included", turns(with(up(3), 0, retire), 4), "BCBC"},
-		{"round robin: the last one again if no other is available", turns(with(with(up(3), 0, shun), 1, shun), 2), "CC"},
-		{"round robin: nobody available is nobody", turns(with(up(1), 0, shun), 1), "-"},
+		{"round robin: the last one again if no other is available", turns(with(with(up(3), 0, blacklist), 1, blacklist), 2), "CC"},
+		{"round robin: nobody available is nobody", turns(with(up(1), 0, blacklist), 1), "-"},
 		{"round robin: no servers at all is nobody", turns(nil, 1), "-"},
 		{"full servers are not skipped", turns(with(up(2), 1, func(c *Server) { c.Conns = 1 << 30 }), 1), "B"},
 	} {
@@ -193,7 +193,7 @@ func TestCompatHashIsTheOriginalsFormula(t *testing.T) {
 
 func TestCompatHashCountsEverySlotAndDoesNotLookAtAvailability(t *testing.T) {
 	q := Params{Method: Compat, Client: netip.MustParseAddr("10.0.0.1")} // 11 mod 3 = 2
-	if got := pickFrom(q, with(up(3), 2, shun)); got != 2 {
+	if got := pickFrom(q, with(up(3), 2, blacklist)); got != 2 {
 		t.Errorf("blacklisted: got %d, want 2", got)
 	}
 	if got := pickFrom(q, with(up(3), 1, retire)); got != 2 {
@@ -252,7 +252,7 @@ func TestHashFollowsTheWeights(t *testing.T) {
 }
 
 func TestHashMovesOnlyTheClientsOfAServerThatGoes(t *testing.T) {
-	for _, gone := range []func(*Server){shun, retire} {
+	for _, gone := range []func(*Server){blacklist, retire} {
 		q := Params{Method: Hash, EqualWeights: true}
 		moved := map[int]int{}
 		clients(10_000, func(c netip.Addr) {

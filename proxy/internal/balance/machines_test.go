@@ -69,7 +69,7 @@ func TestServersOfOneMachineShareItsClients(t *testing.T) {
 	} {
 		q, list := service(c.servers...)
 		if c.away >= 0 {
-			with(list, c.away, shun)
+			with(list, c.away, blacklist)
 		}
 		for i, n := range shares(q, list, 60_000) {
 			if math.Abs(float64(n-c.want[i])) > 600 {
@@ -82,7 +82,7 @@ func TestServersOfOneMachineShareItsClients(t *testing.T) {
 func TestAServerThatFailsMovesNoClientsOfItsMachine(t *testing.T) {
 	q, all := service("1:80", "1:81", "1:82", "2:80", "2:81", "3:80")
 	_, less := service("1:80", "1:81", "1:82", "2:80", "2:81", "3:80")
-	with(less, 1, shun)
+	with(less, 1, blacklist)
 	clients(10_000, func(c netip.Addr) {
 		q.Client = c
 		if before, after := pickFrom(q, all), pickFrom(q, less); before != 1 && after != before {
@@ -119,7 +119,7 @@ func TestHashMachineWithoutServers(t *testing.T) {
 		t.Errorf("got %d, want none", got)
 	}
 	q, list = service("1:80", "1:81")
-	if got := pickFrom(q, with(with(list, 0, shun), 1, retire)); got != state.None {
+	if got := pickFrom(q, with(with(list, 0, blacklist), 1, retire)); got != state.None {
 		t.Errorf("all away: got %d, want none", got)
 	}
 }

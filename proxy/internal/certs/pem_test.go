@@ -126,7 +126,7 @@ func TestDamagedChains(t *testing.T) {
 	}
 }
 
-func TestEveryBadCertificateOfANameIsTold(t *testing.T) {
+func TestEveryBadCertificateOfANameIsReported(t *testing.T) {
 	root := certtest.NewAuthority(t, "root", nil)
 	dir, names := t.TempDir(), t.TempDir()
 	s := &state.Service{Name: "default"}

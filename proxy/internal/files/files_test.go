@@ -30,7 +30,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-func TestStampsTellOfChanges(t *testing.T) {
+func TestStampsDetectChanges(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "a")
 	none := Stamps(name)
 	if !none[0].Missing() || !Same(none, Stamps(name)) {

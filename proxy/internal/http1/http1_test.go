@@ -45,7 +45,7 @@ func outcome(mode state.Forwarded, sent string, size int) (string, Fault) {
 
 const ours = "X-Forwarded-Proto: http\r\nX-Forwarded-For: 192.0.2.7\r\n"
 
-func TestHTTPHeadsTellTheTruth(t *testing.T) {
+func TestForwardedHeadersFollowTheMode(t *testing.T) {
 	sent := "GET / HTTP/1.1\r\nHost: a\r\nX-FORWARDED-for: 1.1.1.1\r\nA: b\r\nx-forwarded-proto: https\r\nX-Forwarded-For:\t2.2.2.2 \r\nX_Forwarded_For: 3.3.3.3\r\nx-forwarded.proto: https\r\n\r\n"
 	for mode, want := range map[state.Forwarded]string{
 		state.ForwardedRemove: "GET / HTTP/1.1\r\nHost: a\r\nA: b\r\n" + ours + "\r\n",
@@ -257,19 +257,19 @@ func TestHTTPOffersOfOtherProtocols(t *testing.T) {
 
 // queue has the requests whose answers are to come.
 type queue struct {
-	due            []Request
+	pending        []Request
 	switched, lost bool
 }
 
 func (q *queue) Oldest() (Request, bool) {
-	if len(q.due) == 0 {
+	if len(q.pending) == 0 {
 		return Request{}, false
 	}
-	return q.due[0], true
+	return q.pending[0], true
 }
 
-func (q *queue) Pop(switched bool) { q.due, q.switched = q.due[1:], switched }
-func (q *queue) GiveUp()           { q.due, q.lost = nil, true }
+func (q *queue) Pop(switched bool) { q.pending, q.switched = q.pending[1:], switched }
+func (q *queue) GiveUp()           { q.pending, q.lost = nil, true }
 
 // Neither requests nor answers cost memory.
 func TestNothingIsAllocated(t *testing.T) {
@@ -277,24 +277,24 @@ func TestNothingIsAllocated(t *testing.T) {
 		"PUT /b HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n")
 	answer := []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nab")
 	p := RequestParser{Rewriter: Rewriter{Mode: state.ForwardedAppend, Client: netip.MustParseAddr("2001:db8::1")}}
-	out, due := make([]byte, 0, 1024), make([]Request, 0, 2)
+	out, pending := make([]byte, 0, 1024), make([]Request, 0, 2)
 	q := &queue{}
 	answers := ResponseParser{Pending: q}
 	n := testing.AllocsPerRun(100, func() {
-		out, due = out[:0], due[:0]
+		out, pending = out[:0], pending[:0]
 		for in, ev := sent, HeadRead; ev != NeedsMore; {
 			var n int
 			if out, n, ev, _ = p.Next(out, in); ev == HeadRead {
-				due = append(due, p.Request)
+				pending = append(pending, p.Request)
 			}
 			in = in[n:]
 		}
-		q.due = due
+		q.pending = pending
 		answers.Parse(answer)
 		answers.Parse(answer)
 	})
-	if n != 0 || len(q.due) != 0 {
-		t.Errorf("%v allocations, %d requests without an answer", n, len(q.due))
+	if n != 0 || len(q.pending) != 0 {
+		t.Errorf("%v allocations, %d requests without an answer", n, len(q.pending))
 	}
 }
 
@@ -319,7 +319,7 @@ func TestHTTPFollowsAnswers(t *testing.T) {
 	ok := "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nHTTP/"
 	for _, c := range []struct {
 		name     string
-		due      []Request
+		pending  []Request
 		sent     string
 		switched bool
 		left     int
@@ -346,14 +346,14 @@ func TestHTTPFollowsAnswers(t *testing.T) {
 		{"much head", []Request{get}, "HTTP/1.1 200 OK\r\n" + strings.Repeat("A: b\r\n", 12000), false, 0, true},
 	} {
 		for _, step := range []int{1, 7, 1 << 20} {
-			q := &queue{due: append([]Request{}, c.due...)}
+			q := &queue{pending: append([]Request{}, c.pending...)}
 			p := ResponseParser{Pending: q}
 			switched := false
 			for b := []byte(c.sent); len(b) > 0; b = b[min(step, len(b)):] {
 				switched = p.Parse(b[:min(step, len(b))]) || switched
 			}
-			if switched != c.switched || q.switched != c.switched || len(q.due) != c.left || q.lost != c.lost {
-				t.Errorf("%s in steps of %d: switched %v, %d left, lost %v", c.name, step, switched, len(q.due), q.lost)
+			if switched != c.switched || q.switched != c.switched || len(q.pending) != c.left || q.lost != c.lost {
+				t.Errorf("%s in steps of %d: switched %v, %d left, lost %v", c.name, step, switched, len(q.pending), q.lost)
 			}
 		}
 	}
@@ -545,8 +545,8 @@ func (r fuzzed) response(method string) (text string, status int) {
 	return b.String(), status
 }
 
-// takeAnswer reads an answer to a request with that method, and those with 1xx before it.
-func takeAnswer(in *bufio.Reader, method string) error {
+// readAnswer reads an answer to a request with that method, and those with 1xx before it.
+func readAnswer(in *bufio.Reader, method string) error {
 	for {
 		r, err := http.ReadResponse(in, &http.Request{Method: method})
 		if err != nil {
@@ -577,11 +577,11 @@ func TestHTTPTwentyThousandAnswers(t *testing.T) {
 			}
 			text, _ := r.response(method)
 			sent += text
-			methods, ends, q.due = append(methods, method), append(ends, len(sent)), append(q.due, Request{method: kind})
+			methods, ends, q.pending = append(methods, method), append(ends, len(sent)), append(q.pending, Request{method: kind})
 		}
 		in := bufio.NewReader(strings.NewReader(sent))
 		for i, method := range methods {
-			if err := takeAnswer(in, method); err != nil {
+			if err := readAnswer(in, method); err != nil {
 				t.Fatalf("seed %d: a client does not take answer %d: %v\n%q", seed, i, err, sent)
 			}
 		}
@@ -598,14 +598,14 @@ func TestHTTPTwentyThousandAnswers(t *testing.T) {
 				t.Fatalf("seed %d: switched", seed)
 			}
 			at += n
-			due := 0
+			pending := 0
 			for _, end := range ends {
 				if end > at {
-					due++
+					pending++
 				}
 			}
-			if len(q.due) != due || q.lost || slices.Contains(ends, at) && !p.BetweenResponses() {
-				t.Fatalf("seed %d: after %d bytes %d answers are due, want %d; lost %v, between %v\n%q", seed, at, len(q.due), due, q.lost, p.BetweenResponses(), sent)
+			if len(q.pending) != pending || q.lost || slices.Contains(ends, at) && !p.BetweenResponses() {
+				t.Fatalf("seed %d: after %d bytes %d answers are due, want %d; lost %v, between %v\n%q", seed, at, len(q.pending), pending, q.lost, p.BetweenResponses(), sent)
 			}
 		}
 	}
@@ -627,12 +627,12 @@ func FuzzHTTPAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sent []byte, step int) {
 		var outcomes [2]string
 		for i, step := range []int{max(1, step%64), len(sent) + 1} {
-			q := &queue{due: []Request{{}, {method: headMethod}, {Upgrade: true}}}
+			q := &queue{pending: []Request{{}, {method: headMethod}, {Upgrade: true}}}
 			w := ResponseParser{Pending: q}
 			for b := sent; len(b) > 0 && !q.switched; b = b[min(step, len(b)):] {
 				w.Parse(b[:min(step, len(b))])
 			}
-			outcomes[i] = fmt.Sprint(q.due, q.lost, q.switched)
+			outcomes[i] = fmt.Sprint(q.pending, q.lost, q.switched)
 			if len(w.line) > MaxHeadSize {
 				t.Errorf("%d bytes are kept", len(w.line))
 			}

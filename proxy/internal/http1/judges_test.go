@@ -38,7 +38,7 @@ func judges(t *testing.T) []judge {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv := &http.Server{Handler: http.HandlerFunc(tellRequest), ReadHeaderTimeout: time.Minute}
+	srv := &http.Server{Handler: http.HandlerFunc(echoRequest), ReadHeaderTimeout: time.Minute}
 	var wg sync.WaitGroup
 	wg.Go(func() { srv.Serve(ln) })
 	t.Cleanup(func() { srv.Close(); wg.Wait() })
@@ -104,8 +104,8 @@ http {
 	return all
 }
 
-// tellRequest answers with what it has heard.
-func tellRequest(w http.ResponseWriter, r *http.Request) {
+// echoRequest answers with what it has heard.
+func echoRequest(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	text := fmt.Sprintf("%s %s %s %q %q %q %v", r.Method, strings.TrimSuffix(r.Host, ":80"), r.URL.RequestURI(), body, r.Header["X-Forwarded-For"], r.Header["X-Forwarded-Proto"], err)
 	w.Header().Set("Told", "yes")

@@ -174,7 +174,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-func TestHeadersTellOfTLS(t *testing.T) {
+func TestHeadersDescribeTLS(t *testing.T) {
 	s := &tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256, ServerName: "www.example.com", NegotiatedProtocol: "h2"}
 	want := field(tlvALPN, "h2") + field(tlvAuthority, "www.example.com") +
 		field(tlvSSL, "\x01\x00\x00\x00\x01"+field(tlvSSLVersion, "TLSv1.3")+field(tlvSSLCipher, "A-CIPHER"))
