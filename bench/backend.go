@@ -112,7 +112,7 @@ func greet(fd int) bool {
 	return n == 1
 }
 
-// serve does one step for a connection and tells whether to keep it.
+// serve does one step for a connection and reports whether to keep it.
 func (b *backend) serve(fd int) bool {
 	switch b.mode {
 	case source:

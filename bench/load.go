@@ -111,7 +111,7 @@ func (l *load) run(ctx context.Context) (outcome, error) {
 	return l.done, l.complete()
 }
 
-// complete tells whether a job with a limit got there.
+// complete reports whether a job with a limit got there.
 func (l *load) complete() error {
 	if l.job.Limit > 0 && !l.ended {
 		return fmt.Errorf("%d of %d operations in %v", l.done.Ops, l.job.Limit, l.job.Time)

@@ -41,6 +41,7 @@ func (s NodeStatus) find(node string) (MemberStatus, error) {
 	return MemberStatus{}, fmt.Errorf("no member is called %q: there are %s", node, labels(all, false))
 }
 
+// isCalled reports whether node is the member's ID, name or address, with or without the port.
 func (m MemberStatus) isCalled(node string) bool {
 	return m.ID.String() == node || m.Name == node || m.Addr.String() == node || m.Addr.Addr().String() == node
 }

@@ -118,6 +118,7 @@ func (m membership) atAddress(a raft.ServerAddress) int {
 	return slices.IndexFunc(m.servers, func(s raft.Server) bool { return s.Address == a })
 }
 
+// listed reports whether a is one of the configured peers.
 func (m membership) listed(a netip.AddrPort) bool {
 	return slices.ContainsFunc(m.peers, func(p Peer) bool { return p.Addr == a })
 }

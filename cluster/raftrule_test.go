@@ -125,14 +125,14 @@ func TestRaftVoteRule(t *testing.T) {
 	withVoter(t, func(v *voter) {
 		v.beat(5)
 		time.Sleep(timeout * 9 / 10)
-		v.want(v.raft.State() == raft.Follower, "it does not stand before the timeout")
+		v.want(v.raft.State() == raft.Follower, "it is no candidate before the timeout")
 		var answer raft.TimeoutNowResponse
 		if err := v.b.TimeoutNow("a", "a", &raft.TimeoutNowRequest{RPCHeader: header("b")}, &answer); err != nil {
 			t.Fatal(err)
 		}
 		rpc := <-v.c.Consumer()
 		q, ok := rpc.Command.(*raft.RequestVoteRequest)
-		v.want(ok && q.Term == 6 && q.LeadershipTransfer, "TimeoutNow makes it stand at once, without a pre-vote, with the flag that others vote in spite of a leader")
+		v.want(ok && q.Term == 6 && q.LeadershipTransfer, "TimeoutNow makes it a candidate at once, without a pre-vote, with the flag that others vote in spite of a leader")
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: header("c"), Term: 6}, nil)
 	})
 	withVoter(t, func(v *voter) {

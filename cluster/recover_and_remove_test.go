@@ -80,10 +80,10 @@ func TestRecoveryAfterCrash(t *testing.T) {
 		c.kill(1)
 		c.kill(2)
 		if n := c.editMeta(0, func(*storage.NodeMeta) {}); n.RecoverPending || transport.GenerationNumber(n.Generation) != 2 {
-			t.Errorf("papers: %+v", n)
+			t.Errorf("node metadata: %+v", n)
 		}
 		if n := c.editMeta(2, func(*storage.NodeMeta) {}); transport.GenerationNumber(n.NewerGeneration) != 2 || n.Generation != 1 {
-			t.Errorf("papers of who was left behind: %+v", n)
+			t.Errorf("node metadata of who was left behind: %+v", n)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func (p *restartPermit) grant(who ident.ID, s NodeStatus, now time.Time) error {
 	return nil
 }
 
-// restartObstacle tells which other node is not ready, and why.
+// restartObstacle reports which other node is not ready, and why.
 func restartObstacle(s NodeStatus, who ident.ID) string {
 	var all []string
 	for i := range s.Members {

@@ -127,7 +127,8 @@ func TestSimPromises(t *testing.T) {
 	}
 }
 
-// A successor stands when it hears the release, and may have won before raft's own request reaches it.
+// A successor campaigns when it hears the release, and may have won before raft's own request
+// reaches it.
 func TestSimLateTransferRequestLeavesTheLeader(t *testing.T) {
 	simulate(t, 1, weather{hb: 200 * ms, script: func(s *sim) {
 		leader, before := s.steadyLeader()

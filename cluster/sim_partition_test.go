@@ -7,7 +7,7 @@ import (
 )
 
 // When a partition heals, raft's timers have made candidates of some nodes while others poll, and
-// all that was held up arrives at once. Two who stand in one term would lose an election timeout.
+// all that was held up arrives at once. Two candidates in one term would lose an election timeout.
 func TestSimHealedPartitionTakesOneElection(t *testing.T) {
 	step := 20 * ms
 	if testing.Short() {

@@ -139,7 +139,7 @@ func (n *raftNode) persistLevel() {
 	n.mux.UpdateHello(func(h *transport.Hello) { h.Level = level })
 }
 
-// checkLevel tells why this program can not take part at the level that is in use.
+// checkLevel reports why this program can not take part at the level that is in use.
 func checkLevel(level uint32) error {
 	if newest := uint32(state.NewestLevel); level > newest {
 		return fmt.Errorf("the cluster uses state level %d, and this program knows up to %d: install a version that knows it; the level does not go down again", level, newest)

@@ -106,7 +106,7 @@ func TestLevelRisesWhenAllAreThere(t *testing.T) {
 			err = json.Unmarshal(text, &p)
 		}
 		if err != nil || p.Level != uint32(state.NewestLevel) {
-			t.Fatalf("papers say level %d, %v", p.Level, err)
+			t.Fatalf("node metadata says level %d, %v", p.Level, err)
 		}
 		if text, err = json.Marshal(storage.NodeMeta{Node: p.Node, Level: p.Level + 1}); err == nil {
 			err = os.WriteFile(name, text, 0o600)

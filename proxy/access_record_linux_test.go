@@ -37,7 +37,7 @@ func (s *seen) request(r *Request) {
 // next waits for a visit and takes it.
 func (s *seen) next(why string) (v AccessRecord) {
 	s.t.Helper()
-	eventually(s.t, "a visit is told: "+why, func() bool {
+	eventually(s.t, "a visit is reported: "+why, func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if len(s.visits) == 0 {
@@ -211,7 +211,7 @@ func TestFlowsAreVisits(t *testing.T) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.requests) != 1 || w.requests[0] != "127.0.0.1>127.0.0.1 hello" {
-		t.Errorf("told %q", w.requests)
+		t.Errorf("reported %q", w.requests)
 	}
 }
 
@@ -235,7 +235,7 @@ func TestAccessRecordsShowTLS(t *testing.T) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.requests) != 1 || !strings.HasSuffix(w.requests[0], " secret") {
-		t.Errorf("told %q", w.requests)
+		t.Errorf("reported %q", w.requests)
 	}
 }
 
@@ -255,10 +255,10 @@ func TestRequestsAreReportedAsTheyAreRead(t *testing.T) {
 	}
 	w.mu.Lock()
 	if got := strings.Join(w.requests[:2], "|"); got != "127.0.0.1>127.0.0.1 one\nand more|127.0.0.1>127.0.0.1 two" {
-		t.Errorf("told %q", got)
+		t.Errorf("reported %q", got)
 	}
 	if last := w.requests[2]; len(last) > MaxRequestData+len("127.0.0.1>127.0.0.1 ") {
-		t.Errorf("told %d bytes at once", len(last))
+		t.Errorf("reported %d bytes at once", len(last))
 	}
 	w.mu.Unlock()
 
@@ -273,7 +273,7 @@ func TestRequestsAreReportedAsTheyAreRead(t *testing.T) {
 	}()
 	all(t, c)
 	if got := n() - before; got < sent/bufferSize {
-		t.Errorf("of %d bytes %d pieces were told: some was spliced", sent, got)
+		t.Errorf("of %d bytes %d pieces were reported: some was spliced", sent, got)
 	}
 }
 

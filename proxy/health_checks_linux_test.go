@@ -65,7 +65,7 @@ func (s *testProxy) get() string {
 	return text[strings.Index(text, "\r\n\r\n")+4:]
 }
 
-// reaches tells who answers so many clients.
+// reaches reports who answers so many clients.
 func (s *testProxy) reaches(n int) string {
 	s.t.Helper()
 	seen := map[string]bool{}
@@ -288,7 +288,7 @@ func TestAServerThatIsNotCheckedAnyMoreIsBackOnce(t *testing.T) {
 		s.set(state.OptTimeout, state.Int(i+1))
 	}
 	if down.Load() != 1 || up.Load() != 1 {
-		t.Errorf("told %d times that it is down and %d times that it is back, want 1 and 1", down.Load(), up.Load())
+		t.Errorf("reported %d times that it is down and %d times that it is back, want 1 and 1", down.Load(), up.Load())
 	}
 	s.saysDown(0, "")
 }

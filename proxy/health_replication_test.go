@@ -289,7 +289,7 @@ func TestNodesThatSeeDifferentThingsDoNotArgue(t *testing.T) {
 			w.reporter.reportAll(t.Context())
 		}
 		if got := server().Down.Since; got != want || v.down.Load() != nil {
-			t.Errorf("told %d times: the state says %d, want %d; here it is %+v", i+1, got, want, v.downNow())
+			t.Errorf("reported %d times: the state says %d, want %d; here it is %+v", i+1, got, want, v.downNow())
 		}
 	}
 }

@@ -33,12 +33,12 @@ func newObserved(t *testing.T, servers int) *observed {
 	return w
 }
 
-// wantTransitions compares what was told since the last time, and how many lines the log has about
-// it.
+// wantTransitions compares what was reported since the last time, and how many lines the log has
+// about it.
 func (w *observed) wantTransitions(want ...string) {
 	w.t.Helper()
 	if !slices.Equal(w.changes, want) {
-		w.t.Errorf("told %q, want %q", w.changes, want)
+		w.t.Errorf("reported %q, want %q", w.changes, want)
 	}
 	if n := strings.Count(w.log.String(), "\n"); n != len(want) {
 		w.t.Errorf("%d lines in the log, want %d:\n%s", n, len(want), w.log.String())

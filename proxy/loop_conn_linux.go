@@ -86,6 +86,7 @@ const (
 	countMarkBits  flags = countMarks << countMarkShift
 )
 
+// is reports whether any of the flags f is set.
 func (h *half) is(f flags) bool { return h.flags&f != 0 }
 
 // connEvents are the epoll events of a connection's socket. They are registered once.

@@ -93,6 +93,7 @@ func (w *timerWheel) advance(s *slab, now tick, f func(*conn)) {
 	}
 }
 
+// idle reports whether no timer is set.
 func (w *timerWheel) idle() bool {
 	var any uint64
 	for _, word := range w.filled {

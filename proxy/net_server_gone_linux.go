@@ -11,6 +11,7 @@ func probeServerConn(conn net.Conn) {
 	}
 }
 
+// endProbeConn restores the keepalive settings, and reports whether the probes went unanswered.
 func endProbeConn(conn net.Conn, asked time.Duration, keepalive bool) (unanswered bool) {
 	if raw := rawOf(conn); raw != nil {
 		_ = raw.Control(func(fd uintptr) { unanswered = endProbeFD(int(fd), asked, keepalive) })

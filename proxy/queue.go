@@ -188,8 +188,10 @@ type queueRoom struct {
 	returning []int16 // clients with affinity to one of these servers
 }
 
+// any reports whether some queued client could be served.
 func (r queueRoom) any() bool { return r.everybody || len(r.returning) > 0 }
 
+// admits reports whether there is room for a client with affinity to the server in that slot.
 func (r queueRoom) admits(remembered int16) bool {
 	if r.everybody {
 		return true

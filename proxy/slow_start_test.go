@@ -25,7 +25,7 @@ func (w *world) shares() string {
 	return fmt.Sprint(all)
 }
 
-// newClients tells how many of 1,000 new clients server i gets.
+// newClients reports how many of 1,000 new clients server i gets.
 func (w *world) newClients(i int) (n int) {
 	cfg := w.config.Load()
 	for k := range 1000 {

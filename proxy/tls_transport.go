@@ -119,6 +119,8 @@ func (tt *tlsTransport) readSocket(b []byte, wait bool) (int, error) {
 	return tt.got, eofIfEmpty(tt.got, tt.bad)
 }
 
+// tryRead reads once without blocking. As syscall.RawConn.Read expects, it reports whether the read
+// is over; false means to wait until fd is readable.
 func (tt *tlsTransport) tryRead(fd uintptr) bool {
 	tt.got, tt.bad = readFD(fd, tt.buf)
 	return !errors.Is(tt.bad, syscall.EAGAIN) || !tt.waits

@@ -15,7 +15,7 @@ import (
 	"pen/proxy/internal/certs/certtest"
 )
 
-// spyConn counts how often it is written to, and tells when a read has to wait.
+// spyConn counts how often it is written to, and signals when a read has to wait.
 type spyConn struct {
 	net.Conn
 	writes atomic.Int64

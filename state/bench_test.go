@@ -135,7 +135,7 @@ func BenchmarkRestore(b *testing.B) {
 	}
 }
 
-// raced tells that the race detector is on.
+// raced reports whether the race detector is on.
 var raced bool
 
 func heap() uint64 {

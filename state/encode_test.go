@@ -171,7 +171,7 @@ func TestAppendRefuses(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 		if c.name == "no operation" || c.name == "a text that is too long" {
-			continue // only the encoding minds
+			continue // matters only to the encoding
 		}
 		if r := New().Apply(c.c); r.Err == nil && !strings.Contains(c.name, "too long") {
 			t.Errorf("%s: applied", c.name)

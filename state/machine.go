@@ -201,7 +201,7 @@ func newDraft(v *View, c Command, dry bool) (*viewDraft, error) {
 	return d, nil
 }
 
-// OpError tells which operation of a command was refused, and why.
+// OpError reports which operation of a command was refused, and why.
 type OpError struct {
 	Index int // among the operations
 	Op    Op

@@ -33,6 +33,7 @@ func Merge(base, want, have *View) []Op {
 	return Diff(have, merged)
 }
 
+// sameService reports whether a exists and does not differ from b.
 func sameService(a, b *Service) bool { return a != nil && len(diffService(a, b)) == 0 }
 
 // mergeService returns the service as it shall be, or nil for none.

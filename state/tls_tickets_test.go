@@ -37,7 +37,7 @@ func TestTicketKeys(t *testing.T) {
 	}
 	same(t, "keys", restored(t, saved(t, m)).View().Tickets(), m.View().Tickets())
 	if text := (RotateTickets{1, [32]byte{'s', 'e', 'c'}}).String(); strings.Contains(text, "sec") || strings.Contains(text, "115") {
-		t.Errorf("%q tells the key", text)
+		t.Errorf("%q reveals the key", text)
 	}
 	for _, c := range m.View().Changes() {
 		for _, o := range c.Ops() {

@@ -86,7 +86,7 @@ func contenders(bin string) []contender {
 	}
 }
 
-// missing tells what has to be installed first.
+// missing reports what has to be installed first.
 func (c contender) missing() error {
 	for _, p := range c.Programs {
 		if _, err := os.Stat(p); err != nil {
@@ -96,7 +96,7 @@ func (c contender) missing() error {
 	return nil
 }
 
-// versions of the programs.
+// version returns the versions of the contender's programs.
 func (c contender) version() string {
 	var all []string
 	for _, p := range c.Programs {

@@ -118,7 +118,7 @@ func TestReport(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, "power lost") {
-		t.Error("a goal without a measurement is told")
+		t.Error("a goal without a measurement is reported")
 	}
 }
 

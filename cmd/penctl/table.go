@@ -180,6 +180,7 @@ func serverTable(w io.Writer, reply object, now time.Time) bool {
 	return writeNote(w, reply)
 }
 
+// writeNote prints the reply's note, if any. It returns true, for its callers to pass on.
 func writeNote(w io.Writer, reply object) bool {
 	if n, ok := reply["note"].(string); ok {
 		fmt.Fprintf(w, "\n%s\n", n)

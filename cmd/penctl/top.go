@@ -169,7 +169,7 @@ func newClients(n, before *facts.Node, s *facts.Service) string {
 	return ""
 }
 
-// holderText tells who has the addresses, and why they moved last.
+// holderText says who has the addresses, and why they moved last.
 func holderText(c *facts.Cluster, now time.Time) string {
 	if c.Holder == "" {
 		return "nobody is known to hold the address"

@@ -60,7 +60,7 @@ func TestRefusalsAreFewLines(t *testing.T) {
 			}
 		}
 		if strings.Contains(log.String(), facts.RefusalText("client_rate")) {
-			t.Errorf("a reason with a line of its own is told twice:\n%s", log.String())
+			t.Errorf("a reason with a line of its own is logged twice:\n%s", log.String())
 		}
 	})
 }
@@ -114,7 +114,7 @@ func TestChangesAreLogged(t *testing.T) {
 	ready = nil
 	h.NoteView()
 	if log.Len() > 0 {
-		t.Errorf("what was before is told:\n%s", log.String())
+		t.Errorf("what was before is logged:\n%s", log.String())
 	}
 	change("control 10.0.0.7:1234 at pen2", port(81))
 	h.NoteView()

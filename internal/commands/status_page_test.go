@@ -141,7 +141,7 @@ func TestPageShowsTLSAndDatagrams(t *testing.T) {
 		}
 	}
 	if strings.Contains(b.String(), "Datagrams") {
-		t.Error("tells of datagrams where there are none")
+		t.Error("shows datagrams where there are none")
 	}
 	r.service.Protocol = state.UDP
 	b.Reset()

@@ -34,7 +34,7 @@ func hear(pause time.Duration, pieces ...string) (string, error) {
 	return line, err
 }
 
-// hearTimed tells also how long it took.
+// hearTimed also returns how long it took.
 func hearTimed(pause time.Duration, pieces ...string) (line string, took time.Duration, err error) {
 	here, there := net.Pipe()
 	var speaker sync.WaitGroup

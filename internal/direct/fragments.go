@@ -47,7 +47,7 @@ func (f *fragmentTable) remember(p *packet, to *server, now time.Time) {
 	*w = fragmentEntry{d, to, now}
 }
 
-// lookup tells where the datagram goes of which p is a later fragment; nil: not known.
+// lookup returns where the datagram goes of which p is a later fragment; nil: not known.
 func (f *fragmentTable) lookup(p *packet, now time.Time) *server {
 	if w, d := f.slot(p); w.datagram == d && now.Sub(w.was) < fragmentTTL {
 		return w.to

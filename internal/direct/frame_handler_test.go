@@ -59,7 +59,7 @@ func (w *world) frame(b []byte) (action, []byte) {
 	return w.judge.handle(w.plan, b, nil, !w.standby, !w.standby && !w.mute, time.Now())
 }
 
-// see tells what becomes of a frame: what goes out in hex, or nothing.
+// see reports what becomes of a frame: what goes out in hex, or nothing.
 func (w *world) see(s string) string {
 	w.t.Helper()
 	b := bytesOf(w.t, s)

@@ -28,7 +28,7 @@ type dialog struct {
 	given map[string]string // earlier answers, offered as defaults on a retry
 }
 
-// introduce tells what is known already, before the first question.
+// introduce prints what is known already, before the first question.
 func (d *dialog) introduce() {
 	if d.introduced {
 		return

@@ -246,7 +246,7 @@ func (x *exchange) evaluate(r *bufio.Reader, took time.Duration) (done bool, err
 	}
 }
 
-// timeoutError tells what was missing when the time was over.
+// timeoutError reports what was missing when the time was over.
 func (x *exchange) timeoutError(r *bufio.Reader, took time.Duration) error {
 	if !x.connected {
 		return explain(context.DeadlineExceeded, nil, took)

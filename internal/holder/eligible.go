@@ -26,7 +26,7 @@ type Readiness struct {
 // one round trip.
 const maxApplyLag = 1024
 
-// notReadyReason tells why this node could hold nothing at all, whatever its interfaces are like;
+// notReadyReason reports why this node could hold nothing at all, whatever its interfaces are like;
 // empty: it could.
 func (r Readiness) notReadyReason() string {
 	switch {

@@ -67,6 +67,6 @@ func TestRoleOfATerm(t *testing.T) {
 		t.Errorf("at the end: %+v", r)
 	}
 	if got, want := fmt.Sprint(reported), "[ 0 fault 0 standby 0 holder 3 holder 3 holder 3  4  4 standby 4]"; got != want {
-		t.Errorf("told %s, want %s", got, want)
+		t.Errorf("reported %s, want %s", got, want)
 	}
 }

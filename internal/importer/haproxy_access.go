@@ -106,7 +106,7 @@ func (p *proxy) stageList(all []*statement) (entries [][]string, understood []*s
 	return entries, understood
 }
 
-// lostExceptions tells of rules that let some in whom a later rule refuses.
+// lostExceptions reports rules that let some in whom a later rule refuses.
 func (p *proxy) lostExceptions(rules []*statement) {
 	for _, s := range rules {
 		p.h.notes.add(missing, s.at, s.subject(2), "the access list knows addresses alone, and refuses also those whom this let in: change the list")

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// withServers runs a Servers whose program takes a second and is only noted. told returns what it
+// withServers runs a Servers whose program takes a second and is only noted. runs returns what it
 // has been run for since the last time, when all is quiet.
 func withServers(t *testing.T, test func(n *Servers, runs func() []string, end func())) {
 	t.Helper()
@@ -72,11 +72,11 @@ func TestBurstsArePutTogether(t *testing.T) {
 		}
 		want := []string{"web 0 true first", "web 2 true refused", "web 1 true stays away"}
 		if got := runs(); !slices.Equal(got, want) {
-			t.Errorf("told %q, want %q", got, want)
+			t.Errorf("ran %q, want %q", got, want)
 		}
 		n.Enqueue(server(1, false, "answers"))
 		if got, want := runs(), []string{"web 1 false answers"}; !slices.Equal(got, want) {
-			t.Errorf("told %q, want %q", got, want)
+			t.Errorf("ran %q, want %q", got, want)
 		}
 		if got, want := n.Figures(), (ServerFigures{Delivered: 4, Merged: 200}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)

@@ -58,7 +58,7 @@ func Run(ctx context.Context, c *Command) error {
 	return err
 }
 
-// Check tells why this process could not run a file.
+// Check reports why this process could not run a file.
 func Check(file string) error {
 	info, err := os.Stat(file)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// executable tells why the file could not be run.
+// executable reports why the file could not be run.
 func executable(file string) error { return unix.Access(file, unix.X_OK) }
 
 // group puts the program into a process group of its own, which ends as a

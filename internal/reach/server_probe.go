@@ -35,7 +35,7 @@ const (
 type Servers interface {
 	// TryServer asks a server once. An error that says nothing about it wraps health.ErrUnable.
 	TryServer(ctx context.Context, service string, server int) error
-	// LastCheck tells whether the last check of a server was passed, if there was one.
+	// LastCheck reports whether the last check of a server was passed, if there was one.
 	LastCheck(service string, server int) (passed, known bool)
 }
 

@@ -44,7 +44,7 @@ func ClientText(s Object) (lines []string) {
 	return lines
 }
 
-// serverSpeed tells how the client's server is, and whether it is slower than the others.
+// serverSpeed reports how the client's server is, and whether it is slower than the others.
 func serverSpeed(s Object) string {
 	line := fmt.Sprintf("server %v is %v", s["server"], s["server_state"])
 	if why, ok := s["server_why"].(string); ok {

@@ -4,5 +4,5 @@ package spool
 
 import "golang.org/x/sys/unix"
 
-// CheckDirWritable tells why this process can not make a file in a directory.
+// CheckDirWritable reports why this process can not make a file in a directory.
 func CheckDirWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }

@@ -175,7 +175,7 @@ func TestAFullDiskIsReportedOnceAndCounted(t *testing.T) {
 	}
 	finish(t, s)
 	if len(reported) != 1 {
-		t.Errorf("told %d times, want once", len(reported))
+		t.Errorf("reported %d times, want once", len(reported))
 	}
 }
 

@@ -46,7 +46,7 @@ type Notifier struct {
 	handedOver bool // another process speaks for the service now
 }
 
-// SetStatus tells how things are, if that is news. While something else goes on
+// SetStatus reports how things are, if that is news. While something else goes on
 // there is no other news.
 func (s *Notifier) SetStatus(status string) {
 	if s == nil {

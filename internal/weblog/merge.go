@@ -147,7 +147,7 @@ func newRequests(pen io.Reader, m *Merge) *requests {
 	return &requests{Merge: m, lines: newScanner(pen), by: map[requestKey][]*request{}}
 }
 
-// client tells who has sent a request to a server at about that time.
+// client reports who has sent a request to a server at about that time.
 func (r *requests) client(server string, text []byte, at time.Time) (string, error) {
 	for !r.ended && (r.Whole || !r.newest.After(at.Add(r.Jitter))) {
 		if err := r.read(); err != nil {

@@ -7,6 +7,6 @@ package winservice
 
 import "errors"
 
-// ErrNotStarted tells that it was not the service manager of Windows who has started
+// ErrNotStarted means that it was not the service manager of Windows who has started
 // this process.
 var ErrNotStarted = errors.New("not started as a service")

@@ -27,7 +27,7 @@ type judge struct {
 	servers map[int]*belonging
 	outages []outage // of servers
 	pair    bool     // the cluster has two nodes
-	// served tells that all clients are to be answered whose servers can be.
+	// served means that all clients are to be answered whose servers can be.
 	served bool
 }
 
@@ -48,7 +48,7 @@ type verdict struct {
 	taken    time.Duration   // the same where one of two nodes had to find out that it is alone
 	doubles  int             // times in which two answered, which was to be expected
 	void     int             // spans that would be too long if the observer had run
-	duties   int             // spans in which a holder was due
+	duties   int             // spans in which a holder was required
 	answered []time.Time     // when clients were
 	stalls   []lab.Stall     // of the observers
 	owners   map[string]bool // who answered for the address
@@ -132,7 +132,7 @@ func excused(a lab.Answer, excuses []span) bool {
 	return slices.ContainsFunc(excuses, func(e span) bool { return !a.From.Before(e.from) && !a.To.After(e.to) })
 }
 
-// unheld is the longest span in due without an answer.
+// unheld is the longest part of a required span without an answer.
 func unheld(required span, answers []lab.Answer) (gap span) {
 	last := required.from
 	look := func(to time.Time) {

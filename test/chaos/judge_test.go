@@ -230,7 +230,7 @@ func TestWhenAHolderIsRequired(t *testing.T) {
 			c.do(w)
 		})
 		if got := len(w.duties(from, time.Now())) > 0; got != c.want {
-			t.Errorf("%s: got due %t, want %t", name, got, c.want)
+			t.Errorf("%s: got required %t, want %t", name, got, c.want)
 		}
 	}
 }

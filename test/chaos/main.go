@@ -180,7 +180,7 @@ func (o options) rounds(ctx context.Context, e episode, t *tally, say func(strin
 	return nil, nil
 }
 
-// reportViolations tells of violations and keeps what is needed to understand them.
+// reportViolations prints violations and keeps what is needed to understand them.
 func (o options) reportViolations(p *play, r round, wrong []string, t *tally, say func(string, ...any)) error {
 	text := fmt.Sprintf("VIOLATION in the round of fault %d, seed %d (replay: -seed %d -faults %d -from %d -to %d)\n%s",
 		r.strikes[0].number, o.seed, o.seed, o.faults, r.strikes[0].number, r.strikes[0].number, strings.Join(wrong, "\n"))

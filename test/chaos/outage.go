@@ -12,7 +12,7 @@ type outage struct {
 	span
 	server string // empty: all servers
 	node   string // it counts only if this one has had the address; empty: it counts
-	// shunned tells that pen may have noticed, and then gives its clients to others.
+	// shunned means that pen may have noticed, and then gives its clients to others.
 	shunned bool
 }
 

@@ -58,7 +58,7 @@ func (w *world) both() time.Time {
 	return w.apart
 }
 
-// pairNeed tells whether one of two nodes has to hold the address.
+// pairNeed reports whether one of two nodes has to hold the address.
 func (w *world) pairNeed() (n need) {
 	if w.counts(0) && w.counts(1) && w.joined && (w.nodes[0].able() || w.nodes[1].able()) {
 		return soon

@@ -18,7 +18,7 @@ import (
 // wellTime is how long a cluster may take to be well after everything was healed.
 const wellTime = 30 * time.Second
 
-// slowTime is after how long it is told what keeps it from being well.
+// slowTime is after how long it is logged what keeps it from being well.
 const slowTime = 3 * time.Second
 
 // status is what `cluster json` says, as far as it matters here.
@@ -155,7 +155,7 @@ func (p *play) well() error {
 	return fmt.Errorf("the cluster is not well %v after everything was healed: %s", wellTime, why)
 }
 
-// twoClusters tells of two formations that both have a leader.
+// twoClusters reports two formations that both have a leader.
 func twoClusters(all []status) string {
 	led := ""
 	for _, s := range all {

@@ -50,7 +50,7 @@ type way struct{ from, to int }
 // gatewaySide is the clients, and the gateway among them, in a way.
 const gatewaySide = -1
 
-// phase is what was due since a moment, until the next one.
+// phase is what was needed since a moment, until the next one.
 type phase struct {
 	since time.Time
 	need  need

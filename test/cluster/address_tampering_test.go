@@ -308,7 +308,7 @@ func (s *suite) cpu(t testing.TB, n *lab.Node) time.Duration {
 	return used
 }
 
-// A node that wakes from a freeze reads what its heir has announced meanwhile. That
+// A node that wakes from a freeze reads what its successor has announced meanwhile. That
 // is no claim of a stranger, however often it happens.
 func TestASuccessorIsNoAddressConflict(t *testing.T) {
 	rig.Long(t)

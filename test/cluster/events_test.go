@@ -28,7 +28,7 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 			` refusal default refuses ` + client + `: client_acl denies it \(\d+ so far\) at pen\d`,
 		} {
 			if !rig.Eventually(rig.Patience, func() bool { return regexp.MustCompile(want).MatchString(s.ask(t, n, "events")) }) {
-				t.Errorf("%s does not tell%s\n%s", n.Name, want, s.ask(t, n, "events"))
+				t.Errorf("%s does not report%s\n%s", n.Name, want, s.ask(t, n, "events"))
 			}
 		}
 	}

@@ -71,6 +71,6 @@ func TestNewHolderKnowsWhichServersAreDown(t *testing.T) {
 	}
 	want := holder.Name + ": default 0 down accepted, no answer in 1 s\n" + next.Name + ": default 0 up passes its health checks\n"
 	if !rig.Eventually(rig.Patience, func() bool { return notified() == want }) {
-		t.Errorf("told\n%s\nwant\n%s", notified(), want)
+		t.Errorf("notified\n%s\nwant\n%s", notified(), want)
 	}
 }

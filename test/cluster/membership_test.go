@@ -299,7 +299,7 @@ func TestRemove(t *testing.T) {
 	s.seen(t, without, s.Nodes...)
 	for _, n := range s.Nodes {
 		if text := s.ask(t, n, "cluster"); !strings.Contains(text, "removed by control") || !strings.Contains(text, "started again") {
-			t.Errorf("%s does not tell that %s was removed:\n%s", n.Name, out.Name, text)
+			t.Errorf("%s does not report that %s was removed:\n%s", n.Name, out.Name, text)
 		}
 	}
 	r := w.Report(from, time.Now())
@@ -416,7 +416,7 @@ func TestRecover(t *testing.T) {
 		if !rig.Eventually(rig.Patience, func() bool {
 			return strings.Contains(s.ask(t, n, "cluster"), "the cluster was recovered without this node")
 		}) {
-			t.Errorf("%s does not tell what is to be done:\n%s", n.Name, s.ask(t, n, "cluster"))
+			t.Errorf("%s does not report what is to be done:\n%s", n.Name, s.ask(t, n, "cluster"))
 		}
 		s.says(t, keeps, "it is from before the cluster was recovered", n.Addr.String())
 	}

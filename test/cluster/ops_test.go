@@ -290,7 +290,7 @@ func TestRevert(t *testing.T) {
 	}
 	hand()
 	if !rig.Eventually(rig.Patience, func() bool { return strings.Count(s.ask(t, b, "cluster"), "same, settings differ") == 3 }) {
-		t.Errorf("the table does not tell:\n%s", s.ask(t, b, "cluster"))
+		t.Errorf("the table does not show it:\n%s", s.ask(t, b, "cluster"))
 	}
 	const undone = `(?m)^- server 1 .* max 9 .*\n\+ server 1 .* max 0 .*\n- timeout 7\n\+ timeout \d+\n(.*\n)*- service hand$`
 	got := s.ask(t, a, "cluster", "revert", "check")

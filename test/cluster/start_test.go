@@ -116,7 +116,7 @@ func TestWrongKey(t *testing.T) {
 		return strings.Contains(text, "key") && strings.Contains(text, stranger.Addr.String())
 	}
 	if !rig.Eventually(rig.Patience, said) {
-		t.Errorf("status does not tell about the wrong key:\n%s", s.ask(t, s.Nodes[0], "cluster"))
+		t.Errorf("status does not report the wrong key:\n%s", s.ask(t, s.Nodes[0], "cluster"))
 	}
 	s.logs(t, s.Nodes[0], "key", stranger.Addr.String())
 	s.logs(t, stranger, "key")

@@ -43,7 +43,7 @@ func certificate(t *testing.T) (file string) {
 }
 
 // visitTLS lets openssl fetch a page through the address, with the session in a file
-// if there is one, and keep the new one there. It tells whether the session was resumed.
+// if there is one, and keep the new one there. It reports whether the session was resumed.
 func (s *suite) visitTLS(t *testing.T, port int, version, session string) (resumed bool) {
 	t.Helper()
 	in := ""

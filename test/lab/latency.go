@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Latency tells how long the clients that came between two moments, and were
+// Latency reports how long the clients that came between two moments, and were
 // answered, waited from the connect to the answer: half of them at most median, and
 // 95 of 100 at most p95. There are n of them, and others that were not answered.
 func (w *Watch) Latency(from, to time.Time) (median, p95 time.Duration, n, others int) {

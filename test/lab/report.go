@@ -61,7 +61,7 @@ type Report struct {
 	gap window // when Gap was
 }
 
-// Report tells what was seen from one moment to another. It waits until all that
+// Report returns what was seen from one moment to another. It waits until all that
 // was begun in this time has ended.
 func (w *Watch) Report(from, to time.Time) Report {
 	select {

@@ -54,7 +54,7 @@ type Stall struct {
 // lagging is how long it takes until a question is closed.
 const lagging = asked*askEvery + 10*time.Millisecond
 
-// Sight tells what was seen after one moment and until another, which it waits for.
+// Sight returns what was seen after one moment and until another, which it waits for.
 // Requests count when they end, so that Sights that follow each other have each
 // once. Rows of answers are cut at the ends.
 func (w *Watch) Sight(from, to time.Time) Sight {

@@ -16,7 +16,7 @@ type event struct {
 	what string
 }
 
-// Trace tells in order what the observers saw between two moments, one line each,
+// Trace reports in order what the observers saw between two moments, one line each,
 // with the time since from: for who has to find out why a gap was there.
 func (w *Watch) Trace(from, to time.Time) string {
 	w.mu.Lock()

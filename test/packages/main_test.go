@@ -56,8 +56,9 @@ func serve(addr string) {
 	os.Exit(1)
 }
 
-// clients come one after the other until TERM, and tell whether some were served, how many could not
-// connect and how many lost their connection. One more stays connected all the time, and asks whenever another has come. Their process is told in /run/clients.
+// clients come one after the other until TERM, and report whether some were served, how many could
+// not connect and how many lost their connection. One more stays connected all the time, and asks
+// whenever another has come. Their process is told in /run/clients.
 func clients(addr string) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)

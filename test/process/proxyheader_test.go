@@ -84,7 +84,7 @@ http {
 	d.up(rig.Start(t, d.dir, peer(t, "nginx"), "-p", d.dir, "-e", "stderr", "-c", file), at)
 }
 
-// wantReply is a question with the answer that it has to get.
+// wantReply asks a question and checks the reply.
 func (d *daemon) wantReply(question, want string) {
 	d.t.Helper()
 	if got := d.ask(question); got != want {

@@ -70,6 +70,6 @@ func TestSyslogInTheBackground(t *testing.T) {
 		visited = visited || access && strings.Contains(line, " server=0 ") && strings.Contains(line, " end=") && !strings.Contains(line, "\n")
 	}
 	if !logged || !visited {
-		t.Errorf("the server that refused is told of: %v; the visit: %v:\n%s", logged, visited, all.String())
+		t.Errorf("the server that refused is logged: %v; the visit: %v:\n%s", logged, visited, all.String())
 	}
 }

@@ -137,7 +137,7 @@ func compareServers(t *testing.T, shown, listed [][]string) {
 	t.Helper()
 	for i, cells := range listed {
 		if len(shown) != len(listed) || spans.ReplaceAllString(strings.Join(shown[i], "|"), "") != spans.ReplaceAllString(strings.Join(cells[:4], "|"), "") {
-			t.Errorf("shown is %q, penctl tells %q", shown, cells)
+			t.Errorf("shown is %q, penctl prints %q", shown, cells)
 		}
 	}
 }

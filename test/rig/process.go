@@ -117,7 +117,7 @@ func (p *Process) Stdout() string { return p.out.String() }
 // Stderr returns what the process has complained so far.
 func (p *Process) Stderr() string { return p.err.String() }
 
-// Eventually waits until cond holds and tells whether it did within d.
+// Eventually waits until cond holds and reports whether it did within d.
 func Eventually(d time.Duration, cond func() bool) bool {
 	for began := time.Now(); ; {
 		asked := time.Now()

@@ -79,7 +79,7 @@ func TestGains(t *testing.T) {
 		t.Error("after a long peace the first rest is a short one")
 	}
 	if said := mine.ForReport(last.Add(moveCooldownReset)); said != nil {
-		t.Errorf("what is forgotten is still told: %v", said)
+		t.Errorf("what is forgotten is still reported: %v", said)
 	}
 	for i := range 100 {
 		mine = mine.Add(CapacityMove{Term: uint64(100 + i), At: last.Add(time.Duration(i) * time.Second)})

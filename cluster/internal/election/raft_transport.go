@@ -123,6 +123,7 @@ func (t *Transport) dialTarget(id raft.ServerID, a raft.ServerAddress) raft.Serv
 // idSeparator separates id and address in a dial target.
 const idSeparator = "@"
 
+// isHeartbeat reports whether q is one of raft's heartbeats, which carry no position in the log.
 func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && q.PrevLogTerm == 0 && len(q.Entries) == 0 && q.LeaderCommitIndex == 0
 }

@@ -88,7 +88,7 @@ func TestLeaseAfterTimeoutChange(t *testing.T) {
 		want int // the end of the lease; 0: there is none
 	}{
 		{"as it was", func(e *State) { e.recordAck("a", 3, at(1000)) }, 1100},
-		{"longer, sent after it was told", func(e *State) { announce(e, 1000, 2, 400*ms); e.recordAck("a", 3, at(1000)) }, 1200},
+		{"longer, sent after it was announced", func(e *State) { announce(e, 1000, 2, 400*ms); e.recordAck("a", 3, at(1000)) }, 1200},
 		{"longer, sent before", func(e *State) { announce(e, 1005, 2, 400*ms); e.recordAck("a", 3, at(1000)) }, 1100},
 		{"longer twice, sent before both", func(e *State) {
 			announce(e, 1005, 2, 400*ms)

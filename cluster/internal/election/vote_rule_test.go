@@ -127,18 +127,18 @@ func TestAnswers(t *testing.T) {
 		t.Error("the lesser rank did not give way")
 	}
 	if e.endPoll(at(701), true) {
-		t.Error("it stands although it has just said yes to another")
+		t.Error("it is a candidate although it has just said yes to another")
 	}
 	e = quiet()
 	e.beginPoll()
 	e.onLeaderContact(at(702), "a", 3, 3)
 	if e.endPoll(at(703), true) {
-		t.Error("it stands although the leader has spoken")
+		t.Error("it is a candidate although the leader has spoken")
 	}
 	e = quiet()
 	e.beginPoll()
 	if !e.endPoll(at(703), true) || since(e.silenceStart) != 703 {
-		t.Error("it does not stand although all say yes")
+		t.Error("it is no candidate although all say yes")
 	}
 }
 

@@ -40,7 +40,7 @@ func TestMetadata(t *testing.T) {
 	d.Close()
 	must(t, os.WriteFile(filepath.Join(dir, NodeMetaName), []byte("{}"), 0o600))
 	if _, err := OpenDir(dir); err == nil || !strings.Contains(err.Error(), "no node id: it is damaged: remove the cluster directory") {
-		t.Errorf("papers without a node: %v", err)
+		t.Errorf("metadata without a node: %v", err)
 	}
 }
 

@@ -89,7 +89,7 @@ func TestHardState(t *testing.T) {
 	must(t, os.Remove(path))
 	if s, err := OpenLog(dir, NewHealth(dir, quiet()), hclog.NewNullLogger()); err == nil {
 		s.Close()
-		t.Error("opened a log without its ballot")
+		t.Error("opened a log without its hard state")
 	}
 }
 

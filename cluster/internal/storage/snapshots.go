@@ -225,6 +225,7 @@ type snapName struct {
 	text              string
 }
 
+// before reports whether n is older than o: by term, then index, then name.
 func (n snapName) before(o snapName) bool {
 	switch {
 	case n.term != o.term:

@@ -156,8 +156,8 @@ func TestSnapshotGone(t *testing.T) {
 		{"state damaged", func(s string) error { return flip(filepath.Join(s, snapState)) }, "state.bin: it does not match the checksum in meta.json"},
 		{"state cut", func(s string) error { return os.Truncate(filepath.Join(s, snapState), 20) }, "state.bin: 20 bytes, and meta.json says "},
 		{"state gone", func(s string) error { return os.Remove(filepath.Join(s, snapState)) }, "state.bin: it is missing"},
-		{"papers gone", func(s string) error { return os.Remove(filepath.Join(s, snapMeta)) }, "meta.json: "},
-		{"papers damaged", func(s string) error { return flip(filepath.Join(s, snapMeta)) }, "meta.json: "},
+		{"metadata gone", func(s string) error { return os.Remove(filepath.Join(s, snapMeta)) }, "meta.json: "},
+		{"metadata damaged", func(s string) error { return flip(filepath.Join(s, snapMeta)) }, "meta.json: "},
 		{"newest gone", os.RemoveAll, ": the snapshot ends with entry 10, and the log begins with entry 16"},
 		{"all gone", func(s string) error { return os.RemoveAll(filepath.Dir(s)) }, "snapshots: the log begins with entry 16, and the snapshot of what was before is missing"},
 	} {

@@ -280,6 +280,7 @@ func (g *Gossip) missingPeers() []netip.AddrPort {
 	return out
 }
 
+// aliveAt reports whether a member at that address is alive.
 func (g *Gossip) aliveAt(p netip.AddrPort) bool {
 	for _, m := range g.members {
 		if m.Addr == p && m.State == Alive {

@@ -195,6 +195,7 @@ func (l *gossipLog) Write(p []byte) (int, error) {
 // idPattern matches node ids, which memberlist uses as names.
 var idPattern = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
 
+// allowed reports whether the rate limit permits another log line, and counts it.
 func (l *gossipLog) allowed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

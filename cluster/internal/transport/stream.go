@@ -54,6 +54,7 @@ type muxConn struct {
 	closed    atomic.Bool
 }
 
+// accepted reports whether the peer opened the connection.
 func (m *muxConn) accepted() bool { return !m.dialed.IsValid() }
 
 func (m *muxConn) Close() error {

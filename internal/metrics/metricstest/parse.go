@@ -50,7 +50,7 @@ type parser struct {
 	seen     map[string]bool
 }
 
-// whole tells what the family that was read until now lacks.
+// whole reports what the family that was read until now lacks.
 func (p *parser) whole() error {
 	if p.now != nil && (p.now.Kind == "" || len(p.now.Samples) == 0) {
 		return fmt.Errorf("%s has no type, or no sample", p.name)

@@ -46,6 +46,7 @@ type Server struct {
 	WithheldSteps int    // slow start: tenths of its share still withheld; 0: full share
 }
 
+// available reports whether the server may be chosen now.
 func (c *Server) available() bool { return c.Usable && !c.Skipped }
 
 // weight returns the server's weight for hashing; 1 if equal is set.

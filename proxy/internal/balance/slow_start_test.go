@@ -12,7 +12,8 @@ import (
 
 const minute state.Time = 60_000
 
-// at the time now, server i of a list is back since then, if that is not 0.
+// startingList returns a copy of list as it is at now, if server i came back at since[i]. A time of
+// 0 means that the server is not in slow start.
 func startingList(list []Server, since []state.Time, now state.Time) []Server {
 	list = slices.Clone(list)
 	for i := range since {
