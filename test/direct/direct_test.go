@@ -179,7 +179,14 @@ func TestADirectServiceComesBack(t *testing.T) {
 	if out := n.ask("no service d"); out != "" {
 		t.Errorf("no service d: %q", out)
 	}
-	if !rig.Eventually(rig.Patience, func() bool { return !served() }) { // the forwarder follows a moment later
+	unanswered := func() bool {
+		c, err := s.dialWithin(time.Second, client4(0), fmt.Sprintf("%s:%d", address4, port))
+		if err == nil {
+			c.Close()
+		}
+		return err != nil
+	}
+	if !rig.Eventually(rig.Patience, unanswered) { // the forwarder follows a moment later
 		t.Error("served without a service")
 	}
 	if out := n.ask("reload"); !strings.HasPrefix(out, "+ service d\n") {

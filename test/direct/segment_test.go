@@ -207,9 +207,13 @@ func (s *segment) inside(name string, f func()) {
 }
 
 // dial connects from one of the client's addresses.
-func (s *segment) dial(from, to string) (c net.Conn, err error) {
+func (s *segment) dial(from, to string) (net.Conn, error) {
+	return s.dialWithin(rig.Patience, from, to)
+}
+
+func (s *segment) dialWithin(timeout time.Duration, from, to string) (c net.Conn, err error) {
 	local := net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(from), 0))
-	s.inside("c", func() { c, err = (&net.Dialer{LocalAddr: local, Timeout: rig.Patience}).Dial("tcp", to) })
+	s.inside("c", func() { c, err = (&net.Dialer{LocalAddr: local, Timeout: timeout}).Dial("tcp", to) })
 	return c, err
 }
 
