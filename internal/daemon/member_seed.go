@@ -62,7 +62,7 @@ func (m *member) seedNewCluster(ctx context.Context) {
 // A file with keywords of level 3 raises the level at once: no older program could start with it,
 // and waiting for all nodes would serve clients without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
-	c, err := m.file.seed(m.fileSettingsView, "start")
+	c, err := m.file.seed(m.filePlan.Load(), "start")
 	if err != nil {
 		return err
 	}
@@ -76,13 +76,16 @@ func (m *member) seedCluster(ctx context.Context) error {
 // adoptSettings puts the cluster's settings in force on this node, and warns if its file differs.
 func (m *member) adoptSettings() {
 	if before, err := lastFileSettings(m.node.View()); err == nil {
-		if want, err := dns.FillAddresses(m.fileSettingsView.View, before, m.node.View()); err == nil && want != m.fileSettingsView.View {
-			known := *m.fileSettingsView
-			known.View, m.fileSettingsView = want, &known
-			m.node.SetDigest(digest(want, m.local.Load().Membership))
+		plan := m.filePlan.Load()
+		if want, err := dns.FillAddresses(plan.View, before, m.node.View()); err == nil && want != plan.View {
+			known := *plan
+			known.View = want
+			if m.filePlan.CompareAndSwap(plan, &known) { // or a reload has brought a newer one
+				m.node.SetDigest(digest(want, m.local.Load().Membership))
+			}
 		}
 	}
-	c, err := m.file.seed(m.fileSettingsView, "")
+	c, err := m.file.seed(m.filePlan.Load(), "")
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)
