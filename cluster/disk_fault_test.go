@@ -82,11 +82,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 		n.store.Health.Inject = disks[i].under
 		n.unreplicated.own = func() state.Command { return visitOf(i) }
 	}
-	for i := range 3 {
-		c.start(i)
-	}
-	old := c.holder()
-	await(t, "three voters", 10*time.Second, c.members(3))
+	old := c.form()
 	c.propose(old, 1)
 	watching, unwatch := context.WithCancel(t.Context())
 	var doubles int

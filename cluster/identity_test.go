@@ -23,11 +23,7 @@ import (
 func TestWipedVoter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		c.form()
 		c.kill(2)
 		c.holder()
 		c.propose(0, 1)

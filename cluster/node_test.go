@@ -140,6 +140,17 @@ func (c *testCluster) start(i int) *testNode {
 	return t
 }
 
+// form starts all nodes, waits until each of them votes, and returns the first holder.
+func (c *testCluster) form() int {
+	c.t.Helper()
+	for i := range c.nodes {
+		c.start(i)
+	}
+	h := c.holder()
+	await(c.t, "all to be voters", 10*time.Second, c.members(len(c.nodes)))
+	return h
+}
+
 func (c *testCluster) kill(i int) {
 	n := c.nodes[i]
 	if n == nil {
@@ -222,11 +233,7 @@ func (c *testCluster) members(most int) func() bool {
 func TestCluster(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		first := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		first := c.form()
 		fresh := 0
 		for _, n := range c.nodes {
 			<-n.Joined()
@@ -300,11 +307,7 @@ func TestCluster(t *testing.T) {
 // and comes back again and again. Each change must be there once.
 func TestExactlyOnce(t *testing.T) {
 	c := newTestCluster(t, 3)
-	for i := range 3 {
-		c.start(i)
-	}
-	c.holder()
-	await(t, "three voters", 10*time.Second, c.members(3))
+	c.form()
 	var mu sync.Mutex
 	var certain, unknown []int
 	stop := make(chan struct{})
@@ -384,11 +387,7 @@ func (c *testCluster) allEligible(at int) {
 func TestTransfer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		c.allEligible(h)
 		var handed atomic.Int64
 		for i := range c.nodes {
@@ -461,11 +460,7 @@ func TestProposalsBeforeATransferReachTheSuccessor(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		for i := range 3 {
-			c.start(i)
-		}
-		from := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		from := c.form()
 		c.allEligible(from)
 		successor, asked := (from+1)%3, (from+2)%3
 		if err := c.nodes[asked].Transfer(t.Context(), fmt.Sprint("lb", successor)); err != nil {
@@ -481,11 +476,7 @@ func TestProposalsBeforeATransferReachTheSuccessor(t *testing.T) {
 // TestRelease: the guard of a killed holder says that the address is free.
 func TestRelease(t *testing.T) {
 	c := newTestCluster(t, 3)
-	for i := range 3 {
-		c.start(i)
-	}
-	h := c.holder()
-	await(t, "three voters", 10*time.Second, c.members(3))
+	h := c.form()
 	n := c.nodes[h]
 	await(t, "two connections", 5*time.Second, func() bool { return len(n.ReleaseConns()) == 2 })
 	term := n.Lease().Term
@@ -584,11 +575,7 @@ func TestWitness(t *testing.T) {
 func TestNoQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		c.kill((h + 1) % 3)
 		c.kill((h + 2) % 3)
 		await(t, "the lease to end", 2*time.Second, func() bool { return !c.nodes[h].Lease().Valid })

@@ -91,11 +91,7 @@ func TestReasons(t *testing.T) {
 func TestStop(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		follower := (h + 1) % 3
 		before := c.nodes[h].Lease()
 		lost := false
@@ -146,11 +142,7 @@ func TestStop(t *testing.T) {
 func TestFacts(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		since := time.Now().Add(-time.Minute)
 		c.nodes[h].SetHolderStatus(HolderStatus{Holding: true, Since: since, Unreplicated: 17, UnreplicatedAge: 40 * ms})
 		await(t, "all to see it", 2*time.Second, func() bool {
@@ -216,11 +208,7 @@ func TestOnePeer(t *testing.T) {
 func TestCurrent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		c.form()
 		for i := range 3 {
 			c.propose(i, i)
 		}
@@ -247,11 +235,7 @@ func TestCurrent(t *testing.T) {
 func TestMessages(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
-	for i := range 3 {
-		c.start(i)
-	}
-	h := c.holder()
-	await(t, "three voters", 10*time.Second, c.members(3))
+	h := c.form()
 	n := c.nodes[h]
 	await(t, "names", 5*time.Second, func() bool {
 		for _, m := range n.Status().Members {

@@ -61,11 +61,7 @@ func TestFrozenLeader(t *testing.T) {
 			c := newTestCluster(t, 3)
 			f := frozen{at: &atomic.Pointer[netip.AddrPort]{}, how: &atomic.Int32{}}
 			c.between = func(_ int, s transport.Streams) transport.Streams { return frozen{s, f.at, f.how} }
-			for i := range 3 {
-				c.start(i)
-			}
-			h := c.holder()
-			await(t, "three voters", 10*time.Second, c.members(3))
+			h := c.form()
 			other := c.nodes[(h+1)%3]
 			await(t, "a follower that knows who leads", time.Second, func() bool { id, _ := other.Leader(); return id == c.nodes[h].ID() })
 			f.how.Store(how)

@@ -29,11 +29,7 @@ func (c *testCluster) editMeta(i int, change func(*storage.NodeMeta)) storage.No
 func TestRecoveryAfterCrash(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		c.form()
 		c.propose(0, 1)
 		for i := range 3 {
 			c.kill(i)
@@ -93,11 +89,7 @@ func TestRecoveryAfterCrash(t *testing.T) {
 func TestRemovalHeardLate(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		n := c.nodes[(h+1)%3]
 		n.onRemoved(removal{By: "ann"})
 		if out := n.Status().NotMemberReason; !strings.Contains(out, "removed by ann") {
@@ -113,11 +105,7 @@ func TestRemovalHeardLate(t *testing.T) {
 func TestListInPlace(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		term := c.nodes[h].Lease().Term
 		set := func(peers ...Peer) {
 			t.Helper()

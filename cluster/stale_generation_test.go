@@ -14,11 +14,7 @@ import (
 func TestWipedOnceBeforeRecovery(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		c.form()
 		c.propose(0, 1)
 		c.kill(1)
 		c.kill(2)

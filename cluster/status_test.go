@@ -61,11 +61,7 @@ func healthyIsQuiet(t *testing.T) {
 		read = len(said)
 	}
 	for round := range 2 {
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		for i := range 3 {
 			c.propose(i, i)
 		}

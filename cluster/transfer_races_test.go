@@ -14,11 +14,7 @@ import (
 func TestTransferAtAChange(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		a, b := (h+1)%3, (h+2)%3
 		await(t, "two links", 5*time.Second, func() bool { return c.nodes[a].core.Load().peers.connected(c.nodes[b].ID()) })
 		c.kill(h)
@@ -43,11 +39,7 @@ func TestTransferAtAChange(t *testing.T) {
 func TestTransferToTheDead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		term := c.nodes[h].Lease().Term
 		to := (h + 1) % 3
 		c.kill(to)
@@ -67,25 +59,9 @@ func TestIneligibleLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.hb = 2 * time.Second
-		for i := range 3 {
-			c.start(i)
-		}
-		h := c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		h := c.form()
 		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].withRaft().successor().ID != "" })
-		go func(n *testNode) { // what the daemon does
-			for {
-				changed := n.Changed()
-				if l := n.Lease(); l.Transferring {
-					n.AnnounceRelease(l.Term)
-				}
-				select {
-				case <-changed:
-				case <-n.running.Done():
-					return
-				}
-			}
-		}(c.nodes[h])
+		c.obey(h)
 		start := time.Now()
 		c.nodes[h].SetEligible(false, "ending its last term")
 		await(t, "another lease", 10*time.Second, func() bool {
@@ -101,11 +77,7 @@ func TestIneligibleLeader(t *testing.T) {
 // holding for longer than the others need to find that out.
 func TestStatusOfTheKilled(t *testing.T) {
 	c := newTestCluster(t, 3)
-	for i := range 3 {
-		c.start(i)
-	}
-	h := c.holder()
-	await(t, "three voters", 10*time.Second, c.members(3))
+	h := c.form()
 	other, term := c.nodes[(h+1)%3], c.nodes[h].Lease().Term
 	if !other.HasSuccessor(term-1) || other.SuccessorHolds(term-1) {
 		t.Error("want another to know that it leads and does not hold yet")

@@ -13,11 +13,7 @@ import (
 func TestTwoRecoveries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		for i := range 3 {
-			c.start(i)
-		}
-		c.holder()
-		await(t, "three voters", 10*time.Second, c.members(3))
+		c.form()
 		for i := range 3 {
 			c.kill(i)
 		}
