@@ -213,8 +213,8 @@ func (m membership) nextChangeFor(h peer) (memberChange, raft.Server, string) {
 const learnerLag = 64
 
 // isRemoved reports whether an operator has removed the node. That lasts until it restarts.
-func (h peer) isRemoved() bool {
-	return h.RemovedBy != "" || !h.removed.IsZero() && h.removed == h.hello.Boot
+func (p peer) isRemoved() bool {
+	return p.RemovedBy != "" || !p.removed.IsZero() && p.removed == p.hello.Boot
 }
 
 // thirdVoterBlocked reports whether a promotion must wait because one of two voters has fallback
