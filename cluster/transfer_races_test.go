@@ -61,7 +61,7 @@ func TestIneligibleLeader(t *testing.T) {
 		c.hb = 2 * time.Second
 		h := c.form()
 		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].withRaft().successor().ID != "" })
-		c.obey(h)
+		c.releaseOnRequest(h)
 		start := time.Now()
 		c.nodes[h].SetEligible(false, "ending its last term")
 		await(t, "another lease", 10*time.Second, func() bool {
