@@ -77,20 +77,21 @@ func TestClaimAnswersAndAnnouncesExactBytes(t *testing.T) {
 func TestNothingIsAnnouncedBeforeItWorks(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen()
 	// A fence of 100 ms lapses on a busy machine, and that loses a SYN too.
 	a.do(line{Do: "config", Vips: []string{"10.9.0.100/24"}, Name: "lab", Lease: time.Second})
 	a.until("ready", func(s State) bool { return s.Fences == Fences{true, true} && s.Carrier })
 	for term := range uint64(8) {
-		before := len(e.claims(a, vip4, true))
+		// A listener of an earlier term may still have announcements of that term to read.
+		e := l.listen()
 		a.hold(term+1, time.Second)
-		eventually(t, "an announcement", func() bool { return len(e.claims(a, vip4, true)) > before })
+		eventually(t, "an announcement", func() bool { return len(e.claims(a, vip4, true)) > 0 })
 		began := time.Now()
 		var err error
 		l.in(func() { _, err = net.DialTimeout("tcp4", "10.9.0.100:9", 5*time.Second) })
 		if took := time.Since(began); !errors.Is(err, unix.ECONNREFUSED) || took > 800*time.Millisecond {
 			t.Errorf("connect after the announcement: %v after %v, want refused at once", err, took)
 		}
+		a.until("held", held) // or "clear" could be the state from before this term
 		a.do(line{Do: "want"})
 		a.until("clear", clean)
 	}
