@@ -12,11 +12,11 @@ import (
 func TestAddressesChangeWhileTheyAreHeld(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4, vip4b, vip6)
+	cl := l.listen(vip4, vip4b, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	a.hold(1, time.Second)
 	a.until("held", held)
-	e.answersAfter(t, a, vip6, time.Now())
+	cl.answersAfter(t, a, vip6, time.Now())
 
 	if w := a.ask(line{Do: "addresses", Vips: []string{"10.9.0.100/24", "192.0.2.1/24"}}); !strings.Contains(w.Err, "192.0.2.1") {
 		t.Errorf("an address without an interface: %q", w.Err)
@@ -26,8 +26,8 @@ func TestAddressesChangeWhileTheyAreHeld(t *testing.T) {
 		t.Fatal(w.Err)
 	}
 	eventually(t, "the new address and not the old one", func() bool { return a.has(vip4b) && !a.has(vip6) })
-	eventually(t, "an announcement", func() bool { return len(e.claims(a, vip4b, true)) > 0 })
-	e.answersAfter(t, a, vip4b, time.Now())
+	eventually(t, "an announcement", func() bool { return len(cl.claims(a, vip4b, true)) > 0 })
+	cl.answersAfter(t, a, vip4b, time.Now())
 	s := a.until("held", held)
 	if s.Readded > 0 || s.Lapsed > 0 || s.Repaired > 0 || s.Since.After(began) {
 		t.Errorf("the address that stays was touched: %+v", s)

@@ -69,7 +69,7 @@ func TestAnnouncements(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var s schedule
 				if _, ok := s.nextSendTime(); ok {
-					t.Error("something is due before the claim")
+					t.Error("something is scheduled before the claim")
 				}
 				start := time.Now()
 				s.burst(start)

@@ -40,22 +40,22 @@ type guardSupervisor struct {
 	ended    func()            // called when a guard exits unexpectedly
 	onAction func(guardReport) // called when the guard removed the addresses or reports an error
 
-	mu              sync.Mutex
-	fd              int           // to the guard; -1 while there is none
-	shared          *atomic.Int64 // the deadline, as the guard sees it
-	sent            guardOrder    // the last order sent; zero for a new guard
-	seq             uint64
-	unansweredSince time.Time   // since when a ping is unanswered; zero: none is
-	lastPingSeq     uint64      // Seq of the last ping
-	lastReportAt    time.Time   // when the guard last reported
-	answeredSeq     uint64      // Seq of the last order that was answered
-	conns           []*os.File  // ours; the guard has copies
-	connsChanged    bool        // conns has not been sent to the guard yet
-	reported        guardReport // the last one
-	deadline        int64       // of the newest order that was sent
-	lateSeq         uint64      // Seq of the last order sent after the previous deadline had passed
-	removalCount    uint64      // how often guards reported removing the addresses
-	settledRemovals uint64      // removalCount when maybeActing was last false
+	mu               sync.Mutex
+	fd               int           // to the guard; -1 while there is none
+	shared           *atomic.Int64 // the deadline, as the guard sees it
+	sent             guardOrder    // the last order sent; zero for a new guard
+	seq              uint64
+	unansweredSince  time.Time   // since when a ping is unanswered; zero: none is
+	lastPingSeq      uint64      // Seq of the last ping
+	lastReportAt     time.Time   // when the guard last reported
+	answeredSeq      uint64      // Seq of the last order that was answered
+	conns            []*os.File  // ours; the guard has copies
+	connsChanged     bool        // conns has not been sent to the guard yet
+	reported         guardReport // the last one
+	deadline         int64       // of the newest order that was sent
+	lateSeq          uint64      // Seq of the last order sent after the previous deadline had passed
+	removalCount     uint64      // how often guards reported removing the addresses
+	removalsWhenIdle uint64      // removalCount when maybeActing was last false
 }
 
 // guardCommand runs this process's own executable, even if the file on disk has been replaced by
@@ -210,7 +210,7 @@ func (g *guardSupervisor) onReport(r guardReport) {
 		g.unansweredSince = time.Now()
 	}
 	if !g.maybeActing() {
-		g.settledRemovals = g.removalCount
+		g.removalsWhenIdle = g.removalCount
 	}
 	g.mu.Unlock()
 	if news {
@@ -228,7 +228,7 @@ func (g *guardSupervisor) removals() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.maybeActing() {
-		return max(g.removalCount, g.settledRemovals+1)
+		return max(g.removalCount, g.removalsWhenIdle+1)
 	}
 	return g.removalCount
 }

@@ -20,9 +20,9 @@ import (
 func TestClaimsOfASleepAreNoConflict(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen()
+	cl := l.listen()
 	a.start("10.9.0.100/24", "fd00:9::100/64")
-	heir := net.HardwareAddr{2, 0, 0, 0, 0, 0x55}
+	successor := net.HardwareAddr{2, 0, 0, 0, 0, 0x55}
 	for term := range uint64(5) {
 		a.hold(2*term+1, 100*time.Millisecond)
 		a.until("held", held)
@@ -30,9 +30,9 @@ func TestClaimsOfASleepAreNoConflict(t *testing.T) {
 		time.Sleep(250 * time.Millisecond) // longer than the lease and the guard's patience
 		for range 20 {
 			for _, addr := range []netip.Addr{vip4, vip6} {
-				frame, err := neigh.Gratuitous(heir, addr)
+				frame, err := neigh.Gratuitous(successor, addr)
 				must(t, err)
-				e.send(frame)
+				cl.send(frame)
 			}
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -47,9 +47,9 @@ func TestClaimsOfASleepAreNoConflict(t *testing.T) {
 	// One that is sent now is one, with a lease that stands however slow this machine is.
 	a.hold(11, patienceOfTests)
 	a.until("held for long", func(s State) bool { return s.Term == 11 && held(s) })
-	frame, err := neigh.Gratuitous(heir, vip4)
+	frame, err := neigh.Gratuitous(successor, vip4)
 	must(t, err)
-	e.send(frame)
+	cl.send(frame)
 	a.until("a conflict", func(s State) bool { return len(s.Conflicts) == 1 })
 }
 
@@ -123,7 +123,7 @@ func cpu(t *testing.T, pid int) time.Duration {
 func TestInterfaceOfAnotherName(t *testing.T) {
 	l := newLab(t)
 	a, b := l.host(11), l.host(12)
-	e := l.listen()
+	cl := l.listen()
 	a.start("10.9.0.100/24")          // by the subnet
 	b.start("10.9.0.101/24 dev eth0") // by its name
 	for _, h := range []*host{a, b} {
@@ -136,8 +136,8 @@ func TestInterfaceOfAnotherName(t *testing.T) {
 	if !a.has(vip4) {
 		t.Error("known by the subnet: the address is not there")
 	}
-	before := len(e.claims(a, vip4, true))
-	eventually(t, "announced from the new name", func() bool { return len(e.claims(a, vip4, true)) > before })
+	before := len(cl.claims(a, vip4, true))
+	eventually(t, "announced from the new name", func() bool { return len(cl.claims(a, vip4, true)) > before })
 	b.until("known by its name: lost", func(s State) bool { return !s.Held })
 	eventually(t, "said", func() bool { return b.log.has("no interface eth0 for 10.9.0.101") })
 	if b.has(netip.MustParseAddr("10.9.0.101")) {
@@ -175,13 +175,13 @@ func TestInterfaceMadeAgain(t *testing.T) {
 	if !a.has(vip4) {
 		t.Error("the address is not at the new interface")
 	}
-	e := l.listen()
+	cl := l.listen()
 	mac := a.link("eth0").Attrs().HardwareAddr.String()
 	a.do(line{Do: "announce"})
 	eventually(t, "announced by the new MAC", func() bool {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		return slices.ContainsFunc(e.all, func(h heard) bool { return h.MAC == mac && h.Addr == vip4 })
+		cl.mu.Lock()
+		defer cl.mu.Unlock()
+		return slices.ContainsFunc(cl.all, func(h heard) bool { return h.MAC == mac && h.Addr == vip4 })
 	})
 }
 

@@ -104,7 +104,7 @@ func TestPaceOfTheLog(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if lines != 11 || reasons != 1001 {
-			t.Errorf("%d lines told %d reasons, want 11 and 1001", lines, reasons)
+			t.Errorf("%d lines reported %d reasons, want 11 and 1001", lines, reasons)
 		}
 	})
 }

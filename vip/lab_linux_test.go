@@ -50,7 +50,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A line tells a node what to do.
+// A line is an order to a node.
 type line struct {
 	Do       string // config, check, addresses, want, conn, listen, announce, reserve, free, quit
 	Vips     []string
@@ -554,7 +554,7 @@ func (h *host) nft() *nftables.Conn {
 	return c
 }
 
-// eventually polls the kernel, which tells of some things only when asked.
+// eventually polls the kernel, which reports some things only when asked.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(patienceOfTests); ; time.Sleep(time.Millisecond) {
@@ -577,34 +577,34 @@ type heard struct {
 	Frame    []byte
 }
 
-// An ear asks for addresses every few milliseconds and hears all claims.
-type ear struct {
+// A claimListener asks for addresses every few milliseconds and records all claims.
+type claimListener struct {
 	mu   sync.Mutex
 	all  []heard
 	conn []*packet.Conn
 }
 
 // listen asks for the addresses, every 3 ms, until the test ends.
-func (l *lab) listen(ask ...netip.Addr) *ear {
+func (l *lab) listen(ask ...netip.Addr) *claimListener {
 	l.t.Helper()
-	e := &ear{}
+	cl := &claimListener{}
 	ifi := &net.Interface{Index: l.br.Attrs().Index, Name: "br0", HardwareAddr: l.br.Attrs().HardwareAddr}
 	l.in(func() {
 		for _, kind := range []int{unix.ETH_P_ARP, unix.ETH_P_IPV6} {
 			c, err := packet.Listen(ifi, packet.Raw, kind, nil)
 			must(l.t, err)
-			e.conn = append(e.conn, c)
+			cl.conn = append(cl.conn, c)
 		}
 	})
 	var wg sync.WaitGroup
-	for _, c := range e.conn {
-		wg.Go(func() { e.hear(c) })
+	for _, c := range cl.conn {
+		wg.Go(func() { cl.hear(c) })
 	}
 	done := make(chan struct{})
 	wg.Go(func() {
 		for {
 			for _, a := range ask {
-				e.send(question(ifi.HardwareAddr, a))
+				cl.send(question(ifi.HardwareAddr, a))
 			}
 			select {
 			case <-done:
@@ -615,12 +615,12 @@ func (l *lab) listen(ask ...netip.Addr) *ear {
 	})
 	l.t.Cleanup(func() {
 		close(done)
-		for _, c := range e.conn {
+		for _, c := range cl.conn {
 			c.Close()
 		}
 		wg.Wait()
 	})
-	return e
+	return cl
 }
 
 func question(mac net.HardwareAddr, a netip.Addr) []byte {
@@ -632,15 +632,15 @@ func question(mac net.HardwareAddr, a netip.Addr) []byte {
 	return b
 }
 
-func (e *ear) send(frame []byte) {
-	c := e.conn[0]
+func (cl *claimListener) send(frame []byte) {
+	c := cl.conn[0]
 	if binary.BigEndian.Uint16(frame[12:]) == unix.ETH_P_IPV6 {
-		c = e.conn[1]
+		c = cl.conn[1]
 	}
 	c.WriteTo(frame, &packet.Addr{HardwareAddr: net.HardwareAddr(frame[:6])})
 }
 
-func (e *ear) hear(c *packet.Conn) {
+func (cl *claimListener) hear(c *packet.Conn) {
 	b := make([]byte, 2048)
 	for {
 		n, _, err := c.ReadFrom(b)
@@ -656,18 +656,18 @@ func (e *ear) hear(c *packet.Conn) {
 		}
 		h := heard{At: time.Now(), Addr: m.Sender, MAC: m.MAC.String(), Frame: bytes.Clone(b[:n])}
 		h.Announce = bytes.Equal(b[:6], []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}) || bytes.Equal(b[:6], []byte{0x33, 0x33, 0, 0, 0, 1})
-		e.mu.Lock()
-		e.all = append(e.all, h)
-		e.mu.Unlock()
+		cl.mu.Lock()
+		cl.all = append(cl.all, h)
+		cl.mu.Unlock()
 	}
 }
 
 // claims are those by the host, of the address.
-func (e *ear) claims(h *host, a netip.Addr, announce bool) []heard {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (cl *claimListener) claims(h *host, a netip.Addr, announce bool) []heard {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
 	var found []heard
-	for _, c := range e.all {
+	for _, c := range cl.all {
 		if c.MAC == h.mac.String() && c.Addr == a && c.Announce == announce {
 			found = append(found, c)
 		}
@@ -676,21 +676,21 @@ func (e *ear) claims(h *host, a netip.Addr, announce bool) []heard {
 }
 
 // answersAfter waits for an answer that came after t.
-func (e *ear) answersAfter(t *testing.T, h *host, a netip.Addr, after time.Time) {
+func (cl *claimListener) answersAfter(t *testing.T, h *host, a netip.Addr, after time.Time) {
 	t.Helper()
 	eventually(t, "an answer for "+a.String(), func() bool {
-		c := e.claims(h, a, false)
+		c := cl.claims(h, a, false)
 		return len(c) > 0 && c[len(c)-1].At.After(after)
 	})
 }
 
 // lastAnswer waits until the host has said nothing for 300 ms, which are 100
 // questions, and returns when it last answered.
-func (e *ear) lastAnswer(h *host, a netip.Addr) time.Time {
+func (cl *claimListener) lastAnswer(h *host, a netip.Addr) time.Time {
 	h.t.Helper()
 	var last time.Time
 	eventually(h.t, "silence", func() bool {
-		if c := e.claims(h, a, false); len(c) > 0 {
+		if c := cl.claims(h, a, false); len(c) > 0 {
 			last = c[len(c)-1].At
 		}
 		return time.Since(last) > 300*time.Millisecond

@@ -16,7 +16,7 @@ import (
 func TestOwnConnectionsDoNotComeFromTheAddress(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4)
+	cl := l.listen(vip4)
 	eth0, own := a.link("eth0"), netip.MustParseAddr("10.9.0.11")
 	must(t, a.nl.AddrDel(eth0, &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(own, 24))}))
 	a.start("10.9.0.100/32 dev eth0")
@@ -44,6 +44,6 @@ func TestOwnConnectionsDoNotComeFromTheAddress(t *testing.T) {
 			must(t, setns(a))
 			must(t, os.WriteFile("/proc/sys/net/ipv4/conf/eth0/arp_ignore", []byte(ignore), 0o644))
 		})
-		e.answersAfter(t, a, vip4, time.Now())
+		cl.answersAfter(t, a, vip4, time.Now())
 	}
 }

@@ -30,7 +30,7 @@ var (
 func TestClaimAnswersAndAnnouncesExactBytes(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4, vip4b, vip6)
+	cl := l.listen(vip4, vip4b, vip6)
 	a.start("10.9.0.100/24", "10.9.0.101/24 dev eth0", "fd00:9::100/64")
 	if a.has(vip4) || a.has(vip4b) || a.has(vip6) {
 		t.Error("an address is there before it was wanted")
@@ -39,9 +39,9 @@ func TestClaimAnswersAndAnnouncesExactBytes(t *testing.T) {
 	a.hold(1, time.Second)
 	a.until("held", held)
 	for _, addr := range []netip.Addr{vip4, vip4b, vip6} {
-		e.answersAfter(t, a, addr, began)
-		eventually(t, "an announcement", func() bool { return len(e.claims(a, addr, true)) > 0 })
-		first := e.claims(a, addr, true)[0]
+		cl.answersAfter(t, a, addr, began)
+		eventually(t, "an announcement", func() bool { return len(cl.claims(a, addr, true)) > 0 })
+		first := cl.claims(a, addr, true)[0]
 		want, err := neigh.Gratuitous(a.mac, addr)
 		if err != nil {
 			t.Fatal(err)
@@ -49,7 +49,7 @@ func TestClaimAnswersAndAnnouncesExactBytes(t *testing.T) {
 		if !bytes.Equal(first.Frame, want) {
 			t.Errorf("announcement of %v\n got %x\nwant %x", addr, first.Frame, want)
 		}
-		t.Logf("%v: announced %v after the word, answered %v after it", addr, first.At.Sub(began), e.claims(a, addr, false)[0].At.Sub(began))
+		t.Logf("%v: announced %v after the word, answered %v after it", addr, first.At.Sub(began), cl.claims(a, addr, false)[0].At.Sub(began))
 	}
 	list, err := a.nl.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
@@ -82,9 +82,9 @@ func TestNothingIsAnnouncedBeforeItWorks(t *testing.T) {
 	a.until("ready", func(s State) bool { return s.Fences == Fences{true, true} && s.Carrier })
 	for term := range uint64(8) {
 		// A listener of an earlier term may still have announcements of that term to read.
-		e := l.listen()
+		cl := l.listen()
 		a.hold(term+1, time.Second)
-		eventually(t, "an announcement", func() bool { return len(e.claims(a, vip4, true)) > 0 })
+		eventually(t, "an announcement", func() bool { return len(cl.claims(a, vip4, true)) > 0 })
 		began := time.Now()
 		var err error
 		l.in(func() { _, err = net.DialTimeout("tcp4", "10.9.0.100:9", 5*time.Second) })
@@ -103,12 +103,12 @@ const late = 60 * time.Millisecond
 func TestReleaseLeavesNothing(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4, vip6)
+	cl := l.listen(vip4, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	a.hold(1, time.Second)
 	a.until("held", held)
-	e.answersAfter(t, a, vip4, time.Now())
-	e.answersAfter(t, a, vip6, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip6, time.Now())
 	a.do(line{Do: "want"})
 	a.until("clear", clean)
 	if a.has(vip4) || a.has(vip6) {
@@ -116,7 +116,7 @@ func TestReleaseLeavesNothing(t *testing.T) {
 	}
 	released := time.Now()
 	for _, addr := range []netip.Addr{vip4, vip6} {
-		if last := e.lastAnswer(a, addr); last.After(released.Add(late)) {
+		if last := cl.lastAnswer(a, addr); last.After(released.Add(late)) {
 			t.Errorf("%v answered %v after the state was clear", addr, last.Sub(released))
 		}
 	}
@@ -140,15 +140,15 @@ func TestReleaseLeavesNothing(t *testing.T) {
 func TestLeaseEnds(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4)
+	cl := l.listen(vip4)
 	a.start("10.9.0.100/24")
 	a.hold(1, time.Second)
 	a.until("held", held)
-	e.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
 	until := time.Now().Add(200 * time.Millisecond)
 	a.do(line{Do: "want", Want: Desired{Hold: true, Answer: true, Until: until, Term: 1}})
 	a.until("clear", clean)
-	last := e.lastAnswer(a, vip4)
+	last := cl.lastAnswer(a, vip4)
 	t.Logf("last answer %v after the end of the lease", last.Sub(until))
 	if last.After(until.Add(late)) {
 		t.Errorf("last answer %v after the end of the lease", last.Sub(until))
@@ -169,7 +169,7 @@ func TestGuardHearsThatAllIsGone(t *testing.T) {
 	a.until("clear", clean)
 	time.Sleep(300 * time.Millisecond) // twice what the guard would wait for
 	if a.log.has("guard removed") {
-		t.Error("the guard was not told that the holder has done its work itself")
+		t.Error("the guard was not notified that the holder has done its work itself")
 	}
 }
 
@@ -177,20 +177,20 @@ func TestGuardHearsThatAllIsGone(t *testing.T) {
 func TestFrozenWithItsGuard(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4, vip6)
+	cl := l.listen(vip4, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	a.hold(1, 300*time.Millisecond)
 	a.until("held", held)
-	e.answersAfter(t, a, vip4, time.Now())
-	e.answersAfter(t, a, vip6, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip6, time.Now())
 	guard := a.guardPid()
-	best := time.Hour // a busy machine makes the ear late, and nothing makes it early
+	best := time.Hour // a busy machine makes the listener late, and nothing makes it early
 	for range 3 {
 		syscall.Kill(guard, syscall.SIGSTOP)
 		a.signal(syscall.SIGSTOP)
 		stopped := time.Now()
 		for _, addr := range []netip.Addr{vip4, vip6} {
-			last := e.lastAnswer(a, addr).Sub(stopped)
+			last := cl.lastAnswer(a, addr).Sub(stopped)
 			t.Logf("%v: last answer %v after the stop, the kernel lease is 100ms", addr, last)
 			best = min(best, last)
 			if last > time.Second {
@@ -205,8 +205,8 @@ func TestFrozenWithItsGuard(t *testing.T) {
 		// Awake, with a lease that stands, it goes on.
 		syscall.Kill(guard, syscall.SIGCONT)
 		a.signal(syscall.SIGCONT)
-		e.answersAfter(t, a, vip4, time.Now())
-		e.answersAfter(t, a, vip6, time.Now())
+		cl.answersAfter(t, a, vip4, time.Now())
+		cl.answersAfter(t, a, vip6, time.Now())
 		a.until("held", held)
 	}
 	if best > 105*time.Millisecond {
@@ -217,16 +217,16 @@ func TestFrozenWithItsGuard(t *testing.T) {
 func TestKilledWithItsGuard(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4, vip6)
+	cl := l.listen(vip4, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	a.hold(1, 300*time.Millisecond)
 	a.until("held", held)
-	e.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
 	syscall.Kill(a.guardPid(), syscall.SIGKILL)
 	a.signal(syscall.SIGKILL)
 	killed := time.Now()
 	for _, addr := range []netip.Addr{vip4, vip6} {
-		last := e.lastAnswer(a, addr).Sub(killed)
+		last := cl.lastAnswer(a, addr).Sub(killed)
 		t.Logf("%v: last answer %v after the kill", addr, last)
 		if last > time.Second {
 			t.Errorf("%v answered for %v", addr, last)
@@ -277,14 +277,14 @@ func (l *lab) peer() (addr string, said func() string) {
 func TestGuardOfKilledHolder(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4, vip6)
+	cl := l.listen(vip4, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	addr, said := l.peer()
 	a.hold(7, time.Second)
 	a.until("held", held)
 	a.giveGuard(addr)
-	e.answersAfter(t, a, vip4, time.Now())
-	e.answersAfter(t, a, vip6, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip6, time.Now())
 
 	a.signal(syscall.SIGKILL)
 	killed := time.Now()
@@ -297,7 +297,7 @@ func TestGuardOfKilledHolder(t *testing.T) {
 	for _, addr := range []netip.Addr{vip4, vip6} {
 		eventually(t, "the address is gone", func() bool { return !a.has(addr) })
 		gone := time.Since(killed)
-		last := e.lastAnswer(a, addr).Sub(killed)
+		last := cl.lastAnswer(a, addr).Sub(killed)
 		t.Logf("%v: last answer %v after the kill, seen gone after %v", addr, last, gone)
 		if gone > 5*time.Second {
 			t.Errorf("%v was there for %v: not the guard's doing", addr, gone)
@@ -308,9 +308,9 @@ func TestGuardOfKilledHolder(t *testing.T) {
 	}
 }
 
-// What the dead holder's kernel has to tell its clients still gets out, also
+// What the dead holder's kernel has to send its clients still gets out, also
 // when it closes the guard's socket first: it begins with the highest number.
-func TestClientsOfKilledHolderAreTold(t *testing.T) {
+func TestClientsOfKilledHolderAreNotified(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
 	a.do(line{Do: "reserve"})
@@ -353,7 +353,7 @@ func TestClientsOfKilledHolderAreTold(t *testing.T) {
 		}
 	}
 	if mute > 0 {
-		t.Errorf("%d of %d clients were not told that the holder has died", mute, clients)
+		t.Errorf("%d of %d clients were not notified that the holder has died", mute, clients)
 	}
 }
 
@@ -382,19 +382,19 @@ func sockets(pid int) int {
 func TestGuardOfFrozenHolder(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4)
+	cl := l.listen(vip4)
 	a.start("10.9.0.100/24")
 	addr, said := l.peer()
 	a.hold(7, 300*time.Millisecond)
 	a.until("held", held)
 	a.giveGuard(addr)
-	e.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
 
 	a.signal(syscall.SIGSTOP)
 	stopped := time.Now()
 	eventually(t, "the address is gone", func() bool { return !a.has(vip4) })
 	gone := time.Since(stopped)
-	last := e.lastAnswer(a, vip4).Sub(stopped)
+	last := cl.lastAnswer(a, vip4).Sub(stopped)
 	t.Logf("last answer %v after the stop, gone after %v", last, gone)
 	if gone > 5*time.Second || last > time.Second {
 		t.Errorf("last answer %v after the stop, gone after %v", last, gone)
@@ -402,10 +402,10 @@ func TestGuardOfFrozenHolder(t *testing.T) {
 	a.signal(syscall.SIGCONT)
 	awake := time.Now()
 	a.until("held again", held)
-	e.answersAfter(t, a, vip4, awake)
+	cl.answersAfter(t, a, vip4, awake)
 
 	a.hold(7, patienceOfTests) // so that it has not ended by itself
-	e.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
 	a.signal(syscall.SIGKILL)
 	if got, want := said(), "released 7\n"; got != want {
 		t.Errorf("the guard said %q in all, want %q", got, want)
@@ -413,7 +413,7 @@ func TestGuardOfFrozenHolder(t *testing.T) {
 }
 
 // What the guard has taken away nobody else has removed, also when the kernel
-// tells of it first.
+// reports it first.
 func TestWhatTheGuardTookIsNotOfOthers(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
@@ -440,24 +440,24 @@ func TestWhatTheGuardTookIsNotOfOthers(t *testing.T) {
 func TestGuardWithoutKernelLease(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen(vip4)
+	cl := l.listen(vip4)
 	a.do(line{Do: "config", Vips: []string{"10.9.0.100/24"}, Unfenced: true})
 	bare := func(s State) bool { return s.Held && s.Fences == Fences{Guard: true} }
 	a.hold(7, 300*time.Millisecond)
 	a.until("held", bare)
-	e.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
 
 	// Packets without answers is what this kernel can not do.
 	a.do(line{Do: "want", Want: Desired{Hold: true, Term: 7}, Stand: time.Second})
 	a.until("clear", clean)
 	a.hold(7, 300*time.Millisecond)
 	a.until("held", bare)
-	e.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
 
 	a.signal(syscall.SIGSTOP)
 	stopped := time.Now()
 	eventually(t, "the address is gone", func() bool { return !a.has(vip4) })
-	last := e.lastAnswer(a, vip4).Sub(stopped)
+	last := cl.lastAnswer(a, vip4).Sub(stopped)
 	t.Logf("last answer %v after the stop, the lease was 300ms", last)
 	if last > 5*time.Second {
 		t.Errorf("last answer %v after the stop", last)
@@ -613,7 +613,7 @@ func elementCount(c *nftables.Conn, set string) int {
 func TestForeignClaimIsAConflict(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen()
+	cl := l.listen()
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	thief := net.HardwareAddr{2, 0, 0, 0, 0, 0x66}
 	a.hold(1, time.Second)
@@ -621,14 +621,14 @@ func TestForeignClaimIsAConflict(t *testing.T) {
 	for _, addr := range []netip.Addr{vip4, vip6} {
 		frame, err := neigh.Gratuitous(thief, addr)
 		must(t, err)
-		before := len(e.claims(a, addr, true))
-		e.send(frame)
+		before := len(cl.claims(a, addr, true))
+		cl.send(frame)
 		s := a.until("a conflict", func(s State) bool { return len(s.Conflicts) > 0 && s.Conflicts[len(s.Conflicts)-1].Addr == addr })
 		c := s.Conflicts[len(s.Conflicts)-1]
 		if c.MAC != thief.String() || c.Link != "eth0" || c.Count == 0 || c.Last.IsZero() {
 			t.Errorf("conflict %+v", c)
 		}
-		eventually(t, "announced against it", func() bool { return len(e.claims(a, addr, true)) > before })
+		eventually(t, "announced against it", func() bool { return len(cl.claims(a, addr, true)) > before })
 	}
 	if n := len(a.until("held", held).Conflicts); n != 2 {
 		t.Errorf("%d conflicts, want 2", n)
@@ -648,18 +648,18 @@ func TestForeignClaimIsAConflict(t *testing.T) {
 func TestCarrierFlap(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen()
+	cl := l.listen()
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	a.hold(1, time.Second)
 	a.until("held", held)
 	a.until("calm", func(s State) bool { return s.Announced >= 12 })
 	must(t, l.nl.LinkSetDown(a.port))
 	a.until("without carrier", func(s State) bool { return !s.Carrier })
-	before := len(e.claims(a, vip4, true))
+	before := len(cl.claims(a, vip4, true))
 	must(t, l.nl.LinkSetUp(a.port))
 	up := time.Now()
 	a.until("with carrier", func(s State) bool { return s.Carrier && s.Held })
-	eventually(t, "announced again", func() bool { return len(e.claims(a, vip4, true)) >= before+burstOf })
+	eventually(t, "announced again", func() bool { return len(cl.claims(a, vip4, true)) >= before+burstOf })
 	t.Logf("announced %v after the carrier was back", time.Since(up))
 	// The interface goes down by an operator's hand, which flushes IPv6.
 	must(t, a.nl.LinkSetDown(a.link("eth0")))
@@ -793,7 +793,7 @@ func leaveOurs(t *testing.T, h *host, addr netip.Addr) {
 func TestTransfer(t *testing.T) {
 	l := newLab(t)
 	a, b := l.host(11), l.host(12)
-	e := l.listen(vip4, vip6)
+	cl := l.listen(vip4, vip6)
 	for _, h := range []*host{a, b} {
 		h.start("10.9.0.100/24", "fd00:9::100/64")
 		if w := h.ask(line{Do: "listen", Addr: "10.9.0.100:80"}); w.Err != "" {
@@ -802,8 +802,8 @@ func TestTransfer(t *testing.T) {
 	}
 	a.hold(1, time.Second)
 	a.until("held", held)
-	e.answersAfter(t, a, vip4, time.Now())
-	e.answersAfter(t, a, vip6, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip6, time.Now())
 	var c net.Conn
 	l.in(func() {
 		var err error
@@ -824,26 +824,26 @@ func TestTransfer(t *testing.T) {
 	a.do(line{Do: "want", Want: Desired{Hold: true, Term: 1}, Stand: time.Second})
 	a.until("quiet, but passing", func(s State) bool { return s.Held && !s.Answering && !s.Clear })
 	quiet := time.Now()
-	announced := len(e.claims(a, vip4, true))
+	announced := len(cl.claims(a, vip4, true))
 	exchange()
 	for _, addr := range []netip.Addr{vip4, vip6} {
-		if last := e.lastAnswer(a, addr); last.After(quiet.Add(late)) {
+		if last := cl.lastAnswer(a, addr); last.After(quiet.Add(late)) {
 			t.Errorf("%v: answered %v after it was quiet", addr, last.Sub(quiet))
 		}
 	}
 	exchange()
-	if n := len(e.claims(a, vip4, true)); n != announced {
+	if n := len(cl.claims(a, vip4, true)); n != announced {
 		t.Errorf("%d announcements while quiet", n-announced)
 	}
 
 	b.hold(2, time.Second)
 	b.until("held", held)
-	e.answersAfter(t, b, vip4, time.Now())
-	e.answersAfter(t, b, vip6, time.Now())
+	cl.answersAfter(t, b, vip4, time.Now())
+	cl.answersAfter(t, b, vip6, time.Now())
 	a.do(line{Do: "want"})
 	a.until("clear", clean)
 	for _, addr := range []netip.Addr{vip4, vip6} {
-		if last, first := e.lastAnswer(a, addr), e.claims(b, addr, false)[0].At; !last.Before(first) {
+		if last, first := cl.lastAnswer(a, addr), cl.claims(b, addr, false)[0].At; !last.Before(first) {
 			t.Errorf("%v: the old holder answered %v after the new one had begun", addr, last.Sub(first))
 		}
 	}
@@ -858,7 +858,7 @@ func TestTransfer(t *testing.T) {
 	again := time.Now()
 	b.hold(2, time.Second)
 	b.until("held", held)
-	e.answersAfter(t, b, vip4, again)
+	cl.answersAfter(t, b, vip4, again)
 }
 
 // A renewal is refused if the fence has closed in the meantime, so a process that was frozen between its
@@ -918,13 +918,13 @@ func TestWithoutRoot(t *testing.T) {
 		Credential:  &syscall.Credential{Uid: 65534, Gid: 65534},
 		AmbientCaps: []uintptr{unix.CAP_NET_ADMIN, unix.CAP_NET_RAW},
 	})
-	e := l.listen(vip4, vip6)
+	cl := l.listen(vip4, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	addr, said := l.peer()
 	a.hold(7, time.Second)
 	a.until("held", held)
 	a.giveGuard(addr)
-	e.answersAfter(t, a, vip4, time.Now())
+	cl.answersAfter(t, a, vip4, time.Now())
 	a.signal(syscall.SIGKILL)
 	if got, want := said(), "released 7\n"; got != want {
 		t.Errorf("the guard said %q, want %q", got, want)
@@ -939,13 +939,13 @@ func TestWithoutRoot(t *testing.T) {
 func TestAnnounceAgain(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
-	e := l.listen()
+	cl := l.listen()
 	a.start("10.9.0.100/24")
 	a.do(line{Do: "announce"})
 	a.hold(1, time.Second)
 	a.until("held", held)
-	eventually(t, "the burst is over for a while", func() bool { return len(e.claims(a, vip4, true)) >= 6 })
-	before := len(e.claims(a, vip4, true))
+	eventually(t, "the burst is over for a while", func() bool { return len(cl.claims(a, vip4, true)) >= 6 })
+	before := len(cl.claims(a, vip4, true))
 	a.do(line{Do: "announce"})
-	eventually(t, "another burst", func() bool { return len(e.claims(a, vip4, true)) >= before+4 })
+	eventually(t, "another burst", func() bool { return len(cl.claims(a, vip4, true)) >= before+4 })
 }
