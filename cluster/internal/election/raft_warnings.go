@@ -75,7 +75,7 @@ func (w *LogWriter) Write(b []byte) (int, error) {
 	}
 	kind = level.String() + kind
 	if w.shouldLog(kind, time.Now(), delay) {
-		w.log.Log(context.Background(), level, "raft", "text", line)
+		w.log.Log(context.Background(), level, "raft", "says", line)
 	}
 	return len(b), nil
 }

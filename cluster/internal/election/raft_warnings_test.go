@@ -70,3 +70,12 @@ func TestVoteAfterTheEndIsNoTrouble(t *testing.T) {
 		}
 	}
 }
+
+// Scripts may read raft's lines by the key that the released version gave them.
+func TestRaftLinesKeepTheirKey(t *testing.T) {
+	var log bytes.Buffer
+	_, _ = NewLogWriter(slog.New(slog.NewTextHandler(&log, nil))).Write([]byte("[WARN]  the disk is slow\n"))
+	if want := `says="the disk is slow"`; !strings.Contains(log.String(), want) {
+		t.Errorf("got %q, want %s in it", log.String(), want)
+	}
+}
