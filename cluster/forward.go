@@ -119,8 +119,8 @@ func (n *Node) untilLeaderChange(ctx context.Context, id string) (context.Contex
 // forward sends a request to the leader and waits for the reply. sent reports that the leader may
 // have received it.
 func (c *raftCore) forward(ctx context.Context, id string, a raft.ServerAddress, q forwardedRequest, b []byte) (r forwardedResult, sent bool, err error) {
-	to, ok := c.addrOf(id)
-	if !ok {
+	to, ok := c.reportedAddr(id)
+	if !ok { // a is from the leader's own requests, and so newer than raft's configuration
 		if to, err = netip.ParseAddrPort(string(a)); err != nil {
 			return r, false, err
 		}

@@ -111,7 +111,7 @@ func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
 	switch {
 	case m.Drained:
 		m.Why = "drained"
-	case !m.Alive && t.peers.anyAlive(func(o peer) bool { return o.hello.Addr == m.Addr }):
+	case !m.Alive && t.peers.anyAlive(func(o peer) bool { return o.hello.Node != id && o.hello.Addr == m.Addr }):
 		m.Why = "another node is at its address: its disk was replaced"
 	case !m.Alive:
 		m.Why = "not heard of"

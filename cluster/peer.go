@@ -126,7 +126,7 @@ type peerReport struct {
 	eligibleSince time.Time // since when it has continuously reported being eligible; zero: it is not
 }
 
-// heard reports whether the peer has ever sent a report.
+// heard reports whether the peer has sent a report since raft started here.
 func (h peerReport) heard() bool { return !h.at.IsZero() }
 
 // rank returns the node's rank among the candidates for leader.

@@ -154,12 +154,18 @@ func (c *raftCore) run(ctx context.Context) {
 // servers returns the members in raft's latest configuration.
 func (c *raftCore) servers() []raft.Server { return c.raft.GetConfiguration().Configuration().Servers }
 
-// addrOf returns the address of a node: the newest, or that in raft's configuration.
+// reportedAddr returns the address from which a node has last reported.
+func (c *raftCore) reportedAddr(id string) (netip.AddrPort, bool) {
+	if c.trans.AddrOf == nil {
+		return netip.AddrPort{}, false
+	}
+	return c.trans.AddrOf(id)
+}
+
+// addrOf returns the address of a node: the reported one, or that in raft's configuration.
 func (c *raftCore) addrOf(id string) (netip.AddrPort, bool) {
-	if c.trans.AddrOf != nil {
-		if at, ok := c.trans.AddrOf(id); ok {
-			return at, true
-		}
+	if at, ok := c.reportedAddr(id); ok {
+		return at, true
 	}
 	for _, s := range c.servers() {
 		if string(s.ID) == id {

@@ -76,6 +76,7 @@ func (f *MetaFile) Load() NodeMeta {
 }
 
 // Update changes the metadata, on the disk first. After an error Load returns the old content.
+// Nothing is written if nothing changes, so change must replace a Promise, not modify it.
 func (f *MetaFile) Update(change func(*NodeMeta)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
