@@ -14,7 +14,7 @@ func (d *daemon) setLocal(change func(*config.Local)) {
 	d.applyLocal(now)
 }
 
-// applyLocal makes l the settings of this process. The caller holds change.
+// applyLocal makes l the settings of this process. The caller holds change, or nothing runs yet.
 func (d *daemon) applyLocal(l config.Local) {
 	d.local.Store(&l)
 	d.logOutput.SetLevel(l.Debug)

@@ -71,8 +71,10 @@ type member struct {
 	vipsRead  wait.Signal                  // signalled when fileVIPs wait to be applied
 	vipChange sync.Mutex                   // held while switching to fileVIPs
 
-	filePlan       atomic.Pointer[config.Plan] // what this node's file and command line ask for
-	diskStateTried time.Time                   // when useDiskState was last tried; owned by the fallback's loop
+	planMu sync.Mutex   // guards plan; held while its digest is set
+	plan   *config.Plan // what this node's file and command line ask for
+
+	diskStateTried time.Time // when useDiskState was last tried; owned by the fallback's loop
 }
 
 // openMember opens what a cluster member needs: the cluster port, the Raft log and the means to
@@ -80,10 +82,9 @@ type member struct {
 func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
 	local := d.local.Load()
 	m = &member{
-		local: &d.local, file: d.file, log: d.log, held: make(chan struct{}), roleChange: wait.NewSignal(),
+		local: &d.local, file: d.file, log: d.log, plan: plan, held: make(chan struct{}), roleChange: wait.NewSignal(),
 		wake: d.wakeup.Send, updateSystemd: d.sdUpdate.Send,
 	}
-	m.filePlan.Store(plan)
 	m.setLocal, m.configure, m.vipsRead = d.setLocal, d.configure, wait.NewSignal()
 	m.fileVIPs.Store(&local.VIPs)
 	m.holds, m.stop = context.WithCancel(context.Background())

@@ -15,7 +15,7 @@ import (
 // Other cluster settings, and changes that this node can not make while running, take effect at the
 // next start: words lists them. The notes are for the requester.
 func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
-	back := m.revertsPeerFile(m.filePlan.Load(), plan, before, m.node.View())
+	back := m.revertsPeerFile(m.filePlan(), plan, before, m.node.View())
 	now, file := m.local.Load().Membership, plan.Local.Membership
 	if words := now.Differs(file); slices.Contains(words, "peers") || slices.Contains(words, "preempt") {
 		peers, remarks := m.adaptPeers(file.Peers)
@@ -41,8 +41,10 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 	if !restart {
 		words = slices.DeleteFunc(words, func(w string) bool { return w == "vip" })
 	}
-	m.filePlan.Store(plan)
+	m.planMu.Lock()
+	m.plan = plan
 	m.node.SetDigest(digest(plan.View, file))
+	m.planMu.Unlock()
 	if back != "" {
 		notes = append(notes, "warning: "+back)
 		m.log.Warn(back)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"pen/internal/config"
 	"pen/internal/dns"
 	"pen/internal/holder"
 	"pen/state"
@@ -62,7 +63,7 @@ func (m *member) seedNewCluster(ctx context.Context) {
 // A file with keywords of level 3 raises the level at once: no older program could start with it,
 // and waiting for all nodes would serve clients without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
-	c, err := m.file.seed(m.filePlan.Load(), "start")
+	c, err := m.file.seed(m.filePlan(), "start")
 	if err != nil {
 		return err
 	}
@@ -75,17 +76,8 @@ func (m *member) seedCluster(ctx context.Context) error {
 
 // adoptSettings puts the cluster's settings in force on this node, and warns if its file differs.
 func (m *member) adoptSettings() {
-	if before, err := lastFileSettings(m.node.View()); err == nil {
-		plan := m.filePlan.Load()
-		if want, err := dns.FillAddresses(plan.View, before, m.node.View()); err == nil && want != plan.View {
-			known := *plan
-			known.View = want
-			if m.filePlan.CompareAndSwap(plan, &known) { // or a reload has brought a newer one
-				m.node.SetDigest(digest(want, m.local.Load().Membership))
-			}
-		}
-	}
-	c, err := m.file.seed(m.filePlan.Load(), "")
+	m.fillAddresses()
+	c, err := m.file.seed(m.filePlan(), "")
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)
@@ -95,6 +87,28 @@ func (m *member) adoptSettings() {
 	m.roles.Handle(holder.SettingsKnown, 0)
 	m.reportEligibility() // at once, or a node that reports a moment earlier gets the address
 	m.wake()
+}
+
+// fillAddresses gives the names in this node's file that had no address those that the cluster knows.
+func (m *member) fillAddresses() {
+	before, err := lastFileSettings(m.node.View())
+	if err != nil {
+		return
+	}
+	m.planMu.Lock()
+	defer m.planMu.Unlock()
+	if want, err := dns.FillAddresses(m.plan.View, before, m.node.View()); err == nil && want != m.plan.View {
+		known := *m.plan
+		known.View, m.plan = want, &known
+		m.node.SetDigest(digest(want, m.local.Load().Membership))
+	}
+}
+
+// filePlan returns what this node's file and command line ask for.
+func (m *member) filePlan() *config.Plan {
+	m.planMu.Lock()
+	defer m.planMu.Unlock()
+	return m.plan
 }
 
 // applyNewServiceLimits completes the seed of a cluster that this node has bootstrapped with the
