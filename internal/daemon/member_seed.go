@@ -89,7 +89,7 @@ func (m *member) adoptSettings() {
 	m.wake()
 }
 
-// fillAddresses gives the names in this node's file that had no address those that the cluster knows.
+// fillAddresses gives the unresolved names of this node's file their last known addresses.
 func (m *member) fillAddresses() {
 	before, err := lastFileSettings(m.node.View())
 	if err != nil {
