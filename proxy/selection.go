@@ -3,7 +3,6 @@ package proxy
 import (
 	"math"
 	"net/netip"
-	"time"
 
 	"pen/proxy/internal/balance"
 	"pen/state"
@@ -67,13 +66,6 @@ func (r refusal) String() string {
 		refusedServers: "no_server", refusedACL: "denied", refusedAbuse: "no_abuse_server", refusedPorts: "ports", refusedAllDown: "all_down",
 		refusedQueueFull: "queue_full", refusedQueueTimeout: "queue_timeout",
 	}[r]
-}
-
-// target is a server to connect to, with a connection reserved on it. The attempt must end with
-// exactly one of connected, failed and cancelAttempt.
-type target struct {
-	server *server
-	source netip.Addr // local address to connect from; invalid: the kernel's choice
 }
 
 // startSelection starts the selection for a new connection: it records the client in the affinity
@@ -163,34 +155,6 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 	return target{}, false
 }
 
-// attempt starts an attempt on an eligible server on which a connection is reserved.
-func (s *service) attempt(cfg *serviceConfig, sel *selection, v *server, now state.Time) target {
-	if cfg.ignoresMark(sel, v, now) {
-		sel.stage = tryingMarked
-		v.clearableMark.Store(v.failedAt.Load())
-	}
-	return s.countAttempt(sel, cfg.Source, v, now)
-}
-
-// countAttempt counts an attempt on a server on which a connection is reserved.
-func (s *service) countAttempt(sel *selection, source netip.Addr, v *server, now state.Time) target {
-	s.pending.Add(1)
-	if v.connects.Add(1) == 1 {
-		v.lastAccept.Store(int64(now))
-	}
-	if sel.tries > 0 && !sel.idler {
-		s.failovers.Add(1)
-	}
-	sel.tries = max(sel.tries, sel.tries+1)
-	return target{server: v, source: source}
-}
-
-// attemptDone records that an attempt on v is no longer pending.
-func (s *service) attemptDone(v *server) {
-	s.pending.Add(-1)
-	v.connects.Add(-1)
-}
-
 // advance moves on to the next candidate: the first choice, then one round by
 // index from there up to and including the first choice, then the emergency
 // server. After the emergency or the abuse server nothing follows.
@@ -260,61 +224,6 @@ func (cfg *serviceConfig) tryReserveFor(slot *serverSlot, sel *selection) bool {
 	took := slot.server.reserve(sel.connLimit(slot))
 	sel.sawFull = sel.sawFull || !took
 	return took
-}
-
-// connecting records that a connect to v has started. From now on the client has affinity to v,
-// whatever the outcome.
-func (s *service) connecting(sel *selection, v *server, client netip.Addr, now state.Time) {
-	v.attempts.Add(1)
-	if v.isHanging() {
-		v.silentTriedAt.Store(int64(now))
-	}
-	s.current.Store(int32(v.index))
-	if int(sel.remembered) != v.index && !sel.idler {
-		sel.remembered = int16(v.index)
-		s.affinity.SetServer(canonicalAddr(client), v.index, s.config.Load().choiceReason(sel, v.index), now)
-	}
-}
-
-// connected records that the connect to v succeeded. The reservation lasts until release.
-func (s *service) connected(v *server, now state.Time) {
-	s.attemptDone(v)
-	v.lastAccept.Store(int64(now))
-	s.serverUp(v, now)
-	s.serveQueue(maxQueueScan) // pending_max may have kept others waiting
-}
-
-// failed records that the connect to v was refused, timed out or could not be started. It
-// blacklists v and releases the reservation.
-func (s *service) failed(v *server, reason error, now state.Time) {
-	s.attemptDone(v)
-	v.release()
-	v.failures.Add(1)
-	s.blacklist(v, reason, now)
-	s.serveQueue(maxQueueScan)
-}
-
-// cancelAttempt ends an attempt without blaming v: the client has gone, or this node lacks a
-// resource.
-func (s *service) cancelAttempt(v *server) {
-	s.attemptDone(v)
-	s.release(v)
-}
-
-// noLocalPort ends an attempt for which this node has no local port or address left. v is not
-// blamed, but this becomes the refusal reason if the client finds no other server.
-func (s *service) noLocalPort(sel *selection, v *server, reason error) {
-	s.cancelAttempt(v)
-	sel.refusal = refusedPorts
-	if s.portWarnings.allow(time.Now(), shortageLogEvery) {
-		s.log.Warn("no local port to connect from", "service", s.name, v.attrs(), "err", reason)
-	}
-}
-
-// release releases the reservation of a connection to v that has ended.
-func (s *service) release(v *server) {
-	v.release()
-	s.serveQueue(maxQueueScan)
 }
 
 // countTraffic adds what a connection has carried to its client's counters: bytes
