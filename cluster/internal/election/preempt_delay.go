@@ -6,7 +6,7 @@ import "time"
 type Preemptor struct {
 	ID    string
 	Since time.Time // since when it has been ready without a break
-	Ready bool      // it is eligible, has a better priority and is caught up, see cluster/preempt.go
+	Ready bool      // it is eligible, has a better priority and is caught up, see cluster/transfer_policy.go
 }
 
 // ShouldPreempt reports whether the address should move to the preemptor: it has been ready for the

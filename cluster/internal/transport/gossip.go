@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
@@ -35,49 +33,8 @@ const (
 	deadKept    = 24 * time.Hour // how long a dead member that is not a configured peer is remembered
 )
 
-// bye begins the message of a process that is about to stop; its boot id follows.
-const bye = "bye 1 "
-
 // aliveMessage is a keepalive. Its content is ignored; the receiver records the packet's arrival.
 const aliveMessage = "here 1"
-
-// MemberState is what gossip knows of a node. It is some seconds late.
-type MemberState uint8
-
-// The states.
-const (
-	Unseen MemberState = iota // a configured peer that was never heard from
-	Alive
-	Dead // it does not answer
-	Left // it announced its shutdown
-)
-
-func (s MemberState) String() string { return [...]string{"unseen", "alive", "dead", "left"}[s] }
-
-// MarshalText makes documents show what String shows.
-func (s MemberState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
-
-// Member is a node as gossip knows it.
-type Member struct {
-	ID       ident.ID // zero: never seen
-	Boot     ident.ID
-	Name     string
-	Addr     netip.AddrPort
-	Listed   bool // it is among the peers of the configuration
-	Self     bool
-	State    MemberState
-	Since    time.Time // of the state; zero: never seen
-	Priority int32
-	Witness  bool
-	// Heartbeat is its heartbeat timeout.
-	Heartbeat    time.Duration
-	StateVersion uint32
-	Formation    ident.ID
-	Generation   uint64
-	Meta         Meta // as it was last heard
-
-	bye bool // its process sent the bye message
-}
 
 // Gossip discovers the other nodes and publishes this node's metadata. It tries to rejoin every
 // configured peer that is not alive every two seconds, indefinitely. Its data is only for display:
@@ -137,51 +94,6 @@ func (g *Gossip) SetMeta(m Meta) {
 // Changed returns a channel that is closed at the next change of a member.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed.Next() }
 
-// Members returns this node, all configured peers in their configured order, and any other node
-// heard from recently.
-func (g *Gossip) Members() []Member {
-	peers := g.listed()
-	g.mu.Lock()
-	self := g.self()
-	all := []Member{self}
-	for _, m := range g.members {
-		all = append(all, m)
-	}
-	g.mu.Unlock()
-	for i, m := range all {
-		all[i].Listed = slices.Contains(peers, m.Addr)
-	}
-	for _, p := range peers {
-		if !slices.ContainsFunc(all, func(m Member) bool { return m.Addr == p }) {
-			all = append(all, Member{Addr: p, Listed: true})
-		}
-	}
-	place := func(m Member) int {
-		if i := slices.Index(peers, m.Addr); i >= 0 {
-			return i
-		}
-		return len(peers)
-	}
-	slices.SortFunc(all, func(a, b Member) int {
-		return cmp.Or(cmp.Compare(place(a), place(b)), bytes.Compare(a.ID[:], b.ID[:]))
-	})
-	return all
-}
-
-// self is this node as the others see it. The lock is held.
-func (g *Gossip) self() Member {
-	m := memberOf(g.mux.Hello(), g.meta)
-	m.State, m.Self, m.Since = Alive, true, g.since
-	return m
-}
-
-func memberOf(h Hello, meta Meta) Member {
-	return Member{
-		ID: h.Node, Boot: h.Boot, Name: h.Name, Addr: h.Addr, Priority: h.Priority, Witness: h.Witness,
-		Heartbeat: h.Heartbeat, StateVersion: h.StateVersion, Formation: h.Formation, Generation: h.Generation, Meta: meta,
-	}
-}
-
 // Run gossips until ctx ends, then leaves the cluster and returns nil. The Mux must keep running
 // until then.
 func (g *Gossip) Run(ctx context.Context) error {
@@ -237,18 +149,6 @@ func (g *Gossip) config(t *gossipTransport) *memberlist.Config {
 	c.Delegate, c.Events, c.Alive, c.Conflict = gossipDelegate{g}, gossipDelegate{g}, gossipDelegate{g}, gossipDelegate{g}
 	c.Logger = log.New(&gossipLog{log: g.log, name: g.nameOf, over: g.mux.isClosed}, "", 0)
 	return c
-}
-
-// nameOf returns the name of the node with that id, or the id if it has none.
-func (g *Gossip) nameOf(id string) string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, m := range g.members {
-		if m.ID.String() == id && m.Name != "" {
-			return m.Name
-		}
-	}
-	return id
 }
 
 // rejoin keeps joining every configured peer that is not alive. memberlist forgets dead nodes, so
@@ -332,35 +232,6 @@ func (g *Gossip) logEvents(ctx context.Context) {
 			about = append(about, "version", e.Meta.Version)
 		}
 		g.log.Info("member "+e.State.String(), about...)
-	}
-}
-
-// leave tells the others that this is a shutdown, not a failure. memberlist's events do not
-// distinguish the two, so we send our own bye message, before and after leaving.
-func (g *Gossip) leave(list *memberlist.Memberlist) {
-	g.sayBye(list)
-	_ = list.Leave(leaveTime)
-	g.sayBye(list)
-}
-
-// Bye tells the others that this process is about to stop, in packets that may
-// get lost. Run does so, too, but the port may be closed by then.
-func (g *Gossip) Bye() {
-	g.mu.Lock()
-	list := g.list
-	g.mu.Unlock()
-	if list != nil {
-		g.sayBye(list)
-	}
-}
-
-func (g *Gossip) sayBye(list *memberlist.Memberlist) {
-	h := g.mux.Hello()
-	// Do not use list.Members: memberlist mutates the nodes that it returns.
-	for _, m := range g.Members() {
-		if m.State == Alive && m.ID != h.Node {
-			_ = list.SendToAddress(memberlist.Address{Addr: m.Addr.String()}, append([]byte(bye), h.Boot[:]...)) // if it is lost, the peer shows this node as dead
-		}
 	}
 }
 

@@ -1,0 +1,106 @@
+package transport
+
+import (
+	"bytes"
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"pen/cluster/internal/ident"
+)
+
+// MemberState is what gossip knows of a node. It is some seconds late.
+type MemberState uint8
+
+// The states.
+const (
+	Unseen MemberState = iota // a configured peer that was never heard from
+	Alive
+	Dead // it does not answer
+	Left // it announced its shutdown
+)
+
+func (s MemberState) String() string { return [...]string{"unseen", "alive", "dead", "left"}[s] }
+
+// MarshalText makes documents show what String shows.
+func (s MemberState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// Member is a node as gossip knows it.
+type Member struct {
+	ID       ident.ID // zero: never seen
+	Boot     ident.ID
+	Name     string
+	Addr     netip.AddrPort
+	Listed   bool // it is among the peers of the configuration
+	Self     bool
+	State    MemberState
+	Since    time.Time // of the state; zero: never seen
+	Priority int32
+	Witness  bool
+	// Heartbeat is its heartbeat timeout.
+	Heartbeat    time.Duration
+	StateVersion uint32
+	Formation    ident.ID
+	Generation   uint64
+	Meta         Meta // as it was last heard
+
+	bye bool // its process sent the bye message
+}
+
+// Members returns this node, all configured peers in their configured order, and any other node
+// heard from recently.
+func (g *Gossip) Members() []Member {
+	peers := g.listed()
+	g.mu.Lock()
+	self := g.self()
+	all := []Member{self}
+	for _, m := range g.members {
+		all = append(all, m)
+	}
+	g.mu.Unlock()
+	for i, m := range all {
+		all[i].Listed = slices.Contains(peers, m.Addr)
+	}
+	for _, p := range peers {
+		if !slices.ContainsFunc(all, func(m Member) bool { return m.Addr == p }) {
+			all = append(all, Member{Addr: p, Listed: true})
+		}
+	}
+	place := func(m Member) int {
+		if i := slices.Index(peers, m.Addr); i >= 0 {
+			return i
+		}
+		return len(peers)
+	}
+	slices.SortFunc(all, func(a, b Member) int {
+		return cmp.Or(cmp.Compare(place(a), place(b)), bytes.Compare(a.ID[:], b.ID[:]))
+	})
+	return all
+}
+
+// self is this node as the others see it. The lock is held.
+func (g *Gossip) self() Member {
+	m := memberOf(g.mux.Hello(), g.meta)
+	m.State, m.Self, m.Since = Alive, true, g.since
+	return m
+}
+
+func memberOf(h Hello, meta Meta) Member {
+	return Member{
+		ID: h.Node, Boot: h.Boot, Name: h.Name, Addr: h.Addr, Priority: h.Priority, Witness: h.Witness,
+		Heartbeat: h.Heartbeat, StateVersion: h.StateVersion, Formation: h.Formation, Generation: h.Generation, Meta: meta,
+	}
+}
+
+// nameOf returns the name of the node with that id, or the id if it has none.
+func (g *Gossip) nameOf(id string) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, m := range g.members {
+		if m.ID.String() == id && m.Name != "" {
+			return m.Name
+		}
+	}
+	return id
+}
