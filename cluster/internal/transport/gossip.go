@@ -62,17 +62,10 @@ type Gossip struct {
 // this node. Only one Gossip can run on a Mux.
 func NewGossip(m *Mux, peers []netip.AddrPort, log *slog.Logger) *Gossip {
 	h := m.Hello()
-	g := &Gossip{
-		mux: m, log: log, hasNode: m.hasNode, name: h.Cluster,
+	return &Gossip{
+		mux: m, log: log, hasNode: m.hasNode, name: h.Cluster, keys: newKeyring(m, h.Cluster),
 		wakeup: wait.NewSignal(), members: map[ident.ID]Member{}, peers: unmap(peers),
 	}
-	var keys [][]byte
-	for _, k := range m.Keys() {
-		keys = append(keys, k.gossip(h.Cluster))
-	}
-	g.keys, _ = memberlist.NewKeyring(keys, m.Key().gossip(h.Cluster))      // fails for keys of a wrong length
-	m.OnKeyChange = func() { _ = g.keys.UseKey(m.Key().gossip(h.Cluster)) } // it is on the ring
-	return g
 }
 
 // event is a membership change queued for announce to log, since memberlist's callbacks must not.
