@@ -1,16 +1,13 @@
 package vip
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
 
-	"pen/internal/neigh"
 	"pen/internal/ticks"
 )
 
@@ -147,32 +144,6 @@ func (v *VIP) check(hold bool) {
 		// Switches have forgotten our MAC address, and neighbours may have learned another.
 		v.announces.stop()
 	}
-}
-
-// addressProblems returns what keeps each address from being held here. A foreign configuration of
-// the address or a flapping carrier is no reason to give up an address that is already held.
-func (v *VIP) addressProblems(look addressLook, hold bool, now time.Time) (all []AddressProblem) {
-	several := slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link != v.set.Load().targets[0].Link })
-	for _, t := range v.set.Load().targets {
-		o := AddressProblem{Addr: t.Addr, Why: cmp.Or(cannotAddReason(t, look.links), noCarrierReason(t, look.links, several))}
-		if o.Why == "" && v.sockets[t.Link] == nil {
-			o.Why = "nothing can be announced on " + t.Link
-		}
-		if r, no := v.rejected[t.Addr]; o.Why == "" && no {
-			o.Why = r.reason
-		}
-		if o.Why == "" && !hold {
-			o.Why = errorText(checkForeign([]target{t}, look.links, look.kernelAddrs))
-		}
-		if o.Why == "" && !hold {
-			o.Why = errorText(v.flapHistory[t.Link].dampingError(now))
-			o.Flapping = o.Why != ""
-		}
-		if o.Why != "" {
-			all = append(all, o)
-		}
-	}
-	return all
 }
 
 // addressLook is what one check read from the kernel, and the result of reconciling it.
@@ -331,159 +302,4 @@ func (v *VIP) updateTargets(links []link, have []kernelAddr) {
 		}
 	}
 	v.set.Store(&addressSet{set.addresses, next, set.addrs})
-}
-
-// countCarriers counts the usable interfaces, and those that exist but are unusable. returned means
-// that one has become usable, again or for the first time.
-func (v *VIP) countCarriers(links []link) (up, down int, returned bool) {
-	for name := range v.flapHistory {
-		if !slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link == name }) {
-			delete(v.flapHistory, name)
-		}
-	}
-	seen := map[string]bool{}
-	for _, t := range v.set.Load().targets {
-		if seen[t.Link] {
-			continue
-		}
-		seen[t.Link] = true
-		f := v.flapHistory[t.Link]
-		if f == nil {
-			f = &flapHistory{}
-			v.flapHistory[t.Link] = f
-		}
-		i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
-		if i < 0 {
-			continue
-		}
-		before, now := f.up, links[i].ready() && v.sockets[t.Link] != nil
-		if f.observe(v.seenAt, now) {
-			v.carrierLosses++
-			v.log.Warn("no carrier", "iface", t.Link, "times", f.total)
-		}
-		if now {
-			up++
-			returned = returned || !before
-		} else {
-			down++
-		}
-	}
-	return up, down, returned
-}
-
-// announce sends the announcements that are due, and starts a burst if none has begun.
-func (v *VIP) announce(answering bool) {
-	v.mu.Lock()
-	f, restart, contested := v.loopState, v.restart, v.contested
-	v.restart, v.contested = false, false
-	v.mu.Unlock()
-	now := time.Now()
-	if contested {
-		v.defence.claim(now)
-	}
-	if !answering {
-		v.defence.stop()
-		v.announces.stop()
-		v.burstBegun = false
-		return
-	}
-	if _, running := v.announces.nextSendTime(); f.addressesUp && (restart || !running || !v.burstBegun) {
-		v.announces.burst(now)
-	}
-	v.burstBegun = f.addressesUp
-	// Announcements due while an address is missing are skipped: a burst follows its return.
-	defend, scheduled := v.defence.fire(now), v.announces.fire(now)
-	if f.addressesUp && (defend || scheduled) {
-		v.sendAnnouncements(v.announces.withProbe(now))
-	}
-}
-
-// sendAnnouncements announces every address whose link is usable. With ask it also sends a probe,
-// which makes any other owner reply.
-func (v *VIP) sendAnnouncements(ask bool) {
-	sent, errs := uint64(0), []error(nil)
-	// Set this before checking the lease, so that a transfer that stops the answers in between
-	// waits for these frames.
-	v.update(func(f *loopState, _ *State) { f.announcing = true })
-	for _, t := range v.set.Load().targets {
-		l := v.sockets[t.Link]
-		if l == nil || !l.link.ready() || slices.Contains(v.look.failedAdds, t.Addr) {
-			continue
-		}
-		// Check before each frame: a stale announcement redirects every neighbour.
-		if hold, answer := v.holdAllowed(); !hold || !answer {
-			break
-		}
-		err := l.send(neigh.Gratuitous(l.link.MAC, t.Addr))
-		if err == nil {
-			sent++
-		}
-		errs = append(errs, err)
-		if ask {
-			errs = append(errs, l.send(neigh.Request(l.link.MAC, netip.Addr{}, t.Addr, nil)))
-		}
-	}
-	if err := errors.Join(errs...); err != nil {
-		v.log.Warn("announcement not sent", "err", err)
-	}
-	v.update(func(f *loopState, s *State) {
-		f.announcing = false
-		s.Announced += sent
-	})
-}
-
-// openSockets keeps one socket open per interface, where possible, and reopens it if the interface
-// was replaced.
-func (v *VIP) openSockets(links []link) {
-	own := make([]net.HardwareAddr, 0, len(links))
-	for _, l := range links {
-		own = append(own, l.MAC)
-	}
-	v.mu.Lock()
-	v.ownMACs = own
-	v.mu.Unlock()
-	for name, s := range v.sockets {
-		if !slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link == name }) {
-			s.close()
-			delete(v.sockets, name)
-		}
-	}
-	for _, t := range v.set.Load().targets {
-		i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
-		s := v.sockets[t.Link]
-		if s != nil && i >= 0 && s.link.Index == links[i].Index {
-			s.link = links[i]
-			continue
-		}
-		if s != nil {
-			s.close()
-			delete(v.sockets, t.Link)
-		}
-		if i < 0 {
-			continue
-		}
-		four, six := v.families(t.Link)
-		s, err := openLinkSocket(links[i], four, six, claimHandler(v.onClaim))
-		if err != nil {
-			v.log.Warn("no sockets for announcements", "iface", t.Link, "err", err)
-			continue
-		}
-		v.sockets[t.Link] = s
-	}
-}
-
-// families reports whether an interface has IPv4 and IPv6 virtual addresses.
-func (v *VIP) families(name string) (four, six bool) {
-	for _, t := range v.set.Load().targets {
-		if t.Link == name {
-			four, six = four || t.Addr.Is4(), six || t.Addr.Is6()
-		}
-	}
-	return four, six
-}
-
-func (v *VIP) closeSockets() {
-	for _, l := range v.sockets {
-		l.close()
-	}
 }

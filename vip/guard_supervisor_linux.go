@@ -15,10 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/ticks"
-
 	"golang.org/x/sys/unix"
 
+	"pen/internal/ticks"
 	"pen/internal/wait"
 )
 
@@ -324,4 +323,16 @@ func (g *guardSupervisor) setConns(conns []*os.File) {
 	for _, c := range append(old, conns[min(len(conns), maxConns):]...) {
 		c.Close()
 	}
+}
+
+func (v *VIP) guardChanged() {
+	v.update(func(*loopState, *State) {})
+	v.wakeFence.Send()
+}
+
+func (v *VIP) guardEnded() { v.update(func(_ *loopState, s *State) { s.GuardEnds++ }) }
+
+func (v *VIP) guardFired(r guardReport) {
+	v.log.Warn("guard removed the virtual addresses: this process did not renew them in time", "times", r.Fired, "err", r.Err)
+	v.wakeAddresses.Send()
 }

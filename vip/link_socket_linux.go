@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -169,4 +170,60 @@ func ageOf(oob []byte, now time.Time) time.Duration {
 		}
 	}
 	return 0
+}
+
+// openSockets keeps one socket open per interface, where possible, and reopens it if the interface
+// was replaced.
+func (v *VIP) openSockets(links []link) {
+	own := make([]net.HardwareAddr, 0, len(links))
+	for _, l := range links {
+		own = append(own, l.MAC)
+	}
+	v.mu.Lock()
+	v.ownMACs = own
+	v.mu.Unlock()
+	for name, s := range v.sockets {
+		if !slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link == name }) {
+			s.close()
+			delete(v.sockets, name)
+		}
+	}
+	for _, t := range v.set.Load().targets {
+		i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
+		s := v.sockets[t.Link]
+		if s != nil && i >= 0 && s.link.Index == links[i].Index {
+			s.link = links[i]
+			continue
+		}
+		if s != nil {
+			s.close()
+			delete(v.sockets, t.Link)
+		}
+		if i < 0 {
+			continue
+		}
+		four, six := v.families(t.Link)
+		s, err := openLinkSocket(links[i], four, six, claimHandler(v.onClaim))
+		if err != nil {
+			v.log.Warn("no sockets for announcements", "iface", t.Link, "err", err)
+			continue
+		}
+		v.sockets[t.Link] = s
+	}
+}
+
+// families reports whether an interface has IPv4 and IPv6 virtual addresses.
+func (v *VIP) families(name string) (four, six bool) {
+	for _, t := range v.set.Load().targets {
+		if t.Link == name {
+			four, six = four || t.Addr.Is4(), six || t.Addr.Is6()
+		}
+	}
+	return four, six
+}
+
+func (v *VIP) closeSockets() {
+	for _, l := range v.sockets {
+		l.close()
+	}
 }

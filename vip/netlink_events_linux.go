@@ -1,12 +1,20 @@
 package vip
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"syscall"
+	"time"
 
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"pen/internal/wait"
 )
 
 // filterEvents attaches a socket filter that drops netlink events about addresses other than addrs,
@@ -44,4 +52,52 @@ func eventFilter(addrs []netip.Addr) []bpf.Instruction {
 			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(b[len(b)-4:]), SkipTrue: accept(len(program) + 1)})
 	}
 	return append(program, bpf.RetConstant{Val: 0}, bpf.RetConstant{Val: 1 << 16})
+}
+
+// watchKernel wakes addressLoop whenever the kernel reports a change to an interface or to one of
+// our addresses; the loop reads what has changed. Other addresses are ignored: they come and go by
+// the thousand where kube-proxy runs.
+func (v *VIP) watchKernel(ctx context.Context) {
+	for ctx.Err() == nil {
+		s, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
+		if err != nil {
+			v.log.Warn("no events of the kernel, looking every 250 ms", "err", err)
+			wait.Sleep(ctx, time.Second)
+			continue
+		}
+		watching, again := context.WithCancel(ctx)
+		v.mu.Lock()
+		v.rewatch = again
+		v.mu.Unlock()
+		_ = filterEvents(s.GetFd(), v.set.Load().addrs) // a failure only costs needless wake-ups
+		stop := context.AfterFunc(watching, s.Close)
+		for err == nil || errors.Is(err, unix.ENOBUFS) {
+			var events []syscall.NetlinkMessage
+			events, _, err = s.Receive()
+			// An overflow means many events: one check covers them all.
+			if err != nil {
+				v.lister.stale.Store(true)
+			}
+			if err != nil || slices.ContainsFunc(events, v.isRelevant) {
+				v.wakeAddresses.Send()
+			}
+		}
+		if stop() {
+			s.Close()
+			wait.Sleep(ctx, period)
+		}
+		again()
+	}
+}
+
+// isRelevant reports whether an event may concern our addresses.
+func (v *VIP) isRelevant(event syscall.NetlinkMessage) bool {
+	if event.Header.Type != unix.RTM_NEWADDR && event.Header.Type != unix.RTM_DELADDR {
+		return true
+	}
+	if k, ok := parsePresent(event.Data); ok && !slices.Contains(v.set.Load().addrs, k.Prefix.Addr()) {
+		return false
+	}
+	v.lister.stale.Store(true)
+	return true
 }

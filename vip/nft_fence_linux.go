@@ -4,15 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
-
-	"pen/internal/neigh"
 )
 
 // errLapsed means that a renewal came too late: the fence had already closed.
@@ -58,12 +54,6 @@ const (
 	closed
 	opened
 )
-
-type ruleID struct {
-	table  nftables.TableFamily
-	chain  string
-	handle uint64
-}
 
 // newFence changes nothing in the kernel. Callers that only close the fence pass a zero lease.
 func newFence(table string, addrs []netip.Addr, lease time.Duration) *fence {
@@ -191,79 +181,6 @@ func (f *fence) remove() error {
 	return nil
 }
 
-// addTables queues the tables, sets, chains and rules. AddSet errors are ignored: it rejects only
-// anonymous and interval sets, and ours are neither.
-func (f *fence) addTables(c *nftables.Conn) {
-	f.ruleCount = 0
-	for _, t := range []*nftables.Table{f.arp, f.inet} {
-		// Add, delete, add replaces the table whether or not it exists.
-		c.AddTable(t)
-		c.DelTable(t)
-		c.AddTable(t)
-	}
-	for _, s := range []*nftables.Set{f.answer4, f.answer6, f.pass4, f.pass6} {
-		_ = c.AddSet(s, nil)
-	}
-	raw := nftables.ChainPriorityRaw
-	const arpOut = 1 // NF_ARP_OUT
-	answers := c.AddChain(&nftables.Chain{Name: "answers", Table: f.arp, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookRef(arpOut), Priority: nftables.ChainPriorityFilter})
-	in := c.AddChain(&nftables.Chain{Name: "in", Table: f.inet, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: raw})
-	out := c.AddChain(&nftables.Chain{Name: "out", Table: f.inet, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: raw})
-
-	f.addPortRules(c, in)
-	const arpSender, ip4From, ip6From = 14, 12, 8
-	network, transport := expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
-	for _, a := range f.addrs {
-		if a.Is4() {
-			f.addDropRule(c, answers, f.answer4, matchBytes(network, arpSender, a.AsSlice()))
-			f.addDropRule(c, in, f.pass4, matchDestination(a))
-			f.addDropRule(c, out, f.pass4, matchFamily(unix.NFPROTO_IPV4), matchBytes(network, ip4From, a.AsSlice()))
-			continue
-		}
-		// Advertisements name the address as their target, and a solicitation tells
-		// its sender's link layer address too.
-		const targetAt = 8
-		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Advertisement}), matchBytes(transport, targetAt, a.AsSlice()))
-		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Solicitation}), matchFamily(unix.NFPROTO_IPV6), matchBytes(network, ip6From, a.AsSlice()))
-		f.addDropRule(c, in, f.pass6, matchDestination(a))
-		f.addDropRule(c, out, f.pass6, matchFamily(unix.NFPROTO_IPV6), matchBytes(network, ip6From, a.AsSlice()))
-	}
-}
-
-// addDropRule adds the rule: drop what matches all, unless the last thing compared is
-// an element of the set.
-func (f *fence) addDropRule(c *nftables.Conn, chain *nftables.Chain, unless *nftables.Set, matches ...[]expr.Any) {
-	exprs := slices.Concat(matches...)
-	exprs = append(exprs,
-		&expr.Lookup{SourceRegister: register, SetName: unless.Name, SetID: unless.ID, Invert: true},
-		&expr.Verdict{Kind: expr.VerdictDrop})
-	c.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: exprs})
-	f.ruleCount++
-}
-
-const register = 1
-
-func matchBytes(base expr.PayloadBase, offset uint32, value []byte) []expr.Any {
-	return []expr.Any{
-		&expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: uint32(len(value))},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: value},
-	}
-}
-
-func matchFamily(f byte) []expr.Any {
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: register},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: []byte{f}},
-	}
-}
-
-func matchProtocol(p byte) []expr.Any {
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: []byte{p}},
-	}
-}
-
 // open lets packets pass for left, at most f.lease, and lets the kernel answer for as long if
 // answer is set. A zero duration closes the fence.
 //
@@ -372,65 +289,4 @@ func (f *fence) stopAnswers(pass time.Duration) error {
 func (f *fence) close() error {
 	f.passing, f.answering = unknown, unknown
 	return f.open(0, false)
-}
-
-// intact reports whether our rules were unchanged at the last inspection, and inspects again if
-// that is half a period old. inspect reads nftables' change counter, which is cheap, and lists the
-// rules only if another program has changed something.
-func (f *fence) intact() (bool, error) {
-	if time.Since(f.checkedAt) < period/2 {
-		return true, nil
-	}
-	return f.inspect()
-}
-
-func (f *fence) inspect() (bool, error) {
-	gen, err := f.readGeneration()
-	if err != nil {
-		return false, err
-	}
-	if gen == f.generation+f.ownChanges {
-		f.checkedAt = time.Now()
-		return true, nil
-	}
-	rules, err := f.list()
-	if err != nil || !slices.Equal(rules, f.rules) {
-		return false, nil //nolint:nilerr // a table that can not be listed is not intact
-	}
-	f.generation, f.ownChanges, f.checkedAt = gen, 0, time.Now()
-	return true, nil
-}
-
-func (f *fence) readGeneration() (uint32, error) {
-	if err := f.dial(); err != nil {
-		return 0, err
-	}
-	gen, err := f.quick.generation()
-	if err != nil {
-		f.disconnect()
-		return 0, fmt.Errorf("ask nftables for its generation: %w", err)
-	}
-	return gen, nil
-}
-
-// list finds the rules of our chains. Handles are never used twice in a table.
-func (f *fence) list() ([]ruleID, error) {
-	if err := f.dial(); err != nil {
-		return nil, err
-	}
-	if err := f.nl.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
-		return nil, err
-	}
-	var found []ruleID
-	for _, c := range []nftables.Chain{{Name: "answers", Table: f.arp}, {Name: "in", Table: f.inet}, {Name: "out", Table: f.inet}} {
-		rules, err := f.conn.GetRules(c.Table, &c)
-		if err != nil {
-			f.disconnect()
-			return nil, fmt.Errorf("list rules of %s %s: %w", c.Table.Name, c.Name, err)
-		}
-		for _, r := range rules {
-			found = append(found, ruleID{c.Table.Family, c.Name, r.Handle})
-		}
-	}
-	return found, nil
 }

@@ -11,10 +11,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"pen/internal/wait"
@@ -204,15 +202,6 @@ func (v *VIP) GuardConns(conns []*os.File, released func(term uint64) []byte) {
 	v.wakeFence.Send()
 }
 
-// Announce restarts the announcements, if there is anything to announce. It is for an event that
-// only the caller knows of: a network partition has healed. It never blocks.
-func (v *VIP) Announce() {
-	v.mu.Lock()
-	v.restart = true
-	v.mu.Unlock()
-	v.wakeAddresses.Send()
-}
-
 // State returns a copy of the current state.
 func (v *VIP) State() State {
 	v.mu.Lock()
@@ -346,64 +335,4 @@ func visibleOf(s *State) visibleState {
 		w.err += "\n" + o.Why
 	}
 	return w
-}
-
-func (v *VIP) guardChanged() {
-	v.update(func(*loopState, *State) {})
-	v.wakeFence.Send()
-}
-
-func (v *VIP) guardEnded() { v.update(func(_ *loopState, s *State) { s.GuardEnds++ }) }
-
-func (v *VIP) guardFired(r guardReport) {
-	v.log.Warn("guard removed the virtual addresses: this process did not renew them in time", "times", r.Fired, "err", r.Err)
-	v.wakeAddresses.Send()
-}
-
-// watchKernel wakes addressLoop whenever the kernel reports a change to an interface or to one of
-// our addresses; the loop reads what has changed. Other addresses are ignored: they come and go by
-// the thousand where kube-proxy runs.
-func (v *VIP) watchKernel(ctx context.Context) {
-	for ctx.Err() == nil {
-		s, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
-		if err != nil {
-			v.log.Warn("no events of the kernel, looking every 250 ms", "err", err)
-			wait.Sleep(ctx, time.Second)
-			continue
-		}
-		watching, again := context.WithCancel(ctx)
-		v.mu.Lock()
-		v.rewatch = again
-		v.mu.Unlock()
-		_ = filterEvents(s.GetFd(), v.set.Load().addrs) // a failure only costs needless wake-ups
-		stop := context.AfterFunc(watching, s.Close)
-		for err == nil || errors.Is(err, unix.ENOBUFS) {
-			var events []syscall.NetlinkMessage
-			events, _, err = s.Receive()
-			// An overflow means many events: one check covers them all.
-			if err != nil {
-				v.lister.stale.Store(true)
-			}
-			if err != nil || slices.ContainsFunc(events, v.isRelevant) {
-				v.wakeAddresses.Send()
-			}
-		}
-		if stop() {
-			s.Close()
-			wait.Sleep(ctx, period)
-		}
-		again()
-	}
-}
-
-// isRelevant reports whether an event may concern our addresses.
-func (v *VIP) isRelevant(event syscall.NetlinkMessage) bool {
-	if event.Header.Type != unix.RTM_NEWADDR && event.Header.Type != unix.RTM_DELADDR {
-		return true
-	}
-	if k, ok := parsePresent(event.Data); ok && !slices.Contains(v.set.Load().addrs, k.Prefix.Addr()) {
-		return false
-	}
-	v.lister.stale.Store(true)
-	return true
 }

@@ -1,0 +1,33 @@
+package vip
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// addressProblems returns what keeps each address from being held here. A foreign configuration of
+// the address or a flapping carrier is no reason to give up an address that is already held.
+func (v *VIP) addressProblems(look addressLook, hold bool, now time.Time) (all []AddressProblem) {
+	several := slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link != v.set.Load().targets[0].Link })
+	for _, t := range v.set.Load().targets {
+		o := AddressProblem{Addr: t.Addr, Why: cmp.Or(cannotAddReason(t, look.links), noCarrierReason(t, look.links, several))}
+		if o.Why == "" && v.sockets[t.Link] == nil {
+			o.Why = "nothing can be announced on " + t.Link
+		}
+		if r, no := v.rejected[t.Addr]; o.Why == "" && no {
+			o.Why = r.reason
+		}
+		if o.Why == "" && !hold {
+			o.Why = errorText(checkForeign([]target{t}, look.links, look.kernelAddrs))
+		}
+		if o.Why == "" && !hold {
+			o.Why = errorText(v.flapHistory[t.Link].dampingError(now))
+			o.Flapping = o.Why != ""
+		}
+		if o.Why != "" {
+			all = append(all, o)
+		}
+	}
+	return all
+}

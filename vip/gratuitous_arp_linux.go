@@ -1,0 +1,80 @@
+package vip
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"pen/internal/neigh"
+)
+
+// announce sends the announcements that are due, and starts a burst if none has begun.
+func (v *VIP) announce(answering bool) {
+	v.mu.Lock()
+	f, restart, contested := v.loopState, v.restart, v.contested
+	v.restart, v.contested = false, false
+	v.mu.Unlock()
+	now := time.Now()
+	if contested {
+		v.defence.claim(now)
+	}
+	if !answering {
+		v.defence.stop()
+		v.announces.stop()
+		v.burstBegun = false
+		return
+	}
+	if _, running := v.announces.nextSendTime(); f.addressesUp && (restart || !running || !v.burstBegun) {
+		v.announces.burst(now)
+	}
+	v.burstBegun = f.addressesUp
+	// Announcements due while an address is missing are skipped: a burst follows its return.
+	defend, scheduled := v.defence.fire(now), v.announces.fire(now)
+	if f.addressesUp && (defend || scheduled) {
+		v.sendAnnouncements(v.announces.withProbe(now))
+	}
+}
+
+// sendAnnouncements announces every address whose link is usable. With ask it also sends a probe,
+// which makes any other owner reply.
+func (v *VIP) sendAnnouncements(ask bool) {
+	sent, errs := uint64(0), []error(nil)
+	// Set this before checking the lease, so that a transfer that stops the answers in between
+	// waits for these frames.
+	v.update(func(f *loopState, _ *State) { f.announcing = true })
+	for _, t := range v.set.Load().targets {
+		l := v.sockets[t.Link]
+		if l == nil || !l.link.ready() || slices.Contains(v.look.failedAdds, t.Addr) {
+			continue
+		}
+		// Check before each frame: a stale announcement redirects every neighbour.
+		if hold, answer := v.holdAllowed(); !hold || !answer {
+			break
+		}
+		err := l.send(neigh.Gratuitous(l.link.MAC, t.Addr))
+		if err == nil {
+			sent++
+		}
+		errs = append(errs, err)
+		if ask {
+			errs = append(errs, l.send(neigh.Request(l.link.MAC, netip.Addr{}, t.Addr, nil)))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		v.log.Warn("announcement not sent", "err", err)
+	}
+	v.update(func(f *loopState, s *State) {
+		f.announcing = false
+		s.Announced += sent
+	})
+}
+
+// Announce restarts the announcements, if there is anything to announce. It is for an event that
+// only the caller knows of: a network partition has healed. It never blocks.
+func (v *VIP) Announce() {
+	v.mu.Lock()
+	v.restart = true
+	v.mu.Unlock()
+	v.wakeAddresses.Send()
+}

@@ -1,0 +1,76 @@
+package vip
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+)
+
+type ruleID struct {
+	table  nftables.TableFamily
+	chain  string
+	handle uint64
+}
+
+// intact reports whether our rules were unchanged at the last inspection, and inspects again if
+// that is half a period old. inspect reads nftables' change counter, which is cheap, and lists the
+// rules only if another program has changed something.
+func (f *fence) intact() (bool, error) {
+	if time.Since(f.checkedAt) < period/2 {
+		return true, nil
+	}
+	return f.inspect()
+}
+
+func (f *fence) inspect() (bool, error) {
+	gen, err := f.readGeneration()
+	if err != nil {
+		return false, err
+	}
+	if gen == f.generation+f.ownChanges {
+		f.checkedAt = time.Now()
+		return true, nil
+	}
+	rules, err := f.list()
+	if err != nil || !slices.Equal(rules, f.rules) {
+		return false, nil //nolint:nilerr // a table that can not be listed is not intact
+	}
+	f.generation, f.ownChanges, f.checkedAt = gen, 0, time.Now()
+	return true, nil
+}
+
+func (f *fence) readGeneration() (uint32, error) {
+	if err := f.dial(); err != nil {
+		return 0, err
+	}
+	gen, err := f.quick.generation()
+	if err != nil {
+		f.disconnect()
+		return 0, fmt.Errorf("ask nftables for its generation: %w", err)
+	}
+	return gen, nil
+}
+
+// list finds the rules of our chains. Handles are never used twice in a table.
+func (f *fence) list() ([]ruleID, error) {
+	if err := f.dial(); err != nil {
+		return nil, err
+	}
+	if err := f.nl.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
+		return nil, err
+	}
+	var found []ruleID
+	for _, c := range []nftables.Chain{{Name: "answers", Table: f.arp}, {Name: "in", Table: f.inet}, {Name: "out", Table: f.inet}} {
+		rules, err := f.conn.GetRules(c.Table, &c)
+		if err != nil {
+			f.disconnect()
+			return nil, fmt.Errorf("list rules of %s %s: %w", c.Table.Name, c.Name, err)
+		}
+		for _, r := range rules {
+			found = append(found, ruleID{c.Table.Family, c.Name, r.Handle})
+		}
+	}
+	return found, nil
+}
