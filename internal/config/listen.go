@@ -107,3 +107,44 @@ func (e *environment) listen(text string) (state.Listen, error) {
 	l.Addr = netip.AddrPortFrom(addr, uint16(spec.port))
 	return l, nil
 }
+
+// listeners checks the listen addresses, mainly for conflicts between services.
+func (c *checks) listeners() {
+	routed := c.View.RoutedTo()
+	for i, s := range c.View.Services {
+		at := position{s.Name, "listen", 0}
+		if s.Listen.Text == "" {
+			if len(s.Servers) > 0 && c.Listening() && !routed[s.Name] {
+				c.warnf(at, "servers but no listener")
+			}
+			continue
+		}
+		for _, other := range c.View.Services[:i] {
+			if s.Protocol == other.Protocol && c.listenersConflict(s.Listen, other.Listen) || c.overlap(s, other) {
+				c.errorf(at, "%s is where service %s listens already", s.Listen.Text, other.Name)
+			}
+		}
+		if s.Protocol == state.UDP && s.Listen.Path() != "" {
+			c.errorf(at, "%s is a path: a service with protocol udp listens on a port", s.Listen.Text)
+		}
+		c.port(at, s.Listen.Text, s.Listen)
+		c.notVirtual(at, s.Listen)
+	}
+}
+
+// addrsConflict reports whether two listeners can not both be bound.
+func addrsConflict(a, b state.Listen) bool {
+	if a.Path() != "" || b.Path() != "" {
+		return a.Path() == b.Path()
+	}
+	if a.Text == "" || b.Text == "" || a.Addr.Port() != b.Addr.Port() || a.Addr.Port() == 0 {
+		return false
+	}
+	return covers(a.Addr.Addr(), b.Addr.Addr()) || covers(b.Addr.Addr(), a.Addr.Addr())
+}
+
+// covers reports whether a listener on a receives traffic for b. The IPv6 wildcard address includes
+// IPv4.
+func covers(a, b netip.Addr) bool {
+	return a == b || (a.IsUnspecified() && (a.Is6() || b.Is4()))
+}

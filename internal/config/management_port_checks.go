@@ -1,0 +1,89 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"pen/internal/inet"
+	"pen/state"
+)
+
+// control reports a control port that is open to everyone or can not be bound.
+func (c *checks) control() { c.ownPort("control", c.Local.Control) }
+
+// httpPort does the same for the metrics and web ports.
+func (c *checks) httpPort(word, text string) {
+	if text == "" {
+		return
+	}
+	at := position{"", word, 0}
+	if err := checkPort(text); err != nil {
+		c.errorf(at, "%s: %v", word, err)
+		return
+	}
+	c.ownPort(word, text)
+	l, ok := ownAddress(text)
+	if other, known := ownAddress(c.Local.Control); ok && known && other.Path() == "" && addrsConflict(l, other) {
+		c.errorf(at, "%s %s is where the control port is", word, text)
+	}
+	if other, known := ownAddress(c.Local.Metrics); word != "metrics" && ok && known && addrsConflict(l, other) {
+		c.errorf(at, "%s %s is where the metrics are; %s has them, too, at /metrics", word, text, word)
+	}
+}
+
+// ownPort checks the address of the control, metrics or web port.
+func (c *checks) ownPort(word, text string) {
+	at := position{"", word, 0}
+	if text == "" {
+		return
+	}
+	if _, err := parseListen(text); err != nil {
+		c.errorf(at, "%s: %v", word, err)
+		return
+	}
+	l, ok := ownAddress(text)
+	if !ok || l.Path() != "" {
+		return
+	}
+	if list := c.View.List(c.View.Global.ControlACL); !l.Addr.Addr().IsLoopback() && list != nil && len(list.Entries) == 0 {
+		c.errorf(at, "%s %s is open to the network, and control_acl is list %v, which is empty", word, text, c.View.Global.ControlACL)
+	}
+	for _, s := range c.View.Services {
+		if s.Protocol == state.TCP && slices.ContainsFunc(c.boundAddrs(s.Listen), func(other state.Listen) bool { return addrsConflict(l, other) }) {
+			c.errorf(at, "%s %s is where service %s listens", word, text, s.Name)
+		}
+	}
+	if c.isVIP(l.Addr.Addr()) {
+		c.errorf(at, "%s %s is on a virtual address, which is not always this node's", word, text)
+	}
+	if c.Local.Clustered() && slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return addrsConflict(l, state.Listen{Text: text, Addr: p.Addr}) }) {
+		c.errorf(at, "%s %s is where the nodes of the cluster talk to each other", word, text)
+	}
+}
+
+// ownAddress parses the address of the control, metrics or web port, if that is possible without
+// DNS. A bare port is on loopback.
+func ownAddress(text string) (state.Listen, bool) {
+	spec, err := parseListen(text)
+	if text == "" || err != nil {
+		return state.Listen{}, false
+	}
+	l := state.Listen{Text: text}
+	if spec.path != "" {
+		return l, true
+	}
+	host := netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	switch {
+	case spec.host == "localhost":
+	case strings.HasPrefix(text, "*:"):
+		host = netip.IPv4Unspecified()
+	case spec.host != "":
+		var ok bool
+		if host, ok = inet.ParseAddr(spec.host); !ok {
+			return l, false
+		}
+	}
+	l.Addr = netip.AddrPortFrom(host, uint16(spec.port))
+	return l, true
+}

@@ -1,0 +1,118 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+
+	"pen/state"
+)
+
+func (c *checks) servers(s *state.Service) {
+	if len(s.Servers) == 0 && s.Listen.Text != "" && !c.broken && !s.Serverless() && s.HTTP.ErrorPage == "" {
+		c.warnf(position{s.Name, "listen", 0}, "no servers: clients will be closed")
+	}
+	type target struct {
+		address string
+		port    uint16
+	}
+	first := map[target]int{}
+	for i := range s.Servers {
+		server, at := &s.Servers[i], position{s.Name, "server", i}
+		c.server(s, server, at, i)
+		if !server.Usable() {
+			continue
+		}
+		t := target{server.IP.String(), server.Port}
+		if server.Path() {
+			t = target{address: server.Host}
+		}
+		if s.Resolve > 0 && IsHostName(server.Address) {
+			continue // servers that share a name get different addresses from it
+		}
+		if other, twice := first[t]; twice {
+			c.warnf(at, "server %d is the same as server %d", i, other)
+			continue
+		}
+		first[t] = i
+	}
+}
+
+// hasConnMax reports whether a service has a fixed conn_max rather than auto. In a plan for a new
+// node, a service shows the legacy default until DefaultLimits are applied at start.
+func (c *checks) hasConnMax(s *state.Service) bool {
+	return s.ConnMax > 0 && !slices.Contains(c.DefaultLimits, state.Set{Service: s.Name, Option: state.OptConnMax, Value: state.Int(0)})
+}
+
+// server checks one slot.
+func (c *checks) server(s *state.Service, server *state.Server, at position, i int) {
+	switch {
+	case *server == (state.Server{}) && !c.mentions(at):
+		return // a gap in the numbers
+	case server.Address == (state.Address{}):
+		c.warnf(at, "server %d has no address", i)
+	case !server.Path() && server.IP.IsValid() && !server.IP.IsUnspecified() && server.Port == 0 && !Direct(s):
+		c.warnf(at, "server %d has port 0 and is never used", i)
+	}
+	if server.Soft < 0 {
+		c.warnf(at, "server %d max %d: it counts as always full", i, server.Soft)
+	}
+	c.list(at, fmt.Sprintf("server %d acl", i), server.ACL)
+	c.serverIsPen(s, server, at, fmt.Sprintf("server %d", i))
+}
+
+// serverIsPen reports a server that is one of pen's own ports.
+func (c *checks) serverIsPen(of *state.Service, server *state.Server, at position, what string) {
+	if !server.Usable() {
+		return
+	}
+	if of.Protocol == state.UDP && server.Path() {
+		c.errorf(at, "%s is a path: a service with protocol udp has servers with a port", what)
+	}
+	for _, s := range c.View.Services {
+		if s.Protocol == of.Protocol && c.isOwnListener(server, s.Listen) {
+			c.errorf(at, "%s is pen's own listener %s", what, s.Listen.Text)
+		}
+	}
+	if of.Protocol == state.UDP {
+		return
+	}
+	if l, ok := ownAddress(c.Local.Control); ok && serverIsListener(server, l) {
+		c.errorf(at, "%s is pen's own control port %s", what, l.Text)
+	}
+	if l, ok := ownAddress(c.Local.Metrics); ok && serverIsListener(server, l) {
+		c.errorf(at, "%s is pen's own port for metrics %s", what, l.Text)
+	}
+	if l, ok := ownAddress(c.Local.Web); ok && serverIsListener(server, l) {
+		c.errorf(at, "%s is pen's own port for browsers %s", what, l.Text)
+	}
+}
+
+// serverIsListener reports whether connections to the server would arrive at l.
+func serverIsListener(server *state.Server, l state.Listen) bool {
+	if server.Path() || l.Path() != "" {
+		return server.Path() && server.Host == l.Path()
+	}
+	if l.Text == "" || server.Port != l.Addr.Port() {
+		return false
+	}
+	ip := l.Addr.Addr()
+	return ip == server.IP || (ip.IsUnspecified() && server.IP.IsLoopback() && (ip.Is6() || server.IP.Is4()))
+}
+
+// specialServers checks the emergency and the abuse server.
+func (c *checks) specialServers(s *state.Service) {
+	if s.Emergency != nil {
+		at := position{s.Name, "emergency", 0}
+		if s.Stubborn {
+			c.warnf(at, "the emergency server is never used while stubborn is on")
+		}
+		c.serverIsPen(s, s.Emergency, at, "the emergency server")
+	}
+	if s.Abuse != nil {
+		at := position{s.Name, "abuse", 0}
+		if list := c.View.List(s.ClientACL); list != nil && len(list.Entries) == 0 {
+			c.warnf(at, "the abuse server is never used: client_acl is list %v, which denies nobody", s.ClientACL)
+		}
+		c.serverIsPen(s, s.Abuse, at, "the abuse server")
+	}
+}
