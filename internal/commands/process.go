@@ -2,14 +2,10 @@ package commands
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
-
-	"pen/internal/config"
 )
 
-// The commands that act on the process and its configuration file.
+// The commands that act on the process.
 
 func (h *Handler) exit(_ context.Context, r request) error {
 	if !h.Local().AllowExit {
@@ -18,20 +14,6 @@ func (h *Handler) exit(_ context.Context, r request) error {
 	}
 	h.Log.Info("ended through the control port", "by", r.by)
 	h.End()
-	return nil
-}
-
-func (h *Handler) reload(ctx context.Context, r request) error {
-	if err := h.ReopenLogs(ctx); err != nil {
-		return replyError(r.w, err)
-	}
-	reply, err := h.Reload(ctx, r.by)
-	if err != nil {
-		return replyError(r.w, err)
-	}
-	for _, line := range reply {
-		fmt.Fprintln(r.w, line)
-	}
 	return nil
 }
 
@@ -53,34 +35,4 @@ func (h *Handler) upgrade(ctx context.Context, r request) error {
 	}
 	fmt.Fprintln(r.w, reply)
 	return nil
-}
-
-func (h *Handler) include(ctx context.Context, r request) error {
-	if err := h.Include(ctx, r.by, r.Args[0].Text); err != nil {
-		return replyError(r.w, err)
-	}
-	return nil
-}
-
-func (h *Handler) write(_ context.Context, r request) error {
-	local := h.Local()
-	file := local.File
-	if len(r.Args) > 0 {
-		file = r.Args[0].Text
-	}
-	if file == "" {
-		return replyError(r.w, errors.New("there is no file to write to: name one, or start with -F FILE"))
-	}
-	if err := h.notInDataDir(file); err != nil {
-		return replyError(r.w, fmt.Errorf("write: %w", err))
-	}
-	if err := config.Save(file, h.State.View(), *local, time.Now()); err != nil {
-		return replyError(r.w, err)
-	}
-	return nil
-}
-
-// config prints the settings in force as a configuration file.
-func (h *Handler) config(_ context.Context, r request) error {
-	return config.WriteBrief(r.w, h.State.View(), *h.Local())
 }
