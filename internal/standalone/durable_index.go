@@ -67,3 +67,15 @@ func (s *files) saveDurableIndex(index uint64) {
 	}
 	s.durableIndex = index
 }
+
+// durableIndexEvery is the number of ticks between two saves of the durable index.
+const durableIndexEvery = 60
+
+// saveDurableIndex records the last index, if the whole log is synced.
+func (s *Store) saveDurableIndex() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.files != nil && !s.detached && !s.closed && s.damaged == nil && s.files.tail.safe == s.files.tail.end {
+		s.files.saveDurableIndex(s.View().Index)
+	}
+}

@@ -1,0 +1,56 @@
+package standalone
+
+import "pen/state"
+
+// needsSnapshot reports whether it is time for a snapshot.
+func (s *Store) needsSnapshot() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.files == nil || s.detached || s.closed || s.damaged != nil {
+		return false
+	}
+	return s.files.tail.end > max(s.minLogSize, s.files.snapshot.size)
+}
+
+// rotate begins a new segment and writes the state before it as a snapshot. Only the first step
+// blocks proposals.
+func (s *Store) rotate() error {
+	s.rotating.Lock()
+	defer s.rotating.Unlock()
+	snap, err := s.splitLog()
+	if snap == nil {
+		return err
+	}
+	defer snap.Release()
+	saved, err := s.files.writeSnapshot(snap)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if saved.index > s.files.snapshot.index {
+		s.files.snapshot = saved
+		s.files.older = 0
+	}
+	if err := s.files.removeOld(); err != nil {
+		s.log.Warn("old files of the state are left", "err", err)
+	}
+	return nil
+}
+
+// splitLog begins a new segment and returns the state before it.
+func (s *Store) splitLog() (*state.Snapshot, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.detached || s.damaged != nil {
+		return nil, nil
+	}
+	// Only the last segment may have a torn end.
+	if err := s.recordError(s.files.tail.sync()); err != nil {
+		return nil, err
+	}
+	if err := s.recordError(s.files.beginSegment(s.View().Index)); err != nil {
+		return nil, err
+	}
+	return s.machine.Snapshot(), nil
+}
