@@ -2,6 +2,9 @@
 // taking and releasing them. Holder follows the lease from term to term, Fallback supplies leases
 // when a two-node cluster has no quorum, and Readiness says what this node could hold. Package vip
 // puts the addresses on the interface.
+//
+// Which node holds them is decided in package cluster: by an election, or for a transfer in
+// cluster/successor.go.
 package holder
 
 import (
