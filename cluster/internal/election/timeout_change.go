@@ -10,8 +10,8 @@ import (
 // Timeout returns this node's heartbeat timeout.
 func (e *Elector) Timeout() time.Duration { return time.Duration(e.hb.Load()) }
 
-// SetTimeout changes this node's heartbeat timeout. See timeout_rule.go for the effect on votes and
-// leases.
+// SetTimeout changes this node's heartbeat timeout. See timeout_change_rule.go for the effect on
+// votes and leases.
 func (e *Elector) SetTimeout(hb time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
