@@ -58,7 +58,8 @@ func newGossipTransport(ctx context.Context, m *Mux, name string, keys [][]byte)
 }
 
 // isSealed reports whether a packet was sealed for this cluster with one of its keys. The format is
-// label, version, nonce, ciphertext (memberlist's security.go).
+// label, version, nonce, ciphertext (memberlist's security.go). A replayed packet passes:
+// gossip carries no vote and no lease.
 func (t *gossipTransport) isSealed(b, scratch []byte) bool {
 	body, ok := bytes.CutPrefix(b, t.label)
 	const version, nonce = 1, 12
