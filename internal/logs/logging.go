@@ -61,7 +61,7 @@ func (l *Output) SetPreface(say func()) { l.preface.Store(&say) }
 // setSink sends what is logged from now on elsewhere.
 func (l *Output) setSink(s sink) { l.sink.Store(&s) }
 
-// ToSyslog logs to s from now on. Call it before Run.
+// ToSyslog logs to s from now on, as a daemon in the background does. Call it before Run.
 func (l *Output) ToSyslog(s *Syslog) {
 	l.queue, l.direct = s.logQueue, nil
 	l.setSink(s.put)
