@@ -4,8 +4,6 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
-
-	"pen/state"
 )
 
 // Each phase of a connection has its timeout. The timer wheel calls onTimer when it is due.
@@ -49,18 +47,6 @@ func (l *loop) deadline(c *conn) tick {
 	return t
 }
 
-// idleDeadline returns when c reaches its idle timeout; 0: never.
-func (c *conn) idleDeadline(settings *state.Settings) tick {
-	idle := idleTimeout(settings)
-	if c.phase == phaseFlow && idle == 0 {
-		idle = flowIdle // the service is no longer UDP
-	}
-	if idle == 0 {
-		return 0
-	}
-	return c.lastActive + ticks(idle)
-}
-
 // onTimer is called by the timer wheel. The deadline of c may have moved on since it was added.
 func (l *loop) onTimer(c *conn) {
 	if t := c.silenceDeadline(); t != 0 && t <= l.tick {
@@ -73,12 +59,9 @@ func (l *loop) onTimer(c *conn) {
 	if t == 0 {
 		return
 	}
-	late := t <= l.tick
-	if c.phase == phaseOpen || c.phase == phaseFlow { // only the idle timeout closes it, not silence
-		end := c.idleDeadline(c.frontend.settings.Load())
-		late = end != 0 && end <= l.tick
-	}
-	switch {
+	switch late := t <= l.tick; {
+	case c.phase == phaseOpen, c.phase == phaseFlow:
+		l.expireIfIdle(c, t)
 	case c.phase == phaseConnecting && late:
 		l.connectFailed(c, unix.ETIMEDOUT)
 	case c.phase == phaseProxyHeader && late:
@@ -102,8 +85,6 @@ func (l *loop) onTimer(c *conn) {
 		}
 	case c.phase == phaseClosing:
 		l.relay(c)
-	case late && c.phase == phaseOpen && l.hasProgress(c):
-		l.wheel.add(&l.conns, c, l.deadline(c)) // a slow reader is not idle
 	case late:
 		l.flushAndClose(c, Idle)
 	default:
