@@ -10,7 +10,8 @@ import (
 
 // An incoming PROXY header is read before a server is selected; usually it has already arrived when
 // the client is accepted. An outgoing header is buffered in front of the client's first bytes, so
-// it is sent with them, and to the next server if a connect fails. See buildFirstData.
+// relay sends it with them, also to the next server if a connect fails. See buildFirstData; an HTTP
+// connection puts it in front of its first request, in loop_http_linux.go.
 
 // proxyHeaderBuf is how much is read while waiting for a header. Bytes after the header are client
 // data.

@@ -25,7 +25,7 @@ const (
 
 // Table maps clients to servers. It consists of the replicated table and an overlay with this
 // node's recent decisions. The data plane reads and writes it without waiting for the cluster; Run
-// (replication.go) flushes the overlay into the table. An entry leaves the overlay once the table
+// flushes the overlay into the table. An entry leaves the overlay once the table
 // has it.
 //
 // The overlay is bounded. When it is full, a client is served but not recorded, and is counted as
@@ -85,7 +85,7 @@ type overlayEntry struct {
 	changed     bool // modified since that batch was built
 }
 
-// New returns the table of a service. It starts nothing, see Run in replication.go.
+// New returns the table of a service. It starts nothing, see Run.
 func New(log *slog.Logger, propose func(context.Context, state.Command) (state.Result, error), sv *state.Service) *Table {
 	at := &Table{
 		service: sv.Name, id: sv.ID, log: log, propose: propose, limit: overlayMax,

@@ -10,6 +10,8 @@ import (
 	"pen/state"
 )
 
+// This is the sending side. Every node applies the visits to its table in state/affinity_table.go.
+
 // The pacing of Run. Only one proposal is in flight at a time, which batches by itself: the next
 // batch grows meanwhile.
 const (
