@@ -334,8 +334,8 @@ func openFiles(t testing.TB) (all []string) {
 	return all
 }
 
-// overlapping counts tests that run side by side: what is open belongs to all of them.
-var overlapping atomic.Int32
+// leakCheckActive is set from a call of checkLeaks to the end of its test.
+var leakCheckActive atomic.Bool
 
 // startPoller has package net open the descriptors that it keeps.
 var startPoller = sync.OnceFunc(func() {
@@ -344,11 +344,14 @@ var startPoller = sync.OnceFunc(func() {
 	}
 })
 
-// checkLeaks sees to it that a test gives back what it opens from here on.
+// checkLeaks sees to it that a test gives back what it opens from here on. Only the outermost
+// call counts, and covers the later ones: beside a proxy that runs, or is still starting, the numbers
+// of goroutines and descriptors are no baseline.
 func checkLeaks(t testing.TB) {
-	if overlapping.Load() > 0 {
+	if leakCheckActive.Swap(true) {
 		return
 	}
+	t.Cleanup(func() { leakCheckActive.Store(false) })
 	startPoller()
 	files, routines := openFiles(t), runtime.NumGoroutine()
 	t.Cleanup(func() {
@@ -362,8 +365,6 @@ func checkLeaks(t testing.TB) {
 func sideBySide(t *testing.T, names []string, test func(t *testing.T, name string)) {
 	t.Helper()
 	checkLeaks(t)
-	overlapping.Add(1)
-	defer overlapping.Add(-1)
 	t.Run("at once", func(t *testing.T) {
 		for _, name := range names {
 			t.Run(name, func(t *testing.T) {

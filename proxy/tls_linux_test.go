@@ -357,8 +357,6 @@ func TestTLSSessionsAreResumedElsewhere(t *testing.T) {
 
 func resumeElsewhere(t *testing.T, version uint16) {
 	checkLeaks(t) // of both together
-	overlapping.Add(1)
-	defer overlapping.Add(-1)
 	made := func() *safe {
 		s := newSafe(t, Options{}, backend(t, loopback, echo))
 		eventually(t, "a key", func() bool { return len(s.tickets()) > 0 })
