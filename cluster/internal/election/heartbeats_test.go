@@ -122,6 +122,7 @@ func TestPulseEnds(t *testing.T) {
 		if sent != before {
 			t.Errorf("%d heartbeats of a node that does not lead", sent-before)
 		}
+		leads = true // or the call could as well end with errNotLeader
 		close(down)
 		if got := call(); got != raft.ErrTransportShutdown.Error() {
 			t.Error(got)
