@@ -25,8 +25,7 @@ const (
 
 // Table maps clients to servers. It consists of the replicated table and an overlay with this
 // node's recent decisions. The data plane reads and writes it without waiting for the cluster; Run
-// flushes the overlay into the table. An entry leaves the overlay once the table
-// has it.
+// flushes the overlay into the table. An entry leaves the overlay once the table has it.
 //
 // The overlay is bounded. When it is full, a client is served but not recorded, and is counted as
 // overflow.
