@@ -68,12 +68,15 @@ func (l *streamLayer) Accept() (net.Conn, error) {
 
 func (l *streamLayer) track(s transport.Stream) (*trackedConn, error) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.conns == nil {
+	open := l.conns != nil
+	if open {
+		l.conns[s.Conn] = true
+	}
+	l.mu.Unlock()
+	if !open {
 		s.Close()
 		return nil, net.ErrClosed
 	}
-	l.conns[s.Conn] = true
 	return &trackedConn{s.Conn, l, s.Hello.Node.String(), s.Hello.Boot}, nil
 }
 

@@ -32,8 +32,9 @@ type Transport struct {
 	Layer            *streamLayer
 	rpcs             chan raft.RPC
 	heartbeatHandler atomic.Pointer[func(raft.RPC)]
-	stopped          chan struct{}
-	closeOnce        sync.Once // closes stopped
+	closing          atomic.Bool
+	stopped          chan struct{} // closed when Close begins
+	closed           chan struct{} // and when it is done
 	goroutines       sync.WaitGroup
 	AddrOf           func(id string) (netip.AddrPort, bool) // nil: as raft's configuration says
 	RequestRestart   func()                                 // restarts raft, see installSnapshot; may be nil
@@ -63,7 +64,7 @@ func NewTransport(e *Elector, s transport.Streams, self netip.AddrPort, logger h
 	// Longer than a vote may be held back.
 	quick, bulk := config(3*e.Timeout()), config(max(2*time.Second, 5*e.Timeout()))
 	t := &Transport{
-		elector: e, Layer: l, stopped: down, rpcs: make(chan raft.RPC), acceptConfig: bulk,
+		elector: e, Layer: l, stopped: down, closed: make(chan struct{}), rpcs: make(chan raft.RPC), acceptConfig: bulk,
 		quick: raft.NewNetworkTransportWithConfig(quick),
 		bulk:  raft.NewNetworkTransportWithConfig(bulk),
 	}
@@ -74,13 +75,15 @@ func NewTransport(e *Elector, s transport.Streams, self netip.AddrPort, logger h
 	return t
 }
 
-// Close ends the transport and every stream of it.
+// Close ends the transport and every stream of it. A second call waits for the first on a channel,
+// not in a sync.Once: closing a stream may take time, which stands still in a synctest bubble while
+// a goroutine waits for a mutex.
 func (t *Transport) Close() error {
-	t.closeOnce.Do(t.close)
-	return nil
-}
-
-func (t *Transport) close() {
+	if t.closing.Swap(true) {
+		<-t.closed
+		return nil
+	}
+	defer close(t.closed)
 	close(t.stopped)
 	_ = t.quick.Close()
 	_ = t.bulk.Close()
@@ -89,6 +92,7 @@ func (t *Transport) close() {
 	t.Layer.closeAll()
 	t.heartbeats.close()
 	t.goroutines.Wait()
+	return nil
 }
 
 // Consumer implements raft.Transport.
