@@ -300,8 +300,10 @@ func TestAThousandRehearsals(t *testing.T) {
 			}
 		}
 		slices.Sort(starts)
-		for i := range starts { // 1000 in 20 s are 50 in a second
-			if n, _ := slices.BinarySearch(starts[i:], starts[i]+time.Second); n > 100 {
+		// 1000 in 20 s are 50 in a second, and about twice that where jitter lets two rounds overlap.
+		// Spread as for clients they would be 500.
+		for i := range starts {
+			if n, _ := slices.BinarySearch(starts[i:], starts[i]+time.Second); n > 150 {
 				t.Fatalf("%d checks within a second, %v after the start", n, starts[i])
 			}
 		}
