@@ -28,6 +28,8 @@ func TestWipedOnceBeforeRecovery(t *testing.T) {
 		})
 		// One of them learns of it only after another start.
 		c.kill(2)
+		// A node whose port was taken over at once counts as alive until its last report expires.
+		await(t, "the quorum to be seen as lost", 2*reportLifetime, func() bool { return !c.nodes[0].Status().Quorum })
 		must(t, c.nodes[0].Recover(t.Context(), "ann", "shop"))
 		later := c.nodes[0].store.Meta.Load().Generation
 		c.editMeta(2, func(p *storage.NodeMeta) { p.NewerGeneration = later })
