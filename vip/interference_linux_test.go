@@ -45,8 +45,7 @@ func TestClaimsOfASleepAreNoConflict(t *testing.T) {
 		}
 	}
 	// One that is sent now is one, with a lease that stands however slow this machine is.
-	a.hold(11, patienceOfTests)
-	a.until("held for long", func(s State) bool { return s.Term == 11 && held(s) })
+	a.holdLong(11, held)
 	frame, err := neigh.Gratuitous(successor, vip4)
 	must(t, err)
 	cl.send(frame)
@@ -189,8 +188,7 @@ func TestGuardThatIsKilledAgainAndAgain(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
 	a.start("10.9.0.100/24")
-	a.hold(1, patienceOfTests)
-	a.until("held", held)
+	a.holdLong(1, held)
 	began := time.Now()
 	for n := range uint64(4) { // pauses of 50, 100, 200 and 400 ms
 		syscall.Kill(a.guardPid(), syscall.SIGKILL)

@@ -510,6 +510,15 @@ func (h *host) hold(term uint64, lease time.Duration) {
 	h.do(line{Do: "want", Want: Desired{Hold: true, Answer: true, Term: term}, Stand: lease})
 }
 
+// holdLong gives the node a lease that a busy machine does not miss, and waits for a state of
+// that lease. The term must be a new one: it tells that state from those reported earlier, and is
+// published only after the guard has its order.
+func (h *host) holdLong(term uint64, ok func(State) bool) {
+	h.t.Helper()
+	h.hold(term, patienceOfTests)
+	h.until("held with the long lease", func(s State) bool { return s.Term == term && ok(s) })
+}
+
 // start configures the node and waits until its fences stand.
 func (h *host) start(vips ...string) {
 	h.t.Helper()

@@ -280,8 +280,7 @@ func TestGuardOfKilledHolder(t *testing.T) {
 	cl := l.listen(vip4, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	addr, said := l.peer()
-	a.hold(7, time.Second)
-	a.until("held", held)
+	a.holdLong(7, held)
 	a.giveGuard(addr)
 	cl.answersAfter(t, a, vip4, time.Now())
 	cl.answersAfter(t, a, vip6, time.Now())
@@ -318,8 +317,7 @@ func TestClientsOfKilledHolderAreNotified(t *testing.T) {
 	a.do(line{Do: "config", Vips: []string{"10.9.0.100/24"}, Name: "lab", Lease: 2 * time.Second})
 	a.until("ready", func(s State) bool { return s.Fences == Fences{true, true} && s.Carrier })
 	a.ask(line{Do: "free"})
-	a.hold(7, patienceOfTests)
-	a.until("held", held)
+	a.holdLong(7, held)
 	if w := a.ask(line{Do: "listen", Addr: "10.9.0.100:80"}); w.Err != "" {
 		t.Fatal(w.Err)
 	}
@@ -404,10 +402,9 @@ func TestGuardOfFrozenHolder(t *testing.T) {
 	a.until("held again", held)
 	cl.answersAfter(t, a, vip4, awake)
 
-	a.hold(7, patienceOfTests) // so that it has not ended by itself
-	cl.answersAfter(t, a, vip4, time.Now())
+	a.holdLong(8, held)
 	a.signal(syscall.SIGKILL)
-	if got, want := said(), "released 7\n"; got != want {
+	if got, want := said(), "released 8\n"; got != want {
 		t.Errorf("the guard said %q in all, want %q", got, want)
 	}
 }
@@ -463,12 +460,11 @@ func TestGuardWithoutKernelLease(t *testing.T) {
 		t.Errorf("last answer %v after the stop", last)
 	}
 	a.signal(syscall.SIGCONT)
-	a.hold(7, patienceOfTests) // so that it has not ended by itself
-	a.until("held", bare)
+	a.holdLong(8, bare)
 	addr, said := l.peer()
 	a.giveGuard(addr)
 	a.signal(syscall.SIGKILL)
-	if got, want := said(), "released 7\n"; got != want || a.has(vip4) {
+	if got, want := said(), "released 8\n"; got != want || a.has(vip4) {
 		t.Errorf("the guard said %q, want %q; the address is there: %v", got, want, a.has(vip4))
 	}
 }
@@ -478,8 +474,7 @@ func TestGuardIsReplaced(t *testing.T) {
 	a := l.host(11)
 	a.start("10.9.0.100/24")
 	addr, said := l.peer()
-	a.hold(7, time.Second)
-	a.until("held", held)
+	a.holdLong(7, held)
 	a.giveGuard(addr)
 	first := a.guardPid()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
@@ -921,8 +916,7 @@ func TestWithoutRoot(t *testing.T) {
 	cl := l.listen(vip4, vip6)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	addr, said := l.peer()
-	a.hold(7, time.Second)
-	a.until("held", held)
+	a.holdLong(7, held)
 	a.giveGuard(addr)
 	cl.answersAfter(t, a, vip4, time.Now())
 	a.signal(syscall.SIGKILL)
