@@ -167,6 +167,10 @@ type evictionRequest struct {
 	// Otherwise the service is full, and only a loop with more than share flows evicts one.
 	lacksResources bool
 	share          int
+
+	// secondRound means that no loop had a surplus when it was asked, which can move between loops
+	// while the request travels. Then any loop evicts a flow that is not protected.
+	secondRound bool
 }
 
 // requestEviction asks the other loops, one after another, to evict a flow for req. It reports
@@ -198,19 +202,32 @@ func (e *engine) forwardEviction(req *evictionRequest, next int) bool {
 // handleEviction evicts a flow for req if this loop can spare one, and otherwise passes req on. The
 // result goes back to the requesting loop.
 func (l *loop) handleEviction(req *evictionRequest, next int) {
-	granted := false
-	if req.lacksResources {
-		granted = l.replaceOldest()
-	} else if index, ok := l.surplusFlow(req.frontend, req.share); ok {
-		l.replaceFlow(req.frontend, index)
-		granted = true
-	}
+	granted := l.evictFor(req)
 	if !granted && l.engine.forwardEviction(req, next) {
 		return
+	}
+	if !granted && !req.lacksResources && !req.secondRound {
+		req.secondRound, req.share = true, 0
+		if l.engine.forwardEviction(req, 0) {
+			return
+		}
 	}
 	if !req.from.post(func(l *loop) { l.onEvictionDone(req, granted) }) {
 		l.cancelEviction(req, granted)
 	}
+}
+
+// evictFor evicts a flow for req, and reports whether this loop could spare one.
+func (l *loop) evictFor(req *evictionRequest) bool {
+	if req.lacksResources {
+		return l.replaceOldest()
+	}
+	index, ok := l.surplusFlow(req.frontend, req.share)
+	if !ok || req.secondRound && l.isProtected(index, req.key.client) {
+		return false
+	}
+	l.replaceFlow(req.frontend, index)
+	return true
 }
 
 // onEvictionDone handles the result of req in the requesting loop; room says whether a flow was

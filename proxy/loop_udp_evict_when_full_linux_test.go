@@ -53,6 +53,34 @@ func TestEachQuestionIsAnsweredWhenAllPlacesAreTaken(t *testing.T) {
 	}
 }
 
+// The surplus can move between loops while a request travels, so that each loop has none when it is
+// asked. A loop still has to make room, or the asking loop would evict a flow that awaits its reply.
+func TestALoopMakesRoomWhenNoneHasASurplus(t *testing.T) {
+	const conns = 64
+	s := newUDP(t, Options{Loops: 2}, conns, datagrams(t, loopback, called("a")))
+	for range conns {
+		s.call().ask("x", "a x")
+	}
+	flowsOf := func(l *loop) int {
+		count := make(chan int)
+		l.post(func(l *loop) { count <- l.flows.ofService(s.frontend("")).count })
+		return <-count
+	}
+	asking, other := s.engine.runningLoops()[0], s.engine.runningLoops()[1]
+	before := flowsOf(other)
+	asking.post(func(l *loop) {
+		index, _ := l.flows.oldest(&l.conns, noConn)
+		fl := l.flows.at(index)
+		req := flowRequest{listener: fl.listener, frontend: s.frontend(""), key: fl.key, sockaddr: fl.name, sockaddrLen: fl.size}
+		req.key.port = 1 // a new client
+		l.requestEviction(&evictionRequest{flowRequest: req, data: []byte("x"), share: conns})
+	})
+	eventually(t, "the new flow", func() bool { return s.Stats("").Accepted == conns+1 })
+	if after := flowsOf(other); after != before-1 {
+		t.Errorf("the other loop has %d flows, want %d", after, before-1)
+	}
+}
+
 // All flows, whatever their server and service, share the machine's local ports.
 func TestFlowsLeavePortsForOthers(t *testing.T) {
 	if !inOwnNetwork(t) {
