@@ -58,24 +58,18 @@ func (f *frontend) releaseConnSlot() { f.conns.Add(-1) }
 // atConnMax reports whether all connection slots of f are taken.
 func (f *frontend) atConnMax() bool { return f.conns.Load() >= int64(f.settings.Load().ConnMax) }
 
-// deniedByACL reports whether client_acl denies the client and there is no abuse server to take it.
-func (s *service) deniedByACL(client netip.Addr) bool {
-	cfg := s.config.Load()
-	return cfg.abuse == nil && !cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
-}
-
 // refusesAllDown reports whether a client is refused because all servers fail their health checks.
 // A client that is for the abuse server is not.
 func (s *service) refusesAllDown(client netip.Addr) bool {
 	if !s.refusing.Load() {
 		return false
 	}
-	cfg := s.config.Load()
-	return cfg.acls.Permits(cfg.ClientACL, canonicalAddr(client))
+	return s.config.Load().passesClientACL(canonicalAddr(client), false)
 }
 
-// refusesEarly reports whether a client is certain to get no server (denies or refusesAllDown), and
-// counts the refusal. It lets the caller refuse before the cost of a TLS handshake.
+// refusesEarly reports whether a client is certain to get no server (deniedByACL or
+// refusesAllDown), and counts the refusal. It lets the caller refuse before the cost of a TLS
+// handshake.
 func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 	sel := selection{refusal: refusedACL}
 	if !s.deniedByACL(client) {
@@ -85,8 +79,7 @@ func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 		}
 	}
 	if sel.refusal == refusedACL {
-		cfg := s.config.Load()
-		cfg.acls.Admit(cfg.ClientACL, canonicalAddr(client)) // counts the ACL hit
+		s.config.Load().passesClientACL(canonicalAddr(client), true) // to count the hit
 	}
 	s.countRefusal(sel.refusal, client)
 	return sel.cause(), true

@@ -84,12 +84,8 @@ func (s *service) startSelection(client netip.Addr, port uint16, now state.Time)
 func (s *service) newSelection(client netip.Addr, port uint16, known, slot int, now state.Time, commit bool) selection {
 	cfg := s.config.Load()
 	sel := selection{remembered: int16(known), clientSlot: int32(slot)}
-	permits := cfg.acls.Permits
-	if commit {
-		permits = cfg.acls.Admit
-	}
 	switch {
-	case !permits(cfg.ClientACL, client):
+	case !cfg.passesClientACL(client, commit):
 		sel.deny(cfg)
 	case cfg.RoundRobin:
 		sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
@@ -118,15 +114,6 @@ func (s *service) selectForIdler(now state.Time) selection {
 func (s *service) countRefusal(why refusal, client netip.Addr) {
 	s.refused[why].Add(1)
 	s.lastRefused[why].note(client)
-}
-
-// deny directs the selection to the abuse server, if there is one. It never falls back to the
-// regular servers or the emergency server.
-func (sel *selection) deny(cfg *serviceConfig) {
-	sel.index, sel.refusal = state.Abuse, refusedAbuse
-	if cfg.abuse == nil {
-		sel.index, sel.stage, sel.refusal = state.None, exhausted, refusedACL
-	}
 }
 
 // nextServer finds the next eligible server and reserves a connection on it. If there is none, it

@@ -1,0 +1,34 @@
+package proxy
+
+import (
+	"net/netip"
+
+	"pen/state"
+)
+
+// A client that client_acl denies goes to the abuse server, or is refused if there is none. The
+// rules of a list are matched by package acl.
+
+// passesClientACL reports whether client_acl permits a client, given as a canonical address. If
+// countHit is set, the matching rule's counter is advanced.
+func (cfg *serviceConfig) passesClientACL(client netip.Addr, countHit bool) bool {
+	if countHit {
+		return cfg.acls.Admit(cfg.ClientACL, client)
+	}
+	return cfg.acls.Permits(cfg.ClientACL, client)
+}
+
+// deny directs the selection to the abuse server, if there is one. It never falls back to the
+// regular servers or the emergency server.
+func (sel *selection) deny(cfg *serviceConfig) {
+	sel.index, sel.refusal = state.Abuse, refusedAbuse
+	if cfg.abuse == nil {
+		sel.index, sel.stage, sel.refusal = state.None, exhausted, refusedACL
+	}
+}
+
+// deniedByACL reports whether client_acl denies the client and there is no abuse server to take it.
+func (s *service) deniedByACL(client netip.Addr) bool {
+	cfg := s.config.Load()
+	return cfg.abuse == nil && !cfg.passesClientACL(canonicalAddr(client), false)
+}
