@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"pen/internal/wait"
 	"pen/state"
 )
 
@@ -47,14 +48,7 @@ func (r *replica) view() *state.View {
 	return r.forced.applyTo(v)
 }
 
-func (r *replica) isCaughtUp() bool {
-	select {
-	case <-r.caughtUp:
-		return true
-	default:
-		return false
-	}
-}
+func (r *replica) isCaughtUp() bool { return wait.IsClosed(r.caughtUp) }
 
 // onLeaderApplied marks this node as caught up if it has applied the index that a leader reported.
 func (r *replica) onLeaderApplied(entry uint64) {

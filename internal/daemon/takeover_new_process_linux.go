@@ -15,6 +15,7 @@ import (
 	"pen/internal/control"
 	"pen/internal/standalone"
 	"pen/internal/takeover"
+	"pen/internal/wait"
 	"pen/proxy"
 	"pen/state"
 )
@@ -276,7 +277,7 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 	for {
 		m, fds, err := p.conn.Receive()
 		takeover.CloseAll(fds)
-		owned := isClosed(p.yours)
+		owned := wait.IsClosed(p.yours)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -305,7 +306,7 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 // reopenPredecessorLogs tells the old process to reopen its logs: it writes to them until its last
 // connection has ended.
 func (d *daemon) reopenPredecessorLogs() {
-	if p := d.predecessor; p != nil && isClosed(p.yours) {
+	if p := d.predecessor; p != nil && wait.IsClosed(p.yours) {
 		_ = p.conn.Send(takeover.Message{Kind: takeover.Reopen}) // it may have ended
 	}
 }
@@ -324,16 +325,6 @@ func (d *daemon) attachState() error {
 		return err
 	}
 	return store.Attach()
-}
-
-// isClosed reports whether c is closed, without waiting.
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // readPredecessor applies a message with the old process's counters or with one of its commands.

@@ -68,6 +68,16 @@ func (b *Broadcast) Send() {
 	}
 }
 
+// IsClosed reports whether c, on which nothing is ever sent, has been closed. It does not wait.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
 // Sleep waits for d, and reports whether ctx has lasted that long.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {

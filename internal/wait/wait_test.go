@@ -8,25 +8,16 @@ import (
 	"time"
 )
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 func TestBroadcastWakesThoseWhoAskedBefore(t *testing.T) {
 	var b Broadcast
 	b.Send()
 	first, second := b.Next(), b.Next()
-	if isClosed(first) {
+	if IsClosed(first) {
 		t.Error("closed by an earlier Send")
 	}
 	b.Send()
-	if !isClosed(first) || !isClosed(second) || isClosed(b.Next()) {
-		t.Errorf("closed: first %v, second %v, a later one %v; want true, true, false", isClosed(first), isClosed(second), isClosed(b.Next()))
+	if !IsClosed(first) || !IsClosed(second) || IsClosed(b.Next()) {
+		t.Errorf("closed: first %v, second %v, a later one %v; want true, true, false", IsClosed(first), IsClosed(second), IsClosed(b.Next()))
 	}
 }
 

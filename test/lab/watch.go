@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/internal/wait"
 )
 
 // Watch is what the observers have seen since it began. It is made by Lab.Watch.
@@ -90,14 +92,7 @@ func (w *Watch) Stop() {
 // meanwhile.
 func (w *Watch) Rest(rest bool) { w.resting.Store(rest) }
 
-func (w *Watch) stopped() bool {
-	select {
-	case <-w.stop:
-		return true
-	default:
-		return false
-	}
-}
+func (w *Watch) stopped() bool { return wait.IsClosed(w.stop) }
 
 func (w *Watch) now() time.Duration { return time.Since(w.began) }
 

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // Process is a running command.
@@ -92,14 +94,7 @@ func (p *Process) Kill() {
 }
 
 // Exited reports whether the process has ended.
-func (p *Process) Exited() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
+func (p *Process) Exited() bool { return wait.IsClosed(p.done) }
 
 // Wait returns the exit status, or false if the process is still there after d.
 func (p *Process) Wait(d time.Duration) (int, bool) {

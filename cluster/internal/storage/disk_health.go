@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/internal/durable"
+	"pen/internal/wait"
 )
 
 // Health monitors the disk under a node's log and hard state, and retries failed writes.
@@ -91,14 +92,7 @@ func (h *Health) done() <-chan struct{} {
 	return h.stopped
 }
 
-func (h *Health) closed() bool {
-	select {
-	case <-h.done():
-		return true
-	default:
-		return false
-	}
-}
+func (h *Health) closed() bool { return wait.IsClosed(h.done()) }
 
 // run retries a disk operation until it succeeds or Close is called. It fits durable.Disk.Wrap.
 func (h *Health) run(op, path string, do func() error) error {
