@@ -16,7 +16,7 @@ import (
 
 // The state level rises when every member and listed node is alive and reports support for the new
 // level; an unreachable node might come back with an older version. The leader then waits a day,
-// see state_level_delay.go, unless an operator calls RaiseLevel. Afterwards a version without
+// see state_level_clock.go, unless an operator calls RaiseLevel. Afterwards a version without
 // support for the level is refused at the handshake, and refuses to start on metadata that records
 // it.
 

@@ -23,7 +23,7 @@ import (
 // proves nothing.
 //
 // Heartbeats, the peer connections and the lease bypass raft's main loop and keep running. So a
-// leader whose disk hangs still leads, until disk_fault.go of package cluster moves the address to
+// leader whose disk hangs still leads, until disk_watch.go of package cluster moves the address to
 // another node.
 type Health struct {
 	dir string
@@ -55,7 +55,7 @@ type diskOp struct {
 
 const (
 	// FaultAfter is how long a write may hang or keep failing before the disk counts as failed.
-	// disk_fault.go of package cluster handles that.
+	// disk_watch.go of package cluster handles that.
 	FaultAfter = 2 * time.Second
 	// diskRetry is the pause between two attempts to write.
 	diskRetry = 100 * time.Millisecond

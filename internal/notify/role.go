@@ -1,5 +1,3 @@
-// Package notify runs the operator's programs: when the role of this node in its cluster changes,
-// and when a server goes down or comes back.
 package notify
 
 import (
