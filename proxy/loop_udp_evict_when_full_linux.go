@@ -45,8 +45,11 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	if sf == nil || sf.count < share {
 		// This loop is below its share, so another is above. Rather than evict a protected flow
 		// here, let that loop make room.
-		if (!ok || l.isProtected(index, n.key.client)) && l.requestEviction(&evictionRequest{flowRequest: *n, data: data, share: share}) {
-			return
+		if !ok || l.isProtected(index, n.key.client) {
+			owed := sf == nil || sf.count+l.pendingEvictions < share
+			if l.requestEviction(&evictionRequest{flowRequest: *n, data: data, share: share, owed: owed}) {
+				return
+			}
 		}
 		l.engine.evictSurplusElsewhere(f, l, share)
 	}
@@ -168,9 +171,10 @@ type evictionRequest struct {
 	lacksResources bool
 	share          int
 
-	// secondRound means that no loop had a surplus when it was asked, which can move between loops
-	// while the request travels. Then any loop evicts a flow that is not protected.
-	secondRound bool
+	// owed means that the asking loop stays within its share even if all its requests are granted.
+	// If no loop has a surplus when it is asked, that has moved while the request travelled. Such a
+	// request gets a secondRound, in which any loop evicts a flow that is not protected.
+	owed, secondRound bool
 }
 
 // requestEviction asks the other loops, one after another, to evict a flow for req. It reports
@@ -206,7 +210,7 @@ func (l *loop) handleEviction(req *evictionRequest, next int) {
 	if !granted && l.engine.forwardEviction(req, next) {
 		return
 	}
-	if !granted && !req.lacksResources && !req.secondRound {
+	if !granted && req.owed && !req.secondRound {
 		req.secondRound, req.share = true, 0
 		if l.engine.forwardEviction(req, 0) {
 			return

@@ -54,30 +54,46 @@ func TestEachQuestionIsAnsweredWhenAllPlacesAreTaken(t *testing.T) {
 }
 
 // The surplus can move between loops while a request travels, so that each loop has none when it is
-// asked. A loop still has to make room, or the asking loop would evict a flow that awaits its reply.
-func TestALoopMakesRoomWhenNoneHasASurplus(t *testing.T) {
+// asked. A loop that is owed a flow still gets one, or it would evict one that awaits its reply.
+func TestEvictionWhenNoLoopHasASurplus(t *testing.T) {
 	const conns = 64
-	s := newUDP(t, Options{Loops: 2}, conns, datagrams(t, loopback, called("a")))
-	for range conns {
-		s.call().ask("x", "a x")
-	}
-	flowsOf := func(l *loop) int {
-		count := make(chan int)
-		l.post(func(l *loop) { count <- l.flows.ofService(s.frontend("")).count })
-		return <-count
-	}
-	asking, other := s.engine.runningLoops()[0], s.engine.runningLoops()[1]
-	before := flowsOf(other)
-	asking.post(func(l *loop) {
-		index, _ := l.flows.oldest(&l.conns, noConn)
-		fl := l.flows.at(index)
-		req := flowRequest{listener: fl.listener, frontend: s.frontend(""), key: fl.key, sockaddr: fl.name, sockaddrLen: fl.size}
-		req.key.port = 1 // a new client
-		l.requestEviction(&evictionRequest{flowRequest: req, data: []byte("x"), share: conns})
-	})
-	eventually(t, "the new flow", func() bool { return s.Stats("").Accepted == conns+1 })
-	if after := flowsOf(other); after != before-1 {
-		t.Errorf("the other loop has %d flows, want %d", after, before-1)
+	for _, c := range []struct {
+		name         string
+		owed, twoWay bool
+		evicted      int // in the other loop
+	}{
+		{name: "owed", owed: true, evicted: 1},
+		{name: "beyond the share"},
+		{name: "only conversations of others", owed: true, twoWay: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newUDP(t, Options{Loops: 2}, conns, datagrams(t, loopback, called("a")))
+			for range conns {
+				client := s.call()
+				client.ask("x", "a x")
+				if c.twoWay {
+					client.ask("y", "a y")
+				}
+			}
+			flowsOf := func(l *loop) int {
+				count := make(chan int)
+				l.post(func(l *loop) { count <- l.flows.ofService(s.frontend("")).count })
+				return <-count
+			}
+			asking, other := s.engine.runningLoops()[0], s.engine.runningLoops()[1]
+			before := flowsOf(other)
+			asking.post(func(l *loop) {
+				index, _ := l.flows.oldest(&l.conns, noConn)
+				fl := l.flows.at(index)
+				req := flowRequest{listener: fl.listener, frontend: s.frontend(""), key: fl.key, sockaddr: fl.name, sockaddrLen: fl.size}
+				req.key.client[15]++ // another client
+				l.requestEviction(&evictionRequest{flowRequest: req, data: []byte("x"), share: conns, owed: c.owed})
+			})
+			eventually(t, "the new flow", func() bool { return s.Stats("").Accepted == conns+1 })
+			if got := before - flowsOf(other); got != c.evicted {
+				t.Errorf("the other loop has evicted %d flows, want %d", got, c.evicted)
+			}
+		})
 	}
 }
 
