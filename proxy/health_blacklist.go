@@ -56,7 +56,11 @@ func (cfg *serviceConfig) clearsOnRecovery() bool { return cfg.Blacklist == stat
 func (s *service) serverUp(v *server, now state.Time) {
 	failedAt := v.failedAt.Load()
 	over := !v.isTakenOut(now) && !v.isBlacklisted(now, s.config.Load().Blacklist)
-	if failedAt == 0 || !over && (v.clearableMark.Load() != failedAt || v.hasOperatorMark()) || !v.failedAt.CompareAndSwap(failedAt, 0) {
+	if failedAt == 0 || !over && (v.clearableMark.Load() != failedAt || v.hasOperatorMark()) {
+		return
+	}
+	v.clearedAt.Store(int64(now)) // first, so that whoever finds the mark gone sees this
+	if !v.failedAt.CompareAndSwap(failedAt, 0) {
 		return
 	}
 	s.reporter.queue(v)

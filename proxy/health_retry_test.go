@@ -249,6 +249,23 @@ func TestMarksOfAnotherNodeAreTriedToo(t *testing.T) {
 	})
 }
 
+// A client may find all servers marked, and the retrier clear the marks before that client has come
+// to the last resort. The servers need never have failed here.
+func TestMarksThatAreClearedDuringASelection(t *testing.T) {
+	checking(t, 3, func(w *checked) {
+		client := netip.MustParseAddr("10.0.0.1")
+		w.marksOfAnother(0, 1, 2)
+		sel := w.startSelection(client, 4711, w.now)
+		w.goes(retryInterval)
+		if w.mark(0) != 0 {
+			t.Fatal("the mark was not cleared")
+		}
+		if w.lastResort(w.config.Load(), &sel, client, w.now) == nil {
+			t.Error("no server, although all are back")
+		}
+	})
+}
+
 // marksOfAnother gives servers marks as another node sets them.
 func (w *checked) marksOfAnother(servers ...int) {
 	w.now = present()

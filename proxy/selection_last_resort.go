@@ -10,9 +10,12 @@ import (
 // maxLastResort is how many servers a client may try when all have failed.
 const maxLastResort = 2
 
-// recentFailure is the maximum age of a failure for lastResort to assume that the server was still
-// marked when the selection skipped it a moment ago.
-const recentFailure = state.Time(2 * retryInterval / time.Millisecond)
+// justRecovered reports whether v, which is not skipped now, may still have been when a selection
+// passed it a moment ago. It need not have failed on this node: the mark may have been another's.
+func (v *server) justRecovered(now state.Time) bool {
+	const moment = state.Time(2 * retryInterval / time.Millisecond)
+	return now-max(v.latestFailure(), state.Time(v.clearedAt.Load())) <= moment
+}
 
 // lastResort picks a server for a client that has skipped all servers because they have failed:
 // trying costs nothing, and one may be back. It picks the client's affinity server, or else the one
@@ -34,7 +37,7 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 		switch v := slot.server; {
 		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
 		case !cfg.isSkipped(v, now):
-			if cfg.Stubborn || now-v.latestFailure() > recentFailure {
+			if cfg.Stubborn || !v.justRecovered(now) {
 				return nil // it is full, or has been tried
 			}
 			return cfg.reserveSlot(sel, slot)
