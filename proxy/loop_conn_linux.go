@@ -166,3 +166,19 @@ func (l *loop) peerGone(c *conn, side int) {
 		h.flags |= readFailed | writeFailed
 	}
 }
+
+// peerOf returns the address of a client.
+func (l *loop) peerOf(fd int32) netip.AddrPort {
+	if getpeername(fd, &l.addr) != 0 {
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(l.addr.peer())
+}
+
+// localOf returns the address that a client has connected to.
+func (l *loop) localOf(fd int32) netip.AddrPort {
+	if getsockname(fd, &l.addr) != 0 {
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(l.addr.peer())
+}

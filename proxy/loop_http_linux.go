@@ -161,10 +161,7 @@ func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 	f = c.frontend
 	c.selection = f.startSelection(c.client, h.addrs.Client.Port(), l.stateTime)
 	if f.sendsProxyHeader() {
-		if !h.addrs.Local.IsValid() {
-			h.addrs.Local = l.localOf(d.fd)
-		}
-		header := proxyproto.Append(l.buf[:0], f.settings.Load().ProxyOut, h.addrs, tlsFields(l.clientTLS(c)))
+		header := l.appendProxyHeader(l.buf[:0], c, &h.addrs, tlsFields(l.clientTLS(c)))
 		h.firstHead[0] += uint32(len(header))
 		h.firstHead[1] += uint32(len(header))
 		out = append(header, out...)

@@ -1,17 +1,13 @@
 package proxy
 
 import (
-	"net/netip"
-
 	"golang.org/x/sys/unix"
 
 	"pen/proxy/internal/proxyproto"
 )
 
 // An incoming PROXY header is read before a server is selected; usually it has already arrived when
-// the client is accepted. An outgoing header is buffered in front of the client's first bytes, so
-// relay sends it with them, also to the next server if a connect fails. See buildFirstData; an HTTP
-// connection puts it in front of its first request, in loop_http_linux.go.
+// the client is accepted.
 
 // proxyHeaderBuf is how much is read while waiting for a header. Bytes after the header are client
 // data.
@@ -101,54 +97,4 @@ func (l *loop) proxyHeaderDone(c *conn, a proxyproto.Addrs, early []byte) {
 		return
 	}
 	l.beginConnect(c, a, early)
-}
-
-// peerOf returns the address of a client.
-func (l *loop) peerOf(fd int32) netip.AddrPort {
-	if getpeername(fd, &l.addr) != 0 {
-		return netip.AddrPort{}
-	}
-	return netip.AddrPortFrom(l.addr.peer())
-}
-
-// localOf returns the address that a client has connected to.
-func (l *loop) localOf(fd int32) netip.AddrPort {
-	if getsockname(fd, &l.addr) != 0 {
-		return netip.AddrPort{}
-	}
-	return netip.AddrPortFrom(l.addr.peer())
-}
-
-// buildFirstData writes the first bytes for the server to the start of l.buf, and returns their
-// length: the PROXY header, if configured, followed by early. early may lie anywhere in the first
-// half of l.buf.
-func (l *loop) buildFirstData(c *conn, a proxyproto.Addrs, early []byte) int {
-	b := l.buf[bufferSize/2 : bufferSize/2]
-	if c.frontend.sendsProxyHeader() {
-		if !a.Local.IsValid() {
-			a.Local = l.localOf(c.half[clientSide].fd)
-		}
-		b = proxyproto.Append(b, c.frontend.settings.Load().ProxyOut, a, nil)
-	}
-	return copy(l.buf, append(b, early...))
-}
-
-// appendEarlyData appends what the client has sent during the connect to the buffered PROXY header,
-// so that both go out in one write. It does nothing if client data is buffered already.
-func (l *loop) appendEarlyData(c *conn) {
-	h := &c.half[clientSide]
-	pd := h.pending
-	if pd == nil || h.is(spoke) || pd.to == len(pd.buf) || !c.frontend.sendsProxyHeader() {
-		return
-	}
-	n, err := recv(h.fd, pd.buf[pd.to:])
-	if n <= 0 {
-		h.noteReadResult(n, err)
-		return
-	}
-	h.read += uint64(n)
-	h.flags |= spoke
-	if pd.to += n; pd.to < len(pd.buf) {
-		h.shortRead()
-	}
 }
