@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -55,21 +54,6 @@ func newGossipTransport(ctx context.Context, m *Mux, name string, keys [][]byte)
 		mux: m, label: label, seals: seals, ctx: ctx,
 		packets: make(chan *memberlist.Packet, packetsWait), streams: make(chan net.Conn),
 	}, nil
-}
-
-// isSealed reports whether a packet was sealed for this cluster with one of its keys. The format is
-// label, version, nonce, ciphertext (memberlist's security.go). A replayed packet passes:
-// gossip carries no vote and no lease.
-func (t *gossipTransport) isSealed(b, scratch []byte) bool {
-	body, ok := bytes.CutPrefix(b, t.label)
-	const version, nonce = 1, 12
-	if !ok || len(body) < version+nonce+t.seals[0].Overhead() || body[0] != version {
-		return false
-	}
-	return slices.ContainsFunc(t.seals, func(seal cipher.AEAD) bool {
-		_, err := seal.Open(scratch[:0], body[version:version+nonce], body[version+nonce:], t.label[2:])
-		return err == nil
-	})
 }
 
 // readPackets passes incoming packets to memberlist. If it does not keep up they are dropped, which

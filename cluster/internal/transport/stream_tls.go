@@ -16,8 +16,8 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// Streams prove the cluster key by TLS. Gossip packets are encrypted and checked by memberlist,
-// with the keys of gossip_keyring.go.
+// Streams prove the cluster key by TLS, which also rejects replays. For gossip packets see
+// gossip_auth.go.
 
 // alpn keeps us and other users of TLS apart, should one meet the other's port.
 const alpn = "pen-cluster"
