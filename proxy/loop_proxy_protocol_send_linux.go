@@ -5,7 +5,8 @@ import (
 )
 
 // An outgoing PROXY header is buffered in front of the client's first bytes, or of its first HTTP
-// request. So relay sends it with them, also to the next server if a connect fails.
+// request. So flush, in loop_relay_linux.go, sends it with them, also to the next server if a
+// connect fails.
 
 // appendProxyHeader appends the header for c's server to b, and fills in a.Local if it is missing.
 func (l *loop) appendProxyHeader(b []byte, c *conn, a *proxyproto.Addrs, fields []byte) []byte {
