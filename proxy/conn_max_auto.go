@@ -44,7 +44,9 @@ func countRouteTargets(sv *state.Service) int {
 	return len(slices.Compact(slices.Sorted(maps.Values(sv.Routes))))
 }
 
-// maxConns returns how many concurrent connections this node supports.
+// maxConns returns how many concurrent connections this node supports: as many as both its memory
+// and its descriptors allow. The daemon measures these, in memory_conn_limit.go and
+// descriptor_limit.go.
 func (o *Options) maxConns() int {
 	places := o.MaxConns
 	if files := o.Files / FilesPerConn; o.Files > 0 && (places <= 0 || files < places) {
