@@ -62,8 +62,10 @@ func newFence(table string, addrs []netip.Addr, lease time.Duration) *fence {
 		arp:  &nftables.Table{Name: table, Family: nftables.TableFamilyARP},
 		inet: &nftables.Table{Name: table, Family: nftables.TableFamilyINet},
 	}
+	var id uint32 // unique within a batch; left at 0, the library takes one from an unlocked global
 	set := func(t *nftables.Table, name string, key nftables.SetDatatype) *nftables.Set {
-		return &nftables.Set{Table: t, Name: name, KeyType: key, HasTimeout: true}
+		id++
+		return &nftables.Set{Table: t, ID: id, Name: name, KeyType: key, HasTimeout: true}
 	}
 	f.answer4 = set(f.arp, "answer4", nftables.TypeIPAddr)
 	f.answer6 = set(f.inet, "answer6", nftables.TypeIP6Addr)
