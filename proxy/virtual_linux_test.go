@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"strings"
@@ -181,44 +182,50 @@ func TestTwoServicesWantTheSamePlace(t *testing.T) {
 // Who waits at one address does not wait longer than those at another.
 func TestPlacesGoToAllListenersByTurns(t *testing.T) {
 	for _, loops := range []int{1, 2} {
-		s := newSmall(t, Options{Loops: loops, Virtual: []netip.Addr{local4, local6}}, 1, backend(t, loopback, echo))
-		port := freeEverywhere(t)
-		s.apply(s.bare("", port))
-		in := dial(t, on(local4, port))
-		exchange(t, in, "in")
-		const each = 4
-		served := make(chan duplex, 2*each)
-		for range each {
-			for _, a := range []netip.Addr{local4, local6} {
-				c := dial(t, on(a, port))
-				go func() {
-					c.Write([]byte("x"))
-					if n, _ := c.Read(make([]byte, 1)); n == 1 {
-						served <- c
-					}
-				}()
+		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
+			s := newSmall(t, Options{Loops: loops, Virtual: []netip.Addr{local4, local6}}, 1, backend(t, loopback, echo))
+			port := freeEverywhere(t)
+			s.apply(s.bare("", port))
+			// A testProxy is configured anew when it replicates a new client, and after that its listeners
+			// start in any order.
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			in := dial(t, on(local4, port))
+			exchange(t, in, "in")
+			const each = 4
+			served := make(chan duplex, 2*each)
+			for range each {
+				for _, a := range []netip.Addr{local4, local6} {
+					c := dial(t, on(a, port))
+					go func() {
+						c.Write([]byte("x"))
+						if n, _ := c.Read(make([]byte, 1)); n == 1 {
+							served <- c
+						}
+					}()
+				}
 			}
-		}
-		restful(t)
-		in.Close()
-		count := [2]int{}
-		for i := range 2 * each {
-			var c duplex
-			select {
-			case c = <-served:
-			case <-time.After(5 * time.Second):
-				t.Fatalf("only %d were served, %v", i, count)
+			restful(t)
+			in.Close()
+			count := [2]int{}
+			for i := range 2 * each {
+				var c duplex
+				select {
+				case c = <-served:
+				case <-time.After(5 * time.Second):
+					t.Fatalf("only %d were served, %v", i, count)
+				}
+				if c.RemoteAddr().(*net.TCPAddr).IP.To4() != nil {
+					count[0]++
+				} else {
+					count[1]++
+				}
+				if d := count[0] - count[1]; d > loops || d < -loops { // each loop takes its own by turns
+					t.Errorf("%d and %d were served, want them by turns", count[0], count[1])
+				}
+				c.Close()
 			}
-			if c.RemoteAddr().(*net.TCPAddr).IP.To4() != nil {
-				count[0]++
-			} else {
-				count[1]++
-			}
-			if d := count[0] - count[1]; d > loops || d < -loops { // each loop takes its own by turns
-				t.Errorf("%d loops: %d and %d were served, want them by turns", loops, count[0], count[1])
-			}
-			c.Close()
-		}
+		})
 	}
 }
 
