@@ -42,7 +42,7 @@ race: ## the packages of the program in full, under the race detector (needs a C
 	CGO_ENABLED=1 .ci/with-programs $(RETRY) --packages "$$(go list ./... | grep -v '^pen/test/')" -- -race -timeout 20m -p 1 -parallel 4
 
 simulations: ## what skips under the race detector, in full: clusters in virtual time, a million clients
-	go test -p 1 -parallel 8 ./cluster ./state
+	go test -p 1 -parallel 8 ./cluster ./cluster/internal/transport ./state
 
 trials: ## the tests of whole programs in full, rerun as in race; the programs are those that are shipped
 	.ci/with-programs $(RETRY) --packages ./test/... -- -timeout 20m -p 1
