@@ -30,7 +30,7 @@ func TestNetFlows(t *testing.T) {
 }
 
 func TestNetFlowLeavesAServerThatIsAway(t *testing.T) {
-	s, at := newNetUDP(t, datagrams(t, loopback, called("a")), refusing(t))
+	s, at := newNetUDP(t, datagrams(t, loopback, called("a")), refusingUDP(t))
 	c := newCaller(t, at)
 	c.say("lost")
 	eventually(t, "the dead server is marked and the flow over", func() bool {

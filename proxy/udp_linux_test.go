@@ -107,6 +107,18 @@ func newUDP(t testing.TB, opts Options, conns int, servers ...string) *testProxy
 
 func (s *testProxy) call() caller { return newCaller(s.t, s.Address("")) }
 
+// refusingUDP returns an address that refuses datagrams, and which nobody else is given. Its socket
+// is connected, and so receives only from a peer that never sends.
+func refusingUDP(t testing.TB) string {
+	t.Helper()
+	c, err := net.Dial("udp", "127.0.0.1:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c.LocalAddr().String()
+}
+
 // mark marks server i as failed at that time.
 func (s *testProxy) mark(i int, at time.Time) {
 	s.t.Helper()
@@ -202,7 +214,7 @@ func TestRepliesLeaveFromWhereTheyWereAsked(t *testing.T) {
 // A closed port is a failed connect: the server is blacklisted, and the client's next
 // datagram goes to another one.
 func TestFlowLeavesAServerThatIsAway(t *testing.T) {
-	dead := refusing(t)
+	dead := refusingUDP(t)
 	s := newUDP(t, Options{}, 0, datagrams(t, loopback, called("a")), dead)
 	c := s.call()
 	c.say("lost")
@@ -334,7 +346,7 @@ func TestUDPStandsBy(t *testing.T) {
 }
 
 func TestUDPEmergencyAbuseAndNobody(t *testing.T) {
-	s := newUDP(t, Options{}, 0, refusing(t))
+	s := newUDP(t, Options{}, 0, refusingUDP(t))
 	special := func(i int, name string) { s.server(i, datagrams(t, loopback, called(name)), nil) }
 	special(state.Emergency, "emergency")
 	c := s.call()
