@@ -175,7 +175,7 @@ func (l *loop) peerOf(fd int32) netip.AddrPort {
 	return netip.AddrPortFrom(l.addr.peer())
 }
 
-// localOf returns the address that a client has connected to.
+// localOf returns the local address of a socket; for a client, the one that it has connected to.
 func (l *loop) localOf(fd int32) netip.AddrPort {
 	if getsockname(fd, &l.addr) != 0 {
 		return netip.AddrPort{}
