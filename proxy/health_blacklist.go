@@ -59,7 +59,6 @@ func (s *service) serverUp(v *server, now state.Time) {
 	if failedAt == 0 || !over && (v.clearableMark.Load() != failedAt || v.hasOperatorMark()) {
 		return
 	}
-	v.clearedAt.Store(int64(now)) // first, so that whoever finds the mark gone sees this
 	if !v.failedAt.CompareAndSwap(failedAt, 0) {
 		return
 	}

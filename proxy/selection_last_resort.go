@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"net/netip"
-	"time"
 
 	"pen/state"
 )
@@ -10,12 +9,6 @@ import (
 // maxLastResort is how many servers a client may try when all have failed.
 const maxLastResort = 2
 
-// justRecovered reports whether v, which is not skipped now, may still have been when a selection
-// passed it a moment ago. It need not have failed on this node: the mark may have been another's.
-func (v *server) justRecovered(now state.Time) bool {
-	const moment = state.Time(2 * retryInterval / time.Millisecond)
-	return now-max(v.latestFailure(), state.Time(v.clearedAt.Load())) <= moment
-}
 
 // lastResort picks a server for a client that has skipped all servers because they have failed:
 // trying costs nothing, and one may be back. It picks the client's affinity server, or else the one
@@ -37,8 +30,8 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 		switch v := slot.server; {
 		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
 		case !cfg.isSkipped(v, now):
-			if cfg.Stubborn || !v.justRecovered(now) {
-				return nil // it is full, or has been tried
+			if !s.missedRecovery(cfg, sel, client, now) {
+				return nil
 			}
 			return cfg.reserveSlot(sel, slot)
 		default:
@@ -57,6 +50,15 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 		best, failed = cfg.emergency, 1
 	}
 	return cfg.retryFailed(sel, best, failed, now)
+}
+
+// missedRecovery reports whether a selection that ended without a server, although one is not
+// skipped now, passed that server while it still was. Every other reason is ruled out: a limit, a
+// lack of ports, and a method that chooses none, as for weight 0. So it does not matter who or what
+// brought the server back, or when.
+func (s *service) missedRecovery(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) bool {
+	return !cfg.Stubborn && !sel.sawFull && sel.refusal != refusedPorts &&
+		s.pickServer(cfg, cfg.pickParamsFor(client, 0), now, false) != state.None
 }
 
 // retryFailed reserves a connection on a failed server, unless the client has already made as many

@@ -47,7 +47,6 @@ type server struct {
 	outUntil           atomic.Int64  // state.Time until which an operator has taken it out
 	wanted             atomic.Uint32 // the state.ServerState that an operator has set
 	clearableMark      atomic.Int64  // a mark that a success clears before it expires
-	clearedAt          atomic.Int64  // state.Time when a success last cleared its mark
 	confirmedFailure   atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
 
 	down    atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not
