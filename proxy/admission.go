@@ -64,7 +64,7 @@ func (s *service) refusesAllDown(client netip.Addr) bool {
 	if !s.refusing.Load() {
 		return false
 	}
-	return s.config.Load().passesClientACL(canonicalAddr(client), false)
+	return s.config.Load().passesClientACL(canonicalAddr(client))
 }
 
 // refusesEarly reports whether a client is certain to get no server (deniedByACL or
@@ -79,7 +79,7 @@ func (s *service) refusesEarly(client netip.Addr) (Cause, bool) {
 		}
 	}
 	if sel.refusal == refusedACL {
-		s.config.Load().passesClientACL(canonicalAddr(client), true) // to count the hit
+		s.config.Load().admitByClientACL(canonicalAddr(client)) // to count the hit
 	}
 	s.countRefusal(sel.refusal, client)
 	return sel.cause(), true

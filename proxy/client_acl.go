@@ -9,13 +9,15 @@ import (
 // A client that client_acl denies goes to the abuse server, or is refused if there is none. The
 // rules of a list are matched by package acl.
 
-// passesClientACL reports whether client_acl permits a client, given as a canonical address. If
-// countHit is set, the matching rule's counter is advanced.
-func (cfg *serviceConfig) passesClientACL(client netip.Addr, countHit bool) bool {
-	if countHit {
-		return cfg.acls.Admit(cfg.ClientACL, client)
-	}
+// passesClientACL reports whether client_acl permits a client, given as a canonical address.
+func (cfg *serviceConfig) passesClientACL(client netip.Addr) bool {
 	return cfg.acls.Permits(cfg.ClientACL, client)
+}
+
+// admitByClientACL is passesClientACL for a client that has arrived: it also counts a hit for the
+// deciding entry.
+func (cfg *serviceConfig) admitByClientACL(client netip.Addr) bool {
+	return cfg.acls.Admit(cfg.ClientACL, client)
 }
 
 // deny directs the selection to the abuse server, if there is one. It never falls back to the
@@ -30,5 +32,5 @@ func (sel *selection) deny(cfg *serviceConfig) {
 // deniedByACL reports whether client_acl denies the client and there is no abuse server to take it.
 func (s *service) deniedByACL(client netip.Addr) bool {
 	cfg := s.config.Load()
-	return cfg.abuse == nil && !cfg.passesClientACL(canonicalAddr(client), false)
+	return cfg.abuse == nil && !cfg.passesClientACL(canonicalAddr(client))
 }

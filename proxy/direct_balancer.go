@@ -122,7 +122,7 @@ func newDirectTable(cfg *serviceConfig, inputs []directServer) *DirectTable {
 // Server returns the index of the server for a client, state.Emergency or state.Abuse,
 // state.None if there is none, or Denied.
 func (d *DirectTable) Server(client netip.Addr, port uint16) int {
-	if !d.passesClientACL(client, false) {
+	if !d.passesClientACL(client) {
 		if d.abuse != nil && d.abuse.hasAddr() {
 			return state.Abuse
 		}

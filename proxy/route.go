@@ -71,7 +71,7 @@ func (f *frontend) dispatches() bool {
 // there is none. The client stays at f if no route matches, or if it is for the abuse server.
 func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend, ambiguous bool) {
 	r, cfg := f.router.Load(), f.config.Load()
-	if r == nil || !cfg.passesClientACL(canonicalAddr(client), false) {
+	if r == nil || !cfg.passesClientACL(canonicalAddr(client)) {
 		return f, false
 	}
 	name, ambiguous := r.table.Find(host, path)

@@ -85,7 +85,7 @@ func (s *service) newSelection(client netip.Addr, port uint16, known, slot int, 
 	cfg := s.config.Load()
 	sel := selection{remembered: int16(known), clientSlot: int32(slot)}
 	switch {
-	case !cfg.passesClientACL(client, commit):
+	case commit && !cfg.admitByClientACL(client), !commit && !cfg.passesClientACL(client):
 		sel.deny(cfg)
 	case cfg.RoundRobin:
 		sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
