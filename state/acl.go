@@ -39,7 +39,7 @@ func (l *ACL) Permits(a netip.Addr, country func(netip.Addr) string) bool {
 
 // Decide is Permits, with the place of the entry that decides; -1: none matches.
 func (l *ACL) Decide(a netip.Addr, country func(netip.Addr) string) (entry int, permit bool) {
-	if !a.IsValid() || len(l.Entries) == 0 {
+	if !a.IsValid() {
 		return -1, true
 	}
 	a = a.Unmap()
@@ -49,7 +49,12 @@ func (l *ACL) Decide(a netip.Addr, country func(netip.Addr) string) (entry int, 
 			return i, e.Permit
 		}
 	}
-	return -1, !l.Entries[len(l.Entries)-1].Permit
+	return -1, l.PermitsByDefault()
+}
+
+// PermitsByDefault reports whether the list lets in an address that no entry matches.
+func (l *ACL) PermitsByDefault() bool {
+	return len(l.Entries) == 0 || !l.Entries[len(l.Entries)-1].Permit
 }
 
 // Matches reports whether the entry is about the address a, which must be unmapped.

@@ -123,7 +123,7 @@ type maskTable struct {
 }
 
 func (l *list) compile(entries []state.ACLEntry) *list {
-	next := &list{tree: new(bart.Table[rule]), defaultPermit: true, hits: new(hits)}
+	next := &list{tree: new(bart.Table[rule]), defaultPermit: (&state.ACL{Entries: entries}).PermitsByDefault(), hits: new(hits)}
 	from := 0
 	if l != nil && startsWith(entries, l.entries) {
 		if len(l.entries) == len(entries) {
@@ -140,9 +140,6 @@ func (l *list) compile(entries []state.ACLEntry) *list {
 	for i, e := range entries[from:] {
 		// The tree may be in use through the older list, so it is not touched.
 		next.add(e, rule{int32(from + i), e.Permit}, from > 0)
-	}
-	if n := len(entries); n > 0 {
-		next.defaultPermit = !entries[n-1].Permit
 	}
 	return next
 }
