@@ -17,6 +17,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/internal/durable"
+	"pen/test/racedetector"
 )
 
 // lastStep kills a node between two steps that it does to its disk: what is there
@@ -168,7 +169,7 @@ func TestBootstrapDiesAtEveryStep(t *testing.T) {
 // TestBootstrapThatForgot: what an older version left of a node that died between the
 // term and the members, and was started again.
 func TestBootstrapThatForgot(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		for i := range c.nodes {
 			dir := filepath.Join(c.path(i), "cluster")

@@ -21,6 +21,7 @@ import (
 	"pen/cluster/internal/transport/memnet"
 	"pen/internal/standalone"
 	"pen/state"
+	"pen/test/racedetector"
 )
 
 func TestNextStep(t *testing.T) {
@@ -68,7 +69,7 @@ func TestNextStep(t *testing.T) {
 func TestNeverTwoClusters(t *testing.T) {
 	for seed := range int64(60) {
 		for _, n := range []int{2, 3, 5} {
-			inBubble(t, func(t *testing.T) { formThroughFaults(t, seed, n) })
+			racedetector.BubbleOrSkip(t, func(t *testing.T) { formThroughFaults(t, seed, n) })
 		}
 	}
 }
@@ -186,7 +187,7 @@ func (c *testCluster) withState(i, what int) {
 // TestStateArrivesLast: two nodes without a state are ready before the one that
 // has one. They wait for it.
 func TestStateArrivesLast(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		var log lockedBuffer
 		c.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
@@ -214,7 +215,7 @@ func TestStateArrivesLast(t *testing.T) {
 func TestStateComesTooLate(t *testing.T) {
 	for _, way := range []string{"without it", "with it"} {
 		t.Run(way, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			racedetector.BubbleOrSkip(t, func(t *testing.T) {
 				c := newTestCluster(t, 3)
 				c.withState(2, 7)
 				c.start(0)
@@ -280,7 +281,7 @@ func TestStateComesTooLate(t *testing.T) {
 // TestStateAfterCrash: the node that bootstraps dies between the beginning of the cluster and
 // the moment at which its state is the cluster's.
 func TestStateAfterCrash(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		c.withState(0, 7)
 		d, err := storage.OpenDir(filepath.Join(c.path(0), "cluster"))

@@ -3,12 +3,14 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"pen/test/racedetector"
 )
 
 // TestFollowersLearnOfCommitsAtOnce: a follower hears at once that its change was committed. Raft
 // alone would tell it after half of the heartbeat timeout, which is longer than Propose waits.
 func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.hb = 6 * time.Second
 		for i := range 3 {

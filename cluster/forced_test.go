@@ -17,6 +17,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/internal/durable"
 	"pen/state"
+	"pen/test/racedetector"
 )
 
 // forcedCommand is a change as it is kept.
@@ -99,7 +100,7 @@ func TestForcedChangesThatAreDamagedAreNamed(t *testing.T) {
 
 // The one that is left forces a change, stops, and comes back; then the other does.
 func TestForcedChangesHappenOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		var log lockedBuffer
 		c.log = slog.New(slog.NewTextHandler(&log, nil))

@@ -14,6 +14,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
+	"pen/test/racedetector"
 )
 
 // TestWipedVoter: of three nodes one was away when two changes were committed. The
@@ -21,7 +22,7 @@ import (
 // and the one that knows nothing are no majority of those three voters: they are
 // one voter and a stranger at the address of another.
 func TestWipedVoter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.form()
 		c.kill(2)

@@ -23,6 +23,7 @@ import (
 	"pen/cluster/internal/transport/memnet"
 	"pen/internal/standalone"
 	"pen/state"
+	"pen/test/racedetector"
 )
 
 // testCluster is nodes with real disks. In a bubble their network is in memory, else they
@@ -231,7 +232,7 @@ func (c *testCluster) members(most int) func() bool {
 // TestCluster is the life of three nodes: they form, take changes everywhere,
 // lose their leader, get it back, and lose a disk.
 func TestCluster(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		first := c.form()
 		fresh := 0
@@ -385,7 +386,7 @@ func (c *testCluster) allEligible(at int) {
 
 // TestTransfer transfers with a term of holding that lets go when it is told to.
 func TestTransfer(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		c.allEligible(h)
@@ -452,7 +453,7 @@ func TestTransfer(t *testing.T) {
 // What a node proposes before it transfers the address is known to the successor when
 // it leads, whichever node was asked.
 func TestProposalsBeforeATransferReachTheSuccessor(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		var said atomic.Int64
 		c.beforeTransfer = func(ctx context.Context, n *Node) {
@@ -508,7 +509,7 @@ func TestRelease(t *testing.T) {
 // TestJoinLate: two of three form; the third comes later. Then a single node's
 // state becomes a cluster's.
 func TestJoinLate(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		s, err := standalone.Open(c.path(1), slog.New(slog.DiscardHandler))
 		if err != nil {
@@ -539,7 +540,7 @@ func TestJoinLate(t *testing.T) {
 // TestWitness: it votes, and transfers the leadership at once. With the better
 // of the others gone and back, the address follows the priority if it is to.
 func TestWitness(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.peers[0].Witness, c.peers[2].Priority, c.preempt = true, 10, 300*ms
 		for i := range 3 {
@@ -573,7 +574,7 @@ func TestWitness(t *testing.T) {
 // TestNoQuorum: alone of three a node has no lease and takes no change, and says
 // so for certain in two seconds.
 func TestNoQuorum(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		c.kill((h + 1) % 3)

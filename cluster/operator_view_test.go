@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/test/racedetector"
 )
 
 // awaitLastMove waits until every living node shows a last move to that one, for that
@@ -42,7 +43,7 @@ func (c *testCluster) awaitLastMove(to int, reason string) {
 // TestReasons: each node shows why the leader changed last, how often it did and
 // since when the present one leads.
 func TestReasons(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		for i := range 3 {
 			c.start(i)
@@ -89,7 +90,7 @@ func TestReasons(t *testing.T) {
 // TestStop: who has released and stops is followed at once; a follower that stops
 // disturbs nobody.
 func TestStop(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		follower := (h + 1) % 3
@@ -140,7 +141,7 @@ func TestStop(t *testing.T) {
 
 // TestFacts: what the holder says of itself is in everybody's status.
 func TestFacts(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		since := time.Now().Add(-time.Minute)
@@ -176,7 +177,7 @@ func TestFactsOfStrangers(t *testing.T) {
 // TestOnePeer: a cluster of one node forms, leads and takes changes by itself,
 // also after a restart.
 func TestOnePeer(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		for round := range 2 {
 			start := time.Now()
@@ -206,7 +207,7 @@ func TestOnePeer(t *testing.T) {
 // TestCurrent: after a restart of everybody a node is current when it has its
 // log again, not before.
 func TestCurrent(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.form()
 		for i := range 3 {

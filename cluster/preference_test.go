@@ -7,6 +7,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
+	"pen/test/racedetector"
 )
 
 // TestPreemptConditions follows what a leader hears of a preferred node for
@@ -42,7 +43,7 @@ func TestPreemptConditions(t *testing.T) {
 		}(), 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			racedetector.BubbleOrSkip(t, func(t *testing.T) {
 				start := time.Now()
 				var h peerReport
 				var p election.TransferPolicy

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"pen/test/racedetector"
+
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
@@ -20,7 +22,7 @@ const ruleChanged = "raft's vote rule is another than the one on which the lease
 	"Before this version of raft is used: read the diff of its raft.go, mend the argument or the rules in lease.go, and run PEN_SIM=20 go test -run Sim ./cluster"
 
 func withVoter(t *testing.T, f func(v *voter)) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		v := &voter{t: t}
 		config := raft.DefaultConfig()
 		config.LocalID, config.Logger, config.NoLegacyTelemetry = "a", hclog.NewNullLogger(), true

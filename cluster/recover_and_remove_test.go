@@ -9,6 +9,7 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/test/racedetector"
 )
 
 // editMeta changes what a node that does not run has on its disk.
@@ -27,7 +28,7 @@ func (c *testCluster) editMeta(i int, change func(*storage.NodeMeta)) storage.No
 // to be and what it consists of. The next start goes on with it; who is of before
 // holds nothing, whatever majority it has.
 func TestRecoveryAfterCrash(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.form()
 		c.propose(0, 1)
@@ -87,7 +88,7 @@ func TestRecoveryAfterCrash(t *testing.T) {
 // TestRemovalHeardLate: a node was taken in again when it reads that it was removed, as
 // that had waited in its socket.
 func TestRemovalHeardLate(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		n := c.nodes[(h+1)%3]
@@ -103,7 +104,7 @@ func TestRemovalHeardLate(t *testing.T) {
 // TestListInPlace changes the list of nodes that run: priorities, a witness, one
 // less, one more; and takes one out by request.
 func TestListInPlace(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		term := c.nodes[h].Lease().Term

@@ -10,6 +10,7 @@ import (
 
 	"pen/cluster/internal/transport"
 	"pen/state"
+	"pen/test/racedetector"
 )
 
 func visitOf(i int) state.Command {
@@ -18,7 +19,7 @@ func visitOf(i int) state.Command {
 
 // TestUnsavedClientsAreTakenOnce: the latest word counts, for ten seconds, and clients only.
 func TestUnsavedClientsAreTakenOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		said := &testLog{}
 		u := unreplicatedClients{log: slog.New(slog.NewTextHandler(said, nil))}
 		bytes := func(c state.Command) []byte {

@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pen/test/racedetector"
 )
 
 // One node restarts at a time, and only while the others are ready, whoever leads by then.
 func TestRestartPermits(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		var all []*testNode
 		for i := range 3 {

@@ -15,6 +15,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
+	"pen/test/racedetector"
 )
 
 // gatewayPlace is the router's in the network of a simulated pair.
@@ -284,7 +285,7 @@ func (s *pairSim) holder() int {
 
 // pairOf runs two nodes in a bubble until the test has done.
 func pairOf(t *testing.T, seed int64, test func(t *testing.T, s *pairSim)) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		s := &pairSim{t: t, net: memnet.New(seed)}
 		var found raft.Configuration
 		for i := range s.nodes {

@@ -20,6 +20,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
+	"pen/test/racedetector"
 )
 
 const ms = time.Millisecond
@@ -174,7 +175,7 @@ func simulate(t *testing.T, seed int64, w weather) figures {
 		w.script = (*sim).play
 	}
 	s := &sim{t: t, w: w, net: memnet.New(seed)}
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		s.t = t
 		var found raft.Configuration
 		s.net.Slow = w.slow

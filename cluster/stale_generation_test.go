@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"pen/cluster/internal/storage"
+	"pen/test/racedetector"
 )
 
 // TestWipedOnceBeforeRecovery wipes two of three nodes and starts them before the
 // one that is left is recovered. They know the formation and were never members:
 // they take up the generation of the recovery without another wipe.
 func TestWipedOnceBeforeRecovery(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.form()
 		c.propose(0, 1)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/state"
+	"pen/test/racedetector"
 )
 
 func TestLevelDelayCounts(t *testing.T) {
@@ -43,7 +44,7 @@ func TestLevelDelayCounts(t *testing.T) {
 
 // A cluster that runs stays at its level, so that each node can go back, until somebody says otherwise.
 func TestLevelWaitsForTheOperator(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		a, b := c.start(0), c.start(1)
 		<-a.Joined()

@@ -17,6 +17,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/state"
+	"pen/test/racedetector"
 )
 
 func TestLevelThatAllKnow(t *testing.T) {
@@ -72,7 +73,7 @@ func (c *testCluster) proposeFirstSettings(n *testNode) {
 }
 
 func TestLevelRisesWhenAllAreThere(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		a, b := c.start(0), c.start(1)
 		<-a.Joined()
@@ -122,7 +123,7 @@ func TestLevelRisesWhenAllAreThere(t *testing.T) {
 }
 
 func TestQuery(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.answer = func(_ context.Context, what string) ([]byte, error) {
 			if what == "nonsense" {

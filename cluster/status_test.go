@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport"
+	"pen/test/racedetector"
 )
 
 // TestStatusDocument: what programs read has one style, whatever is added to it.
@@ -46,7 +47,7 @@ func TestStatusDocument(t *testing.T) {
 
 // TestHealthyIsQuiet: nodes that start, work, transfer and stop have nothing to
 // warn of, but for what raft says of elections and of peers that are not there.
-func TestHealthyIsQuiet(t *testing.T) { inBubble(t, healthyIsQuiet) }
+func TestHealthyIsQuiet(t *testing.T) { racedetector.BubbleOrSkip(t, healthyIsQuiet) }
 
 func healthyIsQuiet(t *testing.T) {
 	l := &testLog{}

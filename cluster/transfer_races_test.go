@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pen/test/racedetector"
 )
 
 // TestTransferAtAChange: who asks for a transfer while the leader changes need not
 // ask again.
 func TestTransferAtAChange(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		a, b := (h+1)%3, (h+2)%3
@@ -37,7 +39,7 @@ func TestTransferAtAChange(t *testing.T) {
 
 // TestTransferToTheDead: the successor died a moment ago.
 func TestTransferToTheDead(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		term := c.nodes[h].Lease().Term
@@ -56,7 +58,7 @@ func TestTransferToTheDead(t *testing.T) {
 // TestIneligibleLeader transfers the address at once, not when it is time to look
 // again.
 func TestIneligibleLeader(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.hb = 2 * time.Second
 		h := c.form()
@@ -120,7 +122,7 @@ func TestStatusOfTheKilled(t *testing.T) {
 
 // TestWordsOfPropose: what people read is no jargon.
 func TestWordsOfPropose(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		for _, c := range []struct {
 			err  *ProposeError
 			want string

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport/lan"
+	"pen/test/racedetector"
 )
 
 // TestGiveAway: a holder names who can do more. All show why, and know that the next such
 // move has to wait; who was worse is not asked before the others.
 func TestGiveAway(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		for i := range 3 {
 			c.start(i)
@@ -52,7 +53,7 @@ func TestGiveAway(t *testing.T) {
 
 // The last report of a node that has lost its power says for a while that it would do better.
 func TestImpairedLeaderDoesNotWaitForASilentNode(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c, network := newTestCluster(t, 3), lan.New()
 		c.lan = network
 		for i := range 3 {

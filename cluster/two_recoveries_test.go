@@ -6,12 +6,13 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/test/racedetector"
 )
 
 // TestTwoRecoveries recovers two nodes that do not hear each other. They have the
 // same count of generations and logs that differ: they must not become one.
 func TestTwoRecoveries(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.form()
 		for i := range 3 {

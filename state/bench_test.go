@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"pen/test/racedetector"
 )
 
 const million = 1_000_000
@@ -135,9 +137,6 @@ func BenchmarkRestore(b *testing.B) {
 	}
 }
 
-// raced reports whether the race detector is on.
-var raced bool
-
 func heap() uint64 {
 	runtime.GC()
 	runtime.GC()
@@ -149,7 +148,7 @@ func heap() uint64 {
 // TestMemoryOfAMillionClients asserts what a client costs, the index included,
 // also while a snapshot is held and everything has changed since.
 func TestMemoryOfAMillionClients(t *testing.T) {
-	if testing.Short() || raced {
+	if testing.Short() || racedetector.Enabled {
 		t.Skip("a million clients take a while")
 	}
 	before := heap()

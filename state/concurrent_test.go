@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"pen/test/racedetector"
 )
 
 // serverOf ties a client to its server, so that a reader who mixes two records
@@ -29,7 +31,7 @@ func TestLookupsBesideApply(t *testing.T) {
 	}})
 	regular := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}) }
 	commands := 300
-	if testing.Short() || raced {
+	if testing.Short() || racedetector.Enabled {
 		commands = 100
 	}
 	batch := func(n int) Command {

@@ -16,6 +16,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport/lan"
+	"pen/test/racedetector"
 )
 
 // testGossip is a node with a Mux and gossip over it.
@@ -158,7 +159,7 @@ func TestMembersMeet(t *testing.T) {
 
 // Whoever is listed and gone is called for ever.
 func TestMembersMeetAgain(t *testing.T) {
-	gossipInBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		net := lan.New()
 		nodes := startGossips(t, nodeConfig(1, net), nodeConfig(2, net), nodeConfig(3, net))
 		all := func(want ...string) {
@@ -190,7 +191,7 @@ func TestMembersMeetAgain(t *testing.T) {
 }
 
 func TestMemberComesBack(t *testing.T) {
-	gossipInBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		net := lan.New()
 		nodes := startGossips(t, nodeConfig(1, net), nodeConfig(2, net))
 		a, b := nodes[0], nodes[1]
@@ -245,7 +246,7 @@ func TestClustersNeverMeet(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			gossipInBubble(t, func(t *testing.T) {
+			racedetector.BubbleOrSkip(t, func(t *testing.T) {
 				net := lan.New()
 				configs := []MuxConfig{nodeConfig(1, net), nodeConfig(2, net), nodeConfig(3, net), nodeConfig(4, net)}
 				for i := range configs {
@@ -277,7 +278,7 @@ func TestClustersNeverMeet(t *testing.T) {
 // The key is changed on one node after the other, first beside the old one, then alone, and all
 // see each other at each step.
 func TestNodesMeetWhileTheKeyIsChanged(t *testing.T) {
-	gossipInBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		net := lan.New()
 		configs := []MuxConfig{nodeConfig(1, net), nodeConfig(2, net), nodeConfig(3, net)}
 		var peers []netip.AddrPort
@@ -462,7 +463,7 @@ func TestCopyInGossipIsReported(t *testing.T) {
 // A hundred joins and leaves, with new addresses, wiped disks and copies among
 // them, leave the list right.
 func TestChurn(t *testing.T) {
-	gossipInBubble(t, func(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		net := lan.New()
 		nodes := startGossips(t, nodeConfig(1, net), nodeConfig(2, net), nodeConfig(3, net))
 		a, peers := nodes[0], nodes[0].g.peers
