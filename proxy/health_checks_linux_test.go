@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
@@ -221,7 +222,8 @@ func TestNobodyMeetsAStandbyForThePrimary(t *testing.T) {
 
 // ordinaryPort is an address with a port that the system gives to nobody, as those of servers are.
 func ordinaryPort(t testing.TB) string {
-	for port := 20000; port < 21000; port++ {
+	for range 1000 {
+		port := 20000 + rand.N(10000) // at random, or two processes would both find the first one free
 		if l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
 			defer l.Close()
 			return l.Addr().String()
