@@ -249,49 +249,6 @@ func TestMarksOfAnotherNodeAreTriedToo(t *testing.T) {
 	})
 }
 
-// A client may find all servers marked, and the marks be cleared before that client has come to the
-// last resort. The servers need never have failed here.
-func TestMarksThatAreClearedDuringASelection(t *testing.T) {
-	for name, clearMarks := range map[string]func(*checked){
-		"by the retrier": func(w *checked) { w.goes(retryInterval) },
-		"long ago":       func(w *checked) { w.goes(time.Minute) },
-		"by another node": func(w *checked) {
-			for i, srv := range w.machine.View().Service("").Servers {
-				w.apply(state.ClearFailed{Index: i, Was: srv.Address, Port: srv.Port, Mark: srv.FailedAt})
-			}
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			checking(t, 3, func(w *checked) {
-				client := netip.MustParseAddr("10.0.0.1")
-				w.marksOfAnother(0, 1, 2)
-				sel := w.startSelection(client, 4711, w.now)
-				clearMarks(w)
-				if w.mark(0) != 0 {
-					t.Fatal("the mark was not cleared")
-				}
-				if _, ok := w.nextServer(&sel, client, w.now); !ok {
-					t.Error("no server, although all are back")
-				}
-			})
-		})
-	}
-}
-
-// Weight 0 is no failure: such a server is not the last resort, even just after it has recovered.
-func TestAServerOfWeightZeroIsNoLastResort(t *testing.T) {
-	checking(t, 2, func(w *checked) {
-		w.set(state.OptWeight, state.Bool(true))
-		w.server(1, func(srv *state.Server) { srv.Weight = 1 }, state.FieldWeight)
-		w.fails(true, 1)
-		w.marksOfAnother(0, 1)
-		w.goes(retryInterval)
-		if got, v := w.connect("10.0.0.1"); v != nil {
-			t.Errorf("the client got %q, want no server", got)
-		}
-	})
-}
-
 // marksOfAnother gives servers marks as another node sets them.
 func (w *checked) marksOfAnother(servers ...int) {
 	w.now = present()

@@ -87,10 +87,7 @@ func (s *service) nextServerOrWait(sel *selection, client netip.Addr, now state.
 
 // nextRegularServer is nextServer without the emergency server and without lastResort.
 func (s *service) nextRegularServer(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) (target, bool) {
-	hangFilter := noHangFilter
-	if sel.tries == 0 {
-		hangFilter = s.hangFilterFor(cfg, client, now)
-	}
+	hangFilter := s.hangFilterAt(cfg, sel, client, now)
 	for sel.advance(cfg) && sel.index >= 0 {
 		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {
 			return s.attempt(cfg, sel, slot.server, now), true

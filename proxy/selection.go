@@ -124,10 +124,7 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 	if sel.idler && s.queue.length.Load() > 0 {
 		return target{}, false
 	}
-	hangFilter := noHangFilter
-	if sel.tries == 0 && sel.stage != exhausted { // after a failed connect, any remaining server will do
-		hangFilter = s.hangFilterFor(cfg, client, now)
-	}
+	hangFilter := s.hangFilterAt(cfg, sel, client, now)
 	for sel.advance(cfg) {
 		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {
 			return s.attempt(cfg, sel, slot.server, now), true

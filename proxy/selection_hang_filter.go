@@ -136,3 +136,12 @@ func (cfg *serviceConfig) isAvailable(slot *serverSlot, client netip.Addr, now s
 	return slot.usable && !cfg.isSkipped(slot.server, now) && cfg.acls.Permits(slot.acl, client) &&
 		(slot.soft == 0 || slot.server.conns.Load() < int64(slot.soft))
 }
+
+// hangFilterAt is hangFilterFor at the present point of a selection: after a failed connect, any
+// remaining server will do.
+func (s *service) hangFilterAt(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) hangFilter {
+	if sel.tries > 0 {
+		return noHangFilter
+	}
+	return s.hangFilterFor(cfg, client, now)
+}

@@ -9,7 +9,6 @@ import (
 // maxLastResort is how many servers a client may try when all have failed.
 const maxLastResort = 2
 
-
 // lastResort picks a server for a client that has skipped all servers because they have failed:
 // trying costs nothing, and one may be back. It picks the client's affinity server, or else the one
 // whose failure is oldest, and reserves a connection on it. Such attempts may use only half of
@@ -19,7 +18,7 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 	case sel.idler, sel.refusal == refusedACL, sel.refusal == refusedAllDown, cfg.Blacklist <= 0, sel.tries >= maxLastResort, cfg.Stubborn && sel.tries > 0, cfg.noneWeighted(),
 		s.pending.Load() >= int64(max(1, cfg.PendingMax/2)):
 		return nil
-	case sel.refusal == refusedAbuse:
+	case sel.index == state.Abuse:
 		return cfg.retryFailed(sel, cfg.abuse, 1, now)
 	}
 	var own, best *serverSlot
@@ -30,10 +29,7 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 		switch v := slot.server; {
 		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
 		case !cfg.isSkipped(v, now):
-			if !s.missedRecovery(cfg, sel, client, now) {
-				return nil
-			}
-			return cfg.reserveSlot(sel, slot)
+			return s.reserveRecovered(cfg, sel, client, now) // not all have failed
 		default:
 			if failed++; best == nil || v.latestFailure() < best.server.latestFailure() {
 				best = slot
@@ -52,13 +48,24 @@ func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Ad
 	return cfg.retryFailed(sel, best, failed, now)
 }
 
-// missedRecovery reports whether a selection that ended without a server, although one is not
-// skipped now, passed that server while it still was. Every other reason is ruled out: a limit, a
-// lack of ports, and a method that chooses none, as for weight 0. So it does not matter who or what
-// brought the server back, or when.
-func (s *service) missedRecovery(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) bool {
-	return !cfg.Stubborn && !sel.sawFull && sel.refusal != refusedPorts &&
-		s.pickServer(cfg, cfg.pickParamsFor(client, 0), now, false) != state.None
+// reserveRecovered reserves a connection on a server that has come back since the selection passed
+// it, or returns nil. It asks again every server that is not skipped now, so it does not matter who
+// brought one back, or when; those that were passed for another reason, such as a limit, still
+// decline.
+func (s *service) reserveRecovered(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) *serverSlot {
+	if cfg.Stubborn || sel.refusal == refusedPorts {
+		return nil
+	}
+	method, hangFilter := cfg.pickParamsFor(client, 0), s.hangFilterAt(cfg, sel, client, now)
+	for i := range cfg.slots {
+		slot, trial := &cfg.slots[i], *sel
+		trial.index = int16(i)
+		if !method.Excludes(slot.weight) && !cfg.isSkipped(slot.server, now) && cfg.tryReserve(slot, &trial, client, now, hangFilter) {
+			*sel = trial
+			return slot
+		}
+	}
+	return nil
 }
 
 // retryFailed reserves a connection on a failed server, unless the client has already made as many
@@ -68,12 +75,6 @@ func (cfg *serviceConfig) retryFailed(sel *selection, slot *serverSlot, failed i
 		return nil
 	}
 	slot.server.clearableMark.Store(slot.server.failedAt.Load())
-	return cfg.reserveSlot(sel, slot)
-}
-
-// reserveSlot makes the slot's server the candidate and reserves a connection on it. It returns nil
-// if the server is full.
-func (cfg *serviceConfig) reserveSlot(sel *selection, slot *serverSlot) *serverSlot {
 	if sel.index = int16(slot.server.index); !cfg.tryReserveFor(slot, sel) {
 		return nil
 	}

@@ -69,6 +69,11 @@ type Params struct {
 	Turn         uint64     // number of earlier choices; used only while Starting
 }
 
+// Excludes reports whether Pick never chooses a server of that weight.
+func (q *Params) Excludes(weight int) bool {
+	return weight == 0 && (q.Method == Weight || q.Method == Hash && !q.EqualWeights)
+}
+
 // Pick chooses among n candidates and returns an index, or state.None if none is available. It does
 // not check connection limits or the servers' access lists. It depends only on its arguments.
 func Pick(q Params, n int, at func(int) Server) int {

@@ -123,6 +123,20 @@ func TestFirstChoice(t *testing.T) {
 	}
 }
 
+func TestExcludesAgreesWithPick(t *testing.T) {
+	for method := RoundRobin; method <= Prio; method++ {
+		for _, equal := range []bool{false, true} {
+			for weight := range 2 {
+				q := Params{Method: method, EqualWeights: equal}
+				got := Pick(q, 1, func(int) Server { return Server{Usable: true, Weight: weight} })
+				if q.Excludes(weight) != (got == state.None) {
+					t.Errorf("%+v, weight %d: Excludes is %v, Pick chose %d", q, weight, q.Excludes(weight), got)
+				}
+			}
+		}
+	}
+}
+
 func TestRoundRobinGoesOnAfterTheListGetsShorter(t *testing.T) {
 	if got := pickFrom(Params{Method: RoundRobin, Last: 7}, up(3)); got != 2 {
 		t.Errorf("got %d, want 2: 8 modulo 3", got)
