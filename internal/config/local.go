@@ -84,6 +84,5 @@ type VIP struct {
 // Defaults of the cluster settings.
 const (
 	DefaultClusterPort = 7950
-	DefaultHeartbeat   = 200 * time.Millisecond
 	DefaultClusterDir  = "/var/lib/pen" // data_dir
 )

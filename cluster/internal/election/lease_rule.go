@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Lease is the right to hold the address.
+// Lease is the right to hold the address. When it is not renewed, package holder releases the
+// address.
 type Lease struct {
 	// Valid means that no other node can have a lease before Until.
 	Valid bool `json:"valid"`

@@ -4,7 +4,6 @@
 package certs
 
 import (
-	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -62,7 +61,7 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, fallback *tls.Certi
 // fall back to plain text.
 func NewRejecting(log *slog.Logger, sv *state.Service, keys *Tickets) *Store {
 	t := &Store{service: sv.Name, log: log, set: sv.TLS, keys: keys}
-	t.Config = &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: t.configForClient}
+	t.Config = &tls.Config{MinVersion: minVersion, GetConfigForClient: t.configForClient}
 	return t
 }
 
@@ -94,44 +93,6 @@ func (t *Store) Certificate(settings *state.TLS) *tls.Certificate {
 	c := t.main.loaded.Load().config.Certificates[0]
 	c.Certificate, c.OCSPStaple = slices.Clip(c.Certificate), nil
 	return &c
-}
-
-// newLoadedCert makes a certificate ready for use. name is its file name in ssl_sni_path, or empty
-// for the default certificate.
-func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
-	suites, _ := cipherList(t.set.Ciphers) // validated by New
-	cfg := &tls.Config{
-		Certificates: []tls.Certificate{b.certificate},
-		MinVersion:   tls.VersionTLS12,
-		CipherSuites: suites,
-		ClientCAs:    b.authorities,
-	}
-	switch t.set.Versions {
-	case state.TLSNot12:
-		cfg.MinVersion = tls.VersionTLS13
-	case state.TLSNot13:
-		cfg.MaxVersion = tls.VersionTLS12
-	}
-	switch t.set.Client {
-	case state.ClientCertificateRequest:
-		cfg.ClientAuth = tls.VerifyClientCertIfGiven
-	case state.ClientCertificateRequired:
-		cfg.ClientAuth = tls.RequireAndVerifyClientCert
-	}
-	// A ticket is valid only for the service, server name and client CAs that it was issued under.
-	scope := sha256.Sum256(fmt.Appendf(nil, "pen ticket %q %q %d %x", t.service, name, t.set.Client, b.trust))
-	cfg.WrapSession = func(cs tls.ConnectionState, ss *tls.SessionState) ([]byte, error) {
-		ss.Extra = append(ss.Extra, scope[:])
-		return cfg.EncryptTicket(cs, ss)
-	}
-	cfg.UnwrapSession = func(identity []byte, cs tls.ConnectionState) (*tls.SessionState, error) {
-		ss, err := cfg.DecryptTicket(identity, cs)
-		if err != nil || ss == nil || !slices.ContainsFunc(ss.Extra, func(b []byte) bool { return string(b) == string(scope[:]) }) {
-			return nil, err
-		}
-		return ss, nil
-	}
-	return &loadedCert{config: cfg, leaf: b.certificate.Certificate[0]}
 }
 
 // Check returns an error if this machine cannot serve TLS with a service's settings, for example
