@@ -27,9 +27,7 @@ func (n *raftNode) leaderLoop(ctx context.Context) {
 			if !imported && n.bootstrap.standaloneState != nil && n.store.Meta.Load().ImportPending {
 				imported = n.importStandaloneState(ctx)
 			}
-			if n.replica.fsm.bytes.Load() > 32<<20 {
-				_ = n.core.await(ctx, n.core.raft.Snapshot()) // raft logs a failure; the next round retries
-			}
+			n.compactIfLarge(ctx)
 			if n.applyTransferPolicy(ctx) {
 				again = max(2*n.HeartbeatTimeout()/election.HeartbeatsPerTimeout, 40*time.Millisecond)
 			}

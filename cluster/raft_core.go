@@ -106,9 +106,9 @@ func newRaftCore(ctx context.Context, c coreConfig) (*raftCore, error) {
 	rc.BatchApplyCh = true
 	rc.ShutdownOnRemove = false
 	rc.MaxAppendEntries = 64
-	rc.TrailingLogs = 512
-	rc.SnapshotThreshold = 2048
-	rc.SnapshotInterval = 30 * time.Second
+	rc.TrailingLogs = trailingEntries
+	rc.SnapshotThreshold = snapshotEntries
+	rc.SnapshotInterval = snapshotInterval
 	rc.NoLegacyTelemetry = true
 	rc.Logger = logger
 	k.trans = election.NewTransport(e, c.streams, c.self, logger)

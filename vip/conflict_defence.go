@@ -7,7 +7,8 @@ import (
 )
 
 // defenceInterval is the minimum time between two defensive announcements: two machines that both
-// consider themselves the holder must not flood the network.
+// consider themselves the holder must not flood the network. Which of two nodes gives way is
+// decided in package cluster.
 const defenceInterval = time.Second
 
 // A defence schedules announcements in response to another machine's claim on an address: one at

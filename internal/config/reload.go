@@ -27,33 +27,6 @@ func applyIfChanged[T comparable](now *T, before, want T) {
 	}
 }
 
-// NeedsRestart lists the start-only keywords whose values differ in want, apart from those of
-// Membership.
-func (l *Local) NeedsRestart(want *Local) (words []string) {
-	for _, d := range []struct {
-		word string
-		same bool
-	}{
-		{"control", l.Control == want.Control},
-		{"metrics", l.Metrics == want.Metrics},
-		{"web", l.Web == want.Web},
-		{"web_certificate", l.WebCert == want.WebCert},
-		{"control_tokens", l.Tokens == want.Tokens},
-		{"user", l.User == want.User},
-		{"chroot", l.Chroot == want.Chroot},
-		{"pid_file", l.PidFile == want.PidFile},
-		{"data_dir", l.DataDir == want.DataDir},
-		{"foreground", l.Foreground == want.Foreground},
-		{"allow_exit", l.AllowExit == want.AllowExit},
-		{"notify_servers", l.NotifyServers == want.NotifyServers},
-	} {
-		if !d.same {
-			words = append(words, d.word)
-		}
-	}
-	return words
-}
-
 // LocalDifferences is Differences for the settings of a process, as far as they can
 // change while it runs.
 func LocalDifferences(first, second *Local) []Difference {

@@ -92,7 +92,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	notes = slices.Concat(notes, more, stay, overruled)
 	if words = append(d.local.Load().NeedsRestart(&plan.Local), words...); len(words) > 0 {
 		notes = append(notes, strings.Join(words, ", ")+": as before until pen is started again")
-		notes = slices.Concat(notes, whyRestart(words), nextStartErrors(&plan.Local, words))
+		notes = slices.Concat(notes, config.WhyRestart(words), nextStartErrors(&plan.Local, words))
 		d.log.Warn("the file has changed what counts only at the start", "words", words)
 	}
 	return notes, nil

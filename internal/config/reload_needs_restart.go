@@ -1,0 +1,54 @@
+package config
+
+// NeedsRestart lists the start-only keywords whose values differ in want, apart from those of
+// Membership.
+func (l *Local) NeedsRestart(want *Local) (words []string) {
+	for _, d := range []struct {
+		word string
+		same bool
+	}{
+		{"control", l.Control == want.Control},
+		{"metrics", l.Metrics == want.Metrics},
+		{"web", l.Web == want.Web},
+		{"web_certificate", l.WebCert == want.WebCert},
+		{"control_tokens", l.Tokens == want.Tokens},
+		{"user", l.User == want.User},
+		{"chroot", l.Chroot == want.Chroot},
+		{"pid_file", l.PidFile == want.PidFile},
+		{"data_dir", l.DataDir == want.DataDir},
+		{"foreground", l.Foreground == want.Foreground},
+		{"allow_exit", l.AllowExit == want.AllowExit},
+		{"notify_servers", l.NotifyServers == want.NotifyServers},
+	} {
+		if !d.same {
+			words = append(words, d.word)
+		}
+	}
+	return words
+}
+
+// WhyRestart explains for each keyword why a reload can not change it. Ports, addresses, peers and
+// timing usually can be changed, and get their own note when that fails.
+func WhyRestart(words []string) (notes []string) {
+	for _, word := range words {
+		why := ""
+		switch word {
+		case "user", "chroot":
+			why = "a process gives up its rights once"
+		case "pid_file", "foreground":
+			why = "whoever has started pen goes by it"
+		case "data_dir":
+			why = "the state is in use where it is"
+		case "allow_exit", "notify", "notify_servers":
+			why = "only who starts pen decides what may end it, and whom it tells"
+		case "cluster", "cluster_key", "self":
+			why = "the other nodes know this one by it"
+		case "quorum_loss", "gateway":
+			why = "who holds the address without a quorum must be decided by one rule"
+		default:
+			continue
+		}
+		notes = append(notes, word+": "+why)
+	}
+	return notes
+}
