@@ -184,13 +184,16 @@ func TestSettingsOtherThanTheAddressKeepTheServer(t *testing.T) {
 	}
 }
 
-func TestAListThatGetsShorterUnderATrialEndsIt(t *testing.T) {
+func TestAListThatGetsShorterDuringASelection(t *testing.T) {
 	w := newWorld(t, 3)
 	addr := netip.MustParseAddr("10.0.0.1")
 	sel := w.startSelection(addr, 1, w.now)
+	if sel.index == 0 {
+		t.Fatal("the first choice is the server that stays")
+	}
 	w.apply(state.RemoveServer{Index: 2}, state.RemoveServer{Index: 1})
-	if tg, ok := w.nextServer(&sel, addr, w.now); ok {
-		t.Errorf("got %v, which is gone", tg.server)
+	if tg, ok := w.nextServer(&sel, addr, w.now); !ok || tg.server.index != 0 {
+		t.Errorf("got %v, want the server that is left", tg.server)
 	}
 }
 
