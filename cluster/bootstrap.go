@@ -17,7 +17,7 @@ import (
 )
 
 // The nodes bootstrap a cluster without an operator. A listed node that belongs to no cluster yet
-// queries the others. If one of them belongs to a cluster, the node joins it, see join.go.
+// queries the others. If one of them belongs to a cluster, the node joins it, see bootstrap_join.go.
 // Otherwise, once a majority of the list answers, the first of them in list order becomes the
 // proposer and collects promises. A node gives one promise at a time, persists it first, and
 // withdraws it only when the proposer aborts or no longer holds the promise itself. With the

@@ -14,7 +14,7 @@ import (
 //  2. Its raft starts without members, and waits. joinWaitLoop logs what for.
 //  3. The leader receives its report and finds it in the leader's own peer list. It adds the node
 //     as a learner, which gets the log but has no vote, and promotes it to voter when it has
-//     caught up. That side is in membership.go.
+//     caught up. That side is in membership_changes.go.
 
 // join records in the metadata that this node belongs to the peer's cluster.
 func (f *bootstrap) join(target *bootstrapPeer) error {
