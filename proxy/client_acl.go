@@ -7,7 +7,8 @@ import (
 )
 
 // A client that client_acl denies goes to the abuse server, or is refused if there is none. The
-// rules of a list are matched by package acl.
+// rules of a list are matched by package acl. A refused client is closed like any that gets no
+// server, or sooner, see refuse_early.go.
 
 // passesClientACL reports whether client_acl permits a client, given as a canonical address.
 func (cfg *serviceConfig) passesClientACL(client netip.Addr) bool {

@@ -6,7 +6,7 @@ import (
 	"pen/state"
 )
 
-// connectTimeout is how long a connect may take.
+// connectTimeout is how long a connect may take. loop_timeouts_linux.go and net_dial.go enforce it.
 func connectTimeout(settings *state.Settings) time.Duration {
 	return time.Duration(max(settings.Timeout, 1)) * time.Second
 }

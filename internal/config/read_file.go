@@ -247,7 +247,7 @@ func (f *fileParser) checkCR(line string) bool {
 		return false
 	}
 	for part := range strings.SplitSeq(rest, "\r") {
-		if hidden := withoutComment(fields(part, " \t")); len(hidden) > 0 {
+		if hidden := fileWords(part); len(hidden) > 0 {
 			f.addWarning(len(start)+1, fmt.Sprintf("%s: %q is part of the comment", what, strings.TrimSpace(part)), want, "")
 			break
 		}

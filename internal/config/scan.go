@@ -46,6 +46,18 @@ func fields(line, blanks string) []field {
 	return all
 }
 
+// fileWords splits a line of a file into words, up to a comment. There are no quotes.
+func fileWords(line string) []field { return withoutComment(fields(line, " \t")) }
+
+func withoutComment(words []field) []field {
+	for i, w := range words {
+		if w.text[0] == '#' {
+			return words[:i]
+		}
+	}
+	return words
+}
+
 // atoi behaves like C's: it parses leading digits and returns 0 for garbage. On overflow it clamps
 // to 64 bits, then truncates to 32, as on current machines.
 func atoi(s string) int {

@@ -54,7 +54,7 @@ func (r *parser) addError(e *Error) {
 
 // line reads one line: nothing, a comment, or one statement.
 func (r *parser) line(text string) {
-	words := withoutComment(fields(text, " \t"))
+	words := fileWords(text)
 	if len(words) == 0 {
 		return
 	}
@@ -76,15 +76,6 @@ func (r *parser) line(text string) {
 // and word processors.
 func isInvisible(r rune) bool {
 	return r >= 0x80 && r != utf8.RuneError && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
-}
-
-func withoutComment(words []field) []field {
-	for i, w := range words {
-		if w.text[0] == '#' {
-			return words[:i]
-		}
-	}
-	return words
 }
 
 // statement parses words as one statement. The result is valid only if no error was recorded.

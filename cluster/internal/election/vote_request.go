@@ -1,6 +1,10 @@
 package election
 
-import "time"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
 
 // await blocks until remaining, which is called with mu held, returns no more time to wait. It
 // calls remaining again when that time has passed or voteRuleChanged fires. It returns false if
@@ -64,4 +68,52 @@ func (e *Elector) onVoteRefused() {
 func (e *Elector) signalVoteRule() {
 	e.voteRuleChanged.Send()
 	e.WakeLoop()
+}
+
+// handleVote delays a vote or pre-vote request until this node may vote, and checks again before
+// sending the reply: a heartbeat may have been acknowledged in between.
+func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
+	term, index := candidateLogEntry(rpc.Command)
+	if !t.elector.awaitFallbackEnd(term, index, t.stopped) || !t.elector.awaitVoteAllowed(t.stopped) {
+		rpc.Respond(nil, errVoteTooEarly)
+		return
+	}
+	t.elector.votesInRaft.Add(1)
+	defer t.elector.votesInRaft.Add(-1)
+	answer := make(chan raft.RPCResponse, 1)
+	if !t.deliver(raft.RPC{Command: rpc.Command, RespChan: answer}) {
+		rpc.Respond(nil, raft.ErrTransportShutdown)
+		return
+	}
+	select {
+	case a := <-answer:
+		switch v := a.Response.(type) {
+		case *raft.RequestPreVoteResponse:
+			v.Granted = v.Granted && t.elector.confirmPreVote(candidate)
+		case *raft.RequestVoteResponse:
+			if !v.Granted {
+				t.elector.onVoteRefused()
+			} else if !t.elector.confirmVote() {
+				a = raft.RPCResponse{Error: errVoteTooEarly}
+			}
+		}
+		if a.Response == nil && a.Error == nil {
+			a.Error = errVoteTooEarly
+		}
+		rpc.Respond(a.Response, a.Error)
+	case <-t.stopped:
+		rpc.Respond(nil, raft.ErrTransportShutdown)
+	}
+}
+
+// candidateLogEntry returns the candidate's last log term and index from a vote or pre-vote
+// request.
+func candidateLogEntry(command any) (term, index uint64) {
+	switch q := command.(type) {
+	case *raft.RequestVoteRequest:
+		return q.LastLogTerm, q.LastLogIndex
+	case *raft.RequestPreVoteRequest:
+		return q.LastLogTerm, q.LastLogIndex
+	}
+	return 0, 0
 }

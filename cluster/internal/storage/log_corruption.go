@@ -27,6 +27,8 @@ const (
 	walCommit = 3
 )
 
+var errLogDamaged = errors.New("it is damaged: remove the cluster directory, and this node joins as a new one")
+
 func segmentName(s types.SegmentInfo) string { return walsegment.FileName(s) }
 
 // checkLog verifies every checksum of the log. raft-wal verifies only the last one, so an entry

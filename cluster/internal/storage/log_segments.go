@@ -77,8 +77,6 @@ func exists(path string) bool {
 	return err == nil
 }
 
-var errLogDamaged = errors.New("it is damaged: remove the cluster directory, and this node joins as a new one")
-
 func parseLogState(b []byte) (l logState, err error) {
 	head, body, _ := bytes.Cut(b, []byte("\n"))
 	if !bytes.Equal(head, fmt.Appendf(nil, "%s%08x", logMetaMagic, crc32.Checksum(body, durable.Castagnoli))) {

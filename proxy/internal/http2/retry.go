@@ -8,6 +8,26 @@ import (
 	"sync/atomic"
 )
 
+// Which requests are sent again: GET and HEAD without a body, up to maxSends times; a gRPC call
+// that the server has not begun to process, see allowReplay; any other only if none of it was sent.
+
+const maxSends = 4 // of a request whose connections close without an answer
+
+// limitSends returns the hook that runs before each attempt of a request. Package http retries
+// until a new connection fails, so a request that crashes a server's worker would be sent on every
+// idle connection.
+func (u *Upstream) limitSends(giveUp func()) func(string) {
+	tries := 0
+	return func(string) {
+		if tries++; tries > 1 {
+			u.web.CloseIdleConnections()
+		}
+		if tries > maxSends {
+			giveUp()
+		}
+	}
+}
+
 // staleRetrier is the transport for a request that package http would not retry. It skips a
 // keep-alive connection that the server has closed unnoticed. This is detected before any byte is
 // written, so the request is still sent at most once.

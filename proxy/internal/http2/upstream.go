@@ -19,7 +19,6 @@ const (
 	// serverIdleTime is below the common keep-alive timeout of five seconds: a request that races
 	// with the server's close cannot always be retried.
 	serverIdleTime = 4 * time.Second
-	maxSends       = 4                     // of a request whose connections close without an answer
 	flushTime      = 50 * time.Millisecond // how long part of a slow response may stay buffered
 )
 
@@ -136,21 +135,6 @@ func (w interimWriter) WriteHeader(status int) {
 }
 
 func (w interimWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-// limitSends returns the hook that runs before each attempt of a request. Package http retries
-// until a new connection fails, so a request that crashes a server's worker would be sent on every
-// idle connection.
-func (u *Upstream) limitSends(giveUp func()) func(string) {
-	tries := 0
-	return func(string) {
-		if tries++; tries > 1 {
-			u.web.CloseIdleConnections()
-		}
-		if tries > maxSends {
-			giveUp()
-		}
-	}
-}
 
 // isGRPC reports whether a request is a call of gRPC. One of gRPC-Web is not: that works over HTTP/1.1.
 func isGRPC(r *http.Request) bool {
