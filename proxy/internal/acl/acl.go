@@ -101,7 +101,7 @@ type list struct {
 	maskTables    []maskTable      // entries whose masks are no prefixes
 	countries     map[Country]rule // entries about countries
 	firstCountry  int32            // place of the first of those
-	defaultPermit bool             // the answer when nothing matches
+	defaultPermit bool             // when nothing matches: the opposite of the last entry
 	hits          *hits            // shared with the lists that this one extends
 }
 

@@ -28,7 +28,8 @@ type stream interface {
 	CloseWrite() error
 }
 
-// admit starts to serve a connection, or closes it.
+// admit starts to serve a connection, or closes it. The daemon says which addresses may connect
+// (control_acl), and package commands what a client may then do.
 func (s *Server) admit(ctx context.Context, c stream) {
 	from := peerOf(c)
 	if from.Addr.IsValid() && !s.allow(from.Addr.Addr()) {
