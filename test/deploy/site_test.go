@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -192,21 +193,46 @@ func (s *site) holder(among ...*machine) *machine {
 	return holder
 }
 
-// holds reports whether this machine says of itself that it holds the address.
-func (m *machine) holds() bool {
-	var seen struct {
-		Members []struct{ Self, Holding bool }
-	}
+// member is a line of `cluster json`.
+type member struct {
+	Addr, Role              string
+	Self, Holding, Eligible bool
+}
+
+// members is what this machine says of all nodes; nil if it does not answer.
+func (m *machine) members() []member {
+	var seen struct{ Members []member }
 	text, err := m.ask("cluster", "json")
 	if err != nil || json.Unmarshal([]byte(text), &seen) != nil {
-		return false
+		return nil
 	}
-	for _, one := range seen.Members {
-		if one.Self {
-			return one.Holding
+	return seen.Members
+}
+
+// holds reports whether this machine says of itself that it holds the address.
+func (m *machine) holds() bool {
+	return slices.ContainsFunc(m.members(), func(one member) bool { return one.Self && one.Holding })
+}
+
+// isAtRest reports whether all machines name the same holder, and know that all but witnesses are
+// eligible. Before that the address may still move by itself, and a transfer is refused.
+func (s *site) isAtRest() bool {
+	var holders []string
+	for _, m := range s.nodes {
+		before := len(holders)
+		for _, one := range m.members() {
+			if !one.Eligible && one.Role != "witness" {
+				return false
+			}
+			if one.Holding {
+				holders = append(holders, one.Addr)
+			}
+		}
+		if len(holders) != before+1 {
+			return false
 		}
 	}
-	return false
+	return len(slices.Compact(holders)) == 1
 }
 
 // others are all machines but one.
