@@ -375,9 +375,11 @@ func TestHTTPSlowHeads(t *testing.T) {
 		c := s.dial()
 		io.WriteString(c, "GET / HTTP/1.1\r\nHost: a\r\n")
 		slow = append(slow, c)
-		eventually(t, "taken in, after the others", func() bool { return s.Stats("").Used == i+1 })
+		if i == 0 { // of clients that come within a tick of the loops' clocks, none is the oldest
+			eventually(t, "the first counts as slow", func() bool { return s.frontend("").readingHead.count() == 1 })
+		}
 	}
-	// Two may take their time at once; the oldest goes after a second.
+	// Two may take their time at once; the oldest goes.
 	cut(t, "the first", slow[0])
 	s.faulty(http1.FaultTooManySlow, 1)
 	for _, c := range slow[1:] {
