@@ -175,10 +175,11 @@ func (l *loop) relayReplies(c *conn) {
 	p, fl := l.packetBuffers(), l.flows.at(c.index)
 	n, err := fl.receive(p, c.half[serverSide].fd)
 	if err != 0 {
-		if serverUnreachable(err) {
+		if !serverUnreachable(err) {
+			err = drainErrorQueue(c.half[serverSide].fd)
+		}
+		if err != 0 {
 			l.flowFailed(c, err)
-		} else {
-			drainErrorQueue(c.half[serverSide].fd)
 		}
 		return
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"encoding/binary"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -151,11 +152,23 @@ func enableICMPErrors(fd int32, family int) {
 	}
 }
 
-// drainErrorQueue empties a socket's error queue; epoll keeps reporting the socket until then.
-func drainErrorQueue(fd int32) {
+// drainErrorQueue empties a socket's error queue; epoll keeps reporting the socket until then. It
+// returns an error in it that says that the server is unreachable, or 0. A read need not have seen
+// that one: the kernel queues an error and wakes epoll before it sets the socket's pending error,
+// and emptying the queue clears that again.
+func drainErrorQueue(fd int32) (unreachable errno) {
 	var none [1]byte
-	for err := errno(0); err == 0; {
-		_, err = retrySyscall(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(&none)), 1, unix.MSG_ERRQUEUE|unix.MSG_DONTWAIT, 0, 0)
+	var control [128]byte // struct sock_extended_err, which begins with the errno, and an address
+	for {
+		_, n, _, _, err := unix.Recvmsg(int(fd), none[:], control[:], unix.MSG_ERRQUEUE|unix.MSG_DONTWAIT)
+		if err != nil {
+			return unreachable
+		}
+		if n >= unix.CmsgLen(4) {
+			if queued := errno(binary.NativeEndian.Uint32(control[unix.CmsgLen(0):])); serverUnreachable(queued) {
+				unreachable = queued
+			}
+		}
 	}
 }
 

@@ -134,3 +134,30 @@ func TestFlowOutlivesADatagramThatIsTooLong(t *testing.T) {
 		})
 	}
 }
+
+// A loop may wake between the kernel's queueing of an error and its making it the pending one.
+func TestErrorQueueTellsWhatAReadHasMissed(t *testing.T) {
+	if !inOwnNetwork(t) {
+		return
+	}
+	for family, at := range map[int]string{unix.AF_INET: "127.0.0.1:0", unix.AF_INET6: "[::1]:0"} {
+		for tooLong, want := range map[bool]errno{false: unix.EHOSTUNREACH, true: 0} {
+			fd, err := unix.Socket(family, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer unix.Close(fd)
+			enableICMPErrors(int32(fd), family)
+			if err := unix.Sendto(fd, []byte("x"), 0, socketAddress(netip.MustParseAddrPort(unreachable(t, at, tooLong)))); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "the pending error is taken", func() bool {
+				pending, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
+				return pending != 0
+			})
+			if got := drainErrorQueue(int32(fd)); got != want {
+				t.Errorf("%s, too long %v: got %d, want %d", at, tooLong, got, want)
+			}
+		}
+	}
+}
