@@ -124,7 +124,10 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 	if sel.idler && s.queue.length.Load() > 0 {
 		return target{}, false
 	}
-	hangFilter := s.hangFilterAt(cfg, sel, client, now)
+	hangFilter := noHangFilter
+	if sel.stage != exhausted { // the filter may scan all servers, and refused clients come in floods
+		hangFilter = s.hangFilterAt(cfg, sel, client, now)
+	}
 	for sel.advance(cfg) {
 		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {
 			return s.attempt(cfg, sel, slot.server, now), true
