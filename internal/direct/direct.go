@@ -79,7 +79,7 @@ type Counters struct {
 // ServerCounters are those of one server.
 type ServerCounters struct {
 	Packets, Bytes uint64
-	Reachable      bool
+	Reachable      bool // as the choice in force has it
 }
 
 // Totals are counted for all services together.

@@ -143,7 +143,7 @@ func (f *frameHandler) selectServer(rt *routeTable, k *packet, packets bool, now
 	}
 	i := NoServer
 	if c := r.choice.Load(); c != nil {
-		i = (*c).Server(k.src, k.sport)
+		i = c.Server(k.src, k.sport)
 	}
 	switch {
 	case i == Denied:

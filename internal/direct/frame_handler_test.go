@@ -94,8 +94,12 @@ func TestFramesAreSentOn(t *testing.T) {
 		t.Errorf("%d packets for nobody, want 1", n)
 	}
 	w.want("an answer is not sent on", arpFromMAC, "")
-	if w.kicks != 1 || !w.web.reachable(1) || w.web.reachable(0) {
-		t.Errorf("%d kicks, reachable %v %v", w.kicks, w.web.reachable(0), w.web.reachable(1))
+	if got := w.web.counters().Servers; w.kicks != 1 || got[1].Reachable {
+		t.Errorf("%d kicks, and before the next choice %+v", w.kicks, got)
+	}
+	w.web.updateChoice()
+	if got := w.web.counters().Servers; got[0].Reachable || !got[1].Reachable {
+		t.Errorf("after the next choice %+v", got)
 	}
 	w.want("unchanged but for the MACs", synToVIP, synToServer)
 	w.want("a server that has not answered", synFrom2, "")

@@ -31,10 +31,16 @@ type route struct {
 type service struct {
 	config  Service
 	servers []server
-	choice  atomic.Pointer[Choice] // nil: not made yet
+	choice  atomic.Pointer[choice] // nil: not made yet
 	*serviceCounters
 
 	nextChoice time.Time // when the choice has to be made again; zero: never. Owned by Run
+}
+
+// choice is a Choice with what it was made from.
+type choice struct {
+	Choice
+	reachable []bool // by index of the server
 }
 
 type serviceCounters struct{ packets, bytes, denied, noServer, icmpErrors atomic.Uint64 }
@@ -69,9 +75,12 @@ func newService(c Service, before *service, neighbours *neighbours) *service {
 
 // updateChoice makes the choice anew.
 func (s *service) updateChoice() {
-	choice, again := s.config.Choose(s.reachable)
-	s.choice.Store(&choice)
-	s.nextChoice = again
+	c := &choice{reachable: make([]bool, len(s.servers))}
+	for i := range s.servers {
+		c.reachable[i] = s.servers[i].reachable()
+	}
+	c.Choice, s.nextChoice = s.config.Choose(c.reaches)
+	s.choice.Store(c)
 }
 
 // choiceExpired reports whether what the choice depended on has changed by now.
@@ -79,12 +88,17 @@ func (s *service) choiceExpired(now time.Time) bool {
 	return !s.nextChoice.IsZero() && !now.Before(s.nextChoice)
 }
 
-// reachable reports whether server i is where frames can be sent to.
-func (s *service) reachable(i int) bool {
-	if i < 0 || i >= len(s.servers) || s.servers[i].neighbour == nil {
+// reaches reports whether server i was reachable when the choice was made.
+func (c *choice) reaches(i int) bool {
+	return c != nil && i >= 0 && i < len(c.reachable) && c.reachable[i]
+}
+
+// reachable reports whether the server's MAC is known.
+func (v *server) reachable() bool {
+	if v.neighbour == nil {
 		return false
 	}
-	_, ok := s.servers[i].neighbour.mac()
+	_, ok := v.neighbour.mac()
 	return ok
 }
 
@@ -92,9 +106,10 @@ func (s *service) counters() Counters {
 	c := Counters{
 		Packets: s.packets.Load(), Bytes: s.bytes.Load(), Denied: s.denied.Load(), NoServer: s.noServer.Load(), ICMPErrors: s.icmpErrors.Load(),
 	}
+	inForce := s.choice.Load()
 	for i := range s.servers {
 		v := &s.servers[i]
-		c.Servers = append(c.Servers, ServerCounters{Packets: v.packets.Load(), Bytes: v.bytes.Load(), Reachable: s.reachable(i)})
+		c.Servers = append(c.Servers, ServerCounters{Packets: v.packets.Load(), Bytes: v.bytes.Load(), Reachable: inForce.reaches(i)})
 	}
 	return c
 }
