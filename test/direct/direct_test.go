@@ -134,66 +134,11 @@ func TestDirectServerReturn(t *testing.T) {
 	}
 
 	t.Run("changes", func(t *testing.T) { s.t = t; n.changes(t, had) })
-	t.Run("frames", func(t *testing.T) { s.t = t; n.strange(t) })
 	t.Run("refused", func(t *testing.T) { s.t = t; n.refused(t) })
 	s.t = t
 	n.process.Signal(unix.SIGTERM)
 	if status, ended := n.process.Wait(rig.Patience); !ended || status != 0 {
 		t.Errorf("ended %v with status %d after SIGTERM, want 0", ended, status)
-	}
-}
-
-// TestADirectServiceComesBack takes the only one of an interface away, and reads the
-// file again.
-// A server that answers ARP may still be ill.
-func TestHealthChecksOfADirectService(t *testing.T) {
-	t.Parallel()
-	s := newSegment(t, "p")
-	look := rig.WriteFile(t, s.dir, "look", fmt.Sprintf("#!/bin/sh\n[ \"$2 $3 $4\" = '1 10.9.0.22 %d' ]\n", port))
-	if err := os.Chmod(look, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	n := s.pen("p", "dsr_if eth0", fmt.Sprintf("listen %s:%d", address4, port), "server 0 address 10.9.0.21", "server 1 address 10.9.0.22", "health exec "+look)
-	n.reaches(2)
-	if !rig.Eventually(rig.Patience, func() bool {
-		for _, name := range s.spread() {
-			if name != "s2" {
-				return false
-			}
-		}
-		return true
-	}) {
-		t.Errorf("clients are served by %v\n%s", s.spread(), n.ask("servers"))
-	}
-}
-
-func TestADirectServiceComesBack(t *testing.T) {
-	t.Parallel()
-	s := newSegment(t, "p")
-	n := s.pen("p", "listen 127.0.0.1:7070", "server 0 address 127.0.0.1 port 1",
-		"service d", "dsr_if eth0", fmt.Sprintf("listen %s:%d", address4, port), "server 0 address 10.9.0.21")
-	served := func() bool { return s.whose(client4(0)) == "s1" }
-	if !rig.Eventually(rig.Patience, served) {
-		t.Fatalf("not served: %s", n.process.Stderr())
-	}
-	if out := n.ask("no service d"); out != "" {
-		t.Errorf("no service d: %q", out)
-	}
-	unanswered := func() bool {
-		c, err := s.dialWithin(time.Second, client4(0), fmt.Sprintf("%s:%d", address4, port))
-		if err == nil {
-			c.Close()
-		}
-		return err != nil
-	}
-	if !rig.Eventually(rig.Patience, unanswered) { // the forwarder follows a moment later
-		t.Error("served without a service")
-	}
-	if out := n.ask("reload"); !strings.HasPrefix(out, "+ service d\n") {
-		t.Errorf("reload: %q", out)
-	}
-	if !rig.Eventually(rig.Patience, served) {
-		t.Errorf("not served any more: %s", n.process.Stderr())
 	}
 }
 
@@ -237,33 +182,6 @@ func (n *node) changes(t *testing.T, had [clients]string) {
 	}
 }
 
-// strange frames are left alone: those for another machine, and those of another network.
-func (n *node) strange(t *testing.T) {
-	n.in("p", "ip", "link", "set", "eth0", "promisc", "on")
-	const syn = "\x45\x00\x00\x28\x00\x07\x00\x00\x40\x06\x66\x49\x0a\x09\x00\x65\x0a\x09\x00\x0a\x0f\xa0\x1f\x90\x00\x00\x03\xe8\x00\x00\x00\x00\x50\x02\xfa\xf0\x00\x00\x00\x00"
-	const pen, nobody, client = "\x02\x00\x00\x00\x00\x04", "\x02\x00\x00\x00\x00\xff", "\x02\x00\x00\x00\x00\x01"
-	before := n.counter("direct_packets")
-	rig.Eventually(rig.Patience, func() bool { // the last packets of the clients before
-		time.Sleep(300 * time.Millisecond)
-		last := before
-		before = n.counter("direct_packets")
-		return before == last
-	})
-	n.frames(
-		[]byte(nobody+client+"\x08\x00"+syn),
-		[]byte(pen+client+"\x81\x00\x00\x07\x08\x00"+syn),
-		[]byte("\xff\xff\xff\xff\xff\xff"+client+"\x08\x00"+syn),
-		[]byte(pen+client+"\x08\x00"+syn),
-	)
-	if !rig.Eventually(rig.Patience, func() bool { return n.counter("direct_packets") > before }) {
-		t.Fatal("a frame for this machine was not sent on")
-	}
-	// It was sent last, and its checksum is wrong, so that nobody answers it.
-	if got := n.counter("direct_packets") - before; got != 1 {
-		t.Errorf("%d frames sent on, want 1", got)
-	}
-}
-
 // refused is what can not be, with the reason.
 func (n *node) refused(t *testing.T) {
 	for _, c := range []struct{ words, want string }{
@@ -278,6 +196,88 @@ func (n *node) refused(t *testing.T) {
 		if !strings.Contains(out, "error: ") || !strings.Contains(out, c.want) {
 			t.Errorf("%s: %q, want an error with %q", c.words, out, c.want)
 		}
+	}
+}
+
+// A server that answers ARP may still be ill.
+func TestHealthChecksOfADirectService(t *testing.T) {
+	t.Parallel()
+	s := newSegment(t, "p")
+	look := rig.WriteFile(t, s.dir, "look", fmt.Sprintf("#!/bin/sh\n[ \"$2 $3 $4\" = '1 10.9.0.22 %d' ]\n", port))
+	if err := os.Chmod(look, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	n := s.pen("p", "dsr_if eth0", fmt.Sprintf("listen %s:%d", address4, port), "server 0 address 10.9.0.21", "server 1 address 10.9.0.22", "health exec "+look)
+	n.reaches(2)
+	if !rig.Eventually(rig.Patience, func() bool {
+		for _, name := range s.spread() {
+			if name != "s2" {
+				return false
+			}
+		}
+		return true
+	}) {
+		t.Errorf("clients are served by %v\n%s", s.spread(), n.ask("servers"))
+	}
+}
+
+// The only direct service of an interface is taken away, and the file is read again.
+func TestADirectServiceComesBack(t *testing.T) {
+	t.Parallel()
+	s := newSegment(t, "p")
+	n := s.pen("p", "listen 127.0.0.1:7070", "server 0 address 127.0.0.1 port 1",
+		"service d", "dsr_if eth0", fmt.Sprintf("listen %s:%d", address4, port), "server 0 address 10.9.0.21")
+	served := func() bool { return s.whose(client4(0)) == "s1" }
+	if !rig.Eventually(rig.Patience, served) {
+		t.Fatalf("not served: %s", n.process.Stderr())
+	}
+	if out := n.ask("no service d"); out != "" {
+		t.Errorf("no service d: %q", out)
+	}
+	unanswered := func() bool {
+		c, err := s.dialWithin(time.Second, client4(0), fmt.Sprintf("%s:%d", address4, port))
+		if err == nil {
+			c.Close()
+		}
+		return err != nil
+	}
+	if !rig.Eventually(rig.Patience, unanswered) { // the forwarder follows a moment later
+		t.Error("served without a service")
+	}
+	if out := n.ask("reload"); !strings.HasPrefix(out, "+ service d\n") {
+		t.Errorf("reload: %q", out)
+	}
+	if !rig.Eventually(rig.Patience, served) {
+		t.Errorf("not served any more: %s", n.process.Stderr())
+	}
+}
+
+// Frames for another machine, for all, and of another VLAN are left alone. The segment has
+// had no client, whose retransmissions would be counted too.
+func TestFramesForOthersAreNotForwarded(t *testing.T) {
+	t.Parallel()
+	s := newSegment(t, "p")
+	n := s.pen("p", alone...)
+	n.reaches(2)
+	s.in("p", "ip", "link", "set", "eth0", "promisc", "on")
+	// The checksum of TCP is wrong, so that nobody answers.
+	const syn = "\x45\x00\x00\x28\x00\x07\x00\x00\x40\x06\x66\x49\x0a\x09\x00\x65\x0a\x09\x00\x0a\x0f\xa0\x1f\x90\x00\x00\x03\xe8\x00\x00\x00\x00\x50\x02\xfa\xf0\x00\x00\x00\x00"
+	const pen, nobody, client = "\x02\x00\x00\x00\x00\x04", "\x02\x00\x00\x00\x00\xff", "\x02\x00\x00\x00\x00\x01"
+	s.frames(
+		[]byte(nobody+client+"\x08\x00"+syn),
+		[]byte(pen+client+"\x81\x00\x00\x07\x08\x00"+syn),
+		[]byte("\xff\xff\xff\xff\xff\xff"+client+"\x08\x00"+syn),
+		[]byte(pen+client+"\x08\x00"+syn),
+	)
+	if !rig.Eventually(rig.Patience, func() bool { return n.counter("direct_packets") > 0 }) {
+		t.Fatal("a frame for this machine was not sent on")
+	}
+	// A datagram for another service comes after them all.
+	if got := s.datagram(client4(0), 1); !strings.HasSuffix(got, " "+client4(0)+" 1") {
+		t.Fatalf("a datagram was answered by %q", got)
+	}
+	if got := n.counter("direct_packets"); got != 1 {
+		t.Errorf("%d frames sent on, want 1", got)
 	}
 }
 
