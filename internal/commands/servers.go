@@ -16,7 +16,7 @@ import (
 )
 
 // servers answers `servers` with a line for each server. It skips empty slots, which only keep the
-// numbers of the others stable.
+// numbers of the others stable. On a terminal penctl makes a table of it (cmd/penctl/table.go).
 func (h *Handler) servers(_ context.Context, r request) error {
 	lines := h.serverLines(r.service)
 	for i := range r.service.Servers {
