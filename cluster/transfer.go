@@ -61,8 +61,8 @@ func (n *Node) TransferBeforeExit(ctx context.Context) error {
 	return n.Transfer(ctx, "")
 }
 
-// transferLeadership is Transfer on the leader. to is an id or empty; why is an optional reason.
-func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error {
+// transferLeadership is Transfer on the leader. If h names no successor, it picks the best one.
+func (n *raftNode) transferLeadership(ctx context.Context, h handover) (err error) {
 	if !n.transfers.active.CompareAndSwap(false, true) {
 		return errors.New("another transfer is under way")
 	}
@@ -70,18 +70,17 @@ func (n *raftNode) transferLeadership(ctx context.Context, to, why string) error
 	if n.core.raft.State() != raft.Leader {
 		return errNotLeading
 	}
-	if to == n.core.id {
+	if h.to == n.core.id {
 		return nil
 	}
-	to, err := n.chooseSuccessor(to)
-	if err != nil {
+	if h.to, err = n.chooseSuccessor(h.to); err != nil {
 		return err
 	}
 	if n.cfg.BeforeTransfer != nil {
 		n.cfg.BeforeTransfer(ctx)
 	}
-	if err := n.handOver(ctx, handover{to: to, why: why}); err != nil {
-		return explainTransferError(err, n.core.peers.connected(to))
+	if err := n.handOver(ctx, h); err != nil {
+		return explainTransferError(err, n.core.peers.connected(h.to))
 	}
 	return nil
 }
@@ -92,6 +91,8 @@ func explainTransferError(err error, connected bool) error {
 	switch {
 	case errors.Is(err, errNotLeading):
 		return errNotLeading
+	case errors.Is(err, errCalledOff):
+		return err
 	case !connected:
 		return errors.New("it does not answer: its process or its network is gone")
 	case errors.Is(err, context.DeadlineExceeded):
@@ -117,7 +118,7 @@ func (n *Node) TransferTo(ctx context.Context, to ident.ID, why string) error {
 		return fmt.Errorf("transfer: %w", errNotMember)
 	}
 	term := r.core.raft.CurrentTerm()
-	if err := r.transferLeadership(ctx, to.String(), transport.ReasonText(why)); err != nil {
+	if err := r.transferLeadership(ctx, handover{to: to.String(), why: transport.ReasonText(why)}); err != nil {
 		return fmt.Errorf("transfer to %s: %w", n.label(to.String()), err)
 	}
 	r.recordCapacityMove(term)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -47,11 +48,17 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	if to == "" {
 		return true
 	}
-	if gain && serves {
+	h := handover{to: to, why: why}
+	if !serves {
+		h.needless = n.recovered(s, to)
+	} else if gain {
 		n.recordCapacityMove(n.core.raft.CurrentTerm())
 	}
 	n.log.Info("transferring the address", "reason", why, "member", n.label(to))
-	switch err := n.transferLeadership(ctx, to, why); {
+	switch err := n.transferLeadership(ctx, h); {
+	case errors.Is(err, errCalledOff):
+		n.log.Info("transfer of the address called off: its reason is gone", "reason", why)
+		return true
 	case err != nil && !n.Lease().Valid:
 		return true // the lease has ended, so this node holds nothing
 	case err != nil:
@@ -67,6 +74,17 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	p.ClearFailures()
 	p.NotBefore = time.Now().Add(n.HeartbeatTimeout() / 2)
 	return true
+}
+
+// recovered returns a function that reports whether this leader has become as good a holder as the
+// successor, which it was not by the criteria before. It may then have taken the addresses, and a
+// transfer would cut its first connections.
+func (n *raftNode) recovered(before election.TransferCriteria, successor string) func() bool {
+	c, _ := n.capacityOf(successor)
+	return func() bool {
+		now, _ := n.transferCriteria()
+		return before.Prefers(c) && !now.Prefers(c)
+	}
 }
 
 // transferCriteria returns this leader's side of the comparison with a successor, and why it can

@@ -18,7 +18,12 @@ type handover struct {
 	why string // the reason to display; may be empty
 	// raftBlocked means that the local raft waits for its disk, and can take no part.
 	raftBlocked bool
+	// needless is asked last before the lease ends, and may call the transfer off; it may be nil.
+	needless func() bool
 }
+
+// errCalledOff means that a transfer had become needless. The lease stands.
+var errCalledOff = errors.New("the transfer was called off")
 
 // handOver carries out any transfer: the successor gets the whole log, this node's lease ends, and
 // only then are the others told to elect the successor.
@@ -35,6 +40,9 @@ func (n *raftNode) handOver(ctx context.Context, h handover) error {
 		if err := n.syncSuccessorLog(ctx, h.to, w.Term); err != nil {
 			return err
 		}
+	}
+	if h.needless != nil && h.needless() {
+		return errCalledOff
 	}
 	switch err := n.endLease(ctx, w); {
 	case err != nil && h.raftBlocked:

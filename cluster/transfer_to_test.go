@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -73,5 +75,33 @@ func TestImpairedLeaderDoesNotWaitForASilentNode(t *testing.T) {
 			t.Fatal("the other node is not even waited for")
 		}
 		await(t, "the leader may hold the address", c.hb*3/2, func() bool { return !leader.HasBetterHolder() })
+	})
+}
+
+// A founder learns the settings at about the same time as the others, and then takes the addresses.
+func TestTransferIsCalledOffWhenTheLeaderBecomesEligible(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		var begun atomic.Int32
+		c.beforeTransfer = func(_ context.Context, n *Node) {
+			begun.Add(1)
+			n.SetEligible(true, "")
+		}
+		for i := range 3 {
+			c.start(i)
+		}
+		at := c.holder()
+		await(t, "three members", 10*time.Second, c.members(3))
+		c.allEligible(at)
+		leader, before := c.nodes[at], begun.Load()
+		term := leader.Lease().Term
+		leader.SetEligible(false, "it does not know the settings yet")
+		time.Sleep(time.Second)
+		if got := begun.Load() - before; got != 1 {
+			t.Errorf("%d transfers were begun, want 1", got)
+		}
+		if l := leader.Lease(); !l.Valid || l.Term != term {
+			t.Errorf("the lease is %+v, want one of term %d", l, term)
+		}
 	})
 }

@@ -58,7 +58,10 @@ func TestRollingRestart(t *testing.T) {
 func TestRestartOfAll(t *testing.T) {
 	s := begin(t)
 	for _, n := range s.Nodes {
-		if text := s.Pen(n).Log(); strings.Contains(text, `transferring the address reason="it does not know the settings yet"`) {
+		// It may pass the leadership on while another node is quicker, but not once it holds.
+		text := s.Pen(n).Log()
+		untilTransfer, _, transferred := strings.Cut(text, `reason="transfer: it does not know the settings yet"`)
+		if transferred && strings.Contains(text, "transferring the address") && strings.Contains(untilTransfer, "taking the addresses") {
 			t.Errorf("%s founded the cluster and gave the address away for nothing:\n%s", n.Name, text)
 		}
 	}
