@@ -50,7 +50,7 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	}
 	h := handover{to: to, why: why}
 	if !serves {
-		h.needless = n.recovered(s, to)
+		h.needless = func() bool { return n.hasRecovered(s.Own, to) }
 	} else if gain {
 		n.recordCapacityMove(n.core.raft.CurrentTerm())
 	}
@@ -76,15 +76,13 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	return true
 }
 
-// recovered returns a function that reports whether this leader has become as good a holder as the
-// successor, which it was not by the criteria before. It may then have taken the addresses, and a
-// transfer would cut its first connections.
-func (n *raftNode) recovered(before election.TransferCriteria, successor string) func() bool {
+// hasRecovered reports whether this leader can hold more than before, and no longer prefers the
+// successor. It may then have taken the addresses, and a transfer would cut its first connections.
+// Only capacity counts: a slow disk looks healthy after each write, such as the transfer's barrier.
+func (n *raftNode) hasRecovered(before election.Capacity, successor string) bool {
+	now, _ := n.transferCriteria()
 	c, _ := n.capacityOf(successor)
-	return func() bool {
-		now, _ := n.transferCriteria()
-		return before.Prefers(c) && !now.Prefers(c)
-	}
+	return now.Own.Compare(before) > 0 && !now.Prefers(c)
 }
 
 // transferCriteria returns this leader's side of the comparison with a successor, and why it can
@@ -96,6 +94,9 @@ func (n *raftNode) transferCriteria() (s election.TransferCriteria, why string) 
 	switch disk := n.DiskFault(); {
 	case n.View().Drained(n.core.id):
 		s.MustMove, why = true, "drained"
+		if !own.holder.Holding {
+			s.Own = election.Capacity{} // it takes none, so any other node is better
+		}
 	case disk != nil:
 		s.MustMove, why = true, disk.Error()
 	case own.impaired != "":

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -103,5 +104,26 @@ func TestTransferIsCalledOffWhenTheLeaderBecomesEligible(t *testing.T) {
 		if l := leader.Lease(); !l.Valid || l.Term != term {
 			t.Errorf("the lease is %+v, want one of term %d", l, term)
 		}
+	})
+}
+
+// A drained node takes no addresses, however many it could hold.
+func TestDrainedLeaderYieldsToANodeThatHoldsFewer(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		for i := range 3 {
+			c.start(i)
+		}
+		at := c.holder()
+		await(t, "three members", 10*time.Second, c.members(3))
+		c.allEligible(at)
+		leader, other := c.nodes[at], c.nodes[(at+1)%3]
+		other.SetCapacity(Capacity{Addresses: 1}, "1 of 2 addresses: no carrier")
+		c.nodes[(at+2)%3].SetEligible(false, "no carrier")
+		time.Sleep(time.Second)
+		if err := leader.Drain(t.Context(), "ann", fmt.Sprint("lb", at)); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the node that can hold one address leads", 5*time.Second, func() bool { return other.Lease().Valid })
 	})
 }

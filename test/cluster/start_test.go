@@ -60,8 +60,8 @@ func TestRestartOfAll(t *testing.T) {
 	for _, n := range s.Nodes {
 		// It may pass the leadership on while another node is quicker, but not once it holds.
 		text := s.Pen(n).Log()
-		untilTransfer, _, transferred := strings.Cut(text, `reason="transfer: it does not know the settings yet"`)
-		if transferred && strings.Contains(text, "transferring the address") && strings.Contains(untilTransfer, "taking the addresses") {
+		_, after, _ := strings.Cut(text, `transferring the address reason="it does not know the settings yet"`)
+		if strings.Contains(after, "the addresses are not held any more") && !strings.Contains(after, "called off") {
 			t.Errorf("%s founded the cluster and gave the address away for nothing:\n%s", n.Name, text)
 		}
 	}
