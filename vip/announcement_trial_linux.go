@@ -19,7 +19,7 @@ func TryAnnouncing(addresses []Address) (all []Announced, err error) {
 		return nil, err
 	}
 	for i, l := range links {
-		s, err := openLinkSocket(l, own[i].Is4(), own[i].Is6(), func(string, []byte, time.Duration) {})
+		s, err := openLinkSocket(l, own[i].Is4(), own[i].Is6(), func(string, []byte, time.Time) {})
 		if err != nil {
 			return all, fmt.Errorf("announce on %s: %w", l.Name, err)
 		}
@@ -69,7 +69,7 @@ func CountAnnouncements(addresses []Address) (*AnnouncementCounter, error) {
 // maxHeard bounds the number of addresses counted: any machine can announce any address.
 const maxHeard = 1024
 
-func (a *AnnouncementCounter) hear(_ string, frame []byte, _ time.Duration) {
+func (a *AnnouncementCounter) hear(_ string, frame []byte, _ time.Time) {
 	m, ok := neigh.Parse(frame)
 	if !ok || !m.Claims() || m.Sender.Is4() && m.Sender != m.Target || m.Sender.Is6() && !m.Reply {
 		return

@@ -8,8 +8,7 @@ import (
 )
 
 // onClaim handles every address claim seen on a segment, most of which are not about our addresses.
-// age is how long the frame waited in the socket.
-func (v *VIP) onClaim(on string, addr netip.Addr, mac net.HardwareAddr, age time.Duration) {
+func (v *VIP) onClaim(on string, addr netip.Addr, mac net.HardwareAddr, arrived time.Time) {
 	if !slices.Contains(v.set.Load().addrs, addr) {
 		return
 	}
@@ -17,17 +16,16 @@ func (v *VIP) onClaim(on string, addr netip.Addr, mac net.HardwareAddr, age time
 	// legitimate claims of the node that held the address meanwhile, and the loops may not have
 	// noticed yet that our lease ended.
 	w, left := v.currentDesired()
-	now := time.Now()
 	v.mu.Lock()
 	answering, own, begun := v.state.Answering && v.state.Held, v.ownMACs, v.leaseStart
 	v.mu.Unlock()
 	switch {
-	case !answering || left == 0 || !w.Answer || now.Add(-age).Before(begun):
+	case !answering || left == 0 || !w.Answer || arrived.Before(begun):
 		return
 	case slices.ContainsFunc(own, func(m net.HardwareAddr) bool { return equalMAC(m, mac) }):
 		return
 	}
-	first := false
+	first, now := false, time.Now()
 	v.update(func(_ *loopState, s *State) { first = s.conflict(on, addr, mac.String(), now) })
 	if first {
 		v.log.Error("another machine claims an address of ours; find it by its MAC", "vip", addr, "iface", on, "mac", mac.String())

@@ -44,12 +44,15 @@ func TestClaimsOfASleepAreNoConflict(t *testing.T) {
 			t.Fatalf("sleep %d: conflicts %+v", term+1, s.Conflicts)
 		}
 	}
-	// One that is sent now is one, with a lease that stands however slow this machine is.
+	// One that is sent now is one. It is repeated: if the last short lease has lapsed, the address
+	// may yet be away for a moment.
 	a.holdLong(11, held)
 	frame, err := neigh.Gratuitous(successor, vip4)
 	must(t, err)
-	cl.send(frame)
-	a.until("a conflict", func(s State) bool { return len(s.Conflicts) == 1 })
+	a.until("a conflict", func(s State) bool {
+		cl.send(frame)
+		return len(s.Conflicts) == 1
+	})
 }
 
 func TestDeletedAgainAndAgain(t *testing.T) {

@@ -28,17 +28,17 @@ type linkSocket struct {
 	ended chan struct{}
 }
 
-// claimFunc receives a claim on an address, and how long its frame waited in the socket.
-type claimFunc func(link string, addr netip.Addr, mac net.HardwareAddr, age time.Duration)
+// claimFunc receives a claim on an address, and when its frame arrived.
+type claimFunc func(link string, addr netip.Addr, mac net.HardwareAddr, arrived time.Time)
 
 // frameFunc receives a frame, which it must not retain.
-type frameFunc func(link string, frame []byte, age time.Duration)
+type frameFunc func(link string, frame []byte, arrived time.Time)
 
 // claimHandler returns a frameFunc that calls claim for every frame that claims an address.
 func claimHandler(claim claimFunc) frameFunc {
-	return func(name string, frame []byte, age time.Duration) {
+	return func(name string, frame []byte, arrived time.Time) {
 		if m, ok := neigh.Parse(frame); ok && m.Claims() {
-			claim(name, m.Sender, m.MAC, age)
+			claim(name, m.Sender, m.MAC, arrived)
 		}
 	}
 }
@@ -85,9 +85,9 @@ func openLinkSocket(l link, four, six bool, onFrame frameFunc) (*linkSocket, err
 func (l *linkSocket) listen(raw syscall.RawConn, name string, onFrame frameFunc) {
 	b, oob := make([]byte, 512), make([]byte, 256)
 	for {
-		n, age, err := receive(raw, b, oob)
+		n, arrived, err := receive(raw, b, oob)
 		if err == nil {
-			onFrame(name, b[:n], age)
+			onFrame(name, b[:n], arrived)
 			continue
 		}
 		// ENETDOWN is reported once and is harmless. After any other error, pause to avoid a busy
@@ -139,17 +139,18 @@ func enableTimestamps(c *packet.Conn) (syscall.RawConn, error) {
 	return raw, nil
 }
 
-// receive reads one frame and returns how long it waited in the socket.
-func receive(raw syscall.RawConn, b, oob []byte) (n int, age time.Duration, err error) {
+// receive reads one frame and returns when it arrived, on the monotonic clock.
+func receive(raw syscall.RawConn, b, oob []byte) (n int, arrived time.Time, err error) {
 	var oobn int
 	ended := raw.Read(func(fd uintptr) bool {
 		n, oobn, _, _, err = unix.Recvmsg(int(fd), b, oob, unix.MSG_DONTWAIT)
 		return !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR)
 	})
 	if err = errors.Join(ended, err); err != nil {
-		return 0, 0, err
+		return 0, time.Time{}, err
 	}
-	return n, ageOf(oob[:oobn], time.Now()), nil
+	now := time.Now()
+	return n, now.Add(-ageOf(oob[:oobn], now)), nil
 }
 
 // ageOf computes a frame's age from its kernel timestamp. That is wall-clock time; if the result is

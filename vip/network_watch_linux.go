@@ -220,7 +220,7 @@ func (n *NetworkWatch) close() {
 }
 
 // onFrame handles every ARP and neighbour discovery frame.
-func (n *NetworkWatch) onFrame(on string, frame []byte, age time.Duration) {
+func (n *NetworkWatch) onFrame(on string, frame []byte, at time.Time) {
 	m, _ := neigh.Parse(frame)
 	addr, mac, claims, seeks := m.Sender, m.MAC, m.Claims(), m.Probes()
 	if seeks {
@@ -231,7 +231,7 @@ func (n *NetworkWatch) onFrame(on string, frame []byte, age time.Duration) {
 	if !claims && !seeks || slices.ContainsFunc(n.ownMACs, func(m net.HardwareAddr) bool { return equalMAC(m, mac) }) {
 		return
 	}
-	at, ours := time.Now().Add(-age), slices.Contains(n.set.Load().addrs, addr)
+	ours := slices.Contains(n.set.Load().addrs, addr)
 	if claims {
 		n.recordClaim(on, addr, mac, at)
 	}
