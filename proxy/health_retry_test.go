@@ -19,6 +19,10 @@ import (
 // its clients' connects fail.
 type checked struct {
 	*world
+	// newView has the retrier woken when time next goes, as each new view does. Woken at once, it
+	// would clear marks while the test looks at them.
+	newView bool
+
 	mu    sync.Mutex // guards the rest
 	tries map[int]int
 	under int
@@ -71,6 +75,10 @@ func (w *checked) mark(i int) state.Time { return w.machine.View().Service("").S
 
 // goes lets time pass.
 func (w *checked) goes(d time.Duration) {
+	if w.newView {
+		w.newView = false
+		w.retrier.wakeUp()
+	}
 	time.Sleep(d)
 	synctest.Wait()
 	w.now = present()
@@ -89,6 +97,7 @@ func checking(t *testing.T, n int, test func(w *checked)) {
 		var all sync.WaitGroup
 		all.Go(func() { w.retrier.run(ctx) })
 		all.Go(func() { w.run(ctx) })
+		synctest.Wait() // for the retrier's first scan
 		test(w)
 		cancel()
 		all.Wait()
@@ -256,7 +265,7 @@ func (w *checked) marksOfAnother(servers ...int) {
 		srv := w.machine.View().Service("").Servers[i]
 		w.apply(state.MarkFailed{Index: i, Was: srv.Address, Port: srv.Port, Mark: present()})
 	}
-	w.retrier.wakeUp() // as each new view does
+	w.newView = true
 }
 
 // TestAClientKeepsItsServerWhenOnlyAnotherNodeKnowsAFailure: that one may have died before it
