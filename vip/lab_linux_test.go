@@ -607,7 +607,9 @@ func (l *lab) listen(ask ...netip.Addr) *claimListener {
 	})
 	var wg sync.WaitGroup
 	for _, c := range cl.conn {
-		wg.Go(func() { cl.hear(c) })
+		raw, err := enableTimestamps(c)
+		must(l.t, err)
+		wg.Go(func() { cl.hear(raw) })
 	}
 	done := make(chan struct{})
 	wg.Go(func() {
@@ -649,13 +651,11 @@ func (cl *claimListener) send(frame []byte) {
 	c.WriteTo(frame, &packet.Addr{HardwareAddr: net.HardwareAddr(frame[:6])})
 }
 
-func (cl *claimListener) hear(c *packet.Conn) {
-	b := make([]byte, 2048)
+// hear records claims with the kernel's time of arrival, however late they are read.
+func (cl *claimListener) hear(c syscall.RawConn) {
+	b, oob := make([]byte, 2048), make([]byte, 256)
 	for {
-		n, _, err := c.ReadFrom(b)
-		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrClosed) {
-			return
-		}
+		n, arrived, err := receive(c, b, oob)
 		if err != nil {
 			return
 		}
@@ -663,7 +663,7 @@ func (cl *claimListener) hear(c *packet.Conn) {
 		if !ok || !m.Claims() {
 			continue
 		}
-		h := heard{At: time.Now(), Addr: m.Sender, MAC: m.MAC.String(), Frame: bytes.Clone(b[:n])}
+		h := heard{At: arrived, Addr: m.Sender, MAC: m.MAC.String(), Frame: bytes.Clone(b[:n])}
 		h.Announce = bytes.Equal(b[:6], []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}) || bytes.Equal(b[:6], []byte{0x33, 0x33, 0, 0, 0, 1})
 		cl.mu.Lock()
 		cl.all = append(cl.all, h)

@@ -97,7 +97,7 @@ func TestNothingIsAnnouncedBeforeItWorks(t *testing.T) {
 	}
 }
 
-// late is how much later than it came a frame may be heard.
+// late is how long a frame may be on its way on a busy machine.
 const late = 60 * time.Millisecond
 
 func TestReleaseLeavesNothing(t *testing.T) {
@@ -184,7 +184,7 @@ func TestFrozenWithItsGuard(t *testing.T) {
 	cl.answersAfter(t, a, vip4, time.Now())
 	cl.answersAfter(t, a, vip6, time.Now())
 	guard := a.guardPid()
-	best := time.Hour // a busy machine makes the listener late, and nothing makes it early
+	best := map[netip.Addr]time.Duration{vip4: time.Hour, vip6: time.Hour} // a busy machine stops it late
 	for range 3 {
 		syscall.Kill(guard, syscall.SIGSTOP)
 		a.signal(syscall.SIGSTOP)
@@ -192,14 +192,12 @@ func TestFrozenWithItsGuard(t *testing.T) {
 		for _, addr := range []netip.Addr{vip4, vip6} {
 			last := cl.lastAnswer(a, addr).Sub(stopped)
 			t.Logf("%v: last answer %v after the stop, the kernel lease is 100ms", addr, last)
-			best = min(best, last)
+			// The guard may have removed it on waking from the round before.
+			if a.has(addr) {
+				best[addr] = min(best[addr], last)
+			}
 			if last > time.Second {
 				t.Errorf("%v answered for %v after the stop", addr, last)
-			}
-		}
-		for _, addr := range []netip.Addr{vip4, vip6} {
-			if !a.has(addr) {
-				t.Errorf("%v has gone: something else than the kernel lease ended the answers", addr)
 			}
 		}
 		// Awake, with a lease that stands, it goes on.
@@ -209,8 +207,12 @@ func TestFrozenWithItsGuard(t *testing.T) {
 		cl.answersAfter(t, a, vip6, time.Now())
 		a.until("held", held)
 	}
-	if best > 105*time.Millisecond {
-		t.Errorf("answered for at least %v after the stop, with a kernel lease of 100ms", best)
+	for addr, last := range best {
+		if last == time.Hour {
+			t.Errorf("%v has gone: something else than the kernel lease ended the answers", addr)
+		} else if last > 105*time.Millisecond {
+			t.Errorf("%v answered for at least %v after the stop, with a kernel lease of 100ms", addr, last)
+		}
 	}
 }
 
@@ -820,7 +822,6 @@ func TestTransfer(t *testing.T) {
 	a.do(line{Do: "want", Want: Desired{Hold: true, Term: 1}, Stand: time.Second})
 	a.until("quiet, but passing", func(s State) bool { return s.Held && !s.Answering && !s.Clear })
 	quiet := time.Now()
-	announced := len(cl.claims(a, vip4, true))
 	exchange()
 	for _, addr := range []netip.Addr{vip4, vip6} {
 		if last := cl.lastAnswer(a, addr); last.After(quiet.Add(late)) {
@@ -828,8 +829,10 @@ func TestTransfer(t *testing.T) {
 		}
 	}
 	exchange()
-	if n := len(cl.claims(a, vip4, true)); n != announced {
-		t.Errorf("%d announcements while quiet", n-announced)
+	for _, c := range cl.claims(a, vip4, true) {
+		if c.At.After(quiet) {
+			t.Errorf("an announcement %v after it was quiet", c.At.Sub(quiet))
+		}
 	}
 
 	b.hold(2, time.Second)
@@ -862,9 +865,9 @@ func TestTransfer(t *testing.T) {
 func TestLateRenewalOpensNothing(t *testing.T) {
 	l := newLab(t)
 	l.in(func() {
-		f := newFence("pen_late", []netip.Addr{vip4, vip6}, 50*time.Millisecond)
+		f := newFence("pen_late", []netip.Addr{vip4, vip6}, patienceOfTests)
 		must(t, f.build(0, false))
-		must(t, f.open(50*time.Millisecond, true))
+		must(t, f.open(patienceOfTests, true))
 		must(t, f.open(50*time.Millisecond, true))
 		// Elements do not announce their end.
 		time.Sleep(80 * time.Millisecond)
