@@ -85,7 +85,7 @@ func (n *raftNode) resign(ctx context.Context, f *storage.Fault) {
 		return
 	}
 	n.log.Warn("disk stuck: handing the address over", "reason", f.Text, "member", n.label(to), "term", l.Term)
-	_ = n.handOver(ctx, handover{to: to, why: f.Text, raftBlocked: true}) // it fails only when this node stops
+	_ = n.runTransfer(ctx, transferPlan{to: to, why: f.Text, raftBlocked: true}) // it fails only when this node stops
 }
 
 // countAbleVoters counts the other voters that answer and whose disk works.

@@ -77,7 +77,7 @@ func (n *raftNode) doAsLeader(ctx context.Context, q forwardedRequest) error {
 		return errNotLeading
 	}
 	if q.Transfer {
-		return n.transferLeadership(ctx, handover{to: q.To})
+		return n.transferLeadership(ctx, transferPlan{to: q.To})
 	}
 	who, err := ident.Parse(q.To)
 	if err != nil {

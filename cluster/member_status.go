@@ -150,6 +150,7 @@ func (t memberTable) absent(g transport.Member) MemberStatus {
 	return m
 }
 
+// isMember reports whether raft's configuration has the node.
 func isMember(servers []raft.Server, id ident.ID) bool {
 	return slices.ContainsFunc(servers, func(s raft.Server) bool { return parseID(s.ID) == id })
 }

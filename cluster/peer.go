@@ -30,6 +30,7 @@ const (
 	peerExited                   // its port was found closed after its last report
 )
 
+// alive reports whether the node is neither unknown, silent nor exited.
 func (p peer) alive() bool { return p.state == peerAlive }
 
 // peerTable has the record of each other node.

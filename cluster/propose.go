@@ -146,6 +146,7 @@ func withRequestID(c state.Command) state.Command {
 	return c
 }
 
+// hasRequestID reports whether c begins with a state.Request.
 func hasRequestID(c state.Command) bool {
 	if len(c.Ops) == 0 {
 		return false

@@ -48,6 +48,7 @@ func (r *replica) view() *state.View {
 	return r.forced.applyTo(v)
 }
 
+// isCaughtUp reports whether all that was committed at the start is applied.
 func (r *replica) isCaughtUp() bool { return wait.IsClosed(r.caughtUp) }
 
 // onLeaderApplied marks this node as caught up if it has applied the index that a leader reported.

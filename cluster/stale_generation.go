@@ -48,6 +48,7 @@ func (g *generation) observe(peer transport.Hello) (news bool) {
 	return news
 }
 
+// isStale reports whether a newer generation is known.
 func (g *generation) isStale() bool { return g.newer.Load() != 0 }
 
 // neverMember reports whether this node has joined only in its metadata: it has adopted a

@@ -61,8 +61,8 @@ func (n *Node) TransferBeforeExit(ctx context.Context) error {
 	return n.Transfer(ctx, "")
 }
 
-// transferLeadership is Transfer on the leader. If h names no successor, it picks the best one.
-func (n *raftNode) transferLeadership(ctx context.Context, h handover) (err error) {
+// transferLeadership is Transfer on the leader. If plan names no successor, it picks the best one.
+func (n *raftNode) transferLeadership(ctx context.Context, plan transferPlan) (err error) {
 	if !n.transfers.active.CompareAndSwap(false, true) {
 		return errors.New("another transfer is under way")
 	}
@@ -70,17 +70,17 @@ func (n *raftNode) transferLeadership(ctx context.Context, h handover) (err erro
 	if n.core.raft.State() != raft.Leader {
 		return errNotLeading
 	}
-	if h.to == n.core.id {
+	if plan.to == n.core.id {
 		return nil
 	}
-	if h.to, err = n.chooseSuccessor(h.to); err != nil {
+	if plan.to, err = n.chooseSuccessor(plan.to); err != nil {
 		return err
 	}
 	if n.cfg.BeforeTransfer != nil {
 		n.cfg.BeforeTransfer(ctx)
 	}
-	if err := n.handOver(ctx, h); err != nil {
-		return explainTransferError(err, n.core.peers.connected(h.to))
+	if err := n.runTransfer(ctx, plan); err != nil {
+		return explainTransferError(err, n.core.peers.connected(plan.to))
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (n *Node) TransferTo(ctx context.Context, to ident.ID, why string) error {
 		return fmt.Errorf("transfer: %w", errNotMember)
 	}
 	term := r.core.raft.CurrentTerm()
-	if err := r.transferLeadership(ctx, handover{to: to.String(), why: transport.ReasonText(why)}); err != nil {
+	if err := r.transferLeadership(ctx, transferPlan{to: to.String(), why: transport.ReasonText(why)}); err != nil {
 		return fmt.Errorf("transfer to %s: %w", n.label(to.String()), err)
 	}
 	r.recordCapacityMove(term)

@@ -48,14 +48,14 @@ func (n *raftNode) applyTransferPolicy(ctx context.Context) (again bool) {
 	if to == "" {
 		return true
 	}
-	h := handover{to: to, why: why}
+	plan := transferPlan{to: to, why: why}
 	if !serves {
-		h.needless = func() bool { return n.hasRecovered(s.Own, to) }
+		plan.needless = func() bool { return n.hasRecovered(s.Own, to) }
 	} else if gain {
 		n.recordCapacityMove(n.core.raft.CurrentTerm())
 	}
 	n.log.Info("transferring the address", "reason", why, "member", n.label(to))
-	switch err := n.transferLeadership(ctx, h); {
+	switch err := n.transferLeadership(ctx, plan); {
 	case errors.Is(err, errCalledOff):
 		n.log.Info("transfer of the address called off: its reason is gone", "reason", why)
 		return true

@@ -12,8 +12,8 @@ import (
 	"pen/internal/wait"
 )
 
-// handover is one transfer of the leadership, and with it the address.
-type handover struct {
+// transferPlan describes one transfer of the leadership, and with it the address.
+type transferPlan struct {
 	to  string // the successor's id
 	why string // the reason to display; may be empty
 	// raftBlocked means that the local raft waits for its disk, and can take no part.
@@ -25,32 +25,32 @@ type handover struct {
 // errCalledOff means that a transfer had become needless. The lease stands.
 var errCalledOff = errors.New("the transfer was called off")
 
-// handOver carries out any transfer: the successor gets the whole log, this node's lease ends, and
-// only then are the others told to elect the successor.
-func (n *raftNode) handOver(ctx context.Context, h handover) error {
-	w := election.Release{Term: n.core.raft.CurrentTerm(), Successor: h.to, Why: election.ChangeTransfer}
-	if h.why != "" {
-		w.Why += ": " + h.why
+// runTransfer carries out any transfer: the successor gets the whole log, this node's lease ends,
+// and only then are the others told to elect the successor.
+func (n *raftNode) runTransfer(ctx context.Context, plan transferPlan) error {
+	w := election.Release{Term: n.core.raft.CurrentTerm(), Successor: plan.to, Why: election.ChangeTransfer}
+	if plan.why != "" {
+		w.Why += ": " + plan.why
 	}
-	if !h.raftBlocked {
+	if !plan.raftBlocked {
 		// A successor that lacks an entry which others have loses the election, and raft's transfer
 		// checks only what was sent to it, not what has arrived.
 		n.core.blockProposals(true)
 		defer n.core.blockProposals(false)
-		if err := n.syncSuccessorLog(ctx, h.to, w.Term); err != nil {
+		if err := n.syncSuccessorLog(ctx, plan.to, w.Term); err != nil {
 			return err
 		}
 	}
-	if h.needless != nil && h.needless() {
+	if plan.needless != nil && plan.needless() {
 		return errCalledOff
 	}
 	switch err := n.endLease(ctx, w); {
-	case err != nil && h.raftBlocked:
+	case err != nil && plan.raftBlocked:
 		return err // this node is stopping
 	case err != nil:
 		n.restartElection(w.Term) // the release may have been sent; either way this term's lease is over
 		return err
-	case h.raftBlocked:
+	case plan.raftBlocked:
 		n.electWithoutRaft(w)
 		return nil
 	}

@@ -84,6 +84,7 @@ func (p *pendingResponses) markReset() {
 	p.reset = true
 }
 
+// wasReset reports whether pen has closed the server side.
 func (p *pendingResponses) wasReset() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -85,6 +85,7 @@ func handshakeCause(err error) Cause {
 	return HandshakeFailed
 }
 
+// timedOut reports whether err is a network timeout.
 func timedOut(err error) bool {
 	ne, ok := errors.AsType[net.Error](err)
 	return ok && ne.Timeout()

@@ -103,6 +103,7 @@ func (p *Proxy) setTicketKeys(view *state.View) {
 	p.ticketCheck.Send()
 }
 
+// usesTLS reports whether any service terminates TLS.
 func (p *Proxy) usesTLS() bool {
 	for _, f := range *p.frontends.Load() {
 		if f.tls.Load() != nil {

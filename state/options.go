@@ -243,6 +243,7 @@ func (o Option) namesList() bool {
 	return false
 }
 
+// known reports whether this version has such an option.
 func (o Option) known() bool { return int(o) < len(options) && options[o].name != "" }
 
 // String returns the option's word, as in configuration files.

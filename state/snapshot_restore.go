@@ -193,4 +193,5 @@ func (h *snapshotHead) view() (*View, error) {
 	return v, nil
 }
 
+// hasService reports whether there is a service of that name.
 func (v *View) hasService(name string) bool { return v.Service(name) != nil }

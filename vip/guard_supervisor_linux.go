@@ -237,6 +237,7 @@ func (g *guardSupervisor) removals() uint64 {
 // unanswered. It is called with mu held.
 func (g *guardSupervisor) maybeActing() bool { return g.overdue() || g.lateSeq > g.answeredSeq }
 
+// overdue reports whether the guard's deadline has passed.
 func (g *guardSupervisor) overdue() bool { return g.deadline != 0 && bootTime() >= g.deadline }
 
 // isStuck reports whether the guard has let an order wait for too long.

@@ -165,10 +165,12 @@ func (s *nftSocket) elements(set *nftables.Set, addrs []netip.Addr, live time.Du
 	})
 }
 
+// isElement reports whether a is of the address family that set holds.
 func isElement(set *nftables.Set, a netip.Addr) bool {
 	return a.Is4() == (set.KeyType.Bytes == nftables.TypeIPAddr.Bytes)
 }
 
+// hasElements reports whether any of addrs is of the set's address family.
 func hasElements(set *nftables.Set, addrs []netip.Addr) bool {
 	for _, a := range addrs {
 		if isElement(set, a) {

@@ -34,7 +34,7 @@ type clusterStatus struct {
 	KnowsSettings   bool            `json:"settled"`         // this node knows the settings
 	DiffersFromFile bool            `json:"settings_differ"` // from this node's file, see diff
 	UpgradeWaits    string          `json:"upgrade_waits,omitempty"`
-	Alone           *FallbackStatus `json:"fallback,omitempty"` // nil: fallback is not configured
+	Fallback        *FallbackStatus `json:"fallback,omitempty"` // nil: fallback is not configured
 }
 
 // vipStatus is the state of the virtual addresses in this node's kernel.
@@ -58,7 +58,7 @@ type vipStatus struct {
 
 func (h *Handler) clusterStatus() *clusterStatus {
 	v, self := h.State.View(), h.Holding()
-	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Alone: self.Fallback}
+	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback}
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}

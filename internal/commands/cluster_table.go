@@ -46,10 +46,10 @@ func (s *clusterStatus) quorum() string {
 		return "NOT PART OF THE CLUSTER: " + s.NotMemberReason
 	case s.Voters == 0:
 		return "not formed yet, " + cmp.Or(s.JoinWaitReason, "waiting for a majority of the peers")
-	case !s.Quorum && s.Alone != nil && s.Alone.Holder:
+	case !s.Quorum && s.Fallback != nil && s.Fallback.Holder:
 		return fmt.Sprintf("no quorum (fallback), %d of %d alive: nothing can be changed", s.LiveVoters, s.Voters)
-	case !s.Quorum && s.Alone != nil:
-		return fmt.Sprintf("no quorum (fallback), %d of %d alive: nothing can be changed; %s", s.LiveVoters, s.Voters, s.Alone.Why)
+	case !s.Quorum && s.Fallback != nil:
+		return fmt.Sprintf("no quorum (fallback), %d of %d alive: nothing can be changed; %s", s.LiveVoters, s.Voters, s.Fallback.Why)
 	case !s.Quorum:
 		return fmt.Sprintf("no quorum, %d of %d alive: nothing can be changed, and the address is not held here", s.LiveVoters, s.Voters)
 	}
@@ -73,7 +73,7 @@ func (s *clusterStatus) holderText() string {
 		}
 		text := fmt.Sprintf("holder %s since %s", s.nameOf(m), s.ago(m.HoldingSince))
 		if m.Self && m.Fallback {
-			return text + fmt.Sprintf(", HOLDER(fallback): %s", s.Alone.Why)
+			return text + fmt.Sprintf(", HOLDER(fallback): %s", s.Fallback.Why)
 		}
 		if m.Fallback {
 			return text + fmt.Sprintf(", HOLDER(fallback), heard %s", s.ago(m.Heard))

@@ -13,7 +13,7 @@ type Holding struct {
 	Status     cluster.HolderStatus // as published to the other nodes
 	Lease      cluster.Lease        // of the cluster
 	Fallback   *FallbackStatus      // nil: fallback is not configured
-	Alone      bool                 // it holds the address by fallback
+	ByFallback bool                 // it holds the address by fallback
 	KeepReason string               // why this node keeps the address although it does not reach everything
 }
 

@@ -131,7 +131,7 @@ func (s *clusterStatus) collectMetrics(set *metrics.Set, self *Holding) {
 	}
 	level := func(name, help string, value float64) { add(metrics.Gauge, name, help, value) }
 	for _, mode := range modes {
-		mine := self.Status.Holding && self.Alone == (mode == "fallback")
+		mine := self.Status.Holding && self.ByFallback == (mode == "fallback")
 		add(metrics.Gauge, "holder", "Whether this node holds the address, by which right.", metrics.Bool(mine), metrics.Label{Name: "mode", Value: mode})
 		add(metrics.Gauge, "holders_seen", "Members of which this node knows that they hold the address, by which right.",
 			float64(s.holders(mode == "fallback", self)), metrics.Label{Name: "mode", Value: mode})
@@ -159,8 +159,8 @@ func (s *clusterStatus) collectMetrics(set *metrics.Set, self *Holding) {
 	level("forced_changes", "Changes that were forced here and wait for a quorum.", float64(s.Forced))
 	level("unreplicated_clients", "Decisions of this node that the others do not know yet.", float64(self.Status.Unreplicated))
 	level("unreplicated_age_seconds", "Age of the oldest decision of this node that the others do not know yet.", self.Status.UnreplicatedAge.Seconds())
-	if s.Alone != nil {
-		add(metrics.Counter, "fallbacks_total", "Times that this node held the address without a quorum.", float64(s.Alone.Count))
+	if s.Fallback != nil {
+		add(metrics.Counter, "fallbacks_total", "Times that this node held the address without a quorum.", float64(s.Fallback.Count))
 	}
 	s.memberMetrics(add)
 }
@@ -192,11 +192,11 @@ func (s *clusterStatus) memberMetrics(add func(metrics.Kind, string, string, flo
 func (s *clusterStatus) holders(fallback bool, self *Holding) (n int) {
 	for i := range s.Members {
 		m := &s.Members[i]
-		holding, alone := m.Holding && m.Alive, m.Fallback
+		holding, byFallback := m.Holding && m.Alive, m.Fallback
 		if m.Self {
-			holding, alone = self.Status.Holding, self.Alone
+			holding, byFallback = self.Status.Holding, self.ByFallback
 		}
-		if holding && alone == fallback {
+		if holding && byFallback == fallback {
 			n++
 		}
 	}
@@ -204,7 +204,7 @@ func (s *clusterStatus) holders(fallback bool, self *Holding) (n int) {
 }
 
 func (s *clusterStatus) remaining(self *Holding) float64 {
-	if !self.Lease.Valid || self.Alone { // without a quorum nothing is certain
+	if !self.Lease.Valid || self.ByFallback { // without a quorum nothing is certain
 		return 0
 	}
 	return max(self.Lease.Until.Sub(s.Now).Seconds(), 0)

@@ -87,10 +87,10 @@ func TestClusterMetrics(t *testing.T) {
 func TestFallbackMetrics(t *testing.T) {
 	s := three()
 	s.Role, s.Leader, s.Quorum, s.LiveVoters = "Candidate", "", false, 1
-	s.Alone = &FallbackStatus{Holder: true, Count: 2}
+	s.Fallback = &FallbackStatus{Holder: true, Count: 2}
 	s.Members = s.Members[:2]
 	s.Members[0].Alive, s.Members[0].Holding = false, false
-	got := measured(t, s, &Holding{Status: cluster.HolderStatus{Holding: true}, Alone: true})
+	got := measured(t, s, &Holding{Status: cluster.HolderStatus{Holding: true}, ByFallback: true})
 	figures(t, "alone", got, map[string]float64{
 		"pen_cluster_holder[mode:quorum]": 0, "pen_cluster_holder[mode:fallback]": 1,
 		"pen_cluster_holders_seen[mode:quorum]": 0, "pen_cluster_holders_seen[mode:fallback]": 1,
@@ -107,7 +107,7 @@ func TestManualHasEveryClusterSeries(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := three()
-	s.Alone = &FallbackStatus{}
+	s.Fallback = &FallbackStatus{}
 	var set metrics.Set
 	s.collectMetrics(&set, &Holding{})
 	var b strings.Builder

@@ -50,7 +50,7 @@ func (m memberNode) roleText() string {
 	}
 	if self.Status.Holding {
 		mode := "HOLDER(quorum)"
-		if self.Alone {
+		if self.ByFallback {
 			mode = "HOLDER(fallback)"
 		}
 		text = "this node holds the address, " + mode + "; " + text
@@ -64,7 +64,7 @@ func (m memberNode) statusLine() string { return m.clusterStatus().statusLine(m.
 // line agrees with the log and `notify`.
 func (s *clusterStatus) statusLine(self Holding) string {
 	switch {
-	case self.Role.Holds() && self.Alone:
+	case self.Role.Holds() && self.ByFallback:
 		return "holds the address without a quorum"
 	case s.Voters == 0 || !s.Quorum:
 		return s.quorum()
@@ -91,7 +91,7 @@ func (m memberNode) holderText() (string, error) {
 
 func (m memberNode) checkQuorum() error {
 	s := m.clusterStatus()
-	if s.NotMemberReason != "" || s.Voters == 0 || !s.Quorum && (s.Alone == nil || !s.Alone.Holder) {
+	if s.NotMemberReason != "" || s.Voters == 0 || !s.Quorum && (s.Fallback == nil || !s.Fallback.Holder) {
 		return errors.New(s.quorum())
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 
 // withoutQuorum is a node on which the others agree on nothing more.
 type withoutQuorum struct {
-	alone
+	standaloneNode
 	asked chan struct{}
 }
 
@@ -29,7 +29,7 @@ func (w withoutQuorum) commit(ctx context.Context, _ state.Command, _ bool) (sta
 func TestCommandsAreAnsweredWhileOneWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := started(t, "timeout 4 / server 0 address 10.0.0.1 port 80")
-		w := withoutQuorum{d.node.(alone), make(chan struct{}, 2)}
+		w := withoutQuorum{d.node.(standaloneNode), make(chan struct{}, 2)}
 		d.node = w
 		waiting, giveUp := context.WithCancel(t.Context())
 		first := make(chan error, 1)

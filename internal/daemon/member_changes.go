@@ -19,20 +19,20 @@ var (
 
 // changeable returns an error if the settings can not be changed on this node now.
 func (m *member) changeable(forced bool) error {
-	alone := false
+	byFallback := false
 	if m.fallback != nil {
-		alone, _, _ = m.fallback.Status()
+		byFallback, _, _ = m.fallback.Status()
 	}
 	switch {
 	case !m.roles.Role().KnowsSettings():
 		return m.ready()
-	case forced && !alone && m.node.Status().Quorum:
+	case forced && !byFallback && m.node.Status().Quorum:
 		return errQuorum
-	case forced && !alone:
+	case forced && !byFallback:
 		return errNotHere
 	case forced:
 		return nil
-	case alone:
+	case byFallback:
 		return errFallback
 	}
 	if n := m.node.Forced(); n > 0 && m.node.Status().Quorum {

@@ -172,10 +172,10 @@ func (m *member) holding() commands.Holding {
 	if m.vip == nil {
 		return h
 	}
-	alone, d, count := m.fallback.Status()
-	h.Alone, h.KeepReason = alone, m.reachMonitor.KeepReason()
+	byFallback, d, count := m.fallback.Status()
+	h.ByFallback, h.KeepReason = byFallback, m.reachMonitor.KeepReason()
 	if m.fallback.Configured() {
-		h.Fallback = &commands.FallbackStatus{Holder: alone, Act: d.Act.String(), Why: d.Why, Count: count}
+		h.Fallback = &commands.FallbackStatus{Holder: byFallback, Act: d.Act.String(), Why: d.Why, Count: count}
 	}
 	return h
 }

@@ -82,7 +82,7 @@ func TestNewServicesGetWhatTheNodeAllows(t *testing.T) {
 		},
 	} {
 		machine := newMemory(t)
-		f := &fileSettings{state: machine, node: alone{}}
+		f := &fileSettings{state: machine, node: standaloneNode{}}
 		for _, step := range steps {
 			text, aged := strings.CutPrefix(step[0], old)
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")
@@ -94,7 +94,7 @@ func TestNewServicesGetWhatTheNodeAllows(t *testing.T) {
 			}
 			c, err := f.seed(plan, "start")
 			if err == nil {
-				c, err = alone{Store: machine.Store}.withLevel(c)
+				c, err = standaloneNode{Store: machine.Store}.withLevel(c)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -184,7 +184,7 @@ func TestWeightsOfAFileTakeNobodyOut(t *testing.T) {
 		},
 	} {
 		machine := newMemory(t)
-		f := &fileSettings{state: machine, node: alone{}}
+		f := &fileSettings{state: machine, node: standaloneNode{}}
 		for _, step := range steps {
 			text, aged := strings.CutPrefix(step[0], "old: ")
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")
@@ -193,7 +193,7 @@ func TestWeightsOfAFileTakeNobodyOut(t *testing.T) {
 			}
 			c, err := f.seed(plan, "start")
 			if err == nil {
-				c, err = alone{Store: machine.Store}.withLevel(c)
+				c, err = standaloneNode{Store: machine.Store}.withLevel(c)
 			}
 			if err != nil {
 				t.Fatal(err)

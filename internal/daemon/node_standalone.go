@@ -18,87 +18,87 @@ import (
 	"pen/vip"
 )
 
-// alone is a standalone node: it commits commands without a cluster.
-type alone struct {
+// standaloneNode commits commands without a cluster.
+type standaloneNode struct {
 	*standalone.Store
 	drain       func(context.Context) // lets connections finish
 	handingOver *atomic.Bool          // another process is about to take over, or has
 }
 
-func (alone) connect(*proxy.Proxy, *direct.Forwarder) {}
+func (standaloneNode) connect(*proxy.Proxy, *direct.Forwarder) {}
 
-func (a alone) run(ctx context.Context) error { return a.Run(ctx) }
+func (n standaloneNode) run(ctx context.Context) error { return n.Run(ctx) }
 
-func (a alone) shutdown(ctx context.Context) { a.drain(ctx) }
+func (n standaloneNode) shutdown(ctx context.Context) { n.drain(ctx) }
 
-func (a alone) start(ctx context.Context, seed state.Command) error {
-	seed, err := a.withLevel(seed)
+func (n standaloneNode) start(ctx context.Context, seed state.Command) error {
+	seed, err := n.withLevel(seed)
 	if err != nil || len(seed.Ops) == 0 {
 		return err
 	}
-	res, err := a.Propose(ctx, seed)
+	res, err := n.Propose(ctx, seed)
 	return errors.Join(err, res.Err)
 }
 
-func (alone) ready() error { return nil }
+func (standaloneNode) ready() error { return nil }
 
-func (a alone) changeable(bool) error {
-	if a.handingOver.Load() {
+func (n standaloneNode) changeable(bool) error {
+	if n.handingOver.Load() {
 		return errHandingOver
 	}
 	return nil
 }
 
-func (a alone) commit(ctx context.Context, c state.Command, _ bool) (state.Result, error) {
-	return a.Propose(ctx, c)
+func (n standaloneNode) commit(ctx context.Context, c state.Command, _ bool) (state.Result, error) {
+	return n.Propose(ctx, c)
 }
 
-func (a alone) latest(context.Context) *state.View { return a.View() }
+func (n standaloneNode) latest(context.Context) *state.View { return n.View() }
 
-func (alone) viewMayLag() bool { return false }
+func (standaloneNode) viewMayLag() bool { return false }
 
-func (alone) usableLevel() state.Level { return state.NewestLevel }
+func (standaloneNode) usableLevel() state.Level { return state.NewestLevel }
 
 // withLevel raises the level when a command needs that. A new state begins at the newest level,
 // since no older program will have to read it.
-func (a alone) withLevel(c state.Command) (state.Command, error) {
+func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
 	need := state.RequiredLevel(c.Ops)
-	if a.View().Index == 0 {
+	if n.View().Index == 0 {
 		need = state.NewestLevel
 	}
-	if need > a.View().Level() {
+	if need > n.View().Level() {
 		c.Ops = slices.Insert(slices.Clone(c.Ops), 0, state.Op(state.SetLevel{Level: need}))
 	}
 	return c, nil
 }
 
-func (alone) author(by string) string { return by }
+func (standaloneNode) author(by string) string { return by }
 
-func (alone) recordsObservations() bool { return true }
+func (standaloneNode) recordsObservations() bool { return true }
 
-func (alone) retryName(r *dns.Refresher, name string) { r.Retry(name) }
+func (standaloneNode) retryName(r *dns.Refresher, name string) { r.Retry(name) }
 
-func (a alone) takeoverStore() (*standalone.Store, error) { return a.Store, nil }
+func (n standaloneNode) takeoverStore() (*standalone.Store, error) { return n.Store, nil }
 
-func (alone) apply(configure func() error) error { return configure() }
+func (standaloneNode) apply(configure func() error) error { return configure() }
 
-func (alone) dropPorts([]vip.Port) {}
+func (standaloneNode) dropPorts([]vip.Port) {}
 
-func (alone) sharesClients() bool { return false }
+func (standaloneNode) sharesClients() bool { return false }
 
-func (alone) findChallenge(context.Context, string, string) []byte { return nil }
+func (standaloneNode) findChallenge(context.Context, string, string) []byte { return nil }
 
-func (alone) mayForward() (packets, answers bool) { return true, true }
+func (standaloneNode) mayForward() (packets, answers bool) { return true, true }
 
-func (alone) applyReloadedFile(*config.Plan, *state.View) (change func(*config.Local), words, notes []string) {
+func (standaloneNode) applyReloadedFile(*config.Plan, *state.View) (change func(*config.Local), words, notes []string) {
 	return func(*config.Local) {}, nil, nil
 }
 
-func (alone) holding() commands.Holding { return commands.Holding{} }
+func (standaloneNode) holding() commands.Holding { return commands.Holding{} }
 
-func (a alone) counters(m metrics.Sink) {
-	stateIndex(a, m)
-	st := a.Status()
+func (n standaloneNode) counters(m metrics.Sink) {
+	stateIndex(n, m)
+	st := n.Status()
 	if st.Dir == "" {
 		return
 	}
@@ -123,6 +123,6 @@ func ageOf(t time.Time) int64 {
 	return int64(time.Since(t).Seconds())
 }
 
-func (alone) afterDrop(*config.Local) (func() error, error) {
+func (standaloneNode) afterDrop(*config.Local) (func() error, error) {
 	return func() error { return nil }, nil
 }

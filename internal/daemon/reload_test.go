@@ -35,7 +35,7 @@ func started(t *testing.T, file string) *daemon {
 		t.Fatal(err)
 	}
 	d := &daemon{
-		log: quiet, logOutput: logs.NewOutput(io.Discard, 0), state: store, node: alone{store, nil, new(atomic.Bool)}, files: 1 << 20,
+		log: quiet, logOutput: logs.NewOutput(io.Discard, 0), state: store, node: standaloneNode{store, nil, new(atomic.Bool)}, files: 1 << 20,
 		control: control.New(control.Options{}), metrics: metrics.New(metrics.Options{}),
 	}
 	d.clock = state.NewClock(func() state.Time { return store.View().Time })

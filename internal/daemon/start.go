@@ -247,7 +247,7 @@ func (d *daemon) openState(local *config.Local, plan *config.Plan) error {
 		if err != nil {
 			return err
 		}
-		d.node, d.state, d.upgrader = alone{store, d.drain, &d.handingOver}, store, standaloneUpgrader{d}
+		d.node, d.state, d.upgrader = standaloneNode{store, d.drain, &d.handingOver}, store, standaloneUpgrader{d}
 	}
 	d.clock = state.NewClock(func() state.Time { return d.state.View().Time })
 	d.file.state, d.file.clock, d.file.node = d.state, d.clock, d.node

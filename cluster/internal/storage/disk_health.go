@@ -92,6 +92,7 @@ func (h *Health) done() <-chan struct{} {
 	return h.stopped
 }
 
+// closed reports whether Close has been called.
 func (h *Health) closed() bool { return wait.IsClosed(h.done()) }
 
 // run retries a disk operation until it succeeds or Close is called. It fits durable.Disk.Wrap.

@@ -72,6 +72,7 @@ func (l logState) encode() ([]byte, error) {
 	return append(fmt.Appendf(nil, "%s%08x\n", logMetaMagic, crc32.Checksum(b, durable.Castagnoli)), b...), err
 }
 
+// exists reports whether path names a file, a directory or a link.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil

@@ -39,6 +39,7 @@ func (p Purpose) String() string {
 	return "purpose " + strconv.Itoa(int(p))
 }
 
+// known reports whether this version has such a purpose.
 func (p Purpose) known() bool { return p >= PurposeRaft && p <= purposeProbe }
 
 const (

@@ -221,6 +221,7 @@ func (r *refusals) acceptFailed(err error) {
 	}
 }
 
+// isReset reports whether the connection was reset or aborted.
 func isReset(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNABORTED)
 }
