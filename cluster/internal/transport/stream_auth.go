@@ -16,8 +16,9 @@ import (
 	"pen/cluster/internal/ident"
 )
 
-// Streams prove the cluster key by TLS, which also rejects replays. For gossip packets see
-// gossip_auth.go, for the guard's release message cluster/release_guard.go.
+// Streams prove the cluster key by TLS, which also rejects replays. The handshakes are in accept.go
+// and dial.go. For gossip packets see gossip_auth.go, for the guard's release message
+// cluster/release_guard.go.
 
 // alpn keeps us and other users of TLS apart, should one meet the other's port.
 const alpn = "pen-cluster"
