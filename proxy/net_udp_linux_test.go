@@ -9,10 +9,12 @@ import (
 	"pen/state"
 )
 
-// newNetUDP is newNetTestProxy for datagrams. It has its own listener.
+// newNetUDP is newNetTestProxy for datagrams. It has its own listener. The accept loop of the TCP
+// listener stays, and holds one connection slot.
 func newNetUDP(t *testing.T, servers ...string) (*netTestProxy, string) {
 	s := newNetTestProxy(t, servers...)
 	s.setup(state.Set{Option: state.OptProtocol, Value: state.Int(int(state.UDP))})
+	eventually(t, "the accept loop has its slot", func() bool { return s.front.conns.Load() == 1 })
 	return s, s.open(listenAddr{addr: netip.MustParseAddrPort(loopback), udp: true}).String()
 }
 

@@ -19,6 +19,8 @@ func say(c net.Conn, pause time.Duration, pieces ...string) {
 			time.Sleep(pause)
 		}
 		if p == "EOF" {
+			// Wait for the reader: unlike a socket, a pipe refuses a deadline once its far end is closed.
+			c.Write(nil)
 			c.Close()
 			return
 		}
