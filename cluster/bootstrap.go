@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
@@ -179,7 +180,7 @@ func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, li
 	if n.Promise != nil && n.Promise.Proposer == n.Node {
 		return stepPropose, nil // finish the proposal in progress
 	}
-	if len(others)+1 < listed/2+1 || n.Promise != nil {
+	if len(others)+1 < election.Quorum(listed) || n.Promise != nil {
 		return stepWait, nil
 	}
 	// A node with standalone state takes precedence over list order, or that state would be lost.
@@ -321,7 +322,7 @@ func (f *bootstrap) propose(ctx context.Context, others []bootstrapPeer) error {
 		})
 	}
 	asking.Wait()
-	if len(yes) >= len(f.listed)/2+1 {
+	if len(yes) >= election.Quorum(len(f.listed)) {
 		slices.SortFunc(yes, func(a, b storage.Member) int { return slices.Index(f.listed, a.Addr) - slices.Index(f.listed, b.Addr) })
 		f.log.Info("founding the cluster", "formation", n.Promise.Formation, "members", len(yes), "listed", len(f.listed))
 		return f.meta.Update(func(n *storage.NodeMeta) {

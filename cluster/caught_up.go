@@ -15,37 +15,37 @@ func (n *Node) CaughtUp() <-chan struct{} { return n.replica.caughtUp }
 
 // catchUpLoop runs catchUp at the start of each term that this node leads, without delay: the
 // holder serves no clients until it is done.
-func (n *raftNode) catchUpLoop(ctx context.Context) {
+func (w *leaderWatch) catchUpLoop(ctx context.Context, c *raftCore) {
 	for again := time.After(0); ; {
 		select {
-		case <-n.newTerm:
+		case <-w.newTerm:
 		case <-again:
 		case <-ctx.Done():
 			return
 		}
-		if again = nil; n.core.raft.State() == raft.Leader && !n.catchUp(ctx) {
-			again = time.After(n.HeartbeatTimeout() / 4)
+		if again = nil; c.raft.State() == raft.Leader && !w.catchUp(ctx, c) {
+			again = time.After(w.timeout.get() / 4)
 		}
 	}
 }
 
 // catchUp makes a new leader apply the entries of earlier terms, and reports the resulting index to
 // the other nodes. It returns false if it has to be retried.
-func (n *raftNode) catchUp(ctx context.Context) bool {
-	term := n.core.raft.CurrentTerm()
-	if own := n.leaders.load().own; own.Applied > 0 || own.Term != term {
+func (w *leaderWatch) catchUp(ctx context.Context, c *raftCore) bool {
+	term := c.raft.CurrentTerm()
+	if own := w.record.load().own; own.Applied > 0 || own.Term != term {
 		return true
 	}
-	if n.core.await(ctx, n.core.raft.Barrier(time.Second)) != nil || n.core.raft.State() != raft.Leader {
+	if c.await(ctx, c.raft.Barrier(time.Second)) != nil || c.raft.State() != raft.Leader {
 		return false
 	}
-	n.leaders.update(func(l *leaders) {
+	w.record.update(func(l *leaders) {
 		if l.own.Term == term {
-			l.own.Applied = max(n.replica.fsm.applied.Load(), 1)
+			l.own.Applied = max(w.replica.fsm.applied.Load(), 1)
 		}
 	})
-	n.replica.setCaughtUp()
-	n.announce()
+	w.replica.setCaughtUp()
+	w.core.announce()
 	return true
 }
 

@@ -22,17 +22,17 @@ const (
 )
 
 // commitNotifyLoop sends the commit index to the followers until ctx ends.
-func (n *raftNode) commitNotifyLoop(ctx context.Context) {
+func (c *raftCore) commitNotifyLoop(ctx context.Context, applied *wait.Broadcast) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for {
-		moved := n.replica.fsm.progress.Next()
+		moved := applied.Next()
 		// Entries in flight carry the commit index, or trigger the next notification.
-		if n.core.raft.State() == raft.Leader && n.core.raft.CommitIndex() == n.core.raft.LastIndex() {
+		if c.raft.State() == raft.Leader && c.raft.CommitIndex() == c.raft.LastIndex() {
 			sending.Wait()
-			for _, s := range n.core.servers() {
-				if q := n.core.commitUpdateFor(string(s.ID)); q != nil {
-					sending.Go(func() { n.core.sendCommitIndex(ctx, s, q) })
+			for _, s := range c.servers() {
+				if q := c.commitUpdateFor(string(s.ID)); q != nil {
+					sending.Go(func() { c.sendCommitIndex(ctx, s, q) })
 				}
 			}
 		}

@@ -15,8 +15,8 @@ const (
 )
 
 // compactIfLarge takes a snapshot if the log has grown by snapshotBytes.
-func (n *raftNode) compactIfLarge(ctx context.Context) {
-	if n.replica.fsm.bytes.Load() > snapshotBytes {
-		_ = n.core.await(ctx, n.core.raft.Snapshot()) // raft logs a failure; the next round retries
+func (c *raftCore) compactIfLarge(ctx context.Context, f *fsm) {
+	if f.bytes.Load() > snapshotBytes {
+		_ = c.await(ctx, c.raft.Snapshot()) // raft logs a failure; the next round retries
 	}
 }

@@ -17,7 +17,7 @@ import (
 // This file handles a disk that fails, is full or hangs. storage.Health decides when the disk
 // counts as failed, and watchDisk polls it. A standby becomes ineligible and reports that to the
 // others. A leader moves the address to another node: by an ordinary transfer while raft can still
-// write, see applyTransferPolicy, and otherwise by resigning.
+// write, see Transfers.applyPolicy, and otherwise by resigning.
 
 // diskProbeIdle is how long the disk may be idle before a probe is written.
 const diskProbeIdle = 2 * time.Second
@@ -25,37 +25,37 @@ const diskProbeIdle = 2 * time.Second
 // DiskFault returns why the disk keeps this node from holding the address: a write has failed or
 // hung for two seconds, or space has run out. It returns nil if the disk is healthy. The fault
 // clears by itself.
-func (n *Node) DiskFault() error {
-	if f := n.store.Health.Fault(time.Now()); f != nil {
+func (s *Self) DiskFault() error {
+	if f := s.store.Health.Fault(time.Now()); f != nil {
 		return f
 	}
 	return nil
 }
 
-// watchDisk reports the disk's health to the other nodes, and resigns when raft is blocked on the
-// disk: such a leader can commit nothing, and after the loss of one more node an election might be
-// impossible.
-func (n *raftNode) watchDisk(ctx context.Context) {
-	go probeDisk(ctx, n.store) // not waited for: a write may hang in the kernel
-	n.store.Health.StartChecks(time.Now())
-	defer n.store.Health.StopChecks()
+// watchDisk reports the disk's health to the other nodes, and calls resign while raft is blocked on
+// the disk: such a leader can commit nothing, and after the loss of one more node an election might
+// be impossible.
+func (s *Self) watchDisk(ctx context.Context, resign func(*storage.Fault)) {
+	go probeDisk(ctx, s.store) // not waited for: a write may hang in the kernel
+	s.store.Health.StartChecks(time.Now())
+	defer s.store.Health.StopChecks()
 	was := ""
 	for {
-		if !wait.Sleep(ctx, ticks.Until(n.store.Health.NextCheck())) {
+		if !wait.Sleep(ctx, ticks.Until(s.store.Health.NextCheck())) {
 			return
 		}
-		f, now := n.store.Health.Fault(time.Now()), ""
+		f, now := s.store.Health.Fault(time.Now()), ""
 		if f != nil {
 			now = f.Text
 		}
 		if now != was {
 			if was = now; f != nil {
-				n.log.Error("disk failed: this node can not hold the address", "reason", f.Text)
+				s.log.Error("disk failed: this node can not hold the address", "reason", f.Text)
 			}
-			n.announce()
+			s.core.announce()
 		}
 		if f != nil && f.Blocked {
-			n.resign(ctx, f)
+			resign(f)
 		}
 	}
 }
@@ -71,27 +71,27 @@ func probeDisk(ctx context.Context, s *storage.Store) {
 
 // resign transfers the address while raft is blocked on the disk. It does nothing if the other
 // nodes are no majority or there is no successor: a holder that can not commit is better than none.
-func (n *raftNode) resign(ctx context.Context, f *storage.Fault) {
-	l := n.Lease()
-	if n.core.raft.State() != raft.Leader || !l.Valid && !l.Transferring || l.Term <= n.core.trans.MutedTerm.Load() {
+func (t *Transfers) resign(ctx context.Context, c *raftCore, f *storage.Fault) {
+	l := t.leaders.lease()
+	if c.raft.State() != raft.Leader || !l.Valid && !l.Transferring || l.Term <= c.trans.MutedTerm.Load() {
 		return
 	}
-	all := election.Voters(n.core.raft)
-	if !hasMajority(len(all), n.countAbleVoters(all)) {
+	all := election.Voters(c.raft)
+	if !hasMajority(len(all), t.countAbleVoters(c, all)) {
 		return
 	}
-	to, err := n.chooseSuccessor("")
+	to, err := t.chooseSuccessor(c, "")
 	if err != nil {
 		return
 	}
-	n.log.Warn("disk stuck: handing the address over", "reason", f.Text, "member", n.label(to), "term", l.Term)
-	_ = n.runTransfer(ctx, transferPlan{to: to, why: f.Text, raftBlocked: true}) // it fails only when this node stops
+	t.log.Warn("disk stuck: handing the address over", "reason", f.Text, "member", t.label(to), "term", l.Term)
+	_ = t.runTransfer(ctx, c, transferPlan{to: to, why: f.Text, raftBlocked: true}) // it fails only when this node stops
 }
 
 // countAbleVoters counts the other voters that answer and whose disk works.
-func (n *raftNode) countAbleVoters(all []string) (able int) {
+func (t *Transfers) countAbleVoters(c *raftCore, all []string) (able int) {
 	for _, id := range all {
-		if h := n.peers.get(id); id != n.core.id && !h.DiskStuck && h.alive() && n.core.peers.connected(id) {
+		if h := t.peers.get(id); id != c.id && !h.DiskStuck && h.alive() && c.peers.connected(id) {
 			able++
 		}
 	}

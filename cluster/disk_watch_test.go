@@ -119,7 +119,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 		t.Errorf("another holder after %v", took)
 	}
 	// Its connections are reset then, and raft there still waits for the disk.
-	await(t, "the old holder to know that another leads", c.hb, func() bool { return c.nodes[old].HasSuccessor(term) })
+	await(t, "the old holder to know that another leads", c.hb, func() bool { return c.nodes[old].Transfers.HasSuccessor(term) })
 	if got := c.nodes[next].ConsumeUnreplicated(); !reflect.DeepEqual(got, visitOf(old)) {
 		t.Errorf("the next holder knows %v, want %v", got, visitOf(old))
 	}
@@ -139,7 +139,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 		}
 	}()
 	await(t, "the others know why", 5*time.Second, func() bool { m := self(); return !m.Eligible && strings.HasPrefix(m.Why, want) })
-	if err := c.nodes[old].DiskFault(); err == nil || !strings.HasPrefix(err.Error(), want) {
+	if err := c.nodes[old].Self.DiskFault(); err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("it says of itself %v, want %q", err, want)
 	}
 	disks[old].heal()
@@ -165,7 +165,7 @@ func TestDiskOfAll(t *testing.T) {
 	await(t, "two voters", 10*time.Second, c.members(2))
 	_, term := c.nodes[old].Leader()
 	disks[old].stall()
-	await(t, "the fault is known", 10*time.Second, func() bool { return c.nodes[old].DiskFault() != nil })
+	await(t, "the fault is known", 10*time.Second, func() bool { return c.nodes[old].Self.DiskFault() != nil })
 	// On a busy machine a lease may lapse for a moment. One that was given up never comes back in
 	// its term.
 	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(ms) {

@@ -1,55 +1,82 @@
 package cluster
 
 import (
-	"slices"
+	"log/slog"
+	"sync/atomic"
+	"time"
 
 	"pen/cluster/internal/election"
+	"pen/cluster/internal/storage"
 )
 
+// Self is what this node knows of its own fitness to hold the addresses. The other nodes learn it
+// from its report.
+type Self struct {
+	core       *raftHandle
+	store      *storage.Store
+	generation *generation
+	peerList   *atomic.Pointer[peerList]
+	timeout    *heartbeatTimeout
+	log        *slog.Logger
+
+	status guarded[ownStatus]
+}
+
+// ownStatus is what the daemon, or the leader, has said about this node.
+type ownStatus struct {
+	capacity         election.Capacity // see SetCapacity
+	ineligibleReason string            // why capacity is not all addresses
+	impaired         string            // see SetImpaired
+	holder           HolderStatus
+	fallback         FallbackStatus
+	fallbackEnabled  bool
+	removedBy        string    // who has removed this node; empty: nobody
+	removedAt        time.Time // when this node learned of its removal
+}
+
 // SetEligible says whether this node could hold all addresses or none, and why not.
-func (n *Node) SetEligible(ok bool, reason string) { n.SetCapacity(election.Capacity{All: ok}, reason) }
+func (s *Self) SetEligible(ok bool, reason string) { s.SetCapacity(election.Capacity{All: ok}, reason) }
 
 // SetCapacity sets how many of the addresses this node could hold now, and why not all. The caller
 // ignores the disk, which this package monitors itself.
-func (n *Node) SetCapacity(c election.Capacity, reason string) {
-	was := n.own.update(func(s *ownStatus) { s.capacity, s.ineligibleReason = c, reason })
+func (s *Self) SetCapacity(c election.Capacity, reason string) {
+	was := s.status.update(func(own *ownStatus) { own.capacity, own.ineligibleReason = c, reason })
 	if was.capacity == c && was.ineligibleReason == reason {
 		return
 	}
-	if k := n.core.Load(); k != nil {
+	if k := s.core.Load(); k != nil {
 		k.elector.WakeLoop()
 	}
-	n.announce()
+	s.core.announce()
 }
 
-// ownCapacity returns what this node could hold, ignoring its disk, and why not all addresses.
-func (n *Node) ownCapacity(own ownStatus) (election.Capacity, string) {
-	if why := n.generation.staleReason(); why != "" {
+// capacity returns what this node could hold, ignoring its disk, and why not all addresses.
+func (s *Self) capacity(own ownStatus) (election.Capacity, string) {
+	if why := s.generation.staleReason(); why != "" {
 		return election.Capacity{}, why
 	}
-	if n.peerList.Load().self.Witness {
+	if s.peerList.Load().self.Witness {
 		return election.Capacity{}, "witness"
 	}
 	return own.capacity, own.ineligibleReason
 }
 
 // Impaired returns the reason last given to SetImpaired.
-func (n *Node) Impaired() string { return n.own.load().impaired }
+func (s *Self) Impaired() string { return s.status.load().impaired }
 
 // SetImpaired sets why this node should leave the addresses to any node that can hold as many;
 // empty: it is not impaired. An impaired node still takes them if no other node can.
-func (n *Node) SetImpaired(why string) {
-	if was := n.own.update(func(s *ownStatus) { s.impaired = why }); was.impaired != why {
-		n.announce()
+func (s *Self) SetImpaired(why string) {
+	if was := s.status.update(func(own *ownStatus) { own.impaired = why }); was.impaired != why {
+		s.core.announce()
 	}
 }
 
-// HasPossibleHolder reports whether another voter is alive that is neither drained nor a witness,
-// whether or not it is eligible right now.
-func (n *Node) HasPossibleHolder() bool {
-	c := n.core.Load()
-	return c != nil && slices.ContainsFunc(election.Voters(c.raft), func(id string) bool {
-		p := n.peers.get(id)
-		return id != c.id && p.alive() && !p.hello.Witness && !n.View().Drained(id)
-	})
+// SetHolderStatus sets what the other nodes show for this one. Changes of Holding and Missing are
+// sent at once, the figures within half a second.
+func (s *Self) SetHolderStatus(h HolderStatus) {
+	was := s.status.update(func(own *ownStatus) { own.holder = h }).holder
+	if c := s.core.Load(); c != nil && (was.Holding != h.Holding || was.Missing != h.Missing) {
+		c.peers.pushReport()
+	}
 }

@@ -1,10 +1,35 @@
 package cluster
 
 import (
+	"context"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/cluster/internal/storage"
+	"pen/cluster/internal/transport"
+	"pen/state"
 )
+
+// Fallback is this node's part in holding the addresses without a quorum, in a cluster of two
+// voters. It gathers the evidence for DecideFallback; the caller decides and holds.
+type Fallback struct {
+	core       *raftHandle
+	self       *Self
+	leaders    *leaderWatch
+	peers      *peerTable
+	peerList   *atomic.Pointer[peerList]
+	generation *generation
+	timeout    *heartbeatTimeout
+	mux        *transport.Mux
+	gossip     *transport.Gossip
+	store      *storage.Store
+	replica    *replica
+	propose    func(context.Context, state.Command) (state.Result, error)
+	startedAt  time.Time // of this process
+	log        *slog.Logger
+}
 
 // fallbackStatusJSON is FallbackStatus on the wire.
 type fallbackStatusJSON struct {
@@ -28,59 +53,59 @@ func (f *fallbackStatusJSON) unpack(at time.Time) *FallbackStatus {
 	return &FallbackStatus{Since: at.Add(-election.AgeOf(f.SinceMS)), Term: f.Term, Incumbent: f.Incumbent, Gateway: f.Gateway}
 }
 
-// SetFallback enters or leaves fallback, in which this node holds the address without a quorum and
+// SetActive enters or leaves fallback, in which this node holds the address without a quorum and
 // neither votes for nor acknowledges another leader. It reports whether it succeeded: fallback can
 // not begin while another node may have a lease or may just have been elected. The caller may leave
 // fallback only once the address is removed from this node, or this node has a lease.
-func (n *Node) SetFallback(on bool) bool {
-	c := n.core.Load()
-	if c == nil || on && n.generation.staleReason() != "" {
+func (f *Fallback) SetActive(on bool) bool {
+	c := f.core.Load()
+	if c == nil || on && f.generation.staleReason() != "" {
 		return !on
 	}
 	return c.elector.SetFallback(on)
 }
 
-// SetFallbackStatus sets what this node reports while it is in fallback; the zero value otherwise.
+// SetStatus sets what this node reports while it is in fallback; the zero value otherwise.
 // A change is sent at once.
-func (n *Node) SetFallbackStatus(f FallbackStatus) {
-	c := n.core.Load()
-	was := n.own.update(func(s *ownStatus) {
-		if c != nil && s.fallback == (FallbackStatus{}) && f != s.fallback && !f.Incumbent {
+func (f *Fallback) SetStatus(now FallbackStatus) {
+	c := f.core.Load()
+	was := f.self.status.update(func(s *ownStatus) {
+		if c != nil && s.fallback == (FallbackStatus{}) && now != s.fallback && !now.Incumbent {
 			// Count the takeover now. A later election of this node is not a second change.
-			n.leaders.update(func(l *leaders) {
-				l.move(LeaderChange{To: c.id, At: f.Since, Term: f.Term, Reason: election.ChangeFallback})
+			f.leaders.record.update(func(l *leaders) {
+				l.move(LeaderChange{To: c.id, At: now.Since, Term: now.Term, Reason: election.ChangeFallback})
 			})
 		}
-		s.fallback = f
+		s.fallback = now
 	})
-	if c != nil && was.fallback != f {
+	if c != nil && was.fallback != now {
 		c.peers.pushReport()
 	}
 }
 
-// SetFallbackEnabled sets whether fallback is configured on this node. While it is, the leader adds
+// SetEnabled sets whether fallback is configured on this node. While it is, the leader adds
 // no third voter, since the other two could then form a quorum without this node.
-func (n *Node) SetFallbackEnabled(enabled bool) {
-	n.own.update(func(s *ownStatus) { s.fallbackEnabled = enabled })
+func (f *Fallback) SetEnabled(enabled bool) {
+	f.self.status.update(func(s *ownStatus) { s.fallbackEnabled = enabled })
 }
 
-// FallbackTimeout returns the heartbeat timeout to pass to DecideFallback. The two nodes' timeouts may
+// Timeout returns the heartbeat timeout to pass to DecideFallback. The two nodes' timeouts may
 // differ, and may change during a partition; the result ensures that the holder releases the
 // address before the other node takes it.
-func (n *Node) FallbackTimeout(holds bool) time.Duration {
-	if c := n.core.Load(); c != nil {
+func (f *Fallback) Timeout(holds bool) time.Duration {
+	if c := f.core.Load(); c != nil {
 		for _, id := range election.Voters(c.raft) {
 			if id != c.id {
 				return c.elector.PairTimeout(id, holds)
 			}
 		}
 	}
-	return n.HeartbeatTimeout()
+	return f.timeout.get()
 }
 
 // PeerEvidence returns what this node knows of the other node of a pair.
-func (n *Node) PeerEvidence() PeerEvidence {
-	c := n.core.Load()
+func (f *Fallback) PeerEvidence() PeerEvidence {
+	c := f.core.Load()
 	if c == nil {
 		return PeerEvidence{}
 	}
@@ -92,16 +117,16 @@ func (n *Node) PeerEvidence() PeerEvidence {
 		}
 	}
 	s := PeerEvidence{Pair: len(all) == 2 && other != "" && (all[0] == c.id || all[1] == c.id)}
-	if s.Pair = s.Pair && n.generation.staleReason() == ""; !s.Pair {
+	if s.Pair = s.Pair && f.generation.staleReason() == ""; !s.Pair {
 		return s
 	}
-	last, now := n.startedAt, time.Now()
+	last, now := f.startedAt, time.Now()
 	heard := func(at time.Time, path string) {
-		if at.After(n.startedAt) && !at.Before(last) {
+		if at.After(f.startedAt) && !at.Before(last) {
 			last, s.Path = at, path
 		}
 	}
-	h := n.peers.get(other)
+	h := f.peers.get(other)
 	if h.heard() {
 		heard(h.at, "the cluster's port")
 		s.Outranks, s.KeepsToHoldTime = c.elector.Outranks(other, h.rank()), h.KeepsToHoldTime
@@ -109,7 +134,7 @@ func (n *Node) PeerEvidence() PeerEvidence {
 		s.Outranks = other < c.id
 	}
 	if at, ok := c.addrOf(other); ok {
-		heard(n.mux.LastPacket(at), "gossip")
+		heard(f.mux.LastPacket(at), "gossip")
 	}
 	signs := c.elector.StatusOf(other)
 	heard(signs.SpokeAt, "agreement")
@@ -117,17 +142,17 @@ func (n *Node) PeerEvidence() PeerEvidence {
 	s.Silence, s.MayHaveLease, s.NeedsVote = now.Sub(last), signs.MayHaveLease, signs.NeedsVote
 	// Data that the dead process sent may still arrive after its exit was seen. A restarted process
 	// waits a long time before it takes the address, and is recognised when it connects.
-	if signs.State >= election.ProcessEnded && last.Sub(signs.EndSeenAt) < FallbackHoldTime(n.HeartbeatTimeout()) {
+	if signs.State >= election.ProcessEnded && last.Sub(signs.EndSeenAt) < FallbackHoldTime(f.timeout.get()) {
 		s.ProcessEnded, s.ProcessEndedAge, s.AddressFree = true, now.Sub(signs.EndSeenAt), signs.State == election.AddressFree
 	}
 	// Raft remembers a leader for longer than that leader can have a lease.
 	_, leader := c.raft.LeaderWithID()
 	s.Leader = leader != "" && string(leader) != c.id && signs.LeaderHeard && !s.ProcessEnded
 	// The peer's report is valid only while the process that sent it is alive.
-	if h.heard() && now.Sub(h.at) < reportLifetime && s.Silence < 2*n.HeartbeatTimeout() && !s.ProcessEnded && h.hello.Boot == signs.Process {
+	if h.heard() && now.Sub(h.at) < reportLifetime && s.Silence < 2*f.timeout.get() && !s.ProcessEnded && h.hello.Boot == signs.Process {
 		s.Fallback, s.HasLease = h.Fallback.unpack(h.at), h.Leased
 	}
-	if signs.AnsweredAt.After(n.startedAt) {
+	if signs.AnsweredAt.After(f.startedAt) {
 		s.HearsUs, s.HearsUsAge = true, now.Sub(signs.AnsweredAt)
 	}
 	return s
@@ -135,10 +160,10 @@ func (n *Node) PeerEvidence() PeerEvidence {
 
 // SendAlive sends a keepalive to the other nodes by UDP. It gets through a one-way partition, which
 // stalls TCP connections in both directions.
-func (n *Node) SendAlive() {
-	if r := n.withRaft(); r != nil {
-		for _, to := range r.peerAddrs() {
-			n.gossip.SendAlive(to)
+func (f *Fallback) SendAlive() {
+	if c := f.core.Load(); c != nil {
+		for _, to := range f.peerList.Load().others(c) {
+			f.gossip.SendAlive(to)
 		}
 	}
 }

@@ -8,23 +8,23 @@ import (
 
 // A two-node cluster has no quorum when one node is gone. Fallback then decides from evidence
 // whether the other may hold the address; DESIGN.md describes the guarantees. This file is pure: no
-// clock, no I/O. Node.PeerEvidence gathers the evidence from the cluster, the caller that from the
-// network.
+// clock, no I/O. Fallback.PeerEvidence gathers the evidence from the cluster, the caller that from
+// the network.
 
-// Holding says whether a node holds the address, and on what basis.
-type Holding uint8
+// HoldBasis says whether a node holds the address, and on what basis.
+type HoldBasis uint8
 
-// The values of Holding.
+// The values of HoldBasis.
 const (
-	HoldsNothing    Holding = iota
-	HoldsQuorum             // it has a lease from a quorum
-	HoldsIncumbent          // fallback: it had the lease when the quorum was lost, and kept the address
-	HoldsChallenger         // fallback: it took over the address without a quorum
+	HoldsNothing    HoldBasis = iota
+	HoldsQuorum               // it has a lease from a quorum
+	HoldsIncumbent            // fallback: it had the lease when the quorum was lost, and kept the address
+	HoldsChallenger           // fallback: it took over the address without a quorum
 )
 
 // Evidence is what a node knows when it decides without a quorum.
 type Evidence struct {
-	Holds    Holding
+	Holds    HoldBasis
 	Eligible bool
 	Carrier  bool // the address's interfaces have a carrier
 	Gateway
@@ -155,7 +155,7 @@ type Decision struct {
 func waitDecision(why string) Decision { return Decision{Act: ActWait, Why: why} }
 
 // DecideFallback returns what a node with fallback enabled should do with the address. hb is the heartbeat
-// timeout, see Node.FallbackTimeout.
+// timeout, see Fallback.Timeout.
 func DecideFallback(e Evidence, hb time.Duration) Decision {
 	if e.Holds == HoldsNothing {
 		return e.decideTakeover(hb)

@@ -192,41 +192,41 @@ func (f *forcedChanges) applyTo(base *state.View) *state.View {
 // ErrNotInFallback unless this node holds the address without a quorum. The command is proposed
 // when the quorum is back; if the state rejects it then, it is logged and dropped. At most
 // MaxForced are kept.
-func (n *Node) Force(c state.Command) error {
-	k := n.core.Load()
+func (f *Fallback) Force(c state.Command) error {
+	k := f.core.Load()
 	if k == nil || !k.elector.InFallback() {
 		return ErrNotInFallback
 	}
 	c = withRequestID(c)
-	if _, err := n.View().Preview(c); err != nil {
+	if _, err := f.replica.view().Preview(c); err != nil {
 		return err
 	}
-	if err := n.replica.forced.add(c); err != nil {
+	if err := f.replica.forced.add(c); err != nil {
 		return fmt.Errorf("force: %w", err)
 	}
-	n.log.Warn("a change was forced without a quorum", "by", c.By, "change", commandText(c), "waiting", n.Forced())
-	n.changed.Send()
+	f.log.Warn("a change was forced without a quorum", "by", c.By, "change", commandText(c), "waiting", f.Forced())
+	f.core.changed.Send()
 	return nil
 }
 
 // Forced is how many changes were forced here and are not committed yet.
-func (n *Node) Forced() int { return len(n.replica.forced.commands()) }
+func (f *Fallback) Forced() int { return len(f.replica.forced.commands()) }
 
 // WatchForced returns a channel that is closed when the pending forced changes, and so perhaps the
 // view, change.
-func (n *Node) WatchForced() <-chan struct{} { return n.replica.forced.changed.Next() }
+func (f *Fallback) WatchForced() <-chan struct{} { return f.replica.forced.changed.Next() }
 
 // forcedRetry is how soon a proposal that failed is made again.
 const forcedRetry = 250 * time.Millisecond
 
 // proposeForced proposes what was forced, in order, whenever there is a leader.
-func (n *Node) proposeForced(ctx context.Context) {
+func (f *Fallback) proposeForced(ctx context.Context) {
 	for {
-		changed := n.Changed()
-		added := n.WatchForced()
+		changed := f.core.changed.Next()
+		added := f.WatchForced()
 		var pause <-chan time.Time
-		if len(n.replica.forced.commands()) > 0 {
-			if leader, _ := n.Leader(); leader != "" && n.proposeFirstForced(ctx) {
+		if len(f.replica.forced.commands()) > 0 {
+			if leader, _ := f.core.leader(); leader != "" && f.proposeFirstForced(ctx) {
 				continue
 			}
 			pause = time.After(forcedRetry)
@@ -243,22 +243,22 @@ func (n *Node) proposeForced(ctx context.Context) {
 
 // proposeFirstForced proposes the oldest forced change, and reports whether it is no longer
 // pending.
-func (n *Node) proposeFirstForced(ctx context.Context) bool {
-	c := n.replica.forced.commands()[0]
-	res, err := n.Propose(ctx, c)
+func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
+	c := f.replica.forced.commands()[0]
+	res, err := f.propose(ctx, c)
 	if err != nil {
 		return false // a retry is safe: the state recognises the request id
 	}
-	if err := n.replica.forced.dropFirst(); err != nil {
-		n.log.Error("committed forced change not removed from disk", "err", err)
+	if err := f.replica.forced.dropFirst(); err != nil {
+		f.log.Error("committed forced change not removed from disk", "err", err)
 		return false
 	}
 	if res.Err != nil {
-		n.log.Warn("a forced change is dropped: it does not apply any more", "by", c.By, "change", commandText(c), "err", res.Err)
+		f.log.Warn("a forced change is dropped: it does not apply any more", "by", c.By, "change", commandText(c), "err", res.Err)
 	} else {
-		n.log.Info("forced change committed", "by", c.By, "change", commandText(c))
+		f.log.Info("forced change committed", "by", c.By, "change", commandText(c))
 	}
-	n.changed.Send()
+	f.core.changed.Send()
 	return true
 }
 

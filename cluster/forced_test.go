@@ -116,22 +116,22 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 		if r, err := c.nodes[0].Propose(t.Context(), settings); err != nil || r.Err != nil {
 			t.Fatal(err, r.Err)
 		}
-		if err := c.nodes[0].Force(permit(1)); !errors.Is(err, ErrNotInFallback) {
+		if err := c.nodes[0].Fallback.Force(permit(1)); !errors.Is(err, ErrNotInFallback) {
 			t.Errorf("with a quorum: %v", err)
 		}
 		c.kill(1)
 		n := c.nodes[0]
-		await(t, "it holds alone", 10*time.Second, func() bool { return !n.Lease().Valid && n.SetFallback(true) })
+		await(t, "it holds alone", 10*time.Second, func() bool { return !n.Lease().Valid && n.Fallback.SetActive(true) })
 		for i := range 2 {
-			if err := n.Force(permit(1 + i)); err != nil {
+			if err := n.Fallback.Force(permit(1 + i)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := n.Force(state.Command{Ops: []state.Op{state.RemoveServer{Index: 7}}}); err == nil {
+		if err := n.Fallback.Force(state.Command{Ops: []state.Op{state.RemoveServer{Index: 7}}}); err == nil {
 			t.Error("what can not be is forced")
 		}
-		if got := len(entries(n)); got != 2 || n.Forced() != 2 || n.Status().Forced != 2 {
-			t.Errorf("%d entries, %d wait; want 2 of both", got, n.Forced())
+		if got := len(entries(n)); got != 2 || n.Fallback.Forced() != 2 || n.Status().Forced != 2 {
+			t.Errorf("%d entries, %d wait; want 2 of both", got, n.Fallback.Forced())
 		}
 		// One that nobody takes when there is a quorum.
 		bad := forcedCommand(0)
@@ -141,11 +141,11 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 		}
 		c.kill(0)
 		n = c.start(0)
-		if n.Forced() != 3 {
-			t.Errorf("%d wait after a restart, want 3", n.Forced())
+		if n.Fallback.Forced() != 3 {
+			t.Errorf("%d wait after a restart, want 3", n.Fallback.Forced())
 		}
 		c.start(1)
-		await(t, "all are proposed", 10*time.Second, func() bool { return n.Forced() == 0 })
+		await(t, "all are proposed", 10*time.Second, func() bool { return n.Fallback.Forced() == 0 })
 		await(t, "both have them", 10*time.Second, func() bool { return len(entries(c.nodes[0])) >= 2 && len(entries(c.nodes[1])) >= 2 })
 		for i, n := range c.nodes {
 			if got := entries(n); len(got) != 2 || !strings.Contains(got[0].String(), "10.1.0.1 ") {
@@ -163,7 +163,7 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 		if err := n.replica.forced.add(again); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "it is proposed again", 10*time.Second, func() bool { return n.Forced() == 0 })
+		await(t, "it is proposed again", 10*time.Second, func() bool { return n.Fallback.Forced() == 0 })
 		if got := len(entries(n)); got != 3 {
 			t.Errorf("%d entries, want 3", got)
 		}

@@ -18,12 +18,12 @@ var errNotMember = errors.New("this node is not part of a cluster yet")
 // runOnLeader runs a transfer, removal or restart request on the leader, which may be this node.
 // While the request has had no effect it is retried, for up to two seconds.
 func (n *Node) runOnLeader(ctx context.Context, q forwardedRequest) error {
-	r := n.withRaft()
-	if r == nil {
+	c := n.core.Load()
+	if c == nil {
 		return errNotMember
 	}
 	for end := time.Now().Add(proposeTimeout); ; {
-		again, err := r.tryOnLeader(ctx, q)
+		again, err := n.tryOnLeader(ctx, c, q)
 		if err == nil {
 			return nil
 		}
@@ -42,8 +42,8 @@ func (n *Node) runOnLeader(ctx context.Context, q forwardedRequest) error {
 
 // tryOnLeader makes one attempt on the current leader. again reports that the request had no effect
 // and may be retried.
-func (n *raftNode) tryOnLeader(ctx context.Context, q forwardedRequest) (again bool, err error) {
-	addr, id := n.core.raft.LeaderWithID()
+func (n *Node) tryOnLeader(ctx context.Context, c *raftCore, q forwardedRequest) (again bool, err error) {
+	addr, id := c.raft.LeaderWithID()
 	switch {
 	case id == "":
 		return true, ErrNoLeader
@@ -52,8 +52,8 @@ func (n *raftNode) tryOnLeader(ctx context.Context, q forwardedRequest) (again b
 			return false, fmt.Errorf("it leads, and nobody takes over: %w", err)
 		}
 		return true, errNotLeading
-	case string(id) == n.core.id:
-		err := n.doAsLeader(ctx, q)
+	case string(id) == c.id:
+		err := n.doAsLeader(ctx, c, q)
 		return errors.Is(err, errNotLeading), err
 	}
 	if q.Restart && !n.peers.get(string(id)).supportsPermits() {
@@ -61,7 +61,7 @@ func (n *raftNode) tryOnLeader(ctx context.Context, q forwardedRequest) (again b
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	r, sent, err := n.core.forward(ctx, string(id), addr, q, nil)
+	r, sent, err := c.forward(ctx, string(id), addr, q, nil)
 	switch {
 	case err != nil:
 		return !sent, err
@@ -72,12 +72,12 @@ func (n *raftNode) tryOnLeader(ctx context.Context, q forwardedRequest) (again b
 }
 
 // doAsLeader runs a local or forwarded request on the leader.
-func (n *raftNode) doAsLeader(ctx context.Context, q forwardedRequest) error {
-	if n.core.raft.State() != raft.Leader {
+func (n *Node) doAsLeader(ctx context.Context, c *raftCore, q forwardedRequest) error {
+	if c.raft.State() != raft.Leader {
 		return errNotLeading
 	}
 	if q.Transfer {
-		return n.transferLeadership(ctx, transferPlan{to: q.To})
+		return n.Transfers.transferLeadership(ctx, c, transferPlan{to: q.To})
 	}
 	who, err := ident.Parse(q.To)
 	if err != nil {
@@ -88,7 +88,7 @@ func (n *raftNode) doAsLeader(ctx context.Context, q forwardedRequest) error {
 		n.restartPermit.update(func(p *restartPermit) { err = p.grant(who, s, time.Now()) })
 		return err
 	}
-	return n.removeMember(ctx, who, transport.Sanitize(q.By), q.Force)
+	return n.members.remove(ctx, c, who, transport.Sanitize(q.By), q.Force)
 }
 
 // untilLeaderChange returns a context that is cancelled when a node other than id becomes leader. A
@@ -170,22 +170,22 @@ func (c *raftCore) dialLeader(ctx context.Context, id string, to netip.AddrPort)
 }
 
 // serveForwarded answers a request that another node has forwarded. It never forwards it again.
-func (n *raftNode) serveForwarded(ctx context.Context, s transport.Stream, m message, b []byte) {
+func (n *Node) serveForwarded(ctx context.Context, c *raftCore, s transport.Stream, m message, b []byte) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	var r forwardedResult
 	switch {
-	case n.core.raft.State() != raft.Leader:
+	case c.raft.State() != raft.Leader:
 		r.Err, r.Again = errNotLeading.Error(), true
 	case n.generation.isStale():
 		r.Err = n.generation.errStale().Error()
 	case m.Forwarded.Transfer, m.Forwarded.Remove, m.Forwarded.Restart:
-		err := n.doAsLeader(ctx, *m.Forwarded)
+		err := n.doAsLeader(ctx, c, *m.Forwarded)
 		if r.Done = err == nil; err != nil {
 			r.Err, r.Again = err.Error(), errors.Is(err, errNotLeading)
 		}
 	default:
-		r = n.core.proposeAsLeader(ctx, b)
+		r = c.proposeAsLeader(ctx, b)
 	}
 	s.SetWriteDeadline(time.Now().Add(proposeTimeout))
 	_ = sendMessage(s, message{Reply: &reply{Change: &r}}, nil)

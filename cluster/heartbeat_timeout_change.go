@@ -78,7 +78,7 @@ func (n *Node) onTimeoutChange(hb time.Duration) {
 	if c := n.core.Load(); c != nil {
 		c.elector.SetTimeout(hb)
 	}
-	n.announce()
+	n.core.announce()
 }
 
 // AwaitHeartbeatTimeout waits until the leader has confirmed the timeout from SetHeartbeatTimeout, and returns

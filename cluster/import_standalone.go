@@ -66,16 +66,16 @@ func stateSummary(v *state.View) string {
 // importStandaloneState finishes the import of the standalone state after an older version
 // bootstrapped the cluster and stopped before importing. It reports whether the import is done. The
 // usual import is in writeInitialState.
-func (n *raftNode) importStandaloneState(ctx context.Context) bool {
+func (n *Node) importStandaloneState(ctx context.Context, c *raftCore) bool {
 	if n.replica.fsm.machine.View().Index == 0 {
 		// Raft refuses a restore until it has applied the configuration.
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if n.core.await(short, n.core.raft.Barrier(time.Second)) != nil {
+		if c.await(short, c.raft.Barrier(time.Second)) != nil {
 			return false // it is tried again
 		}
 		meta, state := &raft.SnapshotMeta{Version: 1, Size: int64(len(n.bootstrap.standaloneState.bytes))}, io.NopCloser(bytes.NewReader(n.bootstrap.standaloneState.bytes))
-		err := n.core.await(ctx, raftFuture(func() error { return n.core.raft.Restore(meta, state, 10*time.Second) }))
+		err := c.await(ctx, raftFuture(func() error { return c.raft.Restore(meta, state, 10*time.Second) }))
 		if err != nil {
 			n.log.Error("the state of the single node is not in the cluster yet", "err", err)
 			return false

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/cluster/internal/election"
 	"pen/internal/wait"
 )
 
@@ -75,7 +76,7 @@ func joinWaitReason(self netip.AddrPort, peers []Peer, answers []bootstrapPeer) 
 		return fmt.Sprintf("%s does not list this node, %s: write it into `peers` there and reload", notListing[0], self.Addr())
 	case len(notListing) > 1:
 		return fmt.Sprintf("%s do not list this node, %s: write it into `peers` there and reload", joinWithAnd(notListing), self.Addr())
-	case there < len(peers)/2+1:
+	case there < election.Quorum(len(peers)):
 		return fmt.Sprintf("waiting for a majority of the peers: %d of %d are there, no answer from %s, port %d (TCP and UDP)", there, len(peers), joinWithAnd(missing), self.Port())
 	case len(missing) > 0:
 		return fmt.Sprintf("waiting for a leader that takes this node in; no answer from %s, port %d (TCP and UDP)", joinWithAnd(missing), self.Port())

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/internal/ticks"
+	"pen/internal/wait"
 )
 
 // LeaderChange is a change of the leader, or of the holder during fallback.
@@ -36,9 +38,24 @@ type leadership struct {
 	since time.Time
 }
 
-// watchRaft records leader changes, and signals changes of raft's state and of the lease to local
+// leaderWatch follows who leads, and catches this node up when it begins to lead.
+type leaderWatch struct {
+	core       *raftHandle
+	self       *Self
+	peers      *peerTable
+	replica    *replica
+	generation *generation
+	timeout    *heartbeatTimeout
+	name       string // this node's
+	log        *slog.Logger
+
+	record  guarded[leaders]
+	newTerm wait.Signal // sent when this node begins to lead a term
+}
+
+// run records leader changes, and signals changes of raft's state and of the lease to local
 // watchers and the other nodes.
-func (n *raftNode) watchRaft(ctx context.Context) {
+func (w *leaderWatch) run(ctx context.Context, c *raftCore) {
 	news := make(chan raft.Observation, 16)
 	watch := raft.NewObserver(news, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
@@ -47,20 +64,20 @@ func (n *raftNode) watchRaft(ctx context.Context) {
 		}
 		return false
 	})
-	n.core.raft.RegisterObserver(watch)
-	defer n.core.raft.DeregisterObserver(watch)
+	c.raft.RegisterObserver(watch)
+	defer c.raft.DeregisterObserver(watch)
 	for {
-		lease := n.core.elector.WatchLease()
-		n.updateLeader()
-		n.clearRemoval()
+		lease := c.elector.WatchLease()
+		w.update(c)
+		w.self.clearRemoval(c)
 		select {
 		case <-ctx.Done():
 			return
 		case <-news:
-			n.changed.Send()
+			w.core.changed.Send()
 		case <-lease:
-			n.changed.Send()
-			n.core.peers.pushReport() // whether the lease is valid is in the report
+			w.core.changed.Send()
+			c.peers.pushReport() // whether the lease is valid is in the report
 		case <-time.After(ticks.Until(reportInterval)):
 		}
 	}
@@ -81,7 +98,7 @@ const maxLeaderChanges = 100
 
 // LeaderChanges returns the most recent LeaderChanges that this node has seen, oldest first.
 func (n *Node) LeaderChanges() []LeaderChange {
-	l := n.leaders.load()
+	l := n.leaders.record.load()
 	if l.last.To == "" {
 		return nil
 	}
@@ -149,39 +166,39 @@ func (l *leaders) leadingSince(h peerReport) time.Time {
 	return l.since
 }
 
-// updateLeader records and logs the current leader.
-func (n *raftNode) updateLeader() {
+// update records and logs the current leader.
+func (w *leaderWatch) update(c *raftCore) {
 	var m LeaderChange
 	var addr raft.ServerAddress
 	var begun, news bool
 	// Raft and the report are read under the lock, so that no older observation overwrites a newer
 	// one, and a report that arrives meanwhile is either seen here or explains the change afterwards.
-	n.leaders.update(func(l *leaders) {
+	w.record.update(func(l *leaders) {
 		var id raft.ServerID
-		addr, id = n.core.raft.LeaderWithID()
-		m = LeaderChange{To: string(id), At: time.Now(), Term: n.core.raft.CurrentTerm()}
-		if m.To != n.core.id && n.core.elector.InFallback() { // the local raft is slow to notice that the leader is gone
+		addr, id = c.raft.LeaderWithID()
+		m = LeaderChange{To: string(id), At: time.Now(), Term: c.raft.CurrentTerm()}
+		if m.To != c.id && c.elector.InFallback() { // the local raft is slow to notice that the leader is gone
 			m.To = ""
 		}
-		if begun = m.To == n.core.id && l.own.Term != m.Term; begun {
-			l.own = leadership{Term: m.Term, Reason: n.core.elector.LeadershipReason(m.Term), From: l.leader, id: m.To, since: m.At}
+		if begun = m.To == c.id && l.own.Term != m.Term; begun {
+			l.own = leadership{Term: m.Term, Reason: c.elector.LeadershipReason(m.Term), From: l.leader, id: m.To, since: m.At}
 		}
-		m, news = l.observe(m, n.peers.get(m.To).Leadership)
+		m, news = l.observe(m, w.peers.get(m.To).Leadership)
 	})
 	if begun {
-		n.core.peers.pushReport()
-		n.newTerm.Send()
+		c.peers.pushReport()
+		w.newTerm.Send()
 	}
 	if !news {
 		return
 	}
-	name := n.peers.get(m.To).hello.Name
-	if m.To == n.core.id {
-		name = n.cfg.Node
+	name := w.peers.get(m.To).hello.Name
+	if m.To == c.id {
+		name = w.name
 	}
 	about := []any{"leader", cmp.Or(name, string(addr), m.To), "term", m.Term}
 	if m.Reason != "" { // else it comes with the leader's next report
 		about = append(about, "reason", m.Reason)
 	}
-	n.log.Info("new leader", about...)
+	w.log.Info("new leader", about...)
 }

@@ -14,25 +14,25 @@ import (
 // leaderLoop runs the periodic work. Every node updates its state level and gossip metadata. The
 // leader also triggers snapshots by size, applies the transfer policy, updates the membership and
 // raises the state level.
-func (n *raftNode) leaderLoop(ctx context.Context) {
+func (n *Node) leaderLoop(ctx context.Context, c *raftCore) {
 	var imported bool
 	for {
-		n.persistLevel()
-		n.updateLevelDelay(time.Now())
-		changed, lease, view := n.Changed(), n.core.elector.WatchLease(), n.Watch()
-		o := n.report()
+		n.level.persist()
+		n.level.updateDelay(c, time.Now())
+		changed, lease, view := n.Changed(), c.elector.WatchLease(), n.Watch()
+		o := n.reports.build()
 		n.gossip.SetMeta(transport.Meta{Version: n.cfg.Version, Digest: n.digest.Load(), Applied: o.Applied, Eligible: o.Eligible, Reason: o.Why})
 		again := reportInterval
-		if n.core.raft.State() == raft.Leader {
+		if c.raft.State() == raft.Leader {
 			if !imported && n.bootstrap.standaloneState != nil && n.store.Meta.Load().ImportPending {
-				imported = n.importStandaloneState(ctx)
+				imported = n.importStandaloneState(ctx, c)
 			}
-			n.compactIfLarge(ctx)
-			if n.applyTransferPolicy(ctx) {
+			c.compactIfLarge(ctx, n.replica.fsm)
+			if n.Transfers.applyPolicy(ctx, c) {
 				again = max(2*n.HeartbeatTimeout()/election.HeartbeatsPerTimeout, 40*time.Millisecond)
 			}
-			n.updateMembership(ctx)
-			n.raiseLevel(ctx)
+			n.members.update(ctx, c)
+			n.level.raiseIfDue(ctx, c)
 		}
 		select {
 		case <-ctx.Done():

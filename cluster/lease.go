@@ -4,12 +4,14 @@ import "pen/cluster/internal/election"
 
 // Lease returns this node's current lease; package election computes it. Renewals extend Until
 // without closing Changed, see LeaseRenewed.
-func (n *Node) Lease() election.Lease {
-	c := n.core.Load()
-	if c == nil || n.generation.isStale() {
+func (n *Node) Lease() election.Lease { return n.leaders.lease() }
+
+func (w *leaderWatch) lease() election.Lease {
+	c := w.core.Load()
+	if c == nil || w.generation.isStale() {
 		return election.Lease{}
 	}
-	l, own := c.elector.Lease(), n.leaders.load().own
+	l, own := c.elector.Lease(), w.record.load().own
 	l.CaughtUp = l.Term != 0 && own.Term == l.Term && own.Applied > 0
 	return l
 }

@@ -3,13 +3,16 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 )
 
@@ -17,16 +20,30 @@ import (
 // learners to voters, updates addresses, and removes replaced or unlisted members. Removal by an
 // operator is in remove.go.
 
-// updateMembership makes the next change to raft's configuration, if one is needed. A listed node
+// memberChanger makes the leader's changes to raft's configuration.
+type memberChanger struct {
+	core     *raftHandle
+	self     *Self
+	peers    *peerTable
+	peerList *atomic.Pointer[peerList]
+	timeout  *heartbeatTimeout
+	name     string                 // this node's
+	label    func(id string) string // names a member in messages
+	log      *slog.Logger
+
+	thirdVoterWarned atomic.Bool
+}
+
+// update makes the next change to raft's configuration, if one is needed. A listed node
 // is never removed for being dead: only when another node has taken its address, or it is no longer
 // listed.
-func (n *raftNode) updateMembership(ctx context.Context) {
-	m := n.membership()
+func (mc *memberChanger) update(ctx context.Context, c *raftCore) {
+	m := mc.membership(c)
 	act, s, what := m.next()
 	if act == changeAddVoter {
 		who, blocked := m.thirdVoterBlocked(s.ID)
-		if warned := n.thirdVoterWarned.Swap(blocked); blocked && !warned {
-			n.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too", "member", who)
+		if warned := mc.thirdVoterWarned.Swap(blocked); blocked && !warned {
+			mc.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too", "member", who)
 		}
 		if blocked {
 			return // it stays a learner
@@ -37,18 +54,18 @@ func (n *raftNode) updateMembership(ctx context.Context) {
 	case changeNone:
 		return
 	case changeRemove:
-		f = n.core.raft.RemoveServer(s.ID, 0, time.Second)
+		f = c.raft.RemoveServer(s.ID, 0, time.Second)
 	case changeAddLearner:
-		f = n.core.raft.AddNonvoter(s.ID, s.Address, 0, time.Second)
+		f = c.raft.AddNonvoter(s.ID, s.Address, 0, time.Second)
 	case changeAddVoter:
-		f = n.core.raft.AddVoter(s.ID, s.Address, 0, time.Second)
+		f = c.raft.AddVoter(s.ID, s.Address, 0, time.Second)
 	}
-	if err := n.core.await(ctx, f); err != nil {
-		n.log.Warn("raft membership change failed", "member", n.label(string(s.ID)), "id", s.ID, "addr", s.Address, "err", err)
+	if err := c.await(ctx, f); err != nil {
+		mc.log.Warn("raft membership change failed", "member", mc.label(string(s.ID)), "id", s.ID, "addr", s.Address, "err", err)
 		return
 	}
-	n.log.Info("members changed", "member", n.label(string(s.ID)), "id", s.ID, "addr", s.Address, "change", what)
-	n.changed.Send()
+	mc.log.Info("members changed", "member", mc.label(string(s.ID)), "id", s.ID, "addr", s.Address, "change", what)
+	mc.core.changed.Send()
 }
 
 // membership is the input from which the leader decides who should be a member.
@@ -64,18 +81,18 @@ type membership struct {
 	fallbackEnabled bool   // on this node
 }
 
-func (n *raftNode) membership() membership {
+func (mc *memberChanger) membership(c *raftCore) membership {
 	m := membership{
-		servers: n.core.servers(), alive: map[ident.ID]peer{},
-		peers: n.peerList.Load().peers, self: n.core.id, addr: n.cfg.Self, last: n.core.raft.LastIndex(),
-		name: n.cfg.Node, fallbackEnabled: n.own.load().fallbackEnabled,
+		servers: c.servers(), alive: map[ident.ID]peer{},
+		peers: mc.peerList.Load().peers, self: c.id, addr: mc.peerList.Load().self.Addr, last: c.raft.LastIndex(),
+		name: mc.name, fallbackEnabled: mc.self.status.load().fallbackEnabled,
 	}
-	for _, p := range n.peers.all() {
+	for _, p := range mc.peers.all() {
 		id := p.hello.Node
 		// A report may be more than a second old, but a vote that is counted must be available now.
 		// So a raft member must also be acknowledging heartbeats.
 		member := m.server(id.String()) >= 0
-		if p.alive() && n.core.peers.connected(id.String()) && (!member || n.core.elector.AckedWithin(id.String(), 2*n.HeartbeatTimeout())) {
+		if p.alive() && c.peers.connected(id.String()) && (!member || c.elector.AckedWithin(id.String(), 2*mc.timeout.get())) {
 			m.alive[id] = p
 		}
 	}
@@ -238,4 +255,4 @@ func (m membership) thirdVoterBlocked(third raft.ServerID) (who string, blocked 
 }
 
 // hasMajority reports whether some of the voters are a quorum.
-func hasMajority(voters, some int) bool { return some > voters/2 }
+func hasMajority(voters, some int) bool { return some >= election.Quorum(voters) }

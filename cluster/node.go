@@ -69,9 +69,19 @@ const (
 // transferPoll is the polling interval of short waits, such as for a transfer at shutdown.
 const transferPoll = 2 * time.Millisecond
 
-// Node is this process's part in a cluster. Its methods may be called by any goroutine; each of its
-// parts guards itself.
+// Node is this process's part in a cluster. It runs its parts, and has the requests that need the
+// leader or another node. Its methods, and those of its parts, may be called by any goroutine.
 type Node struct {
+	// The parts that decide. Each guards its own state, and has fields for all that it uses; see
+	// buildParts.
+	Self      *Self
+	Transfers *Transfers
+	Fallback  *Fallback
+	leaders   *leaderWatch
+	members   *memberChanger
+	level     *levelRaiser
+	reports   *reporter
+
 	cfg       Config
 	log       *slog.Logger
 	startedAt time.Time
@@ -88,45 +98,28 @@ type Node struct {
 	timeout  *heartbeatTimeout
 	digest   atomic.Uint64
 
-	// What this node knows of itself and the others.
-	bootstrap    *bootstrap
-	generation   *generation
-	own          guarded[ownStatus]
-	peers        *peerTable
-	leaders      guarded[leaders]
-	unreplicated unreplicatedClients
-
-	// What it needs while it leads.
-	transfers        transferState
-	levelDelay       guarded[levelDelayClock]
-	restartPermit    guarded[restartPermit]
-	thirdVoterWarned atomic.Bool
+	// What this node knows of the cluster.
+	bootstrap     *bootstrap
+	generation    *generation
+	peers         *peerTable
+	unreplicated  unreplicatedClients
+	restartPermit guarded[restartPermit]
 
 	// Raft, and the requests for which joinAndRun restarts it.
-	core        atomic.Pointer[raftCore] // nil until joined is closed
+	core        raftHandle // empty until joined is closed
 	joined      chan struct{}
 	recoveries  chan recovery
 	restartRaft wait.Signal
 
-	changed      wait.Broadcast
 	leaseRenewed wait.Signal
-	newTerm      wait.Signal     // sent when this node begins to lead a term
 	running      context.Context // ends with Run
 	stop         context.CancelCauseFunc
 	closeStore   sync.Once
 }
 
-// announce sends this node's report to the other nodes, and wakes the local watchers of Changed.
-func (n *Node) announce() {
-	if c := n.core.Load(); c != nil {
-		c.peers.pushReport()
-	}
-	n.changed.Send()
-}
-
 // Changed returns a channel that is closed when a role, a term, the lease or the members change. To
 // miss no change, get the channel before reading the state.
-func (n *Node) Changed() <-chan struct{} { return n.changed.Next() }
+func (n *Node) Changed() <-chan struct{} { return n.core.changed.Next() }
 
 // Joined returns a channel that is closed when this node is part of a cluster.
 func (n *Node) Joined() <-chan struct{} { return n.joined }
@@ -148,11 +141,4 @@ func (n *Node) ID() string { return n.store.Meta.Load().Node.String() }
 
 // Leader returns the leader's id, empty during an election, and the newest term that this node
 // knows.
-func (n *Node) Leader() (id string, term uint64) {
-	c := n.core.Load()
-	if c == nil {
-		return "", 0
-	}
-	_, leader := c.raft.LeaderWithID()
-	return string(leader), c.raft.CurrentTerm()
-}
+func (n *Node) Leader() (id string, term uint64) { return n.core.leader() }

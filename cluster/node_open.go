@@ -74,6 +74,7 @@ func openNode(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.bootstrap.standaloneState = standalone
+	n.buildParts()
 	return n, nil
 }
 
@@ -82,11 +83,10 @@ func newNode(cfg Config) *Node {
 	n := &Node{
 		cfg: cfg, log: cfg.Log, startedAt: time.Now(), unreplicated: unreplicatedClients{own: cfg.Unreplicated, log: cfg.Log},
 		joined: make(chan struct{}), recoveries: make(chan recovery),
-		restartRaft: wait.NewSignal(), newTerm: wait.NewSignal(), leaseRenewed: wait.NewSignal(),
+		restartRaft: wait.NewSignal(), leaseRenewed: wait.NewSignal(),
 	}
 	n.running, n.stop = context.WithCancelCause(context.Background())
 	n.digest.Store(cfg.Digest)
-	n.own.store(ownStatus{ineligibleReason: "not ready yet"})
 	n.peers = newPeerTable(func(id string, t time.Time) bool {
 		c := n.core.Load()
 		return c != nil && c.elector.DiedSince(id, t)
@@ -116,4 +116,38 @@ func (n *Node) openPort(p storage.NodeMeta) (err error) {
 	n.bootstrap = newBootstrap(cfg.Self, listed, n.streams, n.store.Meta, max(cfg.HeartbeatTimeout/2, 100*time.Millisecond), cfg.Log)
 	n.bootstrap.isListed = func(a netip.AddrPort) bool { return n.peerList.Load().has(a) }
 	return nil
+}
+
+// buildParts builds the parts that decide. Each uses only those before it, and calls back into the
+// node for nothing but a proposal or a member's name.
+func (n *Node) buildParts() {
+	core, list, name := &n.core, &n.peerList, n.cfg.Node
+	n.Self = &Self{core: core, store: n.store, generation: n.generation, peerList: list, timeout: n.timeout, log: n.log}
+	n.Self.status.store(ownStatus{ineligibleReason: "not ready yet"})
+	n.leaders = &leaderWatch{
+		core: core, self: n.Self, peers: n.peers, replica: n.replica, generation: n.generation,
+		timeout: n.timeout, name: name, log: n.log, newTerm: wait.NewSignal(),
+	}
+	n.members = &memberChanger{
+		core: core, self: n.Self, peers: n.peers, peerList: list, timeout: n.timeout,
+		name: name, label: n.label, log: n.log,
+	}
+	n.level = &levelRaiser{
+		store: n.store, mux: n.mux, replica: n.replica, leaders: n.leaders, peers: n.peers, peerList: list,
+		propose: n.Propose, name: name, log: n.log,
+	}
+	n.Transfers = &Transfers{
+		core: core, self: n.Self, leaders: n.leaders, members: n.members, peers: n.peers, peerList: list,
+		replica: n.replica, timeout: n.timeout, running: n.running,
+		before: n.cfg.BeforeTransfer, label: n.label, log: n.log,
+	}
+	n.Fallback = &Fallback{
+		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, generation: n.generation,
+		timeout: n.timeout, mux: n.mux, gossip: n.gossip, store: n.store, replica: n.replica,
+		propose: n.Propose, startedAt: n.startedAt, log: n.log,
+	}
+	n.reports = &reporter{
+		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, replica: n.replica,
+		moves: &n.Transfers.capacityMoves,
+	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,19 +30,6 @@ type nodeReport struct {
 	KeepsToHoldTime bool `json:"prompt,omitempty"`
 	// Timing supersedes the heartbeat timeout in its hello; nil: an older version.
 	Timing *election.Timing `json:"timing,omitempty"`
-}
-
-// ownStatus is what the daemon, or the leader, has said about this node. Its report is built from
-// it.
-type ownStatus struct {
-	capacity         election.Capacity // see SetCapacity
-	ineligibleReason string            // why capacity is not all addresses
-	impaired         string            // see SetImpaired
-	holder           HolderStatus
-	fallback         FallbackStatus
-	fallbackEnabled  bool
-	removedBy        string    // who has removed this node; empty: nobody
-	removedAt        time.Time // when this node learned of its removal
 }
 
 // HolderStatus is what a node reports about holding the address, for the cluster's status.
@@ -87,42 +75,44 @@ func (h *holderStatusJSON) unpack(at time.Time) HolderStatus {
 	return o
 }
 
-// SetHolderStatus sets what the other nodes show for this one. Changes of Holding and Missing are
-// sent at once, the figures within half a second.
-func (n *Node) SetHolderStatus(h HolderStatus) {
-	was := n.own.update(func(s *ownStatus) { s.holder = h }).holder
-	if c := n.core.Load(); c != nil && (was.Holding != h.Holding || was.Missing != h.Missing) {
-		c.peers.pushReport()
-	}
-}
-
 // capacity returns the reported capacity.
 func (n nodeReport) capacity() election.Capacity {
 	return election.Capacity{All: n.Eligible, Addresses: n.Capacity}
 }
 
-// report builds this node's current report.
-func (n *Node) report() nodeReport {
-	own, now := n.own.load(), time.Now()
+// reporter builds this node's reports and takes in those of the others.
+type reporter struct {
+	core     *raftHandle
+	self     *Self
+	leaders  *leaderWatch
+	peers    *peerTable
+	peerList *atomic.Pointer[peerList]
+	replica  *replica
+	moves    *guarded[election.CapacityMoves] // those of Transfers
+}
+
+// build returns this node's current report.
+func (r *reporter) build() nodeReport {
+	own, now := r.self.status.load(), time.Now()
 	o := nodeReport{
-		Rank: new(n.peerList.Load().rank()), RemovedBy: own.removedBy, Holder: own.holder.pack(now),
+		Rank: new(r.peerList.Load().rank()), RemovedBy: own.removedBy, Holder: own.holder.pack(now),
 		Fallback: own.fallback.pack(now), FallbackEnabled: own.fallbackEnabled, KeepsToHoldTime: true,
-		CapacityMoves: n.transfers.capacityMoves.load().ForReport(now),
+		CapacityMoves: r.moves.load().ForReport(now),
 	}
-	c, why := n.ownCapacity(own)
+	c, why := r.self.capacity(own)
 	if own.impaired != "" && !c.IsZero() {
 		c, why = election.Capacity{}, own.impaired
 	}
-	if f := n.store.Health.Fault(now); f != nil {
+	if f := r.self.store.Health.Fault(now); f != nil {
 		c, why, o.DiskStuck = election.Capacity{}, f.Text, f.Blocked
 	}
 	o.Eligible, o.Capacity, o.Why = c.All, c.Addresses, transport.ReasonText(why)
-	k := n.core.Load()
+	k := r.core.Load()
 	if k == nil {
 		return o
 	}
 	o.Applied, o.Leased, o.Timing = k.raft.AppliedIndex(), k.elector.Lease().Valid, k.elector.Timing()
-	if l := n.leaders.load().own; k.raft.State() == raft.Leader && l.Term > 0 {
+	if l := r.leaders.record.load().own; k.raft.State() == raft.Leader && l.Term > 0 {
 		l.AgoMS = time.Since(l.since).Milliseconds()
 		for _, s := range k.servers() {
 			l.Members = append(l.Members, parseID(s.ID))
@@ -132,31 +122,31 @@ func (n *Node) report() nodeReport {
 	return o
 }
 
-// onReport records another node's report. Its texts are sanitised, since any holder of the key can
+// receive records another node's report. Its texts are sanitised, since any holder of the key can
 // send anything. The result confirms the report's heartbeat timeout: from now on this node assumes
 // no longer one for that peer.
-func (n *raftNode) onReport(h transport.Hello, o nodeReport) (counts bool) {
+func (r *reporter) receive(c *raftCore, h transport.Hello, o nodeReport) (counts bool) {
 	o.Why, o.RemovedBy = transport.ReasonText(o.Why), transport.ReasonText(o.RemovedBy)
 	if o.Leadership != nil {
 		o.Leadership.Reason = transport.ReasonText(o.Leadership.Reason)
 	}
 	if o.Rank != nil {
 		h.Witness, h.Priority = o.Rank.Witness, int32(o.Rank.Priority)
-		n.core.elector.RecordPeer(h)
+		c.elector.RecordPeer(h)
 	}
-	if counts = o.Timing != nil && n.core.elector.RecordTiming(h, *o.Timing); counts {
+	if counts = o.Timing != nil && c.elector.RecordTiming(h, *o.Timing); counts {
 		h.Heartbeat = o.Timing.Heartbeat
 	}
 	now := time.Now()
-	n.transfers.capacityMoves.update(func(m *election.CapacityMoves) { *m = m.Merge(o.CapacityMoves, now) })
-	was := n.peers.record(h, o, now)
-	n.leaders.update(func(l *leaders) { l.explain(h.Node.String(), o.Leadership, now) })
+	r.moves.update(func(m *election.CapacityMoves) { *m = m.Merge(o.CapacityMoves, now) })
+	was := r.peers.record(h, o, now)
+	r.leaders.record.update(func(l *leaders) { l.explain(h.Node.String(), o.Leadership, now) })
 	if o.Leadership != nil && o.Leadership.Applied > 0 {
-		n.replica.onLeaderApplied(o.Leadership.Applied)
+		r.replica.onLeaderApplied(o.Leadership.Applied)
 	}
 	if !was.heard() || was.capacity() != o.capacity() || was.Leased != o.Leased || was.hello.Witness != h.Witness || was.hello.Priority != h.Priority ||
 		(was.Fallback == nil) != (o.Fallback == nil) {
-		n.changed.Send()
+		r.core.changed.Send()
 	}
 	return counts
 }

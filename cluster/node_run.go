@@ -3,8 +3,12 @@ package cluster
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"sync"
 	"time"
+
+	"pen/cluster/internal/storage"
+	"pen/cluster/internal/transport"
 
 	"github.com/hashicorp/raft"
 )
@@ -18,7 +22,7 @@ func (n *Node) Run(stop context.Context) error {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stop))
 	defer cancel(nil)
 	defer context.AfterFunc(stop, func() {
-		n.flushReleases()
+		n.Transfers.flushReleases()
 		n.gossip.Bye() // best effort: the port closes next, which is the surer sign
 		cancel(context.Canceled)
 	})()
@@ -33,7 +37,7 @@ func (n *Node) Run(stop context.Context) error {
 	fail(n.mux.Run)
 	fail(n.gossip.Run)
 	all.Go(func() { n.bootstrap.serve(ctx) })
-	all.Go(func() { n.proposeForced(ctx) })
+	all.Go(func() { n.Fallback.proposeForced(ctx) })
 	all.Go(func() { warnUnsaved(n.log, n.timeout.forgetPrevious(ctx, n.startedAt)) }) // the next start only waits longer
 	fail(n.joinAndRun)
 	all.Go(func() { n.joinWaitLoop(ctx) })
@@ -45,19 +49,6 @@ func (n *Node) Run(stop context.Context) error {
 		return err
 	}
 	return nil
-}
-
-// whileRunning returns a context that also ends after the time most, with the cause late, or when Run
-// does.
-func (n *Node) whileRunning(ctx context.Context, most time.Duration, late error) (context.Context, context.CancelFunc) {
-	ctx, end := context.WithCancelCause(ctx)
-	detach := context.AfterFunc(n.running, func() { end(errStopping) })
-	ctx, cancel := context.WithTimeoutCause(ctx, most, late)
-	return ctx, func() {
-		detach()
-		cancel()
-		end(nil)
-	}
 }
 
 func (n *Node) closeDisk() {
@@ -87,12 +78,12 @@ func (n *Node) joinAndRun(ctx context.Context) error {
 	writeInitialState := func() error { return n.bootstrap.writeInitialState(n.store) }
 	resetMembership := func() error { return n.generation.resetMembership(n.cfg.Self) }
 	err := n.prepareDisk(ctx, writeInitialState, n.generation.adoptNewer, resetMembership) // the last finishes an interrupted recovery
-	var c *raftNode
+	var c *raftCore
 	if err == nil {
 		c, err = n.startRaft(ctx, n.timeout.startupSilence)
 	}
 	for err == nil {
-		r := c.runRaft(ctx)
+		r := n.runRaft(ctx, c)
 		if r == nil {
 			return nil
 		}
@@ -126,7 +117,7 @@ func (n *Node) prepareDisk(ctx context.Context, steps ...func() error) error {
 }
 
 // startRaft starts a raft instance that withholds its vote for the time quiet.
-func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftNode, error) {
+func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, error) {
 	// Raft reads the last entries for each heartbeat to each follower.
 	recent, err := raft.NewLogCache(recentEntries, n.store.Log)
 	if err != nil {
@@ -144,21 +135,24 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftNode, e
 	if err != nil {
 		return nil, err
 	}
-	r := &raftNode{n, k}
-	k.peers.peers, k.peers.report, k.peers.onReport, k.peers.onForwarded = r.peerAddrs, n.report, r.onReport, r.serveForwarded
-	k.peers.onQuery, k.peers.unreplicated = n.serveQuery, &n.unreplicated
-	k.peers.onRemoved = n.onRemoved
+	k.peers.peers = func() []netip.AddrPort { return n.peerList.Load().others(k) }
+	k.peers.report = n.reports.build
+	k.peers.onReport = func(h transport.Hello, r nodeReport) bool { return n.reports.receive(k, h, r) }
+	k.peers.onForwarded = func(ctx context.Context, s transport.Stream, m message, body []byte) {
+		n.serveForwarded(ctx, k, s, m, body)
+	}
+	k.peers.onQuery, k.peers.onRemoved, k.peers.unreplicated = n.serveQuery, n.Self.onRemoved, &n.unreplicated
 	if n.core.Swap(k) == nil {
 		close(n.joined)
 	}
 	k.elector.SetTimeout(n.HeartbeatTimeout()) // it may have changed meanwhile
-	n.changed.Send()
-	return r, nil
+	n.core.changed.Send()
+	return k, nil
 }
 
 // runRaft runs one raft instance until ctx ends, or a recovery or restart is requested. It returns
 // the request, if any, after raft has shut down.
-func (n *raftNode) runRaft(ctx context.Context) *recovery {
+func (n *Node) runRaft(ctx context.Context, c *raftCore) *recovery {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var all sync.WaitGroup
@@ -174,14 +168,14 @@ func (n *raftNode) runRaft(ctx context.Context) *recovery {
 		case <-ctx.Done():
 		}
 	})
-	all.Go(func() { n.leaderLoop(ctx) })
-	all.Go(func() { n.catchUpLoop(ctx) })
-	all.Go(func() { n.commitNotifyLoop(ctx) })
-	all.Go(func() { n.watchRaft(ctx) })
-	guards := guardConns{streams: n.streams, keys: n.mux.Keys, elector: n.core.elector, peers: n.peers, addrs: n.peerAddrs, changed: &n.changed, log: n.log}
+	all.Go(func() { n.leaderLoop(ctx, c) })
+	all.Go(func() { n.leaders.catchUpLoop(ctx, c) })
+	all.Go(func() { c.commitNotifyLoop(ctx, &n.replica.fsm.progress) })
+	all.Go(func() { n.leaders.run(ctx, c) })
+	guards := guardConns{streams: n.streams, keys: n.mux.Keys, elector: c.elector, peers: n.peers, addrs: c.peers.peers, changed: &n.core.changed, log: n.log}
 	all.Go(func() { guards.run(ctx) })
-	all.Go(func() { n.watchDisk(ctx) })
-	n.core.run(ctx)
+	all.Go(func() { n.Self.watchDisk(ctx, func(f *storage.Fault) { n.Transfers.resign(ctx, c, f) }) })
+	c.run(ctx)
 	all.Wait()
 	return wanted
 }

@@ -136,7 +136,7 @@ func (c *testCluster) start(i int) *testNode {
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &testNode{Node: n, stop: cancel, done: make(chan error, 1)}
 	go func() { t.done <- n.Run(ctx) }()
-	n.SetEligible(true, "")
+	n.Self.SetEligible(true, "")
 	c.nodes[i] = t
 	return t
 }
@@ -557,7 +557,7 @@ func TestWitness(t *testing.T) {
 		await(t, "the better node to hold again", 10*time.Second, func() bool { return c.nodes[2].Lease().Valid })
 		c.kill(2)
 		await(t, "the other node to hold", 5*time.Second, func() bool { return c.nodes[1].Lease().Valid })
-		c.nodes[1].SetEligible(false, "no carrier")
+		c.nodes[1].Self.SetEligible(false, "no carrier")
 		await(t, "nobody to be eligible", 5*time.Second, func() bool {
 			for _, m := range c.nodes[0].Status().Members {
 				if m.Eligible {
@@ -566,7 +566,7 @@ func TestWitness(t *testing.T) {
 			}
 			return true
 		})
-		c.nodes[1].SetEligible(true, "")
+		c.nodes[1].Self.SetEligible(true, "")
 		await(t, "a lease that counts", 5*time.Second, func() bool { return c.nodes[1].Lease().Valid })
 	})
 }

@@ -145,7 +145,7 @@ func TestFacts(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		since := time.Now().Add(-time.Minute)
-		c.nodes[h].SetHolderStatus(HolderStatus{Holding: true, Since: since, Unreplicated: 17, UnreplicatedAge: 40 * ms})
+		c.nodes[h].Self.SetHolderStatus(HolderStatus{Holding: true, Since: since, Unreplicated: 17, UnreplicatedAge: 40 * ms})
 		await(t, "all to see it", 2*time.Second, func() bool {
 			for _, n := range c.nodes {
 				for _, m := range n.Status().Members {
@@ -257,8 +257,8 @@ func TestMessages(t *testing.T) {
 	say(n.Drain(t.Context(), "ann", "lb9"), `drain: no member is called "lb9"`, "lb0 (127.0.0.1)", "lb2 (127.0.0.1)")
 	say(n.Drain(t.Context(), "ann", "127.0.0.1"), `"127.0.0.1" could be`, c.peers[0].Addr.String(), "give the address with its port")
 	to := (h + 1) % 3
-	c.nodes[to].SetEligible(false, "no carrier")
-	await(t, "it to be told", 2*time.Second, func() bool { o, _ := n.withRaft().capacityOf(c.nodes[to].ID()); return o.IsZero() })
+	c.nodes[to].Self.SetEligible(false, "no carrier")
+	await(t, "it to be told", 2*time.Second, func() bool { o, _ := n.Transfers.capacityOf(c.nodes[to].ID()); return o.IsZero() })
 	say(n.Transfer(t.Context(), fmt.Sprint("lb", to)), fmt.Sprintf("transfer to lb%d (127.0.0.1): no carrier", to))
 
 	c.kill((h + 1) % 3)

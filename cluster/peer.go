@@ -15,9 +15,10 @@ import (
 // peer is what this node knows of another node: its last report, and local state about it.
 type peer struct {
 	peerReport
-	state       peerState    // when the record was read from the table
-	removed     ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
-	releaseConn *ReleaseConn // for this node's guard; nil: none
+	state        peerState    // when the record was read from the table
+	removed      ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
+	releaseConn  *ReleaseConn // for this node's guard; nil: none
+	backoffUntil time.Time    // no automatic transfer goes to it before then, because one has failed
 }
 
 // peerState is whether a node counts as alive. A report makes it alive in any state.
@@ -109,12 +110,22 @@ func (t *peerTable) record(h transport.Hello, r nodeReport, now time.Time) (was 
 	return was
 }
 
+// inBackoff reports whether a transfer to a node has failed recently.
+func (t *peerTable) inBackoff(id string, now time.Time) bool {
+	return now.Before(t.stored(id).backoffUntil)
+}
+
+// clearBackoffs ends all backoffs.
+func (t *peerTable) clearBackoffs() { t.updateAll(func(p *peer) { p.backoffUntil = time.Time{} }) }
+
 // forgetReports makes all nodes unknown.
-func (t *peerTable) forgetReports() {
+func (t *peerTable) forgetReports() { t.updateAll(func(p *peer) { p.peerReport = peerReport{} }) }
+
+func (t *peerTable) updateAll(change func(*peer)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, p := range t.byID {
-		p.peerReport = peerReport{}
+		change(&p)
 		t.byID[id] = p
 	}
 }

@@ -24,7 +24,7 @@ var errNotJoined = errors.New("this node is not part of a cluster yet, and the l
 // is not touched. This node's own address stays what it is, also if it is not
 // listed any more; its priority and whether it is a witness follow the list.
 //
-// Raft's members follow the list of the node that leads, see updateMembership. It
+// Raft's members follow the list of the node that leads, see memberChanger. It
 // is an error before the node is part of a cluster; nothing has changed then.
 func (n *Node) SetPeers(peers []Peer, preempt time.Duration) error {
 	c := n.core.Load()
@@ -43,7 +43,7 @@ func (n *Node) SetPeers(peers []Peer, preempt time.Duration) error {
 	n.gossip.SetPeers(ends)
 	c.elector.SetRank(now.rank())
 	c.peers.refreshPeers()
-	n.announce()
+	n.core.announce()
 	return nil
 }
 
@@ -65,13 +65,13 @@ func (l *peerList) rank() election.Rank {
 	return election.Rank{Witness: l.self.Witness, Priority: l.self.Priority}
 }
 
-// peerAddrs returns the addresses to keep connections to: the other listed nodes and raft members.
-func (n *raftNode) peerAddrs() []netip.AddrPort {
-	all, _ := n.peerList.Load().addrs()
-	for _, s := range n.core.servers() {
-		if a, ok := n.core.addrOf(string(s.ID)); ok && !slices.Contains(all, a) {
+// others returns the addresses to keep connections to: the other listed nodes and raft members.
+func (l *peerList) others(c *raftCore) []netip.AddrPort {
+	all, _ := l.addrs()
+	for _, s := range c.servers() {
+		if a, ok := c.addrOf(string(s.ID)); ok && !slices.Contains(all, a) {
 			all = append(all, a)
 		}
 	}
-	return slices.DeleteFunc(all, func(a netip.AddrPort) bool { return a == n.cfg.Self })
+	return slices.DeleteFunc(all, func(a netip.AddrPort) bool { return a == l.self.Addr })
 }

@@ -37,19 +37,30 @@ type raftCore struct {
 	blocked   bool         // proposals are refused during a transfer; guarded by proposing
 }
 
-// raftNode is a Node bound to one raft instance. Raft can be restarted within a process, see
-// joinAndRun.
-type raftNode struct {
-	*Node
-	core *raftCore
+// raftHandle is a node's current raft instance; nil: the node has not joined a cluster yet. Raft
+// can be restarted within a process, see joinAndRun, so whatever takes more than one step loads the
+// instance once and passes it on.
+type raftHandle struct {
+	atomic.Pointer[raftCore]
+	changed wait.Broadcast // see Node.Changed
 }
 
-// withRaft binds the node to its current raft instance; nil: it has not joined a cluster yet.
-func (n *Node) withRaft() *raftNode {
-	if c := n.core.Load(); c != nil {
-		return &raftNode{n, c}
+// announce sends this node's report to the other nodes, and wakes the local watchers of changed.
+func (h *raftHandle) announce() {
+	if c := h.Load(); c != nil {
+		c.peers.pushReport()
 	}
-	return nil
+	h.changed.Send()
+}
+
+// leader is Node.Leader.
+func (h *raftHandle) leader() (id string, term uint64) {
+	c := h.Load()
+	if c == nil {
+		return "", 0
+	}
+	_, leader := c.raft.LeaderWithID()
+	return string(leader), c.raft.CurrentTerm()
 }
 
 type coreConfig struct {

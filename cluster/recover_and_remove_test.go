@@ -92,7 +92,7 @@ func TestRemovalHeardLate(t *testing.T) {
 		c := newTestCluster(t, 3)
 		h := c.form()
 		n := c.nodes[(h+1)%3]
-		n.onRemoved(removal{By: "ann"})
+		n.Self.onRemoved(removal{By: "ann"})
 		if out := n.Status().NotMemberReason; !strings.Contains(out, "removed by ann") {
 			t.Errorf("out %q", out)
 		}

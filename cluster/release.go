@@ -15,7 +15,7 @@ func (n *Node) AnnounceRelease(term uint64) {
 	if c == nil {
 		return
 	}
-	w := n.transfers.release.load()
+	w := n.Transfers.release.load()
 	if w.Term != term {
 		w = election.Release{Term: term}
 	}
@@ -82,16 +82,16 @@ func (p *peerConns) awaitReleases(ctx context.Context) {
 
 // flushReleases waits for a transfer in progress and for pending release messages, for at most a
 // heartbeat timeout. After that the other nodes detect the silence anyway.
-func (n *Node) flushReleases() {
-	c := n.core.Load()
+func (t *Transfers) flushReleases() {
+	c := t.core.Load()
 	if c == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), n.HeartbeatTimeout())
+	ctx, cancel := context.WithTimeout(context.Background(), t.timeout.get())
 	defer cancel()
-	if wait.Until(ctx, transferPoll, func() bool { return n.transfers.active.CompareAndSwap(false, true) }) != nil {
+	if wait.Until(ctx, transferPoll, func() bool { return t.active.CompareAndSwap(false, true) }) != nil {
 		return // a transfer is under way
 	}
-	defer n.transfers.active.Store(false)
+	defer t.active.Store(false)
 	c.peers.awaitReleases(ctx)
 }

@@ -37,36 +37,36 @@ func (n *Node) Remove(ctx context.Context, by, node string, force bool) error {
 	return nil
 }
 
-// removeMember is Remove for a leader.
-func (n *raftNode) removeMember(ctx context.Context, who ident.ID, by string, force bool) error {
-	m := n.membership()
+// remove is the leader's side of Node.Remove.
+func (mc *memberChanger) remove(ctx context.Context, c *raftCore, who ident.ID, by string, force bool) error {
+	m := mc.membership(c)
 	i := m.server(who.String())
 	voters, living := m.countWithout(raft.ServerID(who.String()))
 	switch {
 	case i < 0:
 		return errors.New("it is not part of the cluster")
-	case who.String() == n.core.id:
+	case who.String() == c.id:
 		return errors.New("it leads: transfer first")
 	case voters == 0:
 		return errors.New("it is the only one that votes")
 	case m.servers[i].Suffrage == raft.Voter && !m.hasQuorumWithout(m.servers[i].ID) && !force:
 		return fmt.Errorf("of the %d voters that would be left %d are heard, which is no majority, and nobody would hold the address; force does it nevertheless", voters, living)
 	}
-	// Mark it first, or updateMembership would add the live node again.
+	// Mark it first, or the next update would add the live node again.
 	var before ident.ID
-	n.peers.update(who, func(p *peer) { before, p.removed = p.removed, p.hello.Boot })
-	if err := n.core.await(ctx, n.core.raft.RemoveServer(m.servers[i].ID, 0, proposeTimeout)); err != nil {
-		n.peers.update(who, func(p *peer) { p.removed = before })
+	mc.peers.update(who, func(p *peer) { before, p.removed = p.removed, p.hello.Boot })
+	if err := c.await(ctx, c.raft.RemoveServer(m.servers[i].ID, 0, proposeTimeout)); err != nil {
+		mc.peers.update(who, func(p *peer) { p.removed = before })
 		if errors.Is(err, raft.ErrNotLeader) {
 			return errNotLeading
 		}
 		return errors.New(raftErrorText(err))
 	}
-	n.log.Warn("member removed", "member", n.label(who.String()), "id", who, "by", by)
-	if !n.core.peers.sendRemoval(ctx, who.String(), removal{By: by}) {
-		n.peers.update(who, func(p *peer) { p.removed = ident.ID{} }) // it comes back when it is heard again
+	mc.log.Warn("member removed", "member", mc.label(who.String()), "id", who, "by", by)
+	if !c.peers.sendRemoval(ctx, who.String(), removal{By: by}) {
+		mc.peers.update(who, func(p *peer) { p.removed = ident.ID{} }) // it comes back when it is heard again
 	}
-	n.changed.Send()
+	mc.core.changed.Send()
 	return nil
 }
 
@@ -91,29 +91,29 @@ func (p *peerConns) sendRemoval(ctx context.Context, id string, r removal) bool 
 }
 
 // onRemoved notes that this node was removed.
-func (n *Node) onRemoved(r removal) {
+func (s *Self) onRemoved(r removal) {
 	by := cmp.Or(transport.ReasonText(r.By), "another node")
-	if was := n.own.update(func(s *ownStatus) { s.removedBy, s.removedAt = by, time.Now() }); was.removedBy != "" {
+	if was := s.status.update(func(own *ownStatus) { own.removedBy, own.removedAt = by, time.Now() }); was.removedBy != "" {
 		return
 	}
-	n.log.Warn("this node was removed from the cluster; it takes part again when it is started again and listed, otherwise stop it", "by", by)
-	n.announce()
+	s.log.Warn("this node was removed from the cluster; it takes part again when it is started again and listed, otherwise stop it", "by", by)
+	s.core.announce()
 }
 
 // clearRemoval discards an outdated removal notice, such as one read after the process was
 // suspended. A leader contacts only members, so later contact shows that this node is one.
-func (n *raftNode) clearRemoval() {
-	late, contact := false, n.core.raft.LastContact()
-	n.own.update(func(s *ownStatus) {
-		if late = s.removedBy != "" && contact.After(s.removedAt.Add(2*n.HeartbeatTimeout())); late {
-			s.removedBy = ""
+func (s *Self) clearRemoval(c *raftCore) {
+	late, contact := false, c.raft.LastContact()
+	s.status.update(func(own *ownStatus) {
+		if late = own.removedBy != "" && contact.After(own.removedAt.Add(2*s.timeout.get())); late {
+			own.removedBy = ""
 		}
 	})
 	if !late {
 		return
 	}
-	n.log.Info("this node is a member of the cluster again")
-	n.announce()
+	s.log.Info("this node is a member of the cluster again")
+	s.core.announce()
 }
 
 func removedBy(by string) string {

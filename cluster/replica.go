@@ -35,7 +35,7 @@ func (n *Node) Snapshot() *state.Snapshot {
 }
 
 // Watch returns a channel that is closed when the view changes, see state.Machine. For forced
-// changes use WatchForced.
+// changes use Fallback.WatchForced.
 func (n *Node) Watch() <-chan struct{} { return n.replica.fsm.machine.Watch() }
 
 // view returns the committed state, or that of LoadUncommitted until this node has caught up, with

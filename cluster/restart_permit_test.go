@@ -15,7 +15,7 @@ func TestRestartPermits(t *testing.T) {
 		var all []*testNode
 		for i := range 3 {
 			n := c.start(i)
-			n.SetCapacity(Capacity{}, noVIP)
+			n.Self.SetCapacity(Capacity{}, noVIP)
 			all = append(all, n)
 		}
 		for _, n := range all {

@@ -30,7 +30,7 @@ type pairNode struct {
 	stop context.CancelFunc
 	done chan struct{}
 
-	right            Holding
+	right            HoldBasis
 	looked, until    time.Time // the last good look; the end of the grant, or of the lease
 	lasts            time.Duration
 	shut             bool
@@ -81,6 +81,7 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 		host: s.net.Host(i, hello), done: make(chan struct{}), acts: map[Action]bool{},
 	}
 	n.mux, n.timeout, n.generation = &transport.Mux{}, &heartbeatTimeout{}, &generation{}
+	n.buildParts()
 	if found != nil {
 		must(s.t, storage.WriteFirstLog(s.ids[i].String(), s.logs[i], s.logs[i], raft.NewInmemSnapshotStore(), *found))
 	}
@@ -93,7 +94,7 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 	}
 	c.peers.peers = func() []netip.AddrPort { return []netip.AddrPort{memnet.Addr(1 - i)} }
 	c.peers.report = func() nodeReport {
-		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.own.load().fallback.pack(time.Now())}
+		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.Self.status.load().fallback.pack(time.Now())}
 	}
 	c.peers.onReport = func(h transport.Hello, o nodeReport) bool {
 		n.peers.record(h, o, time.Now())
@@ -179,8 +180,8 @@ func (n *pairNode) free(now time.Time) bool {
 // look is one look of a node's holder.
 func (s *pairSim) look(i int, now time.Time) {
 	n := s.nodes[i]
-	hb := n.FallbackTimeout(n.right != HoldsNothing)
-	l, seen := n.core.elector.Lease(), n.PeerEvidence()
+	hb := n.Fallback.Timeout(n.right != HoldsNothing)
+	l, seen := n.core.elector.Lease(), n.Fallback.PeerEvidence()
 	l.Valid = l.Valid && l.Until.Sub(now) > 25*ms // it turns into a grant before it ends
 	if n.right != HoldsNothing && now.Sub(n.looked) > FallbackHoldTime(hb) {
 		n.right = HoldsNothing
@@ -209,11 +210,11 @@ func (s *pairSim) look(i int, now time.Time) {
 		}
 		if n.shut {
 			n.shut = false
-			n.SetFallback(false)
+			n.Fallback.SetActive(false)
 		}
-	case d.Act == ActAcquire && n.SetFallback(true):
+	case d.Act == ActAcquire && n.Fallback.SetActive(true):
 		n.right, n.shut, n.looked, n.until = HoldsChallenger, true, now, now.Add(min(hb, d.HoldTime))
-	case d.Act == ActKeep && (n.right != HoldsQuorum || n.SetFallback(true)):
+	case d.Act == ActKeep && (n.right != HoldsQuorum || n.Fallback.SetActive(true)):
 		if n.right == HoldsQuorum {
 			n.right, n.shut = HoldsIncumbent, true
 		}
@@ -223,13 +224,13 @@ func (s *pairSim) look(i int, now time.Time) {
 	}
 	if n.shut && n.right == HoldsNothing && !now.Before(n.until) {
 		n.shut = false
-		n.SetFallback(false)
+		n.Fallback.SetActive(false)
 	}
 	f := FallbackStatus{}
 	if n.right == HoldsIncumbent || n.right == HoldsChallenger {
 		f = FallbackStatus{Since: n.startedAt, Incumbent: n.right == HoldsIncumbent, Gateway: e.SeesGateway(hb)}
 	}
-	if was := n.own.update(func(s *ownStatus) { s.fallback = f }); was.fallback != f {
+	if was := n.Self.status.update(func(s *ownStatus) { s.fallback = f }); was.fallback != f {
 		n.core.peers.pushReport()
 	}
 	if (f != FallbackStatus{} || seen.Silence > hb/2) && now.Sub(n.startedAt)%(100*ms) < 25*ms && s.passes(i, 1-i) && s.nodes[1-i] != nil {

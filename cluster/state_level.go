@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"pen/cluster/internal/storage"
@@ -19,6 +21,21 @@ import (
 // see state_level_clock.go, unless an operator calls RaiseLevel. Afterwards a version without
 // support for the level is refused at the handshake, and refuses to start on metadata that records
 // it.
+
+// levelRaiser raises the state level, and records it on this node.
+type levelRaiser struct {
+	store    *storage.Store
+	mux      *transport.Mux
+	replica  *replica
+	leaders  *leaderWatch
+	peers    *peerTable
+	peerList *atomic.Pointer[peerList]
+	propose  func(context.Context, state.Command) (state.Result, error)
+	name     string // this node's
+	log      *slog.Logger
+
+	delay guarded[levelDelayClock]
+}
 
 // peerVersion is the newest state level that another node supports.
 type peerVersion struct {
@@ -60,7 +77,7 @@ func disambiguate(all []peerVersion, self string) []peerVersion {
 }
 
 // peerVersions are the other members and listed nodes.
-func (n *raftNode) peerVersions() (all []peerVersion) {
+func (l *levelRaiser) peerVersions(c *raftCore) (all []peerVersion) {
 	var seen []netip.AddrPort
 	add := func(h peer, at netip.AddrPort) {
 		seen = append(seen, at)
@@ -69,41 +86,41 @@ func (n *raftNode) peerVersions() (all []peerVersion) {
 			heard: h.alive(), knows: state.Level(h.hello.StateVersion), at: at,
 		})
 	}
-	for _, s := range n.core.servers() {
-		if id := string(s.ID); id != n.core.id {
-			at, _ := n.core.addrOf(id)
-			add(n.peers.get(id), at)
+	for _, s := range c.servers() {
+		if id := string(s.ID); id != c.id {
+			at, _ := c.addrOf(id)
+			add(l.peers.get(id), at)
 		}
 	}
-	for _, p := range n.peerList.Load().peers {
-		if p.Addr != n.cfg.Self && !slices.Contains(seen, p.Addr) {
+	for _, p := range l.peerList.Load().peers {
+		if p.Addr != l.peerList.Load().self.Addr && !slices.Contains(seen, p.Addr) {
 			add(peer{}, p.Addr)
 		}
 	}
-	return disambiguate(all, n.cfg.Node)
+	return disambiguate(all, l.name)
 }
 
-// raiseLevel proposes the level that all nodes support, if it is above the current one. It waits
+// raiseIfDue proposes the level that all nodes support, if it is above the current one. It waits
 // for the initial settings, because standalone state can be imported only into an empty state.
-func (n *raftNode) raiseLevel(ctx context.Context) {
-	v := n.View()
-	if v.Level() >= state.NewestLevel || len(v.Seed) == 0 || !n.Lease().CaughtUp {
+func (l *levelRaiser) raiseIfDue(ctx context.Context, c *raftCore) {
+	v := l.replica.view()
+	if v.Level() >= state.NewestLevel || len(v.Seed) == 0 || !l.leaders.lease().CaughtUp {
 		return
 	}
-	to, _ := commonLevel(n.peerVersions(), state.NewestLevel)
-	if to <= v.Level() || n.levelDelay.load().left(v.Level()) > 0 {
+	to, _ := commonLevel(l.peerVersions(c), state.NewestLevel)
+	if to <= v.Level() || l.delay.load().left(v.Level()) > 0 {
 		return
 	}
-	if err := n.proposeLevel(ctx, "leader "+n.cfg.Self.Addr().String(), to); err != nil {
-		n.log.Warn("raising the state level failed", "level", v.Level(), "err", err)
+	if err := l.proposeLevel(ctx, "leader "+l.peerList.Load().self.Addr.Addr().String(), to); err != nil {
+		l.log.Warn("raising the state level failed", "level", v.Level(), "err", err)
 	}
 }
 
-func (n *raftNode) proposeLevel(ctx context.Context, by string, to state.Level) error {
+func (l *levelRaiser) proposeLevel(ctx context.Context, by string, to state.Level) error {
 	c := state.Command{By: by, Ops: []state.Op{state.SetLevel{Level: to}, state.Timestamp{Wall: state.At(time.Now())}}}
-	r, err := n.Propose(ctx, c)
+	r, err := l.propose(ctx, c)
 	if err = cmp.Or(err, r.Err); err == nil {
-		n.log.Info("all nodes know a newer state level, which is used from now on", "level", to)
+		l.log.Info("all nodes know a newer state level, which is used from now on", "level", to)
 	}
 	return err
 }
@@ -111,32 +128,32 @@ func (n *raftNode) proposeLevel(ctx context.Context, by string, to state.Level) 
 // RaiseLevel raises the state level to the newest that all nodes support, skipping the delay. No
 // node can then be downgraded to a version without that level. It may be called on any node.
 func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
-	r, now := n.withRaft(), n.View().Level()
-	if r == nil {
+	c, now := n.core.Load(), n.View().Level()
+	if c == nil {
 		return now, errNotMember
 	}
 	if now >= state.NewestLevel {
 		return now, nil
 	}
-	to, waits := commonLevel(r.peerVersions(), state.NewestLevel)
+	to, waits := commonLevel(n.level.peerVersions(c), state.NewestLevel)
 	if to <= now {
 		return now, fmt.Errorf("the state stays at level %d until all nodes know a newer one: %s", now, strings.Join(waits, ", "))
 	}
-	return to, r.proposeLevel(ctx, by, to)
+	return to, n.level.proposeLevel(ctx, by, to)
 }
 
-// persistLevel records the state level in this node's hello, for the other nodes, and in its
+// persist records the state level in this node's hello, for the other nodes, and in its
 // metadata, for whichever version starts next.
-func (n *raftNode) persistLevel() {
-	level := uint32(n.View().Level())
-	if n.mux.Hello().Level >= level {
+func (l *levelRaiser) persist() {
+	level := uint32(l.replica.view().Level())
+	if l.mux.Hello().Level >= level {
 		return
 	}
-	if err := n.store.Meta.Update(func(p *storage.NodeMeta) { p.Level = max(p.Level, level) }); err != nil {
-		warnUnsaved(n.log, err)
+	if err := l.store.Meta.Update(func(p *storage.NodeMeta) { p.Level = max(p.Level, level) }); err != nil {
+		warnUnsaved(l.log, err)
 		return // it is tried again
 	}
-	n.mux.UpdateHello(func(h *transport.Hello) { h.Level = level })
+	l.mux.UpdateHello(func(h *transport.Hello) { h.Level = level })
 }
 
 // checkLevel reports why this program can not take part at the level that is in use.
@@ -155,13 +172,13 @@ type LevelStatus struct {
 	Delay int64       `json:"delay_s,omitempty"` // seconds until it rises, once all nodes support it
 }
 
-// levelWaits returns what keeps the level from rising: nodes, or else a delay in seconds.
-func (n *raftNode) levelWaits(level state.Level) (nodes []string, delay int64) {
+// waits returns what keeps the level from rising: nodes, or else a delay in seconds.
+func (l *levelRaiser) waits(c *raftCore, level state.Level) (nodes []string, delay int64) {
 	if level >= state.NewestLevel {
 		return nil, 0
 	}
-	if _, nodes = commonLevel(n.peerVersions(), state.NewestLevel); len(nodes) > 0 {
+	if _, nodes = commonLevel(l.peerVersions(c), state.NewestLevel); len(nodes) > 0 {
 		return nodes, 0
 	}
-	return nil, int64(n.levelDelay.load().left(level).Seconds())
+	return nil, int64(l.delay.load().left(level).Seconds())
 }

@@ -52,22 +52,22 @@ func (c levelDelayClock) left(level state.Level) time.Duration {
 	return max(levelDelay-c.total, 0)
 }
 
-// updateLevelDelay advances the clock and persists it periodically.
-func (n *raftNode) updateLevelDelay(now time.Time) {
-	level := n.View().Level()
-	saved := n.store.Meta.Load().LevelKnown
+// updateDelay advances the clock and persists it periodically.
+func (l *levelRaiser) updateDelay(c *raftCore, now time.Time) {
+	level := l.replica.view().Level()
+	saved := l.store.Meta.Load().LevelKnown
 	if level >= state.NewestLevel && saved == 0 {
 		return
 	}
-	c := n.levelDelay.load() // only this goroutine changes it
-	if c == (levelDelayClock{}) {
-		c.total = saved // from the previous process
+	clock := l.delay.load() // only this goroutine changes it
+	if clock == (levelDelayClock{}) {
+		clock.total = saved // from the previous process
 	}
-	if c.advance(now, n.peerVersions(), level); level >= state.NewestLevel {
-		c = levelDelayClock{}
+	if clock.advance(now, l.peerVersions(c), level); level >= state.NewestLevel {
+		clock = levelDelayClock{}
 	}
-	n.levelDelay.store(c)
-	if c.total < saved || c.total >= saved+levelDelaySaveInterval {
-		warnUnsaved(n.log, n.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = c.total }))
+	l.delay.store(clock)
+	if clock.total < saved || clock.total >= saved+levelDelaySaveInterval {
+		warnUnsaved(l.log, l.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = clock.total }))
 	}
 }

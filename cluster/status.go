@@ -47,17 +47,17 @@ func (n *Node) Status() NodeStatus {
 	meta, view := n.store.Meta.Load(), n.View()
 	s := NodeStatus{
 		Cluster: n.cfg.Name, Formation: meta.Formation, Generation: transport.GenerationNumber(meta.Generation), Self: meta.Node, Role: "forming",
-		JoinWaitReason: n.bootstrap.waitReason.load(), Refused: n.mux.Refused(), Lease: n.Lease(), Forced: n.Forced(),
+		JoinWaitReason: n.bootstrap.waitReason.load(), Refused: n.mux.Refused(), Lease: n.Lease(), Forced: n.Fallback.Forced(),
 		Level: LevelStatus{Now: view.Level(), Known: state.NewestLevel},
 	}
 	var servers []raft.Server
-	if r := n.withRaft(); r != nil {
-		r.updateLeader() // keep the leader consistent with the fields below
-		r.core.describe(&s)
-		s.Level.Waits, s.Level.Delay = r.levelWaits(s.Level.Now)
-		servers = r.core.servers()
+	if c := n.core.Load(); c != nil {
+		n.leaders.update(c) // keep the leader consistent with the fields below
+		c.describe(&s)
+		s.Level.Waits, s.Level.Delay = n.level.waits(c, s.Level.Now)
+		servers = c.servers()
 	}
-	l := n.leaders.load()
+	l := n.leaders.record.load()
 	s.LeaderChanges, s.LastChange = l.changes, l.last
 	if !l.since.IsZero() {
 		s.Leader, s.Since = l.leader, l.leadingSince(n.peers.get(l.leader).peerReport)
@@ -90,7 +90,7 @@ func (c *raftCore) describe(s *NodeStatus) {
 func (n *Node) ownRecord() peer {
 	h := n.mux.Hello()
 	h.Addr, h.Heartbeat = n.cfg.Self, n.HeartbeatTimeout()
-	return peer{peerReport: peerReport{nodeReport: n.report(), hello: h, at: time.Now()}, state: peerAlive}
+	return peer{peerReport: peerReport{nodeReport: n.reports.build(), hello: h, at: time.Now()}, state: peerAlive}
 }
 
 // notMemberReason explains why this node is not a member, and what to do; empty: it is one. The
@@ -101,7 +101,7 @@ func (n *Node) notMemberReason(self ident.ID, servers []raft.Server) string {
 	leftOut := leader == "" && n.peers.anyAlive(func(p peer) bool {
 		return p.Leadership != nil && len(p.Leadership.Members) > 0 && !slices.Contains(p.Leadership.Members, self)
 	})
-	switch by := n.own.load().removedBy; {
+	switch by := n.Self.status.load().removedBy; {
 	case n.generation.isStale():
 		return n.generation.staleReason()
 	case by != "":

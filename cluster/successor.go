@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -11,28 +12,28 @@ import (
 
 // chooseSuccessor validates the successor to, or picks the best one if to is empty. It refuses a
 // node that can hold fewer addresses, which would hand them back, unless this node is exiting.
-func (n *raftNode) chooseSuccessor(to string) (string, error) {
-	s, _ := n.transferCriteria()
-	if s.MustMove = true; n.transfers.exiting.Load() {
+func (t *Transfers) chooseSuccessor(c *raftCore, to string) (string, error) {
+	s, _ := t.criteria(c)
+	if s.MustMove = true; t.exiting.Load() {
 		s.Own = election.Capacity{}
 	}
 	if to == "" {
-		best := n.successor()
+		best := t.successor(c)
 		if !s.Prefers(best.Capacity) {
 			return "", ErrNoCandidate
 		}
 		return best.ID, nil
 	}
-	if c, why := n.capacityOf(to); !s.Prefers(c) {
+	if capacity, why := t.capacityOf(to); !s.Prefers(capacity) {
 		return "", errors.New(cmp.Or(why, "not eligible"))
 	}
 	return to, nil
 }
 
 // capacityOf returns how many of the addresses another node could hold, and why not all.
-func (n *raftNode) capacityOf(id string) (election.Capacity, string) {
-	switch p := n.peers.get(id); {
-	case n.View().Drained(id):
+func (t *Transfers) capacityOf(id string) (election.Capacity, string) {
+	switch p := t.peers.get(id); {
+	case t.replica.view().Drained(id):
 		return election.Capacity{}, "drained"
 	case !p.alive():
 		return election.Capacity{}, "it does not answer"
@@ -49,24 +50,24 @@ const successorMaxLag = 1024
 
 // successor returns the best node to transfer to: by capacity, then by being up to date and
 // connected, then by rank. It returns the zero Candidate if there is none.
-func (n *raftNode) successor() election.Candidate {
-	return n.successorExcept(func(string, time.Time) bool { return false })
+func (t *Transfers) successor(c *raftCore) election.Candidate {
+	return t.successorExcept(c, func(string, time.Time) bool { return false })
 }
 
 // successorExcept is successor without the nodes for which not returns true.
-func (n *raftNode) successorExcept(not func(id string, now time.Time) bool) (best election.Candidate) {
-	last, now := n.core.raft.LastIndex(), time.Now()
-	for _, id := range election.Voters(n.core.raft) {
-		if id == n.core.id || not(id, now) {
+func (t *Transfers) successorExcept(c *raftCore, not func(id string, now time.Time) bool) (best election.Candidate) {
+	last, now := c.raft.LastIndex(), time.Now()
+	for _, id := range election.Voters(c.raft) {
+		if id == c.id || not(id, now) {
 			continue
 		}
-		c, _ := n.capacityOf(id)
-		if c.IsZero() {
+		capacity, _ := t.capacityOf(id)
+		if capacity.IsZero() {
 			continue
 		}
-		h := n.peers.get(id)
-		slow := h.Applied+successorMaxLag < last || !n.core.peers.connected(id)
-		o := election.Candidate{ID: id, Capacity: c, Lagging: slow, Rank: h.rank()}
+		h := t.peers.get(id)
+		slow := h.Applied+successorMaxLag < last || !c.peers.connected(id)
+		o := election.Candidate{ID: id, Capacity: capacity, Lagging: slow, Rank: h.rank()}
 		if best.ID == "" || o.Compare(best) < 0 {
 			best = o
 		}
@@ -76,44 +77,54 @@ func (n *raftNode) successorExcept(not func(id string, now time.Time) bool) (bes
 
 // readySuccessor waits until a node is ready to take the address that this leader can not hold, and
 // returns its id; empty: none for now. Proposals are not blocked meanwhile.
-func (n *raftNode) readySuccessor(ctx context.Context, best string) string {
-	term, last := n.core.raft.CurrentTerm(), n.core.raft.LastIndex()
+func (t *Transfers) readySuccessor(ctx context.Context, c *raftCore, best string) string {
+	term, last := c.raft.CurrentTerm(), c.raft.LastIndex()
 	isReady := func(id string) bool {
-		return n.core.elector.LogOf(id, term).Index >= last && n.core.elector.AckedWithin(id, n.HeartbeatTimeout())
+		return c.elector.LogOf(id, term).Index >= last && c.elector.AckedWithin(id, t.timeout.get())
 	}
 	w := election.SuccessorWait{
-		PreferBestFor: n.HeartbeatTimeout() / 8,
-		Timeout:       n.HeartbeatTimeout(),
-		Leads:         func() bool { return n.core.elector.Lease().Valid },
+		PreferBestFor: t.timeout.get() / 8,
+		Timeout:       t.timeout.get(),
+		Leads:         func() bool { return c.elector.Lease().Valid },
 		IsReady:       isReady,
 		Other: func() election.Candidate {
-			return n.successorExcept(func(id string, now time.Time) bool { return !isReady(id) || n.transfers.policy.InBackoff(id, now) })
+			return t.successorExcept(c, func(id string, now time.Time) bool { return !isReady(id) || t.peers.inBackoff(id, now) })
 		},
 	}
-	capacity, _ := n.capacityOf(best)
+	capacity, _ := t.capacityOf(best)
 	to := w.Run(ctx, election.Candidate{ID: best, Capacity: capacity})
 	if to == "" {
-		n.transfers.policy.NobodyReady.Store(term)
+		t.policy.NobodyReady.Store(term)
 	} else {
-		n.transfers.policy.NobodyReady.Store(0)
+		t.policy.NobodyReady.Store(0)
 	}
 	return to
 }
 
 // HasSuccessor reports whether another node leads in a term after the given one. It also works
 // while the local raft is blocked on the disk.
-func (n *Node) HasSuccessor(term uint64) bool {
-	c := n.core.Load()
+func (t *Transfers) HasSuccessor(term uint64) bool {
+	c := t.core.Load()
 	if c == nil {
 		return false
 	}
-	leader, now := n.Leader()
+	leader, now := t.core.leader()
 	return leader != "" && leader != c.id && now > term || c.elector.HasSuccessor(term)
 }
 
 // SuccessorHolds reports whether the leader of a later term reports that it holds the addresses.
-func (n *Node) SuccessorHolds(term uint64) bool {
-	return n.HasSuccessor(term) && n.peers.anyAlive(func(p peer) bool {
+func (t *Transfers) SuccessorHolds(term uint64) bool {
+	return t.HasSuccessor(term) && t.peers.anyAlive(func(p peer) bool {
 		return p.Leadership != nil && p.Leadership.Term > term && p.Holder != nil && p.Holder.Holding
+	})
+}
+
+// HasPossibleHolder reports whether another voter is alive that is neither drained nor a witness,
+// whether or not it is eligible right now.
+func (t *Transfers) HasPossibleHolder() bool {
+	c := t.core.Load()
+	return c != nil && slices.ContainsFunc(election.Voters(c.raft), func(id string) bool {
+		p := t.peers.get(id)
+		return id != c.id && p.alive() && !p.hello.Witness && !t.replica.view().Drained(id)
 	})
 }

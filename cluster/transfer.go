@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -21,10 +22,24 @@ var ErrNoCandidate = errors.New("no other node is eligible")
 // errNotLeading means that the request had no effect and may be retried.
 var errNotLeading = userError{"another node leads now", raft.ErrNotLeader}
 
-// transferState is what a node remembers about its transfers.
-type transferState struct {
+// Transfers moves the leadership away from this node: it chooses the successor, decides the
+// automatic transfers, and carries out all of them.
+type Transfers struct {
+	core     *raftHandle
+	self     *Self
+	leaders  *leaderWatch
+	members  *memberChanger
+	peers    *peerTable
+	peerList *atomic.Pointer[peerList]
+	replica  *replica
+	timeout  *heartbeatTimeout
+	running  context.Context        // ends with Node.Run
+	before   func(context.Context)  // Config.BeforeTransfer
+	label    func(id string) string // names a member in messages
+	log      *slog.Logger
+
 	active        atomic.Bool               // one is in progress
-	exiting       atomic.Bool               // see TransferBeforeExit
+	exiting       atomic.Bool               // see Node.TransferBeforeExit
 	release       guarded[election.Release] // of the current or last one
 	policy        election.TransferPolicy   // of the automatic ones
 	capacityMoves guarded[election.CapacityMoves]
@@ -57,30 +72,31 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 // TransferBeforeExit is Transfer for a node that is shutting down. It accepts any successor that
 // can hold an address, and disables this node's automatic transfers.
 func (n *Node) TransferBeforeExit(ctx context.Context) error {
-	n.transfers.exiting.Store(true)
+	n.Transfers.exiting.Store(true)
 	return n.Transfer(ctx, "")
 }
 
-// transferLeadership is Transfer on the leader. If plan names no successor, it picks the best one.
-func (n *raftNode) transferLeadership(ctx context.Context, plan transferPlan) (err error) {
-	if !n.transfers.active.CompareAndSwap(false, true) {
+// transferLeadership is the leader's side of Node.Transfer. If plan names no successor, it picks
+// the best one.
+func (t *Transfers) transferLeadership(ctx context.Context, c *raftCore, plan transferPlan) (err error) {
+	if !t.active.CompareAndSwap(false, true) {
 		return errors.New("another transfer is under way")
 	}
-	defer n.transfers.active.Store(false)
-	if n.core.raft.State() != raft.Leader {
+	defer t.active.Store(false)
+	if c.raft.State() != raft.Leader {
 		return errNotLeading
 	}
-	if plan.to == n.core.id {
+	if plan.to == c.id {
 		return nil
 	}
-	if plan.to, err = n.chooseSuccessor(plan.to); err != nil {
+	if plan.to, err = t.chooseSuccessor(c, plan.to); err != nil {
 		return err
 	}
-	if n.cfg.BeforeTransfer != nil {
-		n.cfg.BeforeTransfer(ctx)
+	if t.before != nil {
+		t.before(ctx)
 	}
-	if err := n.runTransfer(ctx, plan); err != nil {
-		return explainTransferError(err, n.core.peers.connected(plan.to))
+	if err := t.runTransfer(ctx, c, plan); err != nil {
+		return explainTransferError(err, c.peers.connected(plan.to))
 	}
 	return nil
 }
@@ -109,18 +125,18 @@ func explainTransferError(err error, connected bool) error {
 	return err
 }
 
-// TransferTo transfers to a node that the caller considers a better holder; why is shown as the
-// reason. It works only on the leader, since the caller compared that node with this one. It starts
-// the cooldown, see MoveCooldownEnd.
-func (n *Node) TransferTo(ctx context.Context, to ident.ID, why string) error {
-	r := n.withRaft()
-	if r == nil {
+// ToBetterHolder transfers to a node that the caller considers a better holder; why is shown as
+// the reason. It works only on the leader, since the caller compared that node with this one. It
+// starts the cooldown, see MoveCooldownEnd.
+func (t *Transfers) ToBetterHolder(ctx context.Context, to ident.ID, why string) error {
+	c := t.core.Load()
+	if c == nil {
 		return fmt.Errorf("transfer: %w", errNotMember)
 	}
-	term := r.core.raft.CurrentTerm()
-	if err := r.transferLeadership(ctx, transferPlan{to: to.String(), why: transport.ReasonText(why)}); err != nil {
-		return fmt.Errorf("transfer to %s: %w", n.label(to.String()), err)
+	term := c.raft.CurrentTerm()
+	if err := t.transferLeadership(ctx, c, transferPlan{to: to.String(), why: transport.ReasonText(why)}); err != nil {
+		return fmt.Errorf("transfer to %s: %w", t.label(to.String()), err)
 	}
-	r.recordCapacityMove(term)
+	t.recordCapacityMove(c, term)
 	return nil
 }

@@ -62,10 +62,10 @@ func TestIneligibleLeader(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.hb = 2 * time.Second
 		h := c.form()
-		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].withRaft().successor().ID != "" })
+		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].Transfers.successor(c.nodes[h].core.Load()).ID != "" })
 		c.releaseOnRequest(h)
 		start := time.Now()
-		c.nodes[h].SetEligible(false, "ending its last term")
+		c.nodes[h].Self.SetEligible(false, "ending its last term")
 		await(t, "another lease", 10*time.Second, func() bool {
 			return c.nodes[(h+1)%3].Lease().Valid || c.nodes[(h+2)%3].Lease().Valid
 		})
@@ -81,10 +81,10 @@ func TestStatusOfTheKilled(t *testing.T) {
 	c := newTestCluster(t, 3)
 	h := c.form()
 	other, term := c.nodes[(h+1)%3], c.nodes[h].Lease().Term
-	if !other.HasSuccessor(term-1) || other.SuccessorHolds(term-1) {
+	if !other.Transfers.HasSuccessor(term-1) || other.Transfers.SuccessorHolds(term-1) {
 		t.Error("want another to know that it leads and does not hold yet")
 	}
-	c.nodes[h].SetHolderStatus(HolderStatus{Holding: true, Since: time.Now()})
+	c.nodes[h].Self.SetHolderStatus(HolderStatus{Holding: true, Since: time.Now()})
 	id := c.nodes[h].store.Meta.Load().Node
 	of := func() (m MemberStatus) {
 		for _, m = range other.Status().Members {
@@ -95,7 +95,7 @@ func TestStatusOfTheKilled(t *testing.T) {
 		return m
 	}
 	await(t, "others to see it hold", 2*time.Second, func() bool { m := of(); return m.Alive && m.Holding && !m.HoldingSince.IsZero() })
-	if !other.SuccessorHolds(term-1) || other.SuccessorHolds(term) || c.nodes[h].SuccessorHolds(term-1) {
+	if !other.Transfers.SuccessorHolds(term-1) || other.Transfers.SuccessorHolds(term) || c.nodes[h].Transfers.SuccessorHolds(term-1) {
 		t.Errorf("term %d: want only others to say that the address was taken, and after an earlier term", term)
 	}
 	own, seen := c.nodes[h].Status().Since, other.Status().Since

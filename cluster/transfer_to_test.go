@@ -25,16 +25,16 @@ func TestGiveAway(t *testing.T) {
 		c.allEligible(was)
 		to := (was + 1) % 3
 		const why = "reaches no server of service web; lb2 does"
-		if err := c.nodes[was].TransferTo(t.Context(), c.nodes[to].Status().Self, why); err != nil {
+		if err := c.nodes[was].Transfers.ToBetterHolder(t.Context(), c.nodes[to].Status().Self, why); err != nil {
 			t.Fatal(err)
 		}
-		c.nodes[was].SetImpaired("reaches no server of service web")
+		c.nodes[was].Self.SetImpaired("reaches no server of service web")
 		for i, n := range c.nodes {
 			await(t, "all know why, and that the next one waits", 5*time.Second, func() bool {
-				wait := time.Until(n.MoveCooldownEnd())
+				wait := time.Until(n.Transfers.MoveCooldownEnd())
 				return n.Status().LastChange.Reason == "transfer: "+why && wait > 0 && wait <= time.Minute
 			})
-			if err := n.TransferTo(t.Context(), c.nodes[was].Status().Self, why); err == nil {
+			if err := n.Transfers.ToBetterHolder(t.Context(), c.nodes[was].Status().Self, why); err == nil {
 				t.Errorf("node %d gives the address to one that is impaired, or without having it", i)
 			}
 		}
@@ -65,17 +65,17 @@ func TestImpairedLeaderDoesNotWaitForASilentNode(t *testing.T) {
 		at := c.holder()
 		await(t, "three members", 10*time.Second, c.members(3))
 		c.allEligible(at)
-		c.nodes[(at+1)%3].SetEligible(false, "no carrier")
+		c.nodes[(at+1)%3].Self.SetEligible(false, "no carrier")
 		time.Sleep(time.Second)
 		gone := c.peers[(at+2)%3].Addr.Addr()
 		network.Partition(func(a, b netip.Addr) bool { return a == gone || b == gone })
 		c.propose(at, 1)
 		leader := c.nodes[at]
-		leader.SetImpaired("reaches no server of service web")
-		if !leader.HasBetterHolder() {
+		leader.Self.SetImpaired("reaches no server of service web")
+		if !leader.Transfers.HasBetterHolder() {
 			t.Fatal("the other node is not even waited for")
 		}
-		await(t, "the leader may hold the address", c.hb*3/2, func() bool { return !leader.HasBetterHolder() })
+		await(t, "the leader may hold the address", c.hb*3/2, func() bool { return !leader.Transfers.HasBetterHolder() })
 	})
 }
 
@@ -86,7 +86,7 @@ func TestTransferIsCalledOffWhenTheLeaderBecomesEligible(t *testing.T) {
 		var begun atomic.Int32
 		c.beforeTransfer = func(_ context.Context, n *Node) {
 			begun.Add(1)
-			n.SetEligible(true, "")
+			n.Self.SetEligible(true, "")
 		}
 		for i := range 3 {
 			c.start(i)
@@ -96,7 +96,7 @@ func TestTransferIsCalledOffWhenTheLeaderBecomesEligible(t *testing.T) {
 		c.allEligible(at)
 		leader, before := c.nodes[at], begun.Load()
 		term := leader.Lease().Term
-		leader.SetEligible(false, "it does not know the settings yet")
+		leader.Self.SetEligible(false, "it does not know the settings yet")
 		time.Sleep(time.Second)
 		if got := begun.Load() - before; got != 1 {
 			t.Errorf("%d transfers were begun, want 1", got)
@@ -118,8 +118,8 @@ func TestDrainedLeaderYieldsToANodeThatHoldsFewer(t *testing.T) {
 		await(t, "three members", 10*time.Second, c.members(3))
 		c.allEligible(at)
 		leader, other := c.nodes[at], c.nodes[(at+1)%3]
-		other.SetCapacity(Capacity{Addresses: 1}, "1 of 2 addresses: no carrier")
-		c.nodes[(at+2)%3].SetEligible(false, "no carrier")
+		other.Self.SetCapacity(Capacity{Addresses: 1}, "1 of 2 addresses: no carrier")
+		c.nodes[(at+2)%3].Self.SetEligible(false, "no carrier")
 		time.Sleep(time.Second)
 		if err := leader.Drain(t.Context(), "ann", fmt.Sprint("lb", at)); err != nil {
 			t.Fatal(err)

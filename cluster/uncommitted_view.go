@@ -11,13 +11,13 @@ import (
 //
 // The committed state then replaces this view entirely. Until then nothing is committed, and this
 // node's proposals wait.
-func (n *Node) LoadUncommitted() error {
-	if n.replica.isCaughtUp() {
+func (f *Fallback) LoadUncommitted() error {
+	if f.replica.isCaughtUp() {
 		return errors.New("already caught up")
 	}
 	m := newMachine()
-	err := n.store.Replay(func(id string, last uint64) (uint64, error) {
-		_, r, err := n.store.Snapshots.Open(id)
+	err := f.store.Replay(func(id string, last uint64) (uint64, error) {
+		_, r, err := f.store.Snapshots.Open(id)
 		if err != nil {
 			return 0, err
 		}
@@ -31,7 +31,7 @@ func (n *Node) LoadUncommitted() error {
 	if len(v.Seed) == 0 {
 		return errors.New("no settings of the cluster are on this node's disk")
 	}
-	n.replica.uncommitted.Store(v)
-	n.changed.Send()
+	f.replica.uncommitted.Store(v)
+	f.core.changed.Send()
 	return nil
 }

@@ -103,11 +103,11 @@ func node(in io.Reader, out io.Writer) error {
 		_ = n.Close()
 	})
 	if o.Index > 0 {
-		n.SetEligible(false, "another machine")
+		n.Self.SetEligible(false, "another machine")
 		_, err = io.Copy(io.Discard, in)
 		return err
 	}
-	n.SetEligible(true, "")
+	n.Self.SetEligible(true, "")
 	return lead(ctx, n, o.Server, json.NewDecoder(in), json.NewEncoder(out), &wg)
 }
 

@@ -138,13 +138,13 @@ func (m *member) answerQuery(ctx context.Context, what string, h *commands.Handl
 func (m *member) openVIP(local *config.Local) {
 	gateway := gatewayOf(local)
 	m.networkProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
-	m.fallback = holder.NewFallback(m.node, m.networkProbe, m.log)
+	m.fallback = holder.NewFallback(m.node, m.node.Fallback, m.networkProbe, m.log)
 	m.fallback.State, m.fallback.Eligible, m.fallback.Announce = m.vip.State, m.mayHold, m.vip.Announce
 	m.fallback.UseDiskState = m.useDiskState
 	m.fallback.Configured = func() bool { return m.local.Load().Fallback() }
 	m.holder = holder.Holder{
 		Leases: m.fallback, Address: m.vip, Log: m.log, HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },
-		Eligible: m.mayHold, NewLeader: m.node.HasSuccessor, SuccessorHolds: m.node.SuccessorHolds, Continues: m.fallback.Follows, OnEvent: m.roles.Handle,
+		Eligible: m.mayHold, NewLeader: m.node.Transfers.HasSuccessor, SuccessorHolds: m.node.Transfers.SuccessorHolds, Continues: m.fallback.Follows, OnEvent: m.roles.Handle,
 	}
 	gateway.None = false // reachMonitor needs real replies, even with `gateway none`
 	m.neighbourProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
@@ -166,7 +166,7 @@ func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
 		QueryPeer: func(ctx context.Context, node cluster.ID) ([]byte, error) {
 			return m.node.Query(ctx, node.String(), reach.Query)
 		},
-		MoveCooldownEnd: m.node.MoveCooldownEnd, Transfer: m.node.TransferTo, SetImpaired: m.node.SetImpaired,
+		MoveCooldownEnd: m.node.Transfers.MoveCooldownEnd, Transfer: m.node.Transfers.ToBetterHolder, SetImpaired: m.node.Self.SetImpaired,
 	}
 }
 
@@ -177,7 +177,7 @@ func (m *member) useDiskState() {
 		return
 	}
 	m.diskStateTried = time.Now()
-	if err := m.node.LoadUncommitted(); err != nil {
+	if err := m.node.Fallback.LoadUncommitted(); err != nil {
 		m.log.Warn("alone, and the settings of the cluster are not known", "err", err)
 		return
 	}

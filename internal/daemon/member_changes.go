@@ -35,7 +35,7 @@ func (m *member) changeable(forced bool) error {
 	case byFallback:
 		return errFallback
 	}
-	if n := m.node.Forced(); n > 0 && m.node.Status().Quorum {
+	if n := m.node.Fallback.Forced(); n > 0 && m.node.Status().Quorum {
 		return fmt.Errorf("nothing was changed: %d forced changes come first; try again in a moment", n)
 	}
 	return nil
@@ -55,7 +55,7 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 	if !forced {
 		return m.node.Propose(ctx, c)
 	}
-	err := m.node.Force(c)
+	err := m.node.Fallback.Force(c)
 	if errors.Is(err, cluster.ErrNotInFallback) {
 		err = errQuorum // the quorum has just come back
 	}
@@ -84,7 +84,7 @@ func (m *member) withLevel(c state.Command) (state.Command, error) {
 // state yet.
 func (m *member) watchForced(ctx context.Context) {
 	for {
-		changed := m.node.WatchForced()
+		changed := m.node.Fallback.WatchForced()
 		m.wake()
 		select {
 		case <-ctx.Done():

@@ -15,7 +15,7 @@ import (
 func (m *member) mayHold() bool {
 	// Report eligibility here too: with stale information the leader's loop would transfer the
 	// address away for a reason that no longer holds.
-	if !m.reportEligibility() && !m.readiness().MayAcquire(m.node.HasBetterHolder(), m.node.HasPossibleHolder()) {
+	if !m.reportEligibility() && !m.readiness().MayAcquire(m.node.Transfers.HasBetterHolder(), m.node.Transfers.HasPossibleHolder()) {
 		return false
 	}
 	return !m.node.View().Drained(m.node.ID())
@@ -71,7 +71,7 @@ func (m *member) report(ctx context.Context) {
 		case m.vip == nil || !errors.Is(*m.listenErr.Load(), holder.ErrNotOpen): // not open yet is no fault
 			m.roles.Handle(holder.BecameIneligible, 0)
 		}
-		m.node.SetHolderStatus(m.holderStatus())
+		m.node.Self.SetHolderStatus(m.holderStatus())
 		if m.vip != nil {
 			guardConns = m.updateGuardConns(guardConns)
 			if memberBack(heard, m.node.Status().Members) {
@@ -140,15 +140,15 @@ func (m *member) reportEligibility() bool {
 	defer m.eligibilityMu.Unlock()
 	r := m.readiness()
 	if m.vip == nil {
-		m.node.SetCapacity(cluster.Capacity{}, "no vip")
+		m.node.Self.SetCapacity(cluster.Capacity{}, "no vip")
 	} else {
-		m.node.SetCapacity(r.Capacity())
+		m.node.Self.SetCapacity(r.Capacity())
 	}
 	return m.vip != nil && r.Eligible()
 }
 
 func (m *member) readiness() holder.Readiness {
-	r := holder.Readiness{Role: m.role(), Listeners: *m.listenErr.Load(), Behind: m.node.ApplyLag(), Disk: m.node.DiskFault(), Impaired: m.node.Impaired()}
+	r := holder.Readiness{Role: m.role(), Listeners: *m.listenErr.Load(), Behind: m.node.ApplyLag(), Disk: m.node.Self.DiskFault(), Impaired: m.node.Self.Impaired()}
 	if m.vip != nil {
 		r.Address, r.Addresses, r.DirectErr = m.vip.State(), len(m.local.Load().VIPs), m.directErr()
 	}

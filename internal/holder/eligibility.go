@@ -18,7 +18,7 @@ type Readiness struct {
 	DirectErr error  // why direct server return can not forward packets
 	Address   vip.State
 	Addresses int    // how many are configured
-	Disk      error  // see cluster.Node.DiskFault
+	Disk      error  // see cluster.Self.DiskFault
 	Impaired  string // what this node does not reach, see reach.Monitor
 }
 

@@ -11,16 +11,20 @@ import (
 	"pen/vip"
 )
 
-// pairCluster is what Fallback needs of the cluster.
-type pairCluster interface {
+// termLeases is what Fallback needs of the cluster's node.
+type termLeases interface {
 	Leases
-	PeerEvidence() cluster.PeerEvidence
-	SetFallback(on bool) bool
-	SetFallbackStatus(cluster.FallbackStatus)
-	SetFallbackEnabled(bool)
-	SendAlive()
 	Leader() (id string, term uint64)
-	FallbackTimeout(holds bool) time.Duration
+}
+
+// pair is what Fallback needs of cluster.Fallback.
+type pair interface {
+	PeerEvidence() cluster.PeerEvidence
+	SetActive(on bool) bool
+	SetStatus(cluster.FallbackStatus)
+	SetEnabled(bool)
+	SendAlive()
+	Timeout(holds bool) time.Duration
 }
 
 // networkProbe is what Fallback needs of the network.
@@ -36,7 +40,8 @@ type networkProbe interface {
 // An incumbent's grant keeps the term of the lease that it follows. A challenger's grant has the
 // newest term that this node knows. It did not lead that term, so it never sends a release for it.
 type Fallback struct {
-	pairCluster
+	termLeases
+	pair     pair
 	probe    networkProbe
 	State    func() vip.State
 	Eligible func() bool
@@ -49,7 +54,7 @@ type Fallback struct {
 
 	mu           sync.Mutex    // guards what follows
 	heartbeat    time.Duration // as of the last evaluation; only evaluate changes it
-	holding      cluster.Holding
+	holding      cluster.HoldBasis
 	grant        cluster.Lease // the current or last grant
 	confirmed    time.Time     // when the evidence last allowed holding the address
 	lastRun      time.Time     // of evaluate
@@ -60,7 +65,7 @@ type Fallback struct {
 	before       uint64        // the last grant's term; after is that of the lease it became, see Follows
 	after        uint64
 	since        time.Time // of the grant
-	votesBlocked bool      // pairCluster.SetFallback is on
+	votesBlocked bool      // pair.SetActive is on
 	logged       bool      // the grant has been logged
 	decision     cluster.Decision
 	changed      chan struct{}
@@ -68,12 +73,12 @@ type Fallback struct {
 }
 
 // NewFallback returns a Fallback that issues no grant until Run is called.
-func NewFallback(p pairCluster, s networkProbe, log *slog.Logger) *Fallback {
-	return &Fallback{pairCluster: p, probe: s, heartbeat: p.FallbackTimeout(false), log: log, changed: make(chan struct{})}
+func NewFallback(l termLeases, p pair, s networkProbe, log *slog.Logger) *Fallback {
+	return &Fallback{termLeases: l, pair: p, probe: s, heartbeat: p.Timeout(false), log: log, changed: make(chan struct{})}
 }
 
 // withoutQuorum reports whether h is one of the two fallback states.
-func withoutQuorum(h cluster.Holding) bool {
+func withoutQuorum(h cluster.HoldBasis) bool {
 	return h == cluster.HoldsIncumbent || h == cluster.HoldsChallenger
 }
 
@@ -82,7 +87,7 @@ func (f *Fallback) Run(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
 	for {
-		changed := f.pairCluster.Changed()
+		changed := f.termLeases.Changed()
 		again.Reset(f.evaluate(time.Now()))
 		select {
 		case <-ctx.Done():
@@ -117,7 +122,7 @@ func (f *Fallback) aboutToEnd(l cluster.Lease, now time.Time) bool {
 // Lease returns the cluster's lease if there is one, else the grant. If the last evaluation allows,
 // a lease turns into a grant just before it expires, so that the address stays up without a gap.
 func (f *Fallback) Lease() cluster.Lease {
-	l := f.pairCluster.Lease()
+	l := f.termLeases.Lease()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
@@ -144,8 +149,8 @@ func (f *Fallback) extend(now time.Time) {
 // startGrant begins a grant, valid for lasts but at most a heartbeat timeout unless evaluate
 // renews it. That is twice as long as a lease: takeovers are slower without a quorum, so a busy
 // machine can be given more slack. It is called with mu held.
-func (f *Fallback) startGrant(now time.Time, right cluster.Holding, term uint64, lasts time.Duration) {
-	if !f.pairCluster.SetFallback(true) {
+func (f *Fallback) startGrant(now time.Time, right cluster.HoldBasis, term uint64, lasts time.Duration) {
+	if !f.pair.SetActive(true) {
 		return
 	}
 	f.votesBlocked, f.logged, f.holding, f.since, f.confirmed = true, false, right, now, now
@@ -174,7 +179,7 @@ func (f *Fallback) AnnounceRelease(term uint64) {
 	f.holding = cluster.HoldsNothing
 	f.mu.Unlock()
 	if !taken {
-		f.pairCluster.AnnounceRelease(term)
+		f.termLeases.AnnounceRelease(term)
 	}
 }
 
@@ -219,19 +224,19 @@ const (
 // until the next evaluation.
 func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Lock()
-	f.heartbeat = f.pairCluster.FallbackTimeout(f.holding != cluster.HoldsNothing)
+	f.heartbeat = f.pair.Timeout(f.holding != cluster.HoldsNothing)
 	f.mu.Unlock()
 	enabled := f.Configured()
 	if !enabled && f.idle() {
-		f.pairCluster.SetFallbackEnabled(false)
+		f.pair.SetEnabled(false)
 		f.probe.SetTasks(vip.ProbeTasks{})
 		return ticks.Until(5 * f.heartbeat)
 	}
 	eligible, state, net := f.Eligible(), f.State(), f.probe.Result()
-	l, seen := f.pairCluster.Lease(), f.pairCluster.PeerEvidence()
-	_, newest := f.pairCluster.Leader()
+	l, seen := f.termLeases.Lease(), f.pair.PeerEvidence()
+	_, newest := f.termLeases.Leader()
 	seen.Pair = seen.Pair && enabled
-	f.pairCluster.SetFallbackEnabled(enabled)
+	f.pair.SetEnabled(enabled)
 
 	f.mu.Lock()
 	was := f.holding
@@ -271,7 +276,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Unlock()
 
 	if sendAlive {
-		f.pairCluster.SendAlive()
+		f.pair.SendAlive()
 	}
 	if useDisk {
 		f.UseDiskState()
@@ -283,7 +288,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 			f.Announce()
 		}
 	}
-	f.pairCluster.SetFallbackStatus(self)
+	f.pair.SetStatus(self)
 	probeTasks := vip.ProbeTasks{Gateway: enabled, Beacon: withoutQuorum(right)}
 	if right == cluster.HoldsNothing {
 		probeTasks.Probe = d.ProbeInterval
@@ -293,7 +298,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 }
 
 // interval returns the time until the next evaluation.
-func (f *Fallback) interval(right cluster.Holding, probing bool, seen cluster.PeerEvidence) time.Duration {
+func (f *Fallback) interval(right cluster.HoldBasis, probing bool, seen cluster.PeerEvidence) time.Duration {
 	switch {
 	case probing, right == cluster.HoldsNothing && seen.ProcessEnded:
 		return checkUrgent
@@ -361,12 +366,12 @@ func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s vip.State) {
 	gone := f.holding == cluster.HoldsNothing && s.Clear && !s.Answering && !now.Before(f.grant.Until)
 	if f.votesBlocked && (leased || gone) {
 		f.votesBlocked = false
-		f.pairCluster.SetFallback(false)
+		f.pair.SetActive(false)
 	}
 }
 
 // report logs what changed. It is called with mu held.
-func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.Holding, decisionChanged bool, e cluster.Evidence) {
+func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.HoldBasis, decisionChanged bool, e cluster.Evidence) {
 	switch {
 	case withoutQuorum(f.holding) && !f.logged && (f.holding == cluster.HoldsChallenger || now.Sub(f.since) > f.heartbeat):
 		f.logged = true

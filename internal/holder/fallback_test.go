@@ -19,7 +19,7 @@ type two struct {
 	seen   cluster.PeerEvidence
 	net    vip.ProbeResult
 	effort vip.ProbeTasks
-	shut   bool // SetFallback
+	shut   bool // SetActive
 	no     bool // it is refused
 	dark   bool // the gateway does not answer
 }
@@ -30,7 +30,7 @@ func (p *two) PeerEvidence() cluster.PeerEvidence {
 	return p.seen
 }
 
-func (p *two) SetFallback(on bool) bool {
+func (p *two) SetActive(on bool) bool {
 	p.mu2.Lock()
 	defer p.mu2.Unlock()
 	if on && p.no {
@@ -46,11 +46,11 @@ func (p *two) closed() bool {
 	return p.shut
 }
 
-func (*two) SetFallbackStatus(cluster.FallbackStatus) {}
-func (*two) SetFallbackEnabled(bool)                  {}
-func (*two) SendAlive()                               {}
-func (*two) Leader() (string, uint64)                 { return "", 7 }
-func (*two) FallbackTimeout(bool) time.Duration       { return beat }
+func (*two) SetStatus(cluster.FallbackStatus) {}
+func (*two) SetEnabled(bool)                  {}
+func (*two) SendAlive()                       {}
+func (*two) Leader() (string, uint64)         { return "", 7 }
+func (*two) Timeout(bool) time.Duration       { return beat }
 
 func (p *two) SetTasks(e vip.ProbeTasks) {
 	p.mu2.Lock()
@@ -87,7 +87,7 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 		p := &two{world: newWorld(), seen: cluster.PeerEvidence{Pair: true, Path: "gossip", KeepsToHoldTime: true}, net: vip.ProbeResult{Asked: "the gateway"}}
 		p.world.state.Connected = true
 		log := slog.New(slog.DiscardHandler)
-		f := NewFallback(p, p, log)
+		f := NewFallback(p, p, p, log)
 		f.State = func() vip.State {
 			s := kernel{p.world}.State()
 			s.Held = s.Answering

@@ -57,7 +57,7 @@ func (e *State) renewLease(now time.Time, self string, term uint64, voters []str
 			length = min(length, e.timeoutOf(id))
 		}
 	}
-	quorum := len(voters)/2 + 1
+	quorum := Quorum(len(voters))
 	if len(voters) == 0 || len(sent) < quorum {
 		return e.ownLease
 	}
@@ -92,3 +92,6 @@ func (e *State) lease(now time.Time, leads bool, term uint64) Lease {
 	}
 	return l
 }
+
+// Quorum returns how many of that many voters are a majority.
+func Quorum(voters int) int { return voters/2 + 1 }

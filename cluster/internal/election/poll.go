@@ -56,7 +56,7 @@ func (e *Elector) pollMajority(ctx context.Context, r *raft.Raft) bool {
 		yes, counts bool
 	}
 	replies := make(chan reply, len(all))
-	need, open, possible := len(all)/2+1, 0, 0
+	need, open, possible := Quorum(len(all)), 0, 0
 	for _, id := range all {
 		switch id {
 		case e.id:

@@ -2,7 +2,6 @@ package election
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,9 +19,6 @@ type TransferPolicy struct {
 	// NobodyReady is the term in which the last SuccessorWait found no successor; zero if it found
 	// one.
 	NobodyReady atomic.Uint64
-
-	mu         sync.Mutex           // guards what follows
-	retryAfter map[string]time.Time // end of the backoff for each node to which a transfer failed
 }
 
 // IsSustained reports whether another node has had more capacity for at least moment. When a switch
@@ -38,40 +34,16 @@ func (p *TransferPolicy) IsSustained(now time.Time, moment time.Duration) bool {
 // Successor returns the node to transfer the address to now, or "" to wait. That is best, unless
 // best is in backoff after a failed transfer. Then a leader that still serves waits, while one that
 // cannot hold the address picks another, because no node holds it meanwhile.
-func (p *TransferPolicy) Successor(now time.Time, best string, serves bool, another func() string) string {
+func (p *TransferPolicy) Successor(now time.Time, best string, inBackoff, serves bool, another func() string) string {
 	switch {
 	case now.Before(p.NotBefore):
 		return ""
-	case !p.InBackoff(best, now):
+	case !inBackoff:
 		return best
 	case serves:
 		return ""
 	}
 	return another()
-}
-
-// RecordFailure records a failed transfer to a node, which is not tried again before until.
-func (p *TransferPolicy) RecordFailure(id string, until time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.retryAfter == nil {
-		p.retryAfter = map[string]time.Time{}
-	}
-	p.retryAfter[id] = until
-}
-
-// ClearFailures ends all backoffs after a successful transfer.
-func (p *TransferPolicy) ClearFailures() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.retryAfter = nil
-}
-
-// InBackoff reports whether a transfer to the node failed recently.
-func (p *TransferPolicy) InBackoff(id string, now time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return now.Before(p.retryAfter[id])
 }
 
 // SuccessorWait chooses the successor of a leader that cannot hold the address. No node holds it
