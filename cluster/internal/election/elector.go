@@ -2,7 +2,7 @@
 // lasts and which node should hold the addresses. It enforces that by wrapping raft's transport.
 //
 // The rules are pure methods of State: voteAllowedAt (when this node may vote) in
-// vote_timing_rule.go, nextPollTime (when it may start an election) in leader_silence_rule.go,
+// vote.go, nextPollTime (when it may start an election) in leader_silence_rule.go,
 // renewLease in lease_rule.go. Elector adds the clock and the lock.
 //
 // priority.go, capacity.go, preempt_delay.go and transfer_policy.go choose the holder.

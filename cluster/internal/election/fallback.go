@@ -47,3 +47,22 @@ func (e *Elector) awaitFallbackEnd(term, index uint64, down <-chan struct{}) boo
 		return 2 * e.Timeout()
 	})
 }
+
+// enterFallback starts holding without a quorum, and reports whether that is allowed. From then on
+// this node helps no other to lead: it sends no vote, no yes to a poll and no acknowledgement.
+// Fallback is refused while another node may have a lease, and shortly after a vote, which may have
+// completed a quorum.
+func (e *State) enterFallback(now time.Time) bool {
+	switch {
+	case e.inFallback:
+		return true
+	case now.Before(e.startedAt.Add(e.startupSilence)), e.otherMayHaveLease(now),
+		!e.lastVote.IsZero() && now.Before(e.lastVote.Add(2*e.HB)):
+		return false
+	}
+	e.inFallback = true
+	return true
+}
+
+// leaveFallback ends fallback: this node has released the address or has a regular lease.
+func (e *State) leaveFallback() { e.inFallback = false }

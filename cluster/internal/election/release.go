@@ -51,3 +51,16 @@ func (e *Elector) AwaitRelease(ctx context.Context, term uint64, until time.Time
 	}
 	return ctx.Err()
 }
+
+// onRelease records that the leader of a term has released the address. Unless it named another
+// successor, this node may start an election at once.
+func (e *State) onRelease(now time.Time, term uint64, successor, self string) {
+	if term <= e.releasedTerm {
+		return
+	}
+	e.releasedTerm = term
+	e.maySucceed = successor == "" || successor == self
+	if e.leaderTerm <= term && e.maySucceed {
+		e.silenceStart = earlier(e.silenceStart, now.Add(-e.HB))
+	}
+}

@@ -1,0 +1,76 @@
+package election
+
+import "time"
+
+// State is what a running node remembers about leaders, and the rules that follow from it: when the
+// node may vote, when it starts a poll, and how long its own lease lasts. cluster/DESIGN.md has the
+// proof.
+//
+// It is pure: no clock, no lock, no I/O. Nodes are named by their ids; the empty id means none.
+type State struct {
+	HB             time.Duration // this node's heartbeat timeout
+	startedAt      time.Time
+	startupSilence time.Duration // how long after startedAt this node does not vote
+
+	// The last contact with the leader. It is recorded before raft sees the request, because raft
+	// may acknowledge it at once.
+	lastContact time.Time
+	leaderTerm  uint64
+	leader      string
+	silentUntil time.Time // this node has promised not to vote before then, see promiseTo
+	leaseUntil  time.Time // no lease based on this node's acknowledgements lasts longer
+
+	releasedTerm uint64    // the highest term that is known to be released
+	maySucceed   bool      // the release named no other successor: this node may run at once
+	deadTerm     uint64    // the highest term whose leader's process is known to be gone
+	silenceStart time.Time // start of the election timer: a poll is due HB plus the rank delay later
+
+	polling       bool
+	pollAfter     time.Time // earliest retry after a failed poll
+	promisedTo    string    // the node whose poll last got a yes
+	promisedUntil time.Time
+	preVotes      preVotes
+
+	lastVote   time.Time // when this node last granted a vote or said yes to a poll
+	inFallback bool      // this node holds without a quorum, see enterFallback
+
+	change      uint64        // Timing.Change of this node's timeout
+	ownTimeouts knownTimeouts // range of all timeouts that this process has had
+
+	peers    map[string]Peer // by node id
+	ownLease Lease
+
+	// Only the simulation's negative controls set these, to break the rules on purpose.
+	TestLease      time.Duration // lease length, instead of half the timeout
+	TestNoVoteRule bool          // disables the vote rule
+	TestFullLease  bool          // the lease lasts for the whole timeout
+	TestForgetful  bool          // the voter honours only its current timeout, not earlier promises
+}
+
+func newState(now time.Time, hb, quiet time.Duration) *State {
+	return &State{
+		HB: hb, startedAt: now, startupSilence: quiet, silenceStart: now,
+		change: 1, ownTimeouts: knownTimeouts{least: hb, greatest: hb}, peers: map[string]Peer{},
+	}
+}
+
+// updatePeer changes the record of a peer.
+func (e *State) updatePeer(id string, change func(*Peer)) {
+	p := e.peers[id]
+	change(&p)
+	e.peers[id] = p
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,207 @@
+package election
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// PromiseTime is how long a yes to a poll or a pre-vote is binding.
+const PromiseTime = 40 * time.Millisecond
+
+// handleVote delays a vote or pre-vote request until this node may vote, and checks again before
+// sending the reply: a heartbeat may have been acknowledged in between.
+func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
+	term, index := candidateLogEntry(rpc.Command)
+	if !t.elector.awaitFallbackEnd(term, index, t.stopped) || !t.elector.awaitVoteAllowed(t.stopped) {
+		rpc.Respond(nil, errVoteTooEarly)
+		return
+	}
+	t.elector.votesInRaft.Add(1)
+	defer t.elector.votesInRaft.Add(-1)
+	answer := make(chan raft.RPCResponse, 1)
+	if !t.deliver(raft.RPC{Command: rpc.Command, RespChan: answer}) {
+		rpc.Respond(nil, raft.ErrTransportShutdown)
+		return
+	}
+	select {
+	case a := <-answer:
+		switch v := a.Response.(type) {
+		case *raft.RequestPreVoteResponse:
+			v.Granted = v.Granted && t.elector.confirmPreVote(candidate)
+		case *raft.RequestVoteResponse:
+			if !v.Granted {
+				t.elector.onVoteRefused()
+			} else if !t.elector.confirmVote() {
+				a = raft.RPCResponse{Error: errVoteTooEarly}
+			}
+		}
+		if a.Response == nil && a.Error == nil {
+			a.Error = errVoteTooEarly
+		}
+		rpc.Respond(a.Response, a.Error)
+	case <-t.stopped:
+		rpc.Respond(nil, raft.ErrTransportShutdown)
+	}
+}
+
+// voteAllowedAt returns the earliest time at which this node may vote, including for itself.
+func (e *State) voteAllowedAt() time.Time {
+	at := e.startedAt.Add(e.startupSilence)
+	if e.ownLease.Term > e.releasedTerm {
+		at = later(at, e.ownLease.Until)
+	}
+	if e.releasedTerm < e.leaderTerm {
+		silent := e.silentUntil
+		if e.deadTerm >= e.leaderTerm {
+			silent = earlier(silent, e.leaseUntil)
+		}
+		if e.TestForgetful {
+			silent = e.lastContact.Add(e.HB)
+		}
+		at = later(at, silent)
+	}
+	if e.TestNoVoteRule {
+		return e.startedAt
+	}
+	return at
+}
+
+// answerPoll reports whether this voter says yes to a poll, and records the promise. better means
+// that this node outranks the polling one.
+func (e *State) answerPoll(now time.Time, to string, better bool) bool {
+	switch {
+	case e.inFallback, now.Before(e.voteAllowedAt()),
+		e.promisedTo != to && now.Before(e.promisedUntil),
+		e.polling && better:
+		return false
+	}
+	e.promisedTo, e.promisedUntil, e.lastVote = to, now.Add(PromiseTime), now
+	return true
+}
+
+// recordVote reports whether a vote may be sent, and if so records it.
+func (e *State) recordVote(now time.Time) bool {
+	if e.inFallback || now.Before(e.voteAllowedAt()) {
+		return false
+	}
+	e.lastVote = now
+	e.restartTimer(now)
+	return true
+}
+
+// clearPromise cancels the last yes to a poll and the last pre-vote grant.
+func (e *State) clearPromise() {
+	e.promisedTo, e.promisedUntil, e.preVotes.grantedUntil = "", time.Time{}, time.Time{}
+}
+
+// maxLease returns the longest lease that a leader can derive from an acknowledgement with the
+// given promise, plus a margin for clock drift.
+func (e *State) maxLease(promise time.Duration) time.Duration {
+	return e.leaseLength(promise) + promise/40 + time.Millisecond
+}
+
+// onLeaderContact records a request from a leader and reports whether raft may answer it, which it
+// may not during fallback. A request from a term older than raft's current one is not recorded,
+// because raft will not acknowledge it.
+func (e *State) onLeaderContact(now time.Time, from string, term, current uint64) bool {
+	if e.inFallback {
+		return false
+	}
+	if term < current {
+		return true
+	}
+	if term > e.leaderTerm {
+		e.clearPromise() // it has served its purpose
+		e.silentUntil, e.leaseUntil = time.Time{}, time.Time{}
+	}
+	e.lastContact, e.leaderTerm, e.leader = now, term, from
+	promise := e.promiseTo(from)
+	e.silentUntil, e.leaseUntil = later(e.silentUntil, now.Add(promise)), later(e.leaseUntil, now.Add(e.maxLease(promise)))
+	if term <= e.releasedTerm && e.maySucceed {
+		return true // the old leader may still be sending, but it holds nothing in that term
+	}
+	e.silenceStart = now
+	return true
+}
+
+// otherMayHaveLease reports whether another may have a lease.
+func (e *State) otherMayHaveLease(now time.Time) bool {
+	return e.leaderTerm > e.releasedTerm && now.Before(e.leaseUntil)
+}
+
+// await blocks until remaining, which is called with mu held, returns no more time to wait. It
+// calls remaining again when that time has passed or voteRuleChanged fires. It returns false if
+// most has elapsed or down is closed.
+func (e *Elector) await(down <-chan struct{}, most time.Duration, remaining func() time.Duration) bool {
+	for start := time.Now(); ; {
+		e.mu.Lock()
+		wait, wake := remaining(), e.voteRuleChanged.Next()
+		e.mu.Unlock()
+		if wait <= 0 {
+			return true
+		}
+		if time.Since(start) >= most {
+			return false
+		}
+		timer := time.NewTimer(min(wait, most))
+		select {
+		case <-timer.C:
+		case <-wake:
+		case <-down:
+			timer.Stop()
+			return false
+		}
+		timer.Stop()
+	}
+}
+
+// awaitVoteAllowed waits until this node may vote, and reports whether it may. It gives up when the
+// request is so old that it could depose a later leader.
+func (e *Elector) awaitVoteAllowed(down <-chan struct{}) bool {
+	return e.await(down, 2*e.Timeout(), func() time.Duration {
+		wait := time.Until(e.State.voteAllowedAt())
+		if wait > 0 {
+			e.DelayedVotes.Add(1)
+		}
+		return wait
+	})
+}
+
+// confirmVote reports whether a vote that raft has granted may still be sent.
+func (e *Elector) confirmVote() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.State.recordVote(time.Now()) {
+		e.DroppedVotes.Add(1)
+		return false
+	}
+	return true
+}
+
+// onVoteRefused records that raft refused a vote. Usually this node has received a log entry since
+// it said yes to the poll, so it should now run itself.
+func (e *Elector) onVoteRefused() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.State.clearPromise()
+	e.WakeLoop()
+}
+
+// signalVoteRule makes all waiters re-evaluate the vote rule. It is called with mu held.
+func (e *Elector) signalVoteRule() {
+	e.voteRuleChanged.Send()
+	e.WakeLoop()
+}
+
+// candidateLogEntry returns the candidate's last log term and index from a vote or pre-vote
+// request.
+func candidateLogEntry(command any) (term, index uint64) {
+	switch q := command.(type) {
+	case *raft.RequestVoteRequest:
+		return q.LastLogTerm, q.LastLogIndex
+	case *raft.RequestPreVoteRequest:
+		return q.LastLogTerm, q.LastLogIndex
+	}
+	return 0, 0
+}
