@@ -12,6 +12,7 @@ import (
 
 	"pen/internal/wait"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/rawconn"
 )
 
 const (
@@ -201,7 +202,7 @@ func (h *http2Client) pooledConn(f *frontend, number int, lender wait.Signal) *n
 // IsStale reports whether the server has closed a connection that Dial has returned.
 func (d *http2Dialer) IsStale(conn net.Conn) bool {
 	s := conn.(*http2ServerConn)
-	stale := hasPeerEnded(withoutTLS(s.Conn))
+	stale := rawconn.PeerEnded(withoutTLS(s.Conn))
 	if stale {
 		s.c.setCause(ServerClosed)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"pen/internal/wait"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/rawconn"
 	"pen/state"
 )
 
@@ -202,7 +203,7 @@ func (h *httpConn) leaveServer() bool {
 // awaitAnswers waits for all pending responses and reports whether they came. After the client's
 // EOF it waits for at most the head timeout: a hanging server must get that EOF.
 func (h *httpConn) awaitAnswers() bool {
-	left, stop := watchEnd(h.raw)
+	left, stop := rawconn.WatchEnd(h.raw)
 	defer stop()
 	waiting, answered := context.WithCancel(context.Background())
 	var watch sync.WaitGroup

@@ -7,6 +7,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"pen/proxy/internal/rawconn"
 )
 
 // expiredDeadline is a deadline that ends a read at once.
@@ -124,7 +126,7 @@ func (c *netConn) closeFinished() {
 func (c *netConn) waitDelivered(side int) {
 	c.startFlush()
 	begun := time.Now()
-	for pause := time.Millisecond; !c.loadFlag(&c.closed) && undelivered(c.rawSide(side), begun); pause = min(2*pause, deliveryPoll) {
+	for pause := time.Millisecond; !c.loadFlag(&c.closed) && rawconn.Undelivered(c.rawSide(side), begun); pause = min(2*pause, deliveryPoll) {
 		time.Sleep(pause)
 	}
 }
@@ -137,7 +139,7 @@ const deliveryPoll = 50 * time.Millisecond
 func (c *netConn) hasProgress() bool {
 	left := 0
 	for side := range c.conns {
-		left += unackedBytesOf(c.rawSide(side))
+		left += rawconn.Unacked(c.rawSide(side))
 	}
 	if left == c.unacked {
 		return false

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/internal/wait"
+	"pen/proxy/internal/rawconn"
 	"pen/state"
 )
 
@@ -67,7 +68,7 @@ func isPortInUse(err error) bool {
 }
 
 func dialer(settings *state.Settings) net.Dialer {
-	d := net.Dialer{Timeout: connectTimeout(settings), KeepAlive: -1, Control: prepareSocket}
+	d := net.Dialer{Timeout: connectTimeout(settings), KeepAlive: -1, Control: rawconn.PrepareDial}
 	if settings.Keepalive {
 		d.KeepAliveConfig = systemKeepalive
 	}
@@ -88,11 +89,11 @@ func (c *netConn) dialFrom(ctx context.Context, v *server, settings *state.Setti
 			return nil, syscall.EADDRINUSE // another port may do
 		}
 		sourceFallback.note(cmp.Or(sourceFallback.refused, err))
-		d.LocalAddr, d.Control = nil, prepareSocket
+		d.LocalAddr, d.Control = nil, rawconn.PrepareDial
 		conn, err = d.DialContext(ctx, network, v.addr.String())
 	}
 	if tcp, ok := conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(-1) // see prepareSocket
+		_ = tcp.SetLinger(-1) // see rawconn.PrepareDial
 		if !settings.NoDelay {
 			_ = tcp.SetNoDelay(false)
 		}
@@ -116,13 +117,13 @@ func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *server, setting
 		w.note = func(err error) { c.frontend.logNotTransparent(v, local, plainError(err)) }
 		d.Control = func(network, address string, raw syscall.RawConn) error {
 			w.refused = setTransparent(network, raw)
-			return cmp.Or(w.refused, prepareSocket(network, address, raw))
+			return cmp.Or(w.refused, rawconn.PrepareDial(network, address, raw))
 		}
 	}
 	wanted := settings.Source.IsValid() || settings.Transparent
 	if wanted && (!local.IsValid() || local.Is4() != v.addr.Addr().Is4()) {
 		w.note(syscall.EAFNOSUPPORT)
-		d.Control, local = prepareSocket, netip.Addr{}
+		d.Control, local = rawconn.PrepareDial, netip.Addr{}
 	}
 	switch {
 	case local.IsValid() && network == "udp":

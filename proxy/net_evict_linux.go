@@ -3,6 +3,8 @@ package proxy
 import (
 	"sync"
 	"time"
+
+	"pen/proxy/internal/rawconn"
 )
 
 // netEvictor is the state that evictConns keeps for connections of the goroutine engine.
@@ -98,6 +100,6 @@ func (e *netEngine) someConns(limit int) (all []*netConn) {
 // withRawFD calls f with the client's descriptor, for livenessCheck. It reports whether the socket
 // is still open.
 func withRawFD(c *netConn, f func(fd int)) bool {
-	raw := rawOf(c.raw)
+	raw := rawconn.Of(c.raw)
 	return raw != nil && raw.Control(func(fd uintptr) { f(int(fd)) }) == nil
 }

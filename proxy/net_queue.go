@@ -3,6 +3,8 @@ package proxy
 import (
 	"context"
 	"time"
+
+	"pen/proxy/internal/rawconn"
 )
 
 // nextServer returns the next server for the client, waiting in the queue if all are full.
@@ -30,7 +32,7 @@ func (c *netConn) waitInQueue(ctx context.Context) (queueResult, bool) {
 		c.selection.refusal = refusedQueueFull
 		return queueResult{}, true
 	}
-	left, stop := watchEnd(c.raw)
+	left, stop := rawconn.WatchEnd(c.raw)
 	defer stop()
 	select {
 	case r := <-results:

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"syscall"
+
+	"pen/proxy/internal/rawconn"
 )
 
 // netBuffer is the buffer for one read. At twice the size of a loop's buffer, bulk transfer over
@@ -37,7 +39,7 @@ func newConnReader(conn net.Conn, datagrams bool) *connReader {
 	case c.transport != nil:
 		c.raw = c.transport.stopWaiting()
 	default:
-		c.raw = rawOf(conn)
+		c.raw = rawconn.Of(conn)
 	}
 	c.try = c.tryRead
 	return c
@@ -94,7 +96,7 @@ func (c *connReader) readRaw() error {
 // tryRead reports whether there was something, or an error.
 func (c *connReader) tryRead(fd uintptr) bool {
 	c.allocBuffer()
-	if c.n, c.err = readFD(fd, c.space()); errors.Is(c.err, syscall.EAGAIN) {
+	if c.n, c.err = rawconn.Read(fd, c.space()); errors.Is(c.err, syscall.EAGAIN) {
 		c.release()
 		return false
 	}

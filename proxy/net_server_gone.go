@@ -3,6 +3,8 @@ package proxy
 import (
 	"net"
 	"time"
+
+	"pen/proxy/internal/rawconn"
 )
 
 // serverConn returns c's TCP connection to v, or nil if it has none to probe.
@@ -28,7 +30,7 @@ func (c *netConn) endProbe(v *server, asked time.Duration, gone bool) bool {
 	if conn == nil || !endProbeConn(conn, asked, c.frontend.settings.Load().Keepalive) || !gone {
 		return false
 	}
-	if unackedBytesOf(c.raw) > 0 {
+	if rawconn.Unacked(c.raw) > 0 {
 		c.flushAndClose(ServerUnreachable) // deliver the buffered data first
 		return true
 	}

@@ -1,6 +1,10 @@
 package proxy
 
-import "time"
+import (
+	"time"
+
+	"pen/proxy/internal/rawconn"
+)
 
 // checkIdle is the timer function of c. It closes c after idle_timeout without activity, or after
 // lingerTimeout while flushing. Otherwise it checks for a silent server or a vanished client, and
@@ -44,7 +48,7 @@ func (c *netConn) checkIdle() {
 	case late:
 		c.flushAndClose(Idle)
 	case flushing:
-	case halfClosed && hasSocketError(c.raw): // no read is pending that would see the error
+	case halfClosed && rawconn.HasError(c.raw): // no read is pending that would see the error
 		c.markBroken(clientSide)
 	case halfClosed && c.engine.onHalfClosed != nil:
 		c.engine.onHalfClosed(c)

@@ -8,7 +8,12 @@
 // without accepting, so that taking over is quick and cannot fail; when it stops serving, it resets
 // every connection.
 //
-// It leaves out replication: settings, failure marks of servers and the affinity tables come from
+// A connection is accepted, let in (admission.go, client_acl.go), perhaps routed to another service
+// (route.go), and given a server (selection.go). If the connect fails the server is marked
+// (health_blacklist.go) and the next one is tried. Then its bytes are relayed until both sides have
+// ended (conn_end.go) or it is idle (timeouts.go).
+//
+// Replication is left out: settings, failure marks of servers and the affinity tables come from
 // package state, and the proxy's changes to them go back through Options.Propose.
 //
 // On Linux the bytes are moved by event loops (loop_*.go); elsewhere, and for most of TLS, by

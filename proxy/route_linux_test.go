@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pen/proxy/internal/certs/certtest"
+	"pen/proxy/internal/rawconn"
 	"pen/state"
 )
 
@@ -213,7 +214,7 @@ func (p inPackets) Write(b []byte) (int, error) {
 		if _, err := p.Conn.Write(piece); err != nil {
 			return 0, err
 		}
-		eventually(p.t, "acknowledged", func() bool { return unackedBytesOf(p.Conn) == 0 })
+		eventually(p.t, "acknowledged", func() bool { return rawconn.Unacked(p.Conn) == 0 })
 	}
 	return len(b), nil
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"pen/proxy/internal/rawconn"
 )
 
 // tlsTransport is the connection underneath crypto/tls. During a client's handshake it releases the
@@ -75,7 +77,7 @@ func (tt *tlsTransport) Protocols() []string { return tt.protocols }
 // on instead.
 func (tt *tlsTransport) stopWaiting() syscall.RawConn {
 	if tt.raw == nil {
-		tt.raw = rawOf(tt.Conn)
+		tt.raw = rawconn.Of(tt.Conn)
 	}
 	return tt.raw
 }
@@ -122,7 +124,7 @@ func (tt *tlsTransport) readSocket(b []byte, wait bool) (int, error) {
 // tryRead reads once without blocking. As syscall.RawConn.Read expects, it reports whether the read
 // is over; false means to wait until fd is readable.
 func (tt *tlsTransport) tryRead(fd uintptr) bool {
-	tt.got, tt.bad = readFD(fd, tt.buf)
+	tt.got, tt.bad = rawconn.Read(fd, tt.buf)
 	return !errors.Is(tt.bad, syscall.EAGAIN) || !tt.waits
 }
 

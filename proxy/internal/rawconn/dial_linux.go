@@ -1,4 +1,4 @@
-package proxy
+package rawconn
 
 import (
 	"cmp"
@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// prepareSocket sets the socket options needed before bind and connect, as openServerSocketFrom and
-// newFlowSocket do for the loops. SO_LINGER makes an abandoned connect end with a reset, since the
-// server may have just accepted it; dialFrom clears it after a successful connect.
-func prepareSocket(network, _ string, raw syscall.RawConn) (err error) {
+// PrepareDial sets the socket options needed before bind and connect, as a net.Dialer's Control.
+// SO_LINGER makes an abandoned connect end with a reset, since the server may have just accepted
+// it; the caller clears it after a successful connect.
+func PrepareDial(network, _ string, raw syscall.RawConn) (err error) {
 	control := raw.Control(func(fd uintptr) {
 		switch network {
 		case "tcp4", "tcp6":

@@ -1,14 +1,14 @@
 //go:build unix
 
-package proxy
+package rawconn
 
 import (
 	"net"
 	"syscall"
 )
 
-// rawOf returns the syscall.RawConn of conn, or nil if it has none.
-func rawOf(conn net.Conn) syscall.RawConn {
+// Of returns the syscall.RawConn of conn, or nil if it has none.
+func Of(conn net.Conn) syscall.RawConn {
 	sc, ok := conn.(syscall.Conn)
 	if !ok {
 		return nil
@@ -20,9 +20,9 @@ func rawOf(conn net.Conn) syscall.RawConn {
 	return raw
 }
 
-// hasSocketError reports whether the socket has a pending error (SO_ERROR), and clears it.
-func hasSocketError(conn net.Conn) bool {
-	raw, wrong := rawOf(conn), false
+// HasError reports whether the socket has a pending error (SO_ERROR), and clears it.
+func HasError(conn net.Conn) bool {
+	raw, wrong := Of(conn), false
 	if raw == nil {
 		return false
 	}
@@ -33,7 +33,8 @@ func hasSocketError(conn net.Conn) bool {
 	return wrong
 }
 
-func readFD(fd uintptr, b []byte) (int, error) {
+// Read reads from a socket that does not block.
+func Read(fd uintptr, b []byte) (int, error) {
 	for {
 		n, err := syscall.Read(int(fd), b)
 		if err != syscall.EINTR {

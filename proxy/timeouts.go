@@ -18,3 +18,14 @@ func (sel *selection) connectTimeout(settings *state.Settings) time.Duration {
 	}
 	return connectTimeout(settings)
 }
+
+// flowIdle is the idle timeout of a UDP flow if idle_timeout is unset: UDP has no close.
+const flowIdle = 60 * time.Second
+
+// idleTimeout returns how long a connection may be idle; 0 means no limit.
+func idleTimeout(settings *state.Settings) time.Duration {
+	if settings.Protocol == state.UDP && settings.Idle <= 0 {
+		return flowIdle
+	}
+	return time.Duration(max(settings.Idle, 0)) * time.Second
+}
