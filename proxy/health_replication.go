@@ -225,11 +225,11 @@ func (fr *failureReporter) command(v *server) (state.Command, bool) {
 	}
 	if failedAt < n.stateFailedAt { // the server has come back, or the clock was set back
 		n.proposedRecover = n.stateFailedAt
-		c.Ops = append(c.Ops, state.ClearFailed{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, Mark: n.stateFailedAt})
+		c.Ops = append(c.Ops, state.ClearFailed{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, FailedAt: n.stateFailedAt})
 	}
 	if failedAt != 0 && failedAt != n.stateFailedAt {
 		n.proposedFail, n.proposedRecover = failedAt, 0
-		c.Ops = append(c.Ops, state.MarkFailed{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, Mark: failedAt})
+		c.Ops = append(c.Ops, state.MarkFailed{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, FailedAt: failedAt})
 	}
 	return c, true
 }

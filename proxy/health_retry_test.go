@@ -242,7 +242,7 @@ func TestMarksOfAnotherNodeAreTriedToo(t *testing.T) {
 	checking(t, 3, func(w *checked) {
 		for i := range 3 {
 			srv := w.machine.View().Service("").Servers[i]
-			w.apply(state.MarkFailed{Index: i, Was: srv.Address, Port: srv.Port, Mark: present()})
+			w.apply(state.MarkFailed{Index: i, Was: srv.Address, Port: srv.Port, FailedAt: present()})
 		}
 		w.retrier.wakeUp() // as each new view does
 		w.now = present()
@@ -263,7 +263,7 @@ func (w *checked) marksOfAnother(servers ...int) {
 	w.now = present()
 	for _, i := range servers {
 		srv := w.machine.View().Service("").Servers[i]
-		w.apply(state.MarkFailed{Index: i, Was: srv.Address, Port: srv.Port, Mark: present()})
+		w.apply(state.MarkFailed{Index: i, Was: srv.Address, Port: srv.Port, FailedAt: present()})
 	}
 	w.newView = true
 }

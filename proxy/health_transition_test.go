@@ -102,7 +102,7 @@ func TestANewHolderReportsWhatIsNew(t *testing.T) {
 	w.serving = false
 	down := w.machine.View().Service("").Servers
 	for i := range 2 {
-		w.apply(state.MarkFailed{Index: i, Was: down[i].Address, Port: down[i].Port, Mark: w.now})
+		w.apply(state.MarkFailed{Index: i, Was: down[i].Address, Port: down[i].Port, FailedAt: w.now})
 	}
 	w.set(state.OptHealth, state.Text("tcp"))
 	w.apply(state.UpdateHealth{Index: 2, Was: down[2].Address, Port: down[2].Port, To: state.Down{Since: w.now, Reason: "x"}})
@@ -149,7 +149,7 @@ func TestWhileTheClientsMoveTheNewHolderReports(t *testing.T) {
 	w.wantTransitions("A 10.0.1.10:80 down=true connection refused")
 	moving = true
 	srv := w.machine.View().Service("").Servers[0]
-	w.apply(state.ClearFailed{Was: srv.Address, Port: srv.Port, Mark: srv.FailedAt})
+	w.apply(state.ClearFailed{Was: srv.Address, Port: srv.Port, FailedAt: srv.FailedAt})
 	w.wantTransitions()
 	moving = false
 	w.connects(0, errRefused)

@@ -16,7 +16,7 @@ func TestMarksThatAreClearedDuringASelection(t *testing.T) {
 		"long ago":       func(w *checked) { w.goes(time.Minute) },
 		"by another node": func(w *checked) {
 			for i, srv := range w.machine.View().Service("").Servers {
-				w.apply(state.ClearFailed{Index: i, Was: srv.Address, Port: srv.Port, Mark: srv.FailedAt})
+				w.apply(state.ClearFailed{Index: i, Was: srv.Address, Port: srv.Port, FailedAt: srv.FailedAt})
 			}
 		},
 	} {

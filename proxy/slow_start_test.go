@@ -150,12 +150,12 @@ func TestANewHolderGoesOnWithTheSlowStart(t *testing.T) {
 		srv := w.machine.View().Service("").Servers[1]
 		mark := func(i int) state.MarkFailed {
 			s := w.machine.View().Service("").Servers[i]
-			return state.MarkFailed{Index: i, Was: s.Address, Port: 80, Mark: w.now}
+			return state.MarkFailed{Index: i, Was: s.Address, Port: 80, FailedAt: w.now}
 		}
 		failed := mark(1)
 		w.apply(failed)
 		w.pass(5 * time.Second)
-		w.apply(state.ClearFailed{Index: 1, Was: srv.Address, Port: 80, Mark: failed.Mark})
+		w.apply(state.ClearFailed{Index: 1, Was: srv.Address, Port: 80, FailedAt: failed.FailedAt})
 		w.pass(30 * time.Second)
 		w.apply(mark(2))
 		w.pass(time.Second)

@@ -22,10 +22,10 @@ func (d *viewDraft) apply(o Op) error {
 	case RemoveServer:
 		return d.removeServer(u)
 	case MarkFailed:
-		return d.updateFailedAt(u.Service, u.Index, u.Was, u.Port, func(old Time) Time { return max(old, u.Mark) })
+		return d.updateFailedAt(u.Service, u.Index, u.Was, u.Port, func(old Time) Time { return max(old, u.FailedAt) })
 	case ClearFailed:
 		return d.updateFailedAt(u.Service, u.Index, u.Was, u.Port, func(old Time) Time {
-			if old == u.Mark {
+			if old == u.FailedAt {
 				return 0
 			}
 			return old

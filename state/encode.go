@@ -103,14 +103,14 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.int(&o.Index)
 		c.address(&o.Was)
 		c.uint16(&o.Port)
-		c.int64((*int64)(&o.Mark))
+		c.int64((*int64)(&o.FailedAt))
 	}),
 	opClearFailed: typedCodec(func(c *coder, o *ClearFailed) {
 		c.text(&o.Service)
 		c.int(&o.Index)
 		c.address(&o.Was)
 		c.uint16(&o.Port)
-		c.int64((*int64)(&o.Mark))
+		c.int64((*int64)(&o.FailedAt))
 	}),
 	opAppendACL: typedCodec(func(c *coder, o *AppendACL) {
 		c.int(&o.List)

@@ -64,25 +64,25 @@ type RemoveServer struct {
 	Index   int
 }
 
-// MarkFailed marks a server as failed. Mark is the time of the failure by the sender's clock, so
-// the sender recognises its own report even if the state's time is ahead. A later mark is kept. It
-// does nothing if the slot no longer holds that address.
+// MarkFailed marks a server as failed. FailedAt is the time of the failure by the sender's clock,
+// so the sender recognises its own report even if the state's time is ahead. A later mark is kept.
+// It does nothing if the slot no longer holds that address.
 type MarkFailed struct {
-	Service string
-	Index   int
-	Was     Address
-	Port    uint16
-	Mark    Time
+	Service  string
+	Index    int
+	Was      Address
+	Port     uint16
+	FailedAt Time
 }
 
 // ClearFailed takes the mark away, if the slot still holds that address and the
 // mark is still the one that the sender saw.
 type ClearFailed struct {
-	Service string
-	Index   int
-	Was     Address
-	Port    uint16
-	Mark    Time
+	Service  string
+	Index    int
+	Was      Address
+	Port     uint16
+	FailedAt Time
 }
 
 // AppendACL adds an entry to the end of a list.
