@@ -1,9 +1,9 @@
 // Package election decides when a leader counts as dead, when a node may vote, how long a lease
 // lasts and which node should hold the addresses. It enforces that by wrapping raft's transport.
 //
-// The rules are pure methods of State: voteAllowedAt (when this node may vote) in
-// vote.go, nextPollTime (when it may start an election) in leader_silence_rule.go,
-// renewLease in lease_rule.go. Elector adds the clock and the lock.
+// The rules are pure methods of State: voteAllowedAt (when this node may vote) in vote.go,
+// nextPollTime (when it may start an election) in leader_silence_rule.go, renewLease in
+// lease_rule.go. Elector adds the clock and the lock.
 //
 // priority.go, capacity.go, preempt_delay.go and transfer_policy.go choose the holder.
 // raft_transport.go applies the rules to outgoing RPCs, raft_incoming.go to incoming ones.

@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"bytes"
+	"crypto/cipher"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -10,15 +12,18 @@ import (
 	"fmt"
 	"math/big"
 	"net"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"pen/cluster/internal/ident"
 )
 
-// Streams prove the cluster key by TLS, which also rejects replays. The handshakes are in accept.go
-// and dial.go. For gossip packets see gossip_auth.go, for the guard's release message
-// cluster/release_guard.go.
+// Streams prove the cluster key by mutual TLS, with the configuration built here; TLS also rejects
+// replays. Gossip packets are sealed with a key derived from it. The guard's release message, which
+// is sent outside TLS, carries a MAC (cluster/release_guard.go).
 
 // alpn keeps us and other users of TLS apart, should one meet the other's port.
 const alpn = "pen-cluster"
@@ -204,4 +209,31 @@ func isAlert(err error, alerts ...string) bool {
 		}
 	}
 	return false
+}
+
+// newKeyring returns the keys that encrypt gossip, one derived from each of m's keys. It sets
+// m.OnKeyChange, so that the primary key follows m.Key during a key rotation.
+func newKeyring(m *Mux, cluster string) *memberlist.Keyring {
+	var keys [][]byte
+	for _, k := range m.Keys() {
+		keys = append(keys, k.gossip(cluster))
+	}
+	ring, _ := memberlist.NewKeyring(keys, m.Key().gossip(cluster))     // fails for keys of a wrong length
+	m.OnKeyChange = func() { _ = ring.UseKey(m.Key().gossip(cluster)) } // it is on the ring
+	return ring
+}
+
+// isSealed reports whether a packet was sealed for this cluster with one of its keys. The format is
+// label, version, nonce, ciphertext (memberlist's security.go). A replayed packet passes:
+// gossip carries no vote and no lease.
+func (t *gossipTransport) isSealed(b, scratch []byte) bool {
+	body, ok := bytes.CutPrefix(b, t.label)
+	const version, nonce = 1, 12
+	if !ok || len(body) < version+nonce+t.seals[0].Overhead() || body[0] != version {
+		return false
+	}
+	return slices.ContainsFunc(t.seals, func(seal cipher.AEAD) bool {
+		_, err := seal.Open(scratch[:0], body[version:version+nonce], body[version+nonce:], t.label[2:])
+		return err == nil
+	})
 }
