@@ -72,8 +72,7 @@ const transferPoll = 2 * time.Millisecond
 // Node is this process's part in a cluster. It runs its parts, and has the requests that need the
 // leader or another node. Its methods, and those of its parts, may be called by any goroutine.
 type Node struct {
-	// The parts that decide. Each guards its own state, and has fields for all that it uses; see
-	// buildParts.
+	// The parts that decide, see buildParts.
 	Self      *Self
 	Transfers *Transfers
 	Fallback  *Fallback

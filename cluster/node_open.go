@@ -118,8 +118,9 @@ func (n *Node) openPort(p storage.NodeMeta) (err error) {
 	return nil
 }
 
-// buildParts builds the parts that decide. Each uses only those before it, and calls back into the
-// node for nothing but a proposal or a member's name.
+// buildParts builds the parts that decide. Each has fields for those before it that it uses. The
+// only calls back into the node are Propose and label, which reads the whole status: neither may be
+// called with a part's lock held.
 func (n *Node) buildParts() {
 	core, list, name := &n.core, &n.peerList, n.cfg.Node
 	n.Self = &Self{core: core, store: n.store, generation: n.generation, peerList: list, timeout: n.timeout, log: n.log}
@@ -148,6 +149,6 @@ func (n *Node) buildParts() {
 	}
 	n.reports = &reporter{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, replica: n.replica,
-		moves: &n.Transfers.capacityMoves,
+		store: n.store, moves: &n.Transfers.capacityMoves,
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/election"
+	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 )
 
@@ -88,6 +89,7 @@ type reporter struct {
 	peers    *peerTable
 	peerList *atomic.Pointer[peerList]
 	replica  *replica
+	store    *storage.Store
 	moves    *guarded[election.CapacityMoves] // those of Transfers
 }
 
@@ -103,7 +105,7 @@ func (r *reporter) build() nodeReport {
 	if own.impaired != "" && !c.IsZero() {
 		c, why = election.Capacity{}, own.impaired
 	}
-	if f := r.self.store.Health.Fault(now); f != nil {
+	if f := r.store.Health.Fault(now); f != nil {
 		c, why, o.DiskStuck = election.Capacity{}, f.Text, f.Blocked
 	}
 	o.Eligible, o.Capacity, o.Why = c.All, c.Addresses, transport.ReasonText(why)

@@ -18,7 +18,7 @@ type peer struct {
 	state        peerState    // when the record was read from the table
 	removed      ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
 	releaseConn  *ReleaseConn // for this node's guard; nil: none
-	backoffUntil time.Time    // no automatic transfer goes to it before then, because one has failed
+	backoffUntil time.Time    // applyPolicy leaves it out until then: a transfer to it has failed
 }
 
 // peerState is whether a node counts as alive. A report makes it alive in any state.
