@@ -57,7 +57,7 @@ type vipStatus struct {
 }
 
 func (h *Handler) clusterStatus() *clusterStatus {
-	v, self := h.State.View(), h.Holding()
+	v, self := h.State.View(), h.SelfStatus()
 	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback}
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
@@ -82,7 +82,7 @@ func (s *clusterStatus) dropStaleHolders() {
 	}
 }
 
-func (h *Handler) vipStatus(self *Holding) *vipStatus {
+func (h *Handler) vipStatus(self *SelfStatus) *vipStatus {
 	s := &self.Address
 	a := &vipStatus{
 		Held: s.Held, Answering: s.Answering, Carrier: s.Carrier, Fences: s.Fences,

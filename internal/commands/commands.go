@@ -52,8 +52,8 @@ type Daemon interface {
 	ReopenLogs(ctx context.Context) error
 	// Counters reports the counters of the process and its components.
 	Counters(metrics.Sink)
-	// Holding returns this node's status with regard to the virtual addresses.
-	Holding() Holding
+	// SelfStatus returns this node's status with regard to the virtual addresses.
+	SelfStatus() SelfStatus
 	// End shuts the process down gracefully.
 	End()
 	// Upgrade replaces this process with the program now on disk. The text is for the requester.

@@ -32,7 +32,7 @@ func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 }
 
 func (m memberNode) addClusterMetrics(set *metrics.Set) {
-	self, l := m.Holding(), m.Local()
+	self, l := m.SelfStatus(), m.Local()
 	m.clusterStatus().collectMetrics(set, &self)
 	set.Add(metrics.Gauge, "pen_cluster_addresses", "Virtual addresses of the cluster.", float64(len(l.VIPs)), metrics.Label{Name: "cluster", Value: l.Cluster})
 }
@@ -124,7 +124,7 @@ var modes = []string{"quorum", "fallback"}
 
 // collectMetrics reports the cluster as this node sees it. Its own status is the current one, not
 // the one last published.
-func (s *clusterStatus) collectMetrics(set *metrics.Set, self *Holding) {
+func (s *clusterStatus) collectMetrics(set *metrics.Set, self *SelfStatus) {
 	label := metrics.Label{Name: "cluster", Value: s.Cluster}
 	add := func(kind metrics.Kind, name, help string, value float64, more ...metrics.Label) {
 		set.Add(kind, "pen_cluster_"+name, help, value, append([]metrics.Label{label}, more...)...)
@@ -189,7 +189,7 @@ func (s *clusterStatus) memberMetrics(add func(metrics.Kind, string, string, flo
 }
 
 // holders counts the members known to hold the address by fallback, or else by quorum.
-func (s *clusterStatus) holders(fallback bool, self *Holding) (n int) {
+func (s *clusterStatus) holders(fallback bool, self *SelfStatus) (n int) {
 	for i := range s.Members {
 		m := &s.Members[i]
 		holding, byFallback := m.Holding && m.Alive, m.Fallback
@@ -203,7 +203,7 @@ func (s *clusterStatus) holders(fallback bool, self *Holding) (n int) {
 	return n
 }
 
-func (s *clusterStatus) remaining(self *Holding) float64 {
+func (s *clusterStatus) remaining(self *SelfStatus) float64 {
 	if !self.Lease.Valid || self.ByFallback { // without a quorum nothing is certain
 		return 0
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // measured are the figures of a picture, by series.
-func measured(t *testing.T, s *clusterStatus, self *Holding) map[string]float64 {
+func measured(t *testing.T, s *clusterStatus, self *SelfStatus) map[string]float64 {
 	t.Helper()
 	var set metrics.Set
 	s.collectMetrics(&set, self)
@@ -58,7 +58,7 @@ func figures(t *testing.T, what string, got, want map[string]float64) {
 func TestClusterMetrics(t *testing.T) {
 	s := three()
 	s.Role, s.Last, s.Applied, s.Members[2].Lag = "Follower", 102, 99, 3
-	figures(t, "standing by", measured(t, s, &Holding{}), map[string]float64{
+	figures(t, "standing by", measured(t, s, &SelfStatus{}), map[string]float64{
 		"pen_cluster_holder[mode:quorum]": 0, "pen_cluster_holder[mode:fallback]": 0,
 		"pen_cluster_holders_seen[mode:quorum]": 1, "pen_cluster_holders_seen[mode:fallback]": 0,
 		"pen_cluster_role[role:follower]": 1, "pen_cluster_role[role:leader]": 0, "pen_cluster_role[role:candidate]": 0,
@@ -73,7 +73,7 @@ func TestClusterMetrics(t *testing.T) {
 	s = three()
 	s.Role, s.Leader = "Leader", s.Self.String()
 	s.Members[0].Holding, s.Members[0].Alive, s.Members[0].Eligible = false, false, false
-	self := &Holding{Lease: cluster.Lease{Valid: true, Until: s.Now.Add(750 * time.Millisecond)}}
+	self := &SelfStatus{Lease: cluster.Lease{Valid: true, Until: s.Now.Add(750 * time.Millisecond)}}
 	self.Status = cluster.HolderStatus{Holding: true, Unreplicated: 5, UnreplicatedAge: 1500 * time.Millisecond}
 	figures(t, "holding", measured(t, s, self), map[string]float64{
 		"pen_cluster_holder[mode:quorum]": 1, "pen_cluster_holder[mode:fallback]": 0,
@@ -90,14 +90,14 @@ func TestFallbackMetrics(t *testing.T) {
 	s.Fallback = &FallbackStatus{Holder: true, Count: 2}
 	s.Members = s.Members[:2]
 	s.Members[0].Alive, s.Members[0].Holding = false, false
-	got := measured(t, s, &Holding{Status: cluster.HolderStatus{Holding: true}, ByFallback: true})
+	got := measured(t, s, &SelfStatus{Status: cluster.HolderStatus{Holding: true}, ByFallback: true})
 	figures(t, "alone", got, map[string]float64{
 		"pen_cluster_holder[mode:quorum]": 0, "pen_cluster_holder[mode:fallback]": 1,
 		"pen_cluster_holders_seen[mode:quorum]": 0, "pen_cluster_holders_seen[mode:fallback]": 1,
 		"pen_cluster_has_quorum": 0, "pen_cluster_has_leader": 0, "pen_cluster_role[role:candidate]": 1, "pen_cluster_fallbacks_total": 2,
 	})
 	s.NotMemberReason = "was removed"
-	figures(t, "out", measured(t, s, &Holding{}), map[string]float64{"pen_cluster_is_member": 0, "pen_cluster_holder[mode:fallback]": 0})
+	figures(t, "out", measured(t, s, &SelfStatus{}), map[string]float64{"pen_cluster_is_member": 0, "pen_cluster_holder[mode:fallback]": 0})
 }
 
 // TestManualHasEveryClusterSeries, and no other.
@@ -109,7 +109,7 @@ func TestManualHasEveryClusterSeries(t *testing.T) {
 	s := three()
 	s.Fallback = &FallbackStatus{}
 	var set metrics.Set
-	s.collectMetrics(&set, &Holding{})
+	s.collectMetrics(&set, &SelfStatus{})
 	var b strings.Builder
 	if _, err := set.WriteTo(&b); err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func TestEachMemberHasASeries(t *testing.T) {
 func eachMemberHasASeries(t *testing.T, s *clusterStatus) {
 	t.Helper()
 	var set metrics.Set
-	s.collectMetrics(&set, &Holding{})
+	s.collectMetrics(&set, &SelfStatus{})
 	var b strings.Builder
 	if _, err := set.WriteTo(&b); err != nil {
 		t.Fatal(err)

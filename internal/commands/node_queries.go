@@ -47,7 +47,7 @@ var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
 // countOnOthers asks the other live nodes if the cluster has no virtual addresses: then all nodes
 // have clients.
 func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
-	if r.forwarded || m.Holding().VIP {
+	if r.forwarded || m.SelfStatus().VIP {
 		return 0, nil
 	}
 	s := m.clusterStatus()

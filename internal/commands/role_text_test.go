@@ -24,7 +24,7 @@ func TestStatusLineFollowsTheRole(t *testing.T) {
 		{"impaired", holder.Readiness{Role: in(holder.Fault), Impaired: "reaches no server"}, false, "fault: reaches no server"},
 	} {
 		s := &clusterStatus{NodeStatus: cluster.NodeStatus{Voters: 2, Quorum: !c.fallback}}
-		if got := s.statusLine(Holding{Readiness: c.self, VIP: true, ByFallback: c.fallback}); got != c.want {
+		if got := s.statusLine(SelfStatus{Readiness: c.self, VIP: true, ByFallback: c.fallback}); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}

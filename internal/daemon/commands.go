@@ -27,8 +27,8 @@ func (d *daemon) ReopenLogs(ctx context.Context) error {
 	return d.logs.Reopen(ctx)
 }
 
-// Holding returns this node's status with regard to the virtual addresses.
-func (d *daemon) Holding() commands.Holding { return d.node.holding() }
+// SelfStatus returns this node's status with regard to the virtual addresses.
+func (d *daemon) SelfStatus() commands.SelfStatus { return d.node.selfStatus() }
 
 // End shuts the process down gracefully.
 func (d *daemon) End() { d.end() }

@@ -166,9 +166,9 @@ func (m *member) directErr() error {
 	return nil
 }
 
-// holding returns the status shown to the control port, systemd and Prometheus.
-func (m *member) holding() commands.Holding {
-	h := commands.Holding{Readiness: m.readiness(), VIP: m.vip != nil, Witness: m.self.Witness, Status: m.holderStatus(), Lease: m.node.Lease()}
+// selfStatus returns the status shown to the control port, systemd and Prometheus.
+func (m *member) selfStatus() commands.SelfStatus {
+	h := commands.SelfStatus{Readiness: m.readiness(), VIP: m.vip != nil, Witness: m.self.Witness, Status: m.holderStatus(), Lease: m.node.Lease()}
 	if m.vip == nil {
 		return h
 	}

@@ -67,7 +67,7 @@ type node interface {
 	// requester.
 	applyReloadedFile(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
 
-	holding() commands.Holding
+	selfStatus() commands.SelfStatus
 	counters(metrics.Sink)
 	// afterDrop returns a function to call after chroot and the change of user. That function
 	// returns an error for what the node needs and can no longer reach.

@@ -94,7 +94,7 @@ func (standaloneNode) applyReloadedFile(*config.Plan, *state.View) (change func(
 	return func(*config.Local) {}, nil, nil
 }
 
-func (standaloneNode) holding() commands.Holding { return commands.Holding{} }
+func (standaloneNode) selfStatus() commands.SelfStatus { return commands.SelfStatus{} }
 
 func (n standaloneNode) counters(m metrics.Sink) {
 	stateIndex(n, m)

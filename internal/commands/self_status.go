@@ -5,8 +5,8 @@ import (
 	"pen/internal/holder"
 )
 
-// Holding is this node's own view of its status with regard to the virtual addresses.
-type Holding struct {
+// SelfStatus is this node's own view of its status with regard to the virtual addresses.
+type SelfStatus struct {
 	holder.Readiness
 	VIP        bool                 // there are addresses that it may hold
 	Witness    bool                 // it never holds addresses
