@@ -65,6 +65,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 	if self.VIP {
 		s.Address = h.vipStatus(&self)
 	}
+	s.self().Fallback = self.Role.Fallback
 	s.dropStaleHolders()
 	return s
 }

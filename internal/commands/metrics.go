@@ -131,7 +131,7 @@ func (s *clusterStatus) collectMetrics(set *metrics.Set, self *SelfStatus) {
 	}
 	level := func(name, help string, value float64) { add(metrics.Gauge, name, help, value) }
 	for _, mode := range modes {
-		mine := self.Status.Holding && self.ByFallback == (mode == "fallback")
+		mine := self.Status.Holding && self.Role.Fallback == (mode == "fallback")
 		add(metrics.Gauge, "holder", "Whether this node holds the address, by which right.", metrics.Bool(mine), metrics.Label{Name: "mode", Value: mode})
 		add(metrics.Gauge, "holders_seen", "Members of which this node knows that they hold the address, by which right.",
 			float64(s.holders(mode == "fallback", self)), metrics.Label{Name: "mode", Value: mode})
@@ -194,7 +194,7 @@ func (s *clusterStatus) holders(fallback bool, self *SelfStatus) (n int) {
 		m := &s.Members[i]
 		holding, byFallback := m.Holding && m.Alive, m.Fallback
 		if m.Self {
-			holding, byFallback = self.Status.Holding, self.ByFallback
+			holding, byFallback = self.Status.Holding, self.Role.Fallback
 		}
 		if holding && byFallback == fallback {
 			n++
@@ -204,7 +204,7 @@ func (s *clusterStatus) holders(fallback bool, self *SelfStatus) (n int) {
 }
 
 func (s *clusterStatus) remaining(self *SelfStatus) float64 {
-	if !self.Lease.Valid || self.ByFallback { // without a quorum nothing is certain
+	if !self.Lease.Valid || self.Role.Fallback { // without a quorum nothing is certain
 		return 0
 	}
 	return max(self.Lease.Until.Sub(s.Now).Seconds(), 0)

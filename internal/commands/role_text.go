@@ -50,7 +50,7 @@ func (m memberNode) roleText() string {
 	}
 	if self.Status.Holding {
 		mode := "HOLDER(quorum)"
-		if self.ByFallback {
+		if self.Role.Fallback {
 			mode = "HOLDER(fallback)"
 		}
 		text = "this node holds the address, " + mode + "; " + text
@@ -64,7 +64,7 @@ func (m memberNode) statusLine() string { return m.clusterStatus().statusLine(m.
 // line agrees with the log and `notify`.
 func (s *clusterStatus) statusLine(self SelfStatus) string {
 	switch {
-	case self.Role.Holds() && self.ByFallback:
+	case self.Role.Holds() && self.Role.Fallback:
 		return "holds the address without a quorum"
 	case s.Voters == 0 || !s.Quorum:
 		return s.quorum()

@@ -23,8 +23,9 @@ func TestStatusLineFollowsTheRole(t *testing.T) {
 		{"disk", holder.Readiness{Role: in(holder.Fault), Disk: errors.New("disk full")}, false, "fault: disk full"},
 		{"impaired", holder.Readiness{Role: in(holder.Fault), Impaired: "reaches no server"}, false, "fault: reaches no server"},
 	} {
+		c.self.Role.Fallback = c.fallback
 		s := &clusterStatus{NodeStatus: cluster.NodeStatus{Voters: 2, Quorum: !c.fallback}}
-		if got := s.statusLine(SelfStatus{Readiness: c.self, VIP: true, ByFallback: c.fallback}); got != c.want {
+		if got := s.statusLine(SelfStatus{Readiness: c.self, VIP: true}); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}

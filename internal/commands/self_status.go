@@ -13,7 +13,6 @@ type SelfStatus struct {
 	Status     cluster.HolderStatus // as published to the other nodes
 	Lease      cluster.Lease        // of the cluster
 	Fallback   *FallbackStatus      // nil: fallback is not configured
-	ByFallback bool                 // it holds the address by fallback
 	KeepReason string               // why this node keeps the address although it does not reach everything
 }
 

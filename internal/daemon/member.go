@@ -140,7 +140,7 @@ func (m *member) openVIP(local *config.Local) {
 	m.networkProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
 	m.fallback = holder.NewFallback(m.node, m.node.Fallback, m.networkProbe, m.log)
 	m.fallback.State, m.fallback.Eligible, m.fallback.Announce = m.vip.State, m.mayHold, m.vip.Announce
-	m.fallback.UseDiskState = m.useDiskState
+	m.fallback.UseDiskState, m.fallback.OnEvent = m.useDiskState, m.roles.Handle
 	m.fallback.Configured = func() bool { return m.local.Load().Fallback() }
 	m.holder = holder.Holder{
 		Leases: m.fallback, Address: m.vip, Log: m.log, HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },

@@ -19,20 +19,16 @@ var (
 
 // changeable returns an error if the settings can not be changed on this node now.
 func (m *member) changeable(forced bool) error {
-	byFallback := false
-	if m.fallback != nil {
-		byFallback, _, _ = m.fallback.Status()
-	}
-	switch {
-	case !m.roles.Role().KnowsSettings():
+	switch role := m.roles.Role(); {
+	case !role.KnowsSettings():
 		return m.ready()
-	case forced && !byFallback && m.node.Status().Quorum:
+	case forced && !role.Fallback && m.node.Status().Quorum:
 		return errQuorum
-	case forced && !byFallback:
+	case forced && !role.Fallback:
 		return errNotHere
 	case forced:
 		return nil
-	case byFallback:
+	case role.Fallback:
 		return errFallback
 	}
 	if n := m.node.Fallback.Forced(); n > 0 && m.node.Status().Quorum {

@@ -32,6 +32,11 @@ func (m *member) sharesClients() bool {
 // roleChanged passes each transition of this node's role to the log, `notify`, systemd and the other
 // nodes, see holder.RoleKeeper. Metrics and commands read the role when they are asked.
 func (m *member) roleChanged(before, now holder.Role) {
+	m.updateSystemd()
+	m.roleChange.Send()
+	if now.Fallback != before.Fallback {
+		return // the addresses have not moved; holder.Fallback logs the grants that last
+	}
 	switch {
 	case now.State == holder.Acquiring:
 		m.log.Info("taking the addresses", "term", now.Term)
@@ -42,8 +47,6 @@ func (m *member) roleChanged(before, now holder.Role) {
 		m.notifiedRole = word
 		m.notify.SetRole(word, now.Term)
 	}
-	m.updateSystemd()
-	m.roleChange.Send()
 }
 
 // role returns this node's current role. It first moves from Acquiring to Holding if the kernel has
@@ -172,10 +175,10 @@ func (m *member) selfStatus() commands.SelfStatus {
 	if m.vip == nil {
 		return h
 	}
-	byFallback, d, count := m.fallback.Status()
-	h.ByFallback, h.KeepReason = byFallback, m.reachMonitor.KeepReason()
+	h.KeepReason = m.reachMonitor.KeepReason()
 	if m.fallback.Configured() {
-		h.Fallback = &commands.FallbackStatus{Holder: byFallback, Act: d.Act.String(), Why: d.Why, Count: count}
+		d, count := m.fallback.Status()
+		h.Fallback = &commands.FallbackStatus{Holder: h.Role.Fallback, Act: d.Act.String(), Why: d.Why, Count: count}
 	}
 	return h
 }

@@ -50,19 +50,22 @@ type Fallback struct {
 	Announce   func()
 	// UseDiskState is called when only this node's ineligibility prevents a takeover.
 	UseDiskState func()
-	log          *slog.Logger
+	// OnEvent is called when a grant begins and ends. To keep the order it is called under a lock,
+	// so it must not block or call the Fallback.
+	OnEvent func(e Event, term uint64)
+	log     *slog.Logger
 
-	mu           sync.Mutex    // guards what follows
-	heartbeat    time.Duration // as of the last evaluation; only evaluate changes it
-	holding      cluster.HoldBasis
-	grant        cluster.Lease // the current or last grant
-	confirmed    time.Time     // when the evidence last allowed holding the address
-	lastRun      time.Time     // of evaluate
-	runningSince time.Time     // since when evaluate has run without a gap
-	aliveSentAt  time.Time     // of the last SendAlive
-	term         uint64        // of the lease, while holding is HoldsQuorum
-	holdTime     time.Duration // for how long this node may hold, from confirmed on
-	before       uint64        // the last grant's term; after is that of the lease it became, see Follows
+	mu           sync.Mutex        // guards what follows
+	heartbeat    time.Duration     // as of the last evaluation; only evaluate changes it
+	holding      cluster.HoldBasis // changed only by setHolding
+	grant        cluster.Lease     // the current or last grant
+	confirmed    time.Time         // when the evidence last allowed holding the address
+	lastRun      time.Time         // of evaluate
+	runningSince time.Time         // since when evaluate has run without a gap
+	aliveSentAt  time.Time         // of the last SendAlive
+	term         uint64            // of the lease, while holding is HoldsQuorum
+	holdTime     time.Duration     // for how long this node may hold, from confirmed on
+	before       uint64            // the last grant's term; after is that of the lease it became, see Follows
 	after        uint64
 	since        time.Time // of the grant
 	votesBlocked bool      // pair.SetActive is on
@@ -80,6 +83,18 @@ func NewFallback(l termLeases, p pair, s networkProbe, log *slog.Logger) *Fallba
 // withoutQuorum reports whether h is one of the two fallback states.
 func withoutQuorum(h cluster.HoldBasis) bool {
 	return h == cluster.HoldsIncumbent || h == cluster.HoldsChallenger
+}
+
+// setHolding changes this node's right to the addresses. It is called with mu held.
+func (f *Fallback) setHolding(h cluster.HoldBasis) {
+	was := f.holding
+	f.holding = h
+	switch {
+	case withoutQuorum(h) && !withoutQuorum(was):
+		f.OnEvent(GrantBegan, f.grant.Term)
+	case withoutQuorum(was) && !withoutQuorum(h):
+		f.OnEvent(GrantEnded, f.grant.Term)
+	}
 }
 
 // Run evaluates the evidence, periodically and on changes, until ctx ends.
@@ -153,8 +168,9 @@ func (f *Fallback) startGrant(now time.Time, right cluster.HoldBasis, term uint6
 	if !f.pair.SetActive(true) {
 		return
 	}
-	f.votesBlocked, f.logged, f.holding, f.since, f.confirmed = true, false, right, now, now
+	f.votesBlocked, f.logged, f.since, f.confirmed = true, false, now, now
 	f.grant = cluster.Lease{Valid: true, CaughtUp: true, Term: term, Until: now.Add(min(f.heartbeat, lasts))}
+	f.setHolding(right)
 	f.notify()
 }
 
@@ -165,7 +181,8 @@ func (f *Fallback) endGrantIfLeased(now time.Time, l cluster.Lease) {
 		return
 	}
 	f.before, f.after = f.grant.Term, l.Term
-	f.holding, f.term, f.confirmed = cluster.HoldsQuorum, l.Term, now
+	f.term, f.confirmed = l.Term, now
+	f.setHolding(cluster.HoldsQuorum)
 	if f.logged {
 		f.log.Info("HOLDER(quorum): the quorum is back", "term", l.Term, "alone", now.Sub(f.since).Round(time.Millisecond))
 	}
@@ -176,7 +193,7 @@ func (f *Fallback) endGrantIfLeased(now time.Time, l cluster.Lease) {
 func (f *Fallback) AnnounceRelease(term uint64) {
 	f.mu.Lock()
 	taken := f.holding == cluster.HoldsChallenger && f.grant.Term == term
-	f.holding = cluster.HoldsNothing
+	f.setHolding(cluster.HoldsNothing)
 	f.mu.Unlock()
 	if !taken {
 		f.termLeases.AnnounceRelease(term)
@@ -198,12 +215,11 @@ func (f *Fallback) Follows(before, after uint64) bool {
 	return before == f.before && after == f.after
 }
 
-// Status returns whether this node is in fallback, the last decision, and the number of logged
-// grants.
-func (f *Fallback) Status() (on bool, d cluster.Decision, count uint64) {
+// Status returns the last decision, and the number of logged grants.
+func (f *Fallback) Status() (d cluster.Decision, count uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return withoutQuorum(f.holding), f.decision, f.count
+	return f.decision, f.count
 }
 
 // idle reports whether this node holds nothing and blocks no votes.
@@ -245,7 +261,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	f.lastRun = now
 	if was != cluster.HoldsNothing && now.Sub(f.confirmed) > cluster.FallbackHoldTime(f.heartbeat) {
-		f.holding = cluster.HoldsNothing // by now another may have taken the address
+		f.setHolding(cluster.HoldsNothing) // by now another may have taken the address
 		f.notify()
 	}
 	f.endGrantIfLeased(now, l)
@@ -256,7 +272,8 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	switch {
 	case l.Transferring:
-		e.Holds, e.Leader, f.holding = cluster.HoldsNothing, true, cluster.HoldsNothing // another node is about to lead
+		e.Holds, e.Leader = cluster.HoldsNothing, true // another node is about to lead
+		f.setHolding(cluster.HoldsNothing)
 	case l.Valid && !f.aboutToEnd(l, now) && state.Held:
 		e.Holds = cluster.HoldsQuorum
 	}
@@ -348,13 +365,14 @@ func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d clu
 	case d.Act == cluster.ActKeep && withoutQuorum(f.holding):
 		f.confirmed, f.holdTime, f.grant.Until = now, d.HoldTime, now.Add(min(f.heartbeat, d.HoldTime))
 	case d.Act == cluster.ActKeep && l.Valid:
-		f.holding, f.term, f.confirmed, f.holdTime = cluster.HoldsQuorum, l.Term, now, d.HoldTime
+		f.term, f.confirmed, f.holdTime = l.Term, now, d.HoldTime
+		f.setHolding(cluster.HoldsQuorum)
 	case d.Act == cluster.ActKeep:
 		f.extend(now)
 	case d.Act == cluster.ActAcquire:
 		f.startGrant(now, cluster.HoldsChallenger, newest, d.HoldTime)
 	case d.Act == cluster.ActRelease && f.holding != cluster.HoldsNothing:
-		f.holding = cluster.HoldsNothing
+		f.setHolding(cluster.HoldsNothing)
 		f.notify()
 	}
 }

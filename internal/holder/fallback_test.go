@@ -15,6 +15,8 @@ import (
 // two stands for the cluster of two nodes and for the network.
 type two struct {
 	*world
+	roles RoleKeeper // gets the events of the Fallback only
+
 	mu2    sync.Mutex // guards what follows
 	seen   cluster.PeerEvidence
 	net    vip.ProbeResult
@@ -81,6 +83,12 @@ func (p *two) change(f func()) {
 	p.world.set(p.world.lease)
 }
 
+// status returns whether the role is in fallback, and the status of f.
+func (p *two) status(f *Fallback) (on bool, d cluster.Decision, count uint64) {
+	d, count = f.Status()
+	return p.roles.Role().Fallback, d, count
+}
+
 // alongside runs a holder with fallback in a bubble until the test has done.
 func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -95,6 +103,7 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 		}
 		f.Eligible, f.Configured = func() bool { return true }, func() bool { return true }
 		f.Announce, f.UseDiskState = func() {}, func() {}
+		f.OnEvent = p.roles.Handle
 		v := &Holder{
 			Leases: f, Address: kernel{p.world}, Traffic: p.world, Log: log, HeartbeatTimeout: func() time.Duration { return beat },
 			Eligible: f.Eligible, NewLeader: p.led, SuccessorHolds: p.led, OnEvent: p.became, Continues: f.Follows,
@@ -120,12 +129,12 @@ func TestAHolderGoesOnWithoutAQuorumAndWithOneAgain(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.set(leaseOf(5, time.Second))
 		time.Sleep(20 * time.Second) // the lease has ended long ago
-		if on, d, n := f.Status(); !on || d.Act != cluster.ActKeep || n != 1 || !p.closed() {
+		if on, d, n := p.status(f); !on || d.Act != cluster.ActKeep || n != 1 || !p.closed() {
 			t.Errorf("alone %t, %v, %d times, votes shut %t; want it to hold alone", on, d, n, p.closed())
 		}
 		p.set(leaseOf(8, time.Hour)) // this node was elected
 		time.Sleep(time.Second)
-		if on, _, _ := f.Status(); on || p.closed() {
+		if on, _, _ := p.status(f); on || p.closed() {
 			t.Errorf("alone %t, votes shut %t with a lease", on, p.closed())
 		}
 		if got := p.lines(); got != held {
@@ -149,7 +158,7 @@ func TestAHolderWithoutAGatewayLetsGo(t *testing.T) {
 			t.Error("the address is still there when a challenger may take it")
 		}
 		time.Sleep(time.Second)
-		if on, d, _ := f.Status(); on || p.closed() {
+		if on, d, _ := p.status(f); on || p.closed() {
 			t.Errorf("alone %t, %v, votes shut %t", on, d, p.closed())
 		}
 	})
@@ -176,7 +185,7 @@ func TestAHolderYieldsOnlyToProbesSinceThePeerHeardIt(t *testing.T) {
 					p.seen.HearsUs, p.seen.HearsUsAge = c.heardAgo > 0, c.heardAgo
 				})
 				time.Sleep(checkNoQuorum + time.Millisecond)
-				if on, d, _ := f.Status(); on != c.keeps {
+				if on, d, _ := p.status(f); on != c.keeps {
 					t.Errorf("holds %t (%s), want %t", on, d.Why, c.keeps)
 				}
 			})
@@ -194,7 +203,7 @@ func TestVotesStayShutUntilTheAddressIsGone(t *testing.T) {
 		time.Sleep(5 * time.Millisecond) // what was under way is done
 		p.change(func() { p.seen.NeedsVote = true })
 		time.Sleep(700 * time.Millisecond)
-		if on, _, _ := f.Status(); on || !p.closed() {
+		if on, _, _ := p.status(f); on || !p.closed() {
 			t.Errorf("alone %t, votes shut %t while the address is there", on, p.closed())
 		}
 	})
@@ -210,7 +219,7 @@ func TestAHolderThatTransfersDoesNotKeepTheAddress(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		p.set(cluster.Lease{Term: 5})
 		time.Sleep(2 * time.Second)
-		if on, d, _ := f.Status(); on || p.closed() {
+		if on, d, _ := p.status(f); on || p.closed() {
 			t.Errorf("alone %t, %v, votes shut %t after a transfer", on, d, p.closed())
 		}
 	})
@@ -220,12 +229,12 @@ func TestAChallengerAcquiresTheAddressWithoutPublishingItsTerm(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.change(func() { p.seen.Silence = 10 * time.Second })
 		time.Sleep(time.Second)
-		if on, d, _ := f.Status(); on || d.Act != cluster.ActProbe || !p.probing() {
+		if on, d, _ := p.status(f); on || d.Act != cluster.ActProbe || !p.probing() {
 			t.Errorf("alone %t, %v, probing %t; want it to ask first", on, d, p.probing())
 		}
 		p.change(func() { p.net.Free = true })
 		time.Sleep(time.Second)
-		if on, _, _ := f.Status(); !on || !p.closed() || f.ElectedIn(7) {
+		if on, _, _ := p.status(f); !on || !p.closed() || f.ElectedIn(7) {
 			t.Errorf("alone %t, votes shut %t, of its own term %t", on, p.closed(), f.ElectedIn(7))
 		}
 		if got, want := p.lines(), "serve\nholder 7\nwant hold true answer true"; got != want {
@@ -239,7 +248,7 @@ func TestAHolderThatWasRefusedIsNoHolder(t *testing.T) {
 		p.change(func() { p.no = true }) // a vote has just left
 		p.set(leaseOf(5, time.Second))
 		time.Sleep(5 * time.Second)
-		if on, _, _ := f.Status(); on || !f.State().Clear {
+		if on, _, _ := p.status(f); on || !f.State().Clear {
 			t.Errorf("alone %t, clear %t although another may lead", on, f.State().Clear)
 		}
 	})

@@ -12,6 +12,10 @@ type Role struct {
 	Term     uint64    // in which it last took the addresses
 	Since    time.Time // when it took them; zero: it does not hold them
 	Stopping bool      // the process is about to end
+
+	// Fallback says that its right to the addresses is a grant, not a lease. That is no State: a
+	// grant may begin before Acquiring, end before Leaving, and alternate with a lease in between.
+	Fallback bool
 }
 
 // State is a node's part in holding the addresses.
@@ -41,6 +45,8 @@ const (
 	TermEnding             // connections are about to be reset, or the addresses transferred
 	TermEnded              // nothing of the term is left
 	Stop                   // the process is about to end
+	GrantBegan             // this node may hold the addresses without a quorum, see Fallback
+	GrantEnded             // it has a lease again, or no right to them
 )
 
 // transitions has for each event the states that it changes.
@@ -58,8 +64,12 @@ var transitions = map[Event]map[State]State{
 // Next returns the role after an event. term is recorded for the events of a term, at only for
 // TermBegan. A stopping node that can hold nothing is not in Fault.
 func (r Role) Next(e Event, term uint64, at time.Time) Role {
-	r.Stopping = r.Stopping || e == Stop
-	if e == BecameIneligible && r.Stopping {
+	switch {
+	case e == GrantBegan, e == GrantEnded:
+		r.Fallback = e == GrantBegan
+	case e == Stop:
+		r.Stopping = true
+	case e == BecameIneligible && r.Stopping:
 		e = BecameEligible
 	}
 	next, changes := transitions[e][r.State]

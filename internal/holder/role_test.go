@@ -70,3 +70,28 @@ func TestRoleOfATerm(t *testing.T) {
 		t.Errorf("reported %s, want %s", got, want)
 	}
 }
+
+// A grant comes and goes in any state, and changes nothing else of the role.
+func TestAGrantChangesOnlyTheRight(t *testing.T) {
+	for s := Joining; s <= Leaving; s++ {
+		leased := Role{State: s, Term: 3, Since: time.Unix(100, 0)}
+		granted := leased
+		granted.Fallback = true
+		if got := leased.Next(GrantBegan, 4, time.Now()); got != granted {
+			t.Errorf("state %d, a grant begins: %#v, want %#v", s, got, granted)
+		}
+		if got := granted.Next(GrantEnded, 4, time.Now()); got != leased {
+			t.Errorf("state %d, the grant ends: %#v, want %#v", s, got, leased)
+		}
+	}
+}
+
+// A challenger has its grant before its term begins.
+func TestOnlyGrantEndedEndsFallback(t *testing.T) {
+	r := Role{State: Standby}
+	for _, e := range []Event{GrantBegan, TermBegan, AddressesUp, BecameIneligible, Stop, TermEnding, TermEnded} {
+		if r = r.Next(e, 7, time.Now()); !r.Fallback {
+			t.Fatalf("after event %d: %#v, want fallback", e, r)
+		}
+	}
+}
