@@ -31,10 +31,9 @@ import (
 //	-     c    b          c         c
 //	-     -    b          b         b
 //
-// The merge, see state.Merge, is used when the state outlives the process or is shared by a
-// cluster, see keepsState. On a standalone node without data_dir the file wins, as with the
-// original ("classic"). Local settings are not in the state: for them the file always wins, as at a
-// start.
+// Every node merges, see state.Merge. A standalone node without data_dir ("classic") then applies
+// the file's statements on top, so that the file wins, as with the original. Local settings are not
+// in the state: for them the file always wins, as at a start.
 func (d *daemon) Reload(ctx context.Context, by string) (reply []string, err error) {
 	file := d.local.Load().File
 	if file == "" {
@@ -60,8 +59,9 @@ func (d *daemon) Reload(ctx context.Context, by string) (reply []string, err err
 	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), notes...), nil
 }
 
-// keepsState reports whether changes made at run time survive a restart or reach other nodes.
-func keepsState(l *config.Local) bool { return l.DataDir != "" || l.Clustered() }
+// isClassic reports whether changes made at run time neither survive a restart nor reach other
+// nodes.
+func isClassic(l *config.Local) bool { return l.DataDir == "" && !l.Clustered() }
 
 // applyFile applies the statements of a file as one command, then reloads certificates, cluster
 // settings and ports. The notes say what stays unchanged.
@@ -128,13 +128,7 @@ const maxMergeTries = 10
 func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement) error {
 	for range maxMergeTries {
 		now := d.state.View()
-		var ops []state.Op
-		var err error
-		if keepsState(d.local.Load()) {
-			ops, err = d.mergedOps(plan, statements)
-		} else {
-			ops, err = d.classicOps(ctx, now, fresh, plan, statements)
-		}
+		ops, err := d.reloadOps(ctx, now, fresh, plan, statements)
 		if err != nil {
 			return err
 		}
@@ -146,54 +140,57 @@ func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner,
 	return errors.New("other files are read all the time: try again")
 }
 
-// mergedOps returns the operations for what has changed in the file since the seed.
-func (d *daemon) mergedOps(plan *config.Plan, statements []config.Statement) ([]state.Op, error) {
-	if err := d.checkReload(plan, statements); err != nil {
+// reloadOps returns the operations that a reload applies to the view now, if the result passes the
+// checks.
+func (d *daemon) reloadOps(ctx context.Context, now *state.View, fresh config.Planner, plan *config.Plan, statements []config.Statement) (ops []state.Op, err error) {
+	want, classic := plan, isClassic(d.local.Load())
+	if classic {
+		if want, err = d.planWithFileLast(ctx, now, fresh, statements); err != nil {
+			return nil, err
+		}
+	}
+	merge, err := d.file.seed(want, "")
+	if err != nil {
 		return nil, err
 	}
-	c, err := d.file.seed(plan, "")
-	if changeCount(c) == 0 && !d.node.viewMayLag() {
-		return nil, err
+	switch {
+	case classic:
+		if want, err = d.applyOnTop(ctx, now, merge, fresh.Resolve, statements); err != nil {
+			return nil, err
+		}
+		ops = append(state.Diff(now, want.View), failureOps(want.Ops)...)
+		ops = append(ops, plan.Weights(now, ops)...)
+		if !bytes.Equal(want.View.Seed, now.Seed) {
+			ops = append(ops, state.SetSeed{Seed: want.View.Seed})
+		}
+	case changeCount(merge) > 0 || d.node.viewMayLag():
+		ops = merge.Ops
 	}
-	return c.Ops, err
+	return ops, d.checkReload(want, statements)
 }
 
-// classicOps returns the merged operations with every statement of the file applied on top. Where
-// the file says nothing, the command line counts.
-func (d *daemon) classicOps(ctx context.Context, now *state.View, fresh config.Planner, plan *config.Plan, statements []config.Statement) ([]state.Op, error) {
-	last, err := fresh.Plan(ctx, d.file.line.ForReload(statements))
+// planWithFileLast returns the plan in which the file overrides the command line. With that as the
+// seed, deleting a line brings back what the command line says.
+func (d *daemon) planWithFileLast(ctx context.Context, now *state.View, fresh config.Planner, statements []config.Statement) (*config.Plan, error) {
+	plan, err := fresh.Plan(ctx, d.file.line.ForReload(statements))
 	if err != nil {
 		return nil, err
 	}
-	if last.View, err = dns.KeepAddresses(last.View, now); err != nil {
-		return nil, err
-	}
-	c, err := d.file.seed(last, "")
-	if err == nil {
-		c, err = d.node.withLevel(c)
-	}
+	plan.View, err = dns.KeepAddresses(plan.View, now)
+	return plan, err
+}
+
+// applyOnTop returns the plan for the statements, applied to the result of a merge.
+func (d *daemon) applyOnTop(ctx context.Context, now *state.View, merge state.Command, r config.Resolver, statements []config.Statement) (*config.Plan, error) {
+	merge, err := d.node.withLevel(merge)
 	if err != nil {
 		return nil, err
 	}
-	merged, err := now.Preview(c)
+	merged, err := now.Preview(merge)
 	if err != nil {
 		return nil, err
 	}
-	said, err := config.Planner{
-		View: merged, Local: *d.local.Load(), Now: d.clock.At(time.Now()).Time(), Rebuild: true, Resolve: fresh.Resolve,
-	}.Plan(ctx, statements)
-	if err == nil {
-		err = d.checkReload(said, statements)
-	}
-	if err != nil {
-		return nil, err
-	}
-	ops := append(state.Diff(now, said.View), failureOps(said.Ops)...)
-	ops = append(ops, plan.Weights(now, ops)...)
-	if !bytes.Equal(merged.Seed, now.Seed) {
-		ops = append(ops, state.SetSeed{Seed: merged.Seed})
-	}
-	return ops, nil
+	return config.Planner{View: merged, Local: *d.local.Load(), Now: d.clock.At(time.Now()).Time(), Rebuild: true, Resolve: r}.Plan(ctx, statements)
 }
 
 // failureOps returns the parts of ops that set FailedAt or OutUntil, which state.Diff ignores.

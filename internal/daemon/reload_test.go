@@ -25,7 +25,7 @@ import (
 )
 
 // started is a node that stands alone and has read a file. Nothing of it runs.
-func started(t *testing.T, file string) *daemon {
+func started(t *testing.T, file string, args ...string) *daemon {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "conf")
 	writeLines(t, path, file)
@@ -39,7 +39,11 @@ func started(t *testing.T, file string) *daemon {
 		control: control.New(control.Options{}), metrics: metrics.New(metrics.Options{}),
 	}
 	d.clock = state.NewClock(func() state.Time { return store.View().Time })
-	d.file = &fileSettings{line: &config.CommandLine{Local: config.Local{File: path}}, state: store, clock: d.clock, node: d.node}
+	line, err := config.ParseArgs(append([]string{"-F", path}, args...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.file = &fileSettings{line: line, state: store, clock: d.clock, node: d.node}
 	d.logs = logs.NewClients(quiet, io.Discard, func(string) error { return nil })
 	d.proxy = proxy.New(proxy.Options{Log: quiet, Clock: d.clock, Propose: d.proposeLearned})
 	d.direct = direct.New(direct.Options{Log: quiet})
@@ -141,6 +145,21 @@ func TestReload(t *testing.T) {
 					t.Errorf("keeps its state %t: %q, then %q by hand, then %q, read the %s time: %s is\n%swant %q", keeps, c.last, c.hand, c.now, time, c.ask, got, want)
 				}
 			}
+		}
+	}
+}
+
+// On a classic node the file overrides the command line at a reload, until its line is deleted.
+func TestADeletedLineBringsBackTheCommandLine(t *testing.T) {
+	const server = "server 0 address 10.0.0.2 port 80"
+	d := started(t, server, "127.0.0.1:0", "10.0.0.1:80")
+	for _, step := range []struct{ file, want string }{{server, "0 addr 10.0.0.2 "}, {"", "0 addr 10.0.0.1 "}} {
+		writeLines(t, d.local.Load().File, step.file)
+		if _, err := d.Reload(t.Context(), "test"); err != nil {
+			t.Fatal(err)
+		}
+		if got := ask(d, "servers"); !strings.HasPrefix(got, step.want) {
+			t.Errorf("after %q: %q, want %q", step.file, got, step.want)
 		}
 	}
 }
