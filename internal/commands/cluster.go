@@ -19,11 +19,11 @@ func (h *Handler) finishClusterCommand(r request, err error) error {
 }
 
 func (h *Handler) transfer(ctx context.Context, r request) error {
-	return h.finishClusterCommand(r, h.Node.Transfer(ctx, r.arg(0)))
+	return h.finishClusterCommand(r, h.node.Transfer(ctx, r.arg(0)))
 }
 
 func (h *Handler) drain(ctx context.Context, r request) error {
-	err := h.Node.Drain(ctx, h.Author(r.by), r.arg(0))
+	err := h.node.Drain(ctx, h.Author(r.by), r.arg(0))
 	if err == nil {
 		h.clusterStatus().warnLastHolder(r.w)
 	}
@@ -31,12 +31,12 @@ func (h *Handler) drain(ctx context.Context, r request) error {
 }
 
 func (h *Handler) undrain(ctx context.Context, r request) error {
-	return h.finishClusterCommand(r, h.Node.Undrain(ctx, h.Author(r.by), r.arg(0)))
+	return h.finishClusterCommand(r, h.node.Undrain(ctx, h.Author(r.by), r.arg(0)))
 }
 
 // remove is `cluster remove NODE [force]`.
 func (h *Handler) remove(ctx context.Context, r request) error {
-	return h.finishClusterCommand(r, h.Node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != ""))
+	return h.finishClusterCommand(r, h.node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != ""))
 }
 
 // recoverTimeout is how long the requester waits for a recovery, which continues in the background
@@ -47,10 +47,10 @@ const recoverTimeout = 10 * time.Second
 func (h *Handler) recover(ctx context.Context, r request) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	err := h.Node.Recover(ctx, h.Author(r.by), r.arg(0))
+	err := h.node.Recover(ctx, h.Author(r.by), r.arg(0))
 	if err == nil {
 		fmt.Fprintf(r.w, "recovered: this node is the only member of generation %d; wipe the others (the directory cluster in their data_dir), then start them\n",
-			h.Node.Status().Generation)
+			h.node.Status().Generation)
 	}
 	return h.finishClusterCommand(r, err)
 }

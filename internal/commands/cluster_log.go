@@ -55,7 +55,7 @@ func (h *Handler) changedText(c *state.Change, most int) string {
 func (h *Handler) opText(o state.Op) string {
 	switch o := o.(type) {
 	case state.SetNode:
-		p := &clusterStatus{NodeStatus: h.Node.Status()}
+		p := &clusterStatus{NodeStatus: h.node.Status()}
 		word := "undrain"
 		if o.Drained {
 			word = "drain"

@@ -19,7 +19,7 @@ func (h *Handler) clusterJSON(_ context.Context, r request) error {
 func (h *Handler) statusAndFile() *clusterStatus {
 	s := h.clusterStatus()
 	s.DiffersFromFile = s.KnowsSettings && h.differsFromFile()
-	s.UpgradeWaits = h.UpgradeWaits()
+	s.UpgradeWaits = h.selfStatus().UpgradeWaits
 	return s
 }
 
@@ -57,8 +57,8 @@ type vipStatus struct {
 }
 
 func (h *Handler) clusterStatus() *clusterStatus {
-	v, self := h.State.View(), h.SelfStatus()
-	s := &clusterStatus{Now: time.Now(), NodeStatus: h.Node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback}
+	v, self := h.State.View(), h.selfStatus()
+	s := &clusterStatus{Now: time.Now(), NodeStatus: h.node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback}
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}

@@ -52,14 +52,10 @@ type Daemon interface {
 	ReopenLogs(ctx context.Context) error
 	// Counters reports the counters of the process and its components.
 	Counters(metrics.Sink)
-	// SelfStatus returns this node's status with regard to the virtual addresses.
-	SelfStatus() SelfStatus
 	// End shuts the process down gracefully.
 	End()
 	// Upgrade replaces this process with the program now on disk. The text is for the requester.
 	Upgrade(ctx context.Context, by string) (reply string, err error)
-	// UpgradeWaits returns what an upgrade waits for; empty if none was requested.
-	UpgradeWaits() string
 }
 
 // Store is the state of a standalone node or of a cluster.
@@ -79,13 +75,14 @@ type Config struct {
 	Clock   *state.Clock
 	Proxy   *proxy.Proxy
 	Direct  *direct.Forwarder
-	Node    *cluster.Node // nil on a standalone node
 }
 
 // Handler carries out the commands of the control port.
 type Handler struct {
 	Config
 	kind            nodeKind
+	node            *cluster.Node // for the commands that only a member runs
+	selfStatus      func() SelfStatus
 	restorer        *restorer
 	rehearsalClient *rehearsalClient
 	fileDiff        fileDiffCache
@@ -97,17 +94,20 @@ type Handler struct {
 	carried         atomic.Pointer[Carried] // counters of the old process after a takeover; nil: none
 }
 
-// New returns a handler that can answer at once. Background work waits for Run.
+// New returns the handler of a standalone node. It can answer at once; background work waits for
+// Run.
 func New(c Config) *Handler {
-	h := &Handler{Config: c}
+	h := &Handler{Config: c, selfStatus: func() SelfStatus { return SelfStatus{} }}
 	h.kind = standaloneNode{h}
 	h.doctor = doctor.New(doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name()})
-	if c.Node != nil {
-		h.kind, h.doctor.Cluster = memberNode{h}, c.Node
-	}
 	h.restorer = newRestorer(h.recordClients, c.Log)
 	h.rehearsalClient = newRehearsalClient(h.isVirtual)
 	return h
+}
+
+// SetMember makes h the handler of a cluster member. Call it before any other method.
+func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus) {
+	h.kind, h.node, h.selfStatus, h.doctor.Cluster = memberNode{h}, node, status, node
 }
 
 // Run does the background work until ctx ends: restores, rehearsal probes, and the log of refused

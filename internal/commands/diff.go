@@ -45,7 +45,7 @@ func (h *Handler) fileOf(ctx context.Context, node string) (*state.View, error) 
 	if node == "" {
 		b, err = h.FileSettings(ctx, nil)
 	} else if err = h.kind.checkClustered(); err == nil {
-		b, err = h.Node.Query(ctx, node, askFile)
+		b, err = h.node.Query(ctx, node, askFile)
 	}
 	if err != nil {
 		return nil, err

@@ -74,7 +74,7 @@ func printableOrBlank(c rune) rune {
 }
 
 func (h *Handler) moveEvents(s *clusterStatus) (all []facts.Event) {
-	for _, m := range h.Node.LeaderChanges() {
+	for _, m := range h.node.LeaderChanges() {
 		why := cmp.Or(m.Reason, "unknown")
 		all = append(all, facts.Event{
 			Time: m.At, Kind: facts.EventMove, Why: why,

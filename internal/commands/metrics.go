@@ -32,7 +32,7 @@ func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 }
 
 func (m memberNode) addClusterMetrics(set *metrics.Set) {
-	self, l := m.SelfStatus(), m.Local()
+	self, l := m.selfStatus(), m.Local()
 	m.clusterStatus().collectMetrics(set, &self)
 	set.Add(metrics.Gauge, "pen_cluster_addresses", "Virtual addresses of the cluster.", float64(len(l.VIPs)), metrics.Label{Name: "cluster", Value: l.Cluster})
 }

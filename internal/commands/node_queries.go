@@ -31,7 +31,7 @@ func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 	if s == nil || s.Holder == "" || s.Holder == s.Self.String() {
 		return false
 	}
-	reply, err := h.Node.Query(ctx, s.Holder, queryHolder+h.Author(r.by)+"\n"+r.Text)
+	reply, err := h.node.Query(ctx, s.Holder, queryHolder+h.Author(r.by)+"\n"+r.Text)
 	if err != nil { // an older program, perhaps
 		h.Log.Debug("the holder does not answer in this node's place", "member", s.name(s.Holder), "err", err)
 		return false
@@ -47,7 +47,7 @@ var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
 // countOnOthers asks the other live nodes if the cluster has no virtual addresses: then all nodes
 // have clients.
 func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
-	if r.forwarded || m.SelfStatus().VIP {
+	if r.forwarded || m.selfStatus().VIP {
 		return 0, nil
 	}
 	s := m.clusterStatus()
@@ -59,7 +59,7 @@ func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, si
 			continue
 		}
 		asking.Go(func() {
-			reply, err := m.Node.Query(ctx, o.ID.String(), queryHolder+m.Author(r.by)+"\n"+r.Text)
+			reply, err := m.node.Query(ctx, o.ID.String(), queryHolder+m.Author(r.by)+"\n"+r.Text)
 			mu.Lock()
 			defer mu.Unlock()
 			if found := connsInReply.FindSubmatch(reply); err == nil && found != nil {
@@ -77,7 +77,7 @@ func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, si
 
 // queryJSON asks a node and decodes its answer.
 func (h *Handler) queryJSON(ctx context.Context, node, what string, answer any) error {
-	b, err := h.Node.Query(ctx, node, what)
+	b, err := h.node.Query(ctx, node, what)
 	if err != nil {
 		return err
 	}

@@ -134,13 +134,13 @@ const (
 
 // moveAndBack moves the address to the target and back, and reports each step through say.
 func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string, ...any)) error {
-	if _, err := h.Node.Query(ctx, r.prober, askProbe+r.at.String()); err != nil {
+	if _, err := h.node.Query(ctx, r.prober, askProbe+r.at.String()); err != nil {
 		return fmt.Errorf("nothing was moved: %w", err)
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_, _ = h.Node.Query(ctx, r.prober, askProbeStop) // it ends by itself, too
+		_, _ = h.node.Query(ctx, r.prober, askProbeStop) // it ends by itself, too
 	}()
 	if err := h.queryJSON(ctx, r.prober, askProbeRead, new(probeResult)); err != nil {
 		return fmt.Errorf("nothing was moved: %w", err)
@@ -155,7 +155,7 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 	defer cancel()
 	err := h.moveAndMeasure(back, r, r.to, r.from, say)
 	for err != nil && !h.holds(r.from) && back.Err() == nil {
-		if again := h.Node.Transfer(back, r.from); again == nil {
+		if again := h.node.Transfer(back, r.from); again == nil {
 			_ = h.waitHolds(back, r.from)
 		}
 		wait.Sleep(back, rehearseCalm)
@@ -168,7 +168,7 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 
 // moveAndMeasure moves the address, and says what the prober has seen of it.
 func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to string, say func(string, ...any)) error {
-	if err := h.Node.Transfer(ctx, to); err != nil {
+	if err := h.node.Transfer(ctx, to); err != nil {
 		return err
 	}
 	if err := h.waitHolds(ctx, to); err != nil {

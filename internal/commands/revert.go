@@ -56,7 +56,7 @@ func (h *Handler) revertTo(ctx context.Context, r request, node string, check bo
 }
 
 func (m memberNode) agreeOnFile(ctx context.Context, mine *state.View) (silent []string, err error) {
-	s := &clusterStatus{NodeStatus: m.Node.Status()}
+	s := &clusterStatus{NodeStatus: m.node.Status()}
 	var others []*cluster.MemberStatus
 	for i := range s.Members {
 		switch o := &s.Members[i]; {

@@ -20,7 +20,7 @@ func (s *clusterStatus) holderName() string {
 // standbyStatus returns the status of the cluster if this node stands by, so that its clients are
 // another node's. It returns nil on the holder and where there is no virtual address.
 func (h *Handler) standbyStatus() *clusterStatus {
-	if self := h.SelfStatus(); !self.VIP || self.Role.Holds() {
+	if self := h.selfStatus(); !self.VIP || self.Role.Holds() {
 		return nil
 	}
 	return h.clusterStatus()
@@ -43,7 +43,7 @@ func (m memberNode) roleText() string {
 	if whose := m.standbyNote(); whose != "" {
 		return whose
 	}
-	self := m.SelfStatus()
+	self := m.selfStatus()
 	text := fmt.Sprintf("%d clients are not replicated yet", self.Status.Unreplicated)
 	if self.Status.Unreplicated > 0 {
 		text += fmt.Sprintf(", the oldest for %d ms", self.Status.UnreplicatedAge.Milliseconds())
@@ -58,7 +58,7 @@ func (m memberNode) roleText() string {
 	return text
 }
 
-func (m memberNode) statusLine() string { return m.clusterStatus().statusLine(m.SelfStatus()) }
+func (m memberNode) statusLine() string { return m.clusterStatus().statusLine(m.selfStatus()) }
 
 // statusLine describes self for the service manager. The role decides what is said, so that the
 // line agrees with the log and `notify`.
@@ -83,7 +83,7 @@ func (s *clusterStatus) statusLine(self SelfStatus) string {
 }
 
 func (m memberNode) holderText() (string, error) {
-	if m.SelfStatus().Status.Holding {
+	if m.selfStatus().Status.Holding {
 		return "this node holds the address", nil
 	}
 	return "", errors.New(m.clusterStatus().holderName())

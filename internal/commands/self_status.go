@@ -5,15 +5,16 @@ import (
 	"pen/internal/holder"
 )
 
-// SelfStatus is this node's own view of its status with regard to the virtual addresses.
+// SelfStatus is this node's own view of its status as a member; zero on a standalone node.
 type SelfStatus struct {
 	holder.Readiness
-	VIP        bool                 // there are addresses that it may hold
-	Witness    bool                 // it never holds addresses
-	Status     cluster.HolderStatus // as published to the other nodes
-	Lease      cluster.Lease        // of the cluster
-	Fallback   *FallbackStatus      // nil: fallback is not configured
-	KeepReason string               // why this node keeps the address although it does not reach everything
+	VIP          bool                 // there are addresses that it may hold
+	Witness      bool                 // it never holds addresses
+	Status       cluster.HolderStatus // as published to the other nodes
+	Lease        cluster.Lease        // of the cluster
+	Fallback     *FallbackStatus      // nil: fallback is not configured
+	KeepReason   string               // why this node keeps the address although it does not reach everything
+	UpgradeWaits string               // what an upgrade waits for; empty: none was requested
 }
 
 // FallbackStatus is what a node of a two-node cluster has decided to do without its peer.

@@ -133,6 +133,6 @@ func isDown(s *state.Service, srv *state.Server) bool {
 
 // seesAllClients reports whether this node holds the addresses.
 func (m memberNode) seesAllClients() bool {
-	self := m.SelfStatus()
+	self := m.selfStatus()
 	return self.VIP && self.Role.Holds()
 }

@@ -11,7 +11,7 @@ import (
 
 // raiseLevel is `cluster level`.
 func (h *Handler) raiseLevel(ctx context.Context, r request) error {
-	level, err := h.Node.RaiseLevel(ctx, h.Author(r.by))
+	level, err := h.node.RaiseLevel(ctx, h.Author(r.by))
 	if err == nil {
 		fmt.Fprintf(r.w, "state level %d\n", level)
 	}
@@ -25,7 +25,7 @@ func (m memberNode) raiseLevelOp(state.Level) (state.Op, error) {
 
 // levelText describes the state level, and why it has not risen.
 func (h *Handler) levelText() string {
-	s := &clusterStatus{NodeStatus: h.Node.Status(), KnowsSettings: h.Ready() == nil}
+	s := &clusterStatus{NodeStatus: h.node.Status(), KnowsSettings: h.Ready() == nil}
 	return s.level()
 }
 

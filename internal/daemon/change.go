@@ -35,7 +35,7 @@ func (d *daemon) Change(ctx context.Context, by string, ops []state.Op, local fu
 
 // changeState commits a change of the state and applies it to the data plane.
 func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, forced bool) error {
-	if err := d.node.changeable(forced); err != nil {
+	if err := d.committer.changeable(forced); err != nil {
 		return err
 	}
 	// A forced change skips the flush: observations can not be committed without a quorum.
@@ -49,11 +49,11 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 			return err
 		}
 	}
-	c, err := d.checkChange(state.Command{Time: d.clock.At(time.Now()), By: d.node.author(by), Ops: d.withTimestamp(ops)})
+	c, err := d.checkChange(state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: d.withTimestamp(ops)})
 	if err != nil {
 		return err
 	}
-	res, err := d.node.commit(ctx, c, forced)
+	res, err := d.committer.commit(ctx, c, forced)
 	if err = errors.Join(err, res.Err); err != nil && d.hasListeners() {
 		d.change.Lock()
 		defer d.change.Unlock()
@@ -72,7 +72,7 @@ func (d *daemon) checkChange(c state.Command) (state.Command, error) {
 	d.change.Lock()
 	defer d.change.Unlock()
 	before := d.state.View()
-	c, err := d.node.withLevel(c)
+	c, err := d.committer.withLevel(c)
 	if err != nil {
 		return c, err
 	}
@@ -105,7 +105,7 @@ func setsFailure(op state.Op) bool {
 
 // proposeLearned proposes what this node has observed, such as client affinity or a server failure.
 func (d *daemon) proposeLearned(ctx context.Context, c state.Command) (state.Result, error) {
-	c, err := d.node.withLevel(c)
+	c, err := d.committer.withLevel(c)
 	if err != nil {
 		return state.Result{}, err
 	}

@@ -29,8 +29,8 @@ func (w withoutQuorum) commit(ctx context.Context, _ state.Command, _ bool) (sta
 func TestCommandsAreAnsweredWhileOneWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := started(t, "timeout 4 / server 0 address 10.0.0.1 port 80")
-		w := withoutQuorum{d.node.(standaloneNode), make(chan struct{}, 2)}
-		d.node = w
+		w := withoutQuorum{d.committer.(standaloneNode), make(chan struct{}, 2)}
+		d.committer = w
 		waiting, giveUp := context.WithCancel(t.Context())
 		first := make(chan error, 1)
 		set := []state.Op{state.Set{Option: state.OptTimeout, Value: state.Int(9)}}

@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"pen/cluster"
 	"pen/internal/commands"
 	"pen/internal/config"
 	"pen/internal/control"
@@ -42,7 +41,8 @@ type daemon struct {
 	state        stateStore
 	clock        *state.Clock // of the state
 	node         node
-	cluster      *cluster.Node // nil on a standalone node
+	committer    committer
+	hooks        hooks
 	file         *fileSettings
 	commands     *commands.Handler
 	proxy        *proxy.Proxy
@@ -67,7 +67,6 @@ type daemon struct {
 	handingOver atomic.Bool               // a takeover is in progress or complete
 
 	startedAsRoot bool
-	upgrader      upgrader
 	restarting    atomic.Bool // the process is stopping to run the new program
 
 	version string
@@ -79,7 +78,8 @@ type daemon struct {
 	// wakeup triggers reconcile; capacity 1.
 	wakeup wait.Signal
 
-	witness bool // this node votes but serves no clients
+	witness      bool   // this node votes but serves no clients
+	authorSuffix string // names this node in the changes of a cluster
 
 	local atomic.Pointer[config.Local] // never changed, only replaced, under change
 
@@ -110,7 +110,6 @@ func (d *daemon) serve(ctx context.Context) error {
 	group.Go(func() error { d.commands.Run(parts); return nil })
 	group.Go(func() error { return d.signals(parts) })
 	group.Go(func() error { return d.runAsSuccessor(parts) })
-	group.Go(func() error { d.upgrader.run(parts); return nil })
 	// These stop as soon as another process takes over, while connections are still open here.
 	untilTakeover, stopOnTakeover := context.WithCancel(parts)
 	defer stopOnTakeover()

@@ -16,7 +16,7 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	o := proxy.Options{
 		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), MaxConns: connsForMemory(memoryLimit()),
 		Virtual: virtualAddrs(local), Standby: len(local.VIPs) > 0, CheckOnStandby: true,
-		OtherNodeServes: d.node.sharesClients, OnServerTransition: d.onServerTransition, FindChallenge: d.node.findChallenge,
+		OnServerTransition: d.onServerTransition,
 	}
 	d.predecessor.inherit(&o)
 	return o
@@ -39,9 +39,15 @@ func (d *daemon) reconcile(ctx context.Context) error {
 	}
 }
 
-// configure applies the current view to the data plane and logs a failure.
+// configure applies the current view to the data plane, once the settings are known, and logs a
+// failure.
 func (d *daemon) configure() {
-	if err := d.node.apply(d.applyState); err != nil {
+	if d.Ready() != nil || !d.hasListeners() {
+		return
+	}
+	err := d.applyState()
+	d.hooks.configured(err)
+	if err != nil {
 		d.log.Error("cannot apply the settings", "err", err)
 	}
 }
@@ -60,7 +66,7 @@ func (d *daemon) applyState() error {
 // a directly forwarded port before that port's listener closes.
 func (d *daemon) configureDataPlane(v *state.View) error {
 	local := d.local.Load()
-	d.node.dropPorts(kernelDropPorts(local, v))
+	d.hooks.dropPorts(kernelDropPorts(local, v))
 	err := d.proxy.Configure(v)
 	var all []direct.Service
 	for _, s := range v.Services {

@@ -12,15 +12,15 @@ import (
 
 // newDNSRefresher creates the refresher that looks up server names and proposes their new
 // addresses.
-func (d *daemon) newDNSRefresher() *dns.Refresher {
+func (d *daemon) newDNSRefresher(leads func() bool) *dns.Refresher {
 	propose := func(ctx context.Context, ops []state.Op) error {
 		if d.state.View().Level() < 2 {
 			ops = addressUpdatesLevel1(ops)
 		}
-		r, err := d.proposeLearned(ctx, state.Command{Time: d.clock.At(time.Now()), By: d.node.author("resolve"), Ops: ops})
+		r, err := d.proposeLearned(ctx, state.Command{Time: d.clock.At(time.Now()), By: d.Author("resolve"), Ops: ops})
 		return errors.Join(err, r.Err)
 	}
-	return dns.NewRefresher(d.state, d.node.recordsObservations, propose, d.log)
+	return dns.NewRefresher(d.state, leads, propose, d.log)
 }
 
 // addressUpdatesLevel1 rewrites address updates as SetServer, for a standalone node that is still
@@ -37,12 +37,10 @@ func addressUpdatesLevel1(moves []state.Op) []state.Op {
 	return ops
 }
 
-// trackUnresolved logs the names that had no address at the start, and has them retried until they
-// have one.
-func (d *daemon) trackUnresolved(all []config.UnresolvedName) {
+// logUnresolved logs the names that had no address at the start.
+func (d *daemon) logUnresolved(all []config.UnresolvedName) {
 	for _, n := range all {
 		d.log.Warn("a name has no address: the last one that is known counts, if there is one, until it has",
 			"name", n.Name, "at", n.Pos.String(), "err", n.Err)
-		d.node.retryName(d.dnsRefresher, n.Name)
 	}
 }

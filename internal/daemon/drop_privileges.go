@@ -31,7 +31,7 @@ func (d *daemon) dropPrivileges(local *config.Local, who *privileges.User, v *st
 			return err
 		}
 	}
-	reachable, err := d.node.afterDrop(local)
+	reachable, err := d.hooks.afterDrop(local)
 	if err != nil {
 		return err
 	}

@@ -18,10 +18,10 @@ import (
 // fileSettings computes the settings that the files and the command line ask for, and which changes
 // of the state follow from them.
 type fileSettings struct {
-	line  *config.CommandLine
-	state interface{ View() *state.View }
-	clock *state.Clock
-	node  node
+	line      *config.CommandLine
+	state     interface{ View() *state.View }
+	clock     *state.Clock
+	committer committer
 
 	raising atomic.Bool // the limits of a new cluster's services are being set, see applyNewServiceLimits
 }

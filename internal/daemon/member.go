@@ -17,7 +17,6 @@ import (
 	"pen/internal/commands"
 	"pen/internal/config"
 	"pen/internal/direct"
-	"pen/internal/dns"
 	"pen/internal/holder"
 	"pen/internal/notify"
 	"pen/internal/reach"
@@ -44,8 +43,9 @@ type member struct {
 	wake          func() // triggers the daemon's reconcile
 	updateSystemd func() // triggers a new status for systemd
 
-	proxy  *proxy.Proxy
-	direct *direct.Forwarder
+	upgrader *upgrader
+	proxy    *proxy.Proxy
+	direct   *direct.Forwarder
 
 	notify         *notify.Program // nil without `notify`
 	notifiedRole   string          // role last passed to notify; owned by roleChanged
@@ -77,15 +77,34 @@ type member struct {
 	diskStateTried time.Time // when useDiskState was last tried; owned by the fallback's loop
 }
 
-// openMember opens what a cluster member needs: the cluster port, the Raft log and the means to
-// hold the addresses.
-func (d *daemon) openMember(plan *config.Plan) (m *member, err error) {
+// openMember opens a cluster member, builds the components on its state, and connects it to them.
+func (d *daemon) openMember(plan *config.Plan) error {
+	m, err := d.newMember(plan)
+	if err != nil {
+		return err
+	}
+	d.setNode(m, m, m.node)
+	d.authorSuffix = m.authorSuffix()
+	d.hooks = hooks{afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts, configured: m.configured, reloaded: m.applyReloadedFile}
+	d.logs.SetNode(self.Name())
+	o := d.proxyOptions(plan)
+	o.OtherNodeServes, o.FindChallenge = m.sharesClients, m.findChallenge
+	d.build(o, m.mayForward, m.recordsObservations)
+	d.commands.SetMember(m.node, m.selfStatus)
+	m.connect(d.proxy, d.direct)
+	return nil
+}
+
+// newMember opens what a cluster member needs: the cluster port, the Raft log and the means to hold
+// the addresses.
+func (d *daemon) newMember(plan *config.Plan) (m *member, err error) {
 	local := d.local.Load()
 	m = &member{
 		local: &d.local, file: d.file, log: d.log, plan: plan, held: make(chan struct{}), roleChange: wait.NewSignal(),
 		wake: d.wakeup.Send, updateSystemd: d.sdUpdate.Send,
 	}
 	m.setLocal, m.configure, m.vipsRead = d.setLocal, d.configure, wait.NewSignal()
+	m.upgrader = &upgrader{daemon: d, member: m, waiting: wait.NewSignal()}
 	m.fileVIPs.Store(&local.VIPs)
 	m.holds, m.stop = context.WithCancel(context.Background())
 	m.roles.OnChange = m.roleChanged
@@ -223,6 +242,7 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { m.report(clusterCtx); return nil })
 	group.Go(func() error { m.watchForced(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
+	group.Go(func() error { m.upgrader.run(m.holds); return nil })
 	notifyCtx, stopNotify := context.WithCancel(always)
 	defer stopNotify()
 	if m.notify != nil {
@@ -276,16 +296,10 @@ func (m *member) ready() error {
 	}
 }
 
-// apply calls configure and records the result. It does nothing on a witness, or before the
-// cluster's settings are known.
-func (m *member) apply(configure func() error) error {
-	if m.ready() != nil || m.self.Witness {
-		return nil
-	}
-	err := configure()
+// configured records whether all listeners are open.
+func (m *member) configured(err error) {
 	m.listenErr.Store(&err)
 	m.reportEligibility() // or a leader that is ready would be replaced as ineligible
-	return err
 }
 
 func (m *member) dropPorts(all []vip.Port) {
@@ -304,7 +318,7 @@ func (m *member) mayForward() (packets, answers bool) {
 // start does not seed the state: the cluster may have settings already, see seedNewCluster.
 func (m *member) start(context.Context, state.Command) error { return nil }
 
-func (m *member) author(by string) string { return by + " at " + m.self.Addr.Addr().String() }
+func (m *member) authorSuffix() string { return " at " + m.self.Addr.Addr().String() }
 
 // recordsObservations reports whether this node is the leader, which records observations for all
 // nodes.
@@ -312,6 +326,3 @@ func (m *member) recordsObservations() bool {
 	l := m.node.Lease()
 	return l.Valid && l.CaughtUp && m.ready() == nil
 }
-
-// retryName leaves that to the leader, which looks up the names in the replicated settings.
-func (m *member) retryName(*dns.Refresher, string) {}

@@ -37,13 +37,12 @@ func (m *member) changeable(forced bool) error {
 	return nil
 }
 
-// latest commits an empty command as a barrier, so that the view includes all earlier changes.
+// catchUp commits an empty command as a barrier, so that the view includes all earlier changes.
 // Without a quorum it skips that; the change that follows reports the error.
-func (m *member) latest(ctx context.Context) *state.View {
+func (m *member) catchUp(ctx context.Context) {
 	if m.node.Status().Quorum {
 		_, _ = m.node.Propose(ctx, state.Command{})
 	}
-	return m.node.View()
 }
 
 // commit proposes a change or, if forced, applies it on this node alone.
@@ -57,10 +56,6 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 	}
 	return state.Result{}, err
 }
-
-func (m *member) viewMayLag() bool { return true }
-
-func (m *member) usableLevel() state.Level { return m.node.View().Level() }
 
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,
 // once all nodes support it.

@@ -117,7 +117,7 @@ func (m *member) revertsPeerFile(last, now *config.Plan, before, after *state.Vi
 			continue
 		}
 		c := commands.LastAbout(before.Changes(), x.Subject)
-		if c == nil || !strings.Contains(c.By, " at ") || strings.HasSuffix(c.By, m.author("")) {
+		if c == nil || !strings.Contains(c.By, " at ") || strings.HasSuffix(c.By, m.authorSuffix()) {
 			continue
 		}
 		back, who = append(back, x), c

@@ -171,7 +171,10 @@ func (m *member) directErr() error {
 
 // selfStatus returns the status shown to the control port, systemd and Prometheus.
 func (m *member) selfStatus() commands.SelfStatus {
-	h := commands.SelfStatus{Readiness: m.readiness(), VIP: m.vip != nil, Witness: m.self.Witness, Status: m.holderStatus(), Lease: m.node.Lease()}
+	h := commands.SelfStatus{
+		Readiness: m.readiness(), VIP: m.vip != nil, Witness: m.self.Witness, Status: m.holderStatus(), Lease: m.node.Lease(),
+		UpgradeWaits: m.upgrader.waitReason(),
+	}
 	if m.vip == nil {
 		return h
 	}

@@ -17,6 +17,10 @@ import (
 // nodes serve meanwhile. It requests a restart permit, transfers the addresses, and restarts.
 // Without a permit it keeps running, logs why, and retries.
 
+func (m *member) upgrade(ctx context.Context, by string) (string, error) {
+	return m.upgrader.upgrade(ctx, by)
+}
+
 func (m *member) takeoverStore() (*standalone.Store, error) {
 	return nil, errors.New("a member of a cluster is not taken over: two processes would share a vote; see the word upgrade")
 }
@@ -24,8 +28,8 @@ func (m *member) takeoverStore() (*standalone.Store, error) {
 // upgradeRetry is the interval between requests for a restart permit.
 const upgradeRetry = 2 * time.Second
 
-// memberUpgrader is the upgrader of a cluster member.
-type memberUpgrader struct {
+// upgrader restarts a member with the program now on disk.
+type upgrader struct {
 	*daemon
 	member  *member
 	waiting wait.Signal // signalled when the upgrade has to wait
@@ -35,12 +39,8 @@ type memberUpgrader struct {
 	reason string // why it waits
 }
 
-func newMemberUpgrader(d *daemon, m *member) *memberUpgrader {
-	return &memberUpgrader{daemon: d, member: m, waiting: wait.NewSignal()}
-}
-
 // begin marks the upgrade as requested, and reports whether this is the first request.
-func (u *memberUpgrader) begin() bool {
+func (u *upgrader) begin() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.asked {
@@ -50,26 +50,26 @@ func (u *memberUpgrader) begin() bool {
 	return true
 }
 
-func (u *memberUpgrader) wait(why error) {
+func (u *upgrader) wait(why error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.reason = strings.ReplaceAll(why.Error(), "\n", "; ") // it is one line of `cluster`
 }
 
-func (u *memberUpgrader) giveUp() {
+func (u *upgrader) giveUp() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.asked, u.reason = false, ""
 }
 
-func (u *memberUpgrader) waitReason() string {
+func (u *upgrader) waitReason() string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.reason
 }
 
 // upgrade restarts this node with the new program as soon as the others can do without it.
-func (u *memberUpgrader) upgrade(ctx context.Context, by string) (string, error) {
+func (u *upgrader) upgrade(ctx context.Context, by string) (string, error) {
 	if !u.begin() {
 		return "upgrade waits: " + u.waitReason(), nil
 	}
@@ -89,7 +89,7 @@ func (u *memberUpgrader) upgrade(ctx context.Context, by string) (string, error)
 }
 
 // tryRestart stops this process for a restart, or returns what prevents that.
-func (u *memberUpgrader) tryRestart(ctx context.Context) error {
+func (u *upgrader) tryRestart(ctx context.Context) error {
 	if err := u.member.node.RequestRestartPermit(ctx); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (u *memberUpgrader) tryRestart(ctx context.Context) error {
 }
 
 // run retries a waiting upgrade until it succeeds.
-func (u *memberUpgrader) run(ctx context.Context) {
+func (u *upgrader) run(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
@@ -133,7 +133,7 @@ func (u *memberUpgrader) run(ctx context.Context) {
 // retryRestart is tryRestart after a wait, which may have lasted for days, so program and file are
 // checked again once the permit is granted. After a failed check the node requests no permit until
 // a check passes, since holding one would block the other nodes.
-func (u *memberUpgrader) retryRestart(ctx context.Context, wasRefused bool) (refused bool, err error) {
+func (u *upgrader) retryRestart(ctx context.Context, wasRefused bool) (refused bool, err error) {
 	if !wasRefused {
 		if err := u.member.node.RequestRestartPermit(ctx); err != nil {
 			return false, err

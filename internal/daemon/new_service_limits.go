@@ -13,7 +13,7 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 	have, usual := f.state.View(), state.Defaults()
 	usual.Hash = state.HashOn // of clusters, at the first level
 	fresh := len(have.Seed) == 0
-	levelMayRise := fresh || f.node.ready() != nil // see applyNewServiceLimits
+	levelMayRise := fresh || f.committer.ready() != nil // see applyNewServiceLimits
 	hasOldDefault := func(v *state.View, s state.Set) bool {
 		service := v.Service(s.Service)
 		return service != nil && service.Get(s.Option) == usual.Get(s.Option)
@@ -50,7 +50,8 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 // supportsSetting reports whether the state level allows an operation. On a standalone node it
 // always does, since that raises the level as needed.
 func (f *fileSettings) supportsSetting(o state.Op) bool {
-	return state.RequiredLevel([]state.Op{o}) <= f.node.usableLevel()
+	_, err := f.committer.withLevel(state.Command{Ops: []state.Op{o}})
+	return err == nil
 }
 
 // seedFor returns the operation that records a plan, after withNewServiceLimits, as the seed.

@@ -33,12 +33,17 @@ func (m memory) Apply(c state.Command) state.Result {
 
 // memberOf is a cluster member with that state, as far as fileSettings needs one.
 type memberOf struct {
-	node
+	committer
 	state memory
 	known bool // it knows the cluster's settings
 }
 
-func (m memberOf) usableLevel() state.Level { return m.state.View().Level() }
+func (m memberOf) withLevel(c state.Command) (state.Command, error) {
+	if state.RequiredLevel(c.Ops) > m.state.View().Level() {
+		return c, errors.New("the state level is too low")
+	}
+	return c, nil
+}
 
 func (m memberOf) ready() error {
 	if m.known {
@@ -82,7 +87,7 @@ func TestNewServicesGetWhatTheNodeAllows(t *testing.T) {
 		},
 	} {
 		machine := newMemory(t)
-		f := &fileSettings{state: machine, node: standaloneNode{}}
+		f := &fileSettings{state: machine, committer: standaloneNode{Store: machine.Store}}
 		for _, step := range steps {
 			text, aged := strings.CutPrefix(step[0], old)
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")
@@ -119,7 +124,7 @@ func TestNewServicesGetWhatTheNodeAllows(t *testing.T) {
 // A cluster begins at a level that does not know the new limits: they come when it has risen.
 func TestAYoungClusterGetsTheLimitsOfNewServices(t *testing.T) {
 	machine := newMemory(t)
-	f := &fileSettings{state: machine, node: memberOf{state: machine}}
+	f := &fileSettings{state: machine, committer: memberOf{state: machine}}
 	plan, err := planned(t, "listen 80\n")
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +150,7 @@ func TestAYoungClusterGetsTheLimitsOfNewServices(t *testing.T) {
 // TestAYoungClusterGetsTheNamesOfServers: not before all nodes can read them.
 func TestAYoungClusterGetsTheNamesOfServers(t *testing.T) {
 	machine := newMemory(t)
-	f := &fileSettings{state: machine, node: memberOf{state: machine}}
+	f := &fileSettings{state: machine, committer: memberOf{state: machine}}
 	plan, err := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80 name web1\n")
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +189,7 @@ func TestWeightsOfAFileTakeNobodyOut(t *testing.T) {
 		},
 	} {
 		machine := newMemory(t)
-		f := &fileSettings{state: machine, node: standaloneNode{}}
+		f := &fileSettings{state: machine, committer: standaloneNode{Store: machine.Store}}
 		for _, step := range steps {
 			text, aged := strings.CutPrefix(step[0], "old: ")
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")
@@ -240,7 +245,7 @@ func TestHashOfAClustersServices(t *testing.T) {
 		machine := newMemory(t)
 		for _, step := range steps {
 			text, old := strings.CutPrefix(step.text, "old: ")
-			f := &fileSettings{state: machine, node: memberOf{state: machine, known: old}}
+			f := &fileSettings{state: machine, committer: memberOf{state: machine, known: old}}
 			f.raising.Store(!old && step.level > machine.View().Level())
 			machine.Apply(state.Command{Ops: []state.Op{state.SetLevel{Level: step.level}}})
 			plan, err := planned(t, strings.ReplaceAll(text, " / ", "\n")+"\n")

@@ -4,46 +4,61 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"pen/internal/commands"
 	"pen/internal/config"
-	"pen/internal/direct"
-	"pen/internal/dns"
 	"pen/internal/metrics"
 	"pen/internal/standalone"
-	"pen/proxy"
 	"pen/state"
-	"pen/vip"
 )
 
-// standaloneNode commits commands without a cluster.
+var errHandingOver = errors.New("an upgrade is under way: try again in a moment")
+
+// standaloneNode is a node without a cluster.
 type standaloneNode struct {
 	*standalone.Store
-	drain       func(context.Context) // lets connections finish
-	handingOver *atomic.Bool          // another process is about to take over, or has
+	daemon *daemon
 }
 
-func (standaloneNode) connect(*proxy.Proxy, *direct.Forwarder) {}
+// openStandalone opens the state of a standalone node, and builds the components on it.
+func (d *daemon) openStandalone(plan *config.Plan) error {
+	store, err := d.openStore(d.local.Load())
+	if err != nil {
+		return err
+	}
+	n := standaloneNode{store, d}
+	d.setNode(n, n, store)
+	d.build(d.proxyOptions(plan), nil, func() bool { return true })
+	// In a cluster the leader does this, with the names in the replicated settings.
+	for _, u := range plan.Unresolved {
+		d.dnsRefresher.Retry(u.Name)
+	}
+	return nil
+}
 
-func (n standaloneNode) run(ctx context.Context) error { return n.Run(ctx) }
-
-func (n standaloneNode) shutdown(ctx context.Context) { n.drain(ctx) }
-
+// start commits and applies the seed.
 func (n standaloneNode) start(ctx context.Context, seed state.Command) error {
 	seed, err := n.withLevel(seed)
-	if err != nil || len(seed.Ops) == 0 {
+	if err != nil {
 		return err
 	}
 	res, err := n.Propose(ctx, seed)
-	return errors.Join(err, res.Err)
+	if err := errors.Join(err, res.Err); err != nil {
+		return err
+	}
+	return n.daemon.applyState()
 }
+
+func (n standaloneNode) run(ctx context.Context) error { return n.Run(ctx) }
+
+func (n standaloneNode) shutdown(ctx context.Context) { n.daemon.drain(ctx) }
+
+func (n standaloneNode) takeoverStore() (*standalone.Store, error) { return n.Store, nil }
 
 func (standaloneNode) ready() error { return nil }
 
 func (n standaloneNode) changeable(bool) error {
-	if n.handingOver.Load() {
+	if n.daemon.handingOver.Load() {
 		return errHandingOver
 	}
 	return nil
@@ -52,12 +67,6 @@ func (n standaloneNode) changeable(bool) error {
 func (n standaloneNode) commit(ctx context.Context, c state.Command, _ bool) (state.Result, error) {
 	return n.Propose(ctx, c)
 }
-
-func (n standaloneNode) latest(context.Context) *state.View { return n.View() }
-
-func (standaloneNode) viewMayLag() bool { return false }
-
-func (standaloneNode) usableLevel() state.Level { return state.NewestLevel }
 
 // withLevel raises the level when a command needs that. A new state begins at the newest level,
 // since no older program will have to read it.
@@ -71,30 +80,6 @@ func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
 	}
 	return c, nil
 }
-
-func (standaloneNode) author(by string) string { return by }
-
-func (standaloneNode) recordsObservations() bool { return true }
-
-func (standaloneNode) retryName(r *dns.Refresher, name string) { r.Retry(name) }
-
-func (n standaloneNode) takeoverStore() (*standalone.Store, error) { return n.Store, nil }
-
-func (standaloneNode) apply(configure func() error) error { return configure() }
-
-func (standaloneNode) dropPorts([]vip.Port) {}
-
-func (standaloneNode) sharesClients() bool { return false }
-
-func (standaloneNode) findChallenge(context.Context, string, string) []byte { return nil }
-
-func (standaloneNode) mayForward() (packets, answers bool) { return true, true }
-
-func (standaloneNode) applyReloadedFile(*config.Plan, *state.View) (change func(*config.Local), words, notes []string) {
-	return func(*config.Local) {}, nil, nil
-}
-
-func (standaloneNode) selfStatus() commands.SelfStatus { return commands.SelfStatus{} }
 
 func (n standaloneNode) counters(m metrics.Sink) {
 	stateIndex(n, m)
@@ -121,8 +106,4 @@ func ageOf(t time.Time) int64 {
 		return -1
 	}
 	return int64(time.Since(t).Seconds())
-}
-
-func (standaloneNode) afterDrop(*config.Local) (func() error, error) {
-	return func() error { return nil }, nil
 }

@@ -45,7 +45,8 @@ func (d *daemon) Reload(ctx context.Context, by string) (reply []string, err err
 	if err != nil {
 		return nil, err
 	}
-	before, local := d.node.latest(ctx), d.local.Load()
+	d.hooks.catchUp(ctx)
+	before, local := d.state.View(), d.local.Load()
 	notes, err := d.applyFile(ctx, by, d.file.line.WithoutOverridden(statements))
 	if err != nil {
 		return nil, err
@@ -83,7 +84,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	if notes, err = d.reloadFiles(); err != nil {
 		return nil, err
 	}
-	change, words, more := d.node.applyReloadedFile(plan, before)
+	change, words, more := d.hooks.reloaded(plan, before)
 	movePorts, stay := d.movePorts(ctx, &plan.Local)
 	d.setLocal(func(l *config.Local) {
 		change(l)
@@ -163,7 +164,7 @@ func (d *daemon) reloadOps(ctx context.Context, now *state.View, fresh config.Pl
 		if !bytes.Equal(want.View.Seed, now.Seed) {
 			ops = append(ops, state.SetSeed{Seed: want.View.Seed})
 		}
-	case changeCount(merge) > 0 || d.node.viewMayLag():
+	case changeCount(merge) > 0 || d.local.Load().Clustered(): // where the view may be behind: IfSeed finds out
 		ops = merge.Ops
 	}
 	return ops, d.checkReload(want, statements)
@@ -182,7 +183,7 @@ func (d *daemon) planWithFileLast(ctx context.Context, now *state.View, fresh co
 
 // applyOnTop returns the plan for the statements, applied to the result of a merge.
 func (d *daemon) applyOnTop(ctx context.Context, now *state.View, merge state.Command, r config.Resolver, statements []config.Statement) (*config.Plan, error) {
-	merge, err := d.node.withLevel(merge)
+	merge, err := d.committer.withLevel(merge)
 	if err != nil {
 		return nil, err
 	}

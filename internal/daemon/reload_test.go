@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 	"pen/internal/standalone"
 	"pen/internal/web"
 	"pen/proxy"
-	"pen/state"
 )
 
 // started is a node that stands alone and has read a file. Nothing of it runs.
@@ -35,15 +33,16 @@ func started(t *testing.T, file string, args ...string) *daemon {
 		t.Fatal(err)
 	}
 	d := &daemon{
-		log: quiet, logOutput: logs.NewOutput(io.Discard, 0), state: store, node: standaloneNode{store, nil, new(atomic.Bool)}, files: 1 << 20,
+		log: quiet, logOutput: logs.NewOutput(io.Discard, 0), hooks: noHooks, files: 1 << 20,
 		control: control.New(control.Options{}), metrics: metrics.New(metrics.Options{}),
 	}
-	d.clock = state.NewClock(func() state.Time { return store.View().Time })
 	line, err := config.ParseArgs(append([]string{"-F", path}, args...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.file = &fileSettings{line: line, state: store, clock: d.clock, node: d.node}
+	d.file = &fileSettings{line: line}
+	n := standaloneNode{store, d}
+	d.setNode(n, n, store)
 	d.logs = logs.NewClients(quiet, io.Discard, func(string) error { return nil })
 	d.proxy = proxy.New(proxy.Options{Log: quiet, Clock: d.clock, Propose: d.proposeLearned})
 	d.direct = direct.New(direct.Options{Log: quiet})
@@ -63,7 +62,7 @@ func started(t *testing.T, file string, args ...string) *daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.commitStart(t.Context(), seed); err != nil {
+	if err := n.start(t.Context(), seed); err != nil {
 		t.Fatal(err)
 	}
 	return d

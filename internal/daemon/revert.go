@@ -13,7 +13,8 @@ import (
 func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check bool) ([]config.Difference, error) {
 	d.reloadMu.Lock()
 	defer d.reloadMu.Unlock()
-	now := d.node.latest(ctx)
+	d.hooks.catchUp(ctx)
+	now := d.state.View()
 	want, err := dns.KeepAddresses(file, now)
 	if err != nil {
 		return nil, err

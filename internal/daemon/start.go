@@ -120,7 +120,10 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 	defer end()
 	signalCh, stopSignals := catchSignals()
 	defer stopSignals()
-	d := &daemon{signalCh: signalCh, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(), logOutput: logs.NewOutput(c.Stderr, 0), wakeup: wait.NewSignal()}
+	d := &daemon{
+		signalCh: signalCh, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(),
+		logOutput: logs.NewOutput(c.Stderr, 0), wakeup: wait.NewSignal(), hooks: noHooks,
+	}
 	d.log = d.logOutput.Logger
 	d.startedAsRoot = os.Geteuid() == 0
 	d.program, d.toSyslog = programFile(), c.toSyslog || parent.Waits()
@@ -162,7 +165,11 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	if err := d.reserveFiles(local, plan.View); err != nil {
 		return err
 	}
-	if err := d.openState(local, plan); err != nil {
+	openNode := d.openStandalone
+	if local.Clustered() {
+		openNode = d.openMember
+	}
+	if err := openNode(plan); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.state.Close()) }()
@@ -170,7 +177,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	if err != nil {
 		return err
 	}
-	d.build(local, plan)
+	d.logUnresolved(plan.Unresolved)
 	defer d.closePorts()
 	if err := d.openPorts(ctx, seed, local, who); err != nil {
 		return err
@@ -194,7 +201,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 		d.pid.writeAtStart(d.log)
 	}
 	defer d.pid.remove()
-	if err := d.commitStart(ctx, seed); err != nil {
+	if err := d.node.start(ctx, seed); err != nil {
 		return err
 	}
 	if err := d.awaitTurn(); err != nil {
@@ -209,16 +216,22 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	return d.serve(ctx)
 }
 
+// setNode makes this process a standalone node or a member.
+func (d *daemon) setNode(n node, c committer, s stateStore) {
+	d.node, d.committer, d.state = n, c, s
+	d.clock = state.NewClock(func() state.Time { return s.View().Time })
+	d.file.state, d.file.clock, d.file.committer = s, d.clock, c
+}
+
 // build creates the components and connects them to the state and to each other. It opens nothing.
-func (d *daemon) build(local *config.Local, plan *config.Plan) {
-	d.dnsRefresher = d.newDNSRefresher()
-	d.trackUnresolved(plan.Unresolved)
-	d.openServersNotifier(local)
-	d.proxy = proxy.New(d.proxyOptions(plan))
-	d.direct = direct.New(direct.Options{Log: d.log, Allowed: d.node.mayForward})
-	d.node.connect(d.proxy, d.direct)
+// mayForward is direct.Options.Allowed; leads reports whether this node looks up server names.
+func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool), leads func() bool) {
+	d.dnsRefresher = d.newDNSRefresher(leads)
+	d.openServersNotifier(d.local.Load())
+	d.proxy = proxy.New(o)
+	d.direct = direct.New(direct.Options{Log: d.log, Allowed: mayForward})
 	d.commands = commands.New(commands.Config{
-		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct, Node: d.cluster,
+		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct,
 	})
 	d.control = control.New(control.Options{
 		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,
@@ -230,37 +243,7 @@ func (d *daemon) build(local *config.Local, plan *config.Plan) {
 		Node: d.commands, Metrics: d.metrics.ServeMetrics, Tokens: d.control.Tokens, Allow: d.controlACLPermits, Inherited: d.predecessor.webSockets(), Log: d.log,
 	})
 	d.logs.Attach(d.proxy.SetHooks)
-	d.applyLocal(*local) // again, now that there is a proxy
-}
-
-// openState opens the state, as a cluster member or as a standalone node.
-func (d *daemon) openState(local *config.Local, plan *config.Plan) error {
-	if local.Clustered() {
-		m, err := d.openMember(plan)
-		if err != nil {
-			return err
-		}
-		d.node, d.state, d.cluster, d.upgrader = m, m.node, m.node, newMemberUpgrader(d, m)
-		d.logs.SetNode(self.Name())
-	} else {
-		store, err := d.openStore(local)
-		if err != nil {
-			return err
-		}
-		d.node, d.state, d.upgrader = standaloneNode{store, d.drain, &d.handingOver}, store, standaloneUpgrader{d}
-	}
-	d.clock = state.NewClock(func() state.Time { return d.state.View().Time })
-	d.file.state, d.file.clock, d.file.node = d.state, d.clock, d.node
-	return nil
-}
-
-// commitStart commits and applies the seed. It comes late in the start, when only a disk error can
-// still make that fail.
-func (d *daemon) commitStart(ctx context.Context, seed state.Command) error {
-	if err := d.node.start(ctx, seed); err != nil {
-		return err
-	}
-	return d.node.apply(d.applyState)
+	d.applyLocal(*d.local.Load()) // again, now that there is a proxy
 }
 
 // detach switches the log to syslog and lets the waiting parent process exit.

@@ -40,8 +40,10 @@ func programFile() string {
 	return named
 }
 
-// upgrade starts the program now on disk and hands over to it.
-func (d standaloneUpgrader) upgrade(ctx context.Context, by string) (string, error) {
+// upgrade starts the program now on disk and hands over to it, without refusing or cutting any
+// connection.
+func (n standaloneNode) upgrade(ctx context.Context, by string) (string, error) {
+	d := n.daemon
 	if err := d.mayStartSuccessor(); err != nil {
 		return "", err
 	}

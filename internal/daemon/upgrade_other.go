@@ -24,7 +24,7 @@ type (
 
 func programFile() string { return "" }
 
-func (standaloneUpgrader) upgrade(context.Context, string) (string, error) {
+func (standaloneNode) upgrade(context.Context, string) (string, error) {
 	return "", fmt.Errorf("upgrade: %w on this system: restart pen", errors.ErrUnsupported)
 }
 
