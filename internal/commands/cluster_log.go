@@ -55,12 +55,11 @@ func (h *Handler) changedText(c *state.Change, most int) string {
 func (h *Handler) opText(o state.Op) string {
 	switch o := o.(type) {
 	case state.SetNode:
-		p := &clusterStatus{NodeStatus: h.node.Status()}
 		word := "undrain"
 		if o.Drained {
 			word = "drain"
 		}
-		return "cluster " + word + " " + p.formerName(o.Node)
+		return "cluster " + word + " " + h.kind.members().formerName(o.Node)
 	case state.SetServer:
 		if o.Fields&state.FieldState != 0 && o.Server.FailedAt == 0 && o.Server.OutUntil == 0 {
 			o.Fields &^= state.FieldFailedAt | state.FieldOutUntil // reset implicitly when the state is set

@@ -22,7 +22,7 @@ const holderTimeout = 500 * time.Millisecond
 // that has the connections, if it answers in time.
 func (h *Handler) Facts(ctx context.Context) *facts.Node {
 	n, s := h.ownFacts()
-	if own := h.selfStatus(); !own.VIP || own.Role.Holds() || s.Holder == "" || s.Holder == s.Self.String() {
+	if !h.selfStatus().standsBy() || s.Holder == "" || s.Holder == s.Self.String() {
 		return n
 	}
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)

@@ -44,13 +44,14 @@ func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 // connsInReply finds how many connections a server has, or how many were closed.
 var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
 
-// countOnOthers asks the other live nodes if the cluster has no virtual addresses: then all nodes
-// have clients.
-func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
-	if r.forwarded || m.selfStatus().VIP {
+// countOnOthers forwards a command about a server to the other live nodes if there are no virtual
+// addresses: then all nodes have clients. It returns the sum of their connections, and the nodes
+// that did not answer.
+func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
+	if r.forwarded || h.selfStatus().VIP {
 		return 0, nil
 	}
-	s := m.clusterStatus()
+	s := h.kind.members()
 	var mu sync.Mutex // guards the results
 	var asking sync.WaitGroup
 	for i := range s.Members {
@@ -59,7 +60,7 @@ func (m memberNode) countOnOthers(ctx context.Context, r request) (conns int, si
 			continue
 		}
 		asking.Go(func() {
-			reply, err := m.node.Query(ctx, o.ID.String(), queryHolder+m.Author(r.by)+"\n"+r.Text)
+			reply, err := h.node.Query(ctx, o.ID.String(), queryHolder+h.Author(r.by)+"\n"+r.Text)
 			mu.Lock()
 			defer mu.Unlock()
 			if found := connsInReply.FindSubmatch(reply); err == nil && found != nil {

@@ -29,7 +29,7 @@ func (h *Handler) revertTo(ctx context.Context, r request, node string, check bo
 	}
 	var silent []string
 	if node == "" {
-		if silent, err = h.kind.agreeOnFile(ctx, file); err != nil {
+		if silent, err = h.agreeOnFile(ctx, file); err != nil {
 			return err
 		}
 	}
@@ -55,8 +55,10 @@ func (h *Handler) revertTo(ctx context.Context, r request, node string, check bo
 	return nil
 }
 
-func (m memberNode) agreeOnFile(ctx context.Context, mine *state.View) (silent []string, err error) {
-	s := &clusterStatus{NodeStatus: m.node.Status()}
+// agreeOnFile returns an error unless the files of all live nodes agree with mine. silent lists the
+// nodes that are not heard.
+func (h *Handler) agreeOnFile(ctx context.Context, mine *state.View) (silent []string, err error) {
+	s := h.kind.members()
 	var others []*cluster.MemberStatus
 	for i := range s.Members {
 		switch o := &s.Members[i]; {
@@ -71,7 +73,7 @@ func (m memberNode) agreeOnFile(ctx context.Context, mine *state.View) (silent [
 	var wait sync.WaitGroup
 	for i, o := range others {
 		wait.Go(func() {
-			theirs, err := m.fileOf(ctx, o.Addr.Addr().String())
+			theirs, err := h.fileOf(ctx, o.Addr.Addr().String())
 			if err == nil && len(config.Differences(mine, theirs)) > 0 {
 				err = fmt.Errorf("%s has another file than %s (compare cluster diff %[1]s)", s.nameOf(o), s.name(s.Self.String()))
 			}

@@ -1,11 +1,54 @@
 package commands
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
 	"pen/internal/holder"
 )
+
+// roleReport is a node's role in words, for each of those who ask.
+type roleReport struct {
+	statusLine string // for the service manager
+	pageText   string // for the status page; it tells how much affinity would be lost if the node died
+	holderText string // for /holder, unless notHolder is set
+	notHolder  error
+	noQuorum   error // nil also if the node needs none, or holds the addresses by fallback
+}
+
+// StatusLine returns the one-line status for the service manager.
+func (h *Handler) StatusLine() string { return h.kind.roleReport().statusLine }
+
+// ReadyText answers /readyz: it returns an error unless this node knows the settings and, in a
+// cluster, has a quorum or holds the addresses by fallback.
+func (h *Handler) ReadyText() (string, error) {
+	if err := cmp.Or(h.Ready(), h.kind.roleReport().noQuorum); err != nil {
+		return "", err
+	}
+	return "ready", nil
+}
+
+// HolderText answers /holder: it returns an error unless this node holds the virtual addresses. A
+// standalone node counts as holder.
+func (h *Handler) HolderText() (string, error) {
+	r := h.kind.roleReport()
+	return r.holderText, r.notHolder
+}
+
+func (m memberNode) roleReport() roleReport {
+	s, self := m.clusterStatus(), m.selfStatus()
+	r := roleReport{statusLine: s.statusLine(self), pageText: s.pageText(self)}
+	if self.Status.Holding {
+		r.holderText = "this node holds the address"
+	} else {
+		r.notHolder = errors.New(s.holderName())
+	}
+	if s.NotMemberReason != "" || s.Voters == 0 || !s.Quorum && (s.Fallback == nil || !s.Fallback.Holder) {
+		r.noQuorum = errors.New(s.quorum())
+	}
+	return r
+}
 
 // holderName says which node holds the address, as far as is known.
 func (s *clusterStatus) holderName() string {
@@ -20,7 +63,7 @@ func (s *clusterStatus) holderName() string {
 // standbyStatus returns the status of the cluster if this node stands by, so that its clients are
 // another node's. It returns nil on the holder and where there is no virtual address.
 func (h *Handler) standbyStatus() *clusterStatus {
-	if self := h.selfStatus(); !self.VIP || self.Role.Holds() {
+	if !h.selfStatus().standsBy() {
 		return nil
 	}
 	return h.clusterStatus()
@@ -29,21 +72,23 @@ func (h *Handler) standbyStatus() *clusterStatus {
 // standbyNote returns a note that a report has the figures of a node that is not the holder;
 // otherwise "".
 func (h *Handler) standbyNote() string {
-	s := h.standbyStatus()
-	switch {
-	case s == nil:
-		return ""
-	case s.NotMemberReason != "":
+	if s := h.standbyStatus(); s != nil {
+		return s.standbyNote()
+	}
+	return ""
+}
+
+func (s *clusterStatus) standbyNote() string {
+	if s.NotMemberReason != "" {
 		return "figures of " + s.name(s.Self.String()) + ", which is not part of the cluster: " + s.NotMemberReason
 	}
 	return "figures of " + s.name(s.Self.String()) + ", which stands by; " + s.holderName()
 }
 
-func (m memberNode) roleText() string {
-	if whose := m.standbyNote(); whose != "" {
-		return whose
+func (s *clusterStatus) pageText(self SelfStatus) string {
+	if self.standsBy() {
+		return s.standbyNote()
 	}
-	self := m.selfStatus()
 	text := fmt.Sprintf("%d clients are not replicated yet", self.Status.Unreplicated)
 	if self.Status.Unreplicated > 0 {
 		text += fmt.Sprintf(", the oldest for %d ms", self.Status.UnreplicatedAge.Milliseconds())
@@ -57,8 +102,6 @@ func (m memberNode) roleText() string {
 	}
 	return text
 }
-
-func (m memberNode) statusLine() string { return m.clusterStatus().statusLine(m.selfStatus()) }
 
 // statusLine describes self for the service manager. The role decides what is said, so that the
 // line agrees with the log and `notify`.
@@ -80,19 +123,4 @@ func (s *clusterStatus) statusLine(self SelfStatus) string {
 		return "fault: " + self.IneligibleReason()
 	}
 	return "stands by; " + s.holderName()
-}
-
-func (m memberNode) holderText() (string, error) {
-	if m.selfStatus().Status.Holding {
-		return "this node holds the address", nil
-	}
-	return "", errors.New(m.clusterStatus().holderName())
-}
-
-func (m memberNode) checkQuorum() error {
-	s := m.clusterStatus()
-	if s.NotMemberReason != "" || s.Voters == 0 || !s.Quorum && (s.Fallback == nil || !s.Fallback.Holder) {
-		return errors.New(s.quorum())
-	}
-	return nil
 }

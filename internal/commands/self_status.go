@@ -17,6 +17,9 @@ type SelfStatus struct {
 	UpgradeWaits string               // what an upgrade waits for; empty: none was requested
 }
 
+// standsBy reports whether this node's clients are another node's.
+func (s SelfStatus) standsBy() bool { return s.VIP && !s.Role.Holds() }
+
 // FallbackStatus is what a node of a two-node cluster has decided to do without its peer.
 type FallbackStatus struct {
 	Holder bool   `json:"holder"` // it holds the address without a quorum

@@ -41,7 +41,7 @@ func (h *Handler) server(ctx context.Context, r request) error {
 	if h.forwardToHolder(ctx, r) {
 		return nil
 	}
-	elsewhere, silent := h.kind.countOnOthers(ctx, r)
+	elsewhere, silent := h.countOnOthers(ctx, r)
 	if r.HasAction("close") {
 		n := h.Proxy.CloseServer(r.Service, i)
 		h.Log.Info("connections of a server closed", "service", r.service.Name, "server", i, "connections", n, "by", r.by)

@@ -202,7 +202,7 @@ func (h *Handler) report(s *state.Service) *report {
 	return &report{
 		now:         time.Now(),
 		clock:       h.Clock.At(time.Now()),
-		role:        h.kind.roleText(),
+		role:        h.kind.roleReport().pageText,
 		service:     s,
 		stats:       h.Proxy.Stats(s.Name),
 		servers:     figures,
