@@ -3,6 +3,8 @@ package commands
 import (
 	"strings"
 	"testing"
+
+	"pen/cluster"
 )
 
 func TestWhatIsForced(t *testing.T) {
@@ -31,5 +33,14 @@ func TestTheTableShowsWhatWasForced(t *testing.T) {
 	const want = "forced changes that the cluster has not agreed on yet: 3\n"
 	if text := tableOf(t, s); !strings.HasSuffix(text, "\n\n"+want) {
 		t.Errorf("got\n%s\nwant at the end\n%s", text, want)
+	}
+}
+
+func TestGrantAfterFallbackWasConfiguredAway(t *testing.T) {
+	s := clusterStatus{NodeStatus: cluster.NodeStatus{Members: []cluster.MemberStatus{
+		{Name: "a", Self: true, Alive: true, Holding: true, Fallback: true},
+	}}}
+	if got := s.holderText(); !strings.Contains(got, "HOLDER(fallback)") {
+		t.Errorf("got %q, want a holder by fallback", got)
 	}
 }

@@ -72,7 +72,7 @@ func (s *clusterStatus) holderText() string {
 			continue
 		}
 		text := fmt.Sprintf("holder %s since %s", s.nameOf(m), s.ago(m.HoldingSince))
-		if m.Self && m.Fallback {
+		if m.Self && m.Fallback && s.Fallback != nil { // a grant outlasts the reload that ends fallback
 			return text + fmt.Sprintf(", HOLDER(fallback): %s", s.Fallback.Why)
 		}
 		if m.Fallback {

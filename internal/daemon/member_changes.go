@@ -57,6 +57,8 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 	return state.Result{}, err
 }
 
+func (m *member) usableLevel() state.Level { return m.node.View().Level() }
+
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,
 // once all nodes support it.
 func (m *member) withLevel(c state.Command) (state.Command, error) {

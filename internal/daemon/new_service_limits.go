@@ -50,8 +50,7 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 // supportsSetting reports whether the state level allows an operation. On a standalone node it
 // always does, since that raises the level as needed.
 func (f *fileSettings) supportsSetting(o state.Op) bool {
-	_, err := f.committer.withLevel(state.Command{Ops: []state.Op{o}})
-	return err == nil
+	return state.RequiredLevel([]state.Op{o}) <= f.committer.usableLevel()
 }
 
 // seedFor returns the operation that records a plan, after withNewServiceLimits, as the seed.

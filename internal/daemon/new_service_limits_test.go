@@ -38,12 +38,7 @@ type memberOf struct {
 	known bool // it knows the cluster's settings
 }
 
-func (m memberOf) withLevel(c state.Command) (state.Command, error) {
-	if state.RequiredLevel(c.Ops) > m.state.View().Level() {
-		return c, errors.New("the state level is too low")
-	}
-	return c, nil
-}
+func (m memberOf) usableLevel() state.Level { return m.state.View().Level() }
 
 func (m memberOf) ready() error {
 	if m.known {

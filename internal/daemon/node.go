@@ -12,7 +12,7 @@ import (
 
 // node is the life of a standaloneNode or a member.
 type node interface {
-	// start is the last step of the start that may fail. seed merges the file into the state.
+	// start comes after the change of user, before run. seed merges the file into the state.
 	start(ctx context.Context, seed state.Command) error
 	// run keeps the state, and takes part in the cluster, until ctx ends.
 	run(ctx context.Context) error
@@ -31,6 +31,8 @@ type committer interface {
 	ready() error
 	// changeable returns an error if they can not be changed now; forced means without a quorum.
 	changeable(forced bool) error
+	// usableLevel returns the highest state level that a command may need.
+	usableLevel() state.Level
 	// withLevel raises the state level along with a command that needs it, or refuses the command.
 	withLevel(state.Command) (state.Command, error)
 	// commit makes a command part of the state.

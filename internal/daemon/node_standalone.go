@@ -81,6 +81,8 @@ func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
 	return c, nil
 }
 
+func (standaloneNode) usableLevel() state.Level { return state.NewestLevel }
+
 func (n standaloneNode) counters(m metrics.Sink) {
 	stateIndex(n, m)
 	st := n.Status()

@@ -110,7 +110,8 @@ func (s State) String() string {
 
 // RoleKeeper holds this node's current role, and is safe for concurrent use.
 type RoleKeeper struct {
-	// OnChange is called for each transition, in order. It must not block or call Role.
+	// OnChange is called for each transition, in order. It must not block, and call neither Role
+	// nor the Fallback, whose lock may be held.
 	OnChange func(before, now Role)
 
 	mu   sync.Mutex // guards role
