@@ -11,6 +11,9 @@ import (
 	"pen/state"
 )
 
+// A datagram finds its flow in loop_udp_receive_linux.go. Flows expire like connections, in
+// loop_timeouts_linux.go.
+
 // flowRequest describes a client that needs a new flow.
 type flowRequest struct {
 	listener    *listener

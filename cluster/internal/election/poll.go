@@ -18,7 +18,8 @@ type Poll struct {
 	Holds     bool   `json:"holds,omitempty"` // it holds the addresses in fallback
 }
 
-// poll polls the voters and starts an election if a majority says yes.
+// poll polls the voters and starts an election if a majority says yes. When it is due, and whether
+// the result still counts, is decided in leader_silence_rule.go.
 func (e *Elector) poll(ctx context.Context) {
 	r := e.Raft.Load()
 	// Raft may be writing a vote to a slow disk. An election right after that would depose the node

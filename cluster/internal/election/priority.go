@@ -2,7 +2,8 @@ package election
 
 import "cmp"
 
-// Rank orders the nodes that could lead: the lesser one goes first.
+// Rank orders the nodes that could lead: the lesser one goes first. It stands for election earlier
+// (nextPollTime), and is the successor in a transfer among equally able nodes (Candidate.Compare).
 type Rank struct {
 	Witness  bool
 	Priority int

@@ -1,5 +1,6 @@
 // Package affinity records which client has which server, locally at first and then in the
-// replicated state, and counts each client's traffic.
+// replicated state, and counts each client's traffic. Whether a client gets that server again is
+// decided in the proxy's selection.go.
 package affinity
 
 import (
