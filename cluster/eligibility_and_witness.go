@@ -61,6 +61,18 @@ func (s *Self) capacity(own ownStatus) (election.Capacity, string) {
 	return own.capacity, own.ineligibleReason
 }
 
+// offeredCapacity is the capacity that the other nodes are told: none while this node is impaired
+// or its disk has failed, so that it is not eligible as a successor.
+func (s *Self) offeredCapacity(own ownStatus, now time.Time) (c election.Capacity, why string, diskStuck bool) {
+	if f := s.store.Health.Fault(now); f != nil {
+		return election.Capacity{}, f.Text, f.Blocked
+	}
+	if c, why = s.capacity(own); own.impaired != "" && !c.IsZero() {
+		return election.Capacity{}, own.impaired, false
+	}
+	return c, why, false
+}
+
 // Impaired returns the reason last given to SetImpaired.
 func (s *Self) Impaired() string { return s.status.load().impaired }
 

@@ -149,6 +149,6 @@ func (n *Node) buildParts() {
 	}
 	n.reports = &reporter{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, replica: n.replica,
-		store: n.store, moves: &n.Transfers.capacityMoves,
+		moves: &n.Transfers.capacityMoves,
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/election"
-	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 )
 
@@ -89,7 +88,6 @@ type reporter struct {
 	peers    *peerTable
 	peerList *atomic.Pointer[peerList]
 	replica  *replica
-	store    *storage.Store
 	moves    *guarded[election.CapacityMoves] // those of Transfers
 }
 
@@ -101,14 +99,8 @@ func (r *reporter) build() nodeReport {
 		Fallback: own.fallback.pack(now), FallbackEnabled: own.fallbackEnabled, KeepsToHoldTime: true,
 		CapacityMoves: r.moves.load().ForReport(now),
 	}
-	c, why := r.self.capacity(own)
-	if own.impaired != "" && !c.IsZero() {
-		c, why = election.Capacity{}, own.impaired
-	}
-	if f := r.store.Health.Fault(now); f != nil {
-		c, why, o.DiskStuck = election.Capacity{}, f.Text, f.Blocked
-	}
-	o.Eligible, o.Capacity, o.Why = c.All, c.Addresses, transport.ReasonText(why)
+	c, why, diskStuck := r.self.offeredCapacity(own, now)
+	o.Eligible, o.Capacity, o.Why, o.DiskStuck = c.All, c.Addresses, transport.ReasonText(why), diskStuck
 	k := r.core.Load()
 	if k == nil {
 		return o
