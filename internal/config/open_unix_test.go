@@ -67,12 +67,24 @@ func TestOnlyRegularFilesAreRead(t *testing.T) {
 func TestStartReadsAPipe(t *testing.T) {
 	pipe := fifo(t, "pipe")
 	within(t, func() {
-		w, err := os.OpenFile(pipe, os.O_RDWR, 0) // there before the reader
+		both, err := os.OpenFile(pipe, os.O_RDWR, 0) // so that the next one does not wait
+		if err != nil {
+			t.Fatal(err)
+		}
+		w, err := os.OpenFile(pipe, os.O_WRONLY, 0) // there before the reader
+		both.Close()
 		if err != nil {
 			t.Fatal(err)
 		}
 		go func() {
 			defer w.Close()
+			// This waits for the reader: a pipe that all have closed forgets what was in it.
+			met, err := os.OpenFile(pipe, os.O_WRONLY, 0)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			met.Close()
 			for _, part := range []string{"timeout 4\ntrack", "ing 5\n"} {
 				time.Sleep(20 * time.Millisecond) // the reader waits for it
 				w.WriteString(part)

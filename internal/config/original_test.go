@@ -59,6 +59,8 @@ func startOriginal(t *testing.T, args ...string) *original {
 	return nil
 }
 
+// freePort returns an address for the original to listen on. An accepted connection stays on the
+// port, so the kernel gives it to nobody who asks for any port.
 func freePort(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -66,6 +68,16 @@ func freePort(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close() })
+	accepted, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { accepted.Close() })
 	return l.Addr().String()
 }
 

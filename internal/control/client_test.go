@@ -139,11 +139,17 @@ func TestAskHasTheOriginalsErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.Close()
+	defer l.Close()
+	// Nobody listens at the port of a client, and no other test gets it meanwhile.
+	c, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
 	for addr, want := range map[string]string{
-		l.Addr().String():    "error connecting to server",
-		"/nonexistent/ctl":   "error connecting to server",
-		"host.invalid.:8888": "getaddrinfo: ",
+		c.LocalAddr().String(): "error connecting to server",
+		"/nonexistent/ctl":     "error connecting to server",
+		"host.invalid.:8888":   "getaddrinfo: ",
 	} {
 		if _, err := Ask(t.Context(), addr, "mode"); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", addr, err, want)
@@ -156,7 +162,7 @@ func TestAskGivesUpOnSilence(t *testing.T) {
 	defer close(hang)
 	addr := original(t, func(c net.Conn, _ string) { io.WriteString(c, "begin"); <-hang })
 	var got bytes.Buffer
-	err := Client{Addr: addr, Timeout: 50 * time.Millisecond}.Copy(t.Context(), &got, "mode")
+	err := Client{Addr: addr, Timeout: time.Second}.Copy(t.Context(), &got, "mode") // it bounds the connect and "begin", too
 	if err == nil || !strings.Contains(err.Error(), "no reply") || got.String() != "begin" {
 		t.Errorf("got %q, %v", got.String(), err)
 	}

@@ -137,7 +137,7 @@ func TestNotifyOneAfterTheOtherAndOnlyTheNewest(t *testing.T) {
 }
 
 func TestNotifyProgramThatDoesNotEnd(t *testing.T) {
-	const script = `sleep 600 & echo $! >'DIR/pid'; wait`
+	const script = `sleep 600 & echo $! >'DIR/pid'; echo begun; wait`
 	killed := func(t *testing.T, dir string) {
 		t.Helper()
 		text, _ := os.ReadFile(filepath.Join(dir, "pid"))
@@ -162,7 +162,7 @@ func TestNotifyProgramThatDoesNotEnd(t *testing.T) {
 	t.Run("does not keep the process", func(t *testing.T) {
 		n, dir, log, stop := notifying(t, script, func(n *Program) { n.last = 50 * time.Millisecond })
 		n.SetRole("holder", 1)
-		waitForFile(t, filepath.Join(dir, "pid"))
+		logged(t, log, "line=begun") // the file is there before the number is in it
 		stop()
 		logged(t, log, "ran for too long")
 		killed(t, dir)

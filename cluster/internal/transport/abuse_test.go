@@ -269,9 +269,10 @@ func TestHandshakeWithoutEndIsCut(t *testing.T) {
 	for i := 0; err == nil && i < 100; i++ {
 		_, err = c.Write(record)
 		copy(record[5:], make([]byte, 4))
-		time.Sleep(time.Millisecond)
 	}
-	if err == nil {
+	// The kernel may have taken all of it before the other end has read any.
+	c.SetReadDeadline(time.Now().Add(10 * time.Second))
+	if _, err := io.ReadAll(c); IsTimeout(err) {
 		t.Error("it took everything")
 	}
 	w.listed(HandshakeTooLarge, netip.MustParseAddr("127.0.0.1"), "")

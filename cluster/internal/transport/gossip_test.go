@@ -29,7 +29,12 @@ type testGossip struct {
 
 func startGossip(t *testing.T, cfg MuxConfig, peers ...netip.AddrPort) *testGossip {
 	t.Helper()
-	w := startWire(t, cfg)
+	return gossipOver(t, startWire(t, cfg), cfg, peers)
+}
+
+// gossipOver starts gossip over a Mux that was started with cfg.
+func gossipOver(t *testing.T, w *testWire, cfg MuxConfig, peers []netip.AddrPort) *testGossip {
+	t.Helper()
 	g := NewGossip(w.Mux, peers, slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	g.SetMeta(Meta{Version: "v" + cfg.Hello.Name})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -57,27 +62,22 @@ func startGossip(t *testing.T, cfg MuxConfig, peers ...netip.AddrPort) *testGoss
 func startGossips(t *testing.T, configs ...MuxConfig) []*testGossip {
 	t.Helper()
 	var peers []netip.AddrPort
-	for i := range configs {
-		if configs[i].Listen.Port() == 0 {
-			configs[i].Listen = netip.AddrPortFrom(configs[i].Listen.Addr(), freePort(t, configs[i].Listen.Addr()))
+	wires := make([]*testWire, len(configs))
+	for i, cfg := range configs {
+		if cfg.Listen.Port() == 0 { // the kernel chooses the port, and the node keeps it from then on
+			wires[i] = startWire(t, cfg)
+			cfg.Listen = wires[i].Addr()
 		}
-		peers = append(peers, configs[i].Listen)
+		peers = append(peers, cfg.Listen)
 	}
 	var out []*testGossip
-	for _, cfg := range configs {
-		out = append(out, startGossip(t, cfg, peers...))
+	for i, cfg := range configs {
+		if wires[i] == nil {
+			wires[i] = startWire(t, cfg)
+		}
+		out = append(out, gossipOver(t, wires[i], cfg, peers))
 	}
 	return out
-}
-
-func freePort(t *testing.T, a netip.Addr) uint16 {
-	t.Helper()
-	l, err := net.Listen("tcp", netip.AddrPortFrom(a, 0).String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return addrPort(l.Addr()).Port()
 }
 
 // sees gives what a node knows of others: "n2 alive, n3 dead".
@@ -352,9 +352,9 @@ func TestForeignPacketsAreDropped(t *testing.T) {
 				sent++
 			}
 		}
-		time.Sleep(time.Millisecond) // so that the kernel drops none
+		// Round by round, so that the kernel drops none.
+		eventually(t, "they are counted", func() bool { return a.RefusedTotal()[BadPacket] >= sent })
 	}
-	eventually(t, "they are counted", func() bool { return a.RefusedTotal()[BadPacket] >= sent*9/10 })
 	if n := strings.Count(a.log.String(), "msg=gossip"); n > 20 {
 		t.Errorf("memberlist had %d things to say:\n%s", n, a.log)
 	}

@@ -610,13 +610,14 @@ func TestPortThatCanNotBeHad(t *testing.T) {
 	if _, err := NewMux(cfg); err == nil || !strings.Contains(err.Error(), "cluster name") {
 		t.Errorf("got %v", err)
 	}
-	udp, err := net.ListenPacket("udp", "127.0.77.1:0")
+	cfg = nodeConfig(1, nil)
+	half, err := NewMux(cfg) // a port that is free for UDP alone may be taken for TCP
 	if err != nil {
 		t.Skip(err)
 	}
-	defer udp.Close()
-	cfg = nodeConfig(1, nil)
-	cfg.Listen = addrPort(udp.LocalAddr())
+	defer half.Close()
+	cfg.Listen = half.Addr()
+	half.tcp.Close()
 	if _, err := NewMux(cfg); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("udp is taken: got %v", err)
 	}
