@@ -193,15 +193,24 @@ func full(t *testing.T) string {
 	t.Cleanup(func() { f.Close() })
 	raw, _ := f.(*net.TCPListener).SyscallConn()
 	raw.Control(func(fd uintptr) { syscall.Listen(int(fd), 0) })
-	for range 3 {
-		go func() {
-			if c, err := net.DialTimeout("tcp", f.Addr().String(), 200*time.Millisecond); err == nil {
-				t.Cleanup(func() { c.Close() })
-			}
-		}()
-	}
-	time.Sleep(300 * time.Millisecond)
+	dial(t, f.Addr().String()) // a backlog of 0 holds one
+	eventually(t, "the backlog is full", func() bool { return somethingWaitsAt(t, raw) })
 	return f.Addr().String()
+}
+
+// somethingWaitsAt reports whether a client or a datagram waits at a socket.
+func somethingWaitsAt(t *testing.T, raw syscall.RawConn) bool {
+	t.Helper()
+	n, err := 0, error(unix.EINTR)
+	for errors.Is(err, unix.EINTR) {
+		if closed := raw.Control(func(fd uintptr) { n, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0) }); closed != nil {
+			t.Fatal(closed)
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n > 0
 }
 
 func TestNetAResetIsPassedOn(t *testing.T) {

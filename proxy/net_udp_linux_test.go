@@ -70,6 +70,15 @@ func TestNetUDPStandsBy(t *testing.T) {
 	if got := c.hear(50 * time.Millisecond); got != "-" {
 		t.Errorf("a standby answers %q", got)
 	}
+	// The receive loop asks for the role after it has read. It is done with one datagram when it
+	// has taken the next.
+	newCaller(t, at).say("next")
+	for ln := range s.engine.listeners {
+		if u, ok := ln.Listener.(*udpListener); ok {
+			raw, _ := u.SyscallConn()
+			eventually(t, "both datagrams are taken", func() bool { return !somethingWaitsAt(t, raw) })
+		}
+	}
 	s.engine.activate()
 	c.ask("x", "a x")
 }

@@ -31,7 +31,9 @@ func TestALogLineNamesTheWrongLanguage(t *testing.T) {
 			var log bytes.Buffer
 			s := newUnstartedProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0, backend(t, loopback, mirror))
 			tc.set(s)
-			s.engine.goroutines.headTime = 100 * time.Millisecond
+			if tc.sent == "" { // the others must not be taken for silent when they are late
+				s.engine.goroutines.headTime = 100 * time.Millisecond
+			}
 			s.start()
 			sent := []string{tc.sent, tc.sent}
 			if tc.good != "" {

@@ -383,9 +383,10 @@ func TestFastclose(t *testing.T) {
 			}
 			if !tc.fast {
 				time.Sleep(30 * time.Millisecond)
-				if n := len(s.Connections("")); n != 1 {
+				if n := s.Stats("").Used; n != 1 {
 					t.Errorf("%d connections, want it to stand", n)
 				}
+				eventually(t, "listed", func() bool { return len(s.Connections("")) == 1 }) // a late loop is left out
 				return
 			}
 			eventually(t, "closed", func() bool { return len(s.Connections("")) == 0 })
@@ -398,15 +399,15 @@ func TestIdleTimeout(t *testing.T) {
 		return
 	}
 	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	begun := time.Now() // before the quiet one is last heard of
 	quiet, busy := s.dial(), s.dial()
 	exchange(t, quiet, "a")
 	exchange(t, busy, "a")
 	s.set(state.OptIdle, state.Int(1)) // also for those that stand
-	begun := time.Now()
-	stop := time.AfterFunc(1700*time.Millisecond, func() { busy.CloseWrite() })
-	defer stop.Stop()
+	const beats = 32
 	go func() {
-		for time.Since(begun) < 1600*time.Millisecond {
+		defer busy.CloseWrite()
+		for range beats {
 			if _, err := busy.Write([]byte("b")); err != nil {
 				return
 			}
@@ -417,7 +418,7 @@ func TestIdleTimeout(t *testing.T) {
 	if took := time.Since(begun); took < 900*time.Millisecond {
 		t.Errorf("closed after %v, want 1 s at least", took)
 	}
-	if got := all(t, busy); len(got) < 20 {
+	if got := all(t, busy); len(got) != beats {
 		t.Errorf("the busy one got only %d bytes", len(got))
 	}
 }
@@ -447,13 +448,14 @@ func TestCountersAreExact(t *testing.T) {
 	c := s.dial()
 	c.Write(make([]byte, 1000))
 	io.ReadFull(c, make([]byte, 3000))
+	eventually(t, "the loop has counted", func() bool { return s.Servers("")[0].Received >= 3000 }) // a late one is not waited for
 	if got := s.Servers("")[0]; got.Sent != 1000 || got.Received != 3000 || got.Conns != 1 {
 		t.Errorf("while it stands: %+v", got)
 	}
 	c.Write(make([]byte, 17))
 	c.Close()
-	eventually(t, "closed", func() bool { return s.Servers("")[0].Conns == 0 })
-	if got := s.Servers("")[0]; got.Sent != 1017 || got.Received != 3000 || got.Attempts != 1 || got.Failures != 0 {
+	s.holds("", 0)
+	if got := s.Servers("")[0]; got.Conns != 0 || got.Sent != 1017 || got.Received != 3000 || got.Attempts != 1 || got.Failures != 0 {
 		t.Errorf("at the end: %+v", got)
 	}
 	clients := slices.Collect(s.Clients(""))
@@ -475,15 +477,22 @@ func TestOldEventsAreKnownAsSuch(t *testing.T) {
 		place int32
 		gen   [2]uint32
 	}
-	seen := callLoops(s.engine, func(l *loop) (o old) {
-		l.conns.all(func(c *conn) { o = old{c.index, [2]uint32{c.half[0].gen, c.half[1].gen}} })
-		return o
-	})[0]
+	inLoop := func(do func(*loop)) { // callLoops does not wait for a loop that is late
+		done := make(chan struct{})
+		if !s.engine.runningLoops()[0].post(func(l *loop) { do(l); close(done) }) {
+			t.Fatal("the loop has ended")
+		}
+		<-done
+	}
+	var seen old
+	inLoop(func(l *loop) {
+		l.conns.all(func(c *conn) { seen = old{c.index, [2]uint32{c.half[0].gen, c.half[1].gen}} })
+	})
 	c.Close()
-	eventually(t, "closed", func() bool { return len(s.Connections("")) == 0 })
+	s.holds("", 0)
 	next := s.dial()
 	exchange(t, next, "b")
-	callLoops(s.engine, func(l *loop) bool {
+	inLoop(func(l *loop) {
 		if n := l.conns.at(seen.place); n.phase != phaseOpen || n.half[0].gen == seen.gen[0] || n.half[1].gen == seen.gen[1] {
 			t.Errorf("place %d: phase %d, generations %d and %d: not taken anew", seen.place, n.phase, n.half[0].gen, n.half[1].gen)
 		}
@@ -492,7 +501,6 @@ func TestOldEventsAreKnownAsSuch(t *testing.T) {
 			ev.Events, ev.Fd, ev.Pad = 0x18 /* ERR, HUP */, seen.place<<1|int32(side), int32(gen)
 			l.dispatch(&ev)
 		}
-		return true
 	})
 	exchange(t, next, "still there")
 }

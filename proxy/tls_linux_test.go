@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -66,6 +67,13 @@ func (s *safe) refused(r Cause, want uint64) {
 	eventually(s.t, fmt.Sprint(want, " refused as ", r), func() bool { return s.Stats("").Refused[r.String()] == want })
 }
 
+// allEnded waits for the count of connections, which a goroutine lowers after all else that spotless
+// looks at.
+func (s *safe) allEnded() {
+	s.t.Helper()
+	eventually(s.t, "connections closed", func() bool { return s.engine.conns.Load() == 0 })
+}
+
 func TestTLSCarriesBytesBothWays(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		for _, loops := range []int{1, 2} {
@@ -92,7 +100,7 @@ func TestTLSCarriesBytesBothWays(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			eventually(t, "connections closed", func() bool { return s.Stats("").Used == 0 })
+			s.allEnded()
 			s.spotless()
 			if sv := s.Servers("")[0]; sv.Sent != 4*8<<20 || sv.Received != 4*8<<20 {
 				t.Errorf("sent %d and received %d, want what was in the TLS", sv.Sent, sv.Received)
@@ -165,6 +173,10 @@ func TestTLSStandbyResetsBothSides(t *testing.T) {
 	silent := s.dial() // in its handshake
 	eventually(t, "in its handshake", func() bool { return s.Stats("").Handshakes == 1 })
 	s.Standby()
+	if n := len(s.engine.goroutines.allConns()); n != 0 {
+		t.Errorf("Standby has returned, and %d connections are left", n)
+	}
+	s.allEnded()
 	s.spotless()
 	cut(t, "the client", c)
 	cut(t, "the one in its handshake", silent)
@@ -201,11 +213,10 @@ func TestTLSConnectionsAreListedAndClosed(t *testing.T) {
 	if got, ok := s.Connection("", conns[0].Slot); !ok || got.State != StateConnected {
 		t.Errorf("connection %d: %+v", conns[0].Slot, got)
 	}
-	for cs := range s.Clients("") {
-		if cs.Received != 5 || cs.Sent != 5 {
-			t.Errorf("client: %+v, want 5 bytes each way", cs)
-		}
-	}
+	eventually(t, "a client with 5 bytes each way", func() bool { // bytes are counted after they have arrived
+		clients := slices.Collect(s.Clients(""))
+		return len(clients) == 1 && clients[0].Received == 5 && clients[0].Sent == 5
+	})
 	if !s.CloseConnection("", conns[0].Slot) {
 		t.Error("nothing to close")
 	}
@@ -359,7 +370,11 @@ func resumeElsewhere(t *testing.T, version uint16) {
 	checkLeaks(t) // of both together
 	made := func() *safe {
 		s := newSafe(t, Options{}, backend(t, loopback, echo))
-		eventually(t, "a key", func() bool { return len(s.tickets()) > 0 })
+		eventually(t, "a key", func() bool {
+			s.mu.Lock() // Configure lists the key before it puts it into the ring
+			defer s.mu.Unlock()
+			return len(s.tickets()) > 0
+		})
 		return s
 	}
 	one := made()

@@ -137,6 +137,12 @@ func TestFlowsKeepTheirServerAndAreCounted(t *testing.T) {
 		s.set(state.OptRoundRobin, state.Bool(true))
 		s.call().ask("x", "a x")
 		one.ask("x", "b x") // flows stay where they are
+		var conns []ConnStats
+		eventually(t, "all loops have answered", func() bool { // one that is late is left out
+			countTraffic(s.engine, s.frontend("")) // a loop runs this before it lists
+			conns = s.Connections("")
+			return len(conns) >= 3
+		})
 		srv, clients := s.Servers(""), slices.Collect(s.Clients(""))
 		if b := srv[1]; b.Conns != 2 || b.Sent != 5 || b.Received != 15 || b.Attempts != 2 || srv[0].Sent != 1 {
 			t.Errorf("servers = %+v", srv)
@@ -144,16 +150,16 @@ func TestFlowsKeepTheirServerAndAreCounted(t *testing.T) {
 		if len(clients) != 1 || clients[0].Connects != 3 || clients[0].Received != 6 || clients[0].Sent != 18 {
 			t.Errorf("clients = %+v", clients)
 		}
-		conns := s.Connections("")
 		if len(conns) != 3 || conns[0].State != StateConnected || conns[0].UpFD < 0 || conns[0].Server != 1 {
 			t.Errorf("connections = %+v", conns)
 		}
 		if st := s.Stats(""); st.Used != 3 || st.Accepted != 3 {
 			t.Errorf("stats = %+v", st)
 		}
-		if !s.CloseConnection("", conns[0].Slot) || len(s.Connections("")) != 2 {
+		if !s.CloseConnection("", conns[0].Slot) {
 			t.Error("could not close a flow")
 		}
+		eventually(t, "two flows are left", func() bool { return len(s.Connections("")) == 2 })
 		s.Drain(t.Context())
 		s.spotless()
 	}
@@ -363,7 +369,8 @@ func TestUDPEmergencyAbuseAndNobody(t *testing.T) {
 // may change what it carries.
 func TestProtocolsShareAPort(t *testing.T) {
 	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
-	at := s.Address("")
+	at := "127.0.0.1:" + freeEverywhere(t) // a port that the kernel chose for TCP may be anybody's for UDP
+	s.listen(at)
 	s.apply(state.AddService{Service: "dns"},
 		state.Set{Service: "dns", Option: state.OptProtocol, Value: state.Int(int(state.UDP))},
 		state.Set{Service: "dns", Option: state.OptListen, Value: state.Bind(listenOn(at))})
