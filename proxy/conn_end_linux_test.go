@@ -284,7 +284,7 @@ func TestTLSHalfCloseWithoutNoticeGetsItsAnswer(t *testing.T) {
 // in hand comes first.
 func TestWhatIsCutOffDoesNotLookComplete(t *testing.T) {
 	ways := map[string]func(r road){
-		"close": func(r road) { r.CloseConnection("", r.Connections("")[0].Slot) },
+		"close": func(r road) { r.CloseConnection("", r.soleConn().Slot) },
 		"idle":  func(r road) { r.set(state.OptIdle, state.Int(1)) },
 		"end":   func(r road) { r.stop() },
 	}
@@ -466,6 +466,17 @@ func TestBytesBeforeAResetWaitForTheServer(t *testing.T) {
 	}
 }
 
+// soleConn waits until the one connection is listed: a loop that answers late is left out of a list.
+func (s *testProxy) soleConn() ConnStats {
+	s.t.Helper()
+	var conns []ConnStats
+	eventually(s.t, "one connection is listed", func() bool {
+		conns = s.Connections("")
+		return len(conns) == 1
+	})
+	return conns[0]
+}
+
 // everyLoopTurns returns when the loops have seen what there was to see.
 func (s *testProxy) everyLoopTurns() {
 	for range 2 {
@@ -478,7 +489,7 @@ func TestNothingIsLeftAfterACut(t *testing.T) {
 	everyRoad(t, echo, func(t *testing.T, r road) {
 		c := r.dial()
 		exchange(t, c, "hello")
-		r.CloseConnection("", r.Connections("")[0].Slot)
+		r.CloseConnection("", r.soleConn().Slot)
 		r.Drain(context.Background())
 		r.spotless()
 	})

@@ -240,6 +240,7 @@ func TestUnixServerWithFullBacklogIsWaitedFor(t *testing.T) {
 	s := newTestProxy(t, Options{}, path)
 	c := s.dial()
 	io.WriteString(c, "early")
+	eventually(t, "waits for the server", func() bool { return s.Servers("")[0].Conns > 0 })
 	time.Sleep(200 * time.Millisecond)
 	restful(t)
 	if sv := s.Servers("")[0]; sv.Failures != 0 || sv.FailedAt != 0 || sv.Conns != 1 {

@@ -184,10 +184,11 @@ func TestAClientWhoHasClosedIsAskedFor(t *testing.T) {
 		asks(t, c, hang)
 		c.CloseWrite()
 		eventually(t, "the silence is noticed", func() bool { return s.Stats("").Unanswered == 1 })
-		fd := s.Connections("")[0].DownFD
-		if got, _ := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE); got != 15 {
-			t.Errorf("asked after %d s, want 15", got)
-		}
+		fd := s.soleConn().DownFD
+		eventually(t, "asked after 15 s", func() bool { // the silence may be noticed before the client's end
+			got, _ := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE)
+			return got == 15
+		})
 		// As a close after which the kernel does not wait for the server's end.
 		raw, err := c.SyscallConn()
 		if err != nil {
@@ -208,7 +209,7 @@ func TestAClientWhoHasClosedIsAskedFor(t *testing.T) {
 func TestClientsAreAskedAfterMinutes(t *testing.T) {
 	bothEngines(t, 500, func(t *testing.T, s *testProxy) {
 		asks(t, s.dial(), greet)
-		fd := s.Connections("")[0].DownFD
+		fd := s.soleConn().DownFD
 		on, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE)
 		if idle, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE); on != 1 || idle != 240 {
 			t.Errorf("keepalive %d after %d s, %v", on, idle, err)

@@ -285,6 +285,7 @@ func TestAServerThatIsNotCheckedAnyMoreIsBackOnce(t *testing.T) {
 	s.checked("http /")
 	a.status.Store(503)
 	s.saysDown(0, "HTTP 503 instead of 200-399")
+	eventually(t, "it is reported, which may be after the state knows", func() bool { return down.Load() > 0 })
 	s.set(state.OptHealth, state.Text(""))
 	for i := range 3 {
 		s.set(state.OptTimeout, state.Int(i+1))

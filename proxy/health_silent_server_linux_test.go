@@ -132,6 +132,7 @@ func TestSilenceIsSeen(t *testing.T) {
 				clients = append(clients, talk(20+n))
 			}
 			eventually(t, "silence", func() bool { return s.Servers("")[0].Silent.Since != 0 })
+			eventually(t, "it is counted", func() bool { return s.Servers("")[0].WentDown > 0 })
 			if got := s.Servers(""); !got[0].Skipped || got[1].Silent.Since != 0 || got[0].WentDown != 1 {
 				t.Errorf("got %+v", got)
 			}

@@ -354,19 +354,24 @@ func TestHTTPIdleClientsAreCheap(t *testing.T) {
 func TestHTTPClientsThatLeaveInTheMiddle(t *testing.T) {
 	alsoOverTLS(t, mirrors, func(t *testing.T, s *testProxy) {
 		get := "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
+		var clients uint64
 		for _, sent := range []string{
 			"", "GET", get, get + "GET", get + get, "POST / HTTP/1.1\r\nContent-Length: 500000\r\n\r\nabc",
 			"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\na", "GET / HTTP/1.1\r\nUpgrade: x\r\n\r\n" + get + "GET", "GET /\x00",
 		} {
 			for _, reset := range []bool{false, true} {
 				c := s.dial()
+				clients++
 				io.WriteString(c, sent)
+				eventually(t, "accepted", func() bool { return s.Stats("").Accepted == clients })
 				time.Sleep(2 * time.Millisecond)
 				if reset {
 					setResetOnClose(c)
 				}
 				c.Close()
-				eventually(t, fmt.Sprintf("%q is closed, reset %v", sent, reset), func() bool { return s.Stats("").Used == 0 })
+				eventually(t, fmt.Sprintf("%q is closed, reset %v", sent, reset), func() bool {
+					return s.Stats("").Used == 0 && s.frontend("").conns.Load() == 0
+				})
 			}
 		}
 		if _, buffers := s.engine.buffersInUse(); buffers != 0 || s.Servers("")[0].Conns != 0 {
@@ -486,9 +491,12 @@ func TestHTTPClientLeavesBeforeAnUpgrade(t *testing.T) {
 		more  string // after the request
 		reset bool
 	}{{"", false}, {"", true}, {"early", true}} {
-		c := s.dial()
+		c, before := s.dial(), s.Servers("")[0].Sent
 		io.WriteString(c, "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: x\r\n\r\n")
-		eventually(t, "the request has arrived", func() bool { return s.Servers("")[0].Conns == 1 })
+		eventually(t, "the request has arrived", func() bool {
+			sv := s.Servers("")[0]
+			return sv.Conns == 1 && sv.Sent > before // Conns has connects under way, too
+		})
 		io.WriteString(c, test.more)
 		time.Sleep(10 * time.Millisecond) // mostly it is read by then; the outcome is the same
 		if test.reset {
