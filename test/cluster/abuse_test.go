@@ -176,7 +176,7 @@ func (s *suite) refusesStrangers(t testing.TB, n *lab.Node) {
 	if table := s.ask(t, n, "cluster"); !strings.Contains(table, "refused 10.0.0.100") {
 		t.Errorf("the table does not name the stranger:\n%s", table)
 	}
-	s.logs(t, n, "refused", "10.0.0.100")
+	s.says(t, n, "refused", "10.0.0.100")
 	if lines := strings.Count(s.Pen(n).Log(), "\n"); lines > 200 {
 		t.Errorf("%d lines in the log", lines)
 	}

@@ -258,7 +258,7 @@ func (m meddling) checkReported(t testing.TB, s *suite, holder *lab.Node, before
 		t.Errorf("the table does not say %q:\n%s", m.shown, text)
 	}
 	if len(m.logged) > 0 {
-		s.logs(t, holder, m.logged...)
+		s.says(t, holder, m.logged...)
 	}
 }
 

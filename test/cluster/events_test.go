@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -20,6 +21,10 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 	client := lab.ClientAddr(1).String()
 	s.ask(t, before, "acl", "1", "deny", client)
 	s.ask(t, before, "client_acl", "1")
+	// The client comes once: somebody has to answer for the address by then, and go by the list.
+	if !rig.Eventually(rig.Patience, func() bool { return strings.Contains(s.ask(t, s.holder(t), "client", client), " refusal denied ") }) {
+		t.Fatalf("the holder would not refuse it: %s", s.ask(t, s.holder(t), "client", client))
+	}
 	_, _, _ = s.Fetch(1) // to be refused
 	for _, n := range s.Nodes {
 		for _, want := range []string{
@@ -33,7 +38,7 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 		}
 	}
 
-	// The address was on its way when the client came, so any of two nodes may have refused it.
+	// The address may have moved since the client came, so the node that has refused it need not be the holder.
 	refused := regexp.MustCompile(` refusal .* at (pen\d)`).FindStringSubmatch(s.ask(t, before, "events"))
 	hangs := s.others(s.holder(t))[0]
 	if hangs.Name == refused[1] {

@@ -34,6 +34,13 @@ func TestNewHolderKnowsWhichServersAreDown(t *testing.T) {
 		}
 	}
 	holder := s.holder(t)
+	// The program runs beside all that, and a holder that is killed does not start it any more.
+	if !rig.Eventually(rig.Patience, func() bool {
+		text, _ := os.ReadFile(filepath.Join(holder.Dir, "told"))
+		return len(text) > 0
+	}) {
+		t.Fatalf("%s has not run the program", holder.Name)
+	}
 	s.Pen(holder).Signal(syscall.SIGKILL)
 	meets := func(n int) (names []string) {
 		for i := range n {

@@ -379,8 +379,13 @@ func TestRecover(t *testing.T) {
 	must(t, s.Start(s.Nodes...))
 	s.seen(t, "11 voter, 12 voter, 13 voter", s.Nodes...)
 	known := s.servers(t)
+	s.replicated(t)
 	keeps := s.Nodes[0]
 	s.ask(t, s.Nodes[1], "server", "0", "max", "77")
+	// The other two are a majority: the change can be committed before this node has it.
+	if !rig.Eventually(rig.Patience, func() bool { return strings.Contains(s.ask(t, keeps, "config"), "max 77") }) {
+		t.Fatalf("%s does not get the change", keeps.Name)
+	}
 	s.refuses(t, keeps, "cluster recover shop", "there is a quorum, 3 of 3 alive")
 	for _, n := range s.Nodes[1:] {
 		s.Pen(n).Signal(syscall.SIGKILL)

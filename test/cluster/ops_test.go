@@ -166,6 +166,7 @@ func TestBackup(t *testing.T) {
 	a, b := s.Nodes[0], s.Nodes[1]
 	s.ask(t, a, "timeout", "7")
 	before := s.servers(t)
+	s.replicated(t)
 	file := filepath.Join(a.Dir, "shop.backup")
 	matches(t, "backup", s.ask(t, a, "cluster", "backup", file, "clients"), `^settings and known clients of cluster shop after \d+ changes are in `+file+`$`)
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {

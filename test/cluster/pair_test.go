@@ -102,8 +102,8 @@ func TestPairForcesApart(t *testing.T) {
 			t.Errorf("%s does not go by the last change, %s:\n%s", n.Name, last, servers(n))
 		}
 	}
-	s.logs(t, holder, "forced change committed", "max 77")
-	s.logs(t, other, "forced change committed", "max 88")
+	s.says(t, holder, "forced change committed", "max 77")
+	s.says(t, other, "forced change committed", "max 88")
 }
 
 // Fallback where there is no IPv4: the gateway is the router of the default route,

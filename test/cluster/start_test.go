@@ -6,6 +6,8 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -66,6 +68,7 @@ func TestRestartOfAll(t *testing.T) {
 		}
 	}
 	before := s.servers(t)
+	s.replicated(t)
 	for _, n := range s.Nodes {
 		s.Pen(n).Signal(syscall.SIGKILL)
 	}
@@ -89,6 +92,27 @@ func (s *suite) servers(t testing.TB) (all []string) {
 	}
 	time.Sleep(200 * time.Millisecond) // that they are known to all nodes
 	return all
+}
+
+// replicated waits until the clients that have come are in the table of every node.
+func (s *suite) replicated(t testing.TB) {
+	t.Helper()
+	for _, n := range s.Nodes {
+		if !rig.Eventually(rig.Patience, func() bool { return strings.Contains(s.ask(t, n, "counters"), "\nclients_recent 0\n") }) {
+			t.Fatalf("%s has clients that are not committed:\n%s", n.Name, s.ask(t, n, "counters"))
+		}
+	}
+	count := regexp.MustCompile(`(?m)^clients \d+$`)
+	var all []string
+	if !rig.Eventually(rig.Patience, func() bool {
+		all = nil
+		for _, n := range s.Nodes {
+			all = append(all, count.FindString(s.ask(t, n, "counters")))
+		}
+		return all[0] != "" && slices.Min(all) == slices.Max(all)
+	}) {
+		t.Fatalf("the nodes know %q", all)
+	}
 }
 
 // visit says who answers a client. It comes again if a busy machine loses its connect.
@@ -121,23 +145,8 @@ func TestWrongKey(t *testing.T) {
 	if !rig.Eventually(rig.Patience, said) {
 		t.Errorf("status does not report the wrong key:\n%s", s.ask(t, s.Nodes[0], "cluster"))
 	}
-	s.logs(t, s.Nodes[0], "key", stranger.Addr.String())
-	s.logs(t, stranger, "key")
-}
-
-// logs checks that a node has logged words in one line.
-func (s *suite) logs(t testing.TB, n *lab.Node, words ...string) {
-	t.Helper()
-	for line := range strings.Lines(s.Pen(n).Log()) {
-		all := true
-		for _, w := range words {
-			all = all && strings.Contains(line, w)
-		}
-		if all {
-			return
-		}
-	}
-	t.Errorf("%s has no line with %q in its log", n.Name, words)
+	s.says(t, s.Nodes[0], "key", stranger.Addr.String())
+	s.says(t, stranger, "key")
 }
 
 func TestFileThatDiffers(t *testing.T) {

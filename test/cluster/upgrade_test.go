@@ -147,7 +147,7 @@ func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
 	}) {
 		t.Errorf("want %q:\n%s", want, s.ask(t, s.holder(t), "cluster"))
 	}
-	s.logs(t, last, want)
+	s.says(t, last, want)
 }
 
 // Until the state level rises the whole cluster can go back to the released version, node by

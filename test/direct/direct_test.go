@@ -371,8 +371,8 @@ func TestDirectInACluster(t *testing.T) {
 	}
 	// The address may have moved: the machine of this test is slow at times.
 	for _, n := range nodes {
-		packets, held := n.counter("direct_packets"), strings.Contains(n.process.Stderr(), "taking the addresses")
-		if packets > 0 && !held {
+		held := func() bool { return strings.Contains(n.process.Stderr(), "taking the addresses") }
+		if packets := n.counter("direct_packets"); packets > 0 && !rig.Eventually(rig.Patience, held) { // nobody waits for the log
 			t.Errorf("%s has sent on %d packets and never held the address", n.name, packets)
 		}
 	}

@@ -131,7 +131,7 @@ func TestTwoNodesAnswering(t *testing.T) {
 	announce(t, l.Nodes[1])
 	time.Sleep(200 * time.Millisecond)
 	release(t, l.Nodes[0])
-	r := observe(t, w, from, 500*time.Millisecond)
+	r := observe(t, w, from, time.Since(from)+300*time.Millisecond)
 	if r.Overlap < 200*time.Millisecond || r.Doubles < 50 {
 		t.Errorf("two nodes answered for more than 200 ms: got %v, %d times", r.Overlap, r.Doubles)
 	}
@@ -156,7 +156,7 @@ func TestOverlapOfOneQuestionIsSeen(t *testing.T) {
 	run(t, l.Nodes[1], "ip addr add 10.0.0.10/32 dev eth0")
 	time.Sleep(10 * time.Millisecond) // some questions
 	release(t, l.Nodes[0])
-	if r := observe(t, w, from, 100*time.Millisecond); r.Doubles == 0 || r.Overlap > 60*time.Millisecond+r.Late {
+	if r := observe(t, w, from, time.Since(from)+90*time.Millisecond); r.Doubles == 0 || r.Overlap > 60*time.Millisecond+r.Late {
 		t.Errorf("got %d questions answered twice in %v, want a few", r.Doubles, r.Overlap)
 	}
 }
@@ -170,7 +170,7 @@ func TestStray(t *testing.T) {
 	announce(t, l.Nodes[0])
 	time.Sleep(50 * time.Millisecond)
 	announce(t, l.Nodes[1])
-	if r := observe(t, w, from, 100*time.Millisecond); len(r.Strays) != 1 || r.Strays[0].Node != "pen2" {
+	if r := observe(t, w, from, time.Since(from)+50*time.Millisecond); len(r.Strays) != 1 || r.Strays[0].Node != "pen2" {
 		t.Errorf("got %v, want that of pen2", r.Strays)
 	}
 }

@@ -55,7 +55,8 @@ func TestCountries(t *testing.T) {
 		}
 	}
 	lets("no database", "")
-	if !strings.Contains(d.Stderr(), "country entries match nobody on this machine") || !strings.Contains(d.ask("counters"), "geoip_known false\n") {
+	d.logs("country entries match nobody on this machine")
+	if !strings.Contains(d.ask("counters"), "geoip_known false\n") {
 		t.Errorf("that there is none is not said:\n%s\n%s", d.Stderr(), d.ask("counters"))
 	}
 	countries(t, file, map[int]string{2: "SE", 3: "SE", 4: "NO", 5: "DE", 6: "NO"})

@@ -159,11 +159,10 @@ func TestLimitHoldsInABurst(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			defer c.Close()
+			t.Cleanup(func() { c.Close() }) // it stays while the others come
 			if _, err := c.Say("hi"); err != nil {
 				t.Error(err)
 			}
-			time.Sleep(200 * time.Millisecond) // while the others come
 		})
 	}
 	wg.Wait()
@@ -224,7 +223,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 	close(release)
 	wg.Wait()
-	contains(t, "log", d.Stderr(), "too many open files")
+	d.logs("too many open files")
 }
 
 // pending_max: accepting stops, nothing spins, and goes on.

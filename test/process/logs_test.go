@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,6 +32,15 @@ func holds(t testing.TB, file, text string) string {
 		t.Fatalf("%s has no %q:\n%s", file, text, got)
 	}
 	return got
+}
+
+// hasOpen reports whether a process has a file open.
+func hasOpen(pid int, file string) bool {
+	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	return slices.ContainsFunc(links, func(link string) bool {
+		target, _ := os.Readlink(link)
+		return target == file
+	})
 }
 
 // says has client n send a line.
@@ -71,8 +81,14 @@ func TestRequestLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if !hasOpen(d.Pid(), filepath.Join(jail, "visits.1")) {
+		t.Fatal("the rotated log is not open before the signal")
+	}
 	d.Signal(syscall.SIGHUP)
-	rig.Eventually(rig.Patience, func() bool { _, err := os.Stat(filepath.Join(jail, "visits")); return err == nil })
+	// A new file is there before lines go to it. The old one is closed after that.
+	if !rig.Eventually(rig.Patience, func() bool { return !hasOpen(d.Pid(), filepath.Join(jail, "visits.1")) }) {
+		t.Fatal("the rotated log stays open")
+	}
 	d.says(3, "GET /two")
 	if got := holds(t, filepath.Join(jail, "requests"), "GET /two"); strings.Contains(got, "/one") {
 		t.Errorf("got %q", got)
@@ -172,7 +188,7 @@ func TestLogsThatStallHoldUpNobody(t *testing.T) {
 	if !rig.Eventually(rig.Patience, func() bool { return counted("request_log_dropped") == "300" }) {
 		t.Errorf("dropped %s", counted("request_log_dropped"))
 	}
-	if n := strings.Count(d.Stderr(), "log can not be written"); n != 1 {
+	if n := strings.Count(d.logs("log can not be written"), "log can not be written"); n != 1 {
 		t.Errorf("said %d times", n)
 	}
 	// Who comes to the pipe in the end gets whole lines.
@@ -237,12 +253,9 @@ func TestPenlogd(t *testing.T) { withBoth(t, "penlogd", testPenlogd) }
 func testPenlogd(t *testing.T, penlogd string) {
 	d := place(t)
 	d.backend(0)
-	free, err := net.ListenPacket("udp4", ":0") // penlogd takes the port on all addresses
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := free.LocalAddr().(*net.UDPAddr).Port
-	free.Close()
+	// penlogd takes the port on all addresses, so it must not be one that the kernel gives to others.
+	// NewPort keeps the UDP port of its own number as a lock.
+	port := rig.NewPort(t) - 10_000
 	out := filepath.Join(d.dir, "merged")
 	collector := rig.Start(t, d.dir, penlogd, "-f", "-d", "-d", "-l", out, fmt.Sprint(port))
 	at := fmt.Sprintf("127.0.0.1:%d", port)

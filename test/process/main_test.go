@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -163,6 +164,18 @@ func contains(t testing.TB, what, text string, words ...string) {
 			t.Errorf("%s: no %q in:\n%s", what, w, text)
 		}
 	}
+}
+
+// logs waits until the log has all of the words, and returns it. A line passes a queue in pen
+// and a pipe, so it may come after the reply to whatever has caused it.
+func (d *daemon) logs(words ...string) (log string) {
+	d.t.Helper()
+	rig.Eventually(rig.Patience, func() bool {
+		log = d.Stderr()
+		return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(log, w) })
+	})
+	contains(d.t, "log", log, words...)
+	return log
 }
 
 // background starts pen without -f, with a pid file, and returns the number of

@@ -4,8 +4,6 @@ package process
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -134,22 +132,7 @@ func TestRootNeedsAUserForTheControlPort(t *testing.T) {
 	if reply, err := rig.Ask(d.control, "pid"); err == nil {
 		t.Errorf("the control port answers %q", reply)
 	}
-	contains(t, "log", d.Stderr(), "control port", "-u")
-}
-
-// freePort returns a port that no address has in use. It is not one of those from
-// which the kernel lets others connect, at any moment and on any address.
-func freePort(t testing.TB) string {
-	t.Helper()
-	for range 100 {
-		port := strconv.Itoa(20_000 + rand.IntN(12_000))
-		if l, err := net.Listen("tcp", ":"+port); err == nil {
-			_ = l.Close()
-			return port
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
+	d.logs("control port", "-u")
 }
 
 // A listener may move to an address that overlaps with the old one: both must
@@ -160,7 +143,7 @@ func TestListenMovesUnderAnotherUser(t *testing.T) {
 	d := place(t)
 	d.backend(0)
 	d.start("-u", "nobody", "{listen}", "{a}")
-	port := freePort(t)
+	port := strconv.Itoa(rig.NewPort(t))
 	for _, to := range []string{"127.0.0.1:" + port, "0.0.0.0:" + port, "127.0.0.1:" + port, d.block.Listen()} {
 		if got := d.ask("listen " + to); got != to+"\n" {
 			t.Errorf("listen %s: %q", to, got)

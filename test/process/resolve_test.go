@@ -104,7 +104,8 @@ func TestNamesOfServersAreLookedUpAgain(t *testing.T) {
 	if strings.Contains(counters, "names_failed 0\n") {
 		t.Errorf("no look-up has failed:\n%s", counters)
 	}
-	if log := d.Stderr(); strings.Count(log, "does not resolve; an address that it had stays") != 1 || !strings.Contains(log, "server has another address") {
+	const stale = "does not resolve; an address that it had stays"
+	if log := d.logs(stale, "server has another address"); strings.Count(log, stale) != 1 {
 		t.Errorf("log:\n%s", log)
 	}
 	d.wantReply("no resolve", "")

@@ -44,7 +44,7 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"serve": scriptServe, "fetch": scriptFetch, "hold": scriptHold, "stop": scriptStop, "log": scriptLog,
+			"serve": scriptServe, "fetch": scriptFetch, "hold": scriptHold, "stop": scriptStop, "log": scriptLog, "await": scriptAwait,
 		},
 		UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
 	})
@@ -94,9 +94,25 @@ func scriptStop(ts *testscript.TestScript, _ bool, _ []string) {
 func scriptLog(ts *testscript.TestScript, neg bool, args []string) {
 	d := scriptPen(ts)
 	text := strings.Join(args, " ")
-	found := rig.Eventually(time.Second, func() bool { return strings.Contains(d.Stderr(), text) })
+	patience := rig.Patience
+	if neg { // all of it is spent
+		patience = time.Second
+	}
+	found := rig.Eventually(patience, func() bool { return strings.Contains(d.Stderr(), text) })
 	if found == neg {
 		ts.Fatalf("%q in the log: %t\n%s", text, found, d.Stderr())
+	}
+}
+
+// scriptAwait waits until the reply to a command has a text: "await COMMAND TEXT".
+func scriptAwait(ts *testscript.TestScript, _ bool, args []string) {
+	var reply string
+	var err error
+	if !rig.Eventually(rig.Patience, func() bool {
+		reply, err = rig.Ask(scriptPen(ts).control, args[0])
+		return err == nil && strings.Contains(reply, args[1])
+	}) {
+		ts.Fatalf("%s: no %q in %q, %v", args[0], args[1], reply, err)
 	}
 }
 

@@ -240,9 +240,8 @@ func TestUnixListener(t *testing.T) {
 		t.Errorf("recent %q", got)
 	}
 	rig.Fetch("", socket)
-	waitForSync()
-	if got := d.ask("recent"); got != " connects 1 sx 5 rx 3\n" {
-		t.Errorf("recent %q", got)
+	if !rig.Eventually(rig.Patience, func() bool { return d.ask("recent") == " connects 1 sx 5 rx 3\n" }) {
+		t.Errorf("recent %q", d.ask("recent"))
 	}
 	d.Signal(syscall.SIGTERM)
 	d.ends(0)

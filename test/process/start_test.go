@@ -98,7 +98,7 @@ func TestStartWithoutWhatIsAway(t *testing.T) {
 		t.Errorf("got %q from the server that is there", got)
 	}
 	contains(t, "servers", d.ask("servers"), "1 addr "+d.block.Host(1))
-	contains(t, "log", d.Stderr(), "a name has no address", "no pid file", "log=access_log", "log=log")
+	d.logs("a name has no address", "no pid file", "log=access_log", "log=log")
 	if err := os.Mkdir(filepath.Join(d.dir, "not"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestFirstLineOfTheLogNamesVersionAndFile(t *testing.T) {
 	d := place(t)
 	file := rig.WriteFile(t, d.dir, "conf", "# without servers there is a warning\n")
 	d.start("-F", file, "{listen}")
-	first, rest, _ := strings.Cut(d.Stderr(), "\n")
+	first, rest, _ := strings.Cut(d.logs("no servers"), "\n")
 	contains(t, "the first line", first, "version=", "file="+file)
 	contains(t, "the rest", rest, "no servers")
 }

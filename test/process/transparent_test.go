@@ -265,7 +265,7 @@ func TestServersSeeTheirClients(t *testing.T) {
 	if got := d.ask("service mixed counters"); !strings.Contains(got, "transparent_failed 2\n") {
 		t.Errorf("that is not counted:\n%s", got)
 	}
-	if got := strings.Count(d.Stderr(), "sees this machine's address"); got != 1 {
+	if got := strings.Count(d.logs("sees this machine's address"), "sees this machine's address"); got != 1 {
 		t.Errorf("it is logged %d times, want once for the server:\n%s", got, d.Stderr())
 	}
 
