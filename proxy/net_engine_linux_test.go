@@ -384,6 +384,29 @@ func TestNetARetiredListenerServesWhoCameBefore(t *testing.T) {
 	s.engine.waitIdle(t.Context())
 }
 
+// The goroutine that accepts may not run until long after its listener was retired.
+func TestNetALateAcceptLoopDrainsTheBacklog(t *testing.T) {
+	s := newNetTestProxy(t, backend(t, loopback, echo))
+	ln, err := s.engine.open(listenAddr{addr: netip.MustParseAddrPort(loopback)}, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := net.Dial("tcp", ln.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	<-s.engine.ready
+	s.engine.mu.Lock()
+	ln.frontend.Store(s.front)
+	ln.started = true
+	s.engine.mu.Unlock()
+	s.engine.retire(ln)
+	ln.interruptAccept(expiredDeadline)
+	s.engine.acceptLoop(t.Context(), ln)
+	exchange(t, c, "from the backlog")
+}
+
 func TestNetTheEndClosesEverything(t *testing.T) {
 	s := newNetTestProxy(t, backend(t, loopback, echo))
 	c := s.dial()

@@ -104,6 +104,9 @@ func (e *netEngine) startAccept(ln *netListener) {
 	e.work.Go(func() { e.acceptLoop(ctx, ln) })
 }
 
+// netBacklogDrain is how long a retired listener goes on accepting.
+const netBacklogDrain = 10 * time.Millisecond
+
 // retire closes a listener asynchronously. Clients already in its backlog are accepted first, as
 // far as the limits allow.
 func (e *netEngine) retire(ln *netListener) {
@@ -116,8 +119,7 @@ func (e *netEngine) retire(ln *netListener) {
 		return
 	}
 	e.closing++
-	// An accept whose deadline has passed does not even look into the backlog.
-	ln.interruptAccept(time.Now().Add(10 * time.Millisecond))
+	ln.interruptAccept(time.Now())
 	ln.wakeup.Send()
 }
 
@@ -148,7 +150,7 @@ func (e *netEngine) connFreed(f *frontend) {
 // acceptLoop accepts clients until ctx ends or ln is retired. At a limit it waits, and leaves the
 // clients in the backlog.
 func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
-	pause := time.Duration(0)
+	pause, draining := time.Duration(0), false
 	for ctx.Err() == nil {
 		f := ln.frontend.Load()
 		if e.admit(f) != shortOfNothing {
@@ -174,6 +176,13 @@ func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
 			continue
 		}
 		e.releaseAdmission(f)
+		if ln.retired.Load() && !draining && errors.Is(err, os.ErrDeadlineExceeded) {
+			// An accept whose deadline has passed does not even look into the backlog. The time for
+			// that begins here, however late this goroutine runs.
+			draining = true
+			ln.interruptAccept(time.Now().Add(netBacklogDrain))
+			continue
+		}
 		if ln.retired.Load() || ctx.Err() != nil {
 			break
 		}
