@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -9,6 +10,8 @@ import (
 
 // verdicts holds the all-down policy that is in effect for a service, see whenAllDown.
 type verdicts struct {
+	// updating is held by updateAllDownPolicy, so that an older result never replaces a newer one.
+	updating sync.Mutex
 	// ignored: all servers are down, and clients are balanced as if there were no checks.
 	ignored atomic.Bool
 	// refusing: all servers are down, and clients are refused.
@@ -61,6 +64,8 @@ func (cfg *serviceConfig) noneUp(now state.Time) bool {
 
 // updateAllDownPolicy recomputes the service's verdicts from its servers' health.
 func (s *service) updateAllDownPolicy() {
+	s.updating.Lock()
+	defer s.updating.Unlock()
 	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
 	none := cfg.noneUp(now)
 	s.ignored.Store(none && cfg.whenAllDown(now) == clientsStay)
