@@ -190,9 +190,11 @@ func (m *Mux) RefusedTotal() map[Reason]uint64 { return m.refusals.totals() }
 func (m *Mux) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(ctx, m.shutdown)
-	defer stop()
 	var serving sync.WaitGroup
+	serving.Go(func() {
+		<-ctx.Done()
+		m.shutdown()
+	})
 	err := m.acceptLoop(ctx, &serving)
 	m.shutdown()
 	cancel()
