@@ -84,7 +84,7 @@ func (s *Server) handle(ctx context.Context, from Peer, line string, w io.Writer
 
 // refuse sends an error. It does not block, since the socket's send buffer is still empty.
 func (s *Server) refuse(c net.Conn, why error) {
-	c.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+	c.SetWriteDeadline(time.Now().Add(time.Second))
 	fmt.Fprintf(c, "%s%v\n", Refusal, why)
 }
 
