@@ -466,7 +466,7 @@ func TestBytesBeforeAResetWaitForTheServer(t *testing.T) {
 	}
 }
 
-// soleConn waits until the one connection is listed: a loop that answers late is left out of a list.
+// soleConn waits until the one connection is listed.
 func (s *testProxy) soleConn() ConnStats {
 	s.t.Helper()
 	var conns []ConnStats

@@ -46,8 +46,9 @@ func (l *loop) posterFor(c *conn) func(do func(*conn)) {
 	}
 }
 
-// callTimeout is how long callLoops waits for the loops.
-const callTimeout = 100 * time.Millisecond
+// callTimeout is how long callLoops waits for the loops. Tests, which assert on single answers,
+// raise it.
+var callTimeout = 100 * time.Millisecond
 
 // callLoops runs f in every loop and returns the results. A loop that does not answer in time is
 // left out, so the results may be incomplete, but each is consistent.
