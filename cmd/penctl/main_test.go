@@ -17,6 +17,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"pen/internal/control"
+	"pen/test/rig"
 )
 
 // The original's programs, looked up before testscript puts ours before them.
@@ -184,7 +185,7 @@ func TestTheOriginalIsAsked(t *testing.T) {
 	if err := errors.Join(noPen, noPenctl); err != nil {
 		t.Skipf("the original is not here: %v", err)
 	}
-	addr, listen := freePort(t), freePort(t)
+	addr, listen := rig.ReservedAddr(t), rig.ReservedAddr(t)
 	pen := exec.Command(originalPen, "-f", "-C", addr, "-u", "nobody", listen, "127.0.0.1:1", "127.0.0.1:2:3:4:5:6")
 	if err := pen.Start(); err != nil {
 		t.Fatal(err)
@@ -212,26 +213,4 @@ func TestTheOriginalIsAsked(t *testing.T) {
 			t.Errorf("%s: got %q, status %d, %s, want %q, status %d", command, out.String(), got, errs.String(), want, status)
 		}
 	}
-}
-
-// freePort returns an address for the original to listen on. An accepted connection stays on the
-// port, so the kernel gives it to nobody who asks for any port.
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { client.Close() })
-	accepted, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { accepted.Close() })
-	return l.Addr().String()
 }

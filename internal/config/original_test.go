@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pen/state"
+	"pen/test/rig"
 )
 
 // original is a running pen as Debian ships it.
@@ -31,7 +32,7 @@ func startOriginal(t *testing.T, args ...string) *original {
 	if err != nil {
 		t.Skip("the original pen is not installed")
 	}
-	o := &original{t: t, control: freePort(t), listen: freePort(t)}
+	o := &original{t: t, control: rig.ReservedAddr(t), listen: rig.ReservedAddr(t)}
 	all := []string{"-f", "-C", o.control}
 	if os.Geteuid() == 0 {
 		all = append(all, "-u", "root")
@@ -57,28 +58,6 @@ func startOriginal(t *testing.T, args ...string) *original {
 	}
 	t.Fatalf("the original does not open its control port with %q", all)
 	return nil
-}
-
-// freePort returns an address for the original to listen on. An accepted connection stays on the
-// port, so the kernel gives it to nobody who asks for any port.
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { client.Close() })
-	accepted, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { accepted.Close() })
-	return l.Addr().String()
 }
 
 func (o *original) ask(line string) string {
