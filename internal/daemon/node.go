@@ -43,7 +43,7 @@ type committer interface {
 type hooks struct {
 	// afterDrop returns a check to run after chroot and the change of user.
 	afterDrop func(*config.Local) (check func() error, err error)
-	// catchUp waits until the view has all earlier changes, including those made on other nodes.
+	// catchUp tries to bring the changes made on other nodes into the view; that needs a quorum.
 	catchUp func(context.Context)
 	// dropPorts keeps the kernel from answering on them.
 	dropPorts func([]vip.Port)

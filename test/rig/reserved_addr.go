@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// ReservedAddr returns an address for another program to listen on. An accepted connection stays on
-// the port, so the kernel gives it to nobody who asks for any port.
+// ReservedAddr returns an address on which another program can listen with SO_REUSEADDR. An
+// accepted connection stays on the port, so the kernel gives it to nobody who asks for any port.
 func ReservedAddr(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
