@@ -1,10 +1,19 @@
 package cluster
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
 
+	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/internal/standalone"
+	"pen/internal/wait"
 )
 
 // A node with an empty directory joins a running cluster in these steps:
@@ -33,4 +42,83 @@ func (f *bootstrap) errLeftOut(by *bootstrapPeer) error {
 		"nothing was deleted; either remove %s and %s from %s, and this node joins without that state, "+
 		"or stop all nodes, take the directory cluster out of the data_dir of each of them and start all together, and the cluster begins with that state",
 		f.standaloneState.dir, f.standaloneState.what, by.Addr, by.Formation, standalone.LogFiles, standalone.SnapshotFiles, f.standaloneState.dir)
+}
+
+// A node that waits to join logs why, at once and then every minute, because to the service manager
+// it looks successfully started.
+const (
+	joinWaitPoll     = 2 * time.Second
+	joinWaitLogEvery = time.Minute
+)
+
+// joinWaitLoop logs what this node waits for, until it is a member or ctx ends.
+func (n *Node) joinWaitLoop(ctx context.Context) {
+	logged, at, began := "", time.Time{}, time.Now()
+	select { // stay quiet on a restart, or when all nodes start together
+	case <-n.joined:
+	case <-time.After(n.HeartbeatTimeout()):
+	case <-ctx.Done():
+	}
+	for {
+		why := ""
+		if c := n.core.Load(); c == nil || len(c.servers()) == 0 {
+			why = joinWaitReason(n.cfg.Self, n.peerList.Load().peers, n.bootstrap.askListed(ctx))
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		n.bootstrap.waitReason.store(why)
+		switch {
+		case why == "" && logged != "":
+			n.log.Info("waiting is over: this node is part of the cluster")
+			return
+		case why == "":
+			return
+		case why != logged || time.Since(at) >= joinWaitLogEvery:
+			level := slog.LevelInfo // the others may just be slow to start
+			if time.Since(began) >= joinWaitLogEvery {
+				level = slog.LevelWarn
+			}
+			logged, at = why, time.Now()
+			n.log.Log(ctx, level, "not part of a cluster yet: nobody is served here", "why", why)
+		}
+		if !wait.Sleep(ctx, joinWaitPoll) {
+			return
+		}
+	}
+}
+
+// joinWaitReason explains, from the listed nodes' replies, why this node is not a member yet.
+func joinWaitReason(self netip.AddrPort, peers []Peer, answers []bootstrapPeer) string {
+	var missing, notListing []string
+	for _, p := range peers {
+		i := slices.IndexFunc(answers, func(s bootstrapPeer) bool { return s.Addr == p.Addr })
+		switch {
+		case p.Addr == self:
+		case i < 0:
+			missing = append(missing, p.Addr.Addr().String())
+		case answers[i].Unlisted:
+			notListing = append(notListing, cmp.Or(answers[i].name, p.Addr.Addr().String()))
+		}
+	}
+	switch there := len(answers) + 1; {
+	case len(notListing) == 1:
+		return fmt.Sprintf("%s does not list this node, %s: write it into `peers` there and reload", notListing[0], self.Addr())
+	case len(notListing) > 1:
+		return fmt.Sprintf("%s do not list this node, %s: write it into `peers` there and reload", joinWithAnd(notListing), self.Addr())
+	case there < election.Quorum(len(peers)):
+		return fmt.Sprintf("waiting for a majority of the peers: %d of %d are there, no answer from %s, port %d (TCP and UDP)", there, len(peers), joinWithAnd(missing), self.Port())
+	case len(missing) > 0:
+		return fmt.Sprintf("waiting for a leader that takes this node in; no answer from %s, port %d (TCP and UDP)", joinWithAnd(missing), self.Port())
+	}
+	return "waiting for a leader that takes this node in"
+}
+
+// joinWithAnd formats names as "a, b and c".
+func joinWithAnd(names []string) string {
+	if len(names) < 2 {
+		return strings.Join(names, "")
+	}
+	last := len(names) - 1
+	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
