@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/internal/wait"
 )
 
 // chooseSuccessor validates the successor to, or picks the best one if to is empty. It refuses a
@@ -82,23 +83,54 @@ func (t *Transfers) readySuccessor(ctx context.Context, c *raftCore, best string
 	isReady := func(id string) bool {
 		return c.elector.LogOf(id, term).Index >= last && c.elector.AckedWithin(id, t.timeout.get())
 	}
-	w := election.SuccessorWait{
-		PreferBestFor: t.timeout.get() / 8,
-		Timeout:       t.timeout.get(),
-		Leads:         func() bool { return c.elector.Lease().Valid },
-		IsReady:       isReady,
-		Other: func() election.Candidate {
+	w := successorWait{
+		preferBestFor: t.timeout.get() / 8,
+		timeout:       t.timeout.get(),
+		leads:         func() bool { return c.elector.Lease().Valid },
+		isReady:       isReady,
+		other: func() election.Candidate {
 			return t.successorExcept(c, func(id string, now time.Time) bool { return !isReady(id) || t.peers.inBackoff(id, now) })
 		},
 	}
 	capacity, _ := t.capacityOf(best)
-	to := w.Run(ctx, election.Candidate{ID: best, Capacity: capacity})
+	to := w.run(ctx, election.Candidate{ID: best, Capacity: capacity})
 	if to == "" {
-		t.policy.NobodyReady.Store(term)
+		t.policy.nobodyReady.Store(term)
 	} else {
-		t.policy.NobodyReady.Store(0)
+		t.policy.nobodyReady.Store(0)
 	}
 	return to
+}
+
+// successorWait chooses the successor of a leader that cannot hold the address. No node holds it
+// meanwhile, and a node that seems alive may have just failed, so only a node that responds and has
+// this term's log counts as ready.
+type successorWait struct {
+	preferBestFor time.Duration             // wait for the best node; then one with the same capacity will do
+	timeout       time.Duration             // then any ready node will do, or the wait fails
+	leads         func() bool               // reports whether this node is still the leader
+	isReady       func(id string) bool      // reports whether the node can take over now
+	other         func() election.Candidate // the best one that is ready; zero: none is
+}
+
+// run waits for a ready successor, preferring best, and returns its id, or "" if there is none.
+func (w successorWait) run(ctx context.Context, best election.Candidate) string {
+	began := time.Now()
+	for w.leads() {
+		if w.isReady(best.ID) {
+			return best.ID
+		}
+		waited := time.Since(began)
+		if waited >= w.preferBestFor {
+			if o := w.other(); o.ID != "" && (waited >= w.timeout || o.Capacity.Compare(best.Capacity) >= 0) {
+				return o.ID
+			}
+		}
+		if waited >= w.timeout || !wait.Sleep(ctx, time.Millisecond) {
+			return ""
+		}
+	}
+	return ""
 }
 
 // HasSuccessor reports whether another node leads in a term after the given one. It also works

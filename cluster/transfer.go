@@ -43,7 +43,7 @@ type Transfers struct {
 	active        atomic.Bool               // one is in progress
 	exiting       atomic.Bool               // see Node.TransferBeforeExit
 	release       guarded[election.Release] // of the current or last one
-	policy        election.TransferPolicy   // of the automatic ones
+	policy        transferPolicy            // of the automatic ones
 	capacityMoves guarded[election.CapacityMoves]
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -21,22 +22,22 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	s, why := t.criteria(c)
 	serves, gain := !s.Own.IsZero() && !s.MustMove, !s.MustMove
 	best := t.successor(c)
-	if p.ShouldPreempt(time.Now(), t.preemptor(c, best.ID), t.peerList.Load().preempt) && !s.Prefers(best.Capacity) {
+	if t.shouldPreempt(c, best.ID) && !s.Prefers(best.Capacity) {
 		s.MustMove, gain, why = true, false, "another has a better priority"
 	}
 	if !s.Prefers(best.Capacity) && t.members.membership(c).selfUnlisted() {
 		s.MustMove, gain, why = true, false, "not listed any more"
 	}
 	if !s.Prefers(best.Capacity) {
-		p.LargerSince = time.Time{}
+		p.largerSince = time.Time{}
 		return !serves // a successor may turn up
 	}
 	// While this node holds nothing a move breaks no connections, so it is not delayed.
 	serves = serves && (!gain || t.self.status.load().holder.Holding)
-	if gain && serves && !p.IsSustained(time.Now(), t.timeout.get()) {
+	if gain && serves && !p.isSustained(time.Now(), t.timeout.get()) {
 		return true
 	}
-	to := p.Successor(time.Now(), best.ID, t.peers.inBackoff(best.ID, time.Now()), serves, func() string {
+	to := p.successor(time.Now(), best.ID, t.peers.inBackoff(best.ID, time.Now()), serves, func() string {
 		if other := t.successorExcept(c, t.peers.inBackoff); s.Prefers(other.Capacity) {
 			return other.ID
 		}
@@ -72,7 +73,7 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	}
 	// The leadership may come straight back if no other node can hold the address.
 	t.peers.clearBackoffs()
-	p.NotBefore = time.Now().Add(t.timeout.get() / 2)
+	p.notBefore = time.Now().Add(t.timeout.get() / 2)
 	return true
 }
 
@@ -111,7 +112,7 @@ func (t *Transfers) criteria(c *raftCore) (s election.TransferCriteria, why stri
 // term: a dead node's last report stays valid for a second or more.
 func (t *Transfers) HasBetterHolder() bool {
 	c := t.core.Load()
-	if c == nil || t.policy.NobodyReady.Load() == c.raft.CurrentTerm() {
+	if c == nil || t.policy.nobodyReady.Load() == c.raft.CurrentTerm() {
 		return false
 	}
 	s, _ := t.criteria(c)
@@ -129,12 +130,39 @@ func (t *Transfers) recordCapacityMove(c *raftCore, term uint64) {
 // addresses do not move for that reason again.
 func (t *Transfers) MoveCooldownEnd() time.Time { return t.capacityMoves.load().CooldownEnd() }
 
-// preemptor describes a node for election.TransferPolicy.ShouldPreempt, which applies the preempt
-// delay; applyPolicy then transfers. The node is ready to preempt if it outranks this
-// leader, and is eligible, caught up and connected.
-func (t *Transfers) preemptor(c *raftCore, id string) election.Preemptor {
-	last := c.raft.LastIndex()
-	h := t.peers.get(id)
-	above := h.heard() && h.rank().Compare(c.elector.OwnRank()) < 0
-	return election.Preemptor{ID: id, Since: h.eligibleSince, Ready: above && !h.eligibleSince.IsZero() && h.Applied+learnerLag >= last && c.peers.connected(id)}
+// transferPolicy is the leader's state for deciding when, and to which node, to transfer the
+// address.
+type transferPolicy struct {
+	preempt     preemptDelay
+	notBefore   time.Time // nothing is transferred before
+	largerSince time.Time // since when another node has had more capacity than this one, which holds some
+
+	// nobodyReady is the term in which the last successorWait found no successor; zero if it found
+	// one.
+	nobodyReady atomic.Uint64
+}
+
+// isSustained reports whether another node has had more capacity for at least moment. When a switch
+// fails all nodes lose it, but do not notice at the same time; a move then would needlessly cut the
+// connections on the healthy network.
+func (p *transferPolicy) isSustained(now time.Time, moment time.Duration) bool {
+	if p.largerSince.IsZero() {
+		p.largerSince = now
+	}
+	return now.Sub(p.largerSince) >= moment
+}
+
+// successor returns the node to transfer the address to now, or "" to wait. That is best, unless
+// best is in backoff after a failed transfer. Then a leader that still serves waits, while one that
+// cannot hold the address picks another, because no node holds it meanwhile.
+func (p *transferPolicy) successor(now time.Time, best string, inBackoff, serves bool, another func() string) string {
+	switch {
+	case now.Before(p.notBefore):
+		return ""
+	case !inBackoff:
+		return best
+	case serves:
+		return ""
+	}
+	return another()
 }

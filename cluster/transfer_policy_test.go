@@ -1,4 +1,4 @@
-package election
+package cluster
 
 import (
 	"testing"
@@ -25,8 +25,8 @@ func TestSuccessorAfterAFailure(t *testing.T) {
 		{name: "it failed, and this node can hold it", best: "a", inBackoff: true, serves: true, another: "b"},
 		{name: "it was given away a moment ago", notBefore: now.Add(time.Second), best: "a", another: "b"},
 	} {
-		p := TransferPolicy{NotBefore: c.notBefore}
-		if got := p.Successor(now, c.best, c.inBackoff, c.serves, func() string { return c.another }); got != c.want {
+		p := transferPolicy{notBefore: c.notBefore}
+		if got := p.successor(now, c.best, c.inBackoff, c.serves, func() string { return c.another }); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
 	"pen/test/racedetector"
@@ -46,7 +45,7 @@ func TestPreemptConditions(t *testing.T) {
 			racedetector.BubbleOrSkip(t, func(t *testing.T) {
 				start := time.Now()
 				var h peerReport
-				var p election.TransferPolicy
+				var d preemptDelay
 				var now event
 				for next := 0; time.Since(start) < 10*time.Minute; time.Sleep(reportInterval / 5) {
 					for next < len(c.events) && time.Since(start) >= c.events[next].at {
@@ -57,8 +56,8 @@ func TestPreemptConditions(t *testing.T) {
 						h = peerReport{nodeReport{Eligible: now.eligible}, hello, time.Now(), readySince(h, hello.Boot, now.eligible, time.Now())}
 					}
 					alive := time.Since(h.at) <= 3*reportInterval // what serves and best ask for
-					s := election.Preemptor{ID: "1", Since: h.eligibleSince, Ready: alive && !h.eligibleSince.IsZero() && !now.behind}
-					if p.ShouldPreempt(time.Now(), s, c.asked) {
+					p := preemptor{id: "1", eligibleSince: h.eligibleSince, ready: alive && !h.eligibleSince.IsZero() && !now.behind}
+					if d.elapsed(time.Now(), p, c.asked) {
 						if took := time.Since(start); c.want == 0 || took < c.want || took > c.want+reportInterval {
 							t.Errorf("it gets the address after %v, want %v", took, c.want)
 						}

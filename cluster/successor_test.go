@@ -1,16 +1,18 @@
-package election
+package cluster
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pen/cluster/internal/election"
 )
 
 // TestAWitnessGivesTheAddressToWhoAnswers: when it is elected it may still take a node that is cut
 // off for the best one.
 func TestAWitnessGivesTheAddressToWhoAnswers(t *testing.T) {
 	const never = time.Hour
-	all, some := Capacity{All: true}, Capacity{Addresses: 1}
+	all, some := election.Capacity{All: true}, election.Capacity{Addresses: 1}
 	for _, c := range []struct {
 		name        string
 		best, other time.Duration // until they are ready
@@ -31,18 +33,18 @@ func TestAWitnessGivesTheAddressToWhoAnswers(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				w := SuccessorWait{
-					PreferBestFor: 25 * ms, Timeout: 200 * ms,
-					Leads:   func() bool { return time.Since(began) < c.leads },
-					IsReady: func(string) bool { return time.Since(began) >= c.best },
-					Other: func() Candidate {
+				w := successorWait{
+					preferBestFor: 25 * ms, timeout: 200 * ms,
+					leads:   func() bool { return time.Since(began) < c.leads },
+					isReady: func(string) bool { return time.Since(began) >= c.best },
+					other: func() election.Candidate {
 						if time.Since(began) < c.other {
-							return Candidate{}
+							return election.Candidate{}
 						}
-						return Candidate{ID: "other", Capacity: c.capacity}
+						return election.Candidate{ID: "other", Capacity: c.capacity}
 					},
 				}
-				got := w.Run(t.Context(), Candidate{ID: "best", Capacity: all})
+				got := w.run(t.Context(), election.Candidate{ID: "best", Capacity: all})
 				if took := time.Since(began); got != c.want || took != c.after {
 					t.Errorf("got %q after %v, want %q after %v", got, took, c.want, c.after)
 				}
