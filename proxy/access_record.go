@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"pen/proxy/internal/http1"
 	"pen/state"
 )
 
@@ -151,6 +152,17 @@ func (sel *selection) cause() Cause {
 		return ServersFull
 	}
 	return NoServer
+}
+
+// causeOfFault is why a connection with a fault has ended.
+func causeOfFault(f http1.Fault) Cause {
+	switch f {
+	case http1.FaultTime:
+		return RequestTimeout
+	case http1.FaultTooManySlow:
+		return RequestCrowded
+	}
+	return BadRequest
 }
 
 // The rejections are the range of causes for clients turned away before server selection.

@@ -16,9 +16,8 @@ import (
 
 const (
 	evictionInterval  = 250 * time.Millisecond
-	maxEvictionScan   = 1024             // connections that a loop examines in one step
-	reprobeAfter      = 30 * time.Second // before a client that answered is probed again
-	evictionIdleSteps = 12               // steps without waiting clients before eviction stops
+	maxEvictionScan   = 1024 // connections that a loop examines in one step
+	evictionIdleSteps = 12   // steps without waiting clients before eviction stops
 )
 
 // runEviction frees connection slots of f whenever clients wait for one, until ctx ends.

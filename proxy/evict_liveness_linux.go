@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// reprobeAfter is how long a client that has answered is not probed again.
+const reprobeAfter = 30 * time.Second
+
 // livenessCheck probes many clients at once with TCP keepalive, to find dead ones while other
 // clients wait for a connection slot.
 type livenessCheck[C comparable] struct {

@@ -1,15 +1,9 @@
 package proxy
 
 import (
-	"bytes"
 	"cmp"
-	"fmt"
 	"net/http"
-	"path/filepath"
-	"strings"
-	"unicode/utf8"
 
-	"pen/proxy/internal/files"
 	"pen/proxy/internal/http1"
 )
 
@@ -42,28 +36,4 @@ func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
 // response. Otherwise the connection is just closed, as by the original pen.
 func (f *frontend) explainsRefusal(entry *frontend, sel *selection) bool {
 	return sel.refusedByQueue() || f != entry || f.errorPage.Load() != nil
-}
-
-const maxErrorPage = 256 << 10
-
-// readErrorPage builds a 503 response from the error_page file.
-func readErrorPage(name string) (*http1.Response, error) {
-	body, err := files.Read(name, maxErrorPage)
-	if err != nil {
-		return nil, err
-	}
-	if bytes.HasPrefix(body, []byte("HTTP/1.")) {
-		return nil, fmt.Errorf("%s begins with the head of an answer: remove all up to the first empty line", name)
-	}
-	kind := http.DetectContentType(body)
-	switch strings.ToLower(filepath.Ext(name)) {
-	case ".html", ".htm":
-		kind = "text/html" // which may name its own charset
-		if utf8.Valid(body) {
-			kind += "; charset=utf-8"
-		}
-	case ".json":
-		kind = "application/json"
-	}
-	return &http1.Response{Status: http.StatusServiceUnavailable, ContentType: kind, Body: string(body)}, nil
 }

@@ -15,16 +15,6 @@ func setFDKeepalive(fd int, how net.KeepAliveConfig) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(how.Idle/time.Second))
 }
 
-// acceptQueueLen returns how many clients wait to be accepted at a listening socket.
-func acceptQueueLen(fd int) int {
-	if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-		return int(info.Unacked)
-	}
-	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
-	n, _ := unix.Poll(fds, 0) // for a Unix socket this only shows whether there is at least one
-	return max(n, 0)
-}
-
 // probeResult is the outcome of keepalive probing.
 type probeResult uint8
 

@@ -27,6 +27,26 @@ func (l *loop) readEarlyData(c *conn, n int) {
 	}
 }
 
+// appendEarlyData appends what the client has sent during the connect to the buffered PROXY header,
+// so that both go out in one write. It does nothing if client data is buffered already.
+func (l *loop) appendEarlyData(c *conn) {
+	h := &c.half[clientSide]
+	pd := h.pending
+	if pd == nil || h.is(spoke) || pd.to == len(pd.buf) || !c.frontend.sendsProxyHeader() {
+		return
+	}
+	n, err := recv(h.fd, pd.buf[pd.to:])
+	if n <= 0 {
+		h.noteReadResult(n, err)
+		return
+	}
+	h.read += uint64(n)
+	h.flags |= spoke
+	if pd.to += n; pd.to < len(pd.buf) {
+		h.shortRead()
+	}
+}
+
 // reportEarlyData passes the data that came with the client's PROXY header to the OnRequest hook.
 // It skips the outgoing PROXY header, which precedes that data in the buffer.
 func (l *loop) reportEarlyData(c *conn) {

@@ -1,8 +1,6 @@
 package proxy
 
-import (
-	"pen/proxy/internal/proxyproto"
-)
+import "pen/proxy/internal/proxyproto"
 
 // An outgoing PROXY header is buffered in front of the client's first bytes, or of its first HTTP
 // request. So flush, in loop_relay_linux.go, sends it with them, also to the next server if a
@@ -25,24 +23,4 @@ func (l *loop) buildFirstData(c *conn, a proxyproto.Addrs, early []byte) int {
 		b = l.appendProxyHeader(b, c, &a, nil)
 	}
 	return copy(l.buf, append(b, early...))
-}
-
-// appendEarlyData appends what the client has sent during the connect to the buffered PROXY header,
-// so that both go out in one write. It does nothing if client data is buffered already.
-func (l *loop) appendEarlyData(c *conn) {
-	h := &c.half[clientSide]
-	pd := h.pending
-	if pd == nil || h.is(spoke) || pd.to == len(pd.buf) || !c.frontend.sendsProxyHeader() {
-		return
-	}
-	n, err := recv(h.fd, pd.buf[pd.to:])
-	if n <= 0 {
-		h.noteReadResult(n, err)
-		return
-	}
-	h.read += uint64(n)
-	h.flags |= spoke
-	if pd.to += n; pd.to < len(pd.buf) {
-		h.shortRead()
-	}
 }

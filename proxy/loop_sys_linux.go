@@ -96,6 +96,16 @@ func unackedBytes(fd int32) int {
 	return int(v)
 }
 
+// acceptQueueLen returns how many clients wait to be accepted at a listening socket.
+func acceptQueueLen(fd int) int {
+	if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+		return int(info.Unacked)
+	}
+	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+	n, _ := unix.Poll(fds, 0) // for a Unix socket this only shows whether there is at least one
+	return max(n, 0)
+}
+
 // resetOnClose makes the close of fd a reset.
 func resetOnClose(fd int32) {
 	retrySyscall(unix.SYS_SETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_LINGER, uintptr(unsafe.Pointer(&optionDiscard)), unsafe.Sizeof(optionDiscard), 0)

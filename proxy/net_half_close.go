@@ -43,3 +43,9 @@ func (c *netConn) closeWrite(to int) {
 		_ = half.CloseWrite() // the TCP FIN, after TLS's close_notify
 	}
 }
+
+func (c *netConn) streamEndOf(side int) streamEnd {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.streamEnds[side]
+}

@@ -26,12 +26,6 @@ func (c *netConn) discardRequests() {
 	}
 }
 
-func (c *netConn) streamEndOf(side int) streamEnd {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.streamEnds[side]
-}
-
 // answeredEarly reports whether the server sent a complete response and aborted while the client
 // was still sending its request. It is called after the relay has ended.
 func (h *httpConn) answeredEarly() bool {

@@ -15,12 +15,6 @@ import (
 	"pen/state"
 )
 
-// Timeouts for request heads, and for the responses after an invalid request.
-const (
-	headTimeout     = 10 * time.Second // total for one head
-	responseTimeout = 10 * time.Second // for the responses pending when a fault is found
-)
-
 // httpConn is a client connection that is parsed as HTTP/1 requests and responses.
 type httpConn struct {
 	*netConn            // changes with the service
@@ -28,14 +22,6 @@ type httpConn struct {
 	from      requester
 	requests  requests
 	responses *pendingResponses
-}
-
-// httpSettings returns the HTTP settings, or nil if the service does not parse HTTP.
-func httpSettings(settings *state.Settings) *state.HTTP {
-	if !settings.HTTP.Heads || settings.Protocol != state.TCP {
-		return nil
-	}
-	return &settings.HTTP
 }
 
 func (c *netConn) newHTTPConn(entry *frontend, mode state.Forwarded) *httpConn {
@@ -330,15 +316,4 @@ func (h *httpConn) writeResponse(data []byte) bool {
 	h.sent.Add(uint64(n))
 	h.touch()
 	return err == nil
-}
-
-// causeOfFault is why a connection with a fault has ended.
-func causeOfFault(f http1.Fault) Cause {
-	switch f {
-	case http1.FaultTime:
-		return RequestTimeout
-	case http1.FaultTooManySlow:
-		return RequestCrowded
-	}
-	return BadRequest
 }

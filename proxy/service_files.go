@@ -1,11 +1,16 @@
 package proxy
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/files"
@@ -132,4 +137,28 @@ func (s *serviceFiles) publish(f *frontend, settings *state.HTTP) {
 func (s *serviceFiles) sweep() {
 	s.serverTLS.Sweep()
 	s.errorPages.Sweep()
+}
+
+const maxErrorPage = 256 << 10
+
+// readErrorPage builds a 503 response from the error_page file.
+func readErrorPage(name string) (*http1.Response, error) {
+	body, err := files.Read(name, maxErrorPage)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.HasPrefix(body, []byte("HTTP/1.")) {
+		return nil, fmt.Errorf("%s begins with the head of an answer: remove all up to the first empty line", name)
+	}
+	kind := http.DetectContentType(body)
+	switch strings.ToLower(filepath.Ext(name)) {
+	case ".html", ".htm":
+		kind = "text/html" // which may name its own charset
+		if utf8.Valid(body) {
+			kind += "; charset=utf-8"
+		}
+	case ".json":
+		kind = "application/json"
+	}
+	return &http1.Response{Status: http.StatusServiceUnavailable, ContentType: kind, Body: string(body)}, nil
 }

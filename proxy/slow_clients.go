@@ -7,6 +7,11 @@ import (
 	"time"
 )
 
+const (
+	maxHandshakes  = 1024        // concurrent ones per service before slow ones are dropped
+	handshakeGrace = time.Second // how long one may take once that limit is exceeded
+)
+
 // slowClients lists a service's clients that are in a TLS handshake or sending a request head,
 // oldest first. Up to a limit, each gets its full timeout. Above it, those older than
 // handshakeGrace are dropped, oldest first, so that stalled clients cannot lock others out.

@@ -29,3 +29,9 @@ func idleTimeout(settings *state.Settings) time.Duration {
 	}
 	return time.Duration(max(settings.Idle, 0)) * time.Second
 }
+
+// Timeouts for request heads, and for the responses after an invalid request.
+const (
+	headTimeout     = 10 * time.Second // total for one head
+	responseTimeout = 10 * time.Second // for the responses pending when a fault is found
+)

@@ -5,20 +5,13 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"strings"
 	"time"
 
 	"pen/proxy/internal/certs"
-	"pen/proxy/internal/http2"
-	"pen/state"
 )
 
-// Limits on TLS handshakes.
-const (
-	handshakeTimeout = 5 * time.Second // total for one handshake
-	maxHandshakes    = 1024            // concurrent ones per service before slow ones are dropped
-	handshakeGrace   = time.Second     // how long one may take once that limit is exceeded
-)
+// handshakeTimeout is the total time for one handshake. slowClients cuts it short in a flood.
+const handshakeTimeout = 5 * time.Second
 
 // cpuLimiter is a semaphore that limits how many handshakes compute at once, so that a flood of
 // them leaves CPU for established connections. A handshake releases it while waiting for its peer.
@@ -53,21 +46,6 @@ func (c *netConn) tlsHandshake(t *certs.Store, bare net.Conn) (*tls.Conn, error)
 		return nil, err
 	}
 	return conn, bare.SetDeadline(time.Time{})
-}
-
-var httpProtocols = []string{http2.Protocol, "http/1.1"}
-
-// clientProtocols returns the ALPN protocols offered to clients. HTTP/2 is offered by default only
-// at a state level at which an operator can turn it off.
-func clientProtocols(settings *state.Settings, level state.Level) []string {
-	switch {
-	case settings.Dummy:
-	case settings.ALPN != "":
-		return strings.Split(settings.ALPN, ",")
-	case settings.HTTP.Heads && level >= 3:
-		return httpProtocols
-	}
-	return nil
 }
 
 var errCrowded = errors.New("too slow while many wait")

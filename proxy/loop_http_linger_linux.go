@@ -1,0 +1,48 @@
+package proxy
+
+import "golang.org/x/sys/unix"
+
+// answeredEarly reports whether the server has sent a complete response and closed while the client
+// is still sending its request.
+func (l *loop) answeredEarly(c *conn) bool {
+	if c.half[clientSide].flags&(speaksHTTP|readEnded|writeFailed) != speaksHTTP {
+		return false
+	}
+	h := l.http.at(c.index)
+	return h.incomplete && h.ended && !h.unsure && len(h.pending) == 0
+}
+
+// lingerAfterAnswer starts the lingering close of a connection that was answeredEarly, once the
+// response is delivered.
+func (l *loop) lingerAfterAnswer(c *conn) {
+	l.closeHalf(&c.half[serverSide])
+	l.sendCloseNotify(c)
+	shutdown(c.half[clientSide].fd)
+	c.phase, c.lastActive = phaseLastAnswer, l.tick
+	l.wheel.add(&l.conns, c, l.deadline(c))
+	l.discardRequests(c)
+}
+
+// discardRequests is the lingering close: it discards input after the last response until the
+// client closes or time is up, see discardTimeout.
+func (l *loop) discardRequests(c *conn) {
+	h, d := l.http.at(c.index), &c.half[clientSide]
+	if h.discardEnd == 0 {
+		h.discardEnd = l.tick + ticks(l.engine.goroutines.discardTime)
+	}
+	for left := turnBudget; left > 0; {
+		n, err := recv(d.fd, l.buf)
+		if n < 0 && err == unix.EAGAIN {
+			return
+		}
+		if n <= 0 || l.tick >= h.discardEnd {
+			l.close(c)
+			return
+		}
+		if h.discarded += uint32(n); h.discarded >= discardStep {
+			h.discarded, c.lastActive = 0, l.tick
+		}
+		left -= n
+	}
+	l.queueTurn(c)
+}
