@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/internal/standalone"
+	"pen/internal/textfmt"
 	"pen/internal/wait"
 )
 
@@ -105,20 +105,11 @@ func joinWaitReason(self netip.AddrPort, peers []Peer, answers []bootstrapPeer) 
 	case len(notListing) == 1:
 		return fmt.Sprintf("%s does not list this node, %s: write it into `peers` there and reload", notListing[0], self.Addr())
 	case len(notListing) > 1:
-		return fmt.Sprintf("%s do not list this node, %s: write it into `peers` there and reload", joinWithAnd(notListing), self.Addr())
+		return fmt.Sprintf("%s do not list this node, %s: write it into `peers` there and reload", textfmt.And(notListing), self.Addr())
 	case there < election.Quorum(len(peers)):
-		return fmt.Sprintf("waiting for a majority of the peers: %d of %d are there, no answer from %s, port %d (TCP and UDP)", there, len(peers), joinWithAnd(missing), self.Port())
+		return fmt.Sprintf("waiting for a majority of the peers: %d of %d are there, no answer from %s, port %d (TCP and UDP)", there, len(peers), textfmt.And(missing), self.Port())
 	case len(missing) > 0:
-		return fmt.Sprintf("waiting for a leader that takes this node in; no answer from %s, port %d (TCP and UDP)", joinWithAnd(missing), self.Port())
+		return fmt.Sprintf("waiting for a leader that takes this node in; no answer from %s, port %d (TCP and UDP)", textfmt.And(missing), self.Port())
 	}
 	return "waiting for a leader that takes this node in"
-}
-
-// joinWithAnd formats names as "a, b and c".
-func joinWithAnd(names []string) string {
-	if len(names) < 2 {
-		return strings.Join(names, "")
-	}
-	last := len(names) - 1
-	return strings.Join(names[:last], ", ") + " and " + names[last]
 }

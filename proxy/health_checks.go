@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pen/internal/health"
+	"pen/internal/textfmt"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )
@@ -215,8 +216,8 @@ func (v *server) recordVerdict(r health.Result, now state.Time) bool {
 		if old != nil {
 			since = old.Since
 		}
-		reason := r.Err.Error()
-		v.down.Store(&state.Down{Since: since, Reason: reason[:min(len(reason), state.MaxReason)]})
+		// The state would refuse the verdict for a long reason, or for a control character in it.
+		v.down.Store(&state.Down{Since: since, Reason: textfmt.Truncate(textfmt.Printable(r.Err.Error()), state.MaxReason)})
 	case !r.Down && old != nil:
 		v.down.Store(nil)
 	}

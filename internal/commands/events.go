@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"pen/internal/facts"
+	"pen/internal/textfmt"
 	"pen/state"
 )
 
@@ -53,8 +53,8 @@ func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []strin
 	ofNodes, silent := h.kind.nodeEvents(ctx)
 	all = slices.Concat(h.transitions.list(), h.settingEvents(), ofNodes)
 	for i := range all {
-		all[i].Time = all[i].Time.Local()                        // other nodes may be in another zone
-		all[i].Text = strings.Map(printableOrBlank, all[i].Text) // a reason may quote a server
+		all[i].Time = all[i].Time.Local()            // other nodes may be in another zone
+		all[i].Text = textfmt.Printable(all[i].Text) // a reason may quote a server
 	}
 	slices.SortStableFunc(all, func(a, b facts.Event) int { return a.Time.Compare(b.Time) })
 	return all, silent
@@ -64,13 +64,6 @@ func (m memberNode) nodeEvents(ctx context.Context) (all []facts.Event, silent [
 	s := m.clusterStatus()
 	theirs, silent := m.refusalsOfOthers(ctx, s)
 	return slices.Concat(m.moveEvents(s), m.refusalEvents(s.name(s.Self.String())), theirs), silent
-}
-
-func printableOrBlank(c rune) rune {
-	if unicode.IsPrint(c) {
-		return c
-	}
-	return ' '
 }
 
 func (h *Handler) moveEvents(s *clusterStatus) (all []facts.Event) {
@@ -104,7 +97,7 @@ func (h *Handler) settingEvents() (all []facts.Event) {
 func (h *Handler) shortChange(c *state.Change) string {
 	text := h.changedText(c, maxEventOps)
 	if len(text) > maxEventText {
-		text = strings.ToValidUTF8(text[:maxEventText], "") + " ..."
+		text = textfmt.Truncate(strings.ToValidUTF8(text, ""), maxEventText) + " ..."
 	}
 	return text
 }

@@ -10,6 +10,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/facts"
+	"pen/internal/textfmt"
 	"pen/state"
 )
 
@@ -111,6 +112,5 @@ func whyText(err error) string {
 		return "timeout"
 	}
 	const enough = 60
-	text := oneWord(err.Error())
-	return text[:min(len(text), enough)]
+	return textfmt.Truncate(oneWord(err.Error()), enough)
 }

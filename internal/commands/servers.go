@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/textfmt"
 	"pen/proxy"
 	"pen/state"
 )
@@ -172,8 +173,7 @@ func otherWeightsText(ops []state.Op) string {
 	case n > some:
 		names = append(names[:some], fmt.Sprintf("%d more", n-some))
 	}
-	last := len(names) - 1
-	return "servers " + strings.Join(names[:last], ", ") + " and " + names[last] + " had no weight and have weight 1 now, so that they go on getting clients"
+	return "servers " + textfmt.And(names) + " had no weight and have weight 1 now, so that they go on getting clients"
 }
 
 // address is a server's address as the original prints it.

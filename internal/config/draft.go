@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/textfmt"
 	"pen/state"
 )
 
@@ -61,7 +62,7 @@ func (d *Draft) Add(service string, words ...string) error {
 // Comment adds a comment line.
 func (d *Draft) Comment(service, text string) {
 	text = "# " + escapeControl(strings.ReplaceAll(text, "\n", " "))
-	text = text[:min(len(text), MaxLine)]
+	text = textfmt.Truncate(text, MaxLine)
 	if service == "" {
 		d.head = append(d.head, text)
 		return

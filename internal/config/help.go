@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"pen/internal/textfmt"
 )
 
 // Help is the text of `help`, which lists the words, or of `help WORD`.
@@ -123,7 +125,7 @@ brackets, or the path of a Unix socket.
   --no-WORD              the same turned off
   --check                say what is wrong with the configuration, and start nothing
   --json                 with --check: for programs
-  --completion SHELL     print a completion script for ` + oneOf(shells) + `
+  --completion SHELL     print a completion script for ` + textfmt.Or(shells) + `
   --init                 write the other words into a first file, with the key of a
                          cluster; ask for what is missing
   --import FILE [FILE]   translate haproxy.cfg, keepalived.conf or both into a file of pen

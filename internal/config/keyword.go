@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/textfmt"
+
 	"pen/state"
 )
 
@@ -210,7 +212,7 @@ func (a Arg) want() string {
 	case TypeSlot:
 		return fmt.Sprintf("a number from %d to %d, or the name of a server", a.Min, a.Max)
 	case TypeEnum:
-		return oneOf(a.Among)
+		return textfmt.Or(a.Among)
 	case TypePath:
 		return "a file name"
 	case TypeListen:
@@ -226,7 +228,7 @@ func (a Arg) want() string {
 	case TypeKeyword:
 		return "a word of the language"
 	case TypePairs:
-		return "KEY VALUE ... with " + oneOf(serverKeys)
+		return "KEY VALUE ... with " + textfmt.Or(serverKeys)
 	case TypeEntry:
 		return "permit or deny"
 	case TypeCluster:
@@ -240,7 +242,7 @@ func (a Arg) want() string {
 	case TypeSeconds:
 		return a.wantSeconds()
 	case TypeCheck:
-		return oneOf(checkNames())
+		return textfmt.Or(checkNames())
 	}
 	return a.Name
 }

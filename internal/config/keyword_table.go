@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"pen/internal/textfmt"
+
 	"pen/state"
 )
 
@@ -124,7 +126,7 @@ var serverKeywords = []Keyword{
 		NoArgs: []Arg{serverNumber},
 		Help:   "change or add a server: acl, address, blacklist, hard, max, port, prio or weight",
 		details: []string{
-			"also name NAME, and state with " + oneOf(state.ServerStates),
+			"also name NAME, and state with " + textfmt.Or(state.ServerStates),
 			"N is its number, or the name that it has by name",
 			"on the control port also disable (no new clients until enable) and close (end its connections); N alone: tells how it is",
 		},

@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"strings"
+
+	"pen/internal/textfmt"
 )
 
 // long reads --foo-bar, --foo-bar=V and --foo-bar V, which are the words
@@ -79,7 +81,7 @@ func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 			value, a.rest = a.rest[0], a.rest[1:]
 		}
 		if _, err := Complete(value); err != nil {
-			a.fail("--completion", fmt.Sprintf("%q", value), oneOf(shells))
+			a.fail("--completion", fmt.Sprintf("%q", value), textfmt.Or(shells))
 		}
 		a.Completion = value
 		return true

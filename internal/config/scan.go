@@ -92,15 +92,6 @@ func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 // isNumber reports whether s is one or more decimal digits.
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// oneOf lists words for a message: "a, b or c".
-func oneOf(words []string) string {
-	if len(words) < 2 {
-		return strings.Join(words, "")
-	}
-	last := len(words) - 1
-	return strings.Join(words[:last], ", ") + " or " + words[last]
-}
-
 // checkText returns an error if text can not be the argument of word in a file, where line length
 // is limited, blanks separate and '#' starts a comment.
 func checkText(word, text string) error {

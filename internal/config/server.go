@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/textfmt"
+
 	"pen/state"
 )
 
@@ -275,7 +277,7 @@ func (r *parser) strictPairs(words []field) []Value {
 			r.fail(key.column, "server N "+key.text+" is only for the control port", "", "")
 			return all
 		case !isServerKey(key.text):
-			r.fail(key.column, fmt.Sprintf("unknown key %q of server", key.text), oneOf(r.keys()), suggestKey(key.text, r.keys()))
+			r.fail(key.column, fmt.Sprintf("unknown key %q of server", key.text), textfmt.Or(r.keys()), suggestKey(key.text, r.keys()))
 			if r.context == InControl && len(words) == 1 {
 				return all
 			}
@@ -329,7 +331,7 @@ func (r *parser) pairWant(key string) string {
 	case "name":
 		return "letters, digits, '-', '_' and '.', a letter first, or - for none"
 	case "state":
-		return oneOf(state.ServerStates)
+		return textfmt.Or(state.ServerStates)
 	case "blacklist":
 		if r.context == InControl {
 			return "seconds, or the word disable instead for no end"

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"pen/internal/textfmt"
 )
 
 var shells = []string{"bash", "zsh", "fish"}
@@ -19,7 +21,7 @@ func Complete(shell string) (string, error) {
 	case "fish":
 		return completeFish(), nil
 	}
-	return "", fmt.Errorf("no completion for shell %q, expected %s", shell, oneOf(shells))
+	return "", fmt.Errorf("no completion for shell %q, expected %s", shell, textfmt.Or(shells))
 }
 
 // choice is a completion candidate.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"pen/internal/textfmt"
 )
 
 // option is one letter of the command line.
@@ -194,7 +196,7 @@ func tlsProtocol(a *arguments, v string) {
 	protocols := []string{"ssl23", "ssl2", "ssl3", "tls1"}
 	if !slices.Contains(protocols, v) {
 		a.misuse = true
-		a.fail("", fmt.Sprintf("%q", v), oneOf(protocols))
+		a.fail("", fmt.Sprintf("%q", v), textfmt.Or(protocols))
 		return
 	}
 	a.Notices = append(a.Notices, "TLS 1.2 and 1.3 are spoken whatever -L says; see ssl_option")

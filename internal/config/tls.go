@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/textfmt"
+
 	"pen/state"
 )
 
@@ -49,7 +51,7 @@ var tlsKeywords = []Keyword{
 			}
 			word := s.Args[0].Text
 			return &Error{
-				Pos: s.at(0), What: fmt.Sprintf("%q for ssl_option", word), Want: oneOf(tlsOptions), Hint: nearest(word, tlsOptions),
+				Pos: s.at(0), What: fmt.Sprintf("%q for ssl_option", word), Want: textfmt.Or(tlsOptions), Hint: nearest(word, tlsOptions),
 			}
 		},
 		ops:    tlsOptionOps,
@@ -113,7 +115,7 @@ func tlsOptionOps(s *Statement, _ *environment) ([]state.Op, error) {
 // tlsOptionRefuse ignores what the original ignores.
 func tlsOptionRefuse(s *Statement) *Reply {
 	if !s.No && (len(s.Args) == 0 || !slices.Contains(tlsOptions, s.Args[0].Text)) {
-		return &Reply{Log: "ssl_option: expected " + oneOf(tlsOptions)}
+		return &Reply{Log: "ssl_option: expected " + textfmt.Or(tlsOptions)}
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pen/internal/inet"
+	"pen/internal/textfmt"
 	"pen/state"
 )
 
@@ -74,7 +75,7 @@ func (w writer) comment(text string) {
 		}
 		return r
 	}, text)
-	w.line("# %s", text[:min(len(text), MaxLine-len("# "))])
+	w.line("# %s", textfmt.Truncate(text, MaxLine-len("# ")))
 }
 
 // flag writes "word" or "no word".

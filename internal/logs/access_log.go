@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"pen/internal/textfmt"
 	"pen/proxy"
 	"pen/state"
 )
@@ -116,7 +117,7 @@ const maxLogText = 300
 
 func (w *fields) text(name, s string) {
 	w.key(name)
-	s = s[:min(len(s), maxLogText)]
+	s = textfmt.Truncate(s, maxLogText)
 	if w.json {
 		w.b = appendJSON(w.b, s)
 	} else {

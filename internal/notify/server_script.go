@@ -4,12 +4,11 @@ import (
 	"container/list"
 	"context"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"pen/internal/privileges"
+	"pen/internal/textfmt"
 	"pen/internal/wait"
 )
 
@@ -166,20 +165,9 @@ func (n *Servers) runFor(ctx context.Context, c ServerChange) bool {
 	if c.Down {
 		word = "down"
 	}
-	reason := printable(c.Reason)
+	reason := textfmt.Printable(c.Reason)
 	return n.run(ctx, []string{c.Service, c.Server, word, reason}, []string{
 		"PEN_SERVICE=" + c.Service, "PEN_SERVER=" + c.Server, "PEN_SERVER_NAME=" + c.Name, "PEN_ADDRESS=" + c.Address,
 		"PEN_STATE=" + word, "PEN_REASON=" + reason,
 	}, []any{"service", c.Service, "server", c.Server, "state", word})
-}
-
-// printable replaces unprintable characters in a text that may quote a server. An argument can not
-// contain a NUL byte.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+
+	"pen/internal/textfmt"
 )
 
 // notifySocketEnv names the socket on which a service manager wants to hear how
@@ -98,7 +100,7 @@ func (s *Notifier) sendStatus(status string) {
 	// One line, and short enough for a line of `systemctl status`.
 	const longest = 256
 	status = strings.ReplaceAll(status, "\n", "; ")
-	text := s.phase.state() + "\nSTATUS=" + strings.ToValidUTF8(status[:min(len(status), longest)], "")
+	text := s.phase.state() + "\nSTATUS=" + textfmt.Truncate(strings.ToValidUTF8(status, ""), longest)
 	if text == s.lastSent {
 		return
 	}

@@ -7,11 +7,11 @@ import (
 	"io"
 	"net/netip"
 	"time"
-	"unicode/utf8"
 
 	"github.com/hashicorp/memberlist"
 
 	"pen/cluster/internal/ident"
+	"pen/internal/textfmt"
 )
 
 // Meta is what a node shows of itself in the status of the others, beside what
@@ -32,23 +32,12 @@ const (
 
 // truncate shortens what would not go into the 512 bytes that gossip has for a node.
 func (m Meta) truncate() Meta {
-	m.Version, m.Reason = truncateText(m.Version, versionMax), truncateText(m.Reason, reasonMax)
+	m.Version, m.Reason = textfmt.Truncate(m.Version, versionMax), textfmt.Truncate(m.Reason, reasonMax)
 	return m
 }
 
-// truncateText cuts a text between two characters.
-func truncateText(s string, most int) string {
-	if len(s) <= most {
-		return s
-	}
-	for most > 0 && !utf8.RuneStart(s[most]) {
-		most--
-	}
-	return s[:most]
-}
-
 // ReasonText sanitizes and truncates a reason from a peer for display.
-func ReasonText(s string) string { return truncateText(Sanitize(s), reasonMax) }
+func ReasonText(s string) string { return textfmt.Truncate(Sanitize(s), reasonMax) }
 
 // metadata is what gossip carries for a node. Later versions append fields.
 type metadata struct {
