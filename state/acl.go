@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"net"
 	"net/netip"
 	"strings"
 )
@@ -96,27 +97,20 @@ func (e ACLEntry) normalize() (ACLEntry, error) {
 	}
 	e.Addr = e.Addr.WithZone("")
 	if !e.Mask.IsValid() {
-		e.Mask = allOnes(e.Addr)
+		e.Mask = Netmask(e.Addr.BitLen(), e.Addr.BitLen())
 	}
 	if e.Mask.BitLen() != e.Addr.BitLen() || e.Mask.Zone() != "" {
 		return e, fmt.Errorf("mask %v does not fit %v", e.Mask, e.Addr)
 	}
-	if e.Addr.Is4() {
-		return e.masked(), nil
-	}
-	h, l := addrWords(e.Mask)
-	n := bits.LeadingZeros64(^h)
-	if n == 64 {
-		n += bits.LeadingZeros64(^l)
-	}
-	if n != bits.OnesCount64(h)+bits.OnesCount64(l) {
+	ones, ok := e.PrefixLen()
+	if !ok && e.Addr.Is6() {
 		return e, fmt.Errorf("mask %v is no prefix", e.Mask)
 	}
-	if e.Addr.Is4In6() && n >= 96 {
-		e.Addr = e.Addr.Unmap()
-		e.Mask = mask4(n - 96)
+	if e.Addr.Is4In6() && ones >= 96 {
+		e.Addr, e.Mask = e.Addr.Unmap(), Netmask(ones-96, 32)
 	}
-	return e.masked(), nil
+	e.Addr = Masked(e.Addr, e.Mask)
+	return e, nil
 }
 
 func (e ACLEntry) normalizeCountry() (ACLEntry, error) {
@@ -131,38 +125,36 @@ func (e ACLEntry) normalizeCountry() (ACLEntry, error) {
 	return e, nil
 }
 
-func (e ACLEntry) masked() ACLEntry {
-	if e.Addr.Is4() {
-		a, m := e.Addr.As4(), e.Mask.As4()
+// PrefixLen returns the length of the entry's prefix. ok is false if it has no mask for its
+// address, or one with gaps, which an IPv4 entry may have.
+func (e ACLEntry) PrefixLen() (ones int, ok bool) {
+	ones, size := net.IPMask(e.Mask.AsSlice()).Size()
+	return ones, size != 0 && size == e.Addr.BitLen()
+}
+
+// Netmask returns a mask of size bits, 32 or 128, that begins with that many ones.
+func Netmask(ones, size int) netip.Addr {
+	mask, _ := netip.AddrFromSlice(net.CIDRMask(ones, size))
+	return mask
+}
+
+// Masked is addr AND mask; the invalid address if they are of different kinds.
+func Masked(addr, mask netip.Addr) netip.Addr {
+	switch {
+	case addr.Is4() && mask.Is4():
+		a, m := addr.As4(), mask.As4()
 		for i := range a {
 			a[i] &= m[i]
 		}
-		e.Addr = netip.AddrFrom4(a)
-		return e
+		return netip.AddrFrom4(a)
+	case addr.Is6() && mask.Is6():
+		a, m := addr.As16(), mask.As16()
+		for i := range a {
+			a[i] &= m[i]
+		}
+		return netip.AddrFrom16(a)
 	}
-	a, m := e.Addr.As16(), e.Mask.As16()
-	for i := range a {
-		a[i] &= m[i]
-	}
-	e.Addr = netip.AddrFrom16(a)
-	return e
-}
-
-func allOnes(like netip.Addr) netip.Addr {
-	if like.Is4() {
-		return mask4(32)
-	}
-	b := [16]byte{}
-	for i := range b {
-		b[i] = 0xff
-	}
-	return netip.AddrFrom16(b)
-}
-
-func mask4(n int) netip.Addr {
-	var b [4]byte
-	binary.BigEndian.PutUint32(b[:], uint32(0xffffffff<<(32-n)))
-	return netip.AddrFrom4(b)
+	return netip.Addr{}
 }
 
 // addrWords returns the address as two numbers; IPv4 in its mapped form.

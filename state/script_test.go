@@ -276,9 +276,7 @@ func aclOp(t *testing.T, w []string) Op {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.Addr = p.Addr()
-		mask := netip.PrefixFrom(allOnes(e.Addr), p.Bits()).Masked()
-		e.Mask = mask.Addr()
+		e.Addr, e.Mask = p.Addr(), Netmask(p.Bits(), p.Addr().BitLen())
 	default:
 		e.Addr = addrNamed(t, w[2])
 		if len(w) > 3 {

@@ -39,7 +39,7 @@ func parseEntry(words []string) (state.ACLEntry, error) {
 		}
 		bits = int(n)
 	}
-	entry.Addr, entry.Mask = addr, maskOf(bits, addr.BitLen())
+	entry.Addr, entry.Mask = addr, state.Netmask(bits, addr.BitLen())
 	if len(words) > 2 && addr.Is4() && !cut {
 		if entry.Mask, ok = inet.Aton(words[2]); !ok {
 			return entry, fmt.Errorf("acl: bogus mask %q", words[2])
@@ -51,20 +51,15 @@ func parseEntry(words []string) (state.ACLEntry, error) {
 // EntryText formats an entry with a prefix length, or without one for a single address. The result
 // is valid in a file.
 func EntryText(e state.ACLEntry) string {
-	if !e.Addr.IsValid() || !e.Mask.IsValid() {
+	verb, _, _ := strings.Cut(e.String(), " ")
+	switch ones, ok := e.PrefixLen(); {
+	case !ok:
 		return e.String()
+	case ones == e.Addr.BitLen():
+		return verb + " " + e.Addr.String()
+	default:
+		return fmt.Sprintf("%s %v/%d", verb, e.Addr, ones)
 	}
-	for bits := range e.Addr.BitLen() + 1 {
-		if maskOf(bits, e.Addr.BitLen()) != e.Mask {
-			continue
-		}
-		verb, _, _ := strings.Cut(e.String(), " ")
-		if bits == e.Addr.BitLen() {
-			return verb + " " + e.Addr.String()
-		}
-		return fmt.Sprintf("%s %v/%d", verb, e.Addr, bits)
-	}
-	return e.String()
 }
 
 func entryAddr(text string) (netip.Addr, bool) {
@@ -85,16 +80,4 @@ func country(entry state.ACLEntry, words []string) (state.ACLEntry, error) {
 	}
 	entry.Country = code
 	return entry, nil
-}
-
-// maskOf returns a netmask of the given size in bits, with that many leading ones.
-func maskOf(ones, bits int) netip.Addr {
-	var raw [16]byte
-	for i := range ones {
-		raw[i/8] |= 0x80 >> (i % 8)
-	}
-	if bits == 32 {
-		return netip.AddrFrom4([4]byte(raw[:4]))
-	}
-	return netip.AddrFrom16(raw)
 }

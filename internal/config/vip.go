@@ -106,7 +106,7 @@ func lastOf(p netip.Prefix) netip.Addr {
 	if !p.Addr().Is4() {
 		return netip.Addr{}
 	}
-	first, mask := p.Masked().Addr().As4(), maskOf(p.Bits(), 32).As4()
+	first, mask := p.Masked().Addr().As4(), state.Netmask(p.Bits(), 32).As4()
 	for i := range first {
 		first[i] |= ^mask[i]
 	}

@@ -153,9 +153,7 @@ func isMask(m uint32) bool {
 
 // effectiveEntry formats the address range that an entry actually matches.
 func effectiveEntry(e state.ACLEntry) string {
-	a, m := ipv4(e.Addr), ipv4(e.Mask)
-	masked := netip.AddrFrom4([4]byte{byte(a & m >> 24), byte(a & m >> 16), byte(a & m >> 8), byte(a & m)})
-	return fmt.Sprintf("%v mask %v", masked, e.Mask)
+	return fmt.Sprintf("%v mask %v", state.Masked(e.Addr, e.Mask), e.Mask)
 }
 
 func mustAton(text string) netip.Addr {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/state"
-
 	"pgregory.net/rapid"
+
+	"pen/state"
 )
 
 // anyServer draws a slot as commands can make it.
@@ -48,7 +48,7 @@ func anyEntry(t *rapid.T) state.ACLEntry {
 		e.Mask = netip.AddrFrom4([4]byte(rapid.SliceOfN(rapid.Byte(), 4, 4).Draw(t, "mask")))
 	case 2:
 		e.Addr = netip.AddrFrom16([16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "addr")))
-		e.Mask = maskOf(rapid.IntRange(0, 128).Draw(t, "length"), 128)
+		e.Mask = state.Netmask(rapid.IntRange(0, 128).Draw(t, "length"), 128)
 	}
 	return e
 }

@@ -156,11 +156,12 @@ func (l *list) add(e state.ACLEntry, r rule, shared bool) {
 		l.addCountry(parseCountry(e.Country), r)
 		return
 	}
-	prefix, ok := prefixOf(e.Addr, e.Mask)
+	ones, ok := e.PrefixLen()
 	if !ok {
 		l.maskTable(e.Mask, r.order).add(e.Addr, r)
 		return
 	}
+	prefix := netip.PrefixFrom(e.Addr, ones).Masked()
 	if _, covered := l.tree.LookupPrefix(prefix); covered {
 		return
 	}
@@ -210,7 +211,7 @@ func (l *list) decide(client netip.Addr, g *Countries) (order int32, permit bool
 		if found && best.order < m.first {
 			break
 		}
-		if r, ok := m.rules[masked(client, m.mask)]; ok && r.before(best, found) {
+		if r, ok := m.rules[state.Masked(client, m.mask)]; ok && r.before(best, found) {
 			best, found = r, true
 		}
 	}
@@ -223,40 +224,4 @@ func (l *list) decide(client netip.Addr, g *Countries) (order int32, permit bool
 		return best.order, best.permit
 	}
 	return -1, l.defaultPermit
-}
-
-// prefixOf returns addr and mask as a prefix, if the mask is one.
-func prefixOf(addr, mask netip.Addr) (netip.Prefix, bool) {
-	if addr.BitLen() != mask.BitLen() {
-		return netip.Prefix{}, false
-	}
-	n := 0
-	bytes := mask.AsSlice()
-	for n < mask.BitLen() && bytes[n/8]>>(7-n%8)&1 == 1 {
-		n++
-	}
-	prefix := netip.PrefixFrom(mask, n)
-	if prefix.Masked().Addr() != mask { // ones behind the first zero
-		return netip.Prefix{}, false
-	}
-	return netip.PrefixFrom(addr, n).Masked(), true
-}
-
-// masked is addr AND mask; the invalid address if they are of different kinds.
-func masked(addr, mask netip.Addr) netip.Addr {
-	switch {
-	case addr.Is4() && mask.Is4():
-		a, m := addr.As4(), mask.As4()
-		for i := range a {
-			a[i] &= m[i]
-		}
-		return netip.AddrFrom4(a)
-	case addr.Is6() && mask.Is6():
-		a, m := addr.As16(), mask.As16()
-		for i := range a {
-			a[i] &= m[i]
-		}
-		return netip.AddrFrom16(a)
-	}
-	return netip.Addr{}
 }

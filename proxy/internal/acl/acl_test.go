@@ -28,7 +28,7 @@ func drawEntry(t *rapid.T) state.ACLEntry {
 		e.Addr = drawAddr(t, false)
 		e.Mask = prefixMask(rapid.IntRange(0, 32).Draw(t, "len"), 32)
 	}
-	e.Addr = masked(e.Addr, e.Mask)
+	e.Addr = state.Masked(e.Addr, e.Mask)
 	return e
 }
 
