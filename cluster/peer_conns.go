@@ -56,7 +56,7 @@ type peerConns struct {
 type peerConn struct {
 	conn    net.Conn
 	hello   transport.Hello
-	writing chan struct{} // the write lock; capacity 1
+	writing wait.Mutex
 
 	mu      sync.Mutex
 	waiting map[uint64]chan reply // by request id; nil after close
@@ -149,7 +149,7 @@ func (p *peerConns) maintain(ctx context.Context, to netip.AddrPort) {
 
 // runConn runs a dialled peer connection until it breaks or ctx ends.
 func (p *peerConns) runConn(ctx context.Context, s transport.Stream, to netip.AddrPort) {
-	k := &peerConn{conn: s.Conn, hello: s.Hello, writing: make(chan struct{}, 1), waiting: map[uint64]chan reply{}}
+	k := &peerConn{conn: s.Conn, hello: s.Hello, writing: wait.NewMutex(), waiting: map[uint64]chan reply{}}
 	id := s.Hello.Node.String()
 	p.mu.Lock()
 	p.conns[id] = k
@@ -267,14 +267,12 @@ func (p *peerConns) callWith(ctx context.Context, k *peerConn, m message, body [
 		delete(k.waiting, m.ID)
 		k.mu.Unlock()
 	}()
-	select {
-	case k.writing <- struct{}{}:
-	case <-ctx.Done():
-		return reply{}, ctx.Err()
+	if err := k.writing.Lock(ctx); err != nil {
+		return reply{}, err
 	}
 	k.conn.SetWriteDeadline(time.Now().Add(3 * p.elector.Timeout()))
 	err := sendMessage(k.conn, m, body)
-	<-k.writing
+	k.writing.Unlock()
 	if err != nil {
 		return reply{}, err
 	}

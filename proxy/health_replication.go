@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -173,14 +174,9 @@ func (fr *failureReporter) drainQueue() []*server {
 func (fr *failureReporter) requeue(v *server) {
 	fr.mu.Lock()
 	defer fr.mu.Unlock()
-	if v.sync.queued.Swap(true) {
-		for _, on := range fr.queued {
-			if on == v {
-				return
-			}
-		}
+	if !v.sync.queued.Swap(true) || !slices.Contains(fr.queued, v) {
+		fr.queued = append(fr.queued, v)
 	}
-	fr.queued = append(fr.queued, v)
 }
 
 // report proposes what the state lacks about v. It returns false if that should be retried.

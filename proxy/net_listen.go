@@ -216,9 +216,14 @@ func (e *netEngine) listenerDone(ln *netListener) {
 
 // peerOf returns the client's address and port; nothing for a Unix socket.
 func peerOf(conn net.Conn) (netip.Addr, uint16) {
-	if a, ok := conn.RemoteAddr().(interface{ AddrPort() netip.AddrPort }); ok {
-		ap := a.AddrPort()
-		return ap.Addr().Unmap(), ap.Port()
+	a := addrPortOf(conn.RemoteAddr())
+	return a.Addr().Unmap(), a.Port()
+}
+
+// addrPortOf is the address of one end of a connection; invalid for a Unix socket.
+func addrPortOf(a net.Addr) netip.AddrPort {
+	if a, ok := a.(interface{ AddrPort() netip.AddrPort }); ok {
+		return a.AddrPort()
 	}
-	return netip.Addr{}, 0
+	return netip.AddrPort{}
 }

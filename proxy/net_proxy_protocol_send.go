@@ -3,7 +3,6 @@ package proxy
 import (
 	"crypto/tls"
 	"net"
-	"net/netip"
 
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/proxyproto"
@@ -35,12 +34,4 @@ func (c *netConn) clientAddrs() proxyproto.Addrs {
 		return c.addrs
 	}
 	return proxyproto.Addrs{Client: addrPortOf(c.raw.RemoteAddr()), Local: addrPortOf(c.raw.LocalAddr())}
-}
-
-// addrPortOf is the address of one end of a connection; invalid for a Unix socket.
-func addrPortOf(a net.Addr) netip.AddrPort {
-	if a, ok := a.(interface{ AddrPort() netip.AddrPort }); ok {
-		return a.AddrPort()
-	}
-	return netip.AddrPort{}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -190,15 +191,7 @@ func (r queueRoom) any() bool { return r.everybody || len(r.returning) > 0 }
 
 // admits reports whether there is room for a client with affinity to the server in that slot.
 func (r queueRoom) admits(remembered int16) bool {
-	if r.everybody {
-		return true
-	}
-	for _, i := range r.returning {
-		if i == remembered {
-			return true
-		}
-	}
-	return false
+	return r.everybody || slices.Contains(r.returning, remembered)
 }
 
 // roomFor finds the servers with free capacity. Usually there is none, and then the queue is not

@@ -93,6 +93,18 @@ func checkName(name string) error {
 	return nil
 }
 
+// checkNameBesideNumber is checkName for what may also be given by number: its name begins with a
+// letter, so that the two cannot be mistaken.
+func checkNameBesideNumber(what, name string) error {
+	if name == "" {
+		return fmt.Errorf("%s without a name", what)
+	}
+	if c := name[0] | 0x20; c < 'a' || c > 'z' {
+		return fmt.Errorf("name %q does not begin with a letter", name)
+	}
+	return checkName(name)
+}
+
 func (d *viewDraft) removeService(o RemoveService) error {
 	s, err := d.writableService(o.Service)
 	if err != nil {

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -51,17 +50,8 @@ func (RemoveNamedACL) op() opcode { return opRemoveNamedACL }
 func (o AppendNamedACL) String() string { return fmt.Sprintf("acl %s %v", quoteText(o.Name), o.Entry) }
 func (o RemoveNamedACL) String() string { return "no acl " + quoteText(o.Name) }
 
-// CheckListName returns an error if name is not valid for a list. A name begins with a letter, so
-// that it cannot be mistaken for a number.
-func CheckListName(name string) error {
-	if name == "" {
-		return errors.New("an access list without a name")
-	}
-	if c := name[0] | 0x20; c < 'a' || c > 'z' {
-		return fmt.Errorf("name %q does not begin with a letter", name)
-	}
-	return checkName(name)
-}
+// CheckListName returns an error if name is not valid for a list.
+func CheckListName(name string) error { return checkNameBesideNumber("an access list", name) }
 
 // List returns the list that is meant, or nil if there is none.
 func (v *View) List(l List) *ACL {

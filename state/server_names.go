@@ -2,22 +2,12 @@ package state
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 )
 
-// CheckServerName returns an error if name is not valid for a server. A name begins with a letter,
-// so that it cannot be mistaken for a number.
-func CheckServerName(name string) error {
-	if name == "" {
-		return errors.New("a server without a name")
-	}
-	if c := name[0] | 0x20; c < 'a' || c > 'z' {
-		return fmt.Errorf("name %q does not begin with a letter", name)
-	}
-	return checkName(name)
-}
+// CheckServerName returns an error if name is not valid for a server.
+func CheckServerName(name string) error { return checkNameBesideNumber("a server", name) }
 
 // FindServer returns the index of the server of that name, or None.
 func (s *Service) FindServer(name string) int {

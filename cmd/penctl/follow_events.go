@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/internal/control"
+	"pen/internal/wait"
 )
 
 // followedEvents is how many events each poll requests; more than happen in a second.
@@ -49,10 +50,8 @@ func (r *request) followEvents(ctx context.Context, stdout, stderr io.Writer) in
 		r.printEvent(stdout, line)
 	}
 	for seen.add(reply); ; {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pollEvery) {
 			return done
-		case <-time.After(pollEvery):
 		}
 		reply, err = r.Ask(ctx, "events", followedEvents)
 		switch {

@@ -15,6 +15,7 @@ import (
 
 	"pen/internal/control"
 	"pen/internal/facts"
+	"pen/internal/wait"
 )
 
 // topEvery is the refresh interval of top.
@@ -50,10 +51,8 @@ func (r *request) top(ctx context.Context, stdout, stderr io.Writer) int {
 		}
 		page = bytes.ReplaceAll(page, []byte("\n"), []byte(clearLine+"\n"))
 		_, _ = stdout.Write(append(append([]byte(cursorHome), page...), clearRest...))
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, topEvery) {
 			return done
-		case <-time.After(topEvery):
 		}
 	}
 }

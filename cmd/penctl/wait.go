@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // How often the remaining connections are polled, and printed if the output is not a terminal.
@@ -103,10 +105,8 @@ func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 		case over:
 			return errConnectionsLeft
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, min(pollEvery, r.wait-now.Sub(began))) {
 			return context.Cause(ctx)
-		case <-time.After(min(pollEvery, r.wait-now.Sub(began))):
 		}
 	}
 }

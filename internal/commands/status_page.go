@@ -214,16 +214,20 @@ func (h *Handler) report(s *state.Service) *report {
 // status writes the page to its file, if there is one, and sends it.
 func (h *Handler) status(_ context.Context, r request) error {
 	if file := h.Local().WebStats; file != "" {
-		err := h.notInDataDir(file)
-		if err == nil {
-			err = writePage(file, h.report(r.service))
-		}
-		if err != nil {
+		if err := h.saveStatusPage(file, r.service); err != nil {
 			r.w.WriteString("Unable to create webstats\n")
 			return err
 		}
 	}
 	return h.report(r.service).html(r.w)
+}
+
+// saveStatusPage writes the page of a service to file, unless that is in data_dir.
+func (h *Handler) saveStatusPage(file string, s *state.Service) error {
+	if err := h.notInDataDir(file); err != nil {
+		return err
+	}
+	return writePage(file, h.report(s))
 }
 
 // writePage replaces the status file atomically, so that a web server reads either the old page or
@@ -264,11 +268,7 @@ func writeInPlace(file string, r *report) error {
 func (h *Handler) ReportStatus(ctx context.Context) {
 	h.Flush(ctx)
 	if file := h.Local().WebStats; file != "" {
-		err := h.notInDataDir(file)
-		if err == nil {
-			err = writePage(file, h.report(h.State.View().Service(state.DefaultService)))
-		}
-		if err != nil {
+		if err := h.saveStatusPage(file, h.State.View().Service(state.DefaultService)); err != nil {
 			h.Log.Error("status page", "file", file, "err", err)
 		}
 		return

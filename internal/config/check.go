@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"pen/state"
@@ -103,12 +104,7 @@ func (r *Report) add(errs Errors) {
 
 // OK reports whether there is no error; warnings may be there.
 func (r Report) OK() bool {
-	for _, f := range r {
-		if f.Severity == SeverityError {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(r, func(f Finding) bool { return f.Severity == SeverityError })
 }
 
 // String is one line: "file:line:column: error: what, expected this, did you mean that".

@@ -11,6 +11,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/spool"
+	"pen/internal/wait"
 	"pen/proxy"
 )
 
@@ -100,10 +101,8 @@ func (c *clientLog) countHanging() int {
 	var left []*spool.Spool
 	n := 0
 	for _, s := range c.closing {
-		select {
-		case <-s.Done():
+		if wait.IsClosed(s.Done()) {
 			continue
-		default:
 		}
 		left = append(left, s)
 		if s != c.spool.Load() {

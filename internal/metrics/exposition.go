@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -70,14 +71,7 @@ func (s *Set) WriteTo(w io.Writer) (int64, error) {
 	return b.WriteTo(w)
 }
 
-func (s *Set) names() []string {
-	names := make([]string, 0, len(s.families))
-	for name := range s.families {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
+func (s *Set) names() []string { return slices.Sorted(maps.Keys(s.families)) }
 
 // What the format has another way to write. A quotation mark is one only in a
 // value.

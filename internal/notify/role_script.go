@@ -68,7 +68,7 @@ func (n *Program) Run(ctx context.Context) error {
 // notify runs the program once and waits for it. During shutdown it still waits, with a shorter
 // timeout.
 func (n *Program) notify(parent context.Context, c change) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), n.limit)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	defer cancel()
 	stop := context.AfterFunc(parent, func() { time.AfterFunc(n.last, cancel) })
 	defer stop()

@@ -28,9 +28,11 @@ func newRunner(file string, log *slog.Logger) runner {
 	return runner{file: file, log: log, limit: notifyTime, last: notifyLast}
 }
 
-// run runs the program once, until it exits or ctx ends, and reports whether it succeeded. about
-// are log attributes for its output and result, more for the result only.
+// run runs the program once, and reports whether it succeeded. It is killed at the time limit, or
+// when ctx ends. about are log attributes for its output and result, more for the result only.
 func (r *runner) run(ctx context.Context, args, env []string, about []any, more ...any) (ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, r.limit)
+	defer cancel()
 	out := &lines{log: r.log.With(about...)}
 	began := time.Now()
 	err := program.Run(ctx, &program.Command{File: r.file, Args: args, Env: env, Output: out})

@@ -137,8 +137,6 @@ func (n *Servers) Run(ctx context.Context) error {
 
 // deliver runs the program for a change, and counts.
 func (n *Servers) deliver(ctx context.Context, c ServerChange) {
-	ctx, cancel := context.WithTimeout(ctx, n.limit)
-	defer cancel()
 	ok := n.notify(ctx, c)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -149,12 +149,7 @@ func (s *Spool) swap(before []byte) (lines []byte, over bool) {
 	if cap(before) > keepBuffer {
 		before = nil
 	}
-	ending := false
-	select {
-	case <-s.closing:
-		ending = true
-	default:
-	}
+	ending := wait.IsClosed(s.closing)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lines, s.lines = s.lines, before[:0]

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"pen/internal/wait"
 )
 
 // live broadcasts the same server-sent events to all browsers. It collects once a second, however
@@ -17,9 +19,9 @@ type live struct {
 	feeds []feed
 
 	mu       sync.Mutex
-	browsers map[chan struct{}]bool // guarded by mu; each is signalled on an update and has capacity 1
-	latest   []frame                // one for each feed, empty while no browser is connected; guarded by mu; texts are immutable
-	arrived  chan struct{}          // signalled when a browser connects; capacity 1
+	browsers map[wait.Signal]bool // guarded by mu; each is signalled on an update
+	latest   []frame              // one for each feed, empty while no browser is connected; guarded by mu; texts are immutable
+	arrived  wait.Signal          // signalled when a browser connects
 }
 
 // feed is one kind of events.
@@ -41,7 +43,7 @@ const (
 )
 
 func newLive(feeds ...feed) *live {
-	return &live{feeds: feeds, browsers: map[chan struct{}]bool{}, latest: make([]frame, len(feeds)), arrived: make(chan struct{}, 1)}
+	return &live{feeds: feeds, browsers: map[wait.Signal]bool{}, latest: make([]frame, len(feeds)), arrived: wait.NewSignal()}
 }
 
 // pause is how long to wait after a turn that had so many bytes.
@@ -54,29 +56,22 @@ func (l *live) count() int {
 }
 
 // add registers a browser and returns the channel that signals updates; nil if there are too many.
-func (l *live) add() chan struct{} {
-	c := make(chan struct{}, 1)
+func (l *live) add() wait.Signal {
+	c := wait.NewSignal()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.browsers) >= maxBrowsers {
 		return nil
 	}
 	l.browsers[c] = true
-	notify(l.arrived)
+	l.arrived.Send()
 	return c
 }
 
-func (l *live) remove(c chan struct{}) {
+func (l *live) remove(c wait.Signal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.browsers, c)
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // run collects and broadcasts while a browser is connected, until ctx ends.
@@ -94,10 +89,8 @@ func (l *live) run(ctx context.Context) {
 					size += l.broadcast(ctx, i)
 				}
 			}
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, pause(size)) {
 				return
-			case <-time.After(pause(size)):
 			}
 		}
 		l.forget()
@@ -124,7 +117,7 @@ func (l *live) broadcast(ctx context.Context, i int) (size int) {
 	defer l.mu.Unlock()
 	l.latest[i] = frame{text, l.latest[i].number + 1}
 	for c := range l.browsers {
-		notify(c)
+		c.Send()
 	}
 	return len(text)
 }

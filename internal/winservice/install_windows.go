@@ -10,6 +10,8 @@ import (
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
+
+	"pen/internal/wait"
 )
 
 // Install makes a service of this program. It starts with the machine, as
@@ -74,10 +76,8 @@ func stop(ctx context.Context, s *mgr.Service) error {
 		status, err = s.Control(svc.Stop)
 	}
 	for err == nil && status.State != svc.Stopped {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 100*time.Millisecond) { // the manager tells nobody
 			return fmt.Errorf("wait for its end: %w", context.Cause(ctx))
-		case <-time.After(100 * time.Millisecond): // the manager tells nobody
 		}
 		status, err = s.Query()
 	}

@@ -232,9 +232,8 @@ func diskText(op, path string, err error) string {
 	case errors.Is(err, syscall.EROFS):
 		what = "disk read-only: " + path
 	}
-	var path2 *os.PathError
-	if errors.As(err, &path2) {
-		err = path2.Err // the path is there already
+	if withPath, ok := errors.AsType[*os.PathError](err); ok {
+		err = withPath.Err // the path is there already
 	}
 	return what + ": " + err.Error()
 }
@@ -301,7 +300,7 @@ func rewrite(d *durable.Disk, path string) error {
 
 // checkSpace returns an error if there is no space for another log segment.
 func (h *Health) checkSpace() error {
-	free, ok := freeSpace(h.dir)
+	free, _, ok := durable.Space(h.dir)
 	if !ok || free >= segmentBytes {
 		return nil
 	}

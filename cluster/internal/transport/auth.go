@@ -199,16 +199,8 @@ func dialRefusal(err error) *RefusedError {
 // isAlert reports whether the peer sent one of these alerts. They have no exported
 // type outside of QUIC.
 func isAlert(err error, alerts ...string) bool {
-	var op *net.OpError
-	if !errors.As(err, &op) || op.Op != "remote error" {
-		return false
-	}
-	for _, a := range alerts {
-		if op.Err.Error() == "tls: "+a {
-			return true
-		}
-	}
-	return false
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error" && slices.ContainsFunc(alerts, func(a string) bool { return op.Err.Error() == "tls: "+a })
 }
 
 // newKeyring returns the keys that encrypt gossip, one derived from each of m's keys. It sets

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"pen/internal/wait"
 )
 
 const (
@@ -66,9 +68,7 @@ func (t *gossipTransport) readPackets() {
 			return
 		}
 		if err != nil {
-			select {
-			case <-time.After(pauseFirst):
-			case <-t.ctx.Done():
+			if !wait.Sleep(t.ctx, pauseFirst) {
 				return
 			}
 			continue

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -94,15 +95,7 @@ func (h Hello) Check() error {
 
 // printable reports whether text can be logged and shown as it is.
 func printable(s string) bool {
-	if len(s) > NameMax || !utf8.ValidString(s) {
-		return false
-	}
-	for _, r := range s {
-		if !strconv.IsPrint(r) {
-			return false
-		}
-	}
-	return true
+	return len(s) <= NameMax && utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) })
 }
 
 // appendTo encodes the hello. Later versions may only append fields, so that even incompatible
