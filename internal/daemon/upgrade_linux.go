@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/hotupgrade"
 	"pen/internal/privileges"
 	"pen/internal/program"
-	"pen/internal/takeover"
 
 	"golang.org/x/sys/unix"
 )
@@ -48,7 +48,7 @@ func (n standaloneNode) upgrade(ctx context.Context, by string) (string, error) 
 		return "", err
 	}
 	d.log.Info("upgrade", "by", by, "program", d.program)
-	conn, other, err := takeover.Pair()
+	conn, other, err := hotupgrade.Pair()
 	if err != nil {
 		return "", err
 	}
@@ -112,7 +112,7 @@ type child struct {
 // startSuccessor starts the program with the same arguments and this process's capabilities.
 func (d *daemon) startSuccessor(other *os.File) (*child, error) {
 	cmd := &exec.Cmd{Path: d.program, Args: os.Args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, ExtraFiles: []*os.File{other}}
-	cmd.Env = append(cmd.Environ(), takeover.Env(3))
+	cmd.Env = append(cmd.Environ(), hotupgrade.Env(3))
 	cmd.Env = append(cmd.Env, d.sdNotifier.Env()...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{AmbientCaps: privileges.AmbientCapabilities()}
 	if d.sdNotifier != nil {

@@ -13,17 +13,17 @@ import (
 	"pen/internal/commands"
 	"pen/internal/config"
 	"pen/internal/control"
+	"pen/internal/hotupgrade"
 	"pen/internal/standalone"
-	"pen/internal/takeover"
 	"pen/internal/wait"
 	"pen/proxy"
 	"pen/state"
 )
 
 // predecessor is the old process, which this one replaces. The protocol is in package takeover; the
-// old process's side is in takeover_old_process_linux.go.
+// old process's side is in upgrade_old_process_linux.go.
 type predecessor struct {
-	conn     *takeover.Conn
+	conn     *hotupgrade.Conn
 	pid      int
 	services proxy.Sockets
 	control  control.Sockets
@@ -47,13 +47,13 @@ const (
 	ofWeb      = "web "
 )
 
-func newPredecessor(conn *takeover.Conn) *predecessor {
+func newPredecessor(conn *hotupgrade.Conn) *predecessor {
 	return &predecessor{conn: conn, services: proxy.Sockets{}, control: control.Sockets{}, metrics: control.Sockets{}, web: control.Sockets{}, yours: make(chan struct{}), gone: make(chan struct{})}
 }
 
 // startedByPredecessor returns the process that has started this one for an upgrade, or nil.
 func startedByPredecessor() *predecessor {
-	if conn := takeover.Started(); conn != nil {
+	if conn := hotupgrade.Started(); conn != nil {
 		return newPredecessor(conn)
 	}
 	return nil
@@ -64,7 +64,7 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 	if started != nil || address == "" {
 		return started, nil
 	}
-	conn, err := takeover.Dial(ctx, address, control.TakeoverLine)
+	conn, err := hotupgrade.Dial(ctx, address, control.TakeoverLine)
 	if err != nil {
 		return nil, fmt.Errorf("takeover: %w: expected the Unix socket on which pen answers, see the word control", err)
 	}
@@ -72,12 +72,12 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 	conn.SetTimeout(handoverTimeout)
 	defer conn.SetTimeout(0)
 	m, fds, err := conn.Receive()
-	takeover.CloseAll(fds)
+	hotupgrade.CloseAll(fds)
 	switch {
 	case err != nil:
 		conn.Close()
 		return nil, fmt.Errorf("takeover: what answers at %s does not hand over; restart it: %w", address, err)
-	case m.Kind != takeover.Welcome:
+	case m.Kind != hotupgrade.Welcome:
 		conn.Close()
 		return nil, fmt.Errorf("takeover: %s", m.Text)
 	}
@@ -87,7 +87,7 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 // refuse tells the old process why this one does not take over.
 func (p *predecessor) refuse(err error) {
 	if p != nil {
-		_ = p.conn.Send(takeover.Message{Kind: takeover.Refusal, Text: err.Error()}) // if this fails, it still sees the close
+		_ = p.conn.Send(hotupgrade.Message{Kind: hotupgrade.Refusal, Text: err.Error()}) // if this fails, it still sees the close
 		p.conn.Close()
 	}
 }
@@ -96,7 +96,7 @@ func (p *predecessor) refuse(err error) {
 func (p *predecessor) ask(version string, local *config.Local) error {
 	p.conn.SetTimeout(handoverTimeout)
 	defer p.conn.SetTimeout(0)
-	if err := p.conn.Send(takeover.Message{Kind: takeover.Request, Version: version, PID: os.Getpid(), DataDir: local.DataDir}); err != nil {
+	if err := p.conn.Send(hotupgrade.Message{Kind: hotupgrade.Request, Version: version, PID: os.Getpid(), DataDir: local.DataDir}); err != nil {
 		return fmt.Errorf("takeover: %w", err)
 	}
 	for {
@@ -105,17 +105,17 @@ func (p *predecessor) ask(version string, local *config.Local) error {
 			return fmt.Errorf("takeover: the other process does not hand over: %w", err)
 		}
 		switch m.Kind {
-		case takeover.Refusal:
+		case hotupgrade.Refusal:
 			return fmt.Errorf("takeover: %s", m.Text)
-		case takeover.Sockets:
+		case hotupgrade.Sockets:
 			p.keep(m.Names, fds)
-		case takeover.State:
+		case hotupgrade.State:
 			p.snapshot.Write(m.Data)
-		case takeover.Prepare:
+		case hotupgrade.Prepare:
 			p.pid = m.PID
 			return nil
 		default:
-			takeover.CloseAll(fds)
+			hotupgrade.CloseAll(fds)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func (p *predecessor) ask(version string, local *config.Local) error {
 func (p *predecessor) keep(names []string, fds []int) {
 	for i, fd := range fds {
 		if i >= len(names) {
-			takeover.CloseAll(fds[i:])
+			hotupgrade.CloseAll(fds[i:])
 			return
 		}
 		if name, ok := strings.CutPrefix(names[i], ofServices); ok {
@@ -136,7 +136,7 @@ func (p *predecessor) keep(names []string, fds []int) {
 		} else if name, ok := strings.CutPrefix(names[i], ofWeb); ok {
 			p.web[name] = fd
 		} else {
-			takeover.CloseAll(fds[i : i+1])
+			hotupgrade.CloseAll(fds[i : i+1])
 		}
 	}
 }
@@ -212,7 +212,7 @@ func (d *daemon) awaitTurn() error {
 	d.closeUnwanted()
 	p.conn.SetTimeout(handoverTimeout)
 	defer p.conn.SetTimeout(0)
-	if err := p.conn.Send(takeover.Message{Kind: takeover.Ready}); err != nil {
+	if err := p.conn.Send(hotupgrade.Message{Kind: hotupgrade.Ready}); err != nil {
 		return fmt.Errorf("takeover: %w", err)
 	}
 	for {
@@ -221,20 +221,20 @@ func (d *daemon) awaitTurn() error {
 			return fmt.Errorf("takeover: the other process goes on: %w", err)
 		}
 		switch m.Kind {
-		case takeover.Refusal:
+		case hotupgrade.Refusal:
 			return fmt.Errorf("takeover: %s", m.Text)
-		case takeover.Serve:
+		case hotupgrade.Serve:
 			d.pid.writeAtStart(d.log)
 			return nil
-		case takeover.Flows:
+		case hotupgrade.Flows:
 			var flows []proxy.FlowRecord
 			if err := json.Unmarshal(m.Data, &flows); err != nil || len(flows) != len(fds) {
-				takeover.CloseAll(fds) // their clients get new flows
+				hotupgrade.CloseAll(fds) // their clients get new flows
 				continue
 			}
 			p.flows, p.flowSockets = append(p.flows, flows...), append(p.flowSockets, fds...)
 		default:
-			takeover.CloseAll(fds)
+			hotupgrade.CloseAll(fds)
 			d.readPredecessor(m)
 		}
 	}
@@ -245,7 +245,7 @@ func (d *daemon) closeUnwanted() {
 	d.proxy.CloseInherited()
 	for _, some := range []control.Sockets{d.predecessor.control, d.predecessor.metrics, d.predecessor.web} {
 		for name, fd := range some {
-			takeover.CloseAll([]int{fd})
+			hotupgrade.CloseAll([]int{fd})
 			delete(some, name)
 		}
 	}
@@ -267,16 +267,16 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 	}
 	if err := d.proxy.AdoptFlows(p.flows, p.flowSockets); err != nil {
 		d.log.Warn("flows of UDP begin anew", "err", err)
-		takeover.CloseAll(p.flowSockets)
+		hotupgrade.CloseAll(p.flowSockets)
 	}
 	p.flows, p.flowSockets = nil, nil
 	d.proxy.Resume()
-	if err := p.conn.Send(takeover.Message{Kind: takeover.Serving}); err != nil {
+	if err := p.conn.Send(hotupgrade.Message{Kind: hotupgrade.Serving}); err != nil {
 		return fmt.Errorf("takeover: %w", err)
 	}
 	for {
 		m, fds, err := p.conn.Receive()
-		takeover.CloseAll(fds)
+		hotupgrade.CloseAll(fds)
 		owned := wait.IsClosed(p.yours)
 		switch {
 		case ctx.Err() != nil:
@@ -289,9 +289,9 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 			close(p.gone)
 			d.log.Info("the process before this one has ended", "pid", p.pid)
 			return nil
-		case m.Kind == takeover.Refusal && !owned:
+		case m.Kind == hotupgrade.Refusal && !owned:
 			return fmt.Errorf("takeover: %s", m.Text)
-		case m.Kind == takeover.DataDirReleased && !owned:
+		case m.Kind == hotupgrade.DataDirReleased && !owned:
 			if err := d.attachState(); err != nil {
 				d.log.Error("the state is not on the disk yet; it is tried again with each change", "err", err)
 			}
@@ -307,7 +307,7 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 // connection has ended.
 func (d *daemon) reopenPredecessorLogs() {
 	if p := d.predecessor; p != nil && wait.IsClosed(p.yours) {
-		_ = p.conn.Send(takeover.Message{Kind: takeover.Reopen}) // it may have ended
+		_ = p.conn.Send(hotupgrade.Message{Kind: hotupgrade.Reopen}) // it may have ended
 	}
 }
 
@@ -328,12 +328,12 @@ func (d *daemon) attachState() error {
 }
 
 // readPredecessor applies a message with the old process's counters or with one of its commands.
-func (d *daemon) readPredecessor(m takeover.Message) {
+func (d *daemon) readPredecessor(m hotupgrade.Message) {
 	switch m.Kind {
-	case takeover.Figures:
+	case hotupgrade.Figures:
 		d.predecessor.conns.Store(int64(m.Conns))
 		d.commands.Carry(commands.Carried(m.Figures))
-	case takeover.Learned:
+	case hotupgrade.Learned:
 		c, err := state.Decode(m.Data)
 		if err == nil {
 			var res state.Result

@@ -1,4 +1,4 @@
-// Package takeover is the protocol by which a new pen process (the successor) replaces the old one
+// Package hotupgrade is the protocol by which a new pen process (the successor) replaces the old one
 // (the predecessor) on the same machine. It runs over a Unix socket, which also passes the
 // listening sockets.
 //
@@ -16,7 +16,7 @@
 //
 // A process that can not go on sends Refusal with the reason, or just exits. Unknown kinds and
 // fields are ignored, since the two are of different versions.
-package takeover
+package hotupgrade
 
 // Kind is the type of a message.
 type Kind string

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pen/internal/control"
-	"pen/internal/takeover"
+	"pen/internal/hotupgrade"
 	"pen/state"
 )
 
@@ -31,9 +31,9 @@ const (
 )
 
 // successor is the new process, which replaces this one. The protocol is in package takeover; the
-// new process's side is in takeover_new_process_linux.go.
+// new process's side is in upgrade_new_process_linux.go.
 type successor struct {
-	conn    *takeover.Conn
+	conn    *hotupgrade.Conn
 	pid     int
 	version string
 	learned chan []byte
@@ -46,7 +46,7 @@ func (d *daemon) takeoverHandler() func(context.Context, control.Peer, *net.Unix
 
 // serveTakeover handles the request of a process that was started with --takeover.
 func (d *daemon) serveTakeover(ctx context.Context, from control.Peer, c *net.UnixConn) {
-	conn, err := takeover.Own(c)
+	conn, err := hotupgrade.Own(c)
 	if err != nil {
 		d.log.Error("takeover", "err", err)
 		return
@@ -57,21 +57,21 @@ func (d *daemon) serveTakeover(ctx context.Context, from control.Peer, c *net.Un
 		_, err = d.node.takeoverStore()
 	}
 	if err == nil {
-		err = conn.Send(takeover.Message{Kind: takeover.Welcome})
+		err = conn.Send(hotupgrade.Message{Kind: hotupgrade.Welcome})
 	}
 	if err == nil {
 		_, err = d.handOver(ctx, conn)
 	}
 	if err != nil {
 		d.log.Error("no takeover: this process goes on", "by", from, "err", err)
-		_ = conn.Send(takeover.Message{Kind: takeover.Refusal, Text: err.Error()})
+		_ = conn.Send(hotupgrade.Message{Kind: hotupgrade.Refusal, Text: err.Error()})
 		conn.Close()
 	}
 }
 
 // handOver hands the service over to the process at the other end of conn. After an error
 // everything is as before.
-func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successor, err error) {
+func (d *daemon) handOver(ctx context.Context, conn *hotupgrade.Conn) (s *successor, err error) {
 	store, err := d.node.takeoverStore()
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	}()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })()
 	conn.SetTimeout(handoverTimeout)
-	m, err := receive(conn, takeover.Request)
+	m, err := receive(conn, hotupgrade.Request)
 	if err != nil {
 		return nil, err
 	}
@@ -100,15 +100,15 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 	}
 	_ = d.proxy.Flush(ctx) // what this misses is sent later as Learned
 	snap := store.Follow(s.learn)
-	_, err = snap.WriteTo(conn.Stream(takeover.State))
+	_, err = snap.WriteTo(conn.Stream(hotupgrade.State))
 	snap.Release()
 	if err != nil {
 		return nil, err
 	}
-	if err := conn.Send(takeover.Message{Kind: takeover.Prepare, PID: os.Getpid()}); err != nil {
+	if err := conn.Send(hotupgrade.Message{Kind: hotupgrade.Prepare, PID: os.Getpid()}); err != nil {
 		return nil, err
 	}
-	if _, err := receive(conn, takeover.Ready); err != nil {
+	if _, err := receive(conn, hotupgrade.Ready); err != nil {
 		return nil, err
 	}
 	if err := d.yieldListeners(s); err != nil {
@@ -119,7 +119,7 @@ func (d *daemon) handOver(ctx context.Context, conn *takeover.Conn) (s *successo
 		d.log.Warn("handing over", "err", err)
 	}
 	d.sdNotifier.HandOver(s.pid)
-	_ = conn.Send(takeover.Message{Kind: takeover.DataDirReleased, Conns: d.connsLeft()})
+	_ = conn.Send(hotupgrade.Message{Kind: hotupgrade.DataDirReleased, Conns: d.connsLeft()})
 	d.log.Info("another process has taken over; this one ends with its last connection", "pid", s.pid, "version", s.version)
 	d.successor.Store(s)
 	d.control.CloseAfterTakeover() // before the answer: the next command is for the new process
@@ -136,16 +136,16 @@ func (d *daemon) yieldListeners(s *successor) error {
 		n := min(len(flows), flowsAtOnce)
 		var b []byte
 		if b, err = json.Marshal(flows[:n]); err == nil {
-			err = s.conn.Send(takeover.Message{Kind: takeover.Flows, Data: b}, sockets[:n]...)
+			err = s.conn.Send(hotupgrade.Message{Kind: hotupgrade.Flows, Data: b}, sockets[:n]...)
 		}
 		flows, sockets = flows[n:], sockets[n:]
 	}
 	if err == nil {
-		err = s.conn.Send(takeover.Message{Kind: takeover.Serve})
+		err = s.conn.Send(hotupgrade.Message{Kind: hotupgrade.Serve})
 	}
 	if err == nil {
 		s.conn.SetTimeout(serveTimeout)
-		_, err = receive(s.conn, takeover.Serving)
+		_, err = receive(s.conn, hotupgrade.Serving)
 	}
 	if err != nil {
 		s.conn.Close() // makes the new process exit, if it is alive
@@ -155,16 +155,16 @@ func (d *daemon) yieldListeners(s *successor) error {
 }
 
 // receive waits for a message of that kind.
-func receive(conn *takeover.Conn, kind takeover.Kind) (takeover.Message, error) {
+func receive(conn *hotupgrade.Conn, kind hotupgrade.Kind) (hotupgrade.Message, error) {
 	for {
 		m, fds, err := conn.Receive()
-		takeover.CloseAll(fds)
+		hotupgrade.CloseAll(fds)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			return m, errors.New("the new process was not ready in time")
 		case err != nil:
 			return m, fmt.Errorf("the new process ended before it was ready: %w", err)
-		case m.Kind == takeover.Refusal:
+		case m.Kind == hotupgrade.Refusal:
 			return m, fmt.Errorf("the new process refuses: %s", m.Text)
 		case m.Kind == kind:
 			return m, nil
@@ -173,7 +173,7 @@ func receive(conn *takeover.Conn, kind takeover.Kind) (takeover.Message, error) 
 }
 
 // sendSockets sends every listening socket.
-func (d *daemon) sendSockets(conn *takeover.Conn) error {
+func (d *daemon) sendSockets(conn *hotupgrade.Conn) error {
 	var names []string
 	var fds []int
 	add := func(name string, all ...int) {
@@ -195,7 +195,7 @@ func (d *daemon) sendSockets(conn *takeover.Conn) error {
 	}
 	for len(fds) > 0 {
 		n := min(len(fds), socketsAtOnce)
-		if err := conn.Send(takeover.Message{Kind: takeover.Sockets, Names: names[:n]}, fds[:n]...); err != nil {
+		if err := conn.Send(hotupgrade.Message{Kind: hotupgrade.Sockets, Names: names[:n]}, fds[:n]...); err != nil {
 			return err
 		}
 		names, fds = names[n:], fds[n:]
@@ -219,7 +219,7 @@ func (d *daemon) sendLearned(s *successor) error {
 	for {
 		select {
 		case b := <-s.learned:
-			if err := s.conn.Send(takeover.Message{Kind: takeover.Learned, Data: b}); err != nil {
+			if err := s.conn.Send(hotupgrade.Message{Kind: hotupgrade.Learned, Data: b}); err != nil {
 				return err
 			}
 		default:
@@ -235,7 +235,7 @@ func (d *daemon) connsLeft() int {
 }
 
 func (d *daemon) sendFigures(s *successor) error {
-	return s.conn.Send(takeover.Message{Kind: takeover.Figures, Figures: d.commands.Figures(), Conns: d.connsLeft()})
+	return s.conn.Send(hotupgrade.Message{Kind: hotupgrade.Figures, Figures: d.commands.Figures(), Conns: d.connsLeft()})
 }
 
 // serveRemainingConns serves the remaining connections after a takeover, until they have ended or
@@ -287,11 +287,11 @@ func (d *daemon) readSuccessor(ctx context.Context, s *successor) {
 	s.conn.SetTimeout(0)
 	for {
 		m, fds, err := s.conn.Receive()
-		takeover.CloseAll(fds)
+		hotupgrade.CloseAll(fds)
 		if err != nil {
 			return
 		}
-		if m.Kind == takeover.Reopen {
+		if m.Kind == hotupgrade.Reopen {
 			if err := d.logs.Reopen(ctx); err != nil {
 				d.log.Error("a log is not opened again; the one before stays", "err", err)
 			}
