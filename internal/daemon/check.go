@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"pen/internal/config"
-	"pen/internal/direct"
 	"pen/internal/logs"
 	"pen/internal/self"
 	"pen/proxy"
@@ -54,7 +51,7 @@ func newChecker(judge func([]config.Problem) []config.Problem) config.Checker {
 	}
 }
 
-// unless wraps f so that it returns the zero value while *idle is set.
+// unless wraps f so that it returns the zero value while *witness is set.
 func unless[A, R any](witness *bool, f func(A) R) func(A) R {
 	return func(a A) (none R) {
 		if *witness {
@@ -62,24 +59,6 @@ func unless[A, R any](witness *bool, f func(A) R) func(A) R {
 		}
 		return f(a)
 	}
-}
-
-// checkAsService is an environment variable that tells --check that it runs as the service's user,
-// so an unreadable file is an error. It is no flag because an older program would refuse that
-// during a downgrade.
-const checkAsService = "PEN_CHECK_AS_SERVICE"
-
-// privilegesAsWarnings turns missing privileges into warnings: the user who checks a file need not
-// have those of the process that will use it.
-func privilegesAsWarnings(all []config.Problem) []config.Problem {
-	for i := range all {
-		_, lacks := errors.AsType[*vip.CapabilityError](all[i].Err)
-		denied := errors.Is(all[i].Err, fs.ErrPermission) && os.Geteuid() != 0 && os.Getenv(checkAsService) == ""
-		if lacks || denied || errors.Is(all[i].Err, direct.ErrCapability) {
-			all[i].Warning = true
-		}
-	}
-	return all
 }
 
 // addressErrorsAsWarnings turns errors about a virtual address into warnings, for a start. They may

@@ -5,26 +5,21 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"pen/internal/facts"
 	"pen/internal/ticks"
 	"pen/internal/wait"
-	"pen/state"
 )
 
-// Every node logs who changed which setting, and why clients were refused. Refusals are
-// rate-limited here; counters and events cover every client.
+// Every node logs why clients were refused. The lines are rate-limited; counters and events cover
+// every client.
 
 const (
 	// refusalLogEvery is the minimum interval between two lines about refused clients, and
 	// refusalLogAgain that between two for the same reason.
 	refusalLogEvery = 2 * time.Second
 	refusalLogAgain = time.Minute
-
-	// maxMissedChanges limits the lines for changes made while this node was away.
-	maxMissedChanges = 5
 )
 
 // hasOwnLine lists the reasons that the data plane logs itself, rate-limited.
@@ -74,34 +69,4 @@ func logRefusal(log *slog.Logger, refused []facts.Event, logged map[refusalKind]
 	}
 	logged[refusalKind{next.Service, next.Why}] = loggedRefusal{next.Count, now}
 	log.Warn("clients are refused", "service", next.Service, "why", facts.RefusalText(next.Why), "client", next.Client, "count", next.Count-last.count)
-}
-
-// changeLogCursor marks the last change of settings that was logged.
-type changeLogCursor struct {
-	sync.Mutex // guards the rest
-	begun      bool
-	last       state.Change // the newest of them
-}
-
-// logChanges logs the changes of settings since the last call.
-func (h *Handler) logChanges(v *state.View) {
-	all := v.Changes()
-	h.changeCursor.Lock()
-	defer h.changeCursor.Unlock()
-	before := h.changeCursor.last
-	if len(all) > 0 {
-		h.changeCursor.last = all[len(all)-1]
-	}
-	if !h.changeCursor.begun {
-		h.changeCursor.begun = h.Ready() == nil
-		return
-	}
-	first := len(all) // go by position, not by time: the nodes' clocks differ
-	for first > 0 && (all[first-1].Time != before.Time || all[first-1].By != before.By) && len(all)-first < maxMissedChanges {
-		first--
-	}
-	for i := range all[first:] {
-		c := &all[first+i]
-		h.Log.Info("settings changed", "by", shortBy(c.By), "change", h.shortChange(c))
-	}
 }

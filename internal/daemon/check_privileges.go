@@ -1,13 +1,36 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 
 	"pen/internal/config"
+	"pen/internal/direct"
 	"pen/internal/privileges"
 	"pen/state"
+	"pen/vip"
 )
+
+// checkAsService is an environment variable that tells --check that it runs as the service's user,
+// so an unreadable file is an error. It is no flag because an older program would refuse that
+// during a downgrade.
+const checkAsService = "PEN_CHECK_AS_SERVICE"
+
+// privilegesAsWarnings turns missing privileges into warnings: the user who checks a file need not
+// have those of the process that will use it. The packages vip and direct test for the capabilities
+// that they need.
+func privilegesAsWarnings(all []config.Problem) []config.Problem {
+	for i := range all {
+		_, lacks := errors.AsType[*vip.CapabilityError](all[i].Err)
+		denied := errors.Is(all[i].Err, fs.ErrPermission) && os.Geteuid() != 0 && os.Getenv(checkAsService) == ""
+		if lacks || denied || errors.Is(all[i].Err, direct.ErrCapability) {
+			all[i].Warning = true
+		}
+	}
+	return all
+}
 
 // serviceUser is the user that the systemd unit runs pen as.
 const serviceUser = "pen"
