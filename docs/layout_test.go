@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// markdownFiles lists the project's documents, relative to its root.
-func markdownFiles(t *testing.T) (files []string) {
+// projectFiles lists the project's files with an extension, relative to its root.
+func projectFiles(t *testing.T, ext string) (files []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
@@ -20,20 +20,20 @@ func markdownFiles(t *testing.T) (files []string) {
 			return err
 		case d.IsDir() && name != "." && (d.Name()[0] == '.' || slices.Contains([]string{"bin", "testdata", "vendor"}, d.Name())):
 			return fs.SkipDir
-		case path.Ext(name) == ".md":
+		case path.Ext(name) == ext:
 			files = append(files, name)
 		}
 		return nil
 	})
-	if err != nil || !slices.Contains(files, "docs/install.md") {
-		t.Fatalf("got %q, %v, want all documents", files, err)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("got %q, %v, want the %s files", files, err, ext)
 	}
 	return files
 }
 
 // TestLinesAreWrapped at 100 characters, except in tables and code blocks.
 func TestLinesAreWrapped(t *testing.T) {
-	for _, file := range markdownFiles(t) {
+	for _, file := range projectFiles(t, ".md") {
 		// Operators copy indented commands, so only the listings for developers may be wider.
 		listings := path.Base(file) == "DESIGN.md" || strings.HasPrefix(file, "test/")
 		fenced := false
@@ -44,6 +44,16 @@ func TestLinesAreWrapped(t *testing.T) {
 			case fenced, strings.HasPrefix(text, "|"), listings && strings.HasPrefix(line, "    "):
 			case utf8.RuneCountInString(line) > 100:
 				t.Errorf("%s:%d: got %d characters, want 100 at most", file, i+1, utf8.RuneCountInString(line))
+			}
+		}
+	}
+}
+
+func TestManualPagesAreWrapped(t *testing.T) {
+	for _, page := range append(projectFiles(t, ".1"), projectFiles(t, ".5")...) {
+		for i, line := range strings.Split(read(t, "../"+page), "\n") {
+			if n := utf8.RuneCountInString(line); n > 100 {
+				t.Errorf("%s:%d: got %d characters, want 100 at most", page, i+1, n)
 			}
 		}
 	}

@@ -113,20 +113,37 @@ func sentence(s string, literals []string) string {
 	if first := lowerWord.FindString(s); !slices.Contains(literals, first) && !strings.ContainsAny(first, "0123456789_") {
 		s = strings.ToUpper(s[:1]) + s[1:]
 	}
-	return roff(s) + ".\n"
+	return wrapRoff(roff(s)+".", " ", "") + "\n"
+}
+
+// wrapRoff keeps the source of a page within 100 columns. It breaks a line after the last of the
+// characters in breaks that fits, and ends the part before with joint. Without a joint the line
+// break stands for the blank.
+func wrapRoff(line, breaks, joint string) string {
+	const width = 100
+	if len(line) <= width {
+		return line
+	}
+	end := strings.LastIndexAny(line[:width-len(joint)], breaks) + 1
+	if end == 0 {
+		return line
+	}
+	return strings.TrimSuffix(line[:end]+joint, " ") + "\n" + wrapRoff(asText(line[end:]), breaks, joint)
 }
 
 // roff escapes roff's special characters.
-func roff(s string) string {
-	s = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(s)
-	if strings.HasPrefix(s, ".") || strings.HasPrefix(s, "'") {
-		s = `\&` + s
+func roff(s string) string { return asText(strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(s)) }
+
+// asText keeps roff from reading a line as a request.
+func asText(line string) string {
+	if strings.HasPrefix(line, ".") || strings.HasPrefix(line, "'") {
+		return `\&` + line
 	}
-	return s
+	return line
 }
 
-// roffUsage sets the fixed words bold.
+// roffUsage sets the fixed words bold. A backslash continues it, since a tag is one input line.
 func roffUsage(usage, name string) string {
 	before, after, _ := strings.Cut(usage, name)
-	return `\fB` + roff(before+name) + `\fR` + roff(after)
+	return wrapRoff(`\fB`+roff(before+name)+`\fR`+roff(after), " |", `\`)
 }
