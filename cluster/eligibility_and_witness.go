@@ -55,7 +55,7 @@ func (s *Self) capacity(own ownStatus) (election.Capacity, string) {
 	if why := s.generation.staleReason(); why != "" {
 		return election.Capacity{}, why
 	}
-	if s.peerList.Load().self.Witness {
+	if s.peerList.Load().self.Witness { // so it is no successor; the daemon gives it no addresses
 		return election.Capacity{}, "witness"
 	}
 	return own.capacity, own.ineligibleReason

@@ -19,10 +19,10 @@ type iteratedConn interface {
 	// endByOperator closes it after flushing buffered data. A second call need not wait for the
 	// flush.
 	endByOperator()
-	// probeServer starts keepalive probes on the server side, if the server is v. endProbe stops
-	// them; if they went unanswered and v is gone, it closes the connection and returns true.
+	// probeServer starts keepalive probes on the server side, if the server is v. endProbeOrClose
+	// stops them; if they went unanswered and v is gone, it closes the connection and returns true.
 	probeServer(v *server)
-	endProbe(v *server, asked time.Duration, gone bool) bool
+	endProbeOrClose(v *server, asked time.Duration, gone bool) bool
 }
 
 // iterResult accumulates the result of one iteration.

@@ -14,7 +14,8 @@ import (
 // `on_down close`: a machine that is powered off sends no FIN or RST, so its clients would hang for
 // minutes. When consecutive connects to a server fail, its established connections are probed with
 // TCP keepalive, and those that get no answer are closed. A server that merely refuses new
-// connections, because it is shutting down or full, keeps its established ones.
+// connections, because it is shutting down or full, keeps its established ones. The engines probe
+// and close in loop_on_down_close_linux.go and net_on_down_close.go.
 
 // recordConnectResult records the result of a connect to v by a health check or the retrier.
 // Clients' connects do not count, because many of them fail at the same moment.
@@ -89,7 +90,7 @@ func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 		for _, v := range asked {
 			gone, ended := f.config.Load().isGone(v, p.opts.Clock.At(time.Now())), 0
 			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
-				if c.endProbe(v, time.Since(began), gone) {
+				if c.endProbeOrClose(v, time.Since(began), gone) {
 					r.all++
 				}
 			}) {

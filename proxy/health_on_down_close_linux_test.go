@@ -184,7 +184,7 @@ func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 		n := 0
 		s.engine.forEachConn(s.frontend(""), func(c iteratedConn, _ *iterResult) { c.probeServer(v) })
 		for _, here := range s.engine.forEachConn(s.frontend(""), func(c iteratedConn, r *iterResult) {
-			if c.endProbe(v, 2*probeTimeout, true) {
+			if c.endProbeOrClose(v, 2*probeTimeout, true) {
 				r.all++
 			}
 		}) {

@@ -29,9 +29,9 @@ func (c *loopConn) probeServer(v *server) {
 	}
 }
 
-// endProbe stops the probes on a connection to v. If they went unanswered and v is gone, it closes
-// the connection. It reports whether it did.
-func (c *loopConn) endProbe(v *server, asked time.Duration, gone bool) bool {
+// endProbeOrClose stops the probes on a connection to v. If they went unanswered and v is gone, it
+// closes the connection. It reports whether it did.
+func (c *loopConn) endProbeOrClose(v *server, asked time.Duration, gone bool) bool {
 	if c.server != v || c.phase != phaseOpen || v.path != "" ||
 		!endProbeFD(int(c.half[serverSide].fd), asked, c.frontend.settings.Load().Keepalive) || !gone {
 		return false

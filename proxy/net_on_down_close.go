@@ -23,9 +23,9 @@ func (c *netConn) probeServer(v *server) {
 	}
 }
 
-// endProbe stops the probes on a connection to v. If they went unanswered and v is gone, it closes
-// the connection. It reports whether it did.
-func (c *netConn) endProbe(v *server, asked time.Duration, gone bool) bool {
+// endProbeOrClose stops the probes on a connection to v. If they went unanswered and v is gone, it
+// closes the connection. It reports whether it did.
+func (c *netConn) endProbeOrClose(v *server, asked time.Duration, gone bool) bool {
 	conn := c.serverConn(v)
 	if conn == nil || !endProbeConn(conn, asked, c.frontend.settings.Load().Keepalive) || !gone {
 		return false

@@ -21,7 +21,7 @@ import (
 
 // client answers `client ADDRESS`: which server the client has, and which it would get now, in one
 // service or in each. It writes a line for each service, and lines for some of the client's
-// connections.
+// connections. For a terminal, replies.ClientText turns them into sentences.
 func (h *Handler) client(ctx context.Context, r request) error {
 	address, _ := config.ClientAddress(r.arg(0))
 	services := h.State.View().Services
