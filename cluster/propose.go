@@ -176,47 +176,6 @@ func (n *Node) awaitApplied(ctx context.Context, r forwardedResult) (state.Resul
 	}
 }
 
-// proposal is the state of one call of Propose across its retries.
-type proposal struct {
-	node           *Node
-	bytes          []byte
-	mayBeCommitted bool // an earlier attempt may have reached the log
-	last           error
-}
-
-// try makes one attempt on the current leader.
-func (p *proposal) try(ctx context.Context) (forwardedResult, bool) {
-	c := p.node.core.Load()
-	if c == nil {
-		p.last = errNotMember
-		return forwardedResult{}, false
-	}
-	addr, id := c.raft.LeaderWithID()
-	var r forwardedResult
-	switch {
-	case id == "":
-		p.last = ErrNoLeader
-		return r, false
-	case string(id) == c.id:
-		r = c.proposeAsLeader(ctx, p.bytes)
-	default:
-		var sent bool
-		var err error
-		try, cancel := p.node.untilLeaderChange(ctx, string(id))
-		r, sent, err = c.forward(try, string(id), addr, forwardedRequest{}, p.bytes)
-		cancel()
-		if err != nil {
-			r = forwardedResult{Maybe: sent, Err: err.Error()}
-		}
-	}
-	if r.Done {
-		return r, true
-	}
-	p.mayBeCommitted = p.mayBeCommitted || r.Maybe
-	p.last = errors.New(r.Err)
-	return r, false
-}
-
 // submit passes an entry to raft, unless proposals are blocked.
 func (c *raftCore) submit(b []byte, wait time.Duration) (raft.ApplyFuture, bool) {
 	c.proposing.RLock()

@@ -103,24 +103,7 @@ func newRaftCore(ctx context.Context, c coreConfig) (*raftCore, error) {
 	if c.health != nil {
 		e.DiskStuck = func() bool { f := c.health.Fault(time.Now()); return f != nil && f.Blocked }
 	}
-	rc := raft.DefaultConfig()
-	rc.LocalID = raft.ServerID(c.id)
-	// Raft's timers are only a backstop for our own failure detection. Raft sends heartbeats every
-	// tenth to fifth of this timeout.
-	rc.HeartbeatTimeout = c.hb * 3 / 2
-	rc.ElectionTimeout = rc.HeartbeatTimeout
-	// Longer than our lease, because raft sees only a few of the heartbeats, see heartbeatSender. A
-	// leader whose replies are briefly late stays leader, and regains its lease without an
-	// election.
-	rc.LeaderLeaseTimeout = rc.HeartbeatTimeout
-	rc.CommitTimeout = min(2*c.hb, 500*time.Millisecond) // commitNotifyLoop sends commits sooner
-	rc.BatchApplyCh = true
-	rc.ShutdownOnRemove = false
-	rc.MaxAppendEntries = 64
-	rc.TrailingLogs = trailingEntries
-	rc.SnapshotThreshold = snapshotEntries
-	rc.SnapshotInterval = snapshotInterval
-	rc.NoLegacyTelemetry = true
+	rc := raftConfig(c.id, c.hb)
 	rc.Logger = logger
 	k.trans = election.NewTransport(e, c.streams, c.self, logger)
 	k.trans.AddrOf, k.trans.RequestRestart = c.addrOf, c.requestRestart

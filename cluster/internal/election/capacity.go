@@ -35,52 +35,6 @@ func (c Capacity) Compare(o Capacity) int {
 	return cmp.Compare(max(c.Addresses, 0), max(o.Addresses, 0))
 }
 
-// Candidate is the leader's view of a node that could take the addresses.
-type Candidate struct {
-	ID       string
-	Capacity Capacity
-	Lagging  bool // it is far behind, or there is no connection to it now
-	Rank     Rank
-}
-
-// Compare orders candidates: the lesser one goes first.
-func (a Candidate) Compare(b Candidate) int {
-	return cmp.Or(-a.Capacity.Compare(b.Capacity), compareBool(a.Lagging, b.Lagging), a.Rank.Compare(b.Rank), cmp.Compare(a.ID, b.ID))
-}
-
-func compareBool(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return 1
-	}
-	return -1
-}
-
-// TransferCriteria is the leader's own situation when it considers transferring the addresses.
-type TransferCriteria struct {
-	Own Capacity
-	// MustMove means that any node with at least the same capacity should get them: the leader is
-	// drained, or its disk has failed.
-	MustMove bool
-	// InCooldown means that they recently moved to gain capacity, see CapacityMoves.
-	InCooldown bool
-}
-
-// Prefers reports whether the addresses should move to a node with capacity to. A leader that can
-// hold none ignores the cooldown. One that holds some respects it: leaving the other addresses
-// unserved for a while is better than cutting all connections again.
-func (c TransferCriteria) Prefers(to Capacity) bool {
-	switch more := to.Compare(c.Own); {
-	case to.IsZero() || more < 0:
-		return false
-	case more == 0 || c.MustMove:
-		return c.MustMove
-	}
-	return c.Own.IsZero() || !c.InCooldown
-}
-
 // A CapacityMove is a transfer of held addresses to a node that reported more capacity. Such a
 // report can be wrong, and the addresses would then bounce between nodes. So every node remembers
 // these moves, whichever leader made them, and reports them to the others.

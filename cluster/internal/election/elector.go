@@ -5,7 +5,7 @@
 // nextPollTime (when it may start an election) in leader_silence_rule.go, renewLease in
 // lease_rule.go. Elector adds the clock and the lock.
 //
-// priority.go and capacity.go say which node is preferred.
+// preference.go says which node is preferred.
 // raft_transport.go applies the rules to outgoing RPCs, raft_incoming.go to incoming ones.
 package election
 

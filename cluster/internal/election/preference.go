@@ -1,0 +1,95 @@
+package election
+
+import "cmp"
+
+// Which node should hold the addresses: the one that can hold the most of them (capacity.go), then
+// one that is caught up, then the one with the best rank. An election goes by rank alone; its
+// winner then transfers if it prefers another node.
+
+// Rank orders the nodes that could lead: the lesser one goes first. It stands for election earlier
+// (nextPollTime), and is the successor in a transfer among equally able nodes (Candidate.Compare).
+type Rank struct {
+	Witness  bool
+	Priority int
+}
+
+// Compare is negative if a goes before b.
+func (a Rank) Compare(b Rank) int {
+	return cmp.Or(compareBool(a.Witness, b.Witness), cmp.Compare(b.Priority, a.Priority))
+}
+
+// Candidate is the leader's view of a node that could take the addresses.
+type Candidate struct {
+	ID       string
+	Capacity Capacity
+	Lagging  bool // it is far behind, or there is no connection to it now
+	Rank     Rank
+}
+
+// Compare orders candidates: the lesser one goes first.
+func (a Candidate) Compare(b Candidate) int {
+	return cmp.Or(-a.Capacity.Compare(b.Capacity), compareBool(a.Lagging, b.Lagging), a.Rank.Compare(b.Rank), cmp.Compare(a.ID, b.ID))
+}
+
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// TransferCriteria is the leader's own situation when it considers transferring the addresses.
+type TransferCriteria struct {
+	Own Capacity
+	// MustMove means that any node with at least the same capacity should get them: the leader is
+	// drained, or its disk has failed.
+	MustMove bool
+	// InCooldown means that they recently moved to gain capacity, see CapacityMoves.
+	InCooldown bool
+}
+
+// Prefers reports whether the addresses should move to a node with capacity to. A leader that can
+// hold none ignores the cooldown. One that holds some respects it: leaving the other addresses
+// unserved for a while is better than cutting all connections again.
+func (c TransferCriteria) Prefers(to Capacity) bool {
+	switch more := to.Compare(c.Own); {
+	case to.IsZero() || more < 0:
+		return false
+	case more == 0 || c.MustMove:
+		return c.MustMove
+	}
+	return c.Own.IsZero() || !c.InCooldown
+}
+
+// outranksLocked is Outranks with mu held.
+func (e *Elector) outranksLocked(id string, r Rank) bool {
+	if c := r.Compare(e.rank); c != 0 {
+		return c < 0
+	}
+	return id < e.id
+}
+
+// Outranks reports whether the given node is preferred over this one. The lower id breaks ties.
+func (e *Elector) Outranks(id string, r Rank) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.outranksLocked(id, r)
+}
+
+// SetRank sets this node's rank.
+func (e *Elector) SetRank(r Rank) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.rank = r
+	e.WakeLoop()
+}
+
+// OwnRank returns this node's rank.
+func (e *Elector) OwnRank() Rank {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.rank
+}
