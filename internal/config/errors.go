@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -99,18 +98,6 @@ func (e Errors) Unwrap() []error {
 		all[i] = one
 	}
 	return all
-}
-
-// RedactFileContent removes quoted file content from err where the line resembles no statement. The file
-// may be a key, and a user who may name it may not be allowed to read it.
-func RedactFileContent(err error) error {
-	all, _ := errors.AsType[Errors](err)
-	for _, one := range all {
-		if one.foreign {
-			one.What, one.Want = "unknown word", ""
-		}
-	}
-	return err
 }
 
 // orNil avoids an error interface that holds no error.

@@ -75,24 +75,6 @@ func checkHealth(s *Statement) *Error {
 	return nil
 }
 
-// allowProgram adds a check program named by this node's file or command line to Local.Programs.
-// The replicated state is not trusted for that, since any node can change it.
-func allowProgram(s *Statement, l *Local) {
-	if s.No || len(s.Args) == 0 || s.context == InControl {
-		return
-	}
-	if c, err := health.Parse(s.texts(0)); err == nil && c.Program() != "" && !slices.Contains(l.Programs, c.Program()) {
-		l.Programs = append(l.Programs[:len(l.Programs):len(l.Programs)], c.Program())
-	}
-}
-
-// NamesProgram reports whether a statement names a program that would be run for servers.
-func (s *Statement) NamesProgram() bool {
-	var l Local
-	s.Set(&l)
-	return len(l.Programs) > 0 || l.NotifyServers != ""
-}
-
 // parseSeconds reads a number of seconds with a fraction, and gives milliseconds.
 func parseSeconds(text string) (int, bool) {
 	if strings.Trim(text, "0123456789.") != "" {

@@ -82,7 +82,7 @@ func TestOnlyThisNodesSettingsNameAProgram(t *testing.T) {
 	if _, reply := ParseControl("health exec /usr/local/bin/look"); reply == nil || !strings.Contains(reply.Text, "the control port can not name a program") {
 		t.Errorf("got %+v", reply)
 	}
-	if s, reply := ParseControl("health http /"); reply != nil || s.NamesProgram() {
+	if s, reply := ParseControl("health http /"); reply != nil || s.namesProgram() {
 		t.Errorf("got %+v", reply)
 	}
 	if _, reply := ParseControl("notify_servers /bin/tell"); reply == nil || !strings.Contains(reply.Text, "only when pen starts") {
@@ -95,11 +95,11 @@ func TestOnlyThisNodesSettingsNameAProgram(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	line, err := ParseArgs([]string{"--notify-servers", "/bin/tell", "80"})
-	if err != nil || !line.Statements[0].NamesProgram() {
+	if err != nil || !line.Statements[0].namesProgram() {
 		t.Errorf("got %+v, %v", line, err)
 	}
 	line, err = ParseArgs([]string{"--health", "exec /bin/look", "80"})
-	if err != nil || !line.Statements[0].NamesProgram() {
+	if err != nil || !line.Statements[0].namesProgram() {
 		t.Errorf("got %+v, %v", line, err)
 	}
 }

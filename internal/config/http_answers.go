@@ -1,7 +1,6 @@
 package config
 
 import (
-	"slices"
 	"strconv"
 
 	"pen/state"
@@ -32,33 +31,6 @@ var answerKeywords = []Keyword{
 	},
 	publicFileKeyword(state.OptErrorPage, "FILE", "page for clients that get no server", Arg{Name: "STATUS", Type: TypeEnum, Among: []string{"503"}}),
 	publicFileKeyword(state.OptACMEDir, "DIR", "answer challenges of ACME from DIR/.well-known/acme-challenge of any node"),
-}
-
-// publicFileKeyword builds a keyword for a file or directory that is served to clients. The control
-// port may not set it, or its users could read any file. The path is the last argument.
-func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword {
-	k := fileKeyword(o, arg, help)
-	k.Args = slices.Concat(before, k.Args)
-	k.details = append(k.details, "it counts only where this node's file or command line names it")
-	k.check = func(s *Statement) *Error {
-		if s.context == InControl && len(s.Args) > 0 {
-			return &Error{Pos: s.Pos, What: o.String() + ": the control port can not name what clients get to read", Want: "that line in the file, and a reload"}
-		}
-		return nil
-	}
-	k.set = func(s *Statement, l *Local) {
-		if len(s.Args) > 0 && !slices.Contains(l.PublicFiles, s.file()) {
-			l.PublicFiles = append(slices.Clip(l.PublicFiles), s.file())
-		}
-	}
-	return k
-}
-
-// NamesPublicFile reports whether a statement names a file or directory that clients would get to read.
-func (s *Statement) NamesPublicFile() bool {
-	var l Local
-	s.Set(&l)
-	return len(l.PublicFiles) > 0
 }
 
 func redirectText(port int) string {

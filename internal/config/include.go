@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -47,4 +48,31 @@ func canonicalPath(path string) string {
 		path = abs
 	}
 	return path
+}
+
+// ParseIncluded is ParseFile for the command `include` on the control port, whose sender is trusted
+// less than the node's own file.
+func ParseIncluded(file string) ([]Statement, error) {
+	statements, err := ParseFile(file)
+	if err != nil {
+		return nil, redactFileContent(err)
+	}
+	for i := range statements {
+		if err := statements[i].refuseOwnFileOnly(); err != nil {
+			return nil, err
+		}
+	}
+	return statements, nil
+}
+
+// redactFileContent removes quoted file content from err where the line resembles no statement. The
+// file may be a key, and a user who may name it may not be allowed to read it.
+func redactFileContent(err error) error {
+	all, _ := errors.AsType[Errors](err)
+	for _, one := range all {
+		if one.foreign {
+			one.What, one.Want = "unknown word", ""
+		}
+	}
+	return err
 }

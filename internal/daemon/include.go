@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"pen/internal/config"
@@ -10,17 +9,9 @@ import (
 
 // Include applies the statements of an additional file, all or none.
 func (d *daemon) Include(ctx context.Context, by, file string) error {
-	statements, err := config.ParseFile(file)
+	statements, err := config.ParseIncluded(file)
 	if err != nil {
-		return config.RedactFileContent(err)
-	}
-	for i := range statements {
-		if statements[i].NamesPublicFile() {
-			return fmt.Errorf("%s: %s can stand only in this node's own file, or on its command line", statements[i].Pos, statements[i].Keyword.Name)
-		}
-		if statements[i].NamesProgram() {
-			return fmt.Errorf("%s: %s can name a program only in this node's own file, or on its command line", statements[i].Pos, statements[i].Keyword.Name)
-		}
+		return err
 	}
 	plan, err := config.Planner{View: d.state.View(), Local: *d.local.Load(), Now: d.clock.At(time.Now()).Time(), Running: true}.Plan(ctx, statements)
 	if err != nil {
