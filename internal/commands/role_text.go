@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -20,32 +19,13 @@ type roleReport struct {
 // StatusLine returns the one-line status for the service manager.
 func (h *Handler) StatusLine() string { return h.kind.roleReport().statusLine }
 
-// ReadyText answers /readyz: it returns an error unless this node knows the settings and, in a
-// cluster, has a quorum or holds the addresses by fallback.
-func (h *Handler) ReadyText() (string, error) {
-	if err := cmp.Or(h.Ready(), h.kind.roleReport().noQuorum); err != nil {
-		return "", err
-	}
-	return "ready", nil
-}
-
-// HolderText answers /holder: it returns an error unless this node holds the virtual addresses. A
-// standalone node counts as holder.
-func (h *Handler) HolderText() (string, error) {
-	r := h.kind.roleReport()
-	return r.holderText, r.notHolder
-}
-
 func (m memberNode) roleReport() roleReport {
 	s, self := m.clusterStatus(), m.selfStatus()
-	r := roleReport{statusLine: s.statusLine(self), pageText: s.pageText(self)}
+	r := roleReport{statusLine: s.statusLine(self), pageText: s.pageText(self), noQuorum: s.noQuorum()}
 	if self.Status.Holding {
 		r.holderText = "this node holds the address"
 	} else {
 		r.notHolder = errors.New(s.holderName())
-	}
-	if s.NotMemberReason != "" || s.Voters == 0 || !s.Quorum && (s.Fallback == nil || !s.Fallback.Holder) {
-		r.noQuorum = errors.New(s.quorum())
 	}
 	return r
 }

@@ -63,7 +63,7 @@ type member struct {
 	roles         holder.RoleKeeper
 	roleChange    wait.Signal           // signalled when the role changes
 	eligibilityMu sync.Mutex            // held from evaluation to report, so that the newest result wins
-	listenErr     atomic.Pointer[error] // why not all listeners are open
+	configureErr  atomic.Pointer[error] // see holder.Readiness.ConfigureErr
 
 	setLocal  func(func(*config.Local))    // changes the settings of this process
 	configure func()                       // applies them to the data plane
@@ -133,7 +133,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, err error) {
 	if m.node, err = cluster.Open(c); err != nil {
 		return nil, err
 	}
-	m.listenErr.Store(&holder.ErrNotOpen)
+	m.configureErr.Store(&holder.ErrNotOpen)
 	if m.vip != nil {
 		m.openVIP(local)
 	}
@@ -294,12 +294,6 @@ func (m *member) ready() error {
 	default:
 		return errNoClusterYet
 	}
-}
-
-// configured records whether all listeners are open.
-func (m *member) configured(err error) {
-	m.listenErr.Store(&err)
-	m.reportEligibility() // or a leader that is ready would be replaced as ineligible
 }
 
 func (m *member) dropPorts(all []vip.Port) {

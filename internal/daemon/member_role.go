@@ -71,7 +71,7 @@ func (m *member) report(ctx context.Context) {
 		switch able := m.reportEligibility(); {
 		case able:
 			m.roles.Handle(holder.BecameEligible, 0)
-		case m.vip == nil || !errors.Is(*m.listenErr.Load(), holder.ErrNotOpen): // not open yet is no fault
+		case m.vip == nil || !errors.Is(*m.configureErr.Load(), holder.ErrNotOpen): // not open yet is no fault
 			m.roles.Handle(holder.BecameIneligible, 0)
 		}
 		m.node.Self.SetHolderStatus(m.holderStatus())
@@ -150,8 +150,14 @@ func (m *member) reportEligibility() bool {
 	return m.vip != nil && r.Eligible()
 }
 
+// configured records whether the data plane has taken the settings.
+func (m *member) configured(err error) {
+	m.configureErr.Store(&err)
+	m.reportEligibility() // or a leader that is ready would be replaced as ineligible
+}
+
 func (m *member) readiness() holder.Readiness {
-	r := holder.Readiness{Role: m.role(), Listeners: *m.listenErr.Load(), Behind: m.node.ApplyLag(), Disk: m.node.Self.DiskFault(), Impaired: m.node.Self.Impaired()}
+	r := holder.Readiness{Role: m.role(), ConfigureErr: *m.configureErr.Load(), Behind: m.node.ApplyLag(), Disk: m.node.Self.DiskFault(), Impaired: m.node.Self.Impaired()}
 	if m.vip != nil {
 		r.Address, r.Addresses, r.DirectErr = m.vip.State(), len(m.local.Load().VIPs), m.directErr()
 	}

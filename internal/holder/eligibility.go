@@ -12,14 +12,14 @@ import (
 
 // Readiness is the local state that determines whether this node is eligible to hold the addresses.
 type Readiness struct {
-	Role      Role
-	Behind    uint64 // commands that are committed and not applied here
-	Listeners error  // why not all listeners are open
-	DirectErr error  // why direct server return can not forward packets
-	Address   vip.State
-	Addresses int    // how many are configured
-	Disk      error  // see cluster.Self.DiskFault
-	Impaired  string // what this node does not reach, see reach.Monitor
+	Role         Role
+	Behind       uint64 // commands that are committed and not applied here
+	ConfigureErr error  // a listener is not open, or a certificate or another file can not be read
+	DirectErr    error  // why direct server return can not forward packets
+	Address      vip.State
+	Addresses    int    // how many are configured
+	Disk         error  // see cluster.Self.DiskFault
+	Impaired     string // what this node does not reach, see reach.Monitor
 }
 
 // maxApplyLag is how many commands an eligible node may be behind. It can catch up on that many in
@@ -36,8 +36,8 @@ func (r Readiness) notReadyReason() string {
 		return "ending its last term"
 	case !r.Role.KnowsSettings():
 		return "it does not know the settings yet"
-	case r.Listeners != nil:
-		return r.Listeners.Error()
+	case r.ConfigureErr != nil:
+		return r.ConfigureErr.Error()
 	case r.DirectErr != nil:
 		return r.DirectErr.Error()
 	case r.Behind > maxApplyLag:

@@ -35,7 +35,7 @@ func TestCapacity(t *testing.T) {
 		{with(func(r *Readiness) { r.Role.Stopping = true }), cluster.Capacity{}, "stopping"},
 		{with(func(r *Readiness) { r.Role.State = Leaving }), cluster.Capacity{}, "ending its last term"},
 		{with(func(r *Readiness) { r.Role.State = Joining }), cluster.Capacity{}, "it does not know the settings yet"},
-		{with(func(r *Readiness) { r.Listeners = errors.New("listen on :80: in use") }), cluster.Capacity{}, "listen on :80: in use"},
+		{with(func(r *Readiness) { r.ConfigureErr = errors.New("listen on :80: in use") }), cluster.Capacity{}, "listen on :80: in use"},
 		{with(func(r *Readiness) { r.Behind = maxApplyLag + 1 }), cluster.Capacity{}, "catching up"},
 		{with(func(r *Readiness) { r.Address = shut("no carrier", 3) }), cluster.Capacity{}, "no carrier"},
 		{with(func(r *Readiness) { r.Address = shut("no carrier on eth1", 1) }), cluster.Capacity{Addresses: 2}, "2 of 3 addresses: no carrier on eth1"},
