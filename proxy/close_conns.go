@@ -30,3 +30,21 @@ func (p *Proxy) CloseConnections(service string, match func(*ConnStats) bool) in
 	_, clients := endConns(p.engine, f, func(c *ConnStats) bool { return !c.Idler && match(c) })
 	return clients
 }
+
+// endConns ends the connections of f that match, and returns how many were ended, and how many of
+// these had a client.
+func endConns(v connIterator, f *frontend, match func(*ConnStats) bool) (all, clients int) {
+	for _, here := range v.forEachConn(f, func(c iteratedConn, r *iterResult) {
+		if st := c.stats(); match(&st) {
+			r.all++
+			if !st.Idler {
+				r.conns = append(r.conns, st)
+			}
+			c.endByOperator()
+		}
+	}) {
+		all += here.all
+		clients += len(here.conns)
+	}
+	return all, clients
+}

@@ -35,10 +35,10 @@ type silence struct {
 	lastFirstByte atomic.Int64               // state.Time of the last first byte on a connection
 	silentTriedAt atomic.Int64               // state.Time of the last trial client
 	speaksFirst   atomic.Bool                // it sends before the client does
-	firstByteTime atomic.Int64               // microseconds until its first byte, a running mean; 0: there was none
-	slowest       atomic.Int64               // the longest recent time to first byte, in nanoseconds
-	slowAt        atomic.Int64               // state.Time of the last response about that slow
-	anyWaiting    atomic.Bool                // waiting is not empty
+	firstByteTime firstByteTime
+	slowest       atomic.Int64 // the longest recent time to first byte, in nanoseconds
+	slowAt        atomic.Int64 // state.Time of the last response about that slow
+	anyWaiting    atomic.Bool  // waiting is not empty
 
 	mu      sync.Mutex   // guards the rest
 	waiting []netip.Addr // clients timed out since the last response, at most silentClients
@@ -61,18 +61,8 @@ func (s *service) recordFirstByte(v *server, waited time.Duration, spoke bool, n
 	if v.anyWaiting.Load() || v.silent.Load() != nil || waited >= s.silence/2 || v.slowestExpired(now) {
 		s.noteLateAnswer(v, waited, now)
 	} else {
-		v.averageFirstByte(waited)
+		v.firstByteTime.add(waited)
 	}
-}
-
-// averageFirstByte adds a sample to the running mean of the time to first byte.
-func (v *silence) averageFirstByte(waited time.Duration) {
-	const weight = 16
-	mean, last := v.firstByteTime.Load(), max(waited.Microseconds(), 1)
-	if mean != 0 {
-		last = max(mean+(last-mean)/weight, 1)
-	}
-	v.firstByteTime.Store(last)
 }
 
 // noteLateAnswer is recordFirstByte's slow path: the response was slow, or other clients timed out.
@@ -81,7 +71,7 @@ func (s *service) noteLateAnswer(v *server, waited time.Duration, now state.Time
 	v.waiting = v.waiting[:0]
 	v.anyWaiting.Store(false)
 	if began := now - state.Time(waited.Milliseconds()); v.silent.Load() == nil && began >= v.endedAt { // otherwise the time measures a hang
-		v.averageFirstByte(waited)
+		v.firstByteTime.add(waited)
 		v.rememberSlow(waited, now)
 	}
 	v.mu.Unlock()

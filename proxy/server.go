@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync/atomic"
-	"time"
 
 	"pen/proxy/internal/balance"
 	"pen/proxy/internal/localports"
@@ -118,7 +117,7 @@ func (v *server) stats() ServerStats {
 		Silent:   v.silentNow(),
 		Checks:   v.checks.Load(),
 	}
-	st.FirstByte = time.Duration(v.firstByteTime.Load()) * time.Microsecond
+	st.FirstByte = v.firstByteTime.mean()
 	st.CameUp, st.WentDown = v.transitionCounts()
 	if f := v.lastFailure.Load(); f != nil {
 		st.LastFailure, st.Reason = f.at, f.reason

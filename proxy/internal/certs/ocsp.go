@@ -1,12 +1,35 @@
 package certs
 
 import (
+	"bytes"
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"pen/proxy/internal/files"
 )
+
+// staple attaches the OCSP response to b's certificate. Without a usable one the certificate is
+// still served. One that is chosen by name need not have a response.
+func (src *sources) staple(b *bundle) {
+	if src.ocsp == "" {
+		return
+	}
+	response, err := readOCSP(src.ocsp)
+	if err != nil && (!src.named || !errors.Is(err, fs.ErrNotExist)) {
+		b.warnings = append(b.warnings, err)
+	}
+	b.certificate.OCSPStaple = response
+}
+
+// keepStaple gives b the response of the previous reading until there is a better one, if the
+// certificate is the same.
+func (src *sources) keepStaple(b *bundle, old *loadedCert) {
+	if b.certificate.OCSPStaple == nil && src.ocsp != "" && bytes.Equal(b.certificate.Certificate[0], old.leaf) {
+		b.certificate.OCSPStaple = old.config.Certificates[0].OCSPStaple
+	}
+}
 
 // readOCSP reads an OCSP response.
 func readOCSP(name string) ([]byte, error) {

@@ -83,9 +83,7 @@ func (w *watchedCert) reloadIfChanged(t *Store, name string) error {
 		w.badStamps = stamps
 		return err
 	}
-	if b.certificate.OCSPStaple == nil && w.sources.ocsp != "" && string(b.certificate.Certificate[0]) == string(old.leaf) {
-		b.certificate.OCSPStaple = old.config.Certificates[0].OCSPStaple // until there is a better one
-	}
+	w.sources.keepStaple(b, old)
 	t.logWarnings(b.warnings)
 	l := t.newLoadedCert(b, name)
 	l.stamps = stamps

@@ -111,13 +111,7 @@ func (src *sources) load() (*bundle, error) {
 	b.faults, b.caFaults = faults, caFaults
 	b.setClientCAs(authorities)
 	b.completeChain(authorities)
-	if src.ocsp != "" {
-		staple, err := readOCSP(src.ocsp)
-		if err != nil && (!src.named || !errors.Is(err, fs.ErrNotExist)) {
-			b.warnings = append(b.warnings, err)
-		}
-		b.certificate.OCSPStaple = staple
-	}
+	src.staple(b)
 	return b, nil
 }
 
