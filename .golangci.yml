@@ -56,7 +56,10 @@ linters:
           deny: [{pkg: github.com/hashicorp, desc: raft and gossip live in cluster only}]
         kernel:
           files: ["!**/vip/*.go"]
-          deny: [{pkg: github.com/vishvananda/netlink, desc: netlink lives in vip only}, {pkg: github.com/google/nftables, desc: netlink lives in vip only}, {pkg: github.com/mdlayher/packet, desc: raw sockets live in vip only}]
+          deny: [{pkg: github.com/vishvananda/netlink, desc: netlink lives in vip only}, {pkg: github.com/mdlayher/packet, desc: raw sockets live in vip only}]
+        firewall:
+          files: ["!**/vip/*.go", "!**/internal/doctor/firewall_rules_linux.go"]
+          deny: [{pkg: github.com/google/nftables, desc: vip writes rules and doctor reads them}]
 formatters:
   enable: [gofumpt]
   settings:

@@ -15,6 +15,15 @@ import (
 // addresses are read and written by messages of our own.
 const ifaProto = 11
 
+func readKernel() ([]link, []kernelAddr, error) {
+	links, err := readLinks()
+	if err != nil {
+		return nil, nil, err
+	}
+	have, _, err := readAddresses()
+	return links, have, err
+}
+
 // readLinks lists the interfaces.
 func readLinks() ([]link, error) {
 	messages, _, err := dump(func() *nl.NetlinkRequest {

@@ -6,11 +6,14 @@ import (
 	"time"
 )
 
+// TablePrefix begins the name of each of our nftables tables.
+const TablePrefix = "pen"
+
 // tableName returns the name of our nftables tables. Characters that nft's syntax does not allow
 // are replaced, and a hash is then appended to keep different cluster names apart.
 func tableName(cluster string) string {
 	if cluster == "" {
-		return "pen"
+		return TablePrefix
 	}
 	const longest = 32
 	plain := strings.Map(func(r rune) rune {
@@ -20,13 +23,13 @@ func tableName(cluster string) string {
 		return '_'
 	}, cluster)
 	if plain == cluster && len(plain) <= longest {
-		return "pen_" + plain
+		return TablePrefix + "_" + plain
 	}
 	var sum uint32 = 2166136261 // FNV-1a
 	for _, b := range []byte(cluster) {
 		sum = (sum ^ uint32(b)) * 16777619
 	}
-	return fmt.Sprintf("pen_%s_%08x", plain[:min(len(plain), longest)], sum)
+	return fmt.Sprintf("%s_%s_%08x", TablePrefix, plain[:min(len(plain), longest)], sum)
 }
 
 // elementTimeout returns the timeout for a fence set element. It subtracts a tick, because the

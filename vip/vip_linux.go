@@ -18,48 +18,6 @@ import (
 	"pen/internal/wait"
 )
 
-// Check returns why the addresses cannot be held on this machine: a missing interface, an address
-// that the machine's own configuration holds, or a missing capability and what it is needed for.
-// Anything that only makes holding them less safe is logged as a warning. Check changes nothing in
-// the kernel.
-//
-// An AddressError does not make New fail.
-func Check(cfg Config) error {
-	_, obstacles, err := check(cfg)
-	return errors.Join(err, obstacles)
-}
-
-func check(cfg Config) (targets []target, obstacles, err error) {
-	if err := cfg.validate(); err != nil {
-		return nil, nil, err
-	}
-	links, have, err := readKernel()
-	if err != nil {
-		return nil, nil, err
-	}
-	targets, err = resolve(cfg.Addresses, links, have)
-	obstacles = checkSupported(targets, links)
-	err = errors.Join(err, checkForeign(targets, links, have), checkCapabilities(cfg.Addresses))
-	if err != nil {
-		return nil, obstacles, err
-	}
-	if !cfg.fenceless {
-		if err := newFence(tableName(cfg.Name)+"_check", addressesOf(targets), cfg.FenceTimeout).checkSupport(); err != nil {
-			cfg.logger().Warn("no nf_tables: a frozen node is silenced later, by its guard", "err", err)
-		}
-	}
-	return targets, obstacles, nil
-}
-
-func readKernel() ([]link, []kernelAddr, error) {
-	links, err := readLinks()
-	if err != nil {
-		return nil, nil, err
-	}
-	have, _, err := readAddresses()
-	return links, have, err
-}
-
 func addressesOf(targets []target) []netip.Addr {
 	addrs := make([]netip.Addr, len(targets))
 	for i, t := range targets {

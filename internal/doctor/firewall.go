@@ -12,6 +12,12 @@ import (
 	"pen/vip"
 )
 
+// A droppedPort is a port on which this machine's firewall drops new connections.
+type droppedPort struct {
+	vip.Port
+	Chain string // with its table, as nft writes it
+}
+
 // firewallDrops finds local firewall rules that block a service or the cluster port.
 func firewallDrops(m *machine) (all []Finding, err error) {
 	ports, err := m.ports()
@@ -19,7 +25,7 @@ func firewallDrops(m *machine) (all []Finding, err error) {
 		return nil, err
 	}
 	for link, list := range ports {
-		dropped, err := vip.DroppedPorts(link, list)
+		dropped, err := droppedPorts(link, list)
 		if err != nil {
 			return all, err
 		}

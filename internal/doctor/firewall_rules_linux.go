@@ -1,4 +1,4 @@
-package vip
+package doctor
 
 import (
 	"bytes"
@@ -13,19 +13,15 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
+
+	"pen/vip"
 )
 
-// A DroppedPort is a port on which this machine's firewall drops new connections.
-type DroppedPort struct {
-	Port
-	Chain string // with its table, as nft writes it
-}
-
-// DroppedPorts returns the ports on which this machine's firewall drops all new connections that
+// droppedPorts returns the ports on which this machine's firewall drops all new connections that
 // arrive on link. It evaluates the nftables rules for a client's first packet. If the verdict
 // depends on something unknown, such as the source address, the port counts as open. Rules of
 // iptables-legacy are not seen.
-func DroppedPorts(link string, ports []Port) (all []DroppedPort, err error) {
+func droppedPorts(link string, ports []vip.Port) (all []droppedPort, err error) {
 	c, err := nftables.New()
 	if err != nil {
 		return nil, fmt.Errorf("read the packet filter: %w", err)
@@ -41,7 +37,7 @@ func DroppedPorts(link string, ports []Port) (all []DroppedPort, err error) {
 	w := ruleWalk{conn: c, chains: chains, rules: map[*nftables.Chain][]*nftables.Rule{}}
 	for _, chain := range chains {
 		input := chain.Hooknum != nil && *chain.Hooknum == *nftables.ChainHookInput && chain.Type == nftables.ChainTypeFilter
-		if !input || strings.HasPrefix(chain.Table.Name, tableName("")) {
+		if !input || strings.HasPrefix(chain.Table.Name, vip.TablePrefix) {
 			continue // our own fence, among others
 		}
 		for _, p := range ports {
@@ -56,7 +52,7 @@ func DroppedPorts(link string, ports []Port) (all []DroppedPort, err error) {
 				verdict = dropped
 			}
 			if verdict == dropped {
-				all = append(all, DroppedPort{Port: p, Chain: fmt.Sprintf("%s %s %s", familyNames[chain.Table.Family], chain.Table.Name, chain.Name)})
+				all = append(all, droppedPort{Port: p, Chain: fmt.Sprintf("%s %s %s", familyNames[chain.Table.Family], chain.Table.Name, chain.Name)})
 			}
 		}
 	}
@@ -73,7 +69,7 @@ func filters(f nftables.TableFamily, a netip.Addr) bool {
 // packetFacts is what is known about a client's first packet.
 type packetFacts struct {
 	link *net.Interface
-	Port
+	vip.Port
 }
 
 func (p packetFacts) protocol() byte {

@@ -21,12 +21,3 @@ func (*AnnouncementCounter) Heard() map[netip.Addr]int { return nil }
 
 // Close does nothing.
 func (*AnnouncementCounter) Close() {}
-
-// A DroppedPort is a port on which this machine's firewall drops new connections.
-type DroppedPort struct {
-	Port
-	Chain string
-}
-
-// DroppedPorts returns errors.ErrUnsupported.
-func DroppedPorts(string, []Port) ([]DroppedPort, error) { return nil, errors.ErrUnsupported }
