@@ -72,7 +72,7 @@ func (s *service) updateAllDownPolicy() {
 	s.refusing.Store(none && cfg.whenAllDown(now) == clientsRefuse)
 }
 
-// isForbidden reports whether v is down and must get no clients, even as a last resort.
+// isForbidden reports whether v is down and must get no clients, even when all have failed.
 func (cfg *serviceConfig) isForbidden(v *server) bool {
 	return cfg.refusesWhenDown() && v.down.Load() != nil
 }

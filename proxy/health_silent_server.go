@@ -19,7 +19,7 @@ import (
 // successful connect does not.
 //
 // If the protocol has no responses, no server becomes silent. A server with slow responses gets a
-// longer timeout. selection_hang_filter.go has a second way to detect a silent server.
+// longer timeout. findHanging is a second way to detect a silent server.
 
 const (
 	silentClients       = 3                   // distinct clients that must time out
@@ -229,3 +229,31 @@ func (v *server) updateSilence(d state.Down) (outdated bool) {
 	}
 	return n.stateHasHealth && v.silentNow().Since != n.stateSilent
 }
+
+// A server is hanging if minHangingConns connections wait for its first byte and it has sent no
+// first byte for hangingAfter. Unlike recordResponseTimeout, this needs neither distinct clients nor an earlier
+// response. It therefore detects a server that has hung ever since this node began serving, or
+// whose clients share one address. The server is marked silent if mayMarkSilent allows, and
+// otherwise just skipped.
+const (
+	minHangingConns = 50
+	hangingAfter    = state.Time(10_000)
+)
+
+// findHanging notes which servers hang, and reports whether any does.
+func (s *service) findHanging(cfg *serviceConfig, now state.Time) (any bool) {
+	for i := range cfg.slots {
+		v := cfg.slots[i].server
+		if v.unanswered.Load() >= minHangingConns && now-state.Time(v.lastFirstByte.Load()) >= hangingAfter {
+			if !v.isHanging() {
+				s.markSilent(v, fmt.Sprintf("accepted, no answer on %d connections", v.unanswered.Load()), now)
+			}
+			v.hangingSeenAt.Store(int64(now))
+		}
+		any = any || v.isHanging()
+	}
+	return any
+}
+
+// isHanging reports whether v was found to hang and has not answered since.
+func (v *server) isHanging() bool { return v.hangingSeenAt.Load() > v.lastFirstByte.Load() }

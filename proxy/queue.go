@@ -86,7 +86,7 @@ func (s *service) nextServerOrWait(sel *selection, client netip.Addr, now state.
 	return tg, found, false
 }
 
-// nextRegularServer is nextServer without the emergency server and without lastResort.
+// nextRegularServer is nextServer without the emergency server and without pickAmongFailed.
 func (s *service) nextRegularServer(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) (target, bool) {
 	hangFilter := s.hangFilterAt(cfg, sel, client, now)
 	for sel.advance(cfg) && sel.index >= 0 {

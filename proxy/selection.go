@@ -133,7 +133,7 @@ func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) 
 			return s.attempt(cfg, sel, slot.server, now), true
 		}
 	}
-	if slot := s.lastResort(cfg, sel, client, now); slot != nil {
+	if slot := s.pickAmongFailed(cfg, sel, client, now); slot != nil {
 		return s.countAttempt(sel, cfg.Source, slot.server, now), true
 	}
 	if !sel.idler {

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"fmt"
 	"math"
 	"net/netip"
 	"time"
@@ -27,16 +26,6 @@ func (s *service) addUnanswered(v *server, n int64) {
 	s.unanswered.Add(n)
 	v.unanswered.Add(n)
 }
-
-// A server is hanging if minHangingConns connections wait for its first byte and it has sent no
-// first byte for hangingAfter. Unlike recordResponseTimeout, this needs neither distinct clients nor an earlier
-// response. It therefore detects a server that has hung ever since this node began serving, or
-// whose clients share one address. The server is marked silent if mayMarkSilent allows, and
-// otherwise just skipped.
-const (
-	minHangingConns = 50
-	hangingAfter    = state.Time(10_000)
-)
 
 // notAcceptingAfter is how long a server may complete no connect, with connects pending, before it
 // counts as not accepting (machine off, or backlog full). A nearby server never takes that long,
@@ -105,24 +94,6 @@ func (s *service) meanConnects(cfg *serviceConfig, client netip.Addr, now state.
 	}
 	return sum / max(servers, 1)
 }
-
-// findHanging notes which servers hang, and reports whether any does.
-func (s *service) findHanging(cfg *serviceConfig, now state.Time) (any bool) {
-	for i := range cfg.slots {
-		v := cfg.slots[i].server
-		if v.unanswered.Load() >= minHangingConns && now-state.Time(v.lastFirstByte.Load()) >= hangingAfter {
-			if !v.isHanging() {
-				s.markSilent(v, fmt.Sprintf("accepted, no answer on %d connections", v.unanswered.Load()), now)
-			}
-			v.hangingSeenAt.Store(int64(now))
-		}
-		any = any || v.isHanging()
-	}
-	return any
-}
-
-// isHanging reports whether v was found to hang and has not answered since.
-func (v *server) isHanging() bool { return v.hangingSeenAt.Load() > v.lastFirstByte.Load() }
 
 // accepts reports whether v passes the filter.
 func (h hangFilter) accepts(v *server) bool {

@@ -16,7 +16,7 @@ import (
 //
 //	                                                  drain  leave  maint  disable  mark  silent  check failed
 //	isTakenOut     retrier, all-down policy           yes    yes    yes    yes      -     -       -
-//	mayBeTakenOut  last resort when all have failed   yes    yes    yes    yes      (1)   -       -
+//	mayBeTakenOut  when all have failed               yes    yes    yes    yes      (1)   -       -
 //	isSkipped      a new client                       yes    yes    yes    yes      yes   (4)     yes
 //	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (4)     yes
 //	!mayStay       a flow that is at the server       -      -      -      yes      (3)   (3)     (3)

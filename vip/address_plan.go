@@ -95,6 +95,13 @@ func makePlan(targets []target, links []link, have []kernelAddr, hold bool) plan
 	return p
 }
 
+const (
+	// lifetime is how long the kernel keeps an address that is not renewed.
+	lifetime = 10 * time.Second
+	// renewal is how old an address gets before it is renewed.
+	renewal = 2 * time.Second
+)
+
 // needsRenewal reports whether the address's lifetime must be renewed. It uses the remaining
 // lifetime that the kernel reports, so it needs no clock. An address that was made permanent needs
 // renewal too.

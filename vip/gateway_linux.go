@@ -28,7 +28,7 @@ func CheckGateway(cfg Config, g Gateway) error {
 	if err != nil {
 		return fmt.Errorf("gateway auto: %w", err)
 	}
-	_, _, err = gatewayOf(g, targets, links, routes)
+	_, _, err = selectGateway(g, targets, links, routes)
 	return err
 }
 

@@ -149,7 +149,7 @@ func (n *NetworkWatch) refresh(now time.Time) {
 			return
 		}
 	}
-	on, ask, err := gatewayOf(n.gateway, n.set.Load().targets, links, routes)
+	on, ask, err := selectGateway(n.gateway, n.set.Load().targets, links, routes)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.gatewayLink, n.ownLinks = on, links

@@ -157,7 +157,7 @@ func TestWhichGateway(t *testing.T) {
 		{"none there", Gateway{}, routes[:1], "", "gateway auto: no default route on the interface of the address: name a router with the word gateway"},
 		{"named", Gateway{Addr: netip.MustParseAddr("10.0.0.99")}, nil, "10.0.0.99", ""},
 	} {
-		on, addr, err := gatewayOf(c.g, targets, links, c.routes)
+		on, addr, err := selectGateway(c.g, targets, links, c.routes)
 		if errorText(err) != c.err || c.err == "" && (addr.String() != c.want || on.Name != "eth0") {
 			t.Errorf("%s: got %v on %s, %v; want %s, %q", c.name, addr, on.Name, err, c.want, c.err)
 		}

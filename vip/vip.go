@@ -140,10 +140,6 @@ type Conflict struct {
 }
 
 const (
-	// lifetime is how long the kernel keeps an address that is not renewed.
-	lifetime = 10 * time.Second
-	// renewal is how old an address gets before it is renewed.
-	renewal = 2 * time.Second
 	// period is the longest time between two checks of the kernel's state.
 	period = 250 * time.Millisecond
 	// idleInterval replaces period while nothing is held; netlink events report most changes.

@@ -6,17 +6,17 @@ import (
 	"pen/state"
 )
 
-// maxLastResort is how many servers a client may try when all have failed.
-const maxLastResort = 2
+// maxTriesAmongFailed is how many servers a client may try when all have failed.
+const maxTriesAmongFailed = 2
 
-// lastResort picks a server for a client that has skipped all servers because they have failed:
+// pickAmongFailed picks a server for a client that has skipped all servers because they have failed:
 // trying costs nothing, and one may be back. It picks the client's affinity server, or else the one
 // whose failure is oldest, and reserves a connection on it. Such attempts may use only half of
 // pending_max, so that dead servers do not keep clients waiting once another one is back.
 // If a server is not skipped now, reserveRecovered decides instead.
-func (s *service) lastResort(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) *serverSlot {
+func (s *service) pickAmongFailed(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) *serverSlot {
 	switch {
-	case sel.idler, sel.refusal == refusedACL, sel.refusal == refusedAllDown, cfg.Blacklist <= 0, sel.tries >= maxLastResort, cfg.Stubborn && sel.tries > 0, cfg.noneWeighted(),
+	case sel.idler, sel.refusal == refusedACL, sel.refusal == refusedAllDown, cfg.Blacklist <= 0, sel.tries >= maxTriesAmongFailed, cfg.Stubborn && sel.tries > 0, cfg.noneWeighted(),
 		s.pending.Load() >= int64(max(1, cfg.PendingMax/2)):
 		return nil
 	case sel.index == state.Abuse:
