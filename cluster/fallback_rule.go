@@ -25,6 +25,7 @@ const (
 // Evidence is what a node knows when it decides without a quorum.
 type Evidence struct {
 	Holds    HoldBasis
+	Disabled bool // by `quorum_loss hold`, or because the file does not list two peers
 	Eligible bool
 	Carrier  bool // the address's interfaces have a carrier
 	Gateway
@@ -154,8 +155,10 @@ type Decision struct {
 
 func waitDecision(why string) Decision { return Decision{Act: ActWait, Why: why} }
 
-// DecideFallback returns what a node with fallback enabled should do with the address. hb is the heartbeat
-// timeout, see Fallback.Timeout.
+const whyDisabled = "the file has `quorum_loss hold`, or does not list two peers"
+
+// DecideFallback returns what a node without a quorum should do with the address. hb is the
+// heartbeat timeout, see Fallback.Timeout.
 func DecideFallback(e Evidence, hb time.Duration) Decision {
 	if e.Holds == HoldsNothing {
 		return e.decideTakeover(hb)
@@ -166,6 +169,8 @@ func DecideFallback(e Evidence, hb time.Duration) Decision {
 	switch {
 	case !e.Pair:
 		return no("these are not two voters")
+	case e.Disabled:
+		return no(whyDisabled)
 	case e.Leader:
 		return no("another node leads")
 	case !e.Eligible:
@@ -236,6 +241,8 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 	switch {
 	case !e.Pair:
 		return waitDecision("these are not two voters")
+	case e.Disabled:
+		return waitDecision(whyDisabled)
 	case e.ProcessEnded && e.holdTime(hb) > 0:
 		return e.decideAfterExit(hb)
 	case e.Silence < begin && e.Leader:

@@ -48,6 +48,7 @@ func TestFallback(t *testing.T) {
 		{"challenger: not eligible", free, func(e *Evidence) { e.Eligible = false }, ActWait, "eligible"},
 		{"challenger: claimed", free, func(e *Evidence) { e.Claimed = true }, ActWait, "claims"},
 		{"challenger: frozen a moment ago", free, func(e *Evidence) { e.RunningFor = 199 * ms }, ActWait, "did not run"},
+		{"challenger: quorum_loss hold", free, func(e *Evidence) { e.Disabled = true }, ActWait, "quorum_loss hold"},
 		{"challenger: three voters", free, func(e *Evidence) { e.Pair = false }, ActWait, "two voters"},
 
 		{"no evidence: the other is of an earlier version", free, func(e *Evidence) { old(e); e.Silence-- }, ActWait, "not been silent for 3s"},
@@ -71,6 +72,7 @@ func TestFallback(t *testing.T) {
 		{"lease: it would, while the other hears it", kept, func(e *Evidence) { e.Holds, e.Answers, e.HearsUs, e.HearsUsAge = HoldsQuorum, false, true, 499*ms }, ActKeep, "lease"},
 		{"lease: it would, when the other has ended", kept, func(e *Evidence) { e.Holds, e.Answers, e.ProcessEnded = HoldsQuorum, false, true }, ActKeep, "lease"},
 		{"lease: nor when another claims", kept, func(e *Evidence) { e.Holds, e.Claimed = HoldsQuorum, true }, ActRelease, "claims"},
+		{"lease: not with quorum_loss hold", kept, func(e *Evidence) { e.Holds, e.Disabled = HoldsQuorum, true }, ActRelease, "quorum_loss hold"},
 		{"lease: nor of three", kept, func(e *Evidence) { e.Holds, e.Pair = HoldsQuorum, false }, ActRelease, "two voters"},
 
 		{"incumbent: the other is silent", kept, func(*Evidence) {}, ActKeep, "silent"},

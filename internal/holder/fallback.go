@@ -251,7 +251,6 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	eligible, state, net := f.Eligible(), f.State(), f.probe.Result()
 	l, seen := f.termLeases.Lease(), f.pair.PeerEvidence()
 	_, newest := f.termLeases.Leader()
-	seen.Pair = seen.Pair && enabled
 	f.pair.SetEnabled(enabled)
 
 	f.mu.Lock()
@@ -266,7 +265,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	f.endGrantIfLeased(now, l)
 	e := cluster.Evidence{
-		Holds: f.holding, Eligible: eligible, Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
+		Holds: f.holding, Disabled: !enabled, Eligible: eligible, Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
 		Free: net.Free, RunningFor: now.Sub(f.runningSince), PeerEvidence: seen,
 		RepliesUnheard: seen.MissesReplies(now.Sub(net.RepeatedProbes.First), now.Sub(net.RepeatedProbes.Last), f.heartbeat),
 	}
@@ -286,7 +285,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	decisionChanged := d.Act != f.decision.Act || d.Why != f.decision.Why
 	f.decision = d
 	f.report(now, d, was, decisionChanged, e)
-	sendAlive := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && now.Sub(f.aliveSentAt) >= f.heartbeat/2
+	sendAlive := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && enabled && now.Sub(f.aliveSentAt) >= f.heartbeat/2
 	if sendAlive {
 		f.aliveSentAt = now
 	}
@@ -401,7 +400,7 @@ func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.HoldBas
 		f.log.Warn("HOLDER(fallback) ends", "why", d.Why, "alone", now.Sub(f.since).Round(time.Millisecond))
 	case withoutQuorum(was) && d.Act == cluster.ActRelease: // so soon that its beginning was not logged
 		f.log.Info("the address is not kept without a quorum", "why", d.Why)
-	case decisionChanged && f.holding == cluster.HoldsNothing && e.Holds == cluster.HoldsNothing && e.Pair && !e.Leader && (e.ProcessEnded || e.Path == "" || e.Silence > 2*f.heartbeat):
+	case decisionChanged && f.holding == cluster.HoldsNothing && e.Holds == cluster.HoldsNothing && e.Pair && !e.Disabled && !e.Leader && (e.ProcessEnded || e.Path == "" || e.Silence > 2*f.heartbeat):
 		f.log.Info("no quorum", "fallback", d.Act, "why", d.Why)
 	}
 }
