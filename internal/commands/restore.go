@@ -12,6 +12,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/config"
+	"pen/internal/textfmt"
 	"pen/internal/wait"
 	"pen/state"
 )
@@ -68,7 +69,7 @@ func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) 
 		what += fmt.Sprintf(": %d clients", clients)
 	}
 	by = what + ", " + by
-	by = by[:min(len(by), state.MaxText/2)]
+	by = textfmt.Truncate(by, state.MaxText/2)
 	if err := h.Change(ctx, by, ops, func(*config.Local) {}, false); err != nil && !awaitChange(ctx, h.State, h.Author(by), err) {
 		return "", err
 	}

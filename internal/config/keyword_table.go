@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"pen/internal/textfmt"
-
 	"pen/state"
 )
 

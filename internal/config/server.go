@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"pen/internal/textfmt"
-
 	"pen/state"
 )
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/internal/privileges"
+	"pen/internal/textfmt"
 )
 
 // checkTimeout is how long the new program's --check may take.
@@ -54,7 +55,7 @@ func (d *daemon) checkProgram(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s --check did not end within %v", d.program, checkTimeout)
 	case err != nil:
-		return fmt.Errorf("%s --check: %w: %s", d.program, err, strings.TrimSpace(string(out[:min(len(out), 2000)])))
+		return fmt.Errorf("%s --check: %w: %s", d.program, err, strings.TrimSpace(textfmt.Truncate(string(out), 2000)))
 	}
 	return nil
 }
