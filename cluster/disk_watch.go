@@ -23,8 +23,8 @@ import (
 const diskProbeIdle = 2 * time.Second
 
 // DiskFault returns why the disk keeps this node from holding the address: a write has failed or
-// hung for two seconds, or space has run out. It returns nil if the disk is healthy. The fault
-// clears by itself.
+// hung for storage.FaultAfter, or space has run out. It returns nil if the disk is healthy. The
+// fault clears by itself.
 func (s *Self) DiskFault() error {
 	if f := s.store.Health.Fault(time.Now()); f != nil {
 		return f

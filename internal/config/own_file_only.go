@@ -11,6 +11,7 @@ import (
 // Access to the control port must not allow running a program or reading a file. So only the node's
 // own file and its command line can name a program, or what clients get to read. The control port
 // refuses such a line (checkHealth, publicFileKeyword), and so does a file included through it.
+// It can not set `notify` or `notify_servers` either, since they are StartOnly.
 
 // allowProgram adds a check program named by this node's file or command line to Local.Programs.
 // The replicated state is not trusted for that, since any node can change it.

@@ -20,7 +20,7 @@ import (
 	"pen/state"
 )
 
-// predecessor is the old process, which this one replaces. The protocol is in package takeover; the
+// predecessor is the old process, which this one replaces. The protocol is in package hotupgrade; the
 // old process's side is in upgrade_old_process_linux.go.
 type predecessor struct {
 	conn     *hotupgrade.Conn

@@ -30,7 +30,7 @@ const (
 	socketsAtOnce = 200
 )
 
-// successor is the new process, which replaces this one. The protocol is in package takeover; the
+// successor is the new process, which replaces this one. The protocol is in package hotupgrade; the
 // new process's side is in upgrade_new_process_linux.go.
 type successor struct {
 	conn    *hotupgrade.Conn
