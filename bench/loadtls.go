@@ -100,7 +100,8 @@ func (l *secureLoad) run(ctx context.Context) (outcome, error) {
 	return done, nil
 }
 
-// awaitAll waits until all clients that stay are connected: their handshakes are not the cost of a request.
+// awaitAll waits until all clients that stay are connected: their handshakes are not the cost of a
+// request.
 func (l *secureLoad) awaitAll(ctx context.Context) error {
 	if l.job.Mode != requestsTLS {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probe makes one connection, or flow of datagrams, and waits until something has come through it: a
-// listener alone may have nobody behind it yet.
+// probe makes one connection, or flow of datagrams, and waits until something has come through it:
+// a listener alone may have nobody behind it yet.
 func probe(target netip.AddrPort, mode backendMode, secure bool) error {
 	if secure {
 		return probeTLS(target)

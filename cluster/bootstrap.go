@@ -21,11 +21,11 @@ import (
 )
 
 // The nodes bootstrap a cluster without an operator. A listed node that belongs to no cluster yet
-// queries the others. If one of them belongs to a cluster, the node joins it, see bootstrap_join.go.
-// Otherwise, once a majority of the list answers, the first of them in list order becomes the
-// proposer and collects promises. A node gives one promise at a time, persists it first, and
-// withdraws it only when the proposer aborts or no longer holds the promise itself. With the
-// promises of a majority the proposer bootstraps the cluster. Any two majorities of one list
+// queries the others. If one of them belongs to a cluster, the node joins it, see
+// bootstrap_join.go. Otherwise, once a majority of the list answers, the first of them in list
+// order becomes the proposer and collects promises. A node gives one promise at a time, persists it
+// first, and withdraws it only when the proposer aborts or no longer holds the promise itself. With
+// the promises of a majority the proposer bootstraps the cluster. Any two majorities of one list
 // overlap, so there are never two clusters.
 //
 // A proposer that has a majority first waits briefly for the remaining nodes: one of them may have
@@ -347,8 +347,8 @@ func (f *bootstrap) propose(ctx context.Context, others []bootstrapPeer) error {
 // BootstrapPending stays set in the metadata until all are written, and after a restart the
 // contents of the disk determine what is left to do.
 
-// writeInitialState writes the initial state if this node is the one to bootstrap. It is called before
-// raft starts.
+// writeInitialState writes the initial state if this node is the one to bootstrap. It is called
+// before raft starts.
 func (f *bootstrap) writeInitialState(store *storage.Store) error {
 	p := f.meta.Load()
 	bootstraps := p.BootstrapPending

@@ -30,8 +30,8 @@ type Evidence struct {
 	Carrier  bool // the address's interfaces have a carrier
 	Gateway
 	Claimed bool // another machine has claimed the address on its segment since the peer fell silent
-	// Free is set when repeated probes for the address, sent for as long as DecideFallback asked for them,
-	// got no answer.
+	// Free is set when repeated probes for the address, sent for as long as DecideFallback asked
+	// for them, got no answer.
 	Free bool
 	// RepliesUnheard is set when another machine keeps probing for the address: it does not receive
 	// this node's replies, and will take the address.

@@ -81,8 +81,8 @@ func (n *Node) onTimeoutChange(hb time.Duration) {
 	n.core.announce()
 }
 
-// AwaitHeartbeatTimeout waits until the leader has confirmed the timeout from SetHeartbeatTimeout, and returns
-// "". If ctx ends first it returns the leader's name; an older version never confirms.
+// AwaitHeartbeatTimeout waits until the leader has confirmed the timeout from SetHeartbeatTimeout,
+// and returns "". If ctx ends first it returns the leader's name; an older version never confirms.
 func (n *Node) AwaitHeartbeatTimeout(ctx context.Context) string {
 	for {
 		leader, _ := n.Leader()

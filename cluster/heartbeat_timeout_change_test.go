@@ -22,8 +22,8 @@ func (c *testCluster) setHeartbeat(i int, hb time.Duration) {
 	}
 }
 
-// TestTimeoutChangesWhileNodesRun: in whatever order the nodes are reloaded, the holder keeps its lease, and the
-// lease is as long as the new timeout says when all have it.
+// TestTimeoutChangesWhileNodesRun: in whatever order the nodes are reloaded, the holder keeps its
+// lease, and the lease is as long as the new timeout says when all have it.
 func TestTimeoutChangesWhileNodesRun(t *testing.T) {
 	for _, to := range []time.Duration{100 * ms, time.Second} {
 		for _, order := range [][]int{{0, 1, 2}, {1, 0, 2}, {2, 1, 0}} { // counted from the holder on

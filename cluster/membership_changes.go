@@ -235,8 +235,8 @@ func (p peer) isRemoved() bool {
 }
 
 // thirdVoterBlocked reports whether a promotion must wait because one of two voters has fallback
-// enabled, and names that one. With a third voter, the other two could form a quorum while that node
-// holds the address without one.
+// enabled, and names that one. With a third voter, the other two could form a quorum while that
+// node holds the address without one.
 func (m membership) thirdVoterBlocked(third raft.ServerID) (who string, blocked bool) {
 	voters, who, enabled := 0, m.name, m.fallbackEnabled
 	for _, s := range m.servers {

@@ -52,8 +52,9 @@ type Config struct {
 	// BeforeTransfer is called before this node transfers the leadership; the successor will have
 	// whatever it proposes. It must return quickly, and may be nil.
 	BeforeTransfer func(context.Context)
-	// Unreplicated returns the client visits that this node has not proposed yet, or does not know to be
-	// committed. They are sent with the release message, see ConsumeUnreplicated. It may be nil.
+	// Unreplicated returns the client visits that this node has not proposed yet, or does not know
+	// to be committed. They are sent with the release message, see ConsumeUnreplicated. It may be
+	// nil.
 	Unreplicated func() state.Command
 	Log          *slog.Logger
 

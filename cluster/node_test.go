@@ -54,7 +54,8 @@ type testNode struct {
 // foundedEmpty reports whether this process has bootstrapped the cluster without standalone state.
 func (n *testNode) foundedEmpty() bool { return n.bootstrap.founded.Load() && !n.ImportedStandalone() }
 
-// givenPorts are those that twinPort has chosen. One whose node is down looks free to a parallel test.
+// givenPorts are those that twinPort has chosen. One whose node is down looks free to a parallel
+// test.
 var givenPorts sync.Map
 
 // twinPort is free for TCP and UDP, and below those that the kernel gives to connections:

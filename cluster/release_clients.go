@@ -84,6 +84,6 @@ func (u *unreplicatedClients) consume() state.Command {
 	return c
 }
 
-// ConsumeUnreplicated returns the result of Config.Unreplicated on the previous holder, if that node could
-// still send it. The command is empty if there is none, or if it was already consumed.
+// ConsumeUnreplicated returns the result of Config.Unreplicated on the previous holder, if that
+// node could still send it. The command is empty if there is none, or if it was already consumed.
 func (n *Node) ConsumeUnreplicated() state.Command { return n.unreplicated.consume() }

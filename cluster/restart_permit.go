@@ -32,7 +32,8 @@ type restartPermit struct {
 	given time.Time
 }
 
-// RequestRestartPermit asks whether this node may restart now. The error tells what it has to wait for.
+// RequestRestartPermit asks whether this node may restart now. The error tells what it has to wait
+// for.
 func (n *Node) RequestRestartPermit(ctx context.Context) error {
 	return n.runOnLeader(ctx, forwardedRequest{Restart: true, To: n.ID()})
 }

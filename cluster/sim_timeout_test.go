@@ -9,7 +9,8 @@ import (
 	"pen/cluster/internal/election"
 )
 
-// simTimeout is the heartbeat timeout of a node: now, the longest of its process, and what its disk knows.
+// simTimeout is the heartbeat timeout of a node: now, the longest of its process, and what its disk
+// knows.
 type simTimeout struct {
 	now, longest, disk time.Duration
 	begun              time.Time
@@ -43,7 +44,8 @@ func (s *sim) forgetTimeout(i int) {
 	}
 }
 
-// retime gives a node another timeout, as Node.SetHeartbeatTimeout does. One that does not run begins with it.
+// retime gives a node another timeout, as Node.SetHeartbeatTimeout does. One that does not run
+// begins with it.
 func (s *sim) retime(i int, hb time.Duration) {
 	h := &s.hb[i]
 	if s.nodes[i] == nil || !s.knowsTiming(i) {
@@ -63,8 +65,8 @@ func (s *sim) retime(i int, hb time.Duration) {
 	s.nodes[i].core.peers.pushReport()
 }
 
-// TestSimTimeouts: nodes change their heartbeat timeout one by one, between 100 ms and a second, under all
-// faults. There are never two leases, nor with a node that can not change.
+// TestSimTimeouts: nodes change their heartbeat timeout one by one, between 100 ms and a second,
+// under all faults. There are never two leases, nor with a node that can not change.
 func TestSimTimeouts(t *testing.T) {
 	for _, w := range []struct {
 		weather
@@ -108,7 +110,8 @@ func TestSimTimeouts(t *testing.T) {
 	}
 }
 
-// TestSimTimeoutsCalm: on a network that is well the holder keeps its lease, whoever changes the timeout.
+// TestSimTimeoutsCalm: on a network that is well the holder keeps its lease, whoever changes the
+// timeout.
 func TestSimTimeoutsCalm(t *testing.T) {
 	for _, w := range []weather{{name: "now and then", retimes: 3000}, {name: "often", retimes: 20}} {
 		w.hb, w.calm, w.dur = 200*ms, true, 2*time.Minute
@@ -122,8 +125,8 @@ func TestSimTimeoutsCalm(t *testing.T) {
 	}
 }
 
-// TestPairTimeouts: two nodes have or get different timeouts, and the holder is cut off. It lets go before the other
-// one takes the address, whichever of them is reloaded before and after that.
+// TestPairTimeouts: two nodes have or get different timeouts, and the holder is cut off. It lets go
+// before the other one takes the address, whichever of them is reloaded before and after that.
 func TestPairTimeouts(t *testing.T) {
 	times := []time.Duration{200 * ms, time.Second}
 	for _, first := range times {

@@ -185,7 +185,8 @@ func TestLevelDelayCounts(t *testing.T) {
 	}
 }
 
-// A cluster that runs stays at its level, so that each node can go back, until somebody says otherwise.
+// A cluster that runs stays at its level, so that each node can go back, until somebody says
+// otherwise.
 func TestLevelWaitsForTheOperator(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)

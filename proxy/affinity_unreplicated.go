@@ -9,9 +9,9 @@ import (
 // maxUnreplicated limits how many clients are passed on, because the next holder waits for them.
 const maxUnreplicated = 16 << 10
 
-// UnreplicatedAffinity returns the affinity entries that may not be replicated yet, as the command that Flush
-// would propose. A holder that can no longer commit passes it directly to the next holder. The
-// command has no operations if there are no such entries.
+// UnreplicatedAffinity returns the affinity entries that may not be replicated yet, as the command
+// that Flush would propose. A holder that can no longer commit passes it directly to the next
+// holder. The command has no operations if there are no such entries.
 func (p *Proxy) UnreplicatedAffinity() state.Command {
 	now := p.opts.Clock.At(time.Now())
 	c := state.Command{Time: now}
@@ -29,7 +29,8 @@ func (p *Proxy) UnreplicatedAffinity() state.Command {
 	return c
 }
 
-// AdoptAffinity adopts the affinity entries that UnreplicatedAffinity returned on the previous holder.
+// AdoptAffinity adopts the affinity entries that UnreplicatedAffinity returned on the previous
+// holder.
 func (p *Proxy) AdoptAffinity(c state.Command) {
 	now := p.opts.Clock.At(time.Now())
 	for _, f := range *p.frontends.Load() {

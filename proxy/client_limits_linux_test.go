@@ -30,7 +30,8 @@ func dialFrom(t testing.TB, from, to string) duplex {
 	return c.(duplex)
 }
 
-// isServed connects, and reports whether an echo comes back. If not, the proxy has to reset the connection.
+// isServed connects, and reports whether an echo comes back. If not, the proxy has to reset the
+// connection.
 func isServed(t testing.TB, from, to string, say string) bool {
 	t.Helper()
 	d := net.Dialer{Timeout: 5 * time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
@@ -105,7 +106,8 @@ func TestNewConnectionsOfOneClientHaveALimit(t *testing.T) {
 	})
 }
 
-// TestLimitsBehindAnotherProxy: they are for whom the header names. What that proxy asks for itself has none.
+// TestLimitsBehindAnotherProxy: they are for whom the header names. What that proxy asks for itself
+// has none.
 func TestLimitsBehindAnotherProxy(t *testing.T) {
 	eachWay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("127.0.0.1")
@@ -220,7 +222,8 @@ func TestAClientAtItsLimitIsNamed(t *testing.T) {
 	}
 }
 
-// BenchmarkConnectionsWithLimits has the processor time of a connection with everything around it, client and server, too.
+// BenchmarkConnectionsWithLimits has the processor time of a connection with everything around it,
+// client and server, too.
 func BenchmarkConnectionsWithLimits(b *testing.B) {
 	for _, limits := range []string{"off", "on"} {
 		b.Run(limits, func(b *testing.B) {

@@ -55,7 +55,8 @@ func TestAServiceFollowsAnother(t *testing.T) {
 	}
 }
 
-// The memory of the followed service counts first, so a client that has moved there moves here, too.
+// The memory of the followed service counts first, so a client that has moved there moves here,
+// too.
 func TestFollowersMoveWithTheirClients(t *testing.T) {
 	other := following(t, nil, 1, 2)
 	w := following(t, other, 1, 2)

@@ -7,7 +7,8 @@ import (
 	"pen/state"
 )
 
-// TestAllDownRefuses: nobody is served then, over TLS neither, and the first server that is well ends it.
+// TestAllDownRefuses: nobody is served then, over TLS neither, and the first server that is well
+// ends it.
 func TestAllDownRefuses(t *testing.T) {
 	if !inOwnProcess(t) {
 		return

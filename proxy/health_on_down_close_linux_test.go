@@ -66,8 +66,8 @@ func (m *machine) in(f func()) {
 	<-done
 }
 
-// TestConnectionsOfAMachineThatIsGoneAreReset: loops and goroutines tell their clients, who would hang for
-// minutes, but only where there is another server.
+// TestConnectionsOfAMachineThatIsGoneAreReset: loops and goroutines tell their clients, who would
+// hang for minutes, but only where there is another server.
 func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -127,8 +127,8 @@ func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 	}
 }
 
-// TestEveryCheckFindsAServerGone: the port is a well-known one, since checks connect to those in another
-// way than to one that the system gives out.
+// TestEveryCheckFindsAServerGone: the port is a well-known one, since checks connect to those in
+// another way than to one that the system gives out.
 func TestEveryCheckFindsAServerGone(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return

@@ -94,7 +94,8 @@ func (v *silence) slowestExpired(now state.Time) bool {
 	return v.slowest.Load() != 0 && now-state.Time(v.slowAt.Load()) > slowAnswerWindow
 }
 
-// recordResponseTimeout records that a client has waited for v's response for answerTimeout, starting at since.
+// recordResponseTimeout records that a client has waited for v's response for answerTimeout,
+// starting at since.
 func (s *service) recordResponseTimeout(v *server, client netip.Addr, since, now state.Time) {
 	answered := state.Time(v.lastFirstByte.Load())
 	if answered == 0 || since+idleClockSlack < answered {
@@ -231,10 +232,10 @@ func (v *server) updateSilence(d state.Down) (outdated bool) {
 }
 
 // A server is hanging if minHangingConns connections wait for its first byte and it has sent no
-// first byte for hangingAfter. Unlike recordResponseTimeout, this needs neither distinct clients nor an earlier
-// response. It therefore detects a server that has hung ever since this node began serving, or
-// whose clients share one address. The server is marked silent if mayMarkSilent allows, and
-// otherwise just skipped.
+// first byte for hangingAfter. Unlike recordResponseTimeout, this needs neither distinct clients
+// nor an earlier response. It therefore detects a server that has hung ever since this node began
+// serving, or whose clients share one address. The server is marked silent if mayMarkSilent allows,
+// and otherwise just skipped.
 const (
 	minHangingConns = 50
 	hangingAfter    = state.Time(10_000)

@@ -52,8 +52,8 @@ func pageBehind(t testing.TB, g *gate, name string) string {
 	return at
 }
 
-// TestSilenceIsSeen: by loops and by goroutines, of streams and datagrams. Three clients wait for a server
-// that hangs; when it goes on they have their answers, and it is well.
+// TestSilenceIsSeen: by loops and by goroutines, of streams and datagrams. Three clients wait for a
+// server that hangs; when it goes on they have their answers, and it is well.
 func TestSilenceIsSeen(t *testing.T) {
 	const silence = 100 * time.Millisecond
 	request := "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
@@ -145,7 +145,8 @@ func TestSilenceIsSeen(t *testing.T) {
 	}
 }
 
-// TestServersThatNeverAnswerAreWell: those of syslog take what clients say, and monitors say nothing.
+// TestServersThatNeverAnswerAreWell: those of syslog take what clients say, and monitors say
+// nothing.
 func TestServersThatNeverAnswerAreWell(t *testing.T) {
 	const silence = 50 * time.Millisecond
 	mute := func(c duplex) { io.Copy(io.Discard, c) }

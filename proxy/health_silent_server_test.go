@@ -24,8 +24,8 @@ func (w *world) at(i int) *server { return w.config.Load().slot(i).server }
 
 const inVain = "accepted, no answer to 3 clients in 5 s"
 
-// TestAServerIsSilent: three clients wait in vain for one that has answered before. One in a while tries it,
-// and what it answers ends that, not that it can be connected to.
+// TestAServerIsSilent: three clients wait in vain for one that has answered before. One in a while
+// tries it, and what it answers ends that, not that it can be connected to.
 func TestAServerIsSilent(t *testing.T) {
 	w := newObserved(t, 2)
 	w.answers(1, time.Millisecond)
@@ -89,7 +89,8 @@ func TestWhoIsNotSilent(t *testing.T) {
 	w.wantTransitions()
 }
 
-// TestNotAllAreSilent: a third of the servers at the most, or one of two, and none that is the last.
+// TestNotAllAreSilent: a third of the servers at the most, or one of two, and none that is the
+// last.
 func TestNotAllAreSilent(t *testing.T) {
 	for _, tt := range []struct{ servers, refuse, silent int }{{1, 0, 0}, {2, 0, 1}, {2, 1, 0}, {3, 0, 1}, {5, 0, 1}, {6, 0, 2}, {9, 0, 3}, {9, 8, 0}} {
 		w := newObserved(t, tt.servers)
@@ -137,7 +138,8 @@ func TestSlowAnswersAreShown(t *testing.T) {
 	}
 }
 
-// TestSilenceIsReplicated: as a transition. What another node has seen, and an operator's word, count.
+// TestSilenceIsReplicated: as a transition. What another node has seen, and an operator's word,
+// count.
 func TestSilenceIsReplicated(t *testing.T) {
 	w := newObserved(t, 2)
 	in := func() state.Down { return w.machine.View().Service("").Servers[1].Silent }

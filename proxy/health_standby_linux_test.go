@@ -34,8 +34,8 @@ func TestStandbyKnowsItsServers(t *testing.T) {
 	s.saysDown(1, "")
 }
 
-// TestStandbyConnects: servers without a check are asked by a connect, and those that only the holder
-// can reach not at all.
+// TestStandbyConnects: servers without a check are asked by a connect, and those that only the
+// holder can reach not at all.
 func TestStandbyConnects(t *testing.T) {
 	a := newPage(t, "A")
 	s := newTestProxy(t, Options{Standby: true, CheckOnStandby: true}, a.at)

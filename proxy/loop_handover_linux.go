@@ -117,8 +117,8 @@ func (p *Proxy) Resume() {
 	}
 }
 
-// FinishHandover ends a pause for good: another process now has the listeners and the flows. This process
-// closes its copies, which clients do not notice.
+// FinishHandover ends a pause for good: another process now has the listeners and the flows. This
+// process closes its copies, which clients do not notice.
 func (p *Proxy) FinishHandover() {
 	p.mu.Lock()
 	for _, ln := range p.listeners() {
@@ -141,8 +141,8 @@ func (l *loop) recordFlow(c *conn) FlowRecord {
 	}
 }
 
-// AdoptFlows takes over the flows of another process. Call it while Run runs and before any client is
-// accepted, see Options.Paused. A flow that exceeds a limit here, or whose slot now has another
+// AdoptFlows takes over the flows of another process. Call it while Run runs and before any client
+// is accepted, see Options.Paused. A flow that exceeds a limit here, or whose slot now has another
 // server, is closed: its client gets a new flow with the next datagram.
 func (p *Proxy) AdoptFlows(flows []FlowRecord, sockets []int) error {
 	if len(flows) != len(sockets) {

@@ -111,7 +111,8 @@ func pages(t *testing.T) []string {
 	})
 }
 
-// TestHTTPClientsAndServersOfPackageHTTP: all kinds of bodies, one after the other on one connection.
+// TestHTTPClientsAndServersOfPackageHTTP: all kinds of bodies, one after the other on one
+// connection.
 func TestHTTPClientsAndServersOfPackageHTTP(t *testing.T) {
 	onEachEngine(t, pages, func(t *testing.T, s *testProxy) {
 		transport := &http.Transport{MaxConnsPerHost: 1, ExpectContinueTimeout: 5 * time.Second}
@@ -169,7 +170,8 @@ func TestHTTPClientsAndServersOfPackageHTTP(t *testing.T) {
 	})
 }
 
-// TestHTTPHeadsInPieces: whichever way they are cut, and as large as they may be with what is added.
+// TestHTTPHeadsInPieces: whichever way they are cut, and as large as they may be with what is
+// added.
 func TestHTTPHeadsInPieces(t *testing.T) {
 	alsoOverTLS(t, mirrors, func(t *testing.T, s *testProxy) {
 		s.apply(state.SetLevel{Level: 3})
@@ -313,8 +315,8 @@ func TestHTTPToTheEndOfTheConnection(t *testing.T) {
 	})
 }
 
-// TestHTTPIdleClientsAreCheap: in the loop nothing is held between two requests, and a request costs
-// no memory.
+// TestHTTPIdleClientsAreCheap: in the loop nothing is held between two requests, and a request
+// costs no memory.
 func TestHTTPIdleClientsAreCheap(t *testing.T) {
 	if size := unsafe.Sizeof(conn{}) + unsafe.Sizeof(httpState{}); size > 1024 {
 		t.Errorf("a connection takes %d bytes, want 1 KiB at the most", size)
@@ -386,8 +388,8 @@ func TestHTTPClientsThatLeaveInTheMiddle(t *testing.T) {
 	})
 }
 
-// TestHTTPBodiesAreSpliced: what a slow reader leaves of a large body lies in a pipe, either way, and
-// the next request is read again.
+// TestHTTPBodiesAreSpliced: what a slow reader leaves of a large body lies in a pipe, either way,
+// and the next request is read again.
 func TestHTTPBodiesAreSpliced(t *testing.T) {
 	const size = 32 << 20
 	read := make(chan struct{})
@@ -479,8 +481,8 @@ func TestHTTPStreamsOfAllSorts(t *testing.T) {
 	})
 }
 
-// TestHTTPClientLeavesBeforeAnUpgrade: the server hears of it, though nothing may be passed on before
-// its answer.
+// TestHTTPClientLeavesBeforeAnUpgrade: the server hears of it, though nothing may be passed on
+// before its answer.
 func TestHTTPClientLeavesBeforeAnUpgrade(t *testing.T) {
 	ends := make(chan error, 1)
 	s := newWeb(t, Options{}, backend(t, loopback, func(c duplex) {
@@ -515,8 +517,8 @@ func TestHTTPClientLeavesBeforeAnUpgrade(t *testing.T) {
 	}
 }
 
-// TestHTTPSlowServerIsNoSlowHead: what is not read of a head, since the server does not take what comes
-// before it, does not count against the client.
+// TestHTTPSlowServerIsNoSlowHead: what is not read of a head, since the server does not take what
+// comes before it, does not count against the client.
 func TestHTTPSlowServerIsNoSlowHead(t *testing.T) {
 	read := make(chan struct{})
 	s := newWeb(t, Options{}, backend(t, filepath.Join(t.TempDir(), "s"), func(c duplex) { <-read; mirror(c) }))

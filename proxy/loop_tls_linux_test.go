@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// onlyNotices is a connection whose own end is an error, so that TLS over it ends well only by its notice.
+// onlyNotices is a connection whose own end is an error, so that TLS over it ends well only by its
+// notice.
 type onlyNotices struct{ net.Conn }
 
 func (c onlyNotices) Read(b []byte) (int, error) {

@@ -76,7 +76,8 @@ func TestHTTPRequestsAreRelayedAsTheyCome(t *testing.T) {
 	}
 }
 
-// TestHTTPHeadIsTimedWhenTheServerHasWhatComesBefore: a server that takes its time is not the client's fault.
+// TestHTTPHeadIsTimedWhenTheServerHasWhatComesBefore: a server that takes its time is not the
+// client's fault.
 func TestHTTPHeadIsTimedWhenTheServerHasWhatComesBefore(t *testing.T) {
 	first, second := "GET /1 HTTP/1.1\r\n\r\n", "GET /2"
 	var out bytes.Buffer

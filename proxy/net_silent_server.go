@@ -31,8 +31,8 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 	return c.frontend.silence
 }
 
-// checkAnswerTimeout calls recordResponseTimeout if the server's first byte is overdue. It returns the time left
-// until then; 0: no further check is needed. The caller holds mu.
+// checkAnswerTimeout calls recordResponseTimeout if the server's first byte is overdue. It returns
+// the time left until then; 0: no further check is needed. The caller holds mu.
 func (c *netConn) checkAnswerTimeout(quiet time.Duration) time.Duration {
 	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.speaksFirst.Load() {
 		return 0

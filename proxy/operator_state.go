@@ -20,7 +20,8 @@ func (v *server) isTakenOut(now state.Time) bool {
 	return v.operatorState() != state.Ready || v.isDisabled(now)
 }
 
-// isDisabled reports whether an operator has taken v out with disable, or for a time with blacklist.
+// isDisabled reports whether an operator has taken v out with disable, or for a time with
+// blacklist.
 func (v *server) isDisabled(now state.Time) bool { return int64(now) < v.outUntil.Load() }
 
 // hasOperatorMark reports whether v's failure mark may have been set by an operator. Below state

@@ -69,8 +69,9 @@ type Options struct {
 	// applied. The proxy calls it from goroutines of its own, never from a loop.
 	Propose func(context.Context, state.Command) (state.Result, error)
 
-	// OtherNodeServes reports whether another node serves clients at the same time, or is about to take them
-	// over, and so announces server transitions itself. nil means never. It must not block.
+	// OtherNodeServes reports whether another node serves clients at the same time, or is about to
+	// take them over, and so announces server transitions itself. nil means never. It must not
+	// block.
 	OtherNodeServes func() bool
 
 	// OnServerTransition, if not nil, is called for each server that goes down or comes back while
@@ -81,7 +82,8 @@ type Options struct {
 	// Proxy.Challenge. nil means that there are no other nodes.
 	FindChallenge func(ctx context.Context, service, token string) []byte
 
-	// Inherited are listening sockets that another process has opened. They are used before new ones are made.
+	// Inherited are listening sockets that another process has opened. They are used before new
+	// ones are made.
 	Inherited Sockets
 
 	// Paused starts the proxy paused, see Proxy.Pause.

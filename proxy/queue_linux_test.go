@@ -224,7 +224,8 @@ func TestNobodyHasMoreThanHisServerMay(t *testing.T) {
 	})
 }
 
-// TestWhomAPlaceIsFor: a client takes any server, or with stubborn only its own; and who had the server may use hard.
+// TestWhomAPlaceIsFor: a client takes any server, or with stubborn only its own; and who had the
+// server may use hard.
 func TestWhomAPlaceIsFor(t *testing.T) {
 	w := newWorld(t, 2)
 	w.apply(limitServer(0, 1, 1), limitServer(1, 1, 2), state.Set{Option: state.OptQueue, Value: state.Int(9)})

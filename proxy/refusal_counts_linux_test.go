@@ -9,8 +9,8 @@ import (
 	"pen/state"
 )
 
-// TestWhatIsInTheWayOfAClient: who asks gets the reason that the next connection meets, and who met one last is
-// remembered.
+// TestWhatIsInTheWayOfAClient: who asks gets the reason that the next connection meets, and who met
+// one last is remembered.
 func TestWhatIsInTheWayOfAClient(t *testing.T) {
 	client := netip.MustParseAddr("127.0.0.1")
 	for _, c := range []struct {

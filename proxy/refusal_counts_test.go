@@ -7,7 +7,8 @@ import (
 	"pen/state"
 )
 
-// TestRefusingCostsNoMemory: who refuses a flood of clients and counts the entries that decide allocates nothing.
+// TestRefusingCostsNoMemory: who refuses a flood of clients and counts the entries that decide
+// allocates nothing.
 func TestRefusingCostsNoMemory(t *testing.T) {
 	w := newWorld(t, 1)
 	client := netip.MustParseAddr("10.0.0.1")

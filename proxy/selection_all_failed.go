@@ -9,11 +9,11 @@ import (
 // maxTriesAmongFailed is how many servers a client may try when all have failed.
 const maxTriesAmongFailed = 2
 
-// pickAmongFailed picks a server for a client that has skipped all servers because they have failed:
-// trying costs nothing, and one may be back. It picks the client's affinity server, or else the one
-// whose failure is oldest, and reserves a connection on it. Such attempts may use only half of
-// pending_max, so that dead servers do not keep clients waiting once another one is back.
-// If a server is not skipped now, reserveRecovered decides instead.
+// pickAmongFailed picks a server for a client that has skipped all servers because they have
+// failed: trying costs nothing, and one may be back. It picks the client's affinity server, or else
+// the one whose failure is oldest, and reserves a connection on it. Such attempts may use only half
+// of pending_max, so that dead servers do not keep clients waiting once another one is back. If a
+// server is not skipped now, reserveRecovered decides instead.
 func (s *service) pickAmongFailed(cfg *serviceConfig, sel *selection, client netip.Addr, now state.Time) *serverSlot {
 	switch {
 	case sel.idler, sel.refusal == refusedACL, sel.refusal == refusedAllDown, cfg.Blacklist <= 0, sel.tries >= maxTriesAmongFailed, cfg.Stubborn && sel.tries > 0, cfg.noneWeighted(),

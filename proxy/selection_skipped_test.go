@@ -6,8 +6,8 @@ import (
 	"pen/state"
 )
 
-// TestWhoPassesAServerBy is the table of selection_skipped.go: isTakenOut, mayBeTakenOut, isSkipped,
-// isSkippedBy and !mayStay.
+// TestWhoPassesAServerBy is the table of selection_skipped.go: isTakenOut, mayBeTakenOut,
+// isSkipped, isSkippedBy and !mayStay.
 func TestWhoPassesAServerBy(t *testing.T) {
 	wanted := func(s state.ServerState) func(*world, *server) {
 		return func(w *world, _ *server) {

@@ -258,7 +258,8 @@ func TestTheStatusKnowsTheServerTriedLast(t *testing.T) {
 	}
 }
 
-// TestOperatorStates: who may still have a server, new or with a memory of it, and that a flow stays.
+// TestOperatorStates: who may still have a server, new or with a memory of it, and that a flow
+// stays.
 func TestOperatorStates(t *testing.T) {
 	for wanted, known := range map[state.ServerState]string{state.Ready: "B", state.Drain: "B", state.Leave: "C", state.Maint: "C"} {
 		t.Run(wanted.String(), func(t *testing.T) {

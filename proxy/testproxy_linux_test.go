@@ -185,8 +185,8 @@ type duplex interface {
 	SetWriteBuffer(int) error
 }
 
-// hangs is how long something takes that never ends. On a machine with much else to do other things take
-// their time, too.
+// hangs is how long something takes that never ends. On a machine with much else to do other things
+// take their time, too.
 const hangs = time.Minute
 
 // dial connects to an address or path. Whatever hangs fails.
@@ -345,8 +345,8 @@ var startPoller = sync.OnceFunc(func() {
 })
 
 // checkLeaks sees to it that a test gives back what it opens from here on. Only the outermost
-// call counts, and covers the later ones: beside a proxy that runs, or is still starting, the numbers
-// of goroutines and descriptors are no baseline.
+// call counts, and covers the later ones: beside a proxy that runs, or is still starting, the
+// numbers of goroutines and descriptors are no baseline.
 func checkLeaks(t testing.TB) {
 	if leakCheckActive.Swap(true) {
 		return

@@ -39,7 +39,8 @@ func (h *helloCopy) hasFinalDot() bool {
 	return bytes.HasSuffix(name, []byte("."))
 }
 
-// logFinalDot warns even where other clients are served, unlike logHint: the dot is a habit of single clients.
+// logFinalDot warns even where other clients are served, unlike logHint: the dot is a habit of
+// single clients.
 func (f *frontend) logFinalDot(client netip.Addr) {
 	if f.finalDotLog.allow(time.Now(), hintLogEvery) {
 		f.log.Warn("handshake refused for a server name with a final dot: have the client drop the dot, or let TLS pass unopened by route",

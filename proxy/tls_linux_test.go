@@ -67,8 +67,8 @@ func (s *safe) refused(r Cause, want uint64) {
 	eventually(s.t, fmt.Sprint(want, " refused as ", r), func() bool { return s.Stats("").Refused[r.String()] == want })
 }
 
-// allEnded waits for the count of connections, which a goroutine lowers after all else that spotless
-// looks at.
+// allEnded waits for the count of connections, which a goroutine lowers after all else that
+// spotless looks at.
 func (s *safe) allEnded() {
 	s.t.Helper()
 	eventually(s.t, "connections closed", func() bool { return s.engine.conns.Load() == 0 })

@@ -29,7 +29,8 @@ func (c caller) who() string {
 	return name
 }
 
-// An operator's states count for flows as for connections: they end none, and say who gets the next.
+// An operator's states count for flows as for connections: they end none, and say who gets the
+// next.
 func TestOperatorStatesCountForFlows(t *testing.T) {
 	s := newUDP(t, Options{}, 0, datagrams(t, loopback, called("a")), datagrams(t, loopback, called("b")))
 	s.apply(state.SetLevel{Level: 3})

@@ -48,7 +48,8 @@ func TestHealthOfAServer(t *testing.T) {
 	}
 }
 
-// TestSilenceOfAServer: it is another matter than health checks, and who brings a server back ends it.
+// TestSilenceOfAServer: it is another matter than health checks, and who brings a server back ends
+// it.
 func TestSilenceOfAServer(t *testing.T) {
 	m := outState(t, 3)
 	silent, down := Down{100_000, "no answer"}, Down{90_000, "HTTP 503 instead of 200"}

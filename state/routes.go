@@ -170,7 +170,8 @@ func (v *View) RoutedTo() map[string]bool {
 	return all
 }
 
-// Serverless reports whether a service has no servers and needs none: it sends its clients on, or answers them itself.
+// Serverless reports whether a service has no servers and needs none: it sends its clients on, or
+// answers them itself.
 func (s *Service) Serverless() bool {
 	return len(s.Servers) == 0 && (len(s.Routes) > 0 || s.HTTP.RedirectPort != 0 || s.HTTP.ACMEDir != "" || s.Dummy)
 }

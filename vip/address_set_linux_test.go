@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestAddressesChangeWhileTheyAreHeld: one that stays notices nothing, one that goes is gone, and one
-// that is new is held like the others, also when the holder is killed.
+// TestAddressesChangeWhileTheyAreHeld: one that stays notices nothing, one that goes is gone, and
+// one that is new is held like the others, also when the holder is killed.
 func TestAddressesChangeWhileTheyAreHeld(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)

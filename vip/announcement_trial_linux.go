@@ -95,7 +95,8 @@ func (a *AnnouncementCounter) Close() {
 	}
 }
 
-// trialLinks are the interfaces of the addresses, each with an address of this machine in the same subnet.
+// trialLinks are the interfaces of the addresses, each with an address of this machine in the same
+// subnet.
 func trialLinks(addresses []Address) (links []link, own []netip.Addr, err error) {
 	all, have, err := readKernel()
 	if err != nil {

@@ -860,8 +860,8 @@ func TestTransfer(t *testing.T) {
 	cl.answersAfter(t, b, vip4, again)
 }
 
-// A renewal is refused if the fence has closed in the meantime, so a process that was frozen between its
-// decision and the call does not open it again.
+// A renewal is refused if the fence has closed in the meantime, so a process that was frozen
+// between its decision and the call does not open it again.
 func TestLateRenewalOpensNothing(t *testing.T) {
 	l := newLab(t)
 	l.in(func() {

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Command checks measures what health checks are good for, and what they take: pen beside haproxy, with
-// the same servers, which hang at the same moment.
+// Command checks measures what health checks are good for, and what they take: pen beside haproxy,
+// with the same servers, which hang at the same moment.
 //
 //	go run ./bench/checks                                 everything, printed; five minutes
 //	go run ./bench/checks -rounds 2                       quick

@@ -75,7 +75,8 @@ func visits(ctx context.Context, at string) []visit {
 	}
 }
 
-// hang has one of three servers hang and come back, again and again. All proxies see that at the same time.
+// hang has one of three servers hang and come back, again and again. All proxies see that at the
+// same time.
 func (r *results) hang(ctx context.Context, log io.Writer) error {
 	if r.rounds == 0 {
 		return nil
@@ -186,8 +187,8 @@ func (r *results) spend(ctx context.Context, log io.Writer) error {
 	return nil
 }
 
-// delay measures how long a client waits for its page, with checks and without, of each proxy alone. They
-// take turns, so that both meet the same moments of the machine.
+// delay measures how long a client waits for its page, with checks and without, of each proxy
+// alone. They take turns, so that both meet the same moments of the machine.
 func (r *results) delay(dir string, at []string, log io.Writer) error {
 	for range 3 {
 		for _, c := range r.contenders {

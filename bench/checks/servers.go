@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// website is a server that answers each request with its address, unless it hangs: then it accepts, and
-// answers when it is back.
+// website is a server that answers each request with its address, unless it hangs: then it accepts,
+// and answers when it is back.
 type website struct {
 	net.Listener
 	mu    sync.Mutex // guards hangs

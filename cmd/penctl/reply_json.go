@@ -196,7 +196,8 @@ func connectionList(reply string) (any, bool) {
 
 var hitsLine = regexp.MustCompile(`^acl (\S+) (.*) hits (\d+)$`)
 
-// accessList reads the entries with their hits. Without them it stays a text: lines that a file takes.
+// accessList reads the entries with their hits. Without them it stays a text: lines that a file
+// takes.
 func accessList(reply string) (any, bool) {
 	reply, o := cutNote(reply)
 	entries := []object{}

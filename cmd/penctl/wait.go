@@ -70,7 +70,8 @@ func (r *request) connections(ctx context.Context) (int, error) {
 	return strconv.Atoi(string(m[1]))
 }
 
-// waitUntilUnused returns when the server has no connections any more, or errConnectionsLeft when the time is up.
+// waitUntilUnused returns when the server has no connections any more, or errConnectionsLeft when
+// the time is up.
 func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
 	terminal, began, lastPrinted, before := isTerminal(w), time.Now(), time.Time{}, -1
 	for {

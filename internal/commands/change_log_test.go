@@ -20,7 +20,8 @@ type late struct {
 
 func (l late) Ready() error { return *l.err }
 
-// The log tells who has changed what, and nothing that was so before this process knew the settings.
+// The log tells who has changed what, and nothing that was so before this process knew the
+// settings.
 func TestChangesAreLogged(t *testing.T) {
 	store, err := standalone.Open("", slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -35,8 +35,8 @@ func CheckNotDataDir(dir, path string) error {
 
 const maxLinks = 40 // the kernel's limit
 
-// resolvePath returns the absolute path of a file with all symlinks followed. The file need not exist,
-// but its directory must.
+// resolvePath returns the absolute path of a file with all symlinks followed. The file need not
+// exist, but its directory must.
 func resolvePath(path string, links int) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {

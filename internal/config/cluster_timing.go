@@ -2,8 +2,8 @@ package config
 
 import "time"
 
-// DefaultHeartbeat is how long a leader may be silent before it counts as dead, unless `timing` says
-// otherwise.
+// DefaultHeartbeat is how long a leader may be silent before it counts as dead, unless `timing`
+// says otherwise.
 const DefaultHeartbeat = 200 * time.Millisecond
 
 // timingPreset is a value of `timing` and its heartbeat timeout.

@@ -30,8 +30,8 @@ func (r *parser) word(w field, no bool) *Keyword {
 	return keyword
 }
 
-// isPunctuatedKeyword reports whether text is a keyword with quotes or separators attached, as from a
-// spreadsheet or another configuration syntax.
+// isPunctuatedKeyword reports whether text is a keyword with quotes or separators attached, as from
+// a spreadsheet or another configuration syntax.
 func (r *parser) isPunctuatedKeyword(text string) bool {
 	parts := strings.FieldsFunc(text, func(c rune) bool { return strings.ContainsRune("\"',;=:“”„‘’", c) })
 	return len(parts) > 0 && parts[0] != text && lookup(strings.ToLower(parts[0]), r.context) != nil

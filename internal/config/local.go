@@ -38,8 +38,9 @@ type Local struct {
 	// PublicFiles is the same kind of allowlist for error pages and ACME challenge directories.
 	PublicFiles []string
 
-	// StartLines holds the start-only lines (control, user, ...) that came from configuration files, by
-	// keyword. Write saves only these: command-line options will be given again at the next start.
+	// StartLines holds the start-only lines (control, user, ...) that came from configuration
+	// files, by keyword. Write saves only these: command-line options will be given again at the
+	// next start.
 	StartLines map[string]string
 
 	// Mentioned records which settings the file and the command line name; nil: no file was read.

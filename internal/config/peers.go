@@ -207,8 +207,8 @@ func isAddr(text string) bool {
 	return err == nil
 }
 
-// notAddressError is the error for a host that is not a literal address; why explains why a name is not
-// allowed.
+// notAddressError is the error for a host that is not a literal address; why explains why a name is
+// not allowed.
 func notAddressError(host, why string) error {
 	if host == "" || strings.Trim(host, "0123456789.") == "" || checkHost(host) != nil {
 		return fmt.Errorf("%q is no address", host)

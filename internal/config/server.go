@@ -12,8 +12,8 @@ import (
 // serverKeys are the keys of `server N KEY VALUE ...`.
 var serverKeys = []string{"acl", "address", "blacklist", "hard", "max", "name", "port", "prio", "state", "weight"}
 
-// serverActions are the actions of `server N`. They take no value, are not settings, and exist only on
-// the control port.
+// serverActions are the actions of `server N`. They take no value, are not settings, and exist only
+// on the control port.
 var serverActions = []string{"close", "disable", "enable"}
 
 // actionMarker is the value paired with an action in Statement.Args; no input can produce it.
@@ -153,8 +153,8 @@ func (e *environment) takeOutForever(server *state.Server, blacklist int) state.
 	return state.FieldOutUntil
 }
 
-// IsServerQuery reports whether the statement is the query `server N`. In a file the same line creates a
-// server.
+// IsServerQuery reports whether the statement is the query `server N`. In a file the same line
+// creates a server.
 func (s *Statement) IsServerQuery() bool { return s.context == InControl && !s.No && len(s.Args) == 1 }
 
 // HasAction reports whether the statement contains the given server action.

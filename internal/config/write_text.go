@@ -276,8 +276,8 @@ func (w writer) spec(word string, s *state.Server) {
 	w.line("%s %s", word, spec)
 }
 
-// normalizeIP normalizes an address given in inet_aton form, such as 127.1 or a single number. Names
-// and paths are returned unchanged.
+// normalizeIP normalizes an address given in inet_aton form, such as 127.1 or a single number.
+// Names and paths are returned unchanged.
 func normalizeIP(host string) string {
 	if a, ok := inet.ParseAddr(host); ok {
 		return a.String()

@@ -155,9 +155,9 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// CloseAfterTakeover is Close after a takeover: the other process keeps using the sockets, so the file of a Unix
-// socket stays. Clients that have already connected are still answered here, and notice no
-// interruption.
+// CloseAfterTakeover is Close after a takeover: the other process keeps using the sockets, so the
+// file of a Unix socket stays. Clients that have already connected are still answered here, and
+// notice no interruption.
 func (s *Server) CloseAfterTakeover() {
 	s.left.Store(true)
 	s.port.leave()

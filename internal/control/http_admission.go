@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// httpGate admits connections to an HTTPServer: those that the access list permits, up to MaxConns at
-// once. It counts each refusal.
+// httpGate admits connections to an HTTPServer: those that the access list permits, up to MaxConns
+// at once. It counts each refusal.
 type httpGate struct {
 	HTTPOptions
 

@@ -339,7 +339,8 @@ func TestRunLetsTheReplyUnderWayOut(t *testing.T) {
 	}
 }
 
-// Who has connected before another process took the port over is answered, although he asks after it.
+// Who has connected before another process took the port over is answered, although he asks after
+// it.
 func TestLeaveAnswersWhoHadCome(t *testing.T) {
 	for _, addr := range []string{"0", t.TempDir() + "/ctl"} {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -20,10 +20,10 @@ import (
 // This file computes how many descriptors the process needs, and how many of them traffic may use.
 // proxy/file_budget.go keeps traffic within that share.
 
-// reservedFiles returns how many descriptors traffic may never use, so that commands and changes still
-// work at the connection limit: one for each control connection and one for its command, which may
-// open a file or look up a name; two for each loop; a listener for each service and some for new
-// services; and the process's own.
+// reservedFiles returns how many descriptors traffic may never use, so that commands and changes
+// still work at the connection limit: one for each control connection and one for its command,
+// which may open a file or look up a name; two for each loop; a listener for each service and some
+// for new services; and the process's own.
 func reservedFiles(services int) int {
 	const itself, more = 16, 16
 	return 2*control.MaxPeers + 2*runtime.NumCPU() + services + more + itself

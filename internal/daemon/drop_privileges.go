@@ -11,8 +11,9 @@ import (
 	"pen/state"
 )
 
-// createUserFiles creates the pid file and the logs before the change of user, since that user usually
-// can not create files in /run and /var/log. A failure shows later, when the file is opened.
+// createUserFiles creates the pid file and the logs before the change of user, since that user
+// usually can not create files in /run and /var/log. A failure shows later, when the file is
+// opened.
 func (d *daemon) createUserFiles(local *config.Local, who *privileges.User) {
 	if who == nil {
 		return

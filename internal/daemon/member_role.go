@@ -29,8 +29,8 @@ func (m *member) sharesClients() bool {
 	return m.vip == nil || leader != "" && leader != m.node.ID()
 }
 
-// roleChanged passes each transition of this node's role to the log, `notify`, systemd and the other
-// nodes, see holder.RoleKeeper. Metrics and commands read the role when they are asked.
+// roleChanged passes each transition of this node's role to the log, `notify`, systemd and the
+// other nodes, see holder.RoleKeeper. Metrics and commands read the role when they are asked.
 func (m *member) roleChanged(before, now holder.Role) {
 	m.updateSystemd()
 	m.roleChange.Send()

@@ -85,8 +85,9 @@ func ask(d *daemon, command string) string {
 	return reply.String()
 }
 
-// TestReload has the cases of the table at Reload, for what a setting can be: what the file said, what
-// somebody has done by hand since, what the file says now, and what a question is answered then.
+// TestReload has the cases of the table at Reload, for what a setting can be: what the file said,
+// what somebody has done by hand since, what the file says now, and what a question is answered
+// then.
 func TestReload(t *testing.T) {
 	const server = "server 0 address 10.0.0.1 port 80"
 	for _, c := range []struct {

@@ -20,8 +20,8 @@ import (
 	"pen/state"
 )
 
-// predecessor is the old process, which this one replaces. The protocol is in package hotupgrade; the
-// old process's side is in upgrade_old_process_linux.go.
+// predecessor is the old process, which this one replaces. The protocol is in package hotupgrade;
+// the old process's side is in upgrade_old_process_linux.go.
 type predecessor struct {
 	conn     *hotupgrade.Conn
 	pid      int

@@ -133,8 +133,8 @@ func selfOf(s *cluster.NodeStatus) *cluster.MemberStatus {
 	return nil
 }
 
-// probeTimeout is the timeout of one query on a healthy network. A node that is probing on behalf of
-// another has three seconds to reply in all.
+// probeTimeout is the timeout of one query on a healthy network. A node that is probing on behalf
+// of another has three seconds to reply in all.
 const probeTimeout = time.Second
 
 // probePath tests TCP, UDP and large replies between this node and another.

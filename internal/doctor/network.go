@@ -72,7 +72,8 @@ func routeName(to netip.Prefix) string {
 	return to.String()
 }
 
-// sharedSubnet finds two interfaces in one subnet, of which the wrong one may answer for an address.
+// sharedSubnet finds two interfaces in one subnet, of which the wrong one may answer for an
+// address.
 func sharedSubnet(m *machine) (all []Finding, err error) {
 	vips, err := m.vips()
 	if err != nil || len(vips) == 0 {

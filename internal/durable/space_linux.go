@@ -2,7 +2,8 @@ package durable
 
 import "golang.org/x/sys/unix"
 
-// Space is how much of the file system of a directory this process can still write, and how large it is.
+// Space is how much of the file system of a directory this process can still write, and how large
+// it is.
 func Space(dir string) (free, size uint64, ok bool) {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil || st.Blocks == 0 {

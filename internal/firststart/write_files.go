@@ -26,7 +26,8 @@ type files struct {
 	made []string // the files that were created
 }
 
-// keyIsBeside reports whether the key is in the directory of the file. One elsewhere is not made here.
+// keyIsBeside reports whether the key is in the directory of the file. One elsewhere is not made
+// here.
 func (f *files) keyIsBeside() bool { return filepath.Base(f.key) == f.key }
 
 // write creates both files in a temporary directory beside the target, checks them there as a start

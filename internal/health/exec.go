@@ -53,8 +53,8 @@ func runProgram(ctx context.Context, file string, s *Server) error {
 	}
 }
 
-// isShortage reports whether this machine has no process, memory or descriptor for a program just now,
-// or its file is being written.
+// isShortage reports whether this machine has no process, memory or descriptor for a program just
+// now, or its file is being written.
 func isShortage(err error) bool {
 	switch no, _ := errors.AsType[syscall.Errno](err); no {
 	case syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ETXTBSY:

@@ -52,7 +52,8 @@ func TestProgramIsAsked(t *testing.T) {
 	}
 }
 
-// TestProgramThatHasWaitedHasItsWholeTime: the wait for one of the places is not the server's fault.
+// TestProgramThatHasWaitedHasItsWholeTime: the wait for one of the places is not the server's
+// fault.
 func TestProgramThatHasWaitedHasItsWholeTime(t *testing.T) {
 	for range maxPrograms {
 		programs <- struct{}{}

@@ -240,8 +240,8 @@ func TestChecksUnderWayHaveABound(t *testing.T) {
 	})
 }
 
-// TestRehearsal: a node without the clients checks and decides nothing. When it gets them it begins with what
-// the others have found, and one check more is enough to know better.
+// TestRehearsal: a node without the clients checks and decides nothing. When it gets them it begins
+// with what the others have found, and one check more is enough to know better.
 func TestRehearsal(t *testing.T) {
 	for _, c := range []struct {
 		name      string
@@ -278,8 +278,8 @@ func TestRehearsal(t *testing.T) {
 	}
 }
 
-// TestAThousandRehearsals: nobody waits for them, so they are spread over all of their time, also when
-// the clients have just left.
+// TestAThousandRehearsals: nobody waits for them, so they are spread over all of their time, also
+// when the clients have just left.
 func TestAThousandRehearsals(t *testing.T) {
 	watching(t, func(f *fleet) {
 		f.Set(f.plans(1000, everySecond))

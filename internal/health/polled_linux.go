@@ -63,8 +63,8 @@ func (m *Monitor[K]) startPolled(w *watch[K]) bool {
 	return true
 }
 
-// begin connects, and sends what it can. It returns nil if the check is of another kind, or Dial has to
-// connect.
+// begin connects, and sends what it can. It returns nil if the check is of another kind, or Dial
+// has to connect.
 func (c *Check) begin(s *Server) (*exchange, error) {
 	x := &exchange{}
 	switch t := c.talk.(type) {

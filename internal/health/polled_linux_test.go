@@ -26,8 +26,8 @@ func socketServer(t *testing.T, at net.Addr) *Server {
 	}}
 }
 
-// ask makes a check as the monitor does. A server that says no more is given up after two seconds, which
-// nobody waits for.
+// ask makes a check as the monitor does. A server that says no more is given up after two seconds,
+// which nobody waits for.
 func ask(t *testing.T, check *Check, s *Server, all int) string {
 	t.Helper()
 	x, err := check.begin(s)

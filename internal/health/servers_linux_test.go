@@ -285,8 +285,8 @@ func TestPostgreSQL(t *testing.T) {
 	w.start("postgres", append(args, "-c", "max_connections=1", "-c", "superuser_reserved_connections=0", "-c", "max_wal_senders=0")...)
 	becomes(t, at(port), "postgres", "")
 	becomes(t, at(port), "postgres primary", "it asks for a password")
-	// The one place is taken by a client that is asked for its password and says nothing. The check before it
-	// may have left a moment ago.
+	// The one place is taken by a client that is asked for its password and says nothing. The check
+	// before it may have left a moment ago.
 	if !rig.Eventually(rig.Patience, func() bool {
 		c, err := at(port).Dial(t.Context(), "tcp")
 		if err != nil {

@@ -236,8 +236,8 @@ const (
 	checkUrgent   = 5 * time.Millisecond
 )
 
-// evaluate gathers the evidence, calls cluster.DecideFallback and acts on the result. It returns the time
-// until the next evaluation.
+// evaluate gathers the evidence, calls cluster.DecideFallback and acts on the result. It returns
+// the time until the next evaluation.
 func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Lock()
 	f.heartbeat = f.pair.Timeout(f.holding != cluster.HoldsNothing)

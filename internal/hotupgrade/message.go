@@ -1,5 +1,5 @@
-// Package hotupgrade is the protocol by which a new pen process (the successor) replaces the old one
-// (the predecessor) on the same machine. It runs over a Unix socket, which also passes the
+// Package hotupgrade is the protocol by which a new pen process (the successor) replaces the old
+// one (the predecessor) on the same machine. It runs over a Unix socket, which also passes the
 // listening sockets.
 //
 // The predecessor stops accepting only after the successor has opened everything. Until it receives

@@ -41,8 +41,8 @@ type backendRule struct {
 	to   *proxy
 }
 
-// withoutOrder turns rules of which the first counts into rules of which the most specific does. Where
-// two overlap, what they have in common gets a rule of its own.
+// withoutOrder turns rules of which the first counts into rules of which the most specific does.
+// Where two overlap, what they have in common gets a rule of its own.
 func withoutOrder(rules []backendRule) (all []backendRule) {
 	seen := map[pattern]bool{}
 	for i, later := range rules {
@@ -82,7 +82,8 @@ func (p *proxy) routeRule(s *statement) bool {
 	return true
 }
 
-// routeCondition reads a condition as patterns. Its methods return none for what patterns can not say.
+// routeCondition reads a condition as patterns. Its methods return none for what patterns can not
+// say.
 type routeCondition struct {
 	section  *proxy
 	narrowed bool // haproxy matches more
@@ -199,8 +200,8 @@ func (c *routeCondition) value(comparison, value string) (all []pattern) {
 }
 
 // routed is what the listeners of a frontend with routes have in common, and the services that the
-// routes lead to. The servers for all others are one of these: while a service with servers is full,
-// its routes wait.
+// routes lead to. The servers for all others are one of these: while a service with servers is
+// full, its routes wait.
 func (h *haproxy) routed(to *setup, p, others *proxy, port int) (front service, targets []*service) {
 	h.restrict(to, &front, p)
 	for _, word := range []string{"maxconn", "backlog"} {

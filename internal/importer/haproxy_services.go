@@ -99,7 +99,8 @@ func (p *proxy) lostConditions(condition []word) {
 	}
 }
 
-// serve makes the services of a frontend. back has the servers for clients that take no route, or is nil.
+// serve makes the services of a frontend. back has the servers for clients that take no route, or
+// is nil.
 func (h *haproxy) serve(to *setup, p, back *proxy) {
 	listeners, redirects := p.listeners(), p.redirects
 	var common service

@@ -77,8 +77,8 @@ func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
 	}
 }
 
-// limitQueue gives the queue half of conn_max, where the service has both: a client that waits takes
-// one of its places.
+// limitQueue gives the queue half of conn_max, where the service has both: a client that waits
+// takes one of its places.
 func (s *service) limitQueue() {
 	i := slices.IndexFunc(s.lines, func(l line) bool { return l.words[0] == "queue" })
 	for _, l := range s.lines {
@@ -150,7 +150,8 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) {
 	}
 }
 
-// proxyHeaders tells servers the clients' addresses by the PROXY protocol: all of a service, or none.
+// proxyHeaders tells servers the clients' addresses by the PROXY protocol: all of a service, or
+// none.
 func (h *haproxy) proxyHeaders(s *service, servers []backendServer) {
 	version := ""
 	for i, b := range servers {

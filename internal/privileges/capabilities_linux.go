@@ -242,8 +242,8 @@ func CheckGuard() error {
 	return fmt.Errorf("vip: user %d may not execute %s, which is also the guard: chmod a+x, and no noexec mount: %w", os.Geteuid(), name, err)
 }
 
-// AmbientCapabilities returns the capabilities that a new pen process must get as ambient ones to match this
-// process. Root needs none: the kernel grants them at exec.
+// AmbientCapabilities returns the capabilities that a new pen process must get as ambient ones to
+// match this process. Root needs none: the kernel grants them at exec.
 func AmbientCapabilities() (all []uintptr) {
 	if os.Geteuid() == 0 {
 		return nil

@@ -56,7 +56,8 @@ type Monitor struct {
 	// AnyFailedSince reports whether a server has failed here since then. The others may be
 	// unreachable too, and clients would find that out one timeout at a time.
 	AnyFailedSince func(since time.Time) bool
-	// AnyConnectStalled reports whether clients wait for a server to accept them. It has not failed yet.
+	// AnyConnectStalled reports whether clients wait for a server to accept them. It has not failed
+	// yet.
 	AnyConnectStalled func() bool
 	// Members are the nodes of the cluster as this one sees them.
 	Members func() []cluster.MemberStatus

@@ -247,8 +247,8 @@ func TestReachNoClient(t *testing.T) {
 	}
 }
 
-// TestStandbyWithoutServers: a node that stands by knows before it has to take over that it reaches less
-// than the holder, and gives way to others. What nobody reaches is no reason.
+// TestStandbyWithoutServers: a node that stands by knows before it has to take over that it reaches
+// less than the holder, and gives way to others. What nobody reaches is no reason.
 func TestStandbyWithoutServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMonitored(t, serviceAt("old", "10.0.0.2:80"), serviceAt("web", "10.0.0.1:80"))

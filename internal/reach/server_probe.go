@@ -199,8 +199,8 @@ func (p *Probe) isLost(s *state.Service) (lost bool) {
 	return lost
 }
 
-// anyLost reports whether there is a service that this node could try, of which no server has passed
-// its last check.
+// anyLost reports whether there is a service that this node could try, of which no server has
+// passed its last check.
 func (p *Probe) anyLost() bool {
 	return slices.ContainsFunc(p.view().Services, func(s *state.Service) bool {
 		return hasServers(s) && canProbe(s) && p.isLost(s)

@@ -25,8 +25,8 @@ func serviceAt(name string, addrs ...string) *state.Service {
 	return s
 }
 
-// network is servers that do as their addresses say: .1 answers, .2 lets everybody wait, .3 refuses, .4 is
-// far, and at .5 nobody can tell.
+// network is servers that do as their addresses say: .1 answers, .2 lets everybody wait, .3
+// refuses, .4 is far, and at .5 nobody can tell.
 type network struct {
 	view            *state.View
 	passed          map[string]bool // the last checks, by service
@@ -97,8 +97,8 @@ func TestServerProbe(t *testing.T) {
 	})
 }
 
-// TestAnswerAtOnce: what a node has checked lately it confirms, and does not find out. So the holder
-// has its answer as quickly as a server answers, also if there are some that never do.
+// TestAnswerAtOnce: what a node has checked lately it confirms, and does not find out. So the
+// holder has its answer as quickly as a server answers, also if there are some that never do.
 func TestAnswerAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{

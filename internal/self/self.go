@@ -50,8 +50,8 @@ func Name() string {
 	return name
 }
 
-// Witness reports whether this node never holds an address. Where nobody knows it keeps what a holder
-// needs.
+// Witness reports whether this node never holds an address. Where nobody knows it keeps what a
+// holder needs.
 func Witness(l *config.Local) bool {
 	me, err := Of(l)
 	return err == nil && me.Witness

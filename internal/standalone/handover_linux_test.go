@@ -15,8 +15,8 @@ func apply(t *testing.T, s *Store, c state.Command) {
 	must(t, errors.Join(err, res.Err))
 }
 
-// A successor has the state that the other process had when it let go of the directory, with what it was
-// told meanwhile, and writes it where the other one did.
+// A successor has the state that the other process had when it let go of the directory, with what
+// it was told meanwhile, and writes it where the other one did.
 func TestSuccessorTakesOverTheDirectory(t *testing.T) {
 	dir := t.TempDir()
 	old := open(t, dir)

@@ -60,8 +60,8 @@ func hostOf(host string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 }
 
-// isOwnHost reports whether host is a valid name for this node. Any IP address is, since it can not be
-// rebound by DNS.
+// isOwnHost reports whether host is a valid name for this node. Any IP address is, since it can not
+// be rebound by DNS.
 func (f *loadedSettings) isOwnHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true

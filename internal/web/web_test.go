@@ -438,7 +438,8 @@ func TestProgramsThatSayNoName(t *testing.T) {
 	}
 }
 
-// TestOneLookForAll: ten browsers cost as much as one, none cost nothing, and a big answer comes less often.
+// TestOneLookForAll: ten browsers cost as much as one, none cost nothing, and a big answer comes
+// less often.
 func TestOneLookForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var looks, size atomic.Int64
@@ -476,7 +477,8 @@ func TestOneLookForAll(t *testing.T) {
 	})
 }
 
-// TestWhoComesLaterWaitsForNothing: he gets what the others have at once, but nothing from before all had gone.
+// TestWhoComesLaterWaitsForNothing: he gets what the others have at once, but nothing from before
+// all had gone.
 func TestWhoComesLaterWaitsForNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLive(feed{every: 1, collect: func(context.Context) any { return strings.Repeat("x", 9*bytesPerExtraSecond) }})

@@ -26,8 +26,8 @@ func (p *play) retime(s strike, _ int) (func() error, error) {
 	return func() error { return p.spreadTiming("lan", s.draw>>32) }, p.spreadTiming(other, s.draw>>1)
 }
 
-// spreadTiming has the nodes reload in an order that is drawn. One that is dead, frozen or cut off may
-// fail to.
+// spreadTiming has the nodes reload in an order that is drawn. One that is dead, frozen or cut off
+// may fail to.
 func (p *play) spreadTiming(timing string, draw uint64) error {
 	var reloads sync.WaitGroup
 	defer reloads.Wait()
@@ -55,8 +55,9 @@ func (p *play) writeTiming(n int, timing string) error {
 	return os.Rename(file+".new", file)
 }
 
-// restoreTiming ends such a round: a reload has to bring every node back to the usual timing. They are
-// restarted, too, since a process keeps some of its longest timers, and later rounds have the usual limit.
+// restoreTiming ends such a round: a reload has to bring every node back to the usual timing. They
+// are restarted, too, since a process keeps some of its longest timers, and later rounds have the
+// usual limit.
 func (p *play) restoreTiming() error {
 	for _, n := range p.all() {
 		reloading := p.persist([]int{n}, "reload")
@@ -72,7 +73,8 @@ func (p *play) restoreTiming() error {
 	return err
 }
 
-// allowSlowTiming gives the judges as many slow heartbeats as they have usual ones, until undo is called.
+// allowSlowTiming gives the judges as many slow heartbeats as they have usual ones, until undo is
+// called.
 func (p *play) allowSlowTiming() (undo func()) {
 	set := func(limit time.Duration) {
 		p.judge.limit = limit

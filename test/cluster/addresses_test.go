@@ -18,7 +18,8 @@ import (
 	"pen/test/rig"
 )
 
-// A second address counts when all nodes have read it, and costs nobody a connection. It goes in the same way.
+// A second address counts when all nodes have read it, and costs nobody a connection. It goes in
+// the same way.
 func TestAnotherAddressWithoutARestart(t *testing.T) {
 	rig.Long(t)
 	s := begin(t)

@@ -66,14 +66,16 @@ func (s scrape) names() map[string]bool {
 	return all
 }
 
-// expression is a test for promtool: which alerts fire when things go on for so long as they did between two scrapes.
+// expression is a test for promtool: which alerts fire when things go on for so long as they did
+// between two scrapes.
 type expression struct {
 	Interval string              `json:"interval"`
 	Series   []map[string]string `json:"input_series"`
 	Tests    []map[string]any    `json:"promql_expr_test"`
 }
 
-// lasting makes of two scrapes, a second or so apart, hours or minutes of the same. Time begins at 0 there.
+// lasting makes of two scrapes, a second or so apart, hours or minutes of the same. Time begins at
+// 0 there.
 func lasting(before, after scrape, alerts ...string) expression {
 	e := expression{Interval: "1m"}
 	minutes, only := 15, regexp.MustCompile("")
@@ -164,8 +166,8 @@ func exportsWhere(series string, is func(float64) bool) func(scrape) bool {
 	}
 }
 
-// The alerts fire on what nodes export while things go wrong, and none fires while all is well. Dashboard and alerts ask for
-// nothing that is not exported.
+// The alerts fire on what nodes export while things go wrong, and none fires while all is well.
+// Dashboard and alerts ask for nothing that is not exported.
 func TestAlertsFireOnRealFailures(t *testing.T) {
 	a := &alarms{suite: prepare(t, "metrics 9100", "conn_max 300", "service tls", "listen 443", "ssl_certificate "+certificate(t), "server 0 address 10.0.1.1 port 80")}
 	must(t, a.Nodes[2].Disk())
@@ -270,7 +272,8 @@ func (s *suite) whileClientsCome(do func()) {
 	<-gone
 }
 
-// Two nodes that do not hear each other both hold the addresses, and a change that is forced on one of them waits.
+// Two nodes that do not hear each other both hold the addresses, and a change that is forced on one
+// of them waits.
 func TestAlertsOfAPairThatIsCut(t *testing.T) {
 	a := &alarms{suite: pair(t, "metrics 9100")}
 	must(t, a.Partition(one(a.Nodes[0]), one(a.Nodes[1])))

@@ -120,8 +120,8 @@ func TestClockIsSet(t *testing.T) {
 	s.same(t, "cluster", "digest")
 }
 
-// TestChecksWhileTheClockIsSet: servers are checked as before, none is down for it, and one that hangs is
-// found.
+// TestChecksWhileTheClockIsSet: servers are checked as before, none is down for it, and one that
+// hangs is found.
 func TestChecksWhileTheClockIsSet(t *testing.T) {
 	rig.Long(t)
 	bin := settable(t)

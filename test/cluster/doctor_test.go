@@ -37,7 +37,8 @@ func (s *suite) doctorFinds(t testing.TB, what, want string) {
 	}
 }
 
-// Whoever is asked finds what is wrong on the network of any node and between them, and says what mends it.
+// Whoever is asked finds what is wrong on the network of any node and between them, and says what
+// mends it.
 func TestDoctorFindsWhatIsWrongInTheNetwork(t *testing.T) {
 	s := begin(t)
 	other := s.Nodes[1]

@@ -38,7 +38,8 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 		}
 	}
 
-	// The address may have moved since the client came, so the node that has refused it need not be the holder.
+	// The address may have moved since the client came, so the node that has refused it need not be
+	// the holder.
 	refused := regexp.MustCompile(` refusal .* at (pen\d)`).FindStringSubmatch(s.ask(t, before, "events"))
 	hangs := s.others(s.holder(t))[0]
 	if hangs.Name == refused[1] {

@@ -15,8 +15,8 @@ import (
 )
 
 // The holder asks the servers, all nodes tell what it has found, and who takes over begins
-// with that: no client meets a server that hangs. The program of notify_servers is run once for each
-// change, by whichever node has the clients.
+// with that: no client meets a server that hangs. The program of notify_servers is run once for
+// each change, by whichever node has the clients.
 func TestNewHolderKnowsWhichServersAreDown(t *testing.T) {
 	program := rig.WriteFile(t, rig.Dir(t), "tell", "#!/bin/sh\necho \"$@\" >> told\n") // where pen runs
 	must(t, os.Chmod(program, 0o755))

@@ -27,8 +27,8 @@ func TestHolderWithoutServers(t *testing.T) {
 	s.well(t)
 }
 
-// TestStandbyWithoutServers: a node that stands by finds out that it is cut off from the servers, and does
-// not take over where another can.
+// TestStandbyWithoutServers: a node that stands by finds out that it is cut off from the servers,
+// and does not take over where another can.
 func TestStandbyWithoutServers(t *testing.T) {
 	rig.Long(t)
 	s := begin(t)
@@ -71,9 +71,10 @@ func TestHolderWithoutClients(t *testing.T) {
 	}
 }
 
-// TestClientsWaitASecondForServers: from the moment at which the holder is cut off from the servers,
-// whatever it notices of that, to the first client that is served by another node. Each time is that of
-// a new cluster, since addresses that have moved for such a reason rest for a minute.
+// TestClientsWaitASecondForServers: from the moment at which the holder is cut off from the
+// servers, whatever it notices of that, to the first client that is served by another node. Each
+// time is that of a new cluster, since addresses that have moved for such a reason rest for a
+// minute.
 func TestClientsWaitASecondForServers(t *testing.T) {
 	rig.NeedRoot(t)
 	rig.Long(t)

@@ -41,7 +41,8 @@ func TestAnyNodeReportsServersAndClients(t *testing.T) {
 	s.ask(t, holder, "server", "web2", "enable")
 }
 
-// Without a virtual address each node has clients, and who waits for a server waits for all of them.
+// Without a virtual address each node has clients, and who waits for a server waits for all of
+// them.
 func TestConnectionsOfAServerOnAllNodes(t *testing.T) {
 	s := prepare(t, "no server 2", "no server 1")
 	s.file(t, strings.Replace(s.Config, "vip "+lab.VIP.String()+"/24\n", "", 1), s.Nodes...)

@@ -14,8 +14,8 @@ import (
 	"pen/test/rig"
 )
 
-// TestTimingWithoutARestart: node after node gets another timing, the holder first, then last. The address stays, and so
-// does a connection that stands.
+// TestTimingWithoutARestart: node after node gets another timing, the holder first, then last. The
+// address stays, and so does a connection that stands.
 func TestTimingWithoutARestart(t *testing.T) {
 	rig.Long(t)
 	s := begin(t)

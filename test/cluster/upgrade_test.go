@@ -216,8 +216,8 @@ func (s *suite) until(t testing.TB, line string) {
 	}
 }
 
-// Three nodes that are told in the same second restart one after the other, the holder too, and the address is
-// served all the time.
+// Three nodes that are told in the same second restart one after the other, the holder too, and the
+// address is served all the time.
 func TestUpgradeTogether(t *testing.T) {
 	rig.Long(t)
 	s := begin(t)

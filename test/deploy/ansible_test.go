@@ -15,7 +15,8 @@ import (
 	"pen/test/rig"
 )
 
-// TestAnsible runs the playbook for three nodes of a lab, then for two of them, which changes nothing.
+// TestAnsible runs the playbook for three nodes of a lab, then for two of them, which changes
+// nothing.
 func TestAnsible(t *testing.T) {
 	rig.Long(t)
 	for _, program := range []string{"ansible-playbook", "setpriv"} {

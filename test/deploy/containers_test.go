@@ -72,7 +72,8 @@ default_ulimits = ["nofile=4096:4096", "nproc=1000:1000"]
 cgroup_manager = "cgroupfs"
 events_logger = "file"
 `)
-	// crun does not take both versions of cgroups together. The second one is taken away from its sight.
+	// crun does not take both versions of cgroups together. The second one is taken away from its
+	// sight.
 	script := fmt.Sprintf(`#!/bin/sh
 [ -n "$INSIDE" ] || INSIDE=1 exec unshare --mount "$0" "$@"
 ! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified

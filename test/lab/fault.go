@@ -166,8 +166,8 @@ func (l *Lab) CutPort(a, b Side) error {
 	return l.add("mute", append(pairs(a, b), pairs(b, a)...))
 }
 
-// LimitARP has the switch pass so many frames of ARP a minute from a node, as those do that inspect ARP.
-// Unlimit ends that.
+// LimitARP has the switch pass so many frames of ARP a minute from a node, as those do that inspect
+// ARP. Unlimit ends that.
 func (l *Lab) LimitARP(n *Node, perMinute int) error {
 	return l.nft(fmt.Sprintf("add table bridge arplimit\nadd chain bridge arplimit forward { type filter hook forward priority 1; }\n"+
 		"add rule bridge arplimit forward iifname %q ether type arp limit rate over %d/minute burst 1 packets drop", n.port(), perMinute))

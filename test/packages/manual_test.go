@@ -71,8 +71,8 @@ func (w *walk) types(m *machine, block string, want ...string) (out string) {
 }
 
 // The first chapter of docs/install.md: three machines serve, one is killed, all are upgraded at
-// once. Nothing is typed that the page or pen does not tell. `go test -v -run TestManual` prints the
-// time of each step.
+// once. Nothing is typed that the page or pen does not tell. `go test -v -run TestManual` prints
+// the time of each step.
 func TestManual(t *testing.T) {
 	w := open(t, "Three machines in ten minutes")
 	dir := packages(t)
@@ -147,7 +147,8 @@ func site(t *testing.T, dir string) (hub *machine, nodes []*machine) {
 	hub.starts("/mnt/self serve 10.0.1.2:80")
 	for i := range 3 {
 		m, port := boot(t, dir), fmt.Sprintf("node%d", i+1)
-		// udev would give all the same address: it makes one of the machine's id and the interface's name.
+		// udev would give all the same address: it makes one of the machine's id and the
+		// interface's name.
 		mac := fmt.Sprintf("02:00:00:00:00:%02x", 11+i)
 		run(t, "ip", "link", "add", port, "netns", hub.first(), "type", "veth", "peer", "name", "eth0", "address", mac, "netns", m.first())
 		hub.types("ip link set " + port + " master br0 up")

@@ -115,8 +115,8 @@ func TestDeletedLinesGo(t *testing.T) {
 	}
 }
 
-// With data_dir a reload leaves alone what was changed by hand where the file is as it was, as a restart
-// does. A classic node goes by the file.
+// With data_dir a reload leaves alone what was changed by hand where the file is as it was, as a
+// restart does. A classic node goes by the file.
 func TestReloadAfterAChangeByHand(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

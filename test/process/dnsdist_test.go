@@ -61,8 +61,8 @@ func lookUp(t *testing.T, from, server string) string {
 	return net.IP(a.A[:]).String()
 }
 
-// TestServersUnderstandOurHeadersOfDatagrams: dnsdist is told for whom a query comes, and the health
-// checks, which come for nobody, are answered, too.
+// TestServersUnderstandOurHeadersOfDatagrams: dnsdist is told for whom a query comes, and the
+// health checks, which come for nobody, are answered, too.
 func TestServersUnderstandOurHeadersOfDatagrams(t *testing.T) {
 	t.Parallel()
 	d := place(t)

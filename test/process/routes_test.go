@@ -14,7 +14,8 @@ func serverLine(addr string) string {
 	return fmt.Sprintf("server 0 address %s port %s\n", host(addr), port(addr))
 }
 
-// curl is sent on to HTTPS, speaks HTTP/2 there, and reaches nginx by a route, which an operator then changes.
+// curl is sent on to HTTPS, speaks HTTP/2 there, and reaches nginx by a route, which an operator
+// then changes.
 func TestSitesBehindOneAddress(t *testing.T) {
 	t.Parallel()
 	d := place(t)

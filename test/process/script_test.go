@@ -21,7 +21,8 @@ import (
 // each. They know $LISTEN and $CONTROL, where a pen may listen, the servers $A
 // and $B, which answer with their name, and $NOWHERE, where nobody answers.
 // "serve ARGS" starts a pen in the foreground with a control port, "fetch 2 a"
-// wants the client 127.0.0.2 to get the server a, and "hold 2 ADDRESS" connects it until the script ends.
+// wants the client 127.0.0.2 to get the server a, and "hold 2 ADDRESS" connects it until the script
+// ends.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	bin := rig.Bin(t)

@@ -120,8 +120,9 @@ func (d *upgradable) counter(name string) int {
 	return 0
 }
 
-// Nobody is refused and nobody is cut off while one process takes the place of another, again and again: a
-// download, an upload, a connection that is kept, clients who come all the time, and questions by UDP.
+// Nobody is refused and nobody is cut off while one process takes the place of another, again and
+// again: a download, an upload, a connection that is kept, clients who come all the time, and
+// questions by UDP.
 func TestUpgradeUnderTraffic(t *testing.T) {
 	t.Parallel()
 	d := place(t)
@@ -242,8 +243,8 @@ func echoPeer(t *testing.T, addr string) string {
 	return c.LocalAddr().String()
 }
 
-// keepAsking asks one question after the other over one socket. Each is answered, and the server sees the
-// same client all the time.
+// keepAsking asks one question after the other over one socket. Each is answered, and the server
+// sees the same client all the time.
 func keepAsking(t *testing.T, addr string, stop *atomic.Bool, asked *atomic.Int64) {
 	c, err := net.Dial("udp", addr)
 	if err != nil {
@@ -330,8 +331,8 @@ func TestUpgradeThatFails(t *testing.T) {
 	}
 }
 
-// A process in a jail can not start another one, and says what to type. The new one is started from outside
-// and gets the sockets on the control port.
+// A process in a jail can not start another one, and says what to type. The new one is started from
+// outside and gets the sockets on the control port.
 func TestTakeoverOfAJail(t *testing.T) {
 	t.Parallel()
 	rig.NeedRoot(t)
@@ -373,7 +374,8 @@ func TestTakeoverOfAJail(t *testing.T) {
 	d.ends(0)
 }
 
-// A service manager is told by the old process which one is the service now, and by that one that it is ready.
+// A service manager is told by the old process which one is the service now, and by that one that
+// it is ready.
 func TestUpgradeNotifiesTheServiceManager(t *testing.T) {
 	t.Parallel()
 	d := place(t)

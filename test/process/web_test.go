@@ -102,8 +102,8 @@ func (b *browser) look(script string, value any) {
 // spans are times that pass between two looks.
 var spans = regexp.MustCompile(`\d+ (s|min) ago`)
 
-// threeServers starts a node with a page on a port, and a server that is up, one that is away and one that is taken out.
-// It returns what penctl tells of them: a line for each, in cells.
+// threeServers starts a node with a page on a port, and a server that is up, one that is away and
+// one that is taken out. It returns what penctl tells of them: a line for each, in cells.
 func threeServers(t *testing.T, port string) (listed [][]string) {
 	t.Helper()
 	d := place(t)
@@ -114,7 +114,8 @@ func threeServers(t *testing.T, port string) (listed [][]string) {
 	d.fetch(4)
 	d.fetch(5) // one of them has met the server that is not there
 	d.ask("server 2 state drain")
-	// A client is done before pen has seen it close, and what is compared must not change between two looks.
+	// A client is done before pen has seen it close, and what is compared must not change between
+	// two looks.
 	if !rig.Eventually(rig.Patience, func() bool { return strings.Count(d.ask("servers"), " conn 0 ") == 3 }) {
 		t.Fatalf("connections stay:\n%s", d.ask("servers"))
 	}
@@ -267,7 +268,8 @@ func TestWebAnswersPrograms(t *testing.T) {
 	}
 }
 
-// TestReloadMovesWeb: the page moves with its file, new tokens count, and what can not be read changes nothing.
+// TestReloadMovesWeb: the page moves with its file, new tokens count, and what can not be read
+// changes nothing.
 func TestReloadMovesWeb(t *testing.T) {
 	t.Parallel()
 	d := place(t)

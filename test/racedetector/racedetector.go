@@ -8,8 +8,8 @@ import (
 )
 
 // BubbleOrSkip is synctest.Test, but skips under the race detector: that of Go 1.26 crashes now and
-// then where as many timers fire in a bubble as Raft and gossip have. The same code runs under it in
-// the tests of nodes on real sockets.
+// then where as many timers fire in a bubble as Raft and gossip have. The same code runs under it
+// in the tests of nodes on real sockets.
 func BubbleOrSkip(t *testing.T, f func(*testing.T)) {
 	t.Helper()
 	if Enabled {

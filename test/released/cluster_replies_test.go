@@ -129,14 +129,16 @@ func (p *player) play(t *testing.T, s step) {
 
 var heldByOther = regexp.MustCompile(`(?m)^holder pen[2-9] `)
 
-// moveAddressToFirst makes the first node the holder, as the transcripts have it, whoever was elected.
+// moveAddressToFirst makes the first node the holder, as the transcripts have it, whoever was
+// elected.
 func (p *player) moveAddressToFirst(t *testing.T) {
 	if first := p.nodes[0]; heldByOther.MatchString(p.ask(t, first, "cluster")) {
 		p.ask(t, first, "cluster", "transfer", first.Name)
 	}
 }
 
-// ask returns the masked reply and the exit status. It waits longer than lab's Ask, for a rehearsal.
+// ask returns the masked reply and the exit status. It waits longer than lab's Ask, for a
+// rehearsal.
 func (p *player) ask(t *testing.T, n *lab.Node, words ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*rig.Patience)
 	defer cancel()

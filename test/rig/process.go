@@ -158,8 +158,8 @@ func WriteFile(t testing.TB, dir, name, text string) string {
 	return path
 }
 
-// WriteProgram writes a file that can be run at once. A process that another test starts meanwhile would
-// have it open for writing, and the kernel would call it busy.
+// WriteProgram writes a file that can be run at once. A process that another test starts meanwhile
+// would have it open for writing, and the kernel would call it busy.
 func WriteProgram(path string, content []byte) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -131,8 +131,9 @@ func TestPulseEnds(t *testing.T) {
 	})
 }
 
-// TestLastAnswerAgain: the timeout has become longer than that of raft's timers, and a follower falls silent. Raft
-// hears of that after one and a half of the new timeout, and is never kept waiting for so long that its leader steps down.
+// TestLastAnswerAgain: the timeout has become longer than that of raft's timers, and a follower
+// falls silent. Raft hears of that after one and a half of the new timeout, and is never kept
+// waiting for so long that its leader steps down.
 func TestLastAnswerAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const life, timeout = 200 * ms, time.Second

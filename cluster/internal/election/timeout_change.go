@@ -20,8 +20,8 @@ func (e *Elector) SetTimeout(hb time.Duration) {
 	e.signalVoteRule()
 }
 
-// InheritTimeouts takes over the timeout history of the previous Elector in this process: the timeouts it
-// reported and those reported to it. Peers still rely on those reports.
+// InheritTimeouts takes over the timeout history of the previous Elector in this process: the
+// timeouts it reported and those reported to it. Peers still rely on those reports.
 func (e *Elector) InheritTimeouts(before *Elector) {
 	before.mu.Lock()
 	was := before.State

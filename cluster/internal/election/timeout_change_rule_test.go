@@ -9,8 +9,8 @@ import (
 	"pen/cluster/internal/transport"
 )
 
-// TestVoteAfterTimeoutChange: how long a voter keeps to what a leader may count with, when its own timeout of
-// 200 ms changes.
+// TestVoteAfterTimeoutChange: how long a voter keeps to what a leader may count with, when its own
+// timeout of 200 ms changes.
 func TestVoteAfterTimeoutChange(t *testing.T) {
 	first, second := ident.ID{1}, ident.ID{2}
 	hear := func(e *State, n int) { e.onLeaderContact(at(n), "a", 3, 3) }
@@ -75,8 +75,8 @@ func TestVoteAfterTimeoutChange(t *testing.T) {
 	}
 }
 
-// TestLeaseAfterTimeoutChange: with which timeout a leader counts what a has acknowledged, which had 200 ms. The
-// leader and the other voter have a second.
+// TestLeaseAfterTimeoutChange: with which timeout a leader counts what a has acknowledged, which
+// had 200 ms. The leader and the other voter have a second.
 func TestLeaseAfterTimeoutChange(t *testing.T) {
 	boot, next := ident.ID{1}, ident.ID{2}
 	announce := func(e *State, n int, change uint64, hb time.Duration) bool {
@@ -136,8 +136,8 @@ func TestLeaseAfterTimeoutChange(t *testing.T) {
 	}
 }
 
-// TestTimeoutsOutliveRaft: a process that has confirmed a shorter timeout counts with that in its next life of raft,
-// also if it gets no other word than the hello.
+// TestTimeoutsOutliveRaft: a process that has confirmed a shorter timeout counts with that in its
+// next life of raft, also if it gets no other word than the hello.
 func TestTimeoutsOutliveRaft(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	hello := transport.Hello{Node: ident.ID{1}, Boot: ident.ID{2}, Heartbeat: time.Second}

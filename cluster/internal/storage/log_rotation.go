@@ -13,8 +13,8 @@ import (
 )
 
 // finishRotation begins a new segment if the last one is sealed but still listed as open. raft-wal
-// seals a file that is full or is to be truncated, and updates the list afterwards. After a crash in
-// between it would open the log and then refuse every append.
+// seals a file that is full or is to be truncated, and updates the list afterwards. After a crash
+// in between it would open the log and then refuse every append.
 func finishRotation(dir string, meta *logMeta, files types.SegmentFiler) error {
 	list := meta.state()
 	n := len(list.Segments)

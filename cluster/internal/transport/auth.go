@@ -203,8 +203,8 @@ func isAlert(err error, alerts ...string) bool {
 	return ok && op.Op == "remote error" && slices.ContainsFunc(alerts, func(a string) bool { return op.Err.Error() == "tls: "+a })
 }
 
-// newKeyring returns the keys with which memberlist seals gossip (AES-GCM), one derived from each of
-// m's keys. It sets m.OnKeyChange, so that the primary key follows m.Key during a key rotation.
+// newKeyring returns the keys with which memberlist seals gossip (AES-GCM), one derived from each
+// of m's keys. It sets m.OnKeyChange, so that the primary key follows m.Key during a key rotation.
 func newKeyring(m *Mux, cluster string) *memberlist.Keyring {
 	var keys [][]byte
 	for _, k := range m.Keys() {

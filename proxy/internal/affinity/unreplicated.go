@@ -7,9 +7,9 @@ import (
 	"pen/state"
 )
 
-// Unreplicated returns the clients whose server may not be in the table yet, in order of last use. It
-// examines only the newest entries of the overlay, up to most, because those clients return first.
-// left is the number of entries not examined.
+// Unreplicated returns the clients whose server may not be in the table yet, in order of last use.
+// It examines only the newest entries of the overlay, up to most, because those clients return
+// first. left is the number of entries not examined.
 func (at *Table) Unreplicated(now state.Time, most int) (visits []state.Visit, left int) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -22,8 +22,8 @@ func (at *Table) Unreplicated(now state.Time, most int) (visits []state.Visit, l
 	return visits, max(0, len(at.index)-most)
 }
 
-// Adopt takes over what Unreplicated returned at sentAt on the node that served the clients before. A
-// client that was seen later keeps its server. The others enter the overlay: they take effect at
+// Adopt takes over what Unreplicated returned at sentAt on the node that served the clients before.
+// A client that was seen later keeps its server. The others enter the overlay: they take effect at
 // once and are flushed into the table.
 func (at *Table) Adopt(visits []state.Visit, sentAt, now state.Time) {
 	for _, v := range visits {

@@ -11,9 +11,9 @@ import (
 	"pen/state"
 )
 
-// TestTheNextHolderKnowsWhomThisOneHasPlaced: nothing can be committed for two seconds. Clients that
-// were placed or moved meanwhile have the same server on the node that adopts them, at once, and
-// its state learns of them.
+// TestTheNextHolderKnowsWhomThisOneHasPlaced: nothing can be committed for two seconds. Clients
+// that were placed or moved meanwhile have the same server on the node that adopts them, at once,
+// and its state learns of them.
 func TestTheNextHolderKnowsWhomThisOneHasPlaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := []netip.Addr{clientN(1), clientN(2), clientN(3)}

@@ -48,7 +48,8 @@ func NewTable(servers []TableServer, compat bool, machines *Machines) *Table {
 	return t
 }
 
-// Server returns the index of the server for a client, or state.None. The port counts unless it is 0.
+// Server returns the index of the server for a client, or state.None. The port counts unless it is
+// 0.
 func (t *Table) Server(client netip.Addr, port uint16) int {
 	return int(t.slots[t.slotOf(client, port)])
 }

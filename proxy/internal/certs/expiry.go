@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// EarliestExpiry returns the earliest expiry of the default certificate and of those loaded for server names.
-// It is zero if none is loaded.
+// EarliestExpiry returns the earliest expiry of the default certificate and of those loaded for
+// server names. It is zero if none is loaded.
 func (t *Store) EarliestExpiry() (first time.Time) {
 	if t == nil || t.main == nil {
 		return first

@@ -81,8 +81,8 @@ func TestWhatIsOneClient(t *testing.T) {
 	}
 }
 
-// TestAFloodRefusesNobody: a million addresses, each once, and between them clients that keep to the
-// limits, or do not.
+// TestAFloodRefusesNobody: a million addresses, each once, and between them clients that keep to
+// the limits, or do not.
 func TestAFloodRefusesNobody(t *testing.T) {
 	c := New(32, 64, 100)
 	l := Limits{Conns: 3, Burst: 10, Span: time.Minute}

@@ -1,4 +1,5 @@
-// Package files reads the files that settings name: whole, up to a bound, and again when they have changed.
+// Package files reads the files that settings name: whole, up to a bound, and again when they have
+// changed.
 package files
 
 import (

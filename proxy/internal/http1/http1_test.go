@@ -115,8 +115,8 @@ func TestHTTPBlanksAfterTheSizeOfAChunk(t *testing.T) {
 	}
 }
 
-// TestHTTPLargestHead: the limit is the same whichever way a head is cut, and MaxHeadSize bytes are enough
-// to find out.
+// TestHTTPLargestHead: the limit is the same whichever way a head is cut, and MaxHeadSize bytes are
+// enough to find out.
 func TestHTTPLargestHead(t *testing.T) {
 	for size := MaxHeadSize - 2; size <= MaxHeadSize+4; size++ {
 		head := "GET / HTTP/1.1\r\nA: "

@@ -22,7 +22,8 @@ import (
 	"pen/state"
 )
 
-// judge is a server that reads what goes on, and has a program behind it that tells what came of it.
+// judge is a server that reads what goes on, and has a program behind it that tells what came of
+// it.
 type judge struct{ name, socket string }
 
 // judges starts package net/http, haproxy and nginx.
@@ -142,7 +143,8 @@ func (j judge) hears(stream string) (all []string, err error) {
 	}
 }
 
-// complete adds what lacks of the last request, and one that ends the connection. False: that can not be done.
+// complete adds what lacks of the last request, and one that ends the connection. False: that can
+// not be done.
 func complete(sent string) (string, bool) {
 	p := RequestParser{}
 	rest, methods := []byte(sent), []string{}
@@ -171,7 +173,8 @@ func complete(sent string) (string, bool) {
 	return "", false
 }
 
-// TestJudgesReadTheSame: what goes on means the same to package net/http, haproxy and nginx, or is refused.
+// TestJudgesReadTheSame: what goes on means the same to package net/http, haproxy and nginx, or is
+// refused.
 func TestJudgesReadTheSame(t *testing.T) {
 	all := judges(t)
 	asked, refused := 0, 0

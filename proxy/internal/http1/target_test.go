@@ -31,7 +31,8 @@ func TestTargetsAndTheirRedirects(t *testing.T) {
 	}
 }
 
-// Nothing that a client sends adds a field to its redirect, or leads to another host than it has named.
+// Nothing that a client sends adds a field to its redirect, or leads to another host than it has
+// named.
 func FuzzRedirect(f *testing.F) {
 	for head := range targets {
 		f.Add([]byte(head + "\r\n\r\n"))

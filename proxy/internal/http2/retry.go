@@ -36,7 +36,8 @@ type staleRetrier struct {
 	head     []byte
 }
 
-// isRepeatable reports whether package http itself sends a request again whose connection was stale.
+// isRepeatable reports whether package http itself sends a request again whose connection was
+// stale.
 func isRepeatable(r *http.Request) bool {
 	return r.ContentLength == 0 && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }

@@ -17,7 +17,8 @@ import (
 	"pen/proxy/internal/http1"
 )
 
-// oneAnswerDialer has a server that echoes the first body of a connection, and closes at the second.
+// oneAnswerDialer has a server that echoes the first body of a connection, and closes at the
+// second.
 type oneAnswerDialer struct {
 	stale              bool
 	received, reported atomic.Int32

@@ -1,6 +1,6 @@
-// Package http2 serves a client that speaks HTTP/2, by package net/http. Its requests go on to servers
-// as HTTP/1.1, calls of gRPC as HTTP/2. Each head passes the parser of package http1, so both versions
-// have the same rules.
+// Package http2 serves a client that speaks HTTP/2, by package net/http. Its requests go on to
+// servers as HTTP/1.1, calls of gRPC as HTTP/2. Each head passes the parser of package http1, so
+// both versions have the same rules.
 //
 // It opens no connection and knows nothing of services: the caller decides where a request goes.
 package http2

@@ -136,7 +136,8 @@ func (w interimWriter) WriteHeader(status int) {
 
 func (w interimWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// isGRPC reports whether a request is a call of gRPC. One of gRPC-Web is not: that works over HTTP/1.1.
+// isGRPC reports whether a request is a call of gRPC. One of gRPC-Web is not: that works over
+// HTTP/1.1.
 func isGRPC(r *http.Request) bool {
 	rest, ok := strings.CutPrefix(r.Header.Get("Content-Type"), "application/grpc")
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')

@@ -41,7 +41,8 @@ func (p *Rotation) Connect(r *Range, at time.Time, established int64, try func(p
 	}
 }
 
-// needsRotation counts a connect, and reports whether the system would be slow to find a port for it.
+// needsRotation counts a connect, and reports whether the system would be slow to find a port for
+// it.
 func (p *Rotation) needsRotation(r *Range, at time.Time, established int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

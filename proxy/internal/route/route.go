@@ -1,5 +1,5 @@
-// Package route finds the service for the name and the path that a client asks for. A look-up does not
-// grow with the number of names, and allocates only for a path with "%", "//" or "/." in it.
+// Package route finds the service for the name and the path that a client asks for. A look-up does
+// not grow with the number of names, and allocates only for a path with "%", "//" or "/." in it.
 package route
 
 import (
