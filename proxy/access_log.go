@@ -66,7 +66,7 @@ func tlsInfoOf(s tls.ConnectionState) *TLSInfo {
 	return &TLSInfo{Version: s.Version, Suite: s.CipherSuite, Name: s.ServerName, Protocol: s.NegotiatedProtocol, Resumed: s.DidResume}
 }
 
-// Cause is why a connection or a flow ended.
+// Cause is why a connection or a flow ended. Each engine decides it: conn.cause, netConn.cause.
 type Cause uint8
 
 // The causes.

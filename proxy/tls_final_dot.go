@@ -10,6 +10,9 @@ import (
 	"pen/proxy/internal/clienthello"
 )
 
+// crypto/tls itself refuses a server name with a final dot, in tlsHandshake. This file only finds
+// out that this was the cause, and logs it.
+
 // errFinalDot replaces an error of crypto/tls that says only that a message cannot be decoded.
 var errFinalDot = errors.New("the server name has a final dot, which RFC 6066 forbids")
 
