@@ -116,9 +116,9 @@ func sentence(s string, literals []string) string {
 	return wrapRoff(roff(s)+".", " ", "") + "\n"
 }
 
-// wrapRoff keeps the source of a page within 100 columns. It breaks a line after the last of the
-// characters in breaks that fits, and ends the part before with joint. Without a joint the line
-// break stands for the blank.
+// wrapRoff breaks a line of more than 100 columns after the last of the characters in breaks that
+// fits, if there is one, and ends the part before with joint. Without a joint the line break stands
+// for the blank.
 func wrapRoff(line, breaks, joint string) string {
 	const width = 100
 	if len(line) <= width {

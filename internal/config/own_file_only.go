@@ -8,10 +8,10 @@ import (
 	"pen/state"
 )
 
-// Access to the control port must not allow running a program or reading a file. So only the node's
-// own file and its command line can name a program, or what clients get to read. The control port
-// refuses such a line (checkHealth, publicFileKeyword), and so does a file included through it.
-// It can not set `notify` or `notify_servers` either, since they are StartOnly.
+// Only the node's own file and its command line can name a program to run, or a file that clients
+// get to read. On the control port such a line is refused: by checkHealth, by publicFileKeyword, or
+// as StartOnly. In a file included through that port refuseOwnFileOnly refuses it, except for
+// `notify`: that line has no effect on the running process, but `write` saves it.
 
 // allowProgram adds a check program named by this node's file or command line to Local.Programs.
 // The replicated state is not trusted for that, since any node can change it.

@@ -3,8 +3,8 @@ package election
 import "cmp"
 
 // Which node should hold the addresses: the one that can hold the most of them (capacity.go), then
-// one that is caught up, then the one with the best rank. An election goes by rank alone; its
-// winner then transfers if it prefers another node.
+// one that is caught up, then the one with the best rank. Only the rank decides who stands first
+// in an election; the winner then transfers if it prefers another node.
 
 // Rank orders the nodes that could lead: the lesser one goes first. It stands for election earlier
 // (nextPollTime), and is the successor in a transfer among equally able nodes (Candidate.Compare).
