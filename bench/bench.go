@@ -49,7 +49,7 @@ func newBench(o options, log io.Writer) (*bench, error) {
 	b := &bench{options: o}
 	b.setup = setup{loadCPU: load, proxyCPU: proxy, time: o.time, log: log, dir: dir}
 	b.known = newKnown(&b.setup)
-	for _, p := range append(proxies(o.program), stickTable()) {
+	for _, p := range append(proxies(o.program, o.baseline), stickTable()) {
 		b.invite(p)
 	}
 	return b, nil
@@ -145,7 +145,7 @@ func (b *bench) progress(round int, k key, what any) {
 
 // tasks are all questions that there are.
 func (b *bench) tasks() []task {
-	everybody := []string{ours, original, haproxy, spliced, nginx}
+	everybody := []string{ours, baseline, original, haproxy, spliced, nginx}
 	var tasks []task
 	for _, c := range loadCases {
 		t := task{
@@ -164,7 +164,7 @@ func (b *bench) tasks() []task {
 		})
 	}
 	tasks = append(tasks, task{
-		Name: idleTLSCase, Proxies: []string{ours, haproxy, nginx},
+		Name: idleTLSCase, Proxies: []string{ours, baseline, haproxy, nginx},
 		Measure: func(ctx context.Context, c contestant) (sample, error) { return b.idle(ctx, idleTLS, &c, true) },
 	})
 	tasks = append(tasks, task{

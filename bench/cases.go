@@ -5,6 +5,7 @@ import "strconv"
 // The names of the proxies.
 const (
 	ours      = "pen"
+	baseline  = "pen, baseline"
 	original  = "original pen"
 	haproxy   = "haproxy"
 	spliced   = "haproxy, splice"
@@ -30,13 +31,13 @@ func (c loadCase) flows() bool { return c.Backend == packet }
 func (c loadCase) contenders() []string {
 	switch {
 	case c.flows():
-		return []string{ours, original}
+		return []string{ours, baseline, original}
 	case c.Backend == pages && !c.Load.secure():
-		return []string{ours, original, haproxy, nginx}
+		return []string{ours, baseline, original, haproxy, nginx}
 	case c.Load.secure():
-		return []string{ours, haproxy, nginx}
+		return []string{ours, baseline, haproxy, nginx}
 	}
-	return []string{ours, original, haproxy, spliced, nginx}
+	return []string{ours, baseline, original, haproxy, spliced, nginx}
 }
 
 // bulk reports whether bytes count, not operations.

@@ -7,6 +7,7 @@
 //	go run ./bench                                  print everything, in about twenty minutes
 //	go run ./bench -run 'connrate|pp64'             some cases only
 //	go run ./bench -rounds 1 -time 300ms            quick, to see that it works
+//	go run ./bench -baseline old/pen                has a change made pen slower?
 //	go run ./bench -markdown docs/benchmarks.md     rewrite the measured part of a document
 //
 // A proxy that is not installed is left out, and the result says so.
@@ -36,6 +37,7 @@ type options struct {
 	rounds   int
 	time     time.Duration
 	program  string
+	baseline string
 	cases    *regexp.Regexp
 	proxies  *regexp.Regexp
 	markdown string
@@ -49,6 +51,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each case is put to each proxy")
 	flags.DurationVar(&o.time, "time", 2*time.Second, "how long each load runs")
 	flags.StringVar(&o.program, "pen", "bin/pen", "the pen to measure")
+	flags.StringVar(&o.baseline, "baseline", "", "another build of pen to measure beside it, such as the last release")
 	flags.StringVar(&cases, "run", "", "only the cases whose names match the regular expression")
 	flags.StringVar(&proxies, "proxies", "", "only the proxies whose names match the regular expression")
 	flags.StringVar(&o.markdown, "markdown", "", "the document whose measured part is rewritten")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -37,6 +38,22 @@ func TestWrongOptionsAreRefused(t *testing.T) {
 	} {
 		if _, err := parseOptions(args, io.Discard); err == nil {
 			t.Errorf("%q: got no error, want one", args)
+		}
+	}
+}
+
+func TestBaselineIsMeasuredUnderEveryLoad(t *testing.T) {
+	isBaseline := func(p proxy) bool { return p.Name == baseline }
+	if slices.ContainsFunc(proxies("new/pen", ""), isBaseline) {
+		t.Error("got a baseline, though none was named")
+	}
+	all := proxies("new/pen", "old/pen")
+	if i := slices.IndexFunc(all, isBaseline); i < 0 || all[i].Program != "old/pen" {
+		t.Errorf("got %v, want old/pen as the baseline", all)
+	}
+	for _, c := range loadCases {
+		if !slices.Contains(c.contenders(), baseline) {
+			t.Errorf("%s: got %q, want the baseline among them", c.Name, c.contenders())
 		}
 	}
 }

@@ -38,16 +38,19 @@ type proxy struct {
 	Arguments func(p place) ([]string, error)
 }
 
-// proxies are all that are compared, ours first. program is the path of ours.
-// All of them send a client to the server that it had before.
-func proxies(program string) []proxy {
-	return []proxy{
-		{ours, "defaults", "", program, penArguments},
+// proxies are all that are compared, ours first. program is the path of ours, and otherBuild that
+// of the baseline, if there is one. All of them send a client to the server that it had before.
+func proxies(program, otherBuild string) []proxy {
+	all := []proxy{{ours, "defaults", "", program, penArguments}}
+	if otherBuild != "" {
+		all = append(all, proxy{baseline, "defaults", "", otherBuild, penArguments})
+	}
+	return append(all, []proxy{
 		{original, "defaults", "pen", "pen", penArguments},
 		{haproxy, "tcp or http mode, one thread, balance source", "haproxy", "haproxy", haproxyArguments(haproxyPlain)},
 		{spliced, "the same with splice-request and splice-response", "haproxy", "haproxy", haproxyArguments(haproxySplice)},
 		{nginx, "stream or http, one worker, hash $remote_addr", "nginx libnginx-mod-stream", "nginx", nginxArguments},
-	}
+	}...)
 }
 
 // stickTable is the haproxy that remembers its clients. It takes part only where
