@@ -58,7 +58,7 @@ linters:
           files: ["!**/vip/*.go"]
           deny: [{pkg: github.com/vishvananda/netlink, desc: netlink lives in vip only}, {pkg: github.com/mdlayher/packet, desc: raw sockets live in vip only}]
         firewall:
-          files: ["!**/vip/*.go", "!**/internal/doctor/firewall_rules_linux.go"]
+          files: ["!**/vip/*.go", "!**/internal/doctor/firewall_verdict_linux.go"]
           deny: [{pkg: github.com/google/nftables, desc: vip writes rules and doctor reads them}]
 formatters:
   enable: [gofumpt]
