@@ -19,6 +19,7 @@ type peer struct {
 	removed      ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
 	releaseConn  *ReleaseConn // for this node's guard; nil: none
 	backoffUntil time.Time    // applyPolicy leaves it out until then: a transfer to it has failed
+	updatedAt    time.Time
 }
 
 // peerState is whether a node counts as alive. A report makes it alive in any state.
@@ -34,7 +35,7 @@ const (
 // alive reports whether the node is neither unknown, silent nor exited.
 func (p peer) alive() bool { return p.state == peerAlive }
 
-// peerTable has the record of each other node.
+// peerTable has the record of each other node, up to ident.NodesMax.
 type peerTable struct {
 	// exitedSince reports whether a node's process was seen to exit after that time.
 	exitedSince func(id string, t time.Time) bool
@@ -96,8 +97,10 @@ func (t *peerTable) withState(p peer) peer {
 func (t *peerTable) update(id ident.ID, change func(*peer)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	ident.MakeRoom(t.byID, id, func(a, b ident.ID) int { return t.byID[a].updatedAt.Compare(t.byID[b].updatedAt) })
 	p := t.byID[id]
 	change(&p)
+	p.updatedAt = time.Now()
 	t.byID[id] = p
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pen/cluster/internal/ident"
@@ -23,4 +24,24 @@ func TestBackoffEnds(t *testing.T) {
 	if peers.clearBackoffs(); peers.inBackoff(failed.String(), now) {
 		t.Error("a backoff after a successful transfer")
 	}
+}
+
+func TestFullPeerTableEvictsTheLongestUnheard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		peers, live, replaced := newPeerTable(nil), ident.New(), ident.New()
+		conn := &ReleaseConn{Peer: live}
+		peers.update(live, func(p *peer) { p.releaseConn = conn })
+		peers.update(replaced, func(*peer) {})
+		for range 3 * ident.NodesMax {
+			time.Sleep(time.Second)
+			peers.update(live, func(*peer) {})
+			peers.update(ident.New(), func(*peer) {})
+		}
+		if _, kept := peers.byID[replaced]; kept || len(peers.byID) != ident.NodesMax {
+			t.Errorf("got %d records, the oldest among them: %v; want %d without it", len(peers.byID), kept, ident.NodesMax)
+		}
+		if peers.byID[live].releaseConn != conn {
+			t.Error("the record of a node that keeps reporting was lost")
+		}
+	})
 }

@@ -73,6 +73,9 @@ func New(id string, r Rank, hb, quiet time.Duration, log *slog.Logger) *Elector 
 func (e *Elector) RecordPeer(h transport.Hello) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if r := e.Raft.Load(); r != nil { // until then the voters are unknown
+		e.State.makeRoomFor(h.Node.String(), Voters(r))
+	}
 	e.State.dropStaleConfirmation(h.Node.String(), h.Boot)
 	if h.Heartbeat > 0 {
 		e.State.recordHello(time.Now(), h.Node.String(), h.Boot, h.Heartbeat)

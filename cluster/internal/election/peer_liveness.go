@@ -1,6 +1,8 @@
 package election
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"pen/cluster/internal/ident"
@@ -24,6 +26,7 @@ type Peer struct {
 	// it was not.
 	PortClosedAt time.Time
 
+	recordedAt time.Time // when its last hello or report arrived
 	SpokeAt    time.Time // when it last sent a raft request
 	AnsweredAt time.Time // send time of the last request that it answered, and so has received
 }
@@ -107,12 +110,22 @@ func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 	})
 }
 
+// makeRoomFor evicts the peer that was heard least recently if the table has no place for id. That
+// is never a voter: the lease depends on the timeout that a voter has reported.
+func (e *State) makeRoomFor(id string, voters []string) {
+	ident.MakeRoom(e.peers, id, func(a, b string) int {
+		// The index of a node that is no voter is -1.
+		byVote := cmp.Compare(slices.Index(voters, a), slices.Index(voters, b))
+		return cmp.Or(byVote, e.peers[a].recordedAt.Compare(e.peers[b].recordedAt))
+	})
+}
+
 // recordStart records a peer's current process from its hello. It does not undo AddressFree for the
 // same process: a hello sent before the guard's release may be read after it. It is called with mu
 // held.
 func (e *Elector) recordStart(h transport.Hello) {
 	e.State.updatePeer(h.Node.String(), func(p *Peer) {
-		p.rank, p.Process = Rank{h.Witness, int(h.Priority)}, h.Boot
+		p.rank, p.Process, p.recordedAt = Rank{h.Witness, int(h.Priority)}, h.Boot, time.Now()
 		if p.State != processRunning && (p.endedProcess != h.Boot || p.State != AddressFree) {
 			p.State = processRunning
 			e.leaseChanged.Send()

@@ -57,18 +57,9 @@ func (m *Mux) tryRegister(s *muxConn) (rival *nodeProcess, refused *RefusedError
 	return nil, nil
 }
 
-// recordProcess remembers a peer's process. Anyone with the key could invent node ids without
-// limit, so the least recently seen is evicted at NodesMax.
+// recordProcess remembers a peer's process.
 func (m *Mux) recordProcess(h Hello) {
-	if _, ok := m.processes[h.Node]; !ok && len(m.processes) >= NodesMax {
-		var oldest ident.ID
-		for id, s := range m.processes {
-			if oldest.IsZero() || s.last.Before(m.processes[oldest].last) {
-				oldest = id
-			}
-		}
-		delete(m.processes, oldest)
-	}
+	ident.MakeRoom(m.processes, h.Node, func(a, b ident.ID) int { return m.processes[a].last.Compare(m.processes[b].last) })
 	m.processes[h.Node] = nodeProcess{boot: h.Boot, addr: h.Addr, last: time.Now()}
 }
 

@@ -27,7 +27,6 @@ const (
 	handshakesMax  = 64              // concurrent, of all non-peers together
 	handshakesEach = 16              // concurrent, per address
 	streamsEach    = 64              // accepted streams per authenticated node
-	NodesMax       = 64              // nodes remembered
 	acceptBacklog  = 16              // streams per purpose waiting for Accept
 	probeTime      = time.Second     // for a process to answer a probe
 	closeTime      = 100 * time.Millisecond
@@ -270,7 +269,7 @@ func (m *Mux) RecordPacket(from netip.AddrPort) {
 	if m.lastPackets == nil {
 		m.lastPackets = map[netip.AddrPort]time.Time{}
 	}
-	if _, ok := m.lastPackets[from]; ok || len(m.lastPackets) < NodesMax {
+	if _, ok := m.lastPackets[from]; ok || len(m.lastPackets) < ident.NodesMax {
 		m.lastPackets[from] = time.Now()
 	}
 }
