@@ -226,7 +226,10 @@ func TestHeadlinesAreMeasured(t *testing.T) {
 
 // TestLongOptionsExist looks up those that the pages name outside of a command line.
 func TestLongOptionsExist(t *testing.T) {
-	known := section(t, "man/pen.1", "OPTIONS") + section(t, "man/pen.conf.5", "WORDS")
+	known := section(t, "man/pen.1", "OPTIONS")
+	for _, k := range config.Keywords() {
+		known += config.Help(k.Name) // names its option, if it has one
+	}
 	const docker = "--cap-add --cap-drop --network"
 	for _, page := range pages(t) {
 		for _, m := range regexp.MustCompile("`(--[a-z-]+)").FindAllStringSubmatch(read(t, page), -1) {

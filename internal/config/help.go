@@ -69,6 +69,15 @@ func (k *Keyword) short() string {
 	return text
 }
 
+// Notes that many keywords share.
+const (
+	notePerService  = "about one service"
+	noteTellsValue  = "without a value: tells the present one"
+	noteControlOnly = "only on the control port"
+)
+
+func (k *Keyword) optionNote() string { return "also as the option --" + dashed(k.Name) }
+
 // notes returns the lines that help prints below Help.
 func (k *Keyword) notes() []string {
 	notes := slices.Clone(k.details)
@@ -82,10 +91,10 @@ func (k *Keyword) notes() []string {
 		return nil
 	}
 	if k.PerService {
-		notes = append(notes, "about one service")
+		notes = append(notes, notePerService)
 	}
 	if k.reply != nil && k.Kind != KindRead && k.Contexts&InControl != 0 {
-		notes = append(notes, "without a value: tells the present one")
+		notes = append(notes, noteTellsValue)
 	}
 	switch {
 	case k.Reloaded:
@@ -93,9 +102,9 @@ func (k *Keyword) notes() []string {
 	case k.StartOnly:
 		notes = append(notes, "only when pen starts: in the file or as --"+dashed(k.Name))
 	case k.Contexts == InControl:
-		notes = append(notes, "only on the control port")
+		notes = append(notes, noteControlOnly)
 	case k.Contexts&InArgs != 0 && k.Name != "service":
-		notes = append(notes, "also as the option --"+dashed(k.Name))
+		notes = append(notes, k.optionNote())
 	}
 	return notes
 }

@@ -7,64 +7,71 @@ import (
 	"strings"
 )
 
-// sections of the manual, by what the words are for.
+// sections of pen.conf(5), by what the words are for.
 var sections = []struct {
 	title string
-	rows  *[]Keyword
+	rows  []Keyword
 }{
-	{"Choosing a server", &selectionKeywords},
-	{"Health checks", &healthKeywords},
-	{"Connections", &trafficKeywords},
-	{"Limits for each client", &clientLimitKeywords},
-	{"Waiting for a server", &queueKeywords},
-	{"The PROXY protocol", &proxyKeywords},
-	{"TLS", &tlsKeywords},
-	{"TLS to servers", &serverTLSKeywords},
-	{"Direct server return", &directKeywords},
-	{"HTTP", &httpKeywords},
-	{"Answers without a server", &answerKeywords},
-	{"Services and servers", &serverKeywords},
-	{"Access lists and all services", &listKeywords},
-	{"The process", &processKeywords},
-	{"Logs", &logKeywords},
-	{"The cluster", &clusterKeywords},
-	{"Asking and acting", &queryKeywords},
-	{"Not in this version, or without effect", &unsupportedKeywords},
+	{"Choosing a server", selectionKeywords},
+	{"Health checks", healthKeywords},
+	{"Connections", trafficKeywords},
+	{"Limits for each client", clientLimitKeywords},
+	{"Waiting for a server", queueKeywords},
+	{"The PROXY protocol", proxyKeywords},
+	{"TLS", tlsKeywords},
+	{"TLS to servers", serverTLSKeywords},
+	{"Direct server return", directKeywords},
+	{"HTTP", httpKeywords},
+	{"Answers without a server", answerKeywords},
+	{"Services and servers", serverKeywords},
+	{"Access lists and all services", listKeywords},
+	{"The process", processKeywords},
+	{"Logs", logKeywords},
+	{"The cluster", clusterKeywords},
+	{"Not in this version, or without effect", unsupportedKeywords},
 }
 
-// WordsRoff is the words of the file as sections of a manual page, in man's macros.
+// WordsRoff is the words of the file as sections of a manual page, in man's macros. The page's
+// introduction says that words are options too, and tell their value.
 func WordsRoff() string {
-	return manualRoff(func(rows *[]Keyword) bool { return rows != &queryKeywords })
+	var b strings.Builder
+	for _, section := range sections {
+		fmt.Fprintf(&b, ".SS %s\n", section.title)
+		omitted := []string{noteTellsValue}
+		if !slices.ContainsFunc(section.rows, func(k Keyword) bool { return !k.PerService && k.Kind != KindIgnored }) {
+			b.WriteString("These words are about one service.\n")
+			omitted = append(omitted, notePerService)
+		}
+		for _, k := range section.rows {
+			b.WriteString(k.roffEntry(append(omitted, k.optionNote())...))
+		}
+	}
+	return b.String()
 }
 
 // CommandsRoff is the words that ask and act, for a manual page.
 func CommandsRoff() string {
-	return manualRoff(func(rows *[]Keyword) bool { return rows == &queryKeywords })
-}
-
-func manualRoff(wanted func(*[]Keyword) bool) string {
 	var b strings.Builder
-	for _, section := range sections {
-		if !wanted(section.rows) {
-			continue
-		}
-		fmt.Fprintf(&b, ".SS %s\n", section.title)
-		for i := range *section.rows {
-			k := &(*section.rows)[i]
-			b.WriteString(".TP\n")
-			for j, usage := range k.usages() {
-				if j > 0 {
-					b.WriteString(".TQ\n")
-				}
-				fmt.Fprintf(&b, "%s\n", roffUsage(usage, k.Name))
-			}
-			b.WriteString(sentence(k.Help, nil))
-			for _, note := range k.notes() {
-				b.WriteString(sentence(note, k.literals()))
-			}
-		}
+	b.WriteString(".SS Asking and acting\nThese work only on the control port, unless an option is named.\n")
+	for _, k := range queryKeywords {
+		b.WriteString(k.roffEntry(noteControlOnly))
 	}
 	return b.String()
+}
+
+// roffEntry is what `help` says about k, without the notes that the page gives once for many words.
+func (k *Keyword) roffEntry(omitted ...string) string {
+	var usages []string
+	for _, usage := range k.usages() {
+		usages = append(usages, roffUsage(usage, k.Name)+"\n")
+	}
+	entry := ".TP\n" + strings.Join(usages, ".TQ\n") + sentence(k.Help, nil)
+	for _, note := range k.notes() {
+		if !slices.Contains(omitted, note) {
+			entry += sentence(note, k.literals())
+		}
+	}
+	return entry
 }
 
 // OptionsRoff is the letters of the command line for a manual page.

@@ -10,7 +10,7 @@ func TestManualKeepsTheCaseOfWhatIsTyped(t *testing.T) {
 	roff := WordsRoff() + OptionsRoff()
 	for _, want := range []string{
 		"health http ", "compat: ", "auto is ", "listen ADDRESS", "no_sslv2, ", "ssl23, ", "v2 says ",
-		"Close the connection ", "About one service.",
+		"Close the connection ", "These words are about one service.",
 	} {
 		if !strings.Contains(roff, "\n"+want) {
 			t.Errorf("no line begins with %q", want)
