@@ -18,7 +18,13 @@ import (
 
 // Check runs all checks that a start with this command line would run, and starts nothing.
 func Check(ctx context.Context, line *config.CommandLine) config.Report {
-	return newChecker(privilegesAsWarnings).Check(ctx, line)
+	c := newChecker(privilegesAsWarnings)
+	needs := c.Needs
+	// A running process does not ask for this: it may have dropped the capability, and has its ports.
+	c.Needs = func(l *config.Local, v *state.View) []config.Problem {
+		return append(needs(l, v), lowPortWarnings(ctx, l, v)...)
+	}
+	return c.Check(ctx, line)
 }
 
 // newChecker returns a checker that also inspects this machine; judge adjusts the severity of

@@ -1,14 +1,17 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 
 	"pen/internal/config"
+	"pen/internal/control"
 	"pen/internal/direct"
 	"pen/internal/privileges"
+	"pen/internal/self"
 	"pen/state"
 	"pen/vip"
 )
@@ -27,6 +30,29 @@ func privilegesAsWarnings(all []config.Problem) []config.Problem {
 		denied := errors.Is(all[i].Err, fs.ErrPermission) && os.Geteuid() != 0 && os.Getenv(checkAsService) == ""
 		if lacks || denied || errors.Is(all[i].Err, direct.ErrCapability) {
 			all[i].Warning = true
+		}
+	}
+	return all
+}
+
+// lowPortWarnings warns of ports that the user who runs the check could not bind.
+func lowPortWarnings(ctx context.Context, l *config.Local, v *state.View) (all []config.Problem) {
+	check := func(service, word string, port uint16) {
+		if err := privileges.CheckLowPort(port); err != nil {
+			all = append(all, config.Problem{Service: service, Keyword: word, Err: fmt.Errorf("%s: %w", word, err), Warning: true})
+		}
+	}
+	for _, m := range []struct{ word, address string }{{"control", l.Control}, {"metrics", l.Metrics}, {"web", l.Web}} {
+		if m.address == "" {
+			continue
+		}
+		if a, err := control.Resolve(ctx, localAddress(l, m.address)); err == nil && len(a.TCP) > 0 {
+			check("", m.word, a.TCP[0].Port())
+		}
+	}
+	for _, s := range v.Services {
+		if !self.Witness(l) && !config.Direct(s) {
+			check(s.Name, state.OptListen.String(), s.Listen.Addr.Port())
 		}
 	}
 	return all

@@ -101,7 +101,23 @@ func ExplainLowPort(v *state.View, err error) error {
 	if !errors.Is(err, unix.EACCES) || !slices.ContainsFunc(v.Services, func(s *state.Service) bool { return needsRoot(s.Listen, from) }) {
 		return err
 	}
-	return fmt.Errorf("%w: a port below %d needs the capability CAP_NET_BIND_SERVICE: run as root, or let the service manager give it (AmbientCapabilities=CAP_NET_BIND_SERVICE)", err, from)
+	return fmt.Errorf("%w: %w", err, lowPortError(from))
+}
+
+// CheckLowPort returns an error if this process lacks the capability to bind that port.
+func CheckLowPort(port uint16) error {
+	from := unprivilegedPorts()
+	if port == 0 || int(port) >= from {
+		return nil
+	}
+	if has, err := cap.GetProc().GetFlag(cap.Effective, cap.NET_BIND_SERVICE); err != nil || has {
+		return nil
+	}
+	return lowPortError(from)
+}
+
+func lowPortError(from int) error {
+	return fmt.Errorf("a port below %d needs the capability CAP_NET_BIND_SERVICE: run as root, or let the service manager give it (AmbientCapabilities=CAP_NET_BIND_SERVICE)", from)
 }
 
 // unprivilegedPorts is the first port that everybody may listen on.

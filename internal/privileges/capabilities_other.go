@@ -29,6 +29,9 @@ func (capabilities) apply() error { return nil }
 
 func ExplainLowPort(_ *state.View, err error) error { return err }
 
+// CheckLowPort is for systems with capabilities.
+func CheckLowPort(uint16) error { return nil }
+
 func ClearInheritable() error { return nil }
 
 // UsePermitted has nothing to do: there are no capabilities.

@@ -5,8 +5,10 @@ package process
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,5 +153,31 @@ func TestListenMovesUnderAnotherUser(t *testing.T) {
 	}
 	if got := d.fetch(2); got != "a" {
 		t.Errorf("got %q", got)
+	}
+}
+
+// TestCheckWarnsOfLowPorts runs --check as nobody, in a new network namespace: there ports below
+// 1024 are privileged, whatever this machine has set.
+func TestCheckWarnsOfLowPorts(t *testing.T) {
+	rig.NeedRoot(t)
+	for _, c := range []struct {
+		caps, args string
+		want       []string
+	}{
+		{"-all", "80", []string{"listen"}},
+		{"-all", "-U 53", []string{"listen"}},
+		{"-all", "-C 888 --metrics 999 --web 443 1024", []string{"control", "metrics", "web"}},
+		{"-all", "-C 8888 1024", nil},
+		{"+net_bind_service", "-C 888 80", nil},
+	} {
+		script := fmt.Sprintf(`ip link set lo up && exec setpriv --reuid 65534 --regid 65534 --clear-groups --inh-caps %s --ambient-caps %[1]s "$0" --check %s 127.0.0.1:9001`, c.caps, c.args)
+		out, err := exec.Command("unshare", "--net", "sh", "-c", script, rig.Pen(t)).CombinedOutput()
+		var got []string
+		for _, m := range regexp.MustCompile(`warning: (\w+): a port below 1024 needs the capability CAP_NET_BIND_SERVICE`).FindAllSubmatch(out, -1) {
+			got = append(got, string(m[1]))
+		}
+		if slices.Sort(got); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("%s with capabilities %s: got warnings for %q and %v, want %q and status 0:\n%s", c.args, c.caps, got, err, c.want, out)
+		}
 	}
 }
