@@ -70,15 +70,17 @@ func (r Readiness) Capacity() (c cluster.Capacity, why string) {
 // impaired.
 func (r Readiness) Eligible() bool { return r.IneligibleReason() == "" }
 
-// IneligibleReason returns why this node is not eligible, or "" if it is.
+// IneligibleReason returns why this node is not eligible, or "" if it is. Of several reasons it
+// gives the one that package cluster reports to the other nodes.
 func (r Readiness) IneligibleReason() string {
-	switch c, why := r.Capacity(); {
-	case !c.All:
-		return why
+	c, why := r.Capacity()
+	switch {
 	case r.Disk != nil:
 		return r.Disk.Error()
+	case r.Impaired != "" && !c.IsZero():
+		return r.Impaired
 	}
-	return r.Impaired
+	return why
 }
 
 // MayAcquire reports whether this node, drained or not, may take addresses once it has the lease.

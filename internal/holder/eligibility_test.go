@@ -51,6 +51,29 @@ func TestCapacity(t *testing.T) {
 	}
 }
 
+// systemd's status and the table of `cluster` name the same of several faults.
+func TestIneligibleReasonOfSeveralFaults(t *testing.T) {
+	const unreached = "reaches no server of service web"
+	full := errors.New("disk full")
+	for _, c := range []struct {
+		down     int // addresses without a carrier, of 2
+		disk     error
+		impaired string
+		want     string
+	}{
+		{0, nil, "", ""},
+		{0, nil, unreached, unreached},
+		{1, nil, unreached, unreached},
+		{2, nil, unreached, "no carrier"},
+		{2, full, unreached, "disk full"},
+	} {
+		r := Readiness{Role: Role{State: Standby}, Addresses: 2, Address: shut("no carrier", c.down), Disk: c.disk, Impaired: c.impaired}
+		if got := r.IneligibleReason(); got != c.want || r.Eligible() != (c.want == "") {
+			t.Errorf("%+v: got %q, eligible %v", c, got, r.Eligible())
+		}
+	}
+}
+
 // Of two evils the smaller one: some faults do not count where nobody else is.
 func TestMayAcquireWhereNobodyElseCan(t *testing.T) {
 	sick := Readiness{Role: Role{State: Standby}, Addresses: 2, Disk: errors.New("disk: a sync takes 3 s")}
