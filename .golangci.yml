@@ -28,7 +28,7 @@ linters:
         proxy:
           files: ["**/proxy/**", "!$test"]
           list-mode: lax
-          allow: [pen/internal/health, pen/internal/textfmt, pen/internal/wait]
+          allow: [pen/internal/health, pen/internal/textfmt, pen/internal/unixsocket, pen/internal/wait]
           deny: [{pkg: pen/cluster, desc: the daemon introduces them}, {pkg: pen/vip, desc: the daemon introduces them}, {pkg: pen/internal/direct, desc: the daemon introduces them}, {pkg: pen/internal, desc: imports point down}]
         cluster:
           files: ["**/cluster/*.go", "**/cluster/internal/**/*.go", "!$test"]

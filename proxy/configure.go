@@ -31,33 +31,8 @@ func (p *Proxy) Prepare(view *state.View) error {
 	if err != nil {
 		return err
 	}
-	open := p.listeners()
-	fresh := map[listenAddr]*listener{}
-	wanted := map[listenAddr]bool{}
-	for _, sv := range view.Services {
-		for _, at := range p.listenAddrsOf(sv) {
-			if wanted[at] {
-				return p.closeAll(fresh, addrTakenError(at))
-			}
-			wanted[at] = true
-			if open[at] != nil {
-				continue
-			}
-			ln, err := p.listen(at, sv)
-			if err != nil {
-				return p.closeAll(fresh, err)
-			}
-			fresh[at] = ln
-		}
-	}
-	for at, ln := range p.prepared {
-		if !wanted[at] {
-			p.engine.retire(ln)
-			delete(p.prepared, at)
-		}
-	}
-	for at, ln := range fresh {
-		p.prepared[at] = ln
+	if err := p.prepareListeners(view); err != nil {
+		return err
 	}
 	p.preparedCerts = certificates
 	return nil
@@ -119,12 +94,7 @@ func (p *Proxy) Configure(view *state.View) error {
 			f.stop()
 		}
 	}
-	clear(p.prepared)
-	for _, ln := range all {
-		if used[ln] == nil {
-			p.engine.retire(ln)
-		}
-	}
+	p.retireUnused(all, used)
 	return errors.Join(errs...)
 }
 

@@ -3,17 +3,16 @@ package proxy
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
 
 	"pen/state"
 )
+
+// A service moves to another address without a gap: prepareListeners opens the new listener before
+// the change is committed, assignListeners gives it to the service, and only then does retireUnused
+// close the old one.
 
 // listenAddr identifies a listener by its address, independently of its service, so that services
 // can swap addresses.
@@ -115,6 +114,50 @@ func (p *Proxy) listen(at listenAddr, sv *state.Service) (*listener, error) {
 	return ln, nil
 }
 
+// prepareListeners opens the listeners that view needs and that are not open yet. On error nothing
+// changes.
+func (p *Proxy) prepareListeners(view *state.View) error {
+	open := p.listeners()
+	fresh := map[listenAddr]*listener{}
+	wanted := map[listenAddr]bool{}
+	for _, sv := range view.Services {
+		for _, at := range p.listenAddrsOf(sv) {
+			if wanted[at] {
+				return p.closeAll(fresh, addrTakenError(at))
+			}
+			wanted[at] = true
+			if open[at] != nil {
+				continue
+			}
+			ln, err := p.listen(at, sv)
+			if err != nil {
+				return p.closeAll(fresh, err)
+			}
+			fresh[at] = ln
+		}
+	}
+	for at, ln := range p.prepared {
+		if !wanted[at] {
+			p.engine.retire(ln)
+			delete(p.prepared, at)
+		}
+	}
+	for at, ln := range fresh {
+		p.prepared[at] = ln
+	}
+	return nil
+}
+
+// retireUnused closes those of all that no service uses any more.
+func (p *Proxy) retireUnused(all map[listenAddr]*listener, used map[*listener]*frontend) {
+	clear(p.prepared)
+	for _, ln := range all {
+		if used[ln] == nil {
+			p.engine.retire(ln)
+		}
+	}
+}
+
 // assignListeners gives each frontend its listeners, from all or newly opened, and returns the
 // owner of each. Listeners that keep their service are assigned first, so that they cannot be taken
 // from a service that fails to move.
@@ -192,26 +235,6 @@ func (f *frontend) keepListeners(used map[*listener]*frontend) error {
 	}
 	f.listeners = kept
 	return errors.Join(errs...)
-}
-
-// clearStaleSocket removes a Unix socket file left behind by a dead process. It leaves a socket
-// that is in use, and any other kind of file, alone.
-func clearStaleSocket(path string) error {
-	info, err := os.Lstat(path)
-	if err != nil {
-		return nil // bind will report any problem
-	}
-	if info.Mode().Type() != fs.ModeSocket {
-		return syscall.EADDRINUSE
-	}
-	c, err := net.DialTimeout("unix", path, time.Second)
-	if err == nil {
-		c.Close()
-	}
-	if !errors.Is(err, syscall.ECONNREFUSED) {
-		return syscall.EADDRINUSE
-	}
-	return os.Remove(path)
 }
 
 // closeListeners closes every listener for good.

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/internal/unixsocket"
 	"pen/state"
 )
 
@@ -86,7 +87,7 @@ func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 	domain := unix.AF_UNIX
 	if ln.path == "" {
 		domain = addressFamily(ln.addr)
-	} else if err = clearStaleSocket(ln.path); err != nil {
+	} else if err = unixsocket.RemoveStale(ln.path); err != nil {
 		return err
 	}
 	fd, err := unix.Socket(domain, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)

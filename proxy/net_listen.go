@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/unixsocket"
 	"pen/internal/wait"
 	"pen/state"
 )
@@ -49,7 +50,7 @@ func (e *netEngine) open(at listenAddr, _ *state.Settings, _ map[listenAddr]*net
 		} else if !a.IsUnspecified() && !a.Is4In6() {
 			network = "tcp6"
 		}
-	} else if err := clearStaleSocket(at.path); err != nil {
+	} else if err := unixsocket.RemoveStale(at.path); err != nil {
 		return nil, err
 	}
 	config := net.ListenConfig{KeepAliveConfig: defaultKeepalive}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/internal/unixsocket"
 )
 
 // socketMode lets the group in; connecting needs the right to write.
@@ -20,13 +22,13 @@ const socketMode = 0o660
 
 // listenUnix makes a Unix socket and listens on it. A socket that nobody
 // listens on is replaced; anything else at that path stays, and is an error.
-func listenUnix(ctx context.Context, path string) (net.Listener, error) {
+func listenUnix(_ context.Context, path string) (net.Listener, error) {
 	defer lockDir(filepath.Dir(path))()
 	l, err := bindUnix(path)
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return l, err
 	}
-	if err := removeStale(ctx, path); err != nil {
+	if err := unixsocket.RemoveStale(path); err != nil {
 		return nil, err
 	}
 	return bindUnix(path)
@@ -69,31 +71,6 @@ func listenWithMode(fd int, file *os.File, path string) (net.Listener, error) {
 		return nil, os.NewSyscallError("listen", err)
 	}
 	return net.FileListener(file)
-}
-
-// removeStale removes the socket that an earlier process left behind.
-func removeStale(ctx context.Context, path string) error {
-	info, err := os.Lstat(path)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return nil
-	case err != nil:
-		return err
-	case info.Mode().Type() != os.ModeSocket:
-		return errors.New("the file exists and is no socket")
-	}
-	dialer := net.Dialer{Timeout: time.Second}
-	c, err := dialer.DialContext(ctx, "unix", path)
-	if err == nil {
-		c.Close()
-		return errors.New("another process listens on it")
-	}
-	// Only ECONNREFUSED means that no process listens. A full backlog, for example, gives another
-	// error.
-	if !errors.Is(err, syscall.ECONNREFUSED) {
-		return err
-	}
-	return os.Remove(path)
 }
 
 // lockDir keeps two starting processes from mistaking each other's socket, bound but not yet
