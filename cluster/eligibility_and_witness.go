@@ -73,6 +73,22 @@ func (s *Self) offeredCapacity(own ownStatus, now time.Time) (c election.Capacit
 	return c, why, false
 }
 
+// eligibility returns whether the table shows member m as eligible, and why not. What the cluster
+// knows of it goes before what it has reported in p, which is its offeredCapacity.
+func (t *peerTable) eligibility(m MemberStatus, p peer) (eligible bool, why string) {
+	switch {
+	case m.Drained:
+		return false, "drained"
+	case !m.Alive && t.anyAlive(func(o peer) bool { return o.hello.Node != m.ID && o.hello.Addr == m.Addr }):
+		return false, "another node is at its address: its disk was replaced"
+	case !m.Alive:
+		return false, "not heard of"
+	case p.Eligible:
+		return true, ""
+	}
+	return false, p.Why
+}
+
 // Impaired returns the reason last given to SetImpaired.
 func (s *Self) Impaired() string { return s.status.load().impaired }
 

@@ -108,18 +108,7 @@ func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
 		m.Role = roleWitness
 	}
 	m.setHolding(p)
-	switch {
-	case m.Drained:
-		m.Why = "drained"
-	case !m.Alive && t.peers.anyAlive(func(o peer) bool { return o.hello.Node != id && o.hello.Addr == m.Addr }):
-		m.Why = "another node is at its address: its disk was replaced"
-	case !m.Alive:
-		m.Why = "not heard of"
-	case p.Eligible:
-		m.Eligible = true
-	default:
-		m.Why = p.Why
-	}
+	m.Eligible, m.Why = t.peers.eligibility(m, p)
 	return m
 }
 

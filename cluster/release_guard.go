@@ -21,7 +21,8 @@ import (
 	"pen/internal/wait"
 )
 
-// guardConns are the connections on which a dead node's guard releases its address.
+// guardConns are the connections on which a dead node's guard releases its address. The guard
+// notices the death in vip/guard_process_linux.go.
 type guardConns struct {
 	streams transport.Streams
 	keys    func() []transport.Key

@@ -44,11 +44,18 @@ func countRouteTargets(sv *state.Service) int {
 	return len(slices.Compact(slices.Sorted(maps.Values(sv.Routes))))
 }
 
-// maxConns returns how many concurrent connections this node supports: as many as both its memory
-// and its descriptors allow. The daemon measures these, in memory_conn_limit.go and
-// descriptor_limit.go.
+// An idle connection's two sockets cost the kernel about 8 KiB; TLS costs this process 19 KiB more.
+// Buffers grow with the data in flight.
+const memoryPerConn = 32 << 10
+
+// maxConns returns how many concurrent connections this node supports: as many as its descriptors
+// allow, and as fit into half of its memory. The other half is for the affinity tables and for
+// other programs.
 func (o *Options) maxConns() int {
-	places := o.MaxConns
+	var places int
+	if o.Memory > 0 {
+		places = int(max(o.Memory/2/memoryPerConn, 1))
+	}
 	if files := o.Files / FilesPerConn; o.Files > 0 && (places <= 0 || files < places) {
 		places = files
 	}

@@ -9,14 +9,16 @@ import (
 
 func TestPlacesThatANodeFindsForItself(t *testing.T) {
 	for _, tt := range []struct {
-		files, conns int
-		connMax      []int
-		want         string
+		files   int
+		memory  int64
+		connMax []int
+		want    string
 	}{
 		{0, 0, []int{0}, "[500]"},
 		{20_000, 0, []int{0}, "[10000]"},
-		{20_000, 4_000, []int{0}, "[4000]"},
-		{20_000, 40_000, []int{0}, "[10000]"},
+		{0, 1 << 30, []int{0}, "[16384]"},
+		{20_000, 250 << 20, []int{0}, "[4000]"},
+		{20_000, 1 << 30, []int{0}, "[10000]"},
 		{20_000, 0, []int{500}, "[500]"},
 		{20_000, 0, []int{0, 2000, 0}, "[4000 2000 4000]"},
 		{20_000, 0, []int{0, 20_000}, "[500 20000]"},
@@ -28,11 +30,11 @@ func TestPlacesThatANodeFindsForItself(t *testing.T) {
 			view.Services = append(view.Services, &state.Service{Settings: state.Settings{ConnMax: n}})
 		}
 		var got []int
-		for _, sv := range (&Options{Files: tt.files, MaxConns: tt.conns}).withConnLimits(view).Services {
+		for _, sv := range (&Options{Files: tt.files, Memory: tt.memory}).withConnLimits(view).Services {
 			got = append(got, sv.ConnMax)
 		}
 		if fmt.Sprint(got) != tt.want {
-			t.Errorf("%d files, %d connections, conn_max %v: got %v, want %s", tt.files, tt.conns, tt.connMax, got, tt.want)
+			t.Errorf("%d files, %d bytes, conn_max %v: got %v, want %s", tt.files, tt.memory, tt.connMax, got, tt.want)
 		}
 		for i, sv := range view.Services {
 			if sv.ConnMax != tt.connMax[i] {

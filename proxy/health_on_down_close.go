@@ -17,6 +17,9 @@ import (
 // connections, because it is shutting down or full, keeps its established ones. The engines probe
 // and close in loop_on_down_close_linux.go and net_on_down_close.go.
 
+// probeTimeout is how long a probed peer has to acknowledge anything, see keepaliveResult.
+const probeTimeout = 4 * time.Second
+
 // recordConnectResult records the result of a connect to v by a health check or the retrier.
 // Clients' connects do not count, because many of them fail at the same moment.
 func (s *service) recordConnectResult(v *server, err error) {

@@ -24,12 +24,8 @@ const (
 	probeUnanswered
 )
 
-// How long a probed peer has to answer, and how many packets must go unanswered, so that a single
-// loss does not decide.
-const (
-	probeTimeout  = 4 * time.Second
-	minLostProbes = 2
-)
+// minLostProbes is how many packets must go unanswered, so that a single loss does not decide.
+const minLostProbes = 2
 
 // keepaliveResult returns whether the peer has acknowledged anything since probing began, asked
 // ago. With unacknowledged data, retransmissions serve as the probes. A peer that merely does not

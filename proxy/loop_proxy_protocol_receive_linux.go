@@ -13,7 +13,7 @@ import (
 // data.
 const proxyHeaderBuf = proxyproto.MaxSize + earlyDataSize
 
-// awaitProxyHeader lets c wait for its header.
+// awaitProxyHeader lets c wait for its header; after proxyHeaderTimeout onTimer rejects it.
 func (l *loop) awaitProxyHeader(c *conn) {
 	f := c.frontend
 	if !f.reserveHeaderWait() {

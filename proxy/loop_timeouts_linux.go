@@ -2,10 +2,12 @@ package proxy
 
 import (
 	"os"
-
-	"pen/state"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/http1"
+	"pen/state"
 )
 
 // Each phase of a connection has its timeout. The timer wheel calls onTimer when it is due.
@@ -131,4 +133,92 @@ func (l *loop) expireIfIdle(c *conn, next tick) {
 	default:
 		l.flushAndClose(c, Idle)
 	}
+}
+
+// sinceOrigin returns the time of this turn, relative to engine.origin. It is never 0.
+func (l *loop) sinceOrigin() time.Duration { return max(l.now.Sub(l.engine.origin), 1) }
+
+// headDeadline returns when onHeadTimer is next due; 0: never.
+func (l *loop) headDeadline(h *httpState) tick {
+	if h.headBegan == 0 {
+		return 0
+	}
+	wait := l.engine.goroutines.headTime
+	switch {
+	case h.fault != http1.FaultNone:
+		wait = responseTimeout
+	case h.slow == nil && !h.rerouted:
+		wait = min(wait, handshakeGrace)
+	}
+	return l.engine.tickAt(l.engine.origin.Add(h.headBegan+wait)) + 1
+}
+
+// timeHead starts or stops the timeout for a partial head. It does not run while earlier data waits
+// for the server: pen does not read the rest then, which is not the client's fault.
+func (l *loop) timeHead(c *conn, h *httpState) {
+	d := &c.half[clientSide]
+	abandoned := h.rerouted && d.is(peerEnded) // a hung server must get the client's EOF
+	switch begun := abandoned || h.unparsed != nil && d.pending == nil && d.flags&(heldBack|readEnded) == 0 && h.requests.BetweenRequests(); {
+	case begun && h.headBegan == 0:
+		h.headBegan = l.sinceOrigin()
+		l.wheel.add(&l.conns, c, l.deadline(c))
+	case !begun && h.headBegan != 0:
+		h.headDone(c.frontend) // complete, or it was only part of an empty line
+	}
+}
+
+// headDone stops the timeout for a head.
+func (h *httpState) headDone(f *frontend) {
+	if h.headBegan = 0; h.slow != nil {
+		f.readingHead.remove(h.slow)
+		h.slow = nil
+	}
+}
+
+// onHeadTimer handles the timeout for a head, and for the responses still due after a fault. It
+// reports whether it rejected the request, in which case the caller has nothing left to do.
+func (l *loop) onHeadTimer(c *conn) bool {
+	h := l.http.at(c.index)
+	if h.headBegan == 0 || c.phase != phaseRequest && c.phase != phaseOpen {
+		return false
+	}
+	switch since := l.sinceOrigin() - h.headBegan; {
+	case h.fault != http1.FaultNone:
+		if since < responseTimeout {
+			return false
+		}
+		h.GiveUp()
+	case h.rerouted:
+		if since >= l.engine.goroutines.headTime {
+			l.dropRerouted(c, h)
+			l.queueTurn(c)
+		}
+		return false
+	case since >= l.engine.goroutines.headTime:
+		if !h.begun && h.unparsed == nil {
+			c.frontend.logHint(expectsHTTP, c.client, httpHint(os.ErrDeadlineExceeded, nil))
+		}
+		h.fault = http1.FaultTime
+	case h.slow == nil && since >= handshakeGrace:
+		l.noteSlowHead(c, h)
+		return false
+	default:
+		return false
+	}
+	l.rejectRequest(c, h)
+	return true
+}
+
+// noteSlowHead adds c to the service's slow clients, of which the oldest are closed when there are
+// too many.
+func (l *loop) noteSlowHead(c *conn, h *httpState) {
+	post := l.posterFor(c)
+	h.slow = c.frontend.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {
+		post(func(c *conn) {
+			if h.slow != nil {
+				h.fault = http1.FaultTooManySlow
+				l.rejectRequest(c, h)
+			}
+		})
+	}, c.frontend.maxSlowClients())
 }

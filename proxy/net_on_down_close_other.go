@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// probeTimeout is how long a server has to answer.
-const probeTimeout = 4 * time.Second
-
 // probeServerConn starts keepalive probes. Their result cannot be queried on this system, so the
 // kernel is left to close an unresponsive connection.
 func probeServerConn(conn net.Conn) {

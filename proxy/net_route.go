@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"pen/proxy/internal/clienthello"
-	"pen/proxy/internal/http2"
-	"pen/state"
 )
 
 // routeStream moves c to the service for its TLS server name, see moveTo.
@@ -93,17 +91,11 @@ func (c *netConn) sibling(f *frontend) *netConn {
 	return next
 }
 
-// requester describes the client for routing at entry. It binds the client to the server name of
-// its handshake in two cases: over HTTP/2, where browsers reuse a connection for all names of its
-// certificate, and where a client certificate was verified for that name only.
+// requester describes the client for routing at entry.
 func (c *netConn) requester(entry *frontend) requester {
 	r := requester{addr: c.client, secure: c.clientTLS != nil}
-	if !r.secure {
-		return r
-	}
-	s, settings := c.clientTLS.ConnectionState(), &entry.settings.Load().TLS
-	if s.NegotiatedProtocol == http2.Protocol && s.ServerName != "" || settings.Client != state.ClientCertificateOff && settings.SNIPath != "" {
-		r.boundTo = []byte(s.ServerName)
+	if r.secure {
+		r.boundTo = boundName(c.clientTLS.ConnectionState(), &entry.settings.Load().TLS)
 	}
 	return r
 }

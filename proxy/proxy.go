@@ -48,9 +48,9 @@ type Options struct {
 	// so that there are always some left for control; 0 means no bound.
 	Files int
 
-	// MaxConns is the node's total number of connections, as far as Files allows. Services whose
-	// ConnMax is 0 share it. 0 means as many as Files allows.
-	MaxConns int
+	// Memory is that of the node, in bytes; 0 means no bound. With Files it determines how many
+	// connections the services whose ConnMax is 0 share.
+	Memory int64
 
 	// Virtual are the addresses that move between the nodes of a cluster. A service that listens on
 	// a bare port listens on each of them, and on no other address. They need not be present on

@@ -2,12 +2,14 @@ package proxy
 
 import (
 	"bytes"
+	"crypto/tls"
 	"maps"
 	"net/netip"
 	"time"
 
 	"pen/proxy/internal/acme"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/http2"
 	"pen/proxy/internal/route"
 	"pen/state"
 )
@@ -92,10 +94,20 @@ type destination struct {
 
 // requester describes the client that sends a request.
 type requester struct {
-	addr   netip.Addr
-	secure bool
-	// boundTo is the SNI name, if the client may only reach the service that this name routes to.
-	boundTo []byte
+	addr    netip.Addr
+	secure  bool
+	boundTo []byte // see boundName
+}
+
+// boundName returns the SNI name of a client that may only reach the service which this name routes
+// to, and gets status 421 otherwise; nil: it may reach any. A client is bound over HTTP/2, where
+// browsers reuse a connection for all names of its certificate, and where a client certificate was
+// verified for that name only.
+func boundName(s tls.ConnectionState, settings *state.TLS) []byte {
+	if s.NegotiatedProtocol == http2.Protocol && s.ServerName != "" || settings.Client != state.ClientCertificateOff && settings.SNIPath != "" {
+		return []byte(s.ServerName)
+	}
+	return nil
 }
 
 // dispatch finds the destination of a request that has come in at f. It changes and counts nothing.

@@ -117,7 +117,8 @@ func (s *service) countRefusal(why refusal, client netip.Addr) {
 }
 
 // nextServer finds the next eligible server and reserves a connection on it. If there is none, it
-// counts the refusal and returns false; the caller then closes the connection.
+// counts the refusal and returns false; the caller then closes the connection. The engines call it
+// again after each failed connect: loop.connectNext and netConn.connect.
 func (s *service) nextServer(sel *selection, client netip.Addr, now state.Time) (target, bool) {
 	cfg := s.config.Load()
 	client = canonicalAddr(client)

@@ -2,20 +2,6 @@ package config
 
 import "pen/state"
 
-// newServiceClients is the default clients_max of a new service. It is the same on all nodes,
-// because the affinity table is replicated. Only actual clients use memory.
-const newServiceClients = 100_000
-
-// newServiceLimits are the initial limits of a service: conn_max auto and newServiceClients. The
-// command that creates the service sets them; they can not go into state.Defaults, because stored
-// files are encoded relative to that.
-func newServiceLimits(service string) []state.Set {
-	return []state.Set{
-		{Service: service, Option: state.OptConnMax, Value: state.Int(0)},
-		{Service: service, Option: state.OptClientsMax, Value: state.Int(newServiceClients)},
-	}
-}
-
 // defaultLimits supplies the default limits that the statements do not set.
 type defaultLimits map[string]bool // "SERVICE KEYWORD" of those that they do set
 
@@ -31,7 +17,7 @@ func newDefaultLimits(statements []Statement) defaultLimits {
 
 // forService returns the default limits of one service.
 func (l defaultLimits) forService(service string) (all []state.Set) {
-	for _, s := range newServiceLimits(service) {
+	for _, s := range state.NewServiceLimits(service) {
 		if !l[service+" "+s.Option.String()] {
 			all = append(all, s)
 		}

@@ -57,7 +57,7 @@ type omittedLines struct {
 // process settings.
 func omittedLinesOf(s *state.Service, l *Local) omittedLines {
 	bare := &state.Service{Name: s.Name, Settings: state.Defaults()}
-	bare.ConnMax, bare.ClientsMax = 0, newServiceClients // see newServiceLimits
+	bare.ConnMax, bare.ClientsMax = 0, state.NewServiceClients // see state.NewServiceLimits
 	if l.Clustered() && !s.RoundRobin && !s.Weight && !s.Prio {
 		bare.Hash = state.HashMachine // see defaultHash
 	}

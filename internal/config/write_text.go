@@ -102,7 +102,7 @@ func commandLine(s *state.Service, l Local) string {
 	part(s.Protocol == state.UDP, "-U")
 	part(l.Foreground, "-f")
 	part(l.AllowExit, "-X")
-	part(s.ClientsMax != newServiceClients && s.ClientsMax != state.Defaults().ClientsMax, "-c %d", s.ClientsMax)
+	part(s.ClientsMax != state.NewServiceClients && s.ClientsMax != state.Defaults().ClientsMax, "-c %d", s.ClientsMax)
 	if s.Emergency != nil {
 		part(true, "-e %s", specOf(s.Emergency))
 	}

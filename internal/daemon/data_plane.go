@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -10,11 +11,14 @@ import (
 	"pen/state"
 )
 
+// assumedMemory stands in where the amount is unknown. It allows 10,000 connections.
+const assumedMemory = 625 << 20
+
 // proxyOptions are the data plane's options.
 func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	local := d.local.Load()
 	o := proxy.Options{
-		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), MaxConns: connsForMemory(memoryLimit()),
+		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), Memory: cmp.Or(memoryLimit(), assumedMemory),
 		Virtual: virtualAddrs(local), Standby: len(local.VIPs) > 0, CheckOnStandby: true,
 		OnServerTransition: d.onServerTransition,
 	}

@@ -35,7 +35,4 @@ func TestTheLeastLimitOfAControlGroupCounts(t *testing.T) {
 			t.Errorf("%s: %d, want %d", name, got, tt.want)
 		}
 	}
-	if got := connsForMemory(1 << 30); got != 16384 {
-		t.Errorf("%d connections in a gigabyte", got)
-	}
 }

@@ -14,7 +14,7 @@ import (
 
 // live broadcasts the same server-sent events to all browsers. It collects once a second, however
 // many there are, and not at all when there is none. With large updates it collects less often, to
-// spare the data plane.
+// spare the data plane. The data is Node.Facts (internal/commands/facts.go) and the events.
 type live struct {
 	feeds []feed
 
