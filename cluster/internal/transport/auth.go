@@ -23,7 +23,7 @@ import (
 
 // Streams prove the cluster key by mutual TLS, with the configuration built here; TLS also rejects
 // replays. Gossip packets are sealed with a key derived from it. The guard's release message, which
-// is sent outside TLS, carries a MAC (cluster/release_guard.go).
+// is sent outside TLS, carries a MAC (cluster/release_from_guard.go).
 
 // alpn keeps us and other users of TLS apart, should one meet the other's port.
 const alpn = "pen-cluster"
