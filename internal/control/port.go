@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 )
@@ -61,7 +62,7 @@ func (p *Port) move(open func() ([]net.Listener, error)) error {
 	if open != nil {
 		var err error
 		next, err = open()
-		if errors.Is(err, syscall.EADDRINUSE) && len(p.listeners) > 0 {
+		if p.mayHaveCaused(err) {
 			next, err = p.reopen(open)
 		}
 		if err != nil {
@@ -72,6 +73,20 @@ func (p *Port) move(open func() ([]net.Listener, error)) error {
 	p.listeners, p.open = next, open
 	p.serveAll()
 	return nil
+}
+
+// mayHaveCaused reports whether a bind has failed on a port that a current listener has. Only then
+// may they be closed on trial: after dropping privileges a low port can not be opened again.
+func (p *Port) mayHaveCaused(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	if !ok || !errors.Is(err, syscall.EADDRINUSE) {
+		return false
+	}
+	want, ok := failed.Addr.(*net.TCPAddr)
+	return ok && slices.ContainsFunc(p.listeners, func(l net.Listener) bool {
+		have, ok := l.Addr().(*net.TCPAddr)
+		return ok && have.Port == want.Port
+	})
 }
 
 // reopen handles new addresses that the current listeners may be blocking, as a wildcard listener
