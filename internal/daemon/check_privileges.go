@@ -50,6 +50,9 @@ func lowPortWarnings(ctx context.Context, l *config.Local, v *state.View) (all [
 			check("", m.word, a.TCP[0].Port())
 		}
 	}
+	if me, err := self.Of(l); err == nil && l.Clustered() {
+		check("", "peers", me.Addr.Port())
+	}
 	for _, s := range v.Services {
 		if !self.Witness(l) && !config.Direct(s) {
 			check(s.Name, state.OptListen.String(), s.Listen.Addr.Port())

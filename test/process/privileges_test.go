@@ -3,6 +3,7 @@
 package process
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -160,6 +161,12 @@ func TestListenMovesUnderAnotherUser(t *testing.T) {
 // 1024 are privileged, whatever this machine has set.
 func TestCheckWarnsOfLowPorts(t *testing.T) {
 	rig.NeedRoot(t)
+	dir := place(t).dir
+	uid, gid := nobody(t)
+	key := filepath.Join(dir, "key")
+	if err := errors.Join(os.WriteFile(key, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600), os.Chown(key, uid, gid), os.Chown(dir, uid, gid)); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		caps, args string
 		want       []string
@@ -167,11 +174,14 @@ func TestCheckWarnsOfLowPorts(t *testing.T) {
 		{"-all", "80", []string{"listen"}},
 		{"-all", "-U 53", []string{"listen"}},
 		{"-all", "-C 888 --metrics 999 --web 443 1024", []string{"control", "metrics", "web"}},
+		{"-all", "--cluster c --cluster-key key --data-dir data --peers 127.0.0.1:700,127.0.0.2:700 --self 127.0.0.1:700 1024", []string{"peers"}},
 		{"-all", "-C 8888 1024", nil},
 		{"+net_bind_service", "-C 888 80", nil},
 	} {
-		script := fmt.Sprintf(`ip link set lo up && exec setpriv --reuid 65534 --regid 65534 --clear-groups --inh-caps %s --ambient-caps %[1]s "$0" --check %s 127.0.0.1:9001`, c.caps, c.args)
-		out, err := exec.Command("unshare", "--net", "sh", "-c", script, rig.Pen(t)).CombinedOutput()
+		script := fmt.Sprintf(`ip link set lo up && exec setpriv --reuid %d --regid %d --clear-groups --inh-caps %s --ambient-caps %[3]s "$0" --check %s 127.0.0.1:9001`, uid, gid, c.caps, c.args)
+		cmd := exec.Command("unshare", "--net", "sh", "-c", script, rig.Pen(t))
+		cmd.Dir = dir
+		out, err := cmd.CombinedOutput()
 		var got []string
 		for _, m := range regexp.MustCompile(`warning: (\w+): a port below 1024 needs the capability CAP_NET_BIND_SERVICE`).FindAllSubmatch(out, -1) {
 			got = append(got, string(m[1]))
