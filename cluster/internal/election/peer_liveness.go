@@ -26,7 +26,7 @@ type Peer struct {
 	// it was not.
 	PortClosedAt time.Time
 
-	recordedAt time.Time // when its last hello or report arrived
+	recordedAt time.Time // of the last RecordPeer: a hello, or a report with a rank
 	SpokeAt    time.Time // when it last sent a raft request
 	AnsweredAt time.Time // send time of the last request that it answered, and so has received
 }
@@ -111,7 +111,7 @@ func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 }
 
 // makeRoomFor evicts the peer that was heard least recently if the table has no place for id. That
-// is never a voter: the lease depends on the timeout that a voter has reported.
+// is never one of voters: the lease depends on the timeout that a voter has reported.
 func (e *State) makeRoomFor(id string, voters []string) {
 	ident.MakeRoom(e.peers, id, func(a, b string) int {
 		// The index of a node that is no voter is -1.

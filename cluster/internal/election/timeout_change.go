@@ -33,7 +33,7 @@ func (e *Elector) InheritTimeouts(before *Elector) {
 	e.State.ownTimeouts.add(known.least)
 	e.State.ownTimeouts.add(known.greatest)
 	for id, p := range peers {
-		e.State.peers[id] = Peer{timeout: p.timeout}
+		e.State.peers[id] = Peer{timeout: p.timeout, recordedAt: p.recordedAt}
 	}
 }
 
