@@ -60,7 +60,8 @@ func (w *world) own(name string) {
 
 const nobody = 65534
 
-// file writes one in the world; DIR in the text is the directory.
+// file writes one in the world; {dir} in the text is the directory. The braces keep it from
+// occurring in the base64 of a random certificate.
 func (w *world) file(name, text string) string {
 	w.Helper()
 	name = filepath.Join(w.dir, name)
@@ -71,7 +72,7 @@ func (w *world) file(name, text string) string {
 	return name
 }
 
-func (w *world) expand(text string) string { return strings.ReplaceAll(text, "DIR", w.dir) }
+func (w *world) expand(text string) string { return strings.ReplaceAll(text, "{dir}", w.dir) }
 
 func (w *world) command(program string, args ...string) *exec.Cmd {
 	for i := range args {
@@ -148,18 +149,18 @@ func TestNginx(t *testing.T) {
 	w.file("pair.pem", rig.Certificate(t))
 	plain, secure := rig.NewPort(t), rig.NewPort(t)
 	conf := w.file("conf", fmt.Sprintf(`
-		daemon off; master_process off; pid DIR/pid; error_log stderr; events {}
+		daemon off; master_process off; pid {dir}/pid; error_log stderr; events {}
 		http {
-			access_log DIR/access; client_body_temp_path DIR/b; proxy_temp_path DIR/p; fastcgi_temp_path DIR/f; uwsgi_temp_path DIR/u; scgi_temp_path DIR/s;
+			access_log {dir}/access; client_body_temp_path {dir}/b; proxy_temp_path {dir}/p; fastcgi_temp_path {dir}/f; uwsgi_temp_path {dir}/u; scgi_temp_path {dir}/s;
 			server {
-				listen 127.0.0.1:%d; listen 127.0.0.1:%d ssl; ssl_certificate DIR/pair.pem; ssl_certificate_key DIR/pair.pem;
+				listen 127.0.0.1:%d; listen 127.0.0.1:%d ssl; ssl_certificate {dir}/pair.pem; ssl_certificate_key {dir}/pair.pem;
 				location = /well { return 200 "all is well\n"; }
 				location = /ill { return 503; }
 				location = /name { return 200 "$host $request_method"; }
 				location = /away { return 302 /well; }
 			}
 		}`, plain, secure))
-	w.start("nginx", "-e", "stderr", "-p", "DIR", "-c", conf)
+	w.start("nginx", "-e", "stderr", "-p", "{dir}", "-c", conf)
 	becomes(t, at(plain), "tcp", "")
 	named := at(secure)
 	named.Host = "localhost"
@@ -211,7 +212,7 @@ defaults
 	timeout connect 5s
 frontend f
 	bind 127.0.0.1:%d
-	bind 127.0.0.1:%d ssl crt DIR/pair.pem
+	bind 127.0.0.1:%d ssl crt {dir}/pair.pem
 	http-request return status 200 if { path /well }
 `, plain, secure))
 	w.start("haproxy", "-db", "-f", conf)
@@ -224,7 +225,7 @@ frontend f
 func TestExim(t *testing.T) {
 	w := newWorld(t, "exim4")
 	port := rig.NewPort(t)
-	config := "spool_directory = DIR\nlog_file_path = DIR/%s.log\nprimary_hostname = mail.test\npid_file_path =\nexim_user = nobody\nexim_group = nogroup\nkeep_environment =\n"
+	config := "spool_directory = {dir}\nlog_file_path = {dir}/%s.log\nprimary_hostname = mail.test\npid_file_path =\nexim_user = nobody\nexim_group = nogroup\nkeep_environment =\n"
 	conf := w.file("conf", config+"smtp_accept_max = 20\n")
 	w.start("exim4", "-C", conf, "-bdf", "-oX", fmt.Sprintf("127.0.0.1.%d", port))
 	becomes(t, at(port), "smtp", "")
@@ -239,12 +240,12 @@ func TestExim(t *testing.T) {
 
 func TestMariaDB(t *testing.T) {
 	w := newWorld(t, "mariadbd")
-	w.run("sh", "-c", `mkdir DIR/data && cd /usr/share/mysql && { echo 'CREATE DATABASE mysql;'; echo 'USE mysql;'; cat mysql_system_tables.sql mysql_system_tables_data.sql; } |
-		mariadbd --no-defaults --bootstrap --datadir=DIR/data --innodb-buffer-pool-size=8M`)
+	w.run("sh", "-c", `mkdir {dir}/data && cd /usr/share/mysql && { echo 'CREATE DATABASE mysql;'; echo 'USE mysql;'; cat mysql_system_tables.sql mysql_system_tables_data.sql; } |
+		mariadbd --no-defaults --bootstrap --datadir={dir}/data --innodb-buffer-pool-size=8M`)
 	port := rig.NewPort(t)
 	start := func(args ...string) *rig.Process {
 		return w.start("mariadbd", append([]string{
-			"--no-defaults", "--datadir=DIR/data", "--socket=DIR/sock", "--bind-address=127.0.0.1", fmt.Sprintf("--port=%d", port), "--innodb-buffer-pool-size=8M", "--skip-name-resolve",
+			"--no-defaults", "--datadir={dir}/data", "--socket={dir}/sock", "--bind-address=127.0.0.1", fmt.Sprintf("--port=%d", port), "--innodb-buffer-pool-size=8M", "--skip-name-resolve",
 		}, args...)...)
 	}
 	p := start()
@@ -261,13 +262,13 @@ func TestMariaDB(t *testing.T) {
 
 func TestPostgreSQL(t *testing.T) {
 	w := newWorld(t, "postgres")
-	w.run("initdb", "-D", "DIR/data", "-A", "trust", "-U", "root", "--no-sync", "--no-locale")
+	w.run("initdb", "-D", "{dir}/data", "-A", "trust", "-U", "root", "--no-sync", "--no-locale")
 	port := rig.NewPort(t)
-	args := []string{"-D", "DIR/data", "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=DIR", "-c", "fsync=off", "-p", fmt.Sprint(port)}
+	args := []string{"-D", "{dir}/data", "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories={dir}", "-c", "fsync=off", "-p", fmt.Sprint(port)}
 	p := w.start("postgres", args...)
 	becomes(t, at(port), "postgres", "")
 	becomes(t, at(port), "postgres primary", `the user pen can not ask whether it is the primary: "role \"pen\" does not exist"`)
-	w.run("psql", "-h", "DIR", "-p", fmt.Sprint(port), "-U", "root", "-d", "postgres", "-c", "CREATE ROLE pen LOGIN")
+	w.run("psql", "-h", "{dir}", "-p", fmt.Sprint(port), "-U", "root", "-d", "postgres", "-c", "CREATE ROLE pen LOGIN")
 	becomes(t, at(port), "postgres primary", "")
 	becomes(t, at(port), "http /", "accepted, then closed without an answer")
 
@@ -320,7 +321,7 @@ func TestSlapd(t *testing.T) {
 	}
 	w.own(filepath.Join(w.dir, "db"))
 	for _, extra := range []string{"", "disallow bind_anon\n"} {
-		conf := w.file("conf", extra+"include /etc/ldap/schema/core.schema\nmodulepath /usr/lib/ldap\nmoduleload back_mdb\npidfile DIR/pid\ndatabase mdb\nsuffix dc=test\ndirectory DIR/db\n")
+		conf := w.file("conf", extra+"include /etc/ldap/schema/core.schema\nmodulepath /usr/lib/ldap\nmoduleload back_mdb\npidfile {dir}/pid\ndatabase mdb\nsuffix dc=test\ndirectory {dir}/db\n")
 		p := w.start("slapd", "-d", "0", "-f", conf, "-h", fmt.Sprintf("ldap://127.0.0.1:%d", port))
 		becomes(t, at(port), "ldap", "")
 		p.Signal(syscall.SIGTERM)
@@ -333,7 +334,7 @@ func TestDnsmasq(t *testing.T) {
 	w := newWorld(t, "dnsmasq")
 	port := rig.NewPort(t)
 	w.start("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--port", fmt.Sprint(port), "--listen-address="+host, "--bind-interfaces",
-		"--address=/shop.test/10.0.0.1", "--local=/none.test/", "--pid-file=DIR/pid", "--user=", "--group=")
+		"--address=/shop.test/10.0.0.1", "--local=/none.test/", "--pid-file={dir}/pid", "--user=", "--group=")
 	tcp, udp := atAddress(fmt.Sprintf("%s:%d", host, port)), atAddress(fmt.Sprintf("%s:%d", host, port))
 	udp.UDP = true
 	for _, s := range []*Server{tcp, udp} {
