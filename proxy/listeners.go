@@ -148,7 +148,7 @@ func (p *Proxy) prepareListeners(view *state.View) error {
 	return nil
 }
 
-// retireUnused closes those of all that no service uses any more.
+// retireUnused closes those of all that no service uses, the prepared ones included.
 func (p *Proxy) retireUnused(all map[listenAddr]*listener, used map[*listener]*frontend) {
 	clear(p.prepared)
 	for _, ln := range all {

@@ -53,8 +53,11 @@ func lowPortWarnings(ctx context.Context, l *config.Local, v *state.View) (all [
 	if me, err := self.Of(l); err == nil && l.Clustered() {
 		check("", "peers", me.Addr.Port())
 	}
+	if self.Witness(l) {
+		return all // it opens no listeners
+	}
 	for _, s := range v.Services {
-		if !self.Witness(l) && !config.Direct(s) {
+		if !config.Direct(s) {
 			check(s.Name, state.OptListen.String(), s.Listen.Addr.Port())
 		}
 	}

@@ -70,8 +70,8 @@ func (r Readiness) Capacity() (c cluster.Capacity, why string) {
 // impaired.
 func (r Readiness) Eligible() bool { return r.IneligibleReason() == "" }
 
-// IneligibleReason returns why this node is not eligible, or "" if it is. Of several reasons it
-// gives the one that package cluster reports to the other nodes.
+// IneligibleReason returns why this node is not eligible, or "" if it is. It orders disk,
+// impairment and capacity as package cluster does in its report to the other nodes.
 func (r Readiness) IneligibleReason() string {
 	c, why := r.Capacity()
 	switch {

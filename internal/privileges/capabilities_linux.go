@@ -92,8 +92,10 @@ func rawCapabilities(v *state.View) capabilities {
 
 // needsRoot reports whether l has a port below from, the first unprivileged one.
 func needsRoot(l state.Listen, from int) bool {
-	return l.Addr.IsValid() && l.Addr.Port() != 0 && int(l.Addr.Port()) < from
+	return l.Addr.IsValid() && isLowPort(l.Addr.Port(), from)
 }
+
+func isLowPort(port uint16, from int) bool { return port != 0 && int(port) < from }
 
 // ExplainLowPort adds to an error of the listeners which capability they lack.
 func ExplainLowPort(v *state.View, err error) error {
@@ -107,7 +109,7 @@ func ExplainLowPort(v *state.View, err error) error {
 // CheckLowPort returns an error if this process lacks the capability to bind that port.
 func CheckLowPort(port uint16) error {
 	from := unprivilegedPorts()
-	if port == 0 || int(port) >= from {
+	if !isLowPort(port, from) {
 		return nil
 	}
 	if has, err := cap.GetProc().GetFlag(cap.Effective, cap.NET_BIND_SERVICE); err != nil || has {
