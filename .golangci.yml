@@ -20,37 +20,53 @@ linters:
     revive:
       rules: [{name: exported}, {name: package-comments}, {name: var-naming}, {name: receiver-naming}, {name: error-strings}, {name: error-naming}, {name: context-as-argument}, {name: unreachable-code}]
     depguard:
-      # Imports point one way (DESIGN.md, "The house").
+      # Imports point one way (DESIGN.md, "Packages"). The rules are in the order of the layers,
+      # lowest first. In a lax rule the longest match decides, so "pen" denies what is not allowed.
       rules:
         state:
           files: ["**/state/*.go", "!$test"]
           allow: [$gostd]
+        base:
+          files: ["**/internal/base/**", "!$test"]
+          list-mode: lax
+          allow: [pen/internal/base]
+          deny: [{pkg: pen, desc: base knows nothing of the program}]
+        host:
+          files: ["**/internal/host/**", "!$test"]
+          list-mode: lax
+          allow: [pen/internal/base, pen/internal/host]
+          deny: [{pkg: pen, desc: host knows the operating system and nothing of the program}]
+        health:
+          files: ["**/internal/health/**", "!$test"]
+          list-mode: lax
+          allow: [pen/internal/base, pen/internal/health, pen/internal/host/program]
+          deny: [{pkg: pen, desc: usable without the rest of the program}]
         proxy:
           files: ["**/proxy/**", "!$test"]
           list-mode: lax
-          allow: [pen/internal/health, pen/internal/textfmt, pen/internal/unixsocket, pen/internal/wait]
-          deny: [{pkg: pen/cluster, desc: the daemon introduces them}, {pkg: pen/vip, desc: the daemon introduces them}, {pkg: pen/internal/direct, desc: the daemon introduces them}, {pkg: pen/internal, desc: imports point down}]
+          allow: [pen/internal/base, pen/internal/health, pen/internal/host/neigh, pen/proxy, pen/state]
+          deny: [{pkg: pen, desc: "the daemon connects proxy, cluster and vip"}]
         cluster:
-          files: ["**/cluster/*.go", "**/cluster/internal/**/*.go", "!$test"]
-          deny: [{pkg: pen/proxy, desc: the daemon introduces them}, {pkg: pen/vip, desc: the daemon introduces them}, {pkg: pen/internal/daemon, desc: imports point down}, {pkg: pen/internal/config, desc: imports point down}, {pkg: pen/internal/control, desc: imports point down}]
+          files: ["**/cluster/*.go", "**/cluster/internal/**/*.go", "!**/test/**", "!$test"]
+          list-mode: lax
+          allow: [pen/cluster, pen/internal/base, pen/state]
+          deny: [{pkg: pen, desc: "the daemon connects proxy, cluster and vip"}]
         vip:
           files: ["**/vip/*.go", "!$test"]
           list-mode: lax
-          allow: [pen/internal/neigh, pen/internal/ticks, pen/internal/wait]
-          deny: [{pkg: pen/proxy, desc: the daemon introduces them}, {pkg: pen/cluster, desc: the daemon introduces them}, {pkg: pen/internal, desc: imports point down}]
-        direct:
-          files: ["**/internal/direct/*.go", "!$test"]
+          allow: [pen/internal/base, pen/internal/host/neigh]
+          deny: [{pkg: pen, desc: "the daemon connects proxy, cluster and vip"}]
+        config:
+          files: ["**/internal/config/**", "**/internal/admin/control/*.go", "!$test"]
           list-mode: lax
-          allow: [pen/internal/neigh, pen/internal/wait]
-          deny: [{pkg: pen/proxy, desc: the daemon introduces them}, {pkg: pen/cluster, desc: the daemon introduces them}, {pkg: pen/vip, desc: the daemon introduces them}, {pkg: pen/internal, desc: imports point down}]
-        health:
-          files: ["**/internal/health/*.go", "**/internal/program/*.go", "!$test"]
-          list-mode: lax
-          allow: [pen/internal/program, pen/internal/wait]
-          deny: [{pkg: pen, desc: usable without the rest of the program}]
-        language:
-          files: ["**/internal/config/*.go", "**/internal/control/*.go", "!$test"]
-          deny: [{pkg: pen/cluster, desc: imports point down}, {pkg: pen/proxy, desc: imports point down}, {pkg: pen/vip, desc: imports point down}, {pkg: pen/internal/direct, desc: imports point down}, {pkg: pen/internal/daemon, desc: imports point down}]
+          allow: [pen/internal/base, pen/internal/config, pen/internal/health, pen/internal/host, pen/state]
+          deny: [{pkg: pen, desc: the language and the control protocol do not know what they configure}]
+        node:
+          files: ["**/internal/node/**", "!$test"]
+          deny: [{pkg: pen/internal/admin, desc: imports point down}, {pkg: pen/internal/daemon, desc: imports point down}]
+        admin:
+          files: ["**/internal/admin/**", "!$test"]
+          deny: [{pkg: pen/internal/daemon, desc: imports point down}]
         agreement:
           files: ["!**/cluster/*.go", "!**/cluster/internal/**/*.go"]
           deny: [{pkg: github.com/hashicorp, desc: raft and gossip live in cluster only}]
@@ -58,7 +74,7 @@ linters:
           files: ["!**/vip/*.go"]
           deny: [{pkg: github.com/vishvananda/netlink, desc: netlink lives in vip only}, {pkg: github.com/mdlayher/packet, desc: raw sockets live in vip only}]
         firewall:
-          files: ["!**/vip/*.go", "!**/internal/doctor/firewall_verdict_linux.go"]
+          files: ["!**/vip/*.go", "!**/internal/admin/doctor/firewall_verdict_linux.go"]
           deny: [{pkg: github.com/google/nftables, desc: vip writes rules and doctor reads them}]
 formatters:
   enable: [gofumpt]

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // secureLoad generates clients that talk TLS: a goroutine for each, with package

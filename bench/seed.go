@@ -9,7 +9,7 @@ import (
 	"log/slog"
 	"time"
 
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/state"
 )
 

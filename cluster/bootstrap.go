@@ -17,7 +17,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // The nodes bootstrap a cluster without an operator. A listed node that belongs to no cluster yet

@@ -11,9 +11,9 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
-	"pen/internal/standalone"
-	"pen/internal/textfmt"
-	"pen/internal/wait"
+	"pen/internal/base/textfmt"
+	"pen/internal/base/wait"
+	"pen/internal/node/standalone"
 )
 
 // A node with an empty directory joins a running cluster in these steps:

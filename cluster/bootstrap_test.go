@@ -22,8 +22,8 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
-	"pen/internal/durable"
-	"pen/internal/standalone"
+	"pen/internal/base/durable"
+	"pen/internal/node/standalone"
 	"pen/state"
 	"pen/test/racedetector"
 )

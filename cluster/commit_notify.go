@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 
 	"github.com/hashicorp/raft"
 )

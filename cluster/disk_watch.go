@@ -10,8 +10,8 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 )
 
 // This file handles a disk that fails, is full or hangs. storage.Health decides when the disk

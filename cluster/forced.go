@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"pen/cluster/internal/storage"
-	"pen/internal/durable"
-	"pen/internal/wait"
+	"pen/internal/base/durable"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 	"pen/state"
 	"pen/test/racedetector"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pen/internal/wait"
-	"pen/internal/yield"
+	"pen/internal/base/wait"
+	"pen/internal/base/yield"
 	"pen/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/storage"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // heartbeatTimeout is this node's heartbeat timeout. It keeps the longest one of the process on the

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/storage"
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/state"
 )
 

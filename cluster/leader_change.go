@@ -11,8 +11,8 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 )
 
 // LeaderChange is a change of the leader, or of the holder during fallback.

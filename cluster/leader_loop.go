@@ -8,7 +8,7 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/transport"
-	"pen/internal/ticks"
+	"pen/internal/base/ticks"
 )
 
 // leaderLoop runs the periodic work. Every node updates its state level and gossip metadata. The

@@ -19,7 +19,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

@@ -14,7 +14,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

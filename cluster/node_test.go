@@ -21,7 +21,7 @@ import (
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/lan"
 	"pen/cluster/internal/transport/memnet"
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/state"
 	"pen/test/racedetector"
 )

@@ -13,8 +13,8 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/transport"
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/ident"
-	"pen/internal/yield"
+	"pen/internal/base/yield"
 	"pen/state"
 )
 

@@ -15,7 +15,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // raftCore is one raft instance with our failure detection, vote rules and lease. A Node is built

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"pen/cluster/internal/election"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // AnnounceRelease declares that this node has stopped answering for the address, for the rest of

@@ -17,8 +17,8 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 )
 
 // guardConns are the connections on which a dead node's guard releases its address. The guard

@@ -11,7 +11,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // removal tells a node that it is no member any more.

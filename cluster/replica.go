@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // chooseSuccessor validates the successor to, or picks the best one if to is empty. It refuses a

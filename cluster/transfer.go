@@ -15,7 +15,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // ErrNoCandidate says that no other node could take the address.

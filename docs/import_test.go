@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"pen/internal/importer"
+	"pen/internal/config/importer"
 )
 
 // TestImportedExampleIsWhatComesOut translates the files of the page about moving.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/localports"
 	"pen/state"
 )

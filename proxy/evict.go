@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // Eviction: when a service is at conn_max and clients are waiting, half-closed connections (the

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/base/textfmt"
 	"pen/internal/health"
-	"pen/internal/textfmt"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

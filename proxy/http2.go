@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/http2"
 	"pen/state"

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // engine is the Linux engine: it runs the event loops, and a netEngine for TLS.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/internal/unixsocket"
+	"pen/internal/base/unixsocket"
 	"pen/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http2"
 	"pen/proxy/internal/proxyproto"

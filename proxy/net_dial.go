@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/rawconn"
 	"pen/state"
 )

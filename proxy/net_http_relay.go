@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/rawconn"
 	"pen/state"

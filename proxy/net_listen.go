@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/unixsocket"
-	"pen/internal/wait"
+	"pen/internal/base/unixsocket"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/localports"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"

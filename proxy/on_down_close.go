@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/base/wait"
 	"pen/internal/health"
-	"pen/internal/wait"
 	"pen/state"
 )
 

@@ -29,7 +29,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/acl"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http1"

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/internal/base/wait"
 	"pen/internal/health"
-	"pen/internal/wait"
 	"pen/proxy/internal/acl"
 	"pen/proxy/internal/affinity"
 	"pen/proxy/internal/balance"

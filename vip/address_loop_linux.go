@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/internal/ticks"
+	"pen/internal/base/ticks"
 )
 
 // readdInterval is the minimum time between two additions of the same address, so that two programs

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 )
 
 // sendProbes sends the address probes or beacons that are due.

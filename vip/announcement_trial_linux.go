@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 )
 
 // TryAnnouncing announces one of this machine's own addresses on each interface that has virtual

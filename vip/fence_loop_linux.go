@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/internal/ticks"
+	"pen/internal/base/ticks"
 )
 
 // fenceRetry is the time between attempts to create the fence after the kernel refused it.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 )
 
 // CheckGateway returns an error if `gateway auto` would find no router: no default route uses an

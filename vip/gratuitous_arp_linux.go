@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 )
 
 // announce sends the announcements that are due, and starts a burst if none has begun.

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 )
 
 // HolderMissing returns an interface on which the virtual addresses are no longer answered for

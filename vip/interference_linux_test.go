@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"

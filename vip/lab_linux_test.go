@@ -25,7 +25,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/packet"

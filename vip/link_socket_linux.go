@@ -16,7 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 )
 
 // A linkSocket is the packet sockets of one interface, for sending and receiving ARP and neighbour

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // filterEvents attaches a socket filter that drops netlink events about addresses other than addrs,

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/neigh"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
+	"pen/internal/host/neigh"
 )
 
 // A NetworkWatch monitors the segment of the virtual addresses: whether the gateway replies, and

@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 )
 
 // addTables queues the tables, sets, chains and rules. AddSet errors are ignored: it rejects only

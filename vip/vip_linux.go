@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 func addressesOf(targets []target) []netip.Addr {

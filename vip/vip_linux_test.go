@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/neigh"
+	"pen/internal/host/neigh"
 
 	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/test/lab"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/test/lab"
 )
 

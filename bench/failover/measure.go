@@ -10,7 +10,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/test/lab"
 )
 

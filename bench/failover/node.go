@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/cluster"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/proxy"
 	"pen/state"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pborman/getopt/v2"
 
-	"pen/internal/weblog"
+	"pen/cmd/internal/weblog"
 )
 
 const usage = `usage: mergelogs -p PENLOG [-c] [-d] [-j SECONDS] [-r FILE] [-t SECONDS] SERVER:LOG...

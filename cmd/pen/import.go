@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"pen/internal/importer"
+	"pen/internal/config/importer"
 )
 
 // importFiles translates haproxy and keepalived files. The exit status is failed if something could

@@ -7,8 +7,8 @@ import (
 	"io"
 	"os"
 
+	"pen/internal/config/firststart"
 	"pen/internal/daemon"
-	"pen/internal/firststart"
 )
 
 // initialize writes the first configuration file. It prompts only if standard input is a terminal.

@@ -11,8 +11,8 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/daemon"
-	"pen/internal/privileges"
-	"pen/internal/winservice"
+	"pen/internal/host/privileges"
+	"pen/internal/host/winservice"
 	"pen/vip"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/daemon"
-	"pen/internal/winservice"
+	"pen/internal/host/winservice"
 )
 
 // A Windows service runs in the folder of its executable, as with the original. Relative file names

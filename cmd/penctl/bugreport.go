@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
-	"pen/internal/control"
-	"pen/internal/doctor/bugreport"
+	"pen/internal/admin/control"
+	"pen/internal/admin/doctor/bugreport"
 )
 
 // bugReport writes an archive for diagnosis, see package bugreport.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"pen/internal/control"
+	"pen/internal/admin/control"
 )
 
 // doctor prints what pen finds. The exit status tells scripts whether there is something to mend.

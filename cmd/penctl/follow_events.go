@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"pen/internal/control"
-	"pen/internal/wait"
+	"pen/internal/admin/control"
+	"pen/internal/base/wait"
 )
 
 // followedEvents is how many events each poll requests; more than happen in a second.

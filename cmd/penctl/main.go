@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"pen/internal/control"
+	"pen/internal/admin/control"
 )
 
 // The exit status.

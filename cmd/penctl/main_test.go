@@ -16,7 +16,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"pen/internal/control"
+	"pen/internal/admin/control"
 	"pen/test/rig"
 )
 

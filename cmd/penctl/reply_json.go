@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pen/internal/replies"
+	"pen/internal/admin/replies"
 )
 
 // object is a JSON object. Its members are printed sorted by name.

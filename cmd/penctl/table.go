@@ -12,9 +12,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"pen/internal/control"
-	"pen/internal/facts"
-	"pen/internal/replies"
+	"pen/internal/admin/control"
+	"pen/internal/admin/facts"
+	"pen/internal/admin/replies"
 )
 
 // tables render replies as tables, by command. They return false if the reply lacks the needed

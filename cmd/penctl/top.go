@@ -13,9 +13,9 @@ import (
 	"time"
 	"unicode"
 
-	"pen/internal/control"
-	"pen/internal/facts"
-	"pen/internal/wait"
+	"pen/internal/admin/control"
+	"pen/internal/admin/facts"
+	"pen/internal/base/wait"
 )
 
 // topEvery is the refresh interval of top.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // How often the remaining connections are polled, and printed if the output is not a terminal.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pborman/getopt/v2"
 
-	"pen/internal/background"
+	"pen/internal/host/background"
 )
 
 const usage = `usage: penlogd [-df] [-j DIR] [-l FILE] [-n N] [-p FILE] [-u USER] PORT

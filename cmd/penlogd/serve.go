@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/internal/background"
-	"pen/internal/privileges"
-	"pen/internal/weblog"
+	"pen/cmd/internal/weblog"
+	"pen/internal/host/background"
+	"pen/internal/host/privileges"
 )
 
 // collector writes the lines that come.

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"pen/internal/inet"
+	"pen/internal/base/inet"
 )
 
 // clientKeyword is the control command `client`, which shows one client.

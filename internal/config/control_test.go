@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/internal/control"
+	"pen/internal/admin/control"
 	"pen/state"
 )
 

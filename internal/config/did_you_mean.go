@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/inet"
+	"pen/internal/base/inet"
 )
 
 // word looks up a keyword for this context. For an unknown one it records the "unknown word" error,

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
 )
 
 // Help is the text of `help`, which lists the words, or of `help WORD`.

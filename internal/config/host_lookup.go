@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pen/internal/inet"
+	"pen/internal/base/inet"
 )
 
 // SystemResolver uses the system's resolver and returns the first address, as the original does.

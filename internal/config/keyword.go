@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
 	"pen/state"
 )
 

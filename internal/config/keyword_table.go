@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
 	"pen/state"
 )
 

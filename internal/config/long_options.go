@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
 )
 
 // long reads --foo-bar, --foo-bar=V and --foo-bar V, which are the words

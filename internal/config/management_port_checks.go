@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/inet"
+	"pen/internal/base/inet"
 	"pen/state"
 )
 

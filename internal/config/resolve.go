@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"pen/internal/inet"
+	"pen/internal/base/inet"
 	"pen/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pen/internal/inet"
+	"pen/internal/base/inet"
 	"pen/state"
 )
 

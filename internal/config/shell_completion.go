@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
 )
 
 var shells = []string{"bash", "zsh", "fish"}

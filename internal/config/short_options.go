@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
 )
 
 // option is one letter of the command line.

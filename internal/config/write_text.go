@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"pen/internal/inet"
-	"pen/internal/textfmt"
+	"pen/internal/base/inet"
+	"pen/internal/base/textfmt"
 	"pen/state"
 )
 

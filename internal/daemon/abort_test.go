@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/internal/logs"
+	"pen/internal/node/logs"
 )
 
 // TestAbortOnError lets a part fail, in a process of its own.

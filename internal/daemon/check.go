@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"pen/internal/config"
-	"pen/internal/logs"
-	"pen/internal/self"
+	"pen/internal/node/logs"
+	"pen/internal/node/self"
 	"pen/proxy"
 	"pen/state"
 	"pen/vip"

@@ -10,8 +10,8 @@ import (
 
 	"pen/cluster"
 	"pen/internal/config"
-	"pen/internal/program"
-	"pen/internal/self"
+	"pen/internal/host/program"
+	"pen/internal/node/self"
 	"pen/vip"
 )
 

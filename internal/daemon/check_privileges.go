@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 
+	"pen/internal/admin/control"
 	"pen/internal/config"
-	"pen/internal/control"
-	"pen/internal/direct"
-	"pen/internal/privileges"
-	"pen/internal/self"
+	"pen/internal/host/privileges"
+	"pen/internal/node/self"
+	"pen/proxy/direct"
 	"pen/state"
 	"pen/vip"
 )

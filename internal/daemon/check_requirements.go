@@ -13,14 +13,14 @@ import (
 	"strings"
 	"syscall"
 
+	"pen/internal/admin/control"
+	"pen/internal/admin/web"
+	"pen/internal/base/spool"
 	"pen/internal/config"
-	"pen/internal/control"
 	"pen/internal/health"
-	"pen/internal/privileges"
-	"pen/internal/program"
-	"pen/internal/self"
-	"pen/internal/spool"
-	"pen/internal/web"
+	"pen/internal/host/privileges"
+	"pen/internal/host/program"
+	"pen/internal/node/self"
 	"pen/state"
 )
 

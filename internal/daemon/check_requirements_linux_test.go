@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/internal/privileges"
+	"pen/internal/host/privileges"
 	"pen/state"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/self"
+	"pen/internal/node/self"
 	"pen/state"
 	"pen/vip"
 )

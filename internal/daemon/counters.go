@@ -3,7 +3,7 @@ package daemon
 import (
 	"slices"
 
-	"pen/internal/metrics"
+	"pen/internal/admin/metrics"
 	"pen/state"
 )
 

@@ -28,9 +28,13 @@ func TestManualHasEveryCounter(t *testing.T) {
 		}
 		return false
 	}
-	files, err := filepath.Glob("../*/*.go")
-	if err != nil {
-		t.Fatal(err)
+	var files []string
+	for _, pattern := range []string{"../*/*.go", "../*/*/*.go"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, found...)
 	}
 	rows := 0
 	for _, file := range files {

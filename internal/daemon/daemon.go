@@ -16,18 +16,18 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"pen/internal/commands"
+	"pen/internal/admin/commands"
+	"pen/internal/admin/control"
+	"pen/internal/admin/metrics"
+	"pen/internal/admin/web"
+	"pen/internal/base/wait"
 	"pen/internal/config"
-	"pen/internal/control"
-	"pen/internal/direct"
-	"pen/internal/dns"
-	"pen/internal/logs"
-	"pen/internal/metrics"
-	"pen/internal/notify"
-	"pen/internal/systemd"
-	"pen/internal/wait"
-	"pen/internal/web"
+	"pen/internal/host/systemd"
+	"pen/internal/node/dns"
+	"pen/internal/node/logs"
+	"pen/internal/node/notify"
 	"pen/proxy"
+	"pen/proxy/direct"
 	"pen/state"
 )
 

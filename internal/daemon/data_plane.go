@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/direct"
 	"pen/proxy"
+	"pen/proxy/direct"
 	"pen/state"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	"pen/internal/admin/control"
+	"pen/internal/admin/metrics"
+	"pen/internal/admin/web"
 	"pen/internal/config"
-	"pen/internal/control"
-	"pen/internal/metrics"
-	"pen/internal/web"
 	"pen/proxy"
 	"pen/state"
 )

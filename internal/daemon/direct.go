@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/internal/direct"
-	"pen/internal/metrics"
 	"pen/proxy"
+	"pen/proxy/direct"
 	"pen/state"
 	"pen/vip"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/dns"
+	"pen/internal/node/dns"
 	"pen/state"
 )
 

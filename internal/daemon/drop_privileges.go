@@ -5,9 +5,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"pen/internal/base/spool"
 	"pen/internal/config"
-	"pen/internal/privileges"
-	"pen/internal/spool"
+	"pen/internal/host/privileges"
 	"pen/state"
 )
 

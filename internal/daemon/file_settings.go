@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/dns"
+	"pen/internal/node/dns"
 	"pen/state"
 )
 

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/admin/control"
+	"pen/internal/admin/web"
 	"pen/internal/config"
-	"pen/internal/control"
-	"pen/internal/privileges"
-	"pen/internal/self"
-	"pen/internal/web"
+	"pen/internal/host/privileges"
+	"pen/internal/node/self"
 	"pen/state"
 )
 

@@ -1,6 +1,6 @@
 package daemon
 
-import "pen/internal/metrics"
+import "pen/internal/admin/metrics"
 
 // counters reports the counters of a cluster member. state_index comes last.
 func (m *member) counters(t metrics.Sink) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"pen/cluster"
-	"pen/internal/commands"
+	"pen/internal/admin/commands"
 	"pen/internal/config"
 	"pen/state"
 )

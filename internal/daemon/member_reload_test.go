@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/state"
 )
 

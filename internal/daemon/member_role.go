@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"pen/cluster"
-	"pen/internal/commands"
-	"pen/internal/holder"
-	"pen/internal/ticks"
+	"pen/internal/admin/commands"
+	"pen/internal/base/ticks"
+	"pen/internal/node/holder"
 )
 
 // mayHold reports whether this node may take the addresses.

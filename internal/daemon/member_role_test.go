@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/internal/holder"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
+	"pen/internal/node/holder"
 )
 
 // Going from a lease to a grant and back is news for systemd, but no takeover.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/dns"
-	"pen/internal/holder"
+	"pen/internal/node/dns"
+	"pen/internal/node/holder"
 	"pen/state"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/holder"
-	"pen/internal/standalone"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
+	"pen/internal/node/holder"
+	"pen/internal/node/standalone"
 )
 
 // A cluster member is upgraded by a restart: two processes must never share a vote, and the other

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/privileges"
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
+	"pen/internal/host/privileges"
 )
 
 // checkTimeout is how long the new program's --check may take.

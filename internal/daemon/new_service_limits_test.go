@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/state"
 )
 

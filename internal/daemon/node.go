@@ -3,9 +3,9 @@ package daemon
 import (
 	"context"
 
+	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/internal/metrics"
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/state"
 	"pen/vip"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/internal/metrics"
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/state"
 )
 

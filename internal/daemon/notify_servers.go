@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strconv"
 
+	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/internal/metrics"
-	"pen/internal/notify"
-	"pen/internal/program"
+	"pen/internal/host/program"
+	"pen/internal/node/notify"
 	"pen/proxy"
 	"pen/state"
 )

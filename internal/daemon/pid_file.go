@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // pidFile names this process for scripts.

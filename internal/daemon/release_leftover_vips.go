@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"pen/internal/config"
-	"pen/internal/self"
+	"pen/internal/node/self"
 	"pen/vip"
 )
 

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/commands"
+	"pen/internal/admin/commands"
 	"pen/internal/config"
-	"pen/internal/dns"
+	"pen/internal/node/dns"
 	"pen/state"
 )
 

@@ -11,15 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/commands"
+	"pen/internal/admin/commands"
+	"pen/internal/admin/control"
+	"pen/internal/admin/metrics"
+	"pen/internal/admin/web"
 	"pen/internal/config"
-	"pen/internal/control"
-	"pen/internal/direct"
-	"pen/internal/logs"
-	"pen/internal/metrics"
-	"pen/internal/standalone"
-	"pen/internal/web"
+	"pen/internal/node/logs"
+	"pen/internal/node/standalone"
 	"pen/proxy"
+	"pen/proxy/direct"
 )
 
 // started is a node that stands alone and has read a file. Nothing of it runs.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"pen/internal/config"
-	"pen/internal/dns"
+	"pen/internal/node/dns"
 	"pen/state"
 )
 

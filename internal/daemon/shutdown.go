@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/holder"
+	"pen/internal/node/holder"
 )
 
 // logStop lets a reader of the log tell an orderly end from a crash.

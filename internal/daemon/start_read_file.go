@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"pen/internal/config"
-	"pen/internal/logs"
+	"pen/internal/node/logs"
 )
 
 // startFile is the configuration file as the start has read it, once: a pipe can

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"pen/internal/systemd"
+	"pen/internal/host/systemd"
 )
 
 // sdNotifyEvery is how often the status for systemd is updated while the role stays the same. It

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/hotupgrade"
-	"pen/internal/privileges"
-	"pen/internal/program"
+	"pen/internal/host/privileges"
+	"pen/internal/host/program"
+	"pen/internal/node/hotupgrade"
 
 	"golang.org/x/sys/unix"
 )

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"pen/internal/commands"
+	"pen/internal/admin/commands"
+	"pen/internal/admin/control"
+	"pen/internal/base/wait"
 	"pen/internal/config"
-	"pen/internal/control"
-	"pen/internal/hotupgrade"
-	"pen/internal/standalone"
-	"pen/internal/wait"
+	"pen/internal/node/hotupgrade"
+	"pen/internal/node/standalone"
 	"pen/proxy"
 	"pen/state"
 )

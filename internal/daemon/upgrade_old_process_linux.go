@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/control"
-	"pen/internal/hotupgrade"
+	"pen/internal/admin/control"
+	"pen/internal/node/hotupgrade"
 	"pen/state"
 )
 

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"net"
 
+	"pen/internal/admin/control"
 	"pen/internal/config"
-	"pen/internal/control"
-	"pen/internal/standalone"
+	"pen/internal/node/standalone"
 	"pen/proxy"
 )
 

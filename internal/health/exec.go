@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/program"
+	"pen/internal/host/program"
 )
 
 // maxPrograms bounds the check programs that run at once, across all monitors.

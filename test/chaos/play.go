@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/control"
+	"pen/internal/admin/control"
 	"pen/test/lab"
 	"pen/test/names"
 )

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/control"
+	"pen/internal/admin/control"
 )
 
 // Registers are settings that do nothing to the clients: any value above

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // Watch is what the observers have seen since it began. It is made by Lab.Watch.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/metrics/metricstest"
+	"pen/internal/admin/metrics/metricstest"
 	"pen/test/rig"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"pen/internal/admin/control"
 	"pen/internal/config"
-	"pen/internal/control"
 	"pen/test/rig"
 )
 

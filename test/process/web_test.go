@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/facts"
+	"pen/internal/admin/facts"
 	"pen/test/rig"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // Process is a running command.

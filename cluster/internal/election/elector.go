@@ -20,8 +20,8 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 )
 
 // Elector detects a failed leader, polls the voters and makes raft a candidate. It also enforces

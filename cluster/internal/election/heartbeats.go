@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pen/internal/ticks"
+	"pen/internal/base/ticks"
 )
 
 // heartbeatSender sends a leader's heartbeats to all followers at the same moment, since waking the

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/transport"
-	"pen/internal/yield"
+	"pen/internal/base/yield"
 )
 
 // Transport is a raft.Transport that applies the Elector's rules to outgoing and incoming RPCs. On

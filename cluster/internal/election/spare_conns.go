@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // sparesPerPeer is the number of idle connections kept to each peer: one for the first vote

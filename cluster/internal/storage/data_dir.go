@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"pen/cluster/internal/ident"
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // Dir is the directory of a node.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/durable"
-	"pen/internal/wait"
+	"pen/internal/base/durable"
+	"pen/internal/base/wait"
 )
 
 // Health monitors the disk under a node's log and hard state, and retries failed writes.

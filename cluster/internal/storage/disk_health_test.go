@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // TestHealth: a write that fails is tried until it works; after two seconds the

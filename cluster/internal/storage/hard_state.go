@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // hardStateFile stores raft's term and vote in a file with two pairs of slots, which are written

@@ -13,7 +13,7 @@ import (
 	walsegment "github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // The format of a raft-wal segment: a header, then frames, each with an eight-byte header and a

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // finishRotation begins a new segment if the last one is sealed but still listed as open. raft-wal

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // logMeta stores the list of the log's segment files, in a checksummed file that is replaced

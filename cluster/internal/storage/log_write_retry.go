@@ -10,8 +10,8 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"pen/internal/durable"
-	"pen/internal/yield"
+	"pen/internal/base/durable"
+	"pen/internal/base/yield"
 )
 
 // retryFS is the file system given to raft-wal. It retries writes until they succeed, because

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/ident"
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // NodeMeta is the content of node.json: what a node persists besides its log.

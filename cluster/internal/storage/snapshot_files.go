@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 )
 
 // snapStore keeps raft's snapshots, each in its own directory. Raft stores the checksum of

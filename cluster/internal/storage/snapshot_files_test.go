@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/ident"
-	"pen/internal/durable"
+	"pen/internal/base/durable"
 	"pen/state"
 )
 

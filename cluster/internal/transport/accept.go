@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 func (m *Mux) acceptLoop(ctx context.Context, serving *sync.WaitGroup) error {

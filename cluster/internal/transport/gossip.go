@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"pen/cluster/internal/ident"
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 )
 
 // Gossip's intervals and limits. Gossip is informational; failover uses faster mechanisms.

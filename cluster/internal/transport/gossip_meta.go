@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"pen/cluster/internal/ident"
-	"pen/internal/textfmt"
+	"pen/internal/base/textfmt"
 )
 
 // Meta is what a node shows of itself in the status of the others, beside what

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 const (

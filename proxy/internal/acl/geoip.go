@@ -12,8 +12,8 @@ import (
 
 	"github.com/oschwald/maxminddb-golang/v2"
 
-	"pen/internal/ticks"
-	"pen/internal/wait"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 	"pen/proxy/internal/files"
 )
 

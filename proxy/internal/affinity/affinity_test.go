@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

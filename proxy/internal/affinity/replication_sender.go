@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

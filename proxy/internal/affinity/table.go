@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 

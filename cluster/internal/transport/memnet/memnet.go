@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport"
-	"pen/internal/wait"
+	"pen/internal/base/wait"
 )
 
 // Net is an in-memory network: streams with delays, one-way partitions, and hosts that go away with

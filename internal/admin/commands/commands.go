@@ -1,0 +1,344 @@
+// Package commands implements the control words: their table, and how each is carried out and
+// answered. Package control identifies the sender, and package config defines the syntax.
+package commands
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/admin/control"
+	"pen/internal/admin/doctor"
+	"pen/internal/admin/facts"
+	"pen/internal/admin/metrics"
+	"pen/internal/config"
+	"pen/internal/node/self"
+	"pen/proxy"
+	"pen/proxy/direct"
+	"pen/state"
+)
+
+// Daemon is what the commands need from the running process, beside the components in Config.
+type Daemon interface {
+	// Local returns the settings of this process.
+	Local() *config.Local
+	// Author returns the name under which a change is recorded; in a cluster it includes this node.
+	Author(by string) string
+	// Ready returns an error while this node does not know the settings.
+	Ready() error
+	// Changeable returns an error if they can not be changed now; forced means without a quorum.
+	Changeable(forced bool) error
+	// Change changes the state and the local settings, completely or not at all.
+	Change(ctx context.Context, by string, ops []state.Op, local func(*config.Local), forced bool) error
+	// Reload and Include apply a file. The lines that Reload returns are for the requester.
+	Reload(ctx context.Context, by string) (reply []string, err error)
+	Include(ctx context.Context, by, file string) error
+	// Revert resets the settings to those of a file and returns the differences. With check it
+	// changes nothing.
+	Revert(ctx context.Context, by string, file *state.View, check bool) ([]config.Difference, error)
+	// FileSettings returns the settings that a start with this node's file would have, as an
+	// encoded state command.
+	FileSettings(ctx context.Context, r config.Resolver) ([]byte, error)
+	// ReopenLogs reopens the logs after rotation.
+	ReopenLogs(ctx context.Context) error
+	// Counters reports the counters of the process and its components.
+	Counters(metrics.Sink)
+	// End shuts the process down gracefully.
+	End()
+	// Upgrade replaces this process with the program now on disk. The text is for the requester.
+	Upgrade(ctx context.Context, by string) (reply string, err error)
+}
+
+// Store is the state of a standalone node or of a cluster.
+type Store interface {
+	View() *state.View
+	Snapshot() *state.Snapshot
+	Propose(context.Context, state.Command) (state.Result, error)
+}
+
+// Config is what a Handler needs.
+type Config struct {
+	Daemon
+	Log     *slog.Logger
+	Version string
+	Started time.Time
+	State   Store
+	Clock   *state.Clock
+	Proxy   *proxy.Proxy
+	Direct  *direct.Forwarder
+}
+
+// Handler carries out the commands of the control port.
+type Handler struct {
+	Config
+	kind            nodeKind
+	node            *cluster.Node // for the commands that only a member runs
+	selfStatus      func() SelfStatus
+	restorer        *restorer
+	rehearsalClient *rehearsalClient
+	fileDiff        fileDiffCache
+	transitions     serverEvents
+	changeCursor    changeLogCursor
+	forbidden       atomic.Uint64
+	refusalLog      control.LogLimiter
+	doctor          *doctor.Doctor
+	carried         atomic.Pointer[Carried] // counters of the old process after a takeover; nil: none
+}
+
+// New returns the handler of a standalone node. It can answer at once; background work waits for
+// Run.
+func New(c Config) *Handler {
+	h := &Handler{Config: c, selfStatus: func() SelfStatus { return SelfStatus{} }}
+	h.kind = standaloneNode{h}
+	h.doctor = doctor.New(doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name()})
+	h.restorer = newRestorer(h.recordClients, c.Log)
+	h.rehearsalClient = newRehearsalClient(h.isVirtual)
+	return h
+}
+
+// SetMember makes h the handler of a cluster member. Call it before any other method.
+func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus) {
+	h.kind, h.node, h.selfStatus, h.doctor.Cluster = memberNode{h}, node, status, node
+}
+
+// Run does the background work until ctx ends: restores, rehearsal probes, and the log of refused
+// clients.
+func (h *Handler) Run(ctx context.Context) {
+	var all sync.WaitGroup
+	all.Go(func() { h.restorer.run(ctx) })
+	all.Go(func() { h.rehearsalClient.run(ctx) })
+	all.Go(func() { logRefusals(ctx, h.Log, func() []facts.Event { return h.refusalEvents("") }) })
+	all.Wait()
+}
+
+// request is one statement with everything that answering it needs.
+type request struct {
+	*config.Statement
+	by        string
+	w         *bufio.Writer
+	force     bool // it was prefixed with `cluster force`
+	forwarded bool // it comes from another node, see forwardToHolder
+
+	// service is the service that the request is about, if any. It may have been removed since.
+	service *state.Service
+}
+
+// A word is a command with its own handler: one that is not a setting, or whose reply needs more
+// than the settings.
+type word struct {
+	// do carries it out. The reply matches the original's byte for byte. The error is for the log;
+	// the peer gets only what was written.
+	do        func(*Handler, context.Context, request) error
+	settings  bool // refused until the replicated settings are known
+	clustered bool // refused on a standalone node
+}
+
+// words is the table of all such commands, including the subcommands of `cluster`.
+var words = map[string]word{
+	"acl":         {do: (*Handler).accessList},
+	"client":      {do: (*Handler).client, settings: true},
+	"close":       {do: (*Handler).closeConnection},
+	"conn_max":    {do: (*Handler).connMax},
+	"config":      {do: (*Handler).config, settings: true},
+	"connection":  {do: (*Handler).connection},
+	"connections": {do: (*Handler).connections, settings: true},
+	"counters":    {do: (*Handler).counters},
+	"diff":        {do: (*Handler).diff, settings: true},
+	"doctor":      {do: (*Handler).examine},
+	"events":      {do: (*Handler).events, settings: true},
+	"exit":        {do: (*Handler).exit},
+	"facts":       {do: (*Handler).allFacts, settings: true},
+	"idlers":      {do: (*Handler).idlers},
+	"include":     {do: (*Handler).include},
+	"recent":      {do: (*Handler).recent, settings: true},
+	"reload":      {do: (*Handler).reload},
+	"reopen":      {do: (*Handler).reopen},
+	"revert":      {do: (*Handler).revert, settings: true},
+	"server":      {do: (*Handler).server},
+	"servers":     {do: (*Handler).servers, settings: true},
+	"services":    {do: (*Handler).services, settings: true},
+	"socket":      {do: (*Handler).socket},
+	"status":      {do: (*Handler).status},
+	"upgrade":     {do: (*Handler).upgrade},
+	"write":       {do: (*Handler).write, settings: true},
+
+	"cluster":          {do: (*Handler).clusterTable, clustered: true},
+	"cluster backup":   {do: (*Handler).backup, settings: true},
+	"cluster diff":     {do: (*Handler).diff, settings: true},
+	"cluster digest":   {do: (*Handler).digest, settings: true, clustered: true},
+	"cluster drain":    {do: (*Handler).drain, clustered: true},
+	"cluster json":     {do: (*Handler).clusterJSON, clustered: true},
+	"cluster level":    {do: (*Handler).raiseLevel, settings: true, clustered: true},
+	"cluster log":      {do: (*Handler).changes, settings: true, clustered: true},
+	"cluster recover":  {do: (*Handler).recover, clustered: true},
+	"cluster rehearse": {do: (*Handler).rehearse, clustered: true},
+	"cluster remove":   {do: (*Handler).remove, clustered: true},
+	"cluster restore":  {do: (*Handler).restore},
+	"cluster revert":   {do: (*Handler).revert, settings: true},
+	"cluster transfer": {do: (*Handler).transfer, clustered: true},
+	"cluster undrain":  {do: (*Handler).undrain, clustered: true},
+}
+
+// word finds the command of a request.
+func (r request) word() word { return words[r.name()] }
+
+// name returns the request's keyword, followed by the subcommand for `cluster`.
+func (r request) name() string {
+	name := r.Keyword.Name
+	if name == "cluster" && len(r.Args) > 0 {
+		name += " " + r.Args[0].Text
+	}
+	return name
+}
+
+// arg returns argument i, or "". The subcommand of `cluster` does not count as an argument.
+func (r request) arg(i int) string {
+	if r.Keyword.Name == "cluster" {
+		i++
+	}
+	if i >= len(r.Args) {
+		return ""
+	}
+	return r.Args[i].Text
+}
+
+// nodeAndCheck returns the arguments `[NODE] [check]`.
+func (r request) nodeAndCheck() (node string, check bool) {
+	if r.arg(0) == "check" {
+		return "", true
+	}
+	return r.arg(0), r.arg(1) == "check"
+}
+
+// Handle answers a line from the control port.
+func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w io.Writer) {
+	h.Log.Debug("control", "peer", from, "line", line)
+	command, force := forcedCommand(line)
+	s, reply := config.ParseControl(command)
+	if reply != nil {
+		if reply.Log != "" && h.refusalLog.Allow() {
+			h.Log.Info(reply.Log, "peer", from)
+		}
+		io.WriteString(w, reply.Text)
+		return
+	}
+	b := bufio.NewWriterSize(w, 16<<10)
+	defer func() { _ = b.Flush() }() // the peer may have gone
+	r := request{Statement: s, by: "control " + cmp.Or(from.Name, from.String()), w: b, force: force}
+	err := h.authorize(from, r)
+	if err == nil {
+		err = h.execute(ctx, r)
+	}
+	if err == nil && from.Name != "" && h.levelFor(r) > control.Read {
+		h.Log.Info("asked for by a token", "name", from.Name, "command", line, "peer", from)
+	}
+	if err != nil && h.refusalLog.Allow() {
+		h.Log.Info("refused", "command", line, "peer", from, "err", err)
+	}
+}
+
+// execute carries a statement out and writes the reply.
+func (h *Handler) execute(ctx context.Context, r request) error {
+	word := r.word()
+	if err := h.refusal(r, word); err != nil {
+		return replyError(r.w, err)
+	}
+	r.service = h.State.View().Service(r.Service)
+	if r.Keyword.PerService && r.Keyword.Kind == config.KindRead && r.service == nil {
+		return replyError(r.w, fmt.Errorf("there is no service %s; the word services tells which there are", r.Service))
+	}
+	if r.Keyword.Kind == config.KindReplicated || r.Keyword.Kind == config.KindLocal {
+		note, err := h.change(ctx, r)
+		if refused, ok := errors.AsType[*config.Refused](err); ok {
+			r.w.WriteString(refused.Reply)
+			return refused
+		}
+		if err != nil {
+			return replyError(r.w, err)
+		}
+		if r.Keyword.Kind == config.KindLocal && !r.AsksValue() { // logChanges sees the replicated ones only
+			h.Log.Info("settings changed", "by", shortBy(h.Author(r.by)), "change", r.Text)
+		}
+		if note != "" {
+			fmt.Fprintln(r.w, note)
+		}
+	}
+	if word.do != nil {
+		h.Flush(ctx)
+		return word.do(h, ctx, r)
+	}
+	r.w.WriteString(r.Reply(h.State.View(), h.Local()))
+	return nil
+}
+
+// refusal returns an error if the command can not be carried out on this node, or not now.
+func (h *Handler) refusal(r request, word word) error {
+	if err := h.kind.checkClustered(); err != nil && (word.clustered || r.force) {
+		return err
+	}
+	switch {
+	case r.force && r.Keyword.Kind != config.KindReplicated:
+		return errNoForce
+	case r.force:
+		return h.Changeable(true)
+	case word.settings || r.Keyword.Kind == config.KindReplicated:
+		return h.Ready()
+	}
+	return nil
+}
+
+// change applies a setting. The note is for the requester. The error is a *config.Refused where the
+// original has its own reply.
+func (h *Handler) change(ctx context.Context, r request) (note string, err error) {
+	view := h.State.View()
+	ops, err := config.Planner{View: view, Local: *h.Local(), Now: h.Clock.At(time.Now()).Time()}.Ops(ctx, r.Statement)
+	if err != nil {
+		return "", err
+	}
+	more := config.Weights(view, ops)
+	return otherWeightsText(more), h.Change(ctx, r.by, append(ops, more...), r.Set, r.force)
+}
+
+// flushTimeout is how long a report or a transfer waits for recent affinity to be committed.
+const flushTimeout = 50 * time.Millisecond
+
+// Flush commits the proxy's pending records, so that reports are current and the next holder knows
+// the latest clients. It gives up after flushTimeout.
+func (h *Handler) Flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	if err := h.Proxy.Flush(ctx); err != nil {
+		h.Log.Debug("not waiting for the latest client affinity to be saved", "err", err)
+	}
+}
+
+// replyError writes err to the peer and returns it for the log.
+func replyError(w *bufio.Writer, err error) error {
+	fmt.Fprintf(w, "%s%s\n", control.Refusal, err)
+	return err
+}
+
+// clientText is a client's address; those on Unix sockets have none.
+func clientText(a netip.Addr) string {
+	if !a.IsValid() {
+		return ""
+	}
+	return a.String()
+}
+
+// intArg returns the first argument, or 0.
+func (r request) intArg() int {
+	if len(r.Args) == 0 {
+		return 0
+	}
+	return r.Args[0].Int
+}

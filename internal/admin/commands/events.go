@@ -1,0 +1,159 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"pen/internal/admin/facts"
+	"pen/internal/base/textfmt"
+	"pen/state"
+)
+
+// Events are collected on demand. Every node knows the moves of the address, and the state has the
+// changes of settings with their authors. Each node records server transitions, see
+// server_events.go. Only the node that refused a client knows of that, so the others are queried.
+
+// askEvents asks a node for its refusals, as JSON.
+const askEvents = "refusals"
+
+// eventsTimeout is how long to wait for the refusals of the other nodes.
+const eventsTimeout = 500 * time.Millisecond
+
+// defaultEvents is how many events are shown by default.
+const defaultEvents = 50
+
+// events answers `events [N]`: a line for each, the newest last.
+func (h *Handler) events(ctx context.Context, r request) error {
+	all, silent := h.Events(ctx)
+	most := defaultEvents
+	if len(r.Args) > 0 {
+		most = r.Args[0].Int
+	}
+	for _, e := range all[max(0, len(all)-most):] {
+		fmt.Fprintf(r.w, "%s %s %s\n", e.Time.Format(time.RFC3339), e.Kind, e.Text)
+	}
+	if len(all) == 0 {
+		fmt.Fprintln(r.w, "nothing has happened since this node started")
+	}
+	if len(silent) > 0 {
+		fmt.Fprintf(r.w, "without the refusals of %s: no answer\n", strings.Join(silent, ", "))
+	}
+	return nil
+}
+
+// Events returns the recent events of all nodes, the newest last. silent lists the nodes whose
+// refusals are missing.
+func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []string) {
+	ofNodes, silent := h.kind.nodeEvents(ctx)
+	all = slices.Concat(h.transitions.list(), h.settingEvents(), ofNodes)
+	for i := range all {
+		all[i].Time = all[i].Time.Local()            // other nodes may be in another zone
+		all[i].Text = textfmt.Printable(all[i].Text) // a reason may quote a server
+	}
+	slices.SortStableFunc(all, func(a, b facts.Event) int { return a.Time.Compare(b.Time) })
+	return all, silent
+}
+
+func (m memberNode) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
+	s := m.clusterStatus()
+	theirs, silent := m.refusalsOfOthers(ctx, s)
+	return slices.Concat(m.moveEvents(s), m.refusalEvents(s.name(s.Self.String())), theirs), silent
+}
+
+func (h *Handler) moveEvents(s *clusterStatus) (all []facts.Event) {
+	for _, m := range h.node.LeaderChanges() {
+		why := cmp.Or(m.Reason, "unknown")
+		all = append(all, facts.Event{
+			Time: m.At, Kind: facts.EventMove, Why: why,
+			Text: fmt.Sprintf("from %s to %s: %s", s.formerName(m.From), s.formerName(m.To), why),
+		})
+	}
+	return all
+}
+
+// Limits for showing a change with many operations. `cluster log` has all of it.
+const (
+	maxEventOps  = 3
+	maxEventText = 200
+)
+
+func (h *Handler) settingEvents() (all []facts.Event) {
+	changes := h.State.View().Changes()
+	for i := range changes {
+		c := &changes[i]
+		by := cmp.Or(shortBy(c.By), "unknown")
+		all = append(all, facts.Event{Time: c.Time.Time(), Kind: facts.EventSetting, By: by, Text: by + ": " + h.shortChange(c)})
+	}
+	return all
+}
+
+// shortChange says what a change was in one line.
+func (h *Handler) shortChange(c *state.Change) string {
+	text := h.changedText(c, maxEventOps)
+	if len(text) > maxEventText {
+		text = textfmt.Truncate(strings.ToValidUTF8(text, ""), maxEventText) + " ..."
+	}
+	return text
+}
+
+// refusalEvents returns this node's refusals: the last refused client for each service and reason.
+func (h *Handler) refusalEvents(node string) (all []facts.Event) {
+	for _, s := range h.State.View().Services {
+		for _, r := range h.Proxy.Refusals(s.Name) {
+			if r.At.IsZero() {
+				continue // the time is unknown; the counters include it
+			}
+			e := facts.Event{Time: r.At, Kind: facts.EventRefusal, Node: node, Service: s.Name, Client: clientText(r.Client), Count: r.Count, Why: r.Reason}
+			e.Text = fmt.Sprintf("%s refuses %s: %s (%d so far)", s.Name, cmp.Or(e.Client, "a client"), facts.RefusalText(r.Reason), r.Count)
+			if node != "" {
+				e.Text += " at " + node
+			}
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// answerEvents answers askEvents.
+func (h *Handler) answerEvents() ([]byte, error) {
+	s := h.clusterStatus()
+	return json.Marshal(h.refusalEvents(s.name(s.Self.String())))
+}
+
+func (h *Handler) refusalsOfOthers(ctx context.Context, s *clusterStatus) (all []facts.Event, silent []string) {
+	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
+	defer cancel()
+	var mu sync.Mutex // guards the results
+	var wait sync.WaitGroup
+	for i := range s.Members {
+		m := &s.Members[i]
+		if m.Self || m.Role == "absent" || m.Role == "witness" {
+			continue
+		}
+		if !m.Alive {
+			mu.Lock()
+			silent = append(silent, s.nameOf(m))
+			mu.Unlock()
+			continue
+		}
+		wait.Go(func() {
+			var theirs []facts.Event
+			err := h.queryJSON(ctx, m.ID.String(), askEvents, &theirs)
+			mu.Lock()
+			defer mu.Unlock()
+			if all = append(all, theirs...); err != nil {
+				h.Log.Debug("a node does not tell whom it has refused", "member", s.nameOf(m), "err", err)
+				silent = append(silent, s.nameOf(m))
+			}
+		})
+	}
+	wait.Wait()
+	slices.Sort(silent)
+	return all, silent
+}

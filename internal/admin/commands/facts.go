@@ -1,0 +1,156 @@
+package commands
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"pen/internal/admin/facts"
+	"pen/internal/config"
+	"pen/internal/node/self"
+	"pen/state"
+)
+
+// askFacts asks a node for its facts, as JSON.
+const askFacts = "facts"
+
+// holderTimeout is how long a standby waits for the holder's statistics.
+const holderTimeout = 500 * time.Millisecond
+
+// Facts returns this node's status. A standby shows the services as the holder reports them, since
+// that has the connections, if it answers in time.
+func (h *Handler) Facts(ctx context.Context) *facts.Node {
+	n, s := h.ownFacts()
+	if !h.selfStatus().standsBy() || s.Holder == "" || s.Holder == s.Self.String() {
+		return n
+	}
+	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
+	var holder facts.Node
+	if err := h.queryJSON(ctx, s.Holder, askFacts, &holder); err != nil { // an older program, or it has just died
+		h.Log.Debug("the holder does not tell its figures", "member", s.name(s.Holder), "err", err)
+		return n
+	}
+	n.Services, n.FiguresOf = holder.Services, s.name(s.Holder)
+	n.Problems = problems(n, s)
+	return n
+}
+
+// allFacts answers `facts`.
+func (h *Handler) allFacts(ctx context.Context, r request) error {
+	return json.NewEncoder(r.w).Encode(h.Facts(ctx))
+}
+
+// ownFacts returns the facts of this node without asking others, and the cluster status that they
+// are based on; that is nil on a standalone node.
+func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
+	n := &facts.Node{Time: time.Now(), Started: h.Started, Version: h.Version, Name: self.Name(), Services: []facts.Service{}}
+	for _, s := range h.State.View().Services {
+		if !h.isPlaceholder(s) {
+			n.Services = append(n.Services, h.serviceFacts(s))
+		}
+	}
+	c := h.kind.addClusterFacts(n)
+	n.FiguresOf = n.Name
+	n.Problems = problems(n, c)
+	return n, c
+}
+
+func (m memberNode) addClusterFacts(n *facts.Node) *clusterStatus {
+	c := m.clusterStatus()
+	n.Name, n.Cluster = c.name(c.Self.String()), c.facts(m.Local())
+	if c.Address != nil && c.Holder == "" {
+		for i := range n.Services {
+			n.Services[i].Text = "no node has the address, and takes clients"
+		}
+	}
+	return c
+}
+
+// isPlaceholder reports whether s is the default service, left empty because all others have names.
+func (h *Handler) isPlaceholder(s *state.Service) bool {
+	return len(h.State.View().Services) > 1 && s.Listen.Text == "" && len(s.Servers) == 0
+}
+
+// facts returns a summary of the cluster.
+func (s *clusterStatus) facts(l *config.Local) *facts.Cluster {
+	c := &facts.Cluster{Name: s.Cluster, Quorum: s.Quorum, Text: s.quorum(), Addresses: []string{}, Members: []facts.Member{}}
+	for _, v := range l.VIPs {
+		c.Addresses = append(c.Addresses, v.Prefix.Addr().String())
+	}
+	for i := range s.Members {
+		m := &s.Members[i]
+		holds := m.Holding && m.Alive && s.NotMemberReason == ""
+		if holds {
+			c.Holder = s.nameOf(m)
+			if !m.HoldingSince.IsZero() {
+				c.Since = &m.HoldingSince
+			}
+		}
+		c.Members = append(c.Members, facts.Member{
+			Name: s.nameOf(m), Address: m.Addr.Addr().String(), Self: m.Self, Alive: m.Alive, Holder: holds, Witness: m.Role == "witness",
+			State: s.stateOf(m), Eligible: eligibleText(m), Version: m.Version,
+		})
+	}
+	if m := s.LastChange; m.To != "" {
+		c.Move = &facts.Move{From: s.formerName(m.From), To: s.formerName(m.To), At: m.At, Why: m.Reason}
+	}
+	return c
+}
+
+func (h *Handler) serviceFacts(s *state.Service) facts.Service {
+	figures := h.Proxy.Stats(s.Name)
+	f := facts.Service{
+		Name: s.Name, Listen: h.listenText(s), Protocol: protocolName(s), State: serviceState(&figures), Serverless: s.Serverless(),
+		Connections: figures.Used, Limit: figures.Limit, Waiting: figures.Waiting, Queued: figures.Queued, QueuePlaces: s.Queue.Places,
+		Clients: s.Clients().Len(), Accepted: figures.Accepted, Refused: map[string]uint64{}, Servers: []facts.Server{},
+	}
+	for why, n := range figures.Refused {
+		if n > 0 {
+			f.Refused[why] = n
+		}
+	}
+	lines := h.serverLines(s)
+	for i := range s.Servers {
+		if s.Servers[i] != (state.Server{}) {
+			f.Servers = append(f.Servers, lines.facts(i))
+		}
+	}
+	for i := range f.Servers {
+		if f.Servers[i].Condition.GetsClients() {
+			f.Usable++
+		}
+	}
+	f.Text = servedText(&f, s.Emergency != nil)
+	return f
+}
+
+func (l *serverLines) facts(i int) facts.Server {
+	s, f, c := &l.Servers[i], l.of(i), l.conditionOf(i)
+	return facts.Server{
+		Number: i, Name: s.Name, Address: endpoint(s), Condition: c, Text: c.Text(l.wall), Connections: f.Conns, Max: s.Soft, Hard: s.Hard, Weight: s.Weight, Priority: s.Prio,
+		Connects: f.Attempts, Failures: f.Failures, Sent: f.Sent, Received: f.Received, FirstByte: f.FirstByte.Milliseconds(),
+	}
+}
+
+const emergencyAlone = "served by the emergency server alone"
+
+// servedText says how a service is served.
+func servedText(f *facts.Service, emergency bool) string {
+	switch all := len(f.Servers); {
+	case all == 0 && !emergency && !f.Serverless:
+		return "has no server"
+	case f.Usable == 0 && emergency:
+		return emergencyAlone
+	case f.Usable == 0 && all == 1:
+		return "not served: its server gets no clients"
+	case f.Usable == 0 && !f.Serverless:
+		return fmt.Sprintf("not served: none of %d servers gets clients", all)
+	case f.State == "full":
+		return fmt.Sprintf("full: %d of %d connections are taken", f.Connections, f.Limit)
+	case f.Usable < all:
+		return fmt.Sprintf("served by %d of %d servers", f.Usable, all)
+	}
+	return "served"
+}

@@ -1,0 +1,127 @@
+package commands
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"pen/internal/admin/doctor"
+	"pen/internal/config"
+)
+
+// queryHolder is the prefix of a forwarded command about connections, which only the holder has.
+// The requester and the command follow, on two lines.
+const queryHolder = "holder "
+
+// forwardToHolder forwards a command that only the holder can answer, and reports whether it was
+// answered. If not, the caller answers it.
+func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
+	if r.forwarded {
+		return false
+	}
+	s := h.standbyStatus()
+	if s == nil || s.Holder == "" || s.Holder == s.Self.String() {
+		return false
+	}
+	reply, err := h.node.Query(ctx, s.Holder, queryHolder+h.Author(r.by)+"\n"+r.Text)
+	if err != nil { // an older program, perhaps
+		h.Log.Debug("the holder does not answer in this node's place", "member", s.name(s.Holder), "err", err)
+		return false
+	}
+	_, _ = r.w.Write(reply) // the peer may have gone
+	fmt.Fprintf(r.w, "figures of %s, which holds the address\n", s.name(s.Holder))
+	return true
+}
+
+// connsInReply finds how many connections a server has, or how many were closed.
+var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
+
+// countOnOthers forwards a command about a server to the other live nodes if there are no virtual
+// addresses: then all nodes have clients. It returns the sum of their connections, and the nodes
+// that did not answer.
+func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
+	if r.forwarded || h.selfStatus().VIP {
+		return 0, nil
+	}
+	s := h.kind.members()
+	var mu sync.Mutex // guards the results
+	var asking sync.WaitGroup
+	for i := range s.Members {
+		o := &s.Members[i]
+		if o.Self || !o.Alive || o.Role == "witness" {
+			continue
+		}
+		asking.Go(func() {
+			reply, err := h.node.Query(ctx, o.ID.String(), queryHolder+h.Author(r.by)+"\n"+r.Text)
+			mu.Lock()
+			defer mu.Unlock()
+			if found := connsInReply.FindSubmatch(reply); err == nil && found != nil {
+				n, _ := strconv.Atoi(string(found[1]))
+				conns += n
+			} else {
+				silent = append(silent, s.nameOf(o))
+			}
+		})
+	}
+	asking.Wait()
+	slices.Sort(silent)
+	return conns, silent
+}
+
+// queryJSON asks a node and decodes its answer.
+func (h *Handler) queryJSON(ctx context.Context, node, what string, answer any) error {
+	b, err := h.node.Query(ctx, node, what)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, answer)
+}
+
+// answerForwarded answers a command that another node has forwarded. Changes of settings are never
+// forwarded this way.
+func (h *Handler) answerForwarded(ctx context.Context, asked string) ([]byte, error) {
+	by, line, _ := strings.Cut(asked, "\n")
+	s, reply := config.ParseControl(line)
+	if reply != nil {
+		return nil, errors.New(strings.TrimSpace(reply.Text))
+	}
+	about := h.State.View().Service(s.Service)
+	handle := map[string]func(*Handler, context.Context, request) error{
+		"acl": (*Handler).accessList, "client": (*Handler).client, "connections": (*Handler).connections, "server": (*Handler).server,
+	}[s.Keyword.Name]
+	if handle == nil || about == nil {
+		return nil, fmt.Errorf("%s: not answered for other nodes", s.Keyword.Name)
+	}
+	var b bytes.Buffer
+	w := bufio.NewWriter(&b)
+	err := handle(h, ctx, request{Statement: s, by: by, w: w, service: about, forwarded: true})
+	err = errors.Join(err, w.Flush())
+	return b.Bytes(), err
+}
+
+// AnswerNode answers what other nodes ask, see cluster.Node.Query.
+func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
+	line, forHolder := strings.CutPrefix(what, queryHolder)
+	switch {
+	case forHolder:
+		return h.answerForwarded(ctx, line)
+	case what == askEvents:
+		return h.answerEvents()
+	case what == askFacts:
+		own, _ := h.ownFacts()
+		return json.Marshal(own)
+	case strings.HasPrefix(what, doctor.Question):
+		return h.doctor.Answer(ctx, what)
+	case what == askFile:
+		return h.FileSettings(ctx, nil)
+	}
+	return h.rehearsalClient.answer(ctx, what)
+}

@@ -1,0 +1,29 @@
+package commands
+
+import (
+	"pen/cluster"
+	"pen/internal/node/holder"
+)
+
+// SelfStatus is this node's own view of its status as a member; zero on a standalone node.
+type SelfStatus struct {
+	holder.Readiness
+	VIP          bool                 // there are addresses that it may hold
+	Witness      bool                 // it never holds addresses
+	Status       cluster.HolderStatus // as published to the other nodes
+	Lease        cluster.Lease        // of the cluster
+	Fallback     *FallbackStatus      // nil: fallback is not configured
+	KeepReason   string               // why this node keeps the address although it does not reach everything
+	UpgradeWaits string               // what an upgrade waits for; empty: none was requested
+}
+
+// standsBy reports whether this node's clients are another node's.
+func (s SelfStatus) standsBy() bool { return s.VIP && !s.Role.Holds() }
+
+// FallbackStatus is what a node of a two-node cluster has decided to do without its peer.
+type FallbackStatus struct {
+	Holder bool   `json:"holder"` // it holds the address without a quorum
+	Act    string `json:"act"`    // wait, probe, take, keep, release
+	Why    string `json:"why"`
+	Count  uint64 `json:"count"` // how often it was holder without a quorum since it started
+}

@@ -1,0 +1,150 @@
+package commands
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pen/internal/admin/control"
+	"pen/internal/admin/facts"
+	"pen/internal/config"
+)
+
+// An action from the web page or the API becomes a control command and is carried out as one. No
+// user input reaches that line verbatim: services, servers and nodes are looked up, and the rest
+// are constants of this file and numbers.
+
+// longestOut is the longest time, in seconds, for which an action can take a server out.
+const longestOut = 365 * 24 * 3600
+
+// serverActions maps each action on a server to its control words and to its effect on the server's
+// existing clients.
+var serverActions = map[string]struct{ word, clients string }{
+	"ready": {word: "state ready"},
+	"drain": {"state drain", "clients that it had before still do"},
+	"leave": {"state leave", "clients that it had before get another one at their next connect"},
+	"maint": {"state maint", "clients that it had before get another one at their next connect; its health is not checked"},
+	"out":   {"blacklist", "clients that it had before get another one at their next connect"},
+}
+
+// planned is a validated action: its control command, and a sentence that describes the effect.
+type planned struct{ line, sentence string }
+
+func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
+	if a.Do == "transfer" {
+		return h.planTransfer(ctx, a)
+	}
+	do, ok := serverActions[a.Do]
+	if !ok {
+		return planned{}, errors.New("expected ready, drain, leave, maint, out or transfer")
+	}
+	n := h.Facts(ctx)
+	at := slices.IndexFunc(n.Services, func(s facts.Service) bool { return s.Name == a.Service })
+	if at < 0 {
+		return planned{}, errors.New("there is no such service")
+	}
+	service := &n.Services[at]
+	at = slices.IndexFunc(service.Servers, func(s facts.Server) bool { return s.Number == a.Server })
+	if at < 0 {
+		return planned{}, fmt.Errorf("service %s has no server %d", service.Name, a.Server)
+	}
+	server := &service.Servers[at]
+	p := planned{line: fmt.Sprintf("service %s server %d %s", service.Name, server.Number, do.word)}
+	if a.Do == "ready" {
+		p.sentence = fmt.Sprintf("Server %s gets clients again, as soon as it answers.", server.Label())
+		return p, nil
+	}
+	until := ""
+	if a.Do == "out" {
+		if a.Seconds < 1 || a.Seconds > longestOut {
+			return planned{}, fmt.Errorf("expected seconds from 1 to %d", longestOut)
+		}
+		p.line += fmt.Sprint(" ", a.Seconds)
+		until = " for " + facts.Span(int64(a.Seconds))
+	}
+	p.sentence = fmt.Sprintf("Server %s gets no new clients%s; %s. %s", server.Label(), until, do.clients, openConnsText(server.Connections))
+	if server.Condition.GetsClients() && service.Usable == 1 {
+		p.sentence += fmt.Sprintf(" It is the only server of %s that gets clients now: nobody else can be served.", service.Name)
+	}
+	return p, nil
+}
+
+func openConnsText(connections int) string {
+	switch connections {
+	case 0:
+		return "It has no connection now."
+	case 1:
+		return "Its connection goes on until it ends by itself."
+	}
+	return fmt.Sprintf("Its %d connections go on until they end by themselves.", connections)
+}
+
+func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, error) {
+	if err := h.kind.checkClustered(); err != nil {
+		return planned{}, err
+	}
+	n := h.Facts(ctx)
+	c, to := n.Cluster, "the best standby"
+	p := planned{line: "cluster transfer"}
+	if c.Holder == "" {
+		return planned{}, errors.New("nobody is known to hold the addresses")
+	}
+	if a.Node != "" {
+		at := slices.IndexFunc(c.Members, func(m facts.Member) bool { return m.Name == a.Node })
+		switch {
+		case at < 0:
+			return planned{}, errors.New("there is no such node")
+		case c.Members[at].Holder:
+			return planned{}, fmt.Errorf("%s holds the addresses already", a.Node)
+		case c.Members[at].Eligible != "yes":
+			return planned{}, fmt.Errorf("%s can not hold the addresses: %s", a.Node, c.Members[at].Eligible)
+		}
+		to = a.Node
+		p.line += " " + c.Members[at].Address
+	}
+	connections := 0
+	for i := range n.Services {
+		connections += n.Services[i].Connections
+	}
+	what := "No connection is open now."
+	if connections == 1 {
+		what = "The open connection is cut; its client can connect again at once, and gets the same server."
+	} else if connections > 1 {
+		what = fmt.Sprintf("The %d open connections are cut; their clients can connect again at once, and get the same servers.", connections)
+	}
+	p.sentence = fmt.Sprintf("%s moves from %s to %s. %s", strings.Join(c.Addresses, ", "), c.Holder, to, what)
+	return p, nil
+}
+
+// Preview describes in a sentence what an action will do.
+func (h *Handler) Preview(ctx context.Context, a facts.Action) (string, error) {
+	p, err := h.plan(ctx, a)
+	return p.sentence, err
+}
+
+// Act carries out an action and returns the command's reply.
+func (h *Handler) Act(ctx context.Context, by string, a facts.Action) (string, error) {
+	p, err := h.plan(ctx, a)
+	if err != nil {
+		return "", err
+	}
+	s, reply := config.ParseControl(p.line)
+	if reply != nil {
+		return "", errors.New(strings.TrimSpace(strings.TrimPrefix(reply.Text, control.Refusal)))
+	}
+	h.Log.Info("asked for by a token", "name", by, "command", p.line)
+	var b bytes.Buffer
+	w := bufio.NewWriter(&b)
+	if err := h.execute(ctx, request{Statement: s, by: "control " + by, w: w}); err != nil {
+		return "", err
+	}
+	_ = w.Flush() // into memory
+	if text, refused := strings.CutPrefix(b.String(), control.Refusal); refused {
+		return "", errors.New(strings.TrimSpace(text))
+	}
+	return strings.TrimSpace(b.String()), nil
+}

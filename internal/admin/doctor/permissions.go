@@ -1,0 +1,52 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"pen/internal/host/privileges"
+)
+
+// missingRights finds capabilities that the settings need and the process does not have.
+func missingRights(m *machine) (all []Finding, err error) {
+	for _, c := range privileges.Missing(m.local, m.view) {
+		all = append(all, Finding{
+			What: fmt.Sprintf("pen lacks the capability %s, which %s needs", c.Name, c.Word),
+			Why:  c.Word + " does not work from the next change on",
+			Mend: "systemctl edit pen, with AmbientCapabilities=" + c.Name + " in [Service]; then systemctl restart pen",
+		})
+	}
+	return all, nil
+}
+
+// unreadableFiles finds what pen has read as root and can not read again.
+func unreadableFiles(m *machine) (all []Finding, err error) {
+	tryOpen := func(name, what string) {
+		if name == "" {
+			return
+		}
+		f, err := os.Open(name)
+		if err == nil {
+			f.Close()
+			return
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			all = append(all, Finding{
+				What: fmt.Sprintf("pen can not read %s any more", name), Why: what + " counts after a restart only",
+				Mend: fmt.Sprintf("chgrp %d %s && chmod g+r %[2]s", os.Getegid(), name),
+			})
+		}
+	}
+	tryOpen(m.local.File, "a change in the file")
+	if m.local.Web != "" {
+		tryOpen(m.local.WebCert, "a renewed certificate")
+	}
+	tryOpen(m.local.Tokens, "a new or removed token")
+	for _, s := range m.view.Services {
+		tryOpen(s.TLS.Certificate, "a renewed certificate")
+		tryOpen(s.TLS.Key, "a renewed certificate")
+	}
+	return all, nil
+}

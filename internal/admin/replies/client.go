@@ -1,0 +1,142 @@
+package replies
+
+import (
+	"fmt"
+	"strings"
+
+	"pen/internal/admin/facts"
+)
+
+// reasons say why a client has a server, or would get it.
+var reasons = map[string]string{
+	"roundrobin": "by round robin", "hash": "by the hash of its address", "weight": "by weight", "prio": "by priority", "known": "the one that it has", "follow": "the machine that it has in another service",
+	"failover": "since the first choice can not be had", "emergency": "since no other can be had", "abuse": "since client_acl denies it",
+}
+
+// ClientText describes a client in one of the services parsed by Client, one sentence per line.
+func ClientText(s Object) (lines []string) {
+	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	if s["known"] != "yes" {
+		say("not known")
+	} else {
+		if s["server"] == "none" {
+			say("known, and has no server")
+		} else {
+			say("has server %s%s", clientServer(s), sinceAndWhy(s))
+		}
+		say("came last %s; %v connects, %s sent to it, %s received", Ago(s["used"]), s["connects"], Size(s["sx"]), Size(s["rx"]))
+	}
+	if s["server_state"] != nil && s["server"] != "none" {
+		say("%s", serverSpeed(s))
+	}
+	switch why := Text(s["why"]); why {
+	case "denied", "none", "-":
+	default:
+		say("would get server %v now, %s", s["next"], reasons[why])
+	}
+	if line := refusalText(s); line != "" {
+		say("%s", line)
+	}
+	if s["refused"] != nil {
+		say("was turned away %s: %s", Ago(s["refused"]), facts.RefusalText(Text(s["refused_why"])))
+	}
+	say("has %s now", connections(s))
+	return lines
+}
+
+// serverSpeed reports how the client's server is, and whether it is slower than the others.
+func serverSpeed(s Object) string {
+	line := fmt.Sprintf("server %v is %v", s["server"], s["server_state"])
+	if why, ok := s["server_why"].(string); ok {
+		line += " (" + strings.ReplaceAll(why, "_", " ") + ")"
+	}
+	if s["first_byte_ms"] != nil {
+		line += ", and answers after " + Milliseconds(s["first_byte_ms"])
+	}
+	if s["others_first_byte_ms"] != nil {
+		line += "; the others after " + Milliseconds(s["others_first_byte_ms"])
+	}
+	return line
+}
+
+// refusalText says whether and why the client would be refused now.
+func refusalText(s Object) string {
+	switch why := Text(s["refusal"]); why {
+	case "nothing":
+		return "nothing refuses it"
+	case "-": // an older pen, or direct server return
+		switch s["why"] {
+		case "denied":
+			return "would be refused now: client_acl denies it"
+		case "none":
+			return "would get no server now: none can be had"
+		}
+		return ""
+	case "denied":
+		if entry, ok := s["entry"].(string); ok {
+			return fmt.Sprintf("would be refused now: access list %v has %q", s["list"], strings.ReplaceAll(entry, "_", " "))
+		}
+		return fmt.Sprintf("would be refused now: access list %v does not permit it", s["list"])
+	case "full":
+		return "would have to wait now: " + facts.RefusalText(why)
+	default:
+		line := "would be refused now: " + facts.RefusalText(why)
+		if s["limit"] != nil {
+			line += fmt.Sprintf(" (%s %v)", why, s["limit"])
+		}
+		return line
+	}
+}
+
+// connections formats the client's connection count and some of the connection numbers.
+func connections(s Object) string {
+	conns, _ := s["connections"].([]Object)
+	var some []string
+	for _, c := range conns {
+		one := Text(c["connection"])
+		if state := Text(c["state"]); state != "open" {
+			one += " (" + strings.ReplaceAll(state, "_", " ") + ")"
+		}
+		switch {
+		case c["client_owed"] != nil:
+			one += " (the client does not take " + Size(c["client_owed"]) + " that wait for it)"
+		case c["server_owed"] != nil:
+			one += " (the server does not take " + Size(c["server_owed"]) + " that wait for it)"
+		}
+		some = append(some, one)
+	}
+	switch n := Count(s["conn"]); {
+	case n == 0:
+		return "no connections"
+	case n == 1 && len(some) == 1:
+		return "connection " + some[0]
+	case n > int64(len(some)):
+		return fmt.Sprintf("%d connections, among them %s", n, strings.Join(some, ", "))
+	default:
+		return "connections " + strings.Join(some, ", ")
+	}
+}
+
+// clientServer names the server that a client has.
+func clientServer(s Object) string {
+	line := Text(s["server"])
+	if name, ok := s["name"].(string); ok {
+		line += " " + name
+	}
+	if s["addr"] != nil {
+		line += " (" + Endpoint(s) + ")"
+	}
+	return line
+}
+
+// sinceAndWhy says since when and why the client has its server, if this node knows.
+func sinceAndWhy(s Object) string {
+	if s["since"] == nil {
+		return ", from before this node served it"
+	}
+	line := " for " + Span(s["since"])
+	if why := reasons[Text(s["got"])]; why != "" {
+		line += ", " + why
+	}
+	return line
+}

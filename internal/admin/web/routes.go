@@ -1,0 +1,136 @@
+package web
+
+import (
+	"context"
+	"embed"
+	"encoding/json"
+	"errors"
+	"io"
+	"mime"
+	"net/http"
+
+	"pen/internal/admin/control"
+	"pen/internal/admin/facts"
+)
+
+//go:embed page
+var page embed.FS
+
+// routes returns the handler for all routes. The patterns also restrict the methods.
+func (s *Server) routes() http.Handler {
+	mux := http.NewServeMux()
+	for path, file := range map[string]struct{ name, kind string }{
+		"/{$}":      {"index.html", "text/html"},
+		"/page.css": {"page.css", "text/css"},
+		"/page.js":  {"page.js", "text/javascript"},
+		"/icon.svg": {"icon.svg", "image/svg+xml"},
+	} {
+		text, err := page.ReadFile("page/" + file.name)
+		if err != nil {
+			panic(err) // a bug: the files are embedded
+		}
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", file.kind+"; charset=utf-8")
+			_, _ = w.Write(text) // the peer may have gone
+		})
+	}
+	mux.HandleFunc("GET /live", s.serveLive)
+	mux.HandleFunc("GET /metrics", s.opts.Metrics)
+	mux.HandleFunc("GET /healthz", plain(func() (string, error) { return "ok", nil }))
+	mux.HandleFunc("GET /readyz", plain(s.opts.Node.ReadyText))
+	mux.HandleFunc("GET /holder", plain(s.opts.Node.HolderText))
+	mux.HandleFunc("GET /api/v1", func(w http.ResponseWriter, r *http.Request) { answer(w, s.opts.Node.Facts(r.Context())) })
+	mux.HandleFunc("GET /api/v1/events", func(w http.ResponseWriter, r *http.Request) { answer(w, s.events(r.Context())) })
+	mux.HandleFunc("GET /api/v1/client/{address}", func(w http.ResponseWriter, r *http.Request) {
+		known, err := s.opts.Node.Client(r.Context(), r.PathValue("address"))
+		if err != nil {
+			refuse(w, http.StatusBadRequest, err.Error())
+			return
+		}
+		answer(w, known)
+	})
+	mux.HandleFunc("POST /api/v1/token", s.withToken(func(w http.ResponseWriter, _ *http.Request, t *control.Token) {
+		answer(w, map[string]string{"name": t.Name, "level": t.Level.String()})
+	}))
+	mux.HandleFunc("POST /api/v1/preview", s.action(func(ctx context.Context, _ string, a facts.Action) (string, error) {
+		return s.opts.Node.Preview(ctx, a)
+	}))
+	mux.HandleFunc("POST /api/v1/act", s.action(func(ctx context.Context, by string, a facts.Action) (string, error) {
+		reply, err := s.opts.Node.Act(ctx, by, a)
+		if err == nil {
+			s.actions.Add(1)
+		}
+		return reply, err
+	}))
+	return mux
+}
+
+// plain answers with one line of text and 200 or 503, for health checkers.
+func plain(ask func() (string, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		text, err := ask()
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		if err != nil {
+			text = err.Error()
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		io.WriteString(w, text+"\n")
+	}
+}
+
+// maxEvents is the most events in one response.
+const maxEvents = 100
+
+// events returns the latest events.
+func (s *Server) events(ctx context.Context) any {
+	var reply struct {
+		Events []facts.Event `json:"events"`
+		Silent []string      `json:"silent"` // nodes of which the refusals are missing
+	}
+	all, silent := s.opts.Node.Events(ctx)
+	reply.Events = append([]facts.Event{}, all[max(0, len(all)-maxEvents):]...)
+	reply.Silent = append([]string{}, silent...)
+	return reply
+}
+
+func answer(w http.ResponseWriter, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(v) // the peer may have gone
+}
+
+func refuse(w http.ResponseWriter, status int, why string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]string{"error": why}) // the peer may have gone
+}
+
+// action returns a handler that checks the token, decodes the request's action and passes it to do.
+func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) (string, error)) http.HandlerFunc {
+	return s.withToken(func(w http.ResponseWriter, r *http.Request, t *control.Token) {
+		var a facts.Action
+		kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+		body := json.NewDecoder(http.MaxBytesReader(w, r.Body, bodySize))
+		body.DisallowUnknownFields()
+		if kind != "application/json" {
+			refuse(w, http.StatusUnsupportedMediaType, "expected application/json")
+			return
+		}
+		if err := body.Decode(&a); err != nil {
+			refuse(w, http.StatusBadRequest, "expected an action: "+err.Error())
+			return
+		}
+		if _, err := body.Token(); !errors.Is(err, io.EOF) {
+			refuse(w, http.StatusBadRequest, "expected one action and nothing behind it")
+			return
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), actionTime)
+		defer cancel()
+		text, err := do(ctx, t.Name, a)
+		extendWriteDeadline(w) // the action may have outlasted the write deadline
+		if err != nil {
+			refuse(w, http.StatusConflict, err.Error())
+			return
+		}
+		answer(w, map[string]string{"text": text})
+	})
+}

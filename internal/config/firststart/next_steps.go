@@ -1,0 +1,61 @@
+package firststart
+
+import (
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+
+	"pen/internal/config"
+	"pen/internal/host/program"
+)
+
+// serviceUser is who the unit runs pen as.
+const serviceUser = "pen"
+
+// printNextSteps prints what to type now: here, and for the other nodes.
+func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
+	start, control := startCommand(f.path)
+	fmt.Fprintf(d.out, "\nWritten: %s. Start pen:\n\n  %s\n", strings.Join(f.made, " and "), start)
+	dir, names := filepath.Dir(f.path), []string{filepath.Base(f.path), f.key}
+	if filepath.IsAbs(f.key) {
+		dir, names = "/", []string{strings.TrimPrefix(f.path, "/"), strings.TrimPrefix(f.key, "/")}
+	}
+	dir = program.CommandLine(dir)
+	there := program.CommandLine(fmt.Sprintf("mkdir -p %s && tar -C %[1]s -x && %s", dir, start))
+	others := 0
+	for _, p := range peers {
+		if d.isOwn(p.Addr.Addr()) {
+			continue
+		}
+		if others++; others == 1 {
+			fmt.Fprint(d.out, "\nThe other nodes need the same two files. Install pen there, then type here (whoever\nhas the key can join, so let it travel by ssh only):\n\n")
+		}
+		fmt.Fprintf(d.out, "  tar -C %s -c %s | ssh root@%s %s\n", dir, program.CommandLine(names...), p.Addr.Addr(), there)
+	}
+	what := "servers"
+	if f.key != "" {
+		what = "cluster"
+	}
+	fmt.Fprintf(d.out, "\nSee how it is:\n\n  penctl %s %s\n", control, what)
+}
+
+// startCommand returns the command that starts pen, through systemd if possible, and the address of
+// its control port.
+func startCommand(file string) (start, control string) {
+	const socket = "/run/pen/ctl"
+	file = program.CommandLine(file)
+	_, err := os.Stat("/run/systemd/system") // as sd_booted(3)
+	switch {
+	case err == nil && file == DefaultFile:
+		return "systemctl enable --now pen", socket
+	case os.Geteuid() != 0:
+		return "pen -C 8888 -F " + file, "localhost:8888"
+	}
+	name := serviceUser
+	if _, err := user.Lookup(name); err != nil {
+		name = "nobody"
+	}
+	return fmt.Sprintf("mkdir -p /run/pen && pen -u %s -C %s -F %s", name, socket, file), socket
+}

@@ -1,0 +1,144 @@
+package firststart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pen/cluster"
+	"pen/internal/base/durable"
+	"pen/internal/config"
+)
+
+// files are the configuration file and the key beside it.
+type files struct {
+	path  string
+	text  string
+	key   string // as the file names it; empty: none is needed
+	check func(context.Context, *config.CommandLine) config.Report
+
+	made []string // the files that were created
+}
+
+// keyIsBeside reports whether the key is in the directory of the file. One elsewhere is not made
+// here.
+func (f *files) keyIsBeside() bool { return filepath.Base(f.key) == f.key }
+
+// write creates both files in a temporary directory beside the target, checks them there as a start
+// would, and links them into place only if there is no error. Existing files are left unchanged.
+func (f *files) write(ctx context.Context) (report config.Report, err error) {
+	dir := filepath.Dir(f.path)
+	fresh, err := makeDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	if fresh {
+		defer func() { os.Remove(dir) }() // fails when there is something in it
+	}
+	draft, err := os.MkdirTemp(dir, ".pen-init-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(draft)) }()
+	if err := os.Chmod(draft, 0o755); err != nil { // the check also runs as the service's user
+		return nil, err
+	}
+	names, err := f.fill(draft)
+	if err != nil {
+		return nil, err
+	}
+	line, err := config.ParseArgs([]string{"-F", filepath.Join(draft, filepath.Base(f.path))})
+	if err != nil {
+		return nil, err
+	}
+	report = f.check(ctx, line)
+	for i := range report {
+		r := &report[i]
+		r.File, r.What = strings.ReplaceAll(r.File, draft, dir), strings.ReplaceAll(r.What, draft, dir)
+		if !report.OK() {
+			r.File, r.Line, r.Column = "", 0, 0 // the file will not exist
+		}
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil, errInterrupted
+	case !report.OK():
+		return report, nil
+	}
+	return report, f.publish(draft, dir, names)
+}
+
+// makeDir creates a directory that the service's user can read, whatever the umask.
+func makeDir(dir string) (fresh bool, err error) {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return false, err
+	}
+	return true, os.Chmod(dir, 0o755)
+}
+
+// fill writes the new files into the directory draft, and returns their names in the order in which
+// to publish them.
+func (f *files) fill(draft string) (names []string, err error) {
+	root, err := os.OpenRoot(draft)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	disk := &durable.Disk{Root: root}
+	if f.keyIsBeside() {
+		old, at := filepath.Join(filepath.Dir(f.path), f.key), filepath.Join(draft, f.key)
+		switch err := os.Link(old, at); {
+		case errors.Is(err, fs.ErrNotExist):
+			names = append(names, f.key)
+			if err := disk.Create(at, func(w io.Writer) error { _, err := cluster.GenerateKey().WriteTo(w); return err }); err != nil {
+				return nil, err
+			}
+			if err := protect(root, f.key); err != nil {
+				return nil, err
+			}
+		case err != nil:
+			return nil, fmt.Errorf("look at the key that is there: %w", err)
+		}
+	}
+	name := filepath.Base(f.path)
+	if err := disk.Create(filepath.Join(draft, name), func(w io.Writer) error { _, err := io.WriteString(w, f.text); return err }); err != nil {
+		return nil, err
+	}
+	return append(names, name), root.Chmod(name, 0o644) // it has no secret, and the service reads it
+}
+
+func protect(root *os.Root, name string) error {
+	key, err := root.Open(name)
+	if err != nil {
+		return err
+	}
+	defer key.Close()
+	return cluster.ProtectKey(key)
+}
+
+// publish links all new files into dir, or none. Unlike a rename, a link never replaces a file that
+// was created meanwhile.
+func (f *files) publish(draft, dir string, names []string) error {
+	for _, name := range names {
+		to := filepath.Join(dir, name)
+		err := os.Link(filepath.Join(draft, name), to)
+		if err != nil {
+			for _, made := range slices.Backward(f.made) {
+				os.Remove(made)
+			}
+			f.made = nil
+			return err
+		}
+		f.made = append(f.made, to)
+	}
+	return durable.SyncPath(dir)
+}

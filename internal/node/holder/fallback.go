@@ -1,0 +1,406 @@
+package holder
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/ticks"
+	"pen/vip"
+)
+
+// termLeases is what Fallback needs of the cluster's node.
+type termLeases interface {
+	Leases
+	Leader() (id string, term uint64)
+}
+
+// pair is what Fallback needs of cluster.Fallback.
+type pair interface {
+	PeerEvidence() cluster.PeerEvidence
+	SetActive(on bool) bool
+	SetStatus(cluster.FallbackStatus)
+	SetEnabled(bool)
+	SendAlive()
+	Timeout(holds bool) time.Duration
+}
+
+// networkProbe is what Fallback needs of the network.
+type networkProbe interface {
+	SetTasks(vip.ProbeTasks)
+	Result() vip.ProbeResult
+}
+
+// Fallback supplies a Holder with leases. It passes on the cluster's lease and, when a two-node
+// cluster has lost its quorum, issues a local one, called a grant, for as long as the evidence
+// allows. cluster.DecideFallback makes the decisions; Fallback schedules them and carries them out.
+//
+// An incumbent's grant keeps the term of the lease that it follows. A challenger's grant has the
+// newest term that this node knows. It did not lead that term, so it never sends a release for it.
+type Fallback struct {
+	termLeases
+	pair     pair
+	probe    networkProbe
+	State    func() vip.State
+	Eligible func() bool
+	// Configured reports whether fallback is what the configuration asks for.
+	Configured func() bool
+	Announce   func()
+	// UseDiskState is called when only this node's ineligibility prevents a takeover.
+	UseDiskState func()
+	// OnEvent is called when a grant begins and ends. To keep the order it is called under a lock,
+	// so it must not block or call the Fallback.
+	OnEvent func(e Event, term uint64)
+	log     *slog.Logger
+
+	mu           sync.Mutex        // guards what follows
+	heartbeat    time.Duration     // as of the last evaluation; only evaluate changes it
+	holding      cluster.HoldBasis // changed only by setHolding
+	grant        cluster.Lease     // the current or last grant
+	confirmed    time.Time         // when the evidence last allowed holding the address
+	lastRun      time.Time         // of evaluate
+	runningSince time.Time         // since when evaluate has run without a gap
+	aliveSentAt  time.Time         // of the last SendAlive
+	term         uint64            // of the lease, while holding is HoldsQuorum
+	holdTime     time.Duration     // for how long this node may hold, from confirmed on
+	before       uint64            // the last grant's term; after is that of the lease it became, see Follows
+	after        uint64
+	since        time.Time // of the grant
+	votesBlocked bool      // pair.SetActive is on
+	logged       bool      // the grant has been logged
+	decision     cluster.Decision
+	changed      chan struct{}
+	count        uint64 // grants that lasted long enough to be logged
+}
+
+// NewFallback returns a Fallback that issues no grant until Run is called.
+func NewFallback(l termLeases, p pair, s networkProbe, log *slog.Logger) *Fallback {
+	return &Fallback{termLeases: l, pair: p, probe: s, heartbeat: p.Timeout(false), log: log, changed: make(chan struct{})}
+}
+
+// withoutQuorum reports whether h is one of the two fallback states.
+func withoutQuorum(h cluster.HoldBasis) bool {
+	return h == cluster.HoldsIncumbent || h == cluster.HoldsChallenger
+}
+
+// setHolding changes this node's right to the addresses. It is called with mu held.
+func (f *Fallback) setHolding(h cluster.HoldBasis) {
+	was := f.holding
+	f.holding = h
+	switch {
+	case withoutQuorum(h) && !withoutQuorum(was):
+		f.OnEvent(GrantBegan, f.grant.Term)
+	case withoutQuorum(was) && !withoutQuorum(h):
+		f.OnEvent(GrantEnded, f.grant.Term)
+	}
+}
+
+// Run evaluates the evidence, periodically and on changes, until ctx ends.
+func (f *Fallback) Run(ctx context.Context) {
+	again := time.NewTimer(0)
+	defer again.Stop()
+	for {
+		changed := f.termLeases.Changed()
+		again.Reset(f.evaluate(time.Now()))
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+			f.mu.Lock()
+			f.notify()
+			f.mu.Unlock()
+		case <-again.C:
+		}
+	}
+}
+
+// Changed is closed when the cluster's lease or the grant changes.
+func (f *Fallback) Changed() <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.changed
+}
+
+// notify is called with mu held.
+func (f *Fallback) notify() {
+	close(f.changed)
+	f.changed = make(chan struct{})
+}
+
+// aboutToEnd reports whether a lease is closer to expiry than a renewal normally lets it get.
+func (f *Fallback) aboutToEnd(l cluster.Lease, now time.Time) bool {
+	return l.Until.Sub(now) <= f.heartbeat/10
+}
+
+// Lease returns the cluster's lease if there is one, else the grant. If the last evaluation allows,
+// a lease turns into a grant just before it expires, so that the address stays up without a gap.
+func (f *Fallback) Lease() cluster.Lease {
+	l := f.termLeases.Lease()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	f.endGrantIfLeased(now, l)
+	if l.Transferring || l.Valid && !f.aboutToEnd(l, now) {
+		return l
+	}
+	if f.holding == cluster.HoldsQuorum {
+		f.extend(now)
+	}
+	if withoutQuorum(f.holding) && now.Before(f.grant.Until) {
+		return f.grant
+	}
+	return l
+}
+
+// extend turns an expiring lease into a grant. It is called with mu held.
+func (f *Fallback) extend(now time.Time) {
+	if now.Sub(f.confirmed) <= cluster.FallbackHoldTime(f.heartbeat) {
+		f.startGrant(now, cluster.HoldsIncumbent, f.term, f.holdTime-now.Sub(f.confirmed))
+	}
+}
+
+// startGrant begins a grant, valid for lasts but at most a heartbeat timeout unless evaluate
+// renews it. That is twice as long as a lease: takeovers are slower without a quorum, so a busy
+// machine can be given more slack. It is called with mu held.
+func (f *Fallback) startGrant(now time.Time, right cluster.HoldBasis, term uint64, lasts time.Duration) {
+	if !f.pair.SetActive(true) {
+		return
+	}
+	f.votesBlocked, f.logged, f.since, f.confirmed = true, false, now, now
+	f.grant = cluster.Lease{Valid: true, CaughtUp: true, Term: term, Until: now.Add(min(f.heartbeat, lasts))}
+	f.setHolding(right)
+	f.notify()
+}
+
+// endGrantIfLeased replaces a grant with the cluster's lease, if that is valid again. It is called
+// with mu held.
+func (f *Fallback) endGrantIfLeased(now time.Time, l cluster.Lease) {
+	if !withoutQuorum(f.holding) || !l.Valid || f.aboutToEnd(l, now) {
+		return
+	}
+	f.before, f.after = f.grant.Term, l.Term
+	f.term, f.confirmed = l.Term, now
+	f.setHolding(cluster.HoldsQuorum)
+	if f.logged {
+		f.log.Info("HOLDER(quorum): the quorum is back", "term", l.Term, "alone", now.Sub(f.since).Round(time.Millisecond))
+	}
+}
+
+// AnnounceRelease ends any grant, and passes the release on to the cluster unless this node held
+// the address as a challenger.
+func (f *Fallback) AnnounceRelease(term uint64) {
+	f.mu.Lock()
+	taken := f.holding == cluster.HoldsChallenger && f.grant.Term == term
+	f.setHolding(cluster.HoldsNothing)
+	f.mu.Unlock()
+	if !taken {
+		f.termLeases.AnnounceRelease(term)
+	}
+}
+
+// ElectedIn reports whether this node was elected in the term, and so may send a release for it.
+func (f *Fallback) ElectedIn(term uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.holding != cluster.HoldsChallenger || f.grant.Term != term
+}
+
+// Follows reports whether the lease of the later term is what a grant of the earlier
+// one has turned into, without a break.
+func (f *Fallback) Follows(before, after uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return before == f.before && after == f.after
+}
+
+// Status returns the last decision, and the number of logged grants.
+func (f *Fallback) Status() (d cluster.Decision, count uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.decision, f.count
+}
+
+// idle reports whether this node holds nothing and blocks no votes.
+func (f *Fallback) idle() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.holding == cluster.HoldsNothing && !f.votesBlocked
+}
+
+// The intervals between evaluations: with a quorum, without one, and when a takeover is imminent.
+const (
+	checkQuorum   = 50 * time.Millisecond
+	checkNoQuorum = 25 * time.Millisecond
+	checkUrgent   = 5 * time.Millisecond
+)
+
+// evaluate gathers the evidence, calls cluster.DecideFallback and acts on the result. It returns
+// the time until the next evaluation.
+func (f *Fallback) evaluate(now time.Time) time.Duration {
+	f.mu.Lock()
+	f.heartbeat = f.pair.Timeout(f.holding != cluster.HoldsNothing)
+	f.mu.Unlock()
+	enabled := f.Configured()
+	if !enabled && f.idle() {
+		f.pair.SetEnabled(false)
+		f.probe.SetTasks(vip.ProbeTasks{})
+		return ticks.Until(5 * f.heartbeat)
+	}
+	eligible, state, net := f.Eligible(), f.State(), f.probe.Result()
+	l, seen := f.termLeases.Lease(), f.pair.PeerEvidence()
+	_, newest := f.termLeases.Leader()
+	f.pair.SetEnabled(enabled)
+
+	f.mu.Lock()
+	was := f.holding
+	if now.Sub(f.lastRun) > 2*f.heartbeat { // a suspension; shorter than any silence that allows a takeover
+		f.runningSince = now
+	}
+	f.lastRun = now
+	if was != cluster.HoldsNothing && now.Sub(f.confirmed) > cluster.FallbackHoldTime(f.heartbeat) {
+		f.setHolding(cluster.HoldsNothing) // by now another may have taken the address
+		f.notify()
+	}
+	f.endGrantIfLeased(now, l)
+	e := cluster.Evidence{
+		Holds: f.holding, Disabled: !enabled, Eligible: eligible, Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
+		Free: net.Free, RunningFor: now.Sub(f.runningSince), PeerEvidence: seen,
+		RepliesUnheard: seen.MissesReplies(now.Sub(net.RepeatedProbes.First), now.Sub(net.RepeatedProbes.Last), f.heartbeat),
+	}
+	switch {
+	case l.Transferring:
+		e.Holds, e.Leader = cluster.HoldsNothing, true // another node is about to lead
+		f.setHolding(cluster.HoldsNothing)
+	case l.Valid && !f.aboutToEnd(l, now) && state.Held:
+		e.Holds = cluster.HoldsQuorum
+	}
+	e.Claimed = addrClaimed(e, state, net, now, f.heartbeat)
+	d := cluster.DecideFallback(e, f.heartbeat)
+	useDisk := f.holding == cluster.HoldsNothing && !eligible && f.wouldAcquireIfEligible(e)
+	f.act(now, l, e, d, newest)
+	f.unblockVotes(now, l, state)
+	right, grant, since := f.holding, f.grant, f.since
+	decisionChanged := d.Act != f.decision.Act || d.Why != f.decision.Why
+	f.decision = d
+	f.report(now, d, was, decisionChanged, e)
+	sendAlive := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && enabled && now.Sub(f.aliveSentAt) >= f.heartbeat/2
+	if sendAlive {
+		f.aliveSentAt = now
+	}
+	f.mu.Unlock()
+
+	if sendAlive {
+		f.pair.SendAlive()
+	}
+	if useDisk {
+		f.UseDiskState()
+	}
+	self := cluster.FallbackStatus{}
+	if withoutQuorum(right) {
+		self = cluster.FallbackStatus{Since: since, Term: grant.Term, Incumbent: right == cluster.HoldsIncumbent, Gateway: e.SeesGateway(f.heartbeat)}
+		if e.Fallback != nil {
+			f.Announce()
+		}
+	}
+	f.pair.SetStatus(self)
+	probeTasks := vip.ProbeTasks{Gateway: enabled, Beacon: withoutQuorum(right)}
+	if right == cluster.HoldsNothing {
+		probeTasks.Probe = d.ProbeInterval
+	}
+	f.probe.SetTasks(probeTasks)
+	return f.interval(right, probeTasks.Probe > 0, seen)
+}
+
+// interval returns the time until the next evaluation.
+func (f *Fallback) interval(right cluster.HoldBasis, probing bool, seen cluster.PeerEvidence) time.Duration {
+	switch {
+	case probing, right == cluster.HoldsNothing && seen.ProcessEnded:
+		return checkUrgent
+	case right == cluster.HoldsQuorum, right == cluster.HoldsNothing && seen.Silence < f.heartbeat/2:
+		return ticks.Until(min(checkQuorum, f.heartbeat/5))
+	}
+	return checkNoQuorum
+}
+
+// gatewayEvidence converts the result of the gateway probes for cluster.DecideFallback.
+func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
+	g := cluster.Gateway{Name: net.Asked, NotRequired: net.NotRequired, NoRouter: net.NoRouter}
+	if !net.LastAnswer.IsZero() {
+		g.Answers, g.Age, g.SteadyFor = true, now.Sub(net.LastAnswer), now.Sub(net.SteadySince)
+	}
+	return g
+}
+
+// wouldAcquireIfEligible reports whether this node would probe for or take the address if it were
+// eligible.
+func (f *Fallback) wouldAcquireIfEligible(e cluster.Evidence) bool {
+	e.Eligible = true
+	action := cluster.DecideFallback(e, f.heartbeat).Act
+	return e.Holds == cluster.HoldsNothing && (action == cluster.ActProbe || action == cluster.ActAcquire)
+}
+
+// claimValid is how long another machine's claim of the address counts as evidence.
+const claimValid = 1500 * time.Millisecond
+
+// addrClaimed reports whether another machine has recently claimed the address. For a holder only
+// claims after it took the address count. For a standby only those count that came after a dead
+// peer's lease would have expired.
+func addrClaimed(e cluster.Evidence, s vip.State, net vip.ProbeResult, now time.Time, hb time.Duration) bool {
+	age := now.Sub(net.Claimed)
+	if net.Claimed.IsZero() || age > claimValid {
+		return false
+	}
+	if e.Holds == cluster.HoldsNothing {
+		return age < e.Silence-hb-announceDelay
+	}
+	return net.Claimed.After(s.Since.Add(announceDelay))
+}
+
+// act does what was decided. It is called with mu held.
+func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d cluster.Decision, newest uint64) {
+	switch {
+	case d.Act == cluster.ActKeep && withoutQuorum(f.holding):
+		f.confirmed, f.holdTime, f.grant.Until = now, d.HoldTime, now.Add(min(f.heartbeat, d.HoldTime))
+	case d.Act == cluster.ActKeep && l.Valid:
+		f.term, f.confirmed, f.holdTime = l.Term, now, d.HoldTime
+		f.setHolding(cluster.HoldsQuorum)
+	case d.Act == cluster.ActKeep:
+		f.extend(now)
+	case d.Act == cluster.ActAcquire:
+		f.startGrant(now, cluster.HoldsChallenger, newest, d.HoldTime)
+	case d.Act == cluster.ActRelease && f.holding != cluster.HoldsNothing:
+		f.setHolding(cluster.HoldsNothing)
+		f.notify()
+	}
+}
+
+// unblockVotes lets this node vote and acknowledge again, once it has a lease, or its grant has
+// expired and the address is removed. It is called with mu held.
+func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s vip.State) {
+	leased := f.holding == cluster.HoldsQuorum && l.Valid && !f.aboutToEnd(l, now)
+	gone := f.holding == cluster.HoldsNothing && s.Clear && !s.Answering && !now.Before(f.grant.Until)
+	if f.votesBlocked && (leased || gone) {
+		f.votesBlocked = false
+		f.pair.SetActive(false)
+	}
+}
+
+// report logs what changed. It is called with mu held.
+func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.HoldBasis, decisionChanged bool, e cluster.Evidence) {
+	switch {
+	case withoutQuorum(f.holding) && !f.logged && (f.holding == cluster.HoldsChallenger || now.Sub(f.since) > f.heartbeat):
+		f.logged = true
+		f.count++
+		f.log.Warn("HOLDER(fallback): this node holds the address without a quorum; a witness on a third machine makes it certain",
+			"why", d.Why, "taken", f.holding == cluster.HoldsChallenger, "term", f.grant.Term)
+	case withoutQuorum(was) && f.holding == cluster.HoldsNothing && f.logged:
+		f.logged = false
+		f.log.Warn("HOLDER(fallback) ends", "why", d.Why, "alone", now.Sub(f.since).Round(time.Millisecond))
+	case withoutQuorum(was) && d.Act == cluster.ActRelease: // so soon that its beginning was not logged
+		f.log.Info("the address is not kept without a quorum", "why", d.Why)
+	case decisionChanged && f.holding == cluster.HoldsNothing && e.Holds == cluster.HoldsNothing && e.Pair && !e.Disabled && !e.Leader && (e.ProcessEnded || e.Path == "" || e.Silence > 2*f.heartbeat):
+		f.log.Info("no quorum", "fallback", d.Act, "why", d.Why)
+	}
+}

@@ -1,0 +1,240 @@
+// Package holder decides when this node answers for the virtual addresses, and orders the steps of
+// taking and releasing them. Holder follows the lease from term to term, Fallback supplies leases
+// when a two-node cluster has no quorum, and Readiness says what this node could hold. Package vip
+// puts the addresses on the interface.
+//
+// Which node holds them is decided in package cluster: by an election, or for a transfer in
+// cluster/successor.go.
+package holder
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/wait"
+	"pen/vip"
+)
+
+// Leases is what a holder needs of the cluster.
+type Leases interface {
+	Lease() cluster.Lease
+	Changed() <-chan struct{}
+	LeaseRenewed() <-chan struct{}
+	AnnounceRelease(term uint64)
+}
+
+// addresses is what a holder needs of the virtual addresses.
+type addresses interface {
+	SetDesired(vip.Desired)
+	State() vip.State
+	Changed() <-chan struct{}
+}
+
+// traffic is what a holder needs of the data plane.
+type traffic interface {
+	Serve()
+	Standby()
+}
+
+// Holder holds the addresses and serves clients while the lease is valid, then undoes both in
+// reverse order, the address first. It runs one term at a time, and never waits for raft's log.
+type Holder struct {
+	Leases
+	Address addresses
+	Traffic traffic
+	Log     *slog.Logger
+
+	HeartbeatTimeout func() time.Duration // the timeout, as it is now
+	// Eligible reports whether this node may take the addresses now.
+	Eligible func() bool
+	// NewLeader reports whether another node leads by now, in a later term.
+	NewLeader func(term uint64) bool
+	// SuccessorHolds reports whether that new leader also holds the addresses.
+	SuccessorHolds func(term uint64) bool
+	// Continues reports whether a lease of the later term goes on without a break where
+	// that of the earlier one ended; nil: none does.
+	Continues func(before, after uint64) bool
+	// BeforeServe is called when a term begins, before clients are served; may be nil.
+	BeforeServe func()
+	// OnEvent is called when a term begins, is ending, and has ended.
+	OnEvent func(e Event, term uint64)
+}
+
+// Run goes from term to term until ctx ends. The last term has then been undone.
+func (v *Holder) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed := v.Changed()
+		l := v.Lease()
+		if l.Valid && l.CaughtUp && v.Eligible() {
+			v.runTerm(ctx, l.Term)
+			continue
+		}
+		var look <-chan time.Time
+		if l.Valid { // poll: Changed does not signal a change of Eligible
+			look = time.After(v.HeartbeatTimeout() / 4)
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-look:
+		}
+	}
+}
+
+// termEnd is why a term ends.
+type termEnd uint8
+
+const (
+	endLost     termEnd = iota // the lease is over
+	endTransfer                // it is being given to another node
+	endStop                    // this process ends
+)
+
+// runTerm is one term of holding the addresses.
+func (v *Holder) runTerm(ctx context.Context, term uint64) {
+	if v.BeforeServe != nil {
+		v.BeforeServe()
+	}
+	v.Traffic.Serve()
+	v.OnEvent(TermBegan, term)
+	why, term := v.renew(ctx, term)
+	switch why {
+	case endLost:
+		v.leaseLost(ctx, term)
+	case endTransfer:
+		v.transfer(ctx, term)
+	case endStop:
+		v.stop(term)
+	}
+	v.OnEvent(TermEnded, term)
+}
+
+// renew keeps the addresses for as long as the lease of that term stands, or one
+// that follows it. It returns the term in which it ended.
+func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
+	renew := time.NewTimer(0)
+	defer renew.Stop()
+	for {
+		changed := v.Changed()
+		switch l := v.Lease(); {
+		case l.Term == term && l.Transferring:
+			return endTransfer, term
+		case l.Valid && l.Term != term && v.Continues != nil && v.Continues(term, l.Term):
+			v.Log.Info("holding goes on", "term", l.Term, "before", term)
+			term = l.Term
+			continue
+		case l.Term != term || !l.Valid:
+			return endLost, term
+		default:
+			v.Address.SetDesired(vip.Desired{Hold: true, Until: l.Until, Answer: true, Term: term})
+			// Poll faster as an unrenewed lease nears expiry: Fallback may turn it into a grant
+			// just before.
+			renew.Reset(max(time.Until(l.Until)/2, time.Millisecond))
+		}
+		select {
+		case <-ctx.Done():
+			return endStop, term
+		case <-changed:
+		case <-v.LeaseRenewed():
+		case <-renew.C:
+		}
+	}
+}
+
+// TransferTimeout is the longest that the old holder accepts packets after it has stopped answering
+// ARP and neighbour discovery. The new holder claims the addresses meanwhile.
+const (
+	TransferTimeout = time.Second
+	// announceDelay is the time allowed for a new holder's announcements to reach all neighbours,
+	// after it reports that it holds the addresses.
+	announceDelay = 50 * time.Millisecond
+)
+
+// waitVIP waits until the addresses' state satisfies done. It gives up after a second; the nftables
+// fences then expire by themselves.
+func (v *Holder) waitVIP(done func(vip.State) bool) {
+	late := time.NewTimer(TransferTimeout)
+	defer late.Stop()
+	for {
+		changed := v.Address.Changed()
+		if done(v.Address.State()) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-late.C:
+			v.Log.Error("virtual addresses not in the expected state", "state", v.Address.State())
+			return
+		}
+	}
+}
+
+// hasLease reports whether this node has the lease again.
+func (v *Holder) hasLease() bool { l := v.Lease(); return l.Valid }
+
+// WaitFor polls done until it is true, the time most has passed, or ctx ends.
+func (v *Holder) WaitFor(ctx context.Context, most time.Duration, done func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	_ = wait.Until(ctx, v.HeartbeatTimeout()/40, done) // callers look at the state themselves
+}
+
+// leaseLost handles an unplanned loss of the lease. It removes the addresses at once, but resets
+// connections only when they clearly will not come back: a leader that stalled briefly often
+// regains the lease.
+func (v *Holder) leaseLost(ctx context.Context, term uint64) {
+	v.removeAddrs(term)
+	v.Log.Warn("lease lost", "term", term)
+	v.WaitFor(ctx, v.HeartbeatTimeout(), func() bool { return v.hasLease() || v.NewLeader(term) })
+	if !v.hasLease() {
+		v.resetConns(term)
+	}
+}
+
+// transfer hands the addresses to a successor. This node first stops answering ARP and neighbour
+// discovery, then the successor claims the addresses. Clients that still reach this node meanwhile
+// are served or reset, never silently dropped.
+func (v *Holder) transfer(ctx context.Context, term uint64) {
+	v.OnEvent(TermEnding, term)
+	v.stopAnswering(term)
+	v.AnnounceRelease(term)
+	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
+	// has the addresses.
+	v.WaitFor(context.WithoutCancel(ctx), TransferTimeout, func() bool { return v.hasLease() || v.SuccessorHolds(term) })
+	if v.hasLease() {
+		return // the transfer failed; connections are unaffected
+	}
+	time.Sleep(announceDelay)
+	v.resetConns(term)
+	v.removeAddrs(term)
+}
+
+// stop gives the addresses up because this process ends and no other node has
+// taken them.
+func (v *Holder) stop(term uint64) {
+	v.stopAnswering(term)
+	v.resetConns(term)
+	v.removeAddrs(term)
+	v.AnnounceRelease(term)
+}
+
+// stopAnswering stops answering ARP and neighbour discovery. Packets are still accepted.
+func (v *Holder) stopAnswering(term uint64) {
+	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(TransferTimeout + v.HeartbeatTimeout()), Term: term})
+	v.waitVIP(func(s vip.State) bool { return !s.Answering })
+}
+
+// resetConns resets all connections. While the addresses are here the resets reach the
+// clients.
+func (v *Holder) resetConns(term uint64) {
+	v.OnEvent(TermEnding, term)
+	v.Traffic.Standby()
+}
+
+// removeAddrs takes the addresses away.
+func (v *Holder) removeAddrs(term uint64) {
+	v.Address.SetDesired(vip.Desired{Term: term})
+	v.waitVIP(func(s vip.State) bool { return s.Clear })
+}

@@ -1,0 +1,79 @@
+package notify
+
+import (
+	"context"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"pen/internal/host/privileges"
+)
+
+// A Program runs the operator's program when this node's role in the cluster changes: FILE STATE
+// CLUSTER TERM. STATE is holder, standby or fault.
+//
+// Runs are sequential and in order. Of the changes that arrive during a run, only the newest is
+// passed on, so the program always gets the current role. Nothing waits for it.
+//
+// The environment has PEN_CLUSTER, PEN_NODE, PEN_STATE and PEN_TERM, beside what program.Run sets.
+// The program is killed after 30 seconds, or 5 seconds after pen begins to stop.
+type Program struct {
+	runner
+	cluster, node string
+
+	next chan change // the newest change that is still pending
+}
+
+// A change is a new role to pass to the program.
+type change struct {
+	state string
+	term  uint64
+}
+
+// New returns a Program that runs file for that cluster and node.
+func New(file, cluster, node string, log *slog.Logger) *Program {
+	return &Program{runner: newRunner(file, log), cluster: cluster, node: node, next: make(chan change, 1)}
+}
+
+// SetRole queues this node's new role. It never blocks, and must not be called concurrently.
+func (n *Program) SetRole(state string, term uint64) {
+	select {
+	case <-n.next:
+	default:
+	}
+	n.next <- change{state, term}
+}
+
+// Run runs the program for each change until ctx ends. A change pending then is still delivered: it
+// is the end of the service on this node.
+func (n *Program) Run(ctx context.Context) error {
+	if err := privileges.ClearInheritable(); err != nil {
+		return err
+	}
+	for {
+		select {
+		case c := <-n.next:
+			n.notify(ctx, c)
+		case <-ctx.Done():
+			select {
+			case c := <-n.next:
+				n.notify(ctx, c)
+			default:
+			}
+			return nil
+		}
+	}
+}
+
+// notify runs the program once and waits for it. During shutdown it still waits, with a shorter
+// timeout.
+func (n *Program) notify(parent context.Context, c change) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	defer cancel()
+	stop := context.AfterFunc(parent, func() { time.AfterFunc(n.last, cancel) })
+	defer stop()
+	term := strconv.FormatUint(c.term, 10)
+	n.run(ctx, []string{c.state, n.cluster, term},
+		[]string{"PEN_CLUSTER=" + n.cluster, "PEN_NODE=" + n.node, "PEN_STATE=" + c.state, "PEN_TERM=" + term},
+		[]any{"state", c.state}, "term", c.term)
+}

@@ -1,0 +1,319 @@
+// Package reach finds out whether a node reaches its servers and clients, and transfers the virtual
+// address to a node that reaches more.
+package reach
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
+	"pen/state"
+	"pen/vip"
+)
+
+const (
+	reachInterval        = 250 * time.Millisecond // between two checks for local failures
+	reachQueryInterval   = 5 * time.Second        // between two queries to the other nodes
+	falseAlarmInterval   = time.Second            // between two local probes, after one found nothing wrong
+	lateAnswerWait       = 50 * time.Millisecond  // for the other nodes, once one possible successor has answered
+	holderQueryInterval  = time.Minute            // between two queries of a standby to the holder
+	networkCheckInterval = time.Minute            // between two calls of OnSeparateLink
+	newHolderGrace       = 3 * time.Second        // for the other nodes to see a new holder and report it
+	neighbourTimeout     = time.Second            // for neighbours to answer
+)
+
+// Neighbours is what a node sees on the networks of the addresses.
+type Neighbours interface {
+	SetTasks(vip.ProbeTasks)
+	Result() vip.ProbeResult
+	HolderMissing() string
+	HolderAnswers() bool
+}
+
+// A Monitor moves the address from a holder that reaches no server of a service,
+// or no client, to a node that does.
+//
+// The holder queries the other nodes when its servers fail or do not answer. They can reply
+// quickly: a standby checks the servers periodically, and on a query only confirms those that it
+// has reached. Clients cannot be probed. So if the cluster's traffic does not use the network of a
+// virtual address, the standbys continuously probe for the holder on that network.
+type Monitor struct {
+	Probe      *Probe
+	Neighbours Neighbours
+	// OnSeparateLink reports whether an address is on another network than that of the nodes.
+	OnSeparateLink func() bool
+	// FailedServices are the services whose servers have all failed here.
+	FailedServices func() []string
+	// AnyFailedSince reports whether a server has failed here since then. The others may be
+	// unreachable too, and clients would find that out one timeout at a time.
+	AnyFailedSince func(since time.Time) bool
+	// AnyConnectStalled reports whether clients wait for a server to accept them. It has not failed
+	// yet.
+	AnyConnectStalled func() bool
+	// Members are the nodes of the cluster as this one sees them.
+	Members func() []cluster.MemberStatus
+	// QueryPeer sends Query to another node.
+	QueryPeer func(ctx context.Context, node cluster.ID) ([]byte, error)
+	// MoveCooldownEnd returns the time before which the addresses do not move just to reach more.
+	MoveCooldownEnd func() time.Time
+	// Transfer moves the address.
+	Transfer func(ctx context.Context, to cluster.ID, why string) error
+	// SetImpaired sets why this node should not hold the address while another can; empty: no
+	// reason.
+	SetImpaired func(why string)
+	Log         *slog.Logger
+
+	// Owned by Run.
+	lastQuery      time.Time // when servers were last tried here
+	nextQuery      time.Time // when they may be again
+	holderAsked    time.Time // when the holder was last asked what it reaches
+	linksCheckedAt time.Time // when OnSeparateLink was last asked
+	separateLink   bool      // what OnSeparateLink said
+	holdingSince   time.Time // since when this node holds the address; zero: it does not
+	missedSince    time.Time // since when another node reports this one missing
+	unreachedHere  []string  // services for whose servers this node gave up the address
+	isolated       bool      // it gave up the address because it reached no clients
+
+	ServerMoves, ClientMoves atomic.Uint64 // moves away from here, by what was not reached
+
+	mu         sync.Mutex // guards what follows
+	keepReason string     // why the address is here although something is not reached; empty: nothing is wrong
+}
+
+// Run monitors until ctx ends. holds reports whether this node is the holder.
+func (r *Monitor) Run(ctx context.Context, holds func() bool) {
+	for {
+		if time.Since(r.linksCheckedAt) >= networkCheckInterval {
+			r.linksCheckedAt, r.separateLink = time.Now(), r.OnSeparateLink()
+		}
+		again := reachInterval
+		if holds() {
+			r.checkAsHolder(ctx)
+		} else {
+			r.checkAsStandby(ctx)
+			again *= 2
+		}
+		if !wait.Sleep(ctx, ticks.Until(again)) {
+			return
+		}
+	}
+}
+
+// Answer replies to another node's Query. It may be called before Run.
+func (r *Monitor) Answer(ctx context.Context) ([]byte, error) { return r.Probe.serveQuery(ctx) }
+
+// KeepReason returns why this node keeps the address although it does not reach something; empty:
+// nothing is wrong.
+func (r *Monitor) KeepReason() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.keepReason
+}
+
+// setKeepReason sets the KeepReason, and logs it if it is new.
+func (r *Monitor) setKeepReason(why string) {
+	r.mu.Lock()
+	news := why != "" && why != r.keepReason
+	r.keepReason = why
+	r.mu.Unlock()
+	if news {
+		r.Log.Warn("keeping the address", "reason", why)
+	}
+}
+
+// shouldTry reports whether a probe is due, and if so schedules the next.
+func (r *Monitor) shouldTry() bool {
+	if time.Until(r.nextQuery) > 0 {
+		return false
+	}
+	r.lastQuery = time.Now()
+	r.nextQuery = r.lastQuery.Add(reachQueryInterval)
+	return true
+}
+
+// checkAsStandby updates whether this standby is impaired, for example because the fault for which
+// it gave up the address persists.
+func (r *Monitor) checkAsStandby(ctx context.Context) {
+	r.setKeepReason("")
+	r.holdingSince, r.missedSince = time.Time{}, time.Time{}
+	r.Neighbours.SetTasks(vip.ProbeTasks{WatchHolder: r.separateLink})
+	if !r.shouldTry() {
+		return
+	}
+	if r.isolated = r.isolated && !r.Neighbours.HolderAnswers(); r.isolated {
+		return
+	}
+	if len(r.unreachedHere) > 0 {
+		found := r.Probe.probeAll(ctx, maxProbeTimeout, false)
+		if ctx.Err() != nil {
+			return
+		}
+		r.unreachedHere = slices.DeleteFunc(r.unreachedHere, func(s string) bool { return !slices.Contains(found.Unreached, s) })
+	} else if r.Probe.anyLost() {
+		r.unreachedHere = r.compareWithHolder(ctx)
+	}
+	why := ""
+	if len(r.unreachedHere) > 0 {
+		why = noServersText(r.unreachedHere[0])
+	}
+	r.SetImpaired(why)
+}
+
+// compareWithHolder returns the services that the holder reaches and this node does not, so that a
+// standby knows before a failover whether it could take over.
+func (r *Monitor) compareWithHolder(ctx context.Context) []string {
+	members := r.Members()
+	i := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Holding && !m.Self })
+	if i < 0 || !r.holderAsked.IsZero() && time.Since(r.holderAsked) < holderQueryInterval {
+		return nil
+	}
+	r.holderAsked = time.Now()
+	said, err := r.queryPeer(ctx, members[i])
+	if err != nil {
+		return nil
+	}
+	return r.Probe.probeAll(ctx, maxProbeTimeout, false).missing(said)
+}
+
+// checkAsHolder transfers the address if another node reaches more.
+func (r *Monitor) checkAsHolder(ctx context.Context) {
+	if r.isolated || len(r.unreachedHere) > 0 { // holder again: no other node could take over
+		r.isolated, r.unreachedHere = false, nil
+		r.SetImpaired("")
+	}
+	if r.holdingSince.IsZero() {
+		r.holdingSince, r.nextQuery = time.Now(), time.Time{}
+	}
+	failed, isolated := r.FailedServices(), r.isIsolated()
+	if len(failed) == 0 && !isolated && !r.AnyFailedSince(r.lastQuery) && !r.AnyConnectStalled() {
+		r.setKeepReason("")
+		return
+	}
+	if !r.shouldTry() {
+		return
+	}
+	mine := r.ownReachability(ctx, failed, isolated, quickProbeTimeout)
+	if len(mine.Unreached) == 0 && !isolated {
+		r.nextQuery = r.lastQuery.Add(falseAlarmInterval)
+		r.setKeepReason("")
+		return
+	}
+	lack := "is missed by other nodes"
+	if len(mine.Unreached) > 0 {
+		lack = noServersText(mine.Unreached[0])
+	}
+	if rest := r.MoveCooldownEnd(); time.Now().Before(rest) {
+		r.setKeepReason(fmt.Sprintf("%s; the address has moved lately, and does not again before %s", lack, rest.Format(time.TimeOnly)))
+		return
+	}
+	to, gain := mine.successor(r.queryPeers(ctx, mine))
+	if to == nil {
+		r.setKeepReason(lack + ", and no other node is known to reach more")
+		return
+	}
+	// Probe again: servers that were down for all nodes may have come back meanwhile, and distant
+	// ones need a longer timeout.
+	if gain != r.ownReachability(ctx, failed, r.isIsolated(), to.probeTimeout(mine.Unreached)).missingHere(to) {
+		return
+	}
+	why := fmt.Sprintf("%s; %s does", gain, cmp.Or(to.Name, to.Addr.Addr().String()))
+	r.Log.Warn("transferring the address", "reason", why)
+	if err := r.Transfer(ctx, to.ID, why); err != nil {
+		r.setKeepReason(fmt.Sprintf("%s: %v", why, err))
+		return
+	}
+	r.isolated, r.unreachedHere = gain == noClientsText(to.Missing), mine.missing(to.reachability)
+	if r.isolated {
+		r.ClientMoves.Add(1)
+	} else {
+		r.ServerMoves.Add(1)
+	}
+	r.SetImpaired(gain)
+}
+
+// isIsolated reports whether this node is cut off from the network of an address: another node
+// reports it missing there, and the gateway does not answer it either.
+func (r *Monitor) isIsolated() bool {
+	if !r.separateLink {
+		r.Neighbours.SetTasks(vip.ProbeTasks{})
+		return false
+	}
+	missed := time.Since(r.holdingSince) >= newHolderGrace && slices.ContainsFunc(r.Members(), func(m cluster.MemberStatus) bool { return !m.Self && m.Missing != "" })
+	r.Neighbours.SetTasks(vip.ProbeTasks{Gateway: missed})
+	switch {
+	case !missed:
+		r.missedSince = time.Time{}
+	case r.missedSince.IsZero():
+		r.missedSince = time.Now()
+	}
+	return missed && time.Since(r.missedSince) >= neighbourTimeout && !r.Neighbours.Result().Gateway
+}
+
+// ownReachability probes what this node reaches as the holder. A service that other nodes cannot
+// probe counts as working unless all its servers have failed.
+func (r *Monitor) ownReachability(ctx context.Context, failed []string, isolated bool, timeout time.Duration) holderReachability {
+	found := r.Probe.probeAll(ctx, timeout, false)
+	return holderReachability{reachability: found, isolated: isolated, onlyHere: slices.ContainsFunc(r.Probe.view().Services, func(s *state.Service) bool {
+		unclear := !canProbe(s) || s.Protocol == state.UDP && !slices.Contains(found.Reached, s.Name)
+		return unclear && hasServers(s) && !slices.Contains(failed, s.Name)
+	})}
+}
+
+// queryPeers queries, in parallel, all nodes that could hold as many addresses. A node that does
+// not answer, or is too old for the query, counts as reaching nothing. Once a possible successor
+// has answered, the others get only lateAnswerWait.
+func (r *Monitor) queryPeers(ctx context.Context, mine holderReachability) (all []peerReachability) {
+	ctx, cancel := context.WithCancel(ctx)
+	members := r.Members()
+	self := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Self })
+	answers := make(chan peerReachability, len(members))
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	asked := 0
+	for _, m := range members {
+		as := m.Eligible || self >= 0 && !members[self].Eligible && m.Capacity >= max(members[self].Capacity, 1)
+		if m.Self || !as {
+			continue
+		}
+		asked++
+		asking.Go(func() {
+			said, _ := r.queryPeer(ctx, m)
+			answers <- peerReachability{MemberStatus: m, reachability: said}
+		})
+	}
+	var enough <-chan time.Time
+	for range asked {
+		select {
+		case a := <-answers:
+			all = append(all, a)
+		case <-enough:
+			return all
+		}
+		if to, _ := mine.successor(all); to != nil && enough == nil {
+			enough = time.After(lateAnswerWait)
+		}
+	}
+	return all
+}
+
+// queryPeer asks one node what it reaches.
+func (r *Monitor) queryPeer(ctx context.Context, m cluster.MemberStatus) (said reachability, err error) {
+	b, err := r.QueryPeer(ctx, m.ID)
+	if err == nil {
+		err = json.Unmarshal(b, &said)
+	}
+	if err != nil && ctx.Err() == nil {
+		r.Log.Debug("a node does not tell what it reaches", "member", m.Name, "err", err)
+	}
+	return said, err
+}
