@@ -55,10 +55,10 @@ func requiredLevelOf(o Op) Level {
 	switch o := o.(type) {
 	case Set:
 		switch {
-		case o.Option == OptConnMax && o.Value == Int(0), o.Option == OptHash && o.Value == Int(int(HashMachine)), o.Option >= OptHealth:
+		case o.Option == OptConnMax && o.Value == Int(0), o.Option == OptHash && o.Value == Int(int(HashMachine)):
 			return 3
-		case o.Option >= OptTLSCertificate:
-			return 2
+		case o.Option.known():
+			return options[o.Option].level
 		}
 	case SetServer:
 		switch {

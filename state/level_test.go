@@ -188,3 +188,18 @@ func TestSetClients(t *testing.T) {
 		t.Errorf("settings alone have %d clients and differ by %v", n, Diff(m.View(), bare.View()))
 	}
 }
+
+// TestEveryOptionHasItsLevel: the levels that were released are closed, so an option that is added
+// later can not pass for one that their nodes know.
+func TestEveryOptionHasItsLevel(t *testing.T) {
+	lastOf := []Option{1: OptDrainTimeout, 2: OptTarpitList, 3: OptACMEDir}
+	for _, o := range Options() {
+		want := Level(1)
+		for int(want) < len(lastOf) && o > lastOf[want] {
+			want++
+		}
+		if got := options[o].level; got != want || got > NewestLevel {
+			t.Errorf("%v: got level %d, want %d, of %d that are known", o, got, want, NewestLevel)
+		}
+	}
+}

@@ -72,6 +72,9 @@ func enumOption[T ~uint8](name string, field func(optionTarget) *T, words ...str
 	}
 }
 
+// since gives an option the state level that introduced it.
+func since(l Level, o option) option { o.level = l; return o }
+
 func globalOption(o option) option { o.global = true; return o }
 
 func atLeast(low int) func(int) int {
