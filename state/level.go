@@ -16,6 +16,8 @@ import "fmt"
 // the queue, slow start, follow, health checks and their results (UpdateHealth), on_down, routes,
 // TLS to servers, ALPN and responses without a server. A late visit no longer overrides a client's
 // newer server, and changes of named access lists enter the audit log.
+//
+// Level 4 has everything that version 1.1.0 does not know.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all
