@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"time"
 
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 // prepareData makes a data directory of ours in which size clients are known.

@@ -13,7 +13,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/internal/base/textfmt"
 	"pen/internal/base/wait"
-	"pen/internal/node/standalone"
+	"pen/state/standalone"
 )
 
 // A node with an empty directory joins a running cluster in these steps:

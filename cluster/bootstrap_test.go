@@ -23,8 +23,8 @@ import (
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
 	"pen/internal/base/durable"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 	"pen/test/racedetector"
 )
 

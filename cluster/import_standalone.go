@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/cluster/internal/storage"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 // standaloneState is the state from this node's time as a standalone node, to be imported into a

@@ -21,8 +21,8 @@ import (
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/lan"
 	"pen/cluster/internal/transport/memnet"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 	"pen/test/racedetector"
 )
 

@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 
-	"pen/internal/config/firststart"
+	"pen/internal/admin/firststart"
 	"pen/internal/daemon"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/daemon"
-	"pen/internal/host/privileges"
 	"pen/internal/host/winservice"
+	"pen/internal/node/privileges"
 	"pen/vip"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"pen/cmd/internal/weblog"
 	"pen/internal/host/background"
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 )
 
 // collector writes the lines that come.

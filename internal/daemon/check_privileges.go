@@ -9,7 +9,7 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/config"
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 	"pen/internal/node/self"
 	"pen/proxy/direct"
 	"pen/state"

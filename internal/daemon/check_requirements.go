@@ -18,8 +18,8 @@ import (
 	"pen/internal/base/spool"
 	"pen/internal/config"
 	"pen/internal/health"
-	"pen/internal/host/privileges"
 	"pen/internal/host/program"
+	"pen/internal/node/privileges"
 	"pen/internal/node/self"
 	"pen/state"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 	"pen/state"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"pen/internal/base/spool"
 	"pen/internal/config"
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 	"pen/state"
 )
 

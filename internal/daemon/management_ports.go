@@ -13,7 +13,7 @@ import (
 	"pen/internal/admin/control"
 	"pen/internal/admin/web"
 	"pen/internal/config"
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 	"pen/internal/node/self"
 	"pen/state"
 )

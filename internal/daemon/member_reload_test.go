@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 // TestAListComesWithItsRule reloads other lists. What quorum_loss says is about the

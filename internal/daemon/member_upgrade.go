@@ -10,7 +10,7 @@ import (
 
 	"pen/internal/base/wait"
 	"pen/internal/node/holder"
-	"pen/internal/node/standalone"
+	"pen/state/standalone"
 )
 
 // A cluster member is upgraded by a restart: two processes must never share a vote, and the other

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pen/internal/base/textfmt"
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 )
 
 // checkTimeout is how long the new program's --check may take.

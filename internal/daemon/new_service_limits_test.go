@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 // memory is a state that nobody keeps.

@@ -5,8 +5,8 @@ import (
 
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 	"pen/vip"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 var errHandingOver = errors.New("an upgrade is under way: try again in a moment")

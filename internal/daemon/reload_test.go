@@ -17,9 +17,9 @@ import (
 	"pen/internal/admin/web"
 	"pen/internal/config"
 	"pen/internal/node/logs"
-	"pen/internal/node/standalone"
 	"pen/proxy"
 	"pen/proxy/direct"
+	"pen/state/standalone"
 )
 
 // started is a node that stands alone and has read a file. Nothing of it runs.

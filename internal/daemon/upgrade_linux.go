@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"pen/internal/host/privileges"
 	"pen/internal/host/program"
 	"pen/internal/node/hotupgrade"
+	"pen/internal/node/privileges"
 
 	"golang.org/x/sys/unix"
 )

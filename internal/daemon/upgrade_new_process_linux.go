@@ -15,9 +15,9 @@ import (
 	"pen/internal/base/wait"
 	"pen/internal/config"
 	"pen/internal/node/hotupgrade"
-	"pen/internal/node/standalone"
 	"pen/proxy"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 // predecessor is the old process, which this one replaces. The protocol is in package hotupgrade;

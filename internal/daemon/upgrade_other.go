@@ -10,8 +10,8 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/config"
-	"pen/internal/node/standalone"
 	"pen/proxy"
+	"pen/state/standalone"
 )
 
 // Takeover needs descriptor passing, which is implemented for Linux only. Here pen must be

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 func backupOf(t testing.TB, clients bool) []byte {

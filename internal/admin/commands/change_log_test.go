@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/internal/node/standalone"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 // late is a daemon that knows the settings after a while.

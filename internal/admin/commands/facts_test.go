@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/internal/node/standalone"
 	"pen/proxy"
 	"pen/proxy/direct"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 // looker is a node alone with a service of four servers, and so many known clients.

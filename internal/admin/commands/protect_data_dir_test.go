@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/internal/node/standalone"
+	"pen/state/standalone"
 )
 
 func must(t *testing.T, err error) {

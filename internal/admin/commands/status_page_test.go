@@ -12,10 +12,10 @@ import (
 
 	"pen/internal/admin/metrics"
 	"pen/internal/node/logs"
-	"pen/internal/node/standalone"
 	"pen/proxy"
 	"pen/proxy/direct"
 	"pen/state"
+	"pen/state/standalone"
 )
 
 func example() *report {

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 )
 
 // missingRights finds capabilities that the settings need and the process does not have.

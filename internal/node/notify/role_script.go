@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 )
 
 // A Program runs the operator's program when this node's role in the cluster changes: FILE STATE

@@ -9,7 +9,7 @@ import (
 
 	"pen/internal/base/textfmt"
 	"pen/internal/base/wait"
-	"pen/internal/host/privileges"
+	"pen/internal/node/privileges"
 )
 
 // maxWaiting limits the number of servers with a pending change.
