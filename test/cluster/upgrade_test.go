@@ -59,7 +59,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 // upgrade exchanges the nodes in an order: next says which of those that are left.
 func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
-	old, now := rig.Released(t), rig.Bin(t)
+	old, now := rig.Release100.Bin(t), rig.Bin(t)
 	s := prepare(t, "no hash")
 	for _, n := range s.Nodes {
 		s.Install(n, old)
@@ -154,7 +154,7 @@ func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
 // node. What either version was told stays, and so does every client's server.
 func TestRollingDowngrade(t *testing.T) {
 	rig.Long(t)
-	old, now := rig.Released(t), rig.Bin(t)
+	old, now := rig.Release100.Bin(t), rig.Bin(t)
 	s := prepare(t, "no hash")
 	for _, n := range s.Nodes {
 		s.Install(n, old)

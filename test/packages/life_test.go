@@ -94,10 +94,10 @@ func TestFromTheClassic(t *testing.T) {
 // Who has followed the manual of the released version types one command.
 func TestFromAnInstallationByHand(t *testing.T) {
 	dir := packages(t)
-	released := rig.Released(t)
+	released := rig.Release100.Bin(t)
 	m := boot(t, dir)
 	m.starts("/mnt/self serve 127.0.0.3:80")
-	unit, err := exec.Command("git", "show", rig.ReleasedCommit+":deploy/pen.service").Output()
+	unit, err := exec.Command("git", "show", rig.Release100.Commit+":deploy/pen.service").Output()
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(m.dir, "pen.service"), unit, 0o644))
 	for _, name := range []string{"pen", "penctl"} {

@@ -27,7 +27,7 @@ import (
 func TestClusterReplies(t *testing.T) {
 	rig.Long(t)
 	rig.NeedRoot(t)
-	for version, bin := range map[string]string{"released": rig.Released(t), "ours": rig.Bin(t)} {
+	for version, bin := range map[string]string{"released": rig.Release100.Bin(t), "ours": rig.Bin(t)} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			for file, nodes := range map[string]int{"three_nodes.txt": 3, "two_nodes.txt": 2} {
@@ -98,7 +98,7 @@ func newPlayer(t *testing.T, bin string, nodes int) *player {
 	if !rig.Eventually(3*rig.Patience, func() bool {
 		table = p.ask(t, l.Nodes[0], "cluster")
 		// The version comes by gossip, later than the rest.
-		return strings.Count(table, " yes unknown same") == nodes && strings.Count(table, " voter ") == nodes && strings.Contains(table, "HOLDER(quorum)")
+		return strings.Count(table, " yes ~ same") == nodes && strings.Count(table, " voter ") == nodes && strings.Contains(table, "HOLDER(quorum)")
 	}) {
 		t.Fatalf("no cluster of %d:\n%s\n%s", nodes, table, c.Pen(l.Nodes[0]).Log())
 	}
@@ -168,8 +168,9 @@ var masks = []struct {
 	{regexp.MustCompile(`to pen\d and takes it back; pen\d`), "to ~ and takes it back; ~"},
 	{regexp.MustCompile(`\d+ of \d+ connects`), "~ of ~ connects"},
 	{regexp.MustCompile(`(settings|table) [0-9a-f]{16}`), "$1 ~"},
-	{regexp.MustCompile(`(?m)(:7950 +\d+) +\d+ +\d+`), "$1 ~ ~"}, // APPLIED and LAG
-	{regexp.MustCompile(`(HOLDER\(fallback\)): .*`), "$1: ~"},    // which sign of the other's end came first
+	{regexp.MustCompile(`(?m)(:7950 +\d+) +\d+ +\d+`), "$1 ~ ~"},      // APPLIED and LAG
+	{regexp.MustCompile(`(HOLDER\(fallback\)): .*`), "$1: ~"},         // which sign of the other's end came first
+	{regexp.MustCompile(`(:7950 .* )\S+( +(same|DIFFERS))`), "$1~$2"}, // VERSION
 	{varies, "~"},
 	{regexp.MustCompile(` +`), " "},
 }

@@ -22,7 +22,7 @@ import (
 func TestClusterOutputIsKept(t *testing.T) {
 	rig.Long(t)
 	rig.NeedRoot(t)
-	released, ours := clusterOutput(t, rig.Released(t)), clusterOutput(t, rig.Bin(t))
+	released, ours := clusterOutput(t, rig.Release100.Bin(t)), clusterOutput(t, rig.Bin(t))
 	for what, before := range released {
 		if before == "" {
 			t.Errorf("%s: the released version says nothing", what)

@@ -31,7 +31,7 @@ type side struct {
 func both(t *testing.T, f func(s *side) map[string]string) (released, ours map[string]string) {
 	t.Helper()
 	rig.Long(t)
-	old, now := rig.Released(t), rig.Bin(t)
+	old, now := rig.Release100.Bin(t), rig.Bin(t)
 	block, parent := rig.NewBlock(t), rig.Dir(t)
 	run := func(bin string) map[string]string {
 		s := &side{t: t, bin: bin, dir: filepath.Join(parent, "place"), block: block}

@@ -27,9 +27,9 @@ var update = flag.Bool("update", false, "let the released version write the samp
 // it said of it. All were killed.
 type sample struct {
 	name  string
-	nodes int      // 1 stands alone
-	level int      // of the state
-	build []string // arguments of go build
+	nodes int    // 1 stands alone
+	level int    // of the state
+	tags  string // of the build
 }
 
 // samples are few KiB each: for them the released version was built so that it takes a
@@ -38,7 +38,7 @@ var (
 	samples = []sample{
 		{name: "alone-level-1", nodes: 1, level: 1},
 		{name: "alone-level-2", nodes: 1, level: 2},
-		{name: "pair-level-1", nodes: 2, level: 1, build: []string{"-tags", "pen_level1"}},
+		{name: "pair-level-1", nodes: 2, level: 1, tags: "pen_level1"},
 		{name: "pair-level-2", nodes: 2, level: 2},
 	}
 	early = []rig.Edit{
@@ -152,8 +152,7 @@ func (s sample) accessLists() []string {
 
 // write lets the released version write a sample.
 func (s sample) write(t *testing.T, path string) {
-	bin := rig.Dir(t)
-	must(t, rig.BuildReleased(bin, early, s.build...))
+	bin := rig.Release100.VariantBin(t, rig.Variant{Edits: early, Tags: s.tags})
 	p := s.place(t, bin)
 	must(t, p.c.Start(p.Nodes...))
 	holder, err := p.Holder(t.Context())

@@ -87,7 +87,7 @@ func TestEveryWordIsAccepted(t *testing.T) {
 			}
 			value, known := flags[flag]
 			if !known {
-				if s.bin == rig.Released(t) {
+				if s.bin == rig.Release100.Bin(t) {
 					t.Errorf("no example of %s", flag)
 				}
 				continue // a newer one, as --init, which writes a file
@@ -105,7 +105,7 @@ func TestEveryWordIsAccepted(t *testing.T) {
 				got[word] = "" // it has to stay in help
 				continue
 			case !known:
-				if s.bin == rig.Released(t) {
+				if s.bin == rig.Release100.Bin(t) {
 					t.Errorf("no example of %s", word)
 				}
 				continue

@@ -82,8 +82,8 @@ func Main(m *testing.M) int {
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
 	code := m.Run()
-	if released.dir != "" {
-		os.RemoveAll(released.dir)
+	for _, dir := range releaseBins.dirs {
+		os.RemoveAll(dir)
 	}
 	if build.dir != "" && os.Getenv("PEN_BIN") == "" {
 		os.RemoveAll(build.dir)

@@ -3,50 +3,132 @@
 package rig
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 )
 
-// ReleasedCommit is the version that was released last. What it wrote and what it
-// was told keeps working.
-const ReleasedCommit = "ba36e3048ef306422b091543fcd35923d894dc98"
-
-var released struct {
-	once sync.Once
-	dir  string
-	err  error
+// Release is a released version. What it wrote and what it was told keeps working.
+type Release struct {
+	Version string
+	Commit  string
+	Level   int // the newest state level that it knows
 }
 
-// Released returns the directory with the pen and penctl that were released last,
-// built from the history of this checkout once for each test binary. Where the history
-// is cut off the test is skipped, with PEN_CI, too: .ci/run fetches it if it can.
-func Released(t testing.TB) string {
+// The released versions.
+var (
+	Release100 = Release{Version: "1.0.0", Commit: "ba36e3048ef306422b091543fcd35923d894dc98", Level: 2}
+	Release110 = Release{Version: "1.1.0", Commit: "85c966b76d18214f432379db5f243b8fb7bb2d19", Level: 3}
+
+	// Releases has all of them, the oldest first.
+	Releases = []Release{Release100, Release110}
+	// LastRelease is the newest.
+	LastRelease = Releases[len(Releases)-1]
+)
+
+// EachRelease runs f as a subtest for each release.
+func EachRelease(t *testing.T, f func(t *testing.T, r Release)) {
 	t.Helper()
-	if out, err := exec.Command("git", "cat-file", "-e", ReleasedCommit+"^{commit}").CombinedOutput(); err != nil {
-		t.Skipf("needs the released version, commit %.7s, in the history of this checkout (git fetch --unshallow): %v: %s", ReleasedCommit, err, out)
+	for _, r := range Releases {
+		t.Run(r.Version, func(t *testing.T) { f(t, r) })
 	}
-	released.once.Do(func() {
-		if released.dir, released.err = os.MkdirTemp("", "pen-released-"); released.err == nil {
-			released.err = BuildReleased(released.dir, nil)
-		}
-	})
-	if released.err != nil {
-		t.Fatalf("build the released version: %v", released.err)
-	}
-	return released.dir
 }
 
-// Edit is a text in a file of the released version, and what stands there instead.
+// Name is what the release calls itself in --version and in a cluster: its commit.
+func (r Release) Name() string { return r.Commit[:7] }
+
+// Edit is a text in a file of a release, and what stands there instead.
 type Edit struct{ File, Old, New string }
 
-// BuildReleased builds the released commands into a directory, with some edits and
-// more arguments for go build.
-func BuildReleased(dir string, edits []Edit, more ...string) error {
+// Variant is a change to the build of a release. The zero value changes nothing.
+type Variant struct {
+	Edits []Edit
+	Tags  string // build tags
+}
+
+// releaseBins has the directories that Bin has returned, by the key of their build.
+var releaseBins struct {
+	sync.Mutex
+	dirs map[string]string
+}
+
+// Bin returns a directory with the release's pen and penctl, which every user may run.
+// They are built from the history of this checkout once, and kept in the user's cache
+// directory, below pen-releases. Where the history is cut off the test is skipped, with
+// PEN_CI, too: .ci/run fetches it if it can.
+func (r Release) Bin(t testing.TB) string {
+	t.Helper()
+	return r.VariantBin(t, Variant{})
+}
+
+// VariantBin is Bin for a variant of the release.
+func (r Release) VariantBin(t testing.TB, v Variant) string {
+	t.Helper()
+	if out, err := exec.Command("git", "cat-file", "-e", r.Commit+"^{commit}").CombinedOutput(); err != nil {
+		t.Skipf("needs release %s, commit %s, in the history of this checkout (git fetch --unshallow): %v: %s", r.Version, r.Name(), err, out)
+	}
+	key := fmt.Sprintf("%s-%.8x", r.Version, sha256.Sum256(fmt.Append(nil, r.Commit, v, runtime.Version(), runtime.GOARCH)))
+	releaseBins.Lock()
+	defer releaseBins.Unlock()
+	if dir, ok := releaseBins.dirs[key]; ok {
+		return dir
+	}
+	// A copy, since other users can not enter the cache.
+	dir, err := os.MkdirTemp("", "pen-"+r.Version+"-")
+	if err == nil {
+		err = r.install(dir, key, v)
+	}
+	if err != nil {
+		os.RemoveAll(dir)
+		t.Fatalf("build release %s: %v", r.Version, err)
+	}
+	if releaseBins.dirs == nil {
+		releaseBins.dirs = map[string]string{}
+	}
+	releaseBins.dirs[key] = dir
+	return dir
+}
+
+// install copies the programs from the cache to dir, and builds them first if they are not there.
+func (r Release) install(dir, key string, v Variant) error {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return err
+	}
+	cache = filepath.Join(cache, "pen-releases")
+	if err := os.MkdirAll(cache, 0o755); err != nil {
+		return err
+	}
+	built := filepath.Join(cache, key)
+	// The tests of several packages run at once. One builds, the others wait for it.
+	lock, err := os.Create(built + ".lock")
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", lock.Name(), err)
+	}
+	if _, err := os.Stat(built); err != nil {
+		if err := r.build(built+".new", v); err != nil {
+			return err
+		}
+		if err := os.Rename(built+".new", built); err != nil {
+			return err
+		}
+	}
+	return all([]string{"install", filepath.Join(built, "pen"), filepath.Join(built, "penctl"), dir}, []string{"chmod", "755", dir})
+}
+
+// build builds pen and penctl into a directory, as the release's Makefile does.
+func (r Release) build(dir string, v Variant) error {
 	source, err := os.MkdirTemp("", "pen-source-")
 	if err != nil {
 		return err
@@ -58,24 +140,27 @@ func BuildReleased(dir string, edits []Edit, more ...string) error {
 	if err != nil {
 		return fmt.Errorf("find the top of this checkout: %w", err)
 	}
-	err = all([]string{"git", "-C", strings.TrimSpace(string(top)), "archive", "-o", archive, ReleasedCommit}, []string{"tar", "-xf", archive, "-C", source})
+	err = all([]string{"git", "-C", strings.TrimSpace(string(top)), "archive", "-o", archive, r.Commit}, []string{"tar", "-xf", archive, "-C", source})
 	if err != nil {
 		return err
 	}
-	for _, e := range edits {
+	for _, e := range v.Edits {
 		path := filepath.Join(source, e.File)
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
 		if strings.Count(string(text), e.Old) != 1 {
-			return fmt.Errorf("%s of the released version does not have %q once", e.File, e.Old)
+			return fmt.Errorf("%s does not have %q once", e.File, e.Old)
 		}
 		if err := os.WriteFile(path, []byte(strings.Replace(string(text), e.Old, e.New, 1)), 0o644); err != nil {
 			return err
 		}
 	}
-	return all(append(append([]string{"go", "build", "-C", source, "-o", dir}, more...), "./cmd/pen", "./cmd/penctl"), []string{"chmod", "755", dir})
+	return all([]string{
+		"go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-tags", v.Tags, "-ldflags", "-s -w -X main.version=" + r.Name(),
+		"-o", dir + "/", "./cmd/pen", "./cmd/penctl",
+	})
 }
 
 // all runs programs, one after the other.
