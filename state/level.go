@@ -17,7 +17,7 @@ import "fmt"
 // TLS to servers, ALPN and responses without a server. A late visit no longer overrides a client's
 // newer server, and changes of named access lists enter the audit log.
 //
-// Level 4 has everything that version 1.1.0 does not know.
+// Level 4 adds health checks that log in, `health redis primary` and `on_down reset`.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all
@@ -57,6 +57,8 @@ func requiredLevelOf(o Op) Level {
 	switch o := o.(type) {
 	case Set:
 		switch {
+		case o.Option == OptOnDown && o.Value == Int(int(OnDownReset)), o.Option == OptHealth && o.Value == Text("redis primary"):
+			return 4
 		case o.Option == OptConnMax && o.Value == Int(0), o.Option == OptHash && o.Value == Int(int(HashMachine)):
 			return 3
 		case o.Option.known():

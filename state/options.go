@@ -94,6 +94,9 @@ const (
 	OptRedirect        Option = 70
 	OptErrorPage       Option = 71
 	OptACMEDir         Option = 72
+
+	OptHealthUser         Option = 73
+	OptHealthPasswordFile Option = 74
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -212,7 +215,7 @@ var options = [...]option{
 	OptQueueTimeout:     since(3, millisecondsOption("queue_timeout", func(t optionTarget) *int { return &t.Queue.Timeout })),
 
 	OptHealthAllDown: since(3, enumOption("health_all_down", func(t optionTarget) *AllDown { return &t.Health.AllDown }, "serve", "refuse")),
-	OptOnDown:        since(3, enumOption("on_down", func(t optionTarget) *OnDown { return &t.OnDown }, "close", "keep")),
+	OptOnDown:        since(3, enumOption("on_down", func(t optionTarget) *OnDown { return &t.OnDown }, "close", "keep", "reset")),
 	OptSlowStart:     since(3, rangeOption("slow_start", func(t optionTarget) *int { return &t.SlowStart }, 0, MaxSlowStart)),
 	OptFollow:        since(3, textOption("follow", func(t optionTarget) *string { return &t.Follow })),
 
@@ -223,6 +226,9 @@ var options = [...]option{
 	OptRedirect:        since(3, rangeOption("redirect", func(t optionTarget) *int { return &t.HTTP.RedirectPort }, 0, math.MaxUint16)),
 	OptErrorPage:       since(3, textOption("error_page", func(t optionTarget) *string { return &t.HTTP.ErrorPage })),
 	OptACMEDir:         since(3, textOption("acme_dir", func(t optionTarget) *string { return &t.HTTP.ACMEDir })),
+
+	OptHealthUser:         since(4, textOption("health_user", func(t optionTarget) *string { return &t.Health.User })),
+	OptHealthPasswordFile: since(4, textOption("health_password_file", func(t optionTarget) *string { return &t.Health.PasswordFile })),
 }
 
 // Options returns all options, in the order of their numbers.

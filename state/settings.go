@@ -114,6 +114,10 @@ type Health struct {
 	Port     int    // where the checks connect to; 0: where clients are connected to
 	Host     string // the server's name for HTTP and TLS; empty: its address
 	AllDown  AllDown
+
+	// The login of the checks, from level 4 on. The password itself is never part of the state.
+	User         string // empty: the check's default
+	PasswordFile string // empty: no password; see PasswordUse
 }
 
 // AllDown says what becomes of clients when all servers fail their health checks.
@@ -125,13 +129,14 @@ const (
 	AllDownRefuse                // they are sent away
 )
 
-// OnDown says what becomes of connections to a server whose machine or port is gone.
+// OnDown says what becomes of the connections to a server that is down.
 type OnDown uint8
 
 // The values of on_down.
 const (
 	OnDownClose OnDown = iota // those that the server does not know any more are reset
 	OnDownKeep                // they stay
+	OnDownReset               // as OnDownClose, and all are reset when it fails its checks; from level 4 on
 )
 
 // ProxyHeader is a version of the PROXY protocol.

@@ -34,15 +34,18 @@ var healthKeywords = []Keyword{
 	notOriginal(number(state.OptHealthFall, count(1, 1000), "checks in a row that a server has to fail until it is down")),
 	withNone(0, notOriginal(number(state.OptHealthPort, Arg{Name: "PORT", Type: TypeInt, Min: 1, Max: 65535}, "port that the checks connect to, if it is not the server's"))),
 	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in HTTP and TLS, which their certificate has to be for"),
+	textKeyword(state.OptHealthUser, Arg{Name: "NAME", Type: TypeText}, "user that the mysql, postgres and redis checks log in as"),
+	passwordFileKeyword(),
 	withDetails(enumWord(state.OptHealthAllDown, allDownWays, "what becomes of clients when all servers fail their checks"),
 		"serve: they get servers as if there were no checks", "refuse: they are sent away, unless there is an emergency server"),
-	withDetails(enumWord(state.OptOnDown, onDownWays, "what becomes of connections to a server whose machine or port is gone"),
-		"close: those that the server does not know any more are reset, if there is another server", "keep: they stay"),
+	withDetails(enumWord(state.OptOnDown, onDownWays, "what becomes of connections to a server that is down"),
+		"close: those that the server does not know any more are reset, if there is another server", "keep: they stay",
+		"reset: like close, and all are reset as soon as the server fails its health checks"),
 }
 
 var (
 	allDownWays = []string{"serve", "refuse"}
-	onDownWays  = []string{"close", "keep"}
+	onDownWays  = []string{"close", "keep", "reset"}
 )
 
 // checkLines returns a help line for each kind of health check.
@@ -97,6 +100,8 @@ func (w writer) health(h *state.Health) {
 	w.line("health_fall %d", h.Fall)
 	w.textOr("health_port", h.Port != 0, strconv.Itoa(h.Port))
 	w.text("health_host", h.Host)
+	w.text("health_user", h.User)
+	w.text("health_password_file", h.PasswordFile)
 	w.line("health_all_down %s", allDownWays[h.AllDown])
 }
 
@@ -108,7 +113,11 @@ func (c *checks) health(s *state.Service) {
 	}
 	check, err := health.ParseText(h.Check)
 	if h.Check == "" || err != nil || check.None() {
-		c.noEffect(s, "health", state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown)
+		c.noEffect(s, "health", state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown,
+			state.OptHealthUser, state.OptHealthPasswordFile)
+		if s.OnDown == state.OnDownReset && s.Protocol != state.UDP {
+			c.warnf(position{s.Name, "on_down", 0}, "on_down reset acts like on_down close without health")
+		}
 		return
 	}
 	at := position{s.Name, "health", 0}
@@ -125,6 +134,12 @@ func (c *checks) health(s *state.Service) {
 	}
 	if h.Host != "" && !slices.Contains([]string{"http", "https", "tls"}, name) {
 		c.warnf(position{s.Name, "health_host", 0}, "health_host has no effect on health %s", name)
+	}
+	switch {
+	case !check.LogsIn():
+		c.noEffect(s, "health mysql, postgres or redis", state.OptHealthUser, state.OptHealthPasswordFile)
+	case name == "redis" && h.PasswordFile == "":
+		c.noEffect(s, "health_password_file", state.OptHealthUser)
 	}
 }
 

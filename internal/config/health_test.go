@@ -61,7 +61,7 @@ func TestHealthMistakes(t *testing.T) {
 		"health_port 0":            `"0" for health_port`,
 		"health_host shop:80":      "health_host",
 		"health_all_down close":    `"close" for health_all_down, expected serve or refuse`,
-		"on_down kep":              `"kep" for on_down, expected close or keep, did you mean "keep"`,
+		"on_down kep":              `"kep" for on_down, expected close, keep or reset, did you mean "keep"`,
 		"no on_down":               `there is no "no on_down"`,
 		"no health_interval":       `there is no "no health_interval"`,
 		"health http / body a b":   `"b" is one word too many`,
@@ -106,18 +106,22 @@ func TestOnlyThisNodesSettingsNameAProgram(t *testing.T) {
 
 func TestHealthWarnings(t *testing.T) {
 	for text, want := range map[string]string{
-		"health_interval 5":                                             "health_interval has no effect without health",
-		"health none\nhealth_port 5":                                    "health_port has no effect without health",
-		"health_all_down refuse":                                        "health_all_down has no effect without health",
-		"protocol udp\non_down keep":                                    "on_down has no effect with protocol udp",
-		"protocol udp\nhealth http /":                                   "health http connects by TCP to servers of a service with protocol udp",
-		"health udp a b":                                                "health udp sends datagrams to servers of a service with protocol tcp",
-		"server 0 address 10.0.0.1 port 3306\nhealth tcp":               "use health mysql",
-		"health redis\nhealth_host a":                                   "health_host has no effect on health redis",
-		"protocol udp\nhealth dns shop.example":                         "",
-		"protocol udp\nhealth http /\nhealth_port 80":                   "",
-		"server 0 address 10.0.0.1 port 3306\nhealth mysql":             "",
-		"health https /\nhealth_host shop.example\nhealth_interval 0.5": "",
+		"health_interval 5":                               "health_interval has no effect without health",
+		"health none\nhealth_port 5":                      "health_port has no effect without health",
+		"health_all_down refuse":                          "health_all_down has no effect without health",
+		"protocol udp\non_down keep":                      "on_down has no effect with protocol udp",
+		"protocol udp\nhealth http /":                     "health http connects by TCP to servers of a service with protocol udp",
+		"health udp a b":                                  "health udp sends datagrams to servers of a service with protocol tcp",
+		"server 0 address 10.0.0.1 port 3306\nhealth tcp": "use health mysql",
+		"health redis\nhealth_host a":                     "health_host has no effect on health redis",
+		"on_down reset":                                   "on_down reset acts like on_down close without health",
+		"health http /\nhealth_user lb":                   "health_user has no effect without health mysql, postgres or redis",
+		"health redis\nhealth_user lb":                    "health_user has no effect without health_password_file",
+		"health redis primary\nhealth_user lb\nhealth_password_file /pw\non_down reset": "",
+		"protocol udp\nhealth dns shop.example":                                         "",
+		"protocol udp\nhealth http /\nhealth_port 80":                                   "",
+		"server 0 address 10.0.0.1 port 3306\nhealth mysql":                             "",
+		"health https /\nhealth_host shop.example\nhealth_interval 0.5":                 "",
 	} {
 		got := ""
 		plan := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+text+"\n")

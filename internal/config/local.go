@@ -3,6 +3,8 @@ package config
 import (
 	"net/netip"
 	"time"
+
+	"pen/state"
 )
 
 // Local are the settings of this process alone. They are never replicated.
@@ -37,6 +39,8 @@ type Local struct {
 	Programs []string
 	// PublicFiles is the same kind of allowlist for error pages and ACME challenge directories.
 	PublicFiles []string
+	// PasswordUses is the same kind of allowlist for the passwords of health checks.
+	PasswordUses []state.PasswordUse
 
 	// StartLines holds the start-only lines (control, user, ...) that came from configuration
 	// files, by keyword. Write saves only these: command-line options will be given again at the

@@ -19,6 +19,7 @@ func (l *Local) MergeFile(before, want *Local) {
 	applyIfChanged(&l.AccessLog, before.AccessLog, want.AccessLog)
 	applyIfChanged(&l.AccessJSON, before.AccessJSON, want.AccessJSON)
 	l.StartLines, l.Programs, l.PublicFiles = want.StartLines, want.Programs, want.PublicFiles
+	l.PasswordUses = want.PasswordUses
 }
 
 func applyIfChanged[T comparable](now *T, before, want T) {

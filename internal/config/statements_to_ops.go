@@ -154,6 +154,7 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 		steps = append(steps, step{ops: plan.Weights(p.View, flatten(steps))})
 	}
 	plan.apply(p, steps, &errs)
+	errs = append(errs, plan.allowPasswords(p, statements)...)
 	for _, s := range plan.View.Services {
 		plan.DefaultLimits = append(plan.DefaultLimits, limits.forService(s.Name)...)
 		if len(hash.opsFor(s.Name)) > 0 {

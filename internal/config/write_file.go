@@ -16,6 +16,9 @@ import (
 // has mode 0600. A symbolic link is kept and its target replaced. It refuses files that are not
 // regular, and another user's link in a world-writable directory.
 func Save(path string, v *state.View, l Local, now time.Time) error {
+	if err := l.checkPasswordUses(v); err != nil {
+		return fmt.Errorf("save %s: %w", path, err)
+	}
 	return save(path, true, func(w io.Writer, target string) error {
 		l := l.forFile(path)
 		l.File = target // the original's header names the written file

@@ -107,11 +107,13 @@ func (c *Check) None() bool { return c.talk == nil && c.file == "" }
 // Program is the file that the check runs, if it does.
 func (c *Check) Program() string { return c.file }
 
-// ChecksRole reports whether a server that fails the check must get no clients under any
-// circumstances, because it has the wrong role: a database standby.
-func (c *Check) ChecksRole() bool {
-	p, ok := c.talk.(postgres)
-	return ok && p.primary
+// LogsIn reports whether the check can use a user name and a password.
+func (c *Check) LogsIn() bool {
+	switch c.talk.(type) {
+	case mysql, postgres, redis:
+		return true
+	}
+	return false
 }
 
 // String is the check in words, which Parse takes.

@@ -27,9 +27,9 @@ var kinds = []Kind{
 	{"https", "[METHOD] PATH [STATUS...] [body TEXT]", "the same over TLS", parseHTTP(true)},
 	{"udp", "SEND EXPECT", "it answers a datagram with one that contains a text", parseUDP},
 	{"smtp", "", "it greets, and answers EHLO", plain(smtp{})},
-	{"mysql", "", "it answers a login, of the user pen without a password", plain(mysql{})},
-	{"postgres", "[primary]", "it answers a login, of the user pen without a password; primary: and is no standby", parsePostgres},
-	{"redis", "", "it answers PING", plain(redis{})},
+	{"mysql", "", "it answers a login, see health_user", plain(mysql{})},
+	{"postgres", "[primary]", "it answers a login, see health_user; primary: and is no standby", withRole(postgres{}, postgres{primary: true})},
+	{"redis", "[primary]", "it answers PING; primary: and is no replica", withRole(redis{}, redis{primary: true})},
 	{"dns", "NAME", "it knows the name", parseDNS},
 	{"ldap", "", "it answers a bind without a name", plain(ldap{})},
 	{"exec", "FILE", "a program says so by its exit status 0", parseProgram},
@@ -157,11 +157,14 @@ func parseUDP(args []string) (*Check, error) {
 	return &Check{talk: datagram{send, expect}}, noMore(args[2:])
 }
 
-func parsePostgres(args []string) (*Check, error) {
-	if len(args) > 0 && args[0] == "primary" {
-		return &Check{talk: postgres{primary: true}}, noMore(args[1:])
+// withRole is a kind whose only argument is an optional "primary".
+func withRole(anyRole, primary talker) func([]string) (*Check, error) {
+	return func(args []string) (*Check, error) {
+		if len(args) > 0 && args[0] == "primary" {
+			return &Check{talk: primary}, noMore(args[1:])
+		}
+		return &Check{talk: anyRole}, noMore(args)
 	}
-	return &Check{talk: postgres{}}, noMore(args)
 }
 
 func parseDNS(args []string) (*Check, error) {

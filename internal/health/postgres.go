@@ -92,10 +92,6 @@ func postgresError(message []byte) (code string, text []byte) {
 	return code, text
 }
 
-// errStandby takes a server down without waiting for Fall: it is not transient, and clients' writes
-// would fail meanwhile.
-var errStandby = failed("a standby, not the primary")
-
 var errNotPostgres = errors.New("not PostgreSQL")
 
 func readPostgres(r *bufio.Reader) (kind byte, message []byte, err error) {

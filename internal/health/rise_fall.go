@@ -44,5 +44,5 @@ func (w *watch[K]) recordResult(err error) bool {
 	if w.Down {
 		need = w.Rise
 	}
-	return w.inTransition() && (w.streak >= need || errors.Is(err, errStandby))
+	return w.inTransition() && (w.streak >= need || err != nil && WrongRole(err.Error()))
 }

@@ -1,0 +1,81 @@
+package config
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"pen/internal/base/textfmt"
+	"pen/state"
+)
+
+// A check sends its password to a server, in some protocols as clear text. Whoever could choose the
+// file or the server could read any file, or the password. So both count only as the node's own file
+// has them (Local.PasswordUses), and `write` does not carry other ones into that file.
+
+func passwordFileKeyword() Keyword {
+	k := fileKeyword(state.OptHealthPasswordFile, "FILE", "file with the password that the mysql, postgres and redis checks log in with")
+	k.details = append(k.details, "a node sends the password only to the servers that its own file names")
+	k.check = func(s *Statement) *Error {
+		if s.context == InControl && len(s.Args) > 0 {
+			return passwordFileRefused(s)
+		}
+		return nil
+	}
+	return k
+}
+
+func passwordFileRefused(s *Statement) *Error {
+	return &Error{Pos: s.Pos, What: "health_password_file: the control port can not name a password file", Want: "that line in the file, and a reload"}
+}
+
+// allowPasswords records the uses of passwords if the plan is that of the node's own file. A file
+// that is included later may only repeat a password file, as one saved by `write` does.
+func (p *Plan) allowPasswords(from Planner, statements []Statement) (errs Errors) {
+	switch {
+	case from.Rebuild:
+	case from.Running:
+		for i := range statements {
+			s := &statements[i]
+			if s.Keyword.Name == state.OptHealthPasswordFile.String() && len(s.Args) > 0 &&
+				!slices.ContainsFunc(p.Local.PasswordUses, func(u state.PasswordUse) bool { return u.File == s.file() }) {
+				errs = append(errs, passwordFileRefused(s))
+			}
+		}
+	default:
+		p.Local.PasswordUses = nil
+		for _, use := range passwordUses(p.View) {
+			p.Local.PasswordUses = append(p.Local.PasswordUses, use)
+		}
+	}
+	return errs
+}
+
+// checkPasswordUses returns an error if a file with the settings of v would send a password to more
+// places than the node's own file does.
+func (l *Local) checkPasswordUses(v *state.View) error {
+	for s, use := range passwordUses(v) {
+		if !slices.Contains(l.PasswordUses, use) {
+			return fmt.Errorf("the password in %s would go to %s port %d (health %s), which this node's file does not say: edit the file and reload, or undo that change",
+				use.File, textfmt.Printable(use.Host), use.Port, s.Health.Check)
+		}
+	}
+	return nil
+}
+
+// passwordUses yields the use of a password for each server that has one, with its service.
+func passwordUses(v *state.View) iter.Seq2[*state.Service, state.PasswordUse] {
+	return func(yield func(*state.Service, state.PasswordUse) bool) {
+		for _, s := range v.Services {
+			for i := min(state.Emergency, state.Abuse); i < len(s.Servers); i++ {
+				server := s.Server(i)
+				if server == nil || server.IP.IsUnspecified() {
+					continue
+				}
+				if use, ok := s.PasswordUse(server); ok && !yield(s, use) {
+					return
+				}
+			}
+		}
+	}
+}

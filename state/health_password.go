@@ -1,0 +1,22 @@
+package state
+
+import (
+	"cmp"
+	"strings"
+)
+
+// PasswordUse says where a health check would send a password. Any node and any user of the control
+// port can change the settings, so a node sends a password only where its own file has the same use.
+type PasswordUse struct {
+	File     string // that holds the password
+	Protocol string // the first word of the check
+	Host     string // of the server, as the operator wrote it
+	Port     uint16 // that the check connects to
+}
+
+// PasswordUse returns where the checks of server v would send a password, and whether they have one.
+func (s *Settings) PasswordUse(v *Server) (PasswordUse, bool) {
+	protocol, _, _ := strings.Cut(s.Health.Check, " ")
+	port := cmp.Or(uint16(s.Health.Port), v.Port, s.Listen.Addr.Port())
+	return PasswordUse{s.Health.PasswordFile, protocol, v.Host, port}, s.Health.PasswordFile != "" && v.Host != ""
+}
