@@ -61,6 +61,7 @@ type member struct {
 	held  chan struct{}      // closed when the last term has been cleaned up
 
 	roles         holder.RoleKeeper
+	impairments   *holder.Impairments
 	roleChange    wait.Signal           // signalled when the role changes
 	eligibilityMu sync.Mutex            // held from evaluation to report, so that the newest result wins
 	configureErr  atomic.Pointer[error] // see holder.Readiness.ConfigureErr
@@ -90,7 +91,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge = m.sharesClients, m.findChallenge
 	d.build(o, m.mayForward, m.recordsObservations)
-	d.commands.SetMember(m.node, m.selfStatus)
+	d.commands.SetMember(m.node, m.selfStatus, m.impairments.Source("doctor"))
 	m.connect(d.proxy, d.direct)
 	return nil
 }
@@ -134,6 +135,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, err error) {
 		return nil, err
 	}
 	m.configureErr.Store(&holder.ErrNotOpen)
+	m.impairments = holder.NewImpairments(m.node.Self.SetImpaired)
 	if m.vip != nil {
 		m.openVIP(local)
 	}
@@ -185,7 +187,7 @@ func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
 		QueryPeer: func(ctx context.Context, node cluster.ID) ([]byte, error) {
 			return m.node.Query(ctx, node.String(), reach.Query)
 		},
-		MoveCooldownEnd: m.node.Transfers.MoveCooldownEnd, Transfer: m.node.Transfers.ToBetterHolder, SetImpaired: m.node.Self.SetImpaired,
+		MoveCooldownEnd: m.node.Transfers.MoveCooldownEnd, Transfer: m.node.Transfers.ToBetterHolder, SetImpaired: m.impairments.Source("reach"),
 	}
 }
 

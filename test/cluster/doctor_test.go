@@ -49,14 +49,14 @@ func TestDoctorFindsWhatIsWrongInTheNetwork(t *testing.T) {
 			"nft 'add table inet fw; add chain inet fw in { type filter hook input priority 0; policy drop; }; add rule inet fw in iif lo accept; " +
 				"add rule inet fw in ct state vmap { established : accept, related : accept }; add rule inet fw in meta l4proto { tcp, udp } th dport 7950 accept; add rule inet fw in tcp dport 22-79 accept'",
 			"nft delete table inet fw",
-			`pen2: the firewall drops what comes to tcp port 80 of 10.0.0.10 \(chain inet fw in\)\n  why:  .*\n  mend: nft insert rule inet fw in tcp dport 80 accept`,
+			`pen2: the firewall drops traffic to tcp port 80 of 10.0.0.10 \(chain inet fw in\)\n  why:  .*\n  mend: nft insert rule inet fw in tcp dport 80 accept`,
 		},
 		{"two interfaces in a subnet", "ip addr add 10.0.0.99/24 dev eth1", "ip addr del 10.0.0.99/24 dev eth1", `pen2: eth0 and eth1 are both in the subnet of 10.0.0.10\n`},
 		{"no route", "ip route show | grep via > routes; while read r; do ip route del $r; done < routes", "while read r; do ip route add $r; done < routes", `pen2: no route leads beyond the subnets of this machine\n`},
 		{"an MTU", "ip link set dev eth0 mtu 1400", "ip link set dev eth0 mtu 1500", `pen2: the interface of 10.0.0.10 has MTU 1400, and on pen1 1500\n`},
 		{
 			"a port of UDP", "nft 'add table inet fw; add chain inet fw in { type filter hook input priority 0; }; add rule inet fw in udp dport 7950 drop'",
-			"nft delete table inet fw", `pen1: pen2 does not answer at udp port 7950\n(.*\n)*pen2: the firewall drops what comes to udp port 7950 of 10.0.0.12`,
+			"nft delete table inet fw", `pen1: pen2 does not answer at udp port 7950\n(.*\n)*pen2: the firewall drops traffic to udp port 7950 of 10.0.0.12`,
 		},
 		{"few files", "prlimit --nofile=1000: --pid $PEN", "prlimit --nofile=$(ulimit -Hn): --pid $PEN", `pen2: pen may open 1000 files, which is enough for \d+ connections\n`},
 	} {
@@ -94,10 +94,10 @@ func TestDoctorFindsWhatIsWrongWithFiles(t *testing.T) {
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
 	for _, want := range []string{
-		`pen3: its configuration file is another one than that of pen1\n(.*\n)  mend: penctl cluster diff pen3`,
+		`pen3: its configuration file differs from that of pen1\n(.*\n)  mend: penctl cluster diff pen3`,
 		`pen1, pen2, pen3: vip 10.0.0.20/20 does not fit the subnet of eth0, which is 10.0.0.0/24\n`,
-		`pen1, pen2, pen3: server 7 of the service \(fd00::7\) is an address of IPv6, which is off on all\n`,
-		`pen1, pen2, pen3: the certificate in ` + cert + ` ends in 23 hours\n`,
+		`pen1, pen2, pen3: server 7 of the service \(fd00::7\) is an IPv6 address, but IPv6 is disabled on all\n`,
+		`pen1, pen2, pen3: the certificate in ` + cert + ` expires in 23 hours\n`,
 	} {
 		s.doctorFinds(t, "files", want)
 	}
@@ -119,7 +119,7 @@ func TestDoctorFindsWhatIsWrongWithFiles(t *testing.T) {
 		t.Fatal("pen does not end")
 	}
 	must(t, s.Start(s.Nodes[2]))
-	s.doctorFinds(t, "a key", `pen3: its cluster key is another one than that of pen1\n(.*\n)  mend: scp cluster.key root@10.0.0.13:cluster.key`)
+	s.doctorFinds(t, "a key", `pen3: its cluster key differs from that of pen1\n(.*\n)  mend: scp cluster.key root@10.0.0.13:cluster.key`)
 }
 
 func exists(name string) bool {

@@ -105,15 +105,18 @@ func New(c Config) *Handler {
 	return h
 }
 
-// SetMember makes h the handler of a cluster member. Call it before any other method.
-func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus) {
-	h.kind, h.node, h.selfStatus, h.doctor.Cluster = memberNode{h}, node, status, node
+// SetMember makes h the handler of a cluster member. Call it before any other method. impair
+// is told why the local checks find this node unfit to hold the addresses, or "".
+func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair func(why string)) {
+	h.kind, h.node, h.selfStatus = memberNode{h}, node, status
+	h.doctor.Cluster, h.doctor.SetImpaired = node, impair
 }
 
-// Run does the background work until ctx ends: restores, rehearsal probes, and the log of refused
-// clients.
+// Run does the background work until ctx ends: the local checks, restores, rehearsal probes, and
+// the log of refused clients.
 func (h *Handler) Run(ctx context.Context) {
 	var all sync.WaitGroup
+	all.Go(func() { h.doctor.Watch(ctx) })
 	all.Go(func() { h.restorer.run(ctx) })
 	all.Go(func() { h.rehearsalClient.run(ctx) })
 	all.Go(func() { logRefusals(ctx, h.Log, func() []facts.Event { return h.refusalEvents("") }) })

@@ -152,7 +152,7 @@ func (t *trial) compare(all []*trial) []Finding {
 	}
 	return []Finding{{
 		What: fmt.Sprintf("%s hears %d of %d announcements of this node (gratuitous ARP)", by, worst, sent),
-		Why:  "when the addresses move here, clients go on sending to the node before until their ARP entries end",
+		Why:  "when the addresses move here, clients keep sending to the previous holder until their ARP entries expire",
 		Mend: "on the switch: no limit below 15 packets a second for ARP at this port (dynamic ARP inspection, storm control, port security); in a cloud: let the address move",
 	}}
 }

@@ -46,7 +46,7 @@ func expiringCertificates(m *machine) (all []Finding, err error) {
 		if left := time.Until(cert.NotAfter); left < renewalTime(cert) {
 			all = append(all, Finding{
 				What: fmt.Sprintf("the certificate in %s %s", name, endText(left)),
-				Why:  "browsers refuse a service whose certificate has ended",
+				Why:  "browsers refuse a service whose certificate has expired",
 				Mend: "renew it (certbot renew), then penctl reload",
 			})
 		}
@@ -58,11 +58,11 @@ func endText(left time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case left < 0:
-		return fmt.Sprintf("ended %d days ago", -left/day)
+		return fmt.Sprintf("expired %d days ago", -left/day)
 	case left < 2*day:
-		return fmt.Sprintf("ends in %d hours", left/time.Hour)
+		return fmt.Sprintf("expires in %d hours", left/time.Hour)
 	}
-	return fmt.Sprintf("ends in %d days", left/day)
+	return fmt.Sprintf("expires in %d days", left/day)
 }
 
 // firstCertificate returns the leaf certificate of a file; the rest is the chain.

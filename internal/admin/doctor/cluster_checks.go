@@ -158,27 +158,27 @@ func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found 
 		return nil, errors.New("it runs an older version, which can not be asked")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return []Finding{{
-			What: fmt.Sprintf("nobody listens at %s port %d", label(m), m.Addr.Port()),
-			Why:  "one node less can take the addresses, or vote", Mend: fmt.Sprintf("on %s: systemctl start pen; journalctl -u pen says why it has ended", label(m)),
+			What: fmt.Sprintf("nothing listens on %s port %d", label(m), m.Addr.Port()),
+			Why:  "that node can neither vote nor take the addresses", Mend: fmt.Sprintf("on %s: systemctl start pen; journalctl -u pen shows why it stopped", label(m)),
 		}}, nil
 	case err != nil:
 		return []Finding{{
 			What: fmt.Sprintf("%s is not reached at tcp port %d: %v", label(m), m.Addr.Port(), err),
-			Why:  "without that way one of the two can not lead the other, and the addresses may have nobody to take them",
-			Mend: fmt.Sprintf("if %s is off or its pen hangs (penctl pid there tells), restart it; else ", label(m)) + fmt.Sprintf(allow, from, "tcp"),
+			Why:  "neither of the two nodes can lead the other, so a failover may find no successor",
+			Mend: fmt.Sprintf("if %s is off or its pen hangs (try penctl pid there), restart it; else ", label(m)) + fmt.Sprintf(allow, from, "tcp"),
 		}}, nil
 	}
 	if err := d.Cluster.PingPacket(m.ID.String()); err != nil {
 		found = append(found, Finding{
 			What: fmt.Sprintf("%s does not answer at udp port %d", label(m), m.Addr.Port()),
-			Why:  "the table of the cluster is late, and a node that ends can not say good-bye", Mend: fmt.Sprintf(allow, from, "udp"),
+			Why:  "the cluster status lags, and a node that stops cannot announce it", Mend: fmt.Sprintf(allow, from, "udp"),
 		})
 	}
 	if err := ask(askLarge); err != nil {
 		found = append(found, Finding{
 			What: fmt.Sprintf("large packets from %s get lost on their way here", label(m)),
-			Why:  "a node that was away does not catch up, and large pages hang: the MTU of an interface is greater than what the network lets through",
-			Mend: fmt.Sprintf("on both: ip link set dev INTERFACE mtu 1500, and where the network is configured (ping -M do -s 1472 %s tells what passes)", m.Addr.Addr()),
+			Why:  "a node that was down cannot catch up, and large pages hang: the MTU of an interface is greater than what the network lets through",
+			Mend: fmt.Sprintf("on both: ip link set dev INTERFACE mtu 1500, and in the network configuration (ping -M do -s 1472 %s tests the path)", m.Addr.Addr()),
 		})
 	}
 	return found, nil
@@ -200,7 +200,7 @@ func (d *Doctor) askOthers(ctx context.Context) []Report {
 
 func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hello) (r Report) {
 	if !m.Alive {
-		r.Unknown = []string{label(m) + ": it is not heard of"}
+		r.Unknown = []string{label(m) + ": it does not respond"}
 		return r
 	}
 	var theirs hello
@@ -244,8 +244,8 @@ func clockSkew(self string, asked time.Time, took time.Duration, theirs time.Tim
 	}
 	return []Finding{{
 		What: fmt.Sprintf("its clock is %v %s that of %s", ahead.Round(time.Second), word, self),
-		Why:  "the logs of the nodes can not be read together, and certificates may count as ended, or as not begun",
-		Mend: "timedatectl set-ntp true, on both; timedatectl tells which of them is wrong",
+		Why:  "the logs of the nodes cannot be compared, and certificates may appear expired or not yet valid",
+		Mend: "timedatectl set-ntp true, on both; timedatectl shows which of them is wrong",
 	}}
 }
 
@@ -257,7 +257,7 @@ func mtuMismatch(self string, own, theirs map[string]int) (all []Finding) {
 		all = append(all, Finding{
 			What: fmt.Sprintf("the interface of %s has MTU %d, and on %s %d", addr, mtu, self, own[addr]),
 			Why:  "connections that work through one node may hang through the other",
-			Mend: fmt.Sprintf("ip link set dev INTERFACE mtu %d where that is greater, and where the network is configured", min(mtu, own[addr])),
+			Mend: fmt.Sprintf("ip link set dev INTERFACE mtu %d where that is greater, and in the network configuration", min(mtu, own[addr])),
 		})
 	}
 	return all
@@ -281,7 +281,7 @@ func (d *Doctor) compareNodes() (r Report) {
 			continue
 		}
 		r.add(label(m), "file", []Finding{{
-			What: fmt.Sprintf("its configuration file is another one than that of %s", d.nodeName()),
+			What: fmt.Sprintf("its configuration file differs from that of %s", d.nodeName()),
 			Why:  "the next node that reads its file again changes the settings of all",
 			Mend: fmt.Sprintf("penctl cluster diff %s shows what differs; copy the right file to all nodes, then penctl reload on each", label(m)),
 		}}, nil)
@@ -297,8 +297,8 @@ func (d *Doctor) compareNodes() (r Report) {
 			}
 		}
 		r.add(name, "key", []Finding{{
-			What: fmt.Sprintf("its cluster key is another one than that of %s", d.nodeName()),
-			Why:  "it is not let in, and can not take the addresses",
+			What: fmt.Sprintf("its cluster key differs from that of %s", d.nodeName()),
+			Why:  "it cannot join the cluster or take the addresses",
 			Mend: fmt.Sprintf("scp %s root@%s:%[1]s, then systemctl restart pen there", d.Local().ClusterKey, refused.Peer),
 		}}, nil)
 	}

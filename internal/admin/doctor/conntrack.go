@@ -18,7 +18,7 @@ func fullConntrack(m *machine) ([]Finding, error) {
 	}
 	return []Finding{{
 		What: fmt.Sprintf("the kernel tracks %d connections of at most %d (conntrack)", count, most),
-		Why:  "when the table is full, packets of new clients are dropped without a word",
+		Why:  "when the table is full, packets of new clients are silently dropped",
 		Mend: fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 4*most),
 	}}, nil
 }

@@ -3,7 +3,7 @@
 //
 // The checks run in the daemon, because an operator's shell may have other privileges, files or
 // another network namespace. Each node checks itself, and the node that was asked merges the
-// reports. Nothing is changed.
+// reports. The checks that need no other node also run periodically, see Doctor.Watch.
 //
 // A check is one function. It returns its findings, or an error if it could not run.
 package doctor
@@ -32,38 +32,45 @@ type Config struct {
 	View    func() *state.View
 	Name    string  // of this node
 	Cluster Cluster // nil: a standalone node
+
+	// SetImpaired is told by Watch why this node should leave the virtual addresses to another, or
+	// "" when the reason is gone. It may be nil.
+	SetImpaired func(why string)
 }
 
-// Doctor runs the checks on request.
+// Doctor runs the checks.
 type Doctor struct {
 	Config
+	checks   []check
+	latest   latestFindings
 	listener announcementListener
 }
 
 // New returns a Doctor. It starts nothing.
-func New(c Config) *Doctor { return &Doctor{Config: c} }
+func New(c Config) *Doctor { return &Doctor{Config: c, checks: machineChecks} }
 
 // check is one thing that can be wrong on a machine.
 type check struct {
-	name string
-	run  func(*machine) ([]Finding, error)
+	name    string
+	run     func(*machine) ([]Finding, error)
+	impairs bool // its findings may have an Impairment
 }
 
 // machineChecks need no other node. They are reported in this order.
 var machineChecks = []check{
-	{"rights", missingRights},
-	{"readable files", unreadableFiles},
-	{"open files", fewOpenFiles},
-	{"conntrack", fullConntrack},
-	{"firewall", firewallDrops},
-	{"keepalived", keepalivedRuns},
-	{"ipvs", ipvsTakesClients},
-	{"rp_filter", strictReversePath},
-	{"interfaces", sharedSubnet},
-	{"prefix", prefixMismatch},
-	{"route", noRoute},
-	{"ipv6", ipv6IsOff},
-	{"certificates", expiringCertificates},
+	{name: "rights", run: missingRights},
+	{name: "readable files", run: unreadableFiles},
+	{name: "open files", run: fewOpenFiles},
+	{name: "conntrack", run: fullConntrack},
+	{name: "firewall", run: firewallDrops, impairs: true},
+	{name: "keepalived", run: keepalivedRuns},
+	{name: "ipvs", run: ipvsTakesClients},
+	{name: "rp_filter", run: strictReversePath},
+	{name: "interfaces", run: sharedSubnet},
+	{name: "prefix", run: prefixMismatch},
+	{name: "route", run: noRoute},
+	{name: "ipv6", run: ipv6IsOff},
+	{name: "certificates", run: expiringCertificates},
 }
 
 // Examine checks this node, and at all others of its cluster.
@@ -94,10 +101,9 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 
 // examineMachine runs the machineChecks.
 func (d *Doctor) examineMachine() (r Report) {
-	m := newMachine(d.Local(), d.View())
-	for _, c := range machineChecks {
+	for _, c := range d.checks {
 		r.Checks++
-		found, err := c.run(m)
+		found, err := d.runCheck(c)
 		r.add(d.nodeName(), c.name, found, err)
 	}
 	return r

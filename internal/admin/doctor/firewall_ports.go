@@ -12,48 +12,58 @@ import (
 	"pen/vip"
 )
 
-// A droppedPort is a port on which this machine's firewall drops new connections.
-type droppedPort struct {
+// A listener is a port that clients or other nodes connect to, on one interface.
+type listener struct {
 	vip.Port
-	Chain string // with its table, as nft writes it
+	link    string
+	service string // empty: the cluster port
+	virtual bool   // its address moves between the nodes
 }
 
 // firewallDrops finds local firewall rules that block a service or the cluster port.
 func firewallDrops(m *machine) (all []Finding, err error) {
-	ports, err := m.ports()
+	listeners, err := m.listeners()
+	if err != nil || len(listeners) == 0 {
+		return nil, err
+	}
+	chains, err := droppingChains(listeners)
 	if err != nil {
 		return nil, err
 	}
-	for link, list := range ports {
-		dropped, err := droppedPorts(link, list)
-		if err != nil {
-			return all, err
+	return firewallFindings(listeners, chains), nil
+}
+
+// firewallFindings describes the listeners that are dropped. chains has the chain that drops each,
+// with its table, as nft writes it.
+func firewallFindings(listeners []listener, chains map[listener]string) (all []Finding) {
+	for l, chain := range chains {
+		protocol := "tcp"
+		if l.UDP {
+			protocol = "udp"
 		}
-		for _, d := range dropped {
-			protocol := "tcp"
-			if d.UDP {
-				protocol = "udp"
-			}
-			all = append(all, Finding{
-				What: fmt.Sprintf("the firewall drops what comes to %s port %d of %s (chain %s)", protocol, d.Port.Port, d.Addr, d.Chain),
-				Why:  m.blockedPortEffect(d.Port.Port),
-				Mend: fmt.Sprintf("nft insert rule %s %s dport %d accept, and the same where your firewall keeps its rules", d.Chain, protocol, d.Port.Port),
-			})
+		port := fmt.Sprintf("%s port %d of %s", protocol, l.Port.Port, l.Addr)
+		f := Finding{
+			Service: l.service,
+			What:    fmt.Sprintf("the firewall drops traffic to %s (chain %s)", port, chain),
+			Why:     "clients of that port get no response from this node",
+			Mend:    fmt.Sprintf("nft insert rule %s %s dport %d accept, and add the rule to your firewall's configuration", chain, protocol, l.Port.Port),
 		}
+		switch {
+		case l.service == "":
+			f.Why = "the other nodes cannot reach this one, and the cluster may lose its quorum"
+		case l.virtual:
+			f.Severe, f.Impairment = true, "the firewall drops "+port
+		default: // a service on all interfaces may be closed on some of them on purpose
+			f.Severe = !slices.ContainsFunc(listeners, func(o listener) bool { return o.service == l.service && chains[o] == "" })
+		}
+		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
-	return all, nil
+	return all
 }
 
-func (m *machine) blockedPortEffect(port uint16) string {
-	if me, err := self.Of(m.local); err == nil && m.local.Clustered() && me.Addr.Port() == port {
-		return "the nodes can not talk to each other, and none may hold the address"
-	}
-	return "clients wait for an answer that does not come"
-}
-
-// ports returns the ports that clients and peers connect to, by interface.
-func (m *machine) ports() (map[string][]vip.Port, error) {
+// listeners returns the ports that clients and other nodes connect to.
+func (m *machine) listeners() (all []listener, err error) {
 	vips, err := m.vips()
 	if err != nil {
 		return nil, err
@@ -62,24 +72,27 @@ func (m *machine) ports() (map[string][]vip.Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := map[string][]vip.Port{}
-	add := func(link string, p vip.Port) {
-		if !slices.Contains(all[link], p) {
-			all[link] = append(all[link], p)
-		}
+	covers := func(listen, a netip.Addr) bool {
+		return listen == a || listen.IsUnspecified() && (listen.Is6() || a.Is4())
 	}
-	own := func(a netip.Addr, port uint16, udp bool) {
+	own := func(service string, at netip.AddrPort, udp bool) {
 		for _, l := range links {
 			for _, s := range l.subnets {
-				if s.Addr() == a || a.IsUnspecified() && (a.Is6() || s.Addr().Is4()) {
-					add(l.Name, vip.Port{Addr: s.Addr(), Port: port, UDP: udp})
+				virtual := slices.ContainsFunc(vips, func(v heldAddress) bool { return v.Prefix.Addr() == s.Addr() })
+				if covers(at.Addr(), s.Addr()) && !virtual {
+					all = append(all, listener{Port: vip.Port{Addr: s.Addr(), Port: at.Port(), UDP: udp}, link: l.Name, service: service})
 				}
 			}
 		}
 	}
-	if me, err := self.Of(m.local); err == nil && m.local.Clustered() {
-		own(me.Addr.Addr(), me.Addr.Port(), false)
-		own(me.Addr.Addr(), me.Addr.Port(), true)
+	if m.local.Clustered() {
+		if me, err := self.Of(m.local); err == nil {
+			own("", me.Addr, false)
+			own("", me.Addr, true)
+			if me.Witness {
+				return all, nil
+			}
+		}
 	}
 	for _, s := range m.view.Services {
 		at := s.Listen.Addr
@@ -88,12 +101,12 @@ func (m *machine) ports() (map[string][]vip.Port, error) {
 		}
 		udp := s.Protocol == state.UDP
 		for _, v := range vips {
-			if a := v.Prefix.Addr(); s.Listen.Bare() || at.Addr() == a {
-				add(v.link.Name, vip.Port{Addr: a, Port: at.Port(), UDP: udp})
+			if a := v.Prefix.Addr(); s.Listen.Bare() || covers(at.Addr(), a) {
+				all = append(all, listener{Port: vip.Port{Addr: a, Port: at.Port(), UDP: udp}, link: v.link.Name, service: s.Name, virtual: true})
 			}
 		}
 		if len(vips) == 0 || !s.Listen.Bare() {
-			own(at.Addr(), at.Port(), udp)
+			own(s.Name, at, udp)
 		}
 	}
 	return all, nil

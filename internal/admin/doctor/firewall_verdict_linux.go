@@ -17,34 +17,47 @@ import (
 	"pen/vip"
 )
 
-// droppedPorts returns the ports on which this machine's firewall drops all new connections that
-// arrive on link. It evaluates the nftables rules for a client's first packet. If the verdict
-// depends on something unknown, such as the source address, the port counts as open. Rules of
-// iptables-legacy are not seen.
-func droppedPorts(link string, ports []vip.Port) (all []droppedPort, err error) {
-	c, err := nftables.New()
+// droppingChains returns, for each listener to which this machine's firewall drops all new
+// connections, the chain that does.
+//
+// It evaluates the nftables rules for a client's first packet. If the verdict depends on something
+// unknown, such as the source address, the port counts as open. Rules of iptables-legacy are not
+// seen.
+func droppingChains(listeners []listener) (map[listener]string, error) {
+	c, err := nftables.New(nftables.AsLasting())
 	if err != nil {
 		return nil, fmt.Errorf("read the packet filter: %w", err)
 	}
-	on, err := net.InterfaceByName(link)
+	defer func() { _ = c.CloseLasting() }() // it was only read
+	links := map[string]*net.Interface{}
+	for _, l := range listeners {
+		if links[l.link] != nil {
+			continue
+		}
+		if links[l.link], err = net.InterfaceByName(l.link); err != nil {
+			return nil, err
+		}
+	}
+	tables, err := c.ListTables()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read the packet filter: %w", err)
 	}
 	chains, err := c.ListChains()
 	if err != nil {
 		return nil, fmt.Errorf("read the packet filter: %w", err)
 	}
+	all := map[listener]string{}
 	w := ruleWalk{conn: c, chains: chains, rules: map[*nftables.Chain][]*nftables.Rule{}}
 	for _, chain := range chains {
 		input := chain.Hooknum != nil && *chain.Hooknum == *nftables.ChainHookInput && chain.Type == nftables.ChainTypeFilter
-		if !input || strings.HasPrefix(chain.Table.Name, vip.TablePrefix) {
+		if !input || strings.HasPrefix(chain.Table.Name, vip.TablePrefix) || isDormant(tables, chain.Table) {
 			continue // our own fence, among others
 		}
-		for _, p := range ports {
+		for _, p := range listeners {
 			if !filters(chain.Table.Family, p.Addr) {
 				continue
 			}
-			verdict, err := w.follow(chain, packetFacts{on, p}, 0)
+			verdict, err := w.follow(chain, packetFacts{links[p.link], p.Port}, 0)
 			if err != nil {
 				return nil, fmt.Errorf("read the packet filter: %w", err)
 			}
@@ -52,11 +65,20 @@ func droppedPorts(link string, ports []vip.Port) (all []droppedPort, err error) 
 				verdict = dropped
 			}
 			if verdict == dropped {
-				all = append(all, droppedPort{Port: p, Chain: fmt.Sprintf("%s %s %s", familyNames[chain.Table.Family], chain.Table.Name, chain.Name)})
+				all[p] = fmt.Sprintf("%s %s %s", familyNames[chain.Table.Family], chain.Table.Name, chain.Name)
 			}
 		}
 	}
 	return all, nil
+}
+
+// isDormant reports whether a table is switched off. The library leaves its flags in network byte
+// order.
+func isDormant(all []*nftables.Table, t *nftables.Table) bool {
+	dormant := binary.NativeEndian.Uint32(binary.BigEndian.AppendUint32(nil, unix.NFT_TABLE_F_DORMANT))
+	return slices.ContainsFunc(all, func(o *nftables.Table) bool {
+		return o.Name == t.Name && o.Family == t.Family && o.Flags&dormant != 0
+	})
 }
 
 var familyNames = map[nftables.TableFamily]string{nftables.TableFamilyINet: "inet", nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"}
@@ -251,12 +273,19 @@ func (w *ruleWalk) apply(r *nftables.Rule, p packetFacts) (m match, action *expr
 		case *expr.Reject:
 			action = &expr.Verdict{Kind: expr.VerdictDrop}
 		case *expr.Target:
-			if e.Name != "REJECT" {
+			switch e.Name {
+			case "REJECT":
+				action = &expr.Verdict{Kind: expr.VerdictDrop}
+			case "NFQUEUE", "SYNPROXY":
+				action = &expr.Verdict{Kind: expr.VerdictAccept}
+			default:
 				return no, nil, nil // LOG and the like
 			}
-			action = &expr.Verdict{Kind: expr.VerdictDrop}
+		case *expr.Queue, *expr.SynProxy: // something else decides
+			action = &expr.Verdict{Kind: expr.VerdictAccept}
 		case *expr.Counter, *expr.Log:
 		default:
+			clear(registers) // it may have loaded any of them
 			verdict(false, false)
 		}
 	}

@@ -2,10 +2,6 @@
 
 package doctor
 
-import (
-	"errors"
+import "errors"
 
-	"pen/vip"
-)
-
-func droppedPorts(string, []vip.Port) ([]droppedPort, error) { return nil, errors.ErrUnsupported }
+func droppingChains([]listener) (map[listener]string, error) { return nil, errors.ErrUnsupported }

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -49,11 +48,15 @@ func ipvsTakesClients(m *machine) ([]Finding, error) {
 	if err != nil {
 		return nil, nil //nolint:nilerr // this kernel has no such thing
 	}
-	ports, err := m.ports()
+	listeners, err := m.listeners()
 	if err != nil {
 		return nil, err
 	}
-	return ipvsConflicts(text, slices.Concat(slices.Collect(maps.Values(ports))...)), nil
+	var ports []vip.Port
+	for _, l := range listeners {
+		ports = append(ports, l.Port)
+	}
+	return ipvsConflicts(text, ports), nil
 }
 
 // ipvsConflicts finds ports of ours among the services of IPVS, as /proc/net/ip_vs has them.
@@ -74,7 +77,7 @@ func ipvsConflicts(table string, ports []vip.Port) (all []Finding) {
 		}
 		all = append(all, Finding{
 			What: fmt.Sprintf("the kernel's own balancer (IPVS) has %s port %s", strings.ToLower(f[0]), at),
-			Why:  "clients go where that sends them, and pen never sees them",
+			Why:  "IPVS forwards these clients before pen sees them",
 			Mend: fmt.Sprintf("ipvsadm -D -%c %s", f[0][0]|0x20, at),
 		})
 	}

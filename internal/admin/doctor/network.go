@@ -93,12 +93,12 @@ func sharedSubnet(m *machine) (all []Finding, err error) {
 			reported[l.Name] = true
 			f := Finding{
 				What: fmt.Sprintf("%s and %s are both in the subnet of %s", v.link.Name, l.Name, a),
-				Why:  "Linux answers ARP for the address on both, and clients learn the one or the other",
+				Why:  "Linux answers ARP for the address on both, so clients may learn the wrong MAC address",
 				Mend: "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2, and in /etc/sysctl.d",
 			}
 			if v.Link == "" {
 				f.Why += "; pen does not know where the address belongs, and will not start again"
-				f.Mend += fmt.Sprintf("; say vip %s dev %s in the file", v.Prefix, v.link.Name)
+				f.Mend += fmt.Sprintf("; write vip %s dev %s in the configuration file", v.Prefix, v.link.Name)
 			}
 			all = append(all, f)
 		}
@@ -116,8 +116,8 @@ func prefixMismatch(m *machine) (all []Finding, err error) {
 			}
 			all = append(all, Finding{
 				What: fmt.Sprintf("vip %s does not fit the subnet of %s, which is %s", v.Prefix, v.link.Name, s.Masked()),
-				Why:  "one of them is wrong: some clients are looked for on the segment although they are behind the router, or the other way round",
-				Mend: fmt.Sprintf("say vip %s/%d in the file of all nodes, then penctl reload on each", v.Prefix.Addr(), s.Bits()),
+				Why:  "one of the prefix lengths is wrong, so responses to some clients take the wrong route",
+				Mend: fmt.Sprintf("write vip %s/%d in the configuration file of all nodes, then penctl reload on each", v.Prefix.Addr(), s.Bits()),
 			})
 		}
 	}
@@ -137,20 +137,23 @@ func noRoute(m *machine) ([]Finding, error) {
 	return []Finding{{
 		What: "no route leads beyond the subnets of this machine",
 		Why:  fmt.Sprintf("clients behind a router get no answer from %s", vips[0].Prefix.Addr()),
-		Mend: fmt.Sprintf("ip route add default via ROUTER dev %s, and where the network is configured", vips[0].link.Name),
+		Mend: fmt.Sprintf("ip route add default via ROUTER dev %s, and in the network configuration", vips[0].link.Name),
 	}}, nil
 }
 
 // ipv6IsOff finds IPv6 addresses in the settings although IPv6 is disabled.
 func ipv6IsOff(m *machine) (all []Finding, err error) {
+	if _, err := m.read("sys/net/ipv4/ip_forward"); err != nil {
+		return nil, nil //nolint:nilerr // without /proc, as in a chroot, a missing file proves nothing
+	}
 	off := func(link string) bool {
 		value, err := m.read("sys/net/ipv6/conf/" + link + "/disable_ipv6")
 		return err != nil || value == "1"
 	}
 	find := func(what, link string) {
 		all = append(all, Finding{
-			What: fmt.Sprintf("%s is an address of IPv6, which is off on %s", what, link),
-			Why:  "it can not be held or reached from here",
+			What: fmt.Sprintf("%s is an IPv6 address, but IPv6 is disabled on %s", what, link),
+			Why:  "this node cannot hold or reach that address",
 			Mend: fmt.Sprintf("sysctl -w net.ipv6.conf.%s.disable_ipv6=0, and in /etc/sysctl.d", link),
 		})
 	}

@@ -3,6 +3,7 @@ package doctor
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -20,7 +21,7 @@ func fewOpenFiles(m *machine) ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	open, err := os.ReadDir(m.proc + "/self/fd")
+	open, err := m.openFiles()
 	if err != nil {
 		return nil, err
 	}
@@ -30,18 +31,38 @@ func fewOpenFiles(m *machine) ([]Finding, error) {
 		wanted += proxy.FilesPerConn * max(s.ConnMax, state.Defaults().ConnMax)
 	}
 	switch {
-	case isNearLimit(len(open), limit):
+	case isNearLimit(open, limit):
 		return []Finding{{
-			What: fmt.Sprintf("%d of %d files and connections are open", len(open), limit),
-			Why:  "when all are, new clients wait", Mend: mend,
+			What: fmt.Sprintf("%d of %d files and connections are open", open, limit),
+			Why:  "at the limit, new clients have to wait", Mend: mend,
 		}}, nil
 	case limit < enoughFiles || limit < wanted:
 		return []Finding{{
 			What: fmt.Sprintf("pen may open %d files, which is enough for %d connections", limit, limit/proxy.FilesPerConn),
-			Why:  "more clients than that wait", Mend: mend,
+			Why:  "further clients have to wait", Mend: mend,
 		}}, nil
 	}
 	return nil, nil
+}
+
+// openFiles counts the descriptors of this process, of which there may be a million.
+func (m *machine) openFiles() (n int, err error) {
+	dir, err := os.Open(m.proc + "/self/fd")
+	if err != nil {
+		return 0, err
+	}
+	defer dir.Close()
+	if info, err := dir.Stat(); err == nil && info.Size() > 0 {
+		return int(info.Size()), nil // Linux 6.2 and later
+	}
+	for {
+		names, err := dir.Readdirnames(1024)
+		if n += len(names); errors.Is(err, io.EOF) {
+			return n, nil
+		} else if err != nil {
+			return 0, err
+		}
+	}
 }
 
 func (m *machine) openFilesLimit() (int, error) {

@@ -34,7 +34,7 @@ func unreadableFiles(m *machine) (all []Finding, err error) {
 		}
 		if errors.Is(err, fs.ErrPermission) {
 			all = append(all, Finding{
-				What: fmt.Sprintf("pen can not read %s any more", name), Why: what + " counts after a restart only",
+				What: fmt.Sprintf("pen can no longer read %s", name), Why: what + " takes effect only after a restart",
 				Mend: fmt.Sprintf("chgrp %d %s && chmod g+r %[2]s", os.Getegid(), name),
 			})
 		}

@@ -16,6 +16,13 @@ type Finding struct {
 	What  string `json:"what"`           // what is wrong
 	Why   string `json:"why"`            // why that matters
 	Mend  string `json:"mend"`           // the command, or what else to do
+
+	Service string `json:"service,omitempty"` // the service that it is about, if any
+	// Severe says that clients are not served. From a local check it means: whenever this node is
+	// the one that serves them.
+	Severe bool `json:"severe,omitempty"`
+	// Impairment is why the node should leave the virtual addresses to another; empty: it need not.
+	Impairment string `json:"-"`
 }
 
 // A Report holds the findings, the nodes that were checked, and the checks that could not run.

@@ -1,0 +1,39 @@
+package holder
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Impairments keeps the reasons why this node should leave the addresses to another, one for each
+// source, so that a source that recovers does not clear the reason of another. It is safe for
+// concurrent use.
+type Impairments struct {
+	publish func(why string)
+
+	mu      sync.Mutex // guards reasons; held while publishing, so that the newest result wins
+	reasons map[string]string
+}
+
+// NewImpairments returns Impairments that pass all current reasons to publish whenever one changes,
+// or "" if none is left. publish must not block.
+func NewImpairments(publish func(why string)) *Impairments {
+	return &Impairments{publish: publish, reasons: map[string]string{}}
+}
+
+// Source returns the function with which the named source sets its reason; "" clears it.
+func (i *Impairments) Source(name string) func(why string) {
+	return func(why string) {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		if i.reasons[name] == why {
+			return
+		}
+		if i.reasons[name] = why; why == "" {
+			delete(i.reasons, name)
+		}
+		i.publish(strings.Join(slices.Sorted(maps.Values(i.reasons)), "; "))
+	}
+}
