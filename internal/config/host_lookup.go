@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,14 +15,49 @@ import (
 
 // SystemResolver uses the system's resolver and returns the first address, as the original does.
 func SystemResolver(ctx context.Context, host string) (netip.Addr, error) {
-	all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	all, err := LookupHost(ctx, net.DefaultResolver, host, nil)
 	if err != nil {
 		return netip.Addr{}, err
 	}
 	if len(all) == 0 {
 		return netip.Addr{}, fmt.Errorf("lookup %s: no address", host)
 	}
-	return all[0].Unmap(), nil
+	return all[0], nil
+}
+
+// LookupHost returns the addresses of host. The result lacks the family of an address in inUse, or
+// IPv4 if inUse is empty, only if the name server has said that there is no such record.
+//
+// Package net reports no error if just one of its two queries fails. StrictErrors alone would make
+// an IPv4 server depend on AAAA queries, which some name servers never answer.
+func LookupHost(ctx context.Context, r *net.Resolver, host string, inUse []netip.Addr) ([]netip.Addr, error) {
+	all, err := r.LookupNetIP(ctx, "ip", host)
+	if err != nil {
+		return nil, err
+	}
+	all = unmapped(all)
+	var missing string
+	switch {
+	case !slices.ContainsFunc(all, netip.Addr.Is4) && (len(inUse) == 0 || slices.ContainsFunc(inUse, netip.Addr.Is4)):
+		missing = "ip4"
+	case !slices.ContainsFunc(all, netip.Addr.Is6) && slices.ContainsFunc(inUse, netip.Addr.Is6):
+		missing = "ip6"
+	default:
+		return all, nil
+	}
+	strict := net.Resolver{PreferGo: r.PreferGo, Dial: r.Dial, StrictErrors: true}
+	more, err := strict.LookupNetIP(ctx, missing, host)
+	if failed, ok := errors.AsType[*net.DNSError](err); ok && !failed.IsNotFound {
+		return nil, err
+	}
+	return append(unmapped(more), all...), nil // any other error: the hosts file has none of that family
+}
+
+func unmapped(all []netip.Addr) []netip.Addr {
+	for i := range all {
+		all[i] = all[i].Unmap()
+	}
+	return all
 }
 
 // checkHost validates the syntax of a server's host; it does not resolve it.

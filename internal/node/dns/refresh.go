@@ -14,14 +14,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/internal/config"
 	"pen/state"
 )
 
 // Bounds of looking names up again.
 const (
 	maxLookups      = 8                // concurrent lookups
-	lookupTimeout   = 5 * time.Second  // for one lookup
-	roundTimeout    = 30 * time.Second // for all names of a service; the rest is asked next time
+	lookupTimeout   = 25 * time.Second // for one lookup; a silent name server costs 5 s for each search domain
+	proposeTimeout  = 5 * time.Second  // for committing the new addresses
+	roundTimeout    = 30 * time.Second // for all names of a service; the next round has another order
 	logInterval     = time.Minute      // between two log messages about one name
 	jitterDivisor   = 10               // the interval varies by up to 1/jitterDivisor
 	unresolvedRetry = 10               // seconds between lookups of a name without an address
@@ -32,7 +34,7 @@ const (
 // state, and nodes that resolved names themselves could disagree about where a client's server is.
 type Refresher struct {
 	log     *slog.Logger
-	lookup  func(ctx context.Context, host string) ([]netip.Addr, error)
+	lookup  func(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error)
 	leads   func() bool
 	view    func() *state.View
 	watch   func() <-chan struct{}
@@ -72,8 +74,8 @@ type views interface {
 func NewRefresher(v views, leads func() bool, propose func(context.Context, []state.Op) error, log *slog.Logger) *Refresher {
 	return &Refresher{
 		log: log, leads: leads, view: v.View, watch: v.Watch, propose: propose,
-		lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		lookup: func(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error) {
+			return config.LookupHost(ctx, net.DefaultResolver, host, inUse)
 		},
 		schedule: map[uint32]refreshTime{}, results: map[string]*nameResult{}, unresolved: map[string]bool{},
 	}
@@ -180,7 +182,7 @@ func (r *Refresher) refresh(ctx context.Context, s *state.Service) {
 	if len(moves) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	if err := r.propose(ctx, moves); err != nil {
 		if ctx.Err() == nil {
@@ -205,19 +207,11 @@ func (r *Refresher) lookupAll(ctx context.Context, slots []Server) map[string][]
 	asked := map[string]error{}
 	var wait sync.WaitGroup
 	places := make(chan struct{}, maxLookups)
-	for _, sl := range slots {
-		host := sl.Host
-		mu.Lock()
-		_, twice := asked[host]
-		asked[host] = nil
-		mu.Unlock()
-		if twice {
-			continue
-		}
+	for host, inUse := range addressesByName(slots) { // in random order, so that a slow round starves no name
 		places <- struct{}{}
 		wait.Go(func() {
 			defer func() { <-places }()
-			all, err := r.lookupOne(ctx, host)
+			all, err := r.lookupOne(ctx, host, inUse)
 			mu.Lock()
 			defer mu.Unlock()
 			asked[host] = err
@@ -236,12 +230,25 @@ func (r *Refresher) lookupAll(ctx context.Context, slots []Server) map[string][]
 	return answers
 }
 
+// addressesByName returns the names of slots, each with the addresses that it has now.
+func addressesByName(slots []Server) map[string][]netip.Addr {
+	all := map[string][]netip.Addr{}
+	for _, sl := range slots {
+		addrs := all[sl.Host]
+		if sl.IP.IsValid() {
+			addrs = append(addrs, sl.IP)
+		}
+		all[sl.Host] = addrs
+	}
+	return all
+}
+
 // lookupOne resolves one name, and keeps only addresses that a server can have.
-func (r *Refresher) lookupOne(ctx context.Context, host string) ([]netip.Addr, error) {
+func (r *Refresher) lookupOne(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	r.Lookups.Add(1)
-	all, err := r.lookup(ctx, host)
+	all, err := r.lookup(ctx, host, inUse)
 	if err != nil {
 		r.Failures.Add(1)
 		return nil, err

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -67,7 +68,8 @@ type zone struct {
 	mu      sync.Mutex
 	names   map[string]string // addresses, or an error after "!"
 	asked   map[string]int
-	slow    bool // answers take as long as they may
+	slow    bool            // answers take as long as they may
+	failing dnsmessage.Type // queries of this type get SERVFAIL
 	busy    int
 	most    int
 	leader  bool
@@ -105,7 +107,7 @@ func (z *zone) apply(ops ...state.Op) error {
 	return r.Err
 }
 
-func (z *zone) answer(ctx context.Context, host string) ([]netip.Addr, error) {
+func (z *zone) answer(ctx context.Context, host string, _ []netip.Addr) ([]netip.Addr, error) {
 	z.mu.Lock()
 	z.asked[host]++
 	text, slow := z.names[host], z.slow
@@ -322,9 +324,10 @@ func (z *zone) reply(query []byte) []byte {
 	m.Response, m.Authoritative, m.RecursionAvailable, m.Additionals = true, true, true, nil
 	z.mu.Lock()
 	text, known := z.names[strings.TrimSuffix(q.Name.String(), ".")]
+	failing := z.failing
 	z.mu.Unlock()
 	switch {
-	case text == "!servfail":
+	case text == "!servfail", q.Type == failing:
 		m.RCode = dnsmessage.RCodeServerFailure
 	case !known:
 		m.RCode = dnsmessage.RCodeNameError
@@ -347,18 +350,69 @@ func (z *zone) reply(query []byte) []byte {
 	return b
 }
 
-// TestAnswersOfARealServer: what a name server says over a socket, one round after
-// the other.
-func TestAnswersOfARealServer(t *testing.T) {
-	z := newZone(t, 1, "www.example.test=10.0.0.1")
+// askOverUDP makes the Refresher use package net and the zone's server.
+func (z *zone) askOverUDP() {
 	at := z.server()
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var d net.Dialer
 		return d.DialContext(ctx, "udp", at)
 	}}
-	z.lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
-		return resolver.LookupNetIP(ctx, "ip", host)
+	z.lookup = func(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error) {
+		return config.LookupHost(ctx, resolver, host, inUse)
 	}
+}
+
+func TestAFailedQueryDoesNotChangeTheFamily(t *testing.T) {
+	for _, c := range []struct {
+		was     string
+		failing dnsmessage.Type
+		want    string
+	}{
+		{"10.0.0.1", dnsmessage.TypeA, "10.0.0.1"},
+		{"10.0.0.1", dnsmessage.TypeAAAA, "10.0.0.2"},
+		{"2001:db8::1", dnsmessage.TypeAAAA, "2001:db8::1"},
+		{"2001:db8::1", dnsmessage.TypeA, "2001:db8::2"},
+	} {
+		z := newZone(t, 1, "www.example.test="+c.was)
+		z.name("www.example.test", "10.0.0.2 2001:db8::2")
+		z.failing = c.failing
+		z.askOverUDP()
+		z.refresh(t.Context(), z.machine.View().Services[0])
+		z.want(fmt.Sprint(c.was, " while ", c.failing, " fails"), c.want)
+	}
+}
+
+// Package net waits 5 s for each name server, and resolv.conf may list three.
+func TestTheThirdNameServerIsHeard(t *testing.T) {
+	answer := func(ctx context.Context) (netip.Addr, error) {
+		select {
+		case <-time.After(2*5*time.Second + 100*time.Millisecond):
+			return netip.MustParseAddr("10.0.0.2"), nil
+		case <-ctx.Done():
+			return netip.Addr{}, ctx.Err()
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var servers []string
+		for i := range 3 * maxLookups { // more than one round can ask for
+			servers = append(servers, fmt.Sprintf("www%d=10.0.0.1", i))
+		}
+		z := newZone(t, 1, servers...)
+		z.lookup = func(ctx context.Context, _ string, _ []netip.Addr) ([]netip.Addr, error) {
+			addr, err := answer(ctx)
+			return []netip.Addr{addr}, err
+		}
+		z.start()
+		z.pass(time.Hour)
+		z.want("two name servers are silent", strings.TrimSpace(strings.Repeat("10.0.0.2 ", len(servers))))
+	})
+}
+
+// TestAnswersOfARealServer: what a name server says over a socket, one round after
+// the other.
+func TestAnswersOfARealServer(t *testing.T) {
+	z := newZone(t, 1, "www.example.test=10.0.0.1")
+	z.askOverUDP()
 	round := func() { z.refresh(t.Context(), z.machine.View().Services[0]) }
 	for _, step := range []struct{ answer, want string }{
 		{"10.0.0.1", "10.0.0.1"},
