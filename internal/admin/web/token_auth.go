@@ -28,6 +28,9 @@ func (s *Server) withToken(do func(http.ResponseWriter, *http.Request, *control.
 			if s.warnings.Allow() {
 				s.opts.Log.Warn("web: refused", "client", r.RemoteAddr, "err", err)
 			}
+			if status == http.StatusUnauthorized {
+				w.Header().Set("WWW-Authenticate", `Bearer realm="pen"`) // RFC 9110, 15.5.2
+			}
 			refuse(w, status, err.Error())
 			return
 		}
