@@ -88,7 +88,7 @@ func (d *daemon) listenForMetrics(ctx context.Context, v *state.View, l *config.
 
 // webSettings returns the settings of the web port.
 func webSettings(l *config.Local, v *state.View) web.Settings {
-	names := []string{self.Name()}
+	names := self.HostNames()
 	if host, _, err := net.SplitHostPort(l.Web); err == nil {
 		names = append(names, host)
 	}
