@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
@@ -74,5 +75,23 @@ func forConn(cfg *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
 	if slices.ContainsFunc(conn.Protocols(), func(p string) bool { return slices.Contains(hello.SupportedProtos, p) }) {
 		own.NextProtos = conn.Protocols()
 	}
+	if i := slices.Index(own.NextProtos, "h2"); i >= 0 && !agreesOnAEAD(cfg, hello) {
+		// RFC 9113, 9.2.2: a client may end an HTTP/2 connection with a CBC cipher, and browsers do.
+		// So only a client that offers nothing else gets it.
+		own.NextProtos = slices.Concat(own.NextProtos[:i], own.NextProtos[i+1:], []string{"h2"})
+	}
 	return own
+}
+
+// agreesOnAEAD reports whether the handshake will choose an AEAD cipher. TLS 1.3 has no others, and
+// package tls prefers them.
+func agreesOnAEAD(cfg *tls.Config, hello *tls.ClientHelloInfo) bool {
+	if cfg.MaxVersion != tls.VersionTLS12 && slices.Contains(hello.SupportedVersions, tls.VersionTLS13) {
+		return true
+	}
+	_, hasRSA := cfg.Certificates[0].PrivateKey.(*rsa.PrivateKey)
+	return slices.ContainsFunc(ciphers, func(c cipher) bool {
+		return (c.matches("AESGCM") || c.matches("CHACHA20")) && c.matches("aRSA") == hasRSA &&
+			slices.Contains(hello.CipherSuites, c.id) && (cfg.CipherSuites == nil || slices.Contains(cfg.CipherSuites, c.id))
+	})
 }
