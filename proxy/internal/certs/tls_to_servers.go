@@ -27,6 +27,9 @@ func NewClient(set state.ServerTLS) (*Client, error) {
 	if c.roots, err = serverAuthorities(set.CAFile); err != nil {
 		return nil, fmt.Errorf("authorities for servers: %w", err)
 	}
+	if c.roots.Equal(x509.NewCertPool()) { // no error for package x509, but every handshake would fail
+		return nil, fmt.Errorf("authorities for servers: %s has none; name a file that has with ssl_servers_ca_file", cmp.Or(set.CAFile, "this system"))
+	}
 	return c, nil
 }
 
