@@ -27,9 +27,9 @@ const (
 	maxStreams    = 128
 	maxHeaderList = 4 * http1.MaxHeadSize // beyond it package http ends the connection; up to it the parser answers 431
 	maxFrame      = 16 << 10
-	streamWindow  = 256 << 10 // buffered per body; below connWindow, so one stream cannot stall the others
-	connWindow    = 1 << 20
-	idleTime      = 75 * time.Second // without a request; with HTTP/1 the server closes idle connections
+	streamWindow  = 64 << 10                  // buffered per body
+	connWindow    = maxStreams * streamWindow // 8 MiB; with less, bodies that wait could stall the others
+	idleTime      = 75 * time.Second          // without a request; with HTTP/1 the server closes idle connections
 )
 
 // Server serves one connection. Its functions are called by many goroutines at once.
