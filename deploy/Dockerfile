@@ -1,4 +1,4 @@
-# An image with nothing in it but pen and penctl.
+# An image with nothing in it but pen, penctl and the public certificate authorities.
 #
 #	docker build -f deploy/Dockerfile -t pen .
 FROM golang:1.26 AS build
@@ -12,6 +12,8 @@ RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.ver
 # An engine gives capabilities to nobody but root. These come with the program instead, and
 # only as far as the container has them: without any, pen serves as a node alone.
 RUN setcap cap_net_admin,cap_net_raw,cap_net_bind_service+p /image/pen
+# For `ssl_servers verify`.
+RUN install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt
 RUN mkdir -p /home/run/pen /home/var/lib/pen
 
 FROM scratch
