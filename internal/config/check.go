@@ -37,7 +37,7 @@ type Report []Finding
 // Checker validates a whole configuration without starting anything (pen --check).
 type Checker struct {
 	Resolve        Resolver      // nil: the system's
-	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 5 seconds
+	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
 	// Fits returns an error if the settings exceed the limits of this process; nil: not checked.
 	Fits func(*state.View) error
 	// Files checks the files of a service on this machine, mainly certificates. Each problem names

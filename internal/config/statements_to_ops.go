@@ -17,7 +17,7 @@ import (
 // itself. What a reload has changed is computed elsewhere, see Differences.
 type Planner struct {
 	Resolve        Resolver      // nil: the system's
-	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 5 seconds
+	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
 	View           *state.View   // the current state; nil: the empty state of a new node
 	Local          Local         // the current process settings
 	Now            time.Time
@@ -67,7 +67,9 @@ func (p *Plan) Listening() bool {
 }
 
 const (
-	defaultResolveTimeout = 5 * time.Second
+	// defaultResolveTimeout outlasts two silent name servers of three, at 5 s each, and is shorter than
+	// the time that a hot upgrade gives the new process.
+	defaultResolveTimeout = 12 * time.Second
 	maxRefusals           = 20 // by the state machine; each costs another Preview
 )
 
