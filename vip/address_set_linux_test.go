@@ -1,10 +1,16 @@
 package vip
 
 import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"pen/internal/host/neigh"
 )
 
 // TestAddressesChangeWhileTheyAreHeld: one that stays notices nothing, one that goes is gone, and
@@ -36,4 +42,44 @@ func TestAddressesChangeWhileTheyAreHeld(t *testing.T) {
 
 	must(t, a.cmd.Process.Signal(syscall.SIGKILL))
 	eventually(t, "the guard has taken both", func() bool { return !a.has(vip4) && !a.has(vip4b) })
+}
+
+// TestFamiliesChangeWhileHeld goes through every change between IPv4, IPv6 and both on one
+// interface. Each new address is announced, answered for and defended.
+func TestFamiliesChangeWhileHeld(t *testing.T) {
+	const four, six = "10.9.0.100/24", "fd00:9::100/64"
+	l := newLab(t)
+	a := l.host(11)
+	cl := l.listen(vip4, vip6)
+	a.start(four)
+	a.holdLong(1, held)
+	before := []string{four}
+	for i, vips := range [][]string{{four, six}, {six}, {four}, {six}, {four, six}, {four}} {
+		began := time.Now()
+		if w := a.ask(line{Do: "addresses", Vips: vips}); w.Err != "" {
+			t.Fatal(w.Err)
+		}
+		eventually(t, fmt.Sprint("exactly ", vips), func() bool {
+			return a.has(vip4) == slices.Contains(vips, four) && a.has(vip6) == slices.Contains(vips, six)
+		})
+		for _, text := range vips {
+			if slices.Contains(before, text) {
+				continue
+			}
+			addr := netip.MustParsePrefix(text).Addr()
+			eventually(t, "an announcement of "+text, func() bool {
+				return slices.ContainsFunc(cl.claims(a, addr, true), func(h heard) bool { return h.At.After(began) })
+			})
+			cl.answersAfter(t, a, addr, time.Now())
+
+			rival := net.HardwareAddr{2, 0, 0, 0, 9, byte(i)}
+			claim, err := neigh.Gratuitous(rival, addr)
+			must(t, err)
+			cl.send(claim)
+			a.until("in conflict over "+text, func(s State) bool {
+				return slices.ContainsFunc(s.Conflicts, func(c Conflict) bool { return c.MAC == rival.String() })
+			})
+		}
+		before = vips
+	}
 }

@@ -109,8 +109,18 @@ func (l *linkSocket) send(frame []byte, err error) error {
 	if err != nil {
 		return err
 	}
-	_, err = l.conns[binary.BigEndian.Uint16(frame[12:])].WriteTo(frame, &packet.Addr{HardwareAddr: net.HardwareAddr(frame[:6])})
+	etherType := binary.BigEndian.Uint16(frame[12:])
+	c := l.conns[etherType]
+	if c == nil {
+		return fmt.Errorf("%s: no socket for EtherType %#04x", l.link.Name, etherType)
+	}
+	_, err = c.WriteTo(frame, &packet.Addr{HardwareAddr: net.HardwareAddr(frame[:6])})
 	return err
+}
+
+// serves reports whether the sockets are for exactly these address families.
+func (l *linkSocket) serves(four, six bool) bool {
+	return four == (l.conns[unix.ETH_P_ARP] != nil) && six == (l.conns[unix.ETH_P_IPV6] != nil)
 }
 
 // close closes the sockets. The frameFunc is not called after it returns.
@@ -174,7 +184,7 @@ func ageOf(oob []byte, now time.Time) time.Duration {
 }
 
 // openSockets keeps one socket open per interface, where possible, and reopens it if the interface
-// was replaced.
+// was replaced or the families of its addresses have changed.
 func (v *VIP) openSockets(links []link) {
 	own := make([]net.HardwareAddr, 0, len(links))
 	for _, l := range links {
@@ -192,7 +202,8 @@ func (v *VIP) openSockets(links []link) {
 	for _, t := range v.set.Load().targets {
 		i := slices.IndexFunc(links, func(l link) bool { return l.Name == t.Link })
 		s := v.sockets[t.Link]
-		if s != nil && i >= 0 && s.link.Index == links[i].Index {
+		four, six := v.families(t.Link)
+		if s != nil && i >= 0 && s.link.Index == links[i].Index && s.serves(four, six) {
 			s.link = links[i]
 			continue
 		}
@@ -203,7 +214,6 @@ func (v *VIP) openSockets(links []link) {
 		if i < 0 {
 			continue
 		}
-		four, six := v.families(t.Link)
 		s, err := openLinkSocket(links[i], four, six, claimHandler(v.onClaim))
 		if err != nil {
 			v.log.Warn("no sockets for announcements", "iface", t.Link, "err", err)
