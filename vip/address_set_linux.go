@@ -83,6 +83,7 @@ func (v *VIP) changeAddresses() {
 		}
 		v.forget(gone)
 	}
+	v.removeStaleTables(next.addrs)
 	v.set.Store(next)
 	v.mu.Lock()
 	if v.nextSet == next {

@@ -3,9 +3,9 @@ package vip
 import "errors"
 
 // Check returns why the addresses cannot be held on this machine: a missing interface, an address
-// that the machine's own configuration holds, or a missing capability and what it is needed for.
-// Anything that only makes holding them less safe is logged as a warning. Check changes nothing in
-// the kernel.
+// that the machine's own configuration or another cluster has, or a missing capability and what it
+// is needed for. Anything that only makes holding them less safe is logged as a warning. Check
+// changes nothing in the kernel.
 //
 // An AddressError does not make New fail.
 func Check(cfg Config) error {
@@ -23,7 +23,7 @@ func check(cfg Config) (targets []target, obstacles, err error) {
 	}
 	targets, err = resolve(cfg.Addresses, links, have)
 	obstacles = checkSupported(targets, links)
-	err = errors.Join(err, checkForeign(targets, links, have), checkCapabilities(cfg.Addresses))
+	err = errors.Join(err, checkForeign(targets, links, have), checkCapabilities(cfg.Addresses), checkOtherClusters(cfg.Name, addressesOf(targets)))
 	if err != nil {
 		return nil, obstacles, err
 	}

@@ -121,7 +121,7 @@ func (v *VIP) ensureFence(left time.Duration, answer bool) bool {
 		if time.Now().Before(v.retry) {
 			return false
 		}
-		f := newFence(tableName(v.cfg.Name), v.covers, v.fenceTimeout())
+		f := newFence(v.table, v.covers, v.fenceTimeout())
 		f.dropPorts = v.droppedPorts()
 		if err := f.build(left, answer); err != nil {
 			f.disconnect()
@@ -192,7 +192,7 @@ func (v *VIP) orderGuard(w Desired, left time.Duration) {
 			v.releaseMessage.message = nil
 		}
 	}
-	o := guardOrder{Holder: os.Getpid(), Addrs: v.covers, Table: tableName(v.cfg.Name), Fence: fenced, Deadline: v.deadline}
+	o := guardOrder{Holder: os.Getpid(), Addrs: v.covers, Table: v.table, Fence: fenced, Deadline: v.deadline}
 	if v.deadline != 0 {
 		o.Message = v.releaseMessage.message
 	}

@@ -6,12 +6,16 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 )
 
+// A ruleID identifies a rule. Its handle alone does not: a rule that is replaced keeps its handle,
+// and a table that is replaced hands out the same ones again.
 type ruleID struct {
-	table  nftables.TableFamily
-	chain  string
-	handle uint64
+	table   nftables.TableFamily
+	chain   string
+	handle  uint64
+	content string // its expressions, as netlink encodes them
 }
 
 // intact reports whether our rules were unchanged at the last inspection, and inspects again if
@@ -53,7 +57,7 @@ func (f *fence) readGeneration() (uint32, error) {
 	return gen, nil
 }
 
-// list finds the rules of our chains. Handles are never used twice in a table.
+// list finds the rules of our chains.
 func (f *fence) list() ([]ruleID, error) {
 	if err := f.dial(); err != nil {
 		return nil, err
@@ -69,7 +73,15 @@ func (f *fence) list() ([]ruleID, error) {
 			return nil, fmt.Errorf("list rules of %s %s: %w", c.Table.Name, c.Name, err)
 		}
 		for _, r := range rules {
-			found = append(found, ruleID{c.Table.Family, c.Name, r.Handle})
+			var content []byte
+			for _, e := range r.Exprs {
+				b, err := expr.Marshal(byte(c.Table.Family), e)
+				if err != nil {
+					return nil, fmt.Errorf("read a rule of %s %s: %w", c.Table.Name, c.Name, err)
+				}
+				content = append(content, b...)
+			}
+			found = append(found, ruleID{c.Table.Family, c.Name, r.Handle, string(content)})
 		}
 	}
 	return found, nil

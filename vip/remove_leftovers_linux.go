@@ -1,8 +1,14 @@
 package vip
 
+import (
+	"errors"
+	"net/netip"
+)
+
 // RemoveLeftovers cleans up after a process that was killed together with its guard: it removes the
-// addresses, then the fence's tables. It must not be called while a process on this machine may
-// hold the addresses. It returns the number of addresses removed.
+// addresses, then the cluster's tables and any other of pen's that drop these addresses. It must
+// not be called while a process on this machine may hold the addresses. It returns the number of
+// addresses removed.
 //
 // It is not needed for safety: the fence has closed by then, and the addresses expire. But a closed
 // fence also blocks any other program that is to use the address on this machine.
@@ -10,13 +16,54 @@ func RemoveLeftovers(cfg Config) (int, error) {
 	if err := cfg.validate(); err != nil {
 		return 0, err
 	}
-	f := newFence(tableName(cfg.Name), nil, 0)
+	var addrs []netip.Addr
 	for _, a := range cfg.Addresses {
-		f.addrs = append(f.addrs, a.Prefix.Addr())
+		addrs = append(addrs, a.Prefix.Addr())
 	}
-	gone, err := removeOwnAddresses(f.addrs)
+	gone, err := removeOwnAddresses(addrs)
 	if err != nil || cfg.fenceless {
 		return gone, err // keep the fence while an address may remain
 	}
-	return gone, f.remove()
+	claim, err := claimTable(cfg.Name)
+	if err != nil {
+		return gone, err
+	}
+	defer claim.release()
+	_, err = removeStaleTables(claim.name, addrs)
+	return gone, errors.Join(err, newFence(claim.name, nil, 0).remove())
+}
+
+// removeStaleTables removes the tables that killed processes have left under another name than
+// own, if they drop one of addrs. It returns their names.
+func removeStaleTables(own string, addrs []netip.Addr) (removed []string, err error) {
+	for _, t := range listFenceTables() {
+		if _, drops := t.firstOf(addrs); !drops || t.name == own {
+			continue
+		}
+		claim, busy := lockTable(t.name)
+		if busy != nil {
+			continue // it is in use, or that cannot be ruled out
+		}
+		// The table may be all that silences its other addresses.
+		_, failed := removeOwnAddresses(t.addrs)
+		if failed == nil {
+			failed = newFence(t.name, nil, 0).remove()
+		}
+		claim.release()
+		if err = errors.Join(err, failed); failed == nil {
+			removed = append(removed, t.name)
+		}
+	}
+	return removed, err
+}
+
+// removeStaleTables is called before addrs may be held, and logs what it did.
+func (v *VIP) removeStaleTables(addrs []netip.Addr) {
+	removed, err := removeStaleTables(v.table, addrs)
+	for _, name := range removed {
+		v.log.Warn("removed the nftables table of a killed process, which dropped packets for a virtual address", "table", name)
+	}
+	if err != nil {
+		v.log.Error("the nftables table of a killed process drops packets for a virtual address; delete it with nft", "err", err)
+	}
 }

@@ -33,6 +33,7 @@ type VIP struct {
 	log   *slog.Logger
 	set   atomic.Pointer[addressSet] // replaced only by addressLoop
 	guard *guardSupervisor
+	table string // name of the fence's tables; set by Run before the loops start
 
 	fenceTime atomic.Int64 // see SetFenceTimeout
 
@@ -188,6 +189,15 @@ func (v *VIP) Run(ctx context.Context) error {
 	if gone > 0 {
 		v.log.Warn("removed addresses that an earlier process left", "count", gone)
 	}
+	claim, err := claimTable(v.cfg.Name)
+	if err != nil {
+		return err
+	}
+	defer claim.release()
+	if v.table = claim.name; v.table != tableName(v.cfg.Name) {
+		v.log.Info("another cluster of this name uses this machine; using a separate nftables table", "table", v.table)
+	}
+	v.removeStaleTables(v.set.Load().addrs)
 	// Stop in the reverse order of starting: the fence closes before the addresses are removed, and
 	// the guard outlasts both.
 	late := context.WithoutCancel(ctx)
