@@ -211,7 +211,8 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 	if len(mine.Unreached) > 0 {
 		lack = noServersText(mine.Unreached[0])
 	}
-	if rest := r.MoveCooldownEnd(); time.Now().Before(rest) {
+	// The cooldown protects working connections; a holder that serves nothing has none.
+	if rest := r.MoveCooldownEnd(); time.Now().Before(rest) && !mine.servesNothing() {
 		r.setKeepReason(fmt.Sprintf("%s; the address has moved lately, and does not again before %s", lack, rest.Format(time.TimeOnly)))
 		return
 	}
@@ -222,7 +223,8 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 	}
 	// Probe again: servers that were down for all nodes may have come back meanwhile, and distant
 	// ones need a longer timeout.
-	if gain != r.ownReachability(ctx, failed, r.isIsolated(), to.probeTimeout(mine.Unreached)).missingHere(to) {
+	again := r.ownReachability(ctx, failed, r.isIsolated(), to.probeTimeout(mine.Unreached))
+	if gain != again.missingHere(to) || time.Now().Before(r.MoveCooldownEnd()) && !again.servesNothing() {
 		return
 	}
 	why := fmt.Sprintf("%s; %s does", gain, cmp.Or(to.Name, to.Addr.Addr().String()))
@@ -261,11 +263,15 @@ func (r *Monitor) isIsolated() bool {
 // ownReachability probes what this node reaches as the holder. A service that other nodes cannot
 // probe counts as working unless all its servers have failed.
 func (r *Monitor) ownReachability(ctx context.Context, failed []string, isolated bool, timeout time.Duration) holderReachability {
-	found := r.Probe.probeAll(ctx, timeout, false)
-	return holderReachability{reachability: found, isolated: isolated, onlyHere: slices.ContainsFunc(r.Probe.view().Services, func(s *state.Service) bool {
-		unclear := !canProbe(s) || s.Protocol == state.UDP && !slices.Contains(found.Reached, s.Name)
-		return unclear && hasServers(s) && !slices.Contains(failed, s.Name)
-	})}
+	h := holderReachability{reachability: r.Probe.probeAll(ctx, timeout, false), isolated: isolated}
+	for _, s := range r.Probe.view().Services {
+		if !hasServers(s) || slices.Contains(failed, s.Name) || slices.Contains(h.Reached, s.Name) {
+			continue
+		}
+		h.onlyHere = h.onlyHere || !canProbe(s) || s.Protocol == state.UDP
+		h.undecided = h.undecided || !slices.Contains(h.Unreached, s.Name) && len(r.Probe.order(s)) > 0
+	}
+	return h
 }
 
 // queryPeers queries, in parallel, all nodes that could hold as many addresses. A node that does

@@ -138,6 +138,17 @@ func TestReachMonitor(t *testing.T) {
 		{"only one that is not eligible", func(m *monitored) { m.others = map[string]reachability{"pen4": m.others["pen2"]} }, "", "reaches no server of service web, and no other node is known to reach more"},
 		{"nobody knows the question", func(m *monitored) { m.others = nil }, "", "reaches no server of service web, and no other node is known to reach more"},
 		{"it has moved lately", func(m *monitored) { m.resting = time.Now().UTC().Add(time.Hour) }, "", "reaches no server of service web; the address has moved lately, and does not again before 01:00:00"},
+		{"it has moved lately, and no service works here", func(m *monitored) {
+			m.resting, m.answers = time.Now().Add(time.Hour), func(string) bool { return false }
+		}, "pen2: reaches no server of service web; pen2 does", ""},
+		{"it has moved lately, and one service comes back meanwhile", func(m *monitored) {
+			m.resting, m.answers = time.Now().Add(time.Hour), func(string) bool { return false }
+			m.meanwhile = func() { m.answers = func(host string) bool { return host == "10.0.1.1" } }
+		}, "", ""},
+		{"it has moved lately, and no service works anywhere", func(m *monitored) {
+			m.resting, m.answers = time.Now().Add(time.Hour), func(string) bool { return false }
+			m.others = map[string]reachability{"pen2": {Unreached: []string{"web", "dns"}}}
+		}, "", "reaches no server of service web, and no other node is known to reach more"},
 		{"the servers are back", func(m *monitored) { m.answers = func(string) bool { return true } }, "", ""},
 		{"the servers come back meanwhile", func(m *monitored) {
 			m.meanwhile = func() { m.answers = func(string) bool { return true } }

@@ -1,6 +1,7 @@
 package reach
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -58,13 +59,26 @@ type peerReachability struct {
 	reachability
 }
 
+// outranks reports whether a reaches more services than b, or as many with a better priority.
+func (a *peerReachability) outranks(b *peerReachability) bool {
+	return cmp.Or(cmp.Compare(len(a.Reached), len(b.Reached)), cmp.Compare(a.Priority, b.Priority)) > 0
+}
+
 // holderReachability is what a holder reaches.
 type holderReachability struct {
 	reachability
 	// onlyHere means that a service works here which no other node can probe.
 	onlyHere bool
+	// undecided means that the probe of some service with servers gave no result.
+	undecided bool
 	// isolated is the result of Monitor.isIsolated.
 	isolated bool
+}
+
+// servesNothing reports whether no service works on this holder, so that a transfer would break no
+// connection.
+func (h holderReachability) servesNothing() bool {
+	return len(h.Unreached) > 0 && len(h.Reached) == 0 && !h.onlyHere && !h.undecided
 }
 
 // missingHere describes what a transfer to a would gain. It is empty if nothing is gained or
@@ -80,10 +94,10 @@ func (h holderReachability) missingHere(a *peerReachability) string {
 	return ""
 }
 
-// successor returns the node of the best priority among those that gain something, or nil.
+// successor returns the best of the nodes that gain something, or nil.
 func (h holderReachability) successor(all []peerReachability) (best *peerReachability, gain string) {
 	for i := range all {
-		if g := h.missingHere(&all[i]); g != "" && (best == nil || all[i].Priority > best.Priority) {
+		if g := h.missingHere(&all[i]); g != "" && (best == nil || all[i].outranks(best)) {
 			best, gain = &all[i], g
 		}
 	}
