@@ -19,7 +19,7 @@ import (
 func manual(t testing.TB) string {
 	t.Helper()
 	var all []byte
-	for _, page := range []string{"install.md", "cluster.md", "migration.md"} {
+	for _, page := range []string{"install.md", "cluster.md", "upgrading.md", "migration.md"} {
 		text, err := os.ReadFile(filepath.Join("../../docs", page))
 		must(t, err)
 		all = append(all, text...)
