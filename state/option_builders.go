@@ -72,8 +72,8 @@ func enumOption[T ~uint8](name string, field func(optionTarget) *T, words ...str
 	}
 }
 
-// since gives an option the state level that introduced it.
-func since(l Level, o option) option { o.level = l; return o }
+// row completes an option with the state level that introduced it and the engines that honour it.
+func row(l Level, e Engine, o option) option { o.level, o.engines = l, e; return o }
 
 func globalOption(o option) option { o.global = true; return o }
 
@@ -92,7 +92,7 @@ func listOrZero(wish int) int {
 // either replaces the other.
 func listNumber(name string, field func(optionTarget) *List) option {
 	return option{
-		name: name, kind: kindInt, low: math.MinInt32, high: math.MaxInt32,
+		name: name, kind: kindInt, low: math.MinInt32, high: math.MaxInt32, list: field,
 		get: func(t optionTarget) Value { return Int(field(t).Number) },
 		set: func(t optionTarget, v Value) { *field(t) = Numbered(listOrZero(v.num)) },
 	}
@@ -100,7 +100,7 @@ func listNumber(name string, field func(optionTarget) *List) option {
 
 func listName(name string, field func(optionTarget) *List) option {
 	return option{
-		name: name, kind: kindText,
+		name: name, kind: kindText, list: field,
 		get: func(t optionTarget) Value { return Text(field(t).Name) },
 		set: func(t optionTarget, v Value) { field(t).setName(v.text) },
 	}

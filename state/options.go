@@ -119,6 +119,8 @@ type option struct {
 	kind   kind
 	// level is the state level that introduced the option. A node of a lower one does not know it.
 	level Level
+	// engines are those that honour the option. What only affects health checks counts for all.
+	engines Engine
 	// low and high bound a number; outside is an error.
 	low, high int
 	// words name the values of a choice.
@@ -129,6 +131,8 @@ type option struct {
 	parse func(text string) error
 	get   func(optionTarget) Value
 	set   func(optionTarget, Value)
+	// list is the access list that the option is the number or the name of; nil: it is neither.
+	list func(optionTarget) *List
 }
 
 // optionTarget is what an option is read from and written to.
@@ -139,96 +143,96 @@ type optionTarget struct {
 
 var options = [...]option{
 	OptListen: {
-		name: "listen", level: 1, kind: kindListen,
+		name: "listen", level: 1, engines: anyEngine, kind: kindListen,
 		get: func(t optionTarget) Value { return Bind(t.Listen) },
 		set: func(t optionTarget, v Value) { t.Listen = v.listen },
 	},
-	OptProtocol:   since(1, enumOption("protocol", func(t optionTarget) *Protocol { return &t.Protocol }, "tcp", "udp")),
-	OptRoundRobin: since(1, boolOption("roundrobin", func(t optionTarget) *bool { return &t.RoundRobin })),
-	OptHash:       since(1, enumOption("hash", func(t optionTarget) *Hash { return &t.Hash }, "off", "on", "compat", "machine")),
-	OptWeight:     since(1, boolOption("weight", func(t optionTarget) *bool { return &t.Weight })),
-	OptPrio:       since(1, boolOption("prio", func(t optionTarget) *bool { return &t.Prio })),
-	OptStubborn:   since(1, boolOption("stubborn", func(t optionTarget) *bool { return &t.Stubborn })),
-	OptTimeout:    since(1, intOption("timeout", func(t optionTarget) *int { return &t.Timeout }, nil)),
-	OptBlacklist:  since(1, intOption("blacklist", func(t optionTarget) *int { return &t.Blacklist }, nil)),
-	OptTracking:   since(1, intOption("tracking", func(t optionTarget) *int { return &t.Tracking }, nil)),
-	OptClientsMax: since(1, rangeOption("clients_max", func(t optionTarget) *int { return &t.ClientsMax }, 1, MaxClients)),
-	OptConnMax:    since(1, autoOption(rangeOption("conn_max", func(t optionTarget) *int { return &t.ConnMax }, 0, maxConns))),
-	OptPendingMax: since(1, intOption("pending_max", func(t optionTarget) *int { return &t.PendingMax }, atLeast(1))),
-	OptAcceptMax:  since(1, intOption("accept_max", func(t optionTarget) *int { return &t.AcceptMax }, atLeast(1))),
-	OptBacklog:    since(1, intOption("backlog", func(t optionTarget) *int { return &t.Backlog }, atLeast(50))),
-	OptIdle:       since(1, intOption("idle_timeout", func(t optionTarget) *int { return &t.Idle }, atLeast(0))),
-	OptClientACL:  since(1, listNumber("client_acl", func(t optionTarget) *List { return &t.ClientACL })),
-	OptFastclose:  since(1, enumOption("tcp_fastclose", func(t optionTarget) *Fastclose { return &t.Fastclose }, "off", "up", "down", "both")),
-	OptNoDelay:    since(1, boolOption("tcp_nodelay", func(t optionTarget) *bool { return &t.NoDelay })),
-	OptKeepalive:  since(1, boolOption("keepalive", func(t optionTarget) *bool { return &t.Keepalive })),
+	OptProtocol:   row(1, anyEngine, enumOption("protocol", func(t optionTarget) *Protocol { return &t.Protocol }, "tcp", "udp")),
+	OptRoundRobin: row(1, anyEngine, boolOption("roundrobin", func(t optionTarget) *bool { return &t.RoundRobin })),
+	OptHash:       row(1, anyEngine, enumOption("hash", func(t optionTarget) *Hash { return &t.Hash }, "off", "on", "compat", "machine")),
+	OptWeight:     row(1, anyEngine, boolOption("weight", func(t optionTarget) *bool { return &t.Weight })),
+	OptPrio:       row(1, proxied, boolOption("prio", func(t optionTarget) *bool { return &t.Prio })),
+	OptStubborn:   row(1, proxied, boolOption("stubborn", func(t optionTarget) *bool { return &t.Stubborn })),
+	OptTimeout:    row(1, streams, intOption("timeout", func(t optionTarget) *int { return &t.Timeout }, nil)),
+	OptBlacklist:  row(1, anyEngine, intOption("blacklist", func(t optionTarget) *int { return &t.Blacklist }, nil)),
+	OptTracking:   row(1, proxied, intOption("tracking", func(t optionTarget) *int { return &t.Tracking }, nil)),
+	OptClientsMax: row(1, proxied, rangeOption("clients_max", func(t optionTarget) *int { return &t.ClientsMax }, 1, MaxClients)),
+	OptConnMax:    row(1, proxied, autoOption(rangeOption("conn_max", func(t optionTarget) *int { return &t.ConnMax }, 0, maxConns))),
+	OptPendingMax: row(1, streams, intOption("pending_max", func(t optionTarget) *int { return &t.PendingMax }, atLeast(1))),
+	OptAcceptMax:  row(1, streams, intOption("accept_max", func(t optionTarget) *int { return &t.AcceptMax }, atLeast(1))),
+	OptBacklog:    row(1, streams, intOption("backlog", func(t optionTarget) *int { return &t.Backlog }, atLeast(50))),
+	OptIdle:       row(1, proxied, intOption("idle_timeout", func(t optionTarget) *int { return &t.Idle }, atLeast(0))),
+	OptClientACL:  row(1, anyEngine, listNumber("client_acl", func(t optionTarget) *List { return &t.ClientACL })),
+	OptFastclose:  row(1, streams, enumOption("tcp_fastclose", func(t optionTarget) *Fastclose { return &t.Fastclose }, "off", "up", "down", "both")),
+	OptNoDelay:    row(1, streams, boolOption("tcp_nodelay", func(t optionTarget) *bool { return &t.NoDelay })),
+	OptKeepalive:  row(1, streams, boolOption("keepalive", func(t optionTarget) *bool { return &t.Keepalive })),
 	OptSource: {
-		name: "source", level: 1, kind: kindText,
+		name: "source", level: 1, engines: anyEngine, kind: kindText,
 		get: func(t optionTarget) Value { return sourceValue(t.Source) },
 		set: func(t optionTarget, v Value) { t.Source, _ = parseSource(v.text) },
 	},
 
-	OptControlACL:   since(1, globalOption(listNumber("control_acl", func(t optionTarget) *List { return &t.ControlACL }))),
-	OptDrainTimeout: since(1, globalOption(intOption("drain_timeout", func(t optionTarget) *int { return &t.DrainTimeout }, atLeast(0)))),
+	OptControlACL:   row(1, anyEngine, globalOption(listNumber("control_acl", func(t optionTarget) *List { return &t.ControlACL }))),
+	OptDrainTimeout: row(1, anyEngine, globalOption(intOption("drain_timeout", func(t optionTarget) *int { return &t.DrainTimeout }, atLeast(0)))),
 
-	OptTLSCertificate: since(2, textOption("ssl_certificate", func(t optionTarget) *string { return &t.TLS.Certificate })),
-	OptTLSKey:         since(2, textOption("ssl_key", func(t optionTarget) *string { return &t.TLS.Key })),
-	OptTLSCAFile:      since(2, textOption("ssl_ca_file", func(t optionTarget) *string { return &t.TLS.CAFile })),
-	OptTLSCAPath:      since(2, textOption("ssl_ca_path", func(t optionTarget) *string { return &t.TLS.CAPath })),
-	OptTLSClient:      since(2, enumOption("ssl_client_certificate", func(t optionTarget) *ClientCertificate { return &t.TLS.Client }, "off", "request", "require")),
-	OptTLSCiphers:     since(2, textOption("ssl_ciphers", func(t optionTarget) *string { return &t.TLS.Ciphers })),
-	OptTLSVersions:    since(2, enumOption("ssl_option", func(t optionTarget) *TLSVersions { return &t.TLS.Versions }, "any", "no_tlsv1.2", "no_tlsv1.3")),
-	OptTLSOCSP:        since(2, textOption("ssl_ocsp_response", func(t optionTarget) *string { return &t.TLS.OCSP })),
-	OptTLSSNIPath:     since(2, textOption("ssl_sni_path", func(t optionTarget) *string { return &t.TLS.SNIPath })),
+	OptTLSCertificate: row(2, streams, textOption("ssl_certificate", func(t optionTarget) *string { return &t.TLS.Certificate })),
+	OptTLSKey:         row(2, streams, textOption("ssl_key", func(t optionTarget) *string { return &t.TLS.Key })),
+	OptTLSCAFile:      row(2, streams, textOption("ssl_ca_file", func(t optionTarget) *string { return &t.TLS.CAFile })),
+	OptTLSCAPath:      row(2, streams, textOption("ssl_ca_path", func(t optionTarget) *string { return &t.TLS.CAPath })),
+	OptTLSClient:      row(2, streams, enumOption("ssl_client_certificate", func(t optionTarget) *ClientCertificate { return &t.TLS.Client }, "off", "request", "require")),
+	OptTLSCiphers:     row(2, streams, textOption("ssl_ciphers", func(t optionTarget) *string { return &t.TLS.Ciphers })),
+	OptTLSVersions:    row(2, streams, enumOption("ssl_option", func(t optionTarget) *TLSVersions { return &t.TLS.Versions }, "any", "no_tlsv1.2", "no_tlsv1.3")),
+	OptTLSOCSP:        row(2, streams, textOption("ssl_ocsp_response", func(t optionTarget) *string { return &t.TLS.OCSP })),
+	OptTLSSNIPath:     row(2, streams, textOption("ssl_sni_path", func(t optionTarget) *string { return &t.TLS.SNIPath })),
 
-	OptProxyOut:    since(2, enumOption("proxy_out", func(t optionTarget) *ProxyHeader { return &t.ProxyOut }, "off", "v1", "v2")),
-	OptProxyIn:     since(2, listOption("proxy_in", func(t optionTarget) *List { return &t.ProxyIn })),
-	OptGeoIPDB:     since(2, globalOption(textOption("geoip_db", func(t optionTarget) *string { return &t.GeoIPDB }))),
-	OptClientList:  since(2, listName("client_acl", func(t optionTarget) *List { return &t.ClientACL })),
-	OptControlList: since(2, globalOption(listName("control_acl", func(t optionTarget) *List { return &t.ControlACL }))),
-	OptResolve:     since(2, rangeOption("resolve", func(t optionTarget) *int { return &t.Resolve }, 0, math.MaxInt32)),
+	OptProxyOut:    row(2, proxied, enumOption("proxy_out", func(t optionTarget) *ProxyHeader { return &t.ProxyOut }, "off", "v1", "v2")),
+	OptProxyIn:     row(2, proxied, listOption("proxy_in", func(t optionTarget) *List { return &t.ProxyIn })),
+	OptGeoIPDB:     row(2, anyEngine, globalOption(textOption("geoip_db", func(t optionTarget) *string { return &t.GeoIPDB }))),
+	OptClientList:  row(2, anyEngine, listName("client_acl", func(t optionTarget) *List { return &t.ClientACL })),
+	OptControlList: row(2, anyEngine, globalOption(listName("control_acl", func(t optionTarget) *List { return &t.ControlACL }))),
+	OptResolve:     row(2, anyEngine, rangeOption("resolve", func(t optionTarget) *int { return &t.Resolve }, 0, math.MaxInt32)),
 
-	OptDirectLink:  since(2, textOption("dsr_if", func(t optionTarget) *string { return &t.DirectLink })),
-	OptTarpit:      since(2, tarpitOption(func(t optionTarget) *List { return &t.Tarpit })),
-	OptHTTP:        since(2, boolOption("http", func(t optionTarget) *bool { return &t.HTTP.Heads })),
-	OptForwarded:   since(2, enumOption("http_forwarded", func(t optionTarget) *Forwarded { return &t.HTTP.Forwarded }, "remove", "append", "keep")),
-	OptTransparent: since(2, boolOption("transparent", func(t optionTarget) *bool { return &t.Transparent })),
-	OptDummy:       since(2, boolOption("dummy", func(t optionTarget) *bool { return &t.Dummy })),
-	OptIdlers:      since(2, intOption("idlers", func(t optionTarget) *int { return &t.Idlers }, nil)),
-	OptProxyInList: since(2, listName("proxy_in", func(t optionTarget) *List { return &t.ProxyIn })),
-	OptTarpitList:  since(2, listName("tarpit_acl", func(t optionTarget) *List { return &t.Tarpit })),
+	OptDirectLink:  row(2, anyEngine, textOption("dsr_if", func(t optionTarget) *string { return &t.DirectLink })),
+	OptTarpit:      row(2, direct, tarpitOption(func(t optionTarget) *List { return &t.Tarpit })),
+	OptHTTP:        row(2, streams, boolOption("http", func(t optionTarget) *bool { return &t.HTTP.Heads })),
+	OptForwarded:   row(2, streams, enumOption("http_forwarded", func(t optionTarget) *Forwarded { return &t.HTTP.Forwarded }, "remove", "append", "keep")),
+	OptTransparent: row(2, proxied, boolOption("transparent", func(t optionTarget) *bool { return &t.Transparent })),
+	OptDummy:       row(2, streams, boolOption("dummy", func(t optionTarget) *bool { return &t.Dummy })),
+	OptIdlers:      row(2, streams, intOption("idlers", func(t optionTarget) *int { return &t.Idlers }, nil)),
+	OptProxyInList: row(2, proxied, listName("proxy_in", func(t optionTarget) *List { return &t.ProxyIn })),
+	OptTarpitList:  row(2, direct, listName("tarpit_acl", func(t optionTarget) *List { return &t.Tarpit })),
 
-	OptHealth:         since(3, textOption("health", func(t optionTarget) *string { return &t.Health.Check })),
-	OptHealthInterval: since(3, millisecondsOption("health_interval", func(t optionTarget) *int { return &t.Health.Interval })),
-	OptHealthTimeout:  since(3, millisecondsOption("health_timeout", func(t optionTarget) *int { return &t.Health.Timeout })),
-	OptHealthRise:     since(3, rangeOption("health_rise", func(t optionTarget) *int { return &t.Health.Rise }, 1, 1000)),
-	OptHealthFall:     since(3, rangeOption("health_fall", func(t optionTarget) *int { return &t.Health.Fall }, 1, 1000)),
-	OptHealthPort:     since(3, rangeOption("health_port", func(t optionTarget) *int { return &t.Health.Port }, 0, math.MaxUint16)),
-	OptHealthHost:     since(3, textOption("health_host", func(t optionTarget) *string { return &t.Health.Host })),
+	OptHealth:         row(3, anyEngine, textOption("health", func(t optionTarget) *string { return &t.Health.Check })),
+	OptHealthInterval: row(3, anyEngine, millisecondsOption("health_interval", func(t optionTarget) *int { return &t.Health.Interval })),
+	OptHealthTimeout:  row(3, anyEngine, millisecondsOption("health_timeout", func(t optionTarget) *int { return &t.Health.Timeout })),
+	OptHealthRise:     row(3, anyEngine, rangeOption("health_rise", func(t optionTarget) *int { return &t.Health.Rise }, 1, 1000)),
+	OptHealthFall:     row(3, anyEngine, rangeOption("health_fall", func(t optionTarget) *int { return &t.Health.Fall }, 1, 1000)),
+	OptHealthPort:     row(3, anyEngine, rangeOption("health_port", func(t optionTarget) *int { return &t.Health.Port }, 0, math.MaxUint16)),
+	OptHealthHost:     row(3, anyEngine, textOption("health_host", func(t optionTarget) *string { return &t.Health.Host })),
 
-	OptClientConnMax:    since(3, rangeOption("client_conn_max", func(t optionTarget) *int { return &t.ClientLimits.ConnMax }, 0, maxConns)),
-	OptClientRate:       since(3, parsedOption("client_rate", ParseRate, func(t optionTarget) *Rate { return &t.ClientLimits.Rate })),
-	OptClientPrefix:     since(3, parsedOption("client_prefix", ParsePrefixLengths, func(t optionTarget) *PrefixLengths { return &t.ClientLimits.Prefix })),
-	OptClientExempt:     since(3, listOption("client_exempt_acl", func(t optionTarget) *List { return &t.ClientLimits.Exempt })),
-	OptClientExemptList: since(3, listName("client_exempt_acl", func(t optionTarget) *List { return &t.ClientLimits.Exempt })),
-	OptQueue:            since(3, rangeOption("queue", func(t optionTarget) *int { return &t.Queue.Places }, 0, MaxQueue)),
-	OptQueueTimeout:     since(3, millisecondsOption("queue_timeout", func(t optionTarget) *int { return &t.Queue.Timeout })),
+	OptClientConnMax:    row(3, proxied, rangeOption("client_conn_max", func(t optionTarget) *int { return &t.ClientLimits.ConnMax }, 0, maxConns)),
+	OptClientRate:       row(3, proxied, parsedOption("client_rate", ParseRate, func(t optionTarget) *Rate { return &t.ClientLimits.Rate })),
+	OptClientPrefix:     row(3, proxied, parsedOption("client_prefix", ParsePrefixLengths, func(t optionTarget) *PrefixLengths { return &t.ClientLimits.Prefix })),
+	OptClientExempt:     row(3, proxied, listOption("client_exempt_acl", func(t optionTarget) *List { return &t.ClientLimits.Exempt })),
+	OptClientExemptList: row(3, proxied, listName("client_exempt_acl", func(t optionTarget) *List { return &t.ClientLimits.Exempt })),
+	OptQueue:            row(3, streams, rangeOption("queue", func(t optionTarget) *int { return &t.Queue.Places }, 0, MaxQueue)),
+	OptQueueTimeout:     row(3, streams, millisecondsOption("queue_timeout", func(t optionTarget) *int { return &t.Queue.Timeout })),
 
-	OptHealthAllDown: since(3, enumOption("health_all_down", func(t optionTarget) *AllDown { return &t.Health.AllDown }, "serve", "refuse")),
-	OptOnDown:        since(3, enumOption("on_down", func(t optionTarget) *OnDown { return &t.OnDown }, "close", "keep", "reset")),
-	OptSlowStart:     since(3, rangeOption("slow_start", func(t optionTarget) *int { return &t.SlowStart }, 0, MaxSlowStart)),
-	OptFollow:        since(3, textOption("follow", func(t optionTarget) *string { return &t.Follow })),
+	OptHealthAllDown: row(3, anyEngine, enumOption("health_all_down", func(t optionTarget) *AllDown { return &t.Health.AllDown }, "serve", "refuse")),
+	OptOnDown:        row(3, streams, enumOption("on_down", func(t optionTarget) *OnDown { return &t.OnDown }, "close", "keep", "reset")),
+	OptSlowStart:     row(3, anyEngine, rangeOption("slow_start", func(t optionTarget) *int { return &t.SlowStart }, 0, MaxSlowStart)),
+	OptFollow:        row(3, proxied, textOption("follow", func(t optionTarget) *string { return &t.Follow })),
 
-	OptALPN:            since(3, textOption("ssl_alpn", func(t optionTarget) *string { return &t.ALPN })),
-	OptServerTLS:       since(3, enumOption("ssl_servers", func(t optionTarget) *ServerTLSMode { return &t.ServerTLS.Mode }, "off", "verify", "insecure")),
-	OptServerTLSCAFile: since(3, textOption("ssl_servers_ca_file", func(t optionTarget) *string { return &t.ServerTLS.CAFile })),
-	OptServerTLSName:   since(3, textOption("ssl_servers_name", func(t optionTarget) *string { return &t.ServerTLS.Name })),
-	OptRedirect:        since(3, rangeOption("redirect", func(t optionTarget) *int { return &t.HTTP.RedirectPort }, 0, math.MaxUint16)),
-	OptErrorPage:       since(3, textOption("error_page", func(t optionTarget) *string { return &t.HTTP.ErrorPage })),
-	OptACMEDir:         since(3, textOption("acme_dir", func(t optionTarget) *string { return &t.HTTP.ACMEDir })),
+	OptALPN:            row(3, streams, textOption("ssl_alpn", func(t optionTarget) *string { return &t.ALPN })),
+	OptServerTLS:       row(3, streams, enumOption("ssl_servers", func(t optionTarget) *ServerTLSMode { return &t.ServerTLS.Mode }, "off", "verify", "insecure")),
+	OptServerTLSCAFile: row(3, streams, textOption("ssl_servers_ca_file", func(t optionTarget) *string { return &t.ServerTLS.CAFile })),
+	OptServerTLSName:   row(3, streams, textOption("ssl_servers_name", func(t optionTarget) *string { return &t.ServerTLS.Name })),
+	OptRedirect:        row(3, streams, rangeOption("redirect", func(t optionTarget) *int { return &t.HTTP.RedirectPort }, 0, math.MaxUint16)),
+	OptErrorPage:       row(3, streams, textOption("error_page", func(t optionTarget) *string { return &t.HTTP.ErrorPage })),
+	OptACMEDir:         row(3, streams, textOption("acme_dir", func(t optionTarget) *string { return &t.HTTP.ACMEDir })),
 
-	OptHealthUser:         since(4, textOption("health_user", func(t optionTarget) *string { return &t.Health.User })),
-	OptHealthPasswordFile: since(4, textOption("health_password_file", func(t optionTarget) *string { return &t.Health.PasswordFile })),
+	OptHealthUser:         row(4, anyEngine, textOption("health_user", func(t optionTarget) *string { return &t.Health.User })),
+	OptHealthPasswordFile: row(4, anyEngine, textOption("health_password_file", func(t optionTarget) *string { return &t.Health.PasswordFile })),
 }
 
 // Options returns all options, in the order of their numbers.
@@ -244,11 +248,7 @@ func Options() []Option {
 
 // namesList reports whether the option holds the name of an access list.
 func (o Option) namesList() bool {
-	switch o {
-	case OptClientList, OptControlList, OptProxyInList, OptTarpitList, OptClientExemptList:
-		return true
-	}
-	return false
+	return o.known() && options[o].list != nil && options[o].kind == kindText
 }
 
 // known reports whether this version has such an option.
@@ -281,6 +281,23 @@ func (g *Global) Get(o Option) Value {
 	return options[o].get(optionTarget{Global: g})
 }
 
+// Format returns the value of a service's option as a configuration file has it, without quotes.
+// Both options of an access list give its name, or else its number.
+func (s *Settings) Format(o Option) string {
+	if o.known() && !o.Global() && options[o].list != nil {
+		return options[o].list(optionTarget{Settings: s}).String()
+	}
+	return o.plainText(s.Get(o))
+}
+
+// Words returns the names of the option's values, by number; nil if it is no choice.
+func (o Option) Words() []string {
+	if !o.known() {
+		return nil
+	}
+	return slices.Clone(options[o].words)
+}
+
 // check returns an error if v is not a valid value for the option.
 func (o Option) check(v Value) error {
 	if !o.known() {
@@ -309,8 +326,16 @@ func (o Option) check(v Value) error {
 	return nil
 }
 
-// format returns v in words.
+// format returns v in words, for messages.
 func (o Option) format(v Value) string {
+	if v.kind == kindText || v.kind == kindListen {
+		return quoteText(v.String())
+	}
+	return o.plainText(v)
+}
+
+// plainText returns v in words.
+func (o Option) plainText(v Value) string {
 	if o.known() && v.kind == kindInt {
 		if w := options[o].words; v.num >= 0 && v.num < len(w) {
 			return w[v.num]
@@ -318,9 +343,6 @@ func (o Option) format(v Value) string {
 		if options[o].thousandths {
 			return strconv.FormatFloat(float64(v.num)/1000, 'f', -1, 64)
 		}
-	}
-	if v.kind == kindText || v.kind == kindListen {
-		return quoteText(v.String())
 	}
 	return v.String()
 }

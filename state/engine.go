@@ -1,0 +1,34 @@
+package state
+
+// Engine is the way in which a service's traffic is carried. Engines are bits, so that an option's
+// row can name several.
+type Engine uint8
+
+// The engines.
+const (
+	EngineStreams   Engine = 1 << iota // TCP connections are proxied
+	EngineDatagrams                    // UDP flows are proxied
+	EngineDirect                       // direct server return: frames of either protocol are forwarded
+)
+
+// The engines column of the table in options.go.
+const (
+	anyEngine = EngineStreams | EngineDatagrams | EngineDirect
+	proxied   = EngineStreams | EngineDatagrams
+	streams   = EngineStreams
+	direct    = EngineDirect
+)
+
+// Engine returns the engine that carries the service.
+func (s *Settings) Engine() Engine {
+	switch {
+	case s.DirectLink != "":
+		return EngineDirect
+	case s.Protocol == UDP:
+		return EngineDatagrams
+	}
+	return EngineStreams
+}
+
+// HonouredBy reports whether the option has an effect on a service that e carries.
+func (o Option) HonouredBy(e Engine) bool { return o.known() && options[o].engines&e != 0 }
