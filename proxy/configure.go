@@ -121,3 +121,14 @@ func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *f
 // CheckPorts reports problems with this machine's local port range that affect a service: for its
 // listener, and for its connections to servers.
 func CheckPorts(sv *state.Service) (listener, connections error) { return localports.Check(sv) }
+
+// linkFollowed resolves each service's follow setting to the service that it names.
+func linkFollowed(fronts map[string]*frontend) {
+	for _, f := range fronts {
+		var followed *service
+		if other := fronts[f.config.Load().Follow]; other != nil && other != f {
+			followed = other.service
+		}
+		f.followed.Store(followed)
+	}
+}

@@ -38,15 +38,6 @@ type directServer struct {
 	acl state.List
 }
 
-// DirectBalancer returns one for the service as it is configured now, or nil if there is none.
-func (p *Proxy) DirectBalancer(name string) *DirectBalancer {
-	f := p.frontend(name)
-	if f == nil {
-		return nil
-	}
-	return &DirectBalancer{service: f.service, config: f.config.Load(), clock: p.opts.Clock}
-}
-
 // Table builds the table from the servers that reachable accepts; reachable is called with each
 // index and with state.Emergency. The table is valid until the returned time, when a blacklisting
 // ends or slow start takes a step.

@@ -1,11 +1,5 @@
 package proxy
 
-import (
-	"net/netip"
-
-	"pen/state"
-)
-
 // dummyPage is the response of `dummy` to any client data, byte for byte that of the original pen.
 // It needs no server. Clients denied by client_acl do not get it.
 const dummyPage = "HTTP/1.1 200 OK\r\nContent-Length: 15\r\nContent-Type: text/html\r\n\r\nUlric was here."
@@ -13,10 +7,3 @@ const dummyPage = "HTTP/1.1 200 OK\r\nContent-Length: 15\r\nContent-Type: text/h
 // stateDummyPage is the connection state that the original pen reports for a dummy client that has
 // not sent anything yet.
 const stateDummyPage = StateConnected | StateServerClosed
-
-// recordDummyClient records a client that gets the page in the affinity table. The client keeps its
-// server, if it has one.
-func (s *service) recordDummyClient(client netip.Addr, now state.Time) selection {
-	known, slot := s.affinity.Record(canonicalAddr(client), now)
-	return selection{clientSlot: int32(slot), index: state.None, remembered: int16(known), stage: exhausted}
-}

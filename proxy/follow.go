@@ -58,14 +58,3 @@ func (cfg *serviceConfig) sameMachine(other *serviceConfig, i int) int {
 func (id serverKey) onMachineOf(other *server) bool {
 	return id.path == other.path && id.addr.Addr() == other.addr.Addr()
 }
-
-// linkFollowed resolves each service's follow setting to the service that it names.
-func linkFollowed(fronts map[string]*frontend) {
-	for _, f := range fronts {
-		var followed *service
-		if other := fronts[f.config.Load().Follow]; other != nil && other != f {
-			followed = other.service
-		}
-		f.followed.Store(followed)
-	}
-}

@@ -10,12 +10,10 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
 
 	"pen/internal/base/textfmt"
 	"pen/internal/health"
-	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )
 
@@ -87,15 +85,6 @@ func (h *healthMonitor) mayRun(cfg *serviceConfig) bool {
 	return cfg.check == nil || cfg.check.Program() == "" || slices.Contains(h.programs, cfg.check.Program())
 }
 
-// AllowPrograms sets the programs that this node may run as health checks. The settings are
-// cluster-wide, so a program must also be named by this node's own operator.
-func (p *Proxy) AllowPrograms(files []string) {
-	p.health.mu.Lock()
-	p.health.programs = files
-	p.health.mu.Unlock()
-	p.health.update()
-}
-
 // plan returns the plan for checking v with its service's health settings.
 func (h *healthMonitor) plan(f *frontend, cfg *serviceConfig, v *server, check *health.Check) health.Plan {
 	address := v.String()
@@ -123,82 +112,6 @@ func (h *healthMonitor) plan(f *frontend, cfg *serviceConfig, v *server, check *
 	}
 	return plan
 }
-
-// dial connects for a check. To the service's own port it connects the way clients do.
-func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, network, address string) (net.Conn, error) {
-	engine := h.proxy.engine
-	if !engine.reserveFiles(1) {
-		return nil, unableToCheck(syscall.EMFILE)
-	}
-	settings := f.settings.Load()
-	asClient := network == "tcp" && settings.Protocol == state.TCP && address == v.String()
-	conn, err := h.connect(ctx, f, v, network, address, asClient)
-	if unable := isResourceError(err) || isPortInUse(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
-		f.noteCheckConnect(v, asClient, err)
-	}
-	switch {
-	case err == nil:
-		conn = &countedConn{Conn: conn, release: sync.OnceFunc(func() { engine.releaseFiles(1) })}
-		if network == "udp" && settings.Protocol == state.UDP && address == v.String() {
-			if header := datagramHeader(settings, proxyproto.Addrs{}); header != nil {
-				conn = &headerPrefixConn{Conn: conn, header: header}
-			}
-		}
-		if asClient {
-			_, err = conn.Write(localProxyHeader(settings.ProxyOut))
-		}
-		return conn, err
-	case isResourceError(err), isPortInUse(err):
-		err = unableToCheck(err)
-	}
-	engine.releaseFiles(1)
-	return nil, err
-}
-
-func (h *healthMonitor) connect(ctx context.Context, f *frontend, v *server, network, address string, asClient bool) (net.Conn, error) {
-	settings := f.settings.Load()
-	if asClient && (!settings.Transparent || settings.Source.IsValid()) {
-		return (&netConn{engine: h.proxy.engine.goroutineEngine(), frontend: f}).dial(ctx, v)
-	}
-	if v.path != "" {
-		network = "unix"
-	}
-	d := net.Dialer{KeepAlive: -1}
-	if from := settings.Source.Unmap(); from.IsValid() && v.path == "" && from.Is4() == v.addr.Addr().Is4() {
-		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
-		if network == "udp" {
-			d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
-		}
-	}
-	return d.DialContext(ctx, network, address)
-}
-
-func unableToCheck(err error) error { return errors.Join(health.ErrUnable, err) }
-
-// countedConn gives its descriptor back when it is closed.
-type countedConn struct {
-	net.Conn
-	release func()
-}
-
-func (c *countedConn) Close() error {
-	defer c.release()
-	return c.Conn.Close()
-}
-
-// localProxyHeader returns the PROXY header for pen's own connections, which have no client.
-func localProxyHeader(version state.ProxyHeader) []byte {
-	switch version {
-	case state.ProxyV1:
-		return []byte("PROXY UNKNOWN\r\n")
-	case state.ProxyV2:
-		return []byte("\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00")
-	}
-	return nil
-}
-
-// HealthChecks returns the health check statistics of all services.
-func (p *Proxy) HealthChecks() health.Figures { return p.health.monitor.Figures() }
 
 // recordVerdict sets a server down or up after a check, and reports whether the result counts. A
 // check that finishes after the server has stopped being watched does not, because no later check

@@ -177,39 +177,3 @@ func (r *retrier) retry(ctx context.Context, s *service, v *server, failedAt sta
 	v.lastFailure.Store(&serverFailure{now, err})
 	s.notePresence(cfg, v, now)
 }
-
-// retriedServices returns the services that this node currently serves.
-func (p *Proxy) retriedServices() (all []*service) {
-	if !p.serving() {
-		return nil
-	}
-	for _, f := range *p.frontends.Load() {
-		if f.hasClients() {
-			all = append(all, f.service)
-		}
-	}
-	return all
-}
-
-// retryServer connects to a server the way its service's clients do.
-func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
-	f := p.frontend(s.name)
-	if f == nil || f.service != s || !p.engine.reserveFiles(1) {
-		return localError{syscall.EMFILE}
-	}
-	defer p.engine.releaseFiles(1)
-	c := &netConn{engine: p.engine.goroutineEngine(), frontend: f}
-	conn, err := c.dial(ctx, v)
-	if client := f.serverTLS.Load(); err == nil && client != nil {
-		_, _ = conn.Write(localProxyHeader(f.settings.Load().ProxyOut)) // the handshake will report any error
-		conn, err = f.tlsToServer(ctx, client, conn, v, nil)
-	}
-	switch {
-	case err == nil:
-		conn.Close()
-		return nil
-	case isResourceError(err), isPortInUse(err):
-		return localError{err}
-	}
-	return plainError(err)
-}

@@ -85,37 +85,3 @@ func (v *server) noteCheckResult(err error) {
 		v.answer.Store(noAnswer)
 	}
 }
-
-// TryServer checks a server once, on any node, with its service's health check or with a connect.
-// An error that is not the server's fault wraps health.ErrUnable.
-func (p *Proxy) TryServer(ctx context.Context, service string, server int) error {
-	f := p.frontend(service)
-	if f == nil {
-		return health.ErrUnable
-	}
-	cfg := f.config.Load()
-	slot := cfg.slot(server)
-	if slot == nil || !slot.usable {
-		return health.ErrUnable
-	}
-	plan := p.health.standbyPlan(f, cfg, slot.server)
-	err := plan.Check.Run(ctx, plan.Server)
-	if !errors.Is(err, health.ErrUnable) {
-		slot.server.checks.Add(1)
-	}
-	return err
-}
-
-// LastCheck reports whether this node's last check of a server passed, and whether there was one.
-func (p *Proxy) LastCheck(service string, server int) (passed, known bool) {
-	f := p.frontend(service)
-	if f == nil {
-		return false, false
-	}
-	slot := f.config.Load().slot(server)
-	if slot == nil {
-		return false, false
-	}
-	last := slot.server.answer.Load()
-	return last == answered, last != notAsked
-}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"pen/proxy/internal/http1"
+	"pen/state"
 )
 
 // Responses to HTTP clients that get no server.
@@ -36,4 +37,12 @@ func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
 // response. Otherwise the connection is just closed, as by the original pen.
 func (f *frontend) explainsRefusal(entry *frontend, sel *selection) bool {
 	return sel.refusedByQueue() || f != entry || f.errorPage.Load() != nil
+}
+
+// httpSettings returns the HTTP settings, or nil if the service does not parse HTTP.
+func httpSettings(settings *state.Settings) *state.HTTP {
+	if !settings.HTTP.Heads || settings.Protocol != state.TCP {
+		return nil
+	}
+	return &settings.HTTP
 }

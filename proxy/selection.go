@@ -267,3 +267,10 @@ func (s *service) pickServer(cfg *serviceConfig, q balance.Params, now state.Tim
 		}
 	}
 }
+
+// recordDummyClient records a client that gets the page in the affinity table. The client keeps its
+// server, if it has one.
+func (s *service) recordDummyClient(client netip.Addr, now state.Time) selection {
+	known, slot := s.affinity.Record(canonicalAddr(client), now)
+	return selection{clientSlot: int32(slot), index: state.None, remembered: int16(known), stage: exhausted}
+}

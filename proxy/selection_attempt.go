@@ -99,11 +99,15 @@ func (s *service) release(v *server) {
 	s.serveQueue(maxQueueScan)
 }
 
-// logNotTransparent counts a connect that could not use the client's address despite transparent.
-// It logs once per server, since the cause is usually the same for all its clients.
-func (f *frontend) logNotTransparent(v *server, client netip.Addr, err error) {
-	f.notTransparent.Add(1)
-	if v.loggedNotTransparent.CompareAndSwap(false, true) {
-		f.log.Warn("the server sees this machine's address and not the client's", "service", f.name, v.attrs(), "client", client, "err", err)
+// connectTimeout is how long a connect may take. loop_timeouts_linux.go and net_dial.go enforce it.
+func connectTimeout(settings *state.Settings) time.Duration {
+	return time.Duration(max(settings.Timeout, 1)) * time.Second
+}
+
+// connectTimeout is how long the connect to the server chosen may take.
+func (sel *selection) connectTimeout(settings *state.Settings) time.Duration {
+	if sel.stage == tryingMarked {
+		return min(connectTimeout(settings), retryTimeout)
 	}
+	return connectTimeout(settings)
 }

@@ -155,3 +155,13 @@ func (id serverKey) String() string {
 	}
 	return id.addr.String()
 }
+
+// hostName is the name or address by which v was given.
+func (v *server) hostName() string {
+	if v.path != "" {
+		return "localhost"
+	}
+	v.sync.mu.Lock()
+	defer v.sync.mu.Unlock()
+	return v.sync.addr.Host
+}

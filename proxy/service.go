@@ -249,11 +249,3 @@ func (cfg *serviceConfig) allSlots() iter.Seq[*serverSlot] {
 func (cfg *serviceConfig) usable(i int) bool {
 	return i >= 0 && i < len(cfg.slots) && cfg.slots[i].usable
 }
-
-// httpSettings returns the HTTP settings, or nil if the service does not parse HTTP.
-func httpSettings(settings *state.Settings) *state.HTTP {
-	if !settings.HTTP.Heads || settings.Protocol != state.TCP {
-		return nil
-	}
-	return &settings.HTTP
-}

@@ -57,16 +57,6 @@ func explainHandshake(err error) string {
 	return strings.TrimPrefix(plainError(err).Error(), "tls: ")
 }
 
-// hostName is the name or address by which v was given.
-func (v *server) hostName() string {
-	if v.path != "" {
-		return "localhost"
-	}
-	v.sync.mu.Lock()
-	defer v.sync.mu.Unlock()
-	return v.sync.addr.Host
-}
-
 // checkOverTLS makes a server's health checks use TLS, as its clients' connections do.
 func (f *frontend) checkOverTLS(s *health.Server, v *server) {
 	dial := s.Dial

@@ -1,9 +1,7 @@
 package proxy
 
 import (
-	"errors"
 	"net/netip"
-	"syscall"
 
 	"pen/state"
 )
@@ -49,14 +47,4 @@ func (s *service) noteAnsweredCheck(v *server, now state.Time) {
 	}
 	v.clearableMark.Store(failedAt)
 	s.serverUp(v, now)
-}
-
-// serverUnreachable reports whether an error on a flow's socket comes from an ICMP message about
-// the server. Other errors concern one datagram, or this machine.
-func serverUnreachable(err error) bool {
-	switch no, _ := errors.AsType[syscall.Errno](err); no {
-	case syscall.ECONNREFUSED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.EHOSTDOWN, syscall.ENOPROTOOPT, syscall.EACCES:
-		return true
-	}
-	return false
 }

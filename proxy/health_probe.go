@@ -1,0 +1,123 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+
+	"pen/internal/health"
+	"pen/proxy/internal/proxyproto"
+	"pen/state"
+)
+
+// dial connects for a check. To the service's own port it connects the way clients do.
+func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, network, address string) (net.Conn, error) {
+	engine := h.proxy.engine
+	if !engine.reserveFiles(1) {
+		return nil, unableToCheck(syscall.EMFILE)
+	}
+	settings := f.settings.Load()
+	asClient := network == "tcp" && settings.Protocol == state.TCP && address == v.String()
+	conn, err := h.connect(ctx, f, v, network, address, asClient)
+	if unable := isResourceError(err) || isPortInUse(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
+		f.noteCheckConnect(v, asClient, err)
+	}
+	switch {
+	case err == nil:
+		conn = &countedConn{Conn: conn, release: sync.OnceFunc(func() { engine.releaseFiles(1) })}
+		if network == "udp" && settings.Protocol == state.UDP && address == v.String() {
+			if header := datagramHeader(settings, proxyproto.Addrs{}); header != nil {
+				conn = &headerPrefixConn{Conn: conn, header: header}
+			}
+		}
+		if asClient {
+			_, err = conn.Write(localProxyHeader(settings.ProxyOut))
+		}
+		return conn, err
+	case isResourceError(err), isPortInUse(err):
+		err = unableToCheck(err)
+	}
+	engine.releaseFiles(1)
+	return nil, err
+}
+
+func (h *healthMonitor) connect(ctx context.Context, f *frontend, v *server, network, address string, asClient bool) (net.Conn, error) {
+	settings := f.settings.Load()
+	if asClient && (!settings.Transparent || settings.Source.IsValid()) {
+		return (&netConn{engine: h.proxy.engine.goroutineEngine(), frontend: f}).dial(ctx, v)
+	}
+	if v.path != "" {
+		network = "unix"
+	}
+	d := net.Dialer{KeepAlive: -1}
+	if from := settings.Source.Unmap(); from.IsValid() && v.path == "" && from.Is4() == v.addr.Addr().Is4() {
+		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
+		if network == "udp" {
+			d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
+		}
+	}
+	return d.DialContext(ctx, network, address)
+}
+
+func unableToCheck(err error) error { return errors.Join(health.ErrUnable, err) }
+
+// countedConn gives its descriptor back when it is closed.
+type countedConn struct {
+	net.Conn
+	release func()
+}
+
+func (c *countedConn) Close() error {
+	defer c.release()
+	return c.Conn.Close()
+}
+
+// localProxyHeader returns the PROXY header for pen's own connections, which have no client.
+func localProxyHeader(version state.ProxyHeader) []byte {
+	switch version {
+	case state.ProxyV1:
+		return []byte("PROXY UNKNOWN\r\n")
+	case state.ProxyV2:
+		return []byte("\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00")
+	}
+	return nil
+}
+
+// retriedServices returns the services that this node currently serves.
+func (p *Proxy) retriedServices() (all []*service) {
+	if !p.serving() {
+		return nil
+	}
+	for _, f := range *p.frontends.Load() {
+		if f.hasClients() {
+			all = append(all, f.service)
+		}
+	}
+	return all
+}
+
+// retryServer connects to a server the way its service's clients do.
+func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
+	f := p.frontend(s.name)
+	if f == nil || f.service != s || !p.engine.reserveFiles(1) {
+		return localError{syscall.EMFILE}
+	}
+	defer p.engine.releaseFiles(1)
+	c := &netConn{engine: p.engine.goroutineEngine(), frontend: f}
+	conn, err := c.dial(ctx, v)
+	if client := f.serverTLS.Load(); err == nil && client != nil {
+		_, _ = conn.Write(localProxyHeader(f.settings.Load().ProxyOut)) // the handshake will report any error
+		conn, err = f.tlsToServer(ctx, client, conn, v, nil)
+	}
+	switch {
+	case err == nil:
+		conn.Close()
+		return nil
+	case isResourceError(err), isPortInUse(err):
+		return localError{err}
+	}
+	return plainError(err)
+}
