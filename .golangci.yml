@@ -46,6 +46,16 @@ linters:
           list-mode: lax
           allow: [pen/internal/base, pen/internal/health, pen/internal/host/neigh, pen/proxy, pen/state]
           deny: [{pkg: pen, desc: "the daemon connects proxy, cluster and vip"}]
+        backend:
+          files: ["**/proxy/internal/backend/*.go"]
+          list-mode: lax
+          allow: [pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/affinity, pen/proxy/internal/balance, pen/proxy/internal/localports, pen/proxy/internal/tally, pen/state]
+          deny:
+            - {pkg: pen, desc: backend knows no engine and no protocol}
+            - {pkg: net/http, desc: backend knows no protocol}
+            - {pkg: crypto/tls, desc: backend knows no protocol}
+            - {pkg: golang.org/x/net, desc: backend knows no protocol}
+            - {pkg: golang.org/x/sys, desc: sockets belong to the engines}
         cluster:
           files: ["**/cluster/*.go", "**/cluster/internal/**/*.go", "!**/test/**", "!$test"]
           list-mode: lax

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"time"
 
+	"pen/internal/base/inet"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/state"
 )
@@ -133,23 +135,32 @@ var causeNames = [causes]string{
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed",
 }
 
-// cause returns why the selection found no server for the client.
-func (sel *selection) cause() Cause {
+// causeOfSelection returns why a selection found no server for the client.
+func causeOfSelection(sel *backend.Selection) Cause {
+	why := causeOfRefusal(sel.Refusal())
 	switch {
-	case sel.refusal == refusedACL:
-		return ClientDenied
-	case sel.refusal == refusedAbuse:
-		return NoAbuseServer
-	case sel.refusal == refusedPorts:
-		return NoPort
-	case sel.refusal == refusedQueueFull:
-		return QueueFull
-	case sel.refusal == refusedQueueTimeout:
-		return QueueTimeout
-	case sel.tries > 0:
+	case why != NoServer:
+		return why
+	case sel.Tries() > 0:
 		return ConnectFailed
-	case sel.sawFull:
+	case sel.SawFull():
 		return ServersFull
+	}
+	return NoServer
+}
+
+func causeOfRefusal(why backend.Refusal) Cause {
+	switch why {
+	case backend.RefusedACL:
+		return ClientDenied
+	case backend.RefusedAbuse:
+		return NoAbuseServer
+	case backend.RefusedPorts:
+		return NoPort
+	case backend.RefusedQueueFull:
+		return QueueFull
+	case backend.RefusedQueueTimeout:
+		return QueueTimeout
 	}
 	return NoServer
 }
@@ -174,7 +185,7 @@ const (
 // reject counts a client that is turned away for one of the rejection causes, and returns why.
 func (f *frontend) reject(why Cause, client netip.Addr) Cause {
 	f.rejected[why-firstRejection].Add(1)
-	f.lastRejected[why-firstRejection].note(client)
+	f.lastRejected[why-firstRejection].Note(client)
 	return why
 }
 
@@ -193,15 +204,15 @@ type accessInfo struct {
 func (a *accessInfo) elapsed(now time.Time) time.Duration { return max(now.Sub(a.start), 1) }
 
 // fillRecord fills in what is known at the end. v may be nil.
-func (a *accessInfo) fillRecord(to *AccessRecord, f *frontend, client netip.Addr, v *server, sel *selection, now time.Time) {
+func (a *accessInfo) fillRecord(to *AccessRecord, f *frontend, client netip.Addr, v *backend.Server, sel *backend.Selection, now time.Time) {
 	*to = AccessRecord{
-		Service: f.name, Protocol: a.protocol, Client: netip.AddrPortFrom(canonicalAddr(client), a.port), Server: state.None,
-		Cause: a.cause, Failovers: max(0, int(sel.tries)-1),
+		Service: f.name, Protocol: a.protocol, Client: netip.AddrPortFrom(inet.Canonical(client), a.port), Server: state.None,
+		Cause: a.cause, Failovers: max(0, sel.Tries()-1),
 		Began: a.start, Connect: a.connected, First: a.firstByte, Total: now.Sub(a.start), Received: a.received, Sent: a.sent,
 	}
 	if v != nil {
-		to.Server, to.Name, to.Backend, to.Path = v.index, v.name(), v.addr, v.path
-		to.Remembered = sel.origin == byMemory && sel.tries == 1
+		to.Server, to.Name, to.Backend, to.Path = v.Index(), v.Name(), v.Addr(), v.Path()
+		to.Remembered = sel.Remembered()
 	}
 }
 

@@ -98,7 +98,7 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 	}
 	part := make(chan func(duplex), 1) // what the server does
 	servers := func(t *testing.T) []string {
-		return []string{backend(t, loopback, func(c duplex) { (<-part)(c) })}
+		return []string{startServer(t, loopback, func(c duplex) { (<-part)(c) })}
 	}
 	planes(t, servers, func(t *testing.T, p plane) {
 		start := time.Now()
@@ -181,7 +181,7 @@ func TestAccessRecordsShowWhyThereWasNoServer(t *testing.T) {
 }
 
 func TestAccessRecordsShowFailoverAndLimits(t *testing.T) {
-	servers := func(t *testing.T) []string { return []string{backend(t, loopback, echo), refusing(t)} }
+	servers := func(t *testing.T) []string { return []string{startServer(t, loopback, echo), refusing(t)} }
 	planes(t, servers, func(t *testing.T, p plane) {
 		c := p.dial()
 		exchange(t, c, "x")
@@ -216,7 +216,7 @@ func TestFlowsAreVisits(t *testing.T) {
 }
 
 func TestAccessRecordsShowTLS(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	w := &seen{t: t}
 	s.SetHooks(Hooks{OnClose: w.visit, OnRequest: w.request})
 	c := s.connect(s.client())
@@ -242,7 +242,7 @@ func TestAccessRecordsShowTLS(t *testing.T) {
 // What a client sends is told in the pieces in which it is read, also when it comes
 // with the handshake, and when there is so much that it would not be looked at.
 func TestRequestsAreReportedAsTheyAreRead(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	w := &seen{t: t}
 	s.SetHooks(Hooks{OnRequest: w.request})
 	c := s.dial()
@@ -279,7 +279,7 @@ func TestRequestsAreReportedAsTheyAreRead(t *testing.T) {
 
 // Somebody who is told costs the loops no memory for each connection.
 func TestHooksAllocateNothing(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 1}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 1}, startServer(t, loopback, echo))
 	s.SetHooks(Hooks{OnClose: func(*AccessRecord) {}, OnRequest: func(*Request) {}})
 	exchange(t, s.dial(), "x")
 	callLoops(s.engine, func(l *loop) struct{} {

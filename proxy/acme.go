@@ -70,7 +70,7 @@ func (f *frontend) readChallenge(token string) []byte {
 		return nil
 	}
 	text, err := acme.Read(*dir, token)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && f.fileLog.allow(time.Now(), shortageLogEvery) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && f.fileLog.Allow(time.Now(), shortageLogEvery) {
 		f.log.Warn("cannot read a challenge of ACME", "service", f.name, "dir", *dir, "err", err)
 	}
 	return text

@@ -17,7 +17,7 @@ const (
 // admit reserves everything that a connection of f needs before it is accepted. If anything is
 // missing, it reserves nothing.
 func (b *fileBudget) admit(f *frontend) shortage {
-	if f.pending.Load() >= int64(f.settings.Load().PendingMax) {
+	if f.backend.Pending() >= f.settings.Load().PendingMax {
 		return shortOfConns
 	}
 	if !b.reserveFiles(FilesPerConn) {

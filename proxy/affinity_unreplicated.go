@@ -17,7 +17,7 @@ func (p *Proxy) UnreplicatedAffinity() state.Command {
 	c := state.Command{Time: now}
 	room := maxUnreplicated
 	for _, f := range *p.frontends.Load() {
-		visits, left := f.affinity.Unreplicated(now, room)
+		visits, left := f.backend.Affinity().Unreplicated(now, room)
 		if left > 0 {
 			p.log.Warn("too many clients are not saved: the next node learns of the latest only", "service", f.name, "others", left)
 		}
@@ -36,7 +36,7 @@ func (p *Proxy) AdoptAffinity(c state.Command) {
 	for _, f := range *p.frontends.Load() {
 		for _, o := range c.Ops {
 			if v, ok := o.(state.Visits); ok && v.Service == f.id {
-				f.affinity.Adopt(v.Clients, c.Time, now)
+				f.backend.Affinity().Adopt(v.Clients, c.Time, now)
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func restful(t testing.TB) {
 func TestFullTableLetsClientsWait(t *testing.T) {
 	for _, loops := range []int{1, 2} {
 		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
-			s := newSmall(t, Options{Loops: loops}, 3, backend(t, loopback, echo))
+			s := newSmall(t, Options{Loops: loops}, 3, startServer(t, loopback, echo))
 			var in, waiting []duplex
 			for range 3 {
 				c := s.dial()
@@ -83,7 +83,7 @@ func TestFullTableLetsClientsWait(t *testing.T) {
 }
 
 func TestMoreSlotsAtRunTime(t *testing.T) {
-	s := newSmall(t, Options{}, 1, backend(t, loopback, echo))
+	s := newSmall(t, Options{}, 1, startServer(t, loopback, echo))
 	exchange(t, s.dial(), "in")
 	c := s.dial()
 	io.WriteString(c, "waiting")
@@ -128,7 +128,7 @@ func TestPendingMaxLetsClientsWait(t *testing.T) {
 }
 
 func TestFilesAreBounded(t *testing.T) {
-	s := newTestProxy(t, Options{Files: 5}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Files: 5}, startServer(t, loopback, echo))
 	a, b := s.dial(), s.dial()
 	exchange(t, a, "a")
 	exchange(t, b, "b")
@@ -180,7 +180,13 @@ func TestALackOfDescriptorsIsNeverTakenForOneOfPlaces(t *testing.T) {
 	for want, how := range map[shortage]func() func(){
 		shortOfNothing: func() func() { return func() { l.engine.releaseAdmission(f) } },
 		shortOfFiles:   func() func() { s.engine.reserveFiles(2); return func() { s.engine.releaseFiles(2) } },
-		shortOfConns:   func() func() { f.pending.Add(1 << 20); return func() { f.pending.Add(-1 << 20) } },
+		shortOfConns: func() func() {
+			was := f.settings.Load()
+			none := *was
+			none.PendingMax = 0
+			f.settings.Store(&none)
+			return func() { f.settings.Store(was) }
+		},
 	} {
 		undo := how()
 		if got := l.engine.admit(f); got != want {
@@ -203,7 +209,7 @@ func TestNoDescriptorsLeft(t *testing.T) {
 		}
 		return
 	}
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	at := s.Address("")
 	var clients []duplex
 	for range 8 {
@@ -269,7 +275,7 @@ func eventually2(t testing.TB, ok func() bool) {
 }
 
 func TestCloseConnection(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, echo))
 	a := s.dial()
 	exchange(t, a, "a")
 	b := s.dial()
@@ -297,7 +303,7 @@ func TestCloseConnection(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	at := s.Address("")
@@ -325,7 +331,7 @@ func TestDrain(t *testing.T) {
 }
 
 func TestRunEndsEverything(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, echo))
 	var clients []duplex
 	for range 20 {
 		c := s.dial()
@@ -348,7 +354,7 @@ func TestRunEndsEverything(t *testing.T) {
 // Many clients come and go at once on two loops while somebody asks for figures
 // and changes settings all the time.
 func TestCommotion(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 2, Log: quiet}, backend(t, loopback, echo), refusing(t), backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2, Log: quiet}, startServer(t, loopback, echo), refusing(t), startServer(t, loopback, echo))
 	stop := make(chan struct{})
 	var asking, coming sync.WaitGroup
 	asking.Go(func() {
@@ -398,7 +404,7 @@ func TestCommotion(t *testing.T) {
 
 // TestCloseServer: the connections to one server end, the others go on.
 func TestCloseServer(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo), backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, echo), startServer(t, loopback, echo))
 	s.set(state.OptRoundRobin, state.Bool(true))
 	conns := make([]duplex, 6)
 	for i := range conns {

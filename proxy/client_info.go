@@ -4,7 +4,9 @@ import (
 	"net/netip"
 	"time"
 
+	"pen/internal/base/inet"
 	"pen/proxy/internal/affinity"
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -40,43 +42,43 @@ func (p *Proxy) FindClient(service string, client netip.Addr) (w ClientInfo, ok 
 		return w, false
 	}
 	countTraffic(p.engine, f)
-	client = canonicalAddr(client)
+	client = inet.Canonical(client)
 	now := p.opts.Clock.At(time.Now())
-	w.ClientStats, w.Known = f.affinity.Find(client, now)
+	w.ClientStats, w.Known = f.backend.Affinity().Find(client, now)
 	if got := w.Choice; w.Known && got.At != 0 {
 		w.Since, w.Reason = state.Time(got.At)*1000, got.Reason.String()
 	}
-	next, why := f.previewChoice(client, w.Server, now)
+	next, why := f.backend.Preview(client, w.Server, now)
 	w.Next, w.NextReason = next, why.String()
 	w.Refusal = f.previewRefusal(p.engine, client, why)
 	for reason, last := range f.lastRefusals() {
-		if who, at := last.read(); who == client && at.After(w.Refused.At) {
+		if who, at := last.Read(); who == client && at.After(w.Refused.At) {
 			w.Refused = Refusal{Reason: reason, Client: who, At: at}
 		}
 	}
-	w.Conns, w.Current = matchingConns(p.engine, f, func(c *ConnStats) bool { return !c.Idler && canonicalAddr(c.client) == client }, someConns)
+	w.Conns, w.Current = matchingConns(p.engine, f, func(c *ConnStats) bool { return !c.Idler && inet.Canonical(c.client) == client }, someConns)
 	for i := range w.Conns {
-		w.Conns[i].findClient(f.affinity)
+		w.Conns[i].findClient(f.backend.Affinity())
 	}
 	return w, true
 }
 
-// previewRefusal returns ClientInfo.Refusal for a client, given the reason from previewChoice.
+// previewRefusal returns ClientInfo.Refusal for a client, given the reason from Preview.
 func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Reason) string {
 	limit := f.previewLimits(client)
 	switch {
 	case limit != causeUnset:
 		return limit.String()
 	case why == affinity.ByDenial:
-		return refusedACL.String()
-	case f.refusesAllDown(client):
-		return refusedAllDown.String()
+		return backend.RefusedACL.String()
+	case f.backend.RefusesAllDown(client):
+		return backend.RefusedAllDown.String()
 	case e.isFull(f):
 		return "full"
-	case why == affinity.ByNoServer && f.anyServerFull():
+	case why == affinity.ByNoServer && f.backend.AnyServerFull():
 		return ServersFull.String()
-	case why == affinity.ByNoServer && !f.config.Load().Serverless():
-		return refusedServers.String()
+	case why == affinity.ByNoServer && !f.backend.Spec().Serverless():
+		return backend.RefusedServers.String()
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"pen/internal/base/inet"
 	"pen/proxy/internal/clientlimit"
 	"pen/state"
 )
@@ -48,8 +49,7 @@ func (f *frontend) countedClients(client netip.Addr) *clientCounts {
 	if counts == nil || !client.IsValid() {
 		return nil
 	}
-	cfg := f.config.Load()
-	if exempt := cfg.ClientLimits.Exempt; !exempt.None() && cfg.acls.Permits(exempt, canonicalAddr(client)) {
+	if exempt := f.backend.Spec().ClientLimits.Exempt; !exempt.None() && f.backend.Permits(exempt, client) {
 		return nil
 	}
 	return counts
@@ -62,7 +62,7 @@ func (f *frontend) admitClient(client netip.Addr, now time.Time) (*clientCounts,
 	if counts == nil {
 		return nil, causeUnset
 	}
-	switch counts.Admit(canonicalAddr(client), f.limitsOfClients(), now.Sub(origin)+time.Hour) {
+	switch counts.Admit(inet.Canonical(client), f.limitsOfClients(), now.Sub(origin)+time.Hour) {
 	case clientlimit.TooMany:
 		return nil, f.overLimit(counts, client, ClientConnMax, now)
 	case clientlimit.TooFast:
@@ -94,10 +94,10 @@ func (f *frontend) previewLimits(client netip.Addr) Cause {
 // overLimit counts a refused client and logs it, rate-limited.
 func (f *frontend) overLimit(counts *clientCounts, client netip.Addr, why Cause, now time.Time) Cause {
 	f.limited[why-ClientConnMax].Add(1)
-	f.lastLimited[why-ClientConnMax].note(client)
-	if f.limitLog.allow(now, limitLogEvery) {
+	f.lastLimited[why-ClientConnMax].Note(client)
+	if f.limitLog.Allow(now, limitLogEvery) {
 		all := f.limited[0].Load() + f.limited[1].Load()
-		f.log.Warn("client refused: it has reached its limit", "service", f.name, "client", clientName(counts.Client(canonicalAddr(client))), "limit", why.String(),
+		f.log.Warn("client refused: it has reached its limit", "service", f.name, "client", clientName(counts.Client(inet.Canonical(client))), "limit", why.String(),
 			"refused", all-f.limitLogged.Swap(all))
 	}
 	return why
@@ -116,11 +116,11 @@ func clientName(p netip.Prefix) string {
 
 // count counts an existing connection, without checking the limits.
 func (c *clientCounts) count(client netip.Addr) {
-	c.Add(canonicalAddr(client), time.Since(origin)+time.Hour)
+	c.Add(inet.Canonical(client), time.Since(origin)+time.Hour)
 }
 
 // uncount stops counting a connection.
-func (c *clientCounts) uncount(client netip.Addr) { c.Release(canonicalAddr(client)) }
+func (c *clientCounts) uncount(client netip.Addr) { c.Release(inet.Canonical(client)) }
 
 // clientStats adds the counters of the per-client limits to st.
 func (f *frontend) clientStats(st *ServiceStats) {

@@ -63,7 +63,7 @@ func (r *relay) refusals(why Cause, want uint64) {
 	}
 }
 
-func echoes(t *testing.T) []string { return []string{backend(t, loopback, echo)} }
+func echoes(t *testing.T) []string { return []string{startServer(t, loopback, echo)} }
 
 func TestConnectionsOfOneClientHaveALimit(t *testing.T) {
 	eachWay(t, echoes, func(t *testing.T, r *relay) {
@@ -136,7 +136,7 @@ func TestLimitsBehindAnotherProxy(t *testing.T) {
 }
 
 func TestLimitsWithTLSAndHTTP(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	s.set(state.OptClientConnMax, state.Int(1))
 	c := s.connect(s.client())
 	exchange(t, c, "hello")
@@ -145,7 +145,7 @@ func TestLimitsWithTLSAndHTTP(t *testing.T) {
 	eventually(t, "nobody is counted any more", func() bool { return s.Proxy.frontend("").conns.Load() == 0 })
 	exchange(t, s.connect(s.client()), "hello")
 
-	w := newWeb(t, Options{}, backend(t, loopback, mirror))
+	w := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	w.set(state.OptClientConnMax, state.Int(1))
 	h := w.dial()
 	io.WriteString(h, "GET /up HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n")
@@ -196,7 +196,7 @@ func (l *lines) String() string {
 
 func TestAClientAtItsLimitIsNamed(t *testing.T) {
 	log := &lines{}
-	s := newTestProxy(t, Options{Log: slog.New(slog.NewTextHandler(log, nil))}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Log: slog.New(slog.NewTextHandler(log, nil))}, startServer(t, loopback, echo))
 	var mu sync.Mutex
 	var records []AccessRecord
 	s.SetHooks(Hooks{OnClose: func(r *AccessRecord) {
@@ -227,7 +227,7 @@ func TestAClientAtItsLimitIsNamed(t *testing.T) {
 func BenchmarkConnectionsWithLimits(b *testing.B) {
 	for _, limits := range []string{"off", "on"} {
 		b.Run(limits, func(b *testing.B) {
-			s := newTestProxy(b, Options{Log: discardLog}, backend(b, loopback, echo))
+			s := newTestProxy(b, Options{Log: discardLog}, startServer(b, loopback, echo))
 			if limits == "on" {
 				s.apply(state.Set{Option: state.OptClientConnMax, Value: state.Int(1000)}, state.Set{Option: state.OptClientRate, Value: state.Text("10000000/1")})
 			}

@@ -1,12 +1,12 @@
 package proxy
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/localports"
 	"pen/state"
 )
@@ -83,8 +83,7 @@ func (p *Proxy) Configure(view *state.View) error {
 		}
 		f.idlers.wakeup.Send()
 	}
-	p.retrier.wakeUp()
-	p.health.update()
+	p.health.Update()
 	for name, f := range before {
 		if after[name] == f {
 			continue
@@ -102,14 +101,16 @@ func (p *Proxy) Configure(view *state.View) error {
 // service.
 func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *frontend {
 	if f == nil || f.id != sv.ID {
-		f = &frontend{service: newService(p.log, p.opts.Propose, sv)}
-		f.idlers.wakeup, f.fullSignal = wait.NewSignal(), wait.NewSignal()
-		f.silence = cmp.Or(p.opts.silence, f.silence)
-		f.retrier = p.retrier
-		f.transitionHook = &transitionHook{notify: p.opts.OnServerTransition, serving: p.serving, shared: p.opts.OtherNodeServes}
-		f.affinity.Clock, f.reporter.clock = p.opts.Clock, p.opts.Clock
+		f = &frontend{name: sv.Name, id: sv.ID, log: p.log, fullSignal: wait.NewSignal()}
+		f.idlers.wakeup = wait.NewSignal()
+		f.backend = backend.New(sv, backend.Options{
+			Log: p.log, Clock: p.opts.Clock, Propose: p.opts.Propose,
+			Monitor: p.health, Prober: prober{p, f}, Silence: p.opts.silence,
+		})
 	}
-	f.configure(view, sv, p.acls)
+	f.connNumbers.grow(sv.ConnMax)
+	f.protocols.Store(new(clientProtocols(&sv.Settings, view.Level())))
+	f.backend.Configure(view, sv, p.acls)
 	old := f.settings.Swap(&sv.Settings)
 	f.limitClients(sv, p.engine)
 	if old != nil && (old.Idle != sv.Idle || old.Protocol != sv.Protocol || old.Timeout != sv.Timeout) {
@@ -125,10 +126,10 @@ func CheckPorts(sv *state.Service) (listener, connections error) { return localp
 // linkFollowed resolves each service's follow setting to the service that it names.
 func linkFollowed(fronts map[string]*frontend) {
 	for _, f := range fronts {
-		var followed *service
-		if other := fronts[f.config.Load().Follow]; other != nil && other != f {
-			followed = other.service
+		var followed *backend.Service
+		if other := fronts[f.backend.Spec().Follow]; other != nil && other != f {
+			followed = other.backend
 		}
-		f.followed.Store(followed)
+		f.backend.Follow(followed)
 	}
 }

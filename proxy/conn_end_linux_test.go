@@ -76,7 +76,7 @@ func onRoad(t *testing.T, name string, serve func(duplex), test func(t *testing.
 			}
 		}
 	}
-	at := backend(t, loopback, func(c duplex) { open(c); serve(c) })
+	at := startServer(t, loopback, func(c duplex) { open(c); serve(c) })
 	if strings.Contains(name, "TLS") {
 		s := newSafe(t, Options{}, at)
 		r.testProxy = s.testProxy
@@ -188,7 +188,7 @@ func TestTLSEndWithoutNoticeIsAnEnd(t *testing.T) {
 	want := random(3 << 20)
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		begin, got := make(chan struct{}), make(chan upload, 1)
-		s := newSafe(t, Options{}, backend(t, loopback, slowly(begin, got)))
+		s := newSafe(t, Options{}, startServer(t, loopback, slowly(begin, got)))
 		cfg := s.client()
 		cfg.MaxVersion = version
 		c := s.connect(cfg)
@@ -233,7 +233,7 @@ func TestTLSClientWhoOnlySendsIsNotBrokenOff(t *testing.T) {
 	for _, asked := range []state.ClientCertificate{state.ClientCertificateOff, state.ClientCertificateRequest} {
 		begin, got := make(chan struct{}), make(chan upload, 1)
 		close(begin)
-		s := newSafe(t, Options{}, backend(t, loopback, slowly(begin, got)))
+		s := newSafe(t, Options{}, startServer(t, loopback, slowly(begin, got)))
 		s.set(state.OptTLSClient, state.Int(int(asked)))
 		cfg := s.client()
 		cfg.ClientSessionCache = tls.NewLRUClientSessionCache(1) // else nobody sends tickets
@@ -254,7 +254,7 @@ func TestTLSClientWhoOnlySendsIsNotBrokenOff(t *testing.T) {
 func TestTLSEndWithinARecordIsAReset(t *testing.T) {
 	begin, got := make(chan struct{}), make(chan upload, 1)
 	close(begin)
-	s := newSafe(t, Options{}, backend(t, loopback, slowly(begin, got)))
+	s := newSafe(t, Options{}, startServer(t, loopback, slowly(begin, got)))
 	c := s.connect(s.client())
 	io.WriteString(c, "whole")
 	below(c).Write([]byte{23, 3, 3, 0, 100, 1, 2, 3})
@@ -266,7 +266,7 @@ func TestTLSEndWithinARecordIsAReset(t *testing.T) {
 
 func TestTLSHalfCloseWithoutNoticeGetsItsAnswer(t *testing.T) {
 	for _, web := range []bool{false, true} {
-		s := newSafe(t, Options{}, backend(t, loopback, func(c duplex) {
+		s := newSafe(t, Options{}, startServer(t, loopback, func(c duplex) {
 			q, _ := io.ReadAll(c)
 			fmt.Fprintf(c, "%d bytes", len(q))
 		}))
@@ -323,7 +323,7 @@ func TestHTTPBetweenRequestsIsClosedCleanly(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprint("TLS ", secure), func(t *testing.T) {
 			ends := make(chan error, 1)
-			at := backend(t, loopback, func(c duplex) {
+			at := startServer(t, loopback, func(c duplex) {
 				io.ReadAtLeast(c, make([]byte, 1000), 10)
 				io.WriteString(c, answer)
 				_, err := io.Copy(io.Discard, c)
@@ -423,7 +423,7 @@ func TestSlowReadersAreNotIdle(t *testing.T) {
 func TestBytesBeforeAResetReachAUnixSocket(t *testing.T) {
 	want := random(256 << 10) // more than the server's socket takes, and no more than all buffers do
 	begin, got := make(chan struct{}), make(chan upload, 1)
-	s := newTestProxy(t, Options{}, backend(t, filepath.Join(t.TempDir(), "server"), slowly(begin, got)))
+	s := newTestProxy(t, Options{}, startServer(t, filepath.Join(t.TempDir(), "server"), slowly(begin, got)))
 	c := s.dial()
 	c.SetWriteBuffer(2 << 20)
 	go func() {

@@ -24,7 +24,7 @@ import (
 // What a client has sent before there is a server goes to the server that
 // answers in the end.
 func TestFailoverKeepsWhatTheClientSent(t *testing.T) {
-	s := newTestProxy(t, Options{}, refusing(t), refusing(t), backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, refusing(t), refusing(t), startServer(t, loopback, echo))
 	for range 3 {
 		c := s.dial()
 		io.WriteString(c, "early")
@@ -80,7 +80,7 @@ func TestConnectTimeout(t *testing.T) {
 		return
 	}
 	dead := silent(t)
-	s := newTestProxy(t, Options{}, dead, dead, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, dead, dead, startServer(t, loopback, echo))
 	s.set(state.OptTimeout, state.Int(1))
 	begun := time.Now()
 	c := s.dial()
@@ -115,7 +115,7 @@ func TestClientThatLeavesEndsTheAttempt(t *testing.T) {
 
 func TestUnixSocketsOnBothSides(t *testing.T) {
 	dir := t.TempDir()
-	s := newTestProxy(t, Options{}, backend(t, filepath.Join(dir, "back"), echo))
+	s := newTestProxy(t, Options{}, startServer(t, filepath.Join(dir, "back"), echo))
 	s.listen(filepath.Join(dir, "front"))
 	c := s.dial()
 	exchange(t, c, "hello")
@@ -161,7 +161,7 @@ func TestNoLocalPortsLeft(t *testing.T) {
 		t.Skip("port range: ", err)
 	}
 	var log bytes.Buffer
-	s := newTestProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, backend(t, "127.0.0.1:9000", echo))
+	s := newTestProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, startServer(t, "127.0.0.1:9000", echo))
 	s.listen(filepath.Join(t.TempDir(), "front"))
 	var held []duplex
 	for range 2 {
@@ -221,7 +221,7 @@ func TestUnixServerWhoseBacklogStaysFullFails(t *testing.T) {
 		return
 	}
 	path, _ := crowded(t)
-	s := newTestProxy(t, Options{}, backend(t, loopback, name("other")), path) // round robin begins at 1
+	s := newTestProxy(t, Options{}, startServer(t, loopback, name("other")), path) // round robin begins at 1
 	s.set(state.OptTimeout, state.Int(1))
 	begun := time.Now()
 	if got := all(t, s.dial()); got != "other" {
@@ -275,7 +275,7 @@ func TestFamilies(t *testing.T) {
 		{"0.0.0.0:0", "127.0.0.1", "127.0.0.1:0", "127.0.0.1"},
 	} {
 		t.Run(tc.listen+" from "+tc.dial, func(t *testing.T) {
-			s := newTestProxy(t, Options{}, backend(t, tc.server, echo))
+			s := newTestProxy(t, Options{}, startServer(t, tc.server, echo))
 			s.listen(tc.listen)
 			_, port, _ := net.SplitHostPort(s.Address(""))
 			exchange(t, dial(t, net.JoinHostPort(tc.dial, port)), "hello")
@@ -287,7 +287,7 @@ func TestFamilies(t *testing.T) {
 }
 
 func TestIPv4ListenerIsIPv4Only(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	s.listen("0.0.0.0:0")
 	_, port, _ := net.SplitHostPort(s.Address(""))
 	if c, err := net.Dial("tcp", "[::1]:"+port); err == nil {
@@ -298,7 +298,7 @@ func TestIPv4ListenerIsIPv4Only(t *testing.T) {
 
 func TestSourceAddress(t *testing.T) {
 	from := func(c duplex) { io.WriteString(c, strings.Split(c.RemoteAddr().String(), ":")[0]) }
-	s := newTestProxy(t, Options{}, backend(t, loopback, from))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, from))
 	for source, want := range map[string]string{"127.0.0.9": "127.0.0.9", "::1": "127.0.0.1", "192.0.2.1": "127.0.0.1"} {
 		s.set(state.OptSource, state.Text(source))
 		if got := all(t, s.dial()); got != want {
@@ -319,7 +319,7 @@ func option(t testing.TB, s *testProxy, level, opt int) int {
 }
 
 func TestSocketOptions(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	s.set(state.OptKeepalive, state.Bool(true))
 	c := s.dial()
 	exchange(t, c, "once")
@@ -358,7 +358,7 @@ func TestUnixClientThatHasClosedIsHeard(t *testing.T) {
 		return
 	}
 	heard := make(chan string, 1)
-	good := backend(t, loopback, func(c duplex) {
+	good := startServer(t, loopback, func(c duplex) {
 		b, _ := io.ReadAll(c)
 		heard <- string(b)
 	})
@@ -376,7 +376,7 @@ func TestUnixClientThatHasClosedIsHeard(t *testing.T) {
 
 // A server that takes the connect and resets it has not failed a connect.
 func TestResetRightAfterTheConnectIsNoFailure(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) { resetter(t, c) }))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) { resetter(t, c) }))
 	for range 20 {
 		c, err := (&netDialer{}).try(s.Address(""))
 		if err == nil {

@@ -68,7 +68,7 @@ func TestDummy(t *testing.T) {
 }
 
 func TestDummyAsksNoServer(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	s.set(state.OptDummy, state.Bool(true))
 	presents(t, s.dial)
 	if f := s.Servers("")[0]; f.Attempts != 0 {

@@ -73,7 +73,7 @@ func (d *dumped) awaitDump(t *testing.T, last string) string {
 
 func TestDumps(t *testing.T) {
 	d := &dumped{}
-	s := newTestProxy(t, Options{Log: slog.New(d)}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Log: slog.New(d)}, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "before")
 	s.Dump(DumpText)
@@ -112,7 +112,7 @@ func TestDumps(t *testing.T) {
 
 func TestDumpOverTLS(t *testing.T) {
 	d := &dumped{}
-	s := newSafe(t, Options{Log: slog.New(d)}, backend(t, loopback, echo))
+	s := newSafe(t, Options{Log: slog.New(d)}, startServer(t, loopback, echo))
 	s.Dump(DumpText)
 	exchange(t, s.connect(s.client()), "secret")
 	if got, want := d.awaitDump(t, "server 6: secret"), "client 6: secret\nserver 6: secret"; got != want {

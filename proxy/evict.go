@@ -60,9 +60,9 @@ func (f *frontend) requestEviction() {
 }
 
 func (p *Proxy) warnFull(f *frontend, waiting int) {
-	if f.fullLog.allow(time.Now(), shortageLogEvery) {
+	if f.fullLog.Allow(time.Now(), shortageLogEvery) {
 		p.log.Warn("connection limit reached, clients wait", "service", f.name, "connections", f.conns.Load(),
-			"waiting", waiting, "unanswered", f.unanswered.Load(), "evicted", f.evicted.Load())
+			"waiting", waiting, "unanswered", f.backend.Stats().Unanswered, "evicted", f.evicted.Load())
 	}
 }
 

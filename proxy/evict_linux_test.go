@@ -14,13 +14,13 @@ import (
 	"pen/state"
 )
 
-const brief = 100 * time.Millisecond // instead of silenceTimeout
+const brief = 100 * time.Millisecond // instead of backend.Service.Silence
 
 // moody answers requests, but for those that begin with "GET /hang": from then on it is
 // silent until the test ends.
 func moody(t *testing.T) string {
 	end := make(chan struct{})
-	at := backend(t, loopback, func(c duplex) {
+	at := startServer(t, loopback, func(c duplex) {
 		r := bufio.NewReader(c)
 		for {
 			line, err := r.ReadString('\n')

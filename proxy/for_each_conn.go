@@ -1,6 +1,10 @@
 package proxy
 
-import "time"
+import (
+	"time"
+
+	"pen/proxy/internal/backend"
+)
 
 // connIterator iterates over the connections of an engine, for statistics and control commands.
 type connIterator interface {
@@ -21,8 +25,8 @@ type iteratedConn interface {
 	endByOperator()
 	// probeServer starts keepalive probes on the server side, if the server is v. endProbeOrClose
 	// stops them; if they went unanswered and v is gone, it closes the connection and returns true.
-	probeServer(v *server)
-	endProbeOrClose(v *server, asked time.Duration, gone bool) bool
+	probeServer(v *backend.Server)
+	endProbeOrClose(v *backend.Server, asked time.Duration, gone bool) bool
 }
 
 // iterResult accumulates the result of one iteration.

@@ -29,7 +29,7 @@ func TestAFileOfCountriesThatIsNoGood(t *testing.T) {
 	good, bad := filepath.Join(dir, "good.mmdb"), filepath.Join(dir, "bad.mmdb")
 	write(good, in("SE"))
 	write(bad, []byte("nonsense"))
-	s := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, echo))
 	asked := func(file string) error {
 		view := *s.view()
 		view.Global.GeoIPDB = file

@@ -2,22 +2,23 @@ package proxy
 
 import (
 	"context"
-	"errors"
+	"slices"
+	"time"
 
 	"pen/internal/health"
+	"pen/proxy/internal/backend"
+	"pen/state"
 )
+
+// ServerTransition is a server that has gone down or has come back.
+type ServerTransition = backend.ServerTransition
 
 // AllowPrograms sets the programs that this node may run as health checks. The settings are
 // cluster-wide, so a program must also be named by this node's own operator.
-func (p *Proxy) AllowPrograms(files []string) {
-	p.health.mu.Lock()
-	p.health.programs = files
-	p.health.mu.Unlock()
-	p.health.update()
-}
+func (p *Proxy) AllowPrograms(files []string) { p.health.AllowPrograms(files) }
 
 // HealthChecks returns the health check statistics of all services.
-func (p *Proxy) HealthChecks() health.Figures { return p.health.monitor.Figures() }
+func (p *Proxy) HealthChecks() health.Figures { return p.health.Figures() }
 
 // TryServer checks a server once, on any node, with its service's health check or with a connect.
 // An error that is not the server's fault wraps health.ErrUnable.
@@ -26,17 +27,7 @@ func (p *Proxy) TryServer(ctx context.Context, service string, server int) error
 	if f == nil {
 		return health.ErrUnable
 	}
-	cfg := f.config.Load()
-	slot := cfg.slot(server)
-	if slot == nil || !slot.usable {
-		return health.ErrUnable
-	}
-	plan := p.health.standbyPlan(f, cfg, slot.server)
-	err := plan.Check.Run(ctx, plan.Server)
-	if !errors.Is(err, health.ErrUnable) {
-		slot.server.checks.Add(1)
-	}
-	return err
+	return f.backend.TryServer(ctx, server)
 }
 
 // LastCheck reports whether this node's last check of a server passed, and whether there was one.
@@ -45,10 +36,32 @@ func (p *Proxy) LastCheck(service string, server int) (passed, known bool) {
 	if f == nil {
 		return false, false
 	}
-	slot := f.config.Load().slot(server)
-	if slot == nil {
-		return false, false
+	return f.backend.LastCheck(server)
+}
+
+// FailedServices returns, sorted by name, the services whose servers have all failed on this node
+// and not recovered. Servers that an operator has taken out are ignored. One failed server is that
+// server's problem; if all have failed, the problem may be this node's.
+func (p *Proxy) FailedServices() (services []string) {
+	now := p.opts.Clock.At(time.Now())
+	for name, f := range *p.frontends.Load() {
+		if f.backend.AllFailed(now) {
+			services = append(services, name)
+		}
 	}
-	last := slot.server.answer.Load()
-	return last == answered, last != notAsked
+	slices.Sort(services)
+	return services
+}
+
+// AnyFailedSince reports whether any server was marked or went down after since.
+func (p *Proxy) AnyFailedSince(since time.Time) bool {
+	at := p.opts.Clock.At(time.Now()) - state.Time(time.Since(since).Milliseconds())
+	return slices.ContainsFunc(p.backends(), func(s *backend.Service) bool { return s.AnyFailedSince(at) })
+}
+
+// AnyConnectStalled reports whether any server has pending connects and has completed none for a
+// while. Such a server has not failed yet: that takes the full connect timeout.
+func (p *Proxy) AnyConnectStalled() bool {
+	now := p.opts.Clock.At(time.Now())
+	return slices.ContainsFunc(p.backends(), func(s *backend.Service) bool { return s.AnyConnectStalled(now) })
 }

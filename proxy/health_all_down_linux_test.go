@@ -44,7 +44,7 @@ func TestAllDownRefuses(t *testing.T) {
 	if got := s.Stats(""); !got.Refusing || got.Refused["all_down"] != 2 || attempts() != before {
 		t.Errorf("got %+v", got)
 	}
-	s.server(state.Emergency, backend(t, loopback, name("E")), nil)
+	s.server(state.Emergency, startServer(t, loopback, name("E")), nil)
 	if c := s.dial(); all(t, c) != "E" {
 		t.Error("the emergency server gets nobody")
 	}

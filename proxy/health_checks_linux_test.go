@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -27,7 +28,7 @@ func newPage(t testing.TB, name string) *page { return newPageAt(t, name, loopba
 func newPageAt(t testing.TB, name, at string) *page {
 	p := &page{}
 	p.status.Store(200)
-	p.at = backend(t, at, func(c duplex) {
+	p.at = startServer(t, at, func(c duplex) {
 		r := bufio.NewReader(c)
 		if head, _ := r.Peek(5); string(head) == "PROXY" {
 			line, _ := r.ReadString('\n')
@@ -190,7 +191,7 @@ func TestEmergencyServerStandsForAllThatAreDown(t *testing.T) {
 // TestNobodyMeetsAStandbyForThePrimary: also when there is no primary.
 func TestNobodyMeetsAStandbyForThePrimary(t *testing.T) {
 	var standby atomic.Bool
-	at := backend(t, loopback, func(c duplex) {
+	at := startServer(t, loopback, func(c duplex) {
 		first := make([]byte, 4)
 		if _, err := io.ReadFull(c, first); err != nil || first[0] != 0 {
 			io.WriteString(c, "A") // a client
@@ -275,7 +276,7 @@ func TestServerWhoseNameDoesNotResolve(t *testing.T) {
 func TestAServerThatIsNotCheckedAnyMoreIsBackOnce(t *testing.T) {
 	var down, up atomic.Int64
 	a, b := newPage(t, "A"), newPage(t, "B")
-	s := newTestProxy(t, Options{OnServerTransition: func(c ServerTransition) {
+	s := newTestProxy(t, Options{OnServerTransition: func(c backend.ServerTransition) {
 		if c.Down {
 			down.Add(1)
 		} else {

@@ -9,21 +9,31 @@ import (
 	"syscall"
 
 	"pen/internal/health"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )
 
-// dial connects for a check. To the service's own port it connects the way clients do.
-func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, network, address string) (net.Conn, error) {
-	engine := h.proxy.engine
+// prober is the backend.Prober of a service. Its connections count against the descriptor budget.
+type prober struct {
+	proxy    *Proxy
+	frontend *frontend
+}
+
+// HasClients reports whether clients can come to the service.
+func (h prober) HasClients() bool { return h.frontend.hasClients() }
+
+// Dial connects for a check. To the service's own port it connects the way clients do.
+func (h prober) Dial(ctx context.Context, v *backend.Server, network, address string) (net.Conn, error) {
+	engine, f := h.proxy.engine, h.frontend
 	if !engine.reserveFiles(1) {
 		return nil, unableToCheck(syscall.EMFILE)
 	}
 	settings := f.settings.Load()
 	asClient := network == "tcp" && settings.Protocol == state.TCP && address == v.String()
-	conn, err := h.connect(ctx, f, v, network, address, asClient)
+	conn, err := h.connect(ctx, v, network, address, asClient)
 	if unable := isResourceError(err) || isPortInUse(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
-		f.noteCheckConnect(v, asClient, err)
+		f.backend.RecordCheckConnect(v, asClient, err)
 	}
 	switch {
 	case err == nil:
@@ -44,16 +54,17 @@ func (h *healthMonitor) dial(ctx context.Context, f *frontend, v *server, networ
 	return nil, err
 }
 
-func (h *healthMonitor) connect(ctx context.Context, f *frontend, v *server, network, address string, asClient bool) (net.Conn, error) {
+func (h prober) connect(ctx context.Context, v *backend.Server, network, address string, asClient bool) (net.Conn, error) {
+	f := h.frontend
 	settings := f.settings.Load()
 	if asClient && (!settings.Transparent || settings.Source.IsValid()) {
 		return (&netConn{engine: h.proxy.engine.goroutineEngine(), frontend: f}).dial(ctx, v)
 	}
-	if v.path != "" {
+	if v.Path() != "" {
 		network = "unix"
 	}
 	d := net.Dialer{KeepAlive: -1}
-	if from := settings.Source.Unmap(); from.IsValid() && v.path == "" && from.Is4() == v.addr.Addr().Is4() {
+	if from := settings.Source.Unmap(); from.IsValid() && v.Path() == "" && from.Is4() == v.Addr().Addr().Is4() {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
 		if network == "udp" {
 			d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
@@ -86,24 +97,11 @@ func localProxyHeader(version state.ProxyHeader) []byte {
 	return nil
 }
 
-// retriedServices returns the services that this node currently serves.
-func (p *Proxy) retriedServices() (all []*service) {
-	if !p.serving() {
-		return nil
-	}
-	for _, f := range *p.frontends.Load() {
-		if f.hasClients() {
-			all = append(all, f.service)
-		}
-	}
-	return all
-}
-
-// retryServer connects to a server the way its service's clients do.
-func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
-	f := p.frontend(s.name)
-	if f == nil || f.service != s || !p.engine.reserveFiles(1) {
-		return localError{syscall.EMFILE}
+// Probe connects to a server the way its service's clients do.
+func (h prober) Probe(ctx context.Context, v *backend.Server) error {
+	p, f := h.proxy, h.frontend
+	if p.frontend(f.name) != f || !p.engine.reserveFiles(1) {
+		return unableToCheck(syscall.EMFILE)
 	}
 	defer p.engine.releaseFiles(1)
 	c := &netConn{engine: p.engine.goroutineEngine(), frontend: f}
@@ -117,7 +115,7 @@ func (p *Proxy) retryServer(ctx context.Context, s *service, v *server) error {
 		conn.Close()
 		return nil
 	case isResourceError(err), isPortInUse(err):
-		return localError{err}
+		return unableToCheck(err)
 	}
 	return plainError(err)
 }

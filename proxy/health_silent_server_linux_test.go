@@ -42,7 +42,7 @@ func (g *gate) pass() {
 
 // pageBehind is a server that answers requests with its name when the gate is open.
 func pageBehind(t testing.TB, g *gate, name string) string {
-	at := backend(t, loopback, func(c duplex) {
+	at := startServer(t, loopback, func(c duplex) {
 		if _, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
 			g.pass()
 			fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nConnection: close\r\n\r\n%s", name)
@@ -150,7 +150,7 @@ func TestSilenceIsSeen(t *testing.T) {
 func TestServersThatNeverAnswerAreWell(t *testing.T) {
 	const silence = 50 * time.Millisecond
 	mute := func(c duplex) { io.Copy(io.Discard, c) }
-	s := newTestProxy(t, Options{silence: silence}, backend(t, loopback, mute), backend(t, loopback, mute))
+	s := newTestProxy(t, Options{silence: silence}, startServer(t, loopback, mute), startServer(t, loopback, mute))
 	for range 8 {
 		io.WriteString(s.dial(), "<13>hello\n")
 	}

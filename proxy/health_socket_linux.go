@@ -7,12 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/internal/health"
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
-// open starts a non-blocking connect for a check that needs no particular local address or port. It
-// returns nil if dial must be used instead.
-func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool) (*health.Socket, error) {
+// Open starts a non-blocking connect for a check that needs no particular local address or port. It
+// returns nil if Dial must be used instead.
+func (h prober) Open(v *backend.Server, address string, eager bool) (*health.Socket, error) {
+	f := h.frontend
 	engine, settings, now := h.proxy.engine, f.settings.Load(), time.Now()
 	to, err := netip.ParseAddrPort(address)
 	if err != nil || to.Addr().Zone() != "" || settings.Source.IsValid() || settings.Transparent {
@@ -28,7 +30,7 @@ func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool)
 	}
 	fd, other := int32(-1), false
 	e := errno(0)
-	v.portRotation.Connect(ports, now, v.conns.Load(), func(port uint16) bool {
+	v.FromLocalPort(ports, now, func(port uint16) bool {
 		if other = port != 0; !other {
 			fd, e = openSocket(to, eager)
 		}
@@ -40,7 +42,7 @@ func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool)
 			closeFD(fd)
 			engine.releaseFiles(1)
 		}}
-		s.Tried = func(err error) { f.noteCheckConnect(v, asClient, err) }
+		s.Tried = func(err error) { f.backend.RecordCheckConnect(v, asClient, err) }
 		if asClient {
 			s.First = localProxyHeader(settings.ProxyOut)
 		}
@@ -53,7 +55,7 @@ func (h *healthMonitor) open(f *frontend, v *server, address string, eager bool)
 	case isResourceError(e), isPortInUse(e):
 		return nil, unableToCheck(e)
 	}
-	f.noteCheckConnect(v, asClient, e)
+	f.backend.RecordCheckConnect(v, asClient, e)
 	return nil, e
 }
 

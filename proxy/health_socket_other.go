@@ -2,9 +2,10 @@
 
 package proxy
 
-import "pen/internal/health"
+import (
+	"pen/internal/health"
+	"pen/proxy/internal/backend"
+)
 
-// open returns nil, so checks use dial: only on Linux does one goroutine poll their sockets.
-func (h *healthMonitor) open(*frontend, *server, string, bool) (*health.Socket, error) {
-	return nil, nil
-}
+// Open returns nil, so checks use Dial: only on Linux does one goroutine poll their sockets.
+func (prober) Open(*backend.Server, string, bool) (*health.Socket, error) { return nil, nil }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/rawconn"
 )
@@ -25,13 +26,13 @@ const (
 // connection limits it is smaller, so that a client does not fill its own server and spill over to
 // another.
 func (f *frontend) poolSize() int {
-	cfg, n := f.config.Load(), maxPooledConns
-	for i := range cfg.slots {
-		if limit := cfg.slots[i].soft; limit > 0 {
+	sv, n := f.backend.Spec(), maxPooledConns
+	for i := range sv.Servers {
+		if limit := sv.Servers[i].Soft; limit > 0 {
 			n = min(n, limit, browserConns)
 		}
 	}
-	if limit := cfg.ClientLimits.ConnMax; limit > 0 {
+	if limit := sv.ClientLimits.ConnMax; limit > 0 {
 		n = min(n, limit)
 	}
 	return n
@@ -50,7 +51,7 @@ type http2Dialer struct {
 
 // dialOutcome is the result of the last connect: a server, a refusal, or zero before the first.
 type dialOutcome struct {
-	server  *server
+	server  *backend.Server
 	refusal *http1.Response
 	at      time.Time // of the refusal
 }
@@ -99,18 +100,8 @@ func (d *http2Dialer) Dial(request context.Context, arrived time.Time, grpc bool
 
 // serversFull reports whether all eligible servers are at their connection limit, for a client with
 // affinity to own.
-func (d *http2Dialer) serversFull(own *server) (full bool) {
-	cfg, now := d.service.config.Load(), d.client.engine.opts.Clock.At(time.Now())
-	for i := range cfg.slots {
-		slot, sel := &cfg.slots[i], selection{index: int16(i), remembered: int16(own.index)}
-		if !cfg.isEligible(slot, &sel, canonicalAddr(d.client.client), now, noHangFilter) {
-			continue
-		}
-		if full = slot.server.conns.Load() >= sel.connLimit(slot); !full {
-			break
-		}
-	}
-	return full
+func (d *http2Dialer) serversFull(own *backend.Server) bool {
+	return d.service.backend.AllFull(own, d.client.client, d.client.engine.opts.Clock.At(time.Now()))
 }
 
 // connect returns a connection, or why there is none.
@@ -137,7 +128,7 @@ func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool)
 	})
 	if !c.engine.add(c, nil) || !c.selectServer(ctx) {
 		release()
-		return nil, c.selection.cause()
+		return nil, causeOfSelection(&c.selection)
 	}
 	context.AfterFunc(ctx, release)
 	return &http2ServerConn{Conn: c.conns[serverSide], c: c, end: release, ended: ctx.Done(), grpc: grpc}, causeUnset

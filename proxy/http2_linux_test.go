@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -73,7 +74,7 @@ func (b browser) gets(url, want string, header ...string) {
 }
 
 func TestALPN(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	for _, c := range []struct {
 		level              state.Level
 		http               bool
@@ -132,7 +133,7 @@ func TestHTTP2BodiesAndTrailers(t *testing.T) {
 
 func TestHTTP2RoutesAndTheirFailures(t *testing.T) {
 	says := func(text string) string {
-		return backend(t, loopback, func(c duplex) {
+		return startServer(t, loopback, func(c duplex) {
 			http.ReadRequest(bufio.NewReader(c))
 			io.WriteString(c, text)
 		})
@@ -165,7 +166,7 @@ func TestHTTP2RequestsAtOnceMeetOneServer(t *testing.T) {
 	s := newSafeWeb(t, webServer(t, together)[0], webServer(t, together)[0])
 	b := s.browser()
 	b.getsAtOnce(maxPooledConns, "localhost/", "200")
-	if st := s.frontend("").serverStats(); st[0].Attempts > 0 && st[1].Attempts > 0 {
+	if st := s.frontend("").backend.ServerStats(); st[0].Attempts > 0 && st[1].Attempts > 0 {
 		t.Errorf("%d and %d connects, want all at one server", st[0].Attempts, st[1].Attempts)
 	}
 	b.Close()
@@ -185,7 +186,7 @@ func TestHTTP2RequestsShareThePlacesThatThereAre(t *testing.T) {
 }
 
 func TestHTTP2ServersGetTheClientsAddress(t *testing.T) {
-	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+	s := newSafeWeb(t, startServer(t, loopback, func(c duplex) {
 		if line, _ := bufio.NewReader(oneByOne{c}).ReadString('\n'); strings.HasPrefix(line, "PROXY TCP4 127.0.0.1 127.0.0.1 ") {
 			mirror(c)
 		}
@@ -253,7 +254,7 @@ func TestHTTP2RequestThatKillsItsWorkerIsRepeatedOnce(t *testing.T) {
 }
 
 func TestHTTP2AnswerBeforeTheEndOfAnUpload(t *testing.T) {
-	b := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+	b := newSafeWeb(t, startServer(t, loopback, func(c duplex) {
 		http.ReadRequest(bufio.NewReader(c))
 		io.WriteString(c, "HTTP/1.1 413 Too Large\r\nConnection: close\r\nContent-Length: 9000\r\n\r\n"+strings.Repeat("x", 9000))
 	})).browser()
@@ -292,7 +293,7 @@ func TestHTTP2RequestsDoNotQueueOneAfterTheOther(t *testing.T) {
 	s.set(state.OptQueue, state.Int(10))
 	s.set(state.OptQueueTimeout, state.Int(100))
 	s.browser().getsAtOnce(100, "localhost/", "503")
-	if n := s.frontend("").refused[refusedQueueTimeout].Load(); n > 50 {
+	if n := s.frontend("").backend.Stats().Refused[backend.RefusedQueueTimeout.String()]; n > 50 {
 		t.Errorf("queue_timeout was waited for %d times in a row, want about 2", n)
 	}
 }
@@ -313,7 +314,7 @@ func TestHTTP2ClientLeavesDuringEarlyHints(t *testing.T) {
 	for i := range 500 {
 		hints += fmt.Sprintf("Link-%d: x\r\n", i)
 	}
-	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+	s := newSafeWeb(t, startServer(t, loopback, func(c duplex) {
 		http.ReadRequest(bufio.NewReader(c))
 		io.WriteString(c, strings.Repeat(hints+"\r\n", 20))
 		io.Copy(io.Discard, c)

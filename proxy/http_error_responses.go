@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/state"
 )
@@ -35,8 +36,8 @@ func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
 
 // explainsRefusal reports whether an HTTP/1 client that gets no server of f is sent an error
 // response. Otherwise the connection is just closed, as by the original pen.
-func (f *frontend) explainsRefusal(entry *frontend, sel *selection) bool {
-	return sel.refusedByQueue() || f != entry || f.errorPage.Load() != nil
+func (f *frontend) explainsRefusal(entry *frontend, sel *backend.Selection) bool {
+	return sel.RefusedByQueue() || f != entry || f.errorPage.Load() != nil
 }
 
 // httpSettings returns the HTTP settings, or nil if the service does not parse HTTP.

@@ -20,7 +20,7 @@ const (
 // answersAndCloses is a server that reads no body.
 func answersAndCloses(answer string) func(*testing.T) []string {
 	return func(t *testing.T) []string {
-		return []string{backend(t, loopback, func(c duplex) {
+		return []string{startServer(t, loopback, func(c duplex) {
 			http.ReadRequest(bufio.NewReader(c))
 			io.WriteString(c, answer)
 		})}

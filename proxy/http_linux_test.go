@@ -118,7 +118,7 @@ func headStatus(t testing.TB, in *bufio.Reader, method string) int {
 const local = "X-Forwarded-Proto: http\r\nX-Forwarded-For: 127.0.0.1\r\n"
 
 func TestHTTPEachRequestOfAConnection(t *testing.T) {
-	s := newWeb(t, Options{}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	c := s.dial()
 	in := bufio.NewReader(c)
 	get := "GET /1 HTTP/1.1\r\nHost: a\r\n"
@@ -157,7 +157,7 @@ func TestHTTPUpgradeGoesOnInTheLoop(t *testing.T) {
 		"GET /up HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n",
 		"CONNECT a:1 HTTP/1.1\r\nHost: a:1\r\n\r\n",
 	} {
-		s := newWeb(t, Options{Loops: 2}, backend(t, loopback, mirror))
+		s := newWeb(t, Options{Loops: 2}, startServer(t, loopback, mirror))
 		c := s.dial()
 		in := bufio.NewReader(c)
 		ask(t, c, in, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -205,7 +205,7 @@ func TestHTTPUpgradeGoesOnInTheLoop(t *testing.T) {
 // Until the server agrees, what follows is not passed on; if it does not, that is the
 // next request.
 func TestHTTPUpgradeThatIsNotTaken(t *testing.T) {
-	s := newWeb(t, Options{}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	c := s.dial()
 	up, get := "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: echo\r\n", "GET /2 HTTP/1.1\r\nHost: a\r\n"
 	io.WriteString(c, up+"\r\n"+get+"X-Forwarded-For: 9.9.9.9\r\n\r\n")
@@ -218,7 +218,7 @@ func TestHTTPUpgradeThatIsNotTaken(t *testing.T) {
 }
 
 func TestHTTPOverTLS(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, mirror))
+	s := newSafe(t, Options{}, startServer(t, loopback, mirror))
 	s.set(state.OptHTTP, state.Bool(true))
 	c := s.connect(s.client())
 	in := bufio.NewReader(c)
@@ -248,7 +248,7 @@ func TestHTTPOverTLS(t *testing.T) {
 // answered, and no server hears of it.
 func TestHTTPFaultIsAnswered(t *testing.T) {
 	heard := make(chan struct{}, 10)
-	s := newWeb(t, Options{}, backend(t, loopback, func(c duplex) { heard <- struct{}{}; mirror(c) }))
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) { heard <- struct{}{}; mirror(c) }))
 	bad := "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab"
 	for sent, status := range map[string]int{
 		bad + strings.Repeat("GET / HTTP/1.1\r\n\r\n", 1000):               400,
@@ -293,7 +293,7 @@ func TestHTTPFaultIsAnswered(t *testing.T) {
 // TestHTTPVisitsAreRecorded: with the bytes that the client sent and got, also where it got them
 // from nobody but us.
 func TestHTTPVisitsAreRecorded(t *testing.T) {
-	s := newWeb(t, Options{}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	w := &seen{t: t}
 	s.SetHooks(Hooks{OnClose: w.visit, OnRequest: w.request})
 	c := s.dial()
@@ -325,7 +325,7 @@ func TestHTTPVisitsAreRecorded(t *testing.T) {
 // client is told, after the answers that are due, unless the server has begun to answer.
 func TestHTTPFaultInABody(t *testing.T) {
 	ends := make(chan error, 1)
-	s := newWeb(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
 		in := bufio.NewReader(c)
 		r, err := http.ReadRequest(in)
 		if err != nil {
@@ -366,7 +366,7 @@ func TestHTTPSlowHeads(t *testing.T) {
 		return
 	}
 	heard := make(chan struct{}, 10)
-	s := newUnstartedProxy(t, Options{}, 4, backend(t, loopback, func(duplex) { heard <- struct{}{} }))
+	s := newUnstartedProxy(t, Options{}, 4, startServer(t, loopback, func(duplex) { heard <- struct{}{} }))
 	s.set(state.OptHTTP, state.Bool(true))
 	s.engine.goroutines.headTime = 5 * time.Second
 	s.start()
@@ -398,7 +398,7 @@ func TestHTTPSlowHeads(t *testing.T) {
 // Clients who only connect, as checks do, are nobody's business.
 func TestHTTPNobodyHearsOfWhoAsksNothing(t *testing.T) {
 	heard := make(chan struct{}, 10)
-	s := newWeb(t, Options{}, backend(t, loopback, func(duplex) { heard <- struct{}{} }))
+	s := newWeb(t, Options{}, startServer(t, loopback, func(duplex) { heard <- struct{}{} }))
 	for _, sent := range []string{"", "GET / HT"} {
 		c := s.dial()
 		io.WriteString(c, sent)
@@ -417,7 +417,7 @@ func TestHTTPNobodyHearsOfWhoAsksNothing(t *testing.T) {
 
 func TestHTTPStandbyResets(t *testing.T) {
 	hold := make(chan struct{})
-	s := newWeb(t, Options{Loops: 2}, backend(t, loopback, func(c duplex) { mirror(c); <-hold }))
+	s := newWeb(t, Options{Loops: 2}, startServer(t, loopback, func(c duplex) { mirror(c); <-hold }))
 	defer close(hold)
 	up := s.dial()
 	in := bufio.NewReader(up)
@@ -439,7 +439,7 @@ func TestHTTPStandbyResets(t *testing.T) {
 
 // Turns into tunnels and standbys at once: none is forgotten.
 func TestHTTPStandbyWhileConnectionsTurn(t *testing.T) {
-	s := newWeb(t, Options{Loops: 2}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{Loops: 2}, startServer(t, loopback, mirror))
 	for range 10 {
 		var all []duplex
 		for range 8 {
@@ -460,7 +460,7 @@ func TestHTTPIdleConnectionIsClosed(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newWeb(t, Options{}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	s.set(state.OptIdle, state.Int(1))
 	c := s.dial()
 	ask(t, c, bufio.NewReader(c), "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -478,7 +478,7 @@ func TestHTTPIdleConnectionIsClosed(t *testing.T) {
 func TestHTTPServersOfAllKinds(t *testing.T) {
 	dead := refusing(t)
 	path := filepath.Join(t.TempDir(), "s")
-	s := newWeb(t, Options{}, dead, backend(t, path, mirror))
+	s := newWeb(t, Options{}, dead, startServer(t, path, mirror))
 	c := s.dial()
 	if got := ask(t, c, bufio.NewReader(c), "GET / HTTP/1.1\r\nHost: a\r\n\r\n"); !strings.Contains(got, local) {
 		t.Errorf("after a failover: %q", got)
@@ -489,7 +489,7 @@ func TestHTTPServersOfAllKinds(t *testing.T) {
 	if got := all(t, c); got != "" {
 		t.Errorf("who is denied gets %q", got)
 	}
-	at := backend(t, loopback, mirror)
+	at := startServer(t, loopback, mirror)
 	ap := netip.MustParseAddrPort(at)
 	s.apply(state.SetServer{
 		Index: state.Abuse, Fields: state.FieldAddress | state.FieldPort,
@@ -502,7 +502,7 @@ func TestHTTPServersOfAllKinds(t *testing.T) {
 }
 
 func TestHTTPOnAUnixSocketHasNoAddress(t *testing.T) {
-	s := newWeb(t, Options{}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	s.listen(filepath.Join(t.TempDir(), "sock"))
 	c := s.dial()
 	in := bufio.NewReader(c)
@@ -520,7 +520,7 @@ func TestHTTPOnAUnixSocketHasNoAddress(t *testing.T) {
 
 // Where there are no loops, goroutines carry on.
 func TestNetHTTP(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, mirror))
+	s := newNetTestProxy(t, startServer(t, loopback, mirror))
 	s.setup(state.Set{Option: state.OptHTTP, Value: state.Bool(true)}, state.Set{Option: state.OptForwarded, Value: state.Int(int(state.ForwardedAppend))})
 	c := s.dial()
 	in := bufio.NewReader(c)
@@ -544,7 +544,7 @@ func TestNetHTTP(t *testing.T) {
 
 // More requests than may wait for answers do not stop a connection for good.
 func TestHTTPManyRequestsAtOnce(t *testing.T) {
-	s := newWeb(t, Options{}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	c := s.dial()
 	const n = 10 * maxPipelined
 	go io.WriteString(c, strings.Repeat("GET / HTTP/1.1\r\nHost: a\r\n\r\n", n))

@@ -3,12 +3,14 @@ package proxy
 import (
 	"context"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -80,11 +82,10 @@ func (p *Proxy) wakeIdlers() {
 // trimIdlers closes the idlers beyond want, newest first, and those whose server was removed. It
 // returns how many are missing.
 func (f *frontend) trimIdlers(want int) (missing int) {
-	cfg := f.config.Load()
 	var surplus []*netConn
 	f.idlers.mu.Lock()
 	f.idlers.all = slices.DeleteFunc(f.idlers.all, func(c *netConn) bool {
-		if c.serverConfigured(cfg) {
+		if c.serverConfigured() {
 			return false
 		}
 		surplus = append(surplus, c)
@@ -104,22 +105,21 @@ func (f *frontend) trimIdlers(want int) (missing int) {
 }
 
 // serverConfigured reports whether c's server is still configured and usable.
-func (c *netConn) serverConfigured(cfg *serviceConfig) bool {
+func (c *netConn) serverConfigured() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.server == nil {
 		return true // between two attempts
 	}
-	slot := cfg.slot(c.server.index)
-	return slot != nil && slot.server == c.server && slot.usable
+	return c.frontend.backend.Server(c.server.Index()) == c.server
 }
 
 // addIdlers starts up to n idlers, while connection slots, descriptors and servers are available.
 // It leaves half of pending_max for clients.
 func (e *netEngine) addIdlers(ctx context.Context, f *frontend, n int) {
-	limit := int64(max(1, f.settings.Load().PendingMax/2))
+	limit := max(1, f.settings.Load().PendingMax/2)
 	for range n {
-		if f.pending.Load() >= limit || !e.addIdler(ctx, f) {
+		if f.backend.Pending() >= limit || !e.addIdler(ctx, f) {
 			return
 		}
 	}
@@ -131,15 +131,15 @@ func (e *netEngine) addIdler(ctx context.Context, f *frontend) bool {
 		return false
 	}
 	now := e.opts.Clock.At(time.Now())
-	sel := f.selectForIdler(now)
-	tg, ok := f.nextServer(&sel, noClient, now)
+	sel := f.backend.SelectForIdler(now)
+	v, ok := f.backend.NextNow(&sel, netip.Addr{}, now)
 	if !ok {
 		e.releaseAdmission(f)
 		return false
 	}
 	number, _ := f.connNumbers.acquire()
 	ctx, cancel := context.WithCancel(ctx)
-	c := &netConn{engine: e, frontend: f, number: number, cancel: cancel, selection: sel, idler: true, server: tg.server}
+	c := &netConn{engine: e, frontend: f, number: number, cancel: cancel, selection: sel, idler: true, server: v}
 	c.streamEnds[clientSide] = streamFinished
 	if e.onBegin != nil {
 		e.onBegin()
@@ -147,8 +147,8 @@ func (e *netEngine) addIdler(ctx context.Context, f *frontend) bool {
 	f.idlers.mu.Lock()
 	f.idlers.all = append(f.idlers.all, c)
 	f.idlers.mu.Unlock()
-	if !e.add(c, func() { c.runIdler(ctx, tg) }) {
-		f.cancelAttempt(tg.server)
+	if !e.add(c, func() { c.runIdler(ctx, v) }) {
+		f.backend.Cancel(v)
 		c.release()
 		return false
 	}
@@ -156,9 +156,9 @@ func (e *netEngine) addIdler(ctx context.Context, f *frontend) bool {
 }
 
 // runIdler connects and waits for the connection to end. Server data is counted and discarded.
-func (c *netConn) runIdler(ctx context.Context, tg target) {
+func (c *netConn) runIdler(ctx context.Context, v *backend.Server) {
 	defer c.release()
-	if !c.connect(ctx, tg, true) {
+	if !c.connect(ctx, v) {
 		return
 	}
 	f := c.frontend

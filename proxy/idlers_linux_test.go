@@ -20,7 +20,7 @@ type waiting struct {
 
 func newWaiting(t *testing.T) *waiting {
 	w := &waiting{}
-	w.at = backend(t, loopback, func(c duplex) {
+	w.at = startServer(t, loopback, func(c duplex) {
 		w.mu.Lock()
 		w.conns, w.made = append(w.conns, c), w.made+1
 		w.mu.Unlock()
@@ -97,7 +97,7 @@ func TestIdlersAreOpenedReplacedAndLowered(t *testing.T) {
 // A client gets a connection of its own: what a server that speaks first has said to
 // an idler is gone.
 func TestIdlersAreForNoClient(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 		io.WriteString(c, "welcome")
 		io.Copy(io.Discard, c)
 	}))

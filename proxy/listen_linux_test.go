@@ -51,7 +51,7 @@ func freeEverywhere(t testing.TB) string {
 }
 
 func TestListenElsewhere(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, echo))
 	before := s.Address("")
 	c := s.dial()
 	exchange(t, c, "before")
@@ -77,7 +77,7 @@ func TestListenThatFailsChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	before := s.Address("")
 	op := state.Set{Option: state.OptListen, Value: state.Bind(listenOn(taken.Addr().String()))}
 	next, err := s.machine.View().Preview(state.Command{Ops: []state.Op{op}})
@@ -98,7 +98,7 @@ func TestListenThatFailsChangesNothing(t *testing.T) {
 }
 
 func TestPreparedListenerIsUsed(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	at, other := free(t), free(t)
 	view := func(at string) *state.View {
 		op := state.Set{Option: state.OptListen, Value: state.Bind(listenOn(at))}
@@ -131,7 +131,7 @@ func TestPreparedListenerIsUsed(t *testing.T) {
 }
 
 func TestOverlappingAddresses(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	port := freeEverywhere(t)
 	for _, host := range []string{"127.0.0.1", "0.0.0.0", "127.0.0.1", "[::]", "127.0.0.1"} {
 		s.listen(host + ":" + port)
@@ -154,7 +154,7 @@ func TestOverlappingAddressesAsAnotherUser(t *testing.T) {
 		}
 		return
 	}
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	port := freeEverywhere(t)
 	s.listen("127.0.0.1:" + port)
 	if err := s.Chown(nobody, nobody); err != nil {
@@ -186,7 +186,7 @@ func TestServicesExchangeTheirAddresses(t *testing.T) {
 	s := newTestProxy(t, Options{})
 	s.apply(state.AddService{Service: "other"})
 	for i, service := range []string{"", "other"} {
-		at := backend(t, loopback, name([]string{"default", "other"}[i]))
+		at := startServer(t, loopback, name([]string{"default", "other"}[i]))
 		ap := listenOn(at).Addr
 		op := state.SetServer{Service: service, Fields: state.FieldAddress | state.FieldPort}
 		op.Server.Host, op.Server.IP, op.Server.Port = ap.Addr().String(), ap.Addr(), ap.Port()
@@ -215,7 +215,7 @@ func TestServicesExchangeTheirAddresses(t *testing.T) {
 }
 
 func TestSecondProxyOnThePort(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -237,7 +237,7 @@ func TestUnixListenerFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	stale.(*net.UnixListener).SetUnlinkOnClose(false)
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	bind := state.Set{Option: state.OptListen, Value: state.Bind(listenOn(path))}
 	next, _ := s.machine.View().Preview(state.Command{Ops: []state.Op{bind}})
 	if err := s.Prepare(next); !errors.Is(err, unix.EADDRINUSE) {
@@ -266,7 +266,7 @@ func TestUnixListenerFile(t *testing.T) {
 
 // Who has connected before a listener is closed is served.
 func TestBacklogOfAClosedListenerIsServed(t *testing.T) {
-	s := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, echo))
 	at := free(t)
 	s.listen(at)
 	var early []duplex
@@ -299,7 +299,7 @@ func gets(t testing.TB, c duplex, want string) {
 // the new address.
 func TestWhoWaitsAtAListenerThatMovesIsServedFirst(t *testing.T) {
 	for _, loops := range []int{1, 2} {
-		s := newSmall(t, Options{Loops: loops}, 1, backend(t, loopback, echo))
+		s := newSmall(t, Options{Loops: loops}, 1, startServer(t, loopback, echo))
 		in := s.dial()
 		exchange(t, in, "in")
 		var waiting []duplex
@@ -330,7 +330,7 @@ func TestWhoWaitsAtAListenerThatMovesIsServedFirst(t *testing.T) {
 }
 
 func TestAListenerThatMovesDoesNotWaitForEver(t *testing.T) {
-	s := newUnstartedProxy(t, Options{}, 1, backend(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{}, 1, startServer(t, loopback, echo))
 	s.engine.drainTimeout = 300 * time.Millisecond
 	s.start()
 	in := s.dial()
@@ -348,7 +348,7 @@ func TestAListenerThatMovesDoesNotWaitForEver(t *testing.T) {
 }
 
 func TestAListenerMayComeBackWhileClientsWaitAtIt(t *testing.T) {
-	s := newSmall(t, Options{}, 1, backend(t, loopback, echo))
+	s := newSmall(t, Options{}, 1, startServer(t, loopback, echo))
 	before := s.Address("")
 	in := s.dial()
 	exchange(t, in, "in")
@@ -362,7 +362,7 @@ func TestAListenerMayComeBackWhileClientsWaitAtIt(t *testing.T) {
 }
 
 func TestDrainWaitsForThoseInTheBacklog(t *testing.T) {
-	s := newSmall(t, Options{}, 1, backend(t, loopback, echo))
+	s := newSmall(t, Options{}, 1, startServer(t, loopback, echo))
 	in := s.dial()
 	exchange(t, in, "in")
 	c := s.dial()

@@ -162,7 +162,7 @@ func (l *loop) backOff(ln *listener, f *frontend, err errno) {
 	if pause == 0 {
 		pause = minAcceptPause
 		f.acceptPauses.Add(1)
-		if ln.pauseLog.allow(l.now, acceptPauseLogEvery) {
+		if ln.pauseLog.Allow(l.now, acceptPauseLogEvery) {
 			l.engine.log.Warn("accepting paused: out of descriptors or memory", "listener", ln.String(), "err", err)
 		}
 	}

@@ -1,5 +1,7 @@
 package proxy
 
+import "pen/internal/base/inet"
+
 // accessInfos holds the access log data of a loop's connections, indexed like the slab. Nothing is
 // allocated unless an OnClose hook is set.
 type accessInfos struct {
@@ -67,7 +69,7 @@ func (c *conn) cause() Cause {
 	case c.phase == phaseProxyHeader, c.phase == phaseDummyPage, c.phase == phaseRequest, c.phase == phaseClientHello:
 		return ClientLeft
 	case c.server == nil:
-		return c.selection.cause()
+		return causeOfSelection(&c.selection)
 	case c.phase < phaseOpen:
 		return ClientLeft
 	case u.flags&(readFailed|writeFailed) != 0:
@@ -83,7 +85,7 @@ func (c *conn) cause() Cause {
 // reportRequest passes data from the client to the OnRequest hook.
 func (l *loop) reportRequest(c *conn, data []byte) {
 	l.requestBuf = Request{
-		At: l.now, Client: canonicalAddr(c.client), Server: c.server.addr.Addr(), Path: c.server.path,
+		At: l.now, Client: inet.Canonical(c.client), Server: c.server.Addr().Addr(), Path: c.server.Path(),
 		Data: data[:min(len(data), MaxRequestData)],
 	}
 	l.onRequest(&l.requestBuf)

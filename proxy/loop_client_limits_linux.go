@@ -3,7 +3,7 @@ package proxy
 import (
 	"net/netip"
 
-	"pen/state"
+	"pen/proxy/internal/backend"
 )
 
 // refuseConn resets a just accepted client that is over its limit, before anything is allocated for
@@ -12,7 +12,7 @@ func (l *loop) refuseConn(f *frontend, fd int32, client netip.Addr, port uint16,
 	f.accepted.Add(1)
 	if l.onClose != nil {
 		a := accessInfo{start: l.now, port: port, protocol: f.settings.Load().Protocol, cause: why}
-		a.fillRecord(&l.recordBuf, f, client, nil, &selection{remembered: state.None}, l.now)
+		a.fillRecord(&l.recordBuf, f, client, nil, &backend.Selection{}, l.now)
 		l.onClose(&l.recordBuf)
 	}
 	resetOnClose(fd)

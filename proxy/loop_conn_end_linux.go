@@ -118,9 +118,9 @@ func (l *loop) close(c *conn) {
 	case c.server == nil:
 	case c.phase >= phaseOpen:
 		l.onServerData(c)
-		f.release(c.server)
+		f.backend.Release(c.server)
 	default:
-		f.cancelAttempt(c.server)
+		f.backend.Cancel(c.server)
 	}
 	if c.phase == phaseFlow {
 		l.releaseBuffer(c)

@@ -4,15 +4,17 @@ import (
 	"net/netip"
 
 	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/backend"
 )
 
 // conn is the state of one client connection. An idle connection needs no other memory.
 type conn struct {
 	frontend  *frontend
-	server    *server // being connected to or connected; nil: none yet
+	server    *backend.Server // being connected to or connected; nil: none yet
 	client    netip.Addr
 	half      [2]half
-	selection selection
+	selection backend.Selection
 
 	index      int32  // in the slab
 	next, prev int32  // neighbours in the wheel; next also links the free list
@@ -73,7 +75,7 @@ const (
 	responseOverdue                   // client: the server's first byte is overdue, see onSilence
 	idleHalfClosed                    // client: half-closed, and idle for long
 	spoke                             // something was read from it
-	waitNoted                         // client: its unanswered wait was reported, see recordResponseTimeout
+	waitNoted                         // client: its unanswered wait was reported, see RecordResponseTimeout
 	speaksHTTP                        // client: its requests are parsed, see httpState
 	speaksTLS                         // client: see loopTLS
 	heldBack                          // client: buffered requests may not be forwarded yet

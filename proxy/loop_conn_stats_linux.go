@@ -49,7 +49,7 @@ func (c *conn) stats() ConnStats {
 		Client: -1, Server: state.None, State: StateConnecting, client: c.client,
 	}
 	if c.server != nil {
-		st.Server = c.server.index
+		st.Server = c.server.Index()
 	}
 	if c.phase >= phaseOpen && c.server != nil {
 		st.State = StateConnected
@@ -73,11 +73,10 @@ func (l *loop) countTraffic(c *conn) {
 	if c.phase < phaseOpen || c.server == nil || d.read == 0 && u.read == 0 && unsent == u.pendingAtCount {
 		return // early data is counted for the server that gets it
 	}
-	c.server.sent.Add(d.read)
-	c.server.received.Add(u.read)
+	c.server.CountTraffic(d.read, u.read)
 	// Sent to the client: what was read from the server, less what is still buffered.
 	sent := u.read + uint64(u.pendingAtCount) - uint64(unsent)
-	c.frontend.countTraffic(&c.selection, c.client, sent, d.read)
+	c.frontend.backend.CountTraffic(&c.selection, c.client, sent, d.read)
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.sent += sent
 		a.received += d.read

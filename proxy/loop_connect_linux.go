@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )
@@ -13,28 +14,25 @@ import (
 // connection if no server is left.
 func (l *loop) connectNext(c *conn) {
 	for {
-		tg, ok, mustWait := c.frontend.nextServerOrWait(&c.selection, c.client, l.stateTime)
+		v, mustWait := c.frontend.backend.Next(&c.selection, c.client, l.stateTime)
 		if mustWait {
 			if l.enqueue(c) {
 				return
 			}
-			c.selection.refusal = refusedQueueFull
 			continue
 		}
-		if !ok {
-			c.server = nil
+		if c.server = v; v == nil {
 			if h := &c.half[clientSide]; h.is(speaksHTTP) {
 				if c.frontend.explainsRefusal(l.http.at(c.index).entry, &c.selection) {
-					l.refuseRequest(c, c.frontend, c.selection.cause())
+					l.refuseRequest(c, c.frontend, causeOfSelection(&c.selection))
 					return
 				}
-			} else if h.read > 0 || c.selection.refusedByQueue() {
+			} else if h.read > 0 || c.selection.RefusedByQueue() {
 				resetOnClose(h.fd) // what the client sent is lost
 			}
 			l.close(c)
 			return
 		}
-		c.server = tg.server
 		if l.dial(c) {
 			return
 		}
@@ -59,23 +57,23 @@ func (l *loop) dial(c *conn) bool {
 		l.wheel.add(&l.conns, c, l.tick+1)
 		return true
 	case unix.EAGAIN:
-		if c.server.path == "" { // no free local port, see connect(2)
-			f.noLocalPort(&c.selection, c.server, err)
+		if c.server.Path() == "" { // no free local port, see connect(2)
+			f.backend.NoLocalPort(&c.selection, c.server, err)
 			return false
 		}
 		c.phase = phaseBacklogFull
 		l.wheel.add(&l.conns, c, l.tick+1)
 		return true
 	case unix.EADDRNOTAVAIL, unix.EADDRINUSE:
-		f.noLocalPort(&c.selection, c.server, err)
+		f.backend.NoLocalPort(&c.selection, c.server, err)
 		return false
 	default:
-		f.failed(c.server, err, l.stateTime)
+		f.backend.Failed(c.server, err, l.stateTime)
 		return false
 	}
 	h := &c.half[serverSide]
 	h.fd, h.flags = fd, 0
-	if c.server.path != "" {
+	if c.server.Path() != "" {
 		h.flags = readUntilEAGAIN | noDelay
 	}
 	if e := l.watch(c, serverSide); e != 0 {
@@ -85,7 +83,7 @@ func (l *loop) dial(c *conn) bool {
 		l.closeWithCause(c, NoResources)
 		return true
 	}
-	f.connecting(&c.selection, c.server, c.client, l.stateTime)
+	f.backend.Connecting(&c.selection, c.server, c.client, l.stateTime)
 	if err == 0 {
 		l.connected(c)
 		return true
@@ -98,10 +96,10 @@ func (l *loop) dial(c *conn) bool {
 // success or EINPROGRESS there is no socket.
 func (l *loop) openServerSocket(c *conn, settings *state.Settings) (fd int32, err errno) {
 	v := c.server
-	if v.path != "" {
+	if v.Path() != "" {
 		return l.openServerSocketFrom(c, settings, 0)
 	}
-	v.portRotation.Connect(l.engine.localPorts.Current(l.now), l.now, v.conns.Load(), func(port uint16) bool {
+	v.FromLocalPort(l.engine.localPorts.Current(l.now), l.now, func(port uint16) bool {
 		fd, err = l.openServerSocketFrom(c, settings, port)
 		return err == unix.EADDRNOTAVAIL || err == unix.EADDRINUSE
 	})
@@ -113,8 +111,8 @@ func (l *loop) openServerSocket(c *conn, settings *state.Settings) (fd int32, er
 func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint16) (int32, errno) {
 	v, eager := c.server, c.half[clientSide].pending != nil
 	family := unix.AF_UNIX
-	if v.path == "" {
-		family = addressFamily(v.addr)
+	if v.Path() == "" {
+		family = addressFamily(v.Addr())
 	}
 	fd, err := newSocket(family)
 	if err != 0 {
@@ -134,8 +132,8 @@ func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint
 			closeFD(fd)
 			return -1, err
 		}
-		l.setAddr(v.addr)
-	} else if !l.addr.setPath(v.path) {
+		l.setAddr(v.Addr())
+	} else if !l.addr.setPath(v.Path()) {
 		closeFD(fd)
 		return -1, unix.ENAMETOOLONG
 	}
@@ -158,7 +156,7 @@ func (l *loop) connected(c *conn) {
 	if !f.settings.Load().NoDelay {
 		c.half[serverSide].flags |= noDelay
 	}
-	f.connected(c.server, l.stateTime)
+	f.backend.Connected(c.server, l.stateTime)
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.connected = a.elapsed(l.now)
 	}
@@ -181,8 +179,8 @@ func (l *loop) connected(c *conn) {
 
 // isSelfConnect reports whether the socket is connected to itself. That happens when a server on
 // this machine is not listening and the source port happens to be the server's port.
-func (l *loop) isSelfConnect(fd int32, v *server) bool {
-	return v.path == "" && l.engine.localPorts.Current(l.now).IsUsable(v.addr.Port()) && l.localOf(fd) == v.addr
+func (l *loop) isSelfConnect(fd int32, v *backend.Server) bool {
+	return v.Path() == "" && l.engine.localPorts.Current(l.now).IsUsable(v.Addr().Port()) && l.localOf(fd) == v.Addr()
 }
 
 // connectFailed is called when the connect was refused or timed out. It tries the next server; none
@@ -190,7 +188,7 @@ func (l *loop) isSelfConnect(fd int32, v *server) bool {
 func (l *loop) connectFailed(c *conn, err errno) {
 	l.wheel.remove(&l.conns, c)
 	l.closeHalf(&c.half[serverSide])
-	c.frontend.failed(c.server, err, l.stateTime)
+	c.frontend.backend.Failed(c.server, err, l.stateTime)
 	c.server = nil
 	l.connectNext(c)
 	// No requestAccept is needed: the next attempt counts against pending_max again, and if no
@@ -238,7 +236,7 @@ func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 
 // selectServer starts server selection for a client whose data is relayed unparsed.
 func (l *loop) selectServer(c *conn, e proxyproto.Addrs, early []byte) {
-	c.selection = c.frontend.startSelection(c.client, e.Client.Port(), l.stateTime)
+	c.selection = c.frontend.backend.Select(c.client, e.Client.Port(), l.stateTime)
 	n := 0
 	if len(early) > 0 || c.frontend.sendsProxyHeader() {
 		n = l.buildFirstData(c, e, early)

@@ -7,9 +7,8 @@ import "golang.org/x/sys/unix"
 func (l *loop) startDummyPage(c *conn, early int) {
 	f := c.frontend
 	c.phase, c.lastActive = phaseDummyPage, l.tick
-	c.selection = f.recordDummyClient(c.client, l.stateTime)
-	if f.deniedByACL(c.client) {
-		f.countRefusal(refusedACL, c.client)
+	var permitted bool
+	if c.selection, permitted = f.backend.SelectNone(c.client, l.stateTime); !permitted {
 		l.closeWithCause(c, ClientDenied)
 		return
 	}
@@ -33,7 +32,7 @@ func (l *loop) sendDummyPage(c *conn, received int) {
 		}
 	}
 	if received > 0 {
-		c.frontend.countTraffic(&c.selection, c.client, 0, uint64(received))
+		c.frontend.backend.CountTraffic(&c.selection, c.client, 0, uint64(received))
 		c.half[clientSide].read = uint64(received) // for the access info
 		if a := l.accessInfos.at(c.index); a != nil {
 			a.sent = uint64(len(dummyPage))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"slices"
 	"unsafe"
@@ -128,7 +127,7 @@ func (p *Proxy) FinishHandover() {
 	}
 	p.mu.Unlock()
 	p.closeListeners()
-	p.health.monitor.Set(nil) // the new process checks the servers
+	p.health.StopChecks() // the new process checks the servers
 }
 
 func (l *loop) recordFlow(c *conn) FlowRecord {
@@ -137,7 +136,7 @@ func (l *loop) recordFlow(c *conn) FlowRecord {
 		Listener: fl.listener.handoverName(), Loop: l.index,
 		Client: fl.key.client, Local: fl.key.local, Scope: fl.key.scope, Port: fl.key.port,
 		Sender: slices.Clone(unsafe.Slice((*byte)(unsafe.Pointer(&fl.name)), fl.size)),
-		Server: c.server.index, Address: c.server.String(), Visitor: c.client, Answered: fl.answered,
+		Server: c.server.Index(), Address: c.server.String(), Visitor: c.client, Answered: fl.answered,
 	}
 }
 
@@ -174,19 +173,19 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 		return false
 	}
 	f := ln.frontend.Load()
-	slot := f.config.Load().slot(r.Server)
-	if slot == nil || !slot.usable || slot.server.String() != r.Address || !f.tryAcquire() {
+	v := f.backend.Server(r.Server)
+	if v == nil || v.String() != r.Address || !f.tryAcquire() {
 		return false
 	}
 	if !l.reserveFlowResources() {
 		f.releaseConnSlot()
 		return false
 	}
-	slot.server.reserve(math.MaxInt64)
+	f.backend.Adopt(v)
 	l.engine.conns.Add(1)
 	c := l.conns.alloc()
 	number, _ := f.connNumbers.acquire()
-	c.frontend, c.number, c.client, c.server = f, int32(number), r.Visitor, slot.server
+	c.frontend, c.number, c.client, c.server = f, int32(number), r.Visitor, v
 	c.phase, c.lastActive = phaseFlow, l.tick
 	c.half[clientSide].fd, c.half[serverSide].fd = -1, fd
 	fl := l.flows.add(c.index, f, flowKey{client: r.Client, local: r.Local, scope: r.Scope, listener: ln.id, port: r.Port})
@@ -197,7 +196,7 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 		counts.count(c.client)
 		c.setCounted(counts)
 	}
-	c.selection = f.reselect(c.client, uint16(r.Port), l.stateTime)
+	c.selection = f.backend.Reselect(c.client, uint16(r.Port), l.stateTime)
 	if l.watchFlow(c) != 0 {
 		l.close(c)
 		return true // close has closed fd

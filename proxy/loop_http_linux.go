@@ -158,7 +158,7 @@ func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 		return
 	}
 	f = c.frontend
-	c.selection = f.startSelection(c.client, h.addrs.Client.Port(), l.stateTime)
+	c.selection = f.backend.Select(c.client, h.addrs.Client.Port(), l.stateTime)
 	if f.sendsProxyHeader() {
 		header := l.appendProxyHeader(l.buf[:0], c, &h.addrs, tlsFields(l.clientTLS(c)))
 		h.firstHead[0] += uint32(len(header))

@@ -60,7 +60,7 @@ func (s *testProxy) forwarded() string {
 	return local
 }
 
-func mirrors(t *testing.T) []string { return []string{backend(t, loopback, mirror)} }
+func mirrors(t *testing.T) []string { return []string{startServer(t, loopback, mirror)} }
 
 // webServer serves with package net/http until the test ends.
 func webServer(t *testing.T, serve http.HandlerFunc) []string {
@@ -213,7 +213,7 @@ func TestHTTPSlowHeadAfterOthers(t *testing.T) {
 		return
 	}
 	sideBySide(t, []string{"loops", "goroutines"}, func(t *testing.T, name string) {
-		s := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, mirror))
+		s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, mirror))
 		s.engine.noLoops, s.engine.goroutines.headTime = name == "goroutines", 3*time.Second
 		s.set(state.OptHTTP, state.Bool(true))
 		s.start()
@@ -263,7 +263,7 @@ func TestHTTPWithPROXYHeaders(t *testing.T) {
 		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(text), text)
 		io.Copy(io.Discard, in)
 	}
-	onEachEngine(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
+	onEachEngine(t, func(t *testing.T) []string { return []string{startServer(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
 		w := &seen{t: t}
 		s.apply(state.SetLevel{Level: 2})
 		s.apply(trust("127.0.0.1")...)
@@ -299,7 +299,7 @@ func TestHTTPToTheEndOfTheConnection(t *testing.T) {
 			c.Write(page)
 		}
 	}
-	alsoOverTLS(t, func(t *testing.T) []string { return []string{backend(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
+	alsoOverTLS(t, func(t *testing.T) []string { return []string{startServer(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
 		for _, half := range []bool{false, true} {
 			c := s.dial()
 			io.WriteString(c, "GET / HTTP/1.0\r\n\r\n")
@@ -322,7 +322,7 @@ func TestHTTPIdleClientsAreCheap(t *testing.T) {
 		t.Errorf("a connection takes %d bytes, want 1 KiB at the most", size)
 	}
 	answer := []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
-	s := newWeb(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
 		for buf := make([]byte, 4096); ; {
 			if _, err := c.Read(buf); err != nil {
 				return
@@ -393,7 +393,7 @@ func TestHTTPClientsThatLeaveInTheMiddle(t *testing.T) {
 func TestHTTPBodiesAreSpliced(t *testing.T) {
 	const size = 32 << 20
 	read := make(chan struct{})
-	s := newWeb(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
 		in := bufio.NewReader(c)
 		for {
 			r, err := http.ReadRequest(in)
@@ -485,7 +485,7 @@ func TestHTTPStreamsOfAllSorts(t *testing.T) {
 // before its answer.
 func TestHTTPClientLeavesBeforeAnUpgrade(t *testing.T) {
 	ends := make(chan error, 1)
-	s := newWeb(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
 		_, err := io.Copy(io.Discard, c)
 		ends <- err
 	}))
@@ -521,7 +521,7 @@ func TestHTTPClientLeavesBeforeAnUpgrade(t *testing.T) {
 // comes before it, does not count against the client.
 func TestHTTPSlowServerIsNoSlowHead(t *testing.T) {
 	read := make(chan struct{})
-	s := newWeb(t, Options{}, backend(t, filepath.Join(t.TempDir(), "s"), func(c duplex) { <-read; mirror(c) }))
+	s := newWeb(t, Options{}, startServer(t, filepath.Join(t.TempDir(), "s"), func(c duplex) { <-read; mirror(c) }))
 	c := s.dial()
 	head := "GET / HTTP/1.1\r\nHost: a\r\nA: " + strings.Repeat("x", 60001) + "\r\n"
 	const n = 20

@@ -99,7 +99,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 		}
 		c.lastActive = l.tick
 		if c.server != nil { // without a server there is no selection to count for
-			c.frontend.countTraffic(&c.selection, c.client, uint64(n), 0)
+			c.frontend.backend.CountTraffic(&c.selection, c.client, uint64(n), 0)
 		}
 		if a := l.accessInfos.at(c.index); a != nil {
 			a.sent += uint64(n)

@@ -17,7 +17,7 @@ func TestServersWithALinkLocalAddress(t *testing.T) {
 	addAddress(t, near.WithZone(""))
 	source := state.Set{Option: state.OptSource, Value: state.Text(near.String())}
 	server := on(near, "9000")
-	backend(t, server, echo)
+	startServer(t, server, echo)
 	datagrams(t, server, called("a"))
 	t.Run("TCP", func(t *testing.T) {
 		s := newTestProxy(t, Options{}, server)

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -31,9 +32,9 @@ type loop struct {
 	dump      Dump       // how traffic is dumped in this turn
 
 	conns            slab
-	queued           map[int32]*waitingClient // by slab index, in phaseQueued
-	hellos           map[int32]awaitedHello   // by slab index, in phaseClientHello
-	secure           map[int32]*loopTLS       // by slab index, for clients that speak TLS
+	queued           map[int32]*backend.Waiter // by slab index, in phaseQueued
+	hellos           map[int32]awaitedHello    // by slab index, in phaseClientHello
+	secure           map[int32]*loopTLS        // by slab index, for clients that speak TLS
 	flows            flows
 	pendingEvictions int      // datagrams waiting for an eviction in another loop
 	packets          *packets // nil until the first datagram
@@ -92,7 +93,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 		engine: e, index: index, epoll: -1, wakeup: -1, done: make(chan struct{}),
 		events: make([]unix.EpollEvent, maxEvents), buf: make([]byte, bufferSize),
 	}
-	l.conns.free, l.queued = noConn, map[int32]*waitingClient{}
+	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
 	l.hellos, l.secure = map[int32]awaitedHello{}, map[int32]*loopTLS{}
 	l.liveness.withFD = l.withClientFD
 	l.updateClock()

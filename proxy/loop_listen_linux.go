@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/internal/base/unixsocket"
+	"pen/proxy/internal/tally"
 	"pen/state"
 )
 
@@ -34,7 +35,7 @@ type listener struct {
 	retired   atomic.Bool              // is about to be closed
 	shared    bool                     // another process has the sockets as well; guarded by mu
 	pause     atomic.Int64             // the last pause for lack of descriptors
-	pauseLog  logLimiter               // limits the log of pauses
+	pauseLog  tally.LogLimiter         // limits the log of pauses
 
 	mu         sync.Mutex // guards which epoll sets it is in
 	registered bool

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/backend"
 )
 
 // probeServerFD starts keepalive probes, to find out whether the server's kernel still knows the
@@ -23,16 +25,16 @@ func endProbeFD(fd int, asked time.Duration, keepalive bool) (unanswered bool) {
 	return unanswered
 }
 
-func (c *loopConn) probeServer(v *server) {
-	if c.server == v && c.phase == phaseOpen && v.path == "" {
+func (c *loopConn) probeServer(v *backend.Server) {
+	if c.server == v && c.phase == phaseOpen && v.Path() == "" {
 		probeServerFD(int(c.half[serverSide].fd))
 	}
 }
 
 // endProbeOrClose stops the probes on a connection to v. If they went unanswered and v is gone, it
 // closes the connection. It reports whether it did.
-func (c *loopConn) endProbeOrClose(v *server, asked time.Duration, gone bool) bool {
-	if c.server != v || c.phase != phaseOpen || v.path != "" ||
+func (c *loopConn) endProbeOrClose(v *backend.Server, asked time.Duration, gone bool) bool {
+	if c.server != v || c.phase != phaseOpen || v.Path() != "" ||
 		!endProbeFD(int(c.half[serverSide].fd), asked, c.frontend.settings.Load().Keepalive) || !gone {
 		return false
 	}

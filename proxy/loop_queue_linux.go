@@ -1,5 +1,7 @@
 package proxy
 
+import "pen/proxy/internal/backend"
+
 // enqueue queues a client until a server has capacity. It returns false if the queue is full.
 func (l *loop) enqueue(c *conn) bool {
 	f, h := c.frontend, &c.half[clientSide]
@@ -10,21 +12,21 @@ func (l *loop) enqueue(c *conn) bool {
 		return true
 	}
 	index, gen := c.index, h.gen
-	w := &waitingClient{client: c.client, port: l.peerOf(h.fd).Port(), selection: c.selection}
-	w.resume = func(r queueResult) bool {
+	w := &backend.Waiter{}
+	w.Resume = func(sel backend.Selection, v *backend.Server) bool {
 		return l.post(func(l *loop) {
 			if l.queued[index] != w || l.conns.at(index).half[clientSide].gen != gen {
-				if r.found {
-					f.cancelAttempt(r.target.server)
+				if v != nil {
+					f.backend.Cancel(v)
 				}
 				return
 			}
-			l.resumeQueued(l.conns.at(index), r)
+			l.resumeQueued(l.conns.at(index), sel, v)
 		})
 	}
 	c.phase = phaseQueued
 	l.queued[index] = w
-	if f.enqueue(w) {
+	if f.backend.Enqueue(w, &c.selection, c.client, l.peerOf(h.fd).Port()) {
 		return true
 	}
 	delete(l.queued, index)
@@ -33,11 +35,11 @@ func (l *loop) enqueue(c *conn) bool {
 }
 
 // resumeQueued continues with a client whose wait in the queue is over.
-func (l *loop) resumeQueued(c *conn, r queueResult) {
+func (l *loop) resumeQueued(c *conn, sel backend.Selection, v *backend.Server) {
 	delete(l.queued, c.index)
-	c.phase, c.selection = phaseConnecting, r.selection
-	if r.found {
-		c.server = r.target.server
+	c.phase, c.selection = phaseConnecting, sel
+	if v != nil {
+		c.server = v
 		if l.dial(c) {
 			return
 		}
@@ -56,6 +58,6 @@ func (l *loop) abandonQueue(c *conn) {
 func (l *loop) leaveQueue(c *conn) {
 	if w := l.queued[c.index]; w != nil {
 		delete(l.queued, c.index)
-		c.frontend.leaveQueue(w)
+		c.frontend.backend.LeaveQueue(w)
 	}
 }

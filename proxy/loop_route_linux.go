@@ -1,6 +1,9 @@
 package proxy
 
-import "pen/proxy/internal/http1"
+import (
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http1"
+)
 
 // moveTo moves c, which has no server, to another service. If it returns a cause, c was refused and
 // has not moved.
@@ -101,9 +104,9 @@ func (l *loop) leaveServer(c *conn) {
 		l.reportClosed(c, a)
 	}
 	l.onServerData(c)
-	c.frontend.release(c.server)
+	c.frontend.backend.Release(c.server)
 	l.closeHalf(&c.half[serverSide])
 	c.half[serverSide].flags = 0
 	c.half[clientSide].flags &^= written | waitNoted
-	c.server, c.selection, c.phase, c.queued = nil, selection{}, phaseRequest, false
+	c.server, c.selection, c.phase, c.queued = nil, backend.Selection{}, phaseRequest, false
 }

@@ -13,18 +13,18 @@ func (c *conn) silenceDeadline() tick {
 	d := &c.half[clientSide]
 	switch {
 	case c.phase == phaseOpen && (d.flags&(written|responseOverdue) == 0 || d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed)):
-		return c.lastActive + ticks(c.frontend.silence)
+		return c.lastActive + ticks(c.frontend.backend.Silence())
 	case c.awaitsAnswer():
-		return c.lastActive + ticks(c.server.answerTimeout(c.frontend.silence))
+		return c.lastActive + ticks(c.frontend.backend.AnswerTimeout(c.server))
 	}
 	return 0
 }
 
 // awaitsAnswer reports whether the client is waiting for the server's first byte, and that wait has
-// not been reported to recordResponseTimeout yet.
+// not been reported to RecordResponseTimeout yet.
 func (c *conn) awaitsAnswer() bool {
 	d := &c.half[clientSide]
-	return (c.phase == phaseOpen || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.speaksFirst.Load())
+	return (c.phase == phaseOpen || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.SpeaksFirst())
 }
 
 // onSilence handles a connection that has been idle for too long. It records an overdue response
@@ -33,16 +33,16 @@ func (c *conn) awaitsAnswer() bool {
 // becomes a candidate for eviction, which happens only when the service is full.
 func (l *loop) onSilence(c *conn) {
 	d := &c.half[clientSide]
-	if c.awaitsAnswer() && c.lastActive+ticks(c.server.answerTimeout(c.frontend.silence)) <= l.tick {
+	if c.awaitsAnswer() && c.lastActive+ticks(c.frontend.backend.AnswerTimeout(c.server)) <= l.tick {
 		d.flags |= waitNoted
-		c.frontend.recordResponseTimeout(c.server, c.client, l.stateTime-state.Time(l.quietFor(c).Milliseconds()), l.stateTime)
+		c.frontend.backend.RecordResponseTimeout(c.server, c.client, l.stateTime-state.Time(l.quietFor(c).Milliseconds()), l.stateTime)
 	}
 	if c.phase != phaseOpen {
 		return
 	}
 	if d.flags&(written|responseOverdue) == 0 {
 		d.flags |= responseOverdue
-		c.frontend.addUnanswered(c.server, 1)
+		c.frontend.backend.AddUnanswered(c.server, 1)
 	}
 	if d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed) {
 		d.flags |= idleHalfClosed
@@ -60,14 +60,14 @@ func (l *loop) quietFor(c *conn) time.Duration {
 func (l *loop) onFirstByte(c *conn) {
 	l.noteFirstByte(c)
 	l.onServerData(c)
-	c.frontend.recordFirstByte(c.server, l.quietFor(c), c.half[clientSide].is(spoke), l.stateTime)
+	c.frontend.backend.RecordFirstByte(c.server, l.quietFor(c), c.half[clientSide].is(spoke), l.stateTime)
 }
 
 // onServerData clears responseOverdue, because the server has sent data or its connection ends.
 func (l *loop) onServerData(c *conn) {
 	if d := &c.half[clientSide]; d.is(responseOverdue) {
 		d.flags &^= responseOverdue
-		c.frontend.addUnanswered(c.server, -1)
+		c.frontend.backend.AddUnanswered(c.server, -1)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -12,7 +13,7 @@ import (
 // client's address. If that address is unavailable, it is logged and left out. With port 0 the
 // choice is left to connect, so the port need only be unused towards this server. The only error is
 // that of binding a given port.
-func (l *loop) bindLocal(fd int32, family int, c *conn, v *server, port uint16) errno {
+func (l *loop) bindLocal(fd int32, family int, c *conn, v *backend.Server, port uint16) errno {
 	if settings := c.frontend.settings.Load(); settings.Source.IsValid() || settings.Transparent {
 		setFlag(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, true)
 		err := l.bindAddress(fd, family, c, settings, port)

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/state"
 )
@@ -27,9 +28,9 @@ func (c *conn) deadline() tick {
 	case phaseProxyHeader:
 		return c.lastActive + ticks(proxyHeaderTimeout)
 	case phaseConnecting, phaseBacklogFull:
-		return c.lastActive + ticks(c.selection.connectTimeout(settings))
+		return c.lastActive + ticks(c.selection.ConnectTimeout(settings))
 	case phaseNoFiles:
-		return c.lastActive + ticks(connectTimeout(settings))
+		return c.lastActive + ticks(backend.ConnectTimeout(settings))
 	case phaseClosing:
 		return c.lastActive + ticks(lingerTimeout)
 	}
@@ -78,7 +79,7 @@ func (l *loop) onTimer(c *conn) {
 		c.frontend.noResources.Add(1)
 		l.closeWithCause(c, NoResources)
 	case c.phase == phaseBacklogFull && late:
-		c.frontend.failed(c.server, unix.EAGAIN, l.stateTime)
+		c.frontend.backend.Failed(c.server, unix.EAGAIN, l.stateTime)
 		l.connectNext(c)
 	case c.phase == phaseNoFiles, c.phase == phaseBacklogFull:
 		begun := c.lastActive

@@ -24,7 +24,7 @@ func (c onlyNotices) Read(b []byte) (int, error) {
 
 func TestTLSInALoopGivesASlowReaderAllAndThenNotice(t *testing.T) {
 	want := "HTTP/1.0 200 OK\r\n\r\n" + string(random(16<<20))
-	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+	s := newSafeWeb(t, startServer(t, loopback, func(c duplex) {
 		http.ReadRequest(bufio.NewReader(c))
 		io.WriteString(c, want)
 	}))
@@ -45,7 +45,7 @@ func TestTLSInALoopGivesASlowReaderAllAndThenNotice(t *testing.T) {
 
 func TestTLSInALoopThatEndsWithinARecordIsAReset(t *testing.T) {
 	ended := make(chan error, 1)
-	s := newSafeWeb(t, backend(t, loopback, func(c duplex) {
+	s := newSafeWeb(t, startServer(t, loopback, func(c duplex) {
 		io.WriteString(c, "H")
 		_, err := io.ReadAll(c)
 		ended <- err
@@ -75,7 +75,7 @@ func TestStandbyFindsClientsOnTheirWayToALoop(t *testing.T) {
 }
 
 func TestTLSInALoopEndsByItsNoticeAlone(t *testing.T) {
-	s := newSafeWeb(t, backend(t, loopback, func(c duplex) { io.ReadAll(c) }))
+	s := newSafeWeb(t, startServer(t, loopback, func(c duplex) { io.ReadAll(c) }))
 	for _, sent := range []string{"", "GET / HTTP/1.1\r\nUpgrade: unanswered\r\n\r\n"} {
 		c := tls.Client(onlyNotices{s.dial()}, s.client())
 		io.WriteString(c, sent)

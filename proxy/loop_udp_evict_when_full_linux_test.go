@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -156,7 +157,7 @@ func TestNetFlowEndsForAPort(t *testing.T) {
 	for i := range 40 {
 		callFrom(t, 10000+i, at).ask("x", "a x")
 	}
-	if v := s.serverStats()[0]; v.Failures != 0 || s.refused[refusedPorts].Load() != 0 {
-		t.Errorf("server = %+v, %d refused for want of a port", v, s.refused[refusedPorts].Load())
+	if v := s.backend.ServerStats()[0]; v.Failures != 0 || s.backend.Stats().Refused[backend.RefusedPorts.String()] != 0 {
+		t.Errorf("server = %+v, %d refused for want of a port", v, s.backend.Stats().Refused[backend.RefusedPorts.String()])
 	}
 }

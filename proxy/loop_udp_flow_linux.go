@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/localports"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
@@ -47,11 +48,11 @@ func (l *loop) openFlow(n *flowRequest, data []byte) {
 		c.setCounted(counts)
 	}
 	if n.hadFlow {
-		f.failovers.Add(1)
-		c.selection = f.reselect(c.client, uint16(n.key.port), l.stateTime)
+		f.backend.CountFailover()
+		c.selection = f.backend.Reselect(c.client, uint16(n.key.port), l.stateTime)
 	} else {
 		f.accepted.Add(1)
-		c.selection = f.startSelection(c.client, uint16(n.key.port), l.stateTime)
+		c.selection = f.backend.Select(c.client, uint16(n.key.port), l.stateTime)
 	}
 	if !l.connectFlow(c) {
 		l.close(c)
@@ -66,31 +67,31 @@ func (l *loop) openFlow(n *flowRequest, data []byte) {
 func (l *loop) connectFlow(c *conn) bool {
 	f := c.frontend
 	for {
-		tg, ok := f.nextServer(&c.selection, c.client, l.stateTime)
+		v, ok := f.backend.NextNow(&c.selection, c.client, l.stateTime)
 		if !ok {
 			return false
 		}
-		fd, err := l.newFlowSocket(c, tg.server)
+		fd, err := l.newFlowSocket(c, v)
 		for tries := 0; err == unix.EAGAIN && tries < localports.MaxTries && l.evictForPort(c); tries++ {
-			fd, err = l.newFlowSocket(c, tg.server)
+			fd, err = l.newFlowSocket(c, v)
 		}
 		switch err {
 		case 0:
 		case unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM:
-			f.cancelAttempt(tg.server)
+			f.backend.Cancel(v)
 			f.noResources.Add(1)
 			l.setCause(c, NoResources)
 			return false
 		case unix.EAGAIN, unix.EADDRNOTAVAIL:
-			f.noLocalPort(&c.selection, tg.server, err)
+			f.backend.NoLocalPort(&c.selection, v, err)
 			continue
 		default:
-			f.failed(tg.server, err, l.stateTime)
+			f.backend.Failed(v, err, l.stateTime)
 			continue
 		}
-		f.connecting(&c.selection, tg.server, c.client, l.stateTime)
-		f.flowPlaced(tg.server)
-		c.server, c.half[serverSide].fd = tg.server, fd
+		f.backend.Connecting(&c.selection, v, c.client, l.stateTime)
+		f.backend.FlowPlaced(v)
+		c.server, c.half[serverSide].fd = v, fd
 		l.enlargeBuffer(l.flows.at(c.index), fd, false)
 		l.event = unix.EpollEvent{Events: unix.EPOLLIN, Fd: c.index<<1 | serverSide, Pad: int32(c.half[serverSide].gen)}
 		if epollAdd(l.epoll, fd, &l.event) != 0 {
@@ -103,11 +104,11 @@ func (l *loop) connectFlow(c *conn) bool {
 }
 
 // newFlowSocket returns a UDP socket for c that is connected to v.
-func (l *loop) newFlowSocket(c *conn, v *server) (int32, errno) {
-	if v.path != "" {
+func (l *loop) newFlowSocket(c *conn, v *backend.Server) (int32, errno) {
+	if v.Path() != "" {
 		return -1, unix.EPROTONOSUPPORT
 	}
-	family := l.setAddr(v.addr)
+	family := l.setAddr(v.Addr())
 	n, err := retrySyscall(unix.SYS_SOCKET, uintptr(family), unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0, 0, 0)
 	if err != 0 {
 		return -1, err
@@ -115,7 +116,7 @@ func (l *loop) newFlowSocket(c *conn, v *server) (int32, errno) {
 	fd := int32(n)
 	enableICMPErrors(fd, family)
 	l.bindLocal(fd, family, c, v, 0)
-	l.setAddr(v.addr)
+	l.setAddr(v.Addr())
 	if err := connect(fd, &l.addr); err != 0 {
 		closeFD(fd)
 		return -1, err
@@ -195,7 +196,7 @@ func (l *loop) relayReplies(c *conn) {
 	fl.replied = true
 	if !fl.answered {
 		fl.answered = true
-		c.frontend.serverUp(c.server, l.stateTime)
+		c.frontend.backend.ServerUp(c.server, l.stateTime)
 		l.onFirstByte(c)
 		c.half[clientSide].flags |= written
 	}
@@ -221,7 +222,7 @@ func (l *loop) packetBuffers() *packets {
 
 // flowFailed closes a flow whose server is unreachable, and counts that as a failed connect.
 func (l *loop) flowFailed(c *conn, err errno) {
-	c.frontend.flowFailed(c.server, err, l.stateTime)
+	c.frontend.backend.FlowFailed(c.server, err, l.stateTime)
 	l.closeWithCause(c, ServerUnreachable)
 }
 

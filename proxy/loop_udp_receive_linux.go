@@ -88,7 +88,7 @@ func (l *loop) receive(ln *listener) {
 			return
 		}
 	}
-	if flood.noteLeftover(l.now) && ln.pauseLog.allow(l.now, shortageLogEvery) {
+	if flood.noteLeftover(l.now) && ln.pauseLog.Allow(l.now, shortageLogEvery) {
 		l.engine.log.Warn("UDP overload: dropping datagrams of new clients", "listener", ln.String())
 	}
 }
@@ -127,7 +127,7 @@ func (l *loop) handleDatagram(ln *listener, f *frontend, p *packets, i int, prox
 	moved := false
 	if index, ok := l.flows.find(&key); ok {
 		c := l.conns.at(index)
-		if c.frontend == f && f.mayStay(c.server, l.stateTime) {
+		if c.frontend == f && f.backend.MayStay(c.server, l.stateTime) {
 			l.flows.touch(index)
 			if l.forward(c, data) {
 				return existingFlow

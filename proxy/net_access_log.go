@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"pen/internal/base/inet"
 )
 
 // netAccessInfo is the access info of a connection that goroutines serve.
@@ -68,7 +70,7 @@ func (c *netConn) reportClosed() {
 func (c *netConn) reportRequest(data []byte) {
 	if w := c.engine.hooks.Load(); w.OnRequest != nil {
 		w.OnRequest(&Request{
-			At: time.Now(), Client: canonicalAddr(c.client), Server: c.server.addr.Addr(), Path: c.server.path,
+			At: time.Now(), Client: inet.Canonical(c.client), Server: c.server.Addr().Addr(), Path: c.server.Path(),
 			Data: data[:min(len(data), MaxRequestData)],
 		})
 	}
@@ -77,6 +79,6 @@ func (c *netConn) reportRequest(data []byte) {
 // noteNoServer records why no server was found, unless the selection was cancelled.
 func (c *netConn) noteNoServer(ctx context.Context) {
 	if ctx.Err() == nil {
-		c.setCause(c.selection.cause())
+		c.setCause(causeOfSelection(&c.selection))
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"pen/state"
+	"pen/proxy/internal/backend"
 )
 
 // admitConn starts a just accepted client, or resets it if it is over its limit. A client that must
@@ -25,7 +25,7 @@ func (e *netEngine) admitConn(ctx context.Context, f *frontend, conn net.Conn) {
 	f.accepted.Add(1)
 	if w := e.hooks.Load(); w.OnClose != nil {
 		a, v := accessInfo{start: now, port: port, protocol: f.settings.Load().Protocol, cause: why}, new(AccessRecord)
-		a.fillRecord(v, f, client, nil, &selection{remembered: state.None}, now)
+		a.fillRecord(v, f, client, nil, &backend.Selection{}, now)
 		w.OnClose(v)
 	}
 	resetConn(conn)

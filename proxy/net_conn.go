@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http2"
 	"pen/proxy/internal/proxyproto"
@@ -23,7 +24,7 @@ type netConn struct {
 	client     netip.Addr       // changed under mu, before there is a selection
 	addrs      proxyproto.Addrs // from the PROXY header; not Known if there was none
 	number     int              // number of the connection within its service
-	selection  selection
+	selection  backend.Selection
 	datagrams  bool
 	idler      bool               // a connection to a server without a client, see idlers.go
 	cancel     context.CancelFunc // ends a connect under way
@@ -42,9 +43,9 @@ type netConn struct {
 
 	mu          sync.Mutex // guards the rest
 	conns       [2]net.Conn
-	server      *server // being connected to or connected; nil: none
-	open        bool    // the connect has succeeded
-	page        bool    // the client gets the dummy page, see serveDummyPage
+	server      *backend.Server // being connected to or connected; nil: none
+	open        bool            // the connect has succeeded
+	page        bool            // the client gets the dummy page, see serveDummyPage
 	closed      bool
 	multiplexed bool // client side only, of an HTTP/2 client
 	handedOver  bool // another netConn or a loop has the client, see moveTo and detachSocket
@@ -62,7 +63,7 @@ type netConn struct {
 	counted  struct{ client, server, sent uint64 }
 
 	unanswered      bool // the server has been silent for too long
-	waitNoted       bool // the unanswered wait was reported, see recordResponseTimeout
+	waitNoted       bool // the unanswered wait was reported, see RecordResponseTimeout
 	idleHalfClosed  bool // the client has half-closed, and c is idle for long
 	inEvictionQueue bool // guarded by netEvictor.mu
 }
@@ -110,16 +111,16 @@ func (e *netEngine) startConn(ctx context.Context, f *frontend, conn net.Conn, c
 		return
 	}
 	now := e.opts.Clock.At(time.Now())
-	c.selection = f.startSelection(client, port, now)
-	tg, ok, mustWait := f.nextServerOrWait(&c.selection, client, now)
+	c.selection = f.backend.Select(client, port, now)
+	v, mustWait := f.backend.Next(&c.selection, client, now)
 	e.work.Go(func() {
 		defer c.release()
 		if mustWait {
-			tg, ok = c.nextServer(ctx)
+			v = c.nextServer(ctx)
 		}
-		if c.connect(ctx, tg, ok) {
+		if c.connect(ctx, v) {
 			c.relay()
-		} else if c.selection.refusedByQueue() {
+		} else if c.selection.RefusedByQueue() {
 			c.reset()
 		}
 	})
@@ -186,7 +187,7 @@ func (c *netConn) serveStream(ctx context.Context) {
 		next.onFreshStack(next.relay)
 		return
 	}
-	if next.selection.refusedByQueue() {
+	if next.selection.RefusedByQueue() {
 		next.reset()
 	}
 	next.release()

@@ -199,7 +199,7 @@ func (c *netConn) release() {
 	}
 	c.clearOverdue()
 	if c.open {
-		c.frontend.release(c.server)
+		c.frontend.backend.Release(c.server)
 	}
 	c.uncountClient()
 	c.mu.Unlock()

@@ -16,10 +16,9 @@ func (c *netConn) countTraffic() {
 		return
 	}
 	client, server, sent := c.read[clientSide].Load(), c.read[serverSide].Load(), c.sent.Load()
-	c.server.sent.Add(client - c.counted.client)
-	c.server.received.Add(server - c.counted.server)
+	c.server.CountTraffic(client-c.counted.client, server-c.counted.server)
 	if !c.idler {
-		c.frontend.countTraffic(&c.selection, c.client, sent-c.counted.sent, client-c.counted.client)
+		c.frontend.backend.CountTraffic(&c.selection, c.client, sent-c.counted.sent, client-c.counted.client)
 	}
 	c.counted.client, c.counted.server, c.counted.sent = client, server, sent
 }
@@ -38,7 +37,7 @@ func (c *netConn) stats() ConnStats {
 		st.PendingDown = max(0, int(c.read[serverSide].Load())-sent)
 	}
 	if c.server != nil {
-		st.Server = c.server.index
+		st.Server = c.server.Index()
 	}
 	switch {
 	case c.open, c.multiplexed:

@@ -6,28 +6,30 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"pen/proxy/internal/backend"
 )
 
 // selectServer starts server selection and connects. It reports whether a server has accepted.
 func (c *netConn) selectServer(ctx context.Context) bool {
-	c.selection = c.frontend.startSelection(c.client, c.accessInfo.port, c.engine.opts.Clock.At(time.Now()))
-	tg, ok := c.nextServer(ctx)
-	return c.connect(ctx, tg, ok)
+	c.selection = c.frontend.backend.Select(c.client, c.accessInfo.port, c.engine.opts.Clock.At(time.Now()))
+	return c.connect(ctx, c.nextServer(ctx))
 }
 
-// connect tries servers, starting with tg, until one accepts. It reports whether one did.
-func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
+// connect tries servers, starting with v, which may be nil, until one accepts. It reports
+// whether one did.
+func (c *netConn) connect(ctx context.Context, v *backend.Server) bool {
 	f, clock := c.frontend, c.engine.opts.Clock
-	for ; ok; tg, ok = c.nextServer(ctx) {
-		c.setServer(tg.server)
-		f.connecting(&c.selection, tg.server, c.client, clock.At(time.Now()))
-		conn, err := c.dialSelected(ctx, tg.server)
+	for ; v != nil; v = c.nextServer(ctx) {
+		c.setServer(v)
+		f.backend.Connecting(&c.selection, v, c.client, clock.At(time.Now()))
+		conn, err := c.dialSelected(ctx, v)
 		now := clock.At(time.Now())
 		if err == nil && c.setConnected(conn) {
 			if c.datagrams {
-				f.flowPlaced(tg.server) // a UDP connect does not show that it is up
+				f.backend.FlowPlaced(v) // a UDP connect does not show that it is up
 			} else {
-				f.connected(tg.server, now)
+				f.backend.Connected(v, now)
 			}
 			c.accessInfo.connected = c.accessInfo.elapsed(time.Now())
 			c.engine.connFreed(f)
@@ -38,26 +40,26 @@ func (c *netConn) connect(ctx context.Context, tg target, ok bool) bool {
 		c.setServer(nil)
 		switch {
 		case ctx.Err() != nil || err == nil:
-			f.cancelAttempt(tg.server)
+			f.backend.Cancel(v)
 			return false
 		case isResourceError(err):
-			f.cancelAttempt(tg.server)
+			f.backend.Cancel(v)
 			if !c.idler {
 				f.noResources.Add(1)
 			}
 			c.setCause(NoResources)
 			return false
 		case isPortInUse(err):
-			f.noLocalPort(&c.selection, tg.server, plainError(err))
+			f.backend.NoLocalPort(&c.selection, v, plainError(err))
 		default:
-			f.failed(tg.server, plainError(err), now)
+			f.backend.Failed(v, plainError(err), now)
 		}
 	}
 	c.noteNoServer(ctx)
 	return false
 }
 
-func (c *netConn) setServer(v *server) {
+func (c *netConn) setServer(v *backend.Server) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.server = v

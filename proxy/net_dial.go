@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/rawconn"
 	"pen/state"
 )
@@ -20,9 +21,9 @@ var systemKeepalive = net.KeepAliveConfig{Enable: true, Idle: -1, Interval: -1, 
 
 // dialSelected connects to the selected server within the selection's connect timeout. It then
 // sends the PROXY header and makes the TLS handshake, where these are configured.
-func (c *netConn) dialSelected(ctx context.Context, v *server) (net.Conn, error) {
-	if c.selection.stage == tryingMarked {
-		limited, cancel := context.WithTimeout(ctx, c.selection.connectTimeout(c.frontend.settings.Load()))
+func (c *netConn) dialSelected(ctx context.Context, v *backend.Server) (net.Conn, error) {
+	if c.selection.TriesMarked() {
+		limited, cancel := context.WithTimeout(ctx, c.selection.ConnectTimeout(c.frontend.settings.Load()))
 		defer cancel()
 		ctx = limited
 	}
@@ -44,18 +45,18 @@ func (c *netConn) dialSelected(ctx context.Context, v *server) (net.Conn, error)
 }
 
 // dial connects to v.
-func (c *netConn) dial(ctx context.Context, v *server) (conn net.Conn, err error) {
+func (c *netConn) dial(ctx context.Context, v *backend.Server) (conn net.Conn, err error) {
 	settings := c.frontend.settings.Load()
 	switch {
-	case settings.Protocol == state.UDP && v.path != "":
+	case settings.Protocol == state.UDP && v.Path() != "":
 		return nil, syscall.EPROTONOSUPPORT
 	case settings.Protocol == state.UDP:
 		return c.dialFlow(ctx, v, settings)
-	case v.path != "":
+	case v.Path() != "":
 		d := dialer(settings)
-		return dialUnix(ctx, &d, v.path)
+		return dialUnix(ctx, &d, v.Path())
 	}
-	v.portRotation.Connect(c.engine.localPorts.Current(time.Now()), time.Now(), v.conns.Load(), func(port uint16) bool {
+	v.FromLocalPort(c.engine.localPorts.Current(time.Now()), time.Now(), func(port uint16) bool {
 		conn, err = c.dialFrom(ctx, v, settings, port)
 		return isPortInUse(err)
 	})
@@ -68,7 +69,7 @@ func isPortInUse(err error) bool {
 }
 
 func dialer(settings *state.Settings) net.Dialer {
-	d := net.Dialer{Timeout: connectTimeout(settings), KeepAlive: -1, Control: rawconn.PrepareDial}
+	d := net.Dialer{Timeout: backend.ConnectTimeout(settings), KeepAlive: -1, Control: rawconn.PrepareDial}
 	if settings.Keepalive {
 		d.KeepAliveConfig = systemKeepalive
 	}
@@ -77,20 +78,20 @@ func dialer(settings *state.Settings) net.Dialer {
 
 // dialFrom connects from a given local port; 0: the system chooses. If the local address is
 // unavailable it connects without it, as the original pen does.
-func (c *netConn) dialFrom(ctx context.Context, v *server, settings *state.Settings, port uint16) (net.Conn, error) {
+func (c *netConn) dialFrom(ctx context.Context, v *backend.Server, settings *state.Settings, port uint16) (net.Conn, error) {
 	d, network := dialer(settings), "tcp"
 	if settings.Protocol == state.UDP {
 		network = "udp"
 	}
 	sourceFallback := c.setLocalAddr(&d, network, v, settings, port)
-	conn, err := d.DialContext(ctx, network, v.addr.String())
+	conn, err := d.DialContext(ctx, network, v.Addr().String())
 	if failed, ok := errors.AsType[*os.SyscallError](err); d.LocalAddr != nil && (ok && failed.Syscall == "bind" || sourceFallback.refused != nil) {
 		if port != 0 {
 			return nil, syscall.EADDRINUSE // another port may do
 		}
 		sourceFallback.note(cmp.Or(sourceFallback.refused, err))
 		d.LocalAddr, d.Control = nil, rawconn.PrepareDial
-		conn, err = d.DialContext(ctx, network, v.addr.String())
+		conn, err = d.DialContext(ctx, network, v.Addr().String())
 	}
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(-1) // see rawconn.PrepareDial
@@ -109,7 +110,7 @@ type sourceFallback struct {
 
 // setLocalAddr sets the dialer's local port and address: the source address or, with transparent,
 // the client's.
-func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *server, settings *state.Settings, port uint16) *sourceFallback {
+func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *backend.Server, settings *state.Settings, port uint16) *sourceFallback {
 	local, w := settings.Source.Unmap(), &sourceFallback{}
 	w.note = func(err error) { c.engine.logSourceUnavailable(local, err) }
 	if !local.IsValid() && settings.Transparent {
@@ -121,7 +122,7 @@ func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *server, setting
 		}
 	}
 	wanted := settings.Source.IsValid() || settings.Transparent
-	if wanted && (!local.IsValid() || local.Is4() != v.addr.Addr().Is4()) {
+	if wanted && (!local.IsValid() || local.Is4() != v.Addr().Addr().Is4()) {
 		w.note(syscall.EAFNOSUPPORT)
 		d.Control, local = rawconn.PrepareDial, netip.Addr{}
 	}
@@ -151,9 +152,9 @@ const backlogFullPause = 50 * time.Millisecond
 
 // logNotTransparent counts a connect that could not use the client's address despite transparent.
 // It logs once per server, since the cause is usually the same for all its clients.
-func (f *frontend) logNotTransparent(v *server, client netip.Addr, err error) {
+func (f *frontend) logNotTransparent(v *backend.Server, client netip.Addr, err error) {
 	f.notTransparent.Add(1)
-	if v.loggedNotTransparent.CompareAndSwap(false, true) {
-		f.log.Warn("the server sees this machine's address and not the client's", "service", f.name, v.attrs(), "client", client, "err", err)
+	if v.NoteNotTransparent() {
+		f.log.Warn("the server sees this machine's address and not the client's", "service", f.name, v.Attrs(), "client", client, "err", err)
 	}
 }

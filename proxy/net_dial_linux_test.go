@@ -15,7 +15,7 @@ func TestAConnectThatIsGivenUpIsAReset(t *testing.T) {
 	served := make(chan duplex, 1)
 	hold := make(chan struct{})
 	defer close(hold)
-	at := backend(t, loopback, func(c duplex) { served <- c; <-hold })
+	at := startServer(t, loopback, func(c duplex) { served <- c; <-hold })
 	d := dialer(&state.Settings{})
 
 	ctx, cancel := context.WithCancel(t.Context())

@@ -9,9 +9,8 @@ import (
 // serveDummyPage waits for data from the client and responds with the page.
 func (c *netConn) serveDummyPage() {
 	f := c.frontend
-	c.selection = f.recordDummyClient(c.client, c.engine.opts.Clock.At(time.Now()))
-	if f.deniedByACL(c.client) {
-		f.countRefusal(refusedACL, c.client)
+	var permitted bool
+	if c.selection, permitted = f.backend.SelectNone(c.client, c.engine.opts.Clock.At(time.Now())); !permitted {
 		c.setCause(ClientDenied)
 		return
 	}
@@ -25,7 +24,7 @@ func (c *netConn) serveDummyPage() {
 	in := newConnReader(conn, false)
 	defer in.release()
 	said, _ := in.read()
-	f.countTraffic(&c.selection, c.client, 0, uint64(len(said)))
+	f.backend.CountTraffic(&c.selection, c.client, 0, uint64(len(said)))
 	if len(said) == 0 {
 		return
 	}

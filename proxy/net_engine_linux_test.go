@@ -18,24 +18,30 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/acl"
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
 // netTestProxy is a service on loopback that the goroutines of netEngine serve. When
 // its test ends, nothing of it may be left.
 type netTestProxy struct {
-	*world
-	front  *frontend
-	engine *netEngine
-	at     *netListener
-	stop   func()
+	t       *testing.T
+	machine *state.Machine
+	backend *backend.Service
+	front   *frontend
+	engine  *netEngine
+	at      *netListener
+	stop    func()
 }
 
 func newNetTestProxy(t *testing.T, servers ...string) *netTestProxy {
 	t.Helper()
 	checkLeaks(t)
-	s := &netTestProxy{world: newWorld(t, 0)}
-	s.front = &frontend{service: s.service}
+	s := &netTestProxy{t: t, machine: state.New()}
+	s.backend = backend.New(s.machine.View().Service(""), backend.Options{})
+	s.front = &frontend{name: state.DefaultService, log: discardLog, backend: s.backend}
+	s.apply()
 	s.engine = newNetEngine(newEngineShare(&Options{Log: discardLog}))
 	for i, at := range servers {
 		s.serve(i, at)
@@ -47,7 +53,7 @@ func newNetTestProxy(t *testing.T, servers ...string) *netTestProxy {
 	go func() {
 		defer close(done)
 		var wg sync.WaitGroup
-		wg.Go(func() { s.front.runQueue(ctx) })
+		wg.Go(func() { s.backend.Run(ctx) })
 		s.engine.run(ctx)
 		wg.Wait()
 	}()
@@ -70,6 +76,17 @@ func (s *netTestProxy) open(at listenAddr) *netListener {
 	}
 	s.engine.attachListener(ln, s.front)
 	return ln
+}
+
+// apply changes the state, and passes the view on to the backend.
+func (s *netTestProxy) apply(ops ...state.Op) {
+	s.t.Helper()
+	if r := s.machine.Apply(state.Command{Time: present(), Ops: ops}); r.Err != nil {
+		s.t.Fatal(r.Err)
+	}
+	view := s.machine.View()
+	s.front.connNumbers.grow(view.Service("").ConnMax)
+	s.backend.Configure(view, view.Service(""), (*acl.Lists)(nil).Compile(view, nil))
 }
 
 // serve makes slot i the server at an address or path.
@@ -105,12 +122,12 @@ func (s *netTestProxy) quiet() {
 }
 
 func TestNetBytesArriveBothWaysAndAreCounted(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "hello")
 	eventually(t, "a connection and 5 bytes each way", func() bool { // bytes are counted after they have arrived
 		countTraffic(s.engine, s.front)
-		srv, clients := s.serverStats()[0], slices.Collect(s.affinity.All(present()))
+		srv, clients := s.backend.ServerStats()[0], slices.Collect(s.backend.Affinity().All(present()))
 		return srv.Conns == 1 && srv.Sent == 5 && srv.Received == 5 && srv.Attempts == 1 &&
 			len(clients) == 1 && clients[0].Sent == 5 && clients[0].Received == 5 && clients[0].Connects == 1
 	})
@@ -124,13 +141,13 @@ func TestNetBytesArriveBothWaysAndAreCounted(t *testing.T) {
 		t.Errorf("read %d bytes and %v, want %d as sent", len(got), err, len(big))
 	}
 	s.quiet()
-	if got := s.serverStats()[0]; got.Conns != 0 || got.Sent != uint64(5+len(big)) {
+	if got := s.backend.ServerStats()[0]; got.Conns != 0 || got.Sent != uint64(5+len(big)) {
 		t.Errorf("server: got %+v after the end", got)
 	}
 }
 
 func TestNetHalfCloseIsPassedOnAndTheLateAnswerArrives(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, startServer(t, loopback, func(c duplex) {
 		b, _ := io.ReadAll(c)
 		time.Sleep(20 * time.Millisecond)
 		c.Write(append(b, " and back"...))
@@ -145,17 +162,17 @@ func TestNetHalfCloseIsPassedOnAndTheLateAnswerArrives(t *testing.T) {
 }
 
 func TestNetARefusedConnectFailsOver(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, name("first")), refusing(t), backend(t, loopback, name("third")))
+	s := newNetTestProxy(t, startServer(t, loopback, name("first")), refusing(t), startServer(t, loopback, name("third")))
 	c := s.dial()
 	if got := all(t, c); got != "third" {
 		t.Errorf("got %q, want the third: the second refuses", got)
 	}
 	c.Close()
-	if got := s.serverStats()[1]; got.Failures != 1 || got.FailedAt == 0 || got.Conns != 0 {
+	if got := s.backend.ServerStats()[1]; got.Failures != 1 || got.FailedAt == 0 || got.Conns != 0 {
 		t.Errorf("got %+v, want one failure and a mark", got)
 	}
 	s.quiet()
-	if n := s.pending.Load(); n != 0 {
+	if n := s.backend.Pending(); n != 0 {
 		t.Errorf("%d attempts are still counted", n)
 	}
 }
@@ -172,7 +189,7 @@ func TestNetASilentServerTimesOut(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newNetTestProxy(t, backend(t, loopback, name("one")), full(t))
+	s := newNetTestProxy(t, startServer(t, loopback, name("one")), full(t))
 	s.setup(state.Set{Option: state.OptTimeout, Value: state.Int(1)})
 	begun := time.Now()
 	if got := all(t, s.dial()); got != "one" {
@@ -214,7 +231,7 @@ func somethingWaitsAt(t *testing.T, raw syscall.RawConn) bool {
 }
 
 func TestNetAResetIsPassedOn(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, startServer(t, loopback, func(c duplex) {
 		io.ReadFull(c, make([]byte, 1))
 		c.(*net.TCPConn).SetLinger(0)
 	}))
@@ -227,7 +244,7 @@ func TestNetAResetIsPassedOn(t *testing.T) {
 }
 
 func TestNetClientsBeyondTheLimitWaitAndAreServed(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	s.setup(state.Set{Option: state.OptPendingMax, Value: state.Int(1)})
 	s.front.settings.Store(func() *state.Settings { settings := *s.front.settings.Load(); settings.ConnMax = 2; return &settings }())
 	first, second := s.dial(), s.dial()
@@ -250,7 +267,7 @@ func TestNetIdleConnectionsAreClosed(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	s.setup(state.Set{Option: state.OptIdle, Value: state.Int(1)})
@@ -260,7 +277,7 @@ func TestNetIdleConnectionsAreClosed(t *testing.T) {
 
 func TestNetFastcloseEndsBothSides(t *testing.T) {
 	quit := make(chan struct{})
-	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, startServer(t, loopback, func(c duplex) {
 		io.Copy(io.Discard, c)
 		<-quit // never answers
 	}))
@@ -274,7 +291,7 @@ func TestNetFastcloseEndsBothSides(t *testing.T) {
 }
 
 func TestNetConnectionsAreListedAndClosed(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	conns, _ := matchingConns(s.engine, s.front, func(*ConnStats) bool { return true }, 99)
@@ -307,18 +324,18 @@ func TestNetUnixServerWithFullBacklogIsWaitedFor(t *testing.T) {
 		unix.Close(n)
 	}
 	all(t, c)
-	if sv := s.serverStats()[0]; sv.Failures != 0 || sv.FailedAt != 0 {
+	if sv := s.backend.ServerStats()[0]; sv.Failures != 0 || sv.FailedAt != 0 {
 		t.Errorf("the server is blamed: %+v", sv)
 	}
 }
 
 func TestNetUnixSocketsOnBothSides(t *testing.T) {
 	dir := t.TempDir()
-	s := newNetTestProxy(t, backend(t, filepath.Join(dir, "www"), echo))
+	s := newNetTestProxy(t, startServer(t, filepath.Join(dir, "www"), echo))
 	at := filepath.Join(dir, "front")
 	ln := s.open(listenAddr{path: at})
 	exchange(t, dial(t, at), "hello")
-	if got := slices.Collect(s.affinity.All(present())); len(got) != 1 || got[0].Client.IsValid() {
+	if got := slices.Collect(s.backend.Affinity().All(present())); len(got) != 1 || got[0].Client.IsValid() {
 		t.Errorf("got %+v, want the one client without an address", got)
 	}
 	if _, err := s.engine.open(listenAddr{path: at}, nil, nil); err == nil {
@@ -336,18 +353,18 @@ func TestNetUnixSocketsOnBothSides(t *testing.T) {
 }
 
 func TestNetDualStackKnowsIPv4ClientsByTheirAddress(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	ln := s.open(listenAddr{addr: netip.MustParseAddrPort("[::]:0")})
 	port := netip.MustParseAddrPort(ln.String()).Port()
 	exchange(t, dial(t, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port).String()), "four")
-	if got := slices.Collect(s.affinity.All(present())); len(got) != 1 || got[0].Client != netip.MustParseAddr("127.0.0.1") {
+	if got := slices.Collect(s.backend.Affinity().All(present())); len(got) != 1 || got[0].Client != netip.MustParseAddr("127.0.0.1") {
 		t.Errorf("got %+v, want 127.0.0.1", got)
 	}
 }
 
 func TestNetASourceThatCannotBeHadIsLeftOut(t *testing.T) {
 	where := make(chan string, 3)
-	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) {
+	s := newNetTestProxy(t, startServer(t, loopback, func(c duplex) {
 		where <- c.RemoteAddr().(*net.TCPAddr).IP.String()
 	}))
 	for source, want := range map[string]string{"127.0.0.9": "127.0.0.9", "192.0.2.1": "127.0.0.1", "::1": "127.0.0.1"} {
@@ -360,7 +377,7 @@ func TestNetASourceThatCannotBeHadIsLeftOut(t *testing.T) {
 }
 
 func TestNetARetiredListenerServesWhoCameBefore(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	first := s.dial()
 	exchange(t, first, "it accepts") // or it would be closed at once
 	first.Close()
@@ -386,7 +403,7 @@ func TestNetARetiredListenerServesWhoCameBefore(t *testing.T) {
 
 // The goroutine that accepts may not run until long after its listener was retired.
 func TestNetALateAcceptLoopDrainsTheBacklog(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	ln, err := s.engine.open(listenAddr{addr: netip.MustParseAddrPort(loopback)}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -408,15 +425,15 @@ func TestNetALateAcceptLoopDrainsTheBacklog(t *testing.T) {
 }
 
 func TestNetTheEndClosesEverything(t *testing.T) {
-	s := newNetTestProxy(t, backend(t, loopback, echo))
+	s := newNetTestProxy(t, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	s.stop()
 	io.ReadAll(c)
-	if n := s.serverStats()[0].Conns; n != 0 {
+	if n := s.backend.ServerStats()[0].Conns; n != 0 {
 		t.Errorf("%d connections are still counted", n)
 	}
-	if _, used, _ := s.connNumbers.usage(); used != 0 {
+	if _, used, _ := s.front.connNumbers.usage(); used != 0 {
 		t.Errorf("%d slots are still in use", used)
 	}
 	if n := s.engine.filesInUse(); n != 0 {
@@ -430,7 +447,7 @@ func TestNetTheEndClosesEverything(t *testing.T) {
 func TestNetStandbyResetsEverybody(t *testing.T) {
 	served := make(chan duplex, 2)
 	release := make(chan struct{})
-	s := newNetTestProxy(t, backend(t, loopback, func(c duplex) { served <- c; <-release }))
+	s := newNetTestProxy(t, startServer(t, loopback, func(c duplex) { served <- c; <-release }))
 	defer close(release)
 	c := s.dial()
 	server := <-served
@@ -449,7 +466,7 @@ func TestNetStandbyResetsEverybody(t *testing.T) {
 		t.Errorf("who comes later: %v, want a reset", err)
 	}
 	eventually(t, "everything given back", func() bool {
-		_, used, _ := s.connNumbers.usage()
+		_, used, _ := s.front.connNumbers.usage()
 		return used == 0 && s.engine.filesInUse() <= FilesPerConn // the place for the next client
 	})
 	if n := s.front.resetByStandby.Load(); n != 2 {
@@ -467,7 +484,7 @@ func TestNetStandbyEndsConnectsUnderWay(t *testing.T) {
 	eventually(t, "connecting", func() bool { return len(s.engine.connsOf(s.front)) == 1 })
 	s.engine.enterStandby()
 	cut(t, "the client", c)
-	if sv := s.serverStats()[0]; sv.Failures != 0 || sv.FailedAt != 0 || sv.Conns != 0 {
+	if sv := s.backend.ServerStats()[0]; sv.Failures != 0 || sv.FailedAt != 0 || sv.Conns != 0 {
 		t.Errorf("the server is blamed: %+v", sv)
 	}
 }

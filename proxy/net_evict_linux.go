@@ -44,7 +44,7 @@ func (e *netEvictor) halfClosedConns(f *frontend) (all []evictionTarget) {
 		switch {
 		case !c.isOpen():
 			return entryClosed
-		case f != nil && c.frontend != f, c.idleFor() < c.frontend.silence:
+		case f != nil && c.frontend != f, c.idleFor() < c.frontend.backend.Silence():
 			return entryBusy
 		}
 		return entryEvictable
@@ -71,7 +71,7 @@ func (e *netEvictor) evictUnresponsive(f *frontend, n int) {
 	for _, c := range e.engine.someConns(maxEvictionScan - len(e.liveness.probing)) {
 		// Until it is open, a PROXY header may change its client.
 		if (f == nil || c.frontend == f) && c.isOpen() && c.client.IsValid() && !c.idler && !c.pooled && !c.datagrams &&
-			c.idleFor() >= c.frontend.silence && e.liveness.shouldProbe(c, c.idleFor(), now) {
+			c.idleFor() >= c.frontend.backend.Silence() && e.liveness.shouldProbe(c, c.idleFor(), now) {
 			e.liveness.probe(c, now)
 		}
 	}

@@ -85,7 +85,7 @@ func (h *httpConn) findServer(ctx context.Context) bool {
 		return true
 	}
 	if h.frontend.explainsRefusal(h.entry, &h.selection) && !h.loadFlag(&h.closed) {
-		h.sendLastResponse(h.frontend.refusalResponse(h.entry, h.selection.cause()), h.requests.Request)
+		h.sendLastResponse(h.frontend.refusalResponse(h.entry, causeOfSelection(&h.selection)), h.requests.Request)
 	}
 	return false
 }

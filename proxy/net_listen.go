@@ -13,6 +13,7 @@ import (
 
 	"pen/internal/base/unixsocket"
 	"pen/internal/base/wait"
+	"pen/proxy/internal/tally"
 	"pen/state"
 )
 
@@ -23,7 +24,7 @@ type netListener struct {
 	frontend atomic.Pointer[frontend] // nil: accepts nobody
 	wakeup   wait.Signal              // signalled when there may be capacity again
 	retired  atomic.Bool
-	pauseLog logLimiter // limits the log of pauses
+	pauseLog tally.LogLimiter // limits the log of pauses
 
 	started bool // guarded by netEngine.mu
 }
@@ -192,7 +193,7 @@ func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
 		}
 		if pause == 0 {
 			f.acceptPauses.Add(1)
-			if ln.pauseLog.allow(time.Now(), acceptPauseLogEvery) {
+			if ln.pauseLog.Allow(time.Now(), acceptPauseLogEvery) {
 				e.log.Warn("accepting paused: out of descriptors or memory", "listener", ln.String(), "err", err)
 			}
 		}

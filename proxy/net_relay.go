@@ -24,7 +24,7 @@ func (c *netConn) pump(from int) {
 		data, err := in.read()
 		if n := len(data); n > 0 || err == nil { // an empty datagram is relayed too
 			if c.datagrams && from == serverSide && c.read[from].Load() == 0 {
-				c.frontend.serverUp(c.server, c.engine.opts.Clock.At(time.Now()))
+				c.frontend.backend.ServerUp(c.server, c.engine.opts.Clock.At(time.Now()))
 			}
 			c.dumpData(from, data)
 			c.read[from].Add(uint64(n))

@@ -14,12 +14,12 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 	if c.datagrams || !silent && c.streamEnds[clientSide] == streamOpen {
 		return timeout
 	}
-	if left := c.frontend.silence - quiet; left > 0 {
+	if left := c.frontend.backend.Silence() - quiet; left > 0 {
 		return left
 	}
 	if silent {
 		c.unanswered = true
-		c.frontend.addUnanswered(c.server, 1)
+		c.frontend.backend.AddUnanswered(c.server, 1)
 	}
 	if c.streamEnds[clientSide] == streamOpen {
 		return timeout
@@ -28,21 +28,21 @@ func (c *netConn) onSilence(quiet time.Duration) time.Duration {
 		c.idleHalfClosed = true
 		setConnKeepalive(c.raw, halfClosedKeepalive)
 	}
-	return c.frontend.silence
+	return c.frontend.backend.Silence()
 }
 
-// checkAnswerTimeout calls recordResponseTimeout if the server's first byte is overdue. It returns
+// checkAnswerTimeout calls RecordResponseTimeout if the server's first byte is overdue. It returns
 // the time left until then; 0: no further check is needed. The caller holds mu.
 func (c *netConn) checkAnswerTimeout(quiet time.Duration) time.Duration {
-	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.speaksFirst.Load() {
+	if c.waitNoted || c.read[serverSide].Load() > 0 || !c.clientSpoke() && !c.server.SpeaksFirst() {
 		return 0
 	}
-	if left := c.server.answerTimeout(c.frontend.silence) - quiet; left > 0 {
+	if left := c.frontend.backend.AnswerTimeout(c.server) - quiet; left > 0 {
 		return left
 	}
 	c.waitNoted = true
 	now := c.engine.opts.Clock.At(time.Now())
-	c.frontend.recordResponseTimeout(c.server, c.client, now-state.Time(quiet.Milliseconds()), now)
+	c.frontend.backend.RecordResponseTimeout(c.server, c.client, now-state.Time(quiet.Milliseconds()), now)
 	return 0
 }
 
@@ -55,7 +55,7 @@ func (c *netConn) onServerData(last int64) {
 		c.mu.Lock()
 		c.clearOverdue()
 		c.mu.Unlock()
-		c.frontend.recordFirstByte(c.server, time.Duration(at-last), c.clientSpoke(), c.engine.opts.Clock.At(time.Now()))
+		c.frontend.backend.RecordFirstByte(c.server, time.Duration(at-last), c.clientSpoke(), c.engine.opts.Clock.At(time.Now()))
 	}
 }
 
@@ -63,6 +63,6 @@ func (c *netConn) onServerData(last int64) {
 func (c *netConn) clearOverdue() {
 	if c.unanswered {
 		c.unanswered = false
-		c.frontend.addUnanswered(c.server, -1)
+		c.frontend.backend.AddUnanswered(c.server, -1)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/localports"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
@@ -203,7 +204,7 @@ func (e *netEngine) flowFor(ctx context.Context, f *frontend, u *udpListener, cl
 		gone: make(chan struct{}), released: make(chan struct{}),
 	}
 	if moved {
-		f.failovers.Add(1)
+		f.backend.CountFailover()
 	}
 	u.mu.Lock()
 	u.peers[client] = peer
@@ -221,7 +222,7 @@ func (c *netConn) mayStay(now state.Time) bool {
 	c.mu.Lock()
 	v, open := c.server, c.open
 	c.mu.Unlock()
-	return v == nil || !open || c.frontend.mayStay(v, now)
+	return v == nil || !open || c.frontend.backend.MayStay(v, now)
 }
 
 // evict closes the least recently used flow of f other than except, and waits until its resources
@@ -249,7 +250,7 @@ func (e *netEngine) evict(ctx context.Context, f *frontend, except *netConn) boo
 
 // dialFlow connects a new UDP socket to v. If no local port is free, it evicts the least recently
 // used flow.
-func (c *netConn) dialFlow(ctx context.Context, v *server, settings *state.Settings) (conn net.Conn, err error) {
+func (c *netConn) dialFlow(ctx context.Context, v *backend.Server, settings *state.Settings) (conn net.Conn, err error) {
 	for range localports.MaxTries {
 		conn, err = c.dialFrom(ctx, v, settings, 0)
 		if !errors.Is(err, syscall.EAGAIN) && !isPortInUse(err) {
@@ -294,7 +295,7 @@ func (h *headerPrefixConn) Write(b []byte) (int, error) {
 func (c *netConn) flowFailed(err error) {
 	if serverUnreachable(err) {
 		c.setCause(ServerUnreachable)
-		c.frontend.flowFailed(c.server, plainError(err), c.engine.opts.Clock.At(time.Now()))
+		c.frontend.backend.FlowFailed(c.server, plainError(err), c.engine.opts.Clock.At(time.Now()))
 	}
 	c.close()
 }

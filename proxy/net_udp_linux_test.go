@@ -25,8 +25,8 @@ func TestNetFlows(t *testing.T) {
 	c.ask("", "b ")
 	newCaller(t, at).ask("x", "b x")
 	countTraffic(s.engine, s.front)
-	clients := slices.Collect(s.affinity.All(present()))
-	if v := s.serverStats()[1]; v.Conns != 2 || v.Sent != 2 || v.Received != 8 || len(clients) != 1 || clients[0].Connects != 2 {
+	clients := slices.Collect(s.backend.Affinity().All(present()))
+	if v := s.backend.ServerStats()[1]; v.Conns != 2 || v.Sent != 2 || v.Received != 8 || len(clients) != 1 || clients[0].Connects != 2 {
 		t.Errorf("server = %+v, clients = %+v", v, clients)
 	}
 }
@@ -36,7 +36,7 @@ func TestNetFlowLeavesAServerThatIsAway(t *testing.T) {
 	c := newCaller(t, at)
 	c.say("lost")
 	eventually(t, "the dead server is marked and the flow over", func() bool {
-		return s.serverStats()[1].Failures > 0 && len(s.engine.connsOf(s.front)) == 0
+		return s.backend.ServerStats()[1].Failures > 0 && len(s.engine.connsOf(s.front)) == 0
 	})
 	c.ask("x", "a x")
 	// A server that is blacklisted loses its flows.

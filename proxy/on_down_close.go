@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/state"
 )
 
 // `on_down close`: a machine that is powered off sends no FIN or RST, so its clients would hang for
@@ -20,27 +19,16 @@ const probeTimeout = 4 * time.Second
 // closeGone probes and closes the connections to f's unreachable servers, until ctx ends.
 func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-f.gone:
-		}
-		var asked []*server
-		for slot := range f.config.Load().allSlots() {
-			if v := slot.server; v.failedTries.Load() > 0 && v.conns.Load() > 0 && f.config.Load().OnDown == state.OnDownClose {
-				asked = append(asked, v)
-				p.engine.forEachConn(f, func(c iteratedConn, _ *iterResult) { c.probeServer(v) })
-			}
+		asked := f.backend.AwaitSuspects(ctx)
+		for _, v := range asked {
+			p.engine.forEachConn(f, func(c iteratedConn, _ *iterResult) { c.probeServer(v) })
 		}
 		began := time.Now()
-		if len(asked) == 0 {
-			continue
-		}
-		if !wait.Sleep(ctx, probeTimeout+time.Second/2) {
+		if asked == nil || !wait.Sleep(ctx, probeTimeout+time.Second/2) {
 			return
 		}
 		for _, v := range asked {
-			gone, ended := f.config.Load().isGone(v, p.opts.Clock.At(time.Now())), 0
+			gone, ended := f.backend.IsGone(v, p.opts.Clock.At(time.Now())), 0
 			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
 				if c.endProbeOrClose(v, time.Since(began), gone) {
 					r.all++
@@ -50,7 +38,7 @@ func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 			}
 			if ended > 0 {
 				f.lostServer.Add(uint64(ended))
-				f.log.Warn("connections closed, their server is gone", "service", f.name, v.attrs(), "connections", ended)
+				f.log.Warn("connections closed, their server is gone", "service", f.name, v.Attrs(), "connections", ended)
 			}
 		}
 	}

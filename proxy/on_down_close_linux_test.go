@@ -94,10 +94,10 @@ func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 				s = newTestProxy(t, Options{})
 			}
 			var far string
-			m.in(func() { far = backend(t, machineAddress+":0", echo) })
+			m.in(func() { far = startServer(t, machineAddress+":0", echo) })
 			s.server(0, far, nil)
 			if !tt.alone {
-				s.server(1, backend(t, loopback, name("near")), nil)
+				s.server(1, startServer(t, loopback, name("near")), nil)
 			}
 			s.checked("tcp", state.Set{Option: state.OptHealthTimeout, Value: state.Int(200)})
 			if tt.keep {
@@ -110,7 +110,7 @@ func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 			io.WriteString(waits, "is anybody there?")
 			if tt.lost == 0 {
 				eventually(t, "it is down", func() bool {
-					return s.Servers("")[0].Down.Since != 0 && s.frontend("").config.Load().slots[0].server.failedTries.Load() > 20
+					return s.Servers("")[0].Down.Since != 0 && s.Servers("")[0].FailedProbes > 20
 				})
 			}
 			for _, c := range []net.Conn{quiet, waits} {
@@ -138,11 +138,10 @@ func TestEveryCheckFindsAServerGone(t *testing.T) {
 			s := newTestProxy(t, Options{}, "127.0.0.1:80")
 			s.AllowPrograms([]string{"/bin/false"})
 			s.checked(check)
-			v := s.frontend("").config.Load().slots[0].server
-			eventually(t, "tries that fail", func() bool { return v.failedTries.Load() >= 2 })
+			eventually(t, "tries that fail", func() bool { return s.Servers("")[0].FailedProbes >= 2 })
 			if check == "http /" {
-				backend(t, "127.0.0.1:80", name("no HTTP"))
-				eventually(t, "a wrong answer to end the row", func() bool { return v.failedTries.Load() == 0 })
+				startServer(t, "127.0.0.1:80", name("no HTTP"))
+				eventually(t, "a wrong answer to end the row", func() bool { return s.Servers("")[0].FailedProbes == 0 })
 			}
 		})
 	}
@@ -170,7 +169,7 @@ func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 	}()
 	s.server(0, l.Addr().String(), nil)
 	c := s.echoed(nil)
-	s.server(1, backend(t, loopback, name("near")), nil)
+	s.server(1, startServer(t, loopback, name("near")), nil)
 	s.checked("tcp")
 	l.Close()
 	defer func() {
@@ -178,8 +177,8 @@ func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 			c.Close()
 		}
 	}()
-	v := s.frontend("").config.Load().slots[0].server
-	eventually(t, "it is gone", func() bool { return s.frontend("").config.Load().isGone(v, present()) })
+	v := s.frontend("").backend.Server(0)
+	eventually(t, "it is gone", func() bool { return s.frontend("").backend.IsGone(v, present()) })
 	asked := func() bool { // as closeGone does
 		n := 0
 		s.engine.forEachConn(s.frontend(""), func(c iteratedConn, _ *iterResult) { c.probeServer(v) })

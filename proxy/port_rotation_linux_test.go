@@ -45,14 +45,14 @@ func TestClientsWhoEndFirstTakeNoPortsAway(t *testing.T) {
 	for name, server := range map[string]string{"IPv4": on(away4, "9000"), "IPv6": on(away6, "9000")} {
 		source := state.Set{Option: state.OptSource, Value: state.Text(netip.MustParseAddrPort(server).Addr().String())}
 		t.Run(name, func(t *testing.T) {
-			s := newTestProxy(t, Options{Loops: 2}, backend(t, server, echo))
+			s := newTestProxy(t, Options{Loops: 2}, startServer(t, server, echo))
 			s.listen(filepath.Join(t.TempDir(), "front"))
 			visit(t, s.Address(""))
 			s.apply(source)
 			visit(t, s.Address(""))
 		})
 		t.Run(name+" by goroutines", func(t *testing.T) {
-			s := newNetTestProxy(t, backend(t, server, echo))
+			s := newNetTestProxy(t, startServer(t, server, echo))
 			visit(t, s.open(listenAddr{path: filepath.Join(t.TempDir(), "front")}).String())
 			s.setup(source)
 			visit(t, s.open(listenAddr{path: filepath.Join(t.TempDir(), "front")}).String())

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/tally"
 )
 
 // expectedProtocol is a protocol that a service may require at the start of a client's stream.
@@ -28,7 +29,7 @@ const (
 // refusal counters count every client regardless.
 type protocolHints struct {
 	everValid atomic.Bool // at least one client spoke the protocol
-	log       logLimiter
+	log       tally.LogLimiter
 }
 
 // hintLogEvery is the time between two lines of the log with the same cause.
@@ -44,7 +45,7 @@ func (p *protocolHints) markValid() {
 // logHint logs a non-empty hint, rate-limited, unless some client has spoken the protocol.
 func (f *frontend) logHint(expected expectedProtocol, client netip.Addr, hint string) {
 	p := &f.protocolHints[expected]
-	if hint != "" && !p.everValid.Load() && p.log.allow(time.Now(), hintLogEvery) {
+	if hint != "" && !p.everValid.Load() && p.log.Allow(time.Now(), hintLogEvery) {
 		f.log.Warn("clients are not understood: "+hint, "service", f.name, "client", client)
 	}
 }

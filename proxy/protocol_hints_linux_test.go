@@ -29,7 +29,7 @@ func TestALogLineNamesTheWrongLanguage(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var log bytes.Buffer
-			s := newUnstartedProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0, backend(t, loopback, mirror))
+			s := newUnstartedProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0, startServer(t, loopback, mirror))
 			tc.set(s)
 			if tc.sent == "" { // the others must not be taken for silent when they are late
 				s.engine.goroutines.headTime = 100 * time.Millisecond

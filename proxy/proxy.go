@@ -8,10 +8,10 @@
 // without accepting, so that taking over is quick and cannot fail; when it stops serving, it resets
 // every connection.
 //
-// A connection is accepted, let in (admission.go, client_acl.go), perhaps routed to another service
-// (route.go), and given a server (selection.go). If the connect fails the server is marked
-// (health_blacklist.go) and the next one is tried. Then its bytes are relayed until both sides have
-// ended (conn_end.go) or it is idle (timeouts.go).
+// A connection is accepted, let in (admission.go), perhaps routed to another service (route.go),
+// and given a server (package backend). If the connect fails the server is marked and the next one
+// is tried. Then its bytes are relayed until both sides have ended (conn_end.go) or it is idle
+// (timeouts.go).
 //
 // Replication is left out: settings, failure marks of servers and the affinity tables come from
 // package state, and the proxy's changes to them go back through Options.Propose.
@@ -31,8 +31,10 @@ import (
 
 	"pen/internal/base/wait"
 	"pen/proxy/internal/acl"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/tally"
 	"pen/state"
 )
 
@@ -89,7 +91,7 @@ type Options struct {
 	// Paused starts the proxy paused, see Proxy.Pause.
 	Paused bool
 
-	silence time.Duration // overrides silenceTimeout in tests; 0: no override
+	silence time.Duration // see backend.Options.Silence
 }
 
 // Proxy is the data plane of one process. Its methods are safe for concurrent use; Run is called
@@ -114,19 +116,23 @@ type Proxy struct {
 	base          context.Context // parent context of the services; nil before Run
 
 	background sync.WaitGroup // services that run
-	retrier    *retrier
-	health     *healthMonitor
+	health     *backend.Monitor
 
 	ticketRing     certs.Tickets
 	ticketKeys     atomic.Pointer[[]state.TicketKey] // as the state has them
 	ticketCheck    wait.Signal                       // wakes runTicketRotation
-	ticketWarnings logLimiter                        // of warnings that rotation fails
+	ticketWarnings tally.LogLimiter                  // of warnings that rotation fails
 }
 
 // frontend is the client-facing side of a service: its listeners, TLS, routes, limits and counters.
-// The embedded service is the server-facing side: selection and health.
+// Its backend is the server-facing side: selection and health.
 type frontend struct {
-	*service
+	name    string
+	id      uint32
+	log     *slog.Logger
+	backend *backend.Service
+
+	protocols atomic.Pointer[[]string] // see clientProtocols
 	settings  atomic.Pointer[state.Settings]
 	tls       atomic.Pointer[certs.Store]  // nil: no TLS towards clients
 	serverTLS atomic.Pointer[certs.Client] // nil: no TLS towards servers
@@ -135,19 +141,20 @@ type frontend struct {
 	routedTo  atomic.Bool                    // a listening service has a route to it
 	errorPage atomic.Pointer[http1.Response] // nil: none
 	acmeDir   atomic.Pointer[string]         // nil: none
-	fileLog   logLimiter                     // of warnings about these two
+	fileLog   tally.LogLimiter               // of warnings about these two
 
-	idlers idlers
+	idlers      idlers
+	connNumbers connNumbers
 
 	handshakes     slowClients
 	rejected       [rejections]atomic.Uint64 // clients turned away before server selection
-	lastRejected   [rejections]lastRefused
+	lastRejected   [rejections]tally.LastClient
 	awaitingHeader atomic.Int64                // clients whose PROXY header is pending
 	readingHead    slowClients                 // clients whose HTTP request head is pending
 	faults         [http1.Faults]atomic.Uint64 // rejected requests, by fault
-	lastFaulty     [http1.Faults]lastRefused
+	lastFaulty     [http1.Faults]tally.LastClient
 	protocolHints  [protocolCount]protocolHints
-	finalDotLog    logLimiter
+	finalDotLog    tally.LogLimiter
 
 	openListeners  atomic.Pointer[listenerList] // notified when a slot becomes free; nil: none
 	lastAccepted   atomic.Pointer[listener]     // the listener that accepted last, if there are several
@@ -157,18 +164,19 @@ type frontend struct {
 	noResources    atomic.Uint64                // clients sent away for lack of descriptors or memory
 	notTransparent atomic.Uint64                // connects that left from another address than the client's
 	resetByStandby atomic.Uint64                // clients reset because this node stands by
+	lostServer     atomic.Uint64                // connections that closeGone has closed
 	acceptPauses   atomic.Uint64                // times that accepting paused for lack of descriptors or memory
 
 	clientCounts atomic.Pointer[clientCounts] // nil: clients have no limits
 	limited      [2]atomic.Uint64             // clients refused for a per-client limit, by cause
-	lastLimited  [2]lastRefused
+	lastLimited  [2]tally.LastClient
 	limitLogged  atomic.Uint64 // the sum of limited at the last log line
-	limitLog     logLimiter
+	limitLog     tally.LogLimiter
 
-	fullSignal wait.Signal   // wakes runEviction when a client finds no connection slot
-	unplaced   atomic.Int64  // such clients outside any backlog, since the last eviction step
-	saturated  atomic.Uint64 // times that clients had to wait for a connection slot
-	fullLog    logLimiter    // of warnings that they do
+	fullSignal wait.Signal      // wakes runEviction when a client finds no connection slot
+	unplaced   atomic.Int64     // such clients outside any backlog, since the last eviction step
+	saturated  atomic.Uint64    // times that clients had to wait for a connection slot
+	fullLog    tally.LogLimiter // of warnings that they do
 
 	evictionAsked    atomic.Bool   // a loop was asked to end a flow for another
 	droppedFull      atomic.Uint64 // datagrams dropped for lack of a slot for their flow
@@ -196,8 +204,10 @@ func New(opts Options) *Proxy {
 	p.frontends.Store(&map[string]*frontend{})
 	p.geoip = acl.NewCountries(opts.Log)
 	p.engine = newEngine(p)
-	p.retrier = newRetrier(opts.Clock, p.retriedServices, p.retryServer)
-	p.health = newHealthMonitor(p)
+	p.health = backend.NewMonitor(backend.MonitorOptions{
+		Clock: opts.Clock, CheckOnStandby: opts.CheckOnStandby, Services: p.backends, Serving: p.serving,
+		OtherNodeServes: opts.OtherNodeServes, OnTransition: opts.OnServerTransition,
+	})
 	return p
 }
 
@@ -218,8 +228,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.mu.Unlock()
 	p.background.Go(func() { p.runTicketRotation(base) })
 	p.background.Go(func() { p.geoip.Watch(base) })
-	p.background.Go(func() { p.retrier.run(base) })
-	p.background.Go(func() { p.health.monitor.Run(base) })
+	p.background.Go(func() { p.health.Run(base) })
 	err := p.engine.run(ctx)
 	p.closeListeners()
 	stop() // the services now flush their last changes to the state
@@ -235,7 +244,7 @@ func (p *Proxy) startBackground(f *frontend) {
 	}
 	ctx, stop := context.WithCancel(p.base)
 	f.stop = stop
-	p.background.Go(func() { f.run(ctx) })
+	p.background.Go(func() { f.backend.Run(ctx) })
 	p.background.Go(func() { p.keepIdlers(ctx, f) })
 	p.background.Go(func() { p.runEviction(ctx, f) })
 	p.background.Go(func() { p.closeGone(ctx, f) })
@@ -256,8 +265,7 @@ func (p *Proxy) Drain(ctx context.Context) {
 func (p *Proxy) Flush(ctx context.Context) error {
 	var errs []error
 	for _, f := range *p.frontends.Load() {
-		f.reporter.reportAll(ctx)
-		errs = append(errs, f.affinity.Flush(ctx))
+		errs = append(errs, f.backend.Flush(ctx))
 	}
 	return errors.Join(errs...)
 }
@@ -272,4 +280,12 @@ func (p *Proxy) frontend(name string) *frontend {
 		name = state.DefaultService
 	}
 	return (*p.frontends.Load())[name]
+}
+
+// backends returns the server-facing sides of all services.
+func (p *Proxy) backends() (all []*backend.Service) {
+	for _, f := range *p.frontends.Load() {
+		all = append(all, f.backend)
+	}
+	return all
 }

@@ -20,7 +20,7 @@ func (f *frontend) expectsProxyHeader(peer netip.Addr) bool {
 // trustsProxyHeader reports whether proxy_in permits peer.
 func (f *frontend) trustsProxyHeader(peer netip.Addr) bool {
 	settings := f.settings.Load()
-	return !settings.ProxyIn.None() && f.config.Load().acls.Permits(settings.ProxyIn, canonicalAddr(peer))
+	return !settings.ProxyIn.None() && f.backend.Permits(settings.ProxyIn, peer)
 }
 
 // reserveHeaderWait counts a connection that waits for its PROXY header, and reports whether there

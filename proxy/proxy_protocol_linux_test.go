@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/certs/certtest"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
@@ -45,7 +46,7 @@ func eachWay(t *testing.T, servers func(t *testing.T) []string, do func(*testing
 		s := newNetTestProxy(t, servers(t)...)
 		s.setup(state.SetLevel{Level: 2})
 		do(t, &relay{t, s.dial, func(ops ...state.Op) { s.setup(ops...) }, s.front, func() (all []netip.Addr) {
-			for c := range s.affinity.All(present()) {
+			for c := range s.backend.Affinity().All(present()) {
 				all = append(all, c.Client)
 			}
 			return all
@@ -99,7 +100,7 @@ func say(word string) func(duplex) {
 	}
 }
 
-func echoing(t *testing.T) []string { return []string{backend(t, loopback, say(""))} }
+func echoing(t *testing.T) []string { return []string{startServer(t, loopback, say(""))} }
 
 // v2Mark is how version 2 begins.
 const v2Mark = "\r\n\r\n\x00\r\nQUIT\n"
@@ -121,7 +122,7 @@ func announced(version state.ProxyHeader, c net.Conn) string {
 
 func TestServersGetAProxyHeader(t *testing.T) {
 	failing := func(t *testing.T) []string {
-		return []string{refusing(t), refusing(t), backend(t, loopback, say(""))}
+		return []string{refusing(t), refusing(t), startServer(t, loopback, say(""))}
 	}
 	eachWay(t, failing, func(t *testing.T, r *relay) {
 		for _, version := range []state.ProxyHeader{state.ProxyV1, state.ProxyV2, state.ProxyOff} {
@@ -150,7 +151,7 @@ func TestServersGetAProxyHeader(t *testing.T) {
 // TestAServerThatSpeaksFirstHasTheHeader: it comes also if the client says nothing.
 func TestAServerThatSpeaksFirstHasTheHeader(t *testing.T) {
 	first := func(t *testing.T) []string {
-		return []string{backend(t, loopback, func(c duplex) {
+		return []string{startServer(t, loopback, func(c duplex) {
 			b := make([]byte, len("PROXY "))
 			io.ReadFull(c, b)
 			c.Write(b)
@@ -170,7 +171,7 @@ func TestAServerThatSpeaksFirstHasTheHeader(t *testing.T) {
 func TestEmergencyAndAbuseServersGetAProxyHeader(t *testing.T) {
 	eachWay(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, r *relay) {
 		special := func(i int, word string) state.Op {
-			at := netip.MustParseAddrPort(backend(t, loopback, say(word)))
+			at := netip.MustParseAddrPort(startServer(t, loopback, say(word)))
 			return state.SetServer{Index: i, Fields: state.FieldAddress | state.FieldPort, Server: state.Server{
 				Address: state.Address{Host: at.Addr().String(), IP: at.Addr()}, Port: at.Port(),
 			}}
@@ -219,13 +220,13 @@ func TestWhoIsTrustedSaysForWhomHeComes(t *testing.T) {
 		// The access list is about the client.
 		r.apply(state.AppendACL{List: 2, Entry: state.ACLEntry{Addr: netip.MustParseAddr("192.0.2.7"), Mask: netip.MustParseAddr("255.255.255.255")}})
 		r.set(state.OptClientACL, 2)
-		refused := r.front.refused[refusedACL].Load()
+		refused := r.front.backend.Stats().Refused[backend.RefusedACL.String()]
 		c := r.dial()
 		io.WriteString(c, v1)
 		if b, err := io.ReadAll(c); len(b) > 0 || err != nil {
 			t.Errorf("denied: got %q, %v", b, err)
 		}
-		if got := r.front.refused[refusedACL].Load(); got != refused+1 {
+		if got := r.front.backend.Stats().Refused[backend.RefusedACL.String()]; got != refused+1 {
 			t.Errorf("%d were denied, want %d", got, refused+1)
 		}
 		if got := r.roundTrip("PROXY TCP4 192.0.2.8 192.0.2.99 4444 80\r\n", "data"); !strings.HasSuffix(got, "\r\ndata") {
@@ -283,7 +284,7 @@ func TestWithoutAHeaderTrustedPeersAreSentAway(t *testing.T) {
 			r.spurned(HeaderFailed, uint64(i+1))
 		}
 		eventually(t, "no clients, and their places are free", func() bool {
-			return len(r.clients()) == 0 && r.front.pending.Load()+r.front.conns.Load() <= 1
+			return len(r.clients()) == 0 && int64(r.front.backend.Pending()) + r.front.conns.Load() <= 1
 		})
 		// Who says nothing has 3 s, however it says it.
 		began := time.Now()
@@ -324,7 +325,7 @@ func TestHeadersThatAreWaitedForHaveABound(t *testing.T) {
 
 func TestHeadersOnUnixSocketsAndOfIPv6(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pen")
-	at := backend(t, loopback, say(""))
+	at := startServer(t, loopback, say(""))
 	s := newTestProxy(t, Options{}, at)
 	s.apply(state.SetLevel{Level: 2}, state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV1))})
 	for _, listen := range []string{path, "[::1]:0", "[::]:0"} {
@@ -359,7 +360,7 @@ func TestHeadersOnUnixSocketsAndOfIPv6(t *testing.T) {
 // TestHeadersAndTLS: the header comes before the hello, and the server hears what
 // the client asked for and showed.
 func TestHeadersAndTLS(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, say("")))
+	s := newSafe(t, Options{}, startServer(t, loopback, say("")))
 	s.apply(state.AppendACL{List: 1, Entry: state.ACLEntry{Permit: true, Addr: netip.MustParseAddr("127.0.0.1"), Mask: netip.MustParseAddr("255.255.255.255")}})
 	s.text(state.OptTLSCAFile, certtest.WriteFile(t, s.dir, "ca.pem", s.root.PEM()))
 	s.set(state.OptTLSClient, state.Int(int(state.ClientCertificateRequest)))

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -27,7 +28,7 @@ func (r *relay) queue(places int) {
 
 func (r *relay) waiting(want int64) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprint(want, " clients wait"), func() bool { return r.front.queue.length.Load() == want })
+	eventually(r.t, fmt.Sprint(want, " clients wait"), func() bool { return int64(r.front.backend.Stats().Queued) == want })
 }
 
 // wasReset fails unless the proxy has reset the connection.
@@ -49,11 +50,11 @@ func TestWhoComesFirstIsServedFirst(t *testing.T) {
 			io.WriteString(clients[i+1], "x")
 			r.waiting(int64(i + 1))
 		}
-		if v := r.front.serverStats()[0]; v.Conns != 1 || r.front.pending.Load() != 0 {
+		if v := r.front.backend.ServerStats()[0]; v.Conns != 1 || r.front.backend.Pending() != 0 {
 			t.Errorf("who waits has a place at the server: %+v", v)
 		}
 		turnedAway(t, "127.0.0.1", clients[0].RemoteAddr().String())
-		if got := r.front.refused[refusedQueueFull].Load(); got != 1 {
+		if got := r.front.backend.Stats().Refused[backend.RefusedQueueFull.String()]; got != 1 {
 			t.Errorf("%d refused, want 1", got)
 		}
 		for i := range 3 {
@@ -109,7 +110,7 @@ func TestAWaitHasAnEnd(t *testing.T) {
 		r.waiting(1)
 		r.apply(state.Set{Option: state.OptQueueTimeout, Value: state.Int(50)})
 		wasReset(t, late)
-		if got := r.front.refused[refusedQueueTimeout].Load(); got != 1 {
+		if got := r.front.backend.Stats().Refused[backend.RefusedQueueTimeout.String()]; got != 1 {
 			t.Errorf("%d refused, want 1", got)
 		}
 		r.waiting(0)
@@ -117,8 +118,8 @@ func TestAWaitHasAnEnd(t *testing.T) {
 }
 
 func TestAWaitEndsAtTheEmergencyServer(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
-	s.server(state.Emergency, backend(t, loopback, name("sorry")), nil)
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
+	s.server(state.Emergency, startServer(t, loopback, name("sorry")), nil)
 	s.apply(limitServer(0, 1, 1), state.Set{Option: state.OptQueue, Value: state.Int(9)}, state.Set{Option: state.OptQueueTimeout, Value: state.Int(50)})
 	exchange(t, s.dial(), "served")
 	if got := all(t, s.dial()); got != "sorry" {
@@ -134,7 +135,7 @@ func TestAWaitEndsAtTheEmergencyServer(t *testing.T) {
 }
 
 func TestAWaitWithHTTPEndsWithAnAnswer(t *testing.T) {
-	s := newWeb(t, Options{}, backend(t, loopback, mirror))
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	s.apply(limitServer(0, 1, 1), state.Set{Option: state.OptQueue, Value: state.Int(1)}, state.Set{Option: state.OptQueueTimeout, Value: state.Int(100)})
 	first := s.dial()
 	io.WriteString(first, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -155,7 +156,7 @@ func TestAWaitWithHTTPEndsWithAnAnswer(t *testing.T) {
 
 func TestANodeThatStandsByLetsNobodyWait(t *testing.T) {
 	for _, heads := range []bool{false, true} {
-		s := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, echo))
+		s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, echo))
 		s.apply(limitServer(0, 1, 1), state.Set{Option: state.OptQueue, Value: state.Int(9)}, state.Set{Option: state.OptHTTP, Value: state.Bool(heads)})
 		s.start()
 		first, second := s.dial(), s.dial()
@@ -170,10 +171,10 @@ func TestANodeThatStandsByLetsNobodyWait(t *testing.T) {
 }
 
 func TestTheQueueOfAServiceThatIsGone(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	s.apply(state.AddService{Service: "web"}, state.Set{Service: "web", Option: state.OptListen, Value: state.Bind(listenOn("127.0.0.1:0"))},
 		state.Set{Service: "web", Option: state.OptQueue, Value: state.Int(9)})
-	s.server(0, backend(t, loopback, echo), func(o *state.SetServer) {
+	s.server(0, startServer(t, loopback, echo), func(o *state.SetServer) {
 		o.Service, o.Fields, o.Server.Soft = "web", o.Fields|state.FieldSoft, 1
 	})
 	first := dial(t, s.Address("web"))
@@ -196,7 +197,7 @@ func TestNobodyHasMoreThanHisServerMay(t *testing.T) {
 		now.Add(-1)
 		io.WriteString(c, "y")
 	}
-	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, serve), backend(t, loopback, serve))
+	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, serve), startServer(t, loopback, serve))
 	s.apply(limitServer(0, 2, 2), limitServer(1, 2, 2), state.Set{Option: state.OptQueue, Value: state.Int(100)})
 	var wg sync.WaitGroup
 	var served atomic.Int64
@@ -223,7 +224,7 @@ func TestNobodyHasMoreThanHisServerMay(t *testing.T) {
 }
 
 func TestAWaitWithTLS(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	s.apply(limitServer(0, 1, 1), state.Set{Option: state.OptQueue, Value: state.Int(9)}, state.Set{Option: state.OptQueueTimeout, Value: state.Int(3600_000)})
 	waiting := func(n int) {
 		t.Helper()

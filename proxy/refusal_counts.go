@@ -1,14 +1,13 @@
 package proxy
 
 import (
-	"encoding/binary"
 	"maps"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/tally"
 	"pen/state"
 )
 
@@ -38,7 +37,7 @@ func (p *Proxy) Refusals(service string) []Refusal {
 		}
 		r := Refusal{Reason: reason, Count: counts[reason]}
 		if seen := last[reason]; seen != nil {
-			r.Client, r.At = seen.read()
+			r.Client, r.At = seen.Read()
 		}
 		all = append(all, r)
 	}
@@ -58,11 +57,8 @@ func (p *Proxy) ListHits(list state.List) (entries []uint64, others uint64) {
 }
 
 // lastRefusals returns the record of the last refused client for each reason.
-func (f *frontend) lastRefusals() map[string]*lastRefused {
-	all := map[string]*lastRefused{}
-	for r := range refusals {
-		all[r.String()] = &f.lastRefused[r]
-	}
+func (f *frontend) lastRefusals() map[string]*tally.LastClient {
+	all := f.backend.LastRefused()
 	for i := range f.lastLimited {
 		all[(ClientConnMax + Cause(i)).String()] = &f.lastLimited[i]
 	}
@@ -78,48 +74,5 @@ func (f *frontend) lastRefusals() map[string]*lastRefused {
 // countFault notes that a client's request was refused.
 func (f *frontend) countFault(why http1.Fault, client netip.Addr) {
 	f.faults[why].Add(1)
-	f.lastFaulty[why].note(client)
-}
-
-// lastRefused records the last refused client, as a seqlock. A writer that finds another write in
-// progress skips its own, since both happened at the same moment.
-type lastRefused struct {
-	turn      atomic.Uint32 // sequence number; odd during a write
-	at        atomic.Int64  // in nanoseconds
-	high, low atomic.Uint64 // the address
-}
-
-func (r *lastRefused) note(client netip.Addr) {
-	turn := r.turn.Load()
-	if turn&1 == 1 || !r.turn.CompareAndSwap(turn, turn+1) {
-		return
-	}
-	b := client.As16()
-	r.at.Store(time.Now().UnixNano())
-	r.high.Store(binary.BigEndian.Uint64(b[:8]))
-	r.low.Store(binary.BigEndian.Uint64(b[8:]))
-	r.turn.Store(turn + 2)
-}
-
-// read returns zero values if no client was refused, or if writers keep interfering.
-func (r *lastRefused) read() (client netip.Addr, at time.Time) {
-	const tries = 100
-	for range tries {
-		turn := r.turn.Load()
-		ns, high, low := r.at.Load(), r.high.Load(), r.low.Load()
-		if turn&1 == 1 || r.turn.Load() != turn {
-			continue
-		}
-		if ns == 0 {
-			break
-		}
-		if high|low != 0 {
-			var b [16]byte
-			binary.BigEndian.PutUint64(b[:8], high)
-			binary.BigEndian.PutUint64(b[8:], low)
-			client = canonicalAddr(netip.AddrFrom16(b))
-		}
-		return client, time.Unix(0, ns)
-	}
-	return client, at
+	f.lastFaulty[why].Note(client)
 }

@@ -34,7 +34,7 @@ func TestWhatIsInTheWayOfAClient(t *testing.T) {
 		}, "servers_full", "no_server"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+			s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 			c.set(s)
 			began := time.Now().Truncate(time.Microsecond)
 			if w, _ := s.FindClient("", client); w.Refusal != c.want || w.Refused.Reason != "" {

@@ -2,11 +2,14 @@ package proxy
 
 import "net/netip"
 
-// refusesAtAccept is refusesEarly for an entry. That the entry's own servers are down is no reason
-// to refuse a client that may be routed elsewhere or get a response from pen.
+// refusesAtAccept is backend.Service.RefusesEarly for an entry. That the entry's own servers are
+// down is no reason to refuse a client that may be routed elsewhere or get a response from pen.
 func (f *frontend) refusesAtAccept(client netip.Addr) (Cause, bool) {
-	if (f.dispatches() || f.errorPage.Load() != nil) && !f.deniedByACL(client) {
+	if (f.dispatches() || f.errorPage.Load() != nil) && !f.backend.DeniedByACL(client) {
 		return causeUnset, false
 	}
-	return f.refusesEarly(client)
+	if why, refused := f.backend.RefusesEarly(client); refused {
+		return causeOfRefusal(why), true
+	}
+	return causeUnset, false
 }

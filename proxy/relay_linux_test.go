@@ -19,7 +19,7 @@ import (
 )
 
 func TestBytesGoBothWays(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	c := s.dial()
 	for range 3 {
 		exchange(t, c, "hello")
@@ -31,7 +31,7 @@ func TestBytesGoBothWays(t *testing.T) {
 }
 
 func TestServerMaySpeakFirst(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, name("welcome")))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, name("welcome")))
 	if got := all(t, s.dial()); got != "welcome" {
 		t.Errorf("got %q", got)
 	}
@@ -47,7 +47,7 @@ func random(n int) []byte {
 
 func TestManyBytesArriveWhole(t *testing.T) {
 	for _, loops := range []int{1, 2} {
-		s := newTestProxy(t, Options{Loops: loops}, backend(t, loopback, echo))
+		s := newTestProxy(t, Options{Loops: loops}, startServer(t, loopback, echo))
 		want := random(8 << 20)
 		var wg sync.WaitGroup
 		for range 4 {
@@ -69,7 +69,7 @@ func TestManyBytesArriveWhole(t *testing.T) {
 
 func TestHalfCloseIsPassedOn(t *testing.T) {
 	t.Run("by the client", func(t *testing.T) {
-		s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+		s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 			got, _ := io.ReadAll(c)
 			time.Sleep(50 * time.Millisecond) // the answer comes late
 			c.Write(append([]byte("got "), got...))
@@ -83,7 +83,7 @@ func TestHalfCloseIsPassedOn(t *testing.T) {
 	})
 	t.Run("by the server", func(t *testing.T) {
 		heard := make(chan string, 1)
-		s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+		s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 			io.WriteString(c, "bye")
 			c.CloseWrite()
 			b, _ := io.ReadAll(c)
@@ -124,7 +124,7 @@ func TestSlowReaderHoldsOneBuffer(t *testing.T) {
 			if way == "to the server" {
 				server, client = slow, fast
 			}
-			s := newTestProxy(t, Options{}, backend(t, loopback, server))
+			s := newTestProxy(t, Options{}, startServer(t, loopback, server))
 			c := s.dial()
 			done := make(chan struct{})
 			go func() { client(c); c.Close(); close(done) }()
@@ -168,7 +168,7 @@ func resetter(t testing.TB, c duplex) {
 func TestResetIsPassedOn(t *testing.T) {
 	t.Run("by the client", func(t *testing.T) {
 		heard := make(chan error, 1)
-		s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+		s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 			exchange(t, c, "hi")
 			_, err := io.ReadAll(c)
 			heard <- err
@@ -184,7 +184,7 @@ func TestResetIsPassedOn(t *testing.T) {
 		}
 	})
 	t.Run("by the server", func(t *testing.T) {
-		s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+		s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 			io.ReadFull(c, make([]byte, 2))
 			io.WriteString(c, "partial")
 			resetter(t, c)
@@ -198,7 +198,7 @@ func TestResetIsPassedOn(t *testing.T) {
 	})
 	t.Run("after a half-close", func(t *testing.T) {
 		heard := make(chan error, 1)
-		s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+		s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 			io.ReadAll(c)
 			for {
 				if _, err := c.Write([]byte("tick")); err != nil {
@@ -223,7 +223,7 @@ func TestResetIsPassedOn(t *testing.T) {
 func TestBytesBeforeAResetAreDelivered(t *testing.T) {
 	want := random(3 << 20)
 	broke := make(chan struct{})
-	s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 		c.Write(want)
 		for unsentOf(t, c) > 0 {
 			time.Sleep(time.Millisecond)
@@ -261,7 +261,7 @@ func unsentOf(t testing.TB, c duplex) (n int) {
 
 // Reading stops at urgent data. What comes behind it must not wait for more.
 func TestUrgentDataDoesNotHoldUpTheRest(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "before")
 	raw, _ := c.SyscallConn()
@@ -298,7 +298,7 @@ func TestUrgentDataDoesNotEndABulkStream(t *testing.T) {
 			t.Run(fmt.Sprintf("upload %v alone %v", upload, alone), func(t *testing.T) {
 				var s *testProxy
 				heard := make(chan int, 1)
-				s = newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+				s = newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 					if upload {
 						b, _ := io.ReadAll(c)
 						heard <- len(b)
@@ -366,7 +366,7 @@ func TestFastclose(t *testing.T) {
 					}
 				}
 			}
-			s := newTestProxy(t, Options{}, backend(t, loopback, serve))
+			s := newTestProxy(t, Options{}, startServer(t, loopback, serve))
 			s.set(state.OptFastclose, state.Int(int(tc.set)))
 			c := s.dial()
 			if tc.server {
@@ -398,7 +398,7 @@ func TestIdleTimeout(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	begun := time.Now() // before the quiet one is last heard of
 	quiet, busy := s.dial(), s.dial()
 	exchange(t, quiet, "a")
@@ -427,7 +427,7 @@ func TestIdleTimeoutOfHalfClosed(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 		io.Copy(io.Discard, c) // to the end of the client's stream, and then nothing
 		<-t.Context().Done()
 	}))
@@ -440,7 +440,7 @@ func TestIdleTimeoutOfHalfClosed(t *testing.T) {
 }
 
 func TestCountersAreExact(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
 		io.ReadFull(c, make([]byte, 1000))
 		c.Write(make([]byte, 3000))
 		io.Copy(io.Discard, c)
@@ -470,7 +470,7 @@ func TestCountersAreExact(t *testing.T) {
 // An event that was under way when its descriptor was closed must not be taken
 // for one of the descriptor's successor in the same place.
 func TestOldEventsAreKnownAsSuch(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange(t, c, "a")
 	type old struct {
@@ -510,7 +510,7 @@ func TestRelayAllocatesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("measures, and other packages run beside a short run")
 	}
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	c := s.dial()
 	word, got := []byte("hello"), make([]byte, 5)
 	trip := func() {

@@ -72,12 +72,12 @@ func (f *frontend) dispatches() bool {
 // serviceFor returns the service for a client of entry f that requests host and path, or nil if
 // there is none. The client stays at f if no route matches, or if it is for the abuse server.
 func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend, ambiguous bool) {
-	r, cfg := f.router.Load(), f.config.Load()
-	if r == nil || !cfg.passesClientACL(canonicalAddr(client)) {
+	r, sv := f.router.Load(), f.backend.Spec()
+	if r == nil || !f.backend.Permits(sv.ClientACL, client) {
 		return f, false
 	}
 	name, ambiguous := r.table.Find(host, path)
-	if name == "" && (len(cfg.slots) > 0 || cfg.emergency != nil || cfg.HTTP.RedirectPort != 0) {
+	if name == "" && (len(sv.Servers) > 0 || sv.Emergency != nil || sv.HTTP.RedirectPort != 0) {
 		return f, ambiguous
 	}
 	return r.services[name], ambiguous

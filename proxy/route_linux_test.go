@@ -117,7 +117,7 @@ func TestPipelinedRequestsForSeveralServices(t *testing.T) {
 func TestNoRequestPassesUnreadBehindAPROXYHeader(t *testing.T) {
 	arrived, answer := make(chan struct{}), make(chan struct{})
 	s := newWeb(t, Options{}, webServer(t, func(http.ResponseWriter, *http.Request) { close(arrived); <-answer })...)
-	s.route("*/b", "b", backend(t, loopback, func(c duplex) {
+	s.route("*/b", "b", startServer(t, loopback, func(c duplex) {
 		bufio.NewReader(oneByOne{c}).ReadString('\n')
 		mirror(c)
 	}))
@@ -140,7 +140,7 @@ func TestNoRequestPassesUnreadBehindAPROXYHeader(t *testing.T) {
 func TestAnswerThatEndsTheConnectionIsTheLast(t *testing.T) {
 	const answer = "HTTP/1.0 200 OK\r\n\r\nto the end"
 	alsoOverTLS(t, noServers, func(t *testing.T, s *testProxy) {
-		s.route("old.test", "old", backend(t, loopback, func(c duplex) {
+		s.route("old.test", "old", startServer(t, loopback, func(c duplex) {
 			http.ReadRequest(bufio.NewReader(c))
 			io.WriteString(c, answer)
 		}))
@@ -193,7 +193,7 @@ func TestServersBehindARouteAreChecked(t *testing.T) {
 // tlsBackend is backend behind TLS.
 func tlsBackend(t *testing.T, cert *certtest.Cert, serve func(*tls.Conn)) string {
 	cfg := &tls.Config{Certificates: []tls.Certificate{cert.Pair()}, NextProtos: []string{"imap"}}
-	return backend(t, loopback, func(c duplex) {
+	return startServer(t, loopback, func(c duplex) {
 		if secure := tls.Server(c, cfg); secure.Handshake() == nil {
 			serve(secure)
 			secure.Close()
@@ -232,7 +232,7 @@ func TestUnopenedTLSIsRoutedByItsName(t *testing.T) {
 		if err := tls.Client(s.dial(), &tls.Config{ServerName: "c.test"}).Handshake(); err == nil || s.Stats("").Refused["no_route"] != 1 {
 			t.Errorf("a name without a route: %v, refused %v", err, s.Stats("").Refused)
 		}
-		s.route("*", "ssh", backend(t, loopback, echo))
+		s.route("*", "ssh", startServer(t, loopback, echo))
 		exchange(t, s.dial(), "SSH-2.0-x\r\n")
 		left := s.dial()
 		left.Write(tlsRecordPrefix)
@@ -247,7 +247,7 @@ func TestSlowHellosGiveWay(t *testing.T) {
 		return
 	}
 	s := newSmall(t, Options{}, 4)
-	s.route("*", "any", backend(t, loopback, echo))
+	s.route("*", "any", startServer(t, loopback, echo))
 	for range 4 {
 		s.dial().Write(tlsRecordPrefix)
 	}
@@ -259,8 +259,8 @@ func TestSlowHellosGiveWay(t *testing.T) {
 }
 
 func TestEndedTLSIsRoutedByItsName(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, name("own")))
-	s.route("mail.test", "mail", backend(t, loopback, name("mail")))
+	s := newSafe(t, Options{}, startServer(t, loopback, name("own")))
+	s.route("mail.test", "mail", startServer(t, loopback, name("mail")))
 	for host, want := range map[string]string{"mail.test": "mail", "": "own"} {
 		if got := all(t, s.connect(&tls.Config{ServerName: host, InsecureSkipVerify: true})); got != want {
 			t.Errorf("%q: %q, want %q", host, got, want)
@@ -274,7 +274,7 @@ func TestClientLeavesWhileARequestIsHeldBack(t *testing.T) {
 		s.engine.noLoops, s.engine.goroutines.headTime = noLoops, 500*time.Millisecond
 		s.set(state.OptHTTP, state.Bool(true))
 		s.start()
-		s.route("*/hangs", "hangs", backend(t, loopback, func(c duplex) { io.Copy(io.Discard, c) }))
+		s.route("*/hangs", "hangs", startServer(t, loopback, func(c duplex) { io.Copy(io.Discard, c) }))
 		c := s.dial()
 		io.WriteString(c, requestFor("x/hangs")+requestFor("x/other"))
 		c.CloseWrite()

@@ -126,7 +126,7 @@ func (s *serviceFiles) publish(f *frontend, settings *state.HTTP) {
 	var page *http1.Response
 	if slices.Contains(s.public, settings.ErrorPage) {
 		var err error
-		if page, err = s.errorPages.Get(settings.ErrorPage); err != nil && f.fileLog.allow(time.Now(), shortageLogEvery) {
+		if page, err = s.errorPages.Get(settings.ErrorPage); err != nil && f.fileLog.Allow(time.Now(), shortageLogEvery) {
 			f.log.Warn("cannot read the error page", "service", f.name, "err", err)
 		}
 	}

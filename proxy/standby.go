@@ -7,13 +7,12 @@ package proxy
 // progress.
 func (p *Proxy) Serve() {
 	for _, f := range *p.frontends.Load() {
-		f.unconfirmMarks()
+		f.backend.UnconfirmMarks()
 	}
 	p.engine.activate()
 	p.ticketCheck.Send()
 	p.wakeIdlers()
-	p.retrier.wakeUp()
-	p.health.update()
+	p.health.Update()
 }
 
 // serving reports whether clients are accepted.
@@ -27,5 +26,5 @@ func (p *Proxy) serving() bool { return !p.engine.isStandby() }
 // The reset goes to clients and servers. Unix sockets have no reset and are just closed.
 func (p *Proxy) Standby() {
 	p.engine.enterStandby()
-	p.health.update()
+	p.health.Update()
 }

@@ -41,9 +41,9 @@ func cut(t testing.TB, who string, c io.Reader) {
 func (s *testProxy) spotless() {
 	s.t.Helper()
 	st, f := s.Stats(""), s.frontend("")
-	if st.Used != 0 || f.conns.Load() != 0 || f.pending.Load() != 0 || f.draining.Load() != 0 || s.engine.conns.Load() != 0 {
+	if st.Used != 0 || f.conns.Load() != 0 || f.backend.Pending() != 0 || f.draining.Load() != 0 || s.engine.conns.Load() != 0 {
 		s.t.Errorf("slots %d, places %d, attempts %d, leavers %d, connections %d, want none",
-			st.Used, f.conns.Load(), f.pending.Load(), f.draining.Load(), s.engine.conns.Load())
+			st.Used, f.conns.Load(), f.backend.Pending(), f.draining.Load(), s.engine.conns.Load())
 	}
 	if st.Pipes != 0 || st.Buffers != 0 {
 		s.t.Errorf("%d pipes and %d buffers in use, want none", st.Pipes, st.Buffers)
@@ -59,7 +59,7 @@ func (s *testProxy) spotless() {
 }
 
 func TestWhoStandsByDoesNotAnswer(t *testing.T) {
-	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, backend(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, startServer(t, loopback, echo))
 	unanswered(t, s.Address("")) // before Run
 	s.start()
 	s.listen(free(t)) // opened meanwhile
@@ -77,7 +77,7 @@ func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 
 // Who tries to connect before its node serves is served without trying anew.
 func TestWhoCameBeforeServeIsServed(t *testing.T) {
-	s := newTestProxy(t, Options{Standby: true}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Standby: true}, startServer(t, loopback, echo))
 	came := make(chan duplex)
 	go func() {
 		c, err := (&net.Dialer{Timeout: 5 * time.Second}).Dial("tcp", s.Address(""))
@@ -102,7 +102,7 @@ func TestStandbyResetsBothSides(t *testing.T) {
 	for _, loops := range []int{1, 2} {
 		served := make(chan duplex, 10)
 		release := make(chan struct{})
-		at := backend(t, loopback, func(c duplex) { served <- c; <-release })
+		at := startServer(t, loopback, func(c duplex) { served <- c; <-release })
 		defer close(release)
 		s := newTestProxy(t, Options{Loops: loops}, at)
 		pair := func() (client, server duplex) {
@@ -171,7 +171,7 @@ func TestStandbyEndsConnectsUnderWay(t *testing.T) {
 // Those who wait for a place are no less reset: at the listener, at one that has
 // moved, and before anything runs.
 func TestStandbyResetsWhoWaits(t *testing.T) {
-	s := newSmall(t, Options{Loops: 2}, 1, backend(t, loopback, echo))
+	s := newSmall(t, Options{Loops: 2}, 1, startServer(t, loopback, echo))
 	in := s.dial()
 	exchange(t, in, "in")
 	waiting := []duplex{s.dial(), s.dial()}
@@ -193,7 +193,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 		c.Close()
 	}
 
-	early := newUnstartedProxy(t, Options{}, 0, backend(t, loopback, echo))
+	early := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, echo))
 	c := early.dial()
 	early.Standby()
 	cut(t, "who came early", c)
@@ -204,7 +204,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 }
 
 func TestUnixClientsAreTurnedAwayInStandby(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	s.listen(filepath.Join(t.TempDir(), "front"))
 	c := s.dial()
 	exchange(t, c, "in")
@@ -221,7 +221,7 @@ func TestUnixClientsAreTurnedAwayInStandby(t *testing.T) {
 
 // Under load each exchange is whole, or the client is told that it is not.
 func TestStandbyAndServeByTurns(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 2}, backend(t, loopback, echo), backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, echo), startServer(t, loopback, echo))
 	at := s.Address("")
 	var wg sync.WaitGroup
 	var whole, resets atomic.Int64
@@ -284,7 +284,7 @@ func TestStandbyAndServeByTurns(t *testing.T) {
 
 // Every method may be called at any moment.
 func TestStandbyAtAnyMoment(t *testing.T) {
-	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, backend(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, startServer(t, loopback, echo))
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
 	often := func(do func()) {

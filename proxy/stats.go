@@ -7,11 +7,16 @@ import (
 	"slices"
 	"time"
 
+	"pen/internal/base/inet"
 	"pen/proxy/internal/acl"
 	"pen/proxy/internal/affinity"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/state"
 )
+
+// ServerStats are the statistics of one server on this node.
+type ServerStats = backend.ServerStats
 
 // ClientStats are the statistics of one known client on this node.
 type ClientStats = affinity.Client
@@ -42,7 +47,7 @@ type ConnStats struct {
 }
 
 // ClientAddr returns the client's address. It is invalid for an idler or a Unix socket.
-func (c *ConnStats) ClientAddr() netip.Addr { return canonicalAddr(c.client) }
+func (c *ConnStats) ClientAddr() netip.Addr { return inet.Canonical(c.client) }
 
 // ServiceStats are the statistics of one service on this node.
 type ServiceStats struct {
@@ -56,7 +61,7 @@ type ServiceStats struct {
 	Refusing   bool   // all servers fail their health checks, and clients are sent away
 	Waiting    int    // clients that wait to be accepted
 	Queued     int    // clients that wait for a server
-	Unanswered int    // connections on which the server has sent nothing for silenceTimeout
+	Unanswered int    // connections on which the server has sent nothing for some seconds
 	Saturated  uint64 // times that clients had to wait for a connection slot
 
 	Accepted       uint64
@@ -95,7 +100,7 @@ func (p *Proxy) Servers(service string) []ServerStats {
 		return nil
 	}
 	countTraffic(p.engine, f)
-	return f.serverStats()
+	return f.backend.ServerStats()
 }
 
 // SpecialServers returns the statistics of a service's emergency and abuse server.
@@ -105,7 +110,7 @@ func (p *Proxy) SpecialServers(service string) (emergency, abuse ServerStats) {
 		return emergency, abuse
 	}
 	countTraffic(p.engine, f)
-	return f.specialStats()
+	return f.backend.SpecialStats()
 }
 
 // Clients iterates over the known clients of a service: those in the affinity table in slot order,
@@ -119,7 +124,7 @@ func (p *Proxy) Clients(service string) iter.Seq[ClientStats] {
 			return
 		}
 		countTraffic(p.engine, f)
-		f.affinity.All(p.opts.Clock.At(time.Now()))(yield)
+		f.backend.Affinity().All(p.opts.Clock.At(time.Now()))(yield)
 	}
 }
 
@@ -131,7 +136,7 @@ func (p *Proxy) Connections(service string) []ConnStats {
 	}
 	conns, _ := matchingConns(p.engine, f, func(*ConnStats) bool { return true }, math.MaxInt)
 	for i := range conns {
-		conns[i].findClient(f.affinity)
+		conns[i].findClient(f.backend.Affinity())
 	}
 	slices.SortFunc(conns, func(a, b ConnStats) int { return a.Slot - b.Slot })
 	return conns
@@ -140,7 +145,7 @@ func (p *Proxy) Connections(service string) []ConnStats {
 // findClient finds the client in the table.
 func (c *ConnStats) findClient(at *affinity.Table) {
 	if !c.Idler {
-		c.Client = at.Slot(canonicalAddr(c.client))
+		c.Client = at.Slot(inet.Canonical(c.client))
 	}
 }
 
@@ -155,7 +160,7 @@ func (p *Proxy) Connection(service string, slot int) (ConnStats, bool) {
 		return ConnStats{}, false
 	}
 	if found, _ := matchingConns(p.engine, f, inSlot(slot), 1); len(found) > 0 {
-		found[0].findClient(f.affinity)
+		found[0].findClient(f.backend.Affinity())
 		return found[0], true
 	}
 	return ConnStats{Slot: slot, DownFD: -1, UpFD: -1}, true
@@ -182,7 +187,7 @@ func (p *Proxy) MatchingConnections(service string, match func(*ConnStats) bool,
 // Unlike Stats it wakes no loop.
 func (p *Proxy) ReplicationBacklog(service string) (clients int, age time.Duration) {
 	if f := p.frontend(service); f != nil {
-		return f.affinity.Pending(p.opts.Clock.At(time.Now()))
+		return f.backend.Affinity().Pending(p.opts.Clock.At(time.Now()))
 	}
 	return 0, 0
 }
@@ -193,23 +198,26 @@ func (p *Proxy) Stats(service string) ServiceStats {
 	if f == nil {
 		return ServiceStats{}
 	}
+	b := f.backend.Stats()
 	st := ServiceStats{
-		Current:          int(f.current.Load()),
+		Current:          b.Current,
 		Accepted:         f.accepted.Load(),
-		Refused:          f.refusalCounts(),
+		Refused:          b.Refused,
 		Idlers:           int(f.idlers.open.Load()),
 		Reset:            f.resetByStandby.Load(),
-		Failovers:        f.failovers.Load(),
+		Failovers:        b.Failovers,
+		Unrecorded:       b.Unrecorded,
+		Retried:          b.Retried,
 		LostServer:       f.lostServer.Load(),
 		NotTransparent:   f.notTransparent.Load(),
 		AcceptPauses:     f.acceptPauses.Load(),
 		EvictedFlows:     f.evicted.Load(),
 		Limit:            f.settings.Load().ConnMax,
 		Full:             p.engine.isFull(f),
-		Refusing:         f.refusing.Load(),
+		Refusing:         b.Refusing,
 		Waiting:          p.engine.waitingClients(f),
-		Queued:           int(f.queue.length.Load()),
-		Unanswered:       int(f.unanswered.Load()),
+		Queued:           b.Queued,
+		Unanswered:       b.Unanswered,
 		Saturated:        f.saturated.Load(),
 		DroppedDatagrams: f.droppedDatagrams.Load(),
 		Overruns:         f.overruns.Load(),
@@ -240,8 +248,7 @@ func (p *Proxy) Stats(service string) ServiceStats {
 	}
 	f.clientStats(&st)
 	st.Max, st.Used, st.Last = f.connNumbers.usage()
-	st.Recent, st.RecentAge = f.affinity.Pending(p.opts.Clock.At(time.Now()))
-	st.Unrecorded, st.Retried = f.recordingFailures()
+	st.Recent, st.RecentAge = f.backend.Affinity().Pending(p.opts.Clock.At(time.Now()))
 	st.Pipes, st.Buffers = p.engine.buffersInUse()
 	return st
 }

@@ -205,9 +205,9 @@ func dial(t testing.TB, at string) duplex {
 	return c.(duplex)
 }
 
-// backend serves each connection with serve until the test ends, and returns
+// startServer serves each connection with serve until the test ends, and returns
 // its address.
-func backend(t testing.TB, at string, serve func(duplex)) string {
+func startServer(t testing.TB, at string, serve func(duplex)) string {
 	t.Helper()
 	network := "tcp"
 	if strings.HasPrefix(at, "/") {
@@ -374,3 +374,5 @@ func sideBySide(t *testing.T, names []string, test func(t *testing.T, name strin
 		}
 	})
 }
+
+func present() state.Time { return state.At(time.Now()) }

@@ -45,7 +45,7 @@ func (h *helloCopy) hasFinalDot() bool {
 // logFinalDot warns even where other clients are served, unlike logHint: the dot is a habit of
 // single clients.
 func (f *frontend) logFinalDot(client netip.Addr) {
-	if f.finalDotLog.allow(time.Now(), hintLogEvery) {
+	if f.finalDotLog.Allow(time.Now(), hintLogEvery) {
 		f.log.Warn("handshake refused for a server name with a final dot: have the client drop the dot, or let TLS pass unopened by route",
 			"service", f.name, "client", client)
 	}

@@ -20,7 +20,7 @@ func TestTLSLogNamesAFinalDot(t *testing.T) {
 	for name, want := range map[string]int{"localhostx": 1, "other": 0} {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
-			s := newSafe(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, backend(t, loopback, echo))
+			s := newSafe(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, startServer(t, loopback, echo))
 			good := s.connect(s.client())
 			exchange(t, good, "others are served")
 			good.Close()

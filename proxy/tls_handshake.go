@@ -26,7 +26,9 @@ func (c *netConn) tlsHandshake(t *certs.Store, bare net.Conn) (*tls.Conn, error)
 	f := c.frontend
 	el := f.handshakes.add(c.reset, f.maxSlowClients())
 	under := newTLSTransport(bare, c.engine.handshakeCPU)
-	under.protocols = f.config.Load().protocols
+	if protocols := f.protocols.Load(); protocols != nil {
+		under.protocols = *protocols
+	}
 	under.hello = helloCopies.Get().(*helloCopy)
 	_ = bare.SetDeadline(time.Now().Add(handshakeTimeout))
 	conn := tls.Server(under, t.Config)

@@ -77,7 +77,7 @@ func (s *safe) allEnded() {
 func TestTLSCarriesBytesBothWays(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		for _, loops := range []int{1, 2} {
-			s := newSafe(t, Options{Loops: loops}, backend(t, loopback, echo))
+			s := newSafe(t, Options{Loops: loops}, startServer(t, loopback, echo))
 			want := random(8 << 20)
 			var wg sync.WaitGroup
 			for range 4 {
@@ -112,7 +112,7 @@ func TestTLSCarriesBytesBothWays(t *testing.T) {
 // TestTLSSlowReaderHoldsUpTheServer is about memory: what nobody reads is not taken.
 func TestTLSSlowReaderHoldsUpTheServer(t *testing.T) {
 	want := random(32 << 20)
-	s := newSafe(t, Options{}, backend(t, loopback, func(c duplex) { c.Write(want); c.CloseWrite(); io.Copy(io.Discard, c) }))
+	s := newSafe(t, Options{}, startServer(t, loopback, func(c duplex) { c.Write(want); c.CloseWrite(); io.Copy(io.Discard, c) }))
 	c := s.connect(s.client())
 	eventually(t, "the server is held up", func() bool {
 		before := s.Servers("")[0].Received
@@ -128,13 +128,13 @@ func TestTLSSlowReaderHoldsUpTheServer(t *testing.T) {
 }
 
 func TestTLSOnAUnixSocket(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	s.listen(filepath.Join(s.dir, "sock"))
 	exchange(t, s.connect(s.client()), "hello")
 }
 
 func TestTLSServerMaySpeakFirstAndEnds(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, name("welcome")))
+	s := newSafe(t, Options{}, startServer(t, loopback, name("welcome")))
 	c := s.connect(s.client())
 	if got := all(t, c); got != "welcome" {
 		t.Errorf("got %q", got)
@@ -145,7 +145,7 @@ func TestTLSServerMaySpeakFirstAndEnds(t *testing.T) {
 }
 
 func TestTLSResetIsPassedOn(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, func(c duplex) {
+	s := newSafe(t, Options{}, startServer(t, loopback, func(c duplex) {
 		io.ReadFull(c, make([]byte, 3))
 		c.(*net.TCPConn).SetLinger(0)
 	}))
@@ -155,7 +155,7 @@ func TestTLSResetIsPassedOn(t *testing.T) {
 }
 
 func TestTLSFastcloseGivesNotice(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, func(c duplex) { io.WriteString(c, "bye"); c.CloseWrite(); io.Copy(io.Discard, c) }))
+	s := newSafe(t, Options{}, startServer(t, loopback, func(c duplex) { io.WriteString(c, "bye"); c.CloseWrite(); io.Copy(io.Discard, c) }))
 	s.set(state.OptFastclose, state.Int(int(state.FastcloseUp)))
 	if got := all(t, s.connect(s.client())); got != "bye" {
 		t.Errorf("got %q", got)
@@ -166,7 +166,7 @@ func TestTLSFastcloseGivesNotice(t *testing.T) {
 func TestTLSStandbyResetsBothSides(t *testing.T) {
 	served := make(chan duplex, 1)
 	hold := make(chan struct{})
-	s := newSafe(t, Options{Loops: 2}, backend(t, loopback, func(c duplex) { served <- c; <-hold }))
+	s := newSafe(t, Options{Loops: 2}, startServer(t, loopback, func(c duplex) { served <- c; <-hold }))
 	defer close(hold)
 	c := s.connect(s.client())
 	server := <-served
@@ -193,7 +193,7 @@ func TestTLSIdleConnectionIsClosed(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	s.set(state.OptIdle, state.Int(1))
 	c := s.connect(s.client())
 	exchange(t, c, "hello")
@@ -203,7 +203,7 @@ func TestTLSIdleConnectionIsClosed(t *testing.T) {
 }
 
 func TestTLSConnectionsAreListedAndClosed(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	c := s.connect(s.client())
 	exchange(t, c, "hello")
 	conns := s.Connections("")
@@ -227,7 +227,7 @@ func TestTLSConnectionsAreListedAndClosed(t *testing.T) {
 
 // At conn_max clients wait in the backlog until a goroutine gives a place back.
 func TestTLSPlacesAreFilledAgain(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	s.leave(1)
 	s.set(state.OptIdle, state.Int(60)) // has the proxy look at its settings
 	for range 3 {
@@ -247,7 +247,7 @@ func TestTLSPlacesAreFilledAgain(t *testing.T) {
 }
 
 func TestTLSDrainWaitsForConnections(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	c := s.connect(s.client())
 	done := make(chan struct{})
 	go func() { s.Drain(context.Background()); close(done) }()
@@ -263,7 +263,7 @@ func TestTLSDrainWaitsForConnections(t *testing.T) {
 
 func TestTLSNobodyHearsOfWhoDoesNotShakeHands(t *testing.T) {
 	heard := make(chan struct{}, 10)
-	s := newSafe(t, Options{}, backend(t, loopback, func(duplex) { heard <- struct{}{} }))
+	s := newSafe(t, Options{}, startServer(t, loopback, func(duplex) { heard <- struct{}{} }))
 	for _, garbage := range []string{"GET / HTTP/1.0\r\n\r\n", "\x16\x03\x01\xff\xff" + strings.Repeat("x", 70000), "\x80\x2e\x01\x00\x02", "\x16\x03\x01\x00\x05\x01\x00\x00\x01\x00"} {
 		c := s.dial()
 		io.WriteString(c, garbage)
@@ -288,7 +288,7 @@ func TestTLSNobodyHearsOfWhoDoesNotShakeHands(t *testing.T) {
 }
 
 func TestTLSBadFilesChangeNothing(t *testing.T) {
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	other := s.root.Issue("other")
 	empty := t.TempDir()
 	in := func(name string) string { return filepath.Join(s.dir, name) }
@@ -334,7 +334,7 @@ func TestTLSBadFilesChangeNothing(t *testing.T) {
 // A node that gets settings from others, and has not the files, neither talks plain
 // text nor goes back to it.
 func TestTLSWithoutFilesServesNobody(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	exchange(t, s.dial(), "plain")
 	c := state.Command{Ops: []state.Op{state.Set{Option: state.OptTLSCertificate, Value: state.Text("/none.pem")}}}
 	if _, err := s.opts.Propose(t.Context(), c); err == nil || err.Error() != "read /none.pem: no such file or directory" {
@@ -369,7 +369,7 @@ func TestTLSSessionsAreResumedElsewhere(t *testing.T) {
 func resumeElsewhere(t *testing.T, version uint16) {
 	checkLeaks(t) // of both together
 	made := func() *safe {
-		s := newSafe(t, Options{}, backend(t, loopback, echo))
+		s := newSafe(t, Options{}, startServer(t, loopback, echo))
 		eventually(t, "a key", func() bool {
 			s.mu.Lock() // Configure lists the key before it puts it into the ring
 			defer s.mu.Unlock()
@@ -403,7 +403,7 @@ func resumeElsewhere(t *testing.T, version uint16) {
 }
 
 func TestTLSTicketKeyIsProposedOnce(t *testing.T) {
-	s := newSafe(t, Options{Standby: true}, backend(t, loopback, echo))
+	s := newSafe(t, Options{Standby: true}, startServer(t, loopback, echo))
 	if all := s.machine.View().Tickets(); len(all) != 0 {
 		t.Error("a node that stands by makes keys")
 	}
@@ -420,7 +420,7 @@ func TestTLSHandshakesHaveFiveSeconds(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newSafe(t, Options{}, backend(t, loopback, echo))
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	began := time.Now()
 	silent, slow := s.dial(), s.dial()
 	io.WriteString(slow, "\x16\x03\x01")
@@ -441,7 +441,7 @@ func TestTLSSlowHandshakes(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	s := newSafe(t, Options{Loops: 2}, backend(t, loopback, echo))
+	s := newSafe(t, Options{Loops: 2}, startServer(t, loopback, echo))
 	s.leave(20)
 	s.set(state.OptIdle, state.Int(60))
 	for range 40 {

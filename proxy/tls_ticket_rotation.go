@@ -80,7 +80,7 @@ func (p *Proxy) noteRotation(since time.Time, err error) time.Time {
 		return time.Time{}
 	case since.IsZero():
 		return now
-	case now.Sub(since) >= ticketCheckEvery && p.ticketWarnings.allow(now, time.Hour):
+	case now.Sub(since) >= ticketCheckEvery && p.ticketWarnings.Allow(now, time.Hour):
 		p.log.Warn("no new key for session tickets: sessions are not resumed on another node", "err", err)
 	}
 	return since

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"pen/internal/health"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/certs"
 )
 
@@ -24,10 +25,10 @@ func (f *frontend) hasServerTLS() bool { return f.serverTLS.Load() != nil }
 
 // tlsToServer runs the client-side handshake on bare, a connection to v, and closes bare if that
 // fails. Reads on the result block.
-func (f *frontend) tlsToServer(ctx context.Context, client *certs.Client, bare net.Conn, v *server, protocols []string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout(f.settings.Load()))
+func (f *frontend) tlsToServer(ctx context.Context, client *certs.Client, bare net.Conn, v *backend.Server, protocols []string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, backend.ConnectTimeout(f.settings.Load()))
 	defer cancel()
-	conn := tls.Client(newTLSTransport(bare, nil), client.Config(v.hostName(), v.String(), protocols))
+	conn := tls.Client(newTLSTransport(bare, nil), client.Config(v.HostName(), v.String(), protocols))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		bare.Close()
 		return nil, fmt.Errorf("TLS handshake: %s", explainHandshake(err))
@@ -57,8 +58,12 @@ func explainHandshake(err error) string {
 	return strings.TrimPrefix(plainError(err).Error(), "tls: ")
 }
 
-// checkOverTLS makes a server's health checks use TLS, as its clients' connections do.
-func (f *frontend) checkOverTLS(s *health.Server, v *server) {
+// Secure makes a server's health checks use TLS, if its clients' connections do.
+func (h prober) Secure(s *health.Server, v *backend.Server) {
+	f := h.frontend
+	if !f.hasServerTLS() {
+		return
+	}
 	dial := s.Dial
 	s.Secure, s.Open, s.Host = true, nil, cmp.Or(s.Host, f.settings.Load().ServerTLS.Name)
 	s.Dial = func(ctx context.Context, network string) (net.Conn, error) {

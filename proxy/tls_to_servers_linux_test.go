@@ -53,15 +53,16 @@ func TestServersThatFailTheHandshakeGetNothing(t *testing.T) {
 	s.verify("", root)
 	s.answers("x/", 200)
 	s.set(state.OptHealthInterval, state.Int(50))
-	slots := s.frontend("").config.Load().slots
 	for _, check := range []string{"http /", "https /", "tcp"} {
 		s.set(state.OptHealth, state.Text(check))
 		for i, want := range []string{"unknown authority", "not for inner.test", "speaks no TLS"} {
-			eventually(t, check+": "+want, func() bool { return strings.Contains(slots[i].server.downNow().Reason, want) })
+			eventually(t, check+": "+want, func() bool { return strings.Contains(s.Servers("")[i].Down.Reason, want) })
 		}
-		good := slots[3].server
-		before := good.checks.Load()
-		eventually(t, check+" passed", func() bool { return good.checks.Load() > before+2 && good.answer.Load() == answered })
+		before := s.Servers("")[3].Checks
+		eventually(t, check+" passed", func() bool {
+			passed, _ := s.LastCheck("", 3)
+			return s.Servers("")[3].Checks > before+2 && passed
+		})
 	}
 }
 
@@ -86,7 +87,7 @@ func TestNothingGoesInTheClearAfterTLSWasTurnedOn(t *testing.T) {
 	s.route("*/safe", "safe", tlsBackend(t, root.Issue("inner.test"), answerOK))
 	s.verify("safe", root)
 	io.WriteString(early, requestFor("x/safe"))
-	if got, n := all(t, early), s.frontend("safe").serverStats()[0].Attempts; got != "" || n != 0 {
+	if got, n := all(t, early), s.frontend("safe").backend.ServerStats()[0].Attempts; got != "" || n != 0 {
 		t.Errorf("a client from before: %q after %d connects, want a close and none", got, n)
 	}
 	c := s.answers("x/safe", 200)

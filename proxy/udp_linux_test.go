@@ -368,7 +368,7 @@ func TestUDPEmergencyAbuseAndNobody(t *testing.T) {
 // The port of a TCP service and of a UDP service may be the same, and a service
 // may change what it carries.
 func TestProtocolsShareAPort(t *testing.T) {
-	s := newTestProxy(t, Options{}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	at := "127.0.0.1:" + freeEverywhere(t) // a port that the kernel chose for TCP may be anybody's for UDP
 	s.listen(at)
 	s.apply(state.AddService{Service: "dns"},

@@ -101,7 +101,7 @@ func TestFlowLeavesAMachineThatIsGone(t *testing.T) {
 		})
 		t.Run(name+" by goroutines", func(t *testing.T) {
 			s, at := newNetUDP(t, good, gone)
-			leaves(t, at, func() uint64 { return s.serverStats()[1].Failures })
+			leaves(t, at, func() uint64 { return s.backend.ServerStats()[1].Failures })
 		})
 	}
 }

@@ -39,7 +39,7 @@ func (s *testProxy) words() {
 	s.t.Helper()
 	s.apply(state.AddService{Service: "other"})
 	for _, service := range []string{"default", "other"} {
-		ap := listenOn(backend(s.t, loopback, name(service))).Addr
+		ap := listenOn(startServer(s.t, loopback, name(service))).Addr
 		op := state.SetServer{Service: service, Fields: state.FieldAddress | state.FieldPort}
 		op.Server.Host, op.Server.IP, op.Server.Port = ap.Addr().String(), ap.Addr(), ap.Port()
 		s.apply(op)
@@ -47,7 +47,7 @@ func (s *testProxy) words() {
 }
 
 func TestAPortIsMeantOnEachVirtualAddress(t *testing.T) {
-	s := newTestProxy(t, Options{Loops: 2, Virtual: []netip.Addr{local4, local6, local4}}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2, Virtual: []netip.Addr{local4, local6, local4}}, startServer(t, loopback, echo))
 	port := freeEverywhere(t)
 	s.apply(s.bare("", port))
 	if got, want := s.Address(""), on(local4, port)+","+on(local6, port); got != want {
@@ -99,7 +99,7 @@ func TestServicesExchangeTheirPortsOnAllAddresses(t *testing.T) {
 
 // A service gets all of its listeners, or keeps those it had.
 func TestServiceMovesAltogetherOrNotAtAll(t *testing.T) {
-	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, local6}}, backend(t, loopback, echo))
+	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, local6}}, startServer(t, loopback, echo))
 	before, after := freeEverywhere(t), freeEverywhere(t)
 	s.apply(s.bare("", before))
 	taken, err := net.Listen("tcp", on(local6, after))
@@ -183,7 +183,7 @@ func TestTwoServicesWantTheSamePlace(t *testing.T) {
 func TestPlacesGoToAllListenersByTurns(t *testing.T) {
 	for _, loops := range []int{1, 2} {
 		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
-			s := newSmall(t, Options{Loops: loops, Virtual: []netip.Addr{local4, local6}}, 1, backend(t, loopback, echo))
+			s := newSmall(t, Options{Loops: loops, Virtual: []netip.Addr{local4, local6}}, 1, startServer(t, loopback, echo))
 			port := freeEverywhere(t)
 			s.apply(s.bare("", port))
 			// A testProxy is configured anew when it replicates a new client, and after that its listeners
@@ -235,7 +235,7 @@ func TestVirtualAddressThatIsNotThere(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
-	s := newTestProxy(t, Options{Virtual: []netip.Addr{away4, away6}, Standby: true}, backend(t, "127.0.0.1:9000", echo))
+	s := newTestProxy(t, Options{Virtual: []netip.Addr{away4, away6}, Standby: true}, startServer(t, "127.0.0.1:9000", echo))
 	s.apply(s.bare("", "80"))
 	if got, want := s.Address(""), on(away4, "80")+","+on(away6, "80"); got != want {
 		t.Errorf("listens on %s, want %s", got, want)

@@ -1,0 +1,7 @@
+package inet
+
+import "net/netip"
+
+// Canonical returns the address that identifies a client: an IPv4-mapped address is unmapped, and
+// the zone is dropped.
+func Canonical(client netip.Addr) netip.Addr { return client.Unmap().WithZone("") }

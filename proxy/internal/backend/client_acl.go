@@ -1,0 +1,43 @@
+package backend
+
+import (
+	"net/netip"
+
+	"pen/internal/base/inet"
+	"pen/state"
+)
+
+// A client that client_acl denies goes to the abuse server, or is refused if there is none. The
+// rules of a list are matched by package acl. A refused client is closed like any that gets no
+// server, or sooner, see RefusesEarly.
+
+// passesClientACL reports whether client_acl permits a client, given as a canonical address.
+func (cfg *serviceConfig) passesClientACL(client netip.Addr) bool {
+	return cfg.acls.Permits(cfg.ClientACL, client)
+}
+
+// admitByClientACL is passesClientACL for a client that has arrived: it also counts a hit for the
+// deciding entry.
+func (cfg *serviceConfig) admitByClientACL(client netip.Addr) bool {
+	return cfg.acls.Admit(cfg.ClientACL, client)
+}
+
+// deny directs the selection to the abuse server, if there is one. It never falls back to the
+// regular servers or the emergency server.
+func (sel *Selection) deny(cfg *serviceConfig) {
+	sel.index, sel.refusal = state.Abuse, RefusedAbuse
+	if cfg.abuse == nil {
+		sel.index, sel.stage, sel.refusal = state.None, exhausted, RefusedACL
+	}
+}
+
+// DeniedByACL reports whether client_acl denies the client and there is no abuse server to take it.
+func (s *Service) DeniedByACL(client netip.Addr) bool {
+	cfg := s.config.Load()
+	return cfg.abuse == nil && !cfg.passesClientACL(inet.Canonical(client))
+}
+
+// Permits reports whether one of the access lists that Configure was given permits an address.
+func (s *Service) Permits(list state.List, client netip.Addr) bool {
+	return s.config.Load().acls.Permits(list, inet.Canonical(client))
+}

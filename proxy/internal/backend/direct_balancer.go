@@ -1,0 +1,138 @@
+package backend
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"pen/proxy/internal/balance"
+	"pen/state"
+)
+
+// A DirectBalancer selects servers for a forwarder that handles a service's
+// packets one by one, without state (direct server return). It uses the same hash of the client's
+// address as `hash`, on every node, whatever method the service uses for connections. It keeps the
+// settings from the time of its creation. Table is not safe for concurrent use.
+type DirectBalancer struct {
+	service *Service
+	config  *serviceConfig
+	clock   *state.Clock
+	last    *DirectTable
+}
+
+// Denied stands for the server of a client that may not use the service.
+const Denied = state.None - 1
+
+// A DirectTable maps each client to a server. It is immutable and safe for concurrent use.
+type DirectTable struct {
+	*serviceConfig
+	inputs []directServer
+	table  *balance.Table
+	// perClient: servers have access lists, so each client has its own candidates.
+	perClient bool
+}
+
+// directServer is one server's input to the table.
+type directServer struct {
+	balance.TableServer
+	acl state.List
+}
+
+// DirectBalancer returns one for the service as it is configured now.
+func (s *Service) DirectBalancer() *DirectBalancer {
+	return &DirectBalancer{service: s, config: s.config.Load(), clock: s.reporter.clock}
+}
+
+// Table builds the table from the servers that reachable accepts; reachable is called with each
+// index and with state.Emergency. The table is valid until the returned time, when a blacklisting
+// ends or slow start takes a step.
+func (d *DirectBalancer) Table(reachable func(server int) bool) (*DirectTable, time.Time) {
+	now := time.Now()
+	inputs, again := d.inputs(d.clock.At(now), now, reachable)
+	if d.last != nil && slices.Equal(d.last.inputs, inputs) {
+		return d.last, again
+	}
+	d.last = newDirectTable(d.config, inputs)
+	return d.last, again
+}
+
+// Permits reports whether an access list has an address in it.
+func (d *DirectBalancer) Permits(list state.List, a netip.Addr) bool {
+	return d.config.acls.Permits(list, a)
+}
+
+// inputs returns the current state of the servers, and the next time at which a blacklisting ends
+// or a slow start advances.
+func (d *DirectBalancer) inputs(at state.Time, now time.Time, reachable func(int) bool) (all []directServer, again time.Time) {
+	all = make([]directServer, len(d.config.slots)+1)
+	earlier := func(change state.Time) {
+		if end := now.Add(time.Duration(change-at) * time.Millisecond); again.IsZero() || end.Before(again) {
+			again = end
+		}
+	}
+	look := func(in *directServer, slot *serverSlot, i int) {
+		in.Key, in.Weight, in.acl = slot.key, max(slot.weight, 1), slot.acl
+		in.Available = slot.hasAddr() && reachable(i)
+		slot.server.noteReachable(in.Available)
+		d.service.notePresence(d.config, slot.server, at)
+		if !d.config.isSkipped(slot.server, at) {
+			if in.WithheldSteps = d.config.heldSteps(slot.server, at); in.WithheldSteps > 0 {
+				earlier(balance.NextStep(at, d.config.slowStart()))
+			}
+			return
+		}
+		in.Available = false
+		if d.config.isDown(slot.server) || slot.server.operatorState() != state.Ready {
+			return // no deadline: only a state change brings it back
+		}
+		earlier(max(state.Time(slot.server.failedAt.Load())+state.Time(d.config.Blacklist)*1000, state.Time(slot.server.outUntil.Load())))
+	}
+	for i := range d.config.slots {
+		look(&all[i], &d.config.slots[i], i)
+	}
+	if d.config.emergency != nil {
+		look(&all[len(all)-1], d.config.emergency, state.Emergency)
+	}
+	return all, again
+}
+
+// hasAddr reports whether the slot names a machine. The port does not matter.
+func (slot *serverSlot) hasAddr() bool {
+	ip := slot.server.addr.Addr()
+	return ip.IsValid() && !ip.IsUnspecified()
+}
+
+func newDirectTable(cfg *serviceConfig, inputs []directServer) *DirectTable {
+	// List 0 may have entries, too.
+	d := &DirectTable{serviceConfig: cfg, inputs: inputs, perClient: !cfg.acls.IsEmpty(0)}
+	regular := make([]balance.TableServer, len(inputs)-1)
+	for i := range regular {
+		acl := inputs[i].acl
+		d.perClient = d.perClient || acl != state.Numbered(0) && acl != state.Numbered(state.ACLs)
+		regular[i] = inputs[i].TableServer
+	}
+	d.table = balance.NewTable(regular, cfg.Hash == state.HashCompat, cfg.machines)
+	return d
+}
+
+// Server returns the index of the server for a client, state.Emergency or state.Abuse,
+// state.None if there is none, or Denied.
+func (d *DirectTable) Server(client netip.Addr, port uint16) int {
+	if !d.passesClientACL(client) {
+		if d.abuse != nil && d.abuse.hasAddr() {
+			return state.Abuse
+		}
+		return Denied
+	}
+	if !d.RoundRobin {
+		port = 0
+	}
+	i := d.table.Server(client, port)
+	if d.perClient && i >= 0 && !d.acls.Permits(d.inputs[i].acl, client) {
+		i = d.table.ServerAmong(client, port, func(i int) bool { return d.acls.Permits(d.inputs[i].acl, client) })
+	}
+	if i == state.None && d.emergency != nil && d.inputs[len(d.inputs)-1].Available {
+		return state.Emergency
+	}
+	return i
+}

@@ -1,0 +1,26 @@
+package backend
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// firstByteTime is the running mean of the time until a server's first byte on a connection. It is
+// only shown, so a sample that is lost to a concurrent one does no harm.
+type firstByteTime struct {
+	micros atomic.Int64 // 0: there was no sample
+}
+
+// add gives a sample a sixteenth of the weight.
+func (t *firstByteTime) add(waited time.Duration) {
+	const weight = 16
+	mean, last := t.micros.Load(), max(waited.Microseconds(), 1)
+	if mean != 0 {
+		last = max(mean+(last-mean)/weight, 1)
+	}
+	t.micros.Store(last)
+}
+
+func (t *firstByteTime) mean() time.Duration {
+	return time.Duration(t.micros.Load()) * time.Microsecond
+}

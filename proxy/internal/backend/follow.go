@@ -1,0 +1,63 @@
+package backend
+
+import (
+	"net/netip"
+
+	"pen/state"
+)
+
+// `follow SERVICE` keeps a client on one machine across services, such as HTTP and HTTPS. Selection
+// first looks the client up in the followed service's affinity table, and picks this service's
+// server with the same IP address. Following is not transitive, so two services may follow each
+// other. If that machine has no server here, or new clients skip that server, selection proceeds as
+// without follow.
+
+// followedServer returns the server on the machine that the client uses in the followed service, or
+// state.None if there is none or it is unavailable.
+func (s *Service) followedServer(cfg *serviceConfig, client netip.Addr, now state.Time) int {
+	other := s.followed.Load()
+	if other == nil {
+		return state.None
+	}
+	i := cfg.sameMachine(other.config.Load(), other.affinity.ServerOf(client, now))
+	if i == state.None || cfg.isSkipped(cfg.slots[i].server, now) {
+		return state.None
+	}
+	return i
+}
+
+// sameMachine returns the server with the same IP address as server i of another service, or
+// state.None. Several servers on one machine are paired in list order; one without a counterpart
+// maps to the first.
+func (cfg *serviceConfig) sameMachine(other *serviceConfig, i int) int {
+	if !other.usable(i) {
+		return state.None
+	}
+	nth, first := 0, state.None
+	for k := range i {
+		if other.usable(k) && other.slots[k].server.onMachineOf(other.slots[i].server) {
+			nth++
+		}
+	}
+	for k := range cfg.slots {
+		if !cfg.usable(k) || !cfg.slots[k].server.onMachineOf(other.slots[i].server) {
+			continue
+		}
+		if nth == 0 {
+			return k
+		}
+		nth--
+		if first == state.None {
+			first = k
+		}
+	}
+	return first
+}
+
+// onMachineOf reports whether two servers have the same address, whatever their ports.
+func (id serverKey) onMachineOf(other *Server) bool {
+	return id.path == other.path && id.addr.Addr() == other.addr.Addr()
+}
+
+// Follow makes s follow another service; nil: none.
+func (s *Service) Follow(other *Service) { s.followed.Store(other) }

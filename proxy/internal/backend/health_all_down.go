@@ -1,0 +1,78 @@
+package backend
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/state"
+)
+
+// verdicts holds the all-down policy that is in effect for a service, see whenAllDown.
+type verdicts struct {
+	// updating is held by updateAllDownPolicy, so that an older result never replaces a newer one.
+	updating sync.Mutex
+	// ignored: all servers are down, and clients are balanced as if there were no checks.
+	ignored atomic.Bool
+	// refusing: all servers are down, and clients are refused.
+	refusing atomic.Bool
+}
+
+// What happens to clients while no server passes its checks.
+const (
+	clientsStay   = "go on as without checks"
+	clientsMove   = "get the emergency server"
+	clientsRefuse = "are refused"
+)
+
+// whenAllDown returns what happens to clients when all servers fail their checks. The likely cause
+// is then the check itself or a shared dependency, not each server. So the checks are ignored,
+// unless there is an emergency server, the check is exclusive (a server that fails it has the wrong
+// role), or health_all_down is refuse.
+func (cfg *serviceConfig) whenAllDown(now state.Time) string {
+	switch {
+	case cfg.emergency != nil && cfg.emergency.usable && !cfg.Stubborn && !cfg.isSkipped(cfg.emergency.server, now):
+		return clientsMove
+	case cfg.refusesWhenDown():
+		return clientsRefuse
+	}
+	return clientsStay
+}
+
+// refusesWhenDown reports whether clients must never be sent to a server that fails its checks.
+func (cfg *serviceConfig) refusesWhenDown() bool {
+	return cfg.check != nil && (cfg.check.ChecksRole() || cfg.Health.AllDown == state.AllDownRefuse)
+}
+
+// noneUp reports whether all servers fail their checks, ignoring those that are taken out.
+func (cfg *serviceConfig) noneUp(now state.Time) bool {
+	if cfg.check == nil {
+		return false
+	}
+	down := false
+	for i := range cfg.slots {
+		switch v := cfg.slots[i].server; {
+		case !cfg.isChecked(&cfg.slots[i]) || v.isTakenOut(now):
+		case v.down.Load() == nil:
+			return false
+		default:
+			down = true
+		}
+	}
+	return down
+}
+
+// updateAllDownPolicy recomputes the service's verdicts from its servers' health.
+func (s *Service) updateAllDownPolicy() {
+	s.updating.Lock()
+	defer s.updating.Unlock()
+	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
+	none := cfg.noneUp(now)
+	s.ignored.Store(none && cfg.whenAllDown(now) == clientsStay)
+	s.refusing.Store(none && cfg.whenAllDown(now) == clientsRefuse)
+}
+
+// isForbidden reports whether v is down and must get no clients, even when all have failed.
+func (cfg *serviceConfig) isForbidden(v *Server) bool {
+	return cfg.refusesWhenDown() && v.down.Load() != nil
+}

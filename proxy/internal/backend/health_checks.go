@@ -1,0 +1,248 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"pen/internal/base/textfmt"
+	"pen/internal/health"
+	"pen/state"
+)
+
+// If a service has health checks, the serving node checks all its servers. Failed checks set
+// server.down; a failed connect sets the mark, server.failedAt. Either makes clients skip the
+// server, and each is cleared only by evidence of its own kind: a passing check on another port
+// does not revive a server that refuses clients. A standby checks less often, see
+// health_standby.go.
+
+// checkedServer is a server and the service that it is checked for.
+type checkedServer struct {
+	*Service
+	*Server
+}
+
+// Update recomputes which servers are checked and probed: those of the services that this node
+// serves, or would serve after a failover. Call it when the services, their settings or
+// MonitorOptions.Serving have changed.
+func (h *Monitor) Update() {
+	h.retrier.wakeUp()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	plans := map[checkedServer]health.Plan{}
+	var onStandby []checkedServer
+	for _, s := range h.opts.Services() {
+		cfg := s.config.Load()
+		serves := h.opts.Serving() && (s.prober.HasClients() || cfg.DirectLink != "") && h.mayRun(cfg)
+		for i := range cfg.slots {
+			v := cfg.slots[i].server
+			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint
+			v.watched.Store(watched)
+			if cfg.check == nil && v.clearDown() {
+				s.reporter.queue(v)
+				if s.noteTransition(v, "is not checked any more") {
+					s.log.Info("server is up", "service", s.name, v.Attrs(), "why", "it is not checked any more")
+				}
+			}
+			switch key := (checkedServer{s, v}); {
+			case watched:
+				plans[key] = s.plan(cfg, v, cfg.check)
+			case h.opts.CheckOnStandby && !h.opts.Serving() && cfg.canCheckOnStandby() && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint:
+				plans[key] = s.standbyPlan(cfg, v)
+				onStandby = append(onStandby, key)
+			default:
+				v.answer.Store(notAsked)
+			}
+		}
+		s.updateAllDownPolicy()
+	}
+	setStandbyInterval(plans, onStandby)
+	h.scheduler.Set(plans)
+}
+
+// mayRun reports whether this node may make the checks of a service.
+func (h *Monitor) mayRun(cfg *serviceConfig) bool {
+	return cfg.check == nil || cfg.check.Program() == "" || slices.Contains(h.programs, cfg.check.Program())
+}
+
+// plan returns the plan for checking v with its service's health settings.
+func (s *Service) plan(cfg *serviceConfig, v *Server, check *health.Check) health.Plan {
+	address := v.String()
+	if port := cmp.Or(uint16(cfg.Health.Port), v.addr.Port(), cfg.Listen.Addr.Port()); v.path == "" {
+		address = netip.AddrPortFrom(v.addr.Addr(), port).String()
+	}
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		host, port = address, ""
+	}
+	plan := health.Plan{
+		Check: check, Down: v.down.Load() != nil,
+		Interval: time.Duration(cfg.Health.Interval) * time.Millisecond, Timeout: time.Duration(cfg.Health.Timeout) * time.Millisecond,
+		Rise: cfg.Health.Rise, Fall: cfg.Health.Fall,
+		Server: &health.Server{
+			Address: address, Host: cfg.Health.Host, UDP: cfg.Protocol == state.UDP, Args: []string{s.name, strconv.Itoa(v.index), host, port},
+			Dial: func(ctx context.Context, network string) (net.Conn, error) {
+				return s.prober.Dial(ctx, v, network, address)
+			},
+			Open: func(eager bool) (*health.Socket, error) { return s.prober.Open(v, address, eager) },
+		},
+	}
+	if address == v.String() {
+		s.prober.Secure(plan.Server, v)
+	}
+	return plan
+}
+
+// recordVerdict sets a server down or up after a check, and reports whether the result counts. A
+// check that finishes after the server has stopped being watched does not, because no later check
+// would set the server up again.
+func (v *Server) recordVerdict(r health.Result, now state.Time) bool {
+	v.sync.mu.Lock()
+	defer v.sync.mu.Unlock()
+	if !v.watched.Load() {
+		return false
+	}
+	old := v.down.Load()
+	switch {
+	case r.Down && r.Err != nil:
+		since := now
+		if old != nil {
+			since = old.Since
+		}
+		// The state would refuse the verdict for a long reason, or for a control character in it.
+		v.down.Store(&state.Down{Since: since, Reason: textfmt.Truncate(textfmt.Printable(r.Err.Error()), state.MaxReason)})
+	case !r.Down && old != nil:
+		v.down.Store(nil)
+	}
+	return true
+}
+
+// note handles the result of a check: it updates, replicates and logs the server's health.
+func (h *Monitor) note(k checkedServer, r health.Result) {
+	s, v := k.Service, k.Server
+	v.checks.Add(1)
+	v.noteCheckResult(r.Err)
+	if r.ObserveOnly {
+		return
+	}
+	s.noteCheckWithoutConnect(v, r)
+	now := s.reporter.clock.At(time.Now())
+	old := v.down.Load()
+	if !v.recordVerdict(r, now) {
+		return
+	}
+	s.updateAllDownPolicy()
+	if r.Err == nil {
+		s.noteAnsweredCheck(v, now)
+	}
+	if !r.Changed {
+		return
+	}
+	v.sync.mu.Lock()
+	v.sync.resent = false
+	v.sync.mu.Unlock()
+	s.reporter.queue(v)
+	reason := "passes its health checks"
+	if r.Down {
+		reason = r.Err.Error()
+	}
+	turned := s.noteTransition(v, reason)
+	switch {
+	case !turned && !errors.Is(r.Err, health.ErrMismatch):
+		// No transition: the server's connects disagree, or have caused it already.
+		s.log.Debug("health checks of a server that fails", "service", s.name, v.Attrs(), "check", s.checkName(), "passed", !r.Down, "why", r.Err)
+	case !r.Down:
+		s.log.Info("server is up", "service", s.name, v.Attrs(), "check", s.checkName(), "after", (time.Duration(now-old.Since) * time.Millisecond).Round(time.Second))
+	case errors.Is(r.Err, health.ErrMismatch):
+		s.log.Error("server is down, and its health check can never succeed", "service", s.name, v.Attrs(), "check", s.checkName(), "why", r.Err)
+	default:
+		s.log.Warn("server is down", "service", s.name, v.Attrs(), "check", s.checkName(), "why", r.Err)
+	}
+	if cfg := s.config.Load(); r.Down && cfg.noneUp(now) {
+		s.log.Error("all servers are down by their health checks", "service", s.name, "clients", cfg.whenAllDown(now))
+	}
+}
+
+func (s *Service) checkName() string {
+	if cfg := s.config.Load(); cfg.check != nil {
+		return cfg.check.String()
+	}
+	return ""
+}
+
+// configureCheck parses a service's health check. A check unknown to this version counts as none.
+func configureCheck(log *slog.Logger, sv *state.Service) *health.Check {
+	if sv.Health.Check == "" {
+		return nil
+	}
+	c, err := health.ParseText(sv.Health.Check)
+	if err != nil {
+		log.Error("health check not usable", "service", sv.Name, "err", err)
+		return nil
+	}
+	if c.None() {
+		return nil
+	}
+	return c
+}
+
+// isChecked reports whether the slot has a server that can be checked. With direct server return it
+// needs no port.
+func (cfg *serviceConfig) isChecked(slot *serverSlot) bool {
+	return slot.usable || cfg.DirectLink != "" && slot.hasAddr()
+}
+
+// isDown reports whether clients skip v because it fails its health checks.
+func (cfg *serviceConfig) isDown(v *Server) bool {
+	return cfg.check != nil && v.down.Load() != nil && !cfg.verdicts.ignored.Load()
+}
+
+// downNow returns since when v has failed its health checks, and why; zero if it passes.
+func (v *Server) downNow() state.Down {
+	if d := v.down.Load(); d != nil {
+		return *d
+	}
+	return state.Down{}
+}
+
+// clearDown clears v's down state when its checks are removed, and reports whether it was down.
+func (v *Server) clearDown() bool {
+	n := &v.sync
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	d := v.down.Swap(nil)
+	if d != nil {
+		n.cleared = d.Since
+	}
+	return d != nil
+}
+
+// updateDown adopts the replicated health verdict, unless this node checks v itself. In that case
+// it returns outdated if the state disagrees, but only once: where all nodes serve clients they may
+// see different results, and would overwrite each other forever.
+func (v *Server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
+	v.sync.stateDown, v.sync.stateHasHealth = d.Since, !marked.ambiguous
+	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
+		return false // the clearing is about to be replicated
+	}
+	if !v.watched.Load() && (v.down.Load() == nil) != (d.Since == 0) {
+		v.transitions.changedExternally.Store(true)
+	}
+	switch {
+	case v.watched.Load():
+		outdated = !v.sync.resent && v.sync.lacksDown(v.downNow())
+		v.sync.resent = v.sync.resent || outdated
+		return outdated
+	case d.Since == 0:
+		v.down.Store(nil)
+	default:
+		v.down.Store(&d)
+	}
+	return false
+}

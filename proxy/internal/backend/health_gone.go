@@ -1,0 +1,80 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"syscall"
+
+	"pen/internal/health"
+	"pen/state"
+)
+
+// recordConnectResult records the result of a connect to v by a health check or the retrier.
+// Clients' connects do not count, because many of them fail at the same moment.
+func (s *Service) recordConnectResult(v *Server, err error) {
+	if err == nil {
+		v.failedTries.Store(0)
+		return
+	}
+	v.failedTries.Add(1)
+	if v.conns.Load() > 0 {
+		s.gone.Send()
+	}
+}
+
+// RecordCheckConnect records the result of a TCP connect by a health check. If the check uses
+// another port than the clients do, success and refusal are ignored: they say nothing about the
+// clients' port.
+func (s *Service) RecordCheckConnect(v *Server, asClient bool, err error) {
+	if asClient || err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+		s.recordConnectResult(v, err)
+	}
+}
+
+// noteCheckWithoutConnect counts the result of a program or UDP check as a connect, because nothing
+// connects to a server that such a check has marked down. A server that merely gave a wrong
+// response still answers the keepalive probes.
+func (s *Service) noteCheckWithoutConnect(v *Server, r health.Result) {
+	cfg := s.config.Load()
+	if cfg.check == nil || cfg.Protocol != state.TCP || cfg.check.Program() == "" && cfg.check.Network(false) == "tcp" {
+		return
+	}
+	if r.Err != nil || v.failedAt.Load() == 0 { // otherwise the retrier's connects decide
+		s.recordConnectResult(v, r.Err)
+	}
+}
+
+// AwaitSuspects waits until connects by checks or the retrier have failed to servers that have
+// connections, with `on_down close`, and returns those servers. It returns nil when ctx has ended.
+// It has one caller at a time.
+func (s *Service) AwaitSuspects(ctx context.Context) (suspects []*Server) {
+	for len(suspects) == 0 {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.gone:
+		}
+		cfg := s.config.Load()
+		for slot := range cfg.allSlots() {
+			if v := slot.server; v.failedTries.Load() > 0 && v.conns.Load() > 0 && cfg.OnDown == state.OnDownClose {
+				suspects = append(suspects, v)
+			}
+		}
+	}
+	return suspects
+}
+
+// IsGone reports whether connections to v may be closed: health_fall connects in a row have failed,
+// and another server is available.
+func (s *Service) IsGone(v *Server, now state.Time) bool {
+	cfg := s.config.Load()
+	if cfg.OnDown != state.OnDownClose || cfg.Protocol != state.TCP || int(v.failedTries.Load()) < cfg.Health.Fall {
+		return false
+	}
+	for i := range cfg.slots {
+		if slot := &cfg.slots[i]; slot.usable && slot.server != v && !cfg.isSkipped(slot.server, now) {
+			return true
+		}
+	}
+	return false
+}

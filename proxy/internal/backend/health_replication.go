@@ -1,0 +1,231 @@
+package backend
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/internal/base/wait"
+	"pen/state"
+)
+
+// How the failureReporter paces itself.
+const (
+	reportEvery     = time.Second     // between two proposals about one server
+	reportTimeout   = 5 * time.Second // for a proposal
+	shutdownTimeout = time.Second     // for the final proposals at shutdown
+)
+
+// failureSync tracks a server's replicated health (mark, down, silent) against this node's. The
+// data plane updates the server at once without waiting; the failureReporter then proposes whatever
+// differs from the state. An echo is this node's own proposal coming back in a view.
+type failureSync struct {
+	queued atomic.Bool // on the failureReporter's list
+
+	mu                 sync.Mutex    // guards the rest
+	addr               state.Address // from the newest view: the same server, though perhaps under another name
+	port               uint16
+	stateFailedAt      state.Time // the mark in the newest view
+	proposedFail       state.Time // the mark of our last state.MarkFailed, until its echo is seen
+	proposedRecover    state.Time // the mark that our last state.ClearFailed clears, likewise
+	stateDown          state.Time // Down.Since in the newest view
+	stateHasHealth     bool       // the state is at level 3 or above, and so stores down and silent
+	cleared            state.Time // Down.Since that clearDown removed
+	resent             bool       // the verdict was proposed again after the state contradicted it
+	stateSilent        state.Time // Silent.Since in the newest view
+	proposedSilent     state.Time // the Silent.Since that we last proposed, until its echo is seen
+	silenceEchoPending bool       // that echo has not arrived yet
+	lastReport         time.Time  // when we last proposed anything
+}
+
+// lacksDown reports whether the state disagrees with this node's health checks.
+func (n *failureSync) lacksDown(now state.Down) bool {
+	return n.stateHasHealth && (now.Since == 0) != (n.stateDown == 0)
+}
+
+// updateFrom applies a new view's data about v, above all its mark. An external change of the mark
+// overrides the local one. The echo of our own proposal does not, because it may be older than the
+// local value. outdated reports that the state is behind and v must be queued again: at the last
+// comparison the failure may still have been in flight.
+func (v *Server) updateFrom(srv *state.Server, marked markOrigin) (outdated bool) {
+	n := &v.sync
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.addr, n.port = srv.Address, srv.Port
+	v.setOperatorState(srv)
+	v.setName(srv.Name)
+	outdated = v.updateDown(srv.Down, marked)
+	outdated = v.updateSilence(srv.Silent) || outdated
+	failedAt := srv.FailedAt
+	if !marked.ambiguous {
+		v.operatorMark.Store(0)
+	}
+	if failedAt == n.stateFailedAt {
+		return outdated
+	}
+	echo := failedAt != 0 && failedAt == n.proposedFail || failedAt == 0 && n.proposedRecover == n.stateFailedAt
+	n.stateFailedAt, n.proposedFail, n.proposedRecover = failedAt, 0, 0
+	if !echo {
+		v.setFailedAt(failedAt)
+		if marked.ambiguous {
+			v.operatorMark.Store(int64(failedAt))
+		}
+	}
+	return outdated || state.Time(v.failedAt.Load()) != failedAt
+}
+
+// failureReporter replicates failures and recoveries of servers. It proposes only the latest status
+// of each server, at most once a second.
+type failureReporter struct {
+	service  string
+	log      *slog.Logger
+	propose  propose
+	clock    *state.Clock
+	wake     wait.Signal
+	failures atomic.Uint64 // proposals that failed, each of which is tried again
+
+	reporting wait.Mutex // held while proposing
+
+	mu     sync.Mutex // guards queued
+	queued []*Server
+}
+
+func newFailureReporter(log *slog.Logger, propose propose, service string) *failureReporter {
+	return &failureReporter{service: service, log: log, propose: propose, wake: wait.NewSignal(), reporting: wait.NewMutex()}
+}
+
+// queue schedules v's status for replication. It never blocks.
+func (fr *failureReporter) queue(v *Server) {
+	if v.sync.queued.Swap(true) {
+		return
+	}
+	fr.mu.Lock()
+	fr.queued = append(fr.queued, v)
+	fr.mu.Unlock()
+	fr.wake.Send()
+}
+
+// run proposes what is queued until ctx ends, then flushes the rest for at most shutdownTimeout.
+func (fr *failureReporter) run(ctx context.Context) {
+	for {
+		wait := fr.reportPending(ctx)
+		timer := time.NewTimer(wait)
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+			defer cancel()
+			fr.reportAll(last)
+			return
+		case <-fr.wake:
+		case <-timer.C:
+		}
+		timer.Stop()
+	}
+}
+
+// reportPending reports the queued servers whose reportEvery has elapsed, and returns how long to
+// wait for the next one. The wait is long if ctx has ended.
+func (fr *failureReporter) reportPending(ctx context.Context) time.Duration {
+	wait := time.Hour
+	if fr.reporting.Lock(ctx) != nil {
+		return wait
+	}
+	defer fr.reporting.Unlock()
+	for _, v := range fr.drainQueue() {
+		v.sync.mu.Lock()
+		rest := reportEvery - time.Since(v.sync.lastReport)
+		v.sync.mu.Unlock()
+		if rest > 0 || !fr.report(ctx, v) {
+			wait = min(wait, max(rest, reportEvery/10))
+			fr.requeue(v)
+		}
+	}
+	return wait
+}
+
+// reportAll reports all queued servers, ignoring reportEvery. It gives up if ctx ends while another
+// report is in progress.
+func (fr *failureReporter) reportAll(ctx context.Context) {
+	if fr.reporting.Lock(ctx) != nil {
+		return
+	}
+	defer fr.reporting.Unlock()
+	for _, v := range fr.drainQueue() {
+		if !fr.report(ctx, v) {
+			fr.requeue(v)
+		}
+	}
+}
+
+func (fr *failureReporter) drainQueue() []*Server {
+	fr.mu.Lock()
+	defer fr.mu.Unlock()
+	list := fr.queued
+	fr.queued = nil
+	return list
+}
+
+// requeue puts v on the list again. It is still marked as queued, or has been
+// queued anew meanwhile.
+func (fr *failureReporter) requeue(v *Server) {
+	fr.mu.Lock()
+	defer fr.mu.Unlock()
+	if !v.sync.queued.Swap(true) || !slices.Contains(fr.queued, v) {
+		fr.queued = append(fr.queued, v)
+	}
+}
+
+// report proposes what the state lacks about v. It returns false if that should be retried.
+func (fr *failureReporter) report(ctx context.Context, v *Server) bool {
+	v.sync.queued.Store(false) // from here on, a change queues it again
+	c, ok := fr.command(v)
+	if !ok {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	r, err := fr.propose(ctx, c)
+	if err == nil {
+		err = r.Err
+	}
+	if err != nil {
+		fr.failures.Add(1)
+		fr.log.Warn("server failure or recovery not saved", "service", fr.service, "server", v.index, "err", err)
+		return r.Err != nil // what the state refuses, it will refuse again
+	}
+	return true
+}
+
+// command returns what to propose about v, if anything.
+func (fr *failureReporter) command(v *Server) (state.Command, bool) {
+	n := &v.sync
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	failedAt, down, silent := state.Time(v.failedAt.Load()), v.downNow(), v.silentNow()
+	lacksSilence := n.stateHasHealth && silent.Since != n.stateSilent
+	if failedAt == n.stateFailedAt && !n.lacksDown(down) && !lacksSilence {
+		return state.Command{}, false
+	}
+	n.lastReport = time.Now()
+	c := state.Command{Time: fr.clock.At(n.lastReport)}
+	if n.lacksDown(down) {
+		c.Ops = append(c.Ops, state.UpdateHealth{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, From: n.stateDown, To: down})
+	}
+	if lacksSilence {
+		n.proposedSilent, n.silenceEchoPending = silent.Since, true
+		c.Ops = append(c.Ops, state.UpdateHealth{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, From: n.stateSilent, To: silent, Silent: true})
+	}
+	if failedAt < n.stateFailedAt { // the server has come back, or the clock was set back
+		n.proposedRecover = n.stateFailedAt
+		c.Ops = append(c.Ops, state.ClearFailed{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, FailedAt: n.stateFailedAt})
+	}
+	if failedAt != 0 && failedAt != n.stateFailedAt {
+		n.proposedFail, n.proposedRecover = failedAt, 0
+		c.Ops = append(c.Ops, state.MarkFailed{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, FailedAt: failedAt})
+	}
+	return c, true
+}

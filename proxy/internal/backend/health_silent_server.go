@@ -1,0 +1,271 @@
+package backend
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/state"
+)
+
+// A server may accept connections and never respond, because its kernel accepts on behalf of a hung
+// process. Client traffic reveals this. A server that has responded before is marked silent when
+// several clients with different addresses have sent data and waited for silenceTimeout, and it has
+// responded to no client meanwhile. New clients then skip it, except for an occasional trial
+// client. Its first response, to that client or to one still waiting, ends the silence; a
+// successful connect does not.
+//
+// If the protocol has no responses, no server becomes silent. A server with slow responses gets a
+// longer timeout. findHanging is a second way to detect a silent server.
+
+const (
+	silentClients       = 3                   // distinct clients that must time out
+	silentTrialInterval = state.Time(5_000)   // milliseconds between two trial clients
+	slowAnswerWindow    = state.Time(600_000) // milliseconds for which a slow response is remembered
+	maxAnswerTimeout    = 2 * time.Minute
+	idleClockSlack      = state.Time(100) // milliseconds by which a connection's idle time may be off
+)
+
+// silence tracks whether, and how fast, a server responds to its clients.
+type silence struct {
+	silent        atomic.Pointer[state.Down] // since when it is silent, and why; nil: not known to be
+	lastFirstByte atomic.Int64               // state.Time of the last first byte on a connection
+	silentTriedAt atomic.Int64               // state.Time of the last trial client
+	speaksFirst   atomic.Bool                // it sends before the client does
+	firstByteTime firstByteTime
+	slowest       atomic.Int64 // the longest recent time to first byte, in nanoseconds
+	slowAt        atomic.Int64 // state.Time of the last response about that slow
+	anyWaiting    atomic.Bool  // waiting is not empty
+
+	mu      sync.Mutex   // guards the rest
+	waiting []netip.Addr // clients timed out since the last response, at most silentClients
+	endedAt state.Time   // when it last stopped being silent
+}
+
+// answerTimeout returns how long a client must wait for v before it counts as timed out. It grows
+// with v's slowest recent response, so that a slow server is not marked silent.
+func (v *silence) answerTimeout(least time.Duration) time.Duration {
+	return max(least, min(2*time.Duration(v.slowest.Load()), maxAnswerTimeout))
+}
+
+// Silence returns how long a connection must be idle before it counts as unanswered.
+func (s *Service) Silence() time.Duration { return s.silence }
+
+// AnswerTimeout returns how long a client may wait for v's first byte before RecordResponseTimeout
+// is due.
+func (s *Service) AnswerTimeout(v *Server) time.Duration { return v.answerTimeout(s.silence) }
+
+// SpeaksFirst reports whether v sends before its clients do, so that a silent client waits for it.
+func (v *Server) SpeaksFirst() bool { return v.speaksFirst.Load() }
+
+// RecordFirstByte records v's first byte on a connection, which took waited. spoke reports that the
+// client had sent data before.
+func (s *Service) RecordFirstByte(v *Server, waited time.Duration, spoke bool, now state.Time) {
+	v.lastFirstByte.Store(int64(now))
+	if speaksFirst := !spoke && waited < s.silence; speaksFirst != v.speaksFirst.Load() {
+		v.speaksFirst.Store(speaksFirst)
+	}
+	if v.anyWaiting.Load() || v.silent.Load() != nil || waited >= s.silence/2 || v.slowestExpired(now) {
+		s.noteLateAnswer(v, waited, now)
+	} else {
+		v.firstByteTime.add(waited)
+	}
+}
+
+// noteLateAnswer is RecordFirstByte's slow path: the response was slow, or other clients timed out.
+func (s *Service) noteLateAnswer(v *Server, waited time.Duration, now state.Time) {
+	v.mu.Lock()
+	v.waiting = v.waiting[:0]
+	v.anyWaiting.Store(false)
+	if began := now - state.Time(waited.Milliseconds()); v.silent.Load() == nil && began >= v.endedAt { // otherwise the time measures a hang
+		v.firstByteTime.add(waited)
+		v.rememberSlow(waited, now)
+	}
+	v.mu.Unlock()
+	s.endSilence(v, "answers again", now)
+}
+
+// rememberSlow updates the slowest recent response time. The caller holds mu.
+func (v *silence) rememberSlow(waited time.Duration, now state.Time) {
+	slowest := time.Duration(v.slowest.Load())
+	if waited >= slowest || v.slowestExpired(now) {
+		v.slowest.Store(int64(waited))
+		v.slowAt.Store(int64(now))
+	} else if waited >= slowest*3/4 {
+		v.slowAt.Store(int64(now))
+	}
+}
+
+// slowestExpired reports whether v's slowest response is too old to count.
+func (v *silence) slowestExpired(now state.Time) bool {
+	return v.slowest.Load() != 0 && now-state.Time(v.slowAt.Load()) > slowAnswerWindow
+}
+
+// RecordResponseTimeout records that a client has waited for v's response for AnswerTimeout,
+// starting at since.
+func (s *Service) RecordResponseTimeout(v *Server, client netip.Addr, since, now state.Time) {
+	answered := state.Time(v.lastFirstByte.Load())
+	if answered == 0 || since+idleClockSlack < answered {
+		return // the protocol may have no responses, or other clients get theirs
+	}
+	v.mu.Lock()
+	if who := clientIdentity(client); len(v.waiting) < silentClients && !slices.Contains(v.waiting, who) {
+		v.waiting = append(v.waiting, who)
+		v.anyWaiting.Store(true)
+	}
+	enough := len(v.waiting) >= silentClients
+	v.mu.Unlock()
+	if enough {
+		s.markSilent(v, fmt.Sprintf("accepted, no answer to %d clients in %.3g s", silentClients, v.answerTimeout(s.silence).Seconds()), now)
+	}
+}
+
+// clientIdentity returns the key that tells clients apart: the address, or for IPv6 its /64,
+// because one host may have many addresses.
+func clientIdentity(client netip.Addr) netip.Addr {
+	client = inet.Canonical(client)
+	if client.Is6() {
+		if network, err := client.Prefix(64); err == nil {
+			return network.Addr()
+		}
+	}
+	return client
+}
+
+// markSilent marks v silent, unless too many servers are silent already: a shared dependency is
+// then the more likely cause.
+func (s *Service) markSilent(v *Server, reason string, now state.Time) {
+	s.silenceMu.Lock()
+	cfg := s.config.Load()
+	if v.silent.Load() != nil || !cfg.mayMarkSilent(v, now) {
+		s.silenceMu.Unlock()
+		return
+	}
+	v.silentTriedAt.Store(int64(now))
+	v.silent.Store(&state.Down{Since: now, Reason: reason})
+	s.silenceMu.Unlock()
+	s.reporter.queue(v)
+	if s.noteTransition(v, reason) {
+		s.log.Warn("server is silent", "service", s.name, v.Attrs(), "why", reason)
+	}
+}
+
+// endSilence notes that v has answered.
+func (s *Service) endSilence(v *Server, why string, now state.Time) {
+	before := v.silent.Swap(nil)
+	if before == nil {
+		return
+	}
+	v.mu.Lock()
+	v.endedAt = now
+	v.mu.Unlock()
+	s.reporter.queue(v)
+	if s.noteTransition(v, why) {
+		s.log.Info("server answers again", "service", s.name, v.Attrs(), "after", (time.Duration(now-before.Since) * time.Millisecond).Round(time.Second))
+	}
+}
+
+// mayMarkSilent reports whether v may be marked silent. At most a third of the servers may be (one,
+// if there are few), and never the last available one.
+func (cfg *serviceConfig) mayMarkSilent(v *Server, now state.Time) bool {
+	if slot := cfg.slot(v.index); cfg.Blacklist <= 0 || v.index < 0 || slot == nil || slot.server != v {
+		return false
+	}
+	all, silent, left := 0, 0, 0
+	for i := range cfg.slots {
+		slot := &cfg.slots[i]
+		if !slot.usable || slot.server.isTakenOut(now) {
+			continue
+		}
+		all++
+		switch {
+		case slot.server.silent.Load() != nil:
+			silent++
+		case slot.server != v && !cfg.isSkipped(slot.server, now):
+			left++
+		}
+	}
+	return left > 0 && silent < max(all/3, 1)
+}
+
+// isSilent reports whether v is marked silent and blacklisting is on.
+func (cfg *serviceConfig) isSilent(v *Server) bool {
+	return cfg.Blacklist > 0 && v.silent.Load() != nil
+}
+
+// needsTrial reports whether it is time to send a trial client to the unresponsive v.
+func (v *silence) needsTrial(now state.Time) bool {
+	return now-state.Time(v.silentTriedAt.Load()) >= silentTrialInterval
+}
+
+// maySend reports whether a client may go to v now. A silent server gets one trial client per
+// silentTrialInterval, and a true result claims that trial.
+func (cfg *serviceConfig) maySend(v *Server, now state.Time) bool {
+	if !cfg.isSilent(v) {
+		return true
+	}
+	last := v.silentTriedAt.Load()
+	return v.needsTrial(now) && v.silentTriedAt.CompareAndSwap(last, int64(now))
+}
+
+// silentNow returns since when v has been silent, and why; zero if it is not.
+func (v *silence) silentNow() state.Down {
+	if d := v.silent.Load(); d != nil {
+		return *d
+	}
+	return state.Down{}
+}
+
+// updateSilence adopts v's replicated silent state. An external change wins: another node has seen
+// a response, or an operator has given a command. The echo of our own proposal is ignored.
+func (v *Server) updateSilence(d state.Down) (outdated bool) {
+	n := &v.sync
+	if d.Since != n.stateSilent {
+		echo := n.silenceEchoPending && d.Since == n.proposedSilent
+		n.stateSilent, n.silenceEchoPending = d.Since, false
+		if !echo {
+			v.transitions.changedExternally.Store(true)
+			v.mu.Lock()
+			v.waiting = v.waiting[:0]
+			v.mu.Unlock()
+			if d.Since == 0 {
+				v.silent.Store(nil)
+			} else {
+				v.silent.Store(&d)
+			}
+		}
+	}
+	return n.stateHasHealth && v.silentNow().Since != n.stateSilent
+}
+
+// A server is hanging if minHangingConns connections wait for its first byte and it has sent no
+// first byte for hangingAfter. Unlike RecordResponseTimeout, this needs neither distinct clients
+// nor an earlier response. It therefore detects a server that has hung ever since this node began
+// serving, or whose clients share one address. The server is marked silent if mayMarkSilent allows,
+// and otherwise just skipped.
+const (
+	minHangingConns = 50
+	hangingAfter    = state.Time(10_000)
+)
+
+// findHanging notes which servers hang, and reports whether any does.
+func (s *Service) findHanging(cfg *serviceConfig, now state.Time) (any bool) {
+	for i := range cfg.slots {
+		v := cfg.slots[i].server
+		if v.unanswered.Load() >= minHangingConns && now-state.Time(v.lastFirstByte.Load()) >= hangingAfter {
+			if !v.isHanging() {
+				s.markSilent(v, fmt.Sprintf("accepted, no answer on %d connections", v.unanswered.Load()), now)
+			}
+			v.hangingSeenAt.Store(int64(now))
+		}
+		any = any || v.isHanging()
+	}
+	return any
+}
+
+// isHanging reports whether v was found to hang and has not answered since.
+func (v *Server) isHanging() bool { return v.hangingSeenAt.Load() > v.lastFirstByte.Load() }

@@ -1,0 +1,113 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"pen/internal/health"
+	"pen/state"
+)
+
+// A standby checks the servers too, so that it knows before a failover whether it can reach them.
+// Its results stay local: while another node serves, the replicated state says which servers are
+// down. After a failover that still holds until the first new check, which decides together with
+// the standby's earlier results, see health.Plan. Using the old results alone would send clients to
+// a server that has died since; discarding them would take health_fall checks to learn what this
+// node already knew.
+
+// standbyCheckInterval is the minimum time between two checks of a server by a standby. With many
+// servers it grows, see setStandbyInterval.
+const standbyCheckInterval = 10 * time.Second
+
+// The result of this node's last check of a server.
+const (
+	notAsked int32 = iota
+	answered
+	noAnswer
+)
+
+// connectOnlyCheck is the standby's check for servers without a health check, and for those checked
+// by a program, which may run only on the serving node.
+var connectOnlyCheck = func() *health.Check {
+	c, err := health.ParseText("tcp")
+	if err != nil {
+		panic(err)
+	}
+	return c
+}()
+
+// canCheckOnStandby reports whether a standby can connect to the servers as the serving node does.
+// It cannot use a client's address, or a source address that only the other node has.
+func (cfg *serviceConfig) canCheckOnStandby() bool {
+	return cfg.DirectLink == "" && !cfg.Source.IsValid() && !cfg.Transparent
+}
+
+// standbyPlan returns the plan for checking v from a node that need not be serving.
+func (s *Service) standbyPlan(cfg *serviceConfig, v *Server) health.Plan {
+	if cfg.check != nil && cfg.check.Program() == "" {
+		p := s.plan(cfg, v, cfg.check)
+		p.ObserveOnly = true
+		return p
+	}
+	p := s.plan(cfg, v, connectOnlyCheck)
+	p.ObserveOnly, p.Timeout = true, retryTimeout
+	if dial := p.Server.Dial; cfg.Protocol == state.UDP {
+		p.Server.Open = nil // force every connect through the Dial below
+		p.Server.Dial = func(ctx context.Context, network string) (net.Conn, error) {
+			c, err := dial(ctx, network)
+			if errors.Is(err, syscall.ECONNREFUSED) { // the machine is reachable; a datagram would prove no more
+				c, _ = net.Pipe()
+				return c, nil
+			}
+			return c, err
+		}
+	}
+	return p
+}
+
+// setStandbyInterval lengthens the check interval of these servers to that of a standby.
+func setStandbyInterval(plans map[checkedServer]health.Plan, these []checkedServer) {
+	for _, key := range these {
+		p := plans[key]
+		p.Interval = max(p.Interval, standbyCheckInterval, time.Duration(len(these))*health.ObserveOnlyPause)
+		plans[key] = p
+	}
+}
+
+// noteCheckResult records the result of this node's latest check of v.
+func (v *Server) noteCheckResult(err error) {
+	if err == nil {
+		v.answer.Store(answered)
+	} else {
+		v.answer.Store(noAnswer)
+	}
+}
+
+// TryServer checks the server with that index once, on any node, with the service's health check or
+// with a connect. An error that is not the server's fault wraps health.ErrUnable.
+func (s *Service) TryServer(ctx context.Context, index int) error {
+	cfg := s.config.Load()
+	slot := cfg.slot(index)
+	if slot == nil || !slot.usable || s.prober == nil {
+		return health.ErrUnable
+	}
+	plan := s.standbyPlan(cfg, slot.server)
+	err := plan.Check.Run(ctx, plan.Server)
+	if !errors.Is(err, health.ErrUnable) {
+		slot.server.checks.Add(1)
+	}
+	return err
+}
+
+// LastCheck reports whether this node's last check of a server passed, and whether there was one.
+func (s *Service) LastCheck(index int) (passed, known bool) {
+	slot := s.config.Load().slot(index)
+	if slot == nil {
+		return false, false
+	}
+	last := slot.server.answer.Load()
+	return last == answered, last != notAsked
+}

@@ -1,0 +1,41 @@
+package backend
+
+import (
+	"slices"
+
+	"pen/state"
+)
+
+// AllFailed reports whether all servers have failed on this node and not recovered. Servers that an
+// operator has taken out are ignored.
+func (s *Service) AllFailed(now state.Time) bool {
+	cfg := s.config.Load()
+	failed, left := false, false
+	for i := range cfg.slots {
+		if v := cfg.slots[i].server; cfg.slots[i].usable && !cfg.mayBeTakenOut(v, now) {
+			marked := v.failedAt.Load() != 0 || v.down.Load() != nil
+			failed, left = failed || marked, left || !marked
+		}
+	}
+	return failed && !left
+}
+
+// AnyFailedSince reports whether any server was marked or went down after since.
+func (s *Service) AnyFailedSince(since state.Time) bool {
+	return slices.ContainsFunc(s.config.Load().slots, func(slot serverSlot) bool {
+		failedAt := max(state.Time(slot.server.failedAt.Load()), slot.server.downNow().Since)
+		return failedAt != 0 && failedAt > since
+	})
+}
+
+// unansweredAfter is how long a server may complete no connect, with connects pending, before its
+// reachability is worth checking.
+const unansweredAfter = state.Time(100)
+
+// AnyConnectStalled reports whether any server has pending connects and has completed none for a
+// while. Such a server has not failed yet: that takes the full connect timeout.
+func (s *Service) AnyConnectStalled(now state.Time) bool {
+	return slices.ContainsFunc(s.config.Load().slots, func(slot serverSlot) bool {
+		return slot.server.connects.Load() > 0 && now-state.Time(slot.server.lastAccept.Load()) >= unansweredAfter
+	})
+}

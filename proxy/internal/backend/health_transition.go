@@ -1,0 +1,143 @@
+package backend
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// For transitions, a server is down while it is marked, silent or failing its health checks, and up
+// when none of these holds. Clients, the retrier and the checks detect this concurrently; the first
+// one causes the transition, and the others only confirm it.
+//
+// The serving node announces transitions. Those that arrive through the replicated state have
+// already been announced by the node that detected them.
+
+// ServerTransition is a server that has gone down or has come back.
+type ServerTransition struct {
+	Service string
+	Server  int    // index, or state.Emergency, state.Abuse
+	Name    string // it may have none
+	Address string
+	Down    bool
+	Reason  string
+}
+
+// transitions tracks the up and down transitions of one server.
+type transitions struct {
+	counts            [2]atomic.Uint64 // to up, to down, while this node was serving
+	changedExternally atomic.Bool      // the state brought a change that syncTransitions has yet to handle
+
+	mu   sync.Mutex // held while announcing, to keep transitions in order; guards down
+	down bool       // as last announced, by this node or another
+}
+
+// transitionHook is the receiver of transitions. A nil hook is valid.
+type transitionHook struct {
+	notify  func(ServerTransition) // may be nil
+	serving func() bool            // this node is serving
+	shared  func() bool            // another node serves too, or is taking over; nil: never
+}
+
+// serves reports whether this node announces transitions.
+func (h *transitionHook) serves() bool { return h == nil || h.serving() }
+
+// servesAlone reports whether this node is the only one that announces them.
+func (h *transitionHook) servesAlone() bool {
+	return h.serves() && (h == nil || h.shared == nil || !h.shared())
+}
+
+// isDownOrFailed reports whether v is down for any reason. With `blacklist 0`, marks and silence do
+// not count.
+func (s *Service) isDownOrFailed(v *Server) bool {
+	return v.down.Load() != nil || (v.failedAt.Load() != 0 || v.silent.Load() != nil) && s.config.Load().Blacklist > 0
+}
+
+// noteTransition must be called after each change of v's health. It announces a resulting
+// transition, and reports whether it did. A server that was removed from its slot has none.
+func (s *Service) noteTransition(v *Server, reason string) bool {
+	cfg := s.config.Load()
+	if slot := cfg.slot(v.index); slot == nil || slot.server != v {
+		return false
+	}
+	s.notePresence(cfg, v, s.reporter.clock.At(time.Now()))
+	t := &v.transitions
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	down := s.isDownOrFailed(v)
+	if down == t.down {
+		return false
+	}
+	t.down = down
+	if !s.transitionHook.serves() {
+		return false
+	}
+	to := 0
+	if down {
+		to = 1
+	}
+	t.counts[to].Add(1)
+	if s.transitionHook != nil && s.transitionHook.notify != nil {
+		s.transitionHook.notify(ServerTransition{
+			Service: s.name, Server: v.index, Name: v.Name(), Address: v.String(), Down: down, Reason: reason,
+		})
+	}
+	return true
+}
+
+// Reasons for a server to be up without having responded.
+const (
+	failureCleared = "its failure was cleared"
+	addressChanged = "it has another address"
+)
+
+// syncTransitions handles the health changes that a new view has brought. Normally another node has
+// announced them. If this is the only serving node, an operator has cleared a failure or a name
+// resolves to a new address, and this node must announce that the server is up.
+func (s *Service) syncTransitions(cfg, old *serviceConfig) {
+	for slot := range cfg.allSlots() {
+		v, why := slot.server, failureCleared
+		if v.inheritDownState(old) {
+			why = addressChanged
+		}
+		if !cfg.isChecked(slot) || !v.transitions.changedExternally.Swap(false) {
+			continue
+		}
+		if !s.isDownOrFailed(v) && s.transitionHook.servesAlone() {
+			if s.noteTransition(v, why) {
+				s.log.Info("server is up", "service", s.name, v.Attrs(), "why", why)
+			}
+			continue
+		}
+		v.transitions.mu.Lock()
+		v.transitions.down = s.isDownOrFailed(v)
+		v.transitions.mu.Unlock()
+	}
+}
+
+// inheritDownState passes the announced state to v from the server that it replaces in its slot,
+// and reports whether that state was down. To the receivers of transitions both are one server.
+func (v *Server) inheritDownState(old *serviceConfig) bool {
+	if old == nil {
+		return false
+	}
+	before := old.slot(v.index)
+	if before == nil || before.server == v {
+		return false
+	}
+	from := &before.server.transitions
+	from.mu.Lock()
+	down := from.down
+	from.down = false
+	from.mu.Unlock()
+	v.transitions.mu.Lock()
+	v.transitions.down = down
+	v.transitions.mu.Unlock()
+	v.transitions.changedExternally.Store(true)
+	return down
+}
+
+// transitionCounts returns how often v has come up and gone down.
+func (v *Server) transitionCounts() (up, down uint64) {
+	return v.transitions.counts[0].Load(), v.transitions.counts[1].Load()
+}

@@ -1,0 +1,92 @@
+package backend
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+
+	"pen/internal/health"
+	"pen/state"
+)
+
+// A Prober makes the connections with which the servers of one service are checked and probed. An
+// error that is not the server's fault wraps health.ErrUnable.
+type Prober interface {
+	// HasClients reports whether clients can come to the service. If not, it is not probed.
+	HasClients() bool
+	// Dial and Open are those of health.Server, for a check of v at address. They report their TCP
+	// connects to Service.RecordCheckConnect.
+	Dial(ctx context.Context, v *Server, network, address string) (net.Conn, error)
+	Open(v *Server, address string, eager bool) (*health.Socket, error)
+	// Secure makes a check of v's own port use TLS, if its clients' connections do.
+	Secure(check *health.Server, v *Server)
+	// Probe connects to v the way clients do, and closes the connection.
+	Probe(ctx context.Context, v *Server) error
+}
+
+// MonitorOptions tell a Monitor about the node. No function may block.
+type MonitorOptions struct {
+	Clock          *state.Clock // the logical time of the replicated state; nil: the wall clock
+	CheckOnStandby bool         // check the servers also while not serving, see Service.LastCheck
+
+	Services func() []*Service // the configured services, in a new slice
+	Serving  func() bool       // this node accepts clients
+
+	// OtherNodeServes reports whether another node serves too, or is taking over, and so announces
+	// transitions itself. nil means never.
+	OtherNodeServes func() bool
+	// OnTransition, if not nil, is called for each server that goes down or comes back while this
+	// node is serving.
+	OnTransition func(ServerTransition)
+}
+
+// A Monitor watches the servers of all services of a node: it runs their health checks, and probes
+// those that are marked as failed. Its methods are safe for concurrent use.
+type Monitor struct {
+	opts           MonitorOptions
+	scheduler      *health.Monitor[checkedServer]
+	retrier        *retrier
+	transitionHook transitionHook
+
+	mu       sync.Mutex // serializes Update; guards the rest
+	programs []string   // check programs that this node may run
+}
+
+// NewMonitor returns a Monitor. It starts nothing; see Run.
+func NewMonitor(o MonitorOptions) *Monitor {
+	h := &Monitor{opts: o, transitionHook: transitionHook{notify: o.OnTransition, serving: o.Serving, shared: o.OtherNodeServes}}
+	h.scheduler = health.NewMonitor(h.note)
+	h.retrier = newRetrier(o.Clock, h.served, func(ctx context.Context, s *Service, v *Server) error { return s.prober.Probe(ctx, v) })
+	return h
+}
+
+// Run checks and probes until ctx ends.
+func (h *Monitor) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { h.retrier.run(ctx) })
+	h.scheduler.Run(ctx)
+	wg.Wait()
+}
+
+// served returns the services that this node currently serves.
+func (h *Monitor) served() []*Service {
+	if !h.opts.Serving() {
+		return nil
+	}
+	return slices.DeleteFunc(h.opts.Services(), func(s *Service) bool { return !s.prober.HasClients() })
+}
+
+// AllowPrograms sets the programs that this node may run as health checks.
+func (h *Monitor) AllowPrograms(files []string) {
+	h.mu.Lock()
+	h.programs = files
+	h.mu.Unlock()
+	h.Update()
+}
+
+// StopChecks ends all health checks, until the next Update.
+func (h *Monitor) StopChecks() { h.scheduler.Set(nil) }
+
+// Figures returns the statistics of the health checks.
+func (h *Monitor) Figures() health.Figures { return h.scheduler.Figures() }

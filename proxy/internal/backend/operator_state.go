@@ -1,0 +1,38 @@
+package backend
+
+import "pen/state"
+
+// An operator takes a server out of service by its state (drain, leave, maint), or until a given
+// time (disable, blacklist). Unlike a failure, this is not ended by a successful connect or check.
+// The table in selection_skipped.go shows which clients each state keeps away.
+
+// setOperatorState copies the operator's settings for v from the replicated state.
+func (v *Server) setOperatorState(srv *state.Server) {
+	v.outUntil.Store(int64(srv.OutUntil))
+	v.wanted.Store(uint32(srv.State))
+}
+
+// operatorState returns the state that an operator has set for v: ready, drain, leave or maint.
+func (v *Server) operatorState() state.ServerState { return state.ServerState(v.wanted.Load()) }
+
+// isTakenOut reports whether an operator has closed v to new clients.
+func (v *Server) isTakenOut(now state.Time) bool {
+	return v.operatorState() != state.Ready || v.isDisabled(now)
+}
+
+// isDisabled reports whether an operator has taken v out with disable, or for a time with
+// blacklist.
+func (v *Server) isDisabled(now state.Time) bool { return int64(now) < v.outUntil.Load() }
+
+// hasOperatorMark reports whether v's failure mark may have been set by an operator. Below state
+// level 3 there is no OutUntil, and operators use the same mark. Such a mark ends only by expiring.
+func (v *Server) hasOperatorMark() bool {
+	failedAt := v.failedAt.Load()
+	return failedAt != 0 && v.operatorMark.Load() == failedAt
+}
+
+// markOrigin is the context needed to decide whether a mark in a view is an operator's.
+type markOrigin struct {
+	ambiguous bool // it may be an operator's: the state level is below 3
+	now       state.Time
+}

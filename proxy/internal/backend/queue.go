@@ -1,0 +1,294 @@
+package backend
+
+import (
+	"container/list"
+	"context"
+	"math"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/internal/base/wait"
+	"pen/state"
+)
+
+// If a service has a queue, clients wait in it while all servers are at their connection limit. A
+// freed server connection goes to the first queued client that may use it. The goroutine that frees
+// it also reassigns it, so that newcomers cannot overtake queued clients.
+//
+// A queued client counts towards the service's conn_max, but towards no server's limit.
+
+// clientQueue is the queue of one service.
+type clientQueue struct {
+	length atomic.Int64
+	begun  wait.Signal // wakes runQueue when a client is queued
+
+	mu        sync.Mutex    // guards the rest
+	clients   list.List     // of *Waiter, oldest first
+	returning map[int16]int // queued clients by their affinity server
+	closed    bool          // runQueue has ended
+}
+
+// Waiter is a client in the queue. The caller sets Resume and passes it to Enqueue.
+type Waiter struct {
+	// Resume continues the client after it has left the queue, with its updated selection. Either
+	// a connection is reserved on v, as by Next; or v is nil, and Next says how it goes on. Resume
+	// is called once, from any goroutine, and must neither block nor call the Service. It returns
+	// false if the client has gone; the reservation is then undone.
+	Resume func(sel Selection, v *Server) bool
+
+	client    netip.Addr
+	port      uint16
+	selection Selection
+	since     time.Time
+	place     *list.Element // nil: it is not in the queue; guarded by its lock
+}
+
+const (
+	// queueCheckEvery is how often the queue polls for servers that become available without a
+	// notification: their mark has expired, or they have recovered.
+	queueCheckEvery = 100 * time.Millisecond
+
+	// maxQueueScan is how many ineligible clients the goroutine that frees a server connection
+	// scans before it gives up. The others wait for the next full scan in runQueue.
+	maxQueueScan = 100
+
+	// maxQueueTries is the number of failed connects after which a client may not queue again.
+	maxQueueTries = 3
+)
+
+// Next finds the next eligible server and reserves a connection on it. The attempt must end with
+// exactly one of Connected, FlowPlaced, Failed, NoLocalPort and Cancel. After a failure, call Next
+// again.
+//
+// If v is nil, either the client must wait, see Enqueue, or it is refused, which Next has counted.
+func (s *Service) Next(sel *Selection, client netip.Addr, now state.Time) (v *Server, mustWait bool) {
+	cfg := s.config.Load()
+	if cfg.Queue.Places != 0 && sel.refusal == RefusedServers && sel.tries < maxQueueTries {
+		if s.queue.length.Load() > 0 && sel.tries == 0 {
+			return nil, true // behind the others
+		}
+		trial := *sel
+		if v, found := s.nextRegularServer(cfg, &trial, inet.Canonical(client), now); found {
+			*sel = trial
+			return v, false
+		}
+		if trial.sawFull {
+			return nil, true
+		}
+	}
+	v, _ = s.NextNow(sel, client, now)
+	return v, false
+}
+
+// nextRegularServer is NextNow without the emergency server and without pickAmongFailed.
+func (s *Service) nextRegularServer(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) (*Server, bool) {
+	hangFilter := s.hangFilterAt(cfg, sel, client, now)
+	for sel.advance(cfg) && sel.index >= 0 {
+		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {
+			return s.attempt(cfg, sel, slot.server, now), true
+		}
+	}
+	return nil, false
+}
+
+// Enqueue lets a client wait, and reports whether the queue had room. If not, it notes that in sel,
+// and Next says how it goes on.
+func (s *Service) Enqueue(w *Waiter, sel *Selection, client netip.Addr, port uint16) bool {
+	q := &s.queue
+	q.mu.Lock()
+	if q.closed || q.clients.Len() >= s.config.Load().Queue.Places {
+		q.mu.Unlock()
+		sel.refusal = RefusedQueueFull
+		return false
+	}
+	w.since, w.client, w.port, w.selection = time.Now(), inet.Canonical(client), port, *sel
+	w.place = q.clients.PushBack(w)
+	if q.returning == nil {
+		q.returning = map[int16]int{}
+	}
+	q.returning[w.selection.remembered]++
+	q.length.Add(1)
+	q.mu.Unlock()
+	q.begun.Send()
+	s.serveQueue(maxQueueScan) // a server may have become free just before the client was queued
+	return true
+}
+
+// LeaveQueue takes out a client that has gone. It reports whether it was still queued; if not,
+// Resume was called.
+func (s *Service) LeaveQueue(w *Waiter) bool {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	return s.queue.remove(w)
+}
+
+// remove takes a client out. The caller holds mu. It reports whether the client was queued.
+func (q *clientQueue) remove(w *Waiter) bool {
+	if w.place == nil {
+		return false
+	}
+	q.clients.Remove(w.place)
+	w.place = nil
+	if q.returning[w.selection.remembered]--; q.returning[w.selection.remembered] == 0 {
+		delete(q.returning, w.selection.remembered)
+	}
+	q.length.Add(-1)
+	return true
+}
+
+// serveQueue assigns free server capacity to queued clients, oldest first. It stops after limit
+// clients for which it found no server.
+func (s *Service) serveQueue(limit int) {
+	q := &s.queue
+	if q.length.Load() == 0 {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
+	room := s.roomFor(cfg, now)
+	for e := q.clients.Front(); e != nil && room.any() && s.pending.Load() < int64(cfg.PendingMax); {
+		w := e.Value.(*Waiter)
+		e = e.Next()
+		if !room.admits(w.selection.remembered) {
+			continue
+		}
+		sel := s.newSelection(w.client, w.port, int(w.selection.remembered), int(w.selection.clientSlot), now, false)
+		sel.tries = w.selection.tries
+		if sel.refusal != RefusedServers { // client_acl has changed
+			q.remove(w)
+			w.Resume(sel, nil)
+			continue
+		}
+		v, found := s.nextRegularServer(cfg, &sel, w.client, now)
+		if !found {
+			if limit--; limit <= 0 {
+				return
+			}
+			continue
+		}
+		q.remove(w)
+		if !w.Resume(sel, v) {
+			s.attemptDone(v)
+			v.release()
+		}
+		room = s.roomFor(cfg, now)
+	}
+}
+
+// queueRoom describes which queued clients can be served now.
+type queueRoom struct {
+	everybody bool
+	returning []int16 // clients with affinity to one of these servers
+}
+
+// any reports whether some queued client could be served.
+func (r queueRoom) any() bool { return r.everybody || len(r.returning) > 0 }
+
+// admits reports whether there is room for a client with affinity to the server in that slot.
+func (r queueRoom) admits(remembered int16) bool {
+	return r.everybody || slices.Contains(r.returning, remembered)
+}
+
+// roomFor finds the servers with free capacity. Usually there is none, and then the queue is not
+// scanned. The caller holds the queue's lock.
+func (s *Service) roomFor(cfg *serviceConfig, now state.Time) (r queueRoom) {
+	for i := range cfg.slots {
+		slot := &cfg.slots[i]
+		if !slot.usable {
+			continue
+		}
+		conns := slot.server.conns.Load()
+		switch {
+		case (slot.soft == 0 || conns < int64(slot.soft)) && !cfg.Stubborn && !cfg.isSkipped(slot.server, now):
+			r.everybody = true
+			return r
+		case s.queue.returning[int16(i)] > 0 && (slot.soft == 0 || conns < int64(max(slot.soft, slot.hard))) &&
+			!cfg.isSkippedBy(&Selection{index: int16(i), remembered: int16(i), origin: byMemory}, slot.server, now):
+			r.returning = append(r.returning, int16(i))
+		}
+	}
+	if cfg.Stubborn && s.queue.returning[state.None] > 0 {
+		r.everybody = true // each client has its own first choice
+	}
+	return r
+}
+
+// runQueue times out and serves queued clients until ctx ends.
+func (s *Service) runQueue(ctx context.Context) {
+	defer s.closeQueue()
+	for {
+		select {
+		case <-s.queue.begun:
+		case <-ctx.Done():
+			return
+		}
+		for s.queue.length.Load() > 0 {
+			if !wait.Sleep(ctx, s.expireQueue(time.Now())) {
+				return
+			}
+			s.serveQueue(math.MaxInt)
+		}
+	}
+}
+
+// expireQueue dequeues the clients that have reached queue_timeout, or all clients if only the
+// emergency server is left or the service refuses clients. It returns the time until the next
+// check.
+func (s *Service) expireQueue(now time.Time) time.Duration {
+	q := &s.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	cfg := s.config.Load()
+	timeout := time.Duration(cfg.Queue.Timeout) * time.Millisecond
+	emergency := cfg.emergency != nil && cfg.emergency.usable && !cfg.serves(s.reporter.clock.At(now))
+	for e := q.clients.Front(); e != nil; e = q.clients.Front() {
+		w := e.Value.(*Waiter)
+		switch left := timeout - now.Sub(w.since); {
+		case s.refusing.Load():
+			q.giveUp(w, RefusedAllDown)
+		case left > 0 && !emergency:
+			return min(left, queueCheckEvery)
+		default:
+			q.giveUp(w, RefusedQueueTimeout)
+		}
+	}
+	return 0
+}
+
+// serves reports whether there is a server for new clients, full or not.
+func (cfg *serviceConfig) serves(now state.Time) bool {
+	for i := range cfg.slots {
+		if cfg.slots[i].usable && !cfg.isSkipped(cfg.slots[i].server, now) {
+			return true
+		}
+	}
+	return false
+}
+
+// giveUp dequeues a client and resumes it without a server. The caller holds mu.
+func (q *clientQueue) giveUp(w *Waiter, why Refusal) {
+	q.remove(w)
+	w.selection.refusal = why
+	w.Resume(w.selection, nil)
+}
+
+// closeQueue empties the queue and closes it to new clients.
+func (s *Service) closeQueue() {
+	q := &s.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.closed = true
+	for e := q.clients.Front(); e != nil; e = q.clients.Front() {
+		q.giveUp(e.Value.(*Waiter), RefusedQueueTimeout)
+	}
+}
+
+// RefusedByQueue reports whether the client found the queue full, or timed out in it.
+func (sel *Selection) RefusedByQueue() bool {
+	return sel.refusal == RefusedQueueFull || sel.refusal == RefusedQueueTimeout
+}

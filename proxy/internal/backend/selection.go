@@ -1,0 +1,287 @@
+package backend
+
+import (
+	"math"
+	"net/netip"
+
+	"pen/internal/base/inet"
+	"pen/proxy/internal/balance"
+	"pen/state"
+)
+
+// Selection is the state of one connection's search for a server: the current candidate, and what
+// remains if that one is unavailable. It is kept in the connection. The first candidate comes from
+// the affinity table or, for a new client, from the algorithms of package balance.
+type Selection struct {
+	clientSlot int32 // the client's slot in the affinity table; -1: none yet
+	index      int16 // the server to try next, or tried last
+	remembered int16 // the client's server in the affinity table
+	remaining  int16 // servers left in the round
+	stage      stage
+	refusal    Refusal      // counted when no server is found
+	tries      uint8        // servers tried, 255 at most
+	origin     choiceOrigin // what made the first choice
+	sawFull    bool         // a server was skipped for its connection limit, or by the hang filter
+	idler      bool         // there is no client, see SelectForIdler
+}
+
+// Refusal returns why the selection has found no server. It is meaningful only then.
+func (sel *Selection) Refusal() Refusal { return sel.refusal }
+
+// Tries returns how many servers have been tried.
+func (sel *Selection) Tries() int { return int(sel.tries) }
+
+// SawFull reports whether a server was skipped because it could take no more connections.
+func (sel *Selection) SawFull() bool { return sel.sawFull }
+
+// Remembered reports whether the only server tried came from the affinity table.
+func (sel *Selection) Remembered() bool { return sel.origin == byMemory && sel.tries == 1 }
+
+// stage is how far a selection has come.
+type stage uint8
+
+const (
+	chosen       stage = iota // nothing tried: index is the first choice
+	tryingMarked              // the first choice is being tried although it is marked, see ignoresMark
+	scanning                  // the first choice was tried
+	exhausted                 // nothing follows what is being tried
+)
+
+// choiceOrigin is what made the first choice.
+type choiceOrigin uint8
+
+const (
+	byMethod    choiceOrigin = iota // the balancing method, as for a new client
+	byMemory                        // the affinity table
+	byFollowing                     // the client's machine in the followed service, see follow.go
+)
+
+// Refusal is why a client was sent away without a server.
+type Refusal uint8
+
+// The refusals.
+const (
+	RefusedServers      Refusal = iota // no server was available
+	RefusedACL                         // client_acl denies the client, and there is no abuse server
+	RefusedAbuse                       // the abuse server was unavailable
+	RefusedPorts                       // no local port for one server, and no other server available
+	RefusedAllDown                     // all servers fail their health checks, see whenAllDown
+	RefusedQueueFull                   // all servers were full, and the queue, too
+	RefusedQueueTimeout                // it has waited for queue_timeout
+	refusals
+)
+
+// String is the reason's name in counters.
+func (r Refusal) String() string {
+	return [...]string{
+		RefusedServers: "no_server", RefusedACL: "denied", RefusedAbuse: "no_abuse_server", RefusedPorts: "ports", RefusedAllDown: "all_down",
+		RefusedQueueFull: "queue_full", RefusedQueueTimeout: "queue_timeout",
+	}[r]
+}
+
+// Select starts the selection for a new connection: it records the client in the affinity
+// table and makes the first choice. All Unix socket clients share the invalid address.
+func (s *Service) Select(client netip.Addr, port uint16, now state.Time) Selection {
+	client = inet.Canonical(client)
+	if s.RefusesAllDown(client) {
+		return Selection{clientSlot: -1, index: state.None, remembered: state.None, stage: exhausted, refusal: RefusedAllDown}
+	}
+	known, slot := s.affinity.Record(client, now)
+	return s.newSelection(client, port, known, slot, now, true)
+}
+
+// newSelection makes the first choice for a client whose affinity entry names server known. If
+// commit is false it is a dry run, which advances no round robin and counts no ACL hit.
+func (s *Service) newSelection(client netip.Addr, port uint16, known, slot int, now state.Time, commit bool) Selection {
+	cfg := s.config.Load()
+	sel := Selection{remembered: int16(known), clientSlot: int32(slot)}
+	switch {
+	case commit && !cfg.admitByClientACL(client), !commit && !cfg.passesClientACL(client):
+		sel.deny(cfg)
+	case cfg.RoundRobin:
+		sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
+	default:
+		followed := s.followedServer(cfg, client, now)
+		switch {
+		case followed != state.None && followed != known:
+			sel.index, sel.origin = int16(followed), byFollowing
+		case cfg.usable(known):
+			sel.index, sel.origin = sel.remembered, byMemory
+		default:
+			sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
+		}
+	}
+	return sel
+}
+
+// SelectForIdler makes the first choice for a connection without a client, by round robin. Its
+// client is the invalid address.
+func (s *Service) SelectForIdler(now state.Time) Selection {
+	cfg := s.config.Load()
+	at := s.pickServer(cfg, balance.Params{Method: balance.RoundRobin}, now, true)
+	return Selection{clientSlot: -1, index: int16(at), remembered: state.None, idler: true}
+}
+
+// countRefusal counts a client that gets no server.
+func (s *Service) countRefusal(why Refusal, client netip.Addr) {
+	s.refused[why].Add(1)
+	s.lastRefused[why].Note(client)
+}
+
+// NextNow is Next for a client that cannot wait in the queue. It finds the next eligible server and
+// reserves a connection on it. If there is none, it counts the refusal and returns false.
+func (s *Service) NextNow(sel *Selection, client netip.Addr, now state.Time) (*Server, bool) {
+	cfg := s.config.Load()
+	client = inet.Canonical(client)
+	if sel.idler && s.queue.length.Load() > 0 {
+		return nil, false
+	}
+	hangFilter := noHangFilter
+	if sel.stage != exhausted { // the filter may scan all servers, and refused clients come in floods
+		hangFilter = s.hangFilterAt(cfg, sel, client, now)
+	}
+	for sel.advance(cfg) {
+		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {
+			return s.attempt(cfg, sel, slot.server, now), true
+		}
+	}
+	if slot := s.pickAmongFailed(cfg, sel, client, now); slot != nil {
+		return s.countAttempt(sel, slot.server, now), true
+	}
+	if !sel.idler {
+		s.countRefusal(sel.refusal, client)
+	}
+	return nil, false
+}
+
+// advance moves on to the next candidate: the first choice, then one round by
+// index from there up to and including the first choice, then the emergency
+// server. After the emergency or the abuse server nothing follows.
+func (sel *Selection) advance(cfg *serviceConfig) bool {
+	n, before := len(cfg.slots), sel.stage
+	sel.stage = max(sel.stage, scanning)
+	if before == chosen {
+		switch {
+		case sel.index == state.Abuse:
+			sel.stage = exhausted
+			return true
+		case sel.index != state.None:
+			if n > 1 {
+				sel.remaining = int16(n)
+			}
+			return true
+		}
+	}
+	switch {
+	case sel.stage == exhausted || cfg.Stubborn:
+		return false
+	case sel.remaining > 0 && n > 1:
+		sel.remaining--
+		sel.index = int16((int(sel.index) + 1) % n)
+		return true
+	}
+	sel.stage, sel.index = exhausted, state.Emergency
+	return cfg.emergency != nil && !sel.idler
+}
+
+// tryReserve reserves a connection on the server if it is eligible for the client, and reports
+// whether it did. A client with affinity to the server may use it up to its hard limit.
+func (cfg *serviceConfig) tryReserve(slot *serverSlot, sel *Selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
+	return cfg.isEligible(slot, sel, client, now, hangFilter) && cfg.maySend(slot.server, now) && cfg.tryReserveFor(slot, sel)
+}
+
+// isEligible reports whether the client may use the server, leaving its connection limit aside.
+func (cfg *serviceConfig) isEligible(slot *serverSlot, sel *Selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
+	if !slot.usable || cfg.isSkippedBy(sel, slot.server, now) || sel.idler && cfg.isSilent(slot.server) {
+		return false
+	}
+	if sel.index >= 0 && !cfg.acls.Permits(slot.acl, client) {
+		return false
+	}
+	if sel.index >= 0 && !hangFilter.accepts(slot.server) {
+		sel.sawFull = true
+		return false
+	}
+	return true
+}
+
+// connLimit returns the connection limit of server sel.index for this client: the hard limit if the
+// client has affinity to it, otherwise the soft one.
+func (sel *Selection) connLimit(slot *serverSlot) int64 {
+	if slot.soft == 0 {
+		return math.MaxInt64
+	}
+	if sel.remembered == sel.index {
+		return max(int64(slot.soft), int64(slot.hard))
+	}
+	return int64(slot.soft)
+}
+
+// tryReserveFor reserves a connection on server sel.index, and reports whether its limit allowed
+// it.
+func (cfg *serviceConfig) tryReserveFor(slot *serverSlot, sel *Selection) bool {
+	took := slot.server.reserve(sel.connLimit(slot))
+	sel.sawFull = sel.sawFull || !took
+	return took
+}
+
+// CountTraffic adds what a connection has carried to its client's counters: bytes
+// sent to the client and received from it. It may be called more than once for
+// a connection, with what is new.
+func (s *Service) CountTraffic(sel *Selection, client netip.Addr, sent, received uint64) {
+	s.affinity.CountTraffic(inet.Canonical(client), int(sel.clientSlot), sent, received)
+}
+
+// pickParamsFor returns the balancing parameters for a client without affinity.
+func (cfg *serviceConfig) pickParamsFor(client netip.Addr, port uint16) balance.Params {
+	q := balance.Params{Method: cfg.algorithm, Client: client, EqualWeights: cfg.equalWeights, Machines: cfg.machines}
+	if cfg.RoundRobin {
+		q.Port = port
+	}
+	return q
+}
+
+// pickServer applies the balancing method: it passes the servers' current state to balance.Pick,
+// which has the algorithms, and returns the chosen index or state.None. If commit is false it is a
+// dry run, which advances neither round robin nor slow start.
+func (s *Service) pickServer(cfg *serviceConfig, q balance.Params, now state.Time, commit bool) int {
+	hangFilter := s.hangFilterFor(cfg, q.Client, now)
+	if q.Starting = s.isStarting(cfg, now); q.Starting {
+		q.Turn = s.startingTurn.Load()
+		if commit {
+			q.Turn = s.startingTurn.Add(1)
+		}
+	}
+	at := func(i int) balance.Server {
+		slot := &cfg.slots[i]
+		c := balance.Server{
+			Usable: slot.usable, Skipped: cfg.isSkipped(slot.server, now) || !hangFilter.accepts(slot.server),
+			Weight: slot.weight, Prio: slot.prio, Key: slot.key,
+			Conns: slot.server.conns.Load(),
+		}
+		if cfg.SlowStart > 0 {
+			s.notePresence(cfg, slot.server, now)
+			c.WithheldSteps = cfg.heldSteps(slot.server, now)
+		}
+		return c
+	}
+	for {
+		last := s.lastRoundRobin.Load()
+		q.Last = int(last)
+		i := balance.Pick(q, len(cfg.slots), at)
+		if q.Method != balance.RoundRobin || i == state.None || !commit || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
+			return i
+		}
+	}
+}
+
+// SelectNone is Select for a client that needs no server. It records the client in the affinity
+// table, where the client keeps its server if it has one. If DeniedByACL holds, it counts the
+// refusal and returns false.
+func (s *Service) SelectNone(client netip.Addr, now state.Time) (_ Selection, permitted bool) {
+	known, slot := s.affinity.Record(inet.Canonical(client), now)
+	if permitted = !s.DeniedByACL(client); !permitted {
+		s.countRefusal(RefusedACL, client)
+	}
+	return Selection{clientSlot: int32(slot), index: state.None, remembered: int16(known), stage: exhausted}, permitted
+}

@@ -1,0 +1,83 @@
+package backend
+
+import (
+	"net/netip"
+
+	"pen/state"
+)
+
+// maxTriesAmongFailed is how many servers a client may try when all have failed.
+const maxTriesAmongFailed = 2
+
+// pickAmongFailed picks a server for a client that has skipped all servers because they have
+// failed: trying costs nothing, and one may be back. It picks the client's affinity server, or else
+// the one whose failure is oldest, and reserves a connection on it. Such attempts may use only half
+// of pending_max, so that dead servers do not keep clients waiting once another one is back. If a
+// server is not skipped now, reserveRecovered decides instead.
+func (s *Service) pickAmongFailed(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) *serverSlot {
+	switch {
+	case sel.idler, sel.refusal == RefusedACL, sel.refusal == RefusedAllDown, cfg.Blacklist <= 0, sel.tries >= maxTriesAmongFailed, cfg.Stubborn && sel.tries > 0, cfg.noneWeighted(),
+		s.pending.Load() >= int64(max(1, cfg.PendingMax/2)):
+		return nil
+	case sel.index == state.Abuse:
+		return cfg.retryFailed(sel, cfg.abuse, 1, now)
+	}
+	var own, best *serverSlot
+	failed := 0
+	for step := range cfg.slots {
+		i := (max(int(sel.index)+1, 0) + step) % len(cfg.slots) // on a tie, prefer another than the last candidate
+		slot := &cfg.slots[i]
+		switch v := slot.server; {
+		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
+		case !cfg.isSkipped(v, now):
+			return s.reserveRecovered(cfg, sel, client, now) // not all have failed
+		default:
+			if failed++; best == nil || v.latestFailure() < best.server.latestFailure() {
+				best = slot
+			}
+			if sel.origin == byMemory && sel.tries == 0 && i == int(sel.remembered) {
+				own = slot
+			}
+		}
+	}
+	switch {
+	case own != nil:
+		best = own
+	case best == nil:
+		best, failed = cfg.emergency, 1
+	}
+	return cfg.retryFailed(sel, best, failed, now)
+}
+
+// reserveRecovered reserves a connection on a server that has come back since the selection passed
+// it, or returns nil. It asks again every server that is not skipped now, so it does not matter who
+// brought one back, or when; those that were passed for another reason, such as a limit, still
+// decline.
+func (s *Service) reserveRecovered(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) *serverSlot {
+	if cfg.Stubborn || sel.refusal == RefusedPorts {
+		return nil
+	}
+	method, hangFilter := cfg.pickParamsFor(client, 0), s.hangFilterAt(cfg, sel, client, now)
+	for i := range cfg.slots {
+		slot, trial := &cfg.slots[i], *sel
+		trial.index = int16(i)
+		if !method.Excludes(slot.weight) && !cfg.isSkipped(slot.server, now) && cfg.tryReserve(slot, &trial, client, now, hangFilter) {
+			*sel = trial
+			return slot
+		}
+	}
+	return nil
+}
+
+// retryFailed reserves a connection on a failed server, unless the client has already made as many
+// attempts as there are failed servers. A successful connect then clears the mark.
+func (cfg *serviceConfig) retryFailed(sel *Selection, slot *serverSlot, failed int, now state.Time) *serverSlot {
+	if slot == nil || !slot.usable || int(sel.tries) >= failed || cfg.mayBeTakenOut(slot.server, now) {
+		return nil
+	}
+	slot.server.clearableMark.Store(slot.server.failedAt.Load())
+	if sel.index = int16(slot.server.index); !cfg.tryReserveFor(slot, sel) {
+		return nil
+	}
+	return slot
+}

@@ -1,0 +1,114 @@
+package backend
+
+import (
+	"net/netip"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/state"
+)
+
+// The accounting of one connect to a selected server, from the reservation to its release.
+
+// attempt starts an attempt on an eligible server on which a connection is reserved.
+func (s *Service) attempt(cfg *serviceConfig, sel *Selection, v *Server, now state.Time) *Server {
+	if cfg.ignoresMark(sel, v, now) {
+		sel.stage = tryingMarked
+		v.clearableMark.Store(v.failedAt.Load())
+	}
+	return s.countAttempt(sel, v, now)
+}
+
+// countAttempt counts an attempt on a server on which a connection is reserved.
+func (s *Service) countAttempt(sel *Selection, v *Server, now state.Time) *Server {
+	s.pending.Add(1)
+	if v.connects.Add(1) == 1 {
+		v.lastAccept.Store(int64(now))
+	}
+	if sel.tries > 0 && !sel.idler {
+		s.failovers.Add(1)
+	}
+	sel.tries = max(sel.tries, sel.tries+1)
+	return v
+}
+
+// Pending returns the number of attempts under way, which pending_max limits.
+func (s *Service) Pending() int { return int(s.pending.Load()) }
+
+// attemptDone records that an attempt on v is no longer pending.
+func (s *Service) attemptDone(v *Server) {
+	s.pending.Add(-1)
+	v.connects.Add(-1)
+}
+
+// Connecting records that a connect to v has started. From now on the client has affinity to v,
+// whatever the outcome.
+func (s *Service) Connecting(sel *Selection, v *Server, client netip.Addr, now state.Time) {
+	v.attempts.Add(1)
+	if v.isHanging() {
+		v.silentTriedAt.Store(int64(now))
+	}
+	s.current.Store(int32(v.index))
+	if int(sel.remembered) != v.index && !sel.idler {
+		sel.remembered = int16(v.index)
+		s.affinity.SetServer(inet.Canonical(client), v.index, s.config.Load().choiceReason(sel, v.index), now)
+	}
+}
+
+// Connected records that the connect to v succeeded. The reservation lasts until Release.
+func (s *Service) Connected(v *Server, now state.Time) {
+	s.attemptDone(v)
+	v.lastAccept.Store(int64(now))
+	s.ServerUp(v, now)
+	s.serveQueue(maxQueueScan) // pending_max may have kept others waiting
+}
+
+// Failed records that the connect to v was refused, timed out or could not be started. It
+// blacklists v and releases the reservation.
+func (s *Service) Failed(v *Server, reason error, now state.Time) {
+	s.attemptDone(v)
+	v.release()
+	v.failures.Add(1)
+	s.blacklist(v, reason, now)
+	s.serveQueue(maxQueueScan)
+}
+
+// Cancel ends an attempt without blaming v: the client has gone, or this node lacks a
+// resource.
+func (s *Service) Cancel(v *Server) {
+	s.attemptDone(v)
+	s.Release(v)
+}
+
+// NoLocalPort ends an attempt for which this node has no local port or address left. v is not
+// blamed, but this becomes the refusal reason if the client finds no other server.
+func (s *Service) NoLocalPort(sel *Selection, v *Server, reason error) {
+	s.Cancel(v)
+	sel.refusal = RefusedPorts
+	if s.portWarnings.Allow(time.Now(), warnEvery) {
+		s.log.Warn("no local port to connect from", "service", s.name, v.Attrs(), "err", reason)
+	}
+}
+
+// Release releases the reservation of a connection to v that has ended.
+func (s *Service) Release(v *Server) {
+	v.release()
+	s.serveQueue(maxQueueScan)
+}
+
+// ConnectTimeout is how long a connect may take. The caller enforces it.
+func ConnectTimeout(settings *state.Settings) time.Duration {
+	return time.Duration(max(settings.Timeout, 1)) * time.Second
+}
+
+// ConnectTimeout is how long the connect to the server chosen may take.
+func (sel *Selection) ConnectTimeout(settings *state.Settings) time.Duration {
+	if sel.TriesMarked() {
+		return min(ConnectTimeout(settings), retryTimeout)
+	}
+	return ConnectTimeout(settings)
+}
+
+// TriesMarked reports whether the server chosen is tried although it is marked as failed. It then
+// has a shorter ConnectTimeout.
+func (sel *Selection) TriesMarked() bool { return sel.stage == tryingMarked }

@@ -1,0 +1,118 @@
+package backend
+
+import (
+	"math"
+	"net/netip"
+	"time"
+
+	"pen/state"
+)
+
+// A server may accept connections and never respond, because its kernel accepts on behalf of a hung
+// process. The hang filter keeps such a server from using up a service's connection slots. Once
+// unanswered connections hold half of conn_max, selection skips the servers with the most of them;
+// a server that has answered no client for hangingAfter is skipped much earlier. The filter closes
+// no connection and refuses no client: it only steers new clients while another server is
+// available. health_silent_server.go has the replicated "silent" state.
+
+// silenceTimeout is how long a connection must be idle before it counts as unanswered or, if the
+// client has sent EOF, as possibly abandoned.
+const silenceTimeout = 5 * time.Second
+
+// AddUnanswered adds n to the count of connections on which the server has sent nothing and that
+// have been idle for silenceTimeout. Whether the client has sent anything is irrelevant: in many
+// protocols the server speaks first.
+func (s *Service) AddUnanswered(v *Server, n int64) {
+	s.unanswered.Add(n)
+	v.unanswered.Add(n)
+}
+
+// notAcceptingAfter is how long a server may complete no connect, with connects pending, before it
+// counts as not accepting (machine off, or backlog full). A nearby server never takes that long,
+// and a distant, busy one completes connects all the time.
+const notAcceptingAfter = state.Time(50)
+
+// hangFilter holds the thresholds above which new clients skip an unresponsive server.
+type hangFilter struct {
+	maxUnanswered     int64      // unanswered connections that a server may have
+	now               state.Time // 0: no server is known to respond, so hanging ones are not skipped
+	maxConnects       int64      // pending connects allowed to a server that is not accepting
+	notAcceptingSince state.Time // a server with no accept after this time is not accepting
+}
+
+// noHangFilter accepts every server.
+var noHangFilter = hangFilter{maxUnanswered: math.MaxInt64, maxConnects: math.MaxInt64}
+
+// hangFilterFor computes the filter from the servers available to a client; usually it is
+// noHangFilter. When unanswered connections hold half of conn_max, a server may have no more of
+// them than the mean. So one server always passes, and if the protocol has no responses, all
+// servers still take turns. Below that threshold a hanging server is skipped as long as another one
+// responds.
+func (s *Service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state.Time) hangFilter {
+	unanswered := s.unanswered.Load()
+	full := 2*unanswered >= int64(cfg.ConnMax)
+	crowded := 2*s.pending.Load() >= int64(cfg.PendingMax)
+	if unanswered < minHangingConns && !full && !crowded && !s.anyHanging.Load() {
+		return noHangFilter
+	}
+	limits, last := noHangFilter, state.Time(0)
+	if crowded {
+		limits.maxConnects, limits.notAcceptingSince = s.meanConnects(cfg, client, now), now-notAcceptingAfter
+	}
+	for i := range cfg.slots {
+		if slot := &cfg.slots[i]; cfg.isAvailable(slot, client, now) {
+			last = max(last, state.Time(slot.server.lastFirstByte.Load()))
+		}
+	}
+	if now-last < hangingAfter {
+		limits.now = now
+		s.anyHanging.Store(s.findHanging(cfg, now))
+	}
+	var sum, servers int64
+	for i := range cfg.slots {
+		if slot := &cfg.slots[i]; full && cfg.isAvailable(slot, client, now) && limits.accepts(slot.server) {
+			sum += slot.server.unanswered.Load()
+			servers++
+		}
+	}
+	if servers > 0 {
+		limits.maxUnanswered = sum / servers
+	}
+	return limits
+}
+
+// meanConnects returns the mean number of pending connects over the servers available to a client.
+// It is used once half of pending_max is taken, since at pending_max no client gets any server.
+// Capping a server that is not accepting at the mean always leaves one server.
+func (s *Service) meanConnects(cfg *serviceConfig, client netip.Addr, now state.Time) int64 {
+	var sum, servers int64
+	for i := range cfg.slots {
+		if slot := &cfg.slots[i]; cfg.isAvailable(slot, client, now) {
+			sum += slot.server.connects.Load()
+			servers++
+		}
+	}
+	return sum / max(servers, 1)
+}
+
+// accepts reports whether v passes the filter.
+func (h hangFilter) accepts(v *Server) bool {
+	return v.unanswered.Load() <= h.maxUnanswered &&
+		(v.connects.Load() <= h.maxConnects || state.Time(v.lastAccept.Load()) > h.notAcceptingSince) &&
+		(h.now == 0 || !v.isHanging() || v.needsTrial(h.now))
+}
+
+// isAvailable reports whether a regular server could take this new client now.
+func (cfg *serviceConfig) isAvailable(slot *serverSlot, client netip.Addr, now state.Time) bool {
+	return slot.usable && !cfg.isSkipped(slot.server, now) && cfg.acls.Permits(slot.acl, client) &&
+		(slot.soft == 0 || slot.server.conns.Load() < int64(slot.soft))
+}
+
+// hangFilterAt is hangFilterFor at the present point of a selection: after a failed connect, any
+// remaining server will do.
+func (s *Service) hangFilterAt(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) hangFilter {
+	if sel.tries > 0 {
+		return noHangFilter
+	}
+	return s.hangFilterFor(cfg, client, now)
+}

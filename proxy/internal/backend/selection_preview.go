@@ -1,0 +1,73 @@
+package backend
+
+import (
+	"net/netip"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/proxy/internal/affinity"
+	"pen/state"
+)
+
+// choiceReason returns why the selection arrived at the server with that index.
+func (cfg *serviceConfig) choiceReason(sel *Selection, index int) affinity.Reason {
+	switch {
+	case index == state.Emergency:
+		return affinity.ByEmergency
+	case index == state.Abuse:
+		return affinity.ByAbuse
+	case sel.tries > 1 || len(cfg.slots) > 1 && int(sel.remaining) < len(cfg.slots):
+		return affinity.ByFailover
+	case sel.origin == byMemory:
+		return affinity.ByMemory
+	case sel.origin == byFollowing:
+		return affinity.ByFollowing
+	}
+	return affinity.Reason(cfg.algorithm)
+}
+
+// AnyServerFull reports whether an otherwise available server is at its soft connection limit.
+func (s *Service) AnyServerFull() bool {
+	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
+	for i := range cfg.slots {
+		slot := &cfg.slots[i]
+		if slot.usable && slot.soft > 0 && slot.server.conns.Load() >= int64(slot.soft) && !cfg.isSkipped(slot.server, now) {
+			return true
+		}
+	}
+	return false
+}
+
+// Preview returns the server that a client would get, and why. known is its server in the
+// affinity table. It reserves nothing and does not advance the balancing state.
+func (s *Service) Preview(client netip.Addr, known int, now state.Time) (int, affinity.Reason) {
+	cfg := s.config.Load()
+	sel := s.newSelection(client, 0, known, -1, now, false)
+	hangFilter := s.hangFilterFor(cfg, client, now)
+	for sel.advance(cfg) {
+		slot := cfg.slot(int(sel.index))
+		if slot != nil && cfg.isEligible(slot, &sel, client, now, hangFilter) && slot.server.conns.Load() < sel.connLimit(slot) {
+			return int(sel.index), cfg.choiceReason(&sel, int(sel.index))
+		}
+	}
+	if sel.refusal == RefusedACL {
+		return state.None, affinity.ByDenial
+	}
+	return state.None, affinity.ByNoServer
+}
+
+// AllFull reports whether all eligible servers are at their connection limit, for a client with
+// affinity to own.
+func (s *Service) AllFull(own *Server, client netip.Addr, now state.Time) (full bool) {
+	cfg := s.config.Load()
+	for i := range cfg.slots {
+		slot, sel := &cfg.slots[i], Selection{index: int16(i), remembered: int16(own.index)}
+		if !cfg.isEligible(slot, &sel, inet.Canonical(client), now, noHangFilter) {
+			continue
+		}
+		if full = slot.server.conns.Load() >= sel.connLimit(slot); !full {
+			break
+		}
+	}
+	return full
+}

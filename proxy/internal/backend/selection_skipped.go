@@ -1,0 +1,95 @@
+package backend
+
+import (
+	"time"
+
+	"pen/state"
+)
+
+// Clients skip a server for one of two reasons. Either an operator has taken it out, and then no
+// recovery brings it back. Or it has failed and is marked, which expires after the blacklist time.
+// Where a connect can show recovery, pen probes the server itself (see retrier), so that clients
+// need not. Only a silent server needs an occasional trial client.
+//
+// A server that is ready, unmarked, responsive and passing its health checks is never skipped.
+// Otherwise the answer depends on the caller:
+//
+//	                                                  drain  leave  maint  disable  mark  silent  check failed
+//	isTakenOut     retrier, all-down policy           yes    yes    yes    yes      -     -       -
+//	mayBeTakenOut  when all have failed               yes    yes    yes    yes      (1)   -       -
+//	isSkipped      a new client                       yes    yes    yes    yes      yes   (4)     yes
+//	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (4)     yes
+//	!MayStay       a flow that is at the server       -      -      -      yes      (3)   (3)     (3)
+//
+//	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark
+//	(2) unless this node has yet to confirm the mark, see ignoresMark
+//	(3) unless all servers have failed
+//	(4) except one client per silentTrialInterval, see maySend
+//
+// disable includes a time that an operator has set with blacklist. Failed checks do not count while
+// they are ignored because all servers are down, see isDown.
+
+// isSkipped reports whether new clients skip v.
+func (cfg *serviceConfig) isSkipped(v *Server, now state.Time) bool {
+	return v.isTakenOut(now) || cfg.hasFailed(v, now)
+}
+
+// isSkippedBy is isSkipped for one client: a client with affinity to v still gets it while v is
+// draining or its mark is unconfirmed.
+func (cfg *serviceConfig) isSkippedBy(sel *Selection, v *Server, now state.Time) bool {
+	switch {
+	case cfg.ignoresMark(sel, v, now):
+		return false
+	case sel.isReturning() && v.operatorState() == state.Drain && !v.isDisabled(now):
+		return cfg.hasFailed(v, now)
+	}
+	return cfg.isSkipped(v, now)
+}
+
+// ignoresMark reports whether a client tries its affinity server despite a mark, because this node
+// has not confirmed the mark yet.
+func (cfg *serviceConfig) ignoresMark(sel *Selection, v *Server, now state.Time) bool {
+	return sel.isReturning() && cfg.retriesFailed && cfg.clearsOnRecovery() && v.isUnconfirmed() &&
+		!cfg.mayBeTakenOut(v, now) && !cfg.isDown(v) && cfg.hasFailed(v, now)
+}
+
+// isReturning reports whether the current candidate is the client's affinity server, untried.
+func (sel *Selection) isReturning() bool {
+	return sel.origin == byMemory && sel.tries == 0 && sel.index == sel.remembered
+}
+
+// hasFailed reports whether v is skipped for its health: down, marked or silent.
+func (cfg *serviceConfig) hasFailed(v *Server, now state.Time) bool {
+	return cfg.isDown(v) || cfg.isMarked(v, now) || cfg.isSilent(v) && !v.needsTrial(now)
+}
+
+// isMarked reports whether v is skipped because of a failed connect.
+func (cfg *serviceConfig) isMarked(v *Server, now state.Time) bool {
+	seconds := cfg.Blacklist
+	if cfg.retriesFailed && seconds > 0 && !v.hasOperatorMark() {
+		seconds += int(ConnectTimeout(&cfg.Settings)/time.Second) + 1 // allow for the retrier's final probe
+	}
+	return v.isBlacklisted(now, seconds)
+}
+
+// mayBeTakenOut reports whether an operator has taken v out, or may have: below state level 3 an
+// operator's mark looks like any other.
+func (cfg *serviceConfig) mayBeTakenOut(v *Server, now state.Time) bool {
+	return v.isTakenOut(now) || v.hasOperatorMark() && cfg.hasFailed(v, now)
+}
+
+// allFailed reports whether all servers have failed, ignoring those that are taken out. It is false
+// if there are no others.
+func (cfg *serviceConfig) allFailed(now state.Time) bool {
+	failed := false
+	for i := range cfg.slots {
+		switch v := cfg.slots[i].server; {
+		case !cfg.slots[i].usable || cfg.mayBeTakenOut(v, now):
+		case !cfg.isSkipped(v, now):
+			return false
+		default:
+			failed = true
+		}
+	}
+	return failed
+}

@@ -1,0 +1,196 @@
+package backend
+
+import (
+	"log/slog"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"pen/proxy/internal/balance"
+	"pen/proxy/internal/localports"
+	"pen/state"
+)
+
+// serverKey tells servers of a service apart: a slot, and the address in it.
+type serverKey struct {
+	index int            // in the list, or state.Emergency, state.Abuse
+	addr  netip.AddrPort // invalid for a Unix socket
+	path  string         // of a Unix socket
+}
+
+func serverKeyOf(index int, srv *state.Server) serverKey {
+	if srv.Path() {
+		return serverKey{index: index, path: srv.Host}
+	}
+	return serverKey{index: index, addr: netip.AddrPortFrom(srv.IP, srv.Port)}
+}
+
+// Server is the runtime state of one slot in a service's server list, for as long as the slot holds
+// the same address. Connections point to it, so it outlives changes of the settings and even the
+// slot itself.
+type Server struct {
+	serverKey
+	label atomic.Pointer[string] // the configured name; nil: none
+
+	conns         atomic.Int64 // connections and attempts; the limits apply to this
+	unanswered    atomic.Int64 // of these, see Service.AddUnanswered
+	connects      atomic.Int64 // of these, attempts under way
+	failedTries   atomic.Int32 // connects by checks and the retrier that have failed in a row
+	lastAccept    atomic.Int64 // state.Time of the last success, or of the first attempt under way if that is later
+	hangingSeenAt atomic.Int64 // when it was last found to hang, see findHanging
+	silence
+	sent, received     atomic.Uint64
+	attempts, failures atomic.Uint64
+	failedAt           atomic.Int64  // the mark: state.Time of the last failure not followed by a success; 0: none
+	externalFailedAt   atomic.Int64  // the last mark set by an operator, another node or an earlier process
+	operatorMark       atomic.Int64  // a mark that may be an operator's, see hasOperatorMark
+	outUntil           atomic.Int64  // state.Time until which an operator has taken it out
+	wanted             atomic.Uint32 // the state.ServerState that an operator has set
+	clearableMark      atomic.Int64  // a mark that a success clears before it expires
+	confirmedFailure   atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
+
+	down    atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not
+	watched atomic.Bool                // this node checks it, and the results count
+	answer  atomic.Int32               // result of this node's last check: notAsked, answered or noAnswer
+
+	lastFailure atomic.Pointer[serverFailure] // the last one; nil: none was seen here
+	failureLog  failureLog
+	transitions transitions
+	presence
+	checks atomic.Uint64 // health checks and retrier probes
+
+	notTransparent atomic.Bool // see NoteNotTransparent
+
+	portRotation localports.Rotation // local ports to connect from
+
+	sync failureSync
+}
+
+func newServer(id serverKey, srv *state.Server, marked markOrigin) *Server {
+	v := &Server{serverKey: id}
+	v.setName(srv.Name)
+	v.sync.stateFailedAt, v.sync.addr, v.sync.port = srv.FailedAt, srv.Address, srv.Port
+	v.setOperatorState(srv)
+	v.updateDown(srv.Down, marked)
+	v.updateSilence(srv.Silent)
+	v.setFailedAt(srv.FailedAt)
+	if marked.ambiguous && srv.FailedAt > marked.now {
+		v.operatorMark.Store(int64(srv.FailedAt))
+	}
+	return v
+}
+
+// key returns the server's hash key, which is the same on all nodes.
+func (id serverKey) key() uint64 {
+	if id.path != "" {
+		return balance.PathKey(id.path)
+	}
+	return balance.AddrKey(id.addr)
+}
+
+// reserve counts one more connection if there are fewer than limit, and reports whether it did.
+// Concurrent callers never exceed the limit.
+func (v *Server) reserve(limit int64) bool {
+	for {
+		n := v.conns.Load()
+		if n >= limit {
+			return false
+		}
+		if v.conns.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+}
+
+// release undoes reserve.
+func (v *Server) release() { v.conns.Add(-1) }
+
+func (v *Server) stats() ServerStats {
+	st := ServerStats{
+		Conns:    int(v.conns.Load()),
+		Sent:     v.sent.Load(),
+		Received: v.received.Load(),
+		Attempts: v.attempts.Load(),
+		Failures: v.failures.Load(),
+		FailedAt: state.Time(v.failedAt.Load()),
+		OutUntil: state.Time(v.outUntil.Load()),
+		Down:     v.downNow(),
+		Silent:   v.silentNow(),
+		Checks:   v.checks.Load(),
+	}
+	st.FailedProbes = int(v.failedTries.Load())
+	st.FirstByte = v.firstByteTime.mean()
+	st.CameUp, st.WentDown = v.transitionCounts()
+	if f := v.lastFailure.Load(); f != nil {
+		st.LastFailure, st.Reason = f.at, f.reason
+	}
+	return st
+}
+
+// Index returns the server's place in the list, or state.Emergency or state.Abuse.
+func (v *Server) Index() int { return v.index }
+
+// Addr returns the server's address. It is invalid for a Unix socket.
+func (v *Server) Addr() netip.AddrPort { return v.addr }
+
+// Path returns the path of the server's Unix socket, or "".
+func (v *Server) Path() string { return v.path }
+
+// CountTraffic adds to the bytes sent to the server and received from it.
+func (v *Server) CountTraffic(sent, received uint64) {
+	v.sent.Add(sent)
+	v.received.Add(received)
+}
+
+// FromLocalPort calls connect with the local ports to try for a connection to v, as
+// localports.Rotation.Connect does.
+func (v *Server) FromLocalPort(ports *localports.Range, now time.Time, connect func(port uint16) (inUse bool)) {
+	v.portRotation.Connect(ports, now, v.conns.Load(), connect)
+}
+
+// NoteNotTransparent records that a connect to v could not use the client's address, and reports
+// whether it was the first.
+func (v *Server) NoteNotTransparent() (first bool) {
+	return v.notTransparent.CompareAndSwap(false, true)
+}
+
+// Name returns the server's configured name, or "".
+func (v *Server) Name() string {
+	if name := v.label.Load(); name != nil {
+		return *name
+	}
+	return ""
+}
+
+// setName gives the server the name that it has in the settings.
+func (v *Server) setName(name string) {
+	if name != v.Name() {
+		v.label.Store(&name)
+	}
+}
+
+// Attrs returns the log attributes that identify the server.
+func (v *Server) Attrs() slog.Attr {
+	if name := v.Name(); name != "" {
+		return slog.Group("", "server", v.index, "server_name", name, "backend", v)
+	}
+	return slog.Group("", "server", v.index, "backend", v)
+}
+
+// String is how logs name the server.
+func (v *Server) String() string {
+	if v.path != "" {
+		return v.path
+	}
+	return v.addr.String()
+}
+
+// HostName is the name or address by which v was given.
+func (v *Server) HostName() string {
+	if v.path != "" {
+		return "localhost"
+	}
+	v.sync.mu.Lock()
+	defer v.sync.mu.Unlock()
+	return v.sync.addr.Host
+}

@@ -1,0 +1,296 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/internal/base/wait"
+	"pen/internal/health"
+	"pen/proxy/internal/acl"
+	"pen/proxy/internal/affinity"
+	"pen/proxy/internal/balance"
+	"pen/proxy/internal/tally"
+	"pen/state"
+)
+
+// Options connect a Service to the rest of the node. The zero value of each field works.
+type Options struct {
+	Log   *slog.Logger // nil: no logging
+	Clock *state.Clock // the logical time of the replicated state; nil: the wall clock
+
+	// Propose hands a command to the replicated state and returns when it is applied. It is called
+	// only from Run and Flush. nil: nothing is replicated.
+	Propose func(context.Context, state.Command) (state.Result, error)
+
+	// Monitor checks and probes the servers with the connects that Prober makes. Both are set, or
+	// neither; then marks only expire.
+	Monitor *Monitor
+	Prober  Prober
+
+	// Silence replaces the time that Service.Silence returns, for tests.
+	Silence time.Duration
+}
+
+// warnEvery is the minimum interval between repeated warnings. Counters still count every event.
+const warnEvery = time.Minute
+
+// propose is the type of Options.Propose.
+type propose func(context.Context, state.Command) (state.Result, error)
+
+// proposeNothing replaces a nil Options.Propose.
+func proposeNothing(context.Context, state.Command) (state.Result, error) {
+	return state.Result{}, errors.ErrUnsupported
+}
+
+// Service is the runtime state of a state.Service: it selects servers for clients and holds what
+// only this node knows. All methods but Configure are safe for concurrent use and hold no lock for
+// long.
+type Service struct {
+	name string
+	log  *slog.Logger
+
+	config   atomic.Pointer[serviceConfig]
+	affinity *affinity.Table
+	reporter *failureReporter
+	followed atomic.Pointer[Service] // the service named by follow; nil: none
+	prober   Prober                  // nil without a Monitor
+	retrier  *retrier                // nil: marks only expire
+	verdicts
+	transitionHook *transitionHook // may be nil
+
+	lastRoundRobin atomic.Int64  // what round robin chose last
+	lastReturn     atomic.Int64  // state.Time of the latest return of any server, see presence
+	startingTurn   atomic.Uint64 // choices made while servers were starting
+	current        atomic.Int32  // index of the server tried last
+	pending        atomic.Int64  // attempts under way
+	unanswered     atomic.Int64  // connections, see AddUnanswered
+	gone           wait.Signal   // a server may be gone, see AwaitSuspects
+	anyHanging     atomic.Bool   // a server hangs, see hangFilterFor
+	silenceMu      sync.Mutex    // held while a server is marked as silent, so that not too many are
+	silence        time.Duration // silenceTimeout, less in tests
+	failovers      atomic.Uint64
+	refused        [refusals]atomic.Uint64
+	lastRefused    [refusals]tally.LastClient
+	queue          clientQueue
+	portWarnings   tally.LogLimiter // of warnings that local ports have run out
+
+	// For Configure, which has one caller at a time.
+	removed []*Server // no longer in a slot, but still with connections
+}
+
+// serviceConfig is a service's settings from one view, compiled for use. It is immutable, but the
+// servers that it points to are not.
+type serviceConfig struct {
+	*state.Service
+	acls          *acl.Lists
+	slots         []serverSlot // index-aligned with Servers
+	emergency     *serverSlot
+	abuse         *serverSlot
+	algorithm     balance.Method
+	equalWeights  bool              // no server has a weight
+	machines      *balance.Machines // of the servers, with `hash machine`
+	retriesFailed bool              // the retrier probes failed servers
+	check         *health.Check     // of all servers; nil: none
+	verdicts      *verdicts
+}
+
+// serverSlot is a slot of the list of servers and the server in it.
+type serverSlot struct {
+	server     *Server
+	usable     bool
+	soft, hard int
+	weight     int
+	prio       int
+	acl        state.List
+	key        uint64
+}
+
+// New returns the runtime state for sv; call Configure before using it. It starts nothing; see Run.
+func New(sv *state.Service, o Options) *Service {
+	s := &Service{
+		name: sv.Name, log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), prober: o.Prober,
+		silence: cmp.Or(o.Silence, silenceTimeout), gone: wait.NewSignal(),
+	}
+	if o.Propose == nil {
+		o.Propose = proposeNothing
+	}
+	if o.Monitor != nil {
+		s.retrier, s.transitionHook = o.Monitor.retrier, &o.Monitor.transitionHook
+	}
+	s.queue.begun = wait.NewSignal()
+	s.affinity = affinity.New(s.log, o.Propose, sv)
+	s.reporter = newFailureReporter(s.log, o.Propose, sv.Name)
+	s.affinity.Clock, s.reporter.clock = o.Clock, o.Clock
+	return s
+}
+
+// Spec returns the service as it was last configured. The caller must not change it.
+func (s *Service) Spec() *state.Service { return s.config.Load().Service }
+
+// Affinity returns the table of clients and their servers, for reports and for handing it over.
+func (s *Service) Affinity() *affinity.Table { return s.affinity }
+
+// Server returns the server with that index, which may be state.Emergency or state.Abuse, or nil if
+// the slot has no usable one. It reserves nothing.
+func (s *Service) Server(index int) *Server {
+	if slot := s.config.Load().slot(index); slot != nil && slot.usable {
+		return slot.server
+	}
+	return nil
+}
+
+// Flush proposes the pending changes of health and affinity.
+func (s *Service) Flush(ctx context.Context) error {
+	s.reporter.reportAll(ctx)
+	return s.affinity.Flush(ctx)
+}
+
+// Run replicates the service's affinity and health changes, and runs its queue, until ctx ends. It
+// then flushes pending changes for at most a second.
+func (s *Service) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { s.reporter.run(ctx) })
+	wg.Go(func() { s.runQueue(ctx) })
+	s.affinity.Run(ctx)
+	wg.Wait()
+}
+
+// Configure applies sv, a service of view; l is the view's compiled access lists. Calls must not
+// overlap. Established connections are unaffected.
+func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
+	old := s.config.Load()
+	s.affinity.Configure(sv)
+	cfg := &serviceConfig{Service: sv, acls: l, algorithm: balance.MethodOf(&sv.Settings), equalWeights: true, check: configureCheck(s.log, sv), verdicts: &s.verdicts}
+	cfg.retriesFailed = s.retrier != nil && sv.Protocol == state.TCP && sv.DirectLink == "" && (!sv.Transparent || sv.Source.IsValid()) && sv.Health.Check != "none"
+	servers := s.existingServers(old)
+	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
+	duplicates := map[uint64]uint64{}
+	cfg.slots = make([]serverSlot, len(sv.Servers))
+	for i := range sv.Servers {
+		cfg.slots[i] = s.newSlot(servers, i, &sv.Servers[i], marked)
+		cfg.equalWeights = cfg.equalWeights && sv.Servers[i].Weight == 0
+		// The same address in two slots is two servers, also for the hash.
+		key := cfg.slots[i].key
+		cfg.slots[i].key += duplicates[key]
+		duplicates[key]++
+	}
+	if sv.Hash == state.HashMachine {
+		cfg.machines = machinesOf(sv.Servers)
+	}
+	cfg.emergency = s.specialSlot(servers, state.Emergency, sv.Emergency, marked)
+	cfg.abuse = s.specialSlot(servers, state.Abuse, sv.Abuse, marked)
+	s.config.Store(cfg)
+	s.updateAllDownPolicy()
+	s.syncTransitions(cfg, old)
+	s.notePresences(cfg, old, marked.now)
+	s.serveQueue(math.MaxInt)
+	s.removed = s.removed[:0]
+	for _, v := range servers {
+		if v.conns.Load() > 0 {
+			s.removed = append(s.removed, v)
+		}
+	}
+	if cfg.noneWeighted() && !old.noneWeighted() {
+		s.log.Warn("weight is on, but no server has a weight: nobody is served", "service", s.name)
+	}
+}
+
+// machinesOf groups the servers by machine.
+func machinesOf(servers []state.Server) *balance.Machines {
+	m := &balance.Machines{}
+	for i := range servers {
+		if machine := servers[i].Machine(); machine.IsValid() && !machine.IsUnspecified() {
+			m.Add(i, machine)
+		}
+	}
+	return m
+}
+
+// existingServers returns the servers of the old configuration, and removed ones that still have
+// connections.
+func (s *Service) existingServers(old *serviceConfig) map[serverKey]*Server {
+	all := map[serverKey]*Server{}
+	for _, v := range s.removed {
+		all[v.serverKey] = v
+	}
+	if old == nil {
+		return all
+	}
+	for i := range old.slots {
+		v := old.slots[i].server
+		all[v.serverKey] = v
+	}
+	for _, slot := range []*serverSlot{old.emergency, old.abuse} {
+		if slot != nil {
+			all[slot.server.serverKey] = slot.server
+		}
+	}
+	return all
+}
+
+// newSlot builds slot i. If existing has a server with the same key, it takes and reuses it.
+func (s *Service) newSlot(existing map[serverKey]*Server, i int, srv *state.Server, marked markOrigin) serverSlot {
+	id := serverKeyOf(i, srv)
+	v := existing[id]
+	if v == nil {
+		v = newServer(id, srv, marked)
+	} else {
+		delete(existing, id)
+		if v.updateFrom(srv, marked) {
+			s.reporter.queue(v)
+		}
+	}
+	return serverSlot{
+		server: v, usable: srv.Usable(), soft: srv.Soft, hard: srv.Hard,
+		weight: srv.Weight, prio: srv.Prio, acl: srv.ACL, key: v.key(),
+	}
+}
+
+func (s *Service) specialSlot(existing map[serverKey]*Server, i int, srv *state.Server, marked markOrigin) *serverSlot {
+	if srv == nil {
+		return nil
+	}
+	slot := s.newSlot(existing, i, srv, marked)
+	return &slot
+}
+
+// noneWeighted reports whether balancing by weight can select no server, because none has a weight.
+func (cfg *serviceConfig) noneWeighted() bool {
+	return cfg != nil && cfg.Weight && !cfg.Prio && cfg.equalWeights && len(cfg.slots) > 0
+}
+
+// slot returns the slot with that index, or nil.
+func (cfg *serviceConfig) slot(i int) *serverSlot {
+	switch {
+	case i == state.Emergency:
+		return cfg.emergency
+	case i == state.Abuse:
+		return cfg.abuse
+	case i >= 0 && i < len(cfg.slots):
+		return &cfg.slots[i]
+	}
+	return nil
+}
+
+// allSlots iterates over the slots, including those of the emergency and the abuse server.
+func (cfg *serviceConfig) allSlots() iter.Seq[*serverSlot] {
+	return func(yield func(*serverSlot) bool) {
+		for i := state.Abuse; i < len(cfg.slots); i++ {
+			if slot := cfg.slot(i); slot != nil && !yield(slot) {
+				return
+			}
+		}
+	}
+}
+
+// usable reports whether i is the index of a usable regular server.
+func (cfg *serviceConfig) usable(i int) bool {
+	return i >= 0 && i < len(cfg.slots) && cfg.slots[i].usable
+}

@@ -1,0 +1,104 @@
+package backend
+
+import (
+	"time"
+
+	"pen/proxy/internal/tally"
+	"pen/state"
+)
+
+// ServerStats are the statistics of one server on this node.
+type ServerStats struct {
+	Conns    int        // connections and attempts
+	Sent     uint64     // bytes read from clients for it
+	Received uint64     // bytes read from it
+	Attempts uint64     // connects begun
+	Failures uint64     // connects that failed
+	FailedAt state.Time // of the failure for which clients skip it; 0: none
+	Down     state.Down // since when it fails its health checks, and why
+	Silent   state.Down // since when it accepts but does not respond, and why
+	OutUntil state.Time // an operator has taken it out until then; 0: none has
+	Skipped  bool       // clients skip it now, for whatever reason
+	Share    int        // percent of its share of new clients that it gets; less than 100 while it is starting slowly
+	Checks   uint64     // health checks and retrier probes by this node
+	WentDown uint64     // times that it went down while this node was serving
+	CameUp   uint64     // and came back
+
+	FailedProbes int // connects by checks and the retrier that have failed in a row
+
+	FirstByte time.Duration // until the first byte of its answer, a running mean; 0: it has not answered
+
+	// The last failure that this node has seen, even if the server has recovered. Reason is nil if
+	// there was none.
+	LastFailure state.Time
+	Reason      error
+}
+
+// Stats is a snapshot of a service's counters.
+type Stats struct {
+	Current    int    // index of the server tried last
+	Refusing   bool   // all servers fail their health checks, and clients are sent away
+	Queued     int    // clients that wait for a server
+	Unanswered int    // connections, see AddUnanswered
+	Failovers  uint64 // connections that moved on to another server
+	Unrecorded uint64 // affinity updates that were dropped
+	Retried    uint64 // proposals that failed and were made again
+
+	Refused map[string]uint64 // clients that found no server, by Refusal.String; the caller may keep it
+}
+
+// Stats returns the service's counters.
+func (s *Service) Stats() Stats {
+	st := Stats{
+		Current: int(s.current.Load()), Refusing: s.refusing.Load(), Queued: int(s.queue.length.Load()),
+		Unanswered: int(s.unanswered.Load()), Failovers: s.failovers.Load(), Refused: make(map[string]uint64, refusals),
+	}
+	st.Unrecorded, st.Retried = s.affinity.FailureCounts()
+	st.Retried += s.reporter.failures.Load()
+	for r := range refusals {
+		if n := s.refused[r].Load(); n > 0 || r < RefusedQueueFull || s.config.Load().Queue.Places > 0 {
+			st.Refused[r.String()] = n
+		}
+	}
+	return st
+}
+
+// LastRefused returns the record of the last refused client for each Refusal.String. The caller may
+// keep the map.
+func (s *Service) LastRefused() map[string]*tally.LastClient {
+	all := map[string]*tally.LastClient{}
+	for r := range refusals {
+		all[r.String()] = &s.lastRefused[r]
+	}
+	return all
+}
+
+// ServerStats returns the statistics of the regular servers, in order.
+func (s *Service) ServerStats() []ServerStats {
+	cfg := s.config.Load()
+	stats, now := make([]ServerStats, len(cfg.slots)), s.reporter.clock.At(time.Now())
+	for i := range cfg.slots {
+		s.notePresence(cfg, cfg.slots[i].server, now)
+		stats[i] = cfg.stats(&cfg.slots[i], now)
+	}
+	return stats
+}
+
+// SpecialStats returns the statistics of the emergency and the abuse server.
+func (s *Service) SpecialStats() (emergency, abuse ServerStats) {
+	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
+	if cfg.emergency != nil {
+		emergency = cfg.stats(cfg.emergency, now)
+	}
+	if cfg.abuse != nil {
+		abuse = cfg.stats(cfg.abuse, now)
+	}
+	return emergency, abuse
+}
+
+func (cfg *serviceConfig) stats(slot *serverSlot, now state.Time) ServerStats {
+	st := slot.server.stats()
+	st.Skipped = cfg.isSkipped(slot.server, now) || cfg.isSilent(slot.server)
+	st.Share = cfg.sharePercent(slot.server, now)
+	return st
+}

@@ -1,0 +1,58 @@
+package backend
+
+import (
+	"math"
+	"net/netip"
+
+	"pen/internal/base/inet"
+	"pen/state"
+)
+
+// A flow is the UDP traffic between one client port and a server. It gets its server by the same
+// selection as a connection, with two differences: its connect always succeeds at once, so only the
+// first reply shows that the server is up; and it may move to another server.
+
+// Reselect is Select for a flow that moves to another server. It does not count as a new
+// visit of the client.
+func (s *Service) Reselect(client netip.Addr, port uint16, now state.Time) Selection {
+	client = inet.Canonical(client)
+	return s.newSelection(client, port, s.affinity.ServerOf(client, now), s.affinity.Slot(client), now, true)
+}
+
+// FlowPlaced ends the connect attempt of a flow. The flow counts against v until Release.
+func (s *Service) FlowPlaced(v *Server) { s.attemptDone(v) }
+
+// Adopt counts a flow that another process has begun against v, whatever its limit, until Release.
+func (s *Service) Adopt(v *Server) { v.reserve(math.MaxInt64) }
+
+// CountFailover counts a flow that has moved to another server.
+func (s *Service) CountFailover() { s.failovers.Add(1) }
+
+// MayStay reports whether a flow may stay with v: v is still configured, and either it is usable or
+// all servers have failed. Draining a server does not move its flows; disabling it does.
+func (s *Service) MayStay(v *Server, now state.Time) bool {
+	cfg := s.config.Load()
+	slot := cfg.slot(v.index)
+	return slot != nil && slot.server == v && slot.usable && (!v.isDisabled(now) && !cfg.hasFailed(v, now) && !cfg.isSilent(v) || !cfg.mayBeTakenOut(v, now) && cfg.allFailed(now))
+}
+
+// FlowFailed blacklists v, as after a failed connect, because a flow found it unreachable. The flow
+// still counts against v.
+func (s *Service) FlowFailed(v *Server, reason error, now state.Time) {
+	s.blacklist(v, reason, now)
+	v.failures.Add(1) // last: a reader of the count also sees the blacklisting
+}
+
+// noteAnsweredCheck takes a UDP server off the blacklist when it has answered a health check on its
+// service port. With UDP there is no connect to retry, so nothing else detects the recovery. A
+// failure that may have occurred during the check stays.
+func (s *Service) noteAnsweredCheck(v *Server, now state.Time) {
+	cfg := s.config.Load()
+	asClient := cfg.Protocol == state.UDP && cfg.Health.Port == 0 && cfg.check != nil && cfg.check.Program() == "" && cfg.check.Network(true) == "udp"
+	failedAt := v.failedAt.Load()
+	if !asClient || failedAt == 0 || int64(now)-failedAt < int64(cfg.Health.Timeout) || !cfg.clearsOnRecovery() {
+		return
+	}
+	v.clearableMark.Store(failedAt)
+	s.ServerUp(v, now)
+}
