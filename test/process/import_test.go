@@ -19,8 +19,9 @@ import (
 // list, a server for emergencies, and HTTP with the client's address.
 const haproxyFile = `
 global
-    maxconn 200
+    maxconn 800
 defaults
+    maxconn 200
     mode tcp
     timeout connect 2s
     retries 0

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -136,7 +137,7 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 				h.notes.add(missing, s.at, "crt "+value, "further certificates go as NAME.crt and NAME.key into the directory of `ssl_sni_path`")
 				continue
 			}
-			if strings.HasSuffix(value, "/") {
+			if info, err := os.Stat(h.file("crt-base", value)); strings.HasSuffix(value, "/") || err == nil && info.IsDir() {
 				h.notes.add(missing, s.at, "crt "+value, "a directory of certificates is ssl_sni_path, with files NAME.crt and NAME.key; name the one for all other names in ssl_certificate")
 			}
 			say("ssl_certificate", h.file("crt-base", value))
@@ -147,7 +148,7 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 		case "verify":
 			verify = map[string]string{"required": "require", "optional": "request"}[value]
 		case "ciphers":
-			say("ssl_ciphers", value)
+			b.lines = append(b.lines, h.ciphers(s.at, value)...)
 		case "ssl-min-ver", "ssl-max-ver", "no-tlsv12", "force-tlsv13", "no-tlsv13", "force-tlsv12":
 			if versions := tlsVersions(option, value); versions != "" {
 				say("ssl_option", versions)

@@ -8,16 +8,36 @@ import (
 )
 
 // checkOptions say what is asked, with the check of pen that asks the same.
-var checkOptions = []struct{ option, check string }{
-	{"option httpchk", "http"},
-	{"option mysql-check", "mysql"},
-	{"option pgsql-check", "postgres"},
-	{"option redis-check", "redis"},
-	{"option smtpchk", "smtp"},
-	{"option ldap-check", "ldap"},
-	{"option ssl-hello-chk", "tls"},
-	{"option tcp-check", "tcp"},
-	{"option external-check", ""},
+var checkOptions = map[string]string{
+	"httpchk": "http", "mysql-check": "mysql", "pgsql-check": "postgres", "redis-check": "redis", "smtpchk": "smtp",
+	"ldap-check": "ldap", "ssl-hello-chk": "tls", "tcp-check": "tcp", "external-check": "exec",
+}
+
+// checkSetting is the one name under which a section keeps any of checkOptions: the last counts.
+const checkSetting = "check"
+
+// checkRule is a line of http-check or tcp-check.
+type checkRule struct {
+	*statement
+	section *proxy // in which it stands
+}
+
+func (p *proxy) addCheckRule(s *statement) { p.checkRules = append(p.checkRules, checkRule{s, p}) }
+
+// rulesOf returns the http-check or tcp-check rules that count. Those of a section replace those
+// of its defaults, and so does its own `option httpchk`.
+func (p *proxy) rulesOf(keyword string) (rules []*statement) {
+	var section *proxy
+	if option := p.set[checkSetting]; keyword == "http-check" && option != nil && slices.Contains(p.lines, option.at) {
+		section = p
+	}
+	for _, r := range slices.Backward(p.checkRules) {
+		if r.arg(0) == keyword && (section == nil || section == r.section) {
+			rules, section = append(rules, r.statement), r.section
+		}
+	}
+	slices.Reverse(rules)
+	return rules
 }
 
 // checks says how servers are checked, if any of them is.
@@ -27,7 +47,7 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 		return
 	}
 	b := servers[first]
-	c := check{at: b.at, words: []string{"tcp"}, port: b.checksAt()}
+	c := check{at: b.at, words: []string{"tcp"}, port: b.checksAt(), tls: b.checkTLS || b.tls && b.checkPort == 0}
 	for _, o := range servers {
 		if o.checked && o.checksAt() != c.port {
 			h.notes.add(missing, o.at, "port", "all servers of a service are checked at one port, or each at its own")
@@ -36,21 +56,30 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 		if o.checked && (o.interval != b.interval || o.rise != b.rise || o.fall != b.fall) {
 			h.notes.add(missing, o.at, "inter, rise, fall", checkedAlike)
 		}
-	}
-	for _, o := range checkOptions {
-		if from := back.get(o.option); from != nil {
-			c.at, c.words = from.at, []string{o.check}
-			if h.request(&c, back, from, b); c.words == nil {
-				return
-			}
-			break
+		if o.checked && o.checkTLS != b.checkTLS {
+			h.notes.add(missing, o.at, "check-ssl", checkedAlike)
 		}
 	}
-	if b.destination == "3306" && c.words[0] == "tcp" { // it blocks those who only connect
-		c.words = []string{"mysql"}
+	if from := back.get(checkSetting); from != nil {
+		c.at, c.words = from.at, []string{checkOptions[from.arg(1)]}
+		if c.words[0] == "exec" {
+			h.notes.add(missing, from.at, from.subject(2), lostCheck)
+			return
+		}
+		h.request(&c, back, from)
 	}
+	h.checkTransport(&c, b)
 	h.checkTiming(&c, back, b)
 	c.say(s)
+	for _, o := range servers {
+		switch emergency := o.backup && slices.ContainsFunc(servers, func(b backendServer) bool { return !b.backup }); {
+		case emergency && o.checked && !c.onlyConnects():
+			h.notes.add(missing, o.at, "backup", "the `emergency` server is not checked, so it gets clients even while it would fail: make it a server with a greater `prio` if that matters")
+		case !emergency && !o.checked:
+			c.unchecked(h.notes, o.at)
+		}
+	}
+	h.onMarkedDown(s, servers)
 }
 
 // checksAt is the port of the checks, if it is not the server's.
@@ -62,36 +91,65 @@ func (b *backendServer) checksAt() int {
 }
 
 // request reads what is asked and what the answer has to be.
-func (h *haproxy) request(c *check, back *proxy, from *statement, b backendServer) {
+func (h *haproxy) request(c *check, back *proxy, from *statement) {
 	switch c.words[0] {
 	case "http":
-		h.httpCheck(c, back, from, b)
+		h.httpCheck(c, from, back.rulesOf("http-check"))
 	case "tcp":
-		if h.connectRules(c, back) {
-			c.words = []string{"tls"}
+		rules := back.rulesOf("tcp-check")
+		h.connectRules(c, rules)
+		h.dialogue(c, rules)
+	case "mysql", "postgres":
+		if from.arg(2) == "user" {
+			c.user = from.arg(3)
 		}
-		for _, rule := range back.checkRules {
-			text := rule.text(1)
-			switch {
-			case strings.HasPrefix(text, "connect"), strings.HasPrefix(text, "comment"):
-				h.markTranslated(rule.at)
-			case strings.HasPrefix(text, "send PING"), strings.Contains(text, "+PONG"):
-				h.markTranslated(rule.at)
-				c.words = []string{"redis"}
-			default:
-				h.notes.add(missing, rule.at, "tcp-check", lostCheck)
-			}
-		}
-	case "":
-		h.notes.add(missing, from.at, from.subject(2), lostCheck)
-		c.words = nil
 	}
 }
 
-// connectRules takes the port from the rule `connect`, and reports whether that asks for TLS.
-func (h *haproxy) connectRules(c *check, back *proxy) (tls bool) {
+// checkTransport compares how haproxy and pen connect for a check. pen connects to a server's own
+// port as it does for clients, with TLS and PROXY header, and to any other port without them.
+func (h *haproxy) checkTransport(c *check, b backendServer) {
+	asClient := c.port == 0
+	switch kind := c.words[0]; {
+	case !c.tls, kind == "tls":
+	case kind == "http":
+		c.words[0] = "https"
+	case kind == "tcp":
+		c.words[0] = "tls"
+	case !b.tls || !asClient:
+		h.notes.add(missing, b.at, "check-ssl", "this check does not begin with a TLS handshake, so it may fail on healthy servers: use `health tls`, or `health exec` with a program of yours")
+	}
+	if kind := c.words[0]; (kind == "https" || kind == "tls") && c.host != "" && (!b.tls || !asClient) {
+		if c.host == "localhost" { // few certificates have that name
+			c.host = ""
+			h.notes.add(missing, c.at, "Host localhost", "the check sends the server's address as Host: add `health_host localhost` if the certificate is valid for that name")
+		} else {
+			h.notes.add(missing, c.at, "Host "+c.host, "the check fails unless the server's certificate is valid for `health_host`")
+		}
+	}
+	if b.checkProxy && (b.proxyOut == "" || !asClient) {
+		h.notes.add(missing, b.at, "check-send-proxy", "checks have a PROXY header only with `proxy_out` and at the server's own port, so this one may fail on healthy servers: remove `health_port`, or check a port that needs no header")
+	}
+}
+
+// onMarkedDown translates `on-marked-down shutdown-sessions`.
+func (h *haproxy) onMarkedDown(s *service, servers []backendServer) {
+	first := slices.IndexFunc(servers, func(b backendServer) bool { return b.checked && b.resetWhenDown })
+	if first < 0 {
+		return
+	}
+	s.say(servers[first].at, "on_down", "reset")
+	for _, b := range servers {
+		if b.checked && !b.resetWhenDown {
+			h.notes.add(missing, b.at, "server", "`on_down reset` applies to all servers of a service, also to those without on-marked-down")
+		}
+	}
+}
+
+// connectRules takes port and TLS from the rule `connect`.
+func (h *haproxy) connectRules(c *check, rules []*statement) {
 	connected := false
-	for _, rule := range back.checkRules {
+	for _, rule := range rules {
 		if rule.arg(1) != "connect" {
 			continue
 		}
@@ -100,13 +158,16 @@ func (h *haproxy) connectRules(c *check, back *proxy) (tls bool) {
 			continue
 		}
 		connected = true
+		h.markTranslated(rule.at)
 		for i := 2; i < len(rule.words); i++ {
 			port, err := strconv.Atoi(rule.arg(i + 1))
 			switch option := rule.arg(i); {
 			case option == "ssl":
-				tls = true
+				c.tls = true
 			case option == "port" && err == nil:
 				c.port = port
+				i++
+			case option == "comment":
 				i++
 			case option == "sni":
 				i++
@@ -116,7 +177,6 @@ func (h *haproxy) connectRules(c *check, back *proxy) (tls bool) {
 			}
 		}
 	}
-	return tls
 }
 
 const plainRequest = "a check sends no body, and of your headers only Host: if the servers need more, `health exec` can ask a program of yours"
@@ -127,7 +187,7 @@ var (
 )
 
 // httpCheck reads `option httpchk [METHOD] [URI] [VERSION]` and the http-check rules.
-func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendServer) {
+func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 	method, path := "OPTIONS", "/"
 	switch len(from.words) {
 	case 2:
@@ -142,12 +202,9 @@ func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendSer
 			h.notes.add(missing, from.at, from.subject(2), plainRequest)
 		}
 	}
-	kind := "http"
-	if h.connectRules(c, back) || b.tls || b.checkTLS {
-		kind = "https"
-	}
+	h.connectRules(c, rules)
 	var status, body []string
-	for _, rule := range back.checkRules {
+	for _, rule := range rules {
 		h.markTranslated(rule.at)
 		switch rule.arg(1) {
 		case "send":
@@ -181,13 +238,10 @@ func (h *haproxy) httpCheck(c *check, back *proxy, from *statement, b backendSer
 			h.notes.add(missing, rule.at, rule.subject(2), lostCheck)
 		}
 	}
-	if c.host == "localhost" {
-		c.host = ""
-	}
 	expect := slices.Concat(status, body)
-	c.words = append([]string{kind, method, path}, expect...)
+	c.words = append([]string{"http", method, path}, expect...)
 	if method == "GET" {
-		c.words = append([]string{kind, path}, expect...)
+		c.words = append([]string{"http", path}, expect...)
 	}
 }
 
@@ -225,9 +279,8 @@ func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 		}
 		return min(max(float64(n)/1e6, 0.1), 3600)
 	}
-	if b.interval != "" {
-		c.interval = seconds(b.from, b.interval)
-	}
+	c.interval = seconds(b.from, b.interval)
+	c.timeout = c.interval // as in haproxy without `timeout check`
 	if from := back.get("timeout check"); from != nil {
 		c.timeout = seconds(from, from.arg(2))
 	}
@@ -237,7 +290,7 @@ func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 	}{{b.rise, &c.rise}, {b.fall, &c.fall}} {
 		if n, err := strconv.Atoi(pair.text); err == nil {
 			*pair.to = min(n, 1000)
-		} else if pair.text != "" {
+		} else {
 			h.notes.mistake(b.at, "rise and fall: %q is no number", pair.text)
 		}
 	}

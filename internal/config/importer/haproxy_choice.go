@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -101,16 +102,19 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 		if from == nil {
 			continue
 		}
-		remembered = true
+		remembered, s.table = true, back.name
+		if from.arg(3) == "table" {
+			s.table = from.arg(4)
+		}
 		if from.arg(2) != "src" {
 			h.notes.add(missing, from.at, from.subject(3), noCookie)
 		}
 	}
 	if from := back.get("cookie"); from != nil {
-		remembered = true
+		remembered, s.table = true, cmp.Or(s.table, back.name)
 		h.notes.add(missing, from.at, "cookie", noCookie)
 	}
-	table := back.get("stick-table")
+	table := h.tableOwner(back, s.table).get("stick-table")
 	if table == nil {
 		return remembered
 	}
@@ -139,4 +143,18 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 		}
 	}
 	return true
+}
+
+// tableOwner is the section that has the stick table of that name, or else back.
+func (h *haproxy) tableOwner(back *proxy, table string) *proxy {
+	for _, p := range h.proxies {
+		if p.name != table || p.set["stick-table"] == nil {
+			continue
+		}
+		if p.kind == "backend" && len(p.servers) == 0 { // it is there for the table alone
+			p.used()
+		}
+		return p
+	}
+	return back
 }

@@ -4,13 +4,15 @@ import (
 	"path"
 	"strconv"
 	"strings"
+
+	"pen/internal/config"
 )
 
 // globalWords are the words of the section global.
 var globalWords = merged(
-	kept("log", "ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after"),
+	kept("log", "ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after", "maxconn"),
 	unneeded("`conn_max` limits the connections of a service; without it the limit follows from the memory and open files of the node",
-		"maxconn", "ulimit-n", "maxsslconn", "fd-hard-limit", "maxpipes"),
+		"ulimit-n", "maxsslconn", "fd-hard-limit", "maxpipes"),
 	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "chroot", "pidfile", "master-worker", "mworker-max-reloads", "setcap", "unix-bind", "wait-on-reload", "grace"),
 	unneeded("`penctl` asks and changes a running pen", "stats"),
 	unneeded(byItself, "nbproc", "nbthread", "cpu-map", "cpu-policy", "thread-groups", "thread-group", "noepoll", "nopoll", "nokqueue", "noevports", "nosplice", "noreuseport",
@@ -80,7 +82,7 @@ func (h *haproxy) tlsDefaults(lines []line) []line {
 		return false
 	}
 	if s := h.global.get("ssl-default-bind-ciphers"); s != nil && !says("ssl_ciphers") {
-		lines = append(lines, line{s.at, []string{"ssl_ciphers", s.arg(1)}})
+		lines = append(lines, h.ciphers(s.at, s.arg(1))...)
 	}
 	if s := h.global.get("ssl-default-bind-options"); s != nil && !says("ssl_option") {
 		for i := 1; i < len(s.words); i++ {
@@ -90,4 +92,13 @@ func (h *haproxy) tlsDefaults(lines []line) []line {
 		}
 	}
 	return lines
+}
+
+// ciphers translates a cipher list. pen does not start with one that selects none of its suites.
+func (h *haproxy) ciphers(at config.Pos, list string) []line {
+	if strings.HasPrefix(list, "PROFILE=") {
+		h.notes.add(needless, at, list, "pen does not read the system's crypto policy: it offers TLS 1.2 and 1.3 with secure ciphers")
+		return nil
+	}
+	return []line{{at, []string{"ssl_ciphers", list}}}
 }

@@ -1,7 +1,9 @@
 package importer
 
 import (
+	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -13,7 +15,9 @@ func (p *proxy) httpRequest(s *statement) {
 	case action == "redirect":
 		p.redirect(s)
 	case strings.HasPrefix(action, "set-header"), strings.HasPrefix(action, "add-header"):
-		p.header(s, s.arg(2))
+		p.header(s, headerRule{action: action[:len("set")], name: s.arg(2), value: s.arg(3), condition: s.text(4)})
+	case action == "del-header":
+		p.header(s, headerRule{action: "del", name: s.arg(2), condition: s.text(3)})
 	case action == "auth":
 		p.note(missing, s.at, s.subject(2), noAuth)
 	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
@@ -22,7 +26,7 @@ func (p *proxy) httpRequest(s *statement) {
 		p.note(needless, s.at, s.subject(2), noLog)
 	case action == "use-service" && s.arg(2) == "prometheus-exporter":
 		p.h.notes.add(missing, s.at, s.arg(2), "`metrics PORT` gives figures to Prometheus, under other names")
-		p.stats = true
+		p.stats = append(p.stats, s)
 	case action == "return":
 		p.note(missing, s.at, s.subject(2), noAnswer)
 	default:
@@ -30,27 +34,10 @@ func (p *proxy) httpRequest(s *statement) {
 	}
 }
 
-// header takes a header over that tells servers about their clients: `http` gives it.
-func (p *proxy) header(s *statement, name string) {
-	switch strings.ToLower(strings.TrimSuffix(name, ":")) {
-	case "x-forwarded-proto", "x-forwarded-for":
-		if p.set["option forwardfor"] == nil {
-			p.set["option forwardfor"] = s
-			return
-		}
-		p.note(needless, s.at, name, "`http` gives it")
-	default:
-		p.note(missing, s.at, s.subject(3), noChange)
-	}
-}
-
-// oldHeader is reqadd, of versions before 2.1.
-func (p *proxy) oldHeader(s *statement) {
-	name, _, _ := strings.Cut(s.arg(1), ":")
-	p.header(s, name)
-}
-
-var plainRedirect = regexp.MustCompile(`redirect( code \d+)? scheme https( code \d+)?( (if ! ?|unless )\{ ssl_fc \})?$`)
+var (
+	plainRedirect     = regexp.MustCompile(`redirect( code \d+)? scheme https( code \d+)?( (if ! ?|unless )\{ ssl_fc \})?$`)
+	permanentRedirect = regexp.MustCompile(` code 30[18]\b`)
+)
 
 // redirect takes a redirection: one that sends everybody from HTTP to HTTPS means that nobody is
 // served without TLS.
@@ -63,6 +50,9 @@ func (p *proxy) redirect(s *statement) {
 	toHTTPS := strings.Contains(text, "scheme https") || strings.Contains(text, "location https://") || strings.Contains(text, "prefix https://")
 	if toHTTPS && (!conditional || strings.Contains(condition, "ssl_fc") || strings.Contains(condition, "dst_port")) {
 		p.redirects = append(p.redirects, s)
+		if !permanentRedirect.MatchString(text) {
+			p.note(missing, s.at, "redirect", "`redirect https` answers 301 or 308, which browsers remember; haproxy's code is 302 unless another is named")
+		}
 		if !plainRedirect.MatchString(text) {
 			p.note(missing, s.at, "redirect", "`redirect https [PORT]` sends all clients without TLS to the same URL: `route` and `acme_dir` make exceptions, a web server does the rest")
 		}
@@ -74,8 +64,30 @@ func (p *proxy) redirect(s *statement) {
 // errorFile is only a loss if somebody has made the page: the others are what haproxy sends anyway.
 func (p *proxy) errorFile(s *statement) {
 	severity := missing
-	if strings.HasPrefix(s.arg(2), "/etc/haproxy/errors/") || strings.HasPrefix(s.arg(2), "/usr/local/etc/haproxy/errors/") {
+	if isStockPage(s.arg(1), s.arg(2)) {
 		severity = needless
 	}
 	p.note(severity, s.at, "errorfile", noErrorPages)
+}
+
+// stockDirectories are where packages and images of haproxy install its error pages.
+var stockDirectories = []string{"/etc/haproxy/errors", "/usr/local/etc/haproxy/errors"}
+
+// stockTexts are the sentences of those pages, by status.
+var stockTexts = map[string]string{
+	"400": "Your browser sent an invalid request.", "403": "Request forbidden by administrative rules.",
+	"408": "Your browser didn't send a complete request in time.", "500": "An internal server error occurred.",
+	"502": "The server returned an invalid or incomplete response.", "503": "No server is available to handle this request.",
+	"504": "The server didn't respond in time.",
+}
+
+// isStockPage reports whether a file is the page that haproxy comes with: by its name, and by its
+// text if it is on this machine.
+func isStockPage(status, file string) bool {
+	text := stockTexts[status]
+	if text == "" || path.Base(file) != status+".http" || !slices.Contains(stockDirectories, path.Dir(file)) {
+		return false
+	}
+	page, err := readSource(file)
+	return err != nil || strings.HasSuffix(strings.Join(page.lines, ""), "</h1>"+text+"</body></html>")
 }

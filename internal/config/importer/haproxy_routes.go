@@ -1,14 +1,18 @@
 package importer
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"pen/state"
 )
 
-// maxPatterns bounds those of a frontend: each is compared with each other.
-const maxPatterns = 500
+// maxPatterns bounds those of a frontend. One more route is for its default backend.
+const maxPatterns = state.MaxRoutes - 1
+
+var tooManyRoutes = fmt.Sprintf("a service has at most %d routes, and rules for names and for paths need one for each pair: "+
+	"this rule is left out, so its clients take another route", state.MaxRoutes)
 
 // pattern is the requests for a name, or *.NAME, or *, whose path is below a prefix.
 type pattern struct{ name, path string }
@@ -28,7 +32,11 @@ func (a pattern) intersect(b pattern) (both pattern, ok bool) {
 
 // covers reports whether a matches every request that b matches.
 func (a pattern) covers(b pattern) bool {
-	return nameCovers(a.name, b.name) && strings.HasPrefix(b.path+"/", a.path+"/")
+	if !nameCovers(a.name, b.name) {
+		return false
+	}
+	rest, ok := strings.CutPrefix(b.path, a.path)
+	return ok && (rest == "" || rest[0] == '/')
 }
 
 // nameCovers reports whether a matches every name that b matches.
@@ -42,10 +50,12 @@ type backendRule struct {
 }
 
 // withoutOrder turns rules of which the first counts into rules of which the most specific does.
-// Where two overlap, what they have in common gets a rule of its own.
-func withoutOrder(rules []backendRule) (all []backendRule) {
+// Where two overlap, what they have in common gets a rule of its own. The first rule that
+// does not fit into maxPatterns, and those after it, are returned as left out.
+func withoutOrder(rules []backendRule) (all, leftOut []backendRule) {
 	seen := map[pattern]bool{}
 	for i, later := range rules {
+		before := len(all)
 		for _, earlier := range rules[:i+1] {
 			both, ok := earlier.intersect(later.pattern)
 			if !ok || seen[both] {
@@ -56,8 +66,11 @@ func withoutOrder(rules []backendRule) (all []backendRule) {
 			r.pattern = both
 			all = append(all, r)
 		}
+		if len(all) > maxPatterns {
+			return all[:before], rules[i:]
+		}
 	}
-	return all
+	return all, nil
 }
 
 // routeRule translates a use_backend line whose condition is about names and paths alone, and
@@ -69,7 +82,12 @@ func (p *proxy) routeRule(s *statement) bool {
 	}
 	c := routeCondition{section: p}
 	patterns := c.read(s.words[3:])
-	if len(patterns) == 0 || len(p.rules)+len(patterns) > maxPatterns {
+	if c.tooMany || len(p.rules)+len(patterns) > maxPatterns {
+		p.note(missing, s.at, "use_backend", tooManyRoutes)
+		p.markRuleTranslated(s)
+		return true
+	}
+	if len(patterns) == 0 {
 		return false
 	}
 	for _, one := range patterns {
@@ -87,6 +105,7 @@ func (p *proxy) routeRule(s *statement) bool {
 type routeCondition struct {
 	section  *proxy
 	narrowed bool // haproxy matches more
+	tooMany  bool // it needs more than maxPatterns
 }
 
 // read takes tests that must all hold, and `or` between such groups.
@@ -106,7 +125,7 @@ func (c *routeCondition) read(words []word) (all []pattern) {
 		default:
 			test = c.named(text)
 		}
-		if len(test) == 0 || len(all)+len(group)*len(test) > maxPatterns {
+		if c.tooMany = len(all)+len(group)*len(test) > maxPatterns; c.tooMany || len(test) == 0 {
 			return nil
 		}
 		group = intersections(group, test)
@@ -199,28 +218,37 @@ func (c *routeCondition) value(comparison, value string) (all []pattern) {
 	return all
 }
 
+// target is a service that routes lead to, and the section that it was made of.
+type target struct {
+	*service
+	back *proxy
+}
+
 // routed is what the listeners of a frontend with routes have in common, and the services that the
 // routes lead to. The servers for all others are one of these: while a service with servers is
 // full, its routes wait.
-func (h *haproxy) routed(to *setup, p, others *proxy, port int) (front service, targets []*service) {
+func (h *haproxy) routed(to *setup, p, others *proxy, port int) (front service, targets []target) {
 	h.restrict(to, &front, p)
 	for _, word := range []string{"maxconn", "backlog"} {
 		if s := p.get(word); s != nil {
 			h.notes.add(missing, s.at, word, "services behind routes share no limit: give each its `conn_max`, and `backlog` to the one that listens")
 		}
 	}
-	rules := p.rules
-	if others != nil {
+	rules, leftOut := withoutOrder(p.rules)
+	for _, r := range leftOut {
+		h.notes.add(missing, r.from.at, "use_backend", tooManyRoutes)
+	}
+	if others != nil && !slices.ContainsFunc(rules, func(r backendRule) bool { return r.pattern == everything }) {
 		rules = append(rules, backendRule{everything, &statement{at: p.at}, others})
 	}
 	made := map[*proxy]*service{}
-	for _, r := range withoutOrder(rules) {
+	for _, r := range rules {
 		if made[r.to] == nil {
 			made[r.to] = h.target(to, p, r.to, port)
-			targets = append(targets, made[r.to])
-		}
-		if p.http() && !front.hasKeyword("http") {
-			h.forwarded(&front, p, r.to)
+			targets = append(targets, target{made[r.to], r.to})
+			if p.http() {
+				h.forwarded(&front, p, r.to)
+			}
 		}
 		front.routes = append(front.routes, route{r.from.at, r.name + r.path, made[r.to]})
 	}

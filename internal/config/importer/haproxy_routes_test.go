@@ -17,7 +17,7 @@ func TestTheMostSpecificRouteIsTheFirstRule(t *testing.T) {
 		for _, p := range append(rapid.SliceOfN(rapid.SampledFrom(patterns), 0, 6).Draw(t, "rules"), everything) {
 			rules = append(rules, backendRule{pattern: p, to: &proxy{}})
 		}
-		routes := withoutOrder(rules)
+		routes, _ := withoutOrder(rules)
 		slices.SortFunc(routes, func(a, b backendRule) int { return cmp.Or(len(b.name)-len(a.name), len(b.path)-len(a.path)) })
 		for _, request := range patterns {
 			matches := func(r backendRule) bool { return r.covers(request) }

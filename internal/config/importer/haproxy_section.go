@@ -26,9 +26,13 @@ type proxy struct {
 	rules         []backendRule           // those of them that become routes
 	inFile        bool                    // something of it is in the new file
 	redirects     []*statement            // to https
-	checkRules    []*statement            // http-check and tcp-check
-	stats         bool                    // gives the page of statistics
+	checkRules    []checkRule
+	headerRules   []headerRule // about X-Forwarded-For and X-Forwarded-Proto
+	stats         []*statement // that ask for the statistics page
 	notes         []pendingNote
+
+	asFrontend, asBackend int          // services with servers that were made of it
+	limited               []config.Pos // its servers that have a maxconn
 }
 
 // pendingNote is said if something of the section gets into the new file.
@@ -114,7 +118,7 @@ func (p *proxy) child(s *statement) *proxy {
 	c.checkRules = slices.Clip(p.checkRules)
 	if p.kind == "defaults" { // rules of named defaults count for the sections that use them
 		c.access, c.backends, c.redirects = slices.Clip(p.access), slices.Clip(p.backends), slices.Clip(p.redirects)
-		c.notes, c.stats = slices.Clip(p.notes), p.stats
+		c.notes, c.stats, c.headerRules = slices.Clip(p.notes), slices.Clip(p.stats), slices.Clip(p.headerRules)
 	}
 	return c
 }

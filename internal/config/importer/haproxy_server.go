@@ -21,6 +21,9 @@ type backendServer struct {
 	interval    string
 	rise        string
 	fall        string
+
+	checkProxy    bool // checks begin with a PROXY header, at whichever port
+	resetWhenDown bool
 }
 
 // serverValued are the options of `server` that take a word.
@@ -42,9 +45,9 @@ var serverTreatments = merged(
 	lost(noAnswer, "redir"),
 	lost("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
 	lost("a server is judged by its own checks and by connecting to it", "track", "observe", "on-error", "error-limit"),
-	lost("connections stay when a server fails its checks, or is back: `penctl server NAME close` ends them", "on-marked-down", "on-marked-up"),
+	lost("connections to backup servers stay when a server is back: `penctl server NAME close` ends them", "on-marked-up"),
 	unneeded(byItself, "fastinter", "downinter", "init-addr", "resolve-prefer", "resolve-net", "resolve-opts",
-		"check-send-proxy", "no-check-send-proxy", "stick", "non-stick", "no-agent-check", "init-state"),
+		"stick", "non-stick", "no-agent-check", "init-state"),
 	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "ciphers", "ciphersuites",
 		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
 		"ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt", "check-alpn", "check-proto", "log-proto", "guid", "interface", "pool-conn-name",
@@ -70,7 +73,7 @@ func (p *proxy) backendServers() (all []backendServer) {
 			p.h.notes.mistake(s.pos(0), "%s without a name or an address", s.arg(0))
 			continue
 		}
-		b := backendServer{from: s, server: server{at: s.at, name: s.arg(1), weight: noWeight}}
+		b := backendServer{from: s, server: server{at: s.at, name: s.arg(1), weight: noWeight}, interval: "2s", rise: "2", fall: "3"} // the defaults of haproxy
 		if !p.serverAddress(&b, s, first) {
 			continue
 		}
@@ -185,6 +188,10 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			b.tls, b.checkTLS = b.tls && option != "no-ssl", b.checkTLS && option == "no-ssl"
 		case "check-ssl":
 			b.checkTLS = true
+		case "check-send-proxy", "no-check-send-proxy":
+			b.checkProxy = option == "check-send-proxy"
+		case "on-marked-down":
+			b.resetWhenDown = value == "shutdown-sessions"
 		case "port":
 			number(&b.checkPort)
 		case "inter":

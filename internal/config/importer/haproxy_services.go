@@ -23,8 +23,8 @@ func (h *haproxy) services(to *setup) {
 			p.leaveOut(missing, "pen carries connections, of HTTP, too, and UDP; this is something else")
 		case back != nil || len(p.rules) > 0 || len(p.redirects) > 0:
 			h.serve(to, p, back)
-		case p.stats && len(p.backends) == 0:
-			p.leaveOut(needless, noStats)
+		case len(p.stats) > 0 && len(p.backends) == 0:
+			h.statsPage(to, p)
 		case len(p.backends) > 0:
 			p.leaveOut(missing, noServer+"; "+noRules)
 		default:
@@ -36,6 +36,9 @@ func (h *haproxy) services(to *setup) {
 			p.leaveOut(missing, "servers that no service of the new file has")
 		}
 	}
+	h.lostStatsPages()
+	h.splitLimits()
+	h.globalLimit(to)
 	h.clientLog(to)
 }
 
@@ -105,7 +108,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 	listeners, redirects := p.listeners(), p.redirects
 	var common service
 	var servers []backendServer
-	var targets []*service
+	var targets []target
 	switch {
 	case len(listeners) == 0:
 		p.leaveOut(missing, "nothing is left on which pen could listen")
@@ -122,13 +125,14 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 	}
 	routes := false
 	for _, l := range listeners {
-		s := &service{name: p.name, at: l.from.at, listen: l.listen, lines: slices.Concat(common.lines, h.withTLS(l))}
+		s := &service{name: p.name, at: l.from.at, listen: l.listen, lines: slices.Concat(common.lines, h.withTLS(l)), table: common.table}
 		if len(listeners) > 1 && l.port > 0 {
 			s.name = fmt.Sprintf("%s-%d", p.name, l.port)
 		}
 		switch {
 		case !l.tls && len(redirects) > 0:
 			s.lines = slices.DeleteFunc(s.lines, func(l line) bool { return !aboutClients[l.words[0]] })
+			s.table = ""
 			s.say(redirects[0].at, "http")
 			s.say(redirects[0].at, "redirect", "https")
 		case len(targets) > 0:
@@ -143,13 +147,16 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 		if s.hasKeyword("ssl_alpn") && p.http() { // else servers would get HTTP/2
 			s.readRequests()
 		}
-		to.serve(s, "bind "+l.listen, h.notes)
+		if to.serve(s, "bind "+l.listen, h.notes) && len(s.servers) > 0 {
+			p.asFrontend++
+			back.asBackend++
+		}
 	}
 	for _, s := range targets {
-		if routes {
-			to.serve(s, "backend "+s.name, h.notes)
-		} else {
+		if !routes {
 			h.notes.add(missing, s.at, "backend "+s.name, "all clients of a frontend are sent to https, and none to these servers")
+		} else if to.serve(s.service, "backend "+s.name, h.notes) {
+			s.back.asBackend++
 		}
 	}
 	p.used()
@@ -174,6 +181,11 @@ func (h *haproxy) restrict(to *setup, s *service, sections ...*proxy) {
 // balance says how the clients of a frontend get to the servers of a backend.
 func (h *haproxy) balance(to *setup, s *service, p, back *proxy, servers []backendServer) {
 	h.settings(s, p, back)
+	for _, b := range servers {
+		if b.max > 0 {
+			back.limited = append(back.limited, b.at)
+		}
+	}
 	h.queue(s, p, back, servers)
 	h.choice(s, back, servers, to.clustered())
 	h.proxyHeaders(s, servers)
@@ -227,6 +239,7 @@ func (h *haproxy) addServers(s *service, port int, servers []backendServer, back
 
 // clientLog writes down clients where haproxy does.
 func (h *haproxy) clientLog(to *setup) {
+	written := false
 	for _, p := range h.proxies {
 		s := p.set["log"]
 		if !p.inFile || s == nil {
@@ -240,17 +253,22 @@ func (h *haproxy) clientLog(to *setup) {
 		}
 		p.get("log")
 		for _, o := range []string{"option httplog", "option tcplog", "option httpslog"} {
-			p.get(o)
+			if from := p.get(o); from != nil && o != "option tcplog" && p.http() {
+				h.notes.add(missing, from.at, o, "`access_log` has a line for each connection, without method, path and status: let the servers log requests")
+			}
 		}
+		if written {
+			continue
+		}
+		written = true
 		target := s.arg(1)
 		if target == "stdout" || target == "stderr" || strings.HasPrefix(target, "fd@") {
 			to.head = append(to.head, line{s.at, []string{"foreground"}}, line{s.at, []string{"access_log", "stderr"}})
-			return
+			continue
 		}
 		if host, _, _ := splitAddress(target); !strings.HasPrefix(host, "/") && !strings.HasPrefix(host, "127.") && host != "localhost" && host != "::1" {
 			h.notes.add(missing, s.at, s.subject(2), "pen writes to the syslog of this machine: let that forward the lines")
 		}
 		to.head = append(to.head, line{s.at, []string{"access_log", "syslog"}})
-		return
 	}
 }

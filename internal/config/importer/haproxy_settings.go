@@ -129,27 +129,6 @@ func (h *haproxy) idle(s *service, p, back *proxy) {
 	}
 }
 
-// forwarded tells servers the clients' addresses in HTTP.
-func (h *haproxy) forwarded(s *service, p, back *proxy) {
-	from := p.get("option forwardfor")
-	if from == nil {
-		from = back.get("option forwardfor")
-	}
-	if from == nil {
-		return
-	}
-	s.say(from.at, "http")
-	text := from.text(0)
-	switch {
-	case strings.Contains(text, " header "):
-		h.notes.add(missing, from.at, "option forwardfor header", "the address is in X-Forwarded-For: let the servers look there")
-	case strings.Contains(text, " if-none"):
-		s.say(from.at, "http_forwarded", "keep")
-	case from.arg(0) == "option":
-		s.say(from.at, "http_forwarded", "append")
-	}
-}
-
 // proxyHeaders tells servers the clients' addresses by the PROXY protocol: all of a service, or
 // none.
 func (h *haproxy) proxyHeaders(s *service, servers []backendServer) {

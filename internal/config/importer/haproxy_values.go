@@ -40,11 +40,16 @@ func parseDuration(text string) (seconds int, err error) {
 	return 0, err
 }
 
-// parseMicroseconds reads a time, in milliseconds if it has no unit.
+// parseMicroseconds reads a time, in milliseconds if it has no unit. Like haproxy it ignores
+// letters behind the unit, as in 15min.
 func parseMicroseconds(text string) (uint64, error) {
 	digits := strings.TrimRight(text, "abcdefghijklmnopqrstuvwxyz")
 	n, err := strconv.ParseUint(digits, 10, 31)
-	unit, ok := map[string]uint64{"us": 1, "": 1000, "ms": 1000, "s": 1e6, "m": 60e6, "h": 3600e6, "d": 86400e6}[text[len(digits):]]
+	units, letters := map[string]uint64{"us": 1, "": 1000, "ms": 1000, "s": 1e6, "m": 60e6, "h": 3600e6, "d": 86400e6}, text[len(digits):]
+	unit, ok := units[letters[:min(len(letters), 2)]]
+	if !ok {
+		unit, ok = units[letters[:1]]
+	}
 	if err != nil || !ok {
 		return 0, fmt.Errorf("%q is no time, expected a number with us, ms, s, m, h or d", text)
 	}

@@ -22,7 +22,6 @@ const (
 	noCookie       = "pen knows a client by its address, so clients behind one address share a server"
 	noErrorPages   = "with `http`, `error_page 503 FILE` is for clients that get no server: the page alone, without the head of HTTP"
 	noMail         = "pen sends no mail: raise alarms with `metrics` or `notify`"
-	noStats        = "`web PORT` and `penctl servers` show that, and `metrics` gives it to Prometheus"
 	byUnit         = "the service of systemd does that"
 	byItself       = "pen does that by itself"
 	notNeeded      = "pen has no need of it"
@@ -58,6 +57,9 @@ func (p *proxy) keep(s *statement) { p.set[settingName(s)] = s }
 func settingName(s *statement) string {
 	switch s.arg(0) {
 	case "option", "timeout", "stats", "stick":
+		if checkOptions[s.arg(1)] != "" {
+			return checkSetting
+		}
 		return s.arg(0) + " " + s.arg(1)
 	}
 	return s.arg(0)
@@ -82,12 +84,12 @@ var proxyWords = merged(
 		}},
 		"acl":         {translate: func(p *proxy, s *statement) { p.lists[s.arg(1)] = append(p.lists[s.arg(1)], s) }},
 		"use_backend": {translate: func(p *proxy, s *statement) { p.backends = append(p.backends, s) }},
-		"http-check":  {translate: func(p *proxy, s *statement) { p.checkRules = append(p.checkRules, s) }},
-		"tcp-check":   {translate: func(p *proxy, s *statement) { p.checkRules = append(p.checkRules, s) }},
+		"http-check":  {translate: (*proxy).addCheckRule},
+		"tcp-check":   {translate: (*proxy).addCheckRule},
 		"dispatch": {translate: func(p *proxy, s *statement) {
 			p.servers = append(p.servers, &statement{at: s.at, words: []word{{text: "server"}, {text: "dispatch"}, {text: s.arg(1), column: s.pos(1).Column}}})
 		}},
-		"stats":                  {translate: func(p *proxy, s *statement) { p.stats = true; p.note(needless, s.at, "stats", noStats) }},
+		"stats":                  {translate: func(p *proxy, s *statement) { p.stats = append(p.stats, s) }},
 		"enabled":                {translate: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
 		"no":                     {translate: (*proxy).switchOff},
 		"contimeout":             {translate: renamed("timeout", "connect")},
@@ -188,6 +190,9 @@ func renamed(to ...string) func(*proxy, *statement) {
 
 // switchOff carries `no option NAME` out.
 func (p *proxy) switchOff(s *statement) {
-	delete(p.set, settingName(&statement{words: s.words[1:]}))
+	name := settingName(&statement{words: s.words[1:]})
+	if on := p.set[name]; on != nil && (name != checkSetting || on.arg(1) == s.arg(2)) {
+		delete(p.set, name)
+	}
 	p.note(needless, s.at, s.subject(3), "so it is")
 }

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,6 +19,9 @@ type check struct {
 	fall     int
 	port     int
 	host     string
+	tls      bool // the source asks over TLS
+	user     string
+	password bool // the source logs in with one
 }
 
 // lostCheck is for checks without an equal.
@@ -25,7 +29,11 @@ const lostCheck = "there is no such check, so a server that it kept out gets cli
 
 const checkedAlike = "all servers of a service are checked alike: as the first one"
 
-// say adds the lines of `health` to a service.
+// passwordFile is where the operator is asked to put the password of a check.
+const passwordFile = "health.password"
+
+// say adds the lines of `health` to a service. Neither haproxy nor keepalived gives a client to a
+// server that fails its checks, even if all do.
 func (c *check) say(s *service) {
 	if len(c.words) == 0 {
 		return
@@ -43,6 +51,37 @@ func (c *check) say(s *service) {
 	number("health_port", float64(c.port))
 	if c.host != "" {
 		s.say(c.at, "health_host", c.host)
+	}
+	if c.user != "" {
+		s.say(c.at, "health_user", c.user)
+	}
+	if c.password {
+		s.say(c.at, "health_password_file", passwordFile)
+	}
+	s.say(c.at, "health_all_down", "refuse")
+}
+
+// onlyConnects reports whether the check finds no more than a client's connect would.
+func (c *check) onlyConnects() bool { return c.words[0] == "tcp" && c.port == 0 }
+
+// unchecked reports a server that the source does not check, although it checks others.
+func (c *check) unchecked(notes *Notes, at config.Pos) {
+	if c.onlyConnects() {
+		notes.add(needless, at, "server without a check", "pen checks all servers of a service; this one passes if it accepts connections")
+		return
+	}
+	notes.add(missing, at, "server without a check", "pen checks all servers of a service, so this one gets no clients unless it passes the same check")
+}
+
+// spareMySQL replaces bare connects to the port of MySQL, which blocks addresses that never log in.
+func (s *service) spareMySQL() {
+	i := s.index("health")
+	if i < 0 || s.lines[i].words[1] != "tcp" {
+		return
+	}
+	mysql := len(s.servers) > 0 && !slices.ContainsFunc(s.servers, func(v server) bool { return v.port != 3306 })
+	if port := s.value("health_port"); port == "3306" || port == "" && mysql {
+		s.lines[i].words = []string{"health", "mysql"}
 	}
 }
 

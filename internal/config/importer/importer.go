@@ -48,6 +48,7 @@ func translate(out io.Writer, lookup func(string) (string, bool), sources ...*so
 		h.finish(to)
 	}
 	to.withoutItself(notes)
+	to.shareTables(notes)
 	if at := (config.Pos{File: sources[0].name}); len(to.services) == 0 && len(forHaproxy) == 0 {
 		notes.add(missing, at, "", "no services: import haproxy.cfg as well, or add `listen` and `server`")
 	} else if len(to.services) == 0 {

@@ -13,6 +13,7 @@ type keepalived struct {
 	carried map[config.Pos]bool
 
 	instances []*instance
+	tracked   []*block          // interfaces
 	groups    map[string]*block // of virtual servers
 }
 
@@ -66,6 +67,13 @@ func (k *keepalived) section(b *block) {
 	case "vrrp_sync_group":
 		k.notes.add(needless, b.at, b.arg(0), oneNode)
 		for _, s := range b.inner {
+			if k.hook(s, "GROUP", b.arg(1), 0) {
+				continue
+			}
+			if s.arg(0) == "track_interface" {
+				k.trackInterfaces(s)
+				continue
+			}
 			t, ok := instanceWords[s.arg(0)]
 			if !ok { // the instances
 				t = treatment{severity: needless, text: oneNode}
@@ -103,7 +111,6 @@ func (k *keepalived) globalDefs(b *block) {
 const (
 	unknownKeepalived = "not known here: look up in the manual of keepalived what it does, and whether it is needed"
 	oneNode           = "all addresses are on one node, and move together"
-	noNotify          = "`notify FILE` runs one program, with holder, standby or fault as its first word: let that call yours"
 	bySystem          = "the system's network settings do that"
 )
 

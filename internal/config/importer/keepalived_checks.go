@@ -14,7 +14,8 @@ func isCheck(b *block) bool {
 // checks are what is asked of a service's servers: of all the same.
 func (k *keepalived) checks(s *service, b *block) {
 	var first *check
-	interval := 0.0
+	var unchecked []*block
+	interval := 60.0 // the default of keepalived
 	for _, w := range b.inner {
 		if w.arg(0) == "delay_loop" {
 			interval = k.seconds(w)
@@ -24,6 +25,9 @@ func (k *keepalived) checks(s *service, b *block) {
 			all = []*block{w}
 		} else if w.arg(0) != "real_server" {
 			continue
+		}
+		if !slices.ContainsFunc(all, isCheck) && !slices.ContainsFunc(b.inner, isCheck) {
+			unchecked = append(unchecked, w)
 		}
 		for _, c := range all {
 			if !isCheck(c) {
@@ -49,6 +53,9 @@ func (k *keepalived) checks(s *service, b *block) {
 	if first != nil {
 		first.interval = interval
 		first.say(s)
+		for _, w := range unchecked {
+			first.unchecked(k.notes, w.at)
+		}
 	}
 }
 
@@ -67,7 +74,7 @@ var inheritedByChecks = words("virtualhost connect_timeout retry")
 
 // check reads one, with what the blocks around it say, outermost first.
 func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
-	c.at = b.at
+	c.at, c.timeout = b.at, 5 // the default of keepalived
 	switch b.arg(0) {
 	case "TCP_CHECK":
 		c.words = []string{"tcp"}
@@ -76,9 +83,9 @@ func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
 	case "DNS_CHECK":
 		c.words = []string{"dns", "."}
 	case "HTTP_GET":
-		c.words = []string{"http", "/"}
+		c.words = []string{"http", "/", "200-299"}
 	case "SSL_GET":
-		c.words = []string{"https", "/"}
+		c.words = []string{"https", "/", "200-299"}
 	default:
 		return c, false
 	}

@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -42,6 +43,7 @@ func (k *keepalived) virtualServer(b *block) {
 			continue
 		}
 		one := *s
+		one.lines = slices.Clone(s.lines)
 		one.name = ip.String() + "-" + strconv.Itoa(int(port))
 		one.listen = ip.String() + ":" + strconv.Itoa(int(port))
 		if port == 0 && !direct {
@@ -83,7 +85,10 @@ func (k *keepalived) virtualSettings(b *block, s *service) (direct bool) {
 			kind = w
 		case "delay_loop":
 		case "persistence_timeout":
-			persistent = w
+			if persistent = w; len(w.words) > 1 && strings.Trim(w.arg(1), "0") == "" {
+				k.notes.add(needless, w.at, w.subject(2), "clients are not remembered")
+				persistent = nil
+			}
 		case "protocol":
 			k.protocol(s, w)
 		case "real_server", "sorry_server":

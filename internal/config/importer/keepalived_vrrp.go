@@ -24,20 +24,20 @@ var instanceWords = merged(
 	unneeded("the name of the cluster and its key tell nodes from strangers", "virtual_router_id", "authentication"),
 	unneeded("`timing` says how fast a failure is noticed; mostly within half a second", "advert_int", "version", "down_timer_adverts"),
 	unneeded(byItself, "garp_master_delay", "garp_master_repeat", "garp_master_refresh", "garp_master_refresh_repeat", "garp_lower_prio_delay", "garp_lower_prio_repeat",
-		"garp_interval", "gna_interval", "garp_extra_if", "lower_prio_no_advert", "higher_prio_send_advert", "dont_track_primary", "track_interface", "linkbeat_use_polling",
+		"garp_interval", "gna_interval", "garp_extra_if", "lower_prio_no_advert", "higher_prio_send_advert", "dont_track_primary", "linkbeat_use_polling",
 		"accept", "no_accept", "native_ipv6", "strict_mode", "skip_check_adv_addr", "debug", "thread_timer_expired", "kernel_rx_buf_size", "check_unicast_src", "unicast_ttl",
 		"unicast_fault_no_peers", "mcast_dst_ip", "track_src_ip", "notify_priority_changes", "notify_deleted", "promote_secondaries", "old_unicast_checksum", "preempt"),
-	unneeded("the address is announced with the MAC address of the node that holds it", "use_vmac", "use_vmac_addr", "vmac_xmit_base", "use_ipvlan", "vmac_addr"),
+	lost("the address moves to another MAC address with each takeover, which pen announces: neighbours have to accept gratuitous ARP", "use_vmac", "use_vmac_addr", "vmac_xmit_base", "use_ipvlan", "vmac_addr"),
 	unneeded("established connections end when the address moves, and clients keep their servers", "lvs_sync_daemon_interface", "lvs_sync_daemon_inteface"),
 	lost(noMail, "smtp_alert"),
-	lost(noNotify, "notify", "notify_master", "notify_backup", "notify_fault", "notify_stop", "notify_master_rx_lower_pri"),
+	lost("`notify FILE` is told of the roles holder, standby and fault alone: for the end of pen use ExecStopPost= in its unit", "notify_stop", "notify_master_rx_lower_pri"),
 	lost("pen moves addresses, and no routes or rules: let the program of `notify` set them", "virtual_routes", "virtual_rules"),
 	lost("a process of somebody else does not move the address: let a program run `penctl cluster drain`", "track_process", "track_file", "track_bfd"),
 )
 
 func (k *keepalived) instance(b *block) {
 	k.markTranslated(b.at)
-	i := &instance{block: b}
+	i := &instance{block: b, priority: 100}
 	k.instances = append(k.instances, i)
 	if k.to.at == (config.Pos{}) {
 		k.to.at = b.at
@@ -49,7 +49,12 @@ func (k *keepalived) instance(b *block) {
 		}
 	}
 	for _, s := range b.inner {
-		k.instanceWord(i, s)
+		if _, isHook := hookRoles[s.arg(0)]; !isHook {
+			k.instanceWord(i, s)
+		}
+	}
+	for _, s := range b.inner { // they are told the priority
+		k.hook(s, "INSTANCE", b.arg(1), i.priority)
 	}
 }
 
@@ -94,6 +99,8 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 		for _, peer := range s.inner {
 			k.node(peer, 0)
 		}
+	case "track_interface":
+		k.trackInterfaces(s)
 	case "track_script":
 		k.markBlockTranslated(s) // what it runs is told where it is defined
 	default:
@@ -128,8 +135,11 @@ func (k *keepalived) address(i *instance, s *block) {
 	}
 	v := vip{at: s.at, prefix: prefix, link: i.link}
 	for n := 1; n+1 < len(s.words); n++ {
-		if s.arg(n) == "dev" {
+		switch s.arg(n) {
+		case "dev":
 			v.link = s.arg(n + 1)
+		case "label":
+			k.notes.add(needless, s.at, "label", "the address gets no label: `ip address` shows it, ifconfig does not")
 		}
 	}
 	k.markTranslated(s.at)
@@ -138,8 +148,26 @@ func (k *keepalived) address(i *instance, s *block) {
 	}
 }
 
-// ownCheck matches a script that looks whether the balancer of this machine works.
-var ownCheck = regexp.MustCompile(`haproxy|nginx|127\.0\.0\.1|localhost|(^|[^a-z])pen(ctl)?([^a-z]|$)`)
+// trackInterfaces notes interfaces; they are judged when all addresses are known.
+func (k *keepalived) trackInterfaces(b *block) {
+	k.markTranslated(b.at)
+	k.tracked = append(k.tracked, b.inner...)
+}
+
+// trackedInterface says whether pen watches an interface: it does if a virtual address is there.
+func (k *keepalived) trackedInterface(b *block) {
+	link := b.arg(0)
+	if slices.ContainsFunc(k.to.vips, func(v vip) bool { return v.link == link }) {
+		k.notes.add(needless, b.at, "track_interface "+link, byItself)
+		return
+	}
+	k.notes.add(missing, b.at, "track_interface "+link, "pen watches only interfaces that have a `vip`, and whether it reaches servers and clients: "+
+		"for this one let a program run `penctl cluster drain`")
+}
+
+// ownCheck matches a script that looks whether the balancer works that pen replaces: a word of it,
+// without its directories, names haproxy or pen.
+var ownCheck = regexp.MustCompile(`(haproxy|(^|[^a-z])pen(ctl)?([^a-z/\s]|\b))[^/\s]*(\s|$)`)
 
 // script says what becomes of a check whose failure moves the address.
 func (k *keepalived) script(b *block) {
@@ -153,11 +181,20 @@ func (k *keepalived) script(b *block) {
 		k.say(needless, b, "vrrp_script", "pen gives the address away when it fails, or reaches no server or no client")
 		return
 	}
-	k.say(missing, b, "vrrp_script "+b.arg(1), "pen gives the address away when it fails, or reaches no server or no client; for other reasons let the script run `penctl cluster drain`")
+	k.say(missing, b, "vrrp_script "+b.arg(1), "nothing in the new file runs this script, so its failure does not move the address: "+
+		"let a timer run it, followed by `penctl cluster drain` if it fails")
 }
 
 // cluster takes over what the instances say together.
 func (k *keepalived) cluster() {
+	for _, b := range k.tracked {
+		k.trackedInterface(b)
+	}
+	if !k.to.clustered() {
+		for _, h := range k.to.hooks {
+			k.notes.add(missing, h.at, "notify", "without a virtual address there is no cluster, and no role changes")
+		}
+	}
 	if len(k.instances) == 0 {
 		return
 	}

@@ -26,7 +26,7 @@ func (c translation) run(t *testing.T, file, head, tail string) {
 // What changes who is served, or by whom, is in the new file or is a warning, also where it is
 // only a part of a line.
 func TestNoSilentLossOfHaproxy(t *testing.T) {
-	const checked = "server b 10.0.0.2:80 check; "
+	const checked = "default-server check; "
 	for _, c := range []translation{
 		{"queue", "mode tcp; server b 10.0.0.2:80 maxconn 9; timeout queue 7s; maxconn 300", []string{"queue 150\n", "queue_timeout 7\n", "!warning"}},
 		{"queue as long as a connect", "server b 10.0.0.2:80 maxconn 9; timeout connect 4s", []string{"queue_timeout 4\n"}},
@@ -56,6 +56,13 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"listen with a backend", "default_backend other; backend other; server o 10.0.0.7:80", []string{"address 10.0.0.7", "!address 10.0.0.1"}},
 		{"disabled backend", "frontend f; bind :81; default_backend b; backend b; disabled; server o 10.0.0.7:80", []string{"!address 10.0.0.7"}},
 		{"exporter", "frontend f; bind :8404; http-request use-service prometheus-exporter", []string{"warning", "`metrics PORT`"}},
+		{"line for each request", "log 127.0.0.1 local0; option httplog", []string{"warning: option httplog"}},
+		{"no requests to log", "mode tcp; log 127.0.0.1 local0; option httplog", []string{"!warning"}},
+		{"temporary redirect", "redirect scheme https code 302", []string{"warning: redirect: `redirect https` answers 301"}},
+		{"redirect without a code", "redirect scheme https", []string{"warning: redirect: `redirect https` answers 301"}},
+		{"letters behind the unit", "timeout client 15min; timeout connect 3000msec", []string{"idle_timeout 900\n", "timeout 3\n", "!error"}},
+		{"crypto policy", "bind :443 ssl crt a.pem; global; ssl-default-bind-ciphers PROFILE=SYSTEM", []string{"!ssl_ciphers", "note: PROFILE=SYSTEM"}},
+		{"directory of certificates", "bind :443 ssl crt testdata", []string{"warning: crt testdata"}},
 		{"weight 0 of all", "listen idle; bind :81; server o 10.0.0.7:80 weight 0", []string{"name o state drain"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode http; listen web; bind :80; server a 10.0.0.1:80; ", "")
@@ -72,6 +79,9 @@ func TestNoSilentLossOfKeepalived(t *testing.T) {
 		{"pattern", server + "HTTP_GET {; url {; regex ok; }; }; }", []string{"warning: regex"}},
 		{"another machine", server + "TCP_CHECK {; connect_ip 10.0.0.9; }; }", []string{"warning: connect_ip"}},
 		{"word of another check", server + "TCP_CHECK {; path /; name a; status_code 200; }; }", []string{"health tcp\n", "warning: path"}},
+		{"defaults of keepalived", server + "HTTP_GET {; }; }", []string{"health http / 200-299\nhealth_interval 60\nhealth_timeout 5\nhealth_all_down refuse\n"}},
+		{"unchecked server", server + "HTTP_GET {; }; }; real_server 10.0.0.2 80 {; }", []string{"warning: server without a check"}},
+		{"no persistence", "lb_algo rr; persistence_timeout 0; " + server + "}", []string{"roundrobin\n", "!tracking"}},
 		{"failover", "lb_algo fo; " + server + "}", []string{"warning: lb_algo fo"}},
 		{"maglev", "lb_algo mh; " + server + "}", []string{"hash machine", "!roundrobin"}},
 		{"script", "}; vrrp_script vpn {; script \"pidof openvpn\"", []string{"warning: vrrp_script vpn"}},
@@ -82,5 +92,12 @@ func TestNoSilentLossOfKeepalived(t *testing.T) {
 		},
 	} {
 		c.run(t, "keepalived.conf", "virtual_server 10.0.0.10 80 {; ", "; }")
+	}
+}
+
+func TestMistakeInDefaultsIsReportedOnce(t *testing.T) {
+	const text = "defaults\ntimeout client 15x\nlisten a\nbind :80\nserver s 10.0.0.1:80\nlisten b\nbind :81\nserver s 10.0.0.1:80\n"
+	if _, notes, _ := translated(t, parseSource(t, "haproxy.cfg", text)); strings.Count(notes, "error:") != 1 {
+		t.Errorf("want one error in\n%s", notes)
 	}
 }

@@ -35,6 +35,7 @@ type Notes struct {
 type noteKey struct {
 	severity   severity
 	file, text string
+	at         config.Pos // of a mistake: each has a note of its own
 }
 
 type note struct {
@@ -56,16 +57,19 @@ func (n *Notes) add(s severity, at config.Pos, subject, text string) {
 		n.lines, n.byText = map[config.Pos]bool{}, map[noteKey]*note{}
 	}
 	n.lines[lineOf(at)] = true
+	key := noteKey{severity: s, file: at.File, text: text}
 	if s == mistake {
+		if key.at = at; n.byText[key] != nil { // a line of defaults is read for each section
+			return
+		}
 		if n.mistakes++; n.mistakes > maxMistakes {
 			return
 		}
 	} else {
 		at = lineOf(at)
 	}
-	key := noteKey{s, at.File, text}
 	o := n.byText[key]
-	if o == nil || s == mistake {
+	if o == nil {
 		o = &note{severity: s, text: text, seen: map[config.Pos]bool{}}
 		n.all, n.byText[key] = append(n.all, o), o
 	}

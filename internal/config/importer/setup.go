@@ -28,6 +28,7 @@ type setup struct {
 	priority    int  // of that node
 	isPreferred bool // it has the addresses when all is well
 	delay       int  // seconds until it takes them back; -1: never
+	hooks       []hook
 }
 
 type vip struct {
@@ -51,6 +52,9 @@ type service struct {
 	servers []server
 	backup  *server
 	routes  []route
+
+	table   string // names the memory of clients, which services with the same name share
+	follows *service
 }
 
 // route leads to a service, whose name is not known before the file is written.
@@ -81,9 +85,25 @@ func (s *service) say(at config.Pos, words ...string) {
 	s.lines = append(s.lines, line{at, words})
 }
 
+// index returns the last line of the service that begins with word, or -1.
+func (s *service) index(word string) int {
+	for i, l := range slices.Backward(s.lines) {
+		if l.words[0] == word {
+			return i
+		}
+	}
+	return -1
+}
+
 // hasKeyword reports whether a line of the service begins with word.
-func (s *service) hasKeyword(word string) bool {
-	return slices.ContainsFunc(s.lines, func(l line) bool { return l.words[0] == word })
+func (s *service) hasKeyword(word string) bool { return s.index(word) >= 0 }
+
+// value is what stands behind a keyword of the service, or nothing.
+func (s *service) value(word string) string {
+	if i := s.index(word); i >= 0 {
+		return strings.Join(s.lines[i].words[1:], " ")
+	}
+	return ""
 }
 
 // readRequests gives a service `http`. What clients say of themselves stays, as without it.
@@ -94,17 +114,26 @@ func (s *service) readRequests() {
 	}
 }
 
-// serve adds a service, unless its place is taken or there are as many as pen has.
-func (s *setup) serve(o *service, subject string, notes *Notes) {
+// serve adds a service, unless its place is taken or there are as many as pen has. It reports
+// whether it has.
+func (s *setup) serve(o *service, subject string, notes *Notes) bool {
 	if len(s.services) >= state.MaxServices {
 		notes.add(missing, o.at, subject, fmt.Sprintf("%d services are the most, and each address and port is one", state.MaxServices))
-		return
+		return false
 	}
 	if at, taken := s.listens(o); taken && o.listen != "" {
 		notes.add(missing, o.at, subject, fmt.Sprintf("the service of line %d listens there already", at.Line))
-		return
+		return false
 	}
+	if len(o.servers) > state.MaxServers {
+		for _, v := range o.servers[state.MaxServers:] {
+			notes.add(missing, v.at, "server", fmt.Sprintf("a service has at most %d servers: the rest is left out", state.MaxServers))
+		}
+		o.servers = o.servers[:state.MaxServers]
+	}
+	o.spareMySQL()
 	s.services = append(s.services, o)
+	return true
 }
 
 // listens reports whether a service waits for clients where another one wants to, and since which

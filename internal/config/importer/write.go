@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"pen/internal/config"
+	"pen/state"
 )
 
 // writer puts a setup into a file of pen. What pen would refuse is a note, and is left out.
@@ -27,6 +28,11 @@ func (s *setup) write(out io.Writer, notes *Notes) error {
 	names := map[string]bool{}
 	for _, service := range s.services {
 		service.name = unique(names, config.PlainServiceName(service.name))
+	}
+	if len(s.services) == state.MaxServices && !names[state.DefaultService] {
+		first := s.services[0]
+		notes.add(needless, first.at, first.name, fmt.Sprintf("pen has at most %d services, of which one is called default: this one", state.MaxServices))
+		first.name = state.DefaultService
 	}
 	for _, service := range s.services {
 		w.service(service, s.clustered())
@@ -72,6 +78,9 @@ func (w *writer) service(s *service, clustered bool) {
 	}
 	for _, l := range s.lines {
 		w.add(s.name, l)
+	}
+	if s.follows != nil {
+		w.add(s.name, line{s.at, []string{"follow", s.follows.name}})
 	}
 	names := map[string]bool{}
 	for i := range s.servers {

@@ -22,11 +22,13 @@ func (w *writer) cluster(s *setup) {
 	s.nodes = slices.Compact(s.nodes)
 	switch {
 	case s.others && s.own == "" && !s.complete:
-		w.draft.Comment("", strings.Join(append([]string{"peers"}, s.nodes...), " ")+" ADDRESS")
+		w.draft.Comment("", strings.Join(append([]string{"peers"}, s.nodes...), " ")+" "+s.ownPeer())
 		w.notes.add(missing, s.at, "peers", "the address of this node is in no file: put it in the place of ADDRESS, and remove the # before `peers`; the line is the same on each node")
+		w.openPriorities(s)
 	case len(s.nodes) < 2:
-		w.draft.Comment("", "peers ADDRESS ADDRESS ADDRESS:witness")
+		w.draft.Comment("", "peers "+s.ownPeer()+" ADDRESS ADDRESS:witness")
 		w.notes.add(missing, s.at, "peers", "no file names the other nodes: write the addresses of all into `peers`, alike on each node")
+		w.openPriorities(s)
 	default:
 		w.peers(s)
 	}
@@ -37,6 +39,25 @@ func (w *writer) cluster(s *setup) {
 		}
 		w.add("", line{v.at, words})
 	}
+	w.notify(s.hooks)
+}
+
+// ownPeer stands in `peers` for the node whose file was read, if its address is not known.
+func (s *setup) ownPeer() string {
+	if s.delay < 0 {
+		return "ADDRESS"
+	}
+	return fmt.Sprintf("ADDRESS:prio=%d", s.priority)
+}
+
+// openPriorities keeps preemption where `peers` is left to the operator.
+func (w *writer) openPriorities(s *setup) {
+	if s.delay < 0 {
+		return
+	}
+	w.add("", line{s.at, []string{"preempt", strconv.Itoa(max(s.delay, 1))}})
+	w.notes.add(missing, s.at, "priority", fmt.Sprintf("this node's is %d: in `peers` write `:prio=N` behind each other node, too, with the priority from its own file; "+
+		"the node with the greatest takes the addresses back", s.priority))
 }
 
 // peers writes all nodes. Each knows its own priority alone, which says who is first only if there

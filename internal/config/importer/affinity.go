@@ -1,0 +1,32 @@
+package importer
+
+import "slices"
+
+// shareTables keeps a client on one machine in all services that were made of one stick table.
+// `follow` is not transitive, so it is exact for two services. More agree on new clients by
+// `hash machine`, and follow the first where a client has moved.
+func (s *setup) shareTables(notes *Notes) {
+	groups := map[string][]*service{}
+	for _, o := range s.services {
+		if o.table != "" {
+			groups[o.table] = append(groups[o.table], o)
+		}
+	}
+	for _, o := range s.services {
+		group := groups[o.table]
+		if len(group) < 2 {
+			continue
+		}
+		if o.follows = group[0]; o == group[0] {
+			o.follows = group[1]
+		}
+		switch {
+		case len(group) == 2, o.hasKeyword("hash"):
+		case o.hasKeyword("weight"), o.hasKeyword("prio"):
+			notes.add(missing, o.at, "stick", "a service follows one other, so a client that first comes to a third may get two servers: replace `weight` or `prio` by `hash machine` in all of them")
+		default:
+			o.lines = slices.DeleteFunc(o.lines, func(l line) bool { return slices.Equal(l.words, []string{"no", "hash"}) })
+			o.say(o.at, "hash", "machine")
+		}
+	}
+}

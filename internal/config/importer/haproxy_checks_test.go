@@ -1,0 +1,49 @@
+package importer
+
+import "testing"
+
+func TestChecksAskWhatHaproxyAsked(t *testing.T) {
+	const (
+		a     = "listen l; bind :80; server a 10.0.0.1:80 check"
+		redis = `; option tcp-check; tcp-check connect; tcp-check send PING\r\n; tcp-check expect string +PONG; tcp-check send info\ replication\r\n; `
+	)
+	for _, c := range []translation{
+		{"all down", a, []string{"health_all_down refuse\n", "!warning"}},
+		{"no check", "listen l; bind :80; server a 10.0.0.1:80 on-marked-down shutdown-sessions", []string{"!health", "!on_down"}},
+		{"last option", a + "; option httpchk GET /x; option ssl-hello-chk", []string{"health tls\n", "!warning"}},
+		{"last option, the other way", a + "; option ssl-hello-chk; option httpchk GET /x", []string{"health http /x\n"}},
+		{"own option", "option httpchk GET /x; http-check expect status 204; " + a + "; option tcp-check", []string{"health tcp\n", "!warning"}},
+		{"inherited rules", "option httpchk GET /x; http-check expect status 204; " + a, []string{"health http /x 204\n"}},
+		{"own option without rules", "option httpchk GET /x; http-check expect status 204; " + a + "; option httpchk GET /y", []string{"health http /y\n"}},
+		{"own rules", "option httpchk GET /x; http-check expect status 204; " + a + "; http-check expect status 200", []string{"health http /x 200\n", "!warning"}},
+		{"defaults of haproxy", a, []string{"health_interval 2\nhealth_timeout 2\nhealth_rise 2\nhealth_fall 3\n"}},
+		{"a default that is spelled out", a + "; server b 10.0.0.2:80 check rise 2", []string{"!warning"}},
+		{"inter is the timeout", a + " inter 5s", []string{"health_timeout 5\n"}},
+		{"own timeout", "timeout check 7s; " + a + " inter 5s", []string{"health_timeout 7\n"}},
+		{"connections end", a + " on-marked-down shutdown-sessions", []string{"on_down reset\n", "!warning"}},
+		{"connections of some end", a + " on-marked-down shutdown-sessions; server b 10.0.0.2:80 check", []string{"warning: server: `on_down reset`"}},
+		{"Redis primary", a + redis + `tcp-check expect string role:master; tcp-check send QUIT\r\n; tcp-check expect string +OK`, []string{"health redis primary\n", "!warning"}},
+		{"Redis replica", a + redis + "tcp-check expect string role:slave", []string{"health redis\n", "warning: tcp-check"}},
+		{
+			"Redis login", a + `; tcp-check send AUTH\ anna\ sesame\r\n; tcp-check expect string +OK` + redis + "tcp-check expect string role:master",
+			[]string{"health redis primary\n", "health_user anna\nhealth_password_file health.password\n", "warning: tcp-check send AUTH", "!sesame"},
+		},
+		{"no Redis", a + `; option tcp-check; tcp-check expect string +OK; tcp-check send QUIT\r\n`, []string{"health tcp\n", "warning: tcp-check"}},
+		{"user", a + "; option pgsql-check user probe", []string{"health postgres\n", "health_user probe\n"}},
+		{"MySQL", "listen l; bind :3306; server a 10.0.0.1 check", []string{"health mysql\n"}},
+		{"beside MySQL", "listen l; bind :80; server a 10.0.0.1:3306 check port 4567", []string{"health tcp\n", "health_port 4567\n"}},
+		{"MySQL beside", a + " port 3306", []string{"health mysql\n"}},
+		{"localhost", a + "; option httpchk; http-check send meth GET uri /up ver HTTP/1.1 hdr Host localhost", []string{"health_host localhost\n", "!warning"}},
+		{"name in the certificate", a + " check-ssl; option httpchk; http-check send hdr Host a.org", []string{"health https ", "warning: Host a.org"}},
+		{"TLS alone", a + " check-ssl", []string{"health tls\n"}},
+		{"no TLS at another port", a + " ssl verify none port 8008; option httpchk GET /", []string{"health http /\n"}},
+		{"TLS before SMTP", a + " check-ssl; option smtpchk", []string{"warning: check-ssl"}},
+		{"PROXY header", a + " send-proxy check-send-proxy", []string{"proxy_out v1\n", "!warning"}},
+		{"PROXY header at another port", a + " send-proxy check-send-proxy port 9204", []string{"warning: check-send-proxy"}},
+		{"unchecked server", a + " port 9201; server b 10.0.0.2:80", []string{"warning: server without a check"}},
+		{"unchecked backup", a + " port 9201; server b 10.0.0.2:80 backup", []string{"emergency 10.0.0.2:80\n", "!warning"}},
+		{"checked backup", "default-server check port 9201; " + a + "; server b 10.0.0.2:80; server c 10.0.0.3:80 backup", []string{"warning: backup"}},
+	} {
+		c.run(t, "haproxy.cfg", "defaults; mode tcp; ", "")
+	}
+}

@@ -1,0 +1,149 @@
+package importer
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// haproxy treats X-Forwarded-For and X-Forwarded-Proto separately, by any rule. pen has three modes
+// for both together. The mode follows from what happens to X-Forwarded-For, and each rule that the
+// mode does not carry out is a warning.
+
+const (
+	forwardedFor   = "x-forwarded-for"
+	forwardedProto = "x-forwarded-proto"
+)
+
+// headerRule is a rule about a request header.
+type headerRule struct {
+	from                   *statement
+	action                 string // set, add or del
+	name, value, condition string
+}
+
+// header keeps a rule about the headers that `http` gives; any other is a loss.
+func (p *proxy) header(s *statement, r headerRule) {
+	r.from, r.name = s, strings.ToLower(strings.TrimSuffix(r.name, ":"))
+	if r.name != forwardedFor && r.name != forwardedProto {
+		p.note(missing, s.at, s.subject(3), noChange)
+		return
+	}
+	p.headerRules = append(p.headerRules, r)
+}
+
+// oldHeader is reqadd, of versions before 2.1.
+func (p *proxy) oldHeader(s *statement) {
+	name, value, _ := strings.Cut(s.arg(1), ":")
+	p.header(s, headerRule{action: "add", name: name, value: strings.TrimSpace(value), condition: s.text(2)})
+}
+
+// forwarded tells servers the clients' addresses in HTTP. Behind routes it is called with the same
+// service for each backend.
+func (h *haproxy) forwarded(s *service, p, back *proxy) {
+	rules := p.headerRules
+	if back != p {
+		rules = slices.Concat(rules, back.headerRules)
+	}
+	mode, from := h.forwardedMode(cmp.Or(p.get("option forwardfor"), back.get("option forwardfor")), rules)
+	replacesProto := false
+	for _, r := range rules {
+		h.markTranslated(r.from.at)
+		if from = cmp.Or(from, r.from); r.name != forwardedProto {
+			continue
+		}
+		switch {
+		case !p.isTrueProtocol(r):
+			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the protocol by which the client came, and can not set another: let the servers assume it")
+		case r.action == "add":
+		case mode == "":
+			mode, replacesProto = "remove", true
+			h.notes.add(missing, r.from.at, r.from.subject(3), "`http_forwarded remove` replaces the client's X-Forwarded-For, too: behind another proxy use `append`")
+		case mode != "remove":
+			h.notes.add(missing, r.from.at, r.from.subject(3), "an X-Forwarded-Proto that the client sends passes now: `http_forwarded remove` replaces it, and the client's X-Forwarded-For")
+		default:
+			replacesProto = true
+		}
+	}
+	if from == nil {
+		return
+	}
+	if mode == "remove" && !replacesProto {
+		h.notes.add(needless, from.at, "X-Forwarded-For", "`http_forwarded remove` replaces the client's X-Forwarded-Proto, too")
+	}
+	switch mode, other := cmp.Or(mode, "keep"), s.value("http_forwarded"); other {
+	case "":
+		s.say(from.at, "http")
+		s.say(from.at, "http_forwarded", mode)
+	case mode:
+	default:
+		h.notes.add(missing, from.at, from.subject(3), "all routes of a service have one `http_forwarded`, here "+other+": this backend needs "+mode)
+	}
+}
+
+// forwardedMode is the word of http_forwarded for what happens to X-Forwarded-For, and the line that
+// decides. Without one the header passes as it is. option is `option forwardfor`, or nil; haproxy
+// carries it out after the rules.
+func (h *haproxy) forwardedMode(option *statement, rules []headerRule) (mode string, from *statement) {
+	var removed, added *statement
+	for _, r := range rules {
+		switch {
+		case r.name != forwardedFor:
+		case r.condition != "", r.action != "del" && r.value != "%[src]" && r.value != "%ci":
+			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the client's address, and knows no other value and no condition: see `http_forwarded`")
+		case r.action == "del":
+			removed, added = r.from, nil
+		case r.action == "set":
+			removed, added = r.from, r.from
+		default:
+			added = r.from
+		}
+	}
+	has := func(text string) bool {
+		return option != nil && slices.ContainsFunc(option.words, func(w word) bool { return w.text == text })
+	}
+	if has("except") {
+		h.notes.add(missing, option.at, "option forwardfor except", "pen adds the address of every client: `http_forwarded keep` adds none where the header is there, whoever sent it")
+	}
+	if has("header") {
+		h.notes.add(missing, option.at, "option forwardfor header", "the address is in X-Forwarded-For: let the servers look there")
+	}
+	switch {
+	case removed != nil && added == nil && option == nil:
+		h.notes.add(missing, removed.at, removed.subject(3), "servers get the client's address in place of the removed header")
+		return "remove", removed
+	case removed != nil:
+		return "remove", removed
+	case added != nil:
+		return "append", added
+	case has("if-none"):
+		return "keep", option
+	case option != nil:
+		return "append", option
+	}
+	return "", nil
+}
+
+// isTrueProtocol reports whether a rule for X-Forwarded-Proto gives each client of the frontend p
+// the protocol by which it came, or removes what the client claims.
+func (p *proxy) isTrueProtocol(r headerRule) bool {
+	condition := strings.ReplaceAll(strings.Replace(r.condition, "unless ", "if !", 1), " ", "")
+	test, negated := strings.CutPrefix(strings.TrimPrefix(condition, "if"), "!")
+	if lines := p.lists[test]; len(lines) == 1 {
+		test = "{" + lines[0].text(2) + "}"
+	}
+	switch {
+	case test == "{ssl_fc}":
+		return r.value == "https" && !negated || r.value == "http" && negated
+	case condition != "":
+		return false
+	case r.action == "del", r.value == "%[ssl_fc,iif(https,http)]":
+		return true
+	}
+	return !slices.ContainsFunc(p.binds, func(bind *statement) bool {
+		if slices.ContainsFunc(bind.words, func(w word) bool { return w.text == "ssl" }) {
+			return r.value != "https"
+		}
+		return r.value != "http" && len(p.redirects) == 0
+	})
+}

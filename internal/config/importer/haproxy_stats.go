@@ -1,0 +1,48 @@
+package importer
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// statsPage turns a section that has only the statistics page into `web`. It stays on loopback:
+// any other address needs control_acl, which also opens the control port.
+func (h *haproxy) statsPage(to *setup, p *proxy) {
+	listeners := slices.DeleteFunc(p.listeners(), func(l listener) bool { return l.port == 0 })
+	if len(listeners) == 0 || slices.ContainsFunc(to.head, func(l line) bool { return l.words[0] == "web" }) {
+		p.leaveOut(missing, "pen has one status page, at the TCP port of `web`")
+		return
+	}
+	first := listeners[0]
+	to.head = append(to.head, line{first.from.at, []string{"web", strconv.Itoa(first.port)}})
+	for _, l := range listeners {
+		if at, _ := netip.ParseAddrPort(l.listen); at.Addr().String() != "127.0.0.1" && !strings.HasPrefix(l.listen, "localhost:") || l.port != first.port || l.tls {
+			h.notes.add(missing, l.from.at, "bind "+l.listen, "the page of `web` is on 127.0.0.1, without TLS: for other machines give it an address, a `control_acl` and a `web_certificate`")
+		}
+	}
+	for _, s := range p.stats {
+		if h.markTranslated(s.at); s.arg(1) == "auth" || s.arg(1) == "http-request" {
+			h.notes.add(missing, s.at, s.subject(2), "the page of `web` has no passwords: see `control_acl` and `control_tokens`")
+		}
+	}
+	for _, s := range p.access {
+		h.notes.add(missing, s.at, s.subject(2), "`control_acl` says who may see the page of `web`")
+	}
+	h.notes.add(needless, p.at, "stats", "the page of `web` is at /, and has /metrics for Prometheus and /api/v1 for scripts")
+	for _, n := range p.notes {
+		h.notes.add(n.severity, n.at, n.subject, n.text)
+	}
+}
+
+// lostStatsPages reports pages that share their port with a service.
+func (h *haproxy) lostStatsPages() {
+	for _, p := range h.proxies {
+		for _, s := range p.stats {
+			if p.inFile && s.arg(0) == "stats" && p.http() {
+				h.notes.add(missing, s.at, "stats", "the status page needs a port of its own: add `web PORT`")
+			}
+		}
+	}
+}
