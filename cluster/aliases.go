@@ -10,6 +10,9 @@ import (
 // means none.
 type ID = ident.ID
 
+// Network is what nodes talk through. Package clustertest has one in memory.
+type Network = transport.Network
+
 // Refusal records the refused connections of one address for one reason.
 type Refusal = transport.Refusal
 

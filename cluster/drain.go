@@ -12,29 +12,51 @@ import (
 // Drain makes a node, given by name, id or address, ineligible until Undrain. by names the
 // requester, for the record.
 func (n *Node) Drain(ctx context.Context, by, node string) error {
-	return n.setDrained(ctx, by, node, true)
+	return n.setDrained(by, node, true, n.proposer(ctx))
 }
 
-// Undrain reverses Drain.
+// Undrain reverses Drain. One of two voters does not need the other for it: the change is then
+// forced, also if this node is not in fallback, since the drain may be what keeps it out.
 func (n *Node) Undrain(ctx context.Context, by, node string) error {
-	return n.setDrained(ctx, by, node, false)
+	if n.Status().IsAlone() {
+		return n.setDrained(by, node, false, n.Fallback.force)
+	}
+	return n.setDrained(by, node, false, n.proposer(ctx))
 }
 
-func (n *Node) setDrained(ctx context.Context, by, node string, drained bool) error {
+// ForceDrain is Drain for a node in fallback, see Fallback.Force.
+func (n *Node) ForceDrain(by, node string) error {
+	return n.setDrained(by, node, true, n.Fallback.Force)
+}
+
+// proposer returns a function that proposes a command, and fails if the state rejects it.
+func (n *Node) proposer(ctx context.Context) func(state.Command) error {
+	return func(c state.Command) error {
+		r, err := n.Propose(ctx, c)
+		return cmp.Or(err, r.Err)
+	}
+}
+
+func (n *Node) setDrained(by, node string, drained bool, commit func(state.Command) error) error {
 	what := "undrain"
 	if drained {
 		what = "drain"
 	}
-	m, err := n.Status().find(node)
+	s := n.Status()
+	m, err := s.find(node)
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
+	}
+	// A monitoring script may repeat the command, and forced changes are limited. Without settings
+	// the view says nothing about drains.
+	if s.IsAlone() && m.Drained == drained && len(n.View().Seed) > 0 {
+		return nil
 	}
 	ops := []state.Op{state.SetNode{Node: m.ID.String(), Drained: drained}}
 	if n.View().Level() >= 2 {
 		ops = append(ops, state.Timestamp{Wall: state.At(time.Now())})
 	}
-	r, err := n.Propose(ctx, state.Command{By: by, Ops: ops})
-	if err = cmp.Or(err, r.Err); err != nil {
+	if err := commit(state.Command{By: by, Ops: ops}); err != nil {
 		return fmt.Errorf("%s %s: %w", what, m.label(), err)
 	}
 	return nil

@@ -30,6 +30,8 @@ type ownStatus struct {
 	holder           HolderStatus
 	fallback         FallbackStatus
 	fallbackEnabled  bool
+	pastFallbacks    uint64    // how often fallback has ended
+	fallbackEnded    time.Time // the last time
 	removedBy        string    // who has removed this node; empty: nobody
 	removedAt        time.Time // when this node learned of its removal
 }

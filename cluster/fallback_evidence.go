@@ -76,6 +76,9 @@ func (f *Fallback) SetStatus(now FallbackStatus) {
 				l.move(LeaderChange{To: c.id, At: now.Since, Term: now.Term, Reason: election.ChangeFallback})
 			})
 		}
+		if s.fallback != (FallbackStatus{}) && now == (FallbackStatus{}) {
+			s.pastFallbacks, s.fallbackEnded = s.pastFallbacks+1, time.Now()
+		}
 		s.fallback = now
 	})
 	if c != nil && was.fallback != now {
@@ -120,6 +123,7 @@ func (f *Fallback) PeerEvidence() PeerEvidence {
 	if s.Pair = s.Pair && f.generation.staleReason() == ""; !s.Pair {
 		return s
 	}
+	s.Learner = len(c.servers()) > len(all)
 	last, now := f.startedAt, time.Now()
 	heard := func(at time.Time, path string) {
 		if at.After(f.startedAt) && !at.Before(last) {

@@ -27,7 +27,11 @@ type Evidence struct {
 	Holds    HoldBasis
 	Disabled bool // by `quorum_loss hold`, or because the file does not list two peers
 	Eligible bool
-	Carrier  bool // the address's interfaces have a carrier
+	Drained  bool // it takes no address, but keeps one: no other node could take it
+	// Ordered is set when an operator has declared that the peer is off. That replaces the gateway
+	// and the probes for the address, and overrides Disabled.
+	Ordered bool
+	Carrier bool // the address's interfaces have a carrier
 	Gateway
 	Claimed bool // another machine has claimed the address on its segment since the peer fell silent
 	// Free is set when repeated probes for the address, sent for as long as DecideFallback asked
@@ -56,6 +60,7 @@ type Gateway struct {
 // PeerEvidence is what a node knows of the other node of a pair, the peer.
 type PeerEvidence struct {
 	Pair            bool            // there are two voters, this node is one of them
+	Learner         bool            // there is a third member, which may have been given a vote without this node's knowledge
 	Leader          bool            // another node leads
 	Silence         time.Duration   // since the peer was last heard on any path; since the start if never
 	Path            string          // the path on which it was heard last; empty: never since the start
@@ -155,11 +160,18 @@ type Decision struct {
 
 func waitDecision(why string) Decision { return Decision{Act: ActWait, Why: why} }
 
-const whyDisabled = "the file has `quorum_loss hold`, or does not list two peers"
+const (
+	whyDisabled = "the file has `quorum_loss hold`, or does not list two peers"
+	whyDrained  = "this node is drained"
+	whyOrdered  = "an operator has declared that the other node is off"
+)
 
 // DecideFallback returns what a node without a quorum should do with the address. hb is the
 // heartbeat timeout, see Fallback.Timeout.
 func DecideFallback(e Evidence, hb time.Duration) Decision {
+	if e.Ordered && !(e.Disabled && e.Learner) {
+		e.Disabled, e.NotRequired, e.Claimed, e.RepliesUnheard = false, true, false, false
+	}
 	if e.Holds == HoldsNothing {
 		return e.decideTakeover(hb)
 	}
@@ -194,6 +206,8 @@ func DecideFallback(e Evidence, hb time.Duration) Decision {
 		return no("another machine claims the address")
 	case e.Fallback == nil && e.RepliesUnheard && !e.ProcessEnded:
 		return no("another machine does not hear that this node has the address, and takes it")
+	case e.Ordered:
+		return keep(whyOrdered)
 	case e.ProcessEnded:
 		return keep("the process of the other node has ended")
 	}
@@ -243,6 +257,8 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 		return waitDecision("these are not two voters")
 	case e.Disabled:
 		return waitDecision(whyDisabled)
+	case e.Ordered:
+		return e.decideOnOrder(hb)
 	case e.ProcessEnded && e.holdTime(hb) > 0:
 		return e.decideAfterExit(hb)
 	case e.Silence < begin && e.Leader:
@@ -255,6 +271,8 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 		return waitDecision("this process did not run for a moment")
 	case !e.Eligible:
 		return waitDecision("this node is not eligible")
+	case e.Drained:
+		return waitDecision(whyDrained)
 	case !e.Carrier:
 		return waitDecision("no carrier")
 	case e.holdTime(hb) <= 0:
@@ -269,6 +287,24 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 	return Decision{Act: ActAcquire, Why: fmt.Sprintf("the other node is silent, %s answers, and nobody has the address", e.Name), HoldTime: e.holdTime(hb)}
 }
 
+// decideOnOrder decides a takeover that an operator has ordered. A peer that can be heard proves
+// the operator wrong, so the usual silence is still required.
+func (e Evidence) decideOnOrder(hb time.Duration) Decision {
+	switch {
+	case !e.ProcessEnded && e.Silence < requiredSilence(hb):
+		return waitDecision(cmp.Or(e.heardText(hb), fmt.Sprintf("the other node has not been silent for %v", requiredSilence(hb))))
+	case e.RunningFor < hb:
+		return waitDecision("this process did not run for a moment")
+	case !e.Eligible:
+		return waitDecision("this node is not eligible")
+	case e.Drained:
+		return waitDecision(whyDrained)
+	case !e.Carrier:
+		return waitDecision("no carrier")
+	}
+	return Decision{Act: ActAcquire, Why: whyOrdered, HoldTime: e.holdTime(hb)}
+}
+
 // decideAfterExit decides a takeover after the peer's process has exited. A release from the peer's
 // guard is final. Without one the only evidence is a closed port: the peer's kernel answers for the
 // address until the lease expires, and a packet filter that rejects connections looks the same. So
@@ -277,6 +313,8 @@ func (e Evidence) decideAfterExit(hb time.Duration) Decision {
 	switch {
 	case !e.Eligible:
 		return waitDecision("the process of the other node has ended, and this node is not eligible")
+	case e.Drained:
+		return waitDecision("the process of the other node has ended, and " + whyDrained)
 	case !e.Carrier:
 		return waitDecision("no carrier")
 	case e.AddressFree:

@@ -144,14 +144,19 @@ func (f *forcedChanges) commands() []state.Command { return f.list.Load().comman
 func (f *forcedChanges) add(c state.Command) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if IsObservation(c) {
+		return f.save(withObservation(f.commands(), c))
+	}
 	return f.save(append(slices.Clip(f.commands()), c))
 }
 
-// dropFirst removes the oldest change, once it is committed or rejected.
-func (f *forcedChanges) dropFirst() error {
+// drop removes a change once it is committed or rejected. It may have been merged into a later one
+// meanwhile, see withObservation.
+func (f *forcedChanges) drop(c state.Command) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.save(f.commands()[1:])
+	id := c.Ops[0].(state.Request)
+	return f.save(slices.DeleteFunc(slices.Clone(f.commands()), func(o state.Command) bool { return o.Ops[0].(state.Request) == id }))
 }
 
 // save is called with mu held.
@@ -197,6 +202,11 @@ func (f *Fallback) Force(c state.Command) error {
 	if k == nil || !k.elector.InFallback() {
 		return ErrNotInFallback
 	}
+	return f.force(c)
+}
+
+// force is Force on any node.
+func (f *Fallback) force(c state.Command) error {
 	c = withRequestID(c)
 	if _, err := f.replica.view().Preview(c); err != nil {
 		return err
@@ -204,17 +214,21 @@ func (f *Fallback) Force(c state.Command) error {
 	if err := f.replica.forced.add(c); err != nil {
 		return fmt.Errorf("force: %w", err)
 	}
-	f.log.Warn("a change was forced without a quorum", "by", c.By, "change", commandText(c), "waiting", f.Forced())
-	f.core.changed.Send()
+	if !IsObservation(c) {
+		f.log.Warn("a change was forced without a quorum", "by", c.By, "change", commandText(c), "waiting", f.Forced())
+	}
+	f.viewChanged()
 	return nil
 }
 
 // Forced is how many changes were forced here and are not committed yet.
 func (f *Fallback) Forced() int { return len(f.replica.forced.commands()) }
 
-// WatchForced returns a channel that is closed when the pending forced changes, and so perhaps the
-// view, change.
-func (f *Fallback) WatchForced() <-chan struct{} { return f.replica.forced.changed.Next() }
+// viewChanged tells the watchers that the view has changed, although the replicated state has not.
+func (f *Fallback) viewChanged() {
+	f.replica.fsm.machine.WakeWatchers()
+	f.core.changed.Send()
+}
 
 // forcedRetry is how soon a proposal that failed is made again.
 const forcedRetry = 250 * time.Millisecond
@@ -223,7 +237,7 @@ const forcedRetry = 250 * time.Millisecond
 func (f *Fallback) proposeForced(ctx context.Context) {
 	for {
 		changed := f.core.changed.Next()
-		added := f.WatchForced()
+		added := f.replica.forced.changed.Next()
 		var pause <-chan time.Time
 		if len(f.replica.forced.commands()) > 0 {
 			if leader, _ := f.core.leader(); leader != "" && f.proposeFirstForced(ctx) {
@@ -249,7 +263,7 @@ func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
 	if err != nil {
 		return false // a retry is safe: the state recognises the request id
 	}
-	if err := f.replica.forced.dropFirst(); err != nil {
+	if err := f.replica.forced.drop(c); err != nil {
 		f.log.Error("committed forced change not removed from disk", "err", err)
 		return false
 	}
@@ -258,7 +272,7 @@ func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
 	} else {
 		f.log.Info("forced change committed", "by", c.By, "change", commandText(c))
 	}
-	f.core.changed.Send()
+	f.viewChanged()
 	return true
 }
 
@@ -267,7 +281,7 @@ func commandText(c state.Command) string {
 	text := ""
 	for _, o := range c.Ops {
 		switch o.(type) {
-		case state.Request, state.Timestamp:
+		case state.Request, state.Timestamp, state.IfSeed, state.SetSeed:
 			continue
 		}
 		if text != "" {

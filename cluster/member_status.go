@@ -47,6 +47,10 @@ type MemberStatus struct {
 	Digest          uint64        `json:"digest"`        // of its configuration file
 	// Heartbeat differs from this node's while the configuration files do; the smallest applies.
 	Heartbeat time.Duration `json:"heartbeat_ns"`
+	// FallbackEnabled says that it may hold the address without a quorum. FallbackEnded is when it
+	// last stopped doing so; zero: never, as far as this node has heard.
+	FallbackEnabled bool      `json:"fallback_enabled,omitempty"`
+	FallbackEnded   time.Time `json:"fallback_ended,omitzero"`
 }
 
 // The values of MemberStatus.Role.
@@ -115,7 +119,7 @@ func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
 // setHolding fills in what the node has reported about the addresses, as far as it is believed.
 func (m *MemberStatus) setHolding(p peer) {
 	h := p.Holder.unpack(p.at)
-	m.Fallback = m.Alive && p.Fallback != nil
+	m.Fallback, m.FallbackEnabled, m.FallbackEnded = m.Alive && p.Fallback != nil, p.FallbackEnabled, p.fallbackEnded
 	believed := m.Self || m.Alive && (m.Leader || m.Fallback)
 	if h.Holding && !believed {
 		h = HolderStatus{}

@@ -31,7 +31,9 @@ type memberChanger struct {
 	label    func(id string) string // names a member in messages
 	log      *slog.Logger
 
-	thirdVoterWarned atomic.Bool
+	// Owned by update.
+	thirdVoterWaits  time.Time // since when a promotion is blocked; zero: none is
+	thirdVoterWarned bool
 }
 
 // update makes the next change to raft's configuration, if one is needed. A listed node
@@ -42,9 +44,7 @@ func (mc *memberChanger) update(ctx context.Context, c *raftCore) {
 	act, s, what := m.next()
 	if act == changeAddVoter {
 		who, blocked := m.thirdVoterBlocked(s.ID)
-		if warned := mc.thirdVoterWarned.Swap(blocked); blocked && !warned {
-			mc.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too", "member", who)
-		}
+		mc.warnOfBlockedVoter(who, blocked)
 		if blocked {
 			return // it stays a learner
 		}
@@ -66,6 +66,20 @@ func (mc *memberChanger) update(ctx context.Context, c *raftCore) {
 	}
 	mc.log.Info("members changed", "member", mc.label(string(s.ID)), "id", s.ID, "addr", s.Address, "change", what)
 	mc.core.changed.Send()
+}
+
+// warnOfBlockedVoter warns once if a promotion stays blocked. A short wait is normal: a pair keeps
+// fallback until it has seen the learner.
+func (mc *memberChanger) warnOfBlockedVoter(by string, blocked bool) {
+	switch {
+	case !blocked:
+		mc.thirdVoterWaits, mc.thirdVoterWarned = time.Time{}, false
+	case mc.thirdVoterWaits.IsZero():
+		mc.thirdVoterWaits = time.Now()
+	case !mc.thirdVoterWarned && time.Since(mc.thirdVoterWaits) > reportLifetime:
+		mc.thirdVoterWarned = true
+		mc.log.Warn("third node is no voter yet: a voter has fallback enabled: give that one the longer list of peers, too", "member", by)
+	}
 }
 
 // membership is the input from which the leader decides who should be a member.

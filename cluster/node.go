@@ -57,8 +57,8 @@ type Config struct {
 	// nil.
 	Unreplicated func() state.Command
 	Log          *slog.Logger
-
-	network transport.Network // nil: the kernel's
+	// Network carries the traffic between the nodes; nil: the kernel's.
+	Network Network
 }
 
 // The bounds of Config.HeartbeatTimeout.

@@ -99,7 +99,7 @@ func (n *Node) openPort(p storage.NodeMeta) (err error) {
 	cfg, self := n.cfg, n.peerList.Load().self
 	listed, hosts := n.peerList.Load().addrs()
 	n.mux, err = transport.NewMux(transport.MuxConfig{
-		Key: cfg.Key, OldKey: cfg.OldKey, Listen: cfg.Self, Peers: hosts, Log: cfg.Log, Network: cfg.network,
+		Key: cfg.Key, OldKey: cfg.OldKey, Listen: cfg.Self, Peers: hosts, Log: cfg.Log, Network: cfg.Network,
 		Hello: transport.Hello{
 			Cluster: cfg.Name, Node: p.Node, Boot: ident.New(), Name: cfg.Node, Heartbeat: cfg.HeartbeatTimeout,
 			Formation: p.Formation, Generation: p.Generation, Priority: int32(self.Priority), Witness: self.Witness, StateVersion: uint32(state.NewestLevel), Level: p.Level,

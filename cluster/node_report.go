@@ -24,12 +24,20 @@ type nodeReport struct {
 	DiskStuck       bool                   `json:"broken,omitempty"` // its raft is blocked on the disk and can not vote
 	Leadership      *leadership            `json:"lead,omitempty"`   // of a leader
 	Holder          *holderStatusJSON      `json:"facts,omitempty"`
-	Fallback        *fallbackStatusJSON    `json:"alone,omitempty"` // it holds the address without a quorum
-	FallbackEnabled bool                   `json:"falls,omitempty"` // fallback is configured
+	Fallback        *fallbackStatusJSON    `json:"alone,omitempty"`     // it holds the address without a quorum
+	FallbackEnabled bool                   `json:"falls,omitempty"`     // fallback is configured
+	PastFallbacks   *pastFallbacks         `json:"was_alone,omitempty"` // nil: none in this process
 	// KeepsToHoldTime is set by versions that keep to FallbackHoldTime.
 	KeepsToHoldTime bool `json:"prompt,omitempty"`
 	// Timing supersedes the heartbeat timeout in its hello; nil: an older version.
 	Timing *election.Timing `json:"timing,omitempty"`
+}
+
+// pastFallbacks says that a node has held the address without a quorum. The other node needs it
+// after a split brain, which may end before it has heard of it.
+type pastFallbacks struct {
+	Count   uint64 `json:"count"`
+	EndedMS int64  `json:"ended_ms"` // the age of the last one's end
 }
 
 // HolderStatus is what a node reports about holding the address, for the cluster's status.
@@ -98,6 +106,9 @@ func (r *reporter) build() nodeReport {
 		Rank: new(r.peerList.Load().rank()), RemovedBy: own.removedBy, Holder: own.holder.pack(now),
 		Fallback: own.fallback.pack(now), FallbackEnabled: own.fallbackEnabled, KeepsToHoldTime: true,
 		CapacityMoves: r.moves.load().ForReport(now),
+	}
+	if own.pastFallbacks > 0 {
+		o.PastFallbacks = &pastFallbacks{own.pastFallbacks, now.Sub(own.fallbackEnded).Milliseconds()}
 	}
 	c, why, diskStuck := r.self.offeredCapacity(own, now)
 	o.Eligible, o.Capacity, o.Why, o.DiskStuck = c.All, c.Addresses, transport.ReasonText(why), diskStuck

@@ -118,7 +118,7 @@ func (c *testCluster) start(i int) *testNode {
 	}
 	cfg := Config{
 		Name: "shop", Key: c.key, Peers: c.peers, Self: c.peers[i].Addr, Node: fmt.Sprint("lb", i),
-		Dir: c.path(i), HeartbeatTimeout: c.hb, Preempt: c.preempt, Log: log, AnswerQuery: c.answer, network: c.lan,
+		Dir: c.path(i), HeartbeatTimeout: c.hb, Preempt: c.preempt, Log: log, AnswerQuery: c.answer, Network: c.lan,
 	}
 	var n *Node
 	if c.beforeTransfer != nil {

@@ -15,11 +15,12 @@ import (
 // peer is what this node knows of another node: its last report, and local state about it.
 type peer struct {
 	peerReport
-	state        peerState    // when the record was read from the table
-	removed      ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
-	releaseConn  *ReleaseConn // for this node's guard; nil: none
-	backoffUntil time.Time    // applyPolicy leaves it out until then: a transfer to it has failed
-	updatedAt    time.Time
+	state         peerState    // when the record was read from the table
+	removed       ident.ID     // its boot id when this node, as leader, removed it; zero: not removed
+	releaseConn   *ReleaseConn // for this node's guard; nil: none
+	backoffUntil  time.Time    // applyPolicy leaves it out until then: a transfer to it has failed
+	fallbackEnded time.Time    // when it last stopped holding the address without a quorum
+	updatedAt     time.Time
 }
 
 // peerState is whether a node counts as alive. A report makes it alive in any state.
@@ -108,6 +109,12 @@ func (t *peerTable) update(id ident.ID, change func(*peer)) {
 func (t *peerTable) record(h transport.Hello, r nodeReport, now time.Time) (was peerReport) {
 	t.update(h.Node, func(p *peer) {
 		was = p.peerReport
+		switch {
+		case r.PastFallbacks != nil && (was.PastFallbacks == nil || was.PastFallbacks.Count != r.PastFallbacks.Count || was.hello.Boot != h.Boot):
+			p.fallbackEnded = now.Add(-election.AgeOf(r.PastFallbacks.EndedMS))
+		case was.Fallback != nil && r.Fallback == nil: // it has restarted, or runs an older version
+			p.fallbackEnded = was.at
+		}
 		p.peerReport = peerReport{r, h, now, readySince(was, h.Boot, r.Eligible, now)}
 	})
 	return was

@@ -19,7 +19,12 @@ type replica struct {
 
 func newReplica(forced *forcedChanges) *replica {
 	r := &replica{fsm: newFSM(newMachine()), forced: forced, caughtUp: make(chan struct{})}
-	r.setCaughtUp = sync.OnceFunc(func() { close(r.caughtUp) })
+	r.setCaughtUp = sync.OnceFunc(func() {
+		close(r.caughtUp)
+		if r.uncommitted.Load() != nil {
+			r.fsm.machine.WakeWatchers() // the committed state replaces it
+		}
+	})
 	return r
 }
 
@@ -34,8 +39,8 @@ func (n *Node) Snapshot() *state.Snapshot {
 	return f.machine.Snapshot()
 }
 
-// Watch returns a channel that is closed when the view changes, see state.Machine. For forced
-// changes use Fallback.WatchForced.
+// Watch returns a channel that is closed when the view changes, see state.Machine. Forced changes
+// and LoadUncommitted count, too.
 func (n *Node) Watch() <-chan struct{} { return n.replica.fsm.machine.Watch() }
 
 // view returns the committed state, or that of LoadUncommitted until this node has caught up, with
@@ -46,6 +51,11 @@ func (r *replica) view() *state.View {
 		v = r.fsm.machine.View()
 	}
 	return r.forced.applyTo(v)
+}
+
+// isProvisional reports whether the view differs from the committed state.
+func (r *replica) isProvisional() bool {
+	return len(r.forced.commands()) > 0 || r.uncommitted.Load() != nil && !r.isCaughtUp()
 }
 
 // isCaughtUp reports whether all that was committed at the start is applied.

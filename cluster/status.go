@@ -38,7 +38,20 @@ type NodeStatus struct {
 	DelayedVotes    int64               `json:"held"`    // votes and polls that were held back
 	DroppedVotes    int64               `json:"late"`    // votes that were never sent
 	Level           LevelStatus         `json:"state_level"`
-	Forced          int                 `json:"forced,omitempty"` // changes that were forced here, see Force, and wait for a quorum
+	Forced          int                 `json:"forced,omitempty"`      // changes that were forced here, see Force, and wait for a quorum
+	Listed          int                 `json:"listed"`                // peers in this node's file
+	Provisional     bool                `json:"provisional,omitempty"` // the view has changes that are not known to be committed
+}
+
+// IsAlone reports whether this node is one of two voters, and does not hear the other.
+func (s NodeStatus) IsAlone() bool { return s.Voters == 2 && !s.Quorum && s.NotMemberReason == "" }
+
+// LacksThirdVoter reports whether only two of three or more listed peers vote. protected says that
+// both still have fallback enabled.
+func (s NodeStatus) LacksThirdVoter() (lacks, protected bool) {
+	return s.Voters == 2 && s.Listed > 2 && s.NotMemberReason == "", !slices.ContainsFunc(s.Members, func(m MemberStatus) bool {
+		return (m.Role == roleVoter || m.Role == roleWitness) && m.Alive && !m.FallbackEnabled
+	})
 }
 
 // Status returns this node's view of the cluster. It contacts no other node, and works without a
@@ -48,7 +61,7 @@ func (n *Node) Status() NodeStatus {
 	s := NodeStatus{
 		Cluster: n.cfg.Name, Formation: meta.Formation, Generation: transport.GenerationNumber(meta.Generation), Self: meta.Node, Role: "forming",
 		JoinWaitReason: n.bootstrap.waitReason.load(), Refused: n.mux.Refused(), Lease: n.Lease(), Forced: n.Fallback.Forced(),
-		Level: LevelStatus{Now: view.Level(), Known: state.NewestLevel},
+		Level: LevelStatus{Now: view.Level(), Known: state.NewestLevel}, Listed: len(n.peerList.Load().peers), Provisional: n.replica.isProvisional(),
 	}
 	var servers []raft.Server
 	if c := n.core.Load(); c != nil {

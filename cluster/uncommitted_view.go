@@ -32,6 +32,6 @@ func (f *Fallback) LoadUncommitted() error {
 		return errors.New("no settings of the cluster are on this node's disk")
 	}
 	f.replica.uncommitted.Store(v)
-	f.core.changed.Send()
+	f.viewChanged()
 	return nil
 }

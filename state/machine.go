@@ -108,9 +108,13 @@ func (m *Machine) refuse(err error, c Command) Result {
 func (m *Machine) publish(v *View, changed bool) {
 	m.view.Store(v)
 	if changed {
-		close(*m.changed.Swap(new(make(chan struct{}))))
+		m.WakeWatchers()
 	}
 }
+
+// WakeWatchers closes the channel of Watch, for a caller that overlays the view with changes of its
+// own. It may be called concurrently with any method.
+func (m *Machine) WakeWatchers() { close(*m.changed.Swap(new(make(chan struct{})))) }
 
 // Preview returns the view as it would be after the command, and whether the
 // command would be applied at all. Nothing changes; the client tables of the

@@ -148,6 +148,11 @@ func (t *frozenTable) write(w *blockWriter) {
 
 // WriteSettings writes the snapshot without its clients, in the same form.
 func (s *Snapshot) WriteSettings(w io.Writer) (int64, error) {
-	bare := &Snapshot{view: s.view, tables: make([]frozenTable, len(s.view.Services))}
+	return s.view.WriteSettings(w)
+}
+
+// WriteSettings writes the view as a snapshot without clients.
+func (v *View) WriteSettings(w io.Writer) (int64, error) {
+	bare := &Snapshot{view: v, tables: make([]frozenTable, len(v.Services))}
 	return bare.WriteTo(w)
 }

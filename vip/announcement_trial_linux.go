@@ -1,10 +1,12 @@
 package vip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,9 +45,11 @@ func TryAnnouncing(addresses []Address) (all []Announced, err error) {
 // An AnnouncementCounter counts other machines' announcements until Close.
 type AnnouncementCounter struct {
 	sockets []*linkSocket
+	virtual []netip.Addr
 
-	mu    sync.Mutex // guards what follows
-	heard map[netip.Addr]int
+	mu     sync.Mutex // guards what follows
+	heard  map[netip.Addr]int
+	probes int
 }
 
 // CountAnnouncements begins to count on the interfaces of the addresses.
@@ -55,6 +59,9 @@ func CountAnnouncements(addresses []Address) (*AnnouncementCounter, error) {
 		return nil, err
 	}
 	a := &AnnouncementCounter{heard: map[netip.Addr]int{}}
+	for _, v := range addresses {
+		a.virtual = append(a.virtual, v.Prefix.Addr())
+	}
 	for i, l := range links {
 		s, err := openLinkSocket(l, own[i].Is4(), own[i].Is6(), a.hear)
 		if err != nil {
@@ -71,11 +78,14 @@ const maxHeard = 1024
 
 func (a *AnnouncementCounter) hear(_ string, frame []byte, _ time.Time) {
 	m, ok := neigh.Parse(frame)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if ok && m.Probes() && slices.Contains(a.virtual, m.Target) {
+		a.probes++
+	}
 	if !ok || !m.Claims() || m.Sender.Is4() && m.Sender != m.Target || m.Sender.Is6() && !m.Reply {
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
 	if _, known := a.heard[m.Sender]; known || len(a.heard) < maxHeard {
 		a.heard[m.Sender]++
 	}
@@ -86,6 +96,46 @@ func (a *AnnouncementCounter) Heard() map[netip.Addr]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return maps.Clone(a.heard)
+}
+
+// Probes is how many probes for the virtual addresses have arrived, see TryProbing.
+func (a *AnnouncementCounter) Probes() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.probes
+}
+
+// TryProbing probes for the first IPv4 address as a standby in fallback does, and returns the most
+// replies that came under one MAC address. Run on a standby, that exceeds the holder's Probes if
+// something else answers in its name.
+func TryProbing(addresses []Address) (replies int, err error) {
+	i := slices.IndexFunc(addresses, func(a Address) bool { return a.Prefix.Addr().Is4() })
+	if i < 0 {
+		return 0, nil // an advertisement in reply to a probe looks like an announcement
+	}
+	links, _, err := trialLinks(addresses[i : i+1])
+	if err != nil {
+		return 0, err
+	}
+	l, addr := links[0], addresses[i].Prefix.Addr()
+	byMAC := map[string]int{} // owned by the socket until it is closed
+	s, err := openLinkSocket(l, true, false, func(_ string, frame []byte, _ time.Time) {
+		if m, ok := neigh.Parse(frame); ok && m.Reply && m.Sender == addr && m.Target.IsUnspecified() && equalMAC(m.To, l.MAC) && len(byMAC) < maxHeard {
+			byMAC[m.MAC.String()]++
+		}
+	})
+	if err != nil {
+		return 0, fmt.Errorf("probe on %s: %w", l.Name, err)
+	}
+	for range probeTimes - 1 { // a whole series would tell a holder that its replies are lost
+		err = cmp.Or(err, s.send(neigh.Request(l.MAC, netip.Addr{}, addr, nil)))
+		time.Sleep(gatewayRetry)
+	}
+	s.close()
+	for _, n := range byMAC {
+		replies = max(replies, n)
+	}
+	return replies, err
 }
 
 // Close stops counting.

@@ -21,3 +21,9 @@ func (*AnnouncementCounter) Heard() map[netip.Addr]int { return nil }
 
 // Close does nothing.
 func (*AnnouncementCounter) Close() {}
+
+// Probes returns 0.
+func (*AnnouncementCounter) Probes() int { return 0 }
+
+// TryProbing returns errors.ErrUnsupported.
+func TryProbing([]Address) (int, error) { return 0, errors.ErrUnsupported }

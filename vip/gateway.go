@@ -1,14 +1,17 @@
 package vip
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 )
 
-// A Gateway is the host whose replies show that this node is connected.
+// A Gateway is the hosts of which one must reply to show that this node is connected.
 type Gateway struct {
-	Addr netip.Addr // invalid: the router of the default route on the interface of the addresses
-	None bool       // ask no host, and count as connected
+	Addrs []netip.Addr // none: the router of the default route on the interface of the addresses
+	None  bool         // ask no host, and count as connected
 }
 
 // String is what the configuration says.
@@ -16,10 +19,21 @@ func (g Gateway) String() string {
 	switch {
 	case g.None:
 		return "none"
-	case g.Addr.IsValid():
-		return g.Addr.String()
+	case len(g.Addrs) > 0:
+		return strings.Trim(fmt.Sprint(g.Addrs), "[]")
 	}
 	return "auto"
+}
+
+// afterLoss returns the hosts to ask after the last request, to current, was one of unanswered in a
+// row. At first that is all, so that one replies before a holder's time is up. Then it is one after
+// the other, because some switches rate-limit ARP.
+func (g Gateway) afterLoss(current netip.Addr, unanswered int) []netip.Addr {
+	if unanswered <= maxGatewayRetries {
+		return g.Addrs
+	}
+	next := (slices.Index(g.Addrs, current) + 1) % len(g.Addrs)
+	return g.Addrs[next : next+1]
 }
 
 // gatewayReplies tracks the requests to the gateway and its replies.

@@ -2,7 +2,9 @@ package vip
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -13,7 +15,7 @@ import (
 // CheckGateway returns an error if `gateway auto` would find no router: no default route uses an
 // interface of the virtual addresses. It sends no packets.
 func CheckGateway(cfg Config, g Gateway) error {
-	if g.None || g.Addr.IsValid() {
+	if g.None || len(g.Addrs) > 0 {
 		return nil
 	}
 	links, have, err := readKernel()
@@ -28,7 +30,7 @@ func CheckGateway(cfg Config, g Gateway) error {
 	if err != nil {
 		return fmt.Errorf("gateway auto: %w", err)
 	}
-	_, _, err = selectGateway(g, targets, links, routes)
+	_, _, err = selectGateway(netip.Addr{}, targets, links, routes)
 	return err
 }
 
@@ -45,23 +47,57 @@ func (n *NetworkWatch) askGateway(e ProbeTasks, now time.Time) {
 		n.mu.Unlock()
 		return
 	}
+	ask := []netip.Addr{n.gatewayAddr}
 	if n.replies.next(now) {
 		n.gatewayMAC = nil
-		if n.noRouter {
+		switch {
+		case n.noRouter:
 			n.neighbours.next()
-			n.gatewayAddr = n.neighbours.current()
+			ask[0] = n.neighbours.current()
+		case len(n.gateway.Addrs) > 1:
+			ask = n.gateway.afterLoss(n.gatewayAddr, n.replies.unanswered)
 		}
+		n.gatewayAddr = ask[0]
 	}
-	ask, at := n.gatewayAddr, n.gatewayMAC
+	at := n.gatewayMAC
 	n.mu.Unlock()
-	l := n.sockets[n.gatewayLink.Name]
+	for _, addr := range ask {
+		n.sendGatewayRequest(addr, at)
+	}
+}
+
+// sendGatewayRequest asks for addr, by broadcast if at is nil.
+func (n *NetworkWatch) sendGatewayRequest(addr netip.Addr, at net.HardwareAddr) {
+	on := n.gatewayLink
+	if len(n.gateway.Addrs) > 1 { // those of the two families may be on different links
+		on, _, _ = selectGateway(addr, n.set.Load().targets, n.links, nil)
+	}
+	l := n.sockets[on.Name]
 	if l == nil {
 		return
 	}
-	if !ask.Is4() {
+	if !addr.Is4() {
 		at = nil
 	}
-	_ = l.send(neigh.Request(n.gatewayLink.MAC, senderAddr(n.gatewayLink, n.kernelAddrs, ask), ask, at)) // a send error counts as a missing reply
+	_ = l.send(neigh.Request(on.MAC, senderAddr(on, n.kernelAddrs, addr), addr, at)) // a send error counts as a missing reply
+}
+
+// currentGateway returns the gateway to ask and its link. Of several it is the one that was asked
+// or has replied last. It is called with mu held.
+func (n *NetworkWatch) currentGateway(routes []route) (on link, addr netip.Addr, err error) {
+	named := n.gateway.Addrs
+	if i := slices.Index(named, n.gatewayAddr); i > 0 {
+		named = slices.Concat(named[i:], named[:i])
+	}
+	if len(named) == 0 {
+		named = []netip.Addr{{}}
+	}
+	for _, a := range named {
+		if on, addr, err = selectGateway(a, n.set.Load().targets, n.links, routes); err == nil {
+			break
+		}
+	}
+	return on, addr, err
 }
 
 // readRoutes returns the default routes and, separately, the other routes that have a gateway.

@@ -16,18 +16,18 @@ type route struct {
 // ErrNoGateway says that `auto` finds no router to ask.
 var ErrNoGateway = errors.New("gateway auto: no default route on the interface of the address: name a router with the word gateway")
 
-// selectGateway returns the gateway and its link: the configured address, or else the router of the
+// selectGateway returns the gateway and its link: named if it is valid, or else the router of the
 // best default route on a link with a virtual address.
-func selectGateway(g Gateway, targets []target, links []link, routes []route) (on link, addr netip.Addr, err error) {
+func selectGateway(named netip.Addr, targets []target, links []link, routes []route) (on link, addr netip.Addr, err error) {
 	var best *route
 	for _, t := range targets {
 		for _, l := range links {
 			if l.Name != t.Link {
 				continue
 			}
-			if g.Addr.IsValid() {
-				if t.Addr.Is4() == g.Addr.Is4() || len(targets) == 1 {
-					return l, g.Addr, nil
+			if named.IsValid() {
+				if t.Addr.Is4() == named.Is4() || len(targets) == 1 {
+					return l, named, nil
 				}
 				continue
 			}
@@ -42,8 +42,8 @@ func selectGateway(g Gateway, targets []target, links []link, routes []route) (o
 	switch {
 	case best != nil:
 		return on, best.Gateway, nil
-	case g.Addr.IsValid():
-		return on, addr, fmt.Errorf("gateway %v: no interface to ask it on", g.Addr)
+	case named.IsValid():
+		return on, addr, fmt.Errorf("gateway %v: no interface to ask it on", named)
 	}
 	return on, addr, ErrNoGateway
 }

@@ -86,6 +86,8 @@ func (n *NetworkWatch) Result() ProbeResult {
 		s.NotRequired, s.Gateway, s.Asked = true, true, "the carrier"
 	case n.noRouter:
 		s.Asked = "a neighbour (no router is known)"
+	case n.gatewayAddr.IsValid() && len(n.gateway.Addrs) > 1:
+		s.Asked = "one of the gateways " + n.gateway.String()
 	case n.gatewayAddr.IsValid():
 		s.Asked = "the gateway " + n.gatewayAddr.String()
 	}
@@ -143,15 +145,15 @@ func (n *NetworkWatch) refresh(now time.Time) {
 	n.links, n.kernelAddrs = links, have
 	n.open()
 	var routes, others []route
-	if !n.gateway.None && !n.gateway.Addr.IsValid() {
+	if !n.gateway.None && len(n.gateway.Addrs) == 0 {
 		if routes, others, err = readRoutes(); err != nil {
 			n.fault(err)
 			return
 		}
 	}
-	on, ask, err := selectGateway(n.gateway, n.set.Load().targets, links, routes)
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	on, ask, err := n.currentGateway(routes)
 	n.gatewayLink, n.ownLinks = on, links
 	n.ownMACs = n.ownMACs[:0]
 	for _, l := range links {
@@ -165,7 +167,7 @@ func (n *NetworkWatch) refresh(now time.Time) {
 			}
 		}
 		ask = n.neighbours.current()
-	} else if ask != n.gatewayAddr {
+	} else if ask != n.gatewayAddr && !slices.Contains(n.gateway.Addrs, ask) {
 		n.replies = gatewayReplies{}
 	}
 	n.gatewayAddr, n.noGatewayReason = ask, errorText(err)
@@ -248,9 +250,9 @@ func (n *NetworkWatch) onFrame(on string, frame []byte, at time.Time) {
 		if n.noRouter && on == n.gatewayLink.Name {
 			n.neighbours.observe(addr, answers)
 		}
-		if addr == n.gatewayAddr && answers {
+		if answers && (addr == n.gatewayAddr || slices.Contains(n.gateway.Addrs, addr)) {
 			n.replies.onReply(at)
-			n.gatewayMAC = mac
+			n.gatewayAddr, n.gatewayMAC = addr, mac
 		}
 	}
 }

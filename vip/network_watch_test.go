@@ -148,18 +148,36 @@ func TestWhichGateway(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		g      Gateway
+		g      netip.Addr
 		routes []route
 		want   string
 		err    string
 	}{
-		{"the best default route on the interface", Gateway{}, routes, "10.0.0.1", ""},
-		{"none there", Gateway{}, routes[:1], "", "gateway auto: no default route on the interface of the address: name a router with the word gateway"},
-		{"named", Gateway{Addr: netip.MustParseAddr("10.0.0.99")}, nil, "10.0.0.99", ""},
+		{"the best default route on the interface", netip.Addr{}, routes, "10.0.0.1", ""},
+		{"none there", netip.Addr{}, routes[:1], "", "gateway auto: no default route on the interface of the address: name a router with the word gateway"},
+		{"named", netip.MustParseAddr("10.0.0.99"), nil, "10.0.0.99", ""},
 	} {
 		on, addr, err := selectGateway(c.g, targets, links, c.routes)
 		if errorText(err) != c.err || c.err == "" && (addr.String() != c.want || on.Name != "eth0") {
 			t.Errorf("%s: got %v on %s, %v; want %s, %q", c.name, addr, on.Name, err, c.want, c.err)
+		}
+	}
+}
+
+func TestWhichGatewaysAreAskedAfterALoss(t *testing.T) {
+	a, b, c := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
+	g := Gateway{Addrs: []netip.Addr{a, b, c}}
+	for _, step := range []struct {
+		current    netip.Addr
+		unanswered int
+		want       string
+	}{
+		{b, 1, "10.0.0.1 10.0.0.2 10.0.0.3"},
+		{a, maxGatewayRetries + 1, "10.0.0.2"},
+		{c, maxGatewayRetries + 3, "10.0.0.1"},
+	} {
+		if got := (Gateway{Addrs: g.afterLoss(step.current, step.unanswered)}).String(); got != step.want {
+			t.Errorf("after %d losses, the last at %v: %s, want %s", step.unanswered, step.current, got, step.want)
 		}
 	}
 }

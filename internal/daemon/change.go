@@ -109,5 +109,5 @@ func (d *daemon) proposeLearned(ctx context.Context, c state.Command) (state.Res
 	if err != nil {
 		return state.Result{}, err
 	}
-	return d.state.Propose(ctx, c)
+	return d.committer.record(ctx, c)
 }

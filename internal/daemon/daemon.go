@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"pen/cluster"
 	"pen/internal/admin/commands"
 	"pen/internal/admin/control"
 	"pen/internal/admin/metrics"
@@ -54,6 +55,8 @@ type daemon struct {
 	pid          pidFile
 
 	serversNotifier *notify.Servers // nil without notify_servers
+
+	clusterNetwork cluster.Network // nil: the kernel's
 
 	signalCh <-chan os.Signal // signals; see catchSignals
 

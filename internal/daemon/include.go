@@ -8,7 +8,7 @@ import (
 )
 
 // Include applies the statements of an additional file, all or none.
-func (d *daemon) Include(ctx context.Context, by, file string) error {
+func (d *daemon) Include(ctx context.Context, by, file string, forced bool) error {
 	statements, err := config.ParseIncluded(file)
 	if err != nil {
 		return err
@@ -23,5 +23,5 @@ func (d *daemon) Include(ctx context.Context, by, file string) error {
 	return d.Change(ctx, by, plan.Ops, func(l *config.Local) {
 		setAll(statements)(l)
 		l.StartLines = plan.Local.StartLines
-	}, false)
+	}, forced)
 }

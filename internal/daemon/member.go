@@ -48,7 +48,6 @@ type member struct {
 	direct   *direct.Forwarder
 
 	notify         *notify.Program // nil without `notify`
-	notifiedRole   string          // role last passed to notify; owned by roleChanged
 	vip            *vip.VIP        // nil if there is no address to hold; then the fields below are unused
 	holder         holder.Holder
 	fallback       *holder.Fallback
@@ -91,7 +90,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge = m.sharesClients, m.findChallenge
 	d.build(o, m.mayForward, m.recordsObservations)
-	d.commands.SetMember(m.node, m.selfStatus, m.impairments.Source("doctor"))
+	d.commands.SetMember(m.node, m.selfStatus, m.impairments.Source("doctor"), m.takeAddresses)
 	m.connect(d.proxy, d.direct)
 	return nil
 }
@@ -126,6 +125,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, err error) {
 		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local.Membership), Log: d.log,
 		AnswerQuery:    func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
 		BeforeTransfer: func(ctx context.Context) { d.commands.Flush(ctx) },
+		Network:        d.clusterNetwork,
 		Unreplicated:   func() state.Command { return d.proxy.UnreplicatedAffinity() },
 	}
 	if local.Notify != "" {
@@ -160,9 +160,10 @@ func (m *member) openVIP(local *config.Local) {
 	gateway := gatewayOf(local)
 	m.networkProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
 	m.fallback = holder.NewFallback(m.node, m.node.Fallback, m.networkProbe, m.log)
-	m.fallback.State, m.fallback.Eligible, m.fallback.Announce = m.vip.State, m.mayHold, m.vip.Announce
+	m.fallback.State, m.fallback.Eligible, m.fallback.Announce = m.vip.State, m.canHold, m.vip.Announce
 	m.fallback.UseDiskState, m.fallback.OnEvent = m.useDiskState, m.roles.Handle
 	m.fallback.Configured = func() bool { return m.local.Load().Fallback() }
+	m.fallback.Drained, m.fallback.Forbidden = m.isDrained, func() bool { return m.local.Load().QuorumLoss == "hold" }
 	m.holder = holder.Holder{
 		Leases: m.fallback, Address: m.vip, Log: m.log, HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },
 		Eligible: m.mayHold, NewLeader: m.node.Transfers.HasSuccessor, SuccessorHolds: m.node.Transfers.SuccessorHolds, Continues: m.fallback.Follows, OnEvent: m.roles.Handle,
@@ -211,8 +212,13 @@ const diskStateRetry = 10 * time.Second
 
 // gatewayOf returns the gateway that fallback probes.
 func gatewayOf(l *config.Local) vip.Gateway {
-	addr, _ := netip.ParseAddr(l.Gateway) // stays invalid for auto and none
-	return vip.Gateway{Addr: addr, None: l.Gateway == "none"}
+	g := vip.Gateway{None: l.Gateway == "none"}
+	for word := range strings.FieldsSeq(l.Gateway) {
+		if addr, err := netip.ParseAddr(word); err == nil { // not auto or none
+			g.Addrs = append(g.Addrs, addr)
+		}
+	}
+	return g
 }
 
 func vipConfig(l *config.Local, log *slog.Logger) vip.Config {
@@ -242,7 +248,6 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { return m.node.Run(clusterCtx) })
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
 	group.Go(func() error { m.report(clusterCtx); return nil })
-	group.Go(func() error { m.watchForced(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
 	group.Go(func() error { m.upgrader.run(m.holds); return nil })
 	notifyCtx, stopNotify := context.WithCancel(always)
@@ -316,9 +321,9 @@ func (m *member) start(context.Context, state.Command) error { return nil }
 
 func (m *member) authorSuffix() string { return " at " + m.self.Addr.Addr().String() }
 
-// recordsObservations reports whether this node is the leader, which records observations for all
-// nodes.
+// recordsObservations reports whether this node records observations for all nodes: the leader
+// does, or the holder in fallback.
 func (m *member) recordsObservations() bool {
 	l := m.node.Lease()
-	return l.Valid && l.CaughtUp && m.ready() == nil
+	return (l.Valid && l.CaughtUp || m.roles.Role().Fallback) && m.ready() == nil
 }

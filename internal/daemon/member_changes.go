@@ -57,6 +57,11 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 	return state.Result{}, err
 }
 
+// record proposes an observation. In fallback, those that act only through the state are forced.
+func (m *member) record(ctx context.Context, c state.Command) (state.Result, error) {
+	return m.commit(ctx, c, m.roles.Role().Fallback && cluster.IsObservation(c))
+}
+
 func (m *member) usableLevel() state.Level { return m.node.View().Level() }
 
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,
@@ -70,19 +75,5 @@ func (m *member) withLevel(c state.Command) (state.Command, error) {
 		return c, fmt.Errorf("state level %d is needed, and the state is at %d: say `cluster level` first; then no node can go back to the version before", need, now)
 	default:
 		return c, fmt.Errorf("state level %d is needed, and the state is at %d: not all nodes are new enough, or known to be; see the word cluster", need, now)
-	}
-}
-
-// watchForced triggers reconcile on each forced change, since those do not change the replicated
-// state yet.
-func (m *member) watchForced(ctx context.Context) {
-	for {
-		changed := m.node.Fallback.WatchForced()
-		m.wake()
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		}
 	}
 }

@@ -23,7 +23,7 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 			notes = append(notes, fmt.Sprintf("peers: %v", err)) // the rest is in force
 		} else {
 			m.log.Info("peers taken over", "peers", file.Peers, "preempt", file.Preempt, "before", now.Peers)
-			notes, now = remarks, mergedMembership(now, file)
+			notes, now = append(remarks, thirdVoterNote(m.node.Status(), file)...), mergedMembership(now, file)
 		}
 	}
 	note, restart := m.readVIPs(&plan.Local)
@@ -53,6 +53,15 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 		now.VIPs = l.VIPs
 		l.Membership = now
 	}, words, notes
+}
+
+// thirdVoterNote warns that a longer list of peers does not protect a pair yet.
+func thirdVoterNote(s cluster.NodeStatus, file config.Membership) []string {
+	lacks, protected := s.LacksThirdVoter()
+	if !lacks {
+		return nil
+	}
+	return []string{"warning: " + commands.ThirdVoterText(s.Listed, protected && file.QuorumLoss != "hold")}
 }
 
 // mergedMembership returns the membership after a reload. quorum_loss changes together with the

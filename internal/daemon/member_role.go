@@ -12,14 +12,16 @@ import (
 )
 
 // mayHold reports whether this node may take the addresses.
-func (m *member) mayHold() bool {
+func (m *member) mayHold() bool { return m.canHold() && !m.isDrained() }
+
+// canHold reports whether this node could take the addresses, drained or not.
+func (m *member) canHold() bool {
 	// Report eligibility here too: with stale information the leader's loop would transfer the
 	// address away for a reason that no longer holds.
-	if !m.reportEligibility() && !m.readiness().MayAcquire(m.node.Transfers.HasBetterHolder(), m.node.Transfers.HasPossibleHolder()) {
-		return false
-	}
-	return !m.node.View().Drained(m.node.ID())
+	return m.reportEligibility() || m.readiness().MayAcquire(m.node.Transfers.HasBetterHolder(), m.node.Transfers.HasPossibleHolder())
 }
+
+func (m *member) isDrained() bool { return m.node.View().Drained(m.node.ID()) }
 
 // sharesClients reports whether another node serves clients too: in a cluster without virtual
 // addresses, and during a transfer, when this node still has clients and the new leader already
@@ -43,9 +45,8 @@ func (m *member) roleChanged(before, now holder.Role) {
 	case now.State == holder.Idle && !before.Since.IsZero():
 		m.log.Info("the addresses are not held any more", "term", now.Term, "held", time.Since(before.Since).Round(time.Millisecond))
 	}
-	if word := now.String(); word != "" && word != m.notifiedRole && m.notify != nil {
-		m.notifiedRole = word
-		m.notify.SetRole(word, now.Term)
+	if m.notify != nil {
+		m.notify.Follow(now.String(), now.Term)
 	}
 }
 
@@ -77,9 +78,11 @@ func (m *member) report(ctx context.Context) {
 		m.node.Self.SetHolderStatus(m.holderStatus())
 		if m.vip != nil {
 			guardConns = m.updateGuardConns(guardConns)
-			if memberBack(heard, m.node.Status().Members) {
+			members := m.node.Status().Members
+			if memberBack(heard, members) {
 				m.vip.Announce()
 			}
+			m.notifyAfterSplit(members)
 		}
 		select {
 		case <-ctx.Done():
@@ -88,6 +91,16 @@ func (m *member) report(ctx context.Context) {
 		case <-changed:
 		case <-m.roleChange:
 		case <-m.addressChanged():
+		}
+	}
+}
+
+// notifyAfterSplit runs `notify holder` again if another node has held the addresses since the last
+// run. Whatever the program sets outside the machine, such as a route, still points at that node.
+func (m *member) notifyAfterSplit(members []cluster.MemberStatus) {
+	for _, o := range members {
+		if m.notify != nil && !o.Self && m.notify.RepeatHolder(o.FallbackEnded) {
+			m.log.Warn("another node has held the addresses meanwhile: notify runs again", "member", o.Name)
 		}
 	}
 }
@@ -185,9 +198,9 @@ func (m *member) selfStatus() commands.SelfStatus {
 		return h
 	}
 	h.KeepReason = m.reachMonitor.KeepReason()
-	if m.fallback.Configured() {
+	if m.fallback.Enabled() || h.Role.Fallback {
 		d, count := m.fallback.Status()
-		h.Fallback = &commands.FallbackStatus{Holder: h.Role.Fallback, Act: d.Act.String(), Why: d.Why, Count: count}
+		h.Fallback = &commands.FallbackStatus{Holder: h.Role.Fallback, Act: d.Act.String(), Why: d.Why, Count: count, ClaimedBy: m.fallback.ClaimedBy()}
 	}
 	return h
 }

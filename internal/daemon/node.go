@@ -37,6 +37,8 @@ type committer interface {
 	withLevel(state.Command) (state.Command, error)
 	// commit makes a command part of the state.
 	commit(ctx context.Context, c state.Command, forced bool) (state.Result, error)
+	// record is commit for what this node has observed, such as a server's failure or new address.
+	record(context.Context, state.Command) (state.Result, error)
 }
 
 // hooks are the steps that a member adds to the daemon's work.

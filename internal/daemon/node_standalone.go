@@ -68,6 +68,10 @@ func (n standaloneNode) commit(ctx context.Context, c state.Command, _ bool) (st
 	return n.Propose(ctx, c)
 }
 
+func (n standaloneNode) record(ctx context.Context, c state.Command) (state.Result, error) {
+	return n.Propose(ctx, c)
+}
+
 // withLevel raises the level when a command needs that. A new state begins at the newest level,
 // since no older program will have to read it.
 func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {

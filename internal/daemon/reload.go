@@ -34,7 +34,7 @@ import (
 // Every node merges, see state.Merge. A standalone node without data_dir ("classic") then applies
 // the file's statements on top, so that the file wins, as with the original. Local settings are not
 // in the state: for them the file always wins, as at a start.
-func (d *daemon) Reload(ctx context.Context, by string) (reply []string, err error) {
+func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []string, err error) {
 	file := d.local.Load().File
 	if file == "" {
 		return nil, errors.New("there is no file to read again: start with -F FILE")
@@ -47,7 +47,7 @@ func (d *daemon) Reload(ctx context.Context, by string) (reply []string, err err
 	}
 	d.hooks.catchUp(ctx)
 	before, local := d.state.View(), d.local.Load()
-	notes, err := d.applyFile(ctx, by, d.file.line.WithoutOverridden(statements))
+	notes, err := d.applyFile(ctx, by, d.file.line.WithoutOverridden(statements), forced)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func isClassic(l *config.Local) bool { return l.DataDir == "" && !l.Clustered() 
 
 // applyFile applies the statements of a file as one command, then reloads certificates, cluster
 // settings and ports. The notes say what stays unchanged.
-func (d *daemon) applyFile(ctx context.Context, by string, statements []config.Statement) (notes []string, err error) {
+func (d *daemon) applyFile(ctx context.Context, by string, statements []config.Statement, forced bool) (notes []string, err error) {
 	fresh := d.file.planner(resolveOnce(config.SystemResolver))
 	plan, err := fresh.Plan(ctx, d.file.line.With(statements))
 	if err != nil {
@@ -76,7 +76,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 		return nil, err
 	}
 	before := d.state.View()
-	if err := d.mergeFile(ctx, by, fresh, plan, statements); err != nil {
+	if err := d.mergeFile(ctx, by, fresh, plan, statements, forced); err != nil {
 		return nil, err
 	}
 	overruled := overruledByOptions(d.file.line, &d.lastLocal, &plan.Local)
@@ -126,19 +126,32 @@ const maxMergeTries = 10
 
 // mergeFile proposes the changes that a file asks for, see Reload. After that, a reload of the same
 // file on another node changes nothing.
-func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement) error {
+func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement, forced bool) error {
 	for range maxMergeTries {
 		now := d.state.View()
 		ops, err := d.reloadOps(ctx, now, fresh, plan, statements)
 		if err != nil {
 			return err
 		}
-		err = d.Change(ctx, by, ops, d.applyReload(plan, statements), false)
+		// In fallback a file that changes no shared setting needs no force: certificates are renewed.
+		if !slices.ContainsFunc(ops, changesSettings) && errors.Is(d.committer.changeable(false), errFallback) {
+			ops = nil
+		}
+		err = d.Change(ctx, by, ops, d.applyReload(plan, statements), forced)
 		if err == nil || d.state.View().SeedSum() == now.SeedSum() {
 			return err
 		}
 	}
 	return errors.New("other files are read all the time: try again")
+}
+
+// changesSettings reports whether an operation does more than keep track of the files.
+func changesSettings(op state.Op) bool {
+	switch op.(type) {
+	case state.IfSeed, state.SetSeed:
+		return false
+	}
+	return true
 }
 
 // reloadOps returns the operations that a reload applies to the view now, if the result passes the

@@ -137,7 +137,7 @@ func TestReload(t *testing.T) {
 			}
 			writeLines(t, d.local.Load().File, c.now)
 			for _, time := range []string{"first", "second"} { // which finds nothing to do
-				if _, err := d.Reload(t.Context(), "test"); err != nil {
+				if _, err := d.Reload(t.Context(), "test", false); err != nil {
 					t.Fatalf("%q after %q and %q: %v", c.now, c.last, c.hand, err)
 				}
 				got := ask(d, c.ask)
@@ -155,7 +155,7 @@ func TestADeletedLineBringsBackTheCommandLine(t *testing.T) {
 	d := started(t, server, "127.0.0.1:0", "10.0.0.1:80")
 	for _, step := range []struct{ file, want string }{{server, "0 addr 10.0.0.2 "}, {"", "0 addr 10.0.0.1 "}} {
 		writeLines(t, d.local.Load().File, step.file)
-		if _, err := d.Reload(t.Context(), "test"); err != nil {
+		if _, err := d.Reload(t.Context(), "test", false); err != nil {
 			t.Fatal(err)
 		}
 		if got := ask(d, "servers"); !strings.HasPrefix(got, step.want) {

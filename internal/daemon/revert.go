@@ -10,7 +10,7 @@ import (
 
 // Revert resets the settings to those of a file, in one change, and returns the differences. With
 // check it changes nothing.
-func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check bool) ([]config.Difference, error) {
+func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check, forced bool) ([]config.Difference, error) {
 	d.reloadMu.Lock()
 	defer d.reloadMu.Unlock()
 	d.hooks.catchUp(ctx)
@@ -28,5 +28,5 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check 
 		return nil, err
 	}
 	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}}, state.Diff(now, want)...)
-	return changes, d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, false)
+	return changes, d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced)
 }

@@ -37,7 +37,7 @@ func (d *daemon) signal(ctx context.Context, s os.Signal) {
 		if err := d.ReopenLogs(ctx); err != nil {
 			d.log.Error("a log is not opened again; the one before stays", "err", err)
 		}
-		if _, err := d.Reload(ctx, "SIGHUP"); err != nil {
+		if _, err := d.Reload(ctx, "SIGHUP", false); err != nil {
 			d.log.Error("settings not read again; nothing was changed", "err", err)
 		}
 		done()

@@ -44,7 +44,7 @@ func (h backupHead) origin() string {
 	return "cluster " + h.Cluster
 }
 
-func writeBackup(w io.Writer, h backupHead, snap *state.Snapshot) error {
+func writeBackup(w io.Writer, h backupHead, write func(io.Writer) (int64, error)) error {
 	head, err := json.Marshal(h)
 	if err != nil {
 		return err
@@ -53,10 +53,6 @@ func writeBackup(w io.Writer, h backupHead, snap *state.Snapshot) error {
 	out := io.MultiWriter(w, sum)
 	if _, err := fmt.Fprintf(out, "%s%s\n", backupMagic, head); err != nil {
 		return err
-	}
-	write := snap.WriteSettings
-	if h.Clients {
-		write = snap.WriteTo
 	}
 	if _, err := write(out); err != nil {
 		return err
@@ -117,17 +113,24 @@ func (h *Handler) backup(_ context.Context, r request) error {
 	if err != nil {
 		return replyError(r.w, err)
 	}
-	snap := h.State.Snapshot()
-	defer snap.Release()
-	v := h.State.View()
+	v := h.State.View() // unlike a snapshot, it has the changes that were forced
 	head := backupHead{
 		Cluster: h.Local().Cluster, Version: h.Version, Time: time.Now().UTC().Truncate(time.Second),
-		Index: snap.Index(), Level: v.Level(), Clients: r.arg(1) == "clients",
+		Index: v.Index, Level: v.Level(), Clients: r.arg(1) == "clients",
+	}
+	write := v.WriteSettings
+	if head.Clients {
+		if h.kind.members().Provisional {
+			return replyError(r.w, errors.New("backup: this node has settings that the other one has not confirmed, and known clients are saved only with confirmed ones: leave out the word clients, or wait for the quorum"))
+		}
+		snap := h.State.Snapshot()
+		defer snap.Release()
+		head.Index, write = snap.Index(), snap.WriteTo
 	}
 	if err := cmp.Or(h.notInDataDir(path), checkReplaceable(path)); err != nil {
 		return replyError(r.w, fmt.Errorf("backup: %w", err))
 	}
-	if err := config.SaveSecret(path, func(w io.Writer) error { return writeBackup(w, head, snap) }); err != nil {
+	if err := config.SaveSecret(path, func(w io.Writer) error { return writeBackup(w, head, write) }); err != nil {
 		return replyError(r.w, err)
 	}
 	what := "settings"

@@ -36,7 +36,11 @@ func backupOf(t testing.TB, clients bool) []byte {
 	defer snap.Release()
 	var b bytes.Buffer
 	h := backupHead{Cluster: "shop", Version: "1.0", Time: time.Unix(100, 0), Index: snap.Index(), Level: m.View().Level(), Clients: clients}
-	if err := writeBackup(&b, h, snap); err != nil {
+	write := snap.WriteSettings
+	if clients {
+		write = snap.WriteTo
+	}
+	if err := writeBackup(&b, h, write); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()

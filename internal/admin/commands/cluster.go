@@ -23,7 +23,14 @@ func (h *Handler) transfer(ctx context.Context, r request) error {
 }
 
 func (h *Handler) drain(ctx context.Context, r request) error {
-	err := h.node.Drain(ctx, h.Author(r.by), r.arg(0))
+	err := h.Changeable(r.force)
+	switch {
+	case err != nil:
+	case r.force:
+		err = h.node.ForceDrain(h.Author(r.by), r.arg(0))
+	default:
+		err = h.node.Drain(ctx, h.Author(r.by), r.arg(0))
+	}
 	if err == nil {
 		h.clusterStatus().warnLastHolder(r.w)
 	}
@@ -32,6 +39,18 @@ func (h *Handler) drain(ctx context.Context, r request) error {
 
 func (h *Handler) undrain(ctx context.Context, r request) error {
 	return h.finishClusterCommand(r, h.node.Undrain(ctx, h.Author(r.by), r.arg(0)))
+}
+
+// A takeover makes this node hold the addresses on an operator's word, and returns the reply.
+type takeover func(ctx context.Context, by string) (reply string, err error)
+
+// takeover is `cluster takeover`.
+func (h *Handler) takeover(ctx context.Context, r request) error {
+	reply, err := h.takeAddresses(ctx, h.Author(r.by))
+	if err == nil {
+		fmt.Fprintln(r.w, reply)
+	}
+	return h.finishClusterCommand(r, err)
 }
 
 // remove is `cluster remove NODE [force]`.

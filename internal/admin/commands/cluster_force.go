@@ -3,9 +3,20 @@ package commands
 import (
 	"errors"
 	"strings"
+
+	"pen/internal/config"
 )
 
 var errNoForce = errors.New("only what the control port sets for the whole cluster can be forced, such as: cluster force server 0 max 100")
+
+// canBeForced reports whether a request may follow `cluster force`.
+func (r request) canBeForced() bool {
+	switch r.name() {
+	case "reload", "include", "revert", "cluster revert", "cluster restore", "cluster drain", "cluster undrain":
+		return true
+	}
+	return r.Keyword.Kind == config.KindReplicated
+}
 
 // forcedCommand strips the prefix `cluster force` from a line. If no command follows it, the line
 // is returned unchanged.

@@ -44,6 +44,7 @@ func (s *clusterStatus) warnings() (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s has another timing: %s instead of %s; the smallest counts", s.nameOf(m), m.Heartbeat, s.self().Heartbeat))
 		}
 	}
+	lines = append(lines, s.pairWarnings()...)
 	if s.Forced > 0 {
 		lines = append(lines, fmt.Sprintf("forced changes that the cluster has not agreed on yet: %d", s.Forced))
 	}

@@ -40,11 +40,11 @@ type Daemon interface {
 	// Change changes the state and the local settings, completely or not at all.
 	Change(ctx context.Context, by string, ops []state.Op, local func(*config.Local), forced bool) error
 	// Reload and Include apply a file. The lines that Reload returns are for the requester.
-	Reload(ctx context.Context, by string) (reply []string, err error)
-	Include(ctx context.Context, by, file string) error
+	Reload(ctx context.Context, by string, forced bool) (reply []string, err error)
+	Include(ctx context.Context, by, file string, forced bool) error
 	// Revert resets the settings to those of a file and returns the differences. With check it
 	// changes nothing.
-	Revert(ctx context.Context, by string, file *state.View, check bool) ([]config.Difference, error)
+	Revert(ctx context.Context, by string, file *state.View, check, forced bool) ([]config.Difference, error)
 	// FileSettings returns the settings that a start with this node's file would have, as an
 	// encoded state command.
 	FileSettings(ctx context.Context, r config.Resolver) ([]byte, error)
@@ -83,6 +83,7 @@ type Handler struct {
 	kind            nodeKind
 	node            *cluster.Node // for the commands that only a member runs
 	selfStatus      func() SelfStatus
+	takeAddresses   takeover
 	restorer        *restorer
 	rehearsalClient *rehearsalClient
 	fileDiff        fileDiffCache
@@ -107,7 +108,8 @@ func New(c Config) *Handler {
 
 // SetMember makes h the handler of a cluster member. Call it before any other method. impair
 // is told why the local checks find this node unfit to hold the addresses, or "".
-func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair func(why string)) {
+func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair func(why string), takeAddresses takeover) {
+	h.takeAddresses = takeAddresses
 	h.kind, h.node, h.selfStatus = memberNode{h}, node, status
 	h.doctor.Cluster, h.doctor.SetImpaired = node, impair
 }
@@ -187,6 +189,7 @@ var words = map[string]word{
 	"cluster remove":   {do: (*Handler).remove, clustered: true},
 	"cluster restore":  {do: (*Handler).restore},
 	"cluster revert":   {do: (*Handler).revert, settings: true},
+	"cluster takeover": {do: (*Handler).takeover, clustered: true},
 	"cluster transfer": {do: (*Handler).transfer, clustered: true},
 	"cluster undrain":  {do: (*Handler).undrain, clustered: true},
 }
@@ -289,8 +292,10 @@ func (h *Handler) refusal(r request, word word) error {
 		return err
 	}
 	switch {
-	case r.force && r.Keyword.Kind != config.KindReplicated:
+	case r.force && !r.canBeForced():
 		return errNoForce
+	case r.name() == "cluster undrain": // it needs no force, see cluster.Node.Undrain
+		return h.Ready()
 	case r.force:
 		return h.Changeable(true)
 	case word.settings || r.Keyword.Kind == config.KindReplicated:

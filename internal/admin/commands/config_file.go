@@ -15,7 +15,7 @@ func (h *Handler) reload(ctx context.Context, r request) error {
 	if err := h.ReopenLogs(ctx); err != nil {
 		return replyError(r.w, err)
 	}
-	reply, err := h.Reload(ctx, r.by)
+	reply, err := h.Reload(ctx, r.by, r.force)
 	if err != nil {
 		return replyError(r.w, err)
 	}
@@ -26,7 +26,7 @@ func (h *Handler) reload(ctx context.Context, r request) error {
 }
 
 func (h *Handler) include(ctx context.Context, r request) error {
-	if err := h.Include(ctx, r.by, r.Args[0].Text); err != nil {
+	if err := h.Include(ctx, r.by, r.Args[0].Text, r.force); err != nil {
 		return replyError(r.w, err)
 	}
 	return nil

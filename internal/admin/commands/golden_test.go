@@ -65,7 +65,7 @@ func goldenBackup(t *testing.T, level state.Level) []byte {
 	defer snap.Release()
 	var b bytes.Buffer
 	h := backupHead{Cluster: "shop", Version: "1.0", Time: time.Unix(100, 0).UTC(), Index: snap.Index(), Level: m.View().Level(), Clients: true}
-	if err := writeBackup(&b, h, snap); err != nil {
+	if err := writeBackup(&b, h, snap.WriteTo); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()

@@ -22,7 +22,7 @@ func (h *Handler) restore(ctx context.Context, r request) error {
 	if err != nil {
 		return replyError(r.w, err)
 	}
-	text, err := h.restoreFile(ctx, r.by, path, r.arg(1) == "force")
+	text, err := h.restoreFile(ctx, r, path)
 	if err != nil {
 		return replyError(r.w, fmt.Errorf("restore: %w", err))
 	}
@@ -31,8 +31,9 @@ func (h *Handler) restore(ctx context.Context, r request) error {
 }
 
 // restoreFile restores the settings from a backup in one change, and the known clients if it has
-// them.
-func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) (string, error) {
+// them. Clients need a quorum.
+func (h *Handler) restoreFile(ctx context.Context, r request, path string) (string, error) {
+	by, foreign := r.by, r.arg(1) == "force"
 	if n, all := h.restorer.progress(); n < all {
 		return "", fmt.Errorf("%w: %d of %d", errRestoring, n, all)
 	}
@@ -44,10 +45,11 @@ func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) 
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	if mine := h.Local().Cluster; head.Cluster != mine && !force {
+	if mine := h.Local().Cluster; head.Cluster != mine && !foreign {
 		return "", fmt.Errorf("%s is of %s, and this is %s: if that is meant, add the word force", path, head.origin(), backupHead{Cluster: mine}.origin())
 	}
-	have := h.State.View()
+	have, skipsClients := h.State.View(), head.Clients && r.force
+	head.Clients = head.Clients && !skipsClients
 	ops := state.Diff(have, v)
 	changes, clients, left := len(ops), 0, 0
 	var later []batch
@@ -70,7 +72,7 @@ func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) 
 	}
 	by = what + ", " + by
 	by = textfmt.Truncate(by, state.MaxText/2)
-	if err := h.Change(ctx, by, ops, func(*config.Local) {}, false); err != nil && !awaitChange(ctx, h.State, h.Author(by), err) {
+	if err := h.Change(ctx, by, ops, func(*config.Local) {}, r.force); err != nil && !awaitChange(ctx, h.State, h.Author(by), err) {
 		return "", err
 	}
 	brought, goesOn, err := h.restorer.restore(ctx, later)
@@ -85,6 +87,9 @@ func (h *Handler) restoreFile(ctx context.Context, by, path string, force bool) 
 	text := fmt.Sprintf("restored what %s was after %d changes, %s: %d settings changed", head.origin(), head.Index, head.Time.Format(time.DateTime), changes)
 	if head.Clients {
 		text += fmt.Sprintf(", %d clients known", clients)
+	}
+	if skipsClients {
+		text += "; its known clients are not restored without a quorum: repeat the command when the other node is back"
 	}
 	if left > 0 {
 		text += fmt.Sprintf("; there was no room for the %d who came the longest ago", left)

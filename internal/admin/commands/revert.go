@@ -33,7 +33,7 @@ func (h *Handler) revertTo(ctx context.Context, r request, node string, check bo
 			return err
 		}
 	}
-	changes, err := h.Revert(ctx, r.by, file, check)
+	changes, err := h.Revert(ctx, r.by, file, check, r.force)
 	if err != nil {
 		return err
 	}

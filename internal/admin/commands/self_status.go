@@ -26,4 +26,6 @@ type FallbackStatus struct {
 	Act    string `json:"act"`    // wait, probe, take, keep, release
 	Why    string `json:"why"`
 	Count  uint64 `json:"count"` // how often it was holder without a quorum since it started
+	// ClaimedBy is the MAC address of another machine that has just claimed the address.
+	ClaimedBy string `json:"claimed_by,omitempty"`
 }

@@ -56,6 +56,16 @@ func (l *announcementListener) end() ([]byte, error) {
 	return json.Marshal(heard)
 }
 
+// probes returns, as JSON, how many probes for the virtual addresses have arrived since begin.
+func (l *announcementListener) probes() ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.counter == nil {
+		return nil, errors.New("nobody has listened")
+	}
+	return json.Marshal(l.counter.Probes())
+}
+
 func (d *Doctor) vips() (all []vip.Address) {
 	for _, v := range d.Local().VIPs {
 		all = append(all, vip.Address(v))
@@ -113,6 +123,11 @@ func (d *Doctor) tryAnnouncements(ctx context.Context) (r Report) {
 	}
 	ask(askListen, func(*trial) any { return nil })
 	ask(askAnnounce, func(t *trial) any { return &t.sent })
+	if s.Voters == 2 && s.Quorum && d.Local().Fallback() {
+		r.Checks++
+		found, err := d.arpSuppression(ctx, &s)
+		r.add(d.nodeName(), "arp suppression", found, err)
+	}
 	ask(askHeard, func(t *trial) any { return &t.got })
 	for _, t := range all {
 		r.Checks++

@@ -23,6 +23,8 @@ const (
 	askAnnounce = Question + "announce"
 	askListen   = Question + "listen"
 	askHeard    = Question + "heard"
+	askProbe    = Question + "probe"
+	askProbed   = Question + "probed"
 )
 
 // hello is a node's current time and MTUs.
@@ -47,6 +49,10 @@ func (d *Doctor) Answer(ctx context.Context, question string) ([]byte, error) {
 		return d.announce()
 	case askListen:
 		return nil, d.listener.begin(d.vips())
+	case askProbe:
+		return d.probe()
+	case askProbed:
+		return d.listener.probes()
 	case askHeard:
 		return d.listener.end()
 	}

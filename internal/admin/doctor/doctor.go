@@ -88,7 +88,7 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 	theirs := d.askOthers(ctx)
 	all.Wait()
 	r := own
-	for _, o := range slices.Concat(theirs, []Report{shared, heard}) {
+	for _, o := range slices.Concat(theirs, []Report{shared, heard, d.examinePair()}) {
 		r.Nodes = append(r.Nodes, o.Nodes...)
 		r.Checks += o.Checks
 		r.Findings = append(r.Findings, o.Findings...)

@@ -8,6 +8,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 	"pen/vip"
 )
 
@@ -41,19 +42,23 @@ type networkProbe interface {
 // newest term that this node knows. It did not lead that term, so it never sends a release for it.
 type Fallback struct {
 	termLeases
-	pair     pair
-	probe    networkProbe
-	State    func() vip.State
+	pair  pair
+	probe networkProbe
+	State func() vip.State
+	// Eligible reports whether this node could hold the addresses, drained or not.
 	Eligible func() bool
-	// Configured reports whether fallback is what the configuration asks for.
-	Configured func() bool
-	Announce   func()
+	Drained  func() bool
+	// Configured reports whether fallback is what the configuration asks for, and Forbidden whether
+	// it says `quorum_loss hold`. With more than two peers neither may be true.
+	Configured, Forbidden func() bool
+	Announce              func()
 	// UseDiskState is called when only this node's ineligibility prevents a takeover.
 	UseDiskState func()
 	// OnEvent is called when a grant begins and ends. To keep the order it is called under a lock,
 	// so it must not block or call the Fallback.
 	OnEvent func(e Event, term uint64)
 	log     *slog.Logger
+	wakeup  wait.Signal // triggers an evaluation
 
 	mu           sync.Mutex        // guards what follows
 	heartbeat    time.Duration     // as of the last evaluation; only evaluate changes it
@@ -70,6 +75,8 @@ type Fallback struct {
 	since        time.Time // of the grant
 	votesBlocked bool      // pair.SetActive is on
 	logged       bool      // the grant has been logged
+	enabled      bool      // see updateEnabled
+	orderedAt    time.Time // see Order; zero: there is no order
 	decision     cluster.Decision
 	changed      chan struct{}
 	count        uint64 // grants that lasted long enough to be logged
@@ -77,7 +84,7 @@ type Fallback struct {
 
 // NewFallback returns a Fallback that issues no grant until Run is called.
 func NewFallback(l termLeases, p pair, s networkProbe, log *slog.Logger) *Fallback {
-	return &Fallback{termLeases: l, pair: p, probe: s, heartbeat: p.Timeout(false), log: log, changed: make(chan struct{})}
+	return &Fallback{termLeases: l, pair: p, probe: s, heartbeat: p.Timeout(false), log: log, wakeup: wait.NewSignal(), changed: make(chan struct{})}
 }
 
 // withoutQuorum reports whether h is one of the two fallback states.
@@ -111,6 +118,7 @@ func (f *Fallback) Run(ctx context.Context) {
 			f.mu.Lock()
 			f.notify()
 			f.mu.Unlock()
+		case <-f.wakeup:
 		case <-again.C:
 		}
 	}
@@ -215,6 +223,55 @@ func (f *Fallback) Follows(before, after uint64) bool {
 	return before == f.before && after == f.after
 }
 
+// Enabled reports whether this node may hold the addresses without a quorum, on evidence alone.
+func (f *Fallback) Enabled() bool {
+	configured := f.Configured()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return configured || f.enabled
+}
+
+// updateEnabled returns whether fallback is enabled now. A pair that reloads a longer list of peers
+// keeps it until the third node has become a learner, which may take days.
+func (f *Fallback) updateEnabled() bool {
+	enabled := f.Configured()
+	if !enabled && f.Enabled() && !f.Forbidden() {
+		seen := f.pair.PeerEvidence()
+		enabled = seen.Pair && !seen.Learner
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.enabled = enabled
+	return enabled
+}
+
+// Order records an operator's word that the other node is off, see cluster.Evidence.Ordered, or
+// withdraws it. It stands until the other node is back, or this process ends.
+func (f *Fallback) Order(on bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.orderedAt = (time.Time{}); on {
+		f.orderedAt = time.Now()
+	}
+	f.wakeup.Send()
+}
+
+// expireOrder ends an order once the other node has been heard. A grant keeps it until the nodes
+// have agreed on a holder, so that the address stays up. It is called with mu held.
+func (f *Fallback) expireOrder(now time.Time, seen cluster.PeerEvidence) {
+	if !withoutQuorum(f.holding) && (!seen.Pair || seen.Path != "" && seen.Silence < now.Sub(f.orderedAt)) {
+		f.orderedAt = time.Time{}
+	}
+}
+
+// ClaimedBy returns the MAC address of the machine that has just claimed an address, or "".
+func (f *Fallback) ClaimedBy() string {
+	if net := f.probe.Result(); time.Since(net.Claimed) < 2*claimValid {
+		return net.ClaimedBy
+	}
+	return ""
+}
+
 // Status returns the last decision, and the number of logged grants.
 func (f *Fallback) Status() (d cluster.Decision, count uint64) {
 	f.mu.Lock()
@@ -222,11 +279,11 @@ func (f *Fallback) Status() (d cluster.Decision, count uint64) {
 	return f.decision, f.count
 }
 
-// idle reports whether this node holds nothing and blocks no votes.
+// idle reports whether this node holds nothing, blocks no votes and has no order.
 func (f *Fallback) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.holding == cluster.HoldsNothing && !f.votesBlocked
+	return f.holding == cluster.HoldsNothing && !f.votesBlocked && f.orderedAt.IsZero()
 }
 
 // The intervals between evaluations: with a quorum, without one, and when a takeover is imminent.
@@ -242,13 +299,13 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Lock()
 	f.heartbeat = f.pair.Timeout(f.holding != cluster.HoldsNothing)
 	f.mu.Unlock()
-	enabled := f.Configured()
+	enabled := f.updateEnabled()
 	if !enabled && f.idle() {
 		f.pair.SetEnabled(false)
 		f.probe.SetTasks(vip.ProbeTasks{})
 		return ticks.Until(5 * f.heartbeat)
 	}
-	eligible, state, net := f.Eligible(), f.State(), f.probe.Result()
+	eligible, drained, state, net := f.Eligible(), f.Drained(), f.State(), f.probe.Result()
 	l, seen := f.termLeases.Lease(), f.pair.PeerEvidence()
 	_, newest := f.termLeases.Leader()
 	f.pair.SetEnabled(enabled)
@@ -264,8 +321,9 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		f.notify()
 	}
 	f.endGrantIfLeased(now, l)
+	f.expireOrder(now, seen)
 	e := cluster.Evidence{
-		Holds: f.holding, Disabled: !enabled, Eligible: eligible, Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
+		Holds: f.holding, Disabled: !enabled, Eligible: eligible, Drained: drained, Ordered: !f.orderedAt.IsZero(), Carrier: state.Connected, Gateway: gatewayEvidence(net, now),
 		Free: net.Free, RunningFor: now.Sub(f.runningSince), PeerEvidence: seen,
 		RepliesUnheard: seen.MissesReplies(now.Sub(net.RepeatedProbes.First), now.Sub(net.RepeatedProbes.Last), f.heartbeat),
 	}
@@ -285,7 +343,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	decisionChanged := d.Act != f.decision.Act || d.Why != f.decision.Why
 	f.decision = d
 	f.report(now, d, was, decisionChanged, e)
-	sendAlive := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && enabled && now.Sub(f.aliveSentAt) >= f.heartbeat/2
+	sendAlive := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && (enabled || e.Ordered) && now.Sub(f.aliveSentAt) >= f.heartbeat/2
 	if sendAlive {
 		f.aliveSentAt = now
 	}
@@ -336,7 +394,7 @@ func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 // wouldAcquireIfEligible reports whether this node would probe for or take the address if it were
 // eligible.
 func (f *Fallback) wouldAcquireIfEligible(e cluster.Evidence) bool {
-	e.Eligible = true
+	e.Eligible, e.Drained = true, false
 	action := cluster.DecideFallback(e, f.heartbeat).Act
 	return e.Holds == cluster.HoldsNothing && (action == cluster.ActProbe || action == cluster.ActAcquire)
 }

@@ -24,6 +24,19 @@ type two struct {
 	shut   bool // SetActive
 	no     bool // it is refused
 	dark   bool // the gateway does not answer
+
+	unlisted  bool // the file does not ask for fallback
+	forbidden bool // it says `quorum_loss hold`
+	drained   bool
+}
+
+// flag returns a function that reports whether a field of p has that value.
+func (p *two) flag(field *bool, value bool) func() bool {
+	return func() bool {
+		p.mu2.Lock()
+		defer p.mu2.Unlock()
+		return *field == value
+	}
 }
 
 func (p *two) PeerEvidence() cluster.PeerEvidence {
@@ -101,7 +114,9 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 			s.Held = s.Answering
 			return s
 		}
-		f.Eligible, f.Configured = func() bool { return true }, func() bool { return true }
+		f.Eligible = func() bool { return true }
+		f.Configured, f.Forbidden = p.flag(&p.unlisted, false), p.flag(&p.forbidden, true)
+		f.Drained = p.flag(&p.drained, true)
 		f.Announce, f.UseDiskState = func() {}, func() {}
 		f.OnEvent = p.roles.Handle
 		v := &Holder{
@@ -250,6 +265,96 @@ func TestAHolderThatWasRefusedIsNoHolder(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if on, _, _ := p.status(f); on || !f.State().Clear {
 			t.Errorf("alone %t, clear %t although another may lead", on, f.State().Clear)
+		}
+	})
+}
+
+func TestAnOrderReplacesMissingEvidence(t *testing.T) {
+	for name, obstacle := range map[string]func(*two){
+		"the gateway is silent": func(p *two) { p.dark = true },
+		"a switch answers ARP":  func(p *two) { p.net.Claimed = time.Now().Add(time.Hour) },
+		"quorum_loss hold":      func(p *two) { p.unlisted, p.forbidden = true, true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			alongside(t, func(p *two, f *Fallback) {
+				p.change(func() { obstacle(p); p.seen.Silence, p.net.Free = 100*time.Hour, true })
+				time.Sleep(5 * time.Second)
+				if on, d, _ := p.status(f); on {
+					t.Fatalf("it holds without an order: %v", d)
+				}
+				f.Order(true)
+				time.Sleep(time.Minute)
+				if on, d, n := p.status(f); !on || n != 1 || !p.closed() {
+					t.Errorf("holds %t, %v, %d times, votes shut %t; want it to hold once", on, d, n, p.closed())
+				}
+			})
+		})
+	}
+}
+
+func TestAnOrderEndsWhenTheOtherNodeIsBack(t *testing.T) {
+	alongside(t, func(p *two, f *Fallback) {
+		p.change(func() { p.dark, p.seen.Silence = true, time.Hour })
+		f.Order(true)
+		time.Sleep(time.Second)
+		p.change(func() { p.seen.Silence = 0 })
+		time.Sleep(time.Second)
+		p.set(leaseOf(8, time.Second))
+		time.Sleep(100 * time.Millisecond)
+		if got, want := p.lines(), "serve\nholder 7\nwant hold true answer true"; got != want {
+			t.Errorf("got\n%s\nwant it to hold without a break", got)
+		}
+		p.change(func() { p.seen.Silence = time.Hour })
+		time.Sleep(5 * time.Second)
+		if on, d, _ := p.status(f); on {
+			t.Errorf("the old order counts at the next failure: %v", d)
+		}
+	})
+}
+
+func TestAnOrderIsRefusedWhereAThirdNodeMayVote(t *testing.T) {
+	alongside(t, func(p *two, f *Fallback) {
+		p.change(func() { p.unlisted, p.seen.Learner, p.seen.Silence = true, true, time.Hour })
+		f.Order(true)
+		time.Sleep(5 * time.Second)
+		if on, d, _ := p.status(f); on {
+			t.Errorf("it holds: %v", d)
+		}
+	})
+}
+
+func TestFallbackLastsUntilTheThirdNodeJoins(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(*two)
+		holds  bool
+	}{
+		{"it is only listed", func(*two) {}, true},
+		{"it is a learner", func(p *two) { p.seen.Learner = true }, false},
+		{"the file says hold", func(p *two) { p.forbidden = true }, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			alongside(t, func(p *two, f *Fallback) {
+				time.Sleep(time.Second)
+				p.change(func() { p.unlisted = true; c.change(p) })
+				time.Sleep(time.Second)
+				p.change(func() { p.seen.Learner, p.seen.Silence, p.net.Free = false, time.Hour, true })
+				time.Sleep(5 * time.Second)
+				if on, d, _ := p.status(f); on != c.holds {
+					t.Errorf("holds %t (%s), want %t", on, d.Why, c.holds)
+				}
+			})
+		})
+	}
+}
+
+func TestADrainedHolderKeepsTheAddress(t *testing.T) {
+	alongside(t, func(p *two, f *Fallback) {
+		p.set(leaseOf(5, time.Second))
+		p.change(func() { p.drained = true })
+		time.Sleep(10 * time.Second)
+		if on, d, _ := p.status(f); !on {
+			t.Errorf("it has released the address, which nobody can take: %v", d)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"strconv"
+	"sync"
 	"time"
 
 	"pen/internal/node/privileges"
@@ -22,6 +23,11 @@ type Program struct {
 	cluster, node string
 
 	next chan change // the newest change that is still pending
+
+	mu     sync.Mutex // guards what follows, and is held while a change is queued
+	role   change     // the last given to Follow
+	told   string     // the last state that was queued
+	toldAt time.Time
 }
 
 // A change is a new role to pass to the program.
@@ -35,8 +41,31 @@ func New(file, cluster, node string, log *slog.Logger) *Program {
 	return &Program{runner: newRunner(file, log), cluster: cluster, node: node, next: make(chan change, 1)}
 }
 
-// SetRole queues this node's new role. It never blocks, and must not be called concurrently.
-func (n *Program) SetRole(state string, term uint64) {
+// Follow is given every transition of this node's role, and queues those that the program does not
+// know yet. An empty state is one that is not notified. It never blocks.
+func (n *Program) Follow(state string, term uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.role = (change{state, term}); state != "" && state != n.told {
+		n.queue(state, term)
+	}
+}
+
+// RepeatHolder queues `holder` again if this node still holds the addresses, and the last time was
+// before rivalUntil, when another node stopped holding them. It reports whether it did.
+func (n *Program) RepeatHolder(rivalUntil time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.role.state != "holder" || !n.toldAt.Before(rivalUntil) {
+		return false
+	}
+	n.queue(n.role.state, n.role.term)
+	return true
+}
+
+// queue replaces the pending change. It is called with mu held.
+func (n *Program) queue(state string, term uint64) {
+	n.told, n.toldAt = state, time.Now()
 	select {
 	case <-n.next:
 	default:
