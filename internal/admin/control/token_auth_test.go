@@ -56,6 +56,12 @@ func TestMistakesInTheFileOfTokens(t *testing.T) {
 	for text, want := range map[string]string{
 		"oncall operate":                               "line 1: expected NAME LEVEL TOKEN",
 		"#\noncall root " + someToken:                  "line 2: expected read, operate or all",
+		"# who\roncall operate " + someToken + "\r":    "line 1: a carriage return (CR) alone ends no line",
+		`oncall operate "` + someToken + `"`:           "line 1: the token is in quotes",
+		"oncall operate “" + someToken + "”":           "line 1: the token is in quotes",
+		"oncall operate " + someToken + "\u200b":       "line 1: the token has an invisible character",
+		"oncall operate " + someToken + " Anna":        "line 1: expected NAME LEVEL TOKEN",
+		"\xff\xfe#\x00\n\x00":                          "UTF-16",
 		"oncall operate 12345":                         "less than 20 characters",
 		"a read " + someToken + "\nb all " + someToken: "line 2: an earlier line has the same token",
 		strings.Repeat("# long\n", tokensSize):         "more than",
@@ -76,6 +82,20 @@ func TestMistakesInTheFileOfTokens(t *testing.T) {
 	}
 	if _, err := ReadTokens(dir); err == nil || !strings.Contains(err.Error(), "not a regular file") {
 		t.Errorf("a directory: %v", err)
+	}
+}
+
+func TestTokensAsEditorsSaveThem(t *testing.T) {
+	for text, token := range map[string]string{
+		"\ufeff# who\r\noncall operate " + someToken + "\r\n": someToken,
+		"\ufeffoncall operate " + someToken:                   someToken,
+		"oncall\toperate " + someToken + "  # Anna Lee\n":     someToken,
+		"oncall operate #" + someToken + "\r\r\n":             "#" + someToken,
+	} {
+		all, err := parseTokens([]byte(text))
+		if got := all.Find(token); err != nil || len(all) != 1 || got == nil || got.Name != "oncall" || got.Level != Operate {
+			t.Errorf("%q: got %+v, %v, want the token of oncall", text, all, err)
+		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -12,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Level is what a peer may do. Each level permits what those before it do.
@@ -88,14 +88,18 @@ func ReadTokens(file string) (Tokens, error) {
 
 // parseTokens never quotes a line in an error: it may contain a token.
 func parseTokens(text []byte) (all Tokens, err error) {
-	lines := bufio.NewScanner(bytes.NewReader(text))
-	for n := 1; lines.Scan(); n++ {
-		words := strings.Fields(lines.Text())
-		if len(words) == 0 || words[0][0] == '#' {
-			continue
+	if bytes.IndexByte(text, 0) >= 0 {
+		return nil, errors.New("UTF-16 text or zero bytes, expected UTF-8: save it with that encoding")
+	}
+	n := 0
+	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+		n++
+		words, err := tokenWords(line)
+		if err != nil {
+			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
-		if len(words) != 3 {
-			return nil, fmt.Errorf("line %d: expected NAME LEVEL TOKEN", n)
+		if len(words) == 0 {
+			continue
 		}
 		level := ParseLevel(words[1])
 		if level == None {
@@ -109,7 +113,36 @@ func parseTokens(text []byte) (all Tokens, err error) {
 		}
 		all = append(all, Token{Name: words[0], Level: level, sum: sha256.Sum256([]byte(words[2]))})
 	}
-	return all, lines.Err()
+	return all, nil
+}
+
+// quotes are those of shells and of word processors.
+const quotes = "\"'`“”„‘’«»"
+
+// tokenWords returns the three words of a line, or none. It refuses what would become part of a
+// token, or hide one, without the writer's knowledge. A token may begin with '#'.
+func tokenWords(line string) ([]string, error) {
+	line, rest, _ := strings.Cut(strings.TrimSpace(line), "\r")
+	for hidden := range strings.SplitSeq(rest, "\r") {
+		if hidden = strings.TrimSpace(hidden); hidden != "" && hidden[0] != '#' {
+			return nil, errors.New("a carriage return (CR) alone ends no line, expected LF or CR LF")
+		}
+	}
+	words := strings.Fields(line)
+	switch {
+	case len(words) == 0 || words[0][0] == '#':
+		return nil, nil
+	case len(words) < 3 || len(words) > 3 && words[3][0] != '#':
+		return nil, errors.New("expected NAME LEVEL TOKEN")
+	}
+	token := words[2]
+	if strings.TrimLeft(token, quotes) != token && strings.TrimRight(token, quotes) != token {
+		return nil, errors.New("the token is in quotes, which would be part of it: remove them")
+	}
+	if strings.ContainsFunc(token, func(c rune) bool { return !unicode.IsGraphic(c) }) {
+		return nil, errors.New("the token has an invisible character: type the line again")
+	}
+	return words[:3], nil
 }
 
 // Find returns the entry for a token, or nil. It takes constant time, whichever entry matches.
