@@ -72,7 +72,7 @@ func (d *viewDraft) addService(o AddService) error {
 		return nil
 	}
 	if len(d.view.Services) >= MaxServices {
-		return fmt.Errorf("%d services are the most", MaxServices)
+		return fmt.Errorf("%d services are the most, counting the one called %s", MaxServices, DefaultService)
 	}
 	d.putService(len(d.view.Services), newService(o.Service, d.view.nextID()))
 	return nil

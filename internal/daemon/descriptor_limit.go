@@ -87,10 +87,15 @@ func (d *daemon) reserveFiles(l *config.Local, v *state.View) error {
 func filesOf(v *state.View) int { return filesFor(connMaxOf(v)...) }
 
 // connMaxOf returns how many connections each service must be able to have. A service without
-// conn_max uses what is available; the limit is raised for the default number.
+// conn_max uses what is available; the limit is raised for the default number. The service
+// default always exists, and needs none if only others are used.
 func connMaxOf(v *state.View) []int {
 	var connMax []int
 	for _, s := range v.Services {
+		if len(v.Services) > 1 && s.Name == state.DefaultService && s.Listen.Text == "" && len(s.Servers) == 0 {
+			connMax = append(connMax, 0)
+			continue
+		}
 		connMax = append(connMax, cmp.Or(s.ConnMax, state.Defaults().ConnMax))
 	}
 	return connMax
@@ -116,7 +121,9 @@ func (f files) checkConnMax(connMax ...int) error {
 	}
 	var sum []string
 	for _, n := range connMax {
-		sum = append(sum, strconv.Itoa(n))
+		if n > 0 {
+			sum = append(sum, strconv.Itoa(n))
+		}
 	}
 	return fmt.Errorf("conn_max %s needs %d descriptors (%d for each connection and %d in reserve), but the limit is %d: "+
 		`at most %d fit; raise it with "ulimit -n" or LimitNOFILE=`,

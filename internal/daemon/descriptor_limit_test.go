@@ -3,6 +3,7 @@ package daemon
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 
 	"pen/state"
@@ -50,5 +51,21 @@ func TestFilesForServices(t *testing.T) {
 	v.Services[0].ConnMax, v.Services[1].ConnMax = 500, 500
 	if err := files(1024).check(v); err != nil {
 		t.Errorf("nobody asked for more than the default: %v", err)
+	}
+}
+
+func TestUnusedDefaultServiceNeedsNoConnections(t *testing.T) {
+	v := &state.View{Services: []*state.Service{{Name: state.DefaultService}, {Name: "a"}, {Name: "b"}}}
+	v.Services[1].ConnMax, v.Services[2].ConnMax = 6000, 3700
+	enough := files(2*9700 + reservedFiles(3))
+	if err := enough.check(v); err != nil {
+		t.Error(err)
+	}
+	if err := (enough - 1).check(v); err == nil || !strings.HasPrefix(err.Error(), "conn_max 6000 + 3700 needs") {
+		t.Errorf("one too few: %v", err)
+	}
+	v.Services[0].Servers = []state.Server{{}}
+	if err := enough.check(v); err == nil {
+		t.Error("a default service with servers is not counted")
 	}
 }
