@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 
-	"pen/proxy/internal/certs"
+	"pen/internal/base/ciphers"
 	"pen/proxy/internal/proxyproto"
 )
 
@@ -24,7 +24,7 @@ func tlsFields(conn *tls.Conn) []byte {
 		return nil
 	}
 	s := conn.ConnectionState()
-	return proxyproto.TLSFields(&s, certs.CipherName(s.CipherSuite))
+	return proxyproto.TLSFields(&s, ciphers.Name(s.CipherSuite))
 }
 
 // clientAddrs returns the addresses of the client's connection: from its PROXY header if there was

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"pen/internal/base/ciphers"
 	"pen/proxy/internal/files"
 	"pen/state"
 )
@@ -39,7 +40,7 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, fallback *tls.Certi
 	if sv.TLS.Certificate == "" {
 		return nil, errors.New("ssl_certificate is not set")
 	}
-	if _, err := cipherList(sv.TLS.Ciphers); err != nil {
+	if _, err := ciphers.Parse(sv.TLS.Ciphers); err != nil {
 		return nil, fmt.Errorf("ssl_ciphers: %w", err)
 	}
 	if dir := sv.TLS.SNIPath; dir != "" {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"pen/internal/base/ciphers"
 	"pen/state"
 )
 
@@ -16,7 +17,7 @@ const minVersion = tls.VersionTLS12
 // newLoadedCert makes a certificate ready for use. name is its file name in ssl_sni_path, or empty
 // for the default certificate.
 func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
-	suites, _ := cipherList(t.set.Ciphers) // validated by New
+	suites, _ := ciphers.Parse(t.set.Ciphers) // validated by New
 	cfg := &tls.Config{
 		Certificates: []tls.Certificate{b.certificate},
 		MinVersion:   minVersion,
@@ -90,8 +91,7 @@ func agreesOnAEAD(cfg *tls.Config, hello *tls.ClientHelloInfo) bool {
 		return true
 	}
 	_, hasRSA := cfg.Certificates[0].PrivateKey.(*rsa.PrivateKey)
-	return slices.ContainsFunc(ciphers, func(c cipher) bool {
-		return (c.matches("AESGCM") || c.matches("CHACHA20")) && c.matches("aRSA") == hasRSA &&
-			slices.Contains(hello.CipherSuites, c.id) && (cfg.CipherSuites == nil || slices.Contains(cfg.CipherSuites, c.id))
+	return slices.ContainsFunc(ciphers.AEAD(hasRSA), func(id uint16) bool {
+		return slices.Contains(hello.CipherSuites, id) && (cfg.CipherSuites == nil || slices.Contains(cfg.CipherSuites, id))
 	})
 }

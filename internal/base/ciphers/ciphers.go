@@ -1,4 +1,6 @@
-package certs
+// Package ciphers knows the cipher suites that pen offers for TLS 1.2 by OpenSSL's names, and reads
+// OpenSSL's lists of them.
+package ciphers
 
 import (
 	"crypto/tls"
@@ -49,10 +51,10 @@ func (c *cipher) matches(word string) bool {
 	return true
 }
 
-// cipherList parses an OpenSSL cipher list. Words for unsupported ciphers are ignored; a list that
+// Parse reads an OpenSSL cipher list. Words for unsupported ciphers are ignored; a list that
 // selects nothing is an error. The order is ignored: the strongest suite common to both sides is
 // used. An empty list means all.
-func cipherList(list string) ([]uint16, error) {
+func Parse(list string) ([]uint16, error) {
 	if list == "" {
 		return nil, nil
 	}
@@ -91,12 +93,22 @@ func cipherNames() string {
 	return strings.Join(names, " ")
 }
 
-// CipherName is OpenSSL's name of a cipher suite. Those of TLS 1.3 have one name.
-func CipherName(id uint16) string {
+// Name is OpenSSL's name of a cipher suite. Those of TLS 1.3 have one name.
+func Name(id uint16) string {
 	for i := range ciphers {
 		if ciphers[i].id == id {
 			return ciphers[i].name
 		}
 	}
 	return tls.CipherSuiteName(id)
+}
+
+// AEAD returns the suites with authenticated encryption, for an RSA key or for any other.
+func AEAD(rsa bool) (ids []uint16) {
+	for _, c := range ciphers {
+		if (c.matches("AESGCM") || c.matches("CHACHA20")) && c.matches("aRSA") == rsa {
+			ids = append(ids, c.id)
+		}
+	}
+	return ids
 }
