@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"pen/internal/base/ciphers"
 	"pen/internal/config"
 )
 
@@ -98,6 +99,10 @@ func (h *haproxy) tlsDefaults(lines []line) []line {
 func (h *haproxy) ciphers(at config.Pos, list string) []line {
 	if strings.HasPrefix(list, "PROFILE=") {
 		h.notes.add(needless, at, list, "pen does not read the system's crypto policy: it offers TLS 1.2 and 1.3 with secure ciphers")
+		return nil
+	}
+	if _, err := ciphers.Parse(list); err != nil {
+		h.notes.add(missing, at, "ciphers", "pen has none of these, and offers its own for TLS 1.2: clients need ECDHE with AES or ChaCha20")
 		return nil
 	}
 	return []line{{at, []string{"ssl_ciphers", list}}}

@@ -62,6 +62,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"redirect without a code", "redirect scheme https", []string{"warning: redirect: `redirect https` answers 301"}},
 		{"letters behind the unit", "timeout client 15min; timeout connect 3000msec", []string{"idle_timeout 900\n", "timeout 3\n", "!error"}},
 		{"crypto policy", "bind :443 ssl crt a.pem; global; ssl-default-bind-ciphers PROFILE=SYSTEM", []string{"!ssl_ciphers", "note: PROFILE=SYSTEM"}},
+		{"old ciphers alone", "bind :443 ssl crt a.pem ciphers AES256-SHA:RC4", []string{"!ssl_ciphers", "warning: ciphers"}},
 		{"directory of certificates", "bind :443 ssl crt testdata", []string{"warning: crt testdata"}},
 		{"weight 0 of all", "listen idle; bind :81; server o 10.0.0.7:80 weight 0", []string{"name o state drain"}},
 	} {
