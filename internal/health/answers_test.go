@@ -77,6 +77,7 @@ var said = []struct {
 	{"tls", script{hears: true}, "accepted, then closed without an answer"},
 	{"tls", script{keeps: true}, "accepted, no answer in 2 s"},
 	{"smtp", script{says: "421 too busy\r\n"}, `greeting "421 too busy"`},
+	{"smtp", script{says: "220-mail.test ESMTP\r\n", keeps: true}, "the greeting began and then paused, as that of postscreen does"},
 	{"smtp", script{says: "hello\r\n"}, `the answer is not SMTP: "hello"`},
 	{"smtp", script{says: strings.Repeat("x", 2<<20)}, "the answer is longer than 1024 KiB"},
 	{"mysql", script{says: "\x17\x00\x00\x00\xff\x10\x04Too many connections"}, `MySQL error 1040: "Too many connections"`},
@@ -89,6 +90,7 @@ var said = []struct {
 	{"postgres", script{hears: true, says: "E\xff\xff\xff\xff"}, `the answer is not PostgreSQL: "E\xff\xff\xff\xff"`},
 	{"redis", script{hears: true, says: "-LOADING Redis is loading\r\n"}, `Redis says "LOADING Redis is loading"`},
 	{"redis", script{hears: true, says: "-ERR max number of clients reached\r\n"}, `Redis says "ERR max number of clients reached"`},
+	{"redis primary", script{keeps: true, says: "+PONG\r\n*2\r\n$8\r\nsentinel\r\n"}, `its role is "sentinel"`},
 	{"redis", script{says: "+OK ready\r\n"}, "the server speaks POP3 at this port, not Redis"},
 	{"redis", script{hears: true, says: strings.Repeat("x", 1<<20)}, `the answer is not Redis: "xxx`},
 	{"ldap", script{hears: true, says: "\x30\x84\x00\x00\x00\x10\x02\x01\x01\x61\x84\x00\x00\x00\x07\x0a\x01\x00\x04\x00\x04\x00"}, ""},
@@ -152,21 +154,26 @@ func FuzzAnswers(f *testing.F) {
 		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n", "220-a\r\n220 b\r\n250 c\r\n", "\x04\x00\x00\x00\x0a5.5\x01\x00\x00\x02\x00",
 		"R\x00\x00\x00\x08\x00\x00\x00\x00Z\x00\x00\x00\x05ID\x00\x00\x00\x0b\x00\x01\x00\x00\x00\x01f", "+PONG\r\n", "\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x00\x04\x00\x04\x00",
 		"\x00\x0c\x00\x01\x81\x80\x00\x00\x00\x00\x00\x00\x00\x00", "\x16\x03\x03\x00\x04\x02\x00\x00\x00", "\x15\x03\x01\x00\x02\x02\x46",
+		fullGreeting + "\x07\x00\x00\x02\x00\x00\x00\x02\x00\x00\x00", fullGreeting + "\x01\x00\x00\x02\x00", "+OK\r\n+PONG\r\n*3\r\n$6\r\nmaster\r\n",
+		"NR\x00\x00\x00\x17\x00\x00\x00\x0aSCRAM-SHA-256\x00\x00R\x00\x00\x00\x15\x00\x00\x00\x0br=,s=YQ==,i=1",
 	} {
-		f.Add(says)
+		f.Add(says, "")
+		f.Add(says, "secret")
 	}
 	var checks []*Check
-	for _, text := range []string{"tls", "http / body x", "https /", "udp a b", "smtp", "mysql", "postgres primary", "redis", "dns a", "ldap"} {
+	for _, text := range []string{"tls", "http / body x", "https /", "udp a b", "smtp", "mysql", "postgres primary", "redis primary", "dns a", "ldap"} {
 		c, err := ParseText(text)
 		if err != nil {
 			f.Fatal(err)
 		}
 		checks = append(checks, c)
 	}
-	f.Fuzz(func(t *testing.T, says string) {
+	f.Fuzz(func(t *testing.T, says, password string) {
 		for _, c := range checks {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			err := c.Run(ctx, scripted(script{says: says}))
+			s := scripted(script{says: says})
+			s.Login.Password = Password(password)
+			err := c.Run(ctx, s)
 			if ctx.Err() != nil {
 				t.Errorf("%s waits for a server that has left: %v", c, err)
 			}

@@ -24,6 +24,8 @@ type conn struct {
 	received  int    // bytes read so far
 	head      []byte // the first of them
 	end       error  // error of the last read, which buffered readers may hide
+
+	sentPassword bool // as clear text, so the answer may repeat it
 }
 
 func dial(ctx context.Context, s *Server, network string) (*conn, error) {

@@ -41,6 +41,9 @@ func (c *conn) notProtocol(wanted string) error {
 		if c.end != nil {
 			return c.end
 		}
+		if c.sentPassword {
+			return failed("the answer is not %s", wanted)
+		}
 		return failed("the answer is not %s: %s", wanted, quote(c.head))
 	case "TLS":
 		return mismatch("the server wants TLS at this port, and the check speaks %s without it", wanted)

@@ -7,6 +7,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -39,6 +40,10 @@ type Server struct {
 	Address string
 	// Host is its name for HTTP and TLS. A certificate has to be for it.
 	Host string
+	// Name is the host name that it was given by, if any. Checks over TLS send it if Host is empty.
+	Name string
+	// Login is for the checks that log in.
+	Login Login
 	// Secure says that Dial makes the TLS handshake and verifies the certificate.
 	Secure bool
 	// UDP says that its service carries datagrams.
@@ -46,6 +51,9 @@ type Server struct {
 	// Args and Env are what a program is run with.
 	Args, Env []string
 }
+
+// tlsName is the name that a handshake asks for; empty: none.
+func (s *Server) tlsName() string { return cmp.Or(s.Host, strings.TrimSuffix(s.Name, ".")) }
 
 // Socket is a non-blocking socket whose connect is in progress.
 type Socket struct {
@@ -68,24 +76,53 @@ var (
 // Run checks the server once and returns nil if it passes. Otherwise the error says what came
 // instead of the expected answer. If ctx is cancelled the error is ErrUnable.
 func (c *Check) Run(ctx context.Context, s *Server) error {
+	waiting, err := c.run(ctx, s)
+	if waiting != nil {
+		waiting.Close()
+	}
+	return err
+}
+
+// run is Run, but leaves the connection of an unanswered login to the caller.
+func (c *Check) run(ctx context.Context, s *Server) (waiting net.Conn, err error) {
 	began := time.Now()
-	var err error
 	var answers *conn
 	switch {
 	case c.file != "":
 		err = runProgram(ctx, c.file, s)
 	case c.talk != nil:
-		if answers, err = dial(ctx, s, c.Network(s.UDP)); err == nil {
-			err = c.talk.talk(ctx, answers, s)
-			answers.stop()
-			answers.Conn.Close()
+		answers, err = c.converse(ctx, s, c.talk)
+		if again, ok := errors.AsType[tryAgain](err); ok {
+			answers, err = c.converse(ctx, s, again.talker)
 		}
 	}
-	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return ErrUnable
+	if errors.Is(err, errLoginUnanswered) {
+		waiting = answers.Conn
 	}
-	return explain(err, answers, timeSpent(ctx, began))
+	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
+		return waiting, ErrUnable
+	}
+	return waiting, explain(err, answers, timeSpent(ctx, began))
 }
+
+// converse has a conversation on a new connection, and closes that unless a login is unanswered.
+func (c *Check) converse(ctx context.Context, s *Server, t talker) (*conn, error) {
+	answers, err := dial(ctx, s, c.Network(s.UDP))
+	if err != nil {
+		return nil, err
+	}
+	err = t.talk(ctx, answers, s)
+	answers.stop()
+	if !errors.Is(err, errLoginUnanswered) {
+		answers.Conn.Close()
+	}
+	return answers, err
+}
+
+// tryAgain is returned by a talker that wants another one to try, on a new connection.
+type tryAgain struct{ talker }
+
+func (tryAgain) Error() string { return "try again" }
 
 // Network returns the network of the check, "udp" or "tcp". datagrams says that the service uses
 // UDP.

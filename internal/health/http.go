@@ -3,6 +3,7 @@ package health
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,15 +56,15 @@ func (h httpRequest) host(s *Server) string {
 		return s.Host
 	}
 	host, port, err := net.SplitHostPort(s.Address)
-	switch {
-	case err != nil:
+	if err != nil {
 		return "localhost" // a Unix socket has no name
-	case port != map[bool]string{false: "80", true: "443"}[h.tls]:
-		return s.Address
-	case strings.Contains(host, ":"):
-		return "[" + host + "]"
 	}
-	return host
+	usualPort := "80"
+	if h.tls || s.Secure {
+		// A server may refuse a request for another name than that of the handshake.
+		host, usualPort = cmp.Or(s.tlsName(), host), "443"
+	}
+	return strings.TrimSuffix(net.JoinHostPort(host, port), ":"+usualPort)
 }
 
 // evaluate reads and checks the response. c is the underlying connection, which keeps the first

@@ -26,6 +26,7 @@ func (ldap) talk(_ context.Context, c *conn, _ *Server) error {
 		return err
 	}
 	io.WriteString(c, ldapUnbind)
+	_, _ = io.Copy(io.Discard, c) // the server closes now; slapd logs a client that does so first
 	switch code {
 	case 0, 7, 8, 13, 48, 49, 50, 53: // success, or errors about the client's identity and rights
 		return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/internal/base/wait"
@@ -50,6 +51,7 @@ type Monitor[K comparable] struct {
 	report func(K, Result)
 	wake   wait.Signal // wakes Run
 	checks sync.WaitGroup
+	tries  atomic.Int64 // under way, see Try
 
 	mu      sync.Mutex // guards the rest
 	all     map[K]*watch[K]
@@ -82,6 +84,8 @@ type watch[K comparable] struct {
 
 	failed bool // the last result
 	streak int  // consecutive results like it
+
+	pause atomic.Pointer[loginPause] // nil: the last check did no harm
 }
 
 // NewMonitor returns a Monitor that calls report with each result. A server's next check waits
@@ -98,6 +102,7 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 		if _, stays := plans[key]; !stays {
 			delete(m.all, key)
 			w.ended = true
+			w.endPause()
 			if w.at >= 0 {
 				heap.Remove(&m.next, w.at)
 			}
@@ -115,6 +120,9 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 			other := p.Check.String() != w.Check.String()
 			if other {
 				w.streak = 0
+			}
+			if other || p.Server.Login != w.Server.Login {
+				w.endPause()
 			}
 			if other || p.ObserveOnly != w.ObserveOnly {
 				begin = append(begin, w)
@@ -225,9 +233,7 @@ func (m *Monitor[K]) start(ctx context.Context, w *watch[K]) {
 func (m *Monitor[K]) check(ctx context.Context, w *watch[K]) {
 	done, err := w.now.Check.acquireProgramSlot(ctx, w.now.Timeout)
 	if err == nil {
-		limited, cancel := context.WithTimeout(ctx, w.now.Timeout)
-		err = w.now.Check.Run(limited, w.now.Server)
-		cancel()
+		err = m.runUnlessPaused(ctx, w)
 		done()
 	}
 	if r, counts := m.evaluate(w, err); counts {

@@ -213,7 +213,7 @@ func TestAThousandServersWithoutABurst(t *testing.T) {
 func TestAStandbyOfADatabaseIsDownAtOnce(t *testing.T) {
 	watching(t, func(f *fleet) {
 		p := everySecond
-		p.Check, p.Server = must("postgres primary"), scripted(script{hears: true, says: "D\x00\x00\x00\x05t"})
+		p.Check, p.Server = must("postgres primary"), scripted(script{keeps: true, says: "NZ\x00\x00\x00\x05ID\x00\x00\x00\x05tZ\x00\x00\x00\x05I"})
 		f.Set(map[int]Plan{0: p})
 		synctest.Wait()
 		if got, want := f.happened(), []string{"0 down=true a standby, not the primary"}; !slices.Equal(got, want) {

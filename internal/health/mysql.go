@@ -7,33 +7,34 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"os"
 )
 
-// mysql logs in as the user pen without a password, runs SELECT 1 if the login succeeds, and quits.
-// Closing before the login would count towards max_connect_errors, and the server would block pen's
-// address, which all clients share. A refused login does not count, and shows that the server is
-// alive.
+// mysql logs in, runs SELECT 1 if the login succeeds, and quits. Closing before the login would
+// count towards max_connect_errors, and the server would block pen's address, which all clients
+// share. A refused login does not count.
 type mysql struct{}
 
 // What a client of version 4.1 and later says, see "Protocol::HandshakeResponse41".
 const (
 	mysqlCapabilities = 0x1 | 0x200 | 0x8000 | 0x80000 // long password, 4.1, secure connection, plugin of the login
-	mysqlLogin        = "pen\x00" + "\x00" + "mysql_native_password\x00"
+	mysqlNoPassword   = "\x00" + "mysql_native_password\x00"
 	mysqlQuit         = "\x01"
-	mysqlQuery        = "\x03SELECT 1"
+	mysqlQuery        = "SELECT 1"
 	maxMySQL          = 64 << 10
 	mysqlTurns        = 4 // most round trips of a login
 )
 
-func (mysql) talk(_ context.Context, c *conn, _ *Server) error {
-	err := loginMySQL(c, bufio.NewReader(c))
+func (mysql) talk(ctx context.Context, c *conn, s *Server) error {
+	err := loginMySQL(ctx, c, s)
 	if errors.Is(err, errNotMySQL) {
 		return c.notProtocol("MySQL")
 	}
 	return err
 }
 
-func loginMySQL(c *conn, r *bufio.Reader) error {
+func loginMySQL(ctx context.Context, c *conn, s *Server) error {
+	r := bufio.NewReader(c)
 	number, greeting, err := readMySQL(r)
 	switch {
 	case err != nil:
@@ -42,15 +43,17 @@ func loginMySQL(c *conn, r *bufio.Reader) error {
 		return errNotMySQL
 	case greeting[0] == 0xff:
 		return mysqlRefusal(greeting)
+	case s.Login.Password != "":
+		return loginMySQLWithPassword(ctx, c, r, s, greeting)
 	}
 	login := binary.LittleEndian.AppendUint32(nil, mysqlCapabilities)
 	login = binary.LittleEndian.AppendUint32(login, maxMySQL)
 	login = append(append(login, 33), make([]byte, 23)...) // utf8; reserved
-	answer := append(login, mysqlLogin...)
+	answer := append(login, s.Login.user()+"\x00"+mysqlNoPassword...)
 	for range mysqlTurns {
 		writeMySQL(c, number+1, answer)
 		if number, answer, err = readMySQL(r); err != nil {
-			return err
+			return mysqlLoginError(err)
 		}
 		switch answer[0] {
 		case 0x00:
@@ -66,9 +69,20 @@ func loginMySQL(c *conn, r *bufio.Reader) error {
 	return nil
 }
 
+// mysqlLoginError explains an error in reading the answer to a login.
+func mysqlLoginError(err error) error {
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
+	}
+	return &failure{
+		"the login is not answered in time: the server is overloaded, or its connection_control delays refused logins (see health_user and health_password_file)",
+		errLoginUnanswered,
+	}
+}
+
 // mysqlWorks runs a query: a Galera node that is out of sync accepts logins but refuses queries.
 func mysqlWorks(c *conn, r *bufio.Reader) error {
-	writeMySQL(c, 0, []byte(mysqlQuery))
+	writeMySQL(c, 0, []byte("\x03"+mysqlQuery))
 	_, answer, err := readMySQL(r)
 	if err != nil {
 		return err

@@ -4,57 +4,121 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"io"
+	"os"
 )
 
-// postgres logs in as the user pen without a password. A request for a password, or an unknown
-// user, passes too. The primary check needs a successful login for its query.
-type postgres struct{ primary bool }
+// postgres logs in to the database postgres, over TLS if the server offers it. Without a password,
+// a request for one or an unknown user passes too. The primary check needs a successful login for
+// its query.
+type postgres struct {
+	primary bool
+	noTLS   bool
+}
 
 // The messages, see "Message Formats" in the manual.
 const (
-	postgresStart   = "\x00\x03\x00\x00" + "user\x00pen\x00database\x00postgres\x00application_name\x00pen\x00\x00"
-	postgresQuery   = "SELECT pg_is_in_recovery()\x00"
-	maxPostgres     = 64 << 10
-	maxPostgresSays = 200 // messages until the answer
+	postgresSSLRequest = "\x04\xd2\x16\x2f"
+	postgresQuery      = "SELECT pg_is_in_recovery()\x00"
+	maxPostgres        = 64 << 10
+	maxPostgresSays    = 200 // messages until the answer
 )
 
-func (p postgres) talk(_ context.Context, c *conn, _ *Server) error {
-	writePostgres(c, 0, postgresStart)
-	err := p.follow(c, bufio.NewReader(c))
+func postgresStart(user string) string {
+	return "\x00\x03\x00\x00" + "user\x00" + user + "\x00database\x00postgres\x00application_name\x00pen\x00\x00"
+}
+
+func (p postgres) talk(ctx context.Context, c *conn, s *Server) error {
+	err := p.login(ctx, c, s)
 	if errors.Is(err, errNotPostgres) {
 		return c.notProtocol("PostgreSQL")
 	}
-	writePostgres(c, 'X', "")
 	return err
 }
 
-// follow reads what the server says until the question is answered.
-func (p postgres) follow(w io.Writer, r *bufio.Reader) error {
+// login negotiates TLS as libpq does by default: if the handshake fails, or pg_hba.conf has no line
+// for a connection with TLS, it tries again without.
+func (p postgres) login(ctx context.Context, c *conn, s *Server) error {
+	session := postgresSession{postgres: p, auth: postgresAuth{Login: s.Login}, conn: c, w: c, r: bufio.NewReader(c)}
+	if !p.noTLS && !s.Secure {
+		writePostgres(c, 0, postgresSSLRequest)
+		answer, err := session.r.Peek(1)
+		switch alone := session.r.Buffered() == 1; {
+		case err != nil:
+			return err
+		case answer[0] == 'N':
+			_, _ = session.r.Discard(1)
+		case answer[0] == 'S' && alone:
+			t := tls.Client(lentConn{c, c}, opportunisticTLS(s))
+			if err := t.HandshakeContext(context.WithoutCancel(ctx)); errors.Is(err, os.ErrDeadlineExceeded) {
+				return err
+			} else if err != nil {
+				return p.withoutTLS()
+			}
+			defer t.Close()
+			session.w, session.r, session.overTLS = t, bufio.NewReader(t), true
+		case answer[0] != 'E': // which it sends if it cannot start a process
+			return errNotPostgres
+		}
+	}
+	writePostgres(session.w, 0, postgresStart(s.Login.user()))
+	return session.follow()
+}
+
+func (p postgres) withoutTLS() error { return tryAgain{postgres{primary: p.primary, noTLS: true}} }
+
+// postgresSession is a conversation from the startup message on.
+type postgresSession struct {
+	postgres
+	auth    postgresAuth
+	conn    *conn
+	w       io.Writer
+	r       *bufio.Reader
+	overTLS bool
+}
+
+// follow reads what the server says until the question is answered. It sends Terminate only after
+// a login: the server logs any other message than a password when it has asked for one, but not a
+// client that just leaves.
+func (s *postgresSession) follow() error {
+	asked, verdict := false, errNotPostgres
 	for range maxPostgresSays {
-		kind, message, err := readPostgres(r)
+		kind, message, err := readPostgres(s.r)
 		if err != nil {
 			return err
 		}
 		switch kind {
 		case 'E':
-			return p.refused(postgresError(message))
+			return s.refused(postgresError(message))
 		case 'R':
-			switch {
-			case !p.primary:
-				return nil
-			case len(message) < 4 || binary.BigEndian.Uint32(message) != 0:
-				return p.refused("28P01", []byte("it asks for a password"))
+			if len(message) < 4 {
+				return errNotPostgres
+			}
+			method := binary.BigEndian.Uint32(message)
+			if method != postgresAuthOK && s.auth.Password == "" {
+				return s.refused("28P01", []byte("it asks for a password"))
+			}
+			if err := s.authenticate(method, message[4:]); err != nil {
+				return err
 			}
 		case 'Z':
-			writePostgres(w, 'Q', postgresQuery)
-		case 'D':
-			if bytes.HasSuffix(message, []byte("f")) {
-				return nil
+			if s.primary && !asked {
+				asked = true
+				writePostgres(s.w, 'Q', postgresQuery)
+				continue
 			}
-			return errStandby
+			writePostgres(s.w, 'X', "")
+			if s.primary {
+				return verdict
+			}
+			return nil
+		case 'D':
+			if verdict = errStandby; bytes.HasSuffix(message, []byte("f")) {
+				verdict = nil
+			}
 		case 'S', 'K', 'N', 'T', 'C', 'v':
 		default:
 			return errNotPostgres
@@ -63,15 +127,29 @@ func (p postgres) follow(w io.Writer, r *bufio.Reader) error {
 	return errNotPostgres
 }
 
-// refused classifies an error by its SQLSTATE class (appendix A of the manual). These fail the
-// check: insufficient resources, operator intervention (including startup and shutdown), system
+func (s *postgresSession) authenticate(method uint32, data []byte) error {
+	if method == postgresAuthOK {
+		return nil
+	}
+	s.conn.sentPassword = s.conn.sentPassword || method == postgresCleartext
+	answer, err := s.auth.answer(method, data)
+	if err == nil && answer != "" {
+		writePostgres(s.w, 'p', answer)
+	}
+	return err
+}
+
+// refused classifies an error by its SQLSTATE class (appendix A of the manual). These always fail
+// the check: insufficient resources, operator intervention (including startup and shutdown), system
 // error and internal error.
-func (p postgres) refused(code string, text []byte) error {
+func (s *postgresSession) refused(code string, text []byte) error {
 	switch {
-	case len(code) == 5 && (code[:2] == "53" || code[:2] == "57" || code[:2] == "58" || code[:2] == "XX"):
-		return failed("PostgreSQL error %s: %s", quote([]byte(code)), quote(text))
-	case p.primary:
-		return mismatch("the user pen can not ask whether it is the primary: %s: let it log in to the database postgres without a password (CREATE ROLE pen LOGIN; trust in pg_hba.conf)", quote(text))
+	case len(code) == 5 && hasPrefix(code, "53", "57", "58", "XX"):
+		return failed("PostgreSQL error %s: %s", s.auth.quote(code), s.auth.quote(string(text)))
+	case s.overTLS && code == "28000" && bytes.Contains(text, []byte("pg_hba.conf")) && (s.primary || s.auth.Password != ""):
+		return s.withoutTLS()
+	case s.primary || s.auth.Password != "":
+		return s.auth.refused(string(text))
 	}
 	return nil
 }

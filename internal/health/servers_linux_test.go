@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -14,98 +13,10 @@ import (
 	"time"
 
 	"pen/test/rig"
+	"pen/test/servers"
 )
 
 // Each check is tried with the real server: well, and ill in the ways in which it says so.
-
-// world is a directory for a server, which runs as nobody: some refuse to be root.
-type world struct {
-	testing.TB
-	dir string
-}
-
-func newWorld(t testing.TB, program string) *world {
-	t.Helper()
-	rig.Need(t, find(program) != "", program+" (.ci/peers installs it)")
-	dir, err := os.MkdirTemp("", "health")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	w := &world{t, dir}
-	w.own(dir)
-	return w
-}
-
-// find returns the path of a program, "" if it is not installed.
-func find(program string) string {
-	if path, err := exec.LookPath(program); err == nil {
-		return path
-	}
-	// Debian keeps these out of the path, since there may be several versions.
-	if all, _ := filepath.Glob("/usr/lib/postgresql/*/bin/" + program); len(all) > 0 {
-		return all[len(all)-1]
-	}
-	return ""
-}
-
-func (w *world) own(name string) {
-	w.Helper()
-	if os.Geteuid() == 0 {
-		if err := os.Chown(name, nobody, nobody); err != nil {
-			w.Fatal(err)
-		}
-	}
-}
-
-const nobody = 65534
-
-// file writes one in the world; {dir} in the text is the directory. The braces keep it from
-// occurring in the base64 of a random certificate.
-func (w *world) file(name, text string) string {
-	w.Helper()
-	name = filepath.Join(w.dir, name)
-	if err := os.WriteFile(name, []byte(w.expand(text)), 0o700); err != nil {
-		w.Fatal(err)
-	}
-	w.own(name)
-	return name
-}
-
-func (w *world) expand(text string) string { return strings.ReplaceAll(text, "{dir}", w.dir) }
-
-func (w *world) command(program string, args ...string) *exec.Cmd {
-	for i := range args {
-		args[i] = w.expand(args[i])
-	}
-	cmd := exec.Command(find(program), args...)
-	cmd.Dir = w.dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + w.dir, "LC_ALL=C"}
-	if os.Geteuid() == 0 {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-	}
-	return cmd
-}
-
-// run runs a program to its end.
-func (w *world) run(program string, args ...string) {
-	w.Helper()
-	if out, err := w.command(program, args...).CombinedOutput(); err != nil {
-		w.Fatalf("%s %q: %v\n%s", program, args, err, out)
-	}
-}
-
-// start runs a server until the test ends, or until it is killed.
-func (w *world) start(program string, args ...string) *rig.Process {
-	w.Helper()
-	p := rig.StartCmd(w, w.dir, w.command(program, args...))
-	w.Cleanup(func() {
-		if w.Failed() {
-			w.Logf("%s: %s%s", program, p.Stdout(), p.Stderr())
-		}
-	})
-	return p
-}
 
 // at is the server at a port of this machine.
 func at(port int) *Server { return atAddress(fmt.Sprintf("127.0.0.1:%d", port)) }
@@ -145,10 +56,10 @@ func becomes(t testing.TB, s *Server, check, want string) {
 }
 
 func TestNginx(t *testing.T) {
-	w := newWorld(t, "nginx")
-	w.file("pair.pem", rig.Certificate(t))
+	w := servers.NewHome(t, "nginx")
+	w.File("pair.pem", rig.Certificate(t))
 	plain, secure := rig.NewPort(t), rig.NewPort(t)
-	conf := w.file("conf", fmt.Sprintf(`
+	conf := w.File("conf", fmt.Sprintf(`
 		daemon off; master_process off; pid {dir}/pid; error_log stderr; events {}
 		http {
 			access_log {dir}/access; client_body_temp_path {dir}/b; proxy_temp_path {dir}/p; fastcgi_temp_path {dir}/f; uwsgi_temp_path {dir}/u; scgi_temp_path {dir}/s;
@@ -160,7 +71,7 @@ func TestNginx(t *testing.T) {
 				location = /away { return 302 /well; }
 			}
 		}`, plain, secure))
-	w.start("nginx", "-e", "stderr", "-p", "{dir}", "-c", conf)
+	w.Start("nginx", "-e", "stderr", "-p", "{dir}", "-c", conf)
 	becomes(t, at(plain), "tcp", "")
 	named := at(secure)
 	named.Host = "localhost"
@@ -194,17 +105,17 @@ func TestNginx(t *testing.T) {
 			t.Errorf("%s: got %q, want %q (%v)", c.check, got, c.want, err)
 		}
 	}
-	log, err := os.ReadFile(filepath.Join(w.dir, "access"))
+	log, err := os.ReadFile(filepath.Join(w.Dir, "access"))
 	if err != nil || strings.Contains(string(log), " 499 ") {
 		t.Errorf("the server misses a client: %v\n%s", err, log)
 	}
 }
 
 func TestHAProxy(t *testing.T) {
-	w := newWorld(t, "haproxy")
-	w.file("pair.pem", rig.Certificate(t))
+	w := servers.NewHome(t, "haproxy")
+	w.File("pair.pem", rig.Certificate(t))
 	plain, secure := rig.NewPort(t), rig.NewPort(t)
-	conf := w.file("conf", fmt.Sprintf(`
+	conf := w.File("conf", fmt.Sprintf(`
 defaults
 	mode http
 	timeout client 5s
@@ -215,7 +126,7 @@ frontend f
 	bind 127.0.0.1:%d ssl crt {dir}/pair.pem
 	http-request return status 200 if { path /well }
 `, plain, secure))
-	w.start("haproxy", "-db", "-f", conf)
+	w.Start("haproxy", "-db", "-f", conf)
 	becomes(t, at(plain), "http /well", "")
 	becomes(t, at(plain), "http /", "HTTP 503 instead of 200-399")
 	becomes(t, at(secure), "https /well", "")
@@ -223,67 +134,45 @@ frontend f
 }
 
 func TestExim(t *testing.T) {
-	w := newWorld(t, "exim4")
+	w := servers.NewHome(t, "exim4")
 	port := rig.NewPort(t)
 	config := "spool_directory = {dir}\nlog_file_path = {dir}/%s.log\nprimary_hostname = mail.test\npid_file_path =\nexim_user = nobody\nexim_group = nogroup\nkeep_environment =\n"
-	conf := w.file("conf", config+"smtp_accept_max = 20\n")
-	w.start("exim4", "-C", conf, "-bdf", "-oX", fmt.Sprintf("127.0.0.1.%d", port))
+	conf := w.File("conf", config+"smtp_accept_max = 20\n")
+	w.Start("exim4", "-C", conf, "-bdf", "-oX", fmt.Sprintf("127.0.0.1.%d", port))
 	becomes(t, at(port), "smtp", "")
 	becomes(t, at(port), "tls", "the server speaks SMTP or FTP without TLS at this port")
 	becomes(t, at(port), "mysql", "the server speaks SMTP or FTP at this port, not MySQL")
 
 	refusing := rig.NewPort(t)
-	conf = w.file("refuse", config+"acl_smtp_connect = c\nacl_smtp_helo = h\nbegin acl\nc:\n accept\nh:\n deny message = not today\n")
-	w.start("exim4", "-C", conf, "-bdf", "-oX", fmt.Sprintf("127.0.0.1.%d", refusing))
+	conf = w.File("refuse", config+"acl_smtp_connect = c\nacl_smtp_helo = h\nbegin acl\nc:\n accept\nh:\n deny message = not today\n")
+	w.Start("exim4", "-C", conf, "-bdf", "-oX", fmt.Sprintf("127.0.0.1.%d", refusing))
 	becomes(t, at(refusing), "smtp", `answer to EHLO "550 not today"`)
 }
 
-func TestMariaDB(t *testing.T) {
-	w := newWorld(t, "mariadbd")
-	w.run("sh", "-c", `mkdir {dir}/data && cd /usr/share/mysql && { echo 'CREATE DATABASE mysql;'; echo 'USE mysql;'; cat mysql_system_tables.sql mysql_system_tables_data.sql; } |
-		mariadbd --no-defaults --bootstrap --datadir={dir}/data --innodb-buffer-pool-size=8M`)
-	port := rig.NewPort(t)
-	start := func(args ...string) *rig.Process {
-		return w.start("mariadbd", append([]string{
-			"--no-defaults", "--datadir={dir}/data", "--socket={dir}/sock", "--bind-address=127.0.0.1", fmt.Sprintf("--port=%d", port), "--innodb-buffer-pool-size=8M", "--skip-name-resolve",
-		}, args...)...)
-	}
-	p := start()
-	becomes(t, at(port), "mysql", "")
-	p.Kill()
-	p.Wait(10 * time.Second)
-	// As one whom it lets in.
-	p = start("--skip-grant-tables")
-	becomes(t, at(port), "mysql", "")
-	p.Kill()
-	p.Wait(10 * time.Second)
-	becomes(t, at(port), "mysql", "connection refused")
-}
-
 func TestPostgreSQL(t *testing.T) {
-	w := newWorld(t, "postgres")
-	w.run("initdb", "-D", "{dir}/data", "-A", "trust", "-U", "root", "--no-sync", "--no-locale")
+	w := servers.NewHome(t, "postgres")
+	w.Run("initdb", "-D", "{dir}/data", "-A", "trust", "-U", "root", "--no-sync", "--no-locale")
 	port := rig.NewPort(t)
 	args := []string{"-D", "{dir}/data", "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories={dir}", "-c", "fsync=off", "-p", fmt.Sprint(port)}
-	p := w.start("postgres", args...)
+	p := w.Start("postgres", args...)
 	becomes(t, at(port), "postgres", "")
-	becomes(t, at(port), "postgres primary", `the user pen can not ask whether it is the primary: "role \"pen\" does not exist"`)
-	w.run("psql", "-h", "{dir}", "-p", fmt.Sprint(port), "-U", "root", "-d", "postgres", "-c", "CREATE ROLE pen LOGIN")
+	becomes(t, at(port), "postgres primary", `the check cannot log in: "role \"pen\" does not exist"`)
+	w.Run("psql", "-h", "{dir}", "-p", fmt.Sprint(port), "-U", "root", "-d", "postgres", "-c", "CREATE ROLE pen LOGIN")
 	becomes(t, at(port), "postgres primary", "")
 	becomes(t, at(port), "http /", "accepted, then closed without an answer")
 
 	p.Signal(syscall.SIGINT)
 	p.Wait(10 * time.Second)
-	w.file("data/standby.signal", "")
-	p = w.start("postgres", args...)
+	w.File("data/standby.signal", "")
+	p = w.Start("postgres", args...)
 	becomes(t, at(port), "postgres primary", "a standby, not the primary")
 	becomes(t, at(port), "postgres", "")
 	p.Signal(syscall.SIGINT)
 	p.Wait(10 * time.Second)
 
-	os.Remove(filepath.Join(w.dir, "data/standby.signal"))
-	w.file("data/pg_hba.conf", "host all all 127.0.0.1/32 scram-sha-256\n")
-	w.start("postgres", append(args, "-c", "max_connections=1", "-c", "superuser_reserved_connections=0", "-c", "max_wal_senders=0")...)
+	os.Remove(filepath.Join(w.Dir, "data/standby.signal"))
+	w.File("data/pg_hba.conf", "host all all 127.0.0.1/32 scram-sha-256\n")
+	w.Start("postgres", append(args, "-c", "max_connections=1", "-c", "superuser_reserved_connections=0", "-c", "max_wal_senders=0")...)
 	becomes(t, at(port), "postgres", "")
 	becomes(t, at(port), "postgres primary", "it asks for a password")
 	// The one place is taken by a client that is asked for its password and says nothing. The check
@@ -294,7 +183,7 @@ func TestPostgreSQL(t *testing.T) {
 			return false
 		}
 		t.Cleanup(func() { c.Close() })
-		writePostgres(c, 0, postgresStart)
+		writePostgres(c, 0, postgresStart("pen"))
 		asked := make([]byte, 1)
 		_, err = io.ReadFull(c, asked)
 		return err == nil && asked[0] == 'R'
@@ -305,24 +194,24 @@ func TestPostgreSQL(t *testing.T) {
 }
 
 func TestRedis(t *testing.T) {
-	w := newWorld(t, "redis-server")
+	w := servers.NewHome(t, "redis-server")
 	port, replica := rig.NewPort(t), rig.NewPort(t)
-	w.start("redis-server", "--port", fmt.Sprint(port), "--bind", "127.0.0.1", "--save", "", "--requirepass", "secret")
+	w.Start("redis-server", "--port", fmt.Sprint(port), "--bind", "127.0.0.1", "--save", "", "--requirepass", "secret")
 	becomes(t, at(port), "redis", "")
-	w.start("redis-server", "--port", fmt.Sprint(replica), "--bind", "127.0.0.1", "--save", "", "--replicaof", "127.0.0.1 1", "--replica-serve-stale-data", "no")
+	w.Start("redis-server", "--port", fmt.Sprint(replica), "--bind", "127.0.0.1", "--save", "", "--replicaof", "127.0.0.1 1", "--replica-serve-stale-data", "no")
 	becomes(t, at(replica), "redis", `Redis says "MASTERDOWN Link with MASTER is down`)
 }
 
 func TestSlapd(t *testing.T) {
-	w := newWorld(t, "slapd")
+	w := servers.NewHome(t, "slapd")
 	port := rig.NewPort(t)
-	if err := os.Mkdir(filepath.Join(w.dir, "db"), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(w.Dir, "db"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	w.own(filepath.Join(w.dir, "db"))
+	w.Own(filepath.Join(w.Dir, "db"))
 	for _, extra := range []string{"", "disallow bind_anon\n"} {
-		conf := w.file("conf", extra+"include /etc/ldap/schema/core.schema\nmodulepath /usr/lib/ldap\nmoduleload back_mdb\npidfile {dir}/pid\ndatabase mdb\nsuffix dc=test\ndirectory {dir}/db\n")
-		p := w.start("slapd", "-d", "0", "-f", conf, "-h", fmt.Sprintf("ldap://127.0.0.1:%d", port))
+		conf := w.File("conf", extra+"include /etc/ldap/schema/core.schema\nmodulepath /usr/lib/ldap\nmoduleload back_mdb\npidfile {dir}/pid\ndatabase mdb\nsuffix dc=test\ndirectory {dir}/db\n")
+		p := w.Start("slapd", "-d", "0", "-f", conf, "-h", fmt.Sprintf("ldap://127.0.0.1:%d", port))
 		becomes(t, at(port), "ldap", "")
 		p.Signal(syscall.SIGTERM)
 		p.Wait(10 * time.Second)
@@ -331,9 +220,9 @@ func TestSlapd(t *testing.T) {
 
 func TestDnsmasq(t *testing.T) {
 	const host = "127.0.0.3" // a port for tests is taken for datagrams at the usual one
-	w := newWorld(t, "dnsmasq")
+	w := servers.NewHome(t, "dnsmasq")
 	port := rig.NewPort(t)
-	w.start("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--port", fmt.Sprint(port), "--listen-address="+host, "--bind-interfaces",
+	w.Start("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--port", fmt.Sprint(port), "--listen-address="+host, "--bind-interfaces",
 		"--address=/shop.test/10.0.0.1", "--local=/none.test/", "--pid-file={dir}/pid", "--user=", "--group=")
 	tcp, udp := atAddress(fmt.Sprintf("%s:%d", host, port)), atAddress(fmt.Sprintf("%s:%d", host, port))
 	udp.UDP = true

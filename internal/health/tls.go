@@ -30,7 +30,7 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 	}
 	asked := false
 	settings := &tls.Config{
-		ServerName: s.Host,
+		ServerName: s.tlsName(),
 		// The clients' CAs are unknown here; checkCertificate checks dates and name.
 		InsecureSkipVerify: true,
 		MinVersion:         tls.VersionTLS10,

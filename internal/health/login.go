@@ -1,0 +1,63 @@
+package health
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"strings"
+)
+
+// Login is who a check logs in as. Without a password, a server that refuses the login passes,
+// because it has shown that it is alive. With one, the login has to succeed.
+type Login struct {
+	User     string // empty: pen, and for Redis its default user
+	Password Password
+	// Withheld says why a password that the settings ask for is not here. It becomes part of the
+	// reason if the check cannot do without.
+	Withheld string
+}
+
+// Password is a secret that does not show when it is formatted.
+type Password string
+
+// String returns a placeholder.
+func (Password) String() string { return "(password)" }
+
+// MaxPassword bounds the file of a password, in bytes.
+const MaxPassword = 1024
+
+// ParsePassword takes a password from the contents of its file: one line, with or without its end.
+// The error quotes nothing.
+func ParsePassword(contents []byte) (Password, error) {
+	line := bytes.TrimRight(contents, "\r\n")
+	switch {
+	case len(line) == 0:
+		return "", errors.New("it is empty")
+	case bytes.ContainsAny(line, "\r\n\x00"):
+		return "", errors.New("it must hold the password on one line, and nothing else")
+	}
+	return Password(line), nil
+}
+
+func (l Login) user() string { return cmp.Or(l.User, "pen") }
+
+// quote is quote for what a server says after it has got the password, which it might repeat.
+func (l Login) quote(text string) string {
+	if l.Password != "" {
+		text = strings.ReplaceAll(text, string(l.Password), l.Password.String())
+	}
+	return quote(text)
+}
+
+// refused is the error for a login that the check needs and did not get.
+func (l Login) refused(answer string) error {
+	advice := "see health_user and health_password_file"
+	return mismatch("the check cannot log in: %s (%s)", l.quote(answer), cmp.Or(l.Withheld, advice))
+}
+
+// opportunisticTLS is for a database that offers TLS within its own protocol. Like the databases'
+// own clients by default, it does not verify the certificate.
+func opportunisticTLS(s *Server) *tls.Config {
+	return &tls.Config{ServerName: s.tlsName(), InsecureSkipVerify: true, MinVersion: tls.VersionTLS10}
+}
