@@ -55,7 +55,7 @@ func (o *Options) isVirtual(a netip.Addr) bool { return slices.Contains(o.Virtua
 // that port on each virtual address.
 func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 	switch path := sv.Listen.Path(); {
-	case sv.Listen.Text == "", sv.DirectLink != "":
+	case sv.Listen.Text == "", sv.Engine() == state.EngineDirect:
 		return nil
 	case path != "":
 		return []listenAddr{{path: path, udp: sv.Protocol == state.UDP}}

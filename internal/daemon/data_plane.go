@@ -74,8 +74,7 @@ func (d *daemon) configureDataPlane(v *state.View) error {
 	err := d.proxy.Configure(v)
 	var all []direct.Service
 	for _, s := range v.Services {
-		if c, ok := directService(local, s); ok {
-			d.setServerChoice(&c, s)
+		if c, ok := directService(local, s); ok && d.proxy.DirectServers(&c) {
 			all = append(all, c)
 		}
 	}

@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/proxy"
 	"pen/proxy/direct"
 	"pen/state"
 	"pen/vip"
@@ -18,7 +16,7 @@ import (
 // directService returns a service's configuration for direct server return; false if it does not
 // use that.
 func directService(l *config.Local, s *state.Service) (direct.Service, bool) {
-	if !config.Direct(s) || s.Listen.Text == "" || s.Listen.Path() != "" {
+	if s.Engine() != state.EngineDirect || s.Listen.Text == "" || s.Listen.Path() != "" {
 		return direct.Service{}, false
 	}
 	c := direct.Service{Name: s.Name, Interface: s.DirectLink, Port: s.Listen.Addr.Port(), UDP: s.Protocol == state.UDP}
@@ -42,60 +40,6 @@ func linkOf(l *config.Local, a netip.Addr) string {
 		return direct.Auto
 	}
 	return l.VIPs[i].Link
-}
-
-// setServerChoice fills in the servers and how they are chosen. The emergency and the abuse server
-// follow the regular ones.
-func (d *daemon) setServerChoice(c *direct.Service, s *state.Service) {
-	directBalancer := d.proxy.DirectBalancer(s.Name)
-	regular := len(s.Servers)
-	for i := range s.Servers {
-		c.Servers = append(c.Servers, serverAddr(&s.Servers[i]))
-	}
-	c.Servers = append(c.Servers, serverAddr(s.Emergency), serverAddr(s.Abuse))
-	c.Choose = func(reachable func(int) bool) (direct.Choice, time.Time) {
-		directTable, again := directBalancer.Table(func(i int) bool { return reachable(serverPosition(i, regular)) })
-		return choice{directTable, regular}, again
-	}
-	if list := s.Tarpit; !list.None() {
-		c.Tarpit = func(a netip.Addr) bool { return directBalancer.Permits(list, a) }
-	}
-}
-
-// serverAddr is a server's address; invalid: none.
-func serverAddr(s *state.Server) netip.Addr {
-	if s == nil || s.IP.IsUnspecified() {
-		return netip.Addr{}
-	}
-	return s.IP
-}
-
-// choice translates the proxy's server numbers into those of package direct.
-type choice struct {
-	*proxy.DirectTable
-	regular int
-}
-
-func (c choice) Server(client netip.Addr, port uint16) int {
-	switch i := c.DirectTable.Server(client, port); i {
-	case proxy.Denied:
-		return direct.Denied
-	case state.None:
-		return direct.NoServer
-	default:
-		return serverPosition(i, c.regular)
-	}
-}
-
-// serverPosition returns a server's index in direct.Service.Servers.
-func serverPosition(i, regular int) int {
-	switch i {
-	case state.Emergency:
-		return regular
-	case state.Abuse:
-		return regular + 1
-	}
-	return i
 }
 
 // kernelDropPorts returns the ports on virtual addresses that are forwarded directly, which the

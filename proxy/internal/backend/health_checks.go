@@ -39,7 +39,7 @@ func (h *Monitor) Update() {
 	var onStandby []checkedServer
 	for _, s := range h.opts.Services() {
 		cfg := s.config.Load()
-		serves := h.opts.Serving() && (s.prober.HasClients() || cfg.DirectLink != "") && h.mayRun(cfg)
+		serves := h.opts.Serving() && (s.prober.HasClients() || cfg.Engine() == state.EngineDirect) && h.mayRun(cfg)
 		for i := range cfg.slots {
 			v := cfg.slots[i].server
 			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint
@@ -195,7 +195,7 @@ func configureCheck(log *slog.Logger, sv *state.Service) *health.Check {
 // isChecked reports whether the slot has a server that can be checked. With direct server return it
 // needs no port.
 func (cfg *serviceConfig) isChecked(slot *serverSlot) bool {
-	return slot.usable || cfg.DirectLink != "" && slot.hasAddr()
+	return slot.usable || cfg.Engine() == state.EngineDirect && slot.hasAddr()
 }
 
 // isDown reports whether clients skip v because it fails its health checks.

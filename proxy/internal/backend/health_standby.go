@@ -42,7 +42,7 @@ var connectOnlyCheck = func() *health.Check {
 // canCheckOnStandby reports whether a standby can connect to the servers as the serving node does.
 // It cannot use a client's address, or a source address that only the other node has.
 func (cfg *serviceConfig) canCheckOnStandby() bool {
-	return cfg.DirectLink == "" && !cfg.Source.IsValid() && !cfg.Transparent
+	return cfg.Engine() != state.EngineDirect && !cfg.Source.IsValid() && !cfg.Transparent
 }
 
 // standbyPlan returns the plan for checking v from a node that need not be serving.
