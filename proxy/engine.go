@@ -9,47 +9,11 @@ import (
 	"time"
 
 	"pen/proxy/internal/localports"
-	"pen/state"
 )
 
-// engineOf is the interface of the engine that moves the bytes: event loops on Linux (loop_*.go),
-// goroutines elsewhere (net_*.go). L is its listener type. Server selection, admission, health,
-// statistics and settings are shared code outside the engines.
-type engineOf[L any] interface {
-	connIterator // iterates over the engine's connections
-
-	// run serves until ctx ends, and returns when no connection is left.
-	run(ctx context.Context) error
-	// waitIdle returns when there is no connection, or ctx has ended.
-	waitIdle(ctx context.Context)
-
-	// open opens a listener that does not accept yet. others are the existing listeners.
-	open(at listenAddr, settings *state.Settings, others map[listenAddr]L) (L, error)
-	// attachListener directs the listener's clients to f.
-	attachListener(l L, f *frontend)
-	// retire closes the listener once its backlog has been accepted. It does not wait for that.
-	retire(l L)
-
-	// activate starts accepting. enterStandby stops accepting and resets every connection.
-	activate()
-	enterStandby()
-	isStandby() bool
-
-	// resetTimers is called when settings have changed on which timers depend.
-	resetTimers(f *frontend)
-	// buffersInUse returns how many pipes and buffers are in use.
-	buffersInUse() (pipes, buffers int)
-
-	// These three make room for clients that wait for a connection slot, see runEviction.
-	waitingClients(f *frontend) int
-	evictConns(f *frontend, n int)
-	stopEviction()
-
-	// goroutineEngine returns the goroutine-based part of the engine; outside Linux, the whole.
-	goroutineEngine() *netEngine
-}
-
-var _ engineOf[*listener] = (*engine)(nil)
+// The type engine moves the bytes. Each system has one: event loops on Linux (loop_*.go), and
+// netEngine elsewhere (engine_other.go). Server selection, admission, health, statistics and
+// settings are shared code outside the engines.
 
 // engineShare is the state that the event loops and the goroutine engine share.
 type engineShare struct {
