@@ -145,7 +145,7 @@ func TestNewHolderKnowsWhoIsDown(t *testing.T) {
 		t.Errorf("a standby has asked %d times", n)
 	}
 	a.status.Store(503)
-	s.Serve()
+	s.SetMode(Serving)
 	if got := s.reaches(4); got != "B" {
 		t.Errorf("got %s", got)
 	}

@@ -29,7 +29,7 @@ func TestStandbyKnowsItsServers(t *testing.T) {
 			t.Errorf("server %d is down because %q, want %q", i, got, want)
 		}
 	}
-	s.Serve()
+	s.SetMode(Serving)
 	s.saysDown(0, "HTTP 503 instead of 200-399")
 	s.saysDown(1, "")
 }

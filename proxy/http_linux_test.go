@@ -427,7 +427,7 @@ func TestHTTPStandbyResets(t *testing.T) {
 	ask(t, plain, bufio.NewReader(plain), "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	silent := s.dial()
 	eventually(t, "three connections", func() bool { return s.Stats("").Used == 3 })
-	s.Standby()
+	s.SetMode(Standby)
 	s.spotless()
 	for who, c := range map[string]duplex{"a tunnel": up, "one between two requests": plain, "one that has asked nothing": silent} {
 		cut(t, who, c)
@@ -447,12 +447,12 @@ func TestHTTPStandbyWhileConnectionsTurn(t *testing.T) {
 			io.WriteString(c, "CONNECT a:1 HTTP/1.1\r\nHost: a:1\r\n\r\n")
 			all = append(all, c)
 		}
-		s.Standby()
+		s.SetMode(Standby)
 		s.spotless()
 		for _, c := range all {
 			c.Close()
 		}
-		s.Serve()
+		s.SetMode(Serving)
 	}
 }
 

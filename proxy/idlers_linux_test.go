@@ -169,10 +169,10 @@ func TestNoIdlersAtAStandby(t *testing.T) {
 	a := newWaiting(t)
 	s := newTestProxy(t, Options{Standby: true}, a.at)
 	s.idlers(3)
-	s.Serve()
+	s.SetMode(Serving)
 	eventually(t, "the one that serves has them", func() bool { return a.open() == 3 && s.Stats("").Idlers == 3 })
 	made := a.made
-	s.Standby()
+	s.SetMode(Standby)
 	eventually(t, "none at a standby", func() bool { return a.open() == 0 && s.Stats("").Used == 0 })
 	if got := s.Stats("").Reset; got != 0 {
 		t.Errorf("%d clients are said to be reset", got)
@@ -180,7 +180,7 @@ func TestNoIdlersAtAStandby(t *testing.T) {
 	if a.made != made {
 		t.Errorf("%d were made, want %d", a.made, made)
 	}
-	s.Serve()
+	s.SetMode(Serving)
 	eventually(t, "and again", func() bool { return a.open() == 3 })
 }
 

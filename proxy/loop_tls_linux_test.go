@@ -65,7 +65,7 @@ func TestStandbyFindsClientsOnTheirWayToALoop(t *testing.T) {
 	s := newSafeWeb(t, mirrors(t)...)
 	for range 100 {
 		c := s.connect(s.client())
-		s.Standby()
+		s.SetMode(Standby)
 		if n := s.Stats("").Used; n != 0 {
 			t.Fatalf("%d connections at a standby", n)
 		}

@@ -163,7 +163,7 @@ func TestANodeThatStandsByLetsNobodyWait(t *testing.T) {
 		io.WriteString(first, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 		io.WriteString(second, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 		eventually(t, "one waits", func() bool { return s.Stats("").Queued == 1 })
-		s.Standby()
+		s.SetMode(Standby)
 		if st := s.Stats(""); st.Queued != 0 || s.Servers("")[0].Conns != 0 {
 			t.Errorf("got %+v", st)
 		}

@@ -67,11 +67,11 @@ func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 	if n := s.Stats("").Accepted; n != 0 {
 		t.Errorf("%d clients were accepted", n)
 	}
-	s.Serve()
+	s.SetMode(Serving)
 	exchange(t, s.dial(), "now")
 	s.listen(free(t))
 	exchange(t, s.dial(), "as ever")
-	s.Standby()
+	s.SetMode(Standby)
 	unanswered(t, s.Address(""))
 }
 
@@ -88,7 +88,7 @@ func TestWhoCameBeforeServeIsServed(t *testing.T) {
 		came <- c.(duplex)
 	}()
 	time.Sleep(50 * time.Millisecond) // for the first packet, which is lost
-	s.Serve()
+	s.SetMode(Serving)
 	c, ok := <-came
 	if !ok {
 		t.Fatal("was not served")
@@ -130,7 +130,7 @@ func TestStandbyResetsBothSides(t *testing.T) {
 		})
 		eventually(t, "bytes are stuck", func() bool { st := s.Stats(""); return st.Pipes+st.Buffers > 0 })
 
-		s.Standby()
+		s.SetMode(Standby)
 		s.spotless()
 		if n := s.Stats("").Reset; n != 4 {
 			t.Errorf("%d resets are counted, want 4", n)
@@ -148,7 +148,7 @@ func TestStandbyResetsBothSides(t *testing.T) {
 		}
 		unanswered(t, s.Address(""))
 
-		s.Serve()
+		s.SetMode(Serving)
 		client, server := pair()
 		io.WriteString(server, "again")
 		gets(t, client, "again")
@@ -160,7 +160,7 @@ func TestStandbyEndsConnectsUnderWay(t *testing.T) {
 	c := s.dial()
 	io.WriteString(c, "early")
 	eventually(t, "connecting", func() bool { return len(s.Connections("")) == 1 })
-	s.Standby()
+	s.SetMode(Standby)
 	cut(t, "the client", c)
 	s.spotless()
 	if st := s.Servers("")[0]; st.Failures != 0 || st.FailedAt != 0 {
@@ -178,7 +178,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 	s.listen(free(t))
 	eventually(t, "the listener stays", func() bool { return s.frontend("").draining.Load() == 1 })
 	waiting = append(waiting, s.dial(), s.dial(), in)
-	s.Standby()
+	s.SetMode(Standby)
 	for _, c := range waiting {
 		cut(t, "who waited", c)
 	}
@@ -186,7 +186,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 		t.Errorf("%d resets are counted, want 5", n)
 	}
 	s.spotless()
-	s.Serve()
+	s.SetMode(Serving)
 	for range 3 {
 		c := s.dial()
 		exchange(t, c, "after")
@@ -195,11 +195,11 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 
 	early := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, echo))
 	c := early.dial()
-	early.Standby()
+	early.SetMode(Standby)
 	cut(t, "who came early", c)
 	early.start()
 	unanswered(t, early.Address(""))
-	early.Serve()
+	early.SetMode(Serving)
 	exchange(t, early.dial(), "served")
 }
 
@@ -208,14 +208,14 @@ func TestUnixClientsAreTurnedAwayInStandby(t *testing.T) {
 	s.listen(filepath.Join(t.TempDir(), "front"))
 	c := s.dial()
 	exchange(t, c, "in")
-	s.Standby()
+	s.SetMode(Standby)
 	for _, c := range []duplex{c, s.dial()} {
 		if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil || errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("read = %d, %v, want the end", n, err)
 		}
 	}
 	s.spotless()
-	s.Serve()
+	s.SetMode(Serving)
 	exchange(t, s.dial(), "again")
 }
 
@@ -264,15 +264,15 @@ func TestStandbyAndServeByTurns(t *testing.T) {
 	}
 	for range 25 {
 		time.Sleep(20 * time.Millisecond)
-		s.Standby()
+		s.SetMode(Standby)
 		s.spotless()
-		s.Serve()
+		s.SetMode(Serving)
 	}
 	before := whole.Load()
 	eventually(t, "served after the last turn", func() bool { return whole.Load() > before+10 })
 	close(stop)
 	wg.Wait()
-	s.Standby()
+	s.SetMode(Standby)
 	s.spotless()
 	if st := s.Stats(""); st.Refused["no_server"] > 0 || t.Failed() {
 		t.Errorf("refused %v, servers %+v", st.Refused, s.Servers(""))
@@ -299,8 +299,8 @@ func TestStandbyAtAnyMoment(t *testing.T) {
 			}
 		})
 	}
-	often(s.Serve)
-	often(func() { s.Standby(); s.Standby() })
+	often(func() { s.SetMode(Serving) })
+	often(func() { s.SetMode(Standby); s.SetMode(Standby) })
 	often(func() {
 		if c, err := net.DialTimeout("tcp", s.Address(""), 5*time.Millisecond); err == nil {
 			c.Close()
@@ -315,15 +315,17 @@ func TestStandbyAtAnyMoment(t *testing.T) {
 	}
 	done := make(chan struct{})
 	go func() { s.Drain(context.Background()); close(done) }()
-	s.Serve()
-	s.Standby()
+	s.SetMode(Serving)
+	s.SetMode(Standby)
 	s.stop()
 	<-done
-	s.Serve()
-	s.Standby()
+	s.SetMode(Serving)
+	s.SetMode(Standby)
 	close(stop)
 	wg.Wait()
 	if n := s.engine.conns.Load(); n != 0 {
 		t.Errorf("%d connections are left", n)
 	}
 }
+
+func (s *testProxy) Standby() { s.SetMode(Standby) }

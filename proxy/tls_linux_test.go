@@ -172,7 +172,7 @@ func TestTLSStandbyResetsBothSides(t *testing.T) {
 	server := <-served
 	silent := s.dial() // in its handshake
 	eventually(t, "in its handshake", func() bool { return s.Stats("").Handshakes == 1 })
-	s.Standby()
+	s.SetMode(Standby)
 	if n := len(s.engine.goroutines.allConns()); n != 0 {
 		t.Errorf("Standby has returned, and %d connections are left", n)
 	}
@@ -185,7 +185,7 @@ func TestTLSStandbyResetsBothSides(t *testing.T) {
 		t.Errorf("%d resets are counted, want 2", n)
 	}
 	unanswered(t, s.Address(""))
-	s.Serve()
+	s.SetMode(Serving)
 	s.connect(s.client())
 }
 
@@ -407,7 +407,7 @@ func TestTLSTicketKeyIsProposedOnce(t *testing.T) {
 	if all := s.machine.View().Tickets(); len(all) != 0 {
 		t.Error("a node that stands by makes keys")
 	}
-	s.Serve()
+	s.SetMode(Serving)
 	eventually(t, "a key", func() bool { return len(s.machine.View().Tickets()) == 1 })
 	s.set(state.OptIdle, state.Int(7))
 	if all := s.machine.View().Tickets(); len(all) != 1 {

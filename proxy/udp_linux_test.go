@@ -339,15 +339,15 @@ func TestUDPStandsBy(t *testing.T) {
 	if got := c.hear(100 * time.Millisecond); got != "-" {
 		t.Errorf("a standby answers %q", got)
 	}
-	s.Serve()
+	s.SetMode(Serving)
 	c.ask("x", "a x") // and what came before is not answered now
-	s.Standby()
+	s.SetMode(Standby)
 	c.say("unheard")
 	if got := c.hear(100 * time.Millisecond); got != "-" {
 		t.Errorf("a standby answers %q", got)
 	}
 	s.spotless()
-	s.Serve()
+	s.SetMode(Serving)
 	c.ask("y", "a y")
 }
 

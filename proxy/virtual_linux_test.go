@@ -60,10 +60,10 @@ func TestAPortIsMeantOnEachVirtualAddress(t *testing.T) {
 		c.Close()
 		t.Error("listens on an address that is not virtual")
 	}
-	s.Standby()
+	s.SetMode(Standby)
 	unanswered(t, on(local4, port))
 	unanswered(t, on(local6, port))
-	s.Serve()
+	s.SetMode(Serving)
 	s.listen(on(local6, port)) // stays open, the other one goes
 	if got := s.Address(""); got != on(local6, port) {
 		t.Errorf("listens on %s", got)
@@ -89,9 +89,9 @@ func TestServicesExchangeTheirPortsOnAllAddresses(t *testing.T) {
 	}
 	s.apply(s.bare("", a), s.bare("other", b))
 	check("default", "other")
-	s.Standby()
+	s.SetMode(Standby)
 	s.apply(s.bare("", b), s.bare("other", a))
-	s.Serve()
+	s.SetMode(Serving)
 	check("other", "default")
 	s.apply(s.bare("", a), s.bare("other", b))
 	check("default", "other")
@@ -257,7 +257,7 @@ func TestVirtualAddressThatIsNotThere(t *testing.T) {
 	for _, a := range []netip.Addr{away4, away6} {
 		unanswered(t, on(a, "80"))
 	}
-	s.Serve()
+	s.SetMode(Serving)
 	for _, a := range []netip.Addr{away4, away6} {
 		exchange(t, dial(t, on(a, "80")), "hello")
 	}

@@ -14,6 +14,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/base/wait"
+	"pen/proxy"
 	"pen/vip"
 )
 
@@ -34,8 +35,7 @@ type addresses interface {
 
 // traffic is what a holder needs of the data plane.
 type traffic interface {
-	Serve()
-	Standby()
+	SetMode(proxy.Mode)
 }
 
 // Holder holds the addresses and serves clients while the lease is valid, then undoes both in
@@ -97,7 +97,7 @@ func (v *Holder) runTerm(ctx context.Context, term uint64) {
 	if v.BeforeServe != nil {
 		v.BeforeServe()
 	}
-	v.Traffic.Serve()
+	v.Traffic.SetMode(proxy.Serving)
 	v.OnEvent(TermBegan, term)
 	why, term := v.renew(ctx, term)
 	switch why {
@@ -230,7 +230,7 @@ func (v *Holder) stopAnswering(term uint64) {
 // clients.
 func (v *Holder) resetConns(term uint64) {
 	v.OnEvent(TermEnding, term)
-	v.Traffic.Standby()
+	v.Traffic.SetMode(proxy.Standby)
 }
 
 // removeAddrs takes the addresses away.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/proxy"
 	"pen/vip"
 )
 
@@ -71,16 +72,14 @@ func (w *world) AnnounceRelease(term uint64) {
 	w.did("released %d, answering %t", term, w.state.Answering)
 }
 
-func (w *world) Serve() {
+func (w *world) SetMode(m proxy.Mode) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.did("serve")
-}
-
-func (w *world) Standby() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.did("standby, clear %t", w.state.Clear)
+	if m == proxy.Serving {
+		w.did("serve")
+	} else {
+		w.did("standby, clear %t", w.state.Clear)
+	}
 }
 
 func (w *world) became(e Event, term uint64) {
