@@ -59,37 +59,11 @@ func (s *seen) ends(why Cause) AccessRecord {
 	return v
 }
 
-// plane is one of the two data planes.
-type plane struct {
-	seen  *seen
-	dial  func() duplex
-	apply func(...state.Op)
-	close func(slot int)
-	last  func() int // slot that was used last
-	stop  func()
-}
-
-// planes runs a test on both.
-func planes(t *testing.T, servers func(t *testing.T) []string, test func(t *testing.T, p plane)) {
-	t.Run("loops", func(t *testing.T) {
-		s := newTestProxy(t, Options{Loops: 2}, servers(t)...)
-		w := &seen{t: t}
-		s.SetHooks(Hooks{OnClose: w.visit})
-		test(t, plane{
-			seen: w, dial: s.dial, apply: s.apply, close: func(i int) { s.CloseConnection("", i) },
-			last: func() int { return s.Stats("").Last }, stop: func() { s.stop() },
-		})
-	})
-	t.Run("goroutines", func(t *testing.T) {
-		s := newNetTestProxy(t, servers(t)...)
-		w := &seen{t: t}
-		s.engine.hooks.Store(&Hooks{OnClose: w.visit})
-		test(t, plane{
-			seen: w, dial: s.dial, apply: func(ops ...state.Op) { s.setup(ops...) },
-			close: func(i int) { endConns(s.engine, s.front, inSlot(i)) },
-			last:  func() int { _, _, last := s.front.connNumbers.usage(); return last }, stop: s.stop,
-		})
-	})
+// records collects the access records of r from now on.
+func (r *relay) records() *seen {
+	w := &seen{t: r.t}
+	r.setHooks(Hooks{OnClose: w.visit})
+	return w
 }
 
 func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
@@ -100,7 +74,9 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 	servers := func(t *testing.T) []string {
 		return []string{startServer(t, loopback, func(c duplex) { (<-part)(c) })}
 	}
-	planes(t, servers, func(t *testing.T, p plane) {
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		p := e.newRelay(t, state.TCP, servers(t)...)
+		records := p.records()
 		start := time.Now()
 		part <- echo
 		c := p.dial()
@@ -108,7 +84,7 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 		c.CloseWrite()
 		all(t, c)
 		c.Close()
-		v := p.seen.ends(ClientClosed)
+		v := records.ends(ClientClosed)
 		if v.Received != 5 || v.Sent != 5 || v.Server != 0 || v.Remembered || v.Failovers != 0 || v.Service == "" ||
 			v.Client.Port() == 0 || !v.Client.Addr().IsLoopback() || v.Backend.Port() == 0 || v.TLS != nil {
 			t.Errorf("got %+v", v)
@@ -121,7 +97,7 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 		c = p.dial()
 		all(t, c)
 		c.Close()
-		if v := p.seen.ends(ServerClosed); !v.Remembered || v.Sent != 3 {
+		if v := records.ends(ServerClosed); !v.Remembered || v.Sent != 3 {
 			t.Errorf("got %+v", v)
 		}
 
@@ -130,24 +106,25 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 		exchange(t, c, "x")
 		resetter(t, c)
 		c.Close()
-		p.seen.ends(ClientReset)
+		records.ends(ClientReset)
 
 		part <- func(c duplex) { c.Read(make([]byte, 1)); resetter(t, c) }
 		c = p.dial()
 		io.WriteString(c, "x")
 		c.Read(make([]byte, 1))
-		p.seen.ends(ServerReset)
+		records.ends(ServerReset)
 
 		part <- echo
 		c = p.dial()
 		exchange(t, c, "x")
-		p.close(p.last())
-		p.seen.ends(ClosedByOperator)
+		_, _, last := p.front.connNumbers.usage()
+		p.close(last)
+		records.ends(ClosedByOperator)
 
 		p.apply(state.Set{Option: state.OptIdle, Value: state.Int(1)})
 		part <- echo
 		p.dial()
-		if v := p.seen.ends(Idle); v.First != 0 || v.Total < time.Second {
+		if v := records.ends(Idle); v.First != 0 || v.Total < time.Second {
 			t.Errorf("got %+v", v)
 		}
 		p.apply(state.Set{Option: state.OptIdle, Value: state.Int(0)})
@@ -156,40 +133,44 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 		c = p.dial()
 		exchange(t, c, "x")
 		p.stop()
-		p.seen.ends(ShutDown)
+		records.ends(ShutDown)
 	})
 }
 
 func TestAccessRecordsShowWhyThereWasNoServer(t *testing.T) {
 	servers := func(t *testing.T) []string { return []string{refusing(t), refusing(t)} }
-	planes(t, servers, func(t *testing.T, p plane) {
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		p := e.newRelay(t, state.TCP, servers(t)...)
+		records := p.records()
 		p.dial()
-		if v := p.seen.ends(ConnectFailed); v.Server != state.None || v.Failovers != 1 || v.Connect != 0 {
+		if v := records.ends(ConnectFailed); v.Server != state.None || v.Failovers != 1 || v.Connect != 0 {
 			t.Errorf("got %+v", v)
 		}
 		out := state.Server{OutUntil: present() + 60_000}
 		p.apply(state.SetLevel{Level: 3}, state.SetServer{Index: 0, Fields: state.FieldOutUntil, Server: out}, state.SetServer{Index: 1, Fields: state.FieldOutUntil, Server: out})
 		p.dial()
-		p.seen.ends(NoServer)
+		records.ends(NoServer)
 		if t.Failed() {
 			return
 		}
 		p.apply(state.AppendACL{List: 1, Entry: state.ACLEntry{Addr: netip.MustParseAddr("127.0.0.1")}}, state.Set{Option: state.OptClientACL, Value: state.Int(1)})
 		p.dial()
-		p.seen.ends(ClientDenied)
+		records.ends(ClientDenied)
 	})
 }
 
 func TestAccessRecordsShowFailoverAndLimits(t *testing.T) {
 	servers := func(t *testing.T) []string { return []string{startServer(t, loopback, echo), refusing(t)} }
-	planes(t, servers, func(t *testing.T, p plane) {
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		p := e.newRelay(t, state.TCP, servers(t)...)
+		records := p.records()
 		c := p.dial()
 		exchange(t, c, "x")
 		p.apply(state.SetServer{Index: 0, Fields: state.FieldSoft, Server: state.Server{Soft: 1}})
 		p.dial()
-		p.seen.ends(ServersFull)
+		records.ends(ServersFull)
 		c.Close()
-		if v := p.seen.ends(ClientClosed); v.Failovers != 1 || v.Server != 0 || v.Remembered {
+		if v := records.ends(ClientClosed); v.Failovers != 1 || v.Server != 0 || v.Remembered {
 			t.Errorf("got %+v", v)
 		}
 	})

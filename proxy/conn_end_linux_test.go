@@ -38,21 +38,19 @@ const (
 // allRoads are the ways that bytes go.
 var allRoads = []string{"plain", "PROXY header", "TLS 1.2", "TLS 1.3", "HTTP", "HTTP in TLS"}
 
-// everyRoad runs a test on all of them.
-func everyRoad(t *testing.T, serve func(duplex), test func(t *testing.T, r road)) {
-	for _, name := range allRoads {
-		t.Run(name, func(t *testing.T) { onRoad(t, name, serve, test) })
-	}
+// twoRoads are one without and one with TLS.
+var twoRoads = []string{"plain", "TLS 1.3"}
+
+// onRoads runs a test on these roads of every engine, one after the other.
+func onRoads(t *testing.T, roads []string, serve func(duplex), test func(t *testing.T, r road)) {
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		for _, name := range roads {
+			t.Run(name, func(t *testing.T) { onRoad(t, e, name, serve, test) })
+		}
+	})
 }
 
-// eitherWay runs it once in the loops and once on goroutines.
-func eitherWay(t *testing.T, serve func(duplex), test func(t *testing.T, r road)) {
-	for _, name := range []string{"plain", "TLS 1.3"} {
-		t.Run(name, func(t *testing.T) { onRoad(t, name, serve, test) })
-	}
-}
-
-func onRoad(t *testing.T, name string, serve func(duplex), test func(t *testing.T, r road)) {
+func onRoad(t *testing.T, e testEngine, name string, serve func(duplex), test func(t *testing.T, r road)) {
 	var r road
 	open := func(duplex) {} // what comes before the bytes of the test
 	switch {
@@ -77,16 +75,16 @@ func onRoad(t *testing.T, name string, serve func(duplex), test func(t *testing.
 		}
 	}
 	at := startServer(t, loopback, func(c duplex) { open(c); serve(c) })
+	r.testProxy = e.newProxy(t, Options{}, 0, at)
 	if strings.Contains(name, "TLS") {
-		s := newSafe(t, Options{}, at)
-		r.testProxy = s.testProxy
+		s := r.startSafe()
 		cfg := s.client()
 		if name == "TLS 1.2" {
 			cfg.MaxVersion = tls.VersionTLS12
 		}
 		r.dial = func() net.Conn { return s.connect(cfg) }
 	} else {
-		r.testProxy = newTestProxy(t, Options{}, at)
+		r.start()
 		r.dial = func() net.Conn { return r.testProxy.dial() }
 	}
 	switch {
@@ -127,7 +125,7 @@ func awaitDelivered(t testing.TB, c duplex) {
 // then it learns that this was not all.
 func TestBytesBeforeAResetOfTheServerAreDelivered(t *testing.T) {
 	want := random(1 << 20)
-	everyRoad(t, func(c duplex) {
+	onRoads(t, allRoads, func(c duplex) {
 		c.Write(want)
 		awaitDelivered(t, c)
 		resetter(t, c)
@@ -170,7 +168,7 @@ func TestBytesBeforeAResetOfTheClientAreDelivered(t *testing.T) {
 	want := random(1 << 20)
 	begin, got := make(chan struct{}), make(chan upload, 10)
 	close(begin)
-	everyRoad(t, slowly(begin, got), func(t *testing.T, r road) {
+	onRoads(t, allRoads, slowly(begin, got), func(t *testing.T, r road) {
 		c := r.dial()
 		c.Write(want)
 		awaitDelivered(t, below(c))
@@ -291,7 +289,7 @@ func TestWhatIsCutOffDoesNotLookComplete(t *testing.T) {
 	for way, end := range ways {
 		t.Run(way, func(t *testing.T) {
 			part := random(100 << 10)
-			sideBySide(t, allRoads, func(t *testing.T, name string) {
+			enginesSideBySide(t, func(t *testing.T, e testEngine, name string) {
 				got := make(chan upload, 10)
 				serve := func(c duplex) {
 					c.Write(part)
@@ -311,8 +309,8 @@ func TestWhatIsCutOffDoesNotLookComplete(t *testing.T) {
 						t.Errorf("the server got %d bytes, then %v; want %d and a reset", len(h.data), h.err, len(part))
 					}
 				}
-				onRoad(t, name, serve, test)
-			})
+				onRoad(t, e, name, serve, test)
+			}, allRoads...)
 		})
 	}
 }
@@ -373,7 +371,7 @@ func TestShutdownDoesNotWaitForAPeerThatReadsNothing(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	eitherWay(t, func(c duplex) { c.Write(make([]byte, 32<<20)) }, func(t *testing.T, r road) {
+	onRoads(t, twoRoads, func(c duplex) { c.Write(make([]byte, 32<<20)) }, func(t *testing.T, r road) {
 		c := r.dial()
 		eventually(t, "held up", func() bool {
 			before := r.Servers("")[0].Received
@@ -416,7 +414,7 @@ func TestSlowReadersAreNotIdle(t *testing.T) {
 			t.Errorf("%d bytes came, want %d", n, want)
 		}
 	}
-	sideBySide(t, []string{"plain", "TLS 1.3"}, func(t *testing.T, name string) { onRoad(t, name, serve, test) })
+	enginesSideBySide(t, func(t *testing.T, e testEngine, name string) { onRoad(t, e, name, serve, test) }, twoRoads...)
 }
 
 // With a Unix socket too, all comes before the end. It knows no reset.
@@ -486,7 +484,7 @@ func (s *testProxy) everyLoopTurns() {
 
 // Whoever waits for the proxy to be empty does not wait for long after a cut.
 func TestNothingIsLeftAfterACut(t *testing.T) {
-	everyRoad(t, echo, func(t *testing.T, r road) {
+	onRoads(t, allRoads, echo, func(t *testing.T, r road) {
 		c := r.dial()
 		exchange(t, c, "hello")
 		r.CloseConnection("", r.soleConn().Slot)

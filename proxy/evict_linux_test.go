@@ -47,21 +47,15 @@ const (
 	fine  = "HTTP/1.1 204 No Content\r\n\r\n"
 )
 
-// bothEngines runs a test with connections that loops carry, and with those of
-// goroutines.
-func bothEngines(t *testing.T, conns int, test func(*testing.T, *testProxy)) {
-	enginesAfter(t, brief, conns, test)
-}
-
-// enginesAfter does so with a time of silence of its own.
-func enginesAfter(t *testing.T, silence time.Duration, conns int, test func(*testing.T, *testProxy)) {
-	sideBySide(t, []string{"loops", "HTTP in loops", "goroutines"}, func(t *testing.T, name string) {
-		s := newUnstartedProxy(t, Options{Loops: 2, silence: silence}, conns, moody(t))
-		s.engine.noLoops = name == "goroutines"
-		s.set(state.OptHTTP, state.Bool(name != "loops"))
+// withMoodyServer runs a test on every engine, with and without HTTP, with that time of silence and
+// so few connection slots.
+func withMoodyServer(t *testing.T, silence time.Duration, conns int, test func(*testing.T, *testProxy)) {
+	enginesSideBySide(t, func(t *testing.T, e testEngine, protocol string) {
+		s := e.newProxy(t, Options{Loops: 2, silence: silence}, conns, moody(t))
+		s.set(state.OptHTTP, state.Bool(protocol == "HTTP"))
 		s.start()
 		test(t, s)
-	})
+	}, "TCP", "HTTP")
 }
 
 // asks sends a request, and takes the answer if there will be one.
@@ -79,7 +73,7 @@ func asks(t *testing.T, c duplex, request string) {
 }
 
 func TestWhoHasClosedGivesWayLongestFirst(t *testing.T) {
-	bothEngines(t, 3, func(t *testing.T, s *testProxy) {
+	withMoodyServer(t, brief, 3, func(t *testing.T, s *testProxy) {
 		open := s.dial()
 		asks(t, open, greet)
 		var closed []int
@@ -132,7 +126,7 @@ func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	enginesAfter(t, 2*time.Second, 2, func(t *testing.T, s *testProxy) {
+	withMoodyServer(t, 2*time.Second, 2, func(t *testing.T, s *testProxy) {
 		gone, open := s.dial(), s.dial()
 		asks(t, gone, greet)
 		asks(t, open, greet)
@@ -152,7 +146,7 @@ func TestTheSurveyEnds(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	bothEngines(t, 2, func(t *testing.T, s *testProxy) {
+	withMoodyServer(t, brief, 2, func(t *testing.T, s *testProxy) {
 		gone, open := s.dial(), s.dial()
 		asks(t, gone, greet)
 		asks(t, open, greet)
@@ -179,7 +173,7 @@ func TestTheSurveyEnds(t *testing.T) {
 // A client that has ended its stream and waits gets its answer, however late it is. When
 // its kernel says that it is gone, the connection ends though the server is silent.
 func TestAClientWhoHasClosedIsAskedFor(t *testing.T) {
-	bothEngines(t, 500, func(t *testing.T, s *testProxy) {
+	withMoodyServer(t, brief, 500, func(t *testing.T, s *testProxy) {
 		c := s.dial()
 		asks(t, c, hang)
 		c.CloseWrite()
@@ -207,7 +201,7 @@ func TestAClientWhoHasClosedIsAskedFor(t *testing.T) {
 }
 
 func TestClientsAreAskedAfterMinutes(t *testing.T) {
-	bothEngines(t, 500, func(t *testing.T, s *testProxy) {
+	withMoodyServer(t, brief, 500, func(t *testing.T, s *testProxy) {
 		asks(t, s.dial(), greet)
 		fd := s.soleConn().DownFD
 		on, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE)

@@ -67,11 +67,10 @@ func TestUploadWithHalfAnAnswerIsReset(t *testing.T) {
 }
 
 func TestLingeringCloseIsBounded(t *testing.T) {
-	sideBySide(t, []string{"loops steady", "loops trickle", "goroutines steady", "goroutines trickle"}, func(t *testing.T, name string) {
-		s := newUnstartedProxy(t, Options{}, 0, refusing(t))
-		s.engine.noLoops = strings.HasPrefix(name, "goroutines")
+	enginesSideBySide(t, func(t *testing.T, e testEngine, pace string) {
+		s := e.newProxy(t, Options{}, 0, refusing(t))
 		size, least := 1, time.Second
-		if strings.HasSuffix(name, "steady") {
+		if pace == "steady" {
 			size, least = discardStep, lastResponseTimeout+time.Second/2
 			s.engine.goroutines.discardTime = lastResponseTimeout + time.Second
 		}
@@ -83,5 +82,5 @@ func TestLingeringCloseIsBounded(t *testing.T) {
 		if took := time.Since(began); took < least {
 			t.Errorf("closed after %v, want %v at least", took, least)
 		}
-	})
+	}, "steady", "trickle")
 }

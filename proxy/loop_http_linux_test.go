@@ -25,31 +25,27 @@ import (
 	"pen/state"
 )
 
-// onEachEngine runs a test with requests that loops read, and with those that goroutines read,
-// as on other systems. The servers are made anew for each.
+// onEachEngine runs a test of HTTP on every engine. The servers are made anew for each.
 func onEachEngine(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
-	onEngines(t, servers, test, "loops", "goroutines")
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		s := e.newProxy(t, Options{Loops: 2}, 0, servers(t)...)
+		s.set(state.OptHTTP, state.Bool(true))
+		s.start()
+		test(t, s)
+	})
 }
 
 // alsoOverTLS is onEachEngine, and the same with clients that talk TLS.
 func alsoOverTLS(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
-	onEngines(t, servers, test, "loops", "goroutines", "loops TLS", "goroutines TLS")
-}
-
-func onEngines(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy), names ...string) {
-	for _, name := range names {
-		t.Run(name, func(t *testing.T) {
-			s := newUnstartedProxy(t, Options{Loops: 2}, 0, servers(t)...)
-			s.engine.noLoops = strings.HasPrefix(name, "goroutines")
-			if s.dialsTLS = strings.HasSuffix(name, "TLS"); s.dialsTLS {
-				s.apply(state.SetLevel{Level: 2})
-				s.text(certtest.WriteFile(t, t.TempDir(), "cert.pem", certtest.NewAuthority(t, "localhost", nil).Both()))
-			}
-			s.set(state.OptHTTP, state.Bool(true))
-			s.start()
+	onEachEngine(t, servers, test)
+	t.Run("TLS", func(t *testing.T) {
+		onEachEngine(t, servers, func(t *testing.T, s *testProxy) {
+			s.dialsTLS = true
+			s.apply(state.SetLevel{Level: 2})
+			s.set(state.OptTLSCertificate, state.Text(certtest.WriteFile(t, t.TempDir(), "cert.pem", certtest.NewAuthority(t, "localhost", nil).Both())))
 			test(t, s)
 		})
-	}
+	})
 }
 
 // forwarded is what servers are told of the clients that dial makes.
@@ -212,9 +208,9 @@ func TestHTTPSlowHeadAfterOthers(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	sideBySide(t, []string{"loops", "goroutines"}, func(t *testing.T, name string) {
-		s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, mirror))
-		s.engine.noLoops, s.engine.goroutines.headTime = name == "goroutines", 3*time.Second
+	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
+		s := e.newProxy(t, Options{}, 0, startServer(t, loopback, mirror))
+		s.engine.goroutines.headTime = 3 * time.Second
 		s.set(state.OptHTTP, state.Bool(true))
 		s.start()
 		c := s.dial()

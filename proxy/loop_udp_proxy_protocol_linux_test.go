@@ -23,48 +23,31 @@ func echoProxyHeader(name string) func(string) []string {
 	}
 }
 
-// udpEngines runs a test with loops and with goroutines, which get the settings before they open
-// their listener.
-func udpEngines(t *testing.T, test func(t *testing.T, at string, setup func(...state.Op)), servers ...func(string) []string) {
-	addresses := func(t *testing.T) (all []string) {
-		for _, answer := range servers {
-			all = append(all, datagrams(t, loopback, answer))
-		}
-		return all
-	}
-	t.Run("loops", func(t *testing.T) {
-		s := newUDP(t, Options{}, 0, addresses(t)...)
-		test(t, s.Address(""), func(ops ...state.Op) { s.apply(ops...) })
-	})
-	t.Run("goroutines", func(t *testing.T) {
-		s, at := newNetUDP(t, addresses(t)...)
-		test(t, at, func(ops ...state.Op) { s.setup(ops...) })
-	})
-}
-
 func TestEachDatagramCarriesItsClientsAddress(t *testing.T) {
-	udpEngines(t, func(t *testing.T, at string, setup func(...state.Op)) {
-		setup(state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV2))})
-		c := newCaller(t, at)
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		r := e.newRelay(t, state.UDP, datagrams(t, loopback, echoProxyHeader("a")))
+		r.apply(state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV2))})
+		c := newCaller(t, r.at)
 		for _, text := range []string{"one", "", "two"} {
-			c.ask(text, fmt.Sprintf("a %s %v to %s", text, c.LocalAddr(), at))
+			c.ask(text, fmt.Sprintf("a %s %v to %s", text, c.LocalAddr(), r.at))
 		}
 		large := strings.Repeat("x", 60_000)
-		c.ask(large, fmt.Sprintf("a %s %v to %s", large, c.LocalAddr(), at))
+		c.ask(large, fmt.Sprintf("a %s %v to %s", large, c.LocalAddr(), r.at))
 		c.say(strings.Repeat("x", 65_500)) // with the header it is more than a datagram can be
-		c.ask("three", fmt.Sprintf("a three %v to %s", c.LocalAddr(), at))
-	}, echoProxyHeader("a"))
+		c.ask("three", fmt.Sprintf("a three %v to %s", c.LocalAddr(), r.at))
+	})
 }
 
 // A balancer sends what many clients say from one port of its own. Each of them is a client.
 func TestDatagramsOfABalancerAreThoseOfItsClients(t *testing.T) {
-	udpEngines(t, func(t *testing.T, at string, setup func(...state.Op)) {
-		setup(
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		r := e.newRelay(t, state.UDP, datagrams(t, loopback, echoProxyHeader("a")), datagrams(t, loopback, echoProxyHeader("b")))
+		r.apply(
 			state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV2))},
 			state.Set{Option: state.OptProxyIn, Value: state.Int(4)},
 			state.AppendACL{List: 4, Entry: state.ACLEntry{Addr: netip.MustParseAddr("127.0.0.1"), Permit: true}},
 		)
-		c := newCaller(t, at)
+		c := newCaller(t, r.at)
 		local := netip.MustParseAddrPort("192.0.2.99:53")
 		for i, from := range []string{"10.0.0.1:1000", "10.0.0.2:1000", "10.0.0.1:1000", "10.0.0.1:1001", "[2001:db8::1]:1000"} {
 			a := proxyproto.Addrs{Client: netip.MustParseAddrPort(from), Local: local}
@@ -82,10 +65,10 @@ func TestDatagramsOfABalancerAreThoseOfItsClients(t *testing.T) {
 			t.Errorf("without a header: got %q", got)
 		}
 		c.say(string(proxyproto.AppendDatagram(nil, proxyproto.Addrs{})) + "x")
-		if got, want := c.hear(5*time.Second), fmt.Sprintf(" x %v to %s", c.LocalAddr(), at); !strings.HasSuffix(got, want) {
+		if got, want := c.hear(5*time.Second), fmt.Sprintf(" x %v to %s", c.LocalAddr(), r.at); !strings.HasSuffix(got, want) {
 			t.Errorf("for itself: got %q, want %q", got, want)
 		}
-		stranger, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.2:0")), net.UDPAddrFromAddrPort(netip.MustParseAddrPort(at)))
+		stranger, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.2:0")), net.UDPAddrFromAddrPort(netip.MustParseAddrPort(r.at)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,8 +76,8 @@ func TestDatagramsOfABalancerAreThoseOfItsClients(t *testing.T) {
 		other := caller{t, stranger}
 		forged := string(proxyproto.AppendDatagram(nil, proxyproto.Addrs{Client: local, Local: local}))
 		other.say(forged) // who is not on the list is no balancer: that is data
-		if got, want := other.hear(5*time.Second), fmt.Sprintf(" %s %v to %s", forged, stranger.LocalAddr(), at); !strings.HasSuffix(got, want) {
+		if got, want := other.hear(5*time.Second), fmt.Sprintf(" %s %v to %s", forged, stranger.LocalAddr(), r.at); !strings.HasSuffix(got, want) {
 			t.Errorf("a stranger: got %q, want %q", got, want)
 		}
-	}, echoProxyHeader("a"), echoProxyHeader("b"))
+	})
 }

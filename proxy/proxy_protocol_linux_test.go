@@ -20,40 +20,6 @@ import (
 	"pen/state"
 )
 
-// relay is a proxy of either kind: event loops, or goroutines.
-type relay struct {
-	t       *testing.T
-	dial    func() duplex
-	apply   func(...state.Op)
-	front   *frontend
-	clients func() []netip.Addr
-}
-
-// eachWay runs a test on both. The servers are made anew for each.
-func eachWay(t *testing.T, servers func(t *testing.T) []string, do func(*testing.T, *relay)) {
-	sideBySide(t, []string{"loops", "goroutines"}, func(t *testing.T, name string) {
-		if name == "loops" {
-			s := newTestProxy(t, Options{}, servers(t)...)
-			s.apply(state.SetLevel{Level: 2})
-			do(t, &relay{t, s.dial, s.apply, s.Proxy.frontend(""), func() (all []netip.Addr) {
-				for c := range s.Clients("") {
-					all = append(all, c.Client)
-				}
-				return all
-			}})
-			return
-		}
-		s := newNetTestProxy(t, servers(t)...)
-		s.setup(state.SetLevel{Level: 2})
-		do(t, &relay{t, s.dial, func(ops ...state.Op) { s.setup(ops...) }, s.front, func() (all []netip.Addr) {
-			for c := range s.backend.Affinity().All(present()) {
-				all = append(all, c.Client)
-			}
-			return all
-		}})
-	})
-}
-
 func (r *relay) set(o state.Option, n int) {
 	r.t.Helper()
 	r.apply(state.Set{Option: o, Value: state.Int(n)})
@@ -284,7 +250,7 @@ func TestWithoutAHeaderTrustedPeersAreSentAway(t *testing.T) {
 			r.spurned(HeaderFailed, uint64(i+1))
 		}
 		eventually(t, "no clients, and their places are free", func() bool {
-			return len(r.clients()) == 0 && int64(r.front.backend.Pending()) + r.front.conns.Load() <= 1
+			return len(r.clients()) == 0 && int64(r.front.backend.Pending())+r.front.conns.Load() <= 1
 		})
 		// Who says nothing has 3 s, however it says it.
 		began := time.Now()

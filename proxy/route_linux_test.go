@@ -269,9 +269,9 @@ func TestEndedTLSIsRoutedByItsName(t *testing.T) {
 }
 
 func TestClientLeavesWhileARequestIsHeldBack(t *testing.T) {
-	for _, noLoops := range []bool{false, true} {
-		s := newUnstartedProxy(t, Options{Loops: 1}, 0)
-		s.engine.noLoops, s.engine.goroutines.headTime = noLoops, 500*time.Millisecond
+	eachEngine(t, func(t *testing.T, e testEngine) {
+		s := e.newProxy(t, Options{Loops: 1}, 0)
+		s.engine.goroutines.headTime = 500 * time.Millisecond
 		s.set(state.OptHTTP, state.Bool(true))
 		s.start()
 		s.route("*/hangs", "hangs", startServer(t, loopback, func(c duplex) { io.Copy(io.Discard, c) }))
@@ -280,5 +280,5 @@ func TestClientLeavesWhileARequestIsHeldBack(t *testing.T) {
 		c.CloseWrite()
 		all(t, c)
 		s.holds("hangs", 0)
-	}
+	})
 }

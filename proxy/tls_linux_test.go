@@ -31,7 +31,14 @@ type safe struct {
 // newSafe starts one with a certificate for localhost.
 func newSafe(t testing.TB, opts Options, servers ...string) *safe {
 	t.Helper()
-	s := &safe{testProxy: newUnstartedProxy(t, opts, 0, servers...), root: certtest.NewAuthority(t, "root", nil), dir: t.TempDir()}
+	return newUnstartedProxy(t, opts, 0, servers...).startSafe()
+}
+
+// startSafe starts a proxy with a certificate.
+func (p *testProxy) startSafe() *safe {
+	t := p.t
+	t.Helper()
+	s := &safe{testProxy: p, root: certtest.NewAuthority(t, "root", nil), dir: t.TempDir()}
 	s.apply(state.SetLevel{Level: 2})
 	s.text(state.OptTLSCertificate, certtest.WriteFile(t, s.dir, "cert.pem", s.root.Issue("localhost").Both()))
 	s.start()

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/state"
 )
 
 // unreachable returns an address of which a router says, to each datagram, that its machine can
@@ -89,19 +91,14 @@ func TestFlowLeavesAMachineThatIsGone(t *testing.T) {
 	good := datagrams(t, loopback, called("a"))
 	for name, at := range map[string]string{"IPv4": "127.0.0.1:0", "IPv6": "[::1]:0"} {
 		gone := unreachable(t, at, false)
-		leaves := func(t *testing.T, at string, failures func() uint64) {
-			c := newCaller(t, at)
-			c.say("lost")
-			eventually(t, "the server has failed", func() bool { return failures() > 0 })
-			c.ask("x", "a x")
-		}
 		t.Run(name, func(t *testing.T) {
-			s := newUDP(t, Options{}, 0, good, gone)
-			leaves(t, s.Address(""), func() uint64 { return s.Servers("")[1].Failures })
-		})
-		t.Run(name+" by goroutines", func(t *testing.T) {
-			s, at := newNetUDP(t, good, gone)
-			leaves(t, at, func() uint64 { return s.backend.ServerStats()[1].Failures })
+			eachEngine(t, func(t *testing.T, e testEngine) {
+				r := e.newRelay(t, state.UDP, good, gone)
+				c := newCaller(t, r.at)
+				c.say("lost")
+				eventually(t, "the server has failed", func() bool { return r.front.backend.ServerStats()[1].Failures > 0 })
+				c.ask("x", "a x")
+			})
 		})
 	}
 }
