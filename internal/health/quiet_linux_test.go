@@ -234,6 +234,7 @@ func startExim(t *testing.T) realServer {
 		exim_group = nogroup
 		keep_environment =
 		tls_certificate = {dir}/pair.pem
+		helo_lookup_domains =
 		log_selector = +smtp_protocol_error +smtp_syntax_error
 		acl_smtp_helo = helo
 		begin acl

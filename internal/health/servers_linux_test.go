@@ -136,7 +136,7 @@ frontend f
 func TestExim(t *testing.T) {
 	w := servers.NewHome(t, "exim4")
 	port := rig.NewPort(t)
-	config := "spool_directory = {dir}\nlog_file_path = {dir}/%s.log\nprimary_hostname = mail.test\npid_file_path =\nexim_user = nobody\nexim_group = nogroup\nkeep_environment =\n"
+	config := "spool_directory = {dir}\nlog_file_path = {dir}/%s.log\nprimary_hostname = mail.test\npid_file_path =\nexim_user = nobody\nexim_group = nogroup\nkeep_environment =\nhelo_lookup_domains =\n"
 	conf := w.File("conf", config+"smtp_accept_max = 20\n")
 	w.Start("exim4", "-C", conf, "-bdf", "-oX", fmt.Sprintf("127.0.0.1.%d", port))
 	becomes(t, at(port), "smtp", "")
