@@ -15,6 +15,7 @@ import (
 	"pen/internal/admin/control"
 	"pen/internal/admin/facts"
 	"pen/internal/admin/replies"
+	"pen/internal/health"
 )
 
 // tables render replies as tables, by command. They return false if the reply lacks the needed
@@ -206,6 +207,7 @@ func serverState(s object, now time.Time) string {
 	share, _ := s["share"].(int64)
 	since, _ := s["since"].(int64)
 	c := facts.Condition{State: text(s["state"]), Share: int(share), Seconds: since, Why: word("why"), Host: word("host"), By: word("by")}
+	c.Replica = c.State == "failed" && health.WrongRole(strings.ReplaceAll(c.Why, "_", " "))
 	if until, err := time.Parse(time.RFC3339, word("until")); err == nil {
 		c.Until = &until
 	}

@@ -36,7 +36,7 @@ SERVER  NAME  ADDRESS      STATE                                CONN  MAX    SEN
 7       -     -            not used: web7.example is not found  0     -      0     0
 8       -     10.0.0.8:0   not used: no port                    0     -      0     0
 9       -     0.0.0.0:80   not used: no address                 0     -      0     0
-10      -     10.0.0.9:80  up, has 30 % of its share            0     -      0     0
+10      -     10.0.0.9:80  up, slow start at 30 %               0     -      0     0
 `,
 		},
 		{
@@ -56,7 +56,7 @@ figures of pen2, which stands by; pen1 holds the address
 				"2 addr 10.0.0.3 port 80 conn 0 max 0 hard 0 weight 0 prio 0 sx 0 rx 0 state up\n",
 			`
 SERVER  ADDRESS      STATE                                                     CONN  FIRST BYTE  SENT  RECEIVED
-0       10.0.0.1:80  silent for 12 s: accepted, no answer to 3 clients in 5 s  3     0 ms        0     0
+0       10.0.0.1:80  silent for 12 s: accepted, no answer to 3 clients in 5 s  3     <1 ms       0     0
 1       10.0.0.2:80  up                                                        3     8.1 s       0     0
 2       10.0.0.3:80  up                                                        0     -           0     0
 `,
@@ -87,7 +87,7 @@ b        -       tcp       0        0        0     500  0        open   -       
 10.0.0.101 in service default
   has server 1 web2 (10.0.0.2:80) for 12 min, by the hash of its address
   came last 2 s ago; 14 connects, 48K sent to it, 1.2K received
-  would get server 2 now, since the first choice can not be had
+  would get server 2 now, because the first choice is not available
   has 30 connections, among them 4, 17 (client closed) now
 10.0.0.101 in service web
   not known
@@ -102,13 +102,13 @@ b        -       tcp       0        0        0     500  0        open   -       
 		{
 			"client 10.0.0.101",
 			"10.0.0.101 service web known yes server 1 addr 10.0.0.2 port 80 since 720 got hash used 2 connects 14 sx 48211 rx 1204 conn 1 next 1 why known refusal client_rate limit 100/10 refused 3 refused_why client_rate" +
-				" server_state up first_byte_ms 1200 others_first_byte_ms 12\nconnection 4 service web server 1 state open quiet 5 client_owed 65536\n" +
+				" server_state up first_byte_ms 1200 others_first_byte_ms 12 others_min_first_byte_ms 0 others_max_first_byte_ms 1500\nconnection 4 service web server 1 state open quiet 5 client_owed 65536\n" +
 				"10.0.0.101 service mail known no conn 0 next none why denied refusal denied list office entry deny_10.0.0.0_255.0.0.0\n",
 			`
 10.0.0.101 in service web
   has server 1 (10.0.0.2:80) for 12 min, by the hash of its address
   came last 2 s ago; 14 connects, 48K sent to it, 1.2K received
-  server 1 is up, and answers after 1.2 s; the others after 12 ms
+  server 1 is up, and answers after 1.2 s; the others after <1 ms to 1.5 s
   would get server 1 now, the one that it has
   would be refused now: it connects too often (client_rate 100/10)
   was turned away 3 s ago: it connects too often

@@ -2,7 +2,10 @@
 
 package main
 
-import "io"
+import (
+	"io"
+	"os"
+)
 
 // terminalSize assumes 80x24 for a terminal.
 func terminalSize(w io.Writer) (s screen) {
@@ -11,3 +14,6 @@ func terminalSize(w io.Writer) (s screen) {
 	}
 	return s
 }
+
+// unbufferKeys reports false: single keys are read only on Linux.
+func unbufferKeys(*os.File) (restore func(), ok bool) { return nil, false }

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"text/tabwriter"
 	"time"
 	"unicode"
@@ -28,10 +32,22 @@ const (
 	clearRest  = "\x1b[J"
 )
 
-// top shows the holder, services, servers and the last events, and refreshes until it is
-// interrupted. If the output is not a terminal, it prints them once.
+// top shows the holder, services, servers and the last events, and refreshes until q is
+// pressed or it is interrupted. If the output is not a terminal, it prints them once.
 func (r *request) top(ctx context.Context, stdout, stderr io.Writer) int {
 	terminal := isTerminal(stdout)
+	hint := "Ctrl-C quits"
+	if terminal {
+		var quit context.CancelFunc
+		ctx, quit = signal.NotifyContext(ctx, syscall.SIGTERM) // the terminal must be restored
+		defer quit()
+		defer fmt.Fprint(stdout, clearLine) // the hint
+		if restore, ok := unbufferKeys(os.Stdin); ok {
+			defer restore()
+			hint = "q quits"
+			go quitOnKey(os.Stdin, quit) // ends with the process: a read of the terminal cannot be interrupted
+		}
+	}
 	var before *facts.Node
 	for first := true; ; first = false {
 		page, seen, err := r.page(ctx, before, time.Now(), terminalSize(stdout))
@@ -50,9 +66,23 @@ func (r *request) top(ctx context.Context, stdout, stderr io.Writer) int {
 			return done
 		}
 		page = bytes.ReplaceAll(page, []byte("\n"), []byte(clearLine+"\n"))
-		_, _ = stdout.Write(append(append([]byte(cursorHome), page...), clearRest...))
+		_, _ = stdout.Write(append(append([]byte(cursorHome), page...), clearRest+hint+"\r"...))
 		if !wait.Sleep(ctx, topEvery) {
 			return done
+		}
+	}
+}
+
+// quitOnKey calls quit when q is read.
+func quitOnKey(keys io.Reader, quit func()) {
+	for in := bufio.NewReader(keys); ; {
+		key, err := in.ReadByte()
+		if err != nil {
+			return
+		}
+		if key == 'q' || key == 'Q' {
+			quit()
+			return
 		}
 	}
 }
@@ -71,7 +101,7 @@ func (r *request) page(ctx context.Context, before *facts.Node, now time.Time, f
 		return nil, nil, fmt.Errorf("%s", bytes.TrimSpace(reply))
 	}
 	if control.Refused(reply) || json.Unmarshal(reply, &n) != nil {
-		return nil, nil, fmt.Errorf("%s runs a pen that top can not ask: %.80q", r.Addr, reply)
+		return nil, nil, fmt.Errorf("%s runs a version of pen that does not support top: %.80q", r.Addr, reply)
 	}
 	writeTop(&b, n, before, now)
 	events, err := r.Ask(ctx, "events", "20")
@@ -98,7 +128,7 @@ func fit(page string, to screen) []byte {
 	rows := 0
 	for line := range strings.Lines(page) {
 		if rows++; to.rows > 0 && rows >= to.rows {
-			break // the last row is for the cursor
+			break // the last row is for the hint
 		}
 		columns := 0
 		for _, c := range strings.TrimSuffix(line, "\n") {
@@ -123,14 +153,10 @@ func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 		fmt.Fprintf(w, "cluster %s: %s; %s\n", c.Name, c.Text, holderText(c, n.Time))
 	}
 	for _, p := range n.Problems {
-		text := p.Text
-		if p.Service != "" {
-			text = p.Service + ": " + text
-		}
-		fmt.Fprintf(w, "! %s\n", text)
+		fmt.Fprintf(w, "! %s\n", p)
 	}
 	if n.FiguresOf != "" && n.FiguresOf != n.Name {
-		fmt.Fprintf(w, "figures of %s, which holds the address\n", n.FiguresOf)
+		fmt.Fprintf(w, "statistics are from %s, which holds the address\n", n.FiguresOf)
 	}
 	for i := range n.Services {
 		s := &n.Services[i]
@@ -149,7 +175,7 @@ func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 }
 
 func firstByte(v *facts.Server) string {
-	if v.FirstByte == 0 {
+	if v.FirstByteTime() == 0 {
 		return "-"
 	}
 	return milliseconds(v.FirstByte)
@@ -162,7 +188,7 @@ func newClients(n, before *facts.Node, s *facts.Service) string {
 	}
 	for i := range before.Services {
 		if b := &before.Services[i]; b.Name == s.Name && s.Accepted >= b.Accepted {
-			return fmt.Sprintf(", %.0f new a second", float64(s.Accepted-b.Accepted)/n.Time.Sub(before.Time).Seconds())
+			return fmt.Sprintf(", %.0f new per second", float64(s.Accepted-b.Accepted)/n.Time.Sub(before.Time).Seconds())
 		}
 	}
 	return ""
@@ -171,14 +197,14 @@ func newClients(n, before *facts.Node, s *facts.Service) string {
 // holderText says who has the addresses, and why they moved last.
 func holderText(c *facts.Cluster, now time.Time) string {
 	if c.Holder == "" {
-		return "nobody is known to hold the address"
+		return "no node is known to hold the address"
 	}
 	text := c.Holder + " holds " + cmp.Or(strings.Join(c.Addresses, ", "), "the address")
 	if c.Since != nil {
 		text += " for " + facts.Span(int64(now.Sub(*c.Since)/time.Second))
 	}
 	if m := c.Move; m != nil {
-		text += fmt.Sprintf(", before it %s: %s", m.From, cmp.Or(m.Why, "unknown"))
+		text += fmt.Sprintf(", moved from %s: %s", m.From, cmp.Or(m.Why, "unknown"))
 	}
 	return text
 }

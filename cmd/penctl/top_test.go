@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pen/internal/admin/facts"
 )
 
 // answerer is a control port that knows some answers.
@@ -61,7 +63,24 @@ web  127.0.0.1:80  served: 1 of 500 connections, 3 known clients
 	later := *n
 	later.Time, later.Services = n.Time.Add(2*time.Second), slices.Clone(n.Services)
 	later.Services[0].Accepted += 20
-	if got := newClients(&later, n, &later.Services[0]); got != ", 10 new a second" {
+	if got := newClients(&later, n, &later.Services[0]); got != ", 10 new per second" {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestQuitKey(t *testing.T) {
+	for keys, want := range map[string]bool{"xq": true, "x": false} {
+		got := false
+		if quitOnKey(strings.NewReader(keys), func() { got = true }); got != want {
+			t.Errorf("%q: quits %v, want %v", keys, got, want)
+		}
+	}
+}
+
+func TestFirstByteOfAFastServer(t *testing.T) {
+	for want, s := range map[string]facts.Server{"-": {}, "<1 ms": {FirstByteUS: 300}, "3 ms": {FirstByte: 3}} {
+		if got := firstByte(&s); got != want {
+			t.Errorf("%+v: got %q, want %q", s, got, want)
+		}
 	}
 }

@@ -177,7 +177,29 @@ func TestAlertsFireOnRealFailures(t *testing.T) {
 	other := a.others(holder)[0]
 	a.when(t, exports("^pen_cluster_holders_seen.*quorum", 1), "PenCertificateEnds") // it is made for a day
 	a.ask(t, holder, "no", "service", "tls")
-	a.when(t, func(s scrape) bool { return !s.names()["pen_service_certificate_end_timestamp_seconds"] })
+	a.when(t, func(s scrape) bool {
+		return !s.names()["pen_service_certificate_end_timestamp_seconds"] && !s.names()["pen_problem"]
+	})
+
+	// Neither maintenance nor a retired slot is a server that is down, and neither hides an outage.
+	a.level(t, 3)
+	a.ask(t, holder, "server", "0", "state", "maint")
+	a.ask(t, holder, "server", "7", "address", "0.0.0.0", "port", "80")
+	a.when(t, exports(`^pen_server_state.*maint`, 1))
+	a.ask(t, holder, "server", "0", "state", "ready")
+
+	on(t, other, dropsPort80("input"))
+	a.when(t, exports(`^pen_problem\{.*kind="firewall"`, 1), "PenProblem")
+	for _, n := range a.others(other) {
+		on(t, n, dropsPort80("input"))
+	}
+	a.when(t, exports(`^pen_problem\{.*kind="firewall",level="critical"`, 1), "PenOutage")
+	for _, n := range a.Nodes {
+		on(t, n, "nft delete table inet fw")
+	}
+	a.lists(t, holder)
+	holder = a.holder(t)
+	other = a.others(holder)[0]
 
 	must(t, a.Nodes[2].Fill())
 	a.when(t, exports("^pen_data_dir_free_bytes", 0), "PenDiskNearlyFull")
@@ -243,7 +265,11 @@ func TestAlertsFireOnRealFailures(t *testing.T) {
 	for _, n := range a.others(holder) {
 		n.Signal(syscall.SIGKILL)
 	}
-	a.when(t, exports("^pen_cluster_has_quorum", 0), "PenDown", "PenNoHolder", "PenNoQuorum", "PenNodeAway")
+	a.when(t, func(s scrape) bool {
+		return exports(`^pen_problem\{.*kind="no_holder"`, 1)(s) && exports("^pen_cluster_has_quorum", 0)(s)
+	}, "PenDown", "PenNoHolder", "PenNoQuorum", "PenNodeAway")
+	holder.Signal(syscall.SIGKILL)
+	a.when(t, func(s scrape) bool { return !exports("^up", 1)(s) }, "PenAllDown")
 	a.judge(t)
 	for _, name := range []string{"alerts.yml", "grafana.json"} {
 		text, err := os.ReadFile(monitoring + name)

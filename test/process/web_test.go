@@ -241,7 +241,7 @@ func TestWebAnswersPrograms(t *testing.T) {
 		do           facts.Action
 		says, server string
 	}{
-		{facts.Action{Do: "drain", Service: "default", Server: 1}, "gets no new clients; clients that it had before still do", "state drain"},
+		{facts.Action{Do: "drain", Service: "default", Server: 1}, "gets no new clients; known clients still get it", "state drain"},
 		{facts.Action{Do: "leave", Service: "default", Server: 0}, "the only server of default that gets clients now", "state leave"},
 		{facts.Action{Do: "ready", Service: "default", Server: 0}, "gets clients again", "state up"},
 		{facts.Action{Do: "out", Service: "default", Server: 0, Seconds: 3600}, "no new clients for 60 min", "state out until 20"},

@@ -123,7 +123,7 @@ func (h *Handler) writeRefusal(w *bufio.Writer, s *state.Service, client netip.A
 }
 
 // writeSpeed writes the condition of the client's server, and its time to first byte beside the
-// median of the others.
+// median and the range of the others.
 func (h *Handler) writeSpeed(w *bufio.Writer, s *state.Service, server int) {
 	if server < 0 || server >= len(s.Servers) {
 		return
@@ -148,6 +148,9 @@ func (h *Handler) writeSpeed(w *bufio.Writer, s *state.Service, server int) {
 	if len(others) > 0 {
 		slices.Sort(others)
 		fmt.Fprintf(w, " others_first_byte_ms %d", others[len(others)/2].Milliseconds())
+		if fastest, slowest := others[0].Milliseconds(), others[len(others)-1].Milliseconds(); fastest != slowest {
+			fmt.Fprintf(w, " others_min_first_byte_ms %d others_max_first_byte_ms %d", fastest, slowest)
+		}
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"pen/internal/admin/control"
 	"pen/internal/admin/doctor"
 	"pen/internal/admin/facts"
+	"pen/internal/admin/history"
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
 	"pen/internal/node/self"
@@ -88,6 +89,7 @@ type Handler struct {
 	rehearsalClient *rehearsalClient
 	fileDiff        fileDiffCache
 	transitions     serverEvents
+	history         history.Recorder
 	changeCursor    changeLogCursor
 	forbidden       atomic.Uint64
 	refusalLog      control.LogLimiter
@@ -114,11 +116,12 @@ func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair
 	h.doctor.Cluster, h.doctor.SetImpaired = node, impair
 }
 
-// Run does the background work until ctx ends: the local checks, restores, rehearsal probes, and
-// the log of refused clients.
+// Run does the background work until ctx ends: the local checks, the history, restores,
+// rehearsal probes, and the log of refused clients.
 func (h *Handler) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	all.Go(func() { h.doctor.Watch(ctx) })
+	all.Go(func() { h.recordHistory(ctx) })
 	all.Go(func() { h.restorer.run(ctx) })
 	all.Go(func() { h.rehearsalClient.run(ctx) })
 	all.Go(func() { logRefusals(ctx, h.Log, func() []facts.Event { return h.refusalEvents("") }) })

@@ -1,12 +1,15 @@
 package commands
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"pen/internal/admin/facts"
 	"pen/proxy"
+	"pen/state"
 )
 
 func TestTransitionsAreReportedOnceAndBounded(t *testing.T) {
@@ -37,4 +40,43 @@ func texts(all []facts.Event) (lines []string) {
 		lines = append(lines, e.Text)
 	}
 	return lines
+}
+
+// standby is a node that learns of servers from the state only.
+type standby struct{ standaloneNode }
+
+func (standby) seesAllClients() bool { return false }
+
+func TestWhatANodeReplaysAtItsStartIsNoEvent(t *testing.T) {
+	h, ready := looker(t, 0), errors.New("not yet")
+	h.Daemon, h.kind = late{err: &ready}, standby{}
+	set := func(server int, failedAt state.Time) {
+		t.Helper()
+		op := state.SetServer{Index: server, Fields: state.FieldFailedAt, Server: state.Server{FailedAt: failedAt}}
+		if r, err := h.State.Propose(t.Context(), state.Command{Ops: []state.Op{op}}); err != nil || r.Err != nil {
+			t.Fatal(err, r.Err)
+		}
+	}
+	set(0, 1000)
+	h.NoteView()
+	set(0, 0)
+	set(1, 2000)
+	ready = nil
+	h.NoteView()
+	set(1, 0)
+	h.NoteView()
+	if got, want := texts(h.transitions.list()), []string{"default: server 1 (10.0.0.1:80) is up"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAuthorsInOneWord(t *testing.T) {
+	for by, want := range map[string]string{
+		"leader 10.0.0.11":                    "leader@10.0.0.11",
+		"control 10.0.0.7:40000 at 10.0.0.11": "10.0.0.7@10.0.0.11",
+	} {
+		if got := shortBy(by); got != want {
+			t.Errorf("%q: got %q, want %q", by, got, want)
+		}
+	}
 }

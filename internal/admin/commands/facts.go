@@ -1,12 +1,15 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"pen/internal/admin/facts"
+	"pen/internal/admin/history"
 	"pen/internal/config"
 	"pen/internal/node/self"
 	"pen/state"
@@ -21,20 +24,42 @@ const holderTimeout = 500 * time.Millisecond
 // Facts returns this node's status. A standby shows the services as the holder reports them, since
 // that has the connections, if it answers in time.
 func (h *Handler) Facts(ctx context.Context) *facts.Node {
+	n := h.factsWithAllProblems(ctx)
+	n.Problems = shorten(n.Problems)
+	return n
+}
+
+// factsWithAllProblems is Facts without a limit on the list of problems.
+func (h *Handler) factsWithAllProblems(ctx context.Context) *facts.Node {
 	n, s := h.ownFacts()
-	if !h.selfStatus().standsBy() || s.Holder == "" || s.Holder == s.Self.String() {
-		return n
+	ofNodes := h.nodeProblems(s)
+	if s != nil {
+		if !s.KnowsSettings {
+			n.Services = []facts.Service{} // its empty state says nothing about the cluster's services
+		}
+		var asking sync.WaitGroup
+		asking.Go(func() { h.useHolderFigures(ctx, n, s) })
+		ofNodes = append(ofNodes, slices.Concat(askOthers[[]facts.Problem](ctx, h, s, askProblems)...)...)
+		asking.Wait()
+		slices.SortStableFunc(ofNodes, func(a, b facts.Problem) int { return cmp.Compare(a.Node, b.Node) })
+	}
+	setProblems(n, s, ofNodes)
+	return n
+}
+
+// useHolderFigures replaces the services of n with the holder's, if that is another node.
+func (h *Handler) useHolderFigures(ctx context.Context, n *facts.Node, s *clusterStatus) {
+	if s.Holder == "" || s.Holder == s.Self.String() || h.selfStatus().Role.Holds() {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
 	var holder facts.Node
 	if err := h.queryJSON(ctx, s.Holder, askFacts, &holder); err != nil { // an older program, or it has just died
 		h.Log.Debug("the holder does not tell its figures", "member", s.name(s.Holder), "err", err)
-		return n
+		return
 	}
 	n.Services, n.FiguresOf = holder.Services, s.name(s.Holder)
-	n.Problems = problems(n, s)
-	return n
 }
 
 // allFacts answers `facts`.
@@ -42,8 +67,8 @@ func (h *Handler) allFacts(ctx context.Context, r request) error {
 	return json.NewEncoder(r.w).Encode(h.Facts(ctx))
 }
 
-// ownFacts returns the facts of this node without asking others, and the cluster status that they
-// are based on; that is nil on a standalone node.
+// ownFacts returns the facts of this node without asking others and without problems, and the
+// cluster status that they are based on; that is nil on a standalone node.
 func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
 	n := &facts.Node{Time: time.Now(), Started: h.Started, Version: h.Version, Name: self.Name(), Services: []facts.Service{}}
 	for _, s := range h.State.View().Services {
@@ -53,18 +78,12 @@ func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
 	}
 	c := h.kind.addClusterFacts(n)
 	n.FiguresOf = n.Name
-	n.Problems = problems(n, c)
 	return n, c
 }
 
 func (m memberNode) addClusterFacts(n *facts.Node) *clusterStatus {
 	c := m.clusterStatus()
 	n.Name, n.Cluster = c.name(c.Self.String()), c.facts(m.Local())
-	if c.Address != nil && c.Holder == "" {
-		for i := range n.Services {
-			n.Services[i].Text = "no node has the address, and takes clients"
-		}
-	}
 	return c
 }
 
@@ -118,39 +137,30 @@ func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 		}
 	}
 	for i := range f.Servers {
-		if f.Servers[i].Condition.GetsClients() {
+		v := &f.Servers[i]
+		if v.Condition.GetsClients() {
 			f.Usable++
 		}
+		if own := lines.of(v.Number); v.Condition.State == "failed" && own.Down.Since != 0 && !own.Skipped {
+			f.ChecksIgnored = true
+		}
 	}
-	f.Text = servedText(&f, s.Emergency != nil)
+	markSlow(f.Servers, func(server int) bool {
+		return h.history.Idle(history.Key{Service: s.Name, Server: server}) > staleAfter
+	})
+	emergency, _ := h.specialStats(s.Name)
+	f.Text = servedText(&f, s.Emergency != nil && !emergency.Skipped)
 	return f
 }
+
+// staleAfter is how long the response time of a server without traffic still counts.
+const staleAfter = 5 * time.Minute
 
 func (l *serverLines) facts(i int) facts.Server {
 	s, f, c := &l.Servers[i], l.of(i), l.conditionOf(i)
 	return facts.Server{
 		Number: i, Name: s.Name, Address: endpoint(s), Condition: c, Text: c.Text(l.wall), Connections: f.Conns, Max: s.Soft, Hard: s.Hard, Weight: s.Weight, Priority: s.Prio,
-		Connects: f.Attempts, Failures: f.Failures, Sent: f.Sent, Received: f.Received, FirstByte: f.FirstByte.Milliseconds(),
+		Connects: f.Attempts, Failures: f.Failures, Sent: f.Sent, Received: f.Received,
+		FirstByte: f.FirstByte.Milliseconds(), FirstByteUS: f.FirstByte.Microseconds(),
 	}
-}
-
-const emergencyAlone = "served by the emergency server alone"
-
-// servedText says how a service is served.
-func servedText(f *facts.Service, emergency bool) string {
-	switch all := len(f.Servers); {
-	case all == 0 && !emergency && !f.Serverless:
-		return "has no server"
-	case f.Usable == 0 && emergency:
-		return emergencyAlone
-	case f.Usable == 0 && all == 1:
-		return "not served: its server gets no clients"
-	case f.Usable == 0 && !f.Serverless:
-		return fmt.Sprintf("not served: none of %d servers gets clients", all)
-	case f.State == "full":
-		return fmt.Sprintf("full: %d of %d connections are taken", f.Connections, f.Limit)
-	case f.Usable < all:
-		return fmt.Sprintf("served by %d of %d servers", f.Usable, all)
-	}
-	return "served"
 }

@@ -11,13 +11,14 @@ import (
 
 	"pen/internal/admin/metrics"
 	"pen/internal/base/durable"
+	"pen/internal/health"
 	"pen/proxy"
 	"pen/state"
 )
 
 // CollectMetrics collects all metrics of this node. It does not Flush first: some metrics measure
 // just what is not committed yet.
-func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
+func (h *Handler) CollectMetrics(ctx context.Context, set *metrics.Set) {
 	set.Add(metrics.Gauge, "pen_build_info", "What runs here; always 1.", 1,
 		metrics.Label{Name: "version", Value: h.Version}, metrics.Label{Name: "go", Value: runtime.Version()})
 	set.Add(metrics.Gauge, "pen_start_time_seconds", "When the process started, in seconds since 1970.", float64(h.Started.UnixMilli())/1000)
@@ -27,6 +28,7 @@ func (h *Handler) CollectMetrics(_ context.Context, set *metrics.Set) {
 		h.serversMetrics(set, s)
 	}
 	h.upkeepMetrics(set)
+	problemMetrics(set, h.factsWithAllProblems(ctx))
 	h.processFigures(set.Sink("pen_"))
 	h.kind.addClusterMetrics(set)
 }
@@ -93,6 +95,7 @@ func (h *Handler) serverMetrics(set *metrics.Set, s *state.Service, server *stat
 		why = []metrics.Label{{Name: "why", Value: f.Down.Reason}}
 	}
 	add(metrics.Gauge, "down", "Whether a server fails its health checks, and why.", metrics.Bool(f.Down.Since != 0), why...)
+	add(metrics.Gauge, "replica", "Whether a server fails its checks only because it is a healthy replica, not the primary.", metrics.Bool(f.Down.Since != 0 && health.WrongRole(f.Down.Reason)))
 	why = nil
 	if f.Silent.Since != 0 {
 		why = []metrics.Label{{Name: "why", Value: f.Silent.Reason}}

@@ -118,6 +118,10 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 	case what == askFacts:
 		own, _ := h.ownFacts()
 		return json.Marshal(own)
+	case what == askProblems:
+		return json.Marshal(h.nodeProblems(h.clusterStatus()))
+	case what == askHistory:
+		return json.Marshal(h.history.History())
 	case strings.HasPrefix(what, doctor.Question):
 		return h.doctor.Answer(ctx, what)
 	case what == askFile:

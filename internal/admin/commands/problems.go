@@ -1,79 +1,158 @@
 package commands
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 
 	"pen/internal/admin/facts"
+	"pen/internal/admin/metrics"
+	"pen/internal/base/durable"
 )
 
-// maxProblems is how many problems are listed, the worst first.
+// There is one list of problems, with three sources. To add a problem, give it a facts.Kind and
+// return it from one of them:
+//
+//	serviceProblems         what the facts of a service show (problems_service.go)
+//	clusterStatus.problems  what any node sees of the cluster (problems_cluster.go)
+//	Handler.nodeProblems    what only the node itself knows; the others ask it
+
+// askProblems asks a node for its nodeProblems, as JSON.
+const askProblems = "problems"
+
+// maxProblems is how many problems the page, the API and `top` list.
 const maxProblems = 20
 
-// problems lists what is wrong, the worst first. What an operator has asked for is no problem,
-// unless it leaves clients unserved.
-func problems(n *facts.Node, c *clusterStatus) []facts.Problem {
-	severe, other := []facts.Problem{}, []facts.Problem{}
+// setProblems completes n with its problems, the worst first, and marks the services that they are
+// about. c is nil on a standalone node. ofNodes are the nodeProblems of all nodes.
+func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
+	all := []facts.Problem{}
 	if c != nil {
-		severe, other = c.problems()
+		all = append(all, c.problems(len(n.Cluster.Addresses) > 0)...)
+	}
+	serverless := slices.ContainsFunc(n.Services, func(s facts.Service) bool { return s.Usable == 0 && !s.Serverless })
+	for _, p := range ofNodes {
+		if p.Kind != facts.AddressKept || !serverless { // else it repeats the service's problem
+			all = append(all, p)
+		}
+	}
+	ofCluster := len(all)
+	for i := range n.Services {
+		all = append(all, serviceProblems(&n.Services[i])...)
 	}
 	for i := range n.Services {
-		s := &n.Services[i]
-		switch {
-		case s.Usable == 0 && !s.Serverless || s.State == "refusing":
-			text := s.Text
-			if at := slices.IndexFunc(s.Servers, isBroken); at >= 0 {
-				text += fmt.Sprintf("; server %s %s", s.Servers[at].Label(), s.Servers[at].Text)
-			}
-			severe = append(severe, facts.Problem{Severe: s.Text != emergencyAlone, Service: s.Name, Text: text})
-			continue // one reason is enough; the list of servers shows the others
-		case s.State == "full":
-			text := s.Text
-			if s.Waiting > 0 {
-				text += fmt.Sprintf(", and %d clients wait", s.Waiting)
-			}
-			severe = append(severe, facts.Problem{Severe: true, Service: s.Name, Text: text})
-		}
-		for j := range s.Servers {
-			if v := &s.Servers[j]; isBroken(*v) {
-				other = append(other, facts.Problem{Service: s.Name, Text: fmt.Sprintf("server %s %s", v.Label(), v.Text)})
-			}
+		markService(&n.Services[i], all[:ofCluster], all[ofCluster:])
+	}
+	slices.SortStableFunc(all, func(a, b facts.Problem) int { return cmp.Compare(a.Level(), b.Level()) }) // critical, warning
+	n.Problems = all
+}
+
+// markService sets the level of a service. A severe problem of the cluster or of the serving node
+// overrides what the service's own figures say.
+func markService(s *facts.Service, ofCluster, ofServices []facts.Problem) {
+	s.Level = facts.OK
+	for _, p := range ofCluster {
+		if p.Severe && (p.Service == "" || p.Service == s.Name) {
+			s.Level, s.Text = facts.Critical, notServed+strings.TrimPrefix(p.Text, notServed)
+			return
 		}
 	}
-	all := append(severe, other...)
+	for _, p := range ofServices {
+		if p.Service == s.Name && s.Level != facts.Critical {
+			s.Level = p.Level()
+		}
+	}
+}
+
+// shorten cuts a list of problems to maxProblems.
+func shorten(all []facts.Problem) []facts.Problem {
 	if more := len(all) - maxProblems; more > 0 {
-		all = append(all[:maxProblems], facts.Problem{Text: fmt.Sprintf("and %d more", more)})
+		return append(all[:maxProblems], facts.Problem{Kind: facts.More, Text: fmt.Sprintf("and %d more; penctl doctor lists all", more)})
 	}
 	return all
 }
 
-// isBroken reports whether a server is out of use by failure rather than by an operator's choice.
-func isBroken(s facts.Server) bool {
-	return s.Condition.State == "failed" || s.Condition.State == "silent" || s.Condition.Host != ""
+// nodeProblems returns the problems that only this node knows of. c is nil on a standalone node.
+func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
+	serves := !h.selfStatus().standsBy()
+	for _, f := range h.doctor.Findings() {
+		all = append(all, facts.Problem{Kind: facts.CheckKind(f.Check), Severe: f.Severe && serves, Service: f.Service, Text: f.What, Why: f.Why, Fix: f.Mend})
+	}
+	if dir := h.Local().DataDir; dir != "" {
+		if free, size, ok := durable.Space(dir); ok && (free < 64<<20 || free < size/20) {
+			all = append(all, facts.Problem{
+				Kind: facts.DiskFull, Text: fmt.Sprintf("the disk of %s is nearly full: %d MiB are free", dir, free>>20),
+				Why: "on a full disk this node can neither save changes nor vote", Fix: "free some space on that disk",
+			})
+		}
+	}
+	if c != nil {
+		all = append(all, c.ownProblems()...)
+		for i := range all {
+			all[i].Node = c.name(c.Self.String())
+		}
+	}
+	return all
 }
 
-// problems lists the problems of the cluster.
-func (s *clusterStatus) problems() (severe, other []facts.Problem) {
-	severe, other = []facts.Problem{}, []facts.Problem{}
-	if !s.Quorum || s.NotMemberReason != "" || s.Voters == 0 {
-		severe = append(severe, facts.Problem{Severe: true, Text: s.quorum()})
-	} else if s.Holder == "" && s.Address != nil {
-		severe = append(severe, facts.Problem{Severe: true, Text: "nobody is known to hold the address"})
-	}
-	for i := range s.Members {
-		m := &s.Members[i]
-		switch {
-		case !m.Alive || m.Role == "absent":
-			other = append(other, facts.Problem{Text: fmt.Sprintf("node %s is %s", s.nameOf(m), s.stateOf(m))})
-		case !m.Eligible && m.Role != "witness" && s.Address != nil:
-			other = append(other, facts.Problem{Text: fmt.Sprintf("node %s can not hold the address: %s", s.nameOf(m), eligibleText(m))})
+// askOthers sends a query to the other live nodes in parallel, and returns the answers that arrive
+// within holderTimeout, in the order of the members. An older version gives none.
+func askOthers[T any](ctx context.Context, h *Handler, c *clusterStatus, what string) []T {
+	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
+	answers := make([]*T, len(c.Members))
+	var asking sync.WaitGroup
+	for i := range c.Members {
+		m := &c.Members[i]
+		if m.Self || !m.Alive || m.Role == "absent" {
+			continue
 		}
-		if s.fileOf(m) == "DIFFERS" {
-			other = append(other, facts.Problem{Text: fmt.Sprintf("node %s has another configuration file", s.nameOf(m))})
+		asking.Go(func() {
+			var answer T
+			if err := h.queryJSON(ctx, m.ID.String(), what, &answer); err != nil {
+				h.Log.Debug("a node does not answer a query", "member", c.nameOf(m), "query", what, "err", err)
+				return
+			}
+			answers[i] = &answer
+		})
+	}
+	asking.Wait()
+	var all []T
+	for _, a := range answers {
+		if a != nil {
+			all = append(all, *a)
 		}
 	}
-	for _, line := range s.warnings() {
-		other = append(other, facts.Problem{Text: line})
+	return all
+}
+
+// problemMetrics reports the problems, and the usable servers of each service. The text is no
+// label, since it changes while a problem lasts.
+func problemMetrics(set *metrics.Set, n *facts.Node) {
+	var common []metrics.Label
+	if n.Cluster != nil {
+		common = []metrics.Label{{Name: "cluster", Value: n.Cluster.Name}}
 	}
-	return severe, other
+	count := map[facts.Level]float64{}
+	for _, p := range n.Problems {
+		count[p.Level()]++
+		labels := slices.DeleteFunc([]metrics.Label{
+			{Name: "kind", Value: string(p.Kind)},
+			{Name: "level", Value: string(p.Level())},
+			{Name: "member", Value: p.Node},
+			{Name: "service", Value: p.Service},
+			{Name: "server", Value: p.Server},
+		}, func(l metrics.Label) bool { return l.Value == "" })
+		set.Add(metrics.Gauge, "pen_problem", "A present problem, as the page and doctor list it; always 1.", 1, append(labels, common...)...)
+	}
+	for _, level := range []facts.Level{facts.Warning, facts.Critical} {
+		set.Add(metrics.Gauge, "pen_problems", "Present problems; critical: clients are not served.", count[level], metrics.Label{Name: "level", Value: string(level)})
+	}
+	for i := range n.Services {
+		s := &n.Services[i]
+		set.Add(metrics.Gauge, "pen_service_servers_usable", "Servers that are up and get new clients.", float64(s.Usable), metrics.Label{Name: "service", Value: s.Name})
+	}
 }

@@ -49,7 +49,7 @@ func TestRefusalsAreFewLines(t *testing.T) {
 			t.Errorf("%d lines in %d seconds", n, seconds)
 		}
 		for _, service := range []string{"mail", "web"} {
-			for _, why := range []string{"client_acl denies it", "the service has no place for another connection", "it sent no PROXY header, or a bad one", "the TLS handshake failed"} {
+			for _, why := range []string{"client_acl denies it", "the service has no free connection slot", "it sent no PROXY header, or a bad one", "the TLS handshake failed"} {
 				line := fmt.Sprintf("msg=\"clients are refused\" service=%s why=%q client=10.0.0.101 count=", service, why)
 				if n := strings.Count(log.String(), line); n < 9 || n > 10 {
 					t.Errorf("%d lines in ten minutes like %s\n%s", n, line, log.String())

@@ -34,7 +34,8 @@ const (
 type probeResult struct {
 	Connects int     `json:"connects"`
 	Lost     int     `json:"lost"`
-	GapMS    float64 `json:"gap_ms"` // the longest time between two answers
+	GapMS    float64 `json:"gap_ms"`    // the longest time between two answers
+	SilentMS float64 `json:"silent_ms"` // since the last answer
 	Err      string  `json:"err,omitempty"`
 }
 
@@ -146,6 +147,7 @@ func (r *rehearsalClient) read(now time.Time) ([]byte, error) {
 	s := r.seen
 	gap := max(r.gap, now.Sub(r.last))
 	s.GapMS = float64(gap.Microseconds()) / 1000
+	s.SilentMS = float64(now.Sub(r.last).Microseconds()) / 1000
 	r.seen, r.gap = probeResult{}, 0
 	return json.Marshal(s)
 }

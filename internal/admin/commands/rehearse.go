@@ -129,6 +129,7 @@ func (h *Handler) rehearse(ctx context.Context, q request) error {
 const (
 	rehearseCalm   = 200 * time.Millisecond // before and after a move
 	rehearseArrive = 3 * time.Second        // for the address to arrive
+	rehearseAnswer = 2 * time.Second        // for the new holder to answer clients
 	rehearseReturn = 6 * time.Second        // for moving it back, even if the requester has gone
 )
 
@@ -145,11 +146,9 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 	if err := h.queryJSON(ctx, r.prober, askProbeRead, new(probeResult)); err != nil {
 		return fmt.Errorf("nothing was moved: %w", err)
 	}
-	if err := h.moveAndMeasure(ctx, r, r.from, r.to, say); err != nil {
-		if h.holds(r.from) {
-			return fmt.Errorf("the address is at %s, as before: %w", r.names[0], err)
-		}
-		say("%s", err)
+	there := h.moveAndMeasure(ctx, r, r.from, r.to, say)
+	if there != nil && h.holds(r.from) {
+		return fmt.Errorf("the address is at %s, as before: %w", r.names[0], there)
 	}
 	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), rehearseReturn)
 	defer cancel()
@@ -160,10 +159,13 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 		}
 		wait.Sleep(back, rehearseCalm)
 	}
+	if there != nil && err != nil {
+		say("%s", there)
+	}
 	if err != nil && !h.holds(r.from) {
 		return fmt.Errorf("the address is not back at %s: %w; the word cluster tells where it is, and cluster transfer %s moves it", r.names[0], err, r.names[0])
 	}
-	return err
+	return cmp.Or(err, there)
 }
 
 // moveAndMeasure moves the address, and says what the prober has seen of it.
@@ -175,9 +177,12 @@ func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to stri
 		return err
 	}
 	wait.Sleep(ctx, probeTimeout+rehearseCalm) // until lost connects have timed out
-	var p probeResult
-	if err := h.queryJSON(ctx, r.prober, askProbeRead, &p); err != nil {
+	p, err := awaitAnswers(ctx, func(p *probeResult) error { return h.queryJSON(ctx, r.prober, askProbeRead, p) })
+	if err != nil {
 		return fmt.Errorf("the address is at %s now, but the measurement is missing: %w", r.nameOf(to), err)
+	}
+	if p.isSilent() {
+		return fmt.Errorf("%s held the address but did not answer for %.0f ms, %d of %d connects lost (%s); see penctl doctor", r.nameOf(to), p.SilentMS, p.Lost, p.Connects, p.Err)
 	}
 	text := ""
 	if p.Err != "" {
@@ -185,6 +190,26 @@ func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to stri
 	}
 	say("%s -> %s: %.0f ms without an answer, %d of %d connects lost%s", r.nameOf(from), r.nameOf(to), p.GapMS, p.Lost, p.Connects, text)
 	return nil
+}
+
+// isSilent reports whether connects are still being lost.
+func (p probeResult) isSilent() bool {
+	return p.Lost > 0 && p.SilentMS > float64(probeTimeout.Milliseconds())
+}
+
+// awaitAnswers reads the prober's results until connects are answered again, for rehearseAnswer at
+// most, and returns their sum.
+func awaitAnswers(ctx context.Context, read func(*probeResult) error) (sum probeResult, err error) {
+	for end := time.Now().Add(rehearseAnswer); ; {
+		var p probeResult
+		if err := read(&p); err != nil {
+			return sum, err
+		}
+		sum = probeResult{Connects: sum.Connects + p.Connects, Lost: sum.Lost + p.Lost, GapMS: max(sum.GapMS, p.GapMS), SilentMS: p.SilentMS, Err: cmp.Or(sum.Err, p.Err)}
+		if !sum.isSilent() || time.Now().After(end) || !wait.Sleep(ctx, rehearseCalm) {
+			return sum, nil
+		}
+	}
 }
 
 func (r rehearsal) nameOf(addr string) string {

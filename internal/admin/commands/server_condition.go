@@ -11,6 +11,7 @@ import (
 	"pen/internal/admin/facts"
 	"pen/internal/base/textfmt"
 	"pen/internal/config"
+	"pen/internal/health"
 	"pen/state"
 )
 
@@ -33,7 +34,7 @@ func (l *serverLines) conditionOf(i int) facts.Condition {
 		return c
 	}
 	if f.Down.Since != 0 {
-		return facts.Condition{State: "failed", Seconds: l.secondsSince(f.Down.Since), Why: oneWord(f.Down.Reason)}
+		return facts.Condition{State: "failed", Seconds: l.secondsSince(f.Down.Since), Why: oneWord(f.Down.Reason), Replica: health.WrongRole(f.Down.Reason)}
 	}
 	mark := f.FailedAt
 	switch {

@@ -23,6 +23,7 @@ type serverEvents struct {
 	forgotten uint64
 	down      map[serverID]bool // as last recorded
 	seen      map[string][]state.Server
+	current   bool // a view with the cluster's present settings has been seen
 }
 
 type serverID struct {
@@ -86,8 +87,10 @@ func (h *Handler) NoteTransition(t *proxy.ServerTransition) {
 
 // NoteView logs changes of settings, and records the server transitions that other nodes have
 // committed to the state. The holder skips the latter: it serves all clients, so its own data plane
-// knows better.
+// knows better. What a node replays at its start gives no events: the state has no wall clock time
+// for it.
 func (h *Handler) NoteView() {
+	ready := h.Ready() == nil // before the view, which is then no older
 	v, now := h.State.View(), time.Now()
 	h.logChanges(v)
 	l := &h.transitions
@@ -96,6 +99,14 @@ func (h *Handler) NoteView() {
 	if l.seen == nil {
 		l.seen = map[string][]state.Server{}
 	}
+	if l.down == nil {
+		l.down = map[serverID]bool{}
+	}
+	if !ready {
+		return
+	}
+	first := !l.current
+	l.current = true
 	if len(l.seen) > len(v.Services) {
 		maps.DeleteFunc(l.seen, func(name string, _ []state.Server) bool { return v.Service(name) == nil })
 		maps.DeleteFunc(l.down, func(id serverID, _ bool) bool { return v.Service(id.service) == nil })
@@ -116,6 +127,12 @@ func (h *Handler) NoteView() {
 		for i := range s.Servers {
 			srv := &s.Servers[i]
 			t := proxy.ServerTransition{Service: s.Name, Server: i, Name: srv.Name, Address: endpoint(srv), Down: isDown(s, srv), Reason: cmp.Or(srv.Down.Reason, srv.Silent.Reason)}
+			if first {
+				if t.Down {
+					l.down[serverID{s.Name, i}] = true
+				}
+				continue
+			}
 			at := now
 			if since := max(srv.Down.Since, srv.Silent.Since, srv.FailedAt); t.Down && since != 0 {
 				at = since.Wall(h.Clock.At(now), now).Time()

@@ -149,6 +149,9 @@ func shortBy(by string) string {
 	} else if a, err := netip.ParseAddrPort(who); err == nil {
 		who = a.Addr().String()
 	}
+	if leader, ok := strings.CutPrefix(who, "leader "); ok {
+		who, node = "leader", leader
+	}
 	if node != "" {
 		who += "@" + node
 	}

@@ -25,10 +25,10 @@ const longestOut = 365 * 24 * 3600
 // existing clients.
 var serverActions = map[string]struct{ word, clients string }{
 	"ready": {word: "state ready"},
-	"drain": {"state drain", "clients that it had before still do"},
-	"leave": {"state leave", "clients that it had before get another one at their next connect"},
-	"maint": {"state maint", "clients that it had before get another one at their next connect; its health is not checked"},
-	"out":   {"blacklist", "clients that it had before get another one at their next connect"},
+	"drain": {"state drain", "known clients still get it"},
+	"leave": {"state leave", "known clients get another server on their next connection"},
+	"maint": {"state maint", "known clients get another server on their next connection; its health is not checked"},
+	"out":   {"blacklist", "known clients get another server on their next connection"},
 }
 
 // planned is a validated action: its control command, and a sentence that describes the effect.
@@ -68,7 +68,7 @@ func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
 	}
 	p.sentence = fmt.Sprintf("Server %s gets no new clients%s; %s. %s", server.Label(), until, do.clients, openConnsText(server.Connections))
 	if server.Condition.GetsClients() && service.Usable == 1 {
-		p.sentence += fmt.Sprintf(" It is the only server of %s that gets clients now: nobody else can be served.", service.Name)
+		p.sentence += fmt.Sprintf(" It is the only server of %s that gets clients now: no other server can take them.", service.Name)
 	}
 	return p, nil
 }
@@ -78,9 +78,9 @@ func openConnsText(connections int) string {
 	case 0:
 		return "It has no connection now."
 	case 1:
-		return "Its connection goes on until it ends by itself."
+		return "Its open connection is not closed."
 	}
-	return fmt.Sprintf("Its %d connections go on until they end by themselves.", connections)
+	return fmt.Sprintf("Its %d open connections are not closed.", connections)
 }
 
 func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, error) {
@@ -91,7 +91,7 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 	c, to := n.Cluster, "the best standby"
 	p := planned{line: "cluster transfer"}
 	if c.Holder == "" {
-		return planned{}, errors.New("nobody is known to hold the addresses")
+		return planned{}, errors.New("no node is known to hold the addresses")
 	}
 	if a.Node != "" {
 		at := slices.IndexFunc(c.Members, func(m facts.Member) bool { return m.Name == a.Node })
@@ -101,7 +101,7 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 		case c.Members[at].Holder:
 			return planned{}, fmt.Errorf("%s holds the addresses already", a.Node)
 		case c.Members[at].Eligible != "yes":
-			return planned{}, fmt.Errorf("%s can not hold the addresses: %s", a.Node, c.Members[at].Eligible)
+			return planned{}, fmt.Errorf("%s cannot hold the addresses: %s", a.Node, c.Members[at].Eligible)
 		}
 		to = a.Node
 		p.line += " " + c.Members[at].Address
@@ -114,7 +114,7 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 	if connections == 1 {
 		what = "The open connection is cut; its client can connect again at once, and gets the same server."
 	} else if connections > 1 {
-		what = fmt.Sprintf("The %d open connections are cut; their clients can connect again at once, and get the same servers.", connections)
+		what = fmt.Sprintf("The %d open connections are reset; their clients can connect again at once, and get the same servers.", connections)
 	}
 	p.sentence = fmt.Sprintf("%s moves from %s to %s. %s", strings.Join(c.Addresses, ", "), c.Holder, to, what)
 	return p, nil

@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"pen/internal/base/textfmt"
 )
 
 // A Finding is a problem that the operator should fix.
@@ -53,7 +55,13 @@ func (r Report) Write(w io.Writer) {
 		if where != "" {
 			where += ": "
 		}
-		fmt.Fprintf(w, "%s%s\n  why:  %s\n  mend: %s\n", where, f.What, f.Why, f.Mend)
+		fmt.Fprintf(w, "%s%s\n", where, textfmt.Printable(f.What)) // it may quote a server
+		if f.Why != "" {
+			fmt.Fprintf(w, "  why:  %s\n", f.Why)
+		}
+		if f.Mend != "" {
+			fmt.Fprintf(w, "  mend: %s\n", f.Mend)
+		}
 	}
 	for _, u := range r.Unknown {
 		fmt.Fprintf(w, "not looked at: %s\n", u)

@@ -22,13 +22,6 @@ type Node struct {
 	Services  []Service `json:"services"`
 }
 
-// Problem is a condition that the operator should know about.
-type Problem struct {
-	Severe  bool   `json:"severe"`            // clients are not served
-	Service string `json:"service,omitempty"` // empty: it is about the node or its cluster
-	Text    string `json:"text"`
-}
-
 // Cluster is how the cluster looks from a node.
 type Cluster struct {
 	Name      string     `json:"name"`
@@ -80,6 +73,9 @@ type Service struct {
 	Accepted    uint64            `json:"accepted"`
 	Refused     map[string]uint64 `json:"refused"` // by reason, without those that are 0
 	Servers     []Server          `json:"servers"`
+
+	Level         Level `json:"level"`                    // of its worst problem
+	ChecksIgnored bool  `json:"checks_ignored,omitempty"` // all servers fail their checks, and get clients anyway
 }
 
 // Server is where connections of a service go.
@@ -99,6 +95,13 @@ type Server struct {
 	Sent        uint64    `json:"sent"`
 	Received    uint64    `json:"received"`
 	FirstByte   int64     `json:"first_byte_ms,omitempty"`
+	FirstByteUS int64     `json:"first_byte_us,omitempty"` // absent if it has not answered yet
+	Slow        bool      `json:"slow,omitempty"`          // it responds far more slowly than the others
+}
+
+// FirstByteTime returns the mean time to the server's first byte; 0 if it has not answered yet.
+func (s *Server) FirstByteTime() time.Duration {
+	return max(time.Duration(s.FirstByteUS)*time.Microsecond, time.Duration(s.FirstByte)*time.Millisecond) // 1.1.0 reports only milliseconds
 }
 
 // Label is what people call the server: its number, and its name or address.

@@ -16,6 +16,9 @@ type Condition struct {
 	Host    string     `json:"host,omitempty"`  // a name that has no address
 	Until   *time.Time `json:"until,omitempty"` // when it is back; nil: when it is enabled
 	By      string     `json:"by,omitempty"`    // who has taken it out
+	// Replica says that a failed server is a healthy database replica, where the check asks for the
+	// primary.
+	Replica bool `json:"replica,omitempty"`
 }
 
 // GetsClients reports whether new clients get the server.
@@ -28,6 +31,9 @@ var failureReasons = map[string]string{
 
 // Text formats the condition for people. Times are shown in now's time zone.
 func (c Condition) Text(now time.Time) string {
+	if c.Replica {
+		return "healthy replica"
+	}
 	switch c.State {
 	case "failed", "silent":
 		text := "failed " + Span(c.Seconds) + " ago"
@@ -57,7 +63,7 @@ func (c Condition) Text(now time.Time) string {
 		return "not used: " + c.Why
 	case "up":
 		if c.Share > 0 {
-			return fmt.Sprintf("up, has %d %% of its share", c.Share)
+			return fmt.Sprintf("up, slow start at %d %%", c.Share)
 		}
 	}
 	return c.State

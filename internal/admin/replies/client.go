@@ -10,7 +10,7 @@ import (
 // reasons say why a client has a server, or would get it.
 var reasons = map[string]string{
 	"roundrobin": "by round robin", "hash": "by the hash of its address", "weight": "by weight", "prio": "by priority", "known": "the one that it has", "follow": "the machine that it has in another service",
-	"failover": "since the first choice can not be had", "emergency": "since no other can be had", "abuse": "since client_acl denies it",
+	"failover": "because the first choice is not available", "emergency": "because no other is available", "abuse": "since client_acl denies it",
 }
 
 // ClientText describes a client in one of the services parsed by Client, one sentence per line.
@@ -53,7 +53,9 @@ func serverSpeed(s Object) string {
 	if s["first_byte_ms"] != nil {
 		line += ", and answers after " + Milliseconds(s["first_byte_ms"])
 	}
-	if s["others_first_byte_ms"] != nil {
+	if s["others_min_first_byte_ms"] != nil {
+		line += "; the others after " + Milliseconds(s["others_min_first_byte_ms"]) + " to " + Milliseconds(s["others_max_first_byte_ms"])
+	} else if s["others_first_byte_ms"] != nil {
 		line += "; the others after " + Milliseconds(s["others_first_byte_ms"])
 	}
 	return line
@@ -69,7 +71,7 @@ func refusalText(s Object) string {
 		case "denied":
 			return "would be refused now: client_acl denies it"
 		case "none":
-			return "would get no server now: none can be had"
+			return "would get no server now: none is available"
 		}
 		return ""
 	case "denied":

@@ -44,6 +44,8 @@ func Milliseconds(v any) string {
 	switch n, known := v.(int64); {
 	case !known:
 		return "-"
+	case n == 0:
+		return "<1 ms"
 	case n >= 1000:
 		return fmt.Sprintf("%.1f s", float64(n)/1000)
 	default:

@@ -14,7 +14,8 @@ import (
 
 // live broadcasts the same server-sent events to all browsers. It collects once a second, however
 // many there are, and not at all when there is none. With large updates it collects less often, to
-// spare the data plane. The data is Node.Facts (internal/admin/commands/facts.go) and the events.
+// spare the data plane. The data is Node.Facts (internal/admin/commands/facts.go), the events and
+// the history.
 type live struct {
 	feeds []feed
 

@@ -19,6 +19,7 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/admin/facts"
+	"pen/internal/admin/history"
 )
 
 // The bounds of the server.
@@ -36,6 +37,8 @@ const (
 type Node interface {
 	// Facts returns the current status.
 	Facts(context.Context) *facts.Node
+	// History returns the traffic of the last minutes.
+	History(context.Context) history.History
 	// Events returns the recent events, the newest last, and the nodes that did not answer.
 	Events(context.Context) (all []facts.Event, silent []string)
 	// Client answers what is known of a client's address.
@@ -113,6 +116,7 @@ func New(o Options) *Server {
 	s.live = newLive(
 		feed{every: 1, collect: func(ctx context.Context) any { return o.Node.Facts(ctx) }},
 		feed{every: 5, name: "events", collect: s.events},
+		feed{every: 5, name: "history", collect: func(ctx context.Context) any { return o.Node.History(ctx) }},
 	)
 	s.HTTPServer = control.NewHTTPServer(control.HTTPOptions{
 		What: "web", Handler: s.rejectCrossSite(s.routes()), MaxConns: MaxPeers, IdleTime: idleTime, Allow: o.Allow, Inherited: o.Inherited, Wrap: s.wrapTLS, Log: o.Log,

@@ -29,6 +29,7 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/admin/facts"
+	"pen/internal/admin/history"
 )
 
 // fake is a node with one server that somebody has named badly.
@@ -39,6 +40,8 @@ const hostile = `<img src=x onerror=alert(1)>`
 func (fake) Facts(context.Context) *facts.Node {
 	return &facts.Node{Name: "pen1", Problems: []facts.Problem{}, Services: []facts.Service{{Name: "web", Servers: []facts.Server{{Name: hostile, Text: "up"}}}}}
 }
+
+func (fake) History(context.Context) history.History { return history.History{} }
 
 func (fake) Events(context.Context) ([]facts.Event, []string) {
 	return []facts.Event{{Kind: facts.EventMove, Text: hostile}}, []string{"pen2"}

@@ -1,11 +1,10 @@
 "use strict";
 
-// The page shows what /live sends: the facts of a node, each second. Whatever clients or users have typed goes through
-// text nodes, so it is never markup.
+// The page shows what /live sends: the facts of a node each second, and its events and history every five.
+// Whatever clients or users have typed goes through text nodes, so it is never markup.
 
 const $ = (id) => document.getElementById(id);
 const svgSpace = "http://www.w3.org/2000/svg";
-const samples = 120; // of each chart
 
 // el makes an element with a class and children, which are elements or text.
 function el(tag, name, ...children) {
@@ -50,26 +49,44 @@ function span(seconds) {
 const since = (now, time) => span((new Date(now) - new Date(time)) / 1000);
 const count = (n) => n.toLocaleString("en");
 const rate = (n) => (n === null ? "–" : n >= 10 || n === 0 ? count(Math.round(n)) : n.toFixed(1));
+const capital = (text) => text[0].toUpperCase() + text.slice(1);
+const duration = (ms) => (ms === null ? "–" : ms < 1 ? "<1 ms" : ms < 1000 ? `${Math.floor(ms)} ms` : `${+(ms / 1000).toFixed(1)} s`);
 
-// History has what became of counters: how much they grew each second. A gap is where another node began to tell.
-const histories = new Map();
-
-function grow(key, source, time, values) {
-  let h = histories.get(key);
-  if (!h) histories.set(key, (h = { last: new Map(), rates: values.map(() => []) }));
-  const at = new Date(time) / 1000;
-  const last = h.last.get(source);
-  const seconds = last ? at - last.at : 0;
-  values.forEach((v, i) => {
-    const grown = seconds > 0 && seconds < 30 ? v - last.values[i] : -1;
-    h.rates[i].push(grown >= 0 ? grown / seconds : null);
-    if (h.rates[i].length > samples) h.rates[i].shift();
-  });
-  h.last.set(source, { at, values });
-  return h.rates;
+function bytesPerSecond(n) {
+  if (n === null) return "–";
+  const units = ["B", "kB", "MB", "GB"];
+  let i = 0;
+  for (; n >= 1000 && i < units.length - 1; i++) n /= 1000;
+  return `${rate(n)} ${units[i]}/s`;
 }
 
-const newest = (rates) => (rates.length ? rates[rates.length - 1] : null);
+const colours = { ok: "good", warning: "warn", critical: "bad" };
+
+// The last ten minutes come from the node: a series for each service (server -1) and each server, the newest sample
+// last. null is a time of which nothing is known.
+
+let past = { step: 5, series: new Map() };
+const noSeries = { connects: [], failures: [], bytes: [], first_byte_ms: [] };
+const seriesOf = (service, server) => past.series.get(`${service}/${server}`) || noSeries;
+const newest = (samples) => samples.at(-1) ?? null;
+const total = (samples) => Math.round(samples.reduce((sum, n) => sum + n, 0) * past.step);
+
+// growth returns how much a counter has grown per second since the previous facts, or null.
+function growth(e, name, value, n) {
+  const before = (e.counters ??= {})[name];
+  if (before?.time === n.time) return before.rate;
+  const seconds = before?.source === n.figures_of ? (new Date(n.time) - new Date(before.time)) / 1000 : 0;
+  const rate = seconds > 0 && seconds < 30 && value >= before.value ? (value - before.value) / seconds : null;
+  e.counters[name] = { value, rate, time: n.time, source: n.figures_of };
+  return rate;
+}
+
+// scaleOf returns the top of a scale for the samples: 1, 2 or 5 times a power of ten.
+function scaleOf(...series) {
+  const most = series.reduce((a, samples) => Math.max(a, ...samples), 1);
+  const power = 10 ** Math.floor(Math.log10(most));
+  return power * [1, 2, 5, 10].find((n) => n * power >= most);
+}
 
 function chart() {
   const svg = document.createElementNS(svgSpace, "svg");
@@ -84,46 +101,60 @@ function chart() {
   return svg;
 }
 
-// draw shows connects as an area, and moments with failures as marks below it.
-function draw(svg, connects, failures) {
-  const most = Math.max(1, ...connects.map((n) => n || 0));
-  const width = Math.max(30, connects.length);
-  const x = (i) => width - connects.length + i;
-  svg.setAttribute("viewBox", `0 0 ${width} 30`);
+// draw shows samples as an area from 0 to top, and the times with failures as marks below it.
+function draw(svg, samples, failures, top, label) {
+  svg.setAttribute("viewBox", `0 0 ${samples.length || 1} 100`);
   let area = "", marks = "";
-  connects.forEach((n, i) => {
+  samples.forEach((n, i) => {
     if (n === null) return;
-    if (i === 0 || connects[i - 1] === null) area += `M${x(i)} 27`;
-    area += `L${x(i)} ${(27 - (25 * n) / most).toFixed(1)}`;
-    if (i === connects.length - 1 || connects[i + 1] === null) area += `L${x(i)} 27Z`;
+    if (i === 0 || samples[i - 1] === null) area += `M${i} 100`;
+    area += `V${(100 - (100 * n) / top).toFixed(1)}h1`;
+    if (i === samples.length - 1 || samples[i + 1] === null) area += "V100Z";
   });
-  failures.forEach((n, i) => { if (n > 0) marks += `M${x(i)} 29h1.2`; });
+  failures.forEach((n, i) => { if (n > 0) marks += `M${i} 100h1`; });
   svg.children[0].setAttribute("d", area);
   svg.children[1].setAttribute("d", marks);
-  svg.setAttribute("aria-label", `new connections in the last minutes: now ${rate(newest(connects))} each second, at most ${rate(most)}`);
+  svg.setAttribute("aria-label", label);
+}
+
+// figure is a chart with a title and both scales.
+function figure(title) {
+  return el("figure", "", el("figcaption", "", title), el("div", "y", el("span", ""), el("span", "", "0")), chart(), el("div", "x", el("span", "", "10 min ago"), el("span", "", "now")));
+}
+
+function showFigure(e, samples, failures, format) {
+  const [caption, y, svg] = e.children;
+  const top = scaleOf(samples);
+  tell(y.children[0], format(top));
+  draw(svg, samples, failures, top, `${caption.textContent} in the last 10 minutes: at most ${format(Math.max(0, ...samples))}`);
 }
 
 // The top: what an operator wants to know first.
 
+// headline returns the state of all in a few words, and the problem that it stands for, if any.
+function headline(n) {
+  const severe = n.problems.filter((p) => p.severe);
+  const services = n.services.filter((s) => s.level === "critical");
+  if (severe.length && !severe[0].service) return [capital(severe[0].text), severe[0]];
+  if (services.length > 1) return [`${services.length} of ${n.services.length} services do not serve all clients`];
+  if (services.length) return [`${services[0].name}: ${services[0].text}`, severe.find((p) => p.text === services[0].text)];
+  if (n.services.length === 0) return ["There is no service yet"];
+  return [n.problems.length ? "Clients are served, with warnings" : "Clients are served"];
+}
+
 function showNow(n) {
-  const broken = n.services.filter((s) => (s.usable === 0 && !s.serverless) || s.state !== "open");
   const severe = n.problems.some((p) => p.severe);
-  let problems = n.problems;
-  let text = "Clients are served";
-  if (severe && !problems[0].service) { // the cluster: without it no service matters
-    text = problems[0].text[0].toUpperCase() + problems[0].text.slice(1);
-    problems = problems.slice(1);
-  } else if (broken.length === 1) text = `${broken[0].name}: ${broken[0].text}`;
-  else if (broken.length) text = `${broken.length} of ${n.services.length} services need help`;
-  else if (n.services.length === 0) text = "There is no service yet";
+  const [text, said] = headline(n);
   tell($("headline"), text);
   paint($("now"), severe ? "bad" : n.problems.length ? "warn" : "good");
   document.title = `${severe ? "✕" : n.problems.length ? "!" : "✓"} ${n.node}: ${text}`;
-  list($("problems"), problems, (p, i) => i, () => el("li", "", el("b", ""), el("span", "")), (e, p) => {
+  const advice = (p) => [p.why && capital(p.why) + ".", p.fix && "Fix: " + p.fix].filter(Boolean).join(" ");
+  tell($("advice"), said ? advice(said) : "");
+  list($("problems"), n.problems.filter((p) => p !== said), (p, i) => i, () => el("li", "", el("b", ""), el("span", ""), el("small", "")), (e, p) => {
     paint(e, p.severe ? "severe" : "");
-    tell(e.children[0], p.service ? p.service + ": " : "");
-    const said = broken.length === 1 && text === `${p.service}: ${broken[0].text}` ? broken[0].text + "; " : "";
-    tell(e.children[1], said && p.text.startsWith(said) ? p.text.slice(said.length) : p.text);
+    tell(e.children[0], [p.node, p.service, ""].filter((part) => part !== undefined).join(": "));
+    tell(e.children[1], p.text);
+    tell(e.children[2], advice(p));
   });
 }
 
@@ -132,15 +163,15 @@ function showCluster(n) {
   $("cluster").hidden = $("holder").hidden = !c;
   if (!c) return;
   const where = c.addresses.join(", ") || "the address";
-  let text = c.holder ? `${c.holder} holds ${where}` : "";
-  if (c.holder && c.since) text += `, for ${since(n.time, c.since)}`;
+  let text = c.holder ? `${c.holder} ${c.since ? "has held" : "holds"} ${where}` : "";
+  if (c.holder && c.since) text += ` for ${since(n.time, c.since)}`;
   if (text) text += ".";
   const move = c.last_move;
-  if (move && move.to === c.holder) text += ` It came from ${move.from}: ${move.why || "reason unknown"}.`;
-  else if (move) text += ` ${where} moved last ${since(n.time, move.at)} ago, from ${move.from} to ${move.to}: ${move.why || "reason unknown"}.`;
-  if (c.holder && c.holder !== n.node && n.figures_of === n.node) text += ` ${c.holder} does not tell its figures: those of services below are what ${n.node} had.`;
+  if (move && move.to === c.holder) text += ` It moved from ${move.from}: ${move.why || "reason unknown"}.`;
+  else if (move) text += ` ${where} last moved ${since(n.time, move.at)} ago, from ${move.from} to ${move.to}: ${move.why || "reason unknown"}.`;
+  if (c.holder && c.holder !== n.node && n.figures_of === n.node) text += ` ${c.holder} does not report its statistics; those below are from ${n.node}.`;
   tell($("holder"), text);
-  tell($("quorum"), `${c.name}: ${c.text}`);
+  tell($("quorum"), `cluster ${c.name}, ${c.members.filter((m) => m.alive).length} of ${c.members.length} alive`);
   list($("members"), c.members, (m) => m.address, (m) => {
     const button = el("button", "act", "Move the address here");
     button.type = "button";
@@ -153,41 +184,59 @@ function showCluster(n) {
     paint(e, m.holder ? "holder" : "");
     tell(name, m.name + (m.self ? " (this node)" : ""));
     tell(state, m.holder ? "holds the address" : m.state);
-    paint(state, "state " + (!m.alive ? "bad" : m.holder || m.eligible === "yes" || m.witness ? "good" : "warn"));
-    tell(more, [m.address, m.version, m.eligible === "yes" || m.witness || !m.alive ? "" : m.eligible.replace(/^no: /, "can not hold the address: ")].filter(Boolean).join(" · "));
+    paint(state, "state " + (!m.alive ? "bad" : m.holder || m.eligible === "yes" || m.witness || c.addresses.length === 0 ? "good" : "warn"));
+    tell(more, [m.address, m.version, m.eligible === "yes" || m.witness || !m.alive || c.addresses.length === 0 ? "" : m.eligible.replace(/^no: /, "not eligible: ")].filter(Boolean).join(" · "));
     button.hidden = m.holder || m.eligible !== "yes";
   });
 }
 
 // Services, and their servers.
 
-const columns = [["Server", "who"], ["State", "how"], ["Connections", "number"], ["New each second", "number"], ["Failures", "number"], ["Last minutes", "chart"], ["", "act"]];
+const columns = [
+  ["Server", "who"], ["State", "how"], ["Connections", "number open"], ["Response time", "number time"], ["New per second", "number more"],
+  ["Traffic", "number more wide"], ["Failed connects, 10 min", "number more"], ["", "chart"], ["", "act"],
+];
 
 function newService() {
   const head = el("tr", "");
   for (const [title, name] of columns) head.append(el("th", name, title));
-  const e = el("article", "", el("header", "", el("h2", ""), el("span", "state"), el("small", "")), el("dl", "figures"), el("table", "", el("thead", "", head), el("tbody", "")));
-  return e;
+  return el("article", "",
+    el("header", "", el("h2", ""), el("span", "state"), el("small", "")),
+    el("dl", "figures"),
+    el("div", "charts", figure("New connections"), figure("Response time, slowest server")),
+    el("table", "", el("thead", "", head), el("tbody", "")));
 }
 
-const good = { served: "good" };
-
 function showService(e, s, n) {
-  const [name, state, where] = e.children[0].children;
-  tell(name, s.name);
+  const [header, numbers, charts, table] = e.children;
+  const [name, state, where] = header.children;
+  tell(name, s.name === "default" ? "Default service" : s.name);
   tell(state, s.text);
-  paint(state, "state " + (good[s.text] || (s.usable === 0 || s.state !== "open" ? "bad" : "warn")));
+  paint(state, "state " + colours[s.level]);
   tell(where, (s.listen ? s.listen + " " : "") + s.protocol);
-  const source = n.figures_of;
-  const [accepted] = grow(s.name, source, n.time, [s.accepted]);
-  const refused = Object.entries(s.refused);
-  const figures = [["connections", `${count(s.connections)} of ${count(s.connections_max)}`], ["new each second", rate(newest(accepted))], ["known clients", count(s.clients)]];
-  if (s.waiting) figures.push(["wait to be accepted", count(s.waiting)]);
-  if (s.queue) figures.push(["wait for a server", `${count(s.queued)} of ${count(s.queue)}`]);
-  for (const [why, times] of refused) figures.push(["refused, " + why.replaceAll("_", " "), count(times)]);
-  list(e.children[1], figures, (f) => f[0], () => el("div", "", el("dt", ""), el("dd", "")), (d, f) => { tell(d.children[0], f[0]); tell(d.children[1], f[1]); });
-  e.children[2].hidden = s.servers.length === 0;
-  list(e.querySelector("tbody"), s.servers, (v) => v.number, newServer, (row, v) => showServer(row, v, s, n));
+
+  const whole = seriesOf(s.name, -1);
+  const figures = [
+    ["connections", `${count(s.connections)} of ${count(s.connections_max)}`],
+    ["new per second", rate(growth(e, "accepted", s.accepted, n) ?? newest(whole.connects))],
+    ["traffic", bytesPerSecond(newest(whole.bytes))],
+    ["known clients", count(s.clients)],
+  ];
+  if (s.waiting) figures.push(["waiting to be accepted", count(s.waiting)]);
+  if (s.queue) figures.push(["queued", `${count(s.queued)} of ${count(s.queue)}`]);
+  const refused = Object.entries(s.refused).map(([why, times]) => `${count(times)} ${why.replaceAll("_", " ")}`);
+  if (refused.length) figures.push(["refused in the last 10 min", count(total(whole.failures))], ["refused since the start", refused.join(", ")]);
+  list(numbers, figures, (f) => f[0], () => el("div", "", el("dt", ""), el("dd", "")), (d, f) => { tell(d.children[0], f[0]); tell(d.children[1], f[1]); });
+
+  const ofServers = s.servers.map((v) => seriesOf(s.name, v.number));
+  const slowest = whole.connects.map((_, i) => ofServers.reduce((most, h) => (h.first_byte_ms[i] == null ? most : Math.max(most, h.first_byte_ms[i])), null));
+  showFigure(charts.children[0], whole.connects, whole.failures, (v) => `${count(v)}/s`);
+  showFigure(charts.children[1], slowest, [], duration);
+
+  const top = scaleOf(...ofServers.map((h) => h.connects)); // one scale, so that servers can be compared
+  charts.children[1].hidden = table.hidden = s.servers.length === 0;
+  tell(table.querySelector("th.chart"), `New connections, 10 min, 0 to ${count(top)}/s`);
+  list(table.tBodies[0], s.servers, (v) => v.number, newServer, (row, v) => showServer(row, v, s, n, top));
 }
 
 function newServer() {
@@ -200,46 +249,59 @@ function newServer() {
   const button = el("button", "", "Change …");
   button.type = "button";
   button.onclick = () => changeServer(row.service, row.server);
-  row.children[0].append(el("b", ""), el("small", ""));
-  row.children[1].append(el("span", "state"));
-  row.children[5].append(chart());
-  row.children[6].append(button);
+  row.querySelector(".who").append(el("b", ""), el("small", ""));
+  row.querySelector(".how").append(el("span", "state"));
+  row.querySelector(".chart").append(chart());
+  row.querySelector(".act").append(button);
   return row;
 }
 
-function showServer(row, v, s, n) {
+function showServer(row, v, s, n, top) {
   row.service = s.name;
   row.server = v;
-  const [who, how, connections, fresh, failures, picture] = row.children;
-  const [connects, failed] = grow(`${s.name}/${v.number}`, n.figures_of, n.time, [v.connects, v.failures]);
+  const [who, how, connections, time, fresh, traffic, failures, picture] = row.children;
+  const h = seriesOf(s.name, v.number);
+  const { state, replica } = v.condition;
+  const colour = state === "up" || replica ? "good" : state === "failed" || state === "silent" ? "bad" : "warn";
+  paint(row, colour === "good" ? "sound" : "");
   tell(who.children[0], v.name || v.address || v.number);
   tell(who.children[1], v.name ? `server ${v.number}, ${v.address}` : `server ${v.number}`);
   tell(how.children[0], v.text);
-  const state = v.condition.state;
-  paint(how.children[0], "state " + (state === "up" ? "good" : state === "failed" || state === "silent" ? "bad" : "warn"));
+  paint(how.children[0], "state " + colour);
   tell(connections, v.connections_max ? `${count(v.connections)} of ${count(v.connections_max)}` : count(v.connections));
-  tell(fresh, rate(newest(connects)));
-  tell(failures, count(v.failures));
-  draw(picture.children[0], connects, failed);
+  tell(time, duration(v.first_byte_us / 1000 || v.first_byte_ms || null));
+  time.classList.toggle("slow", Boolean(v.slow));
+  tell(fresh, rate(growth(row, "connects", v.connects, n) ?? newest(h.connects)));
+  tell(traffic, bytesPerSecond(newest(h.bytes)));
+  tell(failures, h === noSeries ? "–" : count(total(h.failures)));
+  draw(picture.children[0], h.connects, h.failures, top, `new connections in the last 10 minutes: at most ${rate(Math.max(0, ...h.connects))} per second`);
 }
 
+let latest = null; // facts
 let version = null; // of the program that has sent this page
 
 function show(n) {
+  latest = n;
   version ??= n.version;
   tell($("node"), n.node);
   showNow(n);
   showCluster(n);
   list($("services"), n.services, (s) => s.name, newService, (e, s) => showService(e, s, n));
-  let about = `pen ${n.version} on ${n.node}, runs for ${since(n.time, n.started)}`;
-  if (n.figures_of !== n.node) about += `; the figures of services are those of ${n.figures_of}`;
-  if (n.version !== version) about += `; this page is that of pen ${version}: reload it for the new one`;
+  let about = `pen ${n.version} on ${n.node}, up for ${since(n.time, n.started)}`;
+  if (n.figures_of !== n.node) about += `; service statistics are from ${n.figures_of}`;
+  if (n.version !== version) about += `; this page was loaded from pen ${version}, so please reload it`;
+  if (past.omitted) about += `; ${count(past.omitted)} servers have no history`;
   tell($("about"), about + ".");
+}
+
+function showHistory(h) {
+  past = { step: h.step_seconds, omitted: h.omitted, series: new Map(h.series.map((s) => [`${s.service}/${s.server}`, s])) };
+  if (latest) show(latest);
 }
 
 function showEvents({ events, silent }) {
   $("happened").hidden = events.length === 0;
-  tell($("silent"), silent.length ? `without the refusals of ${silent.join(", ")}` : "");
+  tell($("silent"), silent.length ? `without refusals on ${silent.join(", ")} (no response)` : "");
   list($("events"), events.reverse(), (e, i) => i, () => el("li", "", el("time", ""), el("i", ""), el("span", "")), (li, e) => {
     const at = new Date(e.time);
     const today = at.toDateString() === new Date().toDateString();
@@ -269,13 +331,14 @@ function listen() {
     document.body.classList.remove("old");
     show(JSON.parse(m.data));
   };
+  stream.addEventListener("history", (m) => showHistory(JSON.parse(m.data)));
   stream.addEventListener("events", (m) => showEvents(JSON.parse(m.data)));
 }
 
 setInterval(() => {
   const silent = (Date.now() - heard) / 1000;
   if (document.hidden || silent < 8) return;
-  tell($("link"), `no word for ${span(silent)}: what you see is old`);
+  tell($("link"), `no update for ${span(silent)}: data is stale`);
   paint($("link"), "lost");
   document.body.classList.add("old");
   if (stream && stream.readyState === EventSource.CLOSED) { // refused, which the browser does not try again
@@ -296,7 +359,7 @@ $("client").onsubmit = async (event) => {
     if (said.error) answer.replaceChildren(el("p", "wrong", said.error));
     else answer.replaceChildren(...said.services.map((s) => el("div", "", el("h3", "", `${said.client} in service ${s.service}`), el("ul", "", ...s.text.map((line) => el("li", "", line))))), el("small", "", said.note || ""));
   } catch {
-    answer.replaceChildren(el("p", "wrong", "The node does not answer."));
+    answer.replaceChildren(el("p", "wrong", "The node does not respond."));
   }
 };
 
@@ -311,20 +374,20 @@ async function post(path, what) {
     });
     return await reply.json();
   } catch {
-    return { error: "The node does not answer. Nobody knows whether it was done." };
+    return { error: "The node does not respond. The action may or may not have been carried out." };
   }
 }
 
 $("sign").onclick = () => {
   if (token) {
     token = "";
-    tell($("sign"), "Act …");
+    tell($("sign"), "Sign in with a token");
     document.body.classList.remove("acting");
     return;
   }
   $("secret").value = "";
   // A token that has been sent can be read on the way, whatever the node answers.
-  tell($("token").querySelector(".wrong"), isSecureContext ? "" : "A token could be read on the way here. Open this page by https (web_certificate), or through ssh -L.");
+  tell($("token").querySelector(".wrong"), isSecureContext ? "" : "This connection is not encrypted, so the token could be intercepted. Open this page over HTTPS (web_certificate), or through ssh -L.");
   $("secret").disabled = $("token").querySelector(".main").disabled = !isSecureContext;
   $("token").showModal();
 };
@@ -340,7 +403,7 @@ $("token").querySelector("form").onsubmit = async (event) => {
   }
   $("secret").value = "";
   document.body.classList.add("acting");
-  tell($("sign"), `${who.name}: stop acting`);
+  tell($("sign"), `${who.name}: sign out`);
   $("token").close();
 };
 
@@ -350,11 +413,11 @@ function changeServer(service, server) {
   const to = (what) => ({ service, server: server.number, ...what });
   const choices = [
     ["No new clients; known ones stay (drain)", to({ do: "drain" })],
-    ["No new clients; known ones move on (leave)", to({ do: "leave" })],
+    ["No new clients; known ones move to other servers (leave)", to({ do: "leave" })],
     ["Maintenance, without health checks (maint)", to({ do: "maint" })],
     ["Out for an hour (blacklist)", to({ do: "out", seconds: 3600 })],
   ];
-  if (server.condition.state !== "up") choices.unshift(["Back into service (ready)", to({ do: "ready" })]);
+  if (server.condition.state !== "up") choices.unshift(["Back in service (ready)", to({ do: "ready" })]);
   act(`${service}: server ${server.name || server.address}`, choices);
 }
 

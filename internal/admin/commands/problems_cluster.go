@@ -1,0 +1,118 @@
+package commands
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/admin/facts"
+	"pen/vip"
+)
+
+const (
+	// maxReplicationLag is how long the holder's affinity may stay unknown to the other nodes.
+	maxReplicationLag = 5 * time.Second
+	// incidentTime is how long an address conflict or a refused peer counts as a present problem.
+	incidentTime = 2 * time.Minute
+)
+
+// problems returns what this node sees of the cluster's problems. virtual says that the cluster has
+// virtual addresses; without them every node serves clients, with or without a quorum.
+func (s *clusterStatus) problems(virtual bool) (all []facts.Problem) {
+	unserved := virtual && s.Holder == ""
+	quorum := s.Quorum && s.NotMemberReason == "" && s.Voters > 0
+	if unserved {
+		p := facts.Problem{
+			Kind: facts.NoHolder, Severe: true, Text: notServed + "no node holds the address",
+			Why: "clients get no response",
+		}
+		if quorum {
+			p.Fix = "penctl cluster shows for each node why it is not eligible"
+		} else {
+			p.Why += ", unless other nodes have a quorum that this one cannot reach"
+		}
+		all = append(all, p)
+	}
+	if !quorum {
+		all = append(all, s.quorumProblem(unserved))
+	}
+	for i := range s.Members {
+		all = append(all, s.memberProblems(&s.Members[i], virtual)...)
+	}
+	return all
+}
+
+func (s *clusterStatus) quorumProblem(unserved bool) facts.Problem {
+	p := facts.Problem{
+		Kind: facts.NoQuorum, Severe: unserved, Text: s.quorum(),
+		Why: "settings cannot be changed, and no new holder can be elected",
+	}
+	if s.NotMemberReason == "" && s.Voters > 0 { // the other texts include their remedy
+		p.Text = fmt.Sprintf("no quorum, %d of %d nodes alive", s.LiveVoters, s.Voters)
+		p.Fix = "start the other nodes, or repair the network between them; if they are lost for good, see cluster recover in the manual"
+	}
+	return p
+}
+
+func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (all []facts.Problem) {
+	name := s.nameOf(m)
+	add := func(kind facts.Kind, text, why, fix string) {
+		all = append(all, facts.Problem{Kind: kind, Node: name, Text: text, Why: why, Fix: fix})
+	}
+	const lessRedundancy = "the cluster survives one failure less"
+	switch {
+	case s.NotMemberReason != "": // this node knows nothing of the others
+	case !m.Alive:
+		text := "does not respond"
+		if !m.Heard.IsZero() {
+			text = "has not responded for " + facts.Span(int64(s.Now.Sub(m.Heard)/time.Second))
+		}
+		add(facts.NodeDown, text, lessRedundancy, fmt.Sprintf("on %s: systemctl status pen; if the node is gone for good: penctl cluster remove %[1]s", name))
+	case m.Role == "absent":
+		add(facts.NodeDown, "has not joined the cluster", lessRedundancy, fmt.Sprintf("penctl cluster on %s shows what it waits for", name))
+	case virtual && !m.Eligible && !m.Drained && m.Role != "witness":
+		add(facts.NodeIneligible, "is not eligible to hold the address: "+m.Why, "a failover to this node would not serve all clients", "")
+	}
+	if s.fileOf(m) == "DIFFERS" {
+		add(facts.FileDiffers, "its configuration file differs from that of "+s.name(s.Self.String()), "the next reload on either node changes the settings of all",
+			fmt.Sprintf("penctl cluster diff %s shows what differs; copy the right file to all nodes, then penctl reload on each", name))
+	}
+	if s.Quorum && m.Alive && m.UnreplicatedAge > maxReplicationLag {
+		add(facts.NotReplicated, fmt.Sprintf("%d clients have not been replicated for up to %s", m.Unreplicated, m.UnreplicatedAge.Round(time.Second)),
+			"after a failover these clients may get another server", "check the network between the nodes, and their disks")
+	}
+	return all
+}
+
+// ownProblems returns the problems of the cluster that only this node knows of.
+func (s *clusterStatus) ownProblems() (all []facts.Problem) {
+	if s.Forced > 0 {
+		all = append(all, facts.Problem{
+			Kind: facts.ForcedChanges, Text: fmt.Sprintf("changes that wait for a quorum: %d", s.Forced),
+			Why: "the other node does not know them yet", Fix: "bring the other node back",
+		})
+	}
+	if s.Address != nil && s.Address.KeepReason != "" {
+		all = append(all, facts.Problem{Kind: facts.AddressKept, Text: "keeps the address although it " + s.Address.KeepReason})
+	}
+	for _, line := range s.otherWarnings() {
+		all = append(all, facts.Problem{Kind: facts.ClusterWarning, Text: line})
+	}
+	return all
+}
+
+// otherWarnings returns the warnings of `cluster` that have no kind of their own, without those
+// about the past: a link that flapped last month must not hide a new problem.
+func (s *clusterStatus) otherWarnings() []string {
+	now := *s
+	now.Forced = 0
+	now.Refused = slices.DeleteFunc(slices.Clone(s.Refused), func(r cluster.Refusal) bool { return s.Now.Sub(r.Last) > incidentTime })
+	if s.Address != nil {
+		v := *s.Address
+		v.KeepReason, v.Readded, v.Repaired, v.GuardEnds, v.Losses = "", 0, 0, 0, 0
+		v.Conflicts = slices.DeleteFunc(slices.Clone(v.Conflicts), func(c vip.Conflict) bool { return s.Now.Sub(c.Last) > incidentTime })
+		now.Address = &v
+	}
+	return now.warnings()
+}

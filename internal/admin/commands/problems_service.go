@@ -1,0 +1,140 @@
+package commands
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"pen/internal/admin/facts"
+	"pen/internal/admin/replies"
+)
+
+const (
+	notServed      = "not served: "
+	emergencyAlone = "served only by the emergency server"
+)
+
+// servedText says how a service is served. emergency says that its emergency server gets clients.
+func servedText(f *facts.Service, emergency bool) string {
+	all, replicas := len(f.Servers), 0
+	for i := range f.Servers {
+		if f.Servers[i].Condition.Replica {
+			replicas++
+		}
+	}
+	switch {
+	case f.Usable == 0 && f.ChecksIgnored && all == 1:
+		return "its server fails its health checks; clients are sent to it anyway"
+	case f.Usable == 0 && f.ChecksIgnored:
+		return "all servers fail their health checks; clients are sent to them anyway"
+	case f.Usable == 0 && emergency:
+		return emergencyAlone
+	case all == 0 && !f.Serverless:
+		return "has no server"
+	case f.Usable == 0 && replicas > 0:
+		return notServed + "no server is the primary"
+	case f.Usable == 0 && all == 1:
+		return notServed + "its server is not available"
+	case f.Usable == 0 && !f.Serverless:
+		return fmt.Sprintf("%snone of %d servers is available", notServed, all)
+	case f.State == "full":
+		return fmt.Sprintf("full: %d of %d connection slots are in use", f.Connections, f.Limit)
+	case f.Usable+replicas < all:
+		return fmt.Sprintf("served by %d of %d servers", f.Usable, all)
+	}
+	return "served"
+}
+
+// serviceProblems returns the problems of a service and its servers.
+func serviceProblems(s *facts.Service) (all []facts.Problem) {
+	if s.Usable == 0 && !s.Serverless || s.State == "refusing" {
+		all = append(all, noServerProblem(s))
+	} else if s.State == "full" {
+		p := facts.Problem{
+			Kind: facts.ServiceFull, Severe: true, Service: s.Name, Text: s.Text,
+			Why: "new clients have to wait", Fix: fmt.Sprintf("penctl service %s connections shows who has the slots; conn_max sets their number", s.Name),
+		}
+		if s.Waiting > 0 {
+			p.Text += fmt.Sprintf(", and %d clients wait", s.Waiting)
+		}
+		all = append(all, p)
+	}
+	for i := range s.Servers {
+		v := &s.Servers[i]
+		p := facts.Problem{Service: s.Name, Server: strconv.Itoa(v.Number)}
+		switch {
+		case isBroken(v):
+			p.Kind, p.Text = facts.ServerDown, fmt.Sprintf("server %s %s", v.Label(), v.Text)
+		case v.Slow:
+			p.Kind, p.Text = facts.ServerSlow, fmt.Sprintf("server %s is slow: it responds after %s, the others typically after %s",
+				v.Label(), replies.Milliseconds(v.FirstByte), replies.Milliseconds(typicalFirstByte(s.Servers).Milliseconds()))
+			p.Why, p.Fix = "its clients wait much longer than the others", fmt.Sprintf("check the server; to take it out: penctl service %s server %d state leave", s.Name, v.Number)
+		default:
+			continue
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// noServerProblem returns the problem of a service in which no server is up.
+func noServerProblem(s *facts.Service) facts.Problem {
+	p := facts.Problem{Kind: facts.NoServer, Severe: true, Service: s.Name, Text: s.Text}
+	switch {
+	case s.ChecksIgnored:
+		p.Kind, p.Severe = facts.ChecksIgnored, !slices.ContainsFunc(s.Servers, acceptsConnections)
+		p.Why, p.Fix = "pen cannot tell working servers from broken ones", "check the health setting, and what all servers depend on"
+	case s.Text == emergencyAlone:
+		p.Kind, p.Severe = facts.EmergencyOnly, false
+	}
+	return p
+}
+
+// acceptsConnections reports whether a server fails its health checks for another reason than that
+// nothing answers at its port.
+func acceptsConnections(s facts.Server) bool {
+	return s.Condition.State == "failed" && !slices.ContainsFunc([]string{"connection_refused", "no_answer", "no_route", "network_is_unreachable"},
+		func(reason string) bool { return strings.HasPrefix(s.Condition.Why, reason) })
+}
+
+// isBroken reports whether a server is out of use by failure, rather than by an operator's choice
+// or because it is a replica.
+func isBroken(s *facts.Server) bool {
+	c := s.Condition
+	return c.State == "failed" && !c.Replica || c.State == "silent" || c.Host != ""
+}
+
+// A server is slow if its time to the first byte is at least slowFactor times the typical one, and
+// long enough for people to notice.
+const (
+	slowFactor = 10
+	slowFrom   = 500 * time.Millisecond
+)
+
+// markSlow marks the slow servers. idle reports whether a server has had no traffic lately: its
+// mean would stay as it is for ever.
+func markSlow(servers []facts.Server, idle func(server int) bool) {
+	typical := typicalFirstByte(servers)
+	for i := range servers {
+		v := &servers[i]
+		v.Slow = v.Condition.GetsClients() && v.FirstByteTime() >= max(slowFrom, slowFactor*typical) && !idle(v.Number)
+	}
+}
+
+// typicalFirstByte returns the median time to the first byte of the servers that are up; of two
+// middle values, the lower.
+func typicalFirstByte(servers []facts.Server) time.Duration {
+	var all []time.Duration
+	for i := range servers {
+		if t := servers[i].FirstByteTime(); t > 0 && servers[i].Condition.GetsClients() {
+			all = append(all, t)
+		}
+	}
+	if len(all) == 0 {
+		return 0
+	}
+	slices.Sort(all)
+	return all[(len(all)-1)/2]
+}

@@ -1,0 +1,77 @@
+package facts
+
+import "strings"
+
+// Problem is a present condition that the operator should fix. The page, `top`, `doctor`, the API
+// and the metric pen_problem all show the same list of them. What an operator has asked for, such
+// as a drain, is no problem unless it leaves clients unserved.
+type Problem struct {
+	Kind    Kind   `json:"kind"`
+	Severe  bool   `json:"severe"`            // clients are not served
+	Node    string `json:"node,omitempty"`    // the cluster node that it is about
+	Service string `json:"service,omitempty"` // empty: it is about the node or its cluster
+	Server  string `json:"server,omitempty"`  // the server's number
+	Text    string `json:"text"`              // what is wrong; it does not repeat Node and Service
+	Why     string `json:"why,omitempty"`     // why that matters
+	Fix     string `json:"fix,omitempty"`     // the command, or what else to do
+}
+
+// String returns the problem in one line, with its node and service.
+func (p Problem) String() string {
+	var parts []string
+	for _, part := range []string{p.Node, p.Service, p.Text} {
+		if part != "" {
+			parts = append(parts, part)
+		}
+	}
+	return strings.Join(parts, ": ")
+}
+
+// Kind is the stable name of a kind of problem, for scripts and alerts. A new kind needs no alert
+// rule: those that no rule names fire PenProblem or PenOutage.
+type Kind string
+
+// The kinds of problems. The local checks of `doctor` add theirs, see CheckKind.
+const (
+	NoHolder       Kind = "no_holder"
+	NoQuorum       Kind = "no_quorum"
+	NodeDown       Kind = "node_down"
+	NodeIneligible Kind = "node_ineligible"
+	FileDiffers    Kind = "file"
+	NotReplicated  Kind = "not_replicated"
+	ForcedChanges  Kind = "forced_changes"
+	AddressKept    Kind = "address_kept"
+	ClusterWarning Kind = "cluster_warning"
+	DiskFull       Kind = "disk"
+
+	NoServer      Kind = "no_server"
+	ChecksIgnored Kind = "checks_ignored"
+	EmergencyOnly Kind = "emergency_only"
+	ServiceFull   Kind = "service_full"
+	ServerDown    Kind = "server_down"
+	ServerSlow    Kind = "server_slow"
+
+	// More ends a list that was cut short, and says how many are left out.
+	More Kind = "more"
+)
+
+// CheckKind returns the kind of the problems that the named check of `doctor` finds.
+func CheckKind(check string) Kind { return Kind(strings.ReplaceAll(check, " ", "_")) }
+
+// Level is the gravity of the worst problem of a service or a server.
+type Level string
+
+// The levels.
+const (
+	OK       Level = "ok"
+	Warning  Level = "warning"
+	Critical Level = "critical"
+)
+
+// Level returns Critical for a severe problem, and Warning for any other.
+func (p Problem) Level() Level {
+	if p.Severe {
+		return Critical
+	}
+	return Warning
+}

@@ -1,0 +1,100 @@
+//go:build linux
+
+package cluster
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"pen/internal/admin/facts"
+	"pen/test/lab"
+	"pen/test/rig"
+)
+
+// dropsPort80 returns a command that drops the service's port in a chain at that hook.
+func dropsPort80(hook string) string {
+	return "nft 'add table inet fw; add chain inet fw in { type filter hook " + hook + " priority 0; }; add rule inet fw in ip daddr 10.0.0.10 tcp dport 80 drop'"
+}
+
+// lists waits until a node lists exactly these problems, each as "level kind node".
+func (s *suite) lists(t testing.TB, n *lab.Node, want ...string) (status facts.Node) {
+	t.Helper()
+	slices.Sort(want)
+	var got []string
+	if !rig.Eventually(rig.Patience, func() bool {
+		status, got = facts.Node{}, nil
+		must(t, json.Unmarshal([]byte(s.ask(t, n, "facts")), &status))
+		for _, p := range status.Problems {
+			got = append(got, strings.TrimSpace(string(p.Level())+" "+string(p.Kind)+" "+p.Node))
+		}
+		slices.Sort(got)
+		return slices.Equal(got, want)
+	}) {
+		t.Fatalf("%s lists %q, want %q\n%+v", n.Name, got, want, status.Problems)
+	}
+	return status
+}
+
+// A node whose firewall drops the service is a problem wherever one looks, and gets the address
+// only if no other node can hold it.
+func TestANodeThatDropsTheServiceIsImpaired(t *testing.T) {
+	s := begin(t, "metrics 9100")
+	first := s.holder(t)
+	second, third := s.others(first)[0], s.others(first)[1]
+	problemsOf := func(n *lab.Node, level string) []string {
+		return []string{level + " firewall " + n.Name, "warning node_ineligible " + n.Name}
+	}
+
+	on(t, first, dropsPort80("input"))
+	on(t, second, dropsPort80("input"))
+	on(t, third, "nft 'add table inet off { flags dormant; }; add chain inet off in { type filter hook input priority 0; policy drop; }'")
+	for _, n := range s.Nodes {
+		s.lists(t, n, slices.Concat(problemsOf(first, "warning"), problemsOf(second, "warning"))...)
+	}
+	if got := s.holder(t); got != third {
+		t.Fatalf("%s holds the address, want %s", got.Name, third.Name)
+	}
+	said := second.Name + ": default: the firewall drops traffic to tcp port 80 of 10.0.0.10"
+	matches(t, "top", s.ask(t, third, "top"), `\n! `+said)
+	if !exports(`^pen_problem\{.*instance="`+third.Addr.String()+`.*kind="firewall",level="warning",member="`+second.Name, 1)(s.scrape(t)) {
+		t.Errorf("%s does not export the problem of %s", third.Name, second.Name)
+	}
+
+	on(t, first, "nft delete table inet fw")
+	s.lists(t, third, problemsOf(second, "warning")...)
+	s.Pen(third).Signal(syscall.SIGKILL)
+	gone := "warning node_down " + third.Name
+	s.lists(t, first, append(problemsOf(second, "warning"), gone)...)
+	if got := s.holder(t); got != first {
+		t.Fatalf("%s has taken over, want %s", got.Name, first.Name)
+	}
+
+	// With no better node the address stays, and nobody claims that clients are served.
+	on(t, first, dropsPort80("input"))
+	var status facts.Node
+	if !rig.Eventually(rig.Patience, func() bool {
+		must(t, json.Unmarshal([]byte(s.ask(t, second, "facts")), &status))
+		return status.Cluster.Holder != "" && strings.HasPrefix(status.Services[0].Text, "not served: the firewall drops")
+	}) {
+		t.Errorf("the holder is %q, and the service %q", status.Cluster.Holder, status.Services[0].Text)
+	}
+}
+
+// The doctor does not evaluate this hook, so only the rehearsal finds the fault.
+func TestRehearsalFailsIfTheSuccessorDoesNotAnswer(t *testing.T) {
+	s := begin(t)
+	holder := s.holder(t)
+	deaf := s.others(holder)[0]
+	on(t, deaf, dropsPort80("prerouting"))
+	got, err := s.Ask(t.Context(), holder, "cluster", "rehearse", deaf.Name)
+	if want := `error: rehearse: ` + deaf.Name + ` held the address but did not answer .* see penctl doctor`; err == nil || !regexp.MustCompile(want).MatchString(got) {
+		t.Errorf("got %v\n%s\nwant an error, and %s", err, got, want)
+	}
+	if got := s.holder(t); got != holder {
+		t.Errorf("the address is at %s, want it back at %s", got.Name, holder.Name)
+	}
+}
