@@ -14,6 +14,8 @@ type checks struct {
 	positions map[position]Pos
 	broken    bool // earlier errors may have dropped some settings
 	findings  Report
+
+	ineffective map[position]bool // settings that their service's engine ignores, see engine
 }
 
 // position identifies a setting. checks.positions maps it to the last statement that set it.
@@ -55,6 +57,9 @@ func positionsOf(statements []Statement) map[position]Pos {
 }
 
 func (c *checks) add(severity string, at position, what string, args ...any) {
+	if severity == SeverityWarning && c.ineffective[at] {
+		return
+	}
 	pos := c.positions[at]
 	if at.service != "" && at.service != state.DefaultService {
 		what = "service " + at.service + ": " + what
@@ -122,7 +127,9 @@ func (c *checks) run(statements []Statement) {
 
 // services runs the checks of each service, and those of the access lists.
 func (c *checks) services() {
+	c.ineffective = map[position]bool{}
 	for _, s := range c.View.Services {
+		c.engine(s)
 		c.servers(s)
 		c.modes(s)
 		c.proxyHeader(s)
@@ -180,15 +187,11 @@ func (c *checks) modes(s *state.Service) {
 	if s.Hash != state.HashOff && (s.Weight || s.Prio) && (explicit || !c.Local.Clustered()) {
 		c.warnf(position{s.Name, "hash", 0}, "hash has no effect while weight or prio is on")
 	}
-	if at := (position{s.Name, "dummy", 0}); s.Dummy && s.Protocol == state.UDP {
-		c.warnf(at, "dummy has no effect on datagrams")
-	} else if s.Dummy && len(s.Servers) > 0 {
-		c.warnf(at, "clients get the test page of dummy, and no server")
+	if s.Dummy && len(s.Servers) > 0 {
+		c.warnf(position{s.Name, "dummy", 0}, "clients get the test page of dummy, and no server")
 	}
-	if at := (position{s.Name, "idlers", 0}); s.Idlers > 0 && s.Protocol == state.UDP {
-		c.warnf(at, "idlers has no effect on datagrams")
-	} else if most := s.ConnMax / 2; c.hasConnMax(s) && s.Idlers > most {
-		c.warnf(at, "idlers %d: no more than %d are made, half of conn_max", s.Idlers, most)
+	if most := s.ConnMax / 2; c.hasConnMax(s) && s.Idlers > most {
+		c.warnf(position{s.Name, "idlers", 0}, "idlers %d: no more than %d are made, half of conn_max", s.Idlers, most)
 	}
 	if s.Timeout < 1 {
 		c.warnf(position{s.Name, "timeout", 0}, "timeout %d: no server can accept in time", s.Timeout)

@@ -14,14 +14,6 @@ var clientLimitKeywords = []Keyword{
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients without client_conn_max and client_rate"))),
 }
 
-func (w writer) clientLimits(s *state.Settings) {
-	for _, o := range []state.Option{state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix} {
-		text := s.Get(o).String()
-		w.textOr(o.String(), text != "0", text)
-	}
-	w.textOr("client_exempt_acl", !s.ClientLimits.Exempt.None(), s.ClientLimits.Exempt.String())
-}
-
 // clientLimits warns about limits without effect, and about exemption lists that exempt every
 // client.
 func (c *checks) clientLimits(s *state.Service) {
@@ -41,8 +33,6 @@ func (c *checks) clientLimits(s *state.Service) {
 				return
 			}
 		}
-	case Direct(s):
-		c.warnf(position{s.Name, "dsr_if", 0}, "client_conn_max and client_rate have no effect with dsr_if: connections are the servers' own")
 	case c.hasConnMax(s) && l.ConnMax >= s.ConnMax:
 		c.warnf(position{s.Name, "client_conn_max", 0}, "client_conn_max %d: one client can take all %d connections of the service", l.ConnMax, s.ConnMax)
 	}

@@ -69,8 +69,9 @@ func TestClientLimitWarnings(t *testing.T) {
 	} {
 		got := ""
 		plan := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+text+"\n")
-		c := &checks{Plan: plan, positions: map[position]Pos{}}
+		c := &checks{Plan: plan, positions: map[position]Pos{}, ineffective: map[position]bool{}}
 		for _, s := range plan.View.Services {
+			c.engine(s)
 			c.clientLimits(s)
 			c.queue(s)
 		}

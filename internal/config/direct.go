@@ -81,7 +81,7 @@ func tarpitKeyword(k Keyword) Keyword {
 }
 
 // Direct reports whether a service uses direct server return.
-func Direct(s *state.Service) bool { return s.DirectLink != "" }
+func Direct(s *state.Service) bool { return s.Engine() == state.EngineDirect }
 
 // direct checks a service with direct server return, and reports DSR-only settings in other
 // services.
@@ -92,9 +92,6 @@ func (c *checks) direct(s *state.Service) {
 			c.errorf(listen, "listen %s: expected a port behind the address; only with dsr_if an address alone means every port", s.Listen.Text)
 		}
 		c.listExists(position{s.Name, "tarpit_acl", 0}, "tarpit_acl", s.Tarpit, "be held")
-		if !s.Tarpit.None() {
-			c.warnf(position{s.Name, "tarpit_acl", 0}, "tarpit_acl has no effect without dsr_if")
-		}
 		return
 	}
 	c.directListen(s, listen)

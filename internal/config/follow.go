@@ -23,8 +23,8 @@ func (c *checks) follow(s *state.Service) {
 		c.warnf(at, "follow has no effect with roundrobin, which chooses for each connection")
 	case other.RoundRobin:
 		c.warnf(at, "follow %s: with roundrobin that service gives its clients another server each time", s.Follow)
-	case s.DirectLink != "" || other.DirectLink != "":
-		c.warnf(at, "follow has no effect with dsr_if, which remembers no clients")
+	case Direct(other):
+		c.warnf(at, "follow %s has no effect: with dsr_if that service remembers no clients", s.Follow)
 	case !sharesMachine(s, other):
 		c.warnf(at, "follow %s has no effect: no server of that service has an address that is also here", s.Follow)
 	}

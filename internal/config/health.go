@@ -36,17 +36,12 @@ var healthKeywords = []Keyword{
 	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in HTTP and TLS, which their certificate has to be for"),
 	textKeyword(state.OptHealthUser, Arg{Name: "NAME", Type: TypeText}, "user that the mysql, postgres and redis checks log in as"),
 	passwordFileKeyword(),
-	withDetails(enumWord(state.OptHealthAllDown, allDownWays, "what becomes of clients when all servers fail their checks"),
+	withDetails(enumWord(state.OptHealthAllDown, "what becomes of clients when all servers fail their checks"),
 		"serve: they get servers as if there were no checks", "refuse: they are sent away, unless there is an emergency server"),
-	withDetails(enumWord(state.OptOnDown, onDownWays, "what becomes of connections to a server that is down"),
+	withDetails(enumWord(state.OptOnDown, "what becomes of connections to a server that is down"),
 		"close: those that the server does not know any more are reset, if there is another server", "keep: they stay",
 		"reset: like close, and all are reset as soon as the server fails its health checks"),
 }
-
-var (
-	allDownWays = []string{"serve", "refuse"}
-	onDownWays  = []string{"close", "keep", "reset"}
-)
 
 // checkLines returns a help line for each kind of health check.
 func checkLines() (lines []string) {
@@ -92,30 +87,14 @@ func inSeconds(milliseconds int) string {
 	return strconv.FormatFloat(float64(milliseconds)/1000, 'f', -1, 64)
 }
 
-func (w writer) health(h *state.Health) {
-	w.text("health", h.Check)
-	w.line("health_interval %s", inSeconds(h.Interval))
-	w.line("health_timeout %s", inSeconds(h.Timeout))
-	w.line("health_rise %d", h.Rise)
-	w.line("health_fall %d", h.Fall)
-	w.textOr("health_port", h.Port != 0, strconv.Itoa(h.Port))
-	w.text("health_host", h.Host)
-	w.text("health_user", h.User)
-	w.text("health_password_file", h.PasswordFile)
-	w.line("health_all_down %s", allDownWays[h.AllDown])
-}
-
 // health finds checks that can not succeed, and what has no effect.
 func (c *checks) health(s *state.Service) {
-	h, d := s.Health, state.Defaults()
-	if s.Protocol == state.UDP && s.OnDown != d.OnDown {
-		c.warnf(position{s.Name, "on_down", 0}, "on_down has no effect with protocol udp: there are no connections")
-	}
+	h := s.Health
 	check, err := health.ParseText(h.Check)
 	if h.Check == "" || err != nil || check.None() {
 		c.noEffect(s, "health", state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown,
 			state.OptHealthUser, state.OptHealthPasswordFile)
-		if s.OnDown == state.OnDownReset && s.Protocol != state.UDP {
+		if s.OnDown == state.OnDownReset {
 			c.warnf(position{s.Name, "on_down", 0}, "on_down reset acts like on_down close without health")
 		}
 		return

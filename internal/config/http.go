@@ -27,15 +27,11 @@ var httpKeywords = []Keyword{
 	},
 }
 
-var forwardings = []string{"remove", "append", "keep"}
+var forwardings = state.OptForwarded.Words()
 
 // http warns about HTTP settings without effect.
 func (c *checks) http(s *state.Service) {
-	d := state.Defaults()
-	switch {
-	case s.HTTP.Heads && s.Protocol == state.UDP:
-		c.warnf(position{s.Name, "http", 0}, "http has no effect with protocol udp")
-	case !s.HTTP.Heads && s.HTTP.Forwarded != d.HTTP.Forwarded:
-		c.warnf(position{s.Name, "http_forwarded", 0}, "http_forwarded has no effect without http")
+	if !s.HTTP.Heads {
+		c.noEffect(s, "http", state.OptForwarded)
 	}
 }

@@ -43,12 +43,6 @@ func redirectText(port int) string {
 	return "https " + strconv.Itoa(port)
 }
 
-func (w writer) answers(h *state.HTTP) {
-	w.text("redirect", redirectText(h.RedirectPort))
-	w.textOr("error_page", h.ErrorPage != "", "503 "+h.ErrorPage)
-	w.text("acme_dir", h.ACMEDir)
-}
-
 // answers reports responses that no client could get.
 func (c *checks) answers(s *state.Service) {
 	redirect := position{s.Name, "redirect", 0}

@@ -140,7 +140,8 @@ func textKeyword(o state.Option, arg Arg, help string) Keyword {
 }
 
 // enumWord builds a keyword that takes one of a fixed set of values.
-func enumWord(o state.Option, among []string, help string) Keyword {
+func enumWord(o state.Option, help string) Keyword {
+	among := o.Words()
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, PerService: true, NotOriginal: true, Help: help,
 		Args:  []Arg{{Name: "HOW", Type: TypeEnum, Among: among}},

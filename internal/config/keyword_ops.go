@@ -9,9 +9,9 @@ import (
 )
 
 var (
-	fastcloses = []string{"off", "up", "down", "both"}
-	protocols  = []string{"tcp", "udp"}
-	hashes     = []string{"compat", "machine"} // from state.HashCompat on
+	fastcloses = state.OptFastclose.Words()
+	protocols  = state.OptProtocol.Words()
+	hashes     = state.OptHash.Words()[state.HashCompat:]
 )
 
 // settings are those of the statement's service; defaults if there is none.

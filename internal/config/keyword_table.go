@@ -75,7 +75,7 @@ var trafficKeywords = []Keyword{
 	},
 	{
 		Name: "protocol", Kind: KindReplicated, PerService: true, NotOriginal: true,
-		Args: []Arg{{Name: "PROTOCOL", Type: TypeEnum, Among: []string{"tcp", "udp"}}},
+		Args: []Arg{{Name: "PROTOCOL", Type: TypeEnum, Among: protocols}},
 		Help: "what the service carries",
 		ops:  protocolOps,
 		reply: func(s *Statement, v *state.View, _ *Local) string {

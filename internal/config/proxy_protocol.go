@@ -21,7 +21,7 @@ var proxyKeywords = []Keyword{
 	withDetails(withNoList(state.OptProxyIn, state.OptProxyInList, notOriginal(listKeyword(state.OptProxyIn, state.OptProxyInList, "access list of those who have to begin with a PROXY header"))), "what it says counts as the client's address", "from others it is data like any other"),
 }
 
-var proxyHeaders = []string{"off", "v1", "v2"}
+var proxyHeaders = state.OptProxyOut.Words()
 
 // proxyHeader checks the PROXY protocol settings: invalid combinations, and lists that let any
 // client claim any address.
@@ -37,10 +37,4 @@ func (c *checks) proxyHeader(s *state.Service) {
 	if list := c.View.List(s.ProxyIn); list != nil && len(list.Entries) == 0 && s.Listen.Path() == "" {
 		c.warnf(at, "access list %v is empty, so everybody has to say for whom he comes, and is believed", s.ProxyIn)
 	}
-}
-
-// proxyHeader writes the settings of the PROXY protocol.
-func (w writer) proxyHeader(s *state.Settings) {
-	w.textOr("proxy_out", s.ProxyOut != state.ProxyOff, proxyHeaders[s.ProxyOut])
-	w.textOr("proxy_in", !s.ProxyIn.None(), s.ProxyIn.String())
 }

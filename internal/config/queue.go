@@ -9,11 +9,6 @@ var queueKeywords = []Keyword{
 	milliseconds(state.OptQueueTimeout, "how long a client waits in the queue; fractions like 0.5 are allowed"),
 }
 
-func (w writer) queue(q *state.Queue) {
-	w.textOr("queue", q.Places > 0, state.Int(q.Places).String())
-	w.line("queue_timeout %s", inSeconds(q.Timeout))
-}
-
 // queue warns about queue settings without effect.
 func (c *checks) queue(s *state.Service) {
 	at := position{s.Name, "queue", 0}
@@ -26,10 +21,6 @@ func (c *checks) queue(s *state.Service) {
 		if s.Queue != state.Defaults().Queue {
 			c.warnf(position{s.Name, "queue_timeout", 0}, "queue_timeout has no effect without queue")
 		}
-	case s.Protocol == state.UDP:
-		c.warnf(at, "queue has no effect with protocol udp: datagrams do not wait")
-	case Direct(s):
-		c.warnf(at, "queue has no effect with dsr_if: connections are the servers' own")
 	case !full:
 		c.warnf(at, "queue has no effect: no server has a max, so none is ever full")
 	case c.hasConnMax(s) && s.Queue.Places >= s.ConnMax:

@@ -4,18 +4,10 @@ import "pen/state"
 
 // serverTLSKeywords say how servers are talked to over TLS.
 var serverTLSKeywords = []Keyword{
-	withDetails(enumWord(state.OptServerTLS, serverTLSModes, "talk TLS to servers, also in health checks"),
+	withDetails(enumWord(state.OptServerTLS, "talk TLS to servers, also in health checks"),
 		"verify: their certificates have to be of a trusted authority, and for their name", "insecure: any certificate will do"),
 	fileKeyword(state.OptServerTLSCAFile, "FILE", "authorities for servers' certificates, instead of the system's"),
 	textKeyword(state.OptServerTLSName, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in TLS (SNI), instead of the address of each"),
-}
-
-var serverTLSModes = []string{"off", "verify", "insecure"}
-
-func (w writer) serverTLS(t *state.ServerTLS) {
-	w.line("ssl_servers %s", serverTLSModes[t.Mode])
-	w.text("ssl_servers_ca_file", t.CAFile)
-	w.text("ssl_servers_name", t.Name)
 }
 
 // serverTLS finds what does not go together with TLS to servers.
@@ -24,7 +16,7 @@ func (c *checks) serverTLS(s *state.Service) {
 	switch {
 	case s.ServerTLS.Mode == state.ServerTLSOff:
 		c.noEffect(s, "ssl_servers", state.OptServerTLSCAFile, state.OptServerTLSName)
-	case s.Protocol == state.UDP || Direct(s):
+	case !state.OptServerTLS.HonouredBy(s.Engine()):
 		c.errorf(at, "ssl_servers is for connections that pen makes: not with protocol udp or dsr_if")
 	case s.ServerTLS.Mode == state.ServerTLSInsecure:
 		c.noEffect(s, "ssl_servers verify", state.OptServerTLSCAFile)

@@ -91,7 +91,7 @@ func alpnKeyword() Keyword {
 }
 
 var (
-	clientCertificates = []string{"off", "request", "require"}
+	clientCertificates = state.OptTLSClient.Words()
 	tlsOptions         = []string{"no_sslv2", "no_sslv3", "no_tlsv1", "no_tlsv1.1", "no_tlsv1.2", "no_tlsv1.3", "cipher_server_preference"}
 )
 

@@ -149,37 +149,26 @@ func (w writer) originalSettings(s *state.Service, v *state.View, l *Local) {
 	if global {
 		w.flag("ascii", l.ASCII)
 	}
-	w.line("blacklist %d", s.Blacklist)
-	w.line("client_acl %v", s.ClientACL)
+	w.options(&s.Settings, state.OptBlacklist, state.OptClientACL)
 	if global {
 		w.line("control_acl %v", v.Global.ControlACL)
 		w.line("debug %d", l.Debug)
 	}
-	if s.Hash >= state.HashCompat {
-		w.line("hash %s", hashes[s.Hash-state.HashCompat])
-	} else {
-		w.flag("hash", s.Hash != state.HashOff)
-	}
-	w.flag("http", s.HTTP.Heads)
+	w.options(&s.Settings, state.OptHash, state.OptHTTP)
 	if global {
 		w.text("log", l.Log)
 	}
-	w.flag("roundrobin", s.RoundRobin)
+	w.options(&s.Settings, state.OptRoundRobin)
 	for i := range s.Servers {
 		if i == len(s.Servers)-1 || s.Servers[i] != (state.Server{}) { // else a gap in the numbers
 			w.server(i, &s.Servers[i])
 		}
 	}
-	w.flag("stubborn", s.Stubborn)
-	w.line("tcp_fastclose %s", fastcloses[s.Fastclose])
-	w.flag("tcp_nodelay", s.NoDelay)
-	w.line("timeout %d", s.Timeout)
-	w.line("tracking %d", s.Tracking)
+	w.options(&s.Settings, state.OptStubborn, state.OptFastclose, state.OptNoDelay, state.OptTimeout, state.OptTracking)
 	if global {
 		w.text("web_stats", l.WebStats)
 	}
-	w.flag("weight", s.Weight)
-	w.flag("prio", s.Prio)
+	w.options(&s.Settings, state.OptWeight, state.OptPrio)
 }
 
 // server writes a slot, always with weight and priority; the original omits, and so loses, them
@@ -205,65 +194,12 @@ func (w writer) extensions(s *state.Service) {
 	if s.Listen.Text != "" {
 		w.line("listen %s", listenText(s.Listen.Text))
 	}
-	w.line("protocol %s", protocols[s.Protocol])
-	if s.ConnMax == 0 {
-		w.line("conn_max %s", auto)
-	} else {
-		w.line("conn_max %d", s.ConnMax)
-	}
-	w.line("clients_max %d", s.ClientsMax)
-	w.line("idle_timeout %d", s.Idle)
-	w.line("pending_max %d", s.PendingMax)
-	w.line("accept_max %d", s.AcceptMax)
-	w.line("backlog %d", s.Backlog)
-	w.flag("keepalive", s.Keepalive)
-	w.flag("transparent", s.Transparent)
-	w.flag("dummy", s.Dummy)
-	w.line("idlers %d", s.Idlers)
-	source := ""
-	if s.Source.IsValid() {
-		source = s.Source.String()
-	}
-	w.text("source", source)
-	w.proxyHeader(&s.Settings)
-	w.textOr("resolve", s.Resolve != 0, strconv.Itoa(s.Resolve))
-	w.text("follow", s.Follow)
-	w.textOr("slow_start", s.SlowStart != 0, strconv.Itoa(s.SlowStart))
-	w.tls(&s.TLS)
-	w.text("ssl_alpn", s.ALPN)
-	w.serverTLS(&s.ServerTLS)
-	w.text("dsr_if", s.DirectLink)
-	w.line("tarpit_acl %v", s.Tarpit)
-	w.line("http_forwarded %s", forwardings[s.HTTP.Forwarded])
-	w.answers(&s.HTTP)
-	w.health(&s.Health)
-	w.clientLimits(&s.Settings)
-	w.queue(&s.Queue)
-	w.line("on_down %s", onDownWays[s.OnDown])
+	w.options(&s.Settings, extensionOptions...)
 	w.spec("emergency", s.Emergency)
 	w.spec("abuse", s.Abuse)
 	for _, route := range routeLines(s) {
 		w.line("%s", route)
 	}
-}
-
-func (w writer) tls(t *state.TLS) {
-	w.text("ssl_certificate", t.Certificate)
-	w.text("ssl_key", t.Key)
-	w.text("ssl_ca_file", t.CAFile)
-	w.text("ssl_ca_path", t.CAPath)
-	w.line("ssl_client_certificate %s", clientCertificates[t.Client])
-	w.line("%s", strings.TrimSuffix("ssl_ciphers "+t.Ciphers, " "))
-	switch t.Versions {
-	case state.TLSNot12:
-		w.line("ssl_option no_tlsv1.2")
-	case state.TLSNot13:
-		w.line("ssl_option no_tlsv1.3")
-	default:
-		w.line("no ssl_option")
-	}
-	w.text("ssl_ocsp_response", t.OCSP)
-	w.text("ssl_sni_path", t.SNIPath)
 }
 
 func (w writer) spec(word string, s *state.Server) {
@@ -302,12 +238,4 @@ func (w writer) start(l *Local) {
 			}
 		}
 	}
-}
-
-// textOr writes "word text", or "no word" if it is off.
-func (w writer) textOr(word string, on bool, text string) {
-	if !on {
-		text = ""
-	}
-	w.text(word, text)
 }

@@ -1,0 +1,50 @@
+package config
+
+import (
+	"strings"
+
+	"pen/state"
+)
+
+// extensionOptions are the scalar settings that the original does not save, in the order in which
+// Write saves them. An access list is here by its number; its line has the name if there is one.
+var extensionOptions = []state.Option{
+	state.OptProtocol, state.OptConnMax, state.OptClientsMax, state.OptIdle, state.OptPendingMax, state.OptAcceptMax, state.OptBacklog,
+	state.OptKeepalive, state.OptTransparent, state.OptDummy, state.OptIdlers, state.OptSource, state.OptProxyOut, state.OptProxyIn,
+	state.OptResolve, state.OptFollow, state.OptSlowStart,
+	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSCiphers,
+	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN,
+	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
+	state.OptDirectLink, state.OptTarpit,
+	state.OptForwarded, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
+	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
+	state.OptHealthHost, state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthAllDown,
+	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,
+	state.OptQueue, state.OptQueueTimeout, state.OptOnDown,
+}
+
+// unsetSettings has, for each keyword with a `no` form and a value, what that form sets.
+var unsetSettings = state.Defaults()
+
+// options writes one line for each option of a service.
+func (w writer) options(s *state.Settings, options ...state.Option) {
+	for _, o := range options {
+		w.line("%s", optionLine(s, o))
+	}
+}
+
+// optionLine returns the statement that gives an option the value that it has in s.
+func optionLine(s *state.Settings, o state.Option) string {
+	word, value := o.String(), s.Format(o)
+	switch {
+	case s.Get(o) == state.Bool(true), o == state.OptHash && s.Hash == state.HashOn:
+		return word
+	case s.Get(o) == state.Bool(false), lookup(word, InFile).Negatable && value == unsetSettings.Format(o):
+		return "no " + word
+	case o == state.OptRedirect:
+		value = redirectText(s.HTTP.RedirectPort)
+	case o == state.OptErrorPage:
+		value = "503 " + value
+	}
+	return strings.TrimSuffix(word+" "+value, " ") // an empty ssl_ciphers has no `no` form
+}
