@@ -1,5 +1,6 @@
 # One or two lines each; what needs more has a program of its own.
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+COMMIT = $(shell git describe --always --abbrev=7 --exclude='*' --dirty=.dirty 2>/dev/null)
+VERSION ?= $(shell cat internal/base/buildinfo/VERSION)$(addprefix +,$(COMMIT))
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 NFPM = github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
 GOTESTSUM = gotest.tools/gotestsum@v1.13.0

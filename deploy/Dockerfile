@@ -7,7 +7,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=unknown
+# Without it the programs have the version number of the source, and no commit.
+ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o /image/ ./cmd/pen ./cmd/penctl
 # An engine gives capabilities to nobody but root. These come with the program instead, and
 # only as far as the container has them: without any, pen serves as a node alone.

@@ -1,6 +1,6 @@
 #!/bin/sh
 # packages.sh: deb, rpm and apk for amd64 and arm64. From the environment:
-#   VERSION     as `git describe` has it: v1.2.0, v1.2.0-5-g0a1b2c3, or a commit alone
+#   VERSION     as the Makefile has it, 1.2.0+0a1b2c3, or as `git describe` does: v1.2.0-5-g0a1b2c3
 #   MAINTAINER  who answers for the packages: who made the commit
 #   NFPM        the command that makes them
 #   ARCHES, FORMATS, OUT  if not all is wanted, or not in bin/packages

@@ -3,12 +3,14 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
 
+	"pen/internal/base/buildinfo"
 	"pen/internal/config"
 	"pen/internal/daemon"
 	"pen/internal/host/winservice"
@@ -16,8 +18,8 @@ import (
 	"pen/vip"
 )
 
-// version is set by the linker.
-var version = "unknown"
+// version may be set by the linker.
+var version string
 
 // The exit statuses.
 const (
@@ -60,8 +62,12 @@ func run(args []string) int {
 	switch {
 	case line.Help:
 		fmt.Print(config.Usage())
+	case line.Version && line.JSON:
+		if json.NewEncoder(os.Stdout).Encode(daemon.OwnVersion(buildinfo.Version(version))) != nil {
+			return failed
+		}
 	case line.Version:
-		fmt.Println("pen", version)
+		fmt.Println("pen", buildinfo.Version(version))
 	case line.Init:
 		return initialize(ctx, args)
 	case line.Genkey:
@@ -86,7 +92,7 @@ func run(args []string) int {
 
 func serve(ctx context.Context, line *config.CommandLine) int {
 	err := daemon.Run(ctx, daemon.Config{
-		Line: line, Version: version, Stdout: os.Stdout, Stderr: os.Stderr,
+		Line: line, Version: buildinfo.Version(version), Stdout: os.Stdout, Stderr: os.Stderr,
 		ForceExit: func() {
 			fmt.Fprintln(os.Stderr, "ended by a signal while it started")
 			os.Exit(failed)

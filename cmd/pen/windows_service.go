@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"pen/internal/base/buildinfo"
 	"pen/internal/config"
 	"pen/internal/daemon"
 	"pen/internal/host/winservice"
@@ -104,7 +105,7 @@ func runAsService(ctx context.Context, words []string, serving func()) int {
 	line, err := config.ParseArgs(words)
 	if err == nil {
 		err = daemon.Run(ctx, daemon.Config{
-			Line: line, Version: version, Stdout: log, Stderr: log, Foreground: true, Serving: serving,
+			Line: line, Version: buildinfo.Version(version), Stdout: log, Stderr: log, Foreground: true, Serving: serving,
 		})
 	}
 	if err != nil {

@@ -15,12 +15,12 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
 
 	"pen/internal/admin/control"
+	"pen/internal/base/buildinfo"
 )
 
 // The exit status.
@@ -69,7 +69,7 @@ func defaultAddressIfExists() string {
 	return defaultAddress
 }
 
-// version is set when the program is built.
+// version may be set by the linker.
 var version string
 
 func main() {
@@ -90,7 +90,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 		fmt.Fprintf(stderr, "penctl: %v\n%s", err, usage)
 		return unreachable
 	case r.version:
-		fmt.Fprintln(stdout, "penctl", versionText())
+		fmt.Fprintln(stdout, "penctl", buildinfo.Version(version))
 		return done
 	}
 	switch {
@@ -217,14 +217,4 @@ func (r *request) printJSON(ctx context.Context, w io.Writer) (ok bool, err erro
 		return false, out.Encode(object{"error": text})
 	}
 	return true, out.Encode(toJSON(r.words, string(reply)))
-}
-
-func versionText() string {
-	if version != "" {
-		return version
-	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
-	}
-	return "unknown"
 }

@@ -74,8 +74,8 @@ func parseArgs(args []string, windows bool) (*CommandLine, error) {
 	a.imports()
 	a.positionals()
 	a.installation()
-	if a.JSON && !a.Check {
-		a.usageError("--json", "is only for --check")
+	if a.JSON && !a.Check && !a.Version {
+		a.usageError("--json", "is only for --check and --version")
 	}
 	if a.Genkey && len(a.words) > 0 { // the user expects a file: do not print the key
 		a.usageError("--genkey", fmt.Sprintf("takes no word; it prints the key: pen --genkey > %s", a.words[0]))

@@ -157,7 +157,7 @@ func TestWrongUsage(t *testing.T) {
 		"--timeout":          "--timeout: a value is missing, expected a number",
 		"--no-timeout":       "unknown option --no-timeout",
 		"--servers":          "unknown option --servers, did you mean \"--server\"",
-		"--json":             "--json: is only for --check",
+		"--json":             "--json: is only for --check and --version",
 		"--check=yes --json": "--check: takes no value",
 	} {
 		_, err := ParseArgs(strings.Fields(args))

@@ -133,7 +133,7 @@ brackets, or the path of a Unix socket.
   --WORD VALUE           any word of the configuration file, as --drain-timeout 30
   --no-WORD              the same turned off
   --check                say what is wrong with the configuration, and start nothing
-  --json                 with --check: for programs
+  --json                 with --check or --version: for programs
   --completion SHELL     print a completion script for ` + textfmt.Or(shells) + `
   --init                 write the other words into a first file, with the key of a
                          cluster; ask for what is missing

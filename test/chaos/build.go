@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -31,8 +30,7 @@ func build(ctx context.Context) (bin string, err error) {
 	if err != nil {
 		return bin, err
 	}
-	version, _ := exec.CommandContext(ctx, "git", "describe", "--tags", "--always", "--dirty").Output() // or unknown
-	cmd := exec.CommandContext(ctx, "go", "build", overlay, "-ldflags", "-X main.version="+string(bytes.TrimSpace(version)), "-o", bin, "pen/cmd/pen", "pen/cmd/penctl")
+	cmd := exec.CommandContext(ctx, "go", "build", overlay, "-buildvcs=auto", "-o", bin, "pen/cmd/pen", "pen/cmd/penctl")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return bin, fmt.Errorf("build the programs: %w\n%s", err, out)

@@ -138,9 +138,8 @@ func TestSameBytes(t *testing.T) {
 // A later commit is an upgrade to the package manager.
 func TestVersionsSortAsCommits(t *testing.T) {
 	need(t, "dpkg")
-	before := "0.34.1-2"
+	before := "0.35~20261226.230000.85c966b7" // the package of 1.1.0, which came after the classic 0.34.1
 	for _, c := range []struct{ described, apk string }{
-		{"0a1b2c3", "0.35_pre20260102_p030405"},
 		{"v1.2.0-rc1", "1.2.0_rc1"},
 		{"v1.2.0-rc1-5-g0a1b2c3", "1.2.0_rc1_p5"},
 		{"v1.2.0-rc.2", "1.2.0_rc2"},
@@ -148,6 +147,8 @@ func TestVersionsSortAsCommits(t *testing.T) {
 		{"v1.2.0-dirty", "1.2.0_p0"},
 		{"v1.2.0-5-g0a1b2c3", "1.2.0_p5"},
 		{"v1.2.0-12-g0a1b2c3-dirty", "1.2.0_p12"},
+		{"1.2.0+0a1b2c3", "1.2.0_p20260102_p030405"},
+		{"1.2.0+0a1b2c3.dirty", "1.2.0_p20260102_p030405"},
 		{"1.2.1", "1.2.1"},
 	} {
 		deb, apk, _ := strings.Cut(strings.TrimSpace(run(t, "../../deploy/package/version.sh", c.described, "20260102.030405")), " ")
