@@ -24,9 +24,9 @@ uninstall: ## takes them away again
 packages: ## deb, rpm and apk for amd64 and arm64, in bin/packages
 	VERSION='$(VERSION)' NFPM='go run $(NFPM)' deploy/packages.sh
 
-demo: build ## a cluster of three nodes, whose holder is killed before your eyes (root)
+demo: build ## a cluster of three nodes, whose holder is killed before your eyes (root); KEEP=1 leaves it running until Ctrl-C
 	go build -o bin/demo ./test/demo
-	bin/demo
+	bin/demo $(if $(filter-out 0,$(KEEP)),-keep)
 
 try: build ## one node at work: three servers, six clients, one failure
 	go run ./test/try

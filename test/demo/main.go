@@ -2,9 +2,10 @@
 
 // Demo shows a cluster at work on one machine: three nodes with one address, a
 // client and three web servers in network namespaces, and a node that is killed
-// before your eyes. It leaves all of it running to play with until Ctrl-C.
+// before your eyes. Then it removes everything; with KEEP=1 the cluster runs on until Ctrl-C.
 //
 //	make demo
+//	make demo KEEP=1
 package main
 
 import (
@@ -26,11 +27,11 @@ import (
 
 func main() {
 	bin := flag.String("bin", "bin", "the directory with pen and penctl")
-	once := flag.Bool("once", false, "end when all has been shown")
+	keep := flag.Bool("keep", false, "leave the cluster running until Ctrl-C")
 	flag.Parse()
 	// SIGHUP: the terminal is closed.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	err := show(ctx, os.Stdout, *bin, *once)
+	err := show(ctx, os.Stdout, *bin, *keep)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
@@ -44,11 +45,11 @@ type demo struct {
 	*lab.Cluster
 	out  io.Writer
 	bin  string
-	once bool
+	keep bool
 }
 
 // show is the whole demonstration. It ends well when ctx ends.
-func show(ctx context.Context, out io.Writer, bin string, once bool) (err error) {
+func show(ctx context.Context, out io.Writer, bin string, keep bool) (err error) {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces need root: sudo make demo")
 	}
@@ -71,7 +72,7 @@ func show(ctx context.Context, out io.Writer, bin string, once bool) (err error)
 	if err != nil {
 		return err
 	}
-	d := demo{l, c, out, bin, once}
+	d := demo{l, c, out, bin, keep}
 	if err := d.play(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
@@ -97,7 +98,8 @@ func (d demo) play(ctx context.Context) error {
 			return err
 		}
 	}
-	if d.once {
+	if !d.keep {
+		d.say("\nTo leave the cluster running and try it yourself: make demo KEEP=1")
 		return nil
 	}
 	d.hints()

@@ -90,8 +90,8 @@ func (p program) end(t *testing.T) string {
 	return string(rest)
 }
 
-func TestOnce(t *testing.T) {
-	text := start(t, "-once").end(t)
+func TestEndsByItself(t *testing.T) {
+	text := start(t).end(t)
 	for _, want := range []string{
 		"vip 10.0.0.10/24", "answers for 10.0.0.10", "NODE", "is killed now",
 		"At no moment did two nodes answer for the address: 0s seen.",
@@ -112,7 +112,7 @@ func TestInterrupt(t *testing.T) {
 	rig.Long(t)
 	for name, at := range map[string]string{"during the start": "Three nodes", "during the fault": "is killed now", "at the end": "until Ctrl-C"} {
 		t.Run(name, func(t *testing.T) {
-			p := start(t)
+			p := start(t, "-keep")
 			p.until(t, at)
 			if len(p.left()) == 0 {
 				t.Fatal("it has made no namespaces: nothing is tried")
