@@ -38,10 +38,30 @@ func (d *daemon) canRestart() error {
 	return nil
 }
 
-// checkProgram runs the new program with --check, since a node that fails to start would be missing
-// from the cluster. It is skipped after privileges were dropped: root may read files that this
-// process can not.
+// checkProgram returns an error if the new program would not start, since the node would then be
+// missing from the cluster. In a chroot the program is out of reach.
 func (d *daemon) checkProgram(ctx context.Context) error {
+	if d.local.Load().Chroot != "" {
+		return nil
+	}
+	v, known := versionOf(ctx, d.program, checkTimeout)
+	if known {
+		if err := v.opens(d.program, d.state.View().Level()); err != nil {
+			return err
+		}
+	}
+	if err := d.checkSettingsWithProgram(ctx); err != nil {
+		return err
+	}
+	if !known && !d.droppedPrivileges() {
+		return fmt.Errorf("%s --version does not say which state levels that program knows", d.program)
+	}
+	return nil
+}
+
+// checkSettingsWithProgram runs the new program with --check. It is skipped after privileges were
+// dropped: root may read files that this process can not.
+func (d *daemon) checkSettingsWithProgram(ctx context.Context) error {
 	if d.droppedPrivileges() {
 		return nil
 	}

@@ -23,6 +23,7 @@ func portOwner(at netip.AddrPort) error {
 	for _, socket := range listeningSockets(at.Port()) {
 		pid := processOfSocket(socket)
 		name, err := os.Readlink(filepath.Join("/proc", pid, "exe"))
+		name = strings.TrimSuffix(name, " (deleted)") // its file has been replaced, as for an upgrade
 		if pid == "" || err != nil || filepath.Base(name) == filepath.Base(own) && pid != fmt.Sprint(os.Getpid()) {
 			continue
 		}

@@ -47,6 +47,9 @@ func (n standaloneNode) upgrade(ctx context.Context, by string) (string, error) 
 	if err := d.mayStartSuccessor(); err != nil {
 		return "", err
 	}
+	if err := d.checkSuccessorVersion(ctx); err != nil {
+		return "", fmt.Errorf("%w; process %d goes on", err, os.Getpid())
+	}
 	d.log.Info("upgrade", "by", by, "program", d.program)
 	conn, other, err := hotupgrade.Pair()
 	if err != nil {
@@ -61,7 +64,13 @@ func (n standaloneNode) upgrade(ctx context.Context, by string) (string, error) 
 	s, err := d.handOver(ctx, conn)
 	if err != nil {
 		conn.Close()
+		ended := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 		err = child.killAndExplain(err)
+		if ended { // without a reason, and its messages go to the log: --check repeats them
+			if why := d.checkSettingsWithProgram(ctx); why != nil {
+				err = fmt.Errorf("%w; %w", err, why)
+			}
+		}
 		d.log.Error("no upgrade: this process goes on", "err", err)
 		return "", fmt.Errorf("%w; process %d goes on%s", err, os.Getpid(), d.outsideHint())
 	}
@@ -80,6 +89,23 @@ func (d *daemon) mayStartSuccessor() error {
 		return fmt.Errorf("this process is in the jail %s and can not start another one%s", local.Chroot, d.outsideHint())
 	}
 	return nil
+}
+
+// checkSuccessorVersion returns an error if the program on disk is too old to take over. A program
+// of unknown version is tried: this process goes on if that fails.
+func (d *daemon) checkSuccessorVersion(ctx context.Context) error {
+	v, known := versionOf(ctx, d.program, time.Second) // the handover needs the rest of a command's time
+	if !known {
+		return nil
+	}
+	if err := v.opens(d.program, d.state.View().Level()); err != nil {
+		if d.local.Load().DataDir != "" {
+			return err
+		}
+	} else if v != release100 {
+		return nil
+	}
+	return fmt.Errorf("%s is version %s, which can not take over from this process: restart pen to go back to it", d.program, v.Version)
 }
 
 // outsideHint returns advice on starting the successor by hand, if this process has dropped

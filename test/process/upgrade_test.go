@@ -277,6 +277,18 @@ func keepAsking(t *testing.T, addr string, stop *atomic.Bool, asked *atomic.Int6
 	}
 }
 
+// Between the installation and the upgrade, the pen that runs is no stranger on its port.
+func TestCheckBesideAReplacedProgram(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	file := rig.WriteFile(t, d.dir, "pen.conf", "listen "+d.block.Listen()+"\ndummy\n")
+	u := upgradableAt(t, d, file)
+	u.install(rig.Pen(t))
+	if out, err := exec.Command(u.program, "--check", "-F", file).CombinedOutput(); err != nil || strings.Contains(string(out), "has port") {
+		t.Errorf("got %q, %v, want no remark on the port", out, err)
+	}
+}
+
 // Whatever is wrong with the new program or its file, the old process goes on and says why.
 func TestUpgradeThatFails(t *testing.T) {
 	t.Parallel()
@@ -293,6 +305,7 @@ func TestUpgradeThatFails(t *testing.T) {
 		{"it ends at once", "#!/bin/sh\nexit 3\n", "", "exit status 3"},
 		{"it is no program", "nothing", "", "exec format error"},
 		{"it hangs", "#!/bin/sh\nexec sleep 60\n", "", "not ready in time"},
+		{"it ends with a message", "#!/bin/sh\necho no such option >&2; exit 2\n", "", "no such option"},
 		{"its file is wrong", "", "nonsense here\n", "nonsense"},
 	} {
 		u.install(rig.Pen(t))

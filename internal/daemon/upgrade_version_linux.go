@@ -1,0 +1,47 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"time"
+
+	"pen/state"
+)
+
+// The releases that do not answer --version --json. They print their usage instead.
+var (
+	release100 = ProgramVersion{"1.0.0", 2}
+	release110 = ProgramVersion{"1.1.0", 3}
+)
+
+// versionOf asks a program for its version. ok is false if the answer is late, or not that of a pen.
+func versionOf(ctx context.Context, program string, timeout time.Duration) (v ProgramVersion, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, "--version", "--json")
+	var stderr bytes.Buffer
+	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
+	out, err := cmd.Output()
+	switch {
+	case err == nil:
+		err = json.Unmarshal(out, &v)
+		return v, err == nil && v.StateLevel > 0
+	case !bytes.Contains(stderr.Bytes(), []byte("usage: pen ")):
+		return v, false
+	case bytes.Contains(stderr.Bytes(), []byte("--takeover")):
+		return release110, true
+	}
+	return release100, true
+}
+
+// opens returns an error if the program, of version v, can not open a state of that level.
+func (v ProgramVersion) opens(program string, level state.Level) error {
+	if v.StateLevel >= level {
+		return nil
+	}
+	return fmt.Errorf("%s is version %s, which knows state levels up to %d, and the state is at level %d: "+
+		"install a newer version again, since this one would not start; to go back, see upgrading.md", program, v.Version, v.StateLevel, level)
+}
