@@ -197,7 +197,8 @@ const (
 // is unreachable, and is reset by a node that does not support the level.
 type levelDelayClock struct {
 	total time.Duration
-	last  time.Time // of the last update; zero: not started, or paused
+	last  time.Time   // of the last update; zero: not started, or paused
+	to    state.Level // the level that total was counted for; zero: none yet
 }
 
 // advance updates the clock from the nodes' current versions.
@@ -208,10 +209,15 @@ func (c *levelDelayClock) advance(now time.Time, all []peerVersion, level state.
 			return
 		}
 	}
-	if to, _ := commonLevel(all, state.NewestLevel); to <= level {
+	to, _ := commonLevel(all, state.NewestLevel)
+	if to <= level {
 		c.last = time.Time{}
 		return
 	}
+	if c.to != 0 && to > c.to { // a second upgrade within the day gets a day of its own
+		*c = levelDelayClock{}
+	}
+	c.to = to
 	if !c.last.IsZero() {
 		c.total += now.Sub(c.last)
 	}

@@ -185,6 +185,29 @@ func TestLevelDelayCounts(t *testing.T) {
 	}
 }
 
+// Two upgrades follow each other within a day. The second one can be undone for a whole day, too.
+func TestLevelDelayRestartsForAHigherLevel(t *testing.T) {
+	const level = state.NewestLevel - 2
+	var c levelDelayClock
+	now := time.Now()
+	for i, step := range []struct {
+		after time.Duration
+		knows state.Level
+		want  time.Duration
+	}{
+		{0, level + 1, levelDelay},
+		{23 * time.Hour, level + 1, time.Hour},
+		{time.Minute, level + 2, levelDelay},
+		{time.Hour, level + 2, levelDelay - time.Hour},
+	} {
+		now = now.Add(step.after)
+		c.advance(now, []peerVersion{{name: "b", heard: true, knows: step.knows}}, level)
+		if got := c.left(level); got != step.want {
+			t.Errorf("step %d: %v left, want %v", i, got, step.want)
+		}
+	}
+}
+
 // A cluster that runs stays at its level, so that each node can go back, until somebody says
 // otherwise.
 func TestLevelWaitsForTheOperator(t *testing.T) {

@@ -60,7 +60,7 @@ func (m *member) seedNewCluster(ctx context.Context) {
 }
 
 // seedCluster merges this node's file into the cluster's settings, unless another node was quicker.
-// A file with keywords of level 3 raises the level at once: no older program could start with it,
+// A file with keywords of level 3 or above raises the level at once: no older program could start with it,
 // and waiting for all nodes would serve clients without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
 	c, err := m.file.seed(m.filePlan(), "start")
@@ -111,11 +111,14 @@ func (m *member) filePlan() *config.Plan {
 	return m.plan
 }
 
+// newServiceLevel is the state level of all that withNewServiceLimits holds back in a new cluster.
+const newServiceLevel state.Level = 3
+
 // applyNewServiceLimits completes the seed of a cluster that this node has bootstrapped with the
 // limits and names that need a higher state level. A new cluster begins at level 1, and rises once
-// all nodes have been heard.
+// all nodes have been heard; beside older nodes, not to the newest level.
 func (m *member) applyNewServiceLimits(ctx context.Context) {
-	for views := m.node.Watch(); m.node.View().Level() < state.NewestLevel; views = m.node.Watch() {
+	for views := m.node.Watch(); m.node.View().Level() < newServiceLevel; views = m.node.Watch() {
 		select {
 		case <-ctx.Done():
 			return
