@@ -38,15 +38,23 @@ func newDefaultHash(clustered bool, level state.Level, statements []Statement) d
 	return d
 }
 
+// of returns the default hash of a service.
+func (d defaultHash) of(service string) state.Hash {
+	switch {
+	case !d.clustered || d.explicit[service]:
+		return state.HashOff
+	case state.RequiredLevel([]state.Op{hashMachine(service)}) <= d.level:
+		return state.HashMachine
+	}
+	return state.HashOn
+}
+
 // opsFor returns the operation that sets the default hash of a new service, if it needs one.
 func (d defaultHash) opsFor(service string) []state.Op {
-	if !d.clustered || d.explicit[service] {
+	if d.of(service) == state.HashOff {
 		return nil
 	}
-	if machine := hashMachine(service); state.RequiredLevel([]state.Op{machine}) <= d.level {
-		return []state.Op{machine}
-	}
-	return []state.Op{state.Set{Service: service, Option: state.OptHash, Value: state.Int(int(state.HashOn))}}
+	return []state.Op{state.Set{Service: service, Option: state.OptHash, Value: state.Int(int(d.of(service)))}}
 }
 
 func hashMachine(service string) state.Set {

@@ -54,7 +54,7 @@ func TestHealthMistakes(t *testing.T) {
 		"health http / 20":         "is neither a status",
 		"health exec look":         "is not the whole path of a program",
 		"health_interval 0":        `"0" for health_interval, expected seconds from 0.05 to 86400`,
-		"health_interval 5s":       `"5s" for health_interval`,
+		"health_interval 5m":       `"5m" for health_interval`,
 		"health_interval 1e3":      `"1e3" for health_interval`,
 		"health_timeout 1.2.3":     `"1.2.3" for health_timeout`,
 		"health_rise 0":            `"0" for health_rise`,

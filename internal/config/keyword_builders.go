@@ -9,6 +9,9 @@ import (
 
 func seconds(low int) Arg { return Arg{Name: "SECONDS", Type: TypeInt, Min: low, Max: maxInt} }
 
+// inSeconds reports whether the argument is a time in seconds.
+func (a Arg) inSeconds() bool { return a.Name == "SECONDS" }
+
 func count(low, high int) Arg { return Arg{Name: "N", Type: TypeInt, Min: low, Max: high} }
 
 // onOff builds a boolean keyword: WORD turns the setting on, `no WORD` off.
@@ -58,12 +61,18 @@ func withMaximum(k Keyword) Keyword {
 	return k
 }
 
-// onlyGrows accepts any number at start, but later ignores a smaller one, as the original does.
+// onlyGrows accepts any number at start and from a saved file, but otherwise ignores a smaller one,
+// as the original does. The default clients_max counts as the original's, which is what scripts
+// expect to raise.
 func onlyGrows(o state.Option, k Keyword) Keyword {
 	ops := k.ops
 	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
 		least := 1
-		if e.setting != nil {
+		switch {
+		case e.setting == nil, s.generated:
+		case o == state.OptClientsMax && e.setting(s.Service, o) == state.NewServiceClients:
+			least = state.Defaults().ClientsMax
+		default:
 			least = e.setting(s.Service, o) + 1
 		}
 		if len(s.Args) > 0 && s.Args[0].Int < least && !s.isAuto() {

@@ -53,36 +53,48 @@ type omittedLines struct {
 	lines   map[string]bool
 }
 
-// omittedLinesOf returns the default lines of a service. For the default service they include the
-// process settings.
+// omittedLinesOf returns the lines that Write may omit for a service.
 func omittedLinesOf(s *state.Service, l *Local) omittedLines {
-	bare := &state.Service{Name: s.Name, Settings: state.Defaults()}
-	bare.ConnMax, bare.ClientsMax = 0, state.NewServiceClients // see state.NewServiceLimits
+	hash := state.HashOff
 	if l.Clustered() && !s.RoundRobin && !s.Weight && !s.Prio {
-		bare.Hash = state.HashMachine // see defaultHash
+		hash = state.HashMachine // see defaultHash
 	}
+	o := omittedLines{l.Mentioned, s.Name, map[string]bool{}}
+	if o.Mentioned == nil {
+		o.Mentioned = &Mentioned{}
+	}
+	for _, line := range defaultLines(s.Name, hash) {
+		o.lines[line] = true
+	}
+	return o
+}
+
+// defaultLines returns the lines of a new service with that hash. For the default service they
+// include the global and the process settings.
+func defaultLines(service string, hash state.Hash) []string {
+	bare := &state.Service{Name: service, Settings: state.Defaults()}
+	bare.ConnMax, bare.ClientsMax, bare.Hash = 0, state.NewServiceClients, hash // see state.NewServiceLimits
 	var b bytes.Buffer
 	w := writer{Writer: bufio.NewWriter(&b)}
-	if s.Name == state.DefaultService {
+	if service == state.DefaultService {
 		w.defaultService(bare, state.New().View(), &Local{})
 	} else {
 		w.originalSettings(bare, nil, nil)
 		w.extensions(bare)
 	}
 	_ = w.Flush() // into memory
-	o := omittedLines{l.Mentioned, s.Name, map[string]bool{}}
-	if o.Mentioned == nil {
-		o.Mentioned = &Mentioned{}
-	}
-	for line := range strings.Lines(b.String()) {
-		o.lines[strings.TrimSuffix(line, "\n")] = true
-	}
-	return o
+	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
+}
+
+// keywordOf returns the keyword of a line that Write has made.
+func keywordOf(line string) string {
+	word, _, _ := strings.Cut(strings.TrimPrefix(line, "no "), " ")
+	return word
 }
 
 // omits reports whether a line is left out of the file that is written.
 func (o omittedLines) omits(line string) bool {
-	word, _, _ := strings.Cut(strings.TrimPrefix(line, "no "), " ")
+	word := keywordOf(line)
 	switch {
 	case !o.lines[line] || o.subjects[subjectOf(o.service, word)]:
 		return false

@@ -371,6 +371,9 @@ func (r *parser) pair(key string, value field) int {
 		return n
 	}
 	n, ok := strictInt(value.text)
+	if key == "blacklist" {
+		n, ok = strictInt(withoutSecondsUnit(value.text))
+	}
 	if key == "acl" && isName(value.text) {
 		ok = state.CheckListName(value.text) == nil
 	}

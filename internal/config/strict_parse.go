@@ -196,10 +196,13 @@ func entryArgs(words []field) []Value {
 // arg checks one argument.
 func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 	v := Value{Text: w.text, Column: w.column}
+	if a.inSeconds() {
+		v.Text = withoutSecondsUnit(w.text)
+	}
 	var err error
 	switch a.Type {
 	case TypeInt:
-		n, ok := strictInt(w.text)
+		n, ok := strictInt(v.Text)
 		if v.Int = n; a.Auto && w.text == auto {
 			v.Int = 0
 		} else if !ok || n < a.Min || n > a.Max {
@@ -246,7 +249,7 @@ func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 		v.Int, err = parsePreempt(w.text)
 	case TypeSeconds:
 		var ok bool
-		if v.Int, ok = parseSeconds(w.text); !ok || v.Int < a.Min || v.Int > a.Max {
+		if v.Int, ok = parseSeconds(v.Text); !ok || v.Int < a.Min || v.Int > a.Max {
 			r.fail(w.column, fmt.Sprintf("%q for %s", w.text, what), a.want(), "")
 		}
 	}
@@ -300,6 +303,14 @@ func plainName(text string, longest int) bool {
 		}
 	}
 	return len(text) <= longest
+}
+
+// withoutSecondsUnit returns 5 for 5s. Other units stay, and are refused: the original ignores them.
+func withoutSecondsUnit(text string) string {
+	if number, ok := strings.CutSuffix(text, "s"); ok && number != "" && isDigit(number[len(number)-1]) {
+		return number
+	}
+	return text
 }
 
 func strictInt(text string) (int, bool) {

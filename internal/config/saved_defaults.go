@@ -1,0 +1,60 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pen/state"
+)
+
+// Saved reports whether the statements include a file that `write` has saved. Such a file stands
+// for all settings, since only defaults are omitted from it. The original's files begin with the
+// same header but lack every newer setting; they are recognized by having no `listen`.
+func Saved(file []Statement) bool {
+	return slices.ContainsFunc(file, func(s Statement) bool { return s.generated && s.Keyword.Name == "listen" })
+}
+
+// WithSavedDefaults completes a saved file with the lines that Write has omitted, so that applying
+// it to running settings restores the saved ones. A setting that the command line names is left
+// alone. clustered and level decide the default hash. Other files are returned unchanged.
+func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool, level state.Level) ([]Statement, error) {
+	if !Saved(file) {
+		return file, nil
+	}
+	all := c.With(file)
+	mentioned, hash := newMentioned(all), newDefaultHash(clustered, level, all)
+	var text strings.Builder
+	text.WriteString(generated + "\n")
+	for i := range state.ACLs {
+		if !mentioned.subjects["/acl "+strconv.Itoa(i)] {
+			fmt.Fprintf(&text, "no acl %d\n", i)
+		}
+	}
+	for _, name := range savedServices(file) {
+		fmt.Fprintf(&text, "service %s\n", name)
+		for _, line := range defaultLines(name, hash.of(name)) {
+			if !mentioned.subjects[subjectOf(name, keywordOf(line))] {
+				fmt.Fprintln(&text, line)
+			}
+		}
+	}
+	defaults, err := ParseReader("defaults of a saved file", strings.NewReader(text.String()))
+	return slices.Concat(file, defaults), err
+}
+
+// savedServices returns the default service and those that have a block in a saved file.
+func savedServices(file []Statement) []string {
+	all := []string{state.DefaultService}
+	for i := range file {
+		switch s := &file[i]; {
+		case s.Keyword.Name != "service":
+		case s.No:
+			all = slices.DeleteFunc(all, func(name string) bool { return name == s.Args[0].Text })
+		case s.generated && !slices.Contains(all, s.Service):
+			all = append(all, s.Service)
+		}
+	}
+	return all
+}
