@@ -132,7 +132,7 @@ func TestChecksWhileTheClockIsSet(t *testing.T) {
 	}
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	holder := s.holder(t)
 	checks := func() (n int) {
 		_, text, _ := strings.Cut("\n"+s.ask(t, holder, "counters"), "\nhealth_checks ")

@@ -21,7 +21,7 @@ func TestNewHolderKnowsWhichServersAreDown(t *testing.T) {
 	program := rig.WriteFile(t, rig.Dir(t), "tell", "#!/bin/sh\necho \"$@\" >> told\n") // where pen runs
 	must(t, os.Chmod(program, 0o755))
 	s := begin(t, "health http /", "roundrobin", "notify_servers "+program)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	bad := s.Servers[0]
 	bad.Hang()
 	said := " state failed since "

@@ -60,7 +60,7 @@ func errText(err error) string {
 
 func TestChangesAreKnownEverywhere(t *testing.T) {
 	s := begin(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	if got := s.same(t, "cluster", "diff"); got != "no difference" {
 		t.Errorf("at the beginning: %s", got)
 	}
@@ -82,7 +82,7 @@ func TestChangesAreKnownEverywhere(t *testing.T) {
 	s.refused(t, a, "nonsense", "cluster", "diff", b.Name)
 
 	s.refused(t, a, "", "service", "gone", "timeout", "3")
-	log := `(?s)state level 3\n.* control unix uid 0 pid \d+ at ` + b.Addr.String() + `: timeout 7\n[^\n]*: server 1 max 9`
+	log := `(?s)state level \d+\n.* control unix uid 0 pid \d+ at ` + b.Addr.String() + `: timeout 7\n[^\n]*: server 1 max 9`
 	matches(t, "log", s.same(t, "cluster", "log"), log+"$")
 	s.ask(t, a, "cluster", "drain", b.Name)
 	s.ask(t, a, "cluster", "undrain", b.Name)
@@ -162,7 +162,7 @@ func (s *suite) slow(t testing.TB, n *lab.Node, words ...string) string {
 
 func TestBackup(t *testing.T) {
 	s := begin(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	a, b := s.Nodes[0], s.Nodes[1]
 	s.ask(t, a, "timeout", "7")
 	before := s.servers(t)
@@ -249,7 +249,7 @@ func (s *suite) file(t testing.TB, text string, nodes ...*lab.Node) {
 // A node whose file is older than another's takes back what that one has said, and says so.
 func TestReloadOfAnOldFileWarns(t *testing.T) {
 	s := begin(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	a := s.holder(t)
 	b := s.others(a)[0]
 	more := s.Config + "timeout 7\nserver 4 address 10.0.1.4 port 80\n"
@@ -279,7 +279,7 @@ func TestReloadOfAnOldFileWarns(t *testing.T) {
 
 func TestRevert(t *testing.T) {
 	s := begin(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	a, b, c := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	if got := s.ask(t, a, "cluster", "revert"); got != "no difference" {
 		t.Errorf("at the beginning: %s", got)

@@ -16,7 +16,7 @@ import (
 // one answers that holds the address, whoever is asked.
 func TestAnyNodeReportsServersAndClients(t *testing.T) {
 	s := begin(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	holder := s.holder(t)
 	standby := s.others(holder)[0]
 	_, _, err := s.Fetch(1)

@@ -199,7 +199,7 @@ func TestServicesOfANewClusterHaveHashMachine(t *testing.T) {
 	s := prepare(t)
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	holder := s.holder(t)
 	if !rig.Eventually(rig.Patience, func() bool { return strings.Contains(s.ask(t, holder, "cluster", "log"), "hash machine") }) {
 		t.Errorf("got\n%s", s.ask(t, holder, "cluster", "log"))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -32,41 +33,42 @@ func (s *suite) exchange(t testing.TB, n *lab.Node, bin string) {
 	s.well(t)
 }
 
-// Three nodes of the released version are upgraded one by one, under load; one goes back
+// Three nodes of a released version are upgraded one by one, under load; one goes back
 // meanwhile. What is new is used only when the last one knows it.
 func TestRollingUpgrade(t *testing.T) {
 	rig.Long(t)
-	t.Run("holder last", func(t *testing.T) {
-		upgrade(t, func(s *suite, left []*lab.Node) *lab.Node {
-			holder := s.holder(t)
-			for _, n := range left {
-				if n != holder {
-					return n
-				}
+	holderLast := func(s *suite, left []*lab.Node) *lab.Node {
+		holder := s.holder(s.t)
+		for _, n := range left {
+			if n != holder {
+				return n
 			}
+		}
+		return holder
+	}
+	holderFirst := func(s *suite, left []*lab.Node) *lab.Node {
+		if holder := s.holder(s.t); slices.Contains(left, holder) {
 			return holder
-		})
-	})
-	t.Run("holder first", func(t *testing.T) {
-		upgrade(t, func(s *suite, left []*lab.Node) *lab.Node {
-			if holder := s.holder(t); slices.Contains(left, holder) {
-				return holder
-			}
-			return left[0]
-		})
+		}
+		return left[0]
+	}
+	rig.EachRelease(t, func(t *testing.T, r rig.Release) {
+		t.Run("holder last", func(t *testing.T) { upgrade(t, r, holderLast) })
+		t.Run("holder first", func(t *testing.T) { upgrade(t, r, holderFirst) })
 	})
 }
 
 // upgrade exchanges the nodes in an order: next says which of those that are left.
-func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
-	old, now := rig.Release100.Bin(t), rig.Bin(t)
+func upgrade(t *testing.T, release rig.Release, next func(s *suite, left []*lab.Node) *lab.Node) {
+	old, now := release.Bin(t), rig.Bin(t)
+	oldLevel, newLevel := strconv.Itoa(release.Level), strconv.Itoa(rig.NewestLevel)
 	s := prepare(t, "no hash")
 	for _, n := range s.Nodes {
 		s.Install(n, old)
 	}
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
-	s.level(t, 2)
+	s.level(t, release.Level)
 	w, err := s.Watch(clients)
 	must(t, err)
 	ctx, stop := context.WithCancel(t.Context())
@@ -84,7 +86,7 @@ func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
 		if len(left) == 2 {
 			got := s.ask(t, n, "cluster")
 			for _, o := range left {
-				if !strings.Contains(got, "\nstate level 2, and 3 when all know it: ") || !strings.Contains(got, o.Name+" knows up to 2") {
+				if !strings.Contains(got, "\nstate level "+oldLevel+", and "+newLevel+" when all know it: ") || !strings.Contains(got, o.Name+" knows up to "+oldLevel) {
 					t.Errorf("with one new node of three:\n%s", got)
 				}
 			}
@@ -105,13 +107,13 @@ func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
 	n := s.others(s.holder(t))[0]
 	s.exchange(t, n, old)
 	s.exchange(t, n, now)
-	s.until(t, "state level 2, and 3 in 24 h, or now with `cluster level`")
-	if got, err := s.Ask(t.Context(), n, "server", "0", "state", "drain"); !strings.Contains(got+errText(err), "say `cluster level` first") {
+	s.until(t, "state level "+oldLevel+", and "+newLevel+" in 24 h, or now with `cluster level`")
+	if got, err := s.Ask(t.Context(), n, "on_down", "reset"); !strings.Contains(got+errText(err), "say `cluster level` first") {
 		t.Errorf("what needs the newer level: %q, %v", got, err)
 	}
 	s.ask(t, n, "cluster", "level")
-	s.level(t, 3)
-	matches(t, "log", s.same(t, "cluster", "log"), `(?s)^\S+ \S+ leader \S+: state level 2\n.* at \S+: state level 3`)
+	s.level(t, rig.NewestLevel)
+	matches(t, "log", s.same(t, "cluster", "log"), `(?s)^\S+ \S+ leader \S+: state level `+oldLevel+`\n.* at \S+: state level `+newLevel)
 
 	r := w.Report(from, time.Now())
 	t.Log(r)
@@ -135,12 +137,12 @@ func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
 	s.Install(last, old)
 	must(t, s.Start(last))
 	status, ended := s.Pen(last).Wait(rig.Patience)
-	if want := "the cluster uses state level 3, and this program knows up to 2: install a version that knows it"; !ended || status == 0 || !strings.Contains(s.Pen(last).Log(), want) {
+	if want := "the cluster uses state level " + newLevel + ", and this program knows up to " + oldLevel + ": install a version that knows it"; !ended || status == 0 || !strings.Contains(s.Pen(last).Log(), want) {
 		t.Errorf("ended %t with status %d, want %q:\n%s", ended, status, want, s.Pen(last).Log())
 	}
 	must(t, os.RemoveAll(filepath.Join(last.Dir, "data"))) // as a new node
 	must(t, s.Start(last))
-	want := "state level 3 is in use, " + last.Name + " knows up to 2: install a newer version there"
+	want := "state level " + newLevel + " is in use, " + last.Name + " knows up to " + oldLevel + ": install a newer version there"
 	if !rig.Eventually(rig.Patience, func() bool {
 		text, err := s.Ask(t.Context(), s.holder(t), "cluster")
 		return err == nil && strings.Contains(text, want)
@@ -150,11 +152,15 @@ func upgrade(t *testing.T, next func(s *suite, left []*lab.Node) *lab.Node) {
 	s.says(t, last, want)
 }
 
-// Until the state level rises the whole cluster can go back to the released version, node by
+// Until the state level rises the whole cluster can go back to a released version, node by
 // node. What either version was told stays, and so does every client's server.
 func TestRollingDowngrade(t *testing.T) {
 	rig.Long(t)
-	old, now := rig.Release100.Bin(t), rig.Bin(t)
+	rig.EachRelease(t, downgrade)
+}
+
+func downgrade(t *testing.T, release rig.Release) {
+	old, now := release.Bin(t), rig.Bin(t)
 	s := prepare(t, "no hash")
 	for _, n := range s.Nodes {
 		s.Install(n, old)
@@ -177,9 +183,9 @@ func TestRollingDowngrade(t *testing.T) {
 		}
 
 		if to.bin == old {
-			s.level(t, 2)
+			s.level(t, release.Level)
 		} else {
-			s.until(t, "state level 2, and 3 in 24 h")
+			s.until(t, fmt.Sprintf("state level %d, and %d in 24 h", release.Level, rig.NewestLevel))
 		}
 		if got := settingsSum(); got != before || got == "" {
 			t.Errorf("digest after the %s: got %q, want %q", to.name, got, before)
@@ -196,6 +202,56 @@ func TestRollingDowngrade(t *testing.T) {
 				t.Errorf("client %d after the %s: got %s, want %s", client, to.name, got, want)
 			}
 		}
+	}
+}
+
+// A new cluster with an older node stays at that node's level, and has all that the level allows.
+func TestNewClusterBesideTheLastRelease(t *testing.T) {
+	rig.Long(t)
+	s := prepare(t)
+	old := s.Nodes[2]
+	s.Install(old, rig.LastRelease.Bin(t))
+	must(t, s.Start(s.Nodes[:2]...))
+	s.holder(t) // a new node has seeded the cluster
+	must(t, s.Start(old))
+	s.well(t)
+	for _, n := range s.Nodes {
+		var got string
+		if !rig.Eventually(rig.Patience, func() bool { got = s.ask(t, n, "conn_max"); return got == "auto" }) {
+			t.Errorf("%s: conn_max is %s, want auto", n.Name, got)
+		}
+	}
+	matches(t, "cluster", s.ask(t, s.Nodes[0], "cluster"), fmt.Sprintf(`\nstate level %d, and %d when all know it: %s knows`, rig.LastRelease.Level, rig.NewestLevel, old.Name))
+	matches(t, "log", s.same(t, "cluster", "log"), "hash machine")
+}
+
+// A program that could not open the state would fail at each start. The running one stays.
+func TestUpgradeToAnOlderLevelIsRefused(t *testing.T) {
+	rig.Long(t)
+	s := prepare(t)
+	n, bin := s.Nodes[0], rig.Dir(t)
+	install := func(from string) {
+		t.Helper()
+		if out, err := exec.Command("install", filepath.Join(from, "pen"), bin).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	install(rig.Bin(t))
+	s.Install(n, bin)
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	s.level(t, rig.NewestLevel)
+	for _, r := range rig.Releases {
+		install(r.Bin(t))
+		got, err := s.Ask(t.Context(), n, "upgrade")
+		want := fmt.Sprintf("is version %s, which knows state levels up to %d, and the state is at level %d", r.Version, r.Level, rig.NewestLevel)
+		if err == nil || !strings.Contains(got+errText(err), want) {
+			t.Errorf("got %q, %v, want an error with %q", got, err, want)
+		}
+	}
+	s.well(t)
+	if _, ended := s.Pen(n).Wait(0); ended || strings.Count(s.Pen(n).Log(), "pen serves") != 1 {
+		t.Errorf("%s has not gone on:\n%s", n.Name, s.Pen(n).Log())
 	}
 }
 

@@ -191,8 +191,8 @@ func (s *site) keeps(a *machine) {
 			t.Errorf("%s: %s", line, out)
 		}
 	}
-	a.says("state level 3\n", "cluster")
-	if out := a.types("penctl /run/pen/ctl cluster level"); !strings.Contains(out, "3") {
+	a.says(fmt.Sprintf("state level %d\n", rig.NewestLevel), "cluster")
+	if out := a.types("penctl /run/pen/ctl cluster level"); !strings.Contains(out, fmt.Sprint(rig.NewestLevel)) {
 		t.Errorf("level: %s", out)
 	}
 	a.types("penctl /run/pen/ctl cluster backup /var/lib/pen/shop.backup clients")

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"pen/state"
 )
 
 // Release is a released version. What it wrote and what it was told keeps working.
@@ -21,6 +23,9 @@ type Release struct {
 	Commit  string
 	Level   int // the newest state level that it knows
 }
+
+// NewestLevel is the newest state level of this checkout.
+const NewestLevel = int(state.NewestLevel)
 
 // The released versions.
 var (
