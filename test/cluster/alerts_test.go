@@ -182,7 +182,6 @@ func TestAlertsFireOnRealFailures(t *testing.T) {
 	})
 
 	// Neither maintenance nor a retired slot is a server that is down, and neither hides an outage.
-	a.level(t, 3)
 	a.ask(t, holder, "server", "0", "state", "maint")
 	a.ask(t, holder, "server", "7", "address", "0.0.0.0", "port", "80")
 	a.when(t, exports(`^pen_server_state.*maint`, 1))

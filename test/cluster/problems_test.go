@@ -9,8 +9,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"pen/internal/admin/facts"
+	"pen/internal/admin/history"
 	"pen/test/lab"
 	"pen/test/rig"
 )
@@ -42,7 +44,7 @@ func (s *suite) lists(t testing.TB, n *lab.Node, want ...string) (status facts.N
 // A node whose firewall drops the service is a problem wherever one looks, and gets the address
 // only if no other node can hold it.
 func TestANodeThatDropsTheServiceIsImpaired(t *testing.T) {
-	s := begin(t, "metrics 9100")
+	s := begin(t, "metrics 9100", "timing vm")
 	first := s.holder(t)
 	second, third := s.others(first)[0], s.others(first)[1]
 	problemsOf := func(n *lab.Node, level string) []string {
@@ -86,7 +88,7 @@ func TestANodeThatDropsTheServiceIsImpaired(t *testing.T) {
 
 // The doctor does not evaluate this hook, so only the rehearsal finds the fault.
 func TestRehearsalFailsIfTheSuccessorDoesNotAnswer(t *testing.T) {
-	s := begin(t)
+	s := begin(t, "timing vm")
 	holder := s.holder(t)
 	deaf := s.others(holder)[0]
 	on(t, deaf, dropsPort80("prerouting"))
@@ -96,5 +98,24 @@ func TestRehearsalFailsIfTheSuccessorDoesNotAnswer(t *testing.T) {
 	}
 	if got := s.holder(t); got != holder {
 		t.Errorf("the address is at %s, want it back at %s", got.Name, holder.Name)
+	}
+}
+
+// The page of a new holder shows the traffic that the dead one had.
+func TestHistoryOutlivesTheHolder(t *testing.T) {
+	rig.Long(t)
+	s := begin(t, "web 8080", "timing vm")
+	holder := s.holder(t)
+	// Reading a standby's page would make it fetch the history, so nobody looks meanwhile.
+	s.whileClientsCome(func() { time.Sleep(4 * history.Step) })
+	s.Pen(holder).Signal(syscall.SIGKILL)
+	for _, n := range s.others(holder) {
+		text, err := n.Run(t.Context(), "curl", "-s", "http://127.0.0.1:8080/api/v1/history")
+		must(t, err)
+		var h history.History
+		must(t, json.Unmarshal([]byte(text), &h))
+		if !slices.ContainsFunc(h.Series[0].Connects[:], func(rate float32) bool { return rate > 0 }) {
+			t.Errorf("%s knows of no traffic: %s", n.Name, text)
+		}
 	}
 }

@@ -10,26 +10,46 @@ import (
 	"pen/state"
 )
 
-// askHistory asks a node for its own history, as JSON.
-const askHistory = "history"
+// Queries for a node's history, as JSON: all of it, or what a standby lacks since it last asked.
+const (
+	askHistory       = "history"
+	askRecentHistory = "recent history"
+)
 
-// History returns the traffic of the last minutes. With virtual addresses it is that of all live
-// nodes, so that it spans a move of the addresses.
+// copySteps is how many samples pass before a standby with a page copies them from the holder. The
+// history then outlives the holder, whose failure is what people open the page for.
+const copySteps = 3
+
+// History returns the traffic of the last minutes. With virtual addresses it is that of whichever
+// node held them at the time.
 func (h *Handler) History(ctx context.Context) history.History {
-	all := h.history.History()
 	if len(h.Local().VIPs) > 0 {
 		for _, theirs := range askOthers[history.History](ctx, h, h.kind.members(), askHistory) {
-			all.Merge(theirs)
+			h.history.Fill(theirs)
 		}
 	}
-	return all
+	return h.history.History()
 }
 
 // recordHistory samples the counters of the data plane until ctx ends.
 func (h *Handler) recordHistory(ctx context.Context) {
-	for wait.Sleep(ctx, ticks.Until(history.Step)) {
+	for step := 1; wait.Sleep(ctx, ticks.Until(history.Step)); step++ {
 		self := h.selfStatus()
 		h.history.Record(time.Now(), h.readings(), !self.standsBy() && !self.Witness)
+		// Ask between two samples: with equal clocks, the holder takes its own right now.
+		if step%copySteps == 0 && self.standsBy() && h.Local().Web != "" && wait.Sleep(ctx, history.Step/2) {
+			h.copyHistory(ctx)
+		}
+	}
+}
+
+// copyHistory copies the holder's recent samples. If it does not answer, a gap remains.
+func (h *Handler) copyHistory(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
+	var recent history.History
+	if holder := h.clusterStatus().Holder; holder != "" && h.queryJSON(ctx, holder, askRecentHistory, &recent) == nil {
+		h.history.Fill(recent)
 	}
 }
 

@@ -122,6 +122,8 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 		return json.Marshal(h.nodeProblems(h.clusterStatus()))
 	case what == askHistory:
 		return json.Marshal(h.history.History())
+	case what == askRecentHistory:
+		return json.Marshal(h.history.History().Tail(2 * copySteps))
 	case strings.HasPrefix(what, doctor.Question):
 		return h.doctor.Answer(ctx, what)
 	case what == askFile:

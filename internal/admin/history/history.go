@@ -59,10 +59,14 @@ var unknown = float32(math.NaN())
 
 func known(v float32) bool { return !math.IsNaN(float64(v)) }
 
-// MarshalJSON writes the samples with three significant digits.
+// MarshalJSON writes the samples with three significant digits, from the oldest known one on.
 func (s Samples) MarshalJSON() ([]byte, error) {
+	first := slices.IndexFunc(s[:], known)
+	if first < 0 {
+		return []byte("[]"), nil
+	}
 	b := []byte{'['}
-	for _, v := range s {
+	for _, v := range s[first:] {
 		switch {
 		case !known(v):
 			b = append(b, "null"...)
@@ -95,37 +99,21 @@ func (s *Samples) UnmarshalJSON(b []byte) error {
 // History is the answer of /api/v1/history.
 type History struct {
 	StepSeconds int      `json:"step_seconds"`
+	Length      int      `json:"length"` // of a complete series
 	Series      []Series `json:"series"`
 	Omitted     int      `json:"omitted"` // series beyond MaxSeries
 }
 
-// Merge adds the history of another node, which has the samples of the time when that node served.
-// Samples are matched by age, so the nodes' clocks need not agree.
-func (h *History) Merge(other History) {
-	index := make(map[Key]int, len(h.Series))
+// Tail returns h with only the newest n samples of each series. It reuses h's memory.
+func (h History) Tail(n int) History {
 	for i := range h.Series {
-		index[h.Series[i].Key] = i
-	}
-	for i := range other.Series {
-		at, ok := index[other.Series[i].Key]
-		if !ok {
-			continue
-		}
-		ours, theirs := &h.Series[at], &other.Series[i]
-		for k, samples := range ours.all() {
-			for j, v := range theirs.all()[k] {
-				switch {
-				case !known(v):
-				case !known(samples[j]):
-					samples[j] = v
-				case samples == &ours.FirstByte:
-					samples[j] = max(samples[j], v)
-				default:
-					samples[j] += v
-				}
+		for _, samples := range h.Series[i].all() {
+			for j := range max(Length-n, 0) {
+				samples[j] = unknown
 			}
 		}
 	}
+	return h
 }
 
 // A Recorder turns readings into a History. The zero value is ready, and safe for concurrent use.
@@ -200,6 +188,27 @@ func (s *recorded) sample(r Reading, now time.Time) {
 	}
 }
 
+// Fill takes the samples that are unknown here from the history of another node, which has served
+// clients at that time. Samples are matched by age, so the nodes' clocks need not agree.
+func (r *Recorder) Fill(other History) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range other.Series {
+		ours := r.series[other.Series[i].Key]
+		if ours == nil {
+			continue
+		}
+		for k, theirs := range other.Series[i].all() {
+			samples := ours.all()[k]
+			for j := range samples {
+				if !known(samples[j]) {
+					samples[j] = theirs[j]
+				}
+			}
+		}
+	}
+}
+
 // Idle returns how long a series has had no traffic; 0 if it is not recorded.
 func (r *Recorder) Idle(key Key) time.Duration {
 	r.mu.Lock()
@@ -214,7 +223,7 @@ func (r *Recorder) Idle(key Key) time.Duration {
 func (r *Recorder) History() History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h := History{StepSeconds: int(Step / time.Second), Series: make([]Series, 0, len(r.series)), Omitted: r.omitted}
+	h := History{StepSeconds: int(Step / time.Second), Length: Length, Series: make([]Series, 0, len(r.series)), Omitted: r.omitted}
 	for _, s := range r.series {
 		h.Series = append(h.Series, s.Series)
 	}

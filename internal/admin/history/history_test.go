@@ -9,10 +9,10 @@ import (
 
 var web = Key{"web", 0}
 
-// text returns the samples as JSON, without the unknown ones at the beginning.
+// text returns the samples as JSON, without the brackets.
 func text(s Samples) string {
 	b, _ := json.Marshal(s)
-	return strings.TrimSuffix(strings.TrimLeft(string(b), "[nul,"), "]")
+	return strings.Trim(string(b), "[]")
 }
 
 func at(step int) time.Time { return time.Unix(1e9, 0).Add(time.Duration(step) * Step) }
@@ -69,14 +69,13 @@ func TestHistorySpansAMoveOfTheAddress(t *testing.T) {
 		first.Record(at(i), []Reading{{Key: web, Connects: uint64(10 * i)}}, i <= 3)
 		second.Record(at(i).Add(time.Hour), []Reading{{Key: web, Connects: uint64(15 * i)}}, i >= 3)
 	}
-	b, err := json.Marshal(first.History())
+	b, err := json.Marshal(first.History().Tail(3))
 	var theirs History
 	if err != nil || json.Unmarshal(b, &theirs) != nil {
 		t.Fatalf("%v: %s", err, b)
 	}
-	h := second.History()
-	h.Merge(theirs)
-	if got, want := text(h.Series[0].Connects), "2,2,5,3"; got != want {
+	second.Fill(theirs)
+	if got, want := text(second.History().Series[0].Connects), "2,3,3"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -295,6 +295,9 @@ function show(n) {
 }
 
 function showHistory(h) {
+  for (const s of h.series) {
+    for (const name of Object.keys(noSeries)) s[name] = Array(h.length - s[name].length).fill(null).concat(s[name]);
+  }
   past = { step: h.step_seconds, omitted: h.omitted, series: new Map(h.series.map((s) => [`${s.service}/${s.server}`, s])) };
   if (latest) show(latest);
 }
