@@ -23,7 +23,7 @@ import (
 const (
 	reachInterval        = 250 * time.Millisecond // between two checks for local failures
 	reachQueryInterval   = 5 * time.Second        // between two queries to the other nodes
-	falseAlarmInterval   = time.Second            // between two local probes, after one found nothing wrong
+	falseAlarmInterval   = time.Second            // between two local probes, after one found nothing wrong or was undecided
 	lateAnswerWait       = 50 * time.Millisecond  // for the other nodes, once one possible successor has answered
 	holderQueryInterval  = time.Minute            // between two queries of a standby to the holder
 	networkCheckInterval = time.Minute            // between two calls of OnSeparateLink
@@ -213,6 +213,9 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 	}
 	// The cooldown protects working connections; a holder that serves nothing has none.
 	if rest := r.MoveCooldownEnd(); time.Now().Before(rest) && !mine.servesNothing() {
+		if len(mine.Reached) == 0 && mine.undecided {
+			r.nextQuery = r.lastQuery.Add(falseAlarmInterval)
+		}
 		r.setKeepReason(fmt.Sprintf("%s; the address has moved lately, and does not again before %s", lack, rest.Format(time.TimeOnly)))
 		return
 	}
