@@ -47,23 +47,13 @@ type member struct {
 	proxy    *proxy.Proxy
 	direct   *direct.Forwarder
 
-	notify         *notify.Program // nil without `notify`
-	vip            *vip.VIP        // nil if there is no address to hold; then the fields below are unused
-	holder         holder.Holder
-	fallback       *holder.Fallback
-	reachMonitor   *reach.Monitor
-	networkProbe   *vip.NetworkWatch // used by fallback
-	neighbourProbe *vip.NetworkWatch // used by reachMonitor
+	owner  *holder.Owner
+	notify *notify.Program // nil without `notify`
 
-	holds context.Context
+	holds context.Context    // for work that must not outlast this node's service
 	stop  context.CancelFunc // ends holds
-	held  chan struct{}      // closed when the last term has been cleaned up
 
-	roles         holder.RoleKeeper
-	impairments   *holder.Impairments
-	roleChange    wait.Signal           // signalled when the role changes
-	eligibilityMu sync.Mutex            // held from evaluation to report, so that the newest result wins
-	configureErr  atomic.Pointer[error] // see holder.Readiness.ConfigureErr
+	configureErr atomic.Pointer[error] // why the data plane has not taken the settings
 
 	setLocal  func(func(*config.Local))    // changes the settings of this process
 	configure func()                       // applies them to the data plane
@@ -79,7 +69,7 @@ type member struct {
 
 // openMember opens a cluster member, builds the components on its state, and connects it to them.
 func (d *daemon) openMember(plan *config.Plan) error {
-	m, err := d.newMember(plan)
+	m, announcer, err := d.newMember(plan)
 	if err != nil {
 		return err
 	}
@@ -90,34 +80,34 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge = m.sharesClients, m.findChallenge
 	d.build(o, m.mayForward, m.recordsObservations)
-	d.commands.SetMember(m.node, m.selfStatus, m.impairments.Source("doctor"), m.takeAddresses)
-	m.connect(d.proxy, d.direct)
+	m.proxy, m.direct = d.proxy, d.direct
+	m.owner = m.newOwner(announcer)
+	d.commands.SetMember(m.node, m.selfStatus, m.owner.Impairment("doctor"), m.takeAddresses)
 	return nil
 }
 
 // newMember opens what a cluster member needs: the cluster port, the Raft log and the means to hold
-// the addresses.
-func (d *daemon) newMember(plan *config.Plan) (m *member, err error) {
+// the addresses. The announcer is nil if there are none to hold.
+func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Announcer, err error) {
 	local := d.local.Load()
 	m = &member{
-		local: &d.local, file: d.file, log: d.log, plan: plan, held: make(chan struct{}), roleChange: wait.NewSignal(),
+		local: &d.local, file: d.file, log: d.log, plan: plan,
 		wake: d.wakeup.Send, updateSystemd: d.sdUpdate.Send,
 	}
 	m.setLocal, m.configure, m.vipsRead = d.setLocal, d.configure, wait.NewSignal()
 	m.upgrader = &upgrader{daemon: d, member: m, waiting: wait.NewSignal()}
 	m.fileVIPs.Store(&local.VIPs)
 	m.holds, m.stop = context.WithCancel(context.Background())
-	m.roles.OnChange = m.roleChanged
 	if m.self, err = self.Of(local); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	key, old, err := cluster.ReadKey(local.ClusterKey)
 	if err != nil {
-		return nil, fmt.Errorf("cluster_key: %w", err)
+		return nil, nil, fmt.Errorf("cluster_key: %w", err)
 	}
 	if len(local.VIPs) > 0 && !m.self.Witness {
-		if m.vip, err = vip.New(vipConfig(local, d.log)); err != nil {
-			return nil, err
+		if announcer, err = holder.ARP(vipConfig(local, d.log), gatewayOf(local), m.self.Addr.Addr()); err != nil {
+			return nil, nil, err
 		}
 	}
 	c := cluster.Config{
@@ -132,64 +122,23 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, err error) {
 		m.notify = notify.New(local.Notify, local.Cluster, c.Node, d.log)
 	}
 	if m.node, err = cluster.Open(c); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	m.configureErr.Store(&holder.ErrNotOpen)
-	m.impairments = holder.NewImpairments(m.node.Self.SetImpaired)
-	if m.vip != nil {
-		m.openVIP(local)
-	}
-	return m, nil
+	return m, announcer, nil
 }
 
 // answerQuery answers another node, see cluster.Node.Query.
 func (m *member) answerQuery(ctx context.Context, what string, h *commands.Handler) ([]byte, error) {
 	switch {
-	case what == reach.Query && m.reachMonitor != nil:
-		return m.reachMonitor.Answer(ctx)
+	case what == reach.Query && m.owner.HasAddresses():
+		return m.owner.AnswerReach(ctx)
 	case strings.HasPrefix(what, challengeQuery):
 		return answerChallengeQuery(m.proxy, what), nil
 	case what == vipQuery:
 		return []byte(vipsText(*m.fileVIPs.Load())), nil
 	}
 	return h.AnswerNode(ctx, what)
-}
-
-// openVIP creates and connects the components that hold the virtual addresses.
-func (m *member) openVIP(local *config.Local) {
-	gateway := gatewayOf(local)
-	m.networkProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
-	m.fallback = holder.NewFallback(m.node, m.node.Fallback, m.networkProbe, m.log)
-	m.fallback.State, m.fallback.Eligible, m.fallback.Announce = m.vip.State, m.canHold, m.vip.Announce
-	m.fallback.UseDiskState, m.fallback.OnEvent = m.useDiskState, m.roles.Handle
-	m.fallback.Configured = func() bool { return m.local.Load().Fallback() }
-	m.fallback.Drained, m.fallback.Forbidden = m.isDrained, func() bool { return m.local.Load().QuorumLoss == "hold" }
-	m.holder = holder.Holder{
-		Leases: m.fallback, Address: m.vip, Log: m.log, HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },
-		Eligible: m.mayHold, NewLeader: m.node.Transfers.HasSuccessor, SuccessorHolds: m.node.Transfers.SuccessorHolds, Continues: m.fallback.Follows, OnEvent: m.roles.Handle,
-	}
-	gateway.None = false // reachMonitor needs real replies, even with `gateway none`
-	m.neighbourProbe = m.vip.NewNetworkWatch(gateway, m.self.Addr.Addr())
-}
-
-// connect connects the member to the data plane.
-func (m *member) connect(p *proxy.Proxy, f *direct.Forwarder) {
-	m.proxy, m.direct, m.holder.Traffic = p, f, p
-	m.holder.BeforeServe = func() { p.AdoptAffinity(m.node.ConsumeUnreplicated()) }
-	if m.vip == nil {
-		return
-	}
-	now := func() state.Time { return m.file.clock.At(time.Now()) }
-	m.reachMonitor = &reach.Monitor{
-		Probe: reach.NewProbe(m.node.View, now, p), Neighbours: m.neighbourProbe, Log: m.log,
-		OnSeparateLink: func() bool { return m.vip.OnSeparateLink(m.self.Addr.Addr()) },
-		FailedServices: p.FailedServices, AnyFailedSince: p.AnyFailedSince, AnyConnectStalled: p.AnyConnectStalled,
-		Members: func() []cluster.MemberStatus { return m.node.Status().Members },
-		QueryPeer: func(ctx context.Context, node cluster.ID) ([]byte, error) {
-			return m.node.Query(ctx, node.String(), reach.Query)
-		},
-		MoveCooldownEnd: m.node.Transfers.MoveCooldownEnd, Transfer: m.node.Transfers.ToBetterHolder, SetImpaired: m.impairments.Source("reach"),
-	}
 }
 
 // useDiskState takes the log on this node's disk as the cluster's settings. It is for a node of a
@@ -247,7 +196,6 @@ func (m *member) run(ctx context.Context) error {
 	defer leave()
 	group.Go(func() error { return m.node.Run(clusterCtx) })
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
-	group.Go(func() error { m.report(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
 	group.Go(func() error { m.upgrader.run(m.holds); return nil })
 	notifyCtx, stopNotify := context.WithCancel(always)
@@ -255,44 +203,19 @@ func (m *member) run(ctx context.Context) error {
 	if m.notify != nil {
 		group.Go(func() error { return m.notify.Run(notifyCtx) })
 	}
-	vipCtx, stopVIP := context.WithCancel(always)
-	defer stopVIP()
-	var gone sync.WaitGroup
-	go m.holdVIPs()
-	if m.vip != nil {
-		ended := make(chan error, 1)
-		gone.Go(func() { ended <- m.vip.Run(vipCtx) })
-		group.Go(func() error { return <-ended })
-		gone.Go(func() { m.networkProbe.Run(vipCtx) })
-		gone.Go(func() { m.neighbourProbe.Run(vipCtx) })
-		gone.Go(func() { m.fallback.Run(vipCtx) })
-		gone.Go(func() { m.reachMonitor.Run(vipCtx, func() bool { return m.roles.Role().Holds() }) })
-	}
-	select {
-	case <-ctx.Done():
-	case <-parts.Done(): // a component failed
-	}
+	owning, disown := context.WithCancel(parts) // which ends when a component fails
+	defer disown()
+	defer context.AfterFunc(ctx, disown)()
+	err := m.owner.Run(owning)
 	m.stop()
-	<-m.held
-	stopVIP()
-	gone.Wait()
 	leave()
 	stopNotify()
-	return group.Wait()
-}
-
-// holdVIPs runs the holder, which holds the addresses whenever this node is entitled to, until
-// m.stop is called.
-func (m *member) holdVIPs() {
-	defer close(m.held)
-	if m.vip != nil {
-		m.holder.Run(m.holds)
-	}
+	return errors.Join(err, group.Wait())
 }
 
 // ready returns an error while this node does not know the cluster's settings.
 func (m *member) ready() error {
-	if m.roles.Role().KnowsSettings() {
+	if m.owner.Role().KnowsSettings() {
 		return nil
 	}
 	select {
@@ -303,18 +226,9 @@ func (m *member) ready() error {
 	}
 }
 
-func (m *member) dropPorts(all []vip.Port) {
-	if m.vip != nil {
-		m.vip.DropPorts(all)
-	}
-}
+func (m *member) dropPorts(all []vip.Port) { m.owner.Fence().DropPorts(all) }
 
-func (m *member) mayForward() (packets, answers bool) {
-	if m.vip == nil {
-		return false, false
-	}
-	return m.vip.Allowed()
-}
+func (m *member) mayForward() (packets, answers bool) { return m.owner.Fence().Allowed() }
 
 // start does not seed the state: the cluster may have settings already, see seedNewCluster.
 func (m *member) start(context.Context, state.Command) error { return nil }
@@ -325,5 +239,5 @@ func (m *member) authorSuffix() string { return " at " + m.self.Addr.Addr().Stri
 // does, or the holder in fallback.
 func (m *member) recordsObservations() bool {
 	l := m.node.Lease()
-	return (l.Valid && l.CaughtUp || m.roles.Role().Fallback) && m.ready() == nil
+	return (l.Valid && l.CaughtUp || m.owner.Role().Fallback) && m.ready() == nil
 }

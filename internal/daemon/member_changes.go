@@ -19,7 +19,7 @@ var (
 
 // changeable returns an error if the settings can not be changed on this node now.
 func (m *member) changeable(forced bool) error {
-	switch role := m.roles.Role(); {
+	switch role := m.owner.Role(); {
 	case !role.KnowsSettings():
 		return m.ready()
 	case forced && !role.Fallback && m.node.Status().Quorum:
@@ -59,7 +59,7 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 
 // record proposes an observation. In fallback, those that act only through the state are forced.
 func (m *member) record(ctx context.Context, c state.Command) (state.Result, error) {
-	return m.commit(ctx, c, m.roles.Role().Fallback && cluster.IsObservation(c))
+	return m.commit(ctx, c, m.owner.Role().Fallback && cluster.IsObservation(c))
 }
 
 func (m *member) usableLevel() state.Level { return m.node.View().Level() }

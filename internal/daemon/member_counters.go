@@ -11,13 +11,13 @@ func (m *member) counters(t metrics.Sink) {
 	t.Counter("cluster_votes_held_back", s.DelayedVotes, "Requests for a vote that had to wait for the end of a lease.")
 	t.Counter("cluster_votes_late", s.DroppedVotes, "Votes that were kept back for good.")
 	t.Counter("cluster_refused", m.node.RefusedTotal(), "Connections to the cluster's port that were not let in.")
-	if m.vip == nil {
+	if !m.owner.HasAddresses() {
 		return
 	}
-	v := m.vip.State()
+	v, own := m.owner.Fence().KernelState(), m.owner.Status()
 	t.Gauge("vip_held", v.Held, "Whether the virtual addresses are here.")
-	t.Counter("vip_given_servers", m.reachMonitor.ServerMoves.Load(), "Times that this node gave the addresses away because it reached no server of a service.")
-	t.Counter("vip_given_clients", m.reachMonitor.ClientMoves.Load(), "Times that this node gave the addresses away because it reached no client.")
+	t.Counter("vip_given_servers", own.ServerMoves, "Times that this node gave the addresses away because it reached no server of a service.")
+	t.Counter("vip_given_clients", own.ClientMoves, "Times that this node gave the addresses away because it reached no client.")
 	t.Counter("vip_readded", v.Readded, "Times that an address was added again after others had removed it.")
 	t.Counter("vip_lapsed", v.Lapsed, "Times that the kernel's permission to answer ended before it was renewed.")
 	t.Counter("vip_repaired", v.Repaired, "Times that others had changed the nftables rules of the address.")

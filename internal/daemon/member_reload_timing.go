@@ -18,9 +18,7 @@ func (m *member) changeTiming(file *config.Membership) (note string) {
 	if err := m.node.SetHeartbeatTimeout(file.Timing()); err != nil {
 		return fmt.Sprintf("timing: stays at %s: %v", before, err)
 	}
-	if m.vip != nil {
-		m.vip.SetFenceTimeout(fenceTimeout(file))
-	}
+	m.owner.Fence().SetFenceTimeout(fenceTimeout(file))
 	m.log.Info("timing taken over", "timeout", file.Timing(), "before", before)
 	ctx, cancel := context.WithTimeout(m.holds, timingConfirmTimeout)
 	defer cancel()

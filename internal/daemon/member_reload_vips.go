@@ -33,7 +33,7 @@ func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 	case m.self.Witness:
 		m.setLocal(func(l *config.Local) { l.VIPs = file.VIPs })
 		return "", false
-	case m.vip == nil || len(file.VIPs) == 0:
+	case !m.owner.HasAddresses() || len(file.VIPs) == 0:
 		return "", vipsText(now) != vipsText(file.VIPs)
 	}
 	if vipsText(now) != vipsText(file.VIPs) {
@@ -89,7 +89,7 @@ func (m *member) switchToFileVIPs(ctx context.Context) (missing []string, err er
 		return missing, nil
 	}
 	m.useVIPs(want) // listeners first: the kernel refuses clients where there is none
-	if err := m.vip.SetAddresses(vipConfig(m.local.Load(), m.log).Addresses); err != nil {
+	if err := m.owner.SetAddresses(vipConfig(m.local.Load(), m.log).Addresses); err != nil {
 		m.useVIPs(now)
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/node/dns"
-	"pen/internal/node/holder"
 	"pen/state"
 )
 
@@ -84,8 +83,7 @@ func (m *member) adoptSettings() {
 	case changeCount(c) > 0:
 		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", changeCount(c))
 	}
-	m.roles.Handle(holder.SettingsKnown, 0)
-	m.reportEligibility() // at once, or a node that reports a moment earlier gets the address
+	m.owner.SettingsKnown()
 	m.wake()
 }
 

@@ -4,37 +4,9 @@ import (
 	"errors"
 	"net/netip"
 	"testing"
-	"time"
 
-	"pen/cluster"
 	"pen/internal/config"
 )
-
-func TestAMemberThatWasSilentHasReturned(t *testing.T) {
-	now := time.Now()
-	heard := map[cluster.ID]time.Time{}
-	at := func(since time.Duration) bool {
-		return memberBack(heard, []cluster.MemberStatus{
-			{ID: cluster.ID{1}, Self: true, Heard: now.Add(since)},
-			{ID: cluster.ID{2}, Heard: now.Add(since)},
-			{ID: cluster.ID{3}}, // never heard of
-		})
-	}
-	for _, step := range []struct {
-		since time.Duration
-		want  bool
-	}{
-		{0, false}, // the first word is no return
-		{500 * time.Millisecond, false},
-		{500 * time.Millisecond, false}, // nothing new
-		{3 * time.Second, true},
-		{3500 * time.Millisecond, false},
-	} {
-		if got := at(step.since); got != step.want {
-			t.Errorf("after %v: got %t, want %t", step.since, got, step.want)
-		}
-	}
-}
 
 func TestADoubtIsAboutTheAddressThatItNames(t *testing.T) {
 	l := &config.Local{}

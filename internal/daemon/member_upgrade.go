@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/internal/node/holder"
 	"pen/state/standalone"
 )
 
@@ -93,12 +92,12 @@ func (u *upgrader) tryRestart(ctx context.Context) error {
 	if err := u.member.node.RequestRestartPermit(ctx); err != nil {
 		return err
 	}
-	if u.member.role().Holds() {
+	if u.member.owner.Role().Holds() {
 		// If nobody takes the addresses, this node goes on serving.
 		if err := u.member.node.Transfer(ctx, ""); err != nil {
 			return err
 		}
-		u.member.holder.WaitFor(ctx, holder.TransferTimeout+u.member.holder.HeartbeatTimeout(), func() bool { return !u.member.role().Holds() })
+		u.member.owner.AwaitHandover(ctx)
 	}
 	u.restarting.Store(true)
 	u.end()

@@ -6,8 +6,6 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
-
-	"pen/internal/node/holder"
 )
 
 // logStop lets a reader of the log tell an orderly end from a crash.
@@ -37,23 +35,6 @@ func (d *daemon) drain(ctx context.Context) {
 // shutdown gives up the addresses, if this node holds them, before anything else stops. It
 // transfers them to another node if one can take them.
 func (m *member) shutdown(ctx context.Context) {
-	if m.vip != nil && m.node.Lease().Valid {
-		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		if err := m.node.TransferBeforeExit(asking); err != nil {
-			m.log.Warn("nobody takes the addresses over", "err", err)
-		} else {
-			m.holder.WaitFor(ctx, holder.TransferTimeout+m.holder.HeartbeatTimeout(), func() bool { return m.vip.State().Clear })
-		}
-	}
-	m.roles.Handle(holder.Stop, 0)
-	m.reportEligibility()
 	m.stop()
-	// Wait until the addresses are gone: closing the listeners earlier would refuse clients. Each
-	// step of ending a term has its own timeout.
-	select {
-	case <-m.held:
-	case <-time.After(4 * holder.TransferTimeout):
-	case <-ctx.Done():
-	}
+	m.owner.Resign(ctx)
 }

@@ -3,11 +3,13 @@ package commands
 import (
 	"pen/cluster"
 	"pen/internal/node/holder"
+	"pen/vip"
 )
 
 // SelfStatus is this node's own view of its status as a member; zero on a standalone node.
 type SelfStatus struct {
 	holder.Readiness
+	Address      vip.State            // in the kernel
 	VIP          bool                 // there are addresses that it may hold
 	Witness      bool                 // it never holds addresses
 	Status       cluster.HolderStatus // as published to the other nodes

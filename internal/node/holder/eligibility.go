@@ -12,14 +12,13 @@ import (
 
 // Readiness is the local state that determines whether this node is eligible to hold the addresses.
 type Readiness struct {
-	Role         Role
-	Behind       uint64 // commands that are committed and not applied here
-	ConfigureErr error  // a listener is not open, or a certificate or another file can not be read
-	DirectErr    error  // why direct server return can not forward packets
-	Address      vip.State
-	Addresses    int    // how many are configured
-	Disk         error  // see cluster.Self.DiskFault
-	Impaired     string // what this node does not reach, see reach.Monitor
+	Role      Role
+	Unmet     error                // of the first Condition that is not met
+	Behind    uint64               // commands that are committed and not applied here
+	Addresses int                  // how many a holder should have
+	Problems  []vip.AddressProblem // one for each of them that this node can not hold
+	Disk      error                // see cluster.Self.DiskFault
+	Impaired  string               // see Impairments
 }
 
 // maxApplyLag is how many commands an eligible node may be behind. It can catch up on that many in
@@ -36,10 +35,8 @@ func (r Readiness) notReadyReason() string {
 		return "ending its last term"
 	case !r.Role.KnowsSettings():
 		return "it does not know the settings yet"
-	case r.ConfigureErr != nil:
-		return r.ConfigureErr.Error()
-	case r.DirectErr != nil:
-		return r.DirectErr.Error()
+	case r.Unmet != nil:
+		return r.Unmet.Error()
 	case r.Behind > maxApplyLag:
 		return "catching up"
 	}
@@ -53,13 +50,13 @@ func (r Readiness) Capacity() (c cluster.Capacity, why string) {
 		return cluster.Capacity{}, why
 	}
 	var reasons []string
-	for _, o := range r.Address.Problems {
+	for _, o := range r.Problems {
 		if !slices.Contains(reasons, o.Why) {
 			reasons = append(reasons, o.Why)
 		}
 	}
 	why = strings.Join(reasons, "; ")
-	c.Addresses = max(r.Addresses-len(r.Address.Problems), 0)
+	c.Addresses = max(r.Addresses-len(r.Problems), 0)
 	if c.All = why == ""; !c.All && c.Addresses > 0 {
 		why = fmt.Sprintf("%d of %d addresses: %s", c.Addresses, r.Addresses, why)
 	}
@@ -93,11 +90,11 @@ func (r Readiness) IneligibleReason() string {
 // its flapping ports.
 func (r Readiness) MayAcquire(outdone, peers bool) bool {
 	if !peers {
-		r.Address.Problems = slices.DeleteFunc(slices.Clone(r.Address.Problems), func(o vip.AddressProblem) bool { return o.Flapping })
+		r.Problems = slices.DeleteFunc(slices.Clone(r.Problems), func(o vip.AddressProblem) bool { return o.Flapping })
 	}
 	c, _ := r.Capacity()
 	return !c.IsZero() && !outdone
 }
 
-// ErrNotOpen is why a node that has just started can hold nothing.
+// ErrNotOpen is what a Condition returns on a node that has just started. It is no fault.
 var ErrNotOpen = errors.New("the listeners are not open yet")

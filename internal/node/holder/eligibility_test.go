@@ -2,19 +2,16 @@ package holder
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"pen/cluster"
 	"pen/vip"
 )
 
-// shut is a state in which so many addresses can not be held for that reason.
-func shut(why string, addresses int) vip.State {
-	var s vip.State
-	for range addresses {
-		s.Problems = append(s.Problems, vip.AddressProblem{Why: why})
-	}
-	return s
+// shut says that so many addresses can not be held for that reason.
+func shut(why string, addresses int) []vip.AddressProblem {
+	return slices.Repeat([]vip.AddressProblem{{Why: why}}, addresses)
 }
 
 func TestCapacity(t *testing.T) {
@@ -25,7 +22,7 @@ func TestCapacity(t *testing.T) {
 		return r
 	}
 	two := shut("no carrier on eth1", 1)
-	two.Problems = append(two.Problems, vip.AddressProblem{Why: "IPv6 is switched off on eth0"})
+	two = append(two, vip.AddressProblem{Why: "IPv6 is switched off on eth0"})
 	for _, c := range []struct {
 		r    Readiness
 		want cluster.Capacity
@@ -35,15 +32,13 @@ func TestCapacity(t *testing.T) {
 		{with(func(r *Readiness) { r.Role.Stopping = true }), cluster.Capacity{}, "stopping"},
 		{with(func(r *Readiness) { r.Role.State = Leaving }), cluster.Capacity{}, "ending its last term"},
 		{with(func(r *Readiness) { r.Role.State = Joining }), cluster.Capacity{}, "it does not know the settings yet"},
-		{with(func(r *Readiness) { r.ConfigureErr = errors.New("listen on :80: in use") }), cluster.Capacity{}, "listen on :80: in use"},
+		{with(func(r *Readiness) { r.Unmet = errors.New("listen on :80: in use") }), cluster.Capacity{}, "listen on :80: in use"},
 		{with(func(r *Readiness) { r.Behind = maxApplyLag + 1 }), cluster.Capacity{}, "catching up"},
-		{with(func(r *Readiness) { r.Address = shut("no carrier", 3) }), cluster.Capacity{}, "no carrier"},
-		{with(func(r *Readiness) { r.Address = shut("no carrier on eth1", 1) }), cluster.Capacity{Addresses: 2}, "2 of 3 addresses: no carrier on eth1"},
-		{with(func(r *Readiness) { r.Address = two }), cluster.Capacity{Addresses: 1}, "1 of 3 addresses: no carrier on eth1; IPv6 is switched off on eth0"},
-		// The cluster sees the disk by itself, and what is wrong while the addresses are here
-		// is for the reconciler to mend.
+		{with(func(r *Readiness) { r.Problems = shut("no carrier", 3) }), cluster.Capacity{}, "no carrier"},
+		{with(func(r *Readiness) { r.Problems = shut("no carrier on eth1", 1) }), cluster.Capacity{Addresses: 2}, "2 of 3 addresses: no carrier on eth1"},
+		{with(func(r *Readiness) { r.Problems = two }), cluster.Capacity{Addresses: 1}, "1 of 3 addresses: no carrier on eth1; IPv6 is switched off on eth0"},
+		// The cluster sees the disk by itself.
 		{with(func(r *Readiness) { r.Disk = errors.New("disk: a sync takes 3 s") }), cluster.Capacity{All: true, Addresses: 3}, ""},
-		{with(func(r *Readiness) { r.Address.Held, r.Address.Err = true, errors.New("an address is missing") }), cluster.Capacity{All: true, Addresses: 3}, ""},
 	} {
 		if got, why := c.r.Capacity(); got != c.want || why != c.why {
 			t.Errorf("got %+v %q, want %+v %q", got, why, c.want, c.why)
@@ -67,7 +62,7 @@ func TestIneligibleReasonOfSeveralFaults(t *testing.T) {
 		{2, nil, unreached, "no carrier"},
 		{2, full, unreached, "disk full"},
 	} {
-		r := Readiness{Role: Role{State: Standby}, Addresses: 2, Address: shut("no carrier", c.down), Disk: c.disk, Impaired: c.impaired}
+		r := Readiness{Role: Role{State: Standby}, Addresses: 2, Problems: shut("no carrier", c.down), Disk: c.disk, Impaired: c.impaired}
 		if got := r.IneligibleReason(); got != c.want || r.Eligible() != (c.want == "") {
 			t.Errorf("%+v: got %q, eligible %v", c, got, r.Eligible())
 		}
@@ -77,12 +72,12 @@ func TestIneligibleReasonOfSeveralFaults(t *testing.T) {
 // Of two evils the smaller one: some faults do not count where nobody else is.
 func TestMayAcquireWhereNobodyElseCan(t *testing.T) {
 	sick := Readiness{Role: Role{State: Standby}, Addresses: 2, Disk: errors.New("disk: a sync takes 3 s")}
-	half := Readiness{Role: Role{State: Standby}, Addresses: 2, Address: shut("no carrier on eth1", 1)}
-	shaky := Readiness{Role: Role{State: Standby}, Addresses: 2, Address: shut("lost 2 times", 2)}
-	for i := range shaky.Address.Problems {
-		shaky.Address.Problems[i].Flapping = true
+	half := Readiness{Role: Role{State: Standby}, Addresses: 2, Problems: shut("no carrier on eth1", 1)}
+	shaky := Readiness{Role: Role{State: Standby}, Addresses: 2, Problems: shut("lost 2 times", 2)}
+	for i := range shaky.Problems {
+		shaky.Problems[i].Flapping = true
 	}
-	dark := Readiness{Role: Role{State: Standby}, Addresses: 2, Address: shut("no carrier", 2)}
+	dark := Readiness{Role: Role{State: Standby}, Addresses: 2, Problems: shut("no carrier", 2)}
 	for _, c := range []struct {
 		name           string
 		r              Readiness

@@ -44,7 +44,7 @@ type Fallback struct {
 	termLeases
 	pair  pair
 	probe networkProbe
-	State func() vip.State
+	State func() AnnouncerState
 	// Eligible reports whether this node could hold the addresses, drained or not.
 	Eligible func() bool
 	Drained  func() bool
@@ -52,6 +52,7 @@ type Fallback struct {
 	// it says `quorum_loss hold`. With more than two peers neither may be true.
 	Configured, Forbidden func() bool
 	Announce              func()
+	AnnounceDelay         time.Duration // see Delays.Announce
 	// UseDiskState is called when only this node's ineligibility prevents a takeover.
 	UseDiskState func()
 	// OnEvent is called when a grant begins and ends. To keep the order it is called under a lock,
@@ -334,7 +335,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	case l.Valid && !f.aboutToEnd(l, now) && state.Held:
 		e.Holds = cluster.HoldsQuorum
 	}
-	e.Claimed = addrClaimed(e, state, net, now, f.heartbeat)
+	e.Claimed = f.addrClaimed(e, state, net, now, f.heartbeat)
 	d := cluster.DecideFallback(e, f.heartbeat)
 	useDisk := f.holding == cluster.HoldsNothing && !eligible && f.wouldAcquireIfEligible(e)
 	f.act(now, l, e, d, newest)
@@ -405,15 +406,15 @@ const claimValid = 1500 * time.Millisecond
 // addrClaimed reports whether another machine has recently claimed the address. For a holder only
 // claims after it took the address count. For a standby only those count that came after a dead
 // peer's lease would have expired.
-func addrClaimed(e cluster.Evidence, s vip.State, net vip.ProbeResult, now time.Time, hb time.Duration) bool {
+func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.ProbeResult, now time.Time, hb time.Duration) bool {
 	age := now.Sub(net.Claimed)
 	if net.Claimed.IsZero() || age > claimValid {
 		return false
 	}
 	if e.Holds == cluster.HoldsNothing {
-		return age < e.Silence-hb-announceDelay
+		return age < e.Silence-hb-f.AnnounceDelay
 	}
-	return net.Claimed.After(s.Since.Add(announceDelay))
+	return net.Claimed.After(s.Since.Add(f.AnnounceDelay))
 }
 
 // act does what was decided. It is called with mu held.
@@ -436,7 +437,7 @@ func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d clu
 
 // unblockVotes lets this node vote and acknowledge again, once it has a lease, or its grant has
 // expired and the address is removed. It is called with mu held.
-func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s vip.State) {
+func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s AnnouncerState) {
 	leased := f.holding == cluster.HoldsQuorum && l.Valid && !f.aboutToEnd(l, now)
 	gone := f.holding == cluster.HoldsNothing && s.Clear && !s.Answering && !now.Before(f.grant.Until)
 	if f.votesBlocked && (leased || gone) {

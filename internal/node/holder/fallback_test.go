@@ -109,11 +109,7 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 		p.world.state.Connected = true
 		log := slog.New(slog.DiscardHandler)
 		f := NewFallback(p, p, p, log)
-		f.State = func() vip.State {
-			s := kernel{p.world}.State()
-			s.Held = s.Answering
-			return s
-		}
+		f.State, f.AnnounceDelay = kernel{p.world}.State, kernel{}.Delays().Announce
 		f.Eligible = func() bool { return true }
 		f.Configured, f.Forbidden = p.flag(&p.unlisted, false), p.flag(&p.forbidden, true)
 		f.Drained = p.flag(&p.drained, true)

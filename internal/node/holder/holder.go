@@ -1,7 +1,7 @@
 // Package holder decides when this node answers for the virtual addresses, and orders the steps of
-// taking and releasing them. Holder follows the lease from term to term, Fallback supplies leases
-// when a two-node cluster has no quorum, and Readiness says what this node could hold. Package vip
-// puts the addresses on the interface.
+// taking and releasing them. Owner is the whole of it. Within that, Holder follows the lease from
+// term to term, Fallback supplies leases when a two-node cluster has no quorum, and Readiness says
+// what this node could hold. An Announcer brings the traffic here.
 //
 // Which node holds them is decided in package cluster: by an election, or for a transfer in
 // cluster/successor.go.
@@ -26,13 +26,6 @@ type Leases interface {
 	AnnounceRelease(term uint64)
 }
 
-// addresses is what a holder needs of the virtual addresses.
-type addresses interface {
-	SetDesired(vip.Desired)
-	State() vip.State
-	Changed() <-chan struct{}
-}
-
 // traffic is what a holder needs of the data plane.
 type traffic interface {
 	SetMode(proxy.Mode)
@@ -42,7 +35,7 @@ type traffic interface {
 // reverse order, the address first. It runs one term at a time, and never waits for raft's log.
 type Holder struct {
 	Leases
-	Address addresses
+	Address Announcer
 	Traffic traffic
 	Log     *slog.Logger
 
@@ -143,19 +136,10 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 	}
 }
 
-// TransferTimeout is the longest that the old holder accepts packets after it has stopped answering
-// ARP and neighbour discovery. The new holder claims the addresses meanwhile.
-const (
-	TransferTimeout = time.Second
-	// announceDelay is the time allowed for a new holder's announcements to reach all neighbours,
-	// after it reports that it holds the addresses.
-	announceDelay = 50 * time.Millisecond
-)
-
-// waitVIP waits until the addresses' state satisfies done. It gives up after a second; the nftables
-// fences then expire by themselves.
-func (v *Holder) waitVIP(done func(vip.State) bool) {
-	late := time.NewTimer(TransferTimeout)
+// waitVIP waits until the addresses' state satisfies done. It gives up after Delays.Transfer; the
+// Announcer then stops by itself, with the lease.
+func (v *Holder) waitVIP(done func(AnnouncerState) bool) {
+	late := time.NewTimer(v.Address.Delays().Transfer)
 	defer late.Stop()
 	for {
 		changed := v.Address.Changed()
@@ -174,8 +158,8 @@ func (v *Holder) waitVIP(done func(vip.State) bool) {
 // hasLease reports whether this node has the lease again.
 func (v *Holder) hasLease() bool { l := v.Lease(); return l.Valid }
 
-// WaitFor polls done until it is true, the time most has passed, or ctx ends.
-func (v *Holder) WaitFor(ctx context.Context, most time.Duration, done func() bool) {
+// waitFor polls done until it is true, the time most has passed, or ctx ends.
+func (v *Holder) waitFor(ctx context.Context, most time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	_ = wait.Until(ctx, v.HeartbeatTimeout()/40, done) // callers look at the state themselves
@@ -187,7 +171,7 @@ func (v *Holder) WaitFor(ctx context.Context, most time.Duration, done func() bo
 func (v *Holder) leaseLost(ctx context.Context, term uint64) {
 	v.removeAddrs(term)
 	v.Log.Warn("lease lost", "term", term)
-	v.WaitFor(ctx, v.HeartbeatTimeout(), func() bool { return v.hasLease() || v.NewLeader(term) })
+	v.waitFor(ctx, v.HeartbeatTimeout(), func() bool { return v.hasLease() || v.NewLeader(term) })
 	if !v.hasLease() {
 		v.resetConns(term)
 	}
@@ -202,11 +186,11 @@ func (v *Holder) transfer(ctx context.Context, term uint64) {
 	v.AnnounceRelease(term)
 	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
 	// has the addresses.
-	v.WaitFor(context.WithoutCancel(ctx), TransferTimeout, func() bool { return v.hasLease() || v.SuccessorHolds(term) })
+	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool { return v.hasLease() || v.SuccessorHolds(term) })
 	if v.hasLease() {
 		return // the transfer failed; connections are unaffected
 	}
-	time.Sleep(announceDelay)
+	time.Sleep(v.Address.Delays().Announce)
 	v.resetConns(term)
 	v.removeAddrs(term)
 }
@@ -222,8 +206,8 @@ func (v *Holder) stop(term uint64) {
 
 // stopAnswering stops answering ARP and neighbour discovery. Packets are still accepted.
 func (v *Holder) stopAnswering(term uint64) {
-	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(TransferTimeout + v.HeartbeatTimeout()), Term: term})
-	v.waitVIP(func(s vip.State) bool { return !s.Answering })
+	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(v.Address.Delays().Transfer + v.HeartbeatTimeout()), Term: term})
+	v.waitVIP(func(s AnnouncerState) bool { return !s.Answering })
 }
 
 // resetConns resets all connections. While the addresses are here the resets reach the
@@ -236,5 +220,5 @@ func (v *Holder) resetConns(term uint64) {
 // removeAddrs takes the addresses away.
 func (v *Holder) removeAddrs(term uint64) {
 	v.Address.SetDesired(vip.Desired{Term: term})
-	v.waitVIP(func(s vip.State) bool { return s.Clear })
+	v.waitVIP(func(s AnnouncerState) bool { return s.Clear })
 }

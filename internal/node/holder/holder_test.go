@@ -25,14 +25,14 @@ type world struct {
 	other   uint64 // the term in which another node leads
 	changed chan struct{}
 	want    vip.Desired
-	state   vip.State
+	state   AnnouncerState
 	moved   chan struct{}
 	stuck   bool // the kernel does nothing
 	log     []string
 }
 
 func newWorld() *world {
-	return &world{changed: make(chan struct{}), moved: make(chan struct{}), state: vip.State{Clear: true}}
+	return &world{changed: make(chan struct{}), moved: make(chan struct{}), state: AnnouncerState{Clear: true}}
 }
 
 func (w *world) did(format string, args ...any) {
@@ -106,8 +106,26 @@ func (w *world) lines() string {
 	return strings.Join(w.log, "\n")
 }
 
-// kernel is the world's addresses.
+// kernel is the world's Announcer.
 type kernel struct{ *world }
+
+func (k kernel) Run(ctx context.Context) error {
+	<-ctx.Done()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.did("announcer ends, clear %t", k.state.Clear)
+	return nil
+}
+
+func (k kernel) Announce() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.did("announce")
+}
+
+func (kernel) SetAddresses([]vip.Address) error { return nil }
+
+func (kernel) Delays() Delays { return arp{}.Delays() }
 
 func (k kernel) Changed() <-chan struct{} {
 	k.mu.Lock()
@@ -115,7 +133,7 @@ func (k kernel) Changed() <-chan struct{} {
 	return k.moved
 }
 
-func (k kernel) State() vip.State {
+func (k kernel) State() AnnouncerState {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.state
@@ -134,6 +152,7 @@ func (k kernel) SetDesired(w vip.Desired) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		k.state.Answering, k.state.Clear = k.want.Hold && k.want.Answer, !k.want.Hold
+		k.state.Held = k.state.Answering
 		close(k.moved)
 		k.moved = make(chan struct{})
 	})
@@ -346,9 +365,9 @@ func TestHolderGoesOnWhenTheKernelDoesNot(t *testing.T) {
 			w.mu.Unlock()
 			w.set(cluster.Lease{})
 			w.lead(4)
-			time.Sleep(2 * TransferTimeout)
+			time.Sleep(2 * kernel{}.Delays().Transfer)
 		})
-		if !strings.HasSuffix(got, "standby 3") || time.Since(began) > 5*TransferTimeout {
+		if !strings.HasSuffix(got, "standby 3") || time.Since(began) > 5*(kernel{}).Delays().Transfer {
 			t.Errorf("after %v:\n%s", time.Since(began), got)
 		}
 	})

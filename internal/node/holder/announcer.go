@@ -1,0 +1,119 @@
+package holder
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"pen/internal/node/reach"
+	"pen/vip"
+)
+
+// An Announcer makes the network send the traffic of the virtual addresses to this node. It
+// guarantees that this stops when the lease in the last Desired ends. Its methods are safe for
+// concurrent use, before, during and after Run.
+//
+// It may also be a Fence, a guard or a watcher. ARP is all three.
+type Announcer interface {
+	// Run carries out the desired state until ctx ends, and then gives up the addresses.
+	Run(ctx context.Context) error
+	// SetDesired sets the desired state without waiting for it.
+	SetDesired(vip.Desired)
+	// SetAddresses replaces the addresses without disturbing those that stay. After an error
+	// nothing has changed.
+	SetAddresses([]vip.Address) error
+	// Announce tells the network again where the addresses are, if they are here.
+	Announce()
+	State() AnnouncerState
+	// Changed returns a channel that is closed at the next change of State.
+	Changed() <-chan struct{}
+	Delays() Delays
+}
+
+// AnnouncerState is how far an Announcer has carried out the desired state.
+type AnnouncerState struct {
+	Held      bool      // this node accepts packets for every address that it can hold, at least one
+	Since     time.Time // when Held last became true
+	Answering bool      // it may be attracting traffic
+	Clear     bool      // nothing of the addresses is left here
+	Connected bool      // it has a link to the network of at least one address
+	// Problems has an entry for each address that it can not hold.
+	Problems []vip.AddressProblem
+}
+
+// Delays says how fast the network follows an Announcer.
+type Delays struct {
+	// Transfer is the longest that the old holder accepts packets after it has stopped answering.
+	// The new holder claims the addresses meanwhile.
+	Transfer time.Duration
+	// Announce is the time allowed for a new holder's announcements to take effect everywhere,
+	// after it reports that it holds the addresses.
+	Announce time.Duration
+}
+
+// A Fence enforces the lease in the kernel. See vip.VIP for the first three methods.
+type Fence interface {
+	SetFenceTimeout(time.Duration)
+	DropPorts([]vip.Port)
+	Allowed() (packets, answers bool)
+	// KernelState returns the safeguards in effect, and what has interfered with them.
+	KernelState() vip.State
+}
+
+// A guard tells the other nodes when this process dies, see vip.VIP.GuardConns.
+type guard interface {
+	GuardConns(conns []*os.File, released func(term uint64) []byte)
+}
+
+// A watcher observes the network of the addresses. Without one, a node has no evidence for
+// fallback, and does not notice that it is cut off from the clients.
+type watcher interface {
+	fallbackProbe() networkProbe
+	neighbours() reach.Neighbours
+	onSeparateLink() bool
+}
+
+// optional returns a as a T, or one that does nothing.
+func optional[T any](a Announcer) T {
+	if t, ok := a.(T); ok {
+		return t
+	}
+	return any(inert{}).(T)
+}
+
+// inert is the Announcer of a node without addresses, and stands in for the optional parts that an
+// Announcer lacks.
+type inert struct{}
+
+var (
+	_ Fence   = inert{}
+	_ guard   = inert{}
+	_ watcher = inert{}
+)
+
+func (inert) Run(ctx context.Context) error    { <-ctx.Done(); return nil }
+func (inert) SetDesired(vip.Desired)           {}
+func (inert) SetAddresses([]vip.Address) error { return ErrNoAddresses }
+func (inert) Announce()                        {}
+func (inert) State() AnnouncerState            { return AnnouncerState{Clear: true} }
+func (inert) Changed() <-chan struct{}         { return nil }
+func (inert) Delays() Delays                   { return Delays{Transfer: time.Second} }
+
+func (inert) SetFenceTimeout(time.Duration)    {}
+func (inert) DropPorts([]vip.Port)             {}
+func (inert) Allowed() (packets, answers bool) { return false, false }
+func (inert) KernelState() vip.State           { return vip.State{} }
+
+func (inert) GuardConns(conns []*os.File, _ func(uint64) []byte) {
+	for _, c := range conns {
+		_ = c.Close() // a duplicate on which nothing was written
+	}
+}
+
+func (inert) fallbackProbe() networkProbe  { return inert{} }
+func (inert) neighbours() reach.Neighbours { return inert{} }
+func (inert) onSeparateLink() bool         { return false }
+func (inert) SetTasks(vip.ProbeTasks)      {}
+func (inert) Result() vip.ProbeResult      { return vip.ProbeResult{} }
+func (inert) HolderMissing() string        { return "" }
+func (inert) HolderAnswers() bool          { return true }

@@ -1,0 +1,60 @@
+package holder
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+	"time"
+
+	"pen/internal/node/reach"
+	"pen/vip"
+)
+
+// arp is the Announcer that ARP returns.
+type arp struct {
+	*vip.VIP
+	node netip.Addr
+	// Each user has its own watch, since each sets its own tasks.
+	forFallback, forReach *vip.NetworkWatch
+}
+
+var (
+	_ Fence   = arp{}
+	_ guard   = arp{}
+	_ watcher = arp{}
+)
+
+// ARP returns the Announcer that puts the addresses on an interface, and claims them by ARP and
+// neighbour discovery. node is this node's cluster address. Errors are those of vip.New.
+func ARP(cfg vip.Config, gateway vip.Gateway, node netip.Addr) (Announcer, error) {
+	v, err := vip.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	a := arp{VIP: v, node: node, forFallback: v.NewNetworkWatch(gateway, node)}
+	gateway.None = false // reach.Monitor needs real replies, even with `gateway none`
+	a.forReach = v.NewNetworkWatch(gateway, node)
+	return a, nil
+}
+
+func (a arp) Run(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	var watches sync.WaitGroup
+	defer watches.Wait()
+	defer stop()
+	watches.Go(func() { a.forFallback.Run(ctx) })
+	watches.Go(func() { a.forReach.Run(ctx) })
+	return a.VIP.Run(ctx)
+}
+
+func (a arp) State() AnnouncerState {
+	s := a.VIP.State()
+	return AnnouncerState{Held: s.Held, Since: s.Since, Answering: s.Answering, Clear: s.Clear, Connected: s.Connected, Problems: s.Problems}
+}
+
+func (arp) Delays() Delays { return Delays{Transfer: time.Second, Announce: 50 * time.Millisecond} }
+
+func (a arp) KernelState() vip.State       { return a.VIP.State() }
+func (a arp) fallbackProbe() networkProbe  { return a.forFallback }
+func (a arp) neighbours() reach.Neighbours { return a.forReach }
+func (a arp) onSeparateLink() bool         { return a.OnSeparateLink(a.node) }

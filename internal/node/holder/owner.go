@@ -1,0 +1,187 @@
+package holder
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/wait"
+	"pen/internal/node/reach"
+	"pen/vip"
+)
+
+// ErrNoAddresses is returned by an Owner without an Announcer when it is asked to hold something.
+var ErrNoAddresses = errors.New("this node has no address to hold: it is a witness, or its file has no vip")
+
+// An Owner is this node's part in holding the virtual addresses. It tells the cluster what the node
+// could hold, holds the addresses while it has the right to, and gives them to a node that would
+// serve better. Every member has one; without an Announcer it only keeps the role.
+//
+// Its methods are safe for concurrent use, also before and after Run.
+type Owner struct {
+	Cluster
+	cfg       Config
+	announcer Announcer // never nil
+
+	roles       RoleKeeper
+	roleChanged wait.Signal
+	impairments *Impairments
+	holder      Holder
+	fallback    *Fallback
+	monitor     *reach.Monitor
+	addresses   atomic.Int32 // how many there are
+
+	terms      context.Context // no term begins or goes on after it has ended
+	endTerms   context.CancelFunc
+	termsEnded chan struct{} // closed when the last term has been undone
+
+	reporting sync.Mutex // held from evaluating the readiness to reporting it, so that the newest wins
+}
+
+// NewOwner connects the parts of an Owner. It starts nothing.
+func NewOwner(c Config) *Owner {
+	o := &Owner{Cluster: c.Cluster, cfg: c, announcer: c.Announcer, roleChanged: wait.NewSignal(), termsEnded: make(chan struct{})}
+	if o.announcer == nil {
+		o.announcer = inert{}
+	}
+	o.terms, o.endTerms = context.WithCancel(context.Background())
+	o.addresses.Store(int32(len(c.Addresses)))
+	o.roles.OnChange = o.onRole
+	o.impairments = NewImpairments(o.self.SetImpaired)
+	o.fallback = o.newFallback()
+	o.monitor = o.newMonitor()
+	o.holder = Holder{
+		Leases: o.fallback, Address: o.announcer, Traffic: c.Traffic, Log: c.Log,
+		HeartbeatTimeout: func() time.Duration { return c.Settings().HeartbeatTimeout },
+		Eligible:         func() bool { return o.canHold() && !o.isDrained() },
+		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
+		BeforeServe: func() { c.Traffic.AdoptAffinity(o.node.ConsumeUnreplicated()) },
+		OnEvent:     o.roles.Handle,
+	}
+	return o
+}
+
+func (o *Owner) newFallback() *Fallback {
+	f := NewFallback(o.node, o.pair, optional[watcher](o.announcer).fallbackProbe(), o.cfg.Log)
+	f.State, f.Announce, f.AnnounceDelay = o.announcer.State, o.announcer.Announce, o.announcer.Delays().Announce
+	f.Eligible, f.Drained = o.canHold, o.isDrained
+	f.Configured = func() bool { return o.cfg.Settings().Fallback }
+	f.Forbidden = func() bool { return o.cfg.Settings().NoFallback }
+	f.UseDiskState, f.OnEvent = o.cfg.UseDiskState, o.roles.Handle
+	return f
+}
+
+func (o *Owner) newMonitor() *reach.Monitor {
+	t, w := o.cfg.Traffic, optional[watcher](o.announcer)
+	return &reach.Monitor{
+		Probe: reach.NewProbe(o.node.View, o.cfg.Now, t), Neighbours: w.neighbours(), OnSeparateLink: w.onSeparateLink,
+		FailedServices: t.FailedServices, AnyFailedSince: t.AnyFailedSince, AnyConnectStalled: t.AnyConnectStalled,
+		Members: func() []cluster.MemberStatus { return o.node.Status().Members },
+		QueryPeer: func(ctx context.Context, node cluster.ID) ([]byte, error) {
+			return o.node.Query(ctx, node.String(), reach.Query)
+		},
+		MoveCooldownEnd: o.transfers.MoveCooldownEnd, Transfer: o.transfers.ToBetterHolder,
+		SetImpaired: o.impairments.Source("reach"), Log: o.cfg.Log,
+	}
+}
+
+// Run holds the addresses whenever this node is entitled to, until ctx ends or the Announcer fails.
+// It then ends the term, if there is one, and stops the Announcer. The cluster must keep running
+// until Run has returned, to announce the release.
+func (o *Owner) Run(ctx context.Context) (err error) {
+	ctx, fail := context.WithCancel(ctx)
+	defer fail()
+	partsCtx, stopParts := context.WithCancel(context.WithoutCancel(ctx))
+	var parts sync.WaitGroup
+	parts.Go(func() { err = o.announcer.Run(partsCtx); fail() })
+	parts.Go(func() { o.report(partsCtx) })
+	if o.HasAddresses() {
+		parts.Go(func() { o.holder.Run(o.terms); close(o.termsEnded) })
+		parts.Go(func() { o.fallback.Run(partsCtx) })
+		parts.Go(func() { o.monitor.Run(partsCtx, func() bool { return o.roles.Role().Holds() }) })
+	} else {
+		close(o.termsEnded)
+	}
+	<-ctx.Done()
+	o.endTerms()
+	<-o.termsEnded
+	stopParts()
+	parts.Wait()
+	return err
+}
+
+// exitTransferTimeout bounds the transfer of a node that is about to exit.
+const exitTransferTimeout = 2 * time.Second
+
+// Resign gives up the addresses for good, to another node if one can take them. It returns when
+// they are gone, so that closing the listeners afterwards refuses no client.
+func (o *Owner) Resign(ctx context.Context) {
+	if o.HasAddresses() && o.node.Lease().Valid {
+		asking, cancel := context.WithTimeout(ctx, exitTransferTimeout)
+		defer cancel()
+		if err := o.node.TransferBeforeExit(asking); err != nil {
+			o.cfg.Log.Warn("nobody takes the addresses over", "err", err)
+		} else {
+			o.awaitTransfer(ctx, func() bool { return o.announcer.State().Clear })
+		}
+	}
+	o.roles.Handle(Stop, 0)
+	o.Recheck()
+	o.endTerms()
+	select {
+	case <-o.termsEnded:
+	case <-time.After(4 * o.announcer.Delays().Transfer): // each step of ending a term has its own timeout
+	case <-ctx.Done():
+	}
+}
+
+// AwaitHandover waits until this node is no longer the holder, for as long as a transfer may take.
+func (o *Owner) AwaitHandover(ctx context.Context) {
+	o.awaitTransfer(ctx, func() bool { return !o.Role().Holds() })
+}
+
+func (o *Owner) awaitTransfer(ctx context.Context, done func() bool) {
+	o.holder.waitFor(ctx, o.announcer.Delays().Transfer+o.holder.HeartbeatTimeout(), done)
+}
+
+// HasAddresses reports whether this node may ever hold addresses. That does not change.
+func (o *Owner) HasAddresses() bool { return o.cfg.Announcer != nil }
+
+// SetAddresses replaces the addresses, see Announcer.
+func (o *Owner) SetAddresses(addresses []vip.Address) error {
+	if err := o.announcer.SetAddresses(addresses); err != nil {
+		return err
+	}
+	o.addresses.Store(int32(len(addresses)))
+	return nil
+}
+
+// Fence returns the Announcer's fence, or one that allows nothing and reports the zero state.
+func (o *Owner) Fence() Fence { return optional[Fence](o.announcer) }
+
+// AnswerReach answers another node's reach.Query.
+func (o *Owner) AnswerReach(ctx context.Context) ([]byte, error) { return o.monitor.Answer(ctx) }
+
+// Role returns this node's current role.
+func (o *Owner) Role() Role {
+	if r := o.roles.Role(); r.State == Acquiring && o.announcer.State().Held {
+		o.roles.Handle(AddressesUp, r.Term)
+	}
+	return o.roles.Role()
+}
+
+// onRole logs takeovers and passes each change of the role on.
+func (o *Owner) onRole(before, now Role) {
+	switch {
+	case now.Fallback != before.Fallback: // the addresses have not moved; Fallback logs the grants that last
+	case now.State == Acquiring:
+		o.cfg.Log.Info("taking the addresses", "term", now.Term)
+	case now.State == Idle && !before.Since.IsZero():
+		o.cfg.Log.Info("the addresses are not held any more", "term", now.Term, "held", time.Since(before.Since).Round(time.Millisecond))
+	}
+	o.roleChanged.Send()
+	o.cfg.OnRole(before, now)
+}

@@ -1,0 +1,107 @@
+package holder
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/node/reach"
+	"pen/state"
+	"pen/vip"
+)
+
+// Config is what an Owner works with. Only Announcer, Addresses and Conditions may be left out.
+type Config struct {
+	Cluster Cluster
+	Traffic Traffic
+	// Announcer is nil on a node that has no addresses to hold. Addresses are those that it was
+	// made with.
+	Announcer Announcer
+	Addresses []vip.Address
+	// Conditions must all be met for this node to hold any address. The first that is not gives
+	// the reason. Call Owner.Recheck when one changes, or that takes up to half a second.
+	Conditions []Condition
+
+	// Settings returns the settings that a reload can change.
+	Settings func() Settings
+	// Now returns the time by the clock of the replicated state.
+	Now func() state.Time
+	// UseDiskState is called on a node of a pair that could take the addresses if it knew the
+	// cluster's settings.
+	UseDiskState func()
+	// OnRole is called for each change of the role, in order. It must not block or call the Owner.
+	OnRole func(before, now Role)
+	// OnMembers is called with the members' status at least twice a second, on a node that has
+	// addresses. It must not block.
+	OnMembers func([]cluster.MemberStatus)
+	Log       *slog.Logger
+}
+
+// A Condition returns why this node can hold no address now, or nil. It must not block, and of the
+// Owner may call only Fence and HasAddresses.
+type Condition func() error
+
+// Settings are the parts of the configuration that an Owner follows while it runs.
+type Settings struct {
+	HeartbeatTimeout time.Duration
+	// Fallback is set if the configuration asks for fallback, NoFallback if it says `quorum_loss
+	// hold`. With more than two peers neither may be set.
+	Fallback, NoFallback bool
+}
+
+// Traffic is what an Owner needs of the data plane, see proxy.Proxy.
+type Traffic interface {
+	traffic
+	reach.Servers
+	FailedServices() []string
+	AnyFailedSince(time.Time) bool
+	AnyConnectStalled() bool
+	AdoptAffinity(state.Command)
+	ReplicationBacklog(service string) (clients int, age time.Duration)
+}
+
+// Cluster is what an Owner needs of the cluster. ClusterOf makes one.
+type Cluster struct {
+	node      clusterNode
+	self      clusterSelf
+	transfers transfers
+	pair      pair
+}
+
+// ClusterOf returns the parts of n that an Owner uses.
+func ClusterOf(n *cluster.Node) Cluster { return Cluster{n, n.Self, n.Transfers, n.Fallback} }
+
+// clusterNode is the part of cluster.Node.
+type clusterNode interface {
+	termLeases
+	ID() string
+	View() *state.View
+	Status() cluster.NodeStatus
+	ApplyLag() uint64
+	Query(ctx context.Context, node, what string) ([]byte, error)
+	ConsumeUnreplicated() state.Command
+	ReleaseMessage(term uint64) []byte
+	ReleaseConns() []cluster.ReleaseConn
+	Undrain(ctx context.Context, by, node string) error
+	TransferBeforeExit(ctx context.Context) error
+}
+
+// clusterSelf is the part of cluster.Self.
+type clusterSelf interface {
+	SetCapacity(c cluster.Capacity, why string)
+	SetHolderStatus(cluster.HolderStatus)
+	SetImpaired(why string)
+	Impaired() string
+	DiskFault() error
+}
+
+// transfers is the part of cluster.Transfers.
+type transfers interface {
+	HasSuccessor(term uint64) bool
+	SuccessorHolds(term uint64) bool
+	HasBetterHolder() bool
+	HasPossibleHolder() bool
+	MoveCooldownEnd() time.Time
+	ToBetterHolder(ctx context.Context, to cluster.ID, why string) error
+}

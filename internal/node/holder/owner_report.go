@@ -1,0 +1,195 @@
+package holder
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/ticks"
+)
+
+// Status is what an Owner shows to operators.
+type Status struct {
+	Readiness
+	Published cluster.HolderStatus // as the other nodes are told
+	// KeepReason is why this node keeps the addresses although it does not reach everything.
+	KeepReason string
+	// ServerMoves and ClientMoves count the moves away from this node, by what it did not reach.
+	ServerMoves, ClientMoves uint64
+	Fallback                 *FallbackStatus // nil: fallback is neither enabled nor in use
+}
+
+// FallbackStatus is what a node of a pair has decided to do without the other one.
+type FallbackStatus struct {
+	cluster.Decision
+	Count     uint64 // grants that lasted long enough to be logged
+	ClaimedBy string // see Fallback.ClaimedBy
+}
+
+// Status returns the current status.
+func (o *Owner) Status() Status {
+	s := Status{
+		Readiness: o.readiness(), Published: o.holderStatus(), KeepReason: o.monitor.KeepReason(),
+		ServerMoves: o.monitor.ServerMoves.Load(), ClientMoves: o.monitor.ClientMoves.Load(),
+	}
+	if o.HasAddresses() && (o.fallback.Enabled() || s.Role.Fallback) {
+		s.Fallback = &FallbackStatus{ClaimedBy: o.fallback.ClaimedBy()}
+		s.Fallback.Decision, s.Fallback.Count = o.fallback.Status()
+	}
+	return s
+}
+
+// SettingsKnown says that this node knows the cluster's settings. Until then it holds nothing.
+func (o *Owner) SettingsKnown() {
+	o.roles.Handle(SettingsKnown, 0)
+	o.Recheck() // at once, or a node that reports a moment earlier gets the addresses
+}
+
+// Impairment returns the function with which the named source says why this node should leave the
+// addresses to another that can hold as many; "" clears its reason.
+func (o *Owner) Impairment(source string) func(why string) { return o.impairments.Source(source) }
+
+// Recheck evaluates the conditions now, and tells the cluster what this node could hold.
+func (o *Owner) Recheck() { o.reportReadiness() }
+
+func (o *Owner) reportReadiness() Readiness {
+	o.reporting.Lock()
+	defer o.reporting.Unlock()
+	r := o.readiness()
+	if o.HasAddresses() {
+		o.self.SetCapacity(r.Capacity())
+	} else {
+		o.self.SetCapacity(cluster.Capacity{}, "no vip")
+	}
+	return r
+}
+
+func (o *Owner) readiness() Readiness {
+	r := Readiness{
+		Role: o.Role(), Behind: o.node.ApplyLag(), Disk: o.self.DiskFault(), Impaired: o.self.Impaired(),
+		Addresses: int(o.addresses.Load()), Problems: o.announcer.State().Problems,
+	}
+	for _, condition := range o.cfg.Conditions {
+		if r.Unmet = condition(); r.Unmet != nil {
+			break
+		}
+	}
+	return r
+}
+
+// canHold reports whether this node could take the addresses, drained or not.
+func (o *Owner) canHold() bool {
+	// Report here too: with stale information the leader's loop would transfer the addresses away
+	// for a reason that no longer holds.
+	r := o.reportReadiness()
+	return r.Eligible() || r.MayAcquire(o.transfers.HasBetterHolder(), o.transfers.HasPossibleHolder())
+}
+
+func (o *Owner) isDrained() bool { return o.node.View().Drained(o.node.ID()) }
+
+// reportEvery is how often report polls for changes that trigger no event.
+const reportEvery = 500 * time.Millisecond
+
+// report keeps the cluster informed of this node's eligibility and status, and keeps the guard's
+// connections to the peers current.
+func (o *Owner) report(ctx context.Context) {
+	var guardConns []cluster.ReleaseConn
+	heard := map[cluster.ID]time.Time{}
+	for {
+		changed := o.node.Changed()
+		switch r := o.reportReadiness(); {
+		case !o.HasAddresses():
+			o.roles.Handle(BecameIneligible, 0)
+		case r.Eligible():
+			o.roles.Handle(BecameEligible, 0)
+		case !errors.Is(r.Unmet, ErrNotOpen): // not open yet is no fault
+			o.roles.Handle(BecameIneligible, 0)
+		}
+		o.self.SetHolderStatus(o.holderStatus())
+		if o.HasAddresses() {
+			guardConns = o.updateGuardConns(guardConns)
+			members := o.node.Status().Members
+			if memberBack(heard, members) {
+				o.announcer.Announce()
+			}
+			o.cfg.OnMembers(members)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(ticks.Until(reportEvery)):
+		case <-changed:
+		case <-o.roleChanged:
+		case <-o.announcer.Changed():
+		}
+	}
+}
+
+// holderStatus returns the status that this node publishes to the others.
+func (o *Owner) holderStatus() cluster.HolderStatus {
+	var h cluster.HolderStatus
+	// A transfer waits for Holding, so it is set only once the addresses are here. It stays set if
+	// another program removes one, since that is added again.
+	switch r := o.Role(); {
+	case r.State == Holding:
+		h.Holding, h.Since = true, r.Since
+	case !r.Holds():
+		h.Missing = o.monitor.Neighbours.HolderMissing()
+	}
+	for _, s := range o.node.View().Services {
+		clients, age := o.cfg.Traffic.ReplicationBacklog(s.Name)
+		h.Unreplicated += clients
+		h.UnreplicatedAge = max(h.UnreplicatedAge, age)
+	}
+	return h
+}
+
+// memberSilence is how long a member must have been silent to count as having come back. Members
+// report twice a second.
+const memberSilence = time.Second
+
+// memberBack reports whether a member is heard again after a silence. The network may have been
+// partitioned, and neighbours on its side may still have another holder's MAC address.
+func memberBack(heard map[cluster.ID]time.Time, members []cluster.MemberStatus) (some bool) {
+	for _, m := range members {
+		if m.Self || m.Heard.IsZero() {
+			continue
+		}
+		last, known := heard[m.ID]
+		some = some || known && m.Heard.Sub(last) > memberSilence
+		heard[m.ID] = m.Heard
+	}
+	return some
+}
+
+// updateGuardConns gives the guard the connections on which it announces this node's death, if they
+// differ from before.
+func (o *Owner) updateGuardConns(before []cluster.ReleaseConn) []cluster.ReleaseConn {
+	now := o.node.ReleaseConns()
+	slices.SortFunc(now, func(a, b cluster.ReleaseConn) int { return slices.Compare(a.Peer[:], b.Peer[:]) })
+	if slices.EqualFunc(before, now, func(a, b cluster.ReleaseConn) bool { return a.Conn == b.Conn }) {
+		return before
+	}
+	var files []*os.File
+	for _, c := range now {
+		if tcp, ok := c.Conn.(*net.TCPConn); ok {
+			if f, err := tcp.File(); err == nil {
+				files = append(files, f)
+			}
+		}
+	}
+	optional[guard](o.announcer).GuardConns(files, o.releaseMessage)
+	return now
+}
+
+// releaseMessage returns the message that the guard sends if this node dies in that term.
+func (o *Owner) releaseMessage(term uint64) []byte {
+	if !o.fallback.ElectedIn(term) {
+		return nil // a term of fallback, without an election
+	}
+	return o.node.ReleaseMessage(term)
+}

@@ -1,0 +1,50 @@
+package holder
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"pen/internal/base/wait"
+)
+
+// orderTimeout is how long an ordered takeover may take, beside the silence that it requires. A
+// node that has just started first reads the settings from its disk.
+const orderTimeout = 5 * time.Second
+
+// TakeOver carries out an operator's word that the other node of a pair is off. It returns when
+// this node holds the addresses, which it then keeps without evidence; after an error the order is
+// withdrawn. A drained node is undrained in the name of by.
+func (o *Owner) TakeOver(ctx context.Context, by string) error {
+	if !o.HasAddresses() {
+		return ErrNoAddresses
+	}
+	o.fallback.Order(true)
+	if o.Role().Fallback {
+		return nil
+	}
+	err := o.awaitAddresses(ctx, by)
+	if err != nil {
+		o.fallback.Order(false)
+	}
+	return err
+}
+
+func (o *Owner) awaitAddresses(ctx context.Context, by string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout+3*o.holder.HeartbeatTimeout())
+	defer cancel()
+	late := wait.Until(ctx, 10*time.Millisecond, func() bool {
+		if o.isDrained() && o.canHold() {
+			err = o.node.Undrain(ctx, by, o.node.ID())
+		}
+		return err != nil || o.Role().State == Holding
+	})
+	if late == nil {
+		return err
+	}
+	if why := o.readiness().IneligibleReason(); why != "" {
+		return errors.New(why)
+	}
+	d, _ := o.fallback.Status()
+	return errors.New(d.Why)
+}

@@ -1,0 +1,275 @@
+package holder
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pen/cluster"
+	"pen/state"
+	"pen/vip"
+)
+
+// surroundings are the cluster and the data plane of an Owner. The lease is the world's.
+type surroundings struct {
+	*world
+
+	// Guarded by world.mu.
+	unmet     [2]error // the results of the conditions
+	capacity  cluster.Capacity
+	why       string
+	impaired  string
+	published cluster.HolderStatus
+	members   []cluster.MemberStatus
+	roles     []string // as `notify` would get them
+}
+
+func (s *surroundings) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *surroundings) Status() (status cluster.NodeStatus) {
+	s.locked(func() { status.Members = s.members })
+	return status
+}
+
+func (s *surroundings) SetCapacity(c cluster.Capacity, why string) {
+	s.locked(func() { s.capacity, s.why = c, why })
+}
+
+func (s *surroundings) Impaired() (why string) {
+	s.locked(func() { why = s.impaired })
+	return why
+}
+
+// TransferBeforeExit has another node take over 10 ms later.
+func (s *surroundings) TransferBeforeExit(context.Context) error {
+	term := s.Lease().Term
+	s.set(cluster.Lease{Term: term, Transferring: true})
+	time.AfterFunc(10*time.Millisecond, func() { s.lead(term + 1) })
+	return nil
+}
+
+func (s *surroundings) SetImpaired(why string)                 { s.locked(func() { s.impaired = why }) }
+func (s *surroundings) SetHolderStatus(h cluster.HolderStatus) { s.locked(func() { s.published = h }) }
+func (s *surroundings) HasSuccessor(term uint64) bool          { return s.led(term) }
+func (s *surroundings) SuccessorHolds(term uint64) bool        { return s.led(term) }
+func (s *surroundings) AdoptAffinity(state.Command)            { s.locked(func() { s.did("adopt") }) }
+
+// The rest is a cluster of three without services, in which nothing else happens.
+
+func (*surroundings) ID() string                                               { return "pen1" }
+func (*surroundings) Leader() (string, uint64)                                 { return "", 0 }
+func (*surroundings) View() *state.View                                        { return &state.View{} }
+func (*surroundings) ApplyLag() uint64                                         { return 0 }
+func (*surroundings) Query(context.Context, string, string) ([]byte, error)    { return nil, nil }
+func (*surroundings) ConsumeUnreplicated() state.Command                       { return state.Command{} }
+func (*surroundings) ReleaseMessage(uint64) []byte                             { return nil }
+func (*surroundings) ReleaseConns() []cluster.ReleaseConn                      { return nil }
+func (*surroundings) Undrain(context.Context, string, string) error            { return nil }
+func (*surroundings) DiskFault() error                                         { return nil }
+func (*surroundings) HasBetterHolder() bool                                    { return false }
+func (*surroundings) HasPossibleHolder() bool                                  { return true }
+func (*surroundings) MoveCooldownEnd() time.Time                               { return time.Time{} }
+func (*surroundings) ToBetterHolder(context.Context, cluster.ID, string) error { return nil }
+func (*surroundings) PeerEvidence() cluster.PeerEvidence                       { return cluster.PeerEvidence{} }
+func (*surroundings) SetActive(bool) bool                                      { return false }
+func (*surroundings) SetStatus(cluster.FallbackStatus)                         {}
+func (*surroundings) SetEnabled(bool)                                          {}
+func (*surroundings) SendAlive()                                               {}
+func (*surroundings) Timeout(bool) time.Duration                               { return beat }
+func (*surroundings) TryServer(context.Context, string, int) error             { return nil }
+func (*surroundings) LastCheck(string, int) (passed, known bool)               { return false, false }
+func (*surroundings) FailedServices() []string                                 { return nil }
+func (*surroundings) AnyFailedSince(time.Time) bool                            { return false }
+func (*surroundings) AnyConnectStalled() bool                                  { return false }
+func (*surroundings) ReplicationBacklog(string) (int, time.Duration)           { return 0, 0 }
+
+func vips(prefixes ...string) (all []vip.Address) {
+	for _, p := range prefixes {
+		all = append(all, vip.Address{Prefix: netip.MustParsePrefix(p)})
+	}
+	return all
+}
+
+// runOwner runs an Owner of one address that knows the settings. end stops it, and returns the
+// result of Run.
+func runOwner(t *testing.T, w *world, a Announcer) (s *surroundings, o *Owner, end func() error) {
+	s = &surroundings{world: w}
+	condition := func(i int) Condition {
+		return func() (err error) {
+			s.locked(func() { err = s.unmet[i] })
+			return err
+		}
+	}
+	o = NewOwner(Config{
+		Cluster: Cluster{s, s, s, s}, Traffic: s, Announcer: a, Addresses: vips("10.0.0.10/24"),
+		Conditions: []Condition{condition(0), condition(1)},
+		Settings:   func() Settings { return Settings{HeartbeatTimeout: beat} },
+		Now:        func() state.Time { return 1 }, UseDiskState: func() {}, OnMembers: func([]cluster.MemberStatus) {},
+		OnRole: func(_, now Role) {
+			s.locked(func() {
+				if word := now.String(); word != "" {
+					s.roles = slices.Compact(append(s.roles, word))
+				}
+			})
+		},
+		Log: slog.New(slog.DiscardHandler),
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	result := make(chan error, 1)
+	go func() { result <- o.Run(ctx) }()
+	o.SettingsKnown()
+	settle()
+	return s, o, func() error { stop(); return <-result }
+}
+
+// settle lets every periodic check of an Owner run.
+func settle() {
+	time.Sleep(2 * reportEvery)
+	synctest.Wait()
+}
+
+func (s *surroundings) wantCapacity(t *testing.T, want cluster.Capacity, why string) {
+	t.Helper()
+	s.locked(func() {
+		if s.capacity != want || s.why != why {
+			t.Errorf("the cluster is told %+v %q, want %+v %q", s.capacity, s.why, want, why)
+		}
+	})
+}
+
+func TestOwnerHoldsAndResigns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, kernel{w})
+		s.wantCapacity(t, cluster.Capacity{All: true, Addresses: 1}, "")
+		w.set(stands(3))
+		settle()
+		s.locked(func() {
+			if !s.published.Holding {
+				t.Error("the cluster is not told that this node holds the address")
+			}
+		})
+		o.Resign(t.Context())
+		s.wantCapacity(t, cluster.Capacity{}, "stopping")
+		if err := end(); err != nil {
+			t.Error(err)
+		}
+		expect(t, w.lines(), "adopt", "serve", "want hold true answer true", "want hold true answer false",
+			"released 3, answering false", "standby, clear false", "want hold false answer false", "announcer ends, clear true")
+		if len(s.roles) < 2 || s.roles[0] != "standby" || s.roles[1] != "holder" || slices.Contains(s.roles, "fault") {
+			t.Errorf("roles %q, want standby, holder, and no fault", s.roles)
+		}
+	})
+}
+
+func TestOwnerWaitsForItsConditions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, kernel{w})
+		defer end()
+		s.locked(func() { s.unmet = [2]error{errors.New("first"), errors.New("second")} })
+		w.set(stands(3))
+		for i, why := range []string{"first", "second"} {
+			settle()
+			s.wantCapacity(t, cluster.Capacity{}, why)
+			if got := o.Role().State; got != Fault || w.lines() != "" {
+				t.Errorf("state %v, and it did %q; want a fault and nothing", got, w.lines())
+			}
+			s.locked(func() { s.unmet[i] = nil })
+		}
+		settle()
+		if got := o.Role().State; got != Holding {
+			t.Errorf("state %v when all conditions are met, want Holding", got)
+		}
+	})
+}
+
+// failing is an Announcer whose Run fails on demand.
+type failing struct {
+	kernel
+	fail chan error
+}
+
+func (f failing) Run(context.Context) error { return <-f.fail }
+
+func TestOwnerEndsTheTermWhenItsAnnouncerFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, broken := newWorld(), errors.New("broken")
+		a := failing{kernel{w}, make(chan error)}
+		_, _, end := runOwner(t, w, a)
+		w.set(stands(3))
+		settle()
+		a.fail <- broken
+		settle()
+		if got := w.lines(); !strings.HasSuffix(got, "released 3, answering false") {
+			t.Errorf("it did:\n%s\nwant the release last", got)
+		}
+		if err := end(); !errors.Is(err, broken) {
+			t.Errorf("Run returned %v, want %v", err, broken)
+		}
+	})
+}
+
+func TestOwnerWithoutAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, nil)
+		w.set(stands(3))
+		settle()
+		s.wantCapacity(t, cluster.Capacity{}, "no vip")
+		if err := o.TakeOver(t.Context(), "root"); !errors.Is(err, ErrNoAddresses) {
+			t.Errorf("TakeOver returned %v", err)
+		}
+		if packets, answers := o.Fence().Allowed(); packets || answers || o.Status().Fallback != nil {
+			t.Errorf("packets %t, answers %t, status %+v", packets, answers, o.Status())
+		}
+		o.Resign(t.Context())
+		if err := end(); err != nil || w.lines() != "" {
+			t.Errorf("Run returned %v, and it did %q", err, w.lines())
+		}
+	})
+}
+
+func TestOwnerAnnouncesAgainWhenAMemberIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, _, end := runOwner(t, w, kernel{w})
+		defer end()
+		for _, step := range []struct {
+			silence time.Duration
+			want    string
+		}{{0, ""}, {0, ""}, {memberSilence, "announce"}} {
+			time.Sleep(step.silence)
+			s.locked(func() { s.members = []cluster.MemberStatus{{ID: cluster.ID{2}, Heard: time.Now()}} })
+			settle()
+			expect(t, w.lines(), step.want)
+		}
+	})
+}
+
+// Going from a lease to a grant and back is a change of the role, but no takeover.
+func TestAGrantIsNoTakeover(t *testing.T) {
+	var log strings.Builder
+	s, changes := &surroundings{world: newWorld()}, 0
+	o := NewOwner(Config{Cluster: Cluster{s, s, s, s}, Traffic: s, Log: slog.New(slog.NewTextHandler(&log, nil)), OnRole: func(_, _ Role) { changes++ }})
+	events := []Event{SettingsKnown, TermBegan, GrantBegan, GrantEnded, AddressesUp, GrantBegan, GrantEnded}
+	for _, e := range events {
+		o.roles.Handle(e, 3)
+	}
+	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "taking the addresses") {
+		t.Errorf("the log is\n%swant one takeover, and nothing else", got)
+	}
+	if changes != len(events) {
+		t.Errorf("%d changes, want %d", changes, len(events))
+	}
+}
