@@ -5,23 +5,43 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/state"
 )
 
-// Include applies the statements of an additional file, all or none.
+// Include applies the statements of an additional file, all or none. A file that `write` has saved
+// restores the saved settings.
 func (d *daemon) Include(ctx context.Context, by, file string, forced bool) error {
 	statements, err := config.ParseIncluded(file)
 	if err != nil {
 		return err
 	}
-	plan, err := config.Planner{View: d.state.View(), Local: *d.local.Load(), Now: d.clock.At(time.Now()).Time(), Running: true}.Plan(ctx, statements)
+	saved := config.Saved(statements)
+	if saved {
+		d.hooks.catchUp(ctx) // a change on another node is to be undone, too
+	}
+	now := d.state.View()
+	complete, err := d.withSavedDefaults(statements)
+	if err != nil {
+		return err
+	}
+	plan, err := config.Planner{View: now, Local: *d.local.Load(), Now: d.clock.At(time.Now()).Time(), Running: true}.Plan(ctx, complete)
 	if err != nil {
 		return err
 	}
 	if err := d.checkReload(plan, statements); err != nil {
 		return err
 	}
-	return d.Change(ctx, by, plan.Ops, func(l *config.Local) {
-		setAll(statements)(l)
+	ops := plan.Ops
+	if saved { // only what differs: the default of a newer keyword must not need a newer state level
+		ops = append(state.Diff(now, plan.View), failureOps(plan.Ops)...)
+	}
+	return d.Change(ctx, by, ops, func(l *config.Local) {
+		setAll(complete)(l)
 		l.StartLines = plan.Local.StartLines
 	}, forced)
+}
+
+// withSavedDefaults completes a file that `write` has saved with the defaults that it omits.
+func (d *daemon) withSavedDefaults(file []config.Statement) ([]config.Statement, error) {
+	return d.file.line.WithSavedDefaults(file, d.local.Load().Clustered(), d.committer.usableLevel())
 }

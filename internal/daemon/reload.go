@@ -32,8 +32,9 @@ import (
 //	-     -    b          b         b
 //
 // Every node merges, see state.Merge. A standalone node without data_dir ("classic") then applies
-// the file's statements on top, so that the file wins, as with the original. Local settings are not
-// in the state: for them the file always wins, as at a start.
+// the file's statements on top, so that the file wins, as with the original. So does every
+// standalone node with a file that `write` has saved, including the defaults that it omits. Local
+// settings are not in the state: for them the file always wins, as at a start.
 func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []string, err error) {
 	file := d.local.Load().File
 	if file == "" {
@@ -127,9 +128,13 @@ const maxMergeTries = 10
 // mergeFile proposes the changes that a file asks for, see Reload. After that, a reload of the same
 // file on another node changes nothing.
 func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement, forced bool) error {
+	complete, err := d.withSavedDefaults(statements)
+	if err != nil {
+		return err
+	}
 	for range maxMergeTries {
 		now := d.state.View()
-		ops, err := d.reloadOps(ctx, now, fresh, plan, statements)
+		ops, err := d.reloadOps(ctx, now, fresh, plan, statements, complete)
 		if err != nil {
 			return err
 		}
@@ -137,7 +142,7 @@ func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner,
 		if !slices.ContainsFunc(ops, changesSettings) && errors.Is(d.committer.changeable(false), errFallback) {
 			ops = nil
 		}
-		err = d.Change(ctx, by, ops, d.applyReload(plan, statements), forced)
+		err = d.Change(ctx, by, ops, d.applyReload(plan, complete), forced)
 		if err == nil || d.state.View().SeedSum() == now.SeedSum() {
 			return err
 		}
@@ -155,8 +160,8 @@ func changesSettings(op state.Op) bool {
 }
 
 // reloadOps returns the operations that a reload applies to the view now, if the result passes the
-// checks.
-func (d *daemon) reloadOps(ctx context.Context, now *state.View, fresh config.Planner, plan *config.Plan, statements []config.Statement) (ops []state.Op, err error) {
+// checks. complete is statements with the defaults that a saved file omits.
+func (d *daemon) reloadOps(ctx context.Context, now *state.View, fresh config.Planner, plan *config.Plan, statements, complete []config.Statement) (ops []state.Op, err error) {
 	want, classic := plan, isClassic(d.local.Load())
 	if classic {
 		if want, err = d.planWithFileLast(ctx, now, fresh, statements); err != nil {
@@ -168,8 +173,8 @@ func (d *daemon) reloadOps(ctx context.Context, now *state.View, fresh config.Pl
 		return nil, err
 	}
 	switch {
-	case classic:
-		if want, err = d.applyOnTop(ctx, now, merge, fresh.Resolve, statements); err != nil {
+	case classic, config.Saved(statements) && !d.local.Load().Clustered():
+		if want, err = d.applyOnTop(ctx, now, merge, fresh.Resolve, complete); err != nil {
 			return nil, err
 		}
 		ops = append(state.Diff(now, want.View), failureOps(want.Ops)...)

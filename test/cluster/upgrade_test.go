@@ -215,14 +215,41 @@ func TestNewClusterBesideTheLastRelease(t *testing.T) {
 	s.holder(t) // a new node has seeded the cluster
 	must(t, s.Start(old))
 	s.well(t)
-	for _, n := range s.Nodes {
-		var got string
-		if !rig.Eventually(rig.Patience, func() bool { got = s.ask(t, n, "conn_max"); return got == "auto" }) {
-			t.Errorf("%s: conn_max is %s, want auto", n.Name, got)
-		}
-	}
+	s.hasNewLimits(t)
 	matches(t, "cluster", s.ask(t, s.Nodes[0], "cluster"), fmt.Sprintf(`\nstate level %d, and %d when all know it: %s knows`, rig.LastRelease.Level, rig.NewestLevel, old.Name))
 	matches(t, "log", s.same(t, "cluster", "log"), "hash machine")
+}
+
+// hasNewLimits waits until all nodes of a new cluster have the limits that need state level 3.
+func (s *suite) hasNewLimits(t testing.TB) {
+	t.Helper()
+	for _, n := range s.Nodes {
+		var log string
+		if !rig.Eventually(rig.Patience, func() bool { log = s.ask(t, n, "cluster", "log"); return strings.Contains(log, "conn_max auto") }) {
+			t.Fatalf("%s: no conn_max auto in\n%s", n.Name, log)
+		}
+	}
+}
+
+// In a cluster, too, a saved file restores the settings. The defaults of newer keywords, which it
+// stands for, need no newer state level.
+func TestSavedFileRestoresBesideTheLastRelease(t *testing.T) {
+	rig.Long(t)
+	s := prepare(t)
+	n, other := s.Nodes[0], s.Nodes[2]
+	s.Install(other, rig.LastRelease.Bin(t))
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	s.hasNewLimits(t)
+	saved, before := filepath.Join(n.Dir, "saved"), s.ask(t, n, "config")
+	s.ask(t, n, "write", saved)
+	for _, line := range []string{"timeout 11", "no hash", "acl 1 deny 10.0.0.0/8", "client_acl 1", "conn_max 70", "health tcp"} {
+		s.ask(t, other, strings.Fields(line)...)
+	}
+	s.ask(t, n, "include", saved)
+	if got := s.ask(t, n, "config"); got != before {
+		t.Errorf("got\n%s\nwant\n%s", got, before)
+	}
 }
 
 // A program that could not open the state would fail at each start. The running one stays.
