@@ -167,19 +167,20 @@ func checkLevel(level uint32) error {
 type LevelStatus struct {
 	Now   state.Level `json:"now"`
 	Known state.Level `json:"known"`             // the newest that this node's program knows
+	Next  state.Level `json:"next,omitempty"`    // the newest that all nodes know, if that is above Now
 	Waits []string    `json:"waits,omitempty"`   // the nodes that keep it from rising to Known
-	Delay int64       `json:"delay_s,omitempty"` // seconds until it rises, once all nodes support it
+	Delay int64       `json:"delay_s,omitempty"` // seconds until it rises to Next
 }
 
-// waits returns what keeps the level from rising: nodes, or else a delay in seconds.
-func (l *levelRaiser) waits(c *raftCore, level state.Level) (nodes []string, delay int64) {
-	if level >= state.NewestLevel {
-		return nil, 0
+// describe fills in how far the level can rise, when, and which nodes hold it back.
+func (l *levelRaiser) describe(c *raftCore, s *LevelStatus) {
+	if s.Now >= state.NewestLevel {
+		return
 	}
-	if _, nodes = commonLevel(l.peerVersions(c), state.NewestLevel); len(nodes) > 0 {
-		return nodes, 0
+	var to state.Level
+	if to, s.Waits = commonLevel(l.peerVersions(c), state.NewestLevel); to > s.Now {
+		s.Next, s.Delay = to, int64(l.delay.load().left(s.Now).Seconds())
 	}
-	return nil, int64(l.delay.load().left(level).Seconds())
 }
 
 // The state level never goes down, and locks out older versions. So it rises only a day after all

@@ -67,7 +67,7 @@ func (n *Node) Status() NodeStatus {
 	if c := n.core.Load(); c != nil {
 		n.leaders.update(c) // keep the leader consistent with the fields below
 		c.describe(&s)
-		s.Level.Waits, s.Level.Delay = n.level.waits(c, s.Level.Now)
+		n.level.describe(c, &s.Level)
 		servers = c.servers()
 	}
 	l := n.leaders.record.load()

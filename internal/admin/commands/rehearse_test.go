@@ -118,8 +118,8 @@ func TestLevelInWords(t *testing.T) {
 	for want, l := range map[string]cluster.LevelStatus{
 		"state level 2":                    {Now: 2, Known: 2},
 		"state level 1, and 2 in a moment": {Now: 1, Known: 2},
-		"state level 2, and 3 in 24 h, or now with `cluster level`; until then each node can go back to the version before":  {Now: 2, Known: 3, Delay: 86400},
-		"state level 2, and 3 in 2 min, or now with `cluster level`; until then each node can go back to the version before": {Now: 2, Known: 3, Delay: 60},
+		"state level 2, and 3 in 24 h, or now with `cluster level`; until then each node can go back to the version before":  {Now: 2, Known: 3, Next: 3, Delay: 86400},
+		"state level 2, and 3 in 2 min, or now with `cluster level`; until then each node can go back to the version before": {Now: 2, Known: 4, Next: 3, Waits: []string{"pen3 knows up to 3"}, Delay: 60},
 		"state level 1, and 2 when all know it: pen3 knows up to 1":                                                          {Now: 1, Known: 2, Waits: []string{"pen3 knows up to 1"}},
 	} {
 		s := &clusterStatus{KnowsSettings: true}

@@ -37,9 +37,9 @@ func (s *clusterStatus) level() string {
 		return "state level unknown until this node hears from a leader"
 	case l.Now >= l.Known:
 		return fmt.Sprintf("state level %d", l.Now)
-	case len(l.Waits) == 0 && l.Delay > 0:
+	case l.Delay > 0:
 		return fmt.Sprintf("state level %d, and %d in %s, or now with `cluster level`; until then each node can go back to the version before",
-			l.Now, l.Known, hoursText(l.Delay))
+			l.Now, l.Next, hoursText(l.Delay))
 	case len(l.Waits) == 0:
 		return fmt.Sprintf("state level %d, and %d in a moment", l.Now, l.Known)
 	}
