@@ -19,15 +19,19 @@ import (
 	"pen/test/rig"
 )
 
-// TestClusterReplies plays transcripts of `cluster ...` to a cluster of the released
-// version and to one of ours. Both must say what stands there, or more.
+// TestClusterReplies plays transcripts of `cluster ...` to a cluster of each released
+// version and to one of ours. All must say what stands there, or more.
 //
 // The replies are written down, and not taken from the released cluster as it runs: a
 // passing remark of that one, after an election on a busy machine, would be demanded of ours.
 func TestClusterReplies(t *testing.T) {
 	rig.Long(t)
 	rig.NeedRoot(t)
-	for version, bin := range map[string]string{"released": rig.Release100.Bin(t), "ours": rig.Bin(t)} {
+	bins := map[string]string{"ours": rig.Bin(t)}
+	for _, r := range rig.Releases {
+		bins[r.Version] = r.Bin(t)
+	}
+	for version, bin := range bins {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			for file, nodes := range map[string]int{"three_nodes.txt": 3, "two_nodes.txt": 2} {

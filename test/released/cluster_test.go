@@ -19,10 +19,12 @@ import (
 // TestClusterOutputIsKept runs a cluster of the released version and then one of ours:
 // what cluster json and the metrics have, and what notify is called with, is the same
 // or more.
-func TestClusterOutputIsKept(t *testing.T) {
+func TestClusterOutputIsKept(t *testing.T) { rig.EachRelease(t, testClusterOutputIsKept) }
+
+func testClusterOutputIsKept(t *testing.T, release rig.Release) {
 	rig.Long(t)
 	rig.NeedRoot(t)
-	released, ours := clusterOutput(t, rig.Release100.Bin(t)), clusterOutput(t, rig.Bin(t))
+	released, ours := clusterOutput(t, release.Bin(t)), clusterOutput(t, rig.Bin(t))
 	for what, before := range released {
 		if before == "" {
 			t.Errorf("%s: the released version says nothing", what)

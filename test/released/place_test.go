@@ -26,12 +26,12 @@ type side struct {
 	block rig.Block
 }
 
-// both runs f with the released program and with ours, each in a new directory of
+// both runs f with a released program and with ours, each in a new directory of
 // the same name.
-func both(t *testing.T, f func(s *side) map[string]string) (released, ours map[string]string) {
+func both(t *testing.T, r rig.Release, f func(s *side) map[string]string) (released, ours map[string]string) {
 	t.Helper()
 	rig.Long(t)
-	old, now := rig.Release100.Bin(t), rig.Bin(t)
+	old, now := r.Bin(t), rig.Bin(t)
 	block, parent := rig.NewBlock(t), rig.Dir(t)
 	run := func(bin string) map[string]string {
 		s := &side{t: t, bin: bin, dir: filepath.Join(parent, "place"), block: block}
@@ -104,6 +104,7 @@ func prepare(s *side) {
 	for name, text := range map[string]string{
 		"cert.pem": certificate(s.t), "empty": "", "authorities/ca.pem": certificate(s.t), "names/localhost.crt": certificate(s.t),
 		"names/localhost.key": certificate(s.t), "cluster.key": key, "notify": "#!/bin/sh\n",
+		"tokens":    "monitor read 0123456789abcdef0123456789abcdef\n",
 		"countries": string(rig.Countries(time.Now(), map[netip.Prefix]string{netip.MustParsePrefix("127.0.0.0/8"): "SE"})),
 	} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(s.dir, name)), 0o755); err != nil {
@@ -111,7 +112,7 @@ func prepare(s *side) {
 		}
 		rig.WriteFile(s.t, s.dir, name, text)
 	}
-	for name, mode := range map[string]os.FileMode{"notify": 0o755, "cluster.key": 0o600} {
+	for name, mode := range map[string]os.FileMode{"notify": 0o755, "cluster.key": 0o600, "tokens": 0o600} {
 		if err := os.Chmod(filepath.Join(s.dir, name), mode); err != nil {
 			s.t.Fatal(err)
 		}

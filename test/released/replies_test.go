@@ -127,14 +127,37 @@ listen
 source 127.0.0.1
 source
 no source
+server 0 name web1
+server web1 state drain
+server web1
+server web1 state ready
+health none
+health
+no health
+queue 7
+queue
+no queue
+slow_start 7
+no slow_start
+client_rate 7/60
+client_rate
+no client_rate
+on_down
+acl office hits
+connections
+config
+diff
+reopen
 close 77
 reload
 exit
 `
 
 // TestReplies gives the same commands to both.
-func TestReplies(t *testing.T) {
-	released, ours := both(t, func(s *side) map[string]string {
+func TestReplies(t *testing.T) { rig.EachRelease(t, testReplies) }
+
+func testReplies(t *testing.T, release rig.Release) {
+	released, ours := both(t, release, func(s *side) map[string]string {
 		prepare(s)
 		for i := range 3 {
 			b := rig.NewBackend(t, string(rune('a'+i)), s.server(i))
@@ -167,7 +190,7 @@ func TestReplies(t *testing.T) {
 		return got
 	})
 	for what, before := range released {
-		if strings.HasPrefix(before, "error: ") || strings.HasPrefix(before, "Unable ") {
+		if strings.HasPrefix(before, "error: ") || strings.HasPrefix(before, "do_cmd: ignoring") && !strings.Contains(what, "nonsense") || strings.HasPrefix(before, "Unable ") {
 			continue // it may be taken now, or refused in other words
 		}
 		if gone := missing(before, ours[what]); len(gone) > 0 {
@@ -177,7 +200,7 @@ func TestReplies(t *testing.T) {
 }
 
 // varies is what no two runs have in common.
-var varies = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?|pid \d+|after \d+ changes|state_(index|log_bytes) \d+`)
+var varies = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?|pid \d+|\d+ last|after \d+ changes|state_(index|log_bytes) \d+`)
 
 // missing returns the lines of the released reply that ours does not have. Ours may
 // have more lines, and more words in a line.

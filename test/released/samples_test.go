@@ -21,12 +21,13 @@ import (
 	"pen/test/rig"
 )
 
-var update = flag.Bool("update", false, "let the released version write the samples that are missing in testdata; what is there stays")
+var update = flag.Bool("update", false, "let the released versions write the samples that are missing in testdata; what is there stays")
 
-// sample is what the released version has left on the disks of its nodes, and what
+// sample is what a released version has left on the disks of its nodes, and what
 // it said of it. All were killed.
 type sample struct {
 	name  string
+	by    rig.Release
 	nodes int    // 1 stands alone
 	level int    // of the state
 	tags  string // of the build
@@ -36,18 +37,40 @@ type sample struct {
 // snapshot after a few changes, and with a build tag that keeps it at the first level.
 var (
 	samples = []sample{
-		{name: "alone-level-1", nodes: 1, level: 1},
-		{name: "alone-level-2", nodes: 1, level: 2},
-		{name: "pair-level-1", nodes: 2, level: 1, tags: "pen_level1"},
-		{name: "pair-level-2", nodes: 2, level: 2},
+		{name: "alone-level-1", by: rig.Release100, nodes: 1, level: 1},
+		{name: "alone-level-2", by: rig.Release100, nodes: 1, level: 2},
+		{name: "pair-level-1", by: rig.Release100, nodes: 2, level: 1, tags: "pen_level1"},
+		{name: "pair-level-2", by: rig.Release100, nodes: 2, level: 2},
+		{name: "alone-level-3", by: rig.Release110, nodes: 1, level: 3},
+		{name: "pair-level-3", by: rig.Release110, nodes: 2, level: 3},
 	}
-	early = []rig.Edit{
-		{File: "cluster/solo.go", Old: "leastLog  = 16 << 20", New: "leastLog = 1"},
-		{File: "cluster/core.go", Old: "rc.TrailingLogs = 512", New: "rc.TrailingLogs = 2"},
-		{File: "cluster/core.go", Old: "rc.SnapshotThreshold = 2048", New: "rc.SnapshotThreshold = 4"},
-		{File: "cluster/core.go", Old: "rc.SnapshotInterval = 30 * time.Second", New: "rc.SnapshotInterval = time.Second"},
+	early = map[rig.Release][]rig.Edit{
+		rig.Release100: {
+			{File: "cluster/solo.go", Old: "leastLog  = 16 << 20", New: "leastLog = 1"},
+			{File: "cluster/core.go", Old: "rc.TrailingLogs = 512", New: "rc.TrailingLogs = 2"},
+			{File: "cluster/core.go", Old: "rc.SnapshotThreshold = 2048", New: "rc.SnapshotThreshold = 4"},
+			{File: "cluster/core.go", Old: "rc.SnapshotInterval = 30 * time.Second", New: "rc.SnapshotInterval = time.Second"},
+		},
+		rig.Release110: {
+			{File: "internal/standalone/store.go", Old: "minLogSize     = 16 << 20", New: "minLogSize = 1"},
+			{File: "cluster/raft_config.go", Old: "rc.TrailingLogs = trailingEntries", New: "rc.TrailingLogs = 2"},
+			{File: "cluster/raft_config.go", Old: "rc.SnapshotThreshold = snapshotEntries", New: "rc.SnapshotThreshold = 4"},
+			{File: "cluster/raft_config.go", Old: "rc.SnapshotInterval = snapshotInterval", New: "rc.SnapshotInterval = time.Second"},
+		},
 	}
 )
+
+// level3 are commands that store each kind of thing that came with state level 3. The service that
+// they are about has no clients.
+var level3 = []string{
+	"server 0 name first", "service api", "service api http", "service api hash machine", "service api follow web",
+	"service api server 0 address 10.0.1.3 port 80 max 4 name api1 state drain", "service api server 1 address 10.0.1.2 port 80 state maint",
+	"service api health http /", "service api health_interval 7.5", "service api health_fall 5", "service api health_all_down refuse",
+	"service api on_down keep", "service api queue 12", "service api queue_timeout 2.5", "service api slow_start 40",
+	"service api client_conn_max 6", "service api client_rate 30/60", "service api client_prefix 24 56", "service api client_exempt_acl office",
+	"service api ssl_alpn h2,http/1.1", "service api ssl_servers insecure", "service api ssl_servers_name api.example.org",
+	"service api redirect https 8443", "service web http", "service api route www.example.org/shop web",
+}
 
 // TestSamplesOpen starts ours on what the released version has written, once and long
 // ago: settings, marks, known clients and changes that were forced are all there.
@@ -135,6 +158,9 @@ func (p *place) until(n *lab.Node, want string, words ...string) {
 // questions returns the commands whose answers a sample keeps.
 func (s sample) questions() []string {
 	all := []string{"servers", "services", "timeout", "blacklist", "tracking", "conn_max", "clients_max", "service web servers", "service web timeout"}
+	if s.level > 2 {
+		all = append(all, "config")
+	}
 	if s.nodes > 1 && s.level > 1 { // the first level keeps no changes
 		all = append(all, "cluster log")
 	}
@@ -144,7 +170,7 @@ func (s sample) questions() []string {
 // accessLists returns the lists that a sample has. A standalone node raises its level only
 // for a setting that needs it, as a list with a name does.
 func (s sample) accessLists() []string {
-	if s.nodes == 1 && s.level > 1 {
+	if s.nodes == 1 && s.level > 1 || s.level > 2 {
 		return []string{"3", "office"}
 	}
 	return []string{"3"}
@@ -152,13 +178,16 @@ func (s sample) accessLists() []string {
 
 // write lets the released version write a sample.
 func (s sample) write(t *testing.T, path string) {
-	bin := rig.Release100.VariantBin(t, rig.Variant{Edits: early, Tags: s.tags})
+	bin := s.by.VariantBin(t, rig.Variant{Edits: early[s.by], Tags: s.tags})
 	p := s.place(t, bin)
 	must(t, p.c.Start(p.Nodes...))
 	holder, err := p.Holder(t.Context())
 	must(t, err)
 	if s.nodes > 1 {
 		p.until(holder, " 2 of 2 alive", "cluster")
+	}
+	if s.nodes > 1 && s.level > 2 {
+		p.until(holder, "conn_max auto", "cluster", "log") // the new cluster has risen to that level
 	}
 	said := map[string]string{}
 	for _, client := range []int{1, 2, 3, 4, 5} {
@@ -177,6 +206,11 @@ func (s sample) write(t *testing.T, path string) {
 	}
 	for _, list := range s.accessLists() {
 		p.ask(holder, "acl", list, "permit", "10.0.0.0", "255.0.0.0")
+	}
+	if s.level > 2 {
+		for _, line := range level3 {
+			p.ask(holder, strings.Fields(line)...)
+		}
 	}
 	time.Sleep(3 * time.Second) // a snapshot is taken, and clients' visits are written
 	p.ask(holder, "blacklist", "77")
@@ -231,9 +265,10 @@ func (s sample) open(t *testing.T, path string) {
 	holder, err := p.Holder(t.Context())
 	must(t, err)
 	if s.nodes > 1 {
-		p.until(p.Nodes[0], "state level 3", "cluster", "level")
+		newest := fmt.Sprint("state level ", rig.NewestLevel)
+		p.until(p.Nodes[0], newest, "cluster", "level")
 		for _, n := range p.Nodes {
-			p.until(n, "\nstate level 3\n", "cluster")
+			p.until(n, "\n"+newest+"\n", "cluster")
 			p.until(n, " max 88 ", "servers")
 		}
 	}
@@ -268,8 +303,8 @@ func dataOfBackup(t testing.TB, p *place) string {
 	return ""
 }
 
-// traffic is what a process has counted since its start.
-var traffic = regexp.MustCompile(`sx \d+ rx \d+`)
+// traffic is what a process has measured since its start, and the directory in which it ran.
+var traffic = regexp.MustCompile(`sx \d+ rx \d+|first_byte_ms \d+|\S*/pen-lab-\S+`)
 
 // same compares with what the released version said. Clients come in another order, so
 // that choosing anew would give them other servers.

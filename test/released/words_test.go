@@ -24,7 +24,7 @@ var flags = map[string]string{
 }
 
 // elsewhere are options that do something else than to configure; most are in TestExitStatus.
-var elsewhere = []string{"--WORD", "--no-WORD", "--check", "--completion", "--genkey", "--release", "--help", "--version", "-i"}
+var elsewhere = []string{"--WORD", "--no-WORD", "--check", "--completion", "--genkey", "--release", "--help", "--version", "-i", "--init", "--import", "--takeover"}
 
 // words has an example of each word of help that stands in files.
 var words = map[string]string{
@@ -40,10 +40,29 @@ var words = map[string]string{
 	"ssl_client_certificate": "require", "ssl_key": "{dir}/cert.pem", "ssl_ocsp_response": "{dir}/ocsp", "ssl_option": "no_tlsv1.2", "ssl_sni_path": "{dir}/names",
 	"stubborn": "", "tarpit_acl": "-1", "tcp_fastclose": "both", "tcp_nodelay": "", "timeout": "7", "timing": "wan", "tracking": "7", "transparent": "",
 	"user": "root", "vip": "10.0.0.10/24 dev eth0", "web_stats": "{dir}/page.html", "weight": "",
+
+	// From 1.1.0 on.
+	"acme_dir": "{dir}/names", "client_conn_max": "7", "client_exempt_acl": "1", "client_prefix": "24 56", "client_rate": "7/60",
+	"control_anonymous": "read", "control_tokens": "{dir}/tokens", "defaults": "", "error_page": "503 {dir}/empty", "follow": "web",
+	"health": "http /health", "health_all_down": "refuse", "health_fall": "7", "health_host": "www.example.org", "health_interval": "0.5",
+	"health_port": "8080", "health_rise": "7", "health_timeout": "0.5", "notify_servers": "{dir}/notify", "on_down": "keep", "queue": "7",
+	"queue_timeout": "7", "redirect": "https 8443", "route": "www.example.org web", "slow_start": "7", "ssl_alpn": "h2,http/1.1",
+	"ssl_servers": "insecure", "ssl_servers_ca_file": "{dir}/cert.pem", "ssl_servers_name": "www.example.org", "web": "{host}:9200",
+	"web_certificate": "{dir}/cert.pem",
 }
 
+// needs are the options without which a word is an error.
+var needs = map[string][]string{
+	"follow":   {"-O", "service web dummy"},
+	"route":    {"--http", "-O", "service web http", "-O", "service web server 0 address 127.0.0.1 port 80"},
+	"redirect": {"--http"},
+}
+
+// fileOnly are the words that are no long option.
+var fileOnly = []string{"defaults"}
+
 // named are those of which one has to be named to be taken away.
-var named = map[string]string{"acl": "1", "server": "0", "service": "web"}
+var named = map[string]string{"acl": "1", "server": "0", "service": "web", "route": "www.example.org"}
 
 // clustered are those that only a cluster has, and what makes one.
 var (
@@ -54,12 +73,15 @@ var (
 // asked are the words of help that only the control port has; TestReplies asks them.
 var asked = []string{
 	"close", "connection", "counters", "exit", "help", "mode", "pid", "recent", "reload", "servers", "services", "socket", "status", "write",
+	"client", "config", "connections", "diff", "doctor", "events", "facts", "reopen", "revert", "upgrade",
 }
 
 // TestEveryWordIsAccepted gives each flag and word of the released version to both: in
 // files and as a long option, also with no before it. What the released one found nothing
 // wrong with, ours does not complain about either.
-func TestEveryWordIsAccepted(t *testing.T) {
+func TestEveryWordIsAccepted(t *testing.T) { rig.EachRelease(t, testEveryWordIsAccepted) }
+
+func testEveryWordIsAccepted(t *testing.T, release rig.Release) {
 	rig.Long(t)
 	rig.NeedRoot(t)
 	l, err := lab.New(lab.Config{Nodes: 1, Servers: 1}) // some words want a real interface
@@ -67,7 +89,7 @@ func TestEveryWordIsAccepted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	released, ours := both(t, func(s *side) map[string]string {
+	released, ours := both(t, release, func(s *side) map[string]string {
 		prepare(s)
 		got := map[string]string{}
 		run := func(what string, args ...string) {
@@ -87,10 +109,10 @@ func TestEveryWordIsAccepted(t *testing.T) {
 			}
 			value, known := flags[flag]
 			if !known {
-				if s.bin == rig.Release100.Bin(t) {
+				if s.bin == release.Bin(t) {
 					t.Errorf("no example of %s", flag)
 				}
-				continue // a newer one, as --init, which writes a file
+				continue // a newer one
 			}
 			check(flag, append(option(flag, value), s.block.Listen(), s.server(0))...)
 		}
@@ -105,7 +127,7 @@ func TestEveryWordIsAccepted(t *testing.T) {
 				got[word] = "" // it has to stay in help
 				continue
 			case !known:
-				if s.bin == rig.Release100.Bin(t) {
+				if s.bin == release.Bin(t) {
 					t.Errorf("no example of %s", word)
 				}
 				continue
@@ -114,6 +136,7 @@ func TestEveryWordIsAccepted(t *testing.T) {
 			if slices.Contains(clustered, word) {
 				more = append(more, inCluster...)
 			}
+			more = append(more, needs[word]...)
 			if word == "listen" {
 				more = nil
 			}
@@ -121,6 +144,9 @@ func TestEveryWordIsAccepted(t *testing.T) {
 				return append([]string{"-F", rig.WriteFile(t, s.dir, "pen.cfg", s.expand(text+"\n"))}, more...)
 			}
 			check(word, file(word+" "+value)...)
+			if slices.Contains(fileOnly, word) {
+				continue
+			}
 			long := strings.ReplaceAll(word, "_", "-")
 			if strings.HasPrefix(line, "[no] ") {
 				check("no "+word, file("no "+word+" "+named[word])...)

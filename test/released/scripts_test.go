@@ -1,0 +1,81 @@
+//go:build linux
+
+package released
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pen/test/rig"
+)
+
+// Scripts for 1.0.0 save the settings, change them and go back. They also count on clients_max
+// being small at first, and write times with their unit.
+func TestScriptsOfTheFirstRelease(t *testing.T) {
+	released, ours := both(t, rig.Release100, func(s *side) map[string]string {
+		got := map[string]string{}
+		for _, back := range []string{"include {dir}/pen.conf", "reload"} {
+			for _, args := range [][]string{nil, {"--data-dir", "{dir}/" + back[:6]}} {
+				s.start(append(args, "-F", rig.WriteFile(t, s.dir, "pen.conf", s.expand("listen {listen}\nserver 0 address 127.0.0.1 port 80\nservice web\n")))...)
+				for _, command := range []string{
+					"write", "timeout 11", "roundrobin", "acl 1 deny 10.0.0.0/8", "client_acl 1", "idle_timeout 9", "debug 1",
+					"server 0 max 5", "service web tracking 60", back,
+				} {
+					if status, _, stderr := s.run("penctl", append([]string{"{control}"}, strings.Fields(command)...)...); status != 0 {
+						t.Errorf("%s: %s: status %d: %s", filepath.Base(s.bin), command, status, stderr)
+					}
+				}
+				for _, question := range []string{
+					"timeout", "mode", "acl 1", "client_acl", "idle_timeout", "debug", "servers", "service web tracking",
+					"clients_max 3000", "clients_max 2500", "timeout 5s",
+				} {
+					got[fmt.Sprintf("%s after %s with %q", question, back, args)] = s.ask(question)
+				}
+				s.Kill()
+			}
+		}
+		return got
+	})
+	for what, before := range released {
+		if now := ours[what]; now != before && !(strings.HasPrefix(what, "servers ") && len(missing(before, now)) == 0) {
+			t.Errorf("%s: got %q, want %q", what, now, before)
+		}
+	}
+}
+
+// A standalone node is taken over by ours without a restart, if its release could do that at all.
+// The other way it says why not, and goes on.
+func TestUpgradeOfAStandaloneNode(t *testing.T) {
+	rig.Long(t)
+	for _, c := range []struct {
+		name     string
+		from, to string
+		args     []string
+		want     string
+	}{
+		{"from 1.1.0", rig.Release110.Bin(t), rig.Bin(t), []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
+		{"to 1.1.0", rig.Bin(t), rig.Release110.Bin(t), []string{"--data-dir", "{dir}/data"}, "is version 1.1.0, which knows state levels up to 3"},
+		{"to 1.0.0", rig.Bin(t), rig.Release100.Bin(t), nil, "is version 1.0.0, which can not take over from this process: restart pen"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := &side{t: t, bin: rig.Dir(t), dir: rig.Dir(t), block: rig.NewBlock(t)}
+			install := func(from string) {
+				must(t, exec.Command("install", filepath.Join(from, "pen"), filepath.Join(from, "penctl"), s.bin).Run())
+			}
+			install(c.from)
+			s.start(append(c.args, "-X", "{listen}", "{a}")...)
+			defer s.ask("exit") // whichever process serves by then
+			s.ask("timeout 7")
+			install(c.to)
+			if got := s.ask("upgrade"); !strings.Contains(got, c.want) {
+				t.Errorf("got %q, want %q in it", got, c.want)
+			}
+			if got := s.ask("timeout"); got != "7\n" {
+				t.Errorf("timeout is %q afterwards, want 7", got)
+			}
+		})
+	}
+}
