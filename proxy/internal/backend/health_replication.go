@@ -88,6 +88,7 @@ type failureReporter struct {
 	failures atomic.Uint64 // proposals that failed, each of which is tried again
 
 	reporting wait.Mutex // held while proposing
+	failing   bool       // the last proposal has failed; guarded by reporting
 
 	mu     sync.Mutex // guards queued
 	queued []*Server
@@ -189,15 +190,20 @@ func (fr *failureReporter) report(ctx context.Context, v *Server) bool {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	r, err := fr.propose(ctx, c)
-	if err == nil {
-		err = r.Err
+	switch { // without a quorum, proposals may fail for days
+	case err != nil && !fr.failing:
+		fr.log.Warn("server failure or recovery not saved; trying again", "service", fr.service, "server", v.index, "err", err)
+	case err == nil && fr.failing:
+		fr.log.Info("server failures and recoveries are saved again", "service", fr.service)
 	}
-	if err != nil {
+	fr.failing = err != nil
+	if r.Err != nil { // not retried: what the state refuses, it will refuse again
+		fr.log.Warn("server failure or recovery not saved", "service", fr.service, "server", v.index, "err", r.Err)
+	}
+	if err != nil || r.Err != nil {
 		fr.failures.Add(1)
-		fr.log.Warn("server failure or recovery not saved", "service", fr.service, "server", v.index, "err", err)
-		return r.Err != nil // what the state refuses, it will refuse again
 	}
-	return true
+	return err == nil
 }
 
 // command returns what to propose about v, if anything.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -272,6 +274,23 @@ func TestFailedReportsAreRetried(t *testing.T) {
 		w.fail(nil)
 		time.Sleep(2 * time.Second)
 		w.said("fail 1")
+	})
+}
+
+func TestAnOutageOfTheStateIsLoggedOnce(t *testing.T) {
+	withReporter(t, func(w *reporterWorld) {
+		var log strings.Builder // written only by the reporter, and read while it sleeps
+		w.reporter.log = slog.New(slog.NewTextHandler(&log, nil))
+		w.fail(errors.New("no leader"))
+		w.down[1] = true
+		w.connect("10.0.0.1")
+		time.Sleep(time.Minute)
+		w.fail(nil)
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		if got := log.String(); strings.Count(got, "not saved") != 1 || strings.Count(got, "saved again") != 1 {
+			t.Errorf("want one line at the start of the outage and one at its end, got\n%s", got)
+		}
 	})
 }
 
