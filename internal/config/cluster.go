@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"pen/state"
@@ -112,25 +114,18 @@ var clusterKeywords = []Keyword{
 	}),
 	asClusterKeyword(Keyword{
 		Name: "gateway",
-		Args: []Arg{{Name: "auto|ADDRESS|none", Type: TypeText}},
+		Args: []Arg{{Name: "auto|none|ADDRESS ...", Type: TypeWords}},
 		Help: "who has to answer if a node of two is to hold the addresses without the other [auto]",
 		details: []string{
 			"auto is the router of the default route on the interface of the addresses; without one, whoever answers there",
+			fmt.Sprintf("of several addresses, at most %d, one must answer", maxGateways),
 			"none asks nobody: then only the carrier tells that the network is there",
 		},
-		set: func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Gateway = v.Text }) },
+		set: setGateway,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(cmp.Or(l.Gateway, "auto"))
 		},
-		check: func(s *Statement) *Error {
-			if len(s.Args) == 0 || s.Args[0].Text == "auto" || s.Args[0].Text == "none" {
-				return nil
-			}
-			if a, err := netip.ParseAddr(s.Args[0].Text); err == nil && a.Zone() == "" && !a.IsUnspecified() && !a.IsMulticast() && !a.IsLoopback() {
-				return nil
-			}
-			return &Error{Pos: s.at(0), What: fmt.Sprintf("%q for gateway", s.Args[0].Text), Want: "auto, none, or the address of a router"}
-		},
+		check: checkGateways,
 	}),
 	asClusterKeyword(Keyword{
 		Name:    "notify",
@@ -143,6 +138,41 @@ var clusterKeywords = []Keyword{
 		},
 		check: checkAbsPath,
 	}),
+}
+
+// maxGateways is how many addresses `gateway` takes. When one falls silent all are asked at once,
+// and some switches rate-limit ARP.
+const maxGateways = 4
+
+func setGateway(s *Statement, l *Local) {
+	var all []string
+	for _, v := range s.Args {
+		all = append(all, v.Text)
+	}
+	l.Gateway = cmp.Or(strings.Join(all, " "), l.Gateway)
+}
+
+func checkGateways(s *Statement) *Error {
+	want := "auto, none, or the address of a router"
+	if len(s.Args) > 1 {
+		want = "the address of a router: auto and none stand alone"
+	} else if len(s.Args) == 0 || s.Args[0].Text == "auto" || s.Args[0].Text == "none" {
+		return nil
+	}
+	var seen []netip.Addr
+	for i, v := range s.Args {
+		a, err := netip.ParseAddr(v.Text)
+		switch {
+		case err != nil || a.Zone() != "" || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback():
+			return &Error{Pos: s.at(i), What: fmt.Sprintf("%q for gateway", v.Text), Want: want}
+		case i == maxGateways:
+			return &Error{Pos: s.at(i), What: fmt.Sprintf("%q is too much for gateway", v.Text), Want: fmt.Sprintf("at most %d addresses", maxGateways)}
+		case slices.Contains(seen, a):
+			return &Error{Pos: s.at(i), What: fmt.Sprintf("gateway %s is given twice", a), Want: "each address once"}
+		}
+		seen = append(seen, a)
+	}
+	return nil
 }
 
 // asClusterKeyword makes k a local, start-only keyword.

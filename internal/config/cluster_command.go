@@ -32,7 +32,7 @@ func clusterArgsCheck(s *Statement, what string) *Error {
 var clusterKeyword = Keyword{
 	Name: "cluster", Kind: KindRead, NotOriginal: true, Contexts: InControl,
 	Args: []Arg{
-		{Name: "WHAT", Type: TypeEnum, Among: []string{"json", "digest", "diff", "level", "log", "transfer", "drain", "undrain", "rehearse", "backup", "restore", "remove", "recover", "revert", "force"}, Optional: true},
+		{Name: "WHAT", Type: TypeEnum, Among: []string{"json", "digest", "diff", "level", "log", "transfer", "drain", "undrain", "rehearse", "backup", "restore", "remove", "recover", "revert", "force", "takeover"}, Optional: true},
 		{Name: "NODE", Type: TypeText, Optional: true},
 		{Name: "force|clients|check", Type: TypeText, Optional: true},
 	},
@@ -45,6 +45,7 @@ var clusterKeyword = Keyword{
 		"with remove: NODE is taken out of the cluster; with force also when no majority is left then",
 		"with recover: after the loss of a majority this node goes on alone; tells what is lost, and asks for the cluster's name as NODE",
 		"with force COMMAND: the change COMMAND is made on this node, which holds the address without a quorum, and on the other one when it is back",
+		"with takeover: this node of two takes the addresses without the usual evidence; only when you know that the other one is off",
 		"with diff: the lines that only this node's file has, -, or NODE's, and only the cluster, +",
 		"with revert: undoes what diff shows, and tells it; with check it only tells; NODE is the one whose file counts, if they differ",
 		"with level: what a new version adds to the common state is used at once, not a day after all nodes know it; then no node can go back",
@@ -67,7 +68,7 @@ func clusterCheck(s *Statement) *Error {
 		return &Error{Pos: s.at(0), What: "cluster remove without a node", Want: "its name; the word cluster tells which there are"}
 	case what == "force":
 		return &Error{Pos: s.at(0), What: "cluster force without a command", Want: "the change to make, as in: cluster force server 0 max 100"}
-	case (what == "json" || what == "digest" || what == "level") && len(s.Args) > 1:
+	case (what == "json" || what == "digest" || what == "level" || what == "takeover") && len(s.Args) > 1:
 		return &Error{Pos: s.at(1), What: fmt.Sprintf("%q is too much for cluster %s", s.Args[1].Text, what), Want: "the end of the line"}
 	default:
 		return clusterArgsCheck(s, what)

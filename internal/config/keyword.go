@@ -73,6 +73,7 @@ const (
 	TypePreempt             // never or seconds
 	TypeSeconds             // seconds with a fraction, from Min to Max milliseconds
 	TypeCheck               // a health check: all words that are left
+	TypeWords               // all words that are left, which the keyword checks
 )
 
 // Keyword is one row of the table. It is shared: do not change it.

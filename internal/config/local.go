@@ -65,7 +65,7 @@ type Membership struct {
 	Heartbeat  time.Duration // timing; 0: DefaultHeartbeat, see Timing
 	Preempt    time.Duration // 0: never
 	QuorumLoss string        // hold, fallback; empty: see Fallback
-	Gateway    string        // auto, none or an address; empty: auto
+	Gateway    string        // auto, none, or addresses separated by blanks; empty: auto
 	Notify     string        // program to run when this node's role changes
 }
 
