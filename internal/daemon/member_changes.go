@@ -71,7 +71,7 @@ func (m *member) withLevel(c state.Command) (state.Command, error) {
 	switch {
 	case need <= now:
 		return c, nil
-	case len(m.node.Status().Level.Waits) == 0:
+	case need <= m.node.Status().Level.Next:
 		return c, fmt.Errorf("state level %d is needed, and the state is at %d: say `cluster level` first; then no node can go back to the version before", need, now)
 	default:
 		return c, fmt.Errorf("state level %d is needed, and the state is at %d: not all nodes are new enough, or known to be; see the word cluster", need, now)

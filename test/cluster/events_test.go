@@ -15,7 +15,7 @@ import (
 // Whoever is asked tells what has happened in the cluster: also whom another node has refused.
 func TestAnyNodeReportsEvents(t *testing.T) {
 	s := begin(t)
-	s.level(t, 3)
+	s.level(t, rig.NewestLevel)
 	before := s.holder(t)
 	s.ask(t, before, "cluster", "transfer")
 	client := lab.ClientAddr(1).String()
