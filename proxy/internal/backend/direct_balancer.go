@@ -25,7 +25,7 @@ const Denied = state.None - 1
 
 // A DirectTable maps each client to a server. It is immutable and safe for concurrent use.
 type DirectTable struct {
-	*serviceConfig
+	config *serviceConfig
 	inputs []directServer
 	table  *balance.Table
 	// perClient: servers have access lists, so each client has its own candidates.
@@ -104,7 +104,7 @@ func (slot *serverSlot) hasAddr() bool {
 
 func newDirectTable(cfg *serviceConfig, inputs []directServer) *DirectTable {
 	// List 0 may have entries, too.
-	d := &DirectTable{serviceConfig: cfg, inputs: inputs, perClient: !cfg.acls.IsEmpty(0)}
+	d := &DirectTable{config: cfg, inputs: inputs, perClient: !cfg.acls.IsEmpty(0)}
 	regular := make([]balance.TableServer, len(inputs)-1)
 	for i := range regular {
 		acl := inputs[i].acl
@@ -118,20 +118,20 @@ func newDirectTable(cfg *serviceConfig, inputs []directServer) *DirectTable {
 // Server returns the index of the server for a client, state.Emergency or state.Abuse,
 // state.None if there is none, or Denied.
 func (d *DirectTable) Server(client netip.Addr, port uint16) int {
-	if !d.passesClientACL(client) {
-		if d.abuse != nil && d.abuse.hasAddr() {
+	if !d.config.passesClientACL(client) {
+		if d.config.abuse != nil && d.config.abuse.hasAddr() {
 			return state.Abuse
 		}
 		return Denied
 	}
-	if !d.RoundRobin {
+	if !d.config.RoundRobin {
 		port = 0
 	}
 	i := d.table.Server(client, port)
-	if d.perClient && i >= 0 && !d.acls.Permits(d.inputs[i].acl, client) {
-		i = d.table.ServerAmong(client, port, func(i int) bool { return d.acls.Permits(d.inputs[i].acl, client) })
+	if d.perClient && i >= 0 && !d.config.acls.Permits(d.inputs[i].acl, client) {
+		i = d.table.ServerAmong(client, port, func(i int) bool { return d.config.acls.Permits(d.inputs[i].acl, client) })
 	}
-	if i == state.None && d.emergency != nil && d.inputs[len(d.inputs)-1].Available {
+	if i == state.None && d.config.emergency != nil && d.inputs[len(d.inputs)-1].Available {
 		return state.Emergency
 	}
 	return i
