@@ -28,7 +28,7 @@
 - name: Make no second key
   ansible.builtin.fail:
     msg: No node that answers has a key, and one that does not answer may have it.
-  when: not pen_key_nodes and pen_key_files.results | selectattr('stat', 'undefined') | list
+  when: pen_key_nodes | length == 0 and pen_key_files.results | selectattr('stat', 'undefined') | list | length > 0
   run_once: true
 
 # A node that is new gets the key of the others. If there is none the first one makes it, with the
