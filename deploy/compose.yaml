@@ -27,24 +27,25 @@ x-pen: &pen
   ulimits:
     nofile: 1048576
     memlock: -1
-  tmpfs: [/run/pen]
 
+# /run/pen is a volume, which gets its owner from the image. Under Docker a tmpfs would belong to
+# root, and podman does not take the option that changes that.
 services:
   pen1:
     <<: *pen
     hostname: pen1
     networks: {front: {ipv4_address: 10.0.0.11}}
-    volumes: ["./examples/three.conf:/etc/pen/pen.conf:ro", "./cluster.key:/etc/pen/cluster.key:ro", "pen1:/var/lib/pen"]
+    volumes: ["./examples/three.conf:/etc/pen/pen.conf:ro", "./cluster.key:/etc/pen/cluster.key:ro", "pen1:/var/lib/pen", "/run/pen"]
   pen2:
     <<: *pen
     hostname: pen2
     networks: {front: {ipv4_address: 10.0.0.12}}
-    volumes: ["./examples/three.conf:/etc/pen/pen.conf:ro", "./cluster.key:/etc/pen/cluster.key:ro", "pen2:/var/lib/pen"]
+    volumes: ["./examples/three.conf:/etc/pen/pen.conf:ro", "./cluster.key:/etc/pen/cluster.key:ro", "pen2:/var/lib/pen", "/run/pen"]
   pen3:
     <<: *pen
     hostname: pen3
     networks: {front: {ipv4_address: 10.0.0.13}}
-    volumes: ["./examples/three.conf:/etc/pen/pen.conf:ro", "./cluster.key:/etc/pen/cluster.key:ro", "pen3:/var/lib/pen"]
+    volumes: ["./examples/three.conf:/etc/pen/pen.conf:ro", "./cluster.key:/etc/pen/cluster.key:ro", "pen3:/var/lib/pen", "/run/pen"]
 
 networks:
   front:

@@ -4,11 +4,13 @@ package deploy
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -58,6 +60,25 @@ func TestContainers(t *testing.T) {
 		e.play(m)
 	}
 	s.answers("10.0.0.10:8443", ":6443")
+}
+
+// volumesOf are those of a service in compose.yaml.
+func volumesOf(t testing.TB, service string) (volumes []string) {
+	t.Helper()
+	must(t, json.Unmarshal([]byte(first(t, `(?ms)^  `+service+`:$.*?^    volumes: (\[.*?\])$`, file(t, "compose.yaml"))), &volumes))
+	return volumes
+}
+
+// What pen writes to must belong to the image's user. Docker gives a volume the owner of the
+// directory that it covers, but a tmpfs to root; under podman both would work.
+func TestComposeMountsVolumesWherePenWrites(t *testing.T) {
+	for _, service := range []string{"pen1", "pen2", "pen3"} {
+		for _, want := range []string{"/run/pen", service + ":/var/lib/pen"} {
+			if got := volumesOf(t, service); !slices.Contains(got, want) {
+				t.Errorf("%s: got the volumes %q, want %s among them", service, got, want)
+			}
+		}
+	}
 }
 
 // newEngine builds the image of the last stage of the Dockerfile: the one before needs a registry.
@@ -113,7 +134,7 @@ func (e *engine) compose(m *machine) {
 	t.Helper()
 	text := file(t, "compose.yaml")
 	args := []string{"run", "--detach", "--name", m.Name, "--network", "host"}
-	for option, pattern := range map[string]string{"--cap-drop": `cap_drop: \[(.*)\]`, "--cap-add": `cap_add: \[(.*)\]`, "--tmpfs": `tmpfs: \[(.*)\]`} {
+	for option, pattern := range map[string]string{"--cap-drop": `cap_drop: \[(.*)\]`, "--cap-add": `cap_add: \[(.*)\]`} {
 		args = append(args, option, strings.ReplaceAll(first(t, `(?m)^  `+pattern+`$`, text), " ", ""))
 	}
 	if first(t, `(?m)^  read_only: (.*)$`, text) == "true" {
@@ -122,7 +143,11 @@ func (e *engine) compose(m *machine) {
 	key := m.at("etc/cluster.key")
 	must(t, os.Chown(key, imageUser(t), imageUser(t)))
 	must(t, os.Chmod(key, 0o600)) // as at its head
-	args = append(args, "-v", m.at("etc/pen.conf")+":/etc/pen/pen.conf:ro", "-v", key+":/etc/pen/cluster.key:ro", "-v", m.Name+":/var/lib/pen", "localhost/pen")
+	here := strings.NewReplacer("./examples/three.conf", m.at("etc/pen.conf"), "./cluster.key", key)
+	for _, volume := range volumesOf(t, m.Name) {
+		args = append(args, "-v", here.Replace(volume))
+	}
+	args = append(args, "localhost/pen")
 	if out, err := e.run(m, args...); err != nil {
 		t.Fatal(out, err)
 	}
