@@ -14,6 +14,7 @@ type checks struct {
 	positions map[position]Pos
 	broken    bool // earlier errors may have dropped some settings
 	findings  Report
+	byPort    map[portKey][]*state.Service // those that listen
 
 	ineffective map[position]bool // settings that their service's engine ignores, see engine
 }
@@ -89,6 +90,7 @@ func (c *checks) noEffect(s *state.Service, without string, options ...state.Opt
 }
 
 func (c *checks) run(statements []Statement) {
+	c.byPort = servicesByPort(c.View)
 	if !c.Listening() && !c.broken {
 		what := "no listener: nothing says where clients are waited for"
 		if c.Local.Clustered() { // the first leader seeds the cluster's settings

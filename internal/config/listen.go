@@ -120,6 +120,9 @@ func (c *checks) listeners() {
 			continue
 		}
 		for _, other := range c.View.Services[:i] {
+			if p, q := s.Listen.Addr.Port(), other.Listen.Addr.Port(); p != q && p != 0 && q != 0 {
+				continue // 0 is a path, or all ports
+			}
 			if s.Protocol == other.Protocol && c.listenersConflict(s.Listen, other.Listen) || c.overlap(s, other) {
 				c.errorf(at, "%s is where service %s listens already", s.Listen.Text, other.Name)
 			}
@@ -130,6 +133,25 @@ func (c *checks) listeners() {
 		c.port(at, s.Listen.Text, s.Listen)
 		c.notVirtual(at, s.Listen)
 	}
+}
+
+// portKey is a port, whatever its address, or the path of a Unix socket.
+type portKey struct {
+	number uint16
+	path   string
+}
+
+// servicesByPort indexes the listeners. The checks run for every change, so they must not compare
+// each server with each service.
+func servicesByPort(v *state.View) map[portKey][]*state.Service {
+	all := map[portKey][]*state.Service{}
+	for _, s := range v.Services {
+		if s.Listen.Text != "" {
+			key := portKey{s.Listen.Addr.Port(), s.Listen.Path()}
+			all[key] = append(all[key], s)
+		}
+	}
+	return all
 }
 
 // addrsConflict reports whether two listeners can not both be bound.

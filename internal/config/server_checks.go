@@ -68,7 +68,11 @@ func (c *checks) serverIsPen(of *state.Service, server *state.Server, at positio
 	if of.Protocol == state.UDP && server.Path() {
 		c.errorf(at, "%s is a path: a service with protocol udp has servers with a port", what)
 	}
-	for _, s := range c.View.Services {
+	port := portKey{number: server.Port}
+	if server.Path() {
+		port = portKey{path: server.Host}
+	}
+	for _, s := range c.byPort[port] {
 		if s.Protocol == of.Protocol && c.isOwnListener(server, s.Listen) {
 			c.errorf(at, "%s is pen's own listener %s", what, s.Listen.Text)
 		}

@@ -140,7 +140,11 @@ func (d *daemon) checkStart(plan *config.Plan, statements []config.Statement) er
 // errorsAddedBy returns the errors that a change would add to the settings; --check and a start
 // would refuse them too. Existing errors do not block a change.
 func errorsAddedBy(now, then *state.View, local config.Local) error {
-	return configErrors(config.Checker{}, &config.Plan{View: then, Local: local}, nil, errorTexts(now, local))
+	plan := &config.Plan{View: then, Local: local}
+	if (config.Checker{}).Examine(plan, nil).OK() { // as a rule: then the old settings need no look
+		return nil
+	}
+	return configErrors(config.Checker{}, plan, nil, errorTexts(now, local))
 }
 
 // checkReload returns the errors in a reloaded file that a start would refuse, with their
