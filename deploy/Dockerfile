@@ -5,6 +5,7 @@ FROM golang:1.26 AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libcap2-bin
 WORKDIR /src
 COPY go.mod go.sum ./
+COPY third_party third_party
 RUN go mod download
 COPY . .
 # Without it the programs have the version number of the source, and no commit.
