@@ -146,7 +146,7 @@ func TestControlAnswersAsTheOriginal(t *testing.T) {
 		{"peek", "error: peek: looking into the first data was never finished and is left out\n"},
 		{"pending_max 0", "error: \"0\" for pending_max, expected a number, 1 or more\n"},
 		{"pending_max 1", ""},
-		{"pending_max", "error: pending_max without a value, expected a number, 1 or more\n"},
+		{"pending_max", "1\n"},
 		{"pid", fmt.Sprintf("%d\n", os.Getpid())},
 		{"server", "error: server without a value, expected a number from 0 to 4095, or the name of a server\n"},
 		{"server x max 3", "error: there is no server x: its number is needed, or the name that `server N name x` has given\n"},

@@ -83,8 +83,18 @@ func onlyGrows(o state.Option, k Keyword) Keyword {
 	return k
 }
 
-// withoutReply removes the keyword's reply.
-func withoutReply(k Keyword) Keyword { k.reply = nil; return k }
+// withoutReply makes the keyword silent when it sets a value, as in the original. Without a value
+// it still prints the present one.
+func withoutReply(k Keyword) Keyword {
+	value := k.reply
+	k.reply = func(s *Statement, v *state.View, l *Local) string {
+		if len(s.Args) > 0 {
+			return ""
+		}
+		return value(s, v, l)
+	}
+	return k
+}
 
 // notOriginal marks a word that the original does not have.
 func notOriginal(k Keyword) Keyword { k.NotOriginal = true; return k }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -117,4 +118,33 @@ func TestASlowServerIsAProblemWithAHistory(t *testing.T) {
 		t.Fatalf("the history lacks the slow server: %v", h)
 	}
 	listedEverywhere(t, d, web, facts.ServerSlow, facts.Warning, "server 1 ("+d.backendAddr(1)+") is slow")
+}
+
+func TestAHealthyReplicaIsNoProblem(t *testing.T) {
+	t.Parallel()
+	d, web := place(t), "127.0.0.1:"+strconv.Itoa(rig.NewPort(t))
+	redis := func(at string, more ...string) *rig.Process {
+		p := rig.Start(t, rig.Dir(t), peer(t, "redis-server"), append([]string{"--bind", host(at), "--port", port(at), "--save", "", "--protected-mode", "no", "--repl-diskless-sync-delay", "0"}, more...)...)
+		d.up(p, at)
+		return p
+	}
+	primary := d.backendAddr(0)
+	redis(primary)
+	replica := redis(d.backendAddr(1), "--replicaof", host(primary), port(primary))
+	d.start("-F", rig.WriteFile(t, d.dir, "conf", "health redis primary\n"), "--web", web, "{listen}", "{a}", "{b}")
+	var n facts.Node
+	if !rig.Eventually(rig.Patience, func() bool {
+		n = facts.Node{}
+		getJSON(t, "http://"+web+"/api/v1", &n)
+		return n.Services[0].Servers[1].Text == "healthy replica"
+	}) {
+		t.Fatalf("got %+v, want a healthy replica", n.Services[0].Servers[1])
+	}
+	if s := n.Services[0]; s.Level != facts.OK || s.Text != "served" {
+		t.Errorf("the service is %s, %q, want ok, served; problems: %+v", s.Level, s.Text, n.Problems)
+	}
+	if err := syscall.Kill(replica.Pid(), syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	listedEverywhere(t, d, web, facts.ServerDown, facts.Warning, "server 1 ("+d.backendAddr(1)+") failed")
 }

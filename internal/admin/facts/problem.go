@@ -56,7 +56,16 @@ const (
 )
 
 // CheckKind returns the kind of the problems that the named check of `doctor` finds.
-func CheckKind(check string) Kind { return Kind(strings.ReplaceAll(check, " ", "_")) }
+// That is its name, if that is one word.
+func CheckKind(check string) Kind {
+	switch check {
+	case "open files":
+		return "open_files"
+	case "readable files":
+		return "readable_files"
+	}
+	return Kind(check)
+}
 
 // Level is the gravity of the worst problem of a service or a server.
 type Level string

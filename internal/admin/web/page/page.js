@@ -194,7 +194,7 @@ function showCluster(n) {
 
 const columns = [
   ["Server", "who"], ["State", "how"], ["Connections", "number open"], ["Response time", "number time"], ["New per second", "number more"],
-  ["Traffic", "number more wide"], ["Failed connects, 10 min", "number more"], ["", "chart"], ["", "act"],
+  ["Traffic", "number more wide"], ["Failed connects in 10 min", "number more failed"], ["", "chart"], ["", "act"],
 ];
 
 function newService() {
@@ -203,7 +203,7 @@ function newService() {
   return el("article", "",
     el("header", "", el("h2", ""), el("span", "state"), el("small", "")),
     el("dl", "figures"),
-    el("div", "charts", figure("New connections"), figure("Response time, slowest server")),
+    el("div", "charts", figure("New connections"), figure("Slowest response time")),
     el("table", "", el("thead", "", head), el("tbody", "")));
 }
 
