@@ -28,6 +28,7 @@ type ownStatus struct {
 	ineligibleReason string            // why capacity is not all addresses
 	impaired         string            // see SetImpaired
 	holder           HolderStatus
+	addresses        Addresses
 	fallback         FallbackStatus
 	fallbackEnabled  bool
 	pastFallbacks    uint64    // how often fallback has ended

@@ -51,6 +51,8 @@ type MemberStatus struct {
 	// last stopped doing so; zero: never, as far as this node has heard.
 	FallbackEnabled bool      `json:"fallback_enabled,omitempty"`
 	FallbackEnded   time.Time `json:"fallback_ended,omitzero"`
+	// Addresses are from its last report, also if it is not alive.
+	Addresses Addresses `json:"addresses,omitzero"`
 }
 
 // The values of MemberStatus.Role.
@@ -125,6 +127,7 @@ func (m *MemberStatus) setHolding(p peer) {
 		h = HolderStatus{}
 	}
 	m.Leased, m.Holding, m.HoldingSince = p.Leased && believed, h.Holding, h.Since
+	m.Addresses = p.Addresses
 	m.Unreplicated, m.UnreplicatedAge = h.Unreplicated, h.UnreplicatedAge
 	if m.Alive {
 		m.Missing, m.Capacity = h.Missing, max(p.Capacity, 0)

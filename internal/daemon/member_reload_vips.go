@@ -14,7 +14,7 @@ import (
 // Changed virtual addresses take effect only when the files of all possible holders agree: an
 // address that only some nodes know would vanish at the next failover. Each node queries the others
 // after a reload and then once a second, and switches when all agree. Nodes that are down do not
-// count: they read their file when they start.
+// count: they read their file when they start, and are only partly eligible if it lacks an address.
 
 // vipQuery is how a node asks another for the addresses of its file.
 const vipQuery = "vip"
@@ -41,6 +41,7 @@ func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 			return err.Error(), true
 		}
 	}
+	m.owner.ExpectAddresses(vipConfig(file, m.log).Addresses)
 	m.fileVIPs.Store(&file.VIPs)
 	ctx, cancel := context.WithTimeout(m.holds, vipQueryTimeout)
 	defer cancel()

@@ -3,6 +3,7 @@ package commands
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"pen/cluster"
@@ -34,6 +35,11 @@ func (s *clusterStatus) problems(virtual bool) (all []facts.Problem) {
 		}
 		all = append(all, p)
 	}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Holding && len(m.Addresses.Unheld) > 0 {
+			all = append(all, s.unheldProblem(m))
+		}
+	}
 	if !quorum {
 		all = append(all, s.quorumProblem(unserved))
 	}
@@ -41,6 +47,24 @@ func (s *clusterStatus) problems(virtual bool) (all []facts.Problem) {
 		all = append(all, s.memberProblems(&s.Members[i], virtual)...)
 	}
 	return all
+}
+
+// unheldProblem names the addresses that the holder lacks.
+func (s *clusterStatus) unheldProblem(holder *cluster.MemberStatus) facts.Problem {
+	name := s.nameOf(holder)
+	p := facts.Problem{
+		Kind: facts.AddressUnheld, Severe: true, Why: "clients of that address get no response",
+		Fix: "penctl cluster shows why " + name + ", the holder, is only partly eligible",
+	}
+	var addrs []string
+	for _, a := range holder.Addresses.Unheld {
+		addrs = append(addrs, a.String())
+		if !slices.Contains(holder.Addresses.Own, a) {
+			p.Fix = "the file of " + name + ", the holder, lacks a vip of another node: put the same vip lines into all files, then penctl reload on each node"
+		}
+	}
+	p.Text = notServed + "no node holds " + strings.Join(addrs, ", ")
+	return p
 }
 
 func (s *clusterStatus) quorumProblem(unserved bool) facts.Problem {

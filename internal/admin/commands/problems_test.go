@@ -2,6 +2,7 @@ package commands
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -141,6 +142,14 @@ func TestProblemsOfACluster(t *testing.T) {
 			name: "no quorum", change: func(s *clusterStatus) { noQuorum(s); s.Members[0].Holding = false }, text: "critical not served: no node holds the address",
 			want: []string{"critical no_holder not served: no node holds the address", "critical no_quorum no quorum, 1 of 3 nodes alive", silent},
 		},
+		{
+			name: "the holder lacks an address", text: "critical not served: no node holds 10.0.0.11",
+			change: func(s *clusterStatus) { s.Members[0].Addresses.Unheld = []netip.Addr{netip.MustParseAddr("10.0.0.11")} },
+			want:   []string{"critical address_unheld not served: no node holds 10.0.0.11"},
+		},
+		{name: "a standby would lack one", text: "ok served", change: func(s *clusterStatus) {
+			s.Members[2].Addresses.Unheld = []netip.Addr{netip.MustParseAddr("10.0.0.11")}
+		}},
 		{name: "held without a quorum", change: noQuorum, text: "ok served", want: []string{"warning no_quorum no quorum, 1 of 3 nodes alive", silent}},
 		{
 			name: "the holder's firewall", change: func(*clusterStatus) {}, ofNodes: []facts.Problem{firewall}, text: "critical not served: port 80 is dropped",

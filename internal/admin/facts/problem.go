@@ -34,6 +34,7 @@ type Kind string
 // The kinds of problems. The local checks of `doctor` add theirs, see CheckKind.
 const (
 	NoHolder       Kind = "no_holder"
+	AddressUnheld  Kind = "address_unheld"
 	NoQuorum       Kind = "no_quorum"
 	NodeDown       Kind = "node_down"
 	NodeIneligible Kind = "node_ineligible"

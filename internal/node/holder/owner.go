@@ -3,8 +3,8 @@ package holder
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"pen/cluster"
@@ -27,12 +27,12 @@ type Owner struct {
 	announcer Announcer // never nil
 
 	roles       RoleKeeper
-	roleChanged wait.Signal
+	changed     wait.Signal // wakes report
 	impairments *Impairments
 	holder      Holder
 	fallback    *Fallback
 	monitor     *reach.Monitor
-	addresses   atomic.Int32 // how many there are
+	addresses   addressList
 
 	terms      context.Context // no term begins or goes on after it has ended
 	endTerms   context.CancelFunc
@@ -43,12 +43,13 @@ type Owner struct {
 
 // NewOwner connects the parts of an Owner. It starts nothing.
 func NewOwner(c Config) *Owner {
-	o := &Owner{Cluster: c.Cluster, cfg: c, announcer: c.Announcer, roleChanged: wait.NewSignal(), termsEnded: make(chan struct{})}
+	o := &Owner{Cluster: c.Cluster, cfg: c, announcer: c.Announcer, changed: wait.NewSignal(), termsEnded: make(chan struct{})}
 	if o.announcer == nil {
 		o.announcer = inert{}
 	}
 	o.terms, o.endTerms = context.WithCancel(context.Background())
-	o.addresses.Store(int32(len(c.Addresses)))
+	o.addresses.setFile(addrsOf(c.Addresses))
+	o.addresses.setOwn(addrsOf(c.Addresses))
 	o.roles.OnChange = o.onRole
 	o.impairments = NewImpairments(o.self.SetImpaired)
 	o.fallback = o.newFallback()
@@ -155,8 +156,23 @@ func (o *Owner) SetAddresses(addresses []vip.Address) error {
 	if err := o.announcer.SetAddresses(addresses); err != nil {
 		return err
 	}
-	o.addresses.Store(int32(len(addresses)))
+	o.addresses.setOwn(addrsOf(addresses))
+	o.changed.Send()
 	return nil
+}
+
+// ExpectAddresses says which addresses this node's file has now. SetAddresses follows once all
+// nodes have the same.
+func (o *Owner) ExpectAddresses(addresses []vip.Address) {
+	o.addresses.setFile(addrsOf(addresses))
+	o.changed.Send()
+}
+
+func addrsOf(addresses []vip.Address) (all []netip.Addr) {
+	for _, a := range addresses {
+		all = append(all, a.Prefix.Addr())
+	}
+	return all
 }
 
 // Fence returns the Announcer's fence, or one that allows nothing and reports the zero state.
@@ -182,6 +198,6 @@ func (o *Owner) onRole(before, now Role) {
 	case now.State == Idle && !before.Since.IsZero():
 		o.cfg.Log.Info("the addresses are not held any more", "term", now.Term, "held", time.Since(before.Since).Round(time.Millisecond))
 	}
-	o.roleChanged.Send()
+	o.changed.Send()
 	o.cfg.OnRole(before, now)
 }

@@ -91,6 +91,7 @@ type clusterNode interface {
 type clusterSelf interface {
 	SetCapacity(c cluster.Capacity, why string)
 	SetHolderStatus(cluster.HolderStatus)
+	SetAddresses(cluster.Addresses)
 	SetImpaired(why string)
 	Impaired() string
 	DiskFault() error

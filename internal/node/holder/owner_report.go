@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"time"
 
 	"pen/cluster"
 	"pen/internal/base/ticks"
+	"pen/vip"
 )
 
 // Status is what an Owner shows to operators.
@@ -71,7 +73,12 @@ func (o *Owner) reportReadiness() Readiness {
 func (o *Owner) readiness() Readiness {
 	r := Readiness{
 		Role: o.Role(), Behind: o.node.ApplyLag(), Disk: o.self.DiskFault(), Impaired: o.self.Impaired(),
-		Addresses: int(o.addresses.Load()), Problems: o.announcer.State().Problems,
+		Problems: slices.Clip(o.announcer.State().Problems),
+	}
+	var lacking []netip.Addr
+	r.Addresses, lacking = o.addresses.count()
+	for _, a := range lacking {
+		r.Problems = append(r.Problems, vip.AddressProblem{Addr: a, Why: "its configuration lacks vip " + a.String()})
 	}
 	for _, condition := range o.cfg.Conditions {
 		if r.Unmet = condition(); r.Unmet != nil {
@@ -101,6 +108,15 @@ func (o *Owner) report(ctx context.Context) {
 	heard := map[cluster.ID]time.Time{}
 	for {
 		changed := o.node.Changed()
+		if o.HasAddresses() {
+			members := o.node.Status().Members
+			o.reportAddresses(members)
+			if memberBack(heard, members) {
+				o.announcer.Announce()
+			}
+			o.cfg.OnMembers(members)
+			guardConns = o.updateGuardConns(guardConns)
+		}
 		switch r := o.reportReadiness(); {
 		case !o.HasAddresses():
 			o.roles.Handle(BecameIneligible, 0)
@@ -110,23 +126,26 @@ func (o *Owner) report(ctx context.Context) {
 			o.roles.Handle(BecameIneligible, 0)
 		}
 		o.self.SetHolderStatus(o.holderStatus())
-		if o.HasAddresses() {
-			guardConns = o.updateGuardConns(guardConns)
-			members := o.node.Status().Members
-			if memberBack(heard, members) {
-				o.announcer.Announce()
-			}
-			o.cfg.OnMembers(members)
-		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(ticks.Until(reportEvery)):
 		case <-changed:
-		case <-o.roleChanged:
+		case <-o.changed:
 		case <-o.announcer.Changed():
 		}
 	}
+}
+
+// reportAddresses compares this node's addresses with those of the members, and publishes them.
+func (o *Owner) reportAddresses(members []cluster.MemberStatus) {
+	a := o.addresses.update(members, time.Now())
+	for _, p := range o.announcer.State().Problems {
+		if !p.Flapping {
+			a.Unheld = append(a.Unheld, p.Addr)
+		}
+	}
+	o.self.SetAddresses(a)
 }
 
 // holderStatus returns the status that this node publishes to the others.

@@ -26,6 +26,7 @@ type surroundings struct {
 	why       string
 	impaired  string
 	published cluster.HolderStatus
+	addresses cluster.Addresses
 	members   []cluster.MemberStatus
 	roles     []string // as `notify` would get them
 }
@@ -58,6 +59,7 @@ func (s *surroundings) TransferBeforeExit(context.Context) error {
 	return nil
 }
 
+func (s *surroundings) SetAddresses(a cluster.Addresses)       { s.locked(func() { s.addresses = a }) }
 func (s *surroundings) SetImpaired(why string)                 { s.locked(func() { s.impaired = why }) }
 func (s *surroundings) SetHolderStatus(h cluster.HolderStatus) { s.locked(func() { s.published = h }) }
 func (s *surroundings) HasSuccessor(term uint64) bool          { return s.led(term) }
@@ -272,4 +274,41 @@ func TestAGrantIsNoTakeover(t *testing.T) {
 	if changes != len(events) {
 		t.Errorf("%d changes, want %d", changes, len(events))
 	}
+}
+
+func TestOwnerThatLacksAnAddressOfTheHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, kernel{w})
+		defer end()
+		both := vips("10.0.0.10/24", "10.0.0.11/24")
+		wantUnheld := func(want ...netip.Addr) {
+			t.Helper()
+			s.locked(func() {
+				if !slices.Equal(s.addresses.Unheld, want) {
+					t.Errorf("as the holder it would leave %v unheld, want %v", s.addresses.Unheld, want)
+				}
+			})
+		}
+		s.locked(func() {
+			s.members = []cluster.MemberStatus{{Alive: true, Holding: true, Addresses: cluster.Addresses{Own: addrsOf(both), Expected: addrsOf(both)}}}
+		})
+		settle()
+		s.wantCapacity(t, cluster.Capacity{Addresses: 1}, "1 of 2 addresses: its configuration lacks vip 10.0.0.11")
+		wantUnheld(both[1].Prefix.Addr())
+
+		o.ExpectAddresses(both)
+		if err := o.SetAddresses(both); err != nil {
+			t.Fatal(err)
+		}
+		settle()
+		s.wantCapacity(t, cluster.Capacity{All: true, Addresses: 2}, "")
+		wantUnheld()
+
+		s.locked(func() {
+			w.state.Problems = []vip.AddressProblem{{Addr: both[0].Prefix.Addr(), Why: "no carrier on eth1"}}
+		})
+		settle()
+		wantUnheld(both[0].Prefix.Addr())
+	})
 }

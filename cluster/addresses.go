@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// Addresses is what a node reports about the virtual addresses. This package only passes it on.
+// Older versions report none.
+type Addresses struct {
+	Own []netip.Addr `json:"own,omitempty"` // configured on the node
+	// Expected are those that a holder should have, as far as the node knows.
+	Expected []netip.Addr `json:"expected,omitempty"`
+	// Unheld are those that are not served while the node is the holder.
+	Unheld []netip.Addr `json:"unheld,omitempty"`
+}
+
+// maxReportedAddresses bounds each list of Addresses: twice as many as one node may have.
+const maxReportedAddresses = 128
+
+// bounded returns a without what no node would report. A zone would be arbitrary text.
+func (a Addresses) bounded() Addresses {
+	bound := func(addrs []netip.Addr) (kept []netip.Addr) {
+		for _, a := range addrs[:min(len(addrs), maxReportedAddresses)] {
+			if a.IsValid() && a.Zone() == "" {
+				kept = append(kept, a)
+			}
+		}
+		return kept
+	}
+	return Addresses{bound(a.Own), bound(a.Expected), bound(a.Unheld)}
+}
+
+func (a Addresses) equal(b Addresses) bool {
+	return slices.Equal(a.Own, b.Own) && slices.Equal(a.Expected, b.Expected) && slices.Equal(a.Unheld, b.Unheld)
+}
+
+// SetAddresses sets what the other nodes see as MemberStatus.Addresses. A change is sent at once.
+func (s *Self) SetAddresses(a Addresses) {
+	a = a.bounded()
+	was := s.status.update(func(own *ownStatus) { own.addresses = a }).addresses
+	if c := s.core.Load(); c != nil && !was.equal(a) {
+		c.peers.pushReport()
+	}
+}
