@@ -29,6 +29,7 @@ type kind struct {
 	pair        bool          // only where there are two
 	anew        bool          // the cluster after it is another one
 	retimes     bool          // nodes have other heartbeat timeouts in its round
+	readdresses bool          // nodes have other addresses in their files in its round
 	stays       when          // the address does not move
 	served      when          // clients are answered whose servers can be reached
 	// do begins it; what it returns ends it.
@@ -142,6 +143,9 @@ var kinds = []kind{
 	{name: "name lost, all killed", weight: 3, alone: true, do: (*play).loseNameOfAll},
 	{name: "cut off from the servers", weight: 8, least: 100 * ms, most: 1500 * ms, aimed: true, stays: standby, served: standby, do: (*play).cutOff},
 	{name: "holder without servers", weight: 3, atHolder: true, aimed: true, alone: true, served: always, do: (*play).isolate},
+	{name: "addresses changed", weight: 10, first: true, readdresses: true, do: (*play).readdress},
+	{name: "address added without a node", weight: 2, least: 50 * ms, most: 1500 * ms, aimed: true, alone: true, full: true, majority: true, do: (*play).missAddress},
+	{name: "holder drained", weight: 3, least: 200 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, do: (*play).drainHolder},
 	{name: "killed for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, do: func(p *play, _ strike, n int) (func() error, error) {
 		return p.end(n, func() { p.Nodes[n].Signal(syscall.SIGKILL) })
 	}},
@@ -357,11 +361,7 @@ func (p *play) drain(_ strike, n int) (func() error, error) {
 		p.ask(context.Background(), n, "cluster", "drain", who)
 		return nil
 	}, func() { p.world.nodes[n].drained = true })
-	return func() error {
-		return p.world.alter(func() error { return p.insist("cluster", "undrain", who) }, func() {
-			p.world.nodes[n].drained, p.world.nodes[n].sure = false, false
-		})
-	}, err
+	return func() error { return p.undrain(n) }, err
 }
 
 func (p *play) deleteAddress(_ strike, n int) (func() error, error) {

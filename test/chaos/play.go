@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,6 +34,7 @@ type play struct {
 	judge   *judge
 	six     *six // nil: there is no IPv6
 	names   *names.Server
+	logs    logReader
 	tally   *tally
 	say     func(format string, args ...any)
 
@@ -53,8 +55,11 @@ func begin(bin string, limit time.Duration, e episode, t *tally, say func(string
 	if err != nil {
 		return nil, err
 	}
-	p = &play{Lab: l, episode: e, tally: t, say: say, cuts: map[int][]lab.Cut{}}
+	p = &play{Lab: l, episode: e, logs: logReader{}, tally: t, say: say, cuts: map[int][]lab.Cut{}}
 	if err := p.prepare(bin, limit); err != nil {
+		for _, text := range p.panics() {
+			err = errors.Join(err, errors.New(text))
+		}
 		return nil, errors.Join(err, p.leave())
 	}
 	return p, nil
@@ -83,9 +88,9 @@ func (p *play) prepare(bin string, limit time.Duration) (err error) {
 	}
 	if p.episode.dual() {
 		lines = append(lines, "vip "+lab.VIP6.String()+"/64")
-		if err := p.Dual(); err != nil {
-			return err
-		}
+	}
+	if err := p.Dual(); err != nil { // a reload may add the first address of IPv6
+		return err
 	}
 	if p.Cluster, err = p.NewCluster(bin, lines...); err != nil {
 		return err
@@ -147,13 +152,31 @@ func (p *play) awaitSteady() error {
 func (p *play) forget() { p.judge.forget() }
 
 // round lets the faults of a round happen, and says what must not have been.
-func (p *play) round(r round) (wrong []string) {
+func (p *play) round(r round) []string {
+	wrong := p.playRound(r)
+	return append(p.panics(), wrong...) // notWell stays last
+}
+
+// panics are those in the nodes' logs since the last call.
+func (p *play) panics() (wrong []string) {
+	for _, n := range p.Nodes {
+		wrong = append(wrong, p.logs.panics(n.Name, n.Dir)...)
+	}
+	return wrong
+}
+
+func (p *play) playRound(r round) (wrong []string) {
 	retimes := r.strikes[0].kind.retimes
 	if retimes {
 		defer p.allowSlowTiming()()
 	}
 	from := time.Now()
 	wrong = p.strikeAll(r)
+	if r.strikes[0].kind.readdresses {
+		if err := p.reloadAll(p.all()); err != nil {
+			return append(wrong, err.Error(), notWell)
+		}
+	}
 	healed := time.Now()
 	if err := p.well(); err != nil {
 		p.look(r, from, healed, time.Now(), &wrong)
@@ -168,6 +191,11 @@ func (p *play) round(r round) (wrong []string) {
 	if r.strikes[0].kind.anew {
 		if err := p.awaitSteady(); err != nil {
 			return append(wrong, err.Error())
+		}
+	}
+	if r.strikes[0].kind.readdresses || slices.ContainsFunc(extras[:], func(a netip.Prefix) bool { return hasAddress(p.Config, a) }) {
+		if err := p.extrasServed(); err != nil {
+			wrong = append(wrong, err.Error())
 		}
 	}
 	wrong = append(wrong, p.equal()...)

@@ -51,59 +51,51 @@ func (p *play) stillCutOff() string {
 // servers, when it reaches none.
 const giveTime = 12 * time.Second
 
-// isolate separates the holder from the servers until another node has the address, and
-// all clients their answers. Every second time the new holder is separated then, too: it
-// has to keep the address, since that has just moved.
+// isolate separates the holder from the servers until another node has the address, and all clients
+// their answers. Every second time the new holder is separated then, too. It serves nobody, so it
+// has to hand over as well, although the address has just moved.
 func (p *play) isolate(s strike, n int) (func() error, error) {
-	began, how := time.Now(), backFault(s.draw)
-	over := p.world.suffer(outage{shunned: true})
-	join, err := p.separate(how, n)
-	if err != nil {
+	if err := p.allFit(); err != nil {
+		return nil, err
+	}
+	to, join, err := p.handsOver(backFault(s.draw), n)
+	if err != nil || s.draw>>8%2 == 0 {
 		return join, err
 	}
-	to, err := p.gives(n)
-	p.say("         %v, %s after %d ms", how, p.gave(to), time.Since(began).Milliseconds())
-	if err != nil || to < 0 {
-		return func() error { defer over(); return join() }, err
+	if p.episode.lineup != three { // only the first one can take it
+		if err := errors.Join(join(), p.well(), p.allFit()); err != nil {
+			return nil, err
+		}
+		join = func() error { return nil }
+	}
+	_, again, err := p.handsOver(backFault(s.draw>>16), to)
+	return func() error { return errors.Join(again(), join()) }, err
+}
+
+// handsOver separates a holder from the servers, and returns the node that has the address then,
+// once that has served the clients for a second.
+func (p *play) handsOver(how lab.BackFault, n int) (to int, join func() error, err error) {
+	began, over := time.Now(), p.world.suffer(outage{shunned: true})
+	if join, err = p.separate(how, n); err == nil {
+		to, err = p.gives(n)
+	}
+	if err != nil {
+		heal := join
+		return -1, func() error { defer over(); return heal() }, err
 	}
 	over()
+	p.say("         %v, %s has the address after %d ms", how, p.Nodes[to].Name, time.Since(began).Milliseconds())
 	time.Sleep(backTime + time.Second)
-	if s.draw>>8%2 == 0 {
-		return join, nil
-	}
-	over = p.world.suffer(outage{shunned: true})
-	again, err := p.separate(lab.Switched, to)
-	if err == nil {
-		var third int
-		if third, err = p.gives(to); err == nil && third >= 0 {
-			err = fmt.Errorf("the address went on from %s to %s within a minute", p.Nodes[to].Name, p.Nodes[third].Name)
-		}
-	}
-	return func() error { defer over(); return errors.Join(again(), join()) }, err
+	return to, join, nil
 }
 
-func (p *play) gave(to int) string {
-	if to < 0 {
-		return "the address stays, as it has moved lately"
-	}
-	return p.Nodes[to].Name + " has the address"
-}
-
-// gives waits until a holder that reaches no server has given the address away, and
-// returns who has it; -1: nobody, since it has moved for such a reason lately.
+// gives waits until a holder that reaches no server has given the address away, and returns who has
+// it.
 func (p *play) gives(n int) (to int, err error) {
 	var s status
 	for end := time.Now().Add(giveTime); time.Now().Before(end); time.Sleep(20 * ms) {
-		if s = p.statuses()[n]; s.err != nil {
-			continue
-		}
-		if strings.Contains(s.Address.Stays, "the address has moved lately") {
-			return -1, nil
-		}
-		if to = p.owner(); to >= 0 && to != n {
-			if !strings.HasPrefix(s.LastMove.Reason, "transfer: reaches no server of service default") {
-				continue
-			}
+		s, to = p.statuses()[n], p.owner()
+		if s.err == nil && to >= 0 && to != n && strings.HasPrefix(s.LastMove.Reason, "transfer: reaches no server of service default") {
 			return to, nil
 		}
 	}

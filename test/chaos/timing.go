@@ -26,14 +26,18 @@ func (p *play) retime(s strike, _ int) (func() error, error) {
 	return func() error { return p.spreadTiming("lan", s.draw>>32) }, p.spreadTiming(other, s.draw>>1)
 }
 
-// spreadTiming has the nodes reload in an order that is drawn. One that is dead, frozen or cut off
-// may fail to.
 func (p *play) spreadTiming(timing string, draw uint64) error {
+	return p.spread(func(file string) string { return timingLine.ReplaceAllString(file, "timing "+timing) }, draw)
+}
+
+// spread changes the nodes' files and has them reload, in an order that is drawn. One that is dead,
+// frozen or cut off may fail to.
+func (p *play) spread(change func(file string) string, draw uint64) error {
 	var reloads sync.WaitGroup
 	defer reloads.Wait()
 	for i := range p.Nodes {
 		n := (i + int(draw%6)) % len(p.Nodes)
-		if err := p.writeTiming(n, timing); err != nil {
+		if err := p.edit(n, change); err != nil {
 			return err
 		}
 		reloads.Go(func() { p.ask(context.Background(), n, "reload") })
@@ -42,14 +46,14 @@ func (p *play) spreadTiming(timing string, draw uint64) error {
 	return nil
 }
 
-// writeTiming replaces a node's file in one step: the node may be starting.
-func (p *play) writeTiming(n int, timing string) error {
+// edit replaces a node's file in one step: the node may be starting.
+func (p *play) edit(n int, change func(file string) string) error {
 	file := filepath.Join(p.Nodes[n].Dir, "pen.cfg")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(file+".new", timingLine.ReplaceAll(text, []byte("timing "+timing)), 0o644); err != nil {
+	if err := os.WriteFile(file+".new", []byte(change(string(text))), 0o644); err != nil {
 		return err
 	}
 	return os.Rename(file+".new", file)
