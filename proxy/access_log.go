@@ -104,7 +104,7 @@ const (
 	ACMECrowded                    // too many concurrent ACME challenge requests
 	ACMEChallenge                  // an ACME challenge was answered
 	Redirected                     // to HTTPS
-	Rerouted                       // the client's next request is for another service
+	Rerouted                       // the client's next request is for another service or server
 	BadRequest                     // invalid HTTP request
 	RequestTimeout                 // the request head timed out
 	RequestCrowded                 // a slow request head was dropped because too many were pending

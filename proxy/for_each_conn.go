@@ -23,6 +23,10 @@ type iteratedConn interface {
 	// endByOperator closes it after flushing buffered data. A second call need not wait for the
 	// flush.
 	endByOperator()
+	// leaveIfIdle closes the server's side of an HTTP connection that has no request in progress, if
+	// it must leave that server. It reports whether it was such a connection to a leaving server,
+	// idle or not.
+	leaveIfIdle() bool
 	// probeServer starts keepalive probes on the server side, if the server is v. endProbeOrClose
 	// stops them; if they went unanswered and v is gone, it closes the connection and returns true.
 	probeServer(v *backend.Server)

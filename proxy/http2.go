@@ -26,13 +26,13 @@ type http2Client struct {
 	ownPlace wait.Signal
 
 	poolsMu sync.Mutex
-	pools   map[*frontend]*http2.Upstream
+	pools   map[*frontend]*http2Dialer
 	work    sync.WaitGroup // connections to servers; added to under poolsMu, until ctx ends
 }
 
 // serveHTTP2 returns when the client's connection and all its server connections have ended.
 func (c *netConn) serveHTTP2(ctx context.Context, settings *state.HTTP) {
-	h := &http2Client{netConn: c, ctx: ctx, from: c.requester(c.frontend), ownPlace: wait.NewSignal(), pools: map[*frontend]*http2.Upstream{}}
+	h := &http2Client{netConn: c, ctx: ctx, from: c.requester(c.frontend), ownPlace: wait.NewSignal(), pools: map[*frontend]*http2Dialer{}}
 	h.ownPlace.Send()
 	srv := &http2.Server{
 		Rewriter: http1.Rewriter{Mode: settings.Forwarded, Client: c.client, Secure: true},
@@ -68,15 +68,25 @@ func (c *netConn) countAsSlow() (over func()) {
 	}
 }
 
-// dispatch returns the connection pool for a request, or a response to send instead. A client
-// counts once towards a service's per-client limits, from its first request there, however many
-// requests it has in flight.
+// dispatch returns the connection pool for a request, or a response to send instead.
 func (h *http2Client) dispatch(ctx context.Context, head []byte) (*http2.Upstream, *http1.Response) {
 	d := h.frontend.dispatch(h.from, head)
 	f := d.service
 	if f == nil {
 		return nil, h.ownResponse(ctx, h.frontend, d)
 	}
+	dialer, refusal := h.dialerFor(f)
+	if refusal != nil {
+		return nil, refusal
+	}
+	dialer.leaveServers()
+	return dialer.upstream, nil
+}
+
+// dialerFor returns the client's dialer for a service, or a refusal. A client counts once towards a
+// service's per-client limits, from its first request there, however many requests it has in
+// flight.
+func (h *http2Client) dialerFor(f *frontend) (*http2Dialer, *http1.Response) {
 	h.poolsMu.Lock()
 	defer h.poolsMu.Unlock()
 	if pool := h.pools[f]; pool != nil {
@@ -92,7 +102,7 @@ func (h *http2Client) dispatch(ctx context.Context, head []byte) (*http2.Upstrea
 			context.AfterFunc(h.ctx, func() { counts.uncount(h.client) })
 		}
 	}
-	h.pools[f] = http2.NewUpstream(h.newDialer(f), f.poolSize(), f.hasServerTLS())
+	h.pools[f] = h.newDialer(f)
 	return h.pools[f], nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -13,51 +14,54 @@ import (
 	"pen/internal/base/wait"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/http2"
 	"pen/proxy/internal/rawconn"
+	"pen/state"
 )
 
 const (
-	maxPooledConns = 32                    // per client and service
+	maxPooledConns = 32                    // for a burst of requests, per client and service
 	browserConns   = 6                     // as many as a browser makes with HTTP/1
 	placePoll      = 50 * time.Millisecond // how often a request polls a full service for a free slot
+	// stallTime is how long none of a client's connections may become free before the client gives up
+	// on its full server.
+	stallTime = time.Second
 )
 
-// poolSize returns how many connections one client may have to f's servers. If servers have
-// connection limits it is smaller, so that a client does not fill its own server and spill over to
-// another.
-func (f *frontend) poolSize() int {
-	sv, n := f.backend.Spec(), maxPooledConns
-	for i := range sv.Servers {
-		if limit := sv.Servers[i].Soft; limit > 0 {
-			n = min(n, limit, browserConns)
-		}
-	}
-	if limit := sv.ClientLimits.ConnMax; limit > 0 {
-		n = min(n, limit)
-	}
-	return n
+// hasServerLimits reports whether a server of f has a `max`.
+func (f *frontend) hasServerLimits() bool {
+	return slices.ContainsFunc(f.backend.Spec().Servers, func(v state.Server) bool { return v.Soft > 0 })
 }
 
 // http2Dialer connects a client of HTTP/2 to the servers of a service.
 type http2Dialer struct {
-	client  *http2Client
-	service *frontend
+	client   *http2Client
+	service  *frontend
+	upstream *http2.Upstream
 	// turn holds a token while a connect may start. A new client sends many requests at once, which
 	// must not each get a different server, nor all race for a server's last free slot.
-	turn wait.Signal
-	open atomic.Int32
-	last atomic.Pointer[dialOutcome]
+	turn     wait.Signal
+	open     atomic.Int32
+	last     atomic.Pointer[dialOutcome]
+	lastSent atomic.Int64 // when an HTTP/1.1 request last got a connection, in nanoseconds since origin
+
+	mu      sync.Mutex        // guards servers
+	servers []*backend.Server // to which upstream has connected since it was renewed
 }
 
-// dialOutcome is the result of the last connect: a server, a refusal, or zero before the first.
+// dialOutcome is the result of the connects so far; zero before the first.
 type dialOutcome struct {
-	server  *backend.Server
-	refusal *http1.Response
-	at      time.Time // of the refusal
+	server  *backend.Server // that accepted last
+	refusal *http1.Response // of the last connect, if it failed
+	at      time.Time       // of the refusal
 }
 
 func (h *http2Client) newDialer(f *frontend) *http2Dialer {
-	d := &http2Dialer{client: h, service: f, turn: wait.NewSignal()}
+	d, burst := &http2Dialer{client: h, service: f, turn: wait.NewSignal()}, maxPooledConns
+	if f.hasServerLimits() {
+		burst = browserConns // leave slots for other clients
+	}
+	d.upstream = http2.NewUpstream(d, burst, f.hasServerTLS())
 	d.last.Store(&dialOutcome{})
 	d.turn.Send()
 	return d
@@ -74,39 +78,82 @@ func (d *http2Dialer) Dial(request context.Context, arrived time.Time, grpc bool
 	passTurn := sync.OnceFunc(d.turn.Send)
 	defer passTurn()
 	f, last := d.service, d.last.Load()
-	end := arrived.Add(time.Duration(f.settings.Load().Queue.Timeout) * time.Millisecond)
+	settings := f.settings.Load()
+	end := arrived.Add(time.Duration(settings.Queue.Timeout) * time.Millisecond)
 	if last.at.After(end) { // otherwise queued requests would each wait out the timeout in turn
 		return nil, last.refusal
 	}
-	if last.server != nil && f.poolSize() == maxPooledConns {
+	if last.server != nil && settings.ClientLimits.ConnMax == 0 && !f.hasServerLimits() {
 		passTurn()
 	}
-	for last.server != nil && d.open.Load() > 0 && d.serversFull(last.server) && time.Now().Before(end) {
+	for d.awaitsOwnConn(last.server) && time.Now().Before(end) {
 		if !wait.Sleep(request, placePoll) {
 			return nil, serversBusy
 		}
 	}
 	conn, why := d.connect(request, end, grpc)
 	if conn != nil {
-		d.last.Store(&dialOutcome{server: conn.c.server})
+		d.noteConnected(conn.c.server)
 		return conn, nil
 	}
 	refusal := f.refusalResponse(d.client.frontend, why)
 	if request.Err() == nil {
-		d.last.Store(&dialOutcome{refusal: refusal, at: time.Now()})
+		d.last.Store(&dialOutcome{server: last.server, refusal: refusal, at: time.Now()})
 	}
 	return nil, refusal
 }
 
-// serversFull reports whether all eligible servers are at their connection limit, for a client with
-// affinity to own.
-func (d *http2Dialer) serversFull(own *backend.Server) bool {
-	return d.service.backend.AllFull(own, d.client.client, d.client.engine.opts.Clock.At(time.Now()))
+// awaitsOwnConn reports whether a request had better wait for one of the client's connections than
+// ask for a new one: a new one would be refused, or would take the client away from its server, own,
+// although its requests there are moving.
+func (d *http2Dialer) awaitsOwnConn(own *backend.Server) bool {
+	servers, now := d.service.backend, time.Now()
+	switch {
+	case d.atClientLimit():
+		return true
+	case own == nil || d.open.Load() == 0:
+		return false
+	case servers.IsFull(own) && now.Sub(origin)-time.Duration(d.lastSent.Load()) < stallTime:
+		return true
+	}
+	return servers.Spec().Queue.Places == 0 && servers.AllFull(own, d.client.client, d.client.engine.opts.Clock.At(now))
+}
+
+// atClientLimit reports whether the client has as many server connections as client_conn_max would
+// allow it with HTTP/1.
+func (d *http2Dialer) atClientLimit() bool {
+	limit := d.service.settings.Load().ClientLimits.ConnMax
+	return limit > 0 && int(d.open.Load()) >= limit && d.service.countedClients(d.client.client) != nil
+}
+
+func (d *http2Dialer) noteConnected(v *backend.Server) {
+	d.last.Store(&dialOutcome{server: v})
+	d.lastSent.Store(int64(time.Since(origin)))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !slices.Contains(d.servers, v) {
+		d.servers = append(d.servers, v)
+	}
+}
+
+// leaveServers gives further requests new connections if the client must leave one of its servers.
+func (d *http2Dialer) leaveServers() {
+	now := d.client.engine.opts.Clock.At(time.Now())
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if slices.ContainsFunc(d.servers, func(v *backend.Server) bool { return d.service.backend.MustLeave(v, d.client.client, now) }) {
+		d.servers = nil
+		d.last.Store(&dialOutcome{})
+		d.upstream.Renew()
+	}
 }
 
 // connect returns a connection, or why there is none.
 func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool) (*http2ServerConn, Cause) {
 	h := d.client
+	if counts := d.service.countedClients(h.client); counts != nil && request.Err() == nil && d.atClientLimit() {
+		return nil, d.service.overLimit(counts, h.client, ClientConnMax, time.Now())
+	}
 	if request.Err() != nil || !h.addWork() {
 		return nil, ClientLeft
 	}
@@ -116,7 +163,7 @@ func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool)
 		return nil, ServiceFull
 	}
 	ctx, cancel := context.WithCancel(h.ctx)
-	c.cancel = cancel
+	c.cancel, c.leaveIdleServer = cancel, d.leaveServers
 	if grpc { // offer both, so that a client cannot make a server's handshake fail
 		c.serverProtocols = httpProtocols
 	}
@@ -135,8 +182,11 @@ func (d *http2Dialer) connect(request context.Context, end time.Time, grpc bool)
 }
 
 // Sending passes a request head to Hooks.OnRequest.
-func (*http2Dialer) Sending(conn net.Conn, head []byte) {
+func (d *http2Dialer) Sending(conn net.Conn, head []byte) {
 	if server, ok := conn.(*http2ServerConn); ok {
+		if !server.grpc {
+			d.lastSent.Store(int64(time.Since(origin)))
+		}
 		server.c.reportRequest(head)
 	}
 }

@@ -33,7 +33,7 @@ type httpState struct {
 	begun      bool // the client has sent a head
 	incomplete bool // a request is only partly forwarded
 	maySwitch  bool // a pending request may switch protocols
-	rerouted   bool // the held-back request is for another service, see reroute
+	rerouted   bool // the held-back request is for another service or server, see reroute
 	switched   bool // the protocol has been switched
 	unsure     bool // response boundaries are no longer known
 	ended      bool // the server sends no more responses
@@ -96,6 +96,13 @@ func (h *httpState) Pop(switched bool) {
 // GiveUp notes that response boundaries can no longer be found.
 func (h *httpState) GiveUp() { h.unsure, h.maySwitch, h.pending = true, false, h.pending[:0] }
 
+// restart makes the client's next request a first one, for a new server.
+func (h *httpState) restart(f *frontend) {
+	h.headDone(f)
+	h.unparsed, h.rerouted, h.begun, h.firstHead = nil, false, false, [2]uint32{}
+	h.responses = http1.ResponseParser{Pending: h}
+}
+
 // mustWait reports whether parsing of the client's next request has to wait.
 func (h *httpState) mustWait() bool {
 	return h.fault != http1.FaultNone || h.switched || h.rerouted ||
@@ -130,6 +137,9 @@ func (l *loop) readFirstRequest(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	for c.phase == phaseRequest && d.flags&(readable|readEnded) == readable {
 		if in := l.readRequests(c, h); len(in) > 0 {
+			if h.headBegan == 0 {
+				l.resumeRequests(c, h)
+			}
 			l.dispatchFirstRequest(c, h, in)
 		}
 	}

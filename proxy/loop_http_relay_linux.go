@@ -166,7 +166,7 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 	for ev := http1.HeadRead; ev != http1.NeedsMore && ev != http1.BodyFollows; {
 		begin, n := len(out), 0
 		out, n, ev, h.fault = h.requests.Next(out, in)
-		if ev == http1.HeadRead && h.begun && h.entry.dispatch(l.requester(c), out[begin:]).service != c.frontend {
+		if ev == http1.HeadRead && h.begun && (h.entry.dispatch(l.requester(c), out[begin:]).service != c.frontend || l.mustLeave(c, h)) {
 			h.requests.UnreadHead()
 			out, h.rerouted, d.flags = out[:begin], true, d.flags|heldBack
 			break

@@ -1,9 +1,6 @@
 package proxy
 
-import (
-	"pen/proxy/internal/backend"
-	"pen/proxy/internal/http1"
-)
+import "pen/proxy/internal/backend"
 
 // moveTo moves c, which has no server, to another service. If it returns a cause, c was refused and
 // has not moved.
@@ -59,9 +56,9 @@ func (l *loop) awaitChallenge(c *conn, h *httpState, token string) {
 	})
 }
 
-// reroute handles a client whose next request is for another service. Once all earlier requests are
-// answered, it closes the server connection and treats that request as a first one. It reports
-// whether it did.
+// reroute handles a client whose next request is for another service or server. Once all earlier
+// requests are answered, it closes the server connection and treats that request as a first one. It
+// reports whether it did.
 func (l *loop) reroute(c *conn, h *httpState) bool {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
@@ -74,9 +71,7 @@ func (l *loop) reroute(c *conn, h *httpState) bool {
 	}
 	in := l.buf[:copy(l.buf, h.unparsed.data())]
 	l.pool.release(h.unparsed)
-	h.headDone(c.frontend)
-	h.unparsed, h.rerouted, h.begun, h.firstHead = nil, false, false, [2]uint32{}
-	h.responses = http1.ResponseParser{Pending: h}
+	h.restart(c.frontend)
 	held := min(d.read, uint64(len(in)))
 	d.read -= held
 	l.leaveServer(c)

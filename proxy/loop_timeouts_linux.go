@@ -45,8 +45,11 @@ func (c *conn) deadline() tick {
 func (l *loop) deadline(c *conn) tick {
 	t := c.deadline()
 	if c.half[clientSide].is(speaksHTTP) {
-		if head := l.headDeadline(l.http.at(c.index)); head != 0 && (t == 0 || head < t) {
+		switch head := l.headDeadline(l.http.at(c.index)); {
+		case head != 0 && (t == 0 || head < t):
 			return head
+		case c.phase == phaseRequest: // no head has begun, see leaveIfIdle
+			return c.lastActive + ticks(serverlessTimeout(c.frontend.settings.Load()))
 		}
 	}
 	return t

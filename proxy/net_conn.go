@@ -49,6 +49,10 @@ type netConn struct {
 	closed      bool
 	multiplexed bool // client side only, of an HTTP/2 client
 	handedOver  bool // another netConn or a loop has the client, see moveTo and detachSocket
+	passedOn    bool // that netConn has c's connection slot, too
+	serverLeft  bool // c no longer counts against its server, see dropServer
+
+	leaveIdleServer func() // closes the server's side if no request is in progress; nil: not HTTP
 
 	streamEnds      [2]streamEnd // from each side
 	endForwarded    [2]bool      // sides that have seen the end of the other's stream

@@ -197,10 +197,7 @@ func (c *netConn) release() {
 	if c.timer != nil {
 		c.timer.Stop()
 	}
-	c.clearOverdue()
-	if c.open {
-		c.frontend.backend.Release(c.server)
-	}
+	c.releaseServer()
 	c.uncountClient()
 	c.mu.Unlock()
 	e, f := c.engine, c.frontend
@@ -220,9 +217,21 @@ func (c *netConn) release() {
 	e.connFreed(f)
 }
 
+// releaseServer stops counting c against its server, once. The caller holds mu.
+func (c *netConn) releaseServer() {
+	c.clearOverdue()
+	if c.open && !c.serverLeft {
+		c.serverLeft = true
+		c.frontend.backend.Release(c.server)
+	}
+}
+
 // releasePlace releases c's share of the service's connection limit and of the descriptor budget.
 func (c *netConn) releasePlace() {
 	f := c.frontend
+	if c.passedOn {
+		return
+	}
 	if c.admissionOwner != nil {
 		c.admissionOwner.Send()
 		return

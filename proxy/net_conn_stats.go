@@ -36,7 +36,7 @@ func (c *netConn) stats() ConnStats {
 		sent := int(c.sent.Load()) // loaded first, so it exceeds read only by pen's own responses
 		st.PendingDown = max(0, int(c.read[serverSide].Load())-sent)
 	}
-	if c.server != nil {
+	if c.server != nil && !c.serverLeft {
 		st.Server = c.server.Index()
 	}
 	switch {

@@ -3,6 +3,7 @@ package proxy
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"pen/proxy/internal/http1"
 )
@@ -82,6 +83,25 @@ func (p *pendingResponses) markReset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reset = true
+}
+
+// resetIfIdle is markReset if no response is pending and idle is set, and reports whether it was.
+// Whoever clears idle and then calls wasReset therefore knows whether it may still use the server.
+func (p *pendingResponses) resetIfIdle(idle *atomic.Bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !idle.Load() || len(p.queue) > 0 || p.unsure || p.ended || p.reset || p.switched {
+		return false
+	}
+	p.reset = true
+	return true
+}
+
+// isTracked reports whether the response boundaries are still known.
+func (p *pendingResponses) isTracked() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.unsure
 }
 
 // wasReset reports whether pen has closed the server side.

@@ -28,7 +28,7 @@ func (c *netConn) newHTTPConn(entry *frontend, mode state.Forwarded) *httpConn {
 	h := &httpConn{entry: entry, from: c.requester(entry)}
 	h.requests.Rewriter = http1.Rewriter{Mode: mode, Client: c.client, Secure: h.from.secure}
 	h.requests.startHeadTimer = h.limitHeadTime
-	h.requests.stays = func(head []byte) bool { return entry.dispatch(h.from, head).service == h.frontend }
+	h.requests.stays = h.stays
 	h.attach(c)
 	return h
 }
@@ -41,6 +41,11 @@ func (h *httpConn) attach(c *netConn) {
 	q.addPending, q.waitSwitched, q.onHead = responses.add, responses.waitAll, c.reportRequest
 	c.mu.Lock()
 	c.betweenMessages = func() bool { return q.idle.Load() && responses.pendingExactly(0) }
+	c.leaveIdleServer = func() {
+		if responses.resetIfIdle(&q.idle) {
+			c.dropServer()
+		}
+	}
 	c.mu.Unlock()
 }
 
@@ -146,7 +151,7 @@ func (h *httpConn) readFirstHead() bool {
 }
 
 // relay forwards requests and responses, or raw bytes after a protocol switch, until both streams
-// have ended. It reports whether it left the server for a request to another service.
+// have ended. It reports whether it left the server for a request to another service or server.
 func (h *httpConn) relay() (rerouted bool) {
 	var other sync.WaitGroup
 	h.requests.dst = h.conns[serverSide]

@@ -53,8 +53,9 @@ const idleBufSize = 4 << 10
 // errSwitched ends the request stream after a protocol switch.
 var errSwitched = errors.New("another protocol is spoken")
 
-// errRerouted ends the request stream before a request for another service. Its head is in out.
-var errRerouted = errors.New("the next request is for another service")
+// errRerouted ends the request stream before a request for another service or server. Its head is
+// in out.
+var errRerouted = errors.New("the next request is for another server")
 
 // run passes requests on, beginning with the one whose head was read first.
 func (q *requests) run() error {

@@ -12,7 +12,7 @@ import (
 func (c *netConn) serverConn(v *backend.Server) net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.server != v || !c.open || c.closed || c.datagrams || v.Path() != "" {
+	if c.server != v || !c.open || c.serverLeft || c.closed || c.datagrams || v.Path() != "" {
 		return nil
 	}
 	return c.rawSide(serverSide)

@@ -55,13 +55,12 @@ func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 	if to == c.frontend && !c.open {
 		return c, causeUnset
 	}
-	counts, why := to.admitRouted(c.client, time.Now())
+	number, counts, why := c.takePlaceIn(to)
 	if why != causeUnset {
 		return nil, why
 	}
 	next := c.sibling(to)
-	next.number, _ = to.connNumbers.acquire()
-	next.counts, next.cancel, next.raw, next.conns[clientSide] = counts, c.cancel, c.raw, c.conns[clientSide]
+	next.number, next.counts, next.cancel, next.raw, next.conns[clientSide] = number, counts, c.cancel, c.raw, c.conns[clientSide]
 	if !c.open { // c had no server, so it gets no access record of its own
 		next.accessInfo.start, c.accessInfo.enabled = c.accessInfo.start, false
 		next.read[clientSide].Store(c.read[clientSide].Load())
@@ -77,6 +76,21 @@ func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 	c.setCause(Rerouted)
 	c.release()
 	return next, causeUnset
+}
+
+// takePlaceIn returns a connection slot of service to for c's client, and where the client is
+// counted. Within its own service c passes on what it has, so that no limit can refuse the client.
+func (c *netConn) takePlaceIn(to *frontend) (number int, counts *clientCounts, why Cause) {
+	if to == c.frontend {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		counts, c.counts, c.passedOn = c.counts, nil, true
+		return c.number, counts, causeUnset
+	}
+	if counts, why = to.admitRouted(c.client, time.Now()); why == causeUnset {
+		number, _ = to.connNumbers.acquire()
+	}
+	return number, counts, why
 }
 
 // sibling creates another netConn for c's client, in service f. The caller admits and releases it.

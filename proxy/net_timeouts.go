@@ -23,6 +23,8 @@ func (c *netConn) checkIdle() {
 	open, flushing := (c.open || c.multiplexed) && !c.closed, c.flushing
 	if flushing {
 		idle = lingerTimeout
+	} else if c.serverLeft {
+		idle = serverlessTimeout(c.frontend.settings.Load())
 	}
 	late := open && idle > 0 && quiet >= idle
 	if late && c.hasProgress() {

@@ -248,6 +248,7 @@ func (p *Proxy) startBackground(f *frontend) {
 	p.background.Go(func() { p.keepIdlers(ctx, f) })
 	p.background.Go(func() { p.runEviction(ctx, f) })
 	p.background.Go(func() { p.closeGone(ctx, f) })
+	p.background.Go(func() { p.sweepLeaving(ctx, f) })
 }
 
 // Drain stops accepting clients and returns when no connection is left or ctx has ended.

@@ -56,6 +56,12 @@ func (s *Service) Preview(client netip.Addr, known int, now state.Time) (int, af
 	return state.None, affinity.ByNoServer
 }
 
+// IsFull reports whether v is at its connection limit, for a client with affinity to it.
+func (s *Service) IsFull(v *Server) bool {
+	slot, sel := s.config.Load().slot(v.index), Selection{index: int16(v.index), remembered: int16(v.index)}
+	return slot != nil && slot.server == v && v.conns.Load() >= sel.connLimit(slot)
+}
+
 // AllFull reports whether all eligible servers are at their connection limit, for a client with
 // affinity to own.
 func (s *Service) AllFull(own *Server, client netip.Addr, now state.Time) (full bool) {

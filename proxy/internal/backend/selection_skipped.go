@@ -19,6 +19,7 @@ import (
 //	mayBeTakenOut  when all have failed               yes    yes    yes    yes      (1)   -       -
 //	isSkipped      a new client                       yes    yes    yes    yes      yes   (4)     yes
 //	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (4)     yes
+//	IsLeaving      a kept HTTP connection             -      yes    yes    yes      -     -       yes
 //	!MayStay       a flow that is at the server       -      -      -      yes      (3)   (3)     (3)
 //
 //	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark

@@ -72,6 +72,7 @@ type Service struct {
 	pending        atomic.Int64  // attempts under way
 	unanswered     atomic.Int64  // connections, see AddUnanswered
 	gone           wait.Signal   // a server may be gone, see AwaitSuspects
+	leaving        wait.Signal   // a leaving server has connections, see AwaitLeaving
 	anyHanging     atomic.Bool   // a server hangs, see hangFilterFor
 	silenceMu      sync.Mutex    // held while a server is marked as silent, so that not too many are
 	silence        time.Duration // silenceTimeout, less in tests
@@ -116,7 +117,7 @@ type serverSlot struct {
 func New(sv *state.Service, o Options) *Service {
 	s := &Service{
 		name: sv.Name, log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), prober: o.Prober,
-		silence: cmp.Or(o.Silence, silenceTimeout), gone: wait.NewSignal(),
+		silence: cmp.Or(o.Silence, silenceTimeout), gone: wait.NewSignal(), leaving: wait.NewSignal(),
 	}
 	if o.Propose == nil {
 		o.Propose = proposeNothing
@@ -197,6 +198,7 @@ func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
 			s.removed = append(s.removed, v)
 		}
 	}
+	s.noteLeaving(cfg, marked.now)
 	if cfg.noneWeighted() && !old.noneWeighted() {
 		s.log.Warn("weight is on, but no server has a weight: nobody is served", "service", s.name)
 	}

@@ -16,11 +16,11 @@ const maxSends = 4 // of a request whose connections close without an answer
 // limitSends returns the hook that runs before each attempt of a request. Package http retries
 // until a new connection fails, so a request that crashes a server's worker would be sent on every
 // idle connection.
-func (u *Upstream) limitSends(giveUp func()) func(string) {
+func limitSends(web *http.Transport, giveUp func()) func() {
 	tries := 0
-	return func(string) {
+	return func() {
 		if tries++; tries > 1 {
-			u.web.CloseIdleConnections()
+			web.CloseIdleConnections()
 		}
 		if tries > maxSends {
 			giveUp()
@@ -32,8 +32,9 @@ func (u *Upstream) limitSends(giveUp func()) func(string) {
 // keep-alive connection that the server has closed unnoticed. This is detected before any byte is
 // written, so the request is still sent at most once.
 type staleRetrier struct {
-	upstream *Upstream
-	head     []byte
+	web    *http.Transport
+	dialer Dialer
+	head   []byte
 }
 
 // isRepeatable reports whether package http itself sends a request again whose connection was
@@ -52,7 +53,7 @@ func (s staleRetrier) RoundTrip(r *http.Request) (*http.Response, error) {
 		if r.Body != nil {
 			attempt.Body = body
 		}
-		response, err := s.upstream.web.RoundTrip(attempt)
+		response, err := s.web.RoundTrip(attempt)
 		if err == nil || !body.stale.Load() {
 			return response, err
 		}
@@ -61,11 +62,11 @@ func (s staleRetrier) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // closeIfStale reports whether it has closed the connection. If not, the head goes out on it.
 func (s staleRetrier) closeIfStale(info httptrace.GotConnInfo) bool {
-	if info.Reused && s.upstream.dialer.IsStale(info.Conn) {
+	if info.Reused && s.dialer.IsStale(info.Conn) {
 		info.Conn.Close()
 		return true
 	}
-	s.upstream.dialer.Sending(info.Conn, s.head)
+	s.dialer.Sending(info.Conn, s.head)
 	return false
 }
 

@@ -52,7 +52,7 @@ func TestPostAvoidsAStaleConnectionAndIsSentOnce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := &oneAnswerDialer{stale: stale}
 				u := NewUpstream(d, 1, false)
-				defer u.web.CloseIdleConnections()
+				defer u.Renew()
 				for _, want := range []int{http.StatusOK, second} {
 					w := httptest.NewRecorder()
 					u.forward(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)), []byte("POST / HTTP/1.1\r\n\r\n"))

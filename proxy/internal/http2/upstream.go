@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/proxy/internal/http1"
@@ -20,12 +21,15 @@ const (
 	// with the server's close cannot always be retried.
 	serverIdleTime = 4 * time.Second
 	flushTime      = 50 * time.Millisecond // how long part of a slow response may stay buffered
+	// burstTime is how long a request counts towards its client's burst. One that takes longer, such
+	// as an event stream, does not keep others from getting connections of their own.
+	burstTime = 250 * time.Millisecond
 )
 
 // Dialer connects to the servers of a service.
 type Dialer interface {
-	// Dial returns a connection for HTTP/1.1 or gRPC, or else the response for the client. ctx is
-	// that of the request that needs the connection.
+	// Dial returns a connection for HTTP/1.1 or gRPC, or else the response for the client. ctx
+	// ends when the request no longer needs the connection.
 	Dial(ctx context.Context, arrived time.Time, grpc bool) (net.Conn, *http1.Response)
 	// Sending is called with each head that is about to be sent on such a connection.
 	Sending(conn net.Conn, head []byte)
@@ -36,25 +40,84 @@ type Dialer interface {
 // Upstream holds one client's connections to the servers of one service. They are never shared with
 // another client: the server may have been told the client's address for the whole connection.
 type Upstream struct {
-	dialer    Dialer
-	scheme    string
-	web, grpc *http.Transport
+	dialer Dialer
+	scheme string
+	burst  chan struct{} // a token for each HTTP/1.1 request in its burstTime
+	pool   atomic.Pointer[pool]
 }
 
-// NewUpstream returns an Upstream with at most maxConns HTTP/1.1 connections; further requests
-// wait. secure says that they use TLS. The Dialer's owner closes them when the client is gone.
-func NewUpstream(d Dialer, maxConns int, secure bool) *Upstream {
-	u := &Upstream{dialer: d, scheme: "http", web: newTransport(d, maxConns, false), grpc: newTransport(d, 1, true)}
+// pool is the connections that an Upstream has opened since its last Renew.
+type pool struct{ web, grpc *http.Transport }
+
+func (p *pool) closeIdle() {
+	p.web.CloseIdleConnections()
+	p.grpc.CloseIdleConnections()
+}
+
+// NewUpstream returns an Upstream that sends a burst of requests over that many HTTP/1.1
+// connections, and opens more only beside slow requests: one for each stream at most. secure says
+// that they use TLS. The Dialer's owner closes them when the client is gone.
+func NewUpstream(d Dialer, burst int, secure bool) *Upstream {
+	u := &Upstream{dialer: d, scheme: "http", burst: make(chan struct{}, burst)}
 	if secure {
 		u.scheme = "https"
 	}
+	u.Renew()
 	return u
+}
+
+// Renew makes further requests use new connections. The present ones are closed as soon as their
+// requests have finished.
+func (u *Upstream) Renew() {
+	next := &pool{web: newTransport(u.dialer, maxStreams, false), grpc: newTransport(u.dialer, 1, true)}
+	if old := u.pool.Swap(next); old != nil {
+		old.closeIdle()
+	}
+}
+
+// joinBurst waits until a request may be sent, and returns the function to call when it has
+// finished; nil if ctx has ended first.
+func (u *Upstream) joinBurst(ctx context.Context) (finished func()) {
+	select {
+	case u.burst <- struct{}{}:
+	case <-ctx.Done():
+		return nil
+	}
+	slow := time.AfterFunc(burstTime, func() { <-u.burst })
+	return func() {
+		if slow.Stop() {
+			<-u.burst
+		}
+	}
 }
 
 // requester is the request that caused a dial. The dial's own context outlives that request.
 type requester struct {
-	ctx     context.Context
 	arrived time.Time
+
+	mu      sync.Mutex      // guards the rest
+	waiting context.Context // ends when the request has a connection, or has ended
+	served  context.CancelFunc
+}
+
+// beginWait notes that the request, whose context is ctx, needs a connection.
+func (r *requester) beginWait(ctx context.Context) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiting, r.served = context.WithCancel(ctx)
+}
+
+// endWait notes that the request has a connection, which may be one that another request has freed.
+func (r *requester) endWait() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.served()
+}
+
+func (r *requester) context() context.Context {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.waiting
 }
 
 type requesterKey struct{}
@@ -66,8 +129,8 @@ func (r refusal) Error() string { return http.StatusText(r.Status) }
 
 func newTransport(d Dialer, maxConns int, grpc bool) *http.Transport {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		from := ctx.Value(requesterKey{}).(requester)
-		conn, response := d.Dial(from.ctx, from.arrived, grpc)
+		from := ctx.Value(requesterKey{}).(*requester)
+		conn, response := d.Dial(from.context(), from.arrived, grpc)
 		if response != nil {
 			return nil, refusal{response}
 		}
@@ -87,8 +150,22 @@ var badGateway = http1.TextResponse(http.StatusBadGateway, "the server gave no a
 
 // forward passes a request on, with the fields of its rewritten head, and the answer back.
 func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) {
+	from := &requester{arrived: time.Now(), waiting: r.Context()}
+	if !isGRPC(r) {
+		finished := u.joinBurst(r.Context())
+		if finished == nil {
+			return
+		}
+		defer finished()
+	}
+	pool := u.pool.Load()
+	defer func() {
+		if pool != u.pool.Load() {
+			pool.closeIdle()
+		}
+	}()
 	proxy := httputil.ReverseProxy{
-		Transport: u.web, FlushInterval: flushTime, BufferPool: buffers{}, ErrorLog: silent,
+		Transport: pool.web, FlushInterval: flushTime, BufferPool: buffers{}, ErrorLog: silent,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL, p.Out.Header = u.urlOf(r), headerOf(head)
 			p.Out.Trailer = r.Trailer // gets its values when the body ends, and a copy would not
@@ -108,15 +185,24 @@ func (u *Upstream) forward(w http.ResponseWriter, r *http.Request, head []byte) 
 			respond(w, response)
 		},
 	}
-	ctx, giveUp := context.WithCancel(context.WithValue(r.Context(), requesterKey{}, requester{r.Context(), time.Now()}))
+	ctx, giveUp := context.WithCancel(context.WithValue(r.Context(), requesterKey{}, from))
 	defer giveUp()
 	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { u.dialer.Sending(info.Conn, head) }}
 	if isGRPC(r) { // a gRPC error is a head that ends its stream, and must not be flushed separately
-		proxy.Transport, proxy.FlushInterval = u.grpc, 0
+		proxy.Transport, proxy.FlushInterval = pool.grpc, 0
 	} else {
-		trace.GetConn = u.limitSends(giveUp)
-		if !isRepeatable(r) {
-			proxy.Transport, trace.GotConn = staleRetrier{u, head}, nil
+		countSend, repeatable := limitSends(pool.web, giveUp), isRepeatable(r)
+		if !repeatable {
+			proxy.Transport = staleRetrier{pool.web, u.dialer, head}
+		}
+		trace.GetConn = func(string) {
+			countSend()
+			from.beginWait(r.Context())
+		}
+		trace.GotConn = func(info httptrace.GotConnInfo) {
+			if from.endWait(); repeatable {
+				u.dialer.Sending(info.Conn, head)
+			}
 		}
 	}
 	proxy.ServeHTTP(interimWriter{w}, r.WithContext(httptrace.WithClientTrace(ctx, trace)))

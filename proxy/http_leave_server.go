@@ -1,0 +1,47 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"pen/internal/base/wait"
+	"pen/state"
+)
+
+// With `http` a kept connection changes its server between two requests; backend.Service.MustLeave
+// says when. Each request asks, and then takes the way of one for another service. A connection
+// without requests is found by a sweep, which closes only the server's side: closing the client's
+// could cross a POST, which the client may not repeat.
+
+const (
+	leaveSweepEvery = 500 * time.Millisecond
+	// serverlessIdle is how long a client may stay idle after that, without idle_timeout: no server's
+	// keep-alive timeout will end its connection.
+	serverlessIdle = 75 * time.Second
+)
+
+// serverlessTimeout is idleTimeout for a kept connection that has left its server.
+func serverlessTimeout(settings *state.Settings) time.Duration {
+	return cmp.Or(idleTimeout(settings), serverlessIdle)
+}
+
+// sweepLeaving takes idle HTTP connections away from f's leaving servers, until ctx ends. It sleeps
+// while those have none, idle or not.
+func (p *Proxy) sweepLeaving(ctx context.Context, f *frontend) {
+	for f.backend.AwaitLeaving(ctx) {
+		for left := 1; left > 0 && (f.settings.Load().HTTP.Heads || f.routedTo.Load()); {
+			left = 0
+			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
+				if c.leaveIfIdle() {
+					r.all++
+				}
+			}) {
+				left += here.all
+			}
+			if !wait.Sleep(ctx, leaveSweepEvery) {
+				return
+			}
+		}
+	}
+}
