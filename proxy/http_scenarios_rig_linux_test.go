@@ -1,0 +1,312 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"pen/proxy/internal/certs/certtest"
+	"pen/state"
+)
+
+// rigProtocol is one way in which requests pass through pen.
+type rigProtocol struct {
+	name                      string
+	noLoops, tls, http2, grpc bool
+}
+
+var rigProtocols = []rigProtocol{
+	{name: "HTTP1 in loops"},
+	{name: "HTTP1 in loops with TLS", tls: true},
+	{name: "HTTP1 on goroutines", noLoops: true, tls: true},
+	{name: "HTTP2", tls: true, http2: true},
+	{name: "gRPC", tls: true, http2: true, grpc: true},
+}
+
+// httpRig is where an httpScenario runs: a service with `http`, its two servers, and one client. The
+// client gets an error whenever pen closes one of its connections.
+type httpRig struct {
+	*safe
+	protocol rigProtocol
+	sites    [2]*rigSite
+	client   http.RoundTripper
+
+	requests context.Context
+	cancel   context.CancelFunc
+	finished chan struct{}
+	finish   func() // lets the servers go on with /stream and /later
+}
+
+// newHTTPRig gives each server that max, unless it is 0.
+func newHTTPRig(t *testing.T, protocol rigProtocol, limit int) *httpRig {
+	s := &httpRig{protocol: protocol, finished: make(chan struct{})}
+	s.safe = &safe{testProxy: newUnstartedProxy(t, Options{Loops: 2}, 0), root: certtest.NewAuthority(t, "root", nil)}
+	s.finish = sync.OnceFunc(func() { close(s.finished) })
+	s.requests, s.cancel = context.WithTimeout(t.Context(), hangs)
+	s.engine.noLoops = protocol.noLoops
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	s.set(state.OptHTTP, state.Bool(true))
+	if protocol.tls {
+		s.text(state.OptTLSCertificate, certtest.WriteFile(t, t.TempDir(), "cert.pem", s.root.Issue("localhost").Both()))
+	}
+	for i, name := range []string{"a", "b"} {
+		s.sites[i] = s.newSite(name)
+		s.sites[i].index = i
+		s.server(i, s.sites[i].address, nil)
+	}
+	s.limit(limit)
+	s.start()
+	s.client = &plainClient{dial: s.connect}
+	if protocol.http2 {
+		tr := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
+		tr.Protocols.SetHTTP2(true)
+		tr.DialTLSContext = func(context.Context, string, string) (net.Conn, error) { return s.connect(s.requests) }
+		conn, err := tr.NewClientConn(s.requests, "https", "localhost:443")
+		if err != nil {
+			t.Fatal(err)
+		}
+		context.AfterFunc(s.requests, func() { conn.Close() })
+		s.client = conn
+	}
+	return s
+}
+
+// handshakes keeps a crowd of them from running into handshakeTimeout on a busy machine.
+var handshakes = make(chan struct{}, 4)
+
+func (s *httpRig) connect(ctx context.Context) (net.Conn, error) {
+	if !s.protocol.tls {
+		return new(net.Dialer).DialContext(ctx, "tcp", s.Address(""))
+	}
+	handshakes <- struct{}{}
+	defer func() { <-handshakes }()
+	dialer := tls.Dialer{Config: s.safe.client()}
+	if s.protocol.http2 {
+		dialer.Config.NextProtos = []string{"h2"}
+	}
+	return dialer.DialContext(ctx, "tcp", s.Address(""))
+}
+
+// end lets the client leave, after which pen must hold nothing.
+func (s *httpRig) end() {
+	s.cancel()
+	eventually(s.t, "slots given back", func() bool {
+		return s.Stats("").Used == 0 && s.frontend("").conns.Load() == 0 &&
+			!slices.ContainsFunc(s.Servers(""), func(v ServerStats) bool { return v.Conns != 0 })
+	})
+}
+
+// rigSite is a web server, which also speaks HTTP/2 without TLS, as gRPC servers do.
+type rigSite struct {
+	name, address string
+	index         int
+	sick          atomic.Bool  // it fails its checks
+	held          atomic.Int32 // requests that wait for httpRig.finish
+	conns         atomic.Int32 // open connections
+}
+
+func (s *httpRig) newSite(name string) *rigSite {
+	ln, err := net.Listen("tcp", loopback)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	v := &rigSite{name: name, address: ln.Addr().String()}
+	srv := &http.Server{
+		Handler:   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { v.serve(w, r, s.finished) }),
+		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10, MaxReceiveBufferPerConnection: 16 << 20},
+		ConnState: func(_ net.Conn, to http.ConnState) {
+			v.conns.Add(map[http.ConnState]int32{http.StateNew: 1, http.StateClosed: -1}[to])
+		},
+	}
+	srv.Protocols.SetHTTP1(true)
+	srv.Protocols.SetUnencryptedHTTP2(true)
+	var serving sync.WaitGroup
+	serving.Go(func() { srv.Serve(ln) })
+	s.t.Cleanup(func() { s.finish(); srv.Close(); serving.Wait() })
+	return v
+}
+
+// serve answers as the path says, and otherwise with the site's name.
+func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan struct{}) {
+	hold := func() {
+		v.held.Add(1)
+		defer v.held.Add(-1)
+		select {
+		case <-finished:
+		case <-r.Context().Done():
+		}
+	}
+	path, later := strings.CutPrefix(r.URL.Path, "/later")
+	if later {
+		hold()
+	}
+	body, _ := io.ReadAll(r.Body)
+	switch what, rest, _ := strings.Cut(path[1:], "/"); what {
+	case "health":
+		if v.sick.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	case "head":
+		fmt.Fprint(w, r.RequestURI, " ", r.Header["X-Forwarded-For"])
+	case "status":
+		status, _ := strconv.Atoi(rest)
+		w.WriteHeader(status)
+	case "echo":
+		w.Write(body)
+	case "size":
+		fmt.Fprint(w, len(body))
+	case "cut":
+		io.WriteString(w, "half")
+		w.(http.Flusher).Flush()
+		panic(http.ErrAbortHandler)
+	case "stream":
+		w.Header().Set("Content-Type", "text/event-stream")
+		io.WriteString(w, firstEvent)
+		w.(http.Flusher).Flush()
+		hold()
+		fallthrough
+	default:
+		io.WriteString(w, v.name)
+	}
+}
+
+const firstEvent = "data: 1\n\n"
+
+func (s *httpRig) send(method, target string, body io.Reader, header ...string) (*http.Response, error) {
+	scheme := "http"
+	if s.protocol.tls {
+		scheme = "https"
+	}
+	request, err := http.NewRequestWithContext(s.requests, method, scheme+"://localhost"+target, body)
+	if err != nil {
+		return nil, err
+	}
+	for i := 0; i < len(header); i += 2 {
+		request.Header.Add(header[i], header[i+1])
+	}
+	if s.protocol.grpc {
+		request.Header.Set("Content-Type", "application/grpc")
+	}
+	return s.client.RoundTrip(request)
+}
+
+// do returns the status and the body of the response, or "error", or "no answer".
+func (s *httpRig) do(method, target string, body io.Reader, header ...string) string {
+	var text []byte
+	r, err := s.send(method, target, body, header...)
+	if err == nil {
+		defer r.Body.Close()
+		text, err = io.ReadAll(r.Body)
+	}
+	switch {
+	case err == nil:
+		return fmt.Sprintf("%d %s", r.StatusCode, text)
+	case s.requests.Err() != nil:
+		s.t.Errorf("%s %s: %v", method, target, err)
+		return "no answer"
+	}
+	s.t.Logf("%s %s: %v", method, target, err)
+	return "error"
+}
+
+// stream opens an event stream and reads its first event. After finish the site's name follows.
+func (s *httpRig) stream() io.ReadCloser {
+	r, err := s.send("GET", "/stream", nil)
+	if err != nil {
+		s.t.Errorf("event stream: %v", err)
+		return http.NoBody
+	}
+	first := make([]byte, len(firstEvent))
+	if _, err := io.ReadFull(r.Body, first); err != nil || string(first) != firstEvent {
+		s.t.Errorf("event stream: %s, %q, %v; want the first event", r.Status, first, err)
+	}
+	return r.Body
+}
+
+// own returns the site that serves the client now.
+func (s *httpRig) own() *rigSite {
+	s.t.Helper()
+	got := s.do("GET", "/", nil)
+	i := slices.IndexFunc(s.sites[:], func(v *rigSite) bool { return got == "200 "+v.name })
+	if i < 0 {
+		s.t.Fatalf("got %q, want the name of a site", got)
+	}
+	return s.sites[i]
+}
+
+func (s *httpRig) other(v *rigSite) *rigSite { return s.sites[1-v.index] }
+
+func (s *httpRig) want(got, want string) {
+	s.t.Helper()
+	if got != want {
+		s.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func (s *httpRig) wantServer(v *rigSite) {
+	s.t.Helper()
+	s.want(s.do("GET", "/", nil), "200 "+v.name)
+}
+
+// limit gives both servers that max.
+func (s *httpRig) limit(conns int) {
+	for _, v := range s.sites {
+		s.apply(state.SetServer{Index: v.index, Fields: state.FieldSoft, Server: state.Server{Soft: conns}})
+	}
+}
+
+// fill leaves only the first server, with a queue, and takes its one slot with an event stream.
+func (s *httpRig) fill() io.ReadCloser {
+	s.limit(1)
+	s.setState(s.sites[1], state.Maint)
+	s.set(state.OptQueue, state.Int(10))
+	return s.stream()
+}
+
+func (s *httpRig) setState(v *rigSite, wanted state.ServerState) {
+	s.apply(state.SetServer{Index: v.index, Fields: state.FieldState, Server: state.Server{State: wanted}})
+}
+
+// sicken returns when v is down by its checks.
+func (s *httpRig) sicken(v *rigSite) {
+	v.sick.Store(true)
+	s.apply(
+		state.Set{Option: state.OptHealthInterval, Value: state.Int(100)},
+		state.Set{Option: state.OptHealthTimeout, Value: state.Int(30_000)},
+		state.Set{Option: state.OptHealth, Value: state.Text("http /health")},
+	)
+	eventually(s.t, v.name+" is down", func() bool { return s.machine.View().Services[0].Servers[v.index].Down.Since != 0 })
+}
+
+// awaitUnused returns when v has no connections, by its own count and by the one that `wait` reads.
+func (s *httpRig) awaitUnused(v *rigSite) {
+	s.t.Helper()
+	eventually(s.t, "no connections to "+v.name, func() bool {
+		counted := s.Servers("")
+		return v.conns.Load() == 0 && (v.index >= len(counted) || counted[v.index].Conns == 0 || s.other(v).address == s.addressOf(v.index))
+	})
+}
+
+// addressOf returns the address in a slot of the service.
+func (s *httpRig) addressOf(index int) string {
+	v := s.machine.View().Services[0].Servers[index]
+	return net.JoinHostPort(v.Host, strconv.Itoa(int(v.Port)))
+}
+
+// atOnce runs do n times at once.
+func atOnce(n int, do func()) {
+	var running sync.WaitGroup
+	for range n {
+		running.Go(do)
+	}
+	running.Wait()
+}
