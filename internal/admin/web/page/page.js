@@ -137,7 +137,10 @@ function headline(n) {
   const services = n.services.filter((s) => s.level === "critical");
   if (severe.length && !severe[0].service) return [capital(severe[0].text), severe[0]];
   if (services.length > 1) return [`${services.length} of ${n.services.length} services do not serve all clients`];
-  if (services.length) return [`${services[0].name}: ${services[0].text}`, severe.find((p) => p.text === services[0].text)];
+  if (services.length) {
+    const [s] = services, said = severe.find((p) => p.service === s.name && p.text === s.text);
+    return [`${s.name}: ${said ? s.text : s.text.split(":")[0]}`, said]; // else the list has the reason
+  }
   if (n.services.length === 0) return ["There is no service yet"];
   return [n.problems.length ? "Clients are served, with warnings" : "Clients are served"];
 }
