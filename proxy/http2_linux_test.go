@@ -215,7 +215,7 @@ func TestHTTP2RequestThatIsUnderWay(t *testing.T) {
 				eventually(t, "told to go away", func() bool { return b.Available() == 0 })
 				close(answer)
 			case "standby":
-				s.Standby()
+				s.SetMode(Standby)
 			default:
 				b.Close()
 			}

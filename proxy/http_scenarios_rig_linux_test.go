@@ -20,17 +20,24 @@ import (
 
 // rigProtocol is one way in which requests pass through pen.
 type rigProtocol struct {
-	name                      string
-	noLoops, tls, http2, grpc bool
+	name             string
+	engine           testEngine
+	tls, http2, grpc bool
 }
 
-var rigProtocols = []rigProtocol{
-	{name: "HTTP1 in loops"},
-	{name: "HTTP1 in loops with TLS", tls: true},
-	{name: "HTTP1 on goroutines", noLoops: true, tls: true},
-	{name: "HTTP2", tls: true, http2: true},
-	{name: "gRPC", tls: true, http2: true, grpc: true},
-}
+// rigProtocols has every protocol on the usual engine, and HTTP/1 on each of the others.
+var rigProtocols = func() []rigProtocol {
+	usual := testEngines[0]
+	all := []rigProtocol{
+		{name: "HTTP1", engine: usual},
+		{name: "HTTP2", engine: usual, tls: true, http2: true},
+		{name: "gRPC", engine: usual, tls: true, http2: true, grpc: true},
+	}
+	for _, e := range testEngines {
+		all = append(all, rigProtocol{name: "HTTP1 with TLS on " + e.name, engine: e, tls: true})
+	}
+	return all
+}()
 
 // httpRig is where an httpScenario runs: a service with `http`, its two servers, and one client. The
 // client gets an error whenever pen closes one of its connections.
@@ -49,10 +56,9 @@ type httpRig struct {
 // newHTTPRig gives each server that max, unless it is 0.
 func newHTTPRig(t *testing.T, protocol rigProtocol, limit int) *httpRig {
 	s := &httpRig{protocol: protocol, finished: make(chan struct{})}
-	s.safe = &safe{testProxy: newUnstartedProxy(t, Options{Loops: 2}, 0), root: certtest.NewAuthority(t, "root", nil)}
+	s.safe = &safe{testProxy: protocol.engine.newProxy(t, Options{Loops: 2}, 0), root: certtest.NewAuthority(t, "root", nil)}
 	s.finish = sync.OnceFunc(func() { close(s.finished) })
 	s.requests, s.cancel = context.WithTimeout(t.Context(), hangs)
-	s.engine.noLoops = protocol.noLoops
 	s.apply(state.SetLevel{Level: state.NewestLevel})
 	s.set(state.OptHTTP, state.Bool(true))
 	if protocol.tls {

@@ -59,7 +59,7 @@ type Options struct {
 	// this machine.
 	Virtual []netip.Addr
 
-	// Standby starts the proxy on standby, see Proxy.Standby.
+	// Standby starts the proxy in that mode instead of Serving, see Proxy.SetMode.
 	Standby bool
 	// CheckOnStandby makes a standby check the servers periodically, see TryServer.
 	CheckOnStandby bool

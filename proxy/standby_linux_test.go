@@ -327,5 +327,3 @@ func TestStandbyAtAnyMoment(t *testing.T) {
 		t.Errorf("%d connections are left", n)
 	}
 }
-
-func (s *testProxy) Standby() { s.SetMode(Standby) }

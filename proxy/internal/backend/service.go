@@ -169,7 +169,7 @@ func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	old := s.config.Load()
 	s.affinity.Configure(sv)
 	cfg := &serviceConfig{Service: sv, acls: l, algorithm: balance.MethodOf(&sv.Settings), equalWeights: true, check: configureCheck(s.log, sv), verdicts: &s.verdicts}
-	cfg.retriesFailed = s.retrier != nil && sv.Protocol == state.TCP && sv.DirectLink == "" && (!sv.Transparent || sv.Source.IsValid()) && sv.Health.Check != "none"
+	cfg.retriesFailed = s.retrier != nil && sv.Engine() == state.EngineStreams && (!sv.Transparent || sv.Source.IsValid()) && sv.Health.Check != "none"
 	servers := s.existingServers(old)
 	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
 	duplicates := map[uint64]uint64{}
