@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 )
 
-// drainTime is how long a drained holder may keep the address.
+// drainTime is how long the address may take to follow a drain or an undrain.
 const drainTime = 3 * time.Second
 
 // drainHolder drains the holder, which has to give the address away and must not get it back.
@@ -32,6 +33,25 @@ func (p *play) drainHolder(s strike, n int) (func() error, error) {
 		}
 		return errors.Join(back, undrain())
 	}, err
+}
+
+// drainSurvivor drains the standby of a pair and kills the holder. The standby must not take the
+// address until it is undrained, without a quorum, and then has to.
+func (p *play) drainSurvivor(s strike, n int) (func() error, error) {
+	left := 1 - n
+	if err := p.allFit(); err != nil {
+		return nil, err
+	}
+	undrain, err := p.drained(left)
+	if err != nil {
+		return undrain, err
+	}
+	again, err := p.end(n, func() { p.Pen(p.Nodes[n]).Signal(syscall.SIGKILL) })
+	time.Sleep(s.lasts)
+	if p.owner() == left {
+		err = errors.Join(err, fmt.Errorf("%s is drained and has the address", p.Nodes[left].Name))
+	}
+	return again, errors.Join(err, undrain(), p.leaves(n))
 }
 
 // drained drains a node, and waits until it knows.
@@ -60,7 +80,7 @@ func (p *play) leaves(n int) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s is drained, and after %v no other node has the address", p.Nodes[n].Name, drainTime)
+	return fmt.Errorf("after %v no other node than %s has the address", drainTime, p.Nodes[n].Name)
 }
 
 // allFit waits until no node is kept from the address by a fault of an earlier round.

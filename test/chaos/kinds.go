@@ -154,6 +154,7 @@ var kinds = []kind{
 		return p.freeze(n, p.Nodes[n].Signal)
 	}},
 	{name: "link down for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, do: (*play).unplug},
+	{name: "survivor drained", weight: 12, least: 200 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, pair: true, do: (*play).drainSurvivor},
 	{name: "cluster port cut off", weight: 20, least: 2000 * ms, most: 3000 * ms, alone: true, pair: true, do: (*play).mute},
 	{name: "apart for long", weight: 20, least: 2000 * ms, most: 3000 * ms, alone: true, pair: true, do: func(p *play, s strike, _ int) (func() error, error) {
 		return p.part(s, p.shattered())
