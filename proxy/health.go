@@ -20,14 +20,14 @@ func (p *Proxy) AllowPrograms(files []string) { p.health.AllowPrograms(files) }
 // HealthChecks returns the health check statistics of all services.
 func (p *Proxy) HealthChecks() health.Figures { return p.health.Figures() }
 
-// TryServer checks a server once, on any node, with its service's health check or with a connect.
+// TryServer checks a server once, on any node, with its service's health check or with a probe.
 // An error that is not the server's fault wraps health.ErrUnable.
 func (p *Proxy) TryServer(ctx context.Context, service string, server int) error {
 	f := p.frontend(service)
 	if f == nil {
 		return health.ErrUnable
 	}
-	return f.backend.TryServer(ctx, server)
+	return p.health.TryServer(ctx, f.backend, server)
 }
 
 // LastCheck reports whether this node's last check of a server passed, and whether there was one.

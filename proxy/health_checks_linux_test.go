@@ -32,6 +32,10 @@ func newPageAt(t testing.TB, name, at string) *page {
 		r := bufio.NewReader(c)
 		if head, _ := r.Peek(5); string(head) == "PROXY" {
 			line, _ := r.ReadString('\n')
+			ends := endsOf(c)
+			if line == fmt.Sprintf("PROXY TCP4 %s %s %d %d\r\n", ends.Local.Addr(), ends.Client.Addr(), ends.Local.Port(), ends.Client.Port()) {
+				line = "its own ends"
+			}
 			p.first.Store(&line)
 		}
 		request, err := http.ReadRequest(r)
@@ -160,7 +164,10 @@ func TestChecksBeginWithAProxyHeader(t *testing.T) {
 		a := newPageAt(t, "A", at)
 		s := newTestProxy(t, Options{}, a.at)
 		s.checked("http /", state.Set{Option: state.OptProxyOut, Value: state.Int(int(state.ProxyV1))})
-		eventually(t, "a header", func() bool { l := a.first.Load(); return l != nil && *l == "PROXY UNKNOWN\r\n" })
+		eventually(t, "a header", func() bool { return a.first.Load() != nil })
+		if got := *a.first.Load(); got != "its own ends" {
+			t.Errorf("got %q, want the ends of the check's connection", got)
+		}
 	}
 }
 
@@ -197,9 +204,9 @@ func TestNobodyMeetsAStandbyForThePrimary(t *testing.T) {
 			io.WriteString(c, "A") // a client
 			return
 		}
-		io.WriteString(c, "R\x00\x00\x00\x08\x00\x00\x00\x00"+"Z\x00\x00\x00\x05I")
+		io.WriteString(c, "N"+"R\x00\x00\x00\x08\x00\x00\x00\x00"+"Z\x00\x00\x00\x05I")
 		row := "D\x00\x00\x00\x0b\x00\x01\x00\x00\x00\x01"
-		io.WriteString(c, row+map[bool]string{true: "t", false: "f"}[standby.Load()])
+		io.WriteString(c, row+map[bool]string{true: "t", false: "f"}[standby.Load()]+"Z\x00\x00\x00\x05I")
 		io.Copy(io.Discard, c)
 	})
 	s := newTestProxy(t, Options{}, at)

@@ -11,6 +11,7 @@ import (
 	"pen/internal/health"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/rawconn"
 	"pen/state"
 )
 
@@ -31,7 +32,7 @@ func (h prober) Dial(ctx context.Context, v *backend.Server, network, address st
 	}
 	settings := f.settings.Load()
 	asClient := network == "tcp" && settings.Protocol == state.TCP && address == v.String()
-	conn, err := h.connect(ctx, v, network, address, asClient)
+	conn, err := h.connect(ctx, v, network, address, asClient, fullHandshake)
 	if unable := isResourceError(err) || isPortInUse(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
 		f.backend.RecordCheckConnect(v, asClient, err)
 	}
@@ -44,7 +45,7 @@ func (h prober) Dial(ctx context.Context, v *backend.Server, network, address st
 			}
 		}
 		if asClient {
-			_, err = conn.Write(localProxyHeader(settings.ProxyOut))
+			_, err = conn.Write(localProxyHeader(settings.ProxyOut, endsOf(conn)))
 		}
 		return conn, err
 	case isResourceError(err), isPortInUse(err):
@@ -54,11 +55,11 @@ func (h prober) Dial(ctx context.Context, v *backend.Server, network, address st
 	return nil, err
 }
 
-func (h prober) connect(ctx context.Context, v *backend.Server, network, address string, asClient bool) (net.Conn, error) {
+func (h prober) connect(ctx context.Context, v *backend.Server, network, address string, asClient bool, how tcpHandshake) (net.Conn, error) {
 	f := h.frontend
 	settings := f.settings.Load()
 	if asClient && (!settings.Transparent || settings.Source.IsValid()) {
-		return (&netConn{engine: h.proxy.engine.goroutineEngine(), frontend: f}).dial(ctx, v)
+		return (&netConn{engine: h.proxy.engine.goroutineEngine(), frontend: f}).dialWith(ctx, v, how)
 	}
 	if v.Path() != "" {
 		network = "unix"
@@ -69,6 +70,9 @@ func (h prober) connect(ctx context.Context, v *backend.Server, network, address
 		if network == "udp" {
 			d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
 		}
+	}
+	if how == halfOpen {
+		d.Control = rawconn.WithholdAck(rawconn.PrepareDial)
 	}
 	return d.DialContext(ctx, network, address)
 }
@@ -86,28 +90,42 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// localProxyHeader returns the PROXY header for pen's own connections, which have no client.
-func localProxyHeader(version state.ProxyHeader) []byte {
-	switch version {
-	case state.ProxyV1:
-		return []byte("PROXY UNKNOWN\r\n")
-	case state.ProxyV2:
+// localProxyHeader returns the PROXY header for pen's own connections, which have no client. Version
+// 1 names the connection's own ends, because servers reject UNKNOWN (proxy-protocol.txt, 2.1).
+func localProxyHeader(version state.ProxyHeader, ends proxyproto.Addrs) []byte {
+	if version == state.ProxyV2 {
 		return []byte("\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00")
 	}
-	return nil
+	return proxyproto.Append(nil, version, ends, nil)
 }
 
-// Probe connects to a server the way its service's clients do.
-func (h prober) Probe(ctx context.Context, v *backend.Server) error {
+// endsOf returns the ends of a connection to a server; none for a Unix socket.
+func endsOf(conn net.Conn) proxyproto.Addrs {
+	from, ok1 := conn.LocalAddr().(*net.TCPAddr)
+	to, ok2 := conn.RemoteAddr().(*net.TCPAddr)
+	if !ok1 || !ok2 {
+		return proxyproto.Addrs{}
+	}
+	return proxyproto.Addrs{Client: from.AddrPort(), Local: to.AddrPort()}
+}
+
+// Probe finds out whether v accepts connections at address. Nobody has asked for probes, so they
+// must not harm a server: MySQL blocks an address after 100 connections that end before a login, and
+// many servers log each one. So a probe stays half open, unless it has to make a TLS handshake.
+func (h prober) Probe(ctx context.Context, v *backend.Server, address string) error {
 	p, f := h.proxy, h.frontend
 	if p.frontend(f.name) != f || !p.engine.reserveFiles(1) {
 		return unableToCheck(syscall.EMFILE)
 	}
 	defer p.engine.releaseFiles(1)
-	c := &netConn{engine: p.engine.goroutineEngine(), frontend: f}
-	conn, err := c.dial(ctx, v)
-	if client := f.serverTLS.Load(); err == nil && client != nil {
-		_, _ = conn.Write(localProxyHeader(f.settings.Load().ProxyOut)) // the handshake will report any error
+	settings, client, how := f.settings.Load(), f.serverTLS.Load(), halfOpen
+	asClient := settings.Protocol == state.TCP && address == v.String()
+	if asClient && client != nil {
+		how = fullHandshake
+	}
+	conn, err := h.connect(ctx, v, "tcp", address, asClient, how)
+	if err == nil && how == fullHandshake {
+		_, _ = conn.Write(localProxyHeader(settings.ProxyOut, endsOf(conn))) // the handshake will report any error
 		conn, err = f.tlsToServer(ctx, client, conn, v, nil)
 	}
 	switch {

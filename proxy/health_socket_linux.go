@@ -8,6 +8,7 @@ import (
 
 	"pen/internal/health"
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )
 
@@ -43,8 +44,10 @@ func (h prober) Open(v *backend.Server, address string, eager bool) (*health.Soc
 			engine.releaseFiles(1)
 		}}
 		s.Tried = func(err error) { f.backend.RecordCheckConnect(v, asClient, err) }
-		if asClient {
-			s.First = localProxyHeader(settings.ProxyOut)
+		if asClient && settings.ProxyOut != state.ProxyOff {
+			var from sockaddr
+			_ = getsockname(fd, &from) // the connect has bound it
+			s.First = localProxyHeader(settings.ProxyOut, proxyproto.Addrs{Client: netip.AddrPortFrom(from.peer()), Local: to})
 		}
 		return s, nil
 	}

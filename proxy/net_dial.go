@@ -36,7 +36,7 @@ func (c *netConn) dialSelected(ctx context.Context, v *backend.Server) (net.Conn
 	case !c.idler:
 		c.sendProxyHeader(conn)
 	case client != nil:
-		_, _ = conn.Write(localProxyHeader(c.frontend.settings.Load().ProxyOut)) // the handshake reports any error
+		_, _ = conn.Write(localProxyHeader(c.frontend.settings.Load().ProxyOut, endsOf(conn))) // the handshake reports any error
 	}
 	if client == nil {
 		return conn, nil
@@ -44,8 +44,20 @@ func (c *netConn) dialSelected(ctx context.Context, v *backend.Server) (net.Conn
 	return c.frontend.tlsToServer(ctx, client, conn, v, c.serverProtocols)
 }
 
+// tcpHandshake says how far a connect goes.
+type tcpHandshake bool
+
+const (
+	fullHandshake tcpHandshake = false
+	halfOpen      tcpHandshake = true // see rawconn.WithholdAck; the connection can only be closed
+)
+
 // dial connects to v.
-func (c *netConn) dial(ctx context.Context, v *backend.Server) (conn net.Conn, err error) {
+func (c *netConn) dial(ctx context.Context, v *backend.Server) (net.Conn, error) {
+	return c.dialWith(ctx, v, fullHandshake)
+}
+
+func (c *netConn) dialWith(ctx context.Context, v *backend.Server, how tcpHandshake) (conn net.Conn, err error) {
 	settings := c.frontend.settings.Load()
 	switch {
 	case settings.Protocol == state.UDP && v.Path() != "":
@@ -57,7 +69,7 @@ func (c *netConn) dial(ctx context.Context, v *backend.Server) (conn net.Conn, e
 		return dialUnix(ctx, &d, v.Path())
 	}
 	v.FromLocalPort(c.engine.localPorts.Current(time.Now()), time.Now(), func(port uint16) bool {
-		conn, err = c.dialFrom(ctx, v, settings, port)
+		conn, err = c.dialFrom(ctx, v, settings, port, how)
 		return isPortInUse(err)
 	})
 	return conn, err
@@ -78,22 +90,28 @@ func dialer(settings *state.Settings) net.Dialer {
 
 // dialFrom connects from a given local port; 0: the system chooses. If the local address is
 // unavailable it connects without it, as the original pen does.
-func (c *netConn) dialFrom(ctx context.Context, v *backend.Server, settings *state.Settings, port uint16) (net.Conn, error) {
+func (c *netConn) dialFrom(ctx context.Context, v *backend.Server, settings *state.Settings, port uint16, how tcpHandshake) (net.Conn, error) {
 	d, network := dialer(settings), "tcp"
 	if settings.Protocol == state.UDP {
 		network = "udp"
 	}
 	sourceFallback := c.setLocalAddr(&d, network, v, settings, port)
-	conn, err := d.DialContext(ctx, network, v.Addr().String())
+	connect := func() (net.Conn, error) {
+		if how == halfOpen {
+			d.Control = rawconn.WithholdAck(d.Control)
+		}
+		return d.DialContext(ctx, network, v.Addr().String())
+	}
+	conn, err := connect()
 	if failed, ok := errors.AsType[*os.SyscallError](err); d.LocalAddr != nil && (ok && failed.Syscall == "bind" || sourceFallback.refused != nil) {
 		if port != 0 {
 			return nil, syscall.EADDRINUSE // another port may do
 		}
 		sourceFallback.note(cmp.Or(sourceFallback.refused, err))
 		d.LocalAddr, d.Control = nil, rawconn.PrepareDial
-		conn, err = d.DialContext(ctx, network, v.Addr().String())
+		conn, err = connect()
 	}
-	if tcp, ok := conn.(*net.TCPConn); ok {
+	if tcp, ok := conn.(*net.TCPConn); ok && how == fullHandshake {
 		_ = tcp.SetLinger(-1) // see rawconn.PrepareDial
 		if !settings.NoDelay {
 			_ = tcp.SetNoDelay(false)

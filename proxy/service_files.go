@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"pen/internal/health"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/files"
 	"pen/proxy/internal/http1"
@@ -24,11 +25,14 @@ type serviceFiles struct {
 	serverTLS  files.Cache[state.ServerTLS, *certs.Client]
 	errorPages files.Cache[string, *http1.Response]
 	public     []string // see AllowPublicFiles
+
+	passwords    files.Cache[string, health.Password]
+	passwordUses []state.PasswordUse // see AllowPasswords
 }
 
 func newServiceFiles() *serviceFiles {
 	s := &serviceFiles{}
-	s.serverTLS.Load, s.errorPages.Load = certs.NewClient, readErrorPage
+	s.serverTLS.Load, s.errorPages.Load, s.passwords.Load = certs.NewClient, readErrorPage, readPassword
 	return s
 }
 
@@ -47,6 +51,11 @@ func InspectFiles(sv *state.Service) []FileFault {
 	if sv.HTTP.ErrorPage != "" {
 		if _, err := readErrorPage(sv.HTTP.ErrorPage); err != nil {
 			all = append(all, FileFault{Option: state.OptErrorPage, Err: err})
+		}
+	}
+	if sv.Health.PasswordFile != "" {
+		if _, err := readPassword(sv.Health.PasswordFile); err != nil {
+			all = append(all, FileFault{Option: state.OptHealthPasswordFile, Err: err})
 		}
 	}
 	if dir := sv.HTTP.ACMEDir; dir != "" {
@@ -74,7 +83,8 @@ func (p *Proxy) AllowPublicFiles(names []string) {
 func (p *Proxy) ReloadFiles() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	errs := slices.Concat(p.files.serverTLS.Reload(), p.files.errorPages.Reload())
+	errs := slices.Concat(p.files.serverTLS.Reload(), p.files.errorPages.Reload(), p.files.passwords.Reload())
+	p.publishPasswords()
 	for _, f := range *p.frontends.Load() {
 		errs = append(errs, p.files.configure(f, f.settings.Load()))
 		if t := f.tls.Load(); t != nil {

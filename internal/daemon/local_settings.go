@@ -23,6 +23,7 @@ func (d *daemon) applyLocal(l config.Local) {
 		d.proxy.Dump(dumpOf(&l))
 		d.proxy.AllowPrograms(l.Programs)
 		d.proxy.AllowPublicFiles(l.PublicFiles)
+		d.proxy.AllowPasswords(l.PasswordUses)
 	}
 }
 

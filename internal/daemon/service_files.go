@@ -44,6 +44,8 @@ func (d *daemon) checkFiles(s *state.Service) []config.Problem {
 			return d.notReadable(f.Err) && was != nil && was.ServerTLS == s.ServerTLS
 		case state.OptErrorPage.String():
 			return d.notReadable(f.Err) && was != nil && was.HTTP.ErrorPage == s.HTTP.ErrorPage
+		case state.OptHealthPasswordFile.String():
+			return d.notReadable(f.Err) && was != nil && was.Health.PasswordFile == s.Health.PasswordFile
 		}
 		return false
 	})
@@ -73,8 +75,8 @@ func (d *daemon) checkCertificates(before, after *state.View) error {
 	return errors.Join(errs...)
 }
 
-// reloadFiles reloads certificates and error pages. The notes name those that are no longer
-// readable.
+// reloadFiles reloads certificates, error pages and passwords. The notes name those that are no
+// longer readable.
 func (d *daemon) reloadFiles() (notes []string, err error) {
 	var errs []error
 	for _, err := range splitErrors(d.proxy.ReloadFiles()) {
@@ -82,8 +84,8 @@ func (d *daemon) reloadFiles() (notes []string, err error) {
 			errs = append(errs, err)
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("%v: the certificate stays as it was read before", err))
-		d.log.Warn("a certificate can not be read again: the one before stays in use", "err", err)
+		notes = append(notes, fmt.Sprintf("%v: it stays as it was read before", err))
+		d.log.Warn("a file can not be read again: the one before stays in use", "err", err)
 	}
 	return notes, errors.Join(errs...)
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"strings"
 )
 
@@ -52,9 +53,16 @@ func (l Login) quote(text string) string {
 
 // refused is the error for a login that the check needs and did not get.
 func (l Login) refused(answer string) error {
-	advice := "see health_user and health_password_file"
-	return mismatch("the check cannot log in: %s (%s)", l.quote(answer), cmp.Or(l.Withheld, advice))
+	const format = "the check cannot log in: %s (%s)"
+	if l.Withheld != "" {
+		return &failure{fmt.Sprintf(format, l.quote(answer), l.Withheld), errors.Join(ErrMismatch, errWithheld)}
+	}
+	return mismatch(format, l.quote(answer), "see health_user and health_password_file")
 }
+
+// errWithheld does not take down a server whose last check has passed. Otherwise a reload on one
+// node would end the service on another, whose file is yet to be reloaded.
+var errWithheld = errors.New("the password is withheld")
 
 // opportunisticTLS is for a database that offers TLS within its own protocol. Like the databases'
 // own clients by default, it does not verify the certificate.

@@ -128,3 +128,21 @@ func TestTryFinishesItsLogin(t *testing.T) {
 		}
 	})
 }
+
+// TestWithheldPasswordKeepsOnlyAServerThatHasPassed: a new one may be a replica.
+func TestWithheldPasswordKeepsOnlyAServerThatHasPassed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withheld := scripted(script{says: "-NOAUTH\r\n", keeps: true})
+		withheld.Login.Withheld = "not in this node's file"
+		_, last := watched(t, "redis primary", withheld, time.Minute)
+		if r := last.Load(); !r.Down || !strings.Contains(r.Err.Error(), withheld.Login.Withheld) {
+			t.Errorf("a new server: got %+v", r)
+		}
+		m, last := watched(t, "tcp", withheld, time.Minute)
+		m.Set(map[int]Plan{0: {Check: must("redis primary"), Server: withheld, Interval: time.Second, Timeout: time.Second, Rise: 1, Fall: 2}})
+		time.Sleep(time.Minute)
+		if r := last.Load(); r.Down || m.Figures().Unable < 60 {
+			t.Errorf("a server that has passed: got %+v and %+v", r, m.Figures())
+		}
+	})
+}

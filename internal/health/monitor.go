@@ -82,6 +82,7 @@ type watch[K comparable] struct {
 	began time.Time // of the check that is under way
 	now   Plan      // the plan of that check
 
+	passed bool // there was a result, and the last one was good
 	failed bool // the last result
 	streak int  // consecutive results like it
 

@@ -17,7 +17,7 @@ func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
 	if w.ended {
 		return r, false
 	}
-	if errors.Is(err, ErrUnable) {
+	if errors.Is(err, ErrUnable) || w.passed && errors.Is(err, errWithheld) {
 		m.figures.Unable++
 		return r, false
 	}
@@ -25,7 +25,7 @@ func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
 	if err != nil {
 		m.figures.Failed++
 	}
-	r.Err = err
+	r.Err, w.passed = err, err == nil
 	if r.Changed = w.recordResult(err); r.Changed {
 		w.Down = !w.Down
 	}

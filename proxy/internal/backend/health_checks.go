@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"pen/internal/base/inet"
 	"pen/internal/base/textfmt"
 	"pen/internal/health"
 	"pen/state"
@@ -52,9 +53,9 @@ func (h *Monitor) Update() {
 			}
 			switch key := (checkedServer{s, v}); {
 			case watched:
-				plans[key] = s.plan(cfg, v, cfg.check)
+				plans[key] = h.plan(s, cfg, v, cfg.check)
 			case h.opts.CheckOnStandby && !h.opts.Serving() && cfg.canCheckOnStandby() && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint:
-				plans[key] = s.standbyPlan(cfg, v)
+				plans[key] = h.standbyPlan(s, cfg, v)
 				onStandby = append(onStandby, key)
 			default:
 				v.answer.Store(notAsked)
@@ -63,6 +64,7 @@ func (h *Monitor) Update() {
 		s.updateAllDownPolicy()
 	}
 	setStandbyInterval(plans, onStandby)
+	h.logWithheld(plans)
 	h.scheduler.Set(plans)
 }
 
@@ -72,7 +74,7 @@ func (h *Monitor) mayRun(cfg *serviceConfig) bool {
 }
 
 // plan returns the plan for checking v with its service's health settings.
-func (s *Service) plan(cfg *serviceConfig, v *Server, check *health.Check) health.Plan {
+func (h *Monitor) plan(s *Service, cfg *serviceConfig, v *Server, check *health.Check) health.Plan {
 	address := v.String()
 	if port := cmp.Or(uint16(cfg.Health.Port), v.addr.Port(), cfg.Listen.Addr.Port()); v.path == "" {
 		address = netip.AddrPortFrom(v.addr.Addr(), port).String()
@@ -92,6 +94,12 @@ func (s *Service) plan(cfg *serviceConfig, v *Server, check *health.Check) healt
 			},
 			Open: func(eager bool) (*health.Socket, error) { return s.prober.Open(v, address, eager) },
 		},
+	}
+	if _, literal := inet.ParseAddr(v.HostName()); !literal && v.path == "" {
+		plan.Server.Name = v.HostName()
+	}
+	if check.LogsIn() {
+		plan.Server.Login = h.login(cfg, v)
 	}
 	if address == v.String() {
 		s.prober.Secure(plan.Server, v)
@@ -141,13 +149,15 @@ func (h *Monitor) note(k checkedServer, r health.Result) {
 	if r.Err == nil {
 		s.noteAnsweredCheck(v, now)
 	}
+	if r.Changed || old != nil && health.WrongRole(old.Reason) != health.WrongRole(v.downNow().Reason) {
+		v.sync.mu.Lock()
+		v.sync.resent = false
+		v.sync.mu.Unlock()
+		s.reporter.queue(v)
+	}
 	if !r.Changed {
 		return
 	}
-	v.sync.mu.Lock()
-	v.sync.resent = false
-	v.sync.mu.Unlock()
-	s.reporter.queue(v)
 	reason := "passes its health checks"
 	if r.Down {
 		reason = r.Err.Error()
@@ -227,7 +237,7 @@ func (v *Server) clearDown() bool {
 // it returns outdated if the state disagrees, but only once: where all nodes serve clients they may
 // see different results, and would overwrite each other forever.
 func (v *Server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
-	v.sync.stateDown, v.sync.stateHasHealth = d.Since, !marked.ambiguous
+	v.sync.stateDown, v.sync.stateWrongRole, v.sync.stateHasHealth = d.Since, health.WrongRole(d.Reason), !marked.ambiguous
 	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
 		return false // the clearing is about to be replicated
 	}

@@ -45,7 +45,7 @@ func (s *Service) noteCheckWithoutConnect(v *Server, r health.Result) {
 }
 
 // AwaitSuspects waits until connects by checks or the retrier have failed to servers that have
-// connections, with `on_down close`, and returns those servers. It returns nil when ctx has ended.
+// connections, unless `on_down keep`, and returns those servers. It returns nil when ctx has ended.
 // It has one caller at a time.
 func (s *Service) AwaitSuspects(ctx context.Context) (suspects []*Server) {
 	for len(suspects) == 0 {
@@ -56,7 +56,7 @@ func (s *Service) AwaitSuspects(ctx context.Context) (suspects []*Server) {
 		}
 		cfg := s.config.Load()
 		for slot := range cfg.allSlots() {
-			if v := slot.server; v.failedTries.Load() > 0 && v.conns.Load() > 0 && cfg.OnDown == state.OnDownClose {
+			if v := slot.server; v.failedTries.Load() > 0 && v.conns.Load() > 0 && cfg.OnDown != state.OnDownKeep {
 				suspects = append(suspects, v)
 			}
 		}
@@ -68,9 +68,14 @@ func (s *Service) AwaitSuspects(ctx context.Context) (suspects []*Server) {
 // and another server is available.
 func (s *Service) IsGone(v *Server, now state.Time) bool {
 	cfg := s.config.Load()
-	if cfg.OnDown != state.OnDownClose || cfg.Protocol != state.TCP || int(v.failedTries.Load()) < cfg.Health.Fall {
+	if cfg.OnDown == state.OnDownKeep || cfg.Protocol != state.TCP || int(v.failedTries.Load()) < cfg.Health.Fall {
 		return false
 	}
+	return cfg.hasOtherThan(v, now)
+}
+
+// hasOtherThan reports whether a regular server other than v takes clients.
+func (cfg *serviceConfig) hasOtherThan(v *Server, now state.Time) bool {
 	for i := range cfg.slots {
 		if slot := &cfg.slots[i]; slot.usable && slot.server != v && !cfg.isSkipped(slot.server, now) {
 			return true

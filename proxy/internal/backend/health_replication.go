@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/internal/health"
 	"pen/state"
 )
 
@@ -32,6 +33,7 @@ type failureSync struct {
 	proposedFail       state.Time // the mark of our last state.MarkFailed, until its echo is seen
 	proposedRecover    state.Time // the mark that our last state.ClearFailed clears, likewise
 	stateDown          state.Time // Down.Since in the newest view
+	stateWrongRole     bool       // and whether its reason is a wrong role
 	stateHasHealth     bool       // the state is at level 3 or above, and so stores down and silent
 	cleared            state.Time // Down.Since that clearDown removed
 	resent             bool       // the verdict was proposed again after the state contradicted it
@@ -41,9 +43,10 @@ type failureSync struct {
 	lastReport         time.Time  // when we last proposed anything
 }
 
-// lacksDown reports whether the state disagrees with this node's health checks.
+// lacksDown reports whether the state disagrees with this node's health checks. Of a changed
+// reason it needs only whether a sound replica has failed, or the reverse.
 func (n *failureSync) lacksDown(now state.Down) bool {
-	return n.stateHasHealth && (now.Since == 0) != (n.stateDown == 0)
+	return n.stateHasHealth && ((now.Since == 0) != (n.stateDown == 0) || health.WrongRole(now.Reason) != n.stateWrongRole)
 }
 
 // updateFrom applies a new view's data about v, above all its mark. An external change of the mark

@@ -46,25 +46,24 @@ func (cfg *serviceConfig) canCheckOnStandby() bool {
 }
 
 // standbyPlan returns the plan for checking v from a node that need not be serving.
-func (s *Service) standbyPlan(cfg *serviceConfig, v *Server) health.Plan {
+func (h *Monitor) standbyPlan(s *Service, cfg *serviceConfig, v *Server) health.Plan {
 	if cfg.check != nil && cfg.check.Program() == "" {
-		p := s.plan(cfg, v, cfg.check)
+		p := h.plan(s, cfg, v, cfg.check)
 		p.ObserveOnly = true
 		return p
 	}
-	p := s.plan(cfg, v, connectOnlyCheck)
+	p := h.plan(s, cfg, v, connectOnlyCheck)
 	p.ObserveOnly, p.Timeout = true, retryTimeout
-	if dial := p.Server.Dial; cfg.Protocol == state.UDP {
-		p.Server.Open = nil // force every connect through the Dial below
-		p.Server.Dial = func(ctx context.Context, network string) (net.Conn, error) {
-			c, err := dial(ctx, network)
-			if errors.Is(err, syscall.ECONNREFUSED) { // the machine is reachable; a datagram would prove no more
-				c, _ = net.Pipe()
-				return c, nil
-			}
-			return c, err
+	address := p.Server.Address
+	p.Server = &health.Server{Address: address, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+		err := s.prober.Probe(ctx, v, address)
+		// A refusal shows that the machine is reachable; a datagram would prove no more.
+		if err != nil && (cfg.Protocol != state.UDP || !errors.Is(err, syscall.ECONNREFUSED)) {
+			return nil, err
 		}
-	}
+		done, _ := net.Pipe()
+		return done, nil
+	}}
 	return p
 }
 
@@ -86,16 +85,16 @@ func (v *Server) noteCheckResult(err error) {
 	}
 }
 
-// TryServer checks the server with that index once, on any node, with the service's health check or
-// with a connect. An error that is not the server's fault wraps health.ErrUnable.
-func (s *Service) TryServer(ctx context.Context, index int) error {
+// TryServer checks the server of s with that index once, on any node, with the service's health
+// check or with a probe. An error that is not the server's fault wraps health.ErrUnable.
+func (h *Monitor) TryServer(ctx context.Context, s *Service, index int) error {
 	cfg := s.config.Load()
 	slot := cfg.slot(index)
-	if slot == nil || !slot.usable || s.prober == nil {
+	if slot == nil || !slot.usable {
 		return health.ErrUnable
 	}
-	plan := s.standbyPlan(cfg, slot.server)
-	err := plan.Check.Run(ctx, plan.Server)
+	plan := h.standbyPlan(s, cfg, slot.server)
+	err := h.scheduler.Try(ctx, checkedServer{s, slot.server}, plan.Check, plan.Server)
 	if !errors.Is(err, health.ErrUnable) {
 		slot.server.checks.Add(1)
 	}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"pen/internal/health"
 	"pen/state"
@@ -21,8 +22,9 @@ type Prober interface {
 	Open(v *Server, address string, eager bool) (*health.Socket, error)
 	// Secure makes a check of v's own port use TLS, if its clients' connections do.
 	Secure(check *health.Server, v *Server)
-	// Probe connects to v the way clients do, and closes the connection.
-	Probe(ctx context.Context, v *Server) error
+	// Probe finds out whether v accepts connections at address, if possible without the server
+	// noticing. At v's own port it connects the way clients do.
+	Probe(ctx context.Context, v *Server, address string) error
 }
 
 // MonitorOptions tell a Monitor about the node. No function may block.
@@ -48,16 +50,18 @@ type Monitor struct {
 	scheduler      *health.Monitor[checkedServer]
 	retrier        *retrier
 	transitionHook transitionHook
+	passwords      atomic.Pointer[Passwords]
 
-	mu       sync.Mutex // serializes Update; guards the rest
-	programs []string   // check programs that this node may run
+	mu       sync.Mutex               // serializes Update; guards the rest
+	programs []string                 // check programs that this node may run
+	withheld map[checkedServer]string // why checks lack their password, as of the last Update
 }
 
 // NewMonitor returns a Monitor. It starts nothing; see Run.
 func NewMonitor(o MonitorOptions) *Monitor {
 	h := &Monitor{opts: o, transitionHook: transitionHook{notify: o.OnTransition, serving: o.Serving, shared: o.OtherNodeServes}}
 	h.scheduler = health.NewMonitor(h.note)
-	h.retrier = newRetrier(o.Clock, h.served, func(ctx context.Context, s *Service, v *Server) error { return s.prober.Probe(ctx, v) })
+	h.retrier = newRetrier(o.Clock, h.served, func(ctx context.Context, s *Service, v *Server) error { return s.prober.Probe(ctx, v, v.String()) })
 	return h
 }
 

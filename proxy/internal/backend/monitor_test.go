@@ -43,7 +43,7 @@ func (m *monitored) Dial(context.Context, *Server, string, string) (net.Conn, er
 	return c, nil
 }
 
-func (m *monitored) Probe(context.Context, *Server) error {
+func (m *monitored) Probe(context.Context, *Server, string) error {
 	m.probes.Add(1)
 	if err := m.result.Load(); err != nil {
 		return *err

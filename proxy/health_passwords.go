@@ -1,0 +1,47 @@
+package proxy
+
+import (
+	"fmt"
+
+	"pen/internal/health"
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/files"
+	"pen/state"
+)
+
+// AllowPasswords sets where this node's checks may send passwords, and reads those that it does not
+// have yet. The settings are cluster-wide, so a use must also be that of this node's own operator.
+// ReloadFiles reads the passwords again.
+func (p *Proxy) AllowPasswords(uses []state.PasswordUse) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.files.passwordUses = uses
+	p.publishPasswords()
+}
+
+// publishPasswords gives the checks their passwords. The caller holds mu.
+func (p *Proxy) publishPasswords() {
+	allowed := backend.Passwords{}
+	for _, use := range p.files.passwordUses {
+		password, err := p.files.passwords.Get(use.File)
+		l := health.Login{Password: password}
+		if err != nil {
+			l.Withheld = err.Error()
+		}
+		allowed[use] = l
+	}
+	p.files.passwords.Sweep()
+	p.health.AllowPasswords(allowed)
+}
+
+func readPassword(name string) (health.Password, error) {
+	contents, err := files.Read(name, health.MaxPassword)
+	if err != nil {
+		return "", err
+	}
+	password, err := health.ParsePassword(contents)
+	if err != nil {
+		return "", fmt.Errorf("read %s: %w", name, err)
+	}
+	return password, nil
+}

@@ -1,0 +1,57 @@
+package backend
+
+import (
+	"pen/internal/base/inet"
+	"pen/internal/health"
+	"pen/state"
+)
+
+// Passwords are the uses of passwords that this node's own file allows, each with the password, or
+// with the reason why it is withheld.
+type Passwords map[state.PasswordUse]health.Login
+
+// AllowPasswords sets the passwords that this node's checks may send, and where.
+func (h *Monitor) AllowPasswords(p Passwords) {
+	h.passwords.Store(&p)
+	h.Update()
+}
+
+// login returns who the checks of v log in as. Without its password the user is left out too,
+// because refused logins may lock the account.
+func (h *Monitor) login(cfg *serviceConfig, v *Server) health.Login {
+	server := cfg.Server(v.index)
+	use, needed := cfg.PasswordUse(server)
+	if !needed {
+		return health.Login{User: cfg.Health.User}
+	}
+	var allowed Passwords
+	if p := h.passwords.Load(); p != nil {
+		allowed = *p
+	}
+	l, ok := allowed[use]
+	if ip, literal := inet.ParseAddr(server.Host); literal && ip.Unmap() != server.IP {
+		ok = false // a restored backup can pair any text with any address
+	}
+	switch {
+	case !ok:
+		l = health.Login{Withheld: "this node's file does not name this server with this health_password_file: add it there and reload"}
+	case l.Withheld == "":
+		l.User = cfg.Health.User
+	}
+	return l
+}
+
+// logWithheld warns of each check that has begun to lack its password. The caller holds mu.
+func (h *Monitor) logWithheld(plans map[checkedServer]health.Plan) {
+	before := h.withheld
+	h.withheld = map[checkedServer]string{}
+	for k, p := range plans {
+		why := p.Server.Login.Withheld
+		if why == "" {
+			continue
+		}
+		if h.withheld[k] = why; why != before[k] {
+			k.log.Warn("health check has no password", "service", k.Service.name, k.Server.Attrs(), "why", why)
+		}
+	}
+}
