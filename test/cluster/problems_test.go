@@ -92,7 +92,7 @@ func TestRehearsalFailsIfTheSuccessorDoesNotAnswer(t *testing.T) {
 	holder := s.holder(t)
 	deaf := s.others(holder)[0]
 	on(t, deaf, dropsPort80("prerouting"))
-	got, err := s.Ask(t.Context(), holder, "cluster", "rehearse", deaf.Name)
+	got, err := holder.Run(t.Context(), rig.Penctl(t), s.Control(holder), "cluster", "rehearse", deaf.Name) // takes longer than Ask waits
 	if want := `error: rehearse: ` + deaf.Name + ` held the address but did not answer .* see penctl doctor`; err == nil || !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %v\n%s\nwant an error, and %s", err, got, want)
 	}

@@ -16,7 +16,7 @@ const (
 	often  = 2 * time.Second
 	seldom = 30 * time.Second
 
-	// A check pauses for costFactor times its own duration, up to maxPause: a host may have a
+	// A check pauses for costFactor times its CPU time, up to maxPause: a host may have a
 	// hundred thousand firewall rules.
 	costFactor = 200
 	maxPause   = 5 * time.Minute
@@ -65,13 +65,14 @@ func (d *Doctor) runCheck(c check) ([]Finding, error) {
 // Watch runs the local checks periodically until ctx ends, and keeps SetImpaired informed. A check
 // that cannot run has no findings; only Examine reports that.
 func (d *Doctor) Watch(ctx context.Context) {
-	schedules := make([]schedule, len(d.checks))
+	due := make([]time.Time, len(d.checks))
 	impaired := ""
 	for {
 		for i, c := range d.checks {
-			if start := time.Now(); !start.Before(schedules[i].due) {
-				found, _ := d.runCheck(c)
-				schedules[i].ran(start, c.impairs || len(found) > 0)
+			if start := time.Now(); !start.Before(due[i]) {
+				var found []Finding
+				cost := cpuTime(func() { found, _ = d.runCheck(c) })
+				due[i] = start.Add(pause(cost, c.impairs || len(found) > 0) - often/2) // the nearest tick
 			}
 		}
 		if impaired == "" && d.impairment() != "" && !d.recheck(ctx) {
@@ -110,19 +111,11 @@ func (d *Doctor) impairment() string {
 	return ""
 }
 
-// schedule says when a check runs next.
-type schedule struct {
-	due  time.Time
-	took time.Duration // by the last run
-}
-
-// ran schedules the run after one that began at start. The cheaper of the last two runs counts,
-// since one slow run may only mean that the machine was busy.
-func (s *schedule) ran(start time.Time, urgent bool) {
-	took, interval := time.Since(start), seldom
+// pause returns the time between two runs of a check that takes that much CPU time.
+func pause(cost time.Duration, urgent bool) time.Duration {
+	interval := seldom
 	if urgent {
 		interval = often
 	}
-	pause := max(interval, min(costFactor*min(took, s.took), maxPause))
-	s.due, s.took = start.Add(pause-often/2), took // the nearest tick
+	return max(interval, min(costFactor*cost, maxPause))
 }

@@ -58,16 +58,18 @@ func TestOnlyALastingFindingImpairs(t *testing.T) {
 }
 
 func TestACostlyCheckRunsLessOften(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var runs atomic.Int32
-		watched(t, check{name: "firewall", impairs: true, run: func(*machine) ([]Finding, error) {
-			runs.Add(1)
-			time.Sleep(500 * time.Millisecond)
-			return nil, nil
-		}})
-		time.Sleep(250 * time.Second)
-		if got := runs.Load(); got != 4 { // at 0, 2, 102 and 202 s
-			t.Errorf("got %d runs, want 4", got)
+	for _, c := range []struct {
+		cost   time.Duration
+		urgent bool
+		want   time.Duration
+	}{
+		{time.Millisecond, true, 2 * time.Second},
+		{time.Millisecond, false, 30 * time.Second},
+		{500 * time.Millisecond, true, 100 * time.Second},
+		{time.Minute, true, 5 * time.Minute},
+	} {
+		if got := pause(c.cost, c.urgent); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
 		}
-	})
+	}
 }
