@@ -5,8 +5,14 @@
 #
 #	mkdir -p /etc/pen && install -d -o 65532 -g 65532 -m 0700 /var/lib/pen
 #	docker run --rm --network host --user 0 -v /etc/pen:/etc/pen --entrypoint /pen pen --init \
-#	    --peers 10.0.0.11,10.0.0.12,10.0.0.13 --vip 10.0.0.10/24 --health 'https /livez' \
+#	    --peers 10.0.0.11,10.0.0.12,10.0.0.13 --vip 10.0.0.10/24 --health 'https /readyz' \
 #	    8443 10.0.0.11:6443 10.0.0.12:6443 10.0.0.13:6443
+#
+# The kubelet does not see Docker's images. Bring this one into its runtime on each machine (for
+# CRI-O use `podman load` in place of ctr), or push it to a registry and name that in `image`:
+#
+#	docker tag pen localhost/pen
+#	docker save localhost/pen | ssh MACHINE ctr --namespace k8s.io images import -
 #
 # Copy both files in /etc/pen to the other machines with their owners (tar, or scp and chown),
 # make /var/lib/pen there, and put this file into /etc/kubernetes/manifests on all of them. Then

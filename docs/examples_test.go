@@ -127,7 +127,7 @@ func TestCommandsAreUnderstood(t *testing.T) {
 var foreignWords = map[string]string{
 	"keepalived": "advert_int notify_down notify_master notify_up preempt_delay track_interface track_script virtual_ipaddress virtual_router_id",
 	"haproxy":    "path_beg use_backend",
-	"others":     "close_notify ip_forward network_mode postscreen_upstream_proxy_protocol proxy_protocol rp_filter",
+	"others":     "close_notify connection_control hosts_proxy ip_forward network_mode offline_mode postscreen_access_list postscreen_upstream_proxy_protocol proxy_protocol relay_from_hosts rp_filter set_real_ip_from",
 	"examples":   "pen_shop",
 }
 
@@ -230,10 +230,10 @@ func TestLongOptionsExist(t *testing.T) {
 	for _, k := range config.Keywords() {
 		known += config.Help(k.Name) // names its option, if it has one
 	}
-	const docker = "--cap-add --cap-drop --network"
+	const foreign = "--cap-add --cap-drop --network --control-plane-endpoint" // of Docker and kubeadm
 	for _, page := range pages(t) {
 		for _, m := range regexp.MustCompile("`(--[a-z-]+)").FindAllStringSubmatch(read(t, page), -1) {
-			if !names(known, m[1]) && !names(docker, m[1]) {
+			if !names(known, m[1]) && !names(foreign, m[1]) {
 				t.Errorf("%s: the program has no option %s", page, m[1])
 			}
 		}

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +26,8 @@ func TestMain(m *testing.M) {
 		err = caged(args[1], args[2:])
 	case len(args) == 2 && args[0] == "serve":
 		err = serve(args[1])
+	case len(args) > 2 && args[0] == "status":
+		err = status(args[1], args[2], args[3:]...)
 	case len(args) > 1 && args[0] == "get":
 		err = get(args[1:]...)
 	default:
@@ -33,6 +37,29 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+}
+
+// self is the test's program, for the roles of TestMain.
+func self(t testing.TB) string {
+	t.Helper()
+	path, err := os.Executable()
+	must(t, err)
+	return path
+}
+
+// status answers HTTP requests with its own address: with 200 if dir has a file named as the path,
+// else with 503. With a file of certificate and key it talks TLS.
+func status(addr, dir string, pem ...string) error {
+	server := http.Server{Addr: addr, ReadHeaderTimeout: patience, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := os.Stat(filepath.Join(dir, filepath.Base(r.URL.Path))); err != nil {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprintln(w, addr)
+	})}
+	if len(pem) > 0 {
+		return server.ListenAndServeTLS(pem[0], pem[0])
+	}
+	return server.ListenAndServe()
 }
 
 // serve answers every line with its own address.

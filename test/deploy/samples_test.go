@@ -244,10 +244,20 @@ func TestAccessLists(t *testing.T) {
 // serveAlso starts more servers on the machines of the web servers.
 func (s *site) serveAlso(addrs ...string) {
 	s.t.Helper()
-	self, err := os.Executable()
-	must(s.t, err)
-	web := strings.TrimSuffix(s.ClientNamespace(), "client") + "web"
 	for _, addr := range addrs {
-		rig.StartCmd(s.t, s.Dir, exec.Command("ip", "netns", "exec", web, self, "serve", addr))
+		s.startServer(self(s.t), "serve", addr)
 	}
+}
+
+// startServer runs a program on the machines of the web servers, until the test ends.
+func (s *site) startServer(argv ...string) *rig.Process {
+	s.t.Helper()
+	web := strings.TrimSuffix(s.ClientNamespace(), "client") + "web"
+	p := rig.Start(s.t, s.Dir, "ip", append([]string{"netns", "exec", web}, argv...)...)
+	s.t.Cleanup(func() {
+		if s.t.Failed() {
+			s.t.Logf("%s said:\n%s", argv[0], p.Stderr())
+		}
+	})
+	return p
 }

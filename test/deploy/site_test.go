@@ -42,6 +42,12 @@ type machine struct {
 // newSite builds a lab, and puts the sample's file and a key on all nodes.
 func newSite(t *testing.T, nodes int, sample string, u unit) *site {
 	t.Helper()
+	return newSiteWith(t, nodes, string(file(t, "examples/"+sample)), u)
+}
+
+// newSiteWith is newSite for the text of a file.
+func newSiteWith(t *testing.T, nodes int, text string, u unit) *site {
+	t.Helper()
 	rig.NeedRoot(t)
 	rig.ParallelUnlessLong(t)
 	s := &site{t: t, bin: rig.Bin(t), unit: u}
@@ -49,12 +55,10 @@ func newSite(t *testing.T, nodes int, sample string, u unit) *site {
 	s.Lab, err = lab.New(lab.Config{Nodes: nodes})
 	must(t, err)
 	t.Cleanup(func() { must(t, s.Close()) })
-	text, err := os.ReadFile(filepath.Join(files, "examples", sample))
-	must(t, err)
 	key, err := s.Nodes[0].Run(t.Context(), filepath.Join(s.bin, "pen"), "--genkey")
 	must(t, err)
 	for _, n := range s.Nodes {
-		s.nodes = append(s.nodes, s.furnish(n, string(text), key))
+		s.nodes = append(s.nodes, s.furnish(n, text, key))
 	}
 	t.Cleanup(func() {
 		for _, m := range s.nodes {

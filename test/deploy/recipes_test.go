@@ -1,0 +1,282 @@
+//go:build linux
+
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"pen/test/rig"
+)
+
+// The recipes run as they stand on their page: the lab has their addresses.
+
+// docsPage is the text of a page in docs.
+func docsPage(t testing.TB, page string) []byte { return file(t, "../docs/"+page) }
+
+// recipe is the file below a heading of recipes.md.
+func recipe(t testing.TB, heading string) string {
+	t.Helper()
+	return first(t, "(?ms)^## "+regexp.QuoteMeta(heading)+"$.*?^```pen\n(.*?)^```$", docsPage(t, "recipes.md"))
+}
+
+func TestEveryRecipeHasATest(t *testing.T) {
+	tests, err := os.ReadFile("recipes_test.go")
+	must(t, err)
+	for _, m := range regexp.MustCompile(`(?m)^## (.*)$`).FindAllSubmatch(docsPage(t, "recipes.md"), -1) {
+		if !strings.Contains(string(tests), fmt.Sprintf("newRecipeSite(t, %q", m[1])) {
+			t.Errorf("no test runs the recipe %q", m[1])
+		}
+	}
+}
+
+// newRecipeSite builds a lab with a recipe on its three nodes, if the programs are installed.
+func newRecipeSite(t *testing.T, heading string, programs ...string) *site {
+	t.Helper()
+	for _, program := range programs {
+		_, err := exec.LookPath(program)
+		rig.Need(t, err == nil, program)
+	}
+	s := newSiteWith(t, 3, recipe(t, heading), readUnit(t, "pen.service"))
+	for _, m := range s.nodes { // Linux's default; --check warns of a listener within the lab's range
+		_, err := m.Run(t.Context(), "sh", "-c", "echo 32768 60999 >/proc/sys/net/ipv4/ip_local_port_range")
+		must(t, err)
+	}
+	return s
+}
+
+// startWithoutWarnings is startAll for a file about which --check has nothing to say.
+func (s *site) startWithoutWarnings() {
+	s.t.Helper()
+	if out := s.checked(s.nodes[0]); out != "" {
+		s.t.Errorf("--check says %s", out)
+	}
+	s.startAll()
+}
+
+// rewrite edits the file on all nodes.
+func (s *site) rewrite(old, with string) {
+	s.t.Helper()
+	for _, m := range s.nodes {
+		text, err := os.ReadFile(m.at("etc/pen.conf"))
+		must(s.t, err)
+		rig.WriteFile(s.t, m.at("etc"), "pen.conf", strings.Replace(string(text), old, with, 1))
+	}
+}
+
+// clientGets runs a client until it ends well and prints all of want.
+func (s *site) clientGets(argv []string, want ...string) {
+	s.t.Helper()
+	s.clientEnds(argv, true, want...)
+}
+
+// clientEnds runs a client until it succeeds or fails as expected, and prints all of want.
+func (s *site) clientEnds(argv []string, succeeds bool, want ...string) {
+	s.t.Helper()
+	var out string
+	var err error
+	if !rig.Eventually(patience, func() bool {
+		ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+		defer cancel()
+		if out, err = s.RunClient(ctx, argv...); err != nil {
+			out += err.Error()
+		}
+		return (err == nil) == succeeds && !slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(out, w) })
+	}) {
+		s.t.Fatalf("%q: got %q, want %q", argv, out, want)
+	}
+}
+
+// workDir makes a directory in the lab that belongs to nobody.
+func (s *site) workDir(name string) string {
+	dir := filepath.Join(s.Dir, name)
+	must(s.t, os.Mkdir(dir, 0o755))
+	must(s.t, os.Chown(dir, nobody, nobody))
+	return dir
+}
+
+// certificate writes www.pem, for www.example.com and the virtual address, and returns its path.
+func (s *site) certificate() string {
+	s.t.Helper()
+	const command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=www.example.com " +
+		"-addext subjectAltName=DNS:www.example.com,IP:10.0.0.10 -out www.crt -keyout www.key && cat www.crt www.key >www.pem"
+	s.shell(command)
+	return filepath.Join(s.Dir, "www.pem")
+}
+
+// shell runs a command in the lab's directory.
+func (s *site) shell(command string) {
+	s.t.Helper()
+	cmd := exec.CommandContext(s.t.Context(), "sh", "-ec", command)
+	cmd.Dir = s.Dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		s.t.Fatalf("%s: %v\n%s", command, err, out)
+	}
+}
+
+func TestRecipeForAWebSite(t *testing.T) {
+	s := newRecipeSite(t, "A web site with TLS", "nginx", "curl", "openssl")
+	pem, acme := s.certificate(), s.workDir("acme")
+	for _, m := range s.nodes {
+		s.shell(fmt.Sprintf("install -m 0640 -g %d www.pem %s", nobody, m.at("etc")))
+	}
+	s.shell("mkdir -p acme/.well-known/acme-challenge && echo proof >acme/.well-known/acme-challenge/token")
+	s.rewrite("/var/www/acme", acme)
+	// The first server fails its check.
+	s.startServer("nginx", "-p", s.Dir, "-e", "stderr", "-c", rig.WriteFile(t, s.Dir, "nginx.conf", `
+daemon off; master_process off; pid nginx.pid; events {}
+http {
+	access_log off;
+	server { listen 10.0.1.1:8080; return 503; }
+	server {
+		listen 10.0.1.2:8080;
+		if ($host != www.example.com) { return 421; }
+		return 200 "$server_addr $http_x_forwarded_proto $http_x_forwarded_for $uri";
+	}
+}`))
+	s.startWithoutWarnings()
+
+	curl := []string{"curl", "-sS", "--cacert", pem, "--connect-to", "::10.0.0.10:", "-w", " %{http_version}"}
+	s.clientGets(append(curl, "-L", "http://www.example.com/shop"), "10.0.1.2 https 10.0.0.100 /shop 2")
+	s.clientGets(append(curl, "--http1.1", "https://www.example.com/"), "10.0.1.2 https 10.0.0.100 / 1.1")
+	s.clientGets(append(curl, "http://www.example.com/.well-known/acme-challenge/token"), "proof")
+}
+
+func TestRecipeForPatroni(t *testing.T) {
+	rig.Long(t)
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
+	rig.Need(t, len(found) > 0, "postgresql")
+	bin := found[len(found)-1]
+	s := newRecipeSite(t, "PostgreSQL with Patroni", "setpriv", bin+"/postgres", bin+"/psql")
+	asNobody := fmt.Sprintf("setpriv --reuid %[1]d --regid %[1]d --clear-groups ", nobody)
+	data := s.workDir("data")
+	s.shell(asNobody + bin + "/initdb --no-sync -U postgres -A trust data/1; echo 'host all,replication all 10.0.1.0/24 trust' >>data/1/pg_hba.conf; " +
+		"cp -a data/1 data/2; touch data/2/standby.signal")
+	for _, n := range []string{"1", "2"} { // the third machine is off
+		postgres := s.startServer(append(strings.Fields(asNobody), bin+"/postgres", "-D", data+"/"+n, "-h", "10.0.1."+n, "-k", "", "-F",
+			"-c", "shared_buffers=1MB", "-c", "primary_conninfo=host=10.0.1.1 user=postgres")...)
+		t.Cleanup(func() { // so that it ends its children
+			postgres.Signal(syscall.SIGQUIT)
+			postgres.Wait(patience)
+		})
+		s.startServer(self(t), "status", "10.0.1."+n+":8008", s.workDir("patroni"+n))
+	}
+	s.shell("touch patroni1/primary patroni2/replica")
+	s.startWithoutWarnings()
+
+	psql := func(port, query string) []string {
+		return []string{bin + "/psql", "-XAt", "-h", "10.0.0.10", "-p", port, "-U", "postgres", "-c", query}
+	}
+	const role = "SELECT host(inet_server_addr()), pg_is_in_recovery()"
+	s.clientGets(psql("5432", role), "10.0.1.1|f")
+	s.clientGets(psql("5433", role), "10.0.1.2|t")
+
+	s.shell("rm patroni1/primary")
+	s.clientEnds(psql("5432", role), false, "10.0.0.10")
+
+	s.clientGets(psql("5433", "SELECT pg_promote()"), "t")
+	s.shell("mv patroni2/replica patroni2/primary")
+	s.clientGets(psql("5432", role), "10.0.1.2|f")
+}
+
+func TestRecipeForKubernetes(t *testing.T) {
+	s := newRecipeSite(t, "The Kubernetes API", "curl", "openssl")
+	pem := s.certificate()
+	for _, m := range s.nodes {
+		s.shell(fmt.Sprintf("cd %s; touch livez readyz version", m.Dir))
+		_, err := m.Start(self(t), "status", m.Addr.String()+":6443", m.Dir, pem)
+		must(t, err)
+	}
+	s.startWithoutWarnings()
+
+	// Three connections in a row meet each server that is in service.
+	const url = "https://10.0.0.10:8443/version"
+	curl := []string{"curl", "-sSf", "--cacert", pem, "--http1.1", "-H", "Connection: close", url, url, url}
+	s.clientGets(curl, "10.0.0.11:6443", "10.0.0.12:6443", "10.0.0.13:6443")
+	for _, m := range s.nodes[:2] { // they shut down, and still answer
+		must(t, os.Remove(m.at("readyz")))
+	}
+	s.clientGets(curl, strings.Repeat("10.0.0.13:6443\n", 3))
+}
+
+// The head of the manifest has `pen --init` write what the recipe has.
+func TestManifestAgreesWithItsRecipe(t *testing.T) {
+	manifest := file(t, "kubernetes.yaml")
+	ports := strings.Fields(first(t, `(?m)^#\s+(\d+ 10\.\S+:6443.*)$`, manifest))
+	want := []string{
+		"peers " + strings.ReplaceAll(first(t, `--peers (\S+)`, manifest), ",", " "), "vip " + first(t, `--vip (\S+)`, manifest),
+		"health " + first(t, `--health '(.*)'`, manifest), "listen " + ports[0],
+	}
+	for i, server := range ports[1:] {
+		want = append(want, fmt.Sprintf("server %d address %s", i, strings.Replace(server, ":", " port ", 1)))
+	}
+	lines := strings.Split(recipe(t, "The Kubernetes API"), "\n")
+	for _, line := range want {
+		if !slices.Contains(lines, line) {
+			t.Errorf("the manifest asks for %q, the recipe does not", line)
+		}
+	}
+}
+
+func TestRecipeForDNS(t *testing.T) {
+	s := newRecipeSite(t, "DNS", "dnsmasq", "dig")
+	for _, n := range []string{"1", "2"} {
+		s.startServer("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--log-facility=-", "--no-resolv", "--no-hosts",
+			"--bind-interfaces", "--listen-address=10.0.1."+n, "--host-record=www.example.com,192.0.2."+n)
+	}
+	s.startWithoutWarnings()
+	for _, protocol := range []string{"+notcp", "+tcp"} {
+		s.clientGets([]string{"dig", "+short", "+tries=1", protocol, "@10.0.0.10", "www.example.com", "www.example.com"}, "192.0.2.1\n", "192.0.2.2\n")
+	}
+}
+
+// TestRecipeForMail also runs the manual's program for notify_servers, with no more rights than the
+// unit leaves.
+func TestRecipeForMail(t *testing.T) {
+	s := newRecipeSite(t, "Mail", "exim4", "curl")
+	spool := s.workDir("spool")
+	exim := rig.WriteFile(t, s.Dir, "exim.conf", fmt.Sprintf(`spool_directory = %[1]s
+log_file_path = %[1]s/%%s.log
+pid_file_path =
+primary_hostname = mx.example.com
+exim_user = nobody
+exim_group = nogroup
+keep_environment =
+tls_advertise_hosts =
+acl_smtp_rcpt = accept
+queue_only
+`, spool))
+	start := func(host string) *rig.Process {
+		return s.startServer("exim4", "-C", exim, "-bdf", "-oX", host+".25:"+host+".587")
+	}
+	start("10.0.1.1")
+	second := start("10.0.1.2")
+	script := first(t, "(?ms)^### Notifications$.*?^```sh\n(.*?)^```$", docsPage(t, "monitoring.md"))
+	notify := filepath.Join(s.Dir, "notify")
+	must(t, rig.WriteProgram(notify, []byte(strings.Replace(script, "smtp://mail.example.com", "smtp://10.0.1.1", 1))))
+	s.rewrite("\ndefaults\n", "\nnotify_servers "+notify+"\ndefaults\n")
+	s.startWithoutWarnings()
+
+	send := func(port, text string) []string {
+		letter := rig.WriteFile(t, s.Dir, "letter", "Subject: "+text+"\r\n\r\n"+text+"\r\n")
+		return []string{"curl", "-sS", "smtp://10.0.0.10:" + port, "--mail-from", "a@example.org", "--mail-rcpt", "b@example.com", "-T", letter}
+	}
+	queue := []string{"grep", "-rh", "Subject:", spool}
+	for _, port := range []string{"25", "587"} {
+		s.clientGets(send(port, "through port "+port))
+		s.clientGets(queue, "through port "+port)
+	}
+	second.Kill()
+	for range 2 { // one of them is the dead server's turn
+		s.clientGets(send("25", "after a failure"))
+	}
+	s.clientGets(queue, "after a failure", "smtp: server 1 is down")
+}
