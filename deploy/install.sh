@@ -21,7 +21,13 @@ esac
 
 for program in pen penctl penlog penlogd mergelogs; do put 755 "$BIN/$program" "bin/$program"; done
 for page in docs/man/*.[15]; do put 644 "$page" "share/man/man${page##*.}/${page##*/}"; done
-for page in README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png; do put 644 "$page" "share/doc/pen/$page"; done
+for file in LICENSE docs/*.png; do put 644 "$file" "share/doc/pen/$file"; done
+# The pages keep their places, so that they can link to each other. The manual pages are where man
+# looks for them, so a link to their sources becomes plain text.
+for page in README.md CHANGELOG.md SECURITY.md DESIGN.md CONTRIBUTING.md docs/*.md bench/README.md test/*/README.md */DESIGN.md proxy/*/DESIGN.md; do
+	sed 's|\[\([^]]*\)\](\(docs/\)\{0,1\}man)|\1|g' "$page" >"$made/page"
+	put 644 "$made/page" "share/doc/pen/$page"
+done
 for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
 
 complete() { # SHELL PATH...
@@ -39,7 +45,7 @@ put 644 "$made/unit" lib/systemd/system/pen.service
 put 644 deploy/sysusers.conf lib/sysusers.d/pen.conf
 
 if [ "$1" = uninstall ]; then
-	for dir in examples docs ''; do rmdir "$DESTDIR$PREFIX/share/doc/pen/$dir" 2>/dev/null || true; done
+	find "$DESTDIR$PREFIX/share/doc/pen" -depth -type d -exec rmdir {} \; 2>/dev/null || true
 elif [ -z "$DESTDIR" ] && [ -e /etc/systemd/system/pen.service ]; then
 	echo "systemd goes on with /etc/systemd/system/pen.service. To use the new unit:" >&2
 	echo "  rm /etc/systemd/system/pen.service && systemctl daemon-reload" >&2
