@@ -115,6 +115,7 @@ const (
 	Moved                          // flows only: the server may no longer be used
 	Evicted                        // closed to make room for other clients
 	ListenerClosed                 // flows only
+	ServerDown                     // on_down reset
 	causes
 )
 
@@ -132,7 +133,7 @@ var causeNames = [causes]string{
 	ACMEChallenge: "acme", Redirected: "redirected", Rerouted: "rerouted",
 	BadRequest: "bad_request", RequestTimeout: "http_timeout", RequestCrowded: "http_crowded",
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",
-	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed",
+	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed", ServerDown: "server_down",
 }
 
 // causeOfSelection returns why a selection found no server for the client.

@@ -31,6 +31,9 @@ type iteratedConn interface {
 	// stops them; if they went unanswered and v is gone, it closes the connection and returns true.
 	probeServer(v *backend.Server)
 	endProbeOrClose(v *backend.Server, asked time.Duration, gone bool) bool
+	// endIfConnectedTo closes it, after flushing buffered data, if it is established to v. It reports
+	// whether it did.
+	endIfConnectedTo(v *backend.Server) bool
 }
 
 // iterResult accumulates the result of one iteration.

@@ -164,7 +164,7 @@ type frontend struct {
 	noResources    atomic.Uint64                // clients sent away for lack of descriptors or memory
 	notTransparent atomic.Uint64                // connects that left from another address than the client's
 	resetByStandby atomic.Uint64                // clients reset because this node stands by
-	lostServer     atomic.Uint64                // connections that closeGone has closed
+	lostServer     atomic.Uint64                // connections that on_down has ended
 	acceptPauses   atomic.Uint64                // times that accepting paused for lack of descriptors or memory
 
 	clientCounts atomic.Pointer[clientCounts] // nil: clients have no limits
@@ -248,6 +248,7 @@ func (p *Proxy) startBackground(f *frontend) {
 	p.background.Go(func() { p.keepIdlers(ctx, f) })
 	p.background.Go(func() { p.runEviction(ctx, f) })
 	p.background.Go(func() { p.closeGone(ctx, f) })
+	p.background.Go(func() { p.resetDown(ctx, f) })
 	p.background.Go(func() { p.sweepLeaving(ctx, f) })
 }
 

@@ -149,6 +149,9 @@ func (h *Monitor) note(k checkedServer, r health.Result) {
 	if r.Err == nil {
 		s.noteAnsweredCheck(v, now)
 	}
+	if r.Down && s.mustReset(v, now) {
+		s.toReset.Send()
+	}
 	if r.Changed || old != nil && health.WrongRole(old.Reason) != health.WrongRole(v.downNow().Reason) {
 		v.sync.mu.Lock()
 		v.sync.resent = false

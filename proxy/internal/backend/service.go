@@ -72,6 +72,7 @@ type Service struct {
 	pending        atomic.Int64  // attempts under way
 	unanswered     atomic.Int64  // connections, see AddUnanswered
 	gone           wait.Signal   // a server may be gone, see AwaitSuspects
+	toReset        wait.Signal   // see AwaitResets
 	leaving        wait.Signal   // a leaving server has connections, see AwaitLeaving
 	anyHanging     atomic.Bool   // a server hangs, see hangFilterFor
 	silenceMu      sync.Mutex    // held while a server is marked as silent, so that not too many are
@@ -117,7 +118,7 @@ type serverSlot struct {
 func New(sv *state.Service, o Options) *Service {
 	s := &Service{
 		name: sv.Name, log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), prober: o.Prober,
-		silence: cmp.Or(o.Silence, silenceTimeout), gone: wait.NewSignal(), leaving: wait.NewSignal(),
+		silence: cmp.Or(o.Silence, silenceTimeout), gone: wait.NewSignal(), toReset: wait.NewSignal(), leaving: wait.NewSignal(),
 	}
 	if o.Propose == nil {
 		o.Propose = proposeNothing

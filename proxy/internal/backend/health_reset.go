@@ -1,0 +1,38 @@
+package backend
+
+import (
+	"context"
+	"time"
+
+	"pen/state"
+)
+
+// mustReset reports whether `on_down reset` ends the connections to v. It spares them while clients
+// would be sent to v again, for lack of a better server.
+func (s *Service) mustReset(v *Server, now state.Time) bool {
+	cfg := s.config.Load()
+	if cfg.OnDown != state.OnDownReset || cfg.Protocol != state.TCP || !cfg.isDown(v) || v.conns.Load() == 0 {
+		return false
+	}
+	return cfg.hasOtherThan(v, now) || cfg.whenAllDown(now) != clientsStay
+}
+
+// AwaitResets waits until servers that have connections fail their checks, with `on_down reset`,
+// and returns those servers. Each further failed check returns them again, so a connect that was
+// under way does not escape. It returns nil when ctx has ended, and has one caller at a time.
+func (s *Service) AwaitResets(ctx context.Context) (down []*Server) {
+	for len(down) == 0 {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.toReset:
+		}
+		now := s.reporter.clock.At(time.Now())
+		for slot := range s.config.Load().allSlots() {
+			if s.mustReset(slot.server, now) {
+				down = append(down, slot.server)
+			}
+		}
+	}
+	return down
+}

@@ -1,0 +1,11 @@
+package proxy
+
+import "pen/proxy/internal/backend"
+
+func (c *loopConn) endIfConnectedTo(v *backend.Server) bool {
+	connected := c.server == v && c.phase == phaseOpen
+	if connected {
+		c.loop.flushAndClose(c.conn, ServerDown)
+	}
+	return connected
+}

@@ -1,0 +1,28 @@
+package proxy
+
+import "context"
+
+// resetDown carries out `on_down reset` for f, until ctx ends. Unlike `on_down close` it does not
+// ask whether the server still knows a connection: a former primary does, and refuses every write.
+func (p *Proxy) resetDown(ctx context.Context, f *frontend) {
+	for {
+		down := f.backend.AwaitResets(ctx)
+		if down == nil {
+			return
+		}
+		for _, v := range down {
+			ended := 0
+			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
+				if c.endIfConnectedTo(v) {
+					r.all++
+				}
+			}) {
+				ended += here.all
+			}
+			if ended > 0 {
+				f.lostServer.Add(uint64(ended))
+				f.log.Warn("connections reset, their server is down", "service", f.name, v.Attrs(), "connections", ended)
+			}
+		}
+	}
+}
