@@ -28,7 +28,7 @@ func NewClient(set state.ServerTLS) (*Client, error) {
 		return nil, fmt.Errorf("authorities for servers: %w", err)
 	}
 	if c.roots.Equal(x509.NewCertPool()) { // no error for package x509, but every handshake would fail
-		return nil, fmt.Errorf("authorities for servers: %s has none; name a file that has with ssl_servers_ca_file", cmp.Or(set.CAFile, "this system"))
+		return nil, fmt.Errorf("authorities for servers: %s has none; set ssl_servers_ca_file to a file with their CA certificate", cmp.Or(set.CAFile, "this system"))
 	}
 	return c, nil
 }
