@@ -179,7 +179,12 @@ func TestRecipeForPatroni(t *testing.T) {
 	s.clientGets(psql("5432", role), "10.0.1.1|f")
 	s.clientGets(psql("5433", role), "10.0.1.2|t")
 
+	session := rig.Start(t, s.Dir, "ip", append([]string{"netns", "exec", s.ClientNamespace()}, psql("5432", "SELECT pg_sleep(600)")...)...)
+	s.clientGets(psql("5432", "SELECT 'asleep' FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "asleep")
 	s.shell("rm patroni1/primary")
+	if _, ended := session.Wait(patience); !ended {
+		t.Error("a session stays on the old primary")
+	}
 	s.clientEnds(psql("5432", role), false, "10.0.0.10")
 
 	s.clientGets(psql("5433", "SELECT pg_promote()"), "t")
