@@ -125,7 +125,9 @@ func (b *backend) serve(fd int) bool {
 		bounce(fd, b.buffer)
 		return true
 	case pages:
-		return b.page(fd)
+		return b.page(fd, pageAnswer)
+	case documents:
+		return b.page(fd, documentAnswer)
 	default:
 		return b.echo(fd)
 	}

@@ -61,6 +61,9 @@ func (b *bench) invite(p proxy) {
 		return
 	}
 	path, err := p.find()
+	if err == nil && p.Name == reusing {
+		err = knowsReuse(path)
+	}
 	if err != nil {
 		b.results.note("%s is left out: %v.", p.Name, err)
 		fmt.Fprintln(b.log, "bench: left out:", err)
@@ -160,12 +163,16 @@ func (b *bench) tasks() []task {
 	for _, conns := range idleSizes {
 		tasks = append(tasks, task{
 			Name: idleCase(conns), Proxies: everybody,
-			Measure: func(ctx context.Context, c contestant) (sample, error) { return b.idle(ctx, conns, &c, false) },
+			Measure: func(ctx context.Context, c contestant) (sample, error) { return b.idle(ctx, conns, &c, hold) },
 		})
 	}
 	tasks = append(tasks, task{
 		Name: idleTLSCase, Proxies: []string{ours, baseline, haproxy, nginx},
-		Measure: func(ctx context.Context, c contestant) (sample, error) { return b.idle(ctx, idleTLS, &c, true) },
+		Measure: func(ctx context.Context, c contestant) (sample, error) { return b.idle(ctx, idleTLS, &c, holdTLS) },
+	})
+	tasks = append(tasks, task{
+		Name: idleHTTP2Case, Proxies: http2Proxies,
+		Measure: func(ctx context.Context, c contestant) (sample, error) { return b.idle(ctx, idleTLS, &c, holdH2) },
 	})
 	tasks = append(tasks, task{
 		Name: "start", Proxies: everybody,

@@ -54,7 +54,7 @@ func endWith(in io.Reader, cancel func()) {
 }
 
 func serveBackend(ctx context.Context, job backendJob, out *json.Encoder) error {
-	b, err := newBackend(job)
+	b, err := newServer(job)
 	if err != nil {
 		return out.Encode(ready{Error: err.Error()})
 	}
@@ -62,6 +62,19 @@ func serveBackend(ctx context.Context, job backendJob, out *json.Encoder) error 
 		return err
 	}
 	return b.run(ctx)
+}
+
+// server plays the servers.
+type server interface {
+	run(ctx context.Context) error
+}
+
+func newServer(job backendJob) (server, error) {
+	if job.Mode == files || job.Mode == calls {
+		debug.SetGCPercent(400) // these take memory all the time
+		return newStreamBackend(job.Mode, job.Listen)
+	}
+	return newBackend(job)
 }
 
 func serveLoad(ctx context.Context, job loadJob, out *json.Encoder) error {

@@ -58,7 +58,8 @@ func haproxyConfig(kind haproxyKind, p place) string {
 	}
 	line("listen bench")
 	if p.Certificate != "" {
-		line("  bind %s ssl crt %s ssl-min-ver TLSv1.3 ciphersuites TLS_AES_128_GCM_SHA256", p.Listen, p.Certificate)
+		line("  bind %s ssl crt %s ssl-min-ver TLSv1.3 ciphersuites TLS_AES_128_GCM_SHA256%s",
+			p.Listen, p.Certificate, when(p.HTTP2, " alpn h2,http/1.1"))
 	} else {
 		line("  bind %s", p.Listen)
 	}
@@ -76,7 +77,7 @@ func haproxyConfig(kind haproxyKind, p place) string {
 		line("  balance source")
 	}
 	for i, s := range p.Servers {
-		line("  server s%d %s", i+1, s)
+		line("  server s%d %s%s", i+1, s, when(p.GRPC, " proto h2"))
 	}
 	return b.String()
 }
@@ -125,7 +126,7 @@ func nginxConfig(p place) string {
 	line("  }")
 	line("  server {")
 	if p.Certificate != "" {
-		line("    listen %s ssl;", p.Listen)
+		line("    listen %s ssl%s;", p.Listen, when(p.HTTP2, " http2"))
 		line("    ssl_certificate %s;", p.Certificate)
 		line("    ssl_certificate_key %s;", p.Certificate)
 		line("    ssl_protocols TLSv1.3;")
@@ -133,8 +134,23 @@ func nginxConfig(p place) string {
 	} else {
 		line("    listen %s;", p.Listen)
 	}
-	if p.HTTP {
+	switch {
+	case p.GRPC:
 		line("    keepalive_requests 1000000000;")
+		line("    location / {")
+		line("      grpc_pass grpc://servers;")
+		line("      grpc_set_header X-Forwarded-For $remote_addr;")
+		line("      grpc_set_header X-Forwarded-Proto $scheme;")
+		line("    }")
+	case p.HTTP:
+		line("    keepalive_requests 1000000000;")
+		if p.HTTP2 { // large bodies pass through memory, as in the others, and not through files
+			line("    client_max_body_size 0;")
+			line("    client_body_buffer_size 64k;")
+			line("    proxy_request_buffering off;")
+			line("    proxy_max_temp_file_size 0;")
+			line("    proxy_buffers 8 16k;")
+		}
 		line("    location / {")
 		line("      proxy_pass http://servers;")
 		line("      proxy_http_version 1.1;")
@@ -142,7 +158,7 @@ func nginxConfig(p place) string {
 		line("      proxy_set_header X-Forwarded-For $remote_addr;")
 		line("      proxy_set_header X-Forwarded-Proto $scheme;")
 		line("    }")
-	} else {
+	default:
 		line("    proxy_pass servers;")
 		line("    proxy_connect_timeout 3s;")
 		line("    proxy_timeout 1h;")
@@ -150,6 +166,14 @@ func nginxConfig(p place) string {
 	line("  }")
 	line("}")
 	return b.String()
+}
+
+// when is the text if it is wanted, and otherwise empty.
+func when(wanted bool, text string) string {
+	if wanted {
+		return text
+	}
+	return ""
 }
 
 // nginxStream is the module of Debian's libnginx-mod-stream.

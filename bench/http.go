@@ -21,14 +21,25 @@ func newMessage() (message [messageSize]byte) {
 	return message
 }
 
-var pageAnswer = func() []byte {
-	message := newMessage()
-	return fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", messageSize, message[:])
-}()
+// content is a body that begins with the message. Its period is a prime, so that a lost or
+// repeated buffer shows.
+func content(size int) []byte {
+	body := make([]byte, size)
+	for i := range body {
+		body[i] = byte('!' + i%89)
+	}
+	return body
+}
+
+var pageAnswer, documentAnswer = newAnswer(messageSize), newAnswer(documentSize)
+
+func newAnswer(size int) []byte {
+	return fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", size, content(size))
+}
 
 // page answers a request, which has no body. A proxy sends a small head in one piece: what
 // ends otherwise is the beginning of one.
-func (b *backend) page(fd int) bool {
+func (b *backend) page(fd int, answer []byte) bool {
 	n, err := unix.Read(fd, b.buffer)
 	if n <= 0 {
 		return again(err)
@@ -36,6 +47,6 @@ func (b *backend) page(fd int) bool {
 	if !bytes.HasSuffix(b.buffer[:n], []byte("\r\n\r\n")) {
 		return true
 	}
-	sent, _ := unix.Write(fd, pageAnswer)
-	return sent == len(pageAnswer)
+	sent, _ := unix.Write(fd, answer)
+	return sent == len(answer)
 }

@@ -14,9 +14,13 @@ const restTime = 300 * time.Millisecond
 // idle measures what a proxy takes for connections that do nothing. What it
 // takes once and for all, with the first few connections, is not counted: a
 // short load runs before.
-func (s *setup) idle(ctx context.Context, conns int, p *contestant, secure bool) (sample, error) {
+func (s *setup) idle(ctx context.Context, conns int, p *contestant, held loadMode) (sample, error) {
 	// Some slots more than connections: the warm-up's last may still be closing.
-	st, err := s.set(ctx, request{proxy: p, mode: echo, secure: secure, conns: conns + 100})
+	r := request{proxy: p, mode: echo, secure: held.secure(), conns: conns + 100}
+	if held.http2() {
+		r.mode, r.http2, r.conns = documents, true, roomFactor*conns
+	}
+	st, err := s.set(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -24,9 +28,11 @@ func (s *setup) idle(ctx context.Context, conns int, p *contestant, secure bool)
 	clients := loadJob{FirstClient: firstClient, Clients: ordinaryClients, Time: 200 * time.Millisecond}
 	warm := clients
 	warm.Mode, warm.Conns = connects, atOnce
-	held := hold
-	if secure {
-		warm.Mode, held = connectsTLS, holdTLS
+	switch held {
+	case holdTLS:
+		warm.Mode = connectsTLS
+	case holdH2:
+		warm.Mode, warm.Streams = requestsH2, 1
 	}
 	if _, err := st.run(warm); err != nil {
 		return nil, err

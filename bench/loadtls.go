@@ -17,10 +17,11 @@ import (
 // secureLoad generates clients that talk TLS: a goroutine for each, with package
 // tls. What they cost does not count, only what the proxy needs for them.
 type secureLoad struct {
-	job     loadJob
-	config  *tls.Config
-	message [messageSize]byte
-	request []byte // as in load
+	job      loadJob
+	config   *tls.Config
+	message  [messageSize]byte
+	request  []byte   // as in load
+	exchange exchange // in their place with HTTP/2
 
 	ops, bytes, failures atomic.Uint64
 	standing             atomic.Int64 // connections of clients that stay, which have had an answer
@@ -43,6 +44,9 @@ func newSecureLoad(job loadJob) *secureLoad {
 	if job.Mode.http() {
 		l.message, l.request = newMessage(), []byte(pageRequest)
 	}
+	if job.Mode.http2() {
+		l.config.NextProtos, l.exchange = []string{"h2"}, newExchange(job.Mode)
+	}
 	return l
 }
 
@@ -56,7 +60,7 @@ func (l *secureLoad) close() {
 
 // run measures once. Connections to hold stay open until close.
 func (l *secureLoad) run(ctx context.Context) (outcome, error) {
-	if l.job.Mode == holdTLS {
+	if l.job.Mode.holds() {
 		return l.hold(ctx)
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -103,7 +107,7 @@ func (l *secureLoad) run(ctx context.Context) (outcome, error) {
 // awaitAll waits until all clients that stay are connected: their handshakes are not the cost of a
 // request.
 func (l *secureLoad) awaitAll(ctx context.Context) error {
-	if l.job.Mode != requestsTLS {
+	if l.job.Mode != requestsTLS && !l.job.Mode.http2() {
 		return nil
 	}
 	return wait.Until(ctx, 50*time.Millisecond, func() bool {
@@ -124,6 +128,8 @@ func (l *secureLoad) client(ctx context.Context, i int) {
 			err = l.receive(ctx, i)
 		case requestsTLS:
 			err = l.stay(ctx, i)
+		case requestsH2, receiveH2, sendH2, callsH2:
+			err = l.multiplex(ctx, i)
 		default:
 			err = l.visit(ctx, i)
 		}
@@ -219,10 +225,14 @@ func (l *secureLoad) hold(ctx context.Context) (outcome, error) {
 		l.mu.Lock()
 		l.held = append(l.held, c)
 		l.mu.Unlock()
-		if err := l.ask(c); err != nil {
+		if l.job.Mode.http2() {
+			_, err = l.askHTTP2(c)
+		} else if err = l.ask(c); err == nil {
+			l.ops.Add(1)
+		}
+		if err != nil {
 			return outcome{}, fmt.Errorf("%d of %d connections: %w", i, l.job.Conns, err)
 		}
-		l.ops.Add(1)
 	}
 	return l.now(), nil
 }

@@ -4,7 +4,7 @@
 // haproxy, the original pen and nginx. It asks each the same questions, in turn,
 // on one core, with clients and servers on another, and prints the medians.
 //
-//	go run ./bench                                  print everything, in about twenty minutes
+//	go run ./bench                                  print everything, in about thirty minutes
 //	go run ./bench -run 'connrate|pp64'             some cases only
 //	go run ./bench -rounds 1 -time 300ms            quick, to see that it works
 //	go run ./bench -baseline old/pen                has a change made pen slower?

@@ -26,13 +26,16 @@ const roomFactor = 6
 // measure sets a stage for the case and loads it once. Without a proxy the
 // clients talk to the backend.
 func (s *setup) measure(ctx context.Context, c loadCase, p *contestant) (sample, error) {
-	st, err := s.set(ctx, request{proxy: p, mode: c.Backend, secure: c.Load.secure(), conns: max(defaultConns, roomFactor*c.Conns)})
+	st, err := s.set(ctx, request{
+		proxy: p, mode: c.Backend, secure: c.Load.secure(), http2: c.Load.http2(),
+		conns: max(defaultConns, roomFactor*c.Conns*c.Streams),
+	})
 	if err != nil {
 		return nil, err
 	}
 	defer st.strike()
 	return st.measure(loadJob{
-		Mode: c.Load, Conns: c.Conns, FirstClient: firstClient, Clients: ordinaryClients,
+		Mode: c.Load, Conns: c.Conns, Streams: c.Streams, FirstClient: firstClient, Clients: ordinaryClients,
 		Warm: s.warm(), Time: s.time,
 	})
 }

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -22,6 +23,8 @@ type place struct {
 	Data    string
 	UDP     bool // datagrams, which only the pens are asked for
 	HTTP    bool // the proxy tells the servers of the clients in the heads of requests
+	HTTP2   bool // clients may speak HTTP/2
+	GRPC    bool // the servers speak HTTP/2 without TLS
 	// Certificate is the file of the certificate and its key with which TLS of the
 	// clients is ended; empty: it is none of the proxy's business.
 	Certificate string
@@ -41,7 +44,10 @@ type proxy struct {
 // proxies are all that are compared, ours first. program is the path of ours, and otherBuild that
 // of the baseline, if there is one. All of them send a client to the server that it had before.
 func proxies(program, otherBuild string) []proxy {
-	all := []proxy{{ours, "defaults", "", program, penArguments}}
+	all := []proxy{
+		{ours, "defaults", "", program, penArguments},
+		{reusing, "the same with http_reuse", "", program, reuseArguments},
+	}
 	if otherBuild != "" {
 		all = append(all, proxy{baseline, "defaults", "", otherBuild, penArguments})
 	}
@@ -114,6 +120,21 @@ func penArguments(p place) ([]string, error) {
 		args = append(args, "--data-dir", p.Data)
 	}
 	return append(args, words(p)...), nil
+}
+
+const reuseFlag = "--http-reuse"
+
+func reuseArguments(p place) ([]string, error) {
+	args, err := penArguments(p)
+	return append([]string{reuseFlag}, args...), err
+}
+
+// knowsReuse returns an error for a build of pen that lacks the keyword.
+func knowsReuse(path string) error {
+	if exec.Command(path, reuseFlag, "--version").Run() != nil {
+		return errors.New("this build of pen does not know http_reuse")
+	}
+	return nil
 }
 
 // words are the listener and the servers as both pens take them.

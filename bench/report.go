@@ -25,7 +25,7 @@ type reported struct {
 func (r reported) String() string {
 	var b strings.Builder
 	for _, section := range []func() string{
-		r.preface, r.goals, r.ratioTable, r.cpuTable, r.rateTable, r.latencyTable,
+		r.preface, r.goals, r.ratioTable, r.reuseTable, r.cpuTable, r.rateTable, r.latencyTable,
 		r.idleTable, r.knownTable, r.startTable, r.remarks,
 	} {
 		if text := section(); text != "" {
@@ -106,13 +106,24 @@ func (r reported) byCase(cases []loadCase, unit func(loadCase) string, cell func
 
 func (r reported) ratioTable() string {
 	text := r.byCase(r.measured(anyCase), func(loadCase) string { return "" }, func(c, proxy string) string {
-		if proxy == ours || proxy == direct {
+		if proxy == ours || proxy == reusing || proxy == direct {
 			return "-"
 		}
 		return spread(r.against(key{c, ours}, key{c, proxy}, cpuEach), "%.2f")
 	})
 	return titled("CPU time of pen, as a part of what the other needs", text,
 		"Below 1 pen is cheaper. Median of the rounds, and the range.")
+}
+
+func (r reported) reuseTable() string {
+	cases := r.measured(func(c loadCase) bool { return r.has(key{c.Name, reusing}) })
+	text := r.byCase(cases, func(loadCase) string { return "" }, func(c, proxy string) string {
+		if proxy == reusing || proxy == direct {
+			return "-"
+		}
+		return spread(r.against(key{c, reusing}, key{c, proxy}, cpuEach), "%.2f")
+	})
+	return titled("The same with http_reuse", text, "")
 }
 
 func (r reported) cpuTable() string {

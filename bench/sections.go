@@ -31,6 +31,15 @@ var goals = []goal{
 	{"the same, p99", "https1000", p99, key{"", haproxy}, 1.20, "%.2f"},
 	{"TLS: connection with a request of HTTP, CPU time against haproxy", "httpsrate", cpuEach, key{"", haproxy}, 0.95, "%.2f"},
 	{"the same, p99", "httpsrate", p99, key{"", haproxy}, 1.20, "%.2f"},
+	{"HTTP/2: request, 16 connections, CPU time against haproxy", "h2few", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
+	{"the same, p99", "h2few", p99, key{"", haproxy}, 1.20, "%.2f"},
+	{"HTTP/2: request, 1,000 connections, CPU time against haproxy", "h2many", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
+	{"the same, p99", "h2many", p99, key{"", haproxy}, 1.20, "%.2f"},
+	{"HTTP/2: download, CPU time against haproxy", "h2down", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
+	{"HTTP/2: upload, CPU time against haproxy", "h2up", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
+	{"HTTP/2: call of gRPC, CPU time against haproxy", "h2grpc", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
+	{"the same, p99", "h2grpc", p99, key{"", haproxy}, 1.20, "%.2f"},
+	{"HTTP/2: idle connection, memory against haproxy", idleHTTP2Case, eachRSS, key{"", haproxy}, 1.00, "%.2f"},
 	{"64 B round trip by UDP, 64 flows, CPU time against the original pen", "udp64", cpuEach, key{"", original}, 1.00, "%.2f"},
 	{"64 B round trip by UDP, 64 flows, CPU time against TCP", "udp64", cpuEach, key{"pp64", ours}, 1.30, "%.2f"},
 	{"bulk down, 8 connections, CPU time against haproxy", "down8", cpuEach, key{"", haproxy}, 0.40, "%.2f"},
@@ -45,9 +54,16 @@ var goals = []goal{
 	{"start to first answer, ms", "start", first, key{}, 30, "%.0f"},
 }
 
-// values are what the rounds gave for the goal.
-func (g goal) values(r *results) []float64 {
-	mine, against := key{g.Case, ours}, g.Against
+// reuseGoals are those of pen with http_reuse.
+var reuseGoals = []goal{
+	{"http_reuse: connection with a request of HTTP, CPU time against nginx", "httprate", cpuEach, key{"", nginx}, 0.95, "%.2f"},
+	{"http_reuse: request of HTTP/2, 16 connections, CPU time against haproxy", "h2few", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
+	{"http_reuse: request of HTTP/2, 1,000 connections, CPU time against haproxy", "h2many", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
+}
+
+// values are what the rounds gave a proxy for the goal.
+func (g goal) values(r *results, proxy string) []float64 {
+	mine, against := key{g.Case, proxy}, g.Against
 	if against == (key{}) {
 		return present(r.values(mine, g.Metric))
 	}
@@ -59,16 +75,22 @@ func (g goal) values(r *results) []float64 {
 
 func (r reported) goals() string {
 	t := newTable("what", "goal", "reached", "")
-	for _, g := range goals {
-		values := g.values(r.results)
+	add := func(g goal, proxy string) {
+		values := g.values(r.results, proxy)
 		if len(values) == 0 {
-			continue
+			return
 		}
 		verdict := "yes"
 		if median(values) > g.Limit {
 			verdict = "**no**"
 		}
 		t.add(g.What, fmt.Sprintf("<= "+g.Format, g.Limit), spread(values, g.Format), verdict)
+	}
+	for _, g := range goals {
+		add(g, ours)
+	}
+	for _, g := range reuseGoals {
+		add(g, reusing)
 	}
 	return titled("Goals", t.text(), "")
 }
@@ -86,6 +108,7 @@ func (r reported) idleTable() string {
 		add(idleCase(conns), strconv.Itoa(conns))
 	}
 	add(idleTLSCase, strconv.Itoa(idleTLS)+" TLS")
+	add(idleHTTP2Case, strconv.Itoa(idleTLS)+" HTTP/2")
 	return titled("Idle connections", t.text(), "")
 }
 

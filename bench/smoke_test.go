@@ -99,11 +99,14 @@ func TestEachLoadGetsSomethingDone(t *testing.T) {
 	for _, c := range loadCases {
 		t.Run(c.Name, func(t *testing.T) {
 			serve := serveHere
-			if c.Load.secure() {
+			switch {
+			case c.Load.http2():
+				serve = serveHTTP2Here
+			case c.Load.secure():
 				serve = serveTLSHere
 			}
 			job := loadJob{
-				Mode: c.Load, Target: serve(t, c.Backend), Conns: min(c.Conns, 8),
+				Mode: c.Load, Target: serve(t, c.Backend), Conns: min(c.Conns, 8), Streams: c.Streams,
 				FirstClient: firstClient, Clients: 4, Warm: 20 * time.Millisecond, Time: 80 * time.Millisecond,
 				Watch: []int{os.Getpid()},
 			}

@@ -60,6 +60,7 @@ type request struct {
 	proxy   *contestant // nil: none
 	mode    backendMode
 	secure  bool // the proxy ends TLS
+	http2   bool // and offers HTTP/2
 	conns   int
 	clients int    // 0: the proxy's default
 	data    string // directory of ours with clients to know; empty: none
@@ -104,7 +105,7 @@ func (st *stage) fill(r request) error {
 	}
 	p := place{
 		Dir: st.dir, Listen: listenAddr, Servers: serverAddrs, Conns: r.conns, Clients: r.clients, Data: r.data,
-		UDP: r.mode == packet, HTTP: r.mode == pages,
+		UDP: r.mode == packet, HTTP: r.mode.http(), HTTP2: r.http2, GRPC: r.mode == calls,
 	}
 	if r.secure {
 		p.Certificate = filepath.Join(st.dir, "bench.pem")

@@ -18,7 +18,14 @@ const (
 	sink   backendMode = "sink"   // greets, and throws away what it gets
 	packet backendMode = "packet" // sends back the datagrams that it gets
 	pages  backendMode = "pages"  // answers requests of HTTP
+
+	documents backendMode = "documents" // as pages, with documentSize bytes
+	files     backendMode = "files"     // sends and takes bodies of fileSize bytes by HTTP/1.1
+	calls     backendMode = "calls"     // answers calls of gRPC
 )
+
+// http reports whether the backend speaks HTTP, of whatever version.
+func (m backendMode) http() bool { return m == pages || m == documents || m == files || m == calls }
 
 // backendJob is what the parent tells the backend.
 type backendJob struct {
@@ -47,29 +54,43 @@ const (
 	holdTLS     loadMode = "holdTLS"     // as hold
 	requestsTLS loadMode = "requestsTLS" // as requests
 	visitsTLS   loadMode = "visitsTLS"   // as connectsTLS, with a request of HTTP
+
+	requestsH2 loadMode = "requestsH2" // as requestsTLS, by HTTP/2
+	receiveH2  loadMode = "receiveH2"  // downloads a file over and over
+	sendH2     loadMode = "sendH2"     // uploads a file over and over
+	callsH2    loadMode = "callsH2"    // unary calls of gRPC
+	holdH2     loadMode = "holdH2"     // as hold, with a request of HTTP/2
 )
+
+// http2 reports whether the clients speak HTTP/2.
+func (m loadMode) http2() bool {
+	return m == requestsH2 || m == receiveH2 || m == sendH2 || m == callsH2 || m == holdH2
+}
 
 // secure reports whether the clients talk TLS, which the proxy ends.
 func (m loadMode) secure() bool {
-	return m == connectsTLS || m == receiveTLS || m == holdTLS || m == requestsTLS || m == visitsTLS
+	return m == connectsTLS || m == receiveTLS || m == holdTLS || m == requestsTLS || m == visitsTLS || m.http2()
 }
 
-// http reports whether the clients speak HTTP.
+// http reports whether the clients speak HTTP/1.1.
 func (m loadMode) http() bool {
 	return m == requests || m == visits || m == requestsTLS || m == visitsTLS
 }
 
 // bulk reports whether bytes count, not operations.
-func (m loadMode) bulk() bool { return m == receive || m == send || m == receiveTLS }
+func (m loadMode) bulk() bool {
+	return m == receive || m == send || m == receiveTLS || m == receiveH2 || m == sendH2
+}
 
 // holds reports whether connections are kept open when all is done.
-func (m loadMode) holds() bool { return m == hold || m == holdTLS }
+func (m loadMode) holds() bool { return m == hold || m == holdTLS || m == holdH2 }
 
 // loadJob is what the parent tells the load generator.
 type loadJob struct {
-	Mode   loadMode
-	Target netip.AddrPort
-	Conns  int // at once
+	Mode    loadMode
+	Target  netip.AddrPort
+	Conns   int // at once
+	Streams int // requests in flight on a connection of HTTP/2
 	// Clients is how many source addresses there are, counted up from FirstClient.
 	FirstClient netip.Addr
 	Clients     int
@@ -97,6 +118,12 @@ type outcome struct {
 
 // messageSize is the size of a message in each direction.
 const messageSize = 64
+
+// Sizes of bodies in the cases of HTTP/2.
+const (
+	documentSize = 512
+	fileSize     = 1 << 20
+)
 
 // answerMost is how long an answer may be: a message, with the head of HTTP before it
 // where there is one.
