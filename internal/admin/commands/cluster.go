@@ -19,7 +19,7 @@ func (h *Handler) finishClusterCommand(r request, err error) error {
 }
 
 func (h *Handler) transfer(ctx context.Context, r request) error {
-	return h.finishClusterCommand(r, h.node.Transfer(ctx, r.arg(0)))
+	return h.finishClusterCommand(r, h.explainAlone(h.node.Transfer(ctx, r.arg(0))))
 }
 
 func (h *Handler) drain(ctx context.Context, r request) error {
@@ -55,7 +55,7 @@ func (h *Handler) takeover(ctx context.Context, r request) error {
 
 // remove is `cluster remove NODE [force]`.
 func (h *Handler) remove(ctx context.Context, r request) error {
-	return h.finishClusterCommand(r, h.node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != ""))
+	return h.finishClusterCommand(r, h.explainAlone(h.node.Remove(ctx, h.Author(r.by), r.arg(0), r.arg(1) != "")))
 }
 
 // recoverTimeout is how long the requester waits for a recovery, which continues in the background

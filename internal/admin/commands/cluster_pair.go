@@ -35,3 +35,11 @@ func ThirdVoterText(listed int, protected bool) string {
 	}
 	return fmt.Sprintf("only 2 of %d peers vote: %s; start the missing node, or remove it from peers", listed, risk)
 }
+
+// explainAlone adds the way out to the error of a command that needs the other node of a pair.
+func (h *Handler) explainAlone(err error) error {
+	if err == nil || !h.node.Status().IsAlone() {
+		return err
+	}
+	return fmt.Errorf("%w; this needs a quorum: start the other node, or see cluster recover if it is lost", err)
+}

@@ -104,7 +104,7 @@ func (h *Handler) rehearse(ctx context.Context, q request) error {
 		r.at, err = h.probeAt()
 	}
 	if err != nil {
-		return replyError(q.w, fmt.Errorf("rehearse: %w", err))
+		return replyError(q.w, fmt.Errorf("rehearse: %w", h.explainAlone(err)))
 	}
 	fmt.Fprintf(q.w, "%s gives the address to %s and takes it back; %s connects to %s every %s\n", r.names[0], r.names[1], r.names[2], r.at, probeEvery)
 	if !r.third {

@@ -73,7 +73,7 @@ func (h *Handler) agreeOnFile(ctx context.Context, mine *state.View) (silent []s
 	var wait sync.WaitGroup
 	for i, o := range others {
 		wait.Go(func() {
-			theirs, err := h.fileOf(ctx, o.Addr.Addr().String())
+			theirs, err := h.fileOf(ctx, o.Addr.String())
 			if err == nil && len(config.Differences(mine, theirs)) > 0 {
 				err = fmt.Errorf("%s has another file than %s (compare cluster diff %[1]s)", s.nameOf(o), s.name(s.Self.String()))
 			}
