@@ -25,6 +25,7 @@ import (
 	"pen/internal/config"
 	"pen/internal/host/systemd"
 	"pen/internal/node/dns"
+	"pen/internal/node/holder"
 	"pen/internal/node/logs"
 	"pen/internal/node/notify"
 	"pen/proxy"
@@ -56,7 +57,9 @@ type daemon struct {
 
 	serversNotifier *notify.Servers // nil without notify_servers
 
-	clusterNetwork cluster.Network // nil: the kernel's
+	// What a member uses in place of the kernel, in tests; nil: the kernel.
+	clusterNetwork cluster.Network
+	announcer      holder.Announcer
 
 	signalCh <-chan os.Signal // signals; see catchSignals
 

@@ -105,7 +105,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster_key: %w", err)
 	}
-	if len(local.VIPs) > 0 && !m.self.Witness {
+	if announcer = d.announcer; announcer == nil && len(local.VIPs) > 0 && !m.self.Witness {
 		if announcer, err = holder.ARP(vipConfig(local, d.log), gatewayOf(local), m.self.Addr.Addr()); err != nil {
 			return nil, nil, err
 		}

@@ -1,0 +1,277 @@
+package daemon
+
+import (
+	"crypto/tls"
+	"net/netip"
+	"os"
+	"slices"
+
+	"pen/internal/base/wait"
+	"pen/internal/config"
+	"pen/state"
+	"pen/test/rig"
+)
+
+// Operations by cluster state: each row is tried on a standalone node, with a quorum, on the
+// survivor of a pair, and beside the previous release. It works, or is refused with the reason and
+// the way out. A new keyword, command or background job adds its row here.
+//
+// In rows, $DIR has the files of world.writeFixtures, $SELF and $OTHER are nodes, and $PORT1 and
+// so on are free ports.
+
+var (
+	// needsForce is the survivor's reply to any change of a shared setting; the suite then forces it.
+	needsForce = refusal{survivor, "no quorum (fallback)", "cluster force COMMAND"}
+	newLevel   = refusals{{mixed, "state level 4 is needed", "see the word cluster"}}
+	notAlone   = refusal{single, "stands alone", "cluster_key and peers"}
+	alone      = refusal{survivor, "needs a quorum", "start the other node, or see cluster recover"}
+	inCluster  = refusals{{single, "only in a cluster", "cluster NAME"}}
+)
+
+const (
+	withTLS    = "ssl_certificate $DIR/a.pem"
+	withChecks = "health tcp"
+	withLists  = "acl 1 permit 127.0.0.0/8 / acl 2 permit 127.0.0.0/9"
+	withOthers = "service a / service b / service default"
+)
+
+var keywordRows = []keywordRow{
+	// Selection.
+	{add: "roundrobin", change: "no roundrobin"},
+	{add: "weight", change: "no weight"},
+	{add: "prio", change: "no prio"},
+	{add: "stubborn", change: "no stubborn"},
+	{add: "hash compat", change: "hash machine"},
+	{add: "blacklist 7", change: "blacklist 8"},
+	{add: "timeout 7", change: "timeout 8"},
+	{add: "tracking 7", change: "tracking 8"},
+	{add: "clients_max 300000", change: "clients_max 200000"},
+	{add: "slow_start 7", change: "slow_start 8"},
+	{add: "follow a", change: "follow b", with: withOthers},
+	{add: "route a.test a", change: "route b.test b", with: "http / " + withOthers},
+
+	// Services and servers.
+	{add: "service a", change: "service b"},
+	{add: "server 1 address 127.0.0.1 port 2", change: "server 1 address 127.0.0.1 port 3"},
+	{add: "emergency 127.0.0.1:2", change: "emergency 127.0.0.1:3"},
+	{add: "abuse 127.0.0.1:2", change: "abuse 127.0.0.1:3"},
+	{add: "resolve 70", change: "resolve 80"},
+	{add: "listen 127.0.0.2:$PORT1", change: "listen 127.0.0.2:$PORT2"},
+	{add: "protocol udp", change: "protocol tcp"},
+
+	// Health.
+	{add: "health tcp", change: "health http /up"},
+	{add: "health redis primary", change: "health tcp", except: newLevel},
+	{add: "health_interval 7", change: "health_interval 8", with: withChecks},
+	{add: "health_timeout 0.5", change: "health_timeout 0.7", with: withChecks},
+	{add: "health_fall 7", change: "health_fall 8", with: withChecks},
+	{add: "health_rise 7", change: "health_rise 8", with: withChecks},
+	{add: "health_port 2", change: "health_port 3", with: withChecks},
+	{add: "health_host a.test", change: "health_host b.test", with: "health http /up"},
+	{add: "health_all_down refuse", change: "health_all_down serve", with: withChecks},
+	{add: "health_user ann", change: "health_user bob", with: "health postgres", except: newLevel},
+	{add: "health_password_file $DIR/a.txt", change: "health_password_file $DIR/b.txt", with: "health redis", fileOnly: true, except: newLevel},
+	{add: "on_down keep", change: "on_down close"},
+	{add: "on_down reset", change: "on_down close", with: withChecks, except: newLevel},
+
+	// Connections.
+	{add: "conn_max 700", change: "conn_max 600"},
+	{add: "pending_max 7", change: "pending_max 8"},
+	{add: "accept_max 7", change: "accept_max 8"},
+	{add: "backlog 70", change: "backlog 80"},
+	{add: "idle_timeout 7", change: "idle_timeout 8"},
+	{add: "idlers 1", change: "idlers 2"},
+	{add: "drain_timeout 7", change: "drain_timeout 8"},
+	{add: "tcp_fastclose up", change: "tcp_fastclose both"},
+	{add: "no tcp_nodelay", change: "tcp_nodelay"},
+	{add: "keepalive", change: "no keepalive"},
+	{add: "dummy", change: "no dummy"},
+	{add: "transparent", change: "no transparent"},
+	{add: "source 127.0.0.2", change: "source 127.0.0.3"},
+	{add: "queue 7", change: "queue 8"},
+	{add: "queue_timeout 7", change: "queue_timeout 8", with: "queue 9"},
+	{add: "proxy_in 1", change: "proxy_in 2", with: withLists},
+	{add: "proxy_out v1", change: "proxy_out v2"},
+	{add: "dsr_if absent0", except: refusals{{single, "absent0", "dsr_if"}, {anyMember, "with dsr_if", "listen on an address of vip"}}}, // test/direct has interfaces
+	{add: "tarpit_acl 1", change: "tarpit_acl 2", with: withLists},
+
+	// Access.
+	{add: "acl 3 permit 10.0.0.0/8", change: "acl 3 deny 10.0.0.0/9"},
+	{add: "client_acl 1", change: "client_acl 2", with: withLists},
+	{add: "control_acl 1", change: "control_acl 2", with: withLists},
+	{add: "geoip_db $DIR/a.mmdb", change: "geoip_db $DIR/b.mmdb"},
+	{add: "client_conn_max 7", change: "client_conn_max 8"},
+	{add: "client_rate 7/10", change: "client_rate 8/10"},
+	{add: "client_prefix 24 48", change: "client_prefix 16 32", with: "client_conn_max 9"},
+	{add: "client_exempt_acl 1", change: "client_exempt_acl 2", with: withLists + " / client_conn_max 9"},
+
+	// HTTP.
+	{add: "http", change: "no http"},
+	{add: "http_forwarded append", change: "http_forwarded keep", with: "http"},
+	{add: "redirect https", change: "redirect https 8443", with: "http"},
+	{add: "error_page 503 $DIR/a.txt", change: "error_page 503 $DIR/b.txt", with: "http", fileOnly: true},
+	{add: "acme_dir $DIR/a", change: "acme_dir $DIR/b", with: "http", fileOnly: true},
+
+	// TLS.
+	{add: "ssl_certificate $DIR/a.pem", change: "ssl_certificate $DIR/b.pem"},
+	{add: "ssl_key $DIR/a.pem", change: "ssl_key $DIR/a.key", with: withTLS},
+	{add: "ssl_sni_path $DIR/a", change: "ssl_sni_path $DIR/b", with: withTLS},
+	{add: "ssl_ca_file $DIR/a.pem", change: "ssl_ca_file $DIR/b.pem", with: withTLS},
+	{add: "ssl_ca_path $DIR/a", change: "ssl_ca_path $DIR/b", with: withTLS},
+	{add: "ssl_client_certificate require", change: "ssl_client_certificate request", with: withTLS + " / ssl_ca_file $DIR/b.pem"},
+	{add: "ssl_ocsp_response $DIR/a.txt", change: "ssl_ocsp_response $DIR/b.txt", with: withTLS},
+	{add: "ssl_alpn http/1.1", change: "ssl_alpn h2", with: withTLS},
+	{add: "ssl_ciphers ECDHE-ECDSA-AES128-GCM-SHA256", change: "ssl_ciphers ECDHE-ECDSA-AES256-GCM-SHA384", with: withTLS},
+	{add: "ssl_option no_tlsv1.2", change: "ssl_option no_tlsv1.3", with: withTLS},
+	{add: "ssl_servers insecure", change: "ssl_servers off"},
+	{add: "ssl_servers_ca_file $DIR/a.pem", change: "ssl_servers_ca_file $DIR/b.pem", with: "ssl_servers insecure"},
+	{add: "ssl_servers_name a.test", change: "ssl_servers_name b.test", with: "ssl_servers insecure"},
+
+	// The process.
+	{add: "debug 1", change: "debug 2"},
+	{add: "ascii", change: "no ascii"},
+	{add: "abort_on_error", change: "no abort_on_error"},
+	{add: "log $DIR/a.log", change: "log $DIR/b.log"},
+	{add: "access_log $DIR/a.log", change: "access_log $DIR/b.log"},
+	{add: "access_log_format json", change: "access_log_format logfmt"},
+	{add: "web_stats $DIR/a.html", change: "web_stats $DIR/b.html"},
+	{add: "control 127.0.0.1:$PORT3", change: "control 127.0.0.1:$PORT4"},
+	{add: "control_tokens $DIR/a.tokens", change: "control_tokens $DIR/b.tokens"},
+	{add: "control_anonymous read", change: "control_anonymous operate"},
+	{add: "metrics 127.0.0.1:$PORT5", change: "metrics 127.0.0.1:$PORT6"},
+	{add: "web 127.0.0.1:$PORT7", change: "web 127.0.0.1:$PORT8"},
+	{add: "web_certificate $DIR/a.pem", change: "web_certificate $DIR/b.pem", with: "web 127.0.0.1:$PORT9"},
+
+	// The cluster. A further address needs an interface, see test/cluster.
+	{add: "peers $SELF:prio=1 $REST", change: "peers $SELF:prio=2 $REST", except: inCluster},
+	{add: "preempt 7", change: "preempt 8", except: inCluster},
+	{add: "timing vm", change: "timing wan", except: inCluster},
+	{add: "vip 198.51.100.11/24 dev absent0", except: append(refusals{{anyMember, "no interface absent0", "until pen is started again"}}, inCluster...)},
+}
+
+var commandRows = []commandRow{
+	{do: "server 0 disable", ask: "servers", want: "state out until forever", forced: true},
+	{before: "server 0 disable", do: "server 0 enable", ask: "servers", want: "state up", forced: true},
+	{do: "server 0 state maint", ask: "servers", want: "state maint", forced: true},
+	{do: "server 0 blacklist 600", ask: "servers", want: "state out", forced: true},
+	{do: "server 0 blacklist 0", ask: "servers", want: "state up", forced: true},
+	{do: "server 0 close", want: "closed 0"},
+	{before: "server 1 address 127.0.0.1 port 2", do: "no server 1", ask: "diff", want: "no difference", forced: true},
+	{before: "service a", do: "no service a", ask: "diff", want: "no difference", forced: true},
+	{before: "acl 3 permit 10.0.0.0/8", do: "no acl 3", ask: "diff", want: "no difference", forced: true},
+	{do: "close 0", want: "Forcibly closing connection 0"},
+	{do: "connections close client 127.0.0.9", want: "closed 0"},
+	{do: "reload", ask: "diff", want: "no difference"},
+	{before: "access_log $DIR/c.log", do: "reopen", check: exists("$DIR/c.log")},
+	{before: "web_stats $DIR/c.html", do: "status", check: exists("$DIR/c.html")},
+	{do: "include $DIR/more.conf", ask: "timeout", want: "9", forced: true},
+	{before: "timeout 9", do: "write $DIR/saved.conf", check: exists("$DIR/saved.conf")},
+	{before: "timeout 9", do: "revert", ask: "diff", want: "no difference", forced: true},
+	{before: "timeout 9", do: "cluster revert", ask: "diff", want: "no difference", forced: true},
+	{do: "cluster backup $DIR/backup", check: exists("$DIR/backup")},
+	{before: "timeout 9 / cluster backup $DIR/backup / timeout 8", do: "cluster restore $DIR/backup", ask: "timeout", want: "9", forced: true},
+	{do: "cluster backup $DIR/backup clients", want: "known clients", except: refusals{{survivor, "not confirmed", "leave out the word clients"}}},
+	{do: "cluster drain $SELF", check: drained(true), forced: true, except: refusals{notAlone}},
+	{before: "cluster drain $SELF", do: "cluster undrain $SELF", check: drained(false), except: refusals{notAlone}},
+	{do: "cluster level", want: "state level 4", except: refusals{notAlone, {mixed, "knows up to 3", "until all nodes know"}}},
+	{do: "cluster takeover", want: "holds the address already", except: refusals{notAlone, {quorum | mixed, "there is a quorum", "cluster transfer"}}},
+	// The previous release would need a real address as a successor: see the rolling upgrade of test/cluster.
+	{do: "cluster transfer", check: holds(false), notHere: mixed, except: refusals{notAlone, alone}},
+	{before: "service a / service a listen $PORT1", do: "cluster rehearse check", want: "nothing was done", notHere: mixed, except: refusals{notAlone, alone}}, // test/cluster has clients for a real one
+	{do: "cluster remove $OTHER", check: voters(-1), last: true, except: refusals{notAlone, alone}},
+	{before: "timeout 9", do: "cluster recover shop", check: recovered, last: true, except: refusals{notAlone, {quorum | mixed, "there is a quorum", "with remove"}}},
+	{do: "exit", check: ended, last: true},
+	// A standalone node starts another process, see test/process; a holder needs a successor.
+	{do: "upgrade", check: ended, last: true, notHere: single | mixed, except: refusals{{survivor, "upgrade waits: no", "it goes on by itself"}}},
+}
+
+// withoutRow are the commands that change nothing, and the keywords that only structure a file.
+var withoutRow = []string{
+	"client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "mode", "pid", "recent", "servers", "services", "socket",
+	"cluster", "cluster diff", "cluster digest", "cluster json", "cluster log",
+	"cluster force", // every row tries it on the survivor
+	"defaults",
+}
+
+func exists(file string) func(*world) bool {
+	return func(w *world) bool { _, err := os.Stat(w.expand(file)); return err == nil }
+}
+
+func drained(want bool) func(*world) bool {
+	return func(w *world) bool { n := w.nodes[0].clusterNode(); return n.View().Drained(n.ID()) == want }
+}
+
+func holds(want bool) func(*world) bool {
+	return func(w *world) bool { return w.nodes[0].holds() == want }
+}
+
+func voters(more int) func(*world) bool {
+	return func(w *world) bool { return w.nodes[0].clusterNode().Status().Voters == len(w.peers)+more }
+}
+
+// recovered reports whether the node is a cluster by itself, and has kept its forced change.
+func recovered(w *world) bool {
+	s := w.nodes[0].clusterNode().Status()
+	return s.Voters == 1 && s.Forced == 0 && w.ask("timeout") == "9\n"
+}
+
+func ended(w *world) bool { return wait.IsClosed(w.nodes[0].ended) }
+
+const toServer = "server 0 address 127.0.0.1 port $SERVER"
+
+var jobRows = []jobRow{
+	{"names", "resolve 1 / server 1 address localhost port $SERVER", func(w *world, _ *rig.Backend) {
+		now := w.nodes[0].state.View().Service("").Servers[1].Address
+		stale := state.UpdateServerIP{Index: 1, Was: now, To: netip.MustParseAddr("127.0.0.9")}
+		if err := w.nodes[0].Change(w.t.Context(), "test", []state.Op{stale}, func(*config.Local) {}, w.situation == survivor); err != nil {
+			w.t.Fatal(err)
+		}
+		w.await("the name to be followed", func() bool { return w.nodes[0].state.View().Service("").Servers[1].IP != stale.To })
+	}},
+	{"health checks", toServer + " / health tcp / health_interval 0.1", func(w *world, server *rig.Backend) {
+		server.Stop()
+		w.sees("servers", "state failed")
+		server.Start()
+		w.sees("servers", "state up")
+	}},
+	{"retry of failed servers", toServer + " / blacklist 600", func(w *world, server *rig.Backend) {
+		server.Stop()
+		rig.Fetch("", w.expand("127.0.0.2:$PORT0"))
+		w.sees("servers", "state failed")
+		server.Start()
+		w.sees("servers", "state up")
+	}},
+	{"affinity", toServer, func(w *world, _ *rig.Backend) {
+		rig.Fetch("127.0.0.7:0", w.expand("127.0.0.2:$PORT0"))
+		w.sees("client 127.0.0.7", "known yes server 0")
+		if w.situation == survivor {
+			w.reunite()
+			defer w.separate()
+		}
+		for _, n := range w.nodes {
+			w.await("all nodes to know the client", func() bool {
+				return n == nil || slices.ContainsFunc(slices.Collect(n.state.View().Service("").Clients().All()), func(e state.Entry) bool {
+					return e.Client.String() == "127.0.0.7"
+				})
+			})
+		}
+	}},
+	{"ticket keys", withTLS, func(w *world, _ *rig.Backend) {
+		w.await("a key", func() bool { return len(w.nodes[0].state.View().Tickets()) > 0 })
+	}},
+	{"certificate renewal", withTLS, func(w *world, _ *rig.Backend) {
+		serial := func() string {
+			c, err := tls.Dial("tcp", w.expand("127.0.0.2:$PORT0"), &tls.Config{InsecureSkipVerify: true})
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			defer c.Close()
+			return c.ConnectionState().PeerCertificates[0].SerialNumber.String()
+		}
+		before := serial()
+		w.put("a.pem", rig.Certificate(w.t))
+		if reply, forced := w.try("reload"); forced || serial() == before {
+			w.t.Errorf("the old certificate stays, or force is needed (%t): %s", forced, reply)
+		}
+	}},
+}

@@ -1,0 +1,298 @@
+package daemon
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"pen/cluster"
+	"pen/internal/admin/control"
+	"pen/internal/config"
+	"pen/test/rig"
+)
+
+// This file runs the tables of operations_linux_test.go.
+
+func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
+
+// A refusal is what an operation replies in the situations in which it does not work.
+type refusal struct {
+	in             situation
+	reason, wayOut string // parts of the reply
+}
+
+func (r refusal) matches(reply string) bool {
+	return strings.Contains(reply, r.reason) && strings.Contains(reply, r.wayOut)
+}
+
+type refusals []refusal
+
+// of returns the refusal in a situation, if there is one.
+func (all refusals) of(s situation) (refusal, bool) {
+	i := slices.IndexFunc(all, func(r refusal) bool { return r.in&s != 0 })
+	if i < 0 {
+		return refusal{}, false
+	}
+	return all[i], true
+}
+
+// refuses checks that a command gets that refusal, and changes no setting.
+func (w *world) refuses(command string, r refusal) {
+	w.t.Helper()
+	before := w.inForce()
+	if reply, _ := w.try(command); !r.matches(reply) {
+		w.t.Errorf("%s: got %q, want a refusal with %q and %q", w.expand(command), reply, r.reason, r.wayOut)
+	}
+	if after := w.inForce(); after != before {
+		w.t.Errorf("%s was refused, but has changed\n%sto\n%s", w.expand(command), before, after)
+	}
+}
+
+// step makes failures name a row: a bubble has no subtests.
+func (w *world) step(row string, f func()) {
+	failed := w.t.Failed()
+	defer func() {
+		if !failed && w.t.Failed() {
+			w.t.Logf("the first failure is in the row %q", row)
+		}
+	}()
+	f()
+	w.writeFile()
+	w.works("revert")
+	w.works("reload")
+	if w.situation != single {
+		w.works("cluster undrain $SELF")
+		w.takeAddress()
+	}
+	if w.situation == survivor && w.nodes[0].clusterNode().Fallback.Forced() > cluster.MaxForced/8 {
+		w.reunite()
+		w.separate()
+	}
+}
+
+// A keywordRow is added to the file, changed, removed, and set through the control port. Its lines
+// are written as `config` prints them.
+type keywordRow struct {
+	add, change string
+	with        string // lines that it needs, separated by " / "
+	fileOnly    bool   // the control port refuses it, and names the file
+	except      refusals
+}
+
+func TestKeywordsByClusterState(t *testing.T) {
+	for _, s := range situations {
+		t.Run(s.String(), func(t *testing.T) {
+			inWorld(t, s, false, func(w *world) {
+				for _, row := range keywordRows {
+					w.step(row.add, func() { w.tryKeyword(row) })
+				}
+			})
+		})
+	}
+}
+
+func (w *world) tryKeyword(row keywordRow) {
+	k := config.Lookup(keywordOf(row.add))
+	shared, settable := k.Kind == config.KindReplicated, !k.StartOnly && !row.fileOnly
+	w.writeFile(row.with)
+	if reply, _ := w.try("reload"); strings.HasPrefix(reply, control.Refusal) {
+		if r, ok := row.except.of(w.situation); !ok || !r.matches(reply) {
+			w.t.Errorf("%s, before %s: %s", row.with, row.add, reply)
+		}
+		return
+	}
+	without := w.inForce()
+	w.writeFile(row.with, row.add)
+	if r, ok := row.except.of(w.situation); ok {
+		if w.refuses("reload", r); settable {
+			w.refuses(row.add, r)
+		}
+		return
+	}
+	// apply runs a command, after which the line now is in force instead of the line was.
+	apply := func(command, was, now string) {
+		reply, forced := w.try(command)
+		got := w.inForce()
+		switch {
+		case strings.HasPrefix(reply, control.Refusal):
+			w.t.Errorf("%s, for %q after %q: %s", command, now, was, reply)
+		case forced != (shared && w.situation == survivor):
+			w.t.Errorf("%s, for %q: needs force: %t", command, now, forced)
+		case now == "" && got != without, w.hasLine(got, was), now == row.add && !w.hasLine(got, now), got != without && !w.hasLine(got, now):
+			w.t.Errorf("%s, for %q after %q: replies %q, and in force is\n%s", command, now, was, reply, got)
+		case shared:
+			w.await("the other nodes to have "+now, func() bool {
+				return !slices.ContainsFunc(w.askOthers("config"), func(theirs string) bool {
+					return w.hasLine(theirs, was) || w.hasLine(theirs, now) != w.hasLine(got, now)
+				})
+			})
+		}
+	}
+	apply("reload", "", row.add)
+	w.writeFile(row.with, row.change)
+	apply("reload", row.add, row.change)
+	w.writeFile(row.with)
+	if w.inForce() != without { // or the change was to the default
+		apply("reload", row.change, "")
+	}
+	if row.fileOnly {
+		w.refuses(row.add, refusal{reason: "the control port can not", wayOut: "in the file"})
+	}
+	if !settable {
+		return
+	}
+	apply(row.add, "", row.add)
+	if !shared { // only the file takes a setting of the process back
+		w.writeFile(row.with, row.add)
+		w.works("reload")
+	}
+}
+
+// inForce returns the settings as statements. `config` alone would not do: for the keywords of the
+// start it prints what the file says.
+func (w *world) inForce() string {
+	lines := slices.DeleteFunc(strings.Split(w.ask("config"), "\n"), func(l string) bool {
+		k := config.Lookup(keywordOf(l))
+		return k != nil && k.Reloaded
+	})
+	for _, k := range config.Keywords() {
+		if !k.Reloaded {
+			continue
+		}
+		for value := range strings.Lines(w.ask(k.Name)) {
+			lines = append(lines, k.Name+" "+strings.TrimSpace(value))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// hasLine reports whether the settings have a statement.
+func (w *world) hasLine(text, line string) bool {
+	return line != "" && slices.ContainsFunc(strings.Split(text, "\n"), func(l string) bool { return strings.TrimSpace(l) == w.expand(line) })
+}
+
+// A commandRow is a command, and how to see that it has worked.
+type commandRow struct {
+	before  string // commands that must work first, separated by " / "
+	do      string
+	ask     string // whose reply has want afterwards; empty: that of do
+	want    string
+	check   func(*world) bool // becomes true, instead of ask and want
+	forced  bool              // a survivor refuses it without `cluster force`
+	last    bool              // the world is of no use afterwards
+	except  refusals
+	notHere situation // see the row's comment
+}
+
+func TestCommandsByClusterState(t *testing.T) {
+	for _, s := range situations {
+		t.Run(s.String(), func(t *testing.T) {
+			inWorld(t, s, false, func(w *world) {
+				for _, row := range commandRows {
+					if _, refused := row.except.of(s); row.notHere&s == 0 && (!row.last || refused) {
+						w.step(row.do, func() { w.tryCommand(row) })
+					}
+				}
+			})
+		})
+		for _, row := range commandRows {
+			if _, refused := row.except.of(s); row.notHere&s == 0 && row.last && !refused {
+				t.Run(s.String()+"/"+keywordOf(row.do), func(t *testing.T) { inWorld(t, s, false, func(w *world) { w.tryCommand(row) }) })
+			}
+		}
+	}
+}
+
+func (w *world) tryCommand(row commandRow) {
+	if r, ok := row.except.of(w.situation); ok {
+		w.refuses(row.do, r)
+		return
+	}
+	for command := range strings.SplitSeq(row.before, " / ") {
+		if command != "" {
+			w.works(command)
+		}
+	}
+	reply, forced := w.try(row.do)
+	if strings.HasPrefix(reply, control.Refusal) || forced != (row.forced && w.situation == survivor) {
+		w.t.Errorf("%s: got %q, needs force: %t", row.do, reply, forced)
+		return
+	}
+	if row.check != nil {
+		w.await("the effect of "+row.do, func() bool { return row.check(w) })
+		return
+	}
+	if row.ask != "" {
+		reply = w.ask(row.ask)
+	}
+	if !strings.Contains(reply, w.expand(row.want)) {
+		w.t.Errorf("%s, then %q: got %q, want %q in it", row.do, row.ask, reply, w.expand(row.want))
+	}
+}
+
+// A jobRow is work that a node does by itself. All work in all situations.
+type jobRow struct {
+	name string
+	with string // lines of the file, separated by " / "; $SERVER is the port of a server that runs
+	run  func(*world, *rig.Backend)
+}
+
+func TestJobsByClusterState(t *testing.T) {
+	for _, s := range situations {
+		t.Run(s.String(), func(t *testing.T) {
+			if s == quorum && testing.Short() {
+				t.Skip("takes seconds in real time")
+			}
+			inWorld(t, s, true, func(w *world) {
+				for _, row := range jobRows {
+					w.vars["SERVER"] = w.expand("$PORT" + strings.ReplaceAll(row.name, " ", ""))
+					server := rig.NewBackend(t, "s1", w.expand("127.0.0.1:$SERVER"))
+					w.writeFile(row.with)
+					w.step(row.name, func() { w.works("reload"); row.run(w, server) })
+				}
+			})
+		})
+	}
+}
+
+// sees waits until the reply to a command has that text.
+func (w *world) sees(command, want string) {
+	w.t.Helper()
+	var reply string
+	defer func() {
+		if !strings.Contains(reply, want) {
+			w.t.Logf("%s: %s", command, reply)
+		}
+	}()
+	w.await(want, func() bool { reply = w.ask(command); return strings.Contains(reply, want) })
+}
+
+func TestEveryOperationHasARow(t *testing.T) {
+	has := map[string]bool{}
+	for _, row := range keywordRows {
+		has[keywordOf(row.add)] = true
+	}
+	for _, row := range commandRows {
+		has[keywordOf(row.do)] = true
+	}
+	for _, name := range withoutRow {
+		has[name] = true
+	}
+	for _, k := range config.Keywords() {
+		names := []string{k.Name}
+		switch {
+		case k.Kind == config.KindUnavailable, k.Kind == config.KindIgnored, k.StartOnly && !k.Reloaded:
+			continue
+		case k.Name == "cluster":
+			for _, sub := range k.Args[0].Among {
+				names = append(names, "cluster "+sub)
+			}
+		}
+		for _, name := range names {
+			if !has[name] {
+				t.Errorf("%s has no row in operations_linux_test.go", name)
+			}
+		}
+	}
+}

@@ -1,0 +1,426 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"pen/cluster"
+	"pen/cluster/clustertest"
+	"pen/internal/admin/control"
+	"pen/internal/base/wait"
+	"pen/internal/config"
+	"pen/internal/node/holder"
+	"pen/internal/node/logs"
+	"pen/state"
+	"pen/test/racedetector"
+	"pen/test/rig"
+	"pen/vip"
+)
+
+// A situation is the state of the cluster in which an operation is tried, or a set of them.
+type situation uint8
+
+const (
+	single   situation = 1 << iota
+	quorum             // one of three nodes
+	survivor           // one of two nodes, in fallback
+	mixed              // beside a process of the previous release
+
+	anyMember = quorum | survivor | mixed
+)
+
+var situations = []situation{single, quorum, survivor, mixed}
+
+func (s situation) String() string {
+	return map[situation]string{single: "standalone", quorum: "quorum", survivor: "survivor", mixed: "previous release"}[s]
+}
+
+// A world is the node under test and the rest of its cluster. The nodes are daemons in this
+// process, with real disks. Their virtual address is on paper; test/cluster has real ones.
+type world struct {
+	t *testing.T
+	situation
+	dir     string
+	network cluster.Network // nil in real time
+	peers   []string
+	vars    map[string]string // what $NAME stands for in rows
+	nodes   []*testNode       // the first is under test; nil: stopped
+	old     string            // the control socket of the previous release
+}
+
+// A testNode is a daemon that runs in this process.
+type testNode struct {
+	*daemon
+	ended <-chan struct{} // closed when it was asked to end
+	stop  func()
+}
+
+// inWorld runs test in a new world. Time is virtual unless the test needs sockets, or another
+// process.
+func inWorld(t *testing.T, s situation, sockets bool, test func(*world)) {
+	virtual := !sockets && s != mixed
+	run := func(t *testing.T) {
+		w := &world{t: t, situation: s, dir: t.TempDir()}
+		if virtual {
+			w.network = clustertest.NewNetwork()
+			t.Cleanup(func() { time.Sleep(time.Minute) }) // gossip ends by its own timers, and a bubble waits for it
+		}
+		w.form()
+		test(w)
+		if s == survivor && w.nodes[0].clusterNode().Status().IsAlone() && !wait.IsClosed(w.nodes[0].ended) {
+			w.reunite()
+		}
+	}
+	if virtual {
+		racedetector.BubbleOrSkip(t, run)
+		return
+	}
+	if s == mixed && testing.Short() {
+		t.Skip("builds and runs the previous release")
+	}
+	t.Parallel()
+	run(t)
+}
+
+// form starts the nodes, and waits until they are in the world's situation.
+func (w *world) form() {
+	size := map[situation]int{single: 1, quorum: 3, survivor: 2, mixed: 2}[w.situation]
+	for range size {
+		w.peers = append(w.peers, w.clusterAddr())
+	}
+	w.vars = map[string]string{"DIR": w.dir, "SELF": w.peers[0], "OTHER": w.peers[size-1], "REST": strings.Join(w.peers[1:], " ")}
+	w.writeFixtures()
+	w.nodes = make([]*testNode, size)
+	w.writeFile()
+	w.t.Cleanup(func() {
+		for i := range w.nodes {
+			w.stopNode(i)
+		}
+	})
+	for i := range size {
+		if i > 0 && w.situation == mixed {
+			w.writeFile("listen 127.0.0.3:$PORT0") // it must not need the port of the node under test to start
+			w.old = filepath.Join(rig.Dir(w.t), "ctl")
+			rig.Start(w.t, w.dir, filepath.Join(rig.LastRelease.Bin(w.t), "pen"), "-f", "-F", w.file(i), "-C", w.old)
+		} else {
+			w.startNode(i)
+		}
+	}
+	if w.situation == single {
+		return
+	}
+	level := state.NewestLevel
+	if w.situation == mixed {
+		level = state.Level(rig.LastRelease.Level)
+	}
+	w.await("the cluster to form", func() bool {
+		s := w.nodes[0].clusterNode().Status()
+		return w.nodes[0].Ready() == nil && s.LiveVoters == size && s.Level.Now == level
+	})
+	w.writeFile()
+	w.works("reload") // or the founder would add the defaults of the new level during the test
+	if w.takeAddress(); w.situation == survivor {
+		w.separate()
+	}
+}
+
+// takeAddress makes the node under test the holder, which has the clients.
+func (w *world) takeAddress() {
+	w.await("the address", func() bool {
+		if w.nodes[0].holds() {
+			return true
+		}
+		w.ask("cluster transfer $SELF")
+		return false
+	})
+}
+
+func (n *testNode) holds() bool { return n.node.(*member).owner.Role().State == holder.Holding }
+
+// paperAddresses is a holder.Announcer that touches no interface, and sees nothing of the network.
+type paperAddresses struct {
+	changed wait.Broadcast
+
+	mu   sync.Mutex // guards want
+	want vip.Desired
+}
+
+func (*paperAddresses) Run(ctx context.Context) error    { <-ctx.Done(); return nil }
+func (*paperAddresses) SetAddresses([]vip.Address) error { return nil }
+func (*paperAddresses) Announce()                        {}
+func (*paperAddresses) Delays() holder.Delays            { return holder.Delays{Transfer: time.Second} }
+func (p *paperAddresses) Changed() <-chan struct{}       { return p.changed.Next() }
+
+func (p *paperAddresses) SetDesired(d vip.Desired) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if d.Hold != p.want.Hold || d.Answer != p.want.Answer {
+		p.changed.Send()
+	}
+	p.want = d
+}
+
+func (p *paperAddresses) State() holder.AnnouncerState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return holder.AnnouncerState{Held: p.want.Hold, Answering: p.want.Answer, Clear: !p.want.Hold, Connected: true}
+}
+
+// clusterAddr returns a free address for a node. rig.NewPort keeps its port's UDP side, so that one
+// only reserves another.
+func (w *world) clusterAddr() string {
+	for {
+		addr := fmt.Sprint("127.0.0.1:", rig.NewPort(w.t)-15000)
+		if l, err := net.Listen("tcp", addr); err == nil {
+			l.Close()
+			return addr
+		}
+	}
+}
+
+// writeFixtures writes the files that rows name.
+func (w *world) writeFixtures() {
+	countries := rig.Countries(time.Now(), map[netip.Prefix]string{netip.MustParsePrefix("192.0.2.0/24"): "SE"})
+	var key strings.Builder
+	cluster.GenerateKey().WriteTo(&key)
+	w.put("key", key.String())
+	version, _ := json.Marshal(ProgramVersion{StateLevel: state.NewestLevel})
+	if err := rig.WriteProgram(filepath.Join(w.dir, "new-pen"), fmt.Appendf(nil, "#!/bin/sh\necho '%s'\n", version)); err != nil {
+		w.t.Fatal(err)
+	}
+	w.put("more.conf", "timeout 9\n")
+	for _, name := range []string{"a", "b"} {
+		pem := rig.Certificate(w.t)
+		w.put(name+".pem", pem)
+		w.put(name+".key", pem)
+		w.put(name+".txt", "secret\n")
+		w.put(name+".tokens", "ann all "+strings.Repeat(name, 32)+"\n")
+		w.put(name+".mmdb", string(countries))
+		w.put(name+"/localhost.crt", rig.Certificate(w.t))
+	}
+}
+
+func (w *world) put(name, text string) {
+	path := filepath.Join(w.dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		w.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// expand replaces the variables in text. Each of $PORT1, $PORT2, ... is a free port.
+func (w *world) expand(text string) string {
+	return os.Expand(text, func(name string) string {
+		if _, known := w.vars[name]; !known && strings.HasPrefix(name, "PORT") {
+			w.vars[name] = strconv.Itoa(rig.NewPort(w.t))
+		}
+		return w.vars[name]
+	})
+}
+
+func (w *world) file(node int) string { return filepath.Join(w.dir, fmt.Sprint("pen", node, ".conf")) }
+
+// writeFile gives all nodes the base file with more lines, which " / " may separate too. A line
+// replaces that of the base with the same subject.
+func (w *world) writeFile(more ...string) {
+	lines := strings.Split(w.expand(strings.Join(more, " / ")), " / ")
+	for i := range w.nodes {
+		base := []string{fmt.Sprint("data_dir ", w.dir, "/data", i), "allow_exit", w.expand("listen 127.0.0.2:$PORT0"), "server 0 address 127.0.0.1 port 1"}
+		if os.Geteuid() == 0 {
+			base = append(base, "user root") // or there is no control port
+		}
+		if w.situation != single {
+			base = append(base, "cluster shop", "cluster_key key", "self "+w.peers[i], "peers "+strings.Join(w.peers, " "), "timing wan")
+		}
+		if w.situation != single && (i == 0 || w.situation != mixed) { // a process would put it on this machine
+			base = append(base, "vip 198.51.100.10/24 dev absent0")
+		}
+		base = slices.DeleteFunc(base, func(b string) bool {
+			return slices.ContainsFunc(lines, func(l string) bool { return subjectOf(l) == subjectOf(b) })
+		})
+		w.put(filepath.Base(w.file(i)), strings.Join(append(base, lines...), "\n")+"\n")
+	}
+}
+
+// subjectOf returns what a line of the file sets.
+func subjectOf(line string) string {
+	if word := keywordOf(line); word != "server" && word != "vip" {
+		return word
+	}
+	return strings.Join(strings.Fields(line)[:2], " ")
+}
+
+// keywordOf returns the keyword of a statement, and the subcommand after `cluster`.
+func keywordOf(line string) string {
+	words := append(strings.Fields(strings.TrimPrefix(line, "no ")), "")
+	if words[0] == "cluster" {
+		return strings.TrimSpace(words[0] + " " + words[1])
+	}
+	return words[0]
+}
+
+// startNode is the start of a process, without privileges, signals and management ports. Only the
+// node under test takes clients, and only in real time: the loops wait in the kernel.
+func (w *world) startNode(i int) {
+	must := func(err error) {
+		w.t.Helper()
+		if err != nil {
+			w.t.Fatalf("start node %d: %v", i, err)
+		}
+	}
+	line, err := config.ParseArgs([]string{"-F", w.file(i)})
+	must(err)
+	asked, end := context.WithCancel(context.Background())
+	d := &daemon{
+		end: end, file: &fileSettings{line: line}, started: time.Now(), program: filepath.Join(w.dir, "new-pen"), files: 1 << 20, hooks: noHooks, clusterNetwork: w.network, announcer: &paperAddresses{},
+		log: slog.New(slog.DiscardHandler), logOutput: logs.NewOutput(io.Discard, 0), wakeup: wait.NewSignal(), sdUpdate: wait.NewSignal(),
+	}
+	if os.Getenv("PEN_LOG") != "" {
+		d.log = slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("n", i)
+	}
+	d.logs = logs.NewClients(d.log, io.Discard, func(string) error { return nil })
+	ctx, cancel := context.WithCancel(context.Background())
+	statements, err := config.ParseFile(w.file(i))
+	must(err)
+	plan, err := d.file.planStart(ctx, statements)
+	must(err)
+	plan.Local.Mentioned = plan.Mentioned
+	d.lastLocal, d.witness = plan.Local, i > 0 // the others share this machine's ports, so they open none
+	d.applyLocal(plan.Local)
+	if w.situation == single {
+		must(d.openStandalone(plan))
+	} else {
+		must(d.openMember(plan))
+	}
+	seed, err := d.file.seed(plan, "start")
+	must(err)
+	must(d.openPorts(ctx, seed, d.local.Load(), nil))
+	must(d.node.start(ctx, seed))
+	if d.witness {
+		d.hooks.configured(nil) // they may hold the address all the same
+	}
+	var parts sync.WaitGroup
+	run := func(part func(context.Context) error) {
+		parts.Go(func() {
+			if err := part(ctx); err != nil {
+				w.t.Errorf("node %d: %v", i, err)
+			}
+		})
+	}
+	run(d.node.run)
+	run(d.reconcile)
+	parts.Go(func() { d.commands.Run(ctx) })
+	if w.network == nil {
+		parts.Go(func() { d.dnsRefresher.Run(ctx) })
+		run(d.proxy.Run)
+	}
+	w.nodes[i] = &testNode{d, asked.Done(), func() {
+		cancel()
+		parts.Wait()
+		d.closePorts()
+		d.logs.Close()
+		must(d.state.Close())
+	}}
+}
+
+func (w *world) stopNode(i int) {
+	if n := w.nodes[i]; n != nil {
+		w.nodes[i] = nil
+		n.stop()
+	}
+}
+
+func (n *testNode) clusterNode() *cluster.Node { return n.node.(*member).node }
+
+// separate stops the other node of a pair. The survivor has no gateway, so it needs an order.
+func (w *world) separate() {
+	w.stopNode(1)
+	w.await("the loss of the quorum", func() bool {
+		s := w.nodes[0].clusterNode().Status()
+		return s.IsAlone() && s.Role != "Leader"
+	})
+	w.works("cluster takeover")
+	w.await("fallback", func() bool { return w.nodes[0].node.(*member).owner.Role().Fallback })
+}
+
+// reunite brings the other node of a pair back, which must get all that the survivor has changed.
+func (w *world) reunite() {
+	m := w.nodes[0].node.(*member)
+	before := m.node.View()
+	w.startNode(1)
+	w.await("the other node to get the forced changes", func() bool {
+		theirs := w.nodes[1].state.View()
+		return m.node.Fallback.Forced() == 0 && w.nodes[1].Ready() == nil && len(config.Differences(before, theirs)) == 0 &&
+			theirs.Drained(m.node.ID()) == before.Drained(m.node.ID()) && slices.Equal(theirs.Tickets(), m.node.View().Tickets())
+	})
+}
+
+// patience is how long anything may take; it is spent only by tests that fail.
+const patience = time.Minute
+
+func (w *world) await(what string, done func() bool) {
+	w.t.Helper()
+	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	defer cancel()
+	if wait.Until(ctx, 20*time.Millisecond, done) != nil {
+		w.t.Fatalf("waited in vain for %s\n%s%s", what, w.ask("cluster"), w.ask("servers"))
+	}
+}
+
+// ask returns the reply of the node under test.
+func (w *world) ask(command string) string { return ask(w.nodes[0].daemon, w.expand(command)) }
+
+// askOthers returns the replies of the other nodes that run.
+func (w *world) askOthers(command string) (replies []string) {
+	for _, n := range w.nodes[1:] {
+		if n != nil {
+			replies = append(replies, ask(n.daemon, w.expand(command)))
+		}
+	}
+	if w.old != "" {
+		reply, _ := rig.Ask(w.old, w.expand(command)) // an error is an empty reply
+		replies = append(replies, reply)
+	}
+	return replies
+}
+
+// works returns the reply to a command that must not be refused. On a survivor it is forced if the
+// refusal says so.
+func (w *world) works(command string) string {
+	w.t.Helper()
+	reply, _ := w.try(command)
+	if strings.HasPrefix(reply, control.Refusal) {
+		w.t.Fatalf("%s: %s", w.expand(command), reply)
+	}
+	return reply
+}
+
+// try returns the reply to a command. If a survivor refuses it and names `cluster force`, nothing
+// may have changed, and try takes that way out.
+func (w *world) try(command string) (reply string, forced bool) {
+	w.t.Helper()
+	before := w.ask("config")
+	reply = w.ask(command)
+	if w.situation != survivor || !needsForce.matches(reply) {
+		return reply, false
+	}
+	if after := w.ask("config"); after != before {
+		w.t.Errorf("%s was refused, but has changed\n%sto\n%s", command, before, after)
+	}
+	return w.ask("cluster force " + command), true
+}
