@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"iter"
+	"os"
 	"slices"
 
 	"pen/internal/base/textfmt"
@@ -61,6 +62,15 @@ func (l *Local) checkPasswordUses(v *state.View) error {
 		}
 	}
 	return nil
+}
+
+// IsPasswordFile reports whether name is, under any of its paths, the password file of a check.
+func (l *Local) IsPasswordFile(name string) bool {
+	named, err := os.Stat(name)
+	return err == nil && slices.ContainsFunc(l.PasswordUses, func(u state.PasswordUse) bool {
+		secret, err := os.Stat(u.File)
+		return err == nil && os.SameFile(named, secret)
+	})
 }
 
 // passwordUses yields the use of a password for each server that has one, with its service.

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"pen/internal/config"
@@ -11,6 +12,9 @@ import (
 // Include applies the statements of an additional file, all or none. A file that `write` has saved
 // restores the saved settings.
 func (d *daemon) Include(ctx context.Context, by, file string, forced bool) error {
+	if d.local.Load().IsPasswordFile(file) { // an error would quote a password that resembles a setting
+		return fmt.Errorf("%s holds the password of a health check", file)
+	}
 	statements, err := config.ParseIncluded(file)
 	if err != nil {
 		return err
