@@ -296,3 +296,36 @@ func TestEveryOperationHasARow(t *testing.T) {
 		}
 	}
 }
+
+// A drained survivor holds nothing, so it is not in fallback, where changes can be forced.
+func TestADrainedSurvivorCanBeUndrained(t *testing.T) {
+	for _, wayOut := range []string{"cluster undrain $SELF", "cluster force cluster undrain $SELF", "cluster takeover"} {
+		inWorld(t, survivor, false, func(w *world) {
+			w.reunite()
+			w.works("cluster drain $SELF")
+			w.await("the other node to take the address", w.nodes[1].holds)
+			w.stopNode(1)
+			w.sees("cluster", "this node is drained and does not take it; `cluster undrain")
+			if w.works(wayOut); !drained(false)(w) {
+				t.Errorf("it is still drained after %s", wayOut)
+			}
+		})
+	}
+}
+
+// The log on the disk of a survivor that has restarted lacks what was forced, and the state that
+// raft has applied lacks everything.
+func TestTheBackupOfARestartedSurvivorIsWhole(t *testing.T) {
+	inWorld(t, survivor, false, func(w *world) {
+		w.works("timeout 9")
+		w.stopNode(0)
+		w.startNode(0)
+		w.sees("cluster", "`cluster takeover` gives it to this node")
+		for _, command := range []string{"cluster takeover", "cluster backup $DIR/backup", "timeout 8", "cluster restore $DIR/backup"} {
+			w.works(command)
+		}
+		if got := w.inForce(); !w.hasLine(got, "timeout 9") || !w.hasLine(got, "server 0 address 127.0.0.1 port 1") {
+			t.Errorf("want the server and the forced timeout, got\n%s", got)
+		}
+	})
+}

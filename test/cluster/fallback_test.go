@@ -208,7 +208,7 @@ func TestPairForces(t *testing.T) {
 	other.Signal(syscall.SIGKILL)
 	s.awaitStatus(t, holder, rig.Patience, "HOLDER(fallback)")
 	refused("cluster force COMMAND changes them here now, and there when it is back", change[2:]...)
-	refused("error: only what the control port sets for the whole cluster can be forced", "cluster", "force", "reload")
+	refused("error: only what the control port sets for the whole cluster can be forced", "cluster", "force", "reopen")
 	s.ask(t, holder, change...)
 	const waits = "forced changes that the cluster has not agreed on yet: 1"
 	s.awaitStatus(t, holder, rig.Patience, waits)
@@ -277,8 +277,24 @@ func TestPairHolds(t *testing.T) {
 	if server, _, err := s.Fetch(0); err == nil {
 		t.Errorf("answered by %s without a quorum", server)
 	}
+	s.awaitStatus(t, holder, rig.Patience, "`cluster takeover` gives it to this node")
+	s.ask(t, holder, "cluster", "takeover")
+	if _, _, err := s.Fetch(0); err != nil {
+		t.Errorf("after cluster takeover: %v", err)
+	}
 	s.restart(t)
 	s.well(t)
+}
+
+// Of several gateways one is enough, also if it is not the first.
+func TestPairWithSeveralGateways(t *testing.T) {
+	s := prepareOf(t, lab.Config{Nodes: 2}, "no hash", "gateway 10.0.0.99 10.0.0.100")
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	holder := s.holder(t)
+	survivor := s.others(holder)[0]
+	must(t, holder.PowerOff())
+	s.awaitStatus(t, survivor, rig.Patience, "HOLDER(fallback): the other node is silent")
 }
 
 // One of two machines does not come back after a power failure. The other waits for
