@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"pen/vip"
@@ -46,7 +48,7 @@ func droppingChains(listeners []listener) (map[listener]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the packet filter: %w", err)
 	}
-	all := map[listener]string{}
+	all, states := map[listener]string{}, firstPacketStates(chains)
 	w := ruleWalk{conn: c, chains: chains, rules: map[*nftables.Chain][]*nftables.Rule{}}
 	for _, chain := range chains {
 		input := chain.Hooknum != nil && *chain.Hooknum == *nftables.ChainHookInput && chain.Type == nftables.ChainTypeFilter
@@ -57,19 +59,28 @@ func droppingChains(listeners []listener) (map[listener]string, error) {
 			if !filters(chain.Table.Family, p.Addr) {
 				continue
 			}
-			verdict, err := w.follow(chain, packetFacts{links[p.link], p.Port}, 0)
+			drops, err := w.drops(chain, packetFacts{link: links[p.link], Port: p.Port}, states)
 			if err != nil {
 				return nil, fmt.Errorf("read the packet filter: %w", err)
 			}
-			if verdict == passed && chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop {
-				verdict = dropped
-			}
-			if verdict == dropped {
+			if drops {
 				all[p] = fmt.Sprintf("%s %s %s", familyNames[chain.Table.Family], chain.Table.Name, chain.Name)
 			}
 		}
 	}
 	return all, nil
+}
+
+// firstPacketStates returns the conntrack states that a client's first packet may have. A chain that
+// runs before conntrack may exempt it with notrack, as is common on load balancers.
+func firstPacketStates(chains []*nftables.Chain) []uint32 {
+	if slices.ContainsFunc(chains, func(c *nftables.Chain) bool {
+		return c.Hooknum != nil && *c.Hooknum == *nftables.ChainHookPrerouting && c.Priority != nil &&
+			*c.Priority <= *nftables.ChainPriorityConntrack && !strings.HasPrefix(c.Table.Name, vip.TablePrefix)
+	}) {
+		return []uint32{expr.CtStateBitNEW, expr.CtStateBitUNTRACKED}
+	}
+	return []uint32{expr.CtStateBitNEW}
 }
 
 // isDormant reports whether a table is switched off. The library leaves its flags in network byte
@@ -90,7 +101,8 @@ func filters(f nftables.TableFamily, a netip.Addr) bool {
 
 // packetFacts is what is known about a client's first packet.
 type packetFacts struct {
-	link *net.Interface
+	link  *net.Interface
+	state uint32 // of conntrack, as a bit
 	vip.Port
 }
 
@@ -155,6 +167,17 @@ type ruleWalk struct {
 
 // maxJumps is the kernel's limit on nested jumps.
 const maxJumps = 16
+
+// drops reports whether a base chain drops the packet in each of these conntrack states.
+func (w *ruleWalk) drops(c *nftables.Chain, p packetFacts, states []uint32) (bool, error) {
+	dropsRest := c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop
+	for _, p.state = range states {
+		if verdict, err := w.follow(c, p, 0); err != nil || verdict == accepted || verdict == passed && !dropsRest {
+			return false, err
+		}
+	}
+	return true, nil
+}
 
 func (w *ruleWalk) follow(c *nftables.Chain, p packetFacts, depth int) (packetVerdict, error) {
 	if depth > maxJumps {
@@ -238,33 +261,34 @@ func (w *ruleWalk) apply(r *nftables.Rule, p packetFacts) (m match, action *expr
 		case *expr.Ct:
 			registers[e.Register] = nil
 			if e.Key == expr.CtKeySTATE {
-				registers[e.Register] = binary.NativeEndian.AppendUint32(nil, expr.CtStateBitNEW)
+				registers[e.Register] = binary.NativeEndian.AppendUint32(nil, p.state)
 			}
 		case *expr.Bitwise:
 			registers[e.DestRegister] = masked(registers[e.SourceRegister], e)
 		case *expr.Cmp:
 			got := registers[e.Register]
 			verdict(compare(got, e))
+			if e.Op == expr.CmpOpEq || e.Op == expr.CmpOpNeq {
+				// The library omits expressions that it does not know, and one of them may load this
+				// register next. Only a range compares one value twice.
+				delete(registers, e.Register)
+			}
 		case *expr.Range:
 			got := registers[e.Register]
 			inside := bytes.Compare(got, e.FromData) >= 0 && bytes.Compare(got, e.ToData) <= 0
 			verdict(inside == (e.Op == expr.CmpOpEq), got != nil)
+			delete(registers, e.Register)
 		case *expr.Lookup:
-			got := registers[e.SourceRegister]
-			if got == nil {
-				verdict(false, false)
-				continue
-			}
-			found, err := w.element(r.Table, e, got)
+			found, known, err := w.element(r.Table, e, registers[e.SourceRegister])
 			if err != nil {
 				return no, nil, err
 			}
-			verdict((found != nil) != e.Invert, true)
-			switch { // a map
-			case found != nil && found.VerdictData != nil:
-				action = found.VerdictData
-			case e.IsDestRegSet:
-				registers[e.DestRegister] = nil
+			verdict((found != nil) != e.Invert, known)
+			delete(registers, e.SourceRegister)
+			if e.IsDestRegSet && e.DestRegister == unix.NFT_REG_VERDICT {
+				action = mappedVerdict(found)
+			} else if e.IsDestRegSet {
+				delete(registers, e.DestRegister)
 			}
 		case *expr.Match:
 			verdict(matchesXT(e, p))
@@ -324,30 +348,66 @@ func compare(got []byte, e *expr.Cmp) (holds, known bool) {
 }
 
 // element looks key up in a set or map, and returns nil if it is absent. An interval set stores the
-// start and the end of each interval as separate elements.
-func (w *ruleWalk) element(t *nftables.Table, e *expr.Lookup, key []byte) (found *nftables.SetElement, err error) {
+// start and the end of each interval as separate elements. The result is unknown if key is, or if it
+// is only the first part of a concatenation, or if the set has a catch-all element.
+func (w *ruleWalk) element(t *nftables.Table, e *expr.Lookup, key []byte) (found *nftables.SetElement, known bool, err error) {
+	if key == nil {
+		return nil, false, nil
+	}
 	set, err := w.conn.GetSetByName(t, e.SetName)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	all, err := w.conn.GetSetElements(set)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	slices.SortFunc(all, func(a, b nftables.SetElement) int { return bytes.Compare(a.Key, b.Key) })
+	if slices.ContainsFunc(all, func(o nftables.SetElement) bool { return len(o.Key) != len(key) }) {
+		return nil, false, nil
+	}
+	slices.SortFunc(all, func(a, b nftables.SetElement) int {
+		endFirst := 1 // an interval may begin where another ends
+		if a.IntervalEnd {
+			endFirst = -1
+		}
+		return cmp.Or(bytes.Compare(a.Key, b.Key), endFirst)
+	})
 	for i := range all {
 		switch c := bytes.Compare(all[i].Key, key); {
 		case c > 0:
-			return found, nil
+			return found, true, nil
 		case c == 0 && !all[i].IntervalEnd:
-			return &all[i], nil
+			return &all[i], true, nil
 		case all[i].IntervalEnd:
 			found = nil
 		case set.Interval:
 			found = &all[i]
 		}
 	}
-	return found, nil
+	return found, true, nil
+}
+
+// mappedVerdict returns the verdict in an element of a verdict map, which the library leaves
+// encoded. An unknown one accepts.
+func mappedVerdict(e *nftables.SetElement) *expr.Verdict {
+	v := &expr.Verdict{Kind: expr.VerdictAccept}
+	if e == nil {
+		return v
+	}
+	attributes, err := netlink.NewAttributeDecoder(e.Val)
+	if err != nil {
+		return v
+	}
+	attributes.ByteOrder = binary.BigEndian
+	for attributes.Next() {
+		switch attributes.Type() {
+		case unix.NFTA_VERDICT_CODE:
+			v.Kind = expr.VerdictKind(attributes.Int32())
+		case unix.NFTA_VERDICT_CHAIN:
+			v.Chain = attributes.String()
+		}
+	}
+	return v
 }
 
 // matchesXT evaluates the xtables matches that iptables-nft embeds in its rules.
@@ -355,7 +415,8 @@ func matchesXT(e *expr.Match, p packetFacts) (holds, known bool) {
 	port := p.Port.Port
 	switch i := e.Info.(type) {
 	case *xt.Tcp:
-		if i.InvFlags != 0 || i.SrcPorts != [2]uint16{0, 0xffff} {
+		const syn = 0x02
+		if i.InvFlags != 0 || i.Option != 0 || i.FlagsMask&syn != i.FlagsCmp || i.SrcPorts != [2]uint16{0, 0xffff} {
 			return false, false
 		}
 		return !p.UDP && port >= i.DstPorts[0] && port <= i.DstPorts[1], true
