@@ -84,6 +84,31 @@ func TestANodeThatDropsTheServiceIsImpaired(t *testing.T) {
 	}) {
 		t.Errorf("the holder is %q, and the service %q", status.Cluster.Holder, status.Services[0].Text)
 	}
+	matches(t, "client", s.ask(t, second, "client", "10.0.0.101"), ` refusal firewall\b`)
+}
+
+// Rules that all nodes share make none of them worse than another, so the address stays, and moves
+// when it has to. A network without a router is no problem.
+func TestRulesOnAllNodesImpairNone(t *testing.T) {
+	s := begin(t, "timing vm", "service closed", "listen 81", "server 0 address 10.0.1.1 port 80")
+	holder := s.holder(t)
+	want := []string{"critical firewall " + holder.Name}
+	for _, n := range s.others(holder) {
+		want = append(want, "warning firewall "+n.Name)
+	}
+	for _, n := range append(s.others(holder), holder) {
+		on(t, n, strings.Replace(dropsPort80("input"), "dport 80", "dport 81", 1))
+	}
+	on(t, holder, "ip route show | grep via | while read r; do ip route del $r; done")
+	s.doctorFinds(t, "no router", "no route leads beyond")
+	s.lists(t, holder, want...)
+	time.Sleep(4 * time.Second) // a finding impairs after three at most
+	s.lists(t, holder, want...)
+
+	s.ask(t, holder, "cluster", "drain", holder.Name)
+	if !rig.Eventually(rig.Patience, func() bool { _, _, err := s.Fetch(0); return err == nil }) {
+		t.Errorf("no other node serves the open port:\n%s", s.ask(t, holder, "cluster"))
+	}
 }
 
 // The doctor does not evaluate this hook, so only the rehearsal finds the fault.

@@ -103,6 +103,9 @@ func (h *Handler) Client(ctx context.Context, address string) (any, error) {
 
 // writeRefusal writes why the client would be refused now, and when and why it was last refused.
 func (h *Handler) writeRefusal(w *bufio.Writer, s *state.Service, client netip.Addr, info *proxy.ClientInfo) {
+	if h.doctor.FirewallDrops(s.Name, client) {
+		info.Refusal = "firewall" // its packets do not get as far as any other reason
+	}
 	fmt.Fprintf(w, " refusal %s", cmp.Or(info.Refusal, "nothing"))
 	switch limits := &s.ClientLimits; info.Refusal {
 	case "client_conn_max":

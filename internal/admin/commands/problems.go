@@ -79,6 +79,9 @@ func shorten(all []facts.Problem) []facts.Problem {
 func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 	serves := !h.selfStatus().standsBy()
 	for _, f := range h.doctor.Findings() {
+		if f.Advice {
+			continue
+		}
 		all = append(all, facts.Problem{Kind: facts.CheckKind(f.Check), Severe: f.Severe && serves, Service: f.Service, Text: f.What, Why: f.Why, Fix: f.Mend})
 	}
 	if dir := h.Local().DataDir; dir != "" {

@@ -25,6 +25,9 @@ const (
 	askHeard    = Question + "heard"
 	askProbe    = Question + "probe"
 	askProbed   = Question + "probed"
+
+	askImpairments    = Question + "impairments"     // as the checks last found them
+	askImpairmentsNow = Question + "impairments now" // after running the checks
 )
 
 // hello is a node's current time and MTUs.
@@ -41,6 +44,13 @@ func (d *Doctor) Answer(ctx context.Context, question string) ([]byte, error) {
 	switch question {
 	case askExamine:
 		return json.Marshal(d.examineNode(ctx))
+	case askImpairmentsNow:
+		if err := d.recheck(); err != nil {
+			return nil, err
+		}
+		fallthrough
+	case askImpairments:
+		return json.Marshal(d.impairments())
 	case askHello:
 		return json.Marshal(d.hello())
 	case askLarge:

@@ -43,6 +43,7 @@ func firewallFindings(listeners []listener, chains map[listener]string) (all []F
 		}
 		port := fmt.Sprintf("%s port %d of %s", protocol, l.Port.Port, l.Addr)
 		f := Finding{
+			closed:  l.Addr,
 			Service: l.service,
 			What:    fmt.Sprintf("the firewall drops traffic to %s (chain %s)", port, chain),
 			Why:     "clients of that port get no response from this node",
@@ -55,11 +56,20 @@ func firewallFindings(listeners []listener, chains map[listener]string) (all []F
 			f.Severe, f.Impairment = true, "the firewall drops "+port
 		default: // a service on all interfaces may be closed on some of them on purpose
 			f.Severe = !slices.ContainsFunc(listeners, func(o listener) bool { return o.service == l.service && chains[o] == "" })
+			f.Advice = !f.Severe
 		}
 		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
 	return all
+}
+
+// FirewallDrops reports whether the last check found a service closed to clients of that address
+// family.
+func (d *Doctor) FirewallDrops(service string, client netip.Addr) bool {
+	return slices.ContainsFunc(d.Findings(), func(f Finding) bool {
+		return f.Severe && f.Service == service && f.closed.IsValid() && f.closed.Is4() == client.Unmap().Is4()
+	})
 }
 
 // listeners returns the ports that clients and other nodes connect to.

@@ -135,9 +135,10 @@ func noRoute(m *machine) ([]Finding, error) {
 		return nil, err
 	}
 	return []Finding{{
-		What: "no route leads beyond the subnets of this machine",
-		Why:  fmt.Sprintf("clients behind a router get no answer from %s", vips[0].Prefix.Addr()),
-		Mend: fmt.Sprintf("ip route add default via ROUTER dev %s, and in the network configuration", vips[0].link.Name),
+		Advice: true, // all clients may be on the subnet
+		What:   "no route leads beyond the subnets of this machine",
+		Why:    fmt.Sprintf("clients behind a router get no answer from %s", vips[0].Prefix.Addr()),
+		Mend:   fmt.Sprintf("ip route add default via ROUTER dev %s, and in the network configuration", vips[0].link.Name),
 	}}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -23,8 +24,13 @@ type Finding struct {
 	// Severe says that clients are not served. From a local check it means: whenever this node is
 	// the one that serves them.
 	Severe bool `json:"severe,omitempty"`
-	// Impairment is why the node should leave the virtual addresses to another; empty: it need not.
+	// Advice says that this may well be intended. Then `doctor` mentions it, but it is no problem.
+	Advice bool `json:"-"`
+	// Impairment is why the node should leave the virtual addresses to one without this finding;
+	// empty: it need not. Nodes compare these texts, so they must not change.
 	Impairment string `json:"-"`
+
+	closed netip.Addr // the address on which the firewall drops the service
 }
 
 // A Report holds the findings, the nodes that were checked, and the checks that could not run.

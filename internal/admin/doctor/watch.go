@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -75,10 +74,15 @@ func (d *Doctor) Watch(ctx context.Context) {
 				due[i] = start.Add(pause(cost, c.impairs || len(found) > 0) - often/2) // the nearest tick
 			}
 		}
-		if impaired == "" && d.impairment() != "" && !d.recheck(ctx) {
-			return
+		why := d.impairment(ctx, askImpairments)
+		if impaired == "" && why != "" {
+			if !wait.Sleep(ctx, confirmAfter) {
+				return
+			}
+			_ = d.recheck() // a check that fails has no findings
+			why = d.impairment(ctx, askImpairmentsNow)
 		}
-		if why := d.impairment(); why != impaired && d.SetImpaired != nil {
+		if why != impaired && d.SetImpaired != nil {
 			impaired = why
 			d.SetImpaired(why)
 		}
@@ -86,29 +90,6 @@ func (d *Doctor) Watch(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// recheck repeats the checks that can impair this node after confirmAfter. It reports false if ctx
-// has ended.
-func (d *Doctor) recheck(ctx context.Context) bool {
-	if !wait.Sleep(ctx, confirmAfter) {
-		return false
-	}
-	for _, c := range d.checks {
-		if c.impairs {
-			_, _ = d.runCheck(c) // the findings are recorded
-		}
-	}
-	return true
-}
-
-// impairment returns why this node should not hold the virtual addresses, or "".
-func (d *Doctor) impairment() string {
-	all := d.Findings()
-	if i := slices.IndexFunc(all, func(f Finding) bool { return f.Impairment != "" }); i >= 0 {
-		return all[i].Impairment
-	}
-	return ""
 }
 
 // pause returns the time between two runs of a check that takes that much CPU time.

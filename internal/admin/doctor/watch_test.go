@@ -1,23 +1,51 @@
 package doctor
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/config"
 	"pen/state"
 )
 
+// otherNode is a cluster with one other node.
+type otherNode struct {
+	Cluster
+	ineligible bool
+	answers    map[string]string // by question
+}
+
+// hasImpairments returns an eligible node that has these, in JSON.
+func hasImpairments(list string) otherNode {
+	return otherNode{answers: map[string]string{askImpairments: list, askImpairmentsNow: list}}
+}
+
+func (o otherNode) Status() cluster.NodeStatus {
+	m := cluster.MemberStatus{Alive: true, Eligible: !o.ineligible}
+	m.ID[0] = 1
+	return cluster.NodeStatus{Members: []cluster.MemberStatus{m}}
+}
+
+func (o otherNode) Query(_ context.Context, _, what string) ([]byte, error) {
+	if answer, ok := o.answers[what]; ok {
+		return []byte(answer), nil
+	}
+	return nil, errors.New("not understood")
+}
+
 // watched returns a Doctor that runs one check until the test ends, and its impairment.
-func watched(t *testing.T, c check) (*Doctor, *atomic.Value) {
+func watched(t *testing.T, other otherNode, c check) (*Doctor, *atomic.Value) {
 	var impaired atomic.Value
 	impaired.Store("")
 	d := New(Config{
 		Local: func() *config.Local { return nil }, View: func() *state.View { return nil },
-		SetImpaired: func(why string) { impaired.Store(why) },
+		Cluster: other, SetImpaired: func(why string) { impaired.Store(why) },
 	})
 	d.checks = []check{c}
 	var watching sync.WaitGroup
@@ -29,7 +57,7 @@ func watched(t *testing.T, c check) (*Doctor, *atomic.Value) {
 func TestOnlyALastingFindingImpairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var closed atomic.Bool
-		d, impaired := watched(t, check{name: "firewall", impairs: true, run: func(*machine) ([]Finding, error) {
+		d, impaired := watched(t, hasImpairments("null"), check{name: "firewall", impairs: true, run: func(*machine) ([]Finding, error) {
 			if closed.Load() {
 				return []Finding{{What: "dropped", Impairment: "port 80"}}, nil
 			}
@@ -55,6 +83,33 @@ func TestOnlyALastingFindingImpairs(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAFindingImpairsOnlyBesideABetterNode(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		other otherNode
+		want  string
+	}{
+		{"sound", hasImpairments(`null`), "port 80"},
+		{"drops less", hasImpairments(`["port 80"]`), "port 443"},
+		{"drops the same", hasImpairments(`["port 443", "port 80"]`), ""},
+		{"drops another", hasImpairments(`["port 25"]`), ""},
+		{"has just loaded the same rules", otherNode{answers: map[string]string{askImpairments: `null`, askImpairmentsNow: `["port 80", "port 443"]`}}, ""},
+		{"not eligible", otherNode{ineligible: true, answers: hasImpairments(`null`).answers}, ""},
+		{"older", otherNode{}, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			_, impaired := watched(t, c.other, check{name: "firewall", impairs: true, run: func(*machine) ([]Finding, error) {
+				return []Finding{{Impairment: "port 80"}, {Impairment: "port 443"}}, nil
+			}})
+			time.Sleep(often + confirmAfter)
+			synctest.Wait()
+			if got := impaired.Load(); got != c.want {
+				t.Errorf("%s: impaired %q, want %q", c.name, got, c.want)
+			}
+		})
+	}
 }
 
 func TestACostlyCheckRunsLessOften(t *testing.T) {

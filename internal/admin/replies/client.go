@@ -79,6 +79,8 @@ func refusalText(s Object) string {
 			return fmt.Sprintf("would be refused now: access list %v has %q", s["list"], strings.ReplaceAll(entry, "_", " "))
 		}
 		return fmt.Sprintf("would be refused now: access list %v does not permit it", s["list"])
+	case "firewall":
+		return "would get no response now: the firewall drops the service's port; see penctl doctor"
 	case "full":
 		return "would have to wait now: " + facts.RefusalText(why)
 	default:

@@ -1,0 +1,71 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+)
+
+// impairment returns why this node should leave the virtual addresses to another, or "". question is
+// how the others are asked for their impairments.
+//
+// An impaired node is no successor, so a finding counts only while an eligible node is known to be
+// better. A rule that all nodes share then changes nothing: failover, drains and upgrades work as
+// without it. Better means a strict subset of the findings, so two nodes never defer to each other.
+func (d *Doctor) impairment(ctx context.Context, question string) string {
+	own := d.impairments()
+	if len(own) == 0 || d.Cluster == nil {
+		return ""
+	}
+	for _, m := range d.others() {
+		if !m.Alive || !m.Eligible {
+			continue
+		}
+		theirs, err := d.impairmentsOf(ctx, m.ID.String(), question)
+		if err != nil {
+			continue // an older version may have the same rules
+		}
+		if onlyHere := without(own, theirs); len(onlyHere) > 0 && len(without(theirs, own)) == 0 {
+			return onlyHere[0]
+		}
+	}
+	return ""
+}
+
+// impairments returns the Impairment of each finding that has one.
+func (d *Doctor) impairments() (all []string) {
+	for _, f := range d.Findings() {
+		if f.Impairment != "" {
+			all = append(all, f.Impairment)
+		}
+	}
+	return all
+}
+
+func (d *Doctor) impairmentsOf(ctx context.Context, node, question string) (all []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	b, err := d.Cluster.Query(ctx, node, question)
+	if err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(b, &all)
+	return all, err
+}
+
+// recheck runs the checks that can impair this node.
+func (d *Doctor) recheck() error {
+	var errs []error
+	for _, c := range d.checks {
+		if c.impairs {
+			_, err := d.runCheck(c) // the findings are recorded
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func without(all, these []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(these, s) })
+}
