@@ -43,7 +43,7 @@ func firewallFindings(listeners []listener, chains map[listener]string) (all []F
 		}
 		port := fmt.Sprintf("%s port %d of %s", protocol, l.Port.Port, l.Addr)
 		f := Finding{
-			closed:  l.Addr,
+			IPv6:    l.Addr.Is6(),
 			Service: l.service,
 			What:    fmt.Sprintf("the firewall drops traffic to %s (chain %s)", port, chain),
 			Why:     "clients of that port get no response from this node",
@@ -68,7 +68,7 @@ func firewallFindings(listeners []listener, chains map[listener]string) (all []F
 // family.
 func (d *Doctor) FirewallDrops(service string, client netip.Addr) bool {
 	return slices.ContainsFunc(d.Findings(), func(f Finding) bool {
-		return f.Severe && f.Service == service && f.closed.IsValid() && f.closed.Is4() == client.Unmap().Is4()
+		return f.Check == "firewall" && f.Severe && f.Service == service && f.IPv6 == client.Unmap().Is6()
 	})
 }
 

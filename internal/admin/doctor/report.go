@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -29,8 +28,8 @@ type Finding struct {
 	// Impairment is why the node should leave the virtual addresses to one without this finding;
 	// empty: it need not. Nodes compare these texts, so they must not change.
 	Impairment string `json:"-"`
-
-	closed netip.Addr // the address on which the firewall drops the service
+	// IPv6 says that the address on which the firewall drops a service is of that family.
+	IPv6 bool `json:"-"`
 }
 
 // A Report holds the findings, the nodes that were checked, and the checks that could not run.
