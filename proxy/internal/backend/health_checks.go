@@ -119,12 +119,12 @@ func (v *Server) recordVerdict(r health.Result, now state.Time) bool {
 	old := v.down.Load()
 	switch {
 	case r.Down && r.Err != nil:
-		since := now
-		if old != nil {
-			since = old.Since
-		}
 		// The state would refuse the verdict for a long reason, or for a control character in it.
-		v.down.Store(&state.Down{Since: since, Reason: textfmt.Truncate(textfmt.Printable(r.Err.Error()), state.MaxReason)})
+		down := state.Down{Since: now, Reason: textfmt.Truncate(textfmt.Printable(r.Err.Error()), state.MaxReason)}
+		if old != nil && health.WrongRole(old.Reason) == health.WrongRole(down.Reason) { // a replica fails when it dies
+			down.Since = old.Since
+		}
+		v.down.Store(&down)
 	case !r.Down && old != nil:
 		v.down.Store(nil)
 	}
