@@ -28,7 +28,7 @@ func withProblems(found []doctor.Finding, problems []facts.Problem) []doctor.Fin
 		i := slices.IndexFunc(found, func(f doctor.Finding) bool {
 			return facts.CheckKind(f.Check) == p.Kind && f.Node == p.Node && f.Service == p.Service
 		})
-		f := doctor.Finding{Check: string(p.Kind), Node: p.Node, Service: p.Service, What: facts.Problem{Service: p.Service, Text: p.Text}.String(), Why: p.Why, Mend: p.Fix}
+		f := doctor.Finding{Check: string(p.Kind), Node: p.Node, Service: p.Service, What: facts.Problem{Service: p.Service, Text: p.Detail()}.String(), Why: p.Why, Mend: p.Fix}
 		if i >= 0 {
 			f, found = found[i], slices.Concat(found[:i], found[i+1:])
 		}

@@ -82,7 +82,7 @@ func (s *clusterStatus) quorumProblem(unserved bool) facts.Problem {
 func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (all []facts.Problem) {
 	name := s.nameOf(m)
 	add := func(kind facts.Kind, text, why, fix string) {
-		all = append(all, facts.Problem{Kind: kind, Node: name, Text: text, Why: why, Fix: fix})
+		all = append(all, facts.Problem{Kind: kind, Node: name, Text: "node " + name + " " + text, Why: why, Fix: fix})
 	}
 	const lessRedundancy = "the cluster survives one failure less"
 	switch {
@@ -99,7 +99,7 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 		add(facts.NodeIneligible, "is not eligible to hold the address: "+m.Why, "a failover to this node would not serve all clients", "")
 	}
 	if s.fileOf(m) == "DIFFERS" {
-		add(facts.FileDiffers, "its configuration file differs from that of "+s.name(s.Self.String()), "the next reload on either node changes the settings of all",
+		add(facts.FileDiffers, "has a configuration file that differs from that of "+s.name(s.Self.String()), "the next reload on either node changes the settings of all",
 			fmt.Sprintf("penctl cluster diff %s shows what differs; copy the right file to all nodes, then penctl reload on each", name))
 	}
 	if s.Quorum && m.Alive && m.UnreplicatedAge > maxReplicationLag {

@@ -170,6 +170,16 @@ func TestProblemsOfACluster(t *testing.T) {
 	}
 }
 
+// Scripts written for 1.1.0 know only the keys severe, service and text.
+func TestTheTextOfAProblemNamesItsMember(t *testing.T) {
+	s := three()
+	s.Members[2].Alive, s.Members[2].Heard = false, s.Now.Add(-7*time.Second)
+	const want = "node pen3 has not responded for 7 s"
+	if got := s.problems(true); len(got) != 1 || got[0].Text != want {
+		t.Errorf("got %#v, want the text %q", got, want)
+	}
+}
+
 func TestOnlyThePageCutsTheListShort(t *testing.T) {
 	conditions := []facts.Condition{isUp}
 	for range 100 {

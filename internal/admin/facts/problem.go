@@ -11,15 +11,19 @@ type Problem struct {
 	Node    string `json:"node,omitempty"`    // the cluster node that it is about
 	Service string `json:"service,omitempty"` // empty: it is about the node or its cluster
 	Server  string `json:"server,omitempty"`  // the server's number
-	Text    string `json:"text"`              // what is wrong; it does not repeat Node and Service
+	Text    string `json:"text"`              // what is wrong; see Detail
 	Why     string `json:"why,omitempty"`     // why that matters
 	Fix     string `json:"fix,omitempty"`     // the command, or what else to do
 }
 
+// Detail returns Text without the node. The text about a cluster member begins with its name, for
+// scripts that read no other key.
+func (p Problem) Detail() string { return strings.TrimPrefix(p.Text, "node "+p.Node+" ") }
+
 // String returns the problem in one line, with its node and service.
 func (p Problem) String() string {
 	var parts []string
-	for _, part := range []string{p.Node, p.Service, p.Text} {
+	for _, part := range []string{p.Node, p.Service, p.Detail()} {
 		if part != "" {
 			parts = append(parts, part)
 		}

@@ -156,7 +156,8 @@ function showNow(n) {
   list($("problems"), n.problems.filter((p) => p !== said), (p, i) => i, () => el("li", "", el("b", ""), el("span", ""), el("small", "")), (e, p) => {
     paint(e, p.severe ? "severe" : "");
     tell(e.children[0], [p.node, p.service, ""].filter((part) => part !== undefined).join(": "));
-    tell(e.children[1], p.text);
+    const named = `node ${p.node} `;
+    tell(e.children[1], p.text.startsWith(named) ? p.text.slice(named.length) : p.text);
     tell(e.children[2], advice(p));
   });
 }
