@@ -128,7 +128,7 @@ func TestRehearsalFailsIfTheSuccessorDoesNotAnswer(t *testing.T) {
 
 // The page of a new holder shows the traffic that the dead one had.
 func TestHistoryOutlivesTheHolder(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	s := begin(t, "web 8080", "timing vm")
 	holder := s.holder(t)
 	// Reading a standby's page would make it fetch the history, so nobody looks meanwhile.

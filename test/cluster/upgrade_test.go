@@ -155,7 +155,7 @@ func upgrade(t *testing.T, release rig.Release, next func(s *suite, left []*lab.
 // Until the state level rises the whole cluster can go back to a released version, node by
 // node. What either version was told stays, and so does every client's server.
 func TestRollingDowngrade(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	rig.EachRelease(t, downgrade)
 }
 
@@ -207,10 +207,11 @@ func downgrade(t *testing.T, release rig.Release) {
 
 // A new cluster with an older node stays at that node's level, and has all that the level allows.
 func TestNewClusterBesideTheLastRelease(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
+	released := rig.LastRelease.Bin(t) // built before other tests run beside this one
 	s := prepare(t)
 	old := s.Nodes[2]
-	s.Install(old, rig.LastRelease.Bin(t))
+	s.Install(old, released)
 	must(t, s.Start(s.Nodes[:2]...))
 	s.holder(t) // a new node has seeded the cluster
 	must(t, s.Start(old))
@@ -234,10 +235,11 @@ func (s *suite) hasNewLimits(t testing.TB) {
 // In a cluster, too, a saved file restores the settings. The defaults of newer keywords, which it
 // stands for, need no newer state level.
 func TestSavedFileRestoresBesideTheLastRelease(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
+	released := rig.LastRelease.Bin(t) // built before other tests run beside this one
 	s := prepare(t)
 	n, other := s.Nodes[0], s.Nodes[2]
-	s.Install(other, rig.LastRelease.Bin(t))
+	s.Install(other, released)
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
 	s.hasNewLimits(t)

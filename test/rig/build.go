@@ -94,10 +94,16 @@ func Main(m *testing.M) int {
 // Long skips a test that takes long, or all of the machine, in a short run of the tests.
 func Long(t testing.TB) {
 	t.Helper()
+	Slow(t)
+	longTests.Store(t.Name(), true)
+}
+
+// Slow is Long for a test that mostly waits and measures no time, so that it may run beside others.
+func Slow(t testing.TB) {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("long: left out by go test -short")
 	}
-	longTests.Store(t.Name(), true)
 }
 
 // longTests has the names of the tests that have called Long.
