@@ -105,6 +105,8 @@ const (
 	ACMEChallenge                  // an ACME challenge was answered
 	Redirected                     // to HTTPS
 	Rerouted                       // the client's next request is for another service or server
+	Answered                       // the request is done, and its server connection is no longer the client's
+	BadResponse                    // the server sent no valid response to an HTTP/2 client
 	BadRequest                     // invalid HTTP request
 	RequestTimeout                 // the request head timed out
 	RequestCrowded                 // a slow request head was dropped because too many were pending
@@ -130,7 +132,7 @@ var causeNames = [causes]string{
 	HandshakeFailed: "tls_handshake", HandshakeTimeout: "tls_timeout", HandshakeCrowded: "tls_crowded", NoCertificate: "tls_certificate",
 	HeaderFailed: "proxy_header", HeaderTimeout: "proxy_timeout", HeaderCrowded: "proxy_crowded",
 	NoRoute: "no_route", Misdirected: "misdirected", ServiceFull: "service_full", ACMECrowded: "acme_crowded",
-	ACMEChallenge: "acme", Redirected: "redirected", Rerouted: "rerouted",
+	ACMEChallenge: "acme", Redirected: "redirected", Rerouted: "rerouted", Answered: "answered", BadResponse: "bad_response",
 	BadRequest: "bad_request", RequestTimeout: "http_timeout", RequestCrowded: "http_crowded",
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed", ServerDown: "server_down",

@@ -102,13 +102,13 @@ func TestALPN(t *testing.T) {
 
 func TestHTTP2HasTheRulesOfHTTP1(t *testing.T) {
 	b := newSafeWeb(t, mirrors(t)...).browser()
-	b.gets("localhost/a%2fb/../c?x;y=%zz", "200 GET /a%2fb/../c?x;y=%zz HTTP/1.1\r\nHost: localhost\r\nCookie: a=1; b=2\r\nForwarded: for=x\r\n"+
-		"X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: https\r\n\r\n",
+	b.gets("localhost/a%2fb/../c?x;y=%zz", "200 GET /a%2fb/../c?x;y=%zz HTTP/1.1\r\nHost: localhost\r\nForwarded: for=x\r\nCookie: a=1; b=2\r\n"+
+		"X-Forwarded-Proto: https\r\nX-Forwarded-For: 127.0.0.1\r\n\r\n",
 		"User-Agent", "", "Cookie", "a=1; b=2", "Forwarded", "for=x", "X-Forwarded-For", "10.6.6.6", "X_Forwarded_For", "10.6.6.6")
 	b.gets("localhost/", "400 ", "Transfer_Encoding", "chunked")
 	b.gets("localhost/", "431 ", "Cookie", strings.Repeat("x", 100<<10))
-	b.gets("localhost/?a b", "400 ")
 	b.gets("localhost//x", "200 GET //x HTTP/1.1\r\n")
+	b.gets("localhost/?a b", "error")
 }
 
 func TestHTTP2BodiesAndTrailers(t *testing.T) {
@@ -147,7 +147,7 @@ func TestHTTP2RoutesAndTheirFailures(t *testing.T) {
 	s.apply(state.Set{Service: "api", Option: state.OptClientConnMax, Value: state.Int(1)})
 	b := s.browser()
 	for url, want := range map[string]string{
-		"localhost/": "200 own", "localhost/api": "200 api", "alias.test/": "200 own", "other.test/": "421",
+		"localhost/": "200 own", "localhost/api": "200 api", "alias.test/": "200 own", "other.test/": "200 other",
 		"localhost/away": "503", "localhost/mute": "502", "localhost/cut": "error",
 	} {
 		b.gets(url, want)
@@ -161,11 +161,11 @@ func TestHTTP2RoutesAndTheirFailures(t *testing.T) {
 
 func TestHTTP2RequestsAtOnceMeetOneServer(t *testing.T) {
 	var arrived sync.WaitGroup
-	arrived.Add(maxPooledConns)
+	arrived.Add(burstConns)
 	together := func(http.ResponseWriter, *http.Request) { arrived.Done(); arrived.Wait() }
 	s := newSafeWeb(t, webServer(t, together)[0], webServer(t, together)[0])
 	b := s.browser()
-	b.getsAtOnce(maxPooledConns, "localhost/", "200")
+	b.getsAtOnce(burstConns, "localhost/", "200")
 	if st := s.frontend("").backend.ServerStats(); st[0].Attempts > 0 && st[1].Attempts > 0 {
 		t.Errorf("%d and %d connects, want all at one server", st[0].Attempts, st[1].Attempts)
 	}
@@ -237,7 +237,7 @@ func (b browser) getsAtOnce(n int, url, want string) {
 func TestHTTP2RequestThatKillsItsWorkerIsRepeatedOnce(t *testing.T) {
 	var arrived sync.WaitGroup
 	var killed atomic.Int32
-	arrived.Add(maxPooledConns)
+	arrived.Add(burstConns)
 	b := newSafeWeb(t, webServer(t, func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/fatal" {
 			killed.Add(1)
@@ -246,7 +246,7 @@ func TestHTTP2RequestThatKillsItsWorkerIsRepeatedOnce(t *testing.T) {
 		arrived.Done()
 		arrived.Wait()
 	})...).browser()
-	b.getsAtOnce(maxPooledConns, "localhost/", "200")
+	b.getsAtOnce(burstConns, "localhost/", "200")
 	b.gets("localhost/fatal", "502")
 	if n := killed.Load(); n > 2 {
 		t.Errorf("sent %d times, want 2 at most", n)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 
-	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/state"
 )
@@ -20,24 +19,19 @@ var (
 )
 
 // refusalResponse returns the response for a client that gets no server of f.
-func (f *frontend) refusalResponse(entry *frontend, why Cause) *http1.Response {
+func (f *frontend) refusalResponse(entry *frontend, why Cause) ownResponse {
+	r := ownResponse{Response: serversBusy, service: f, cause: why}
 	switch page := cmp.Or(f.errorPage.Load(), entry.errorPage.Load()); {
 	case why == ClientDenied, why == NoAbuseServer:
-		return forbidden
+		r.Response = forbidden
 	case why == ClientConnMax, why == ClientRate:
-		return overLimit
+		r.Response = overLimit
 	case page != nil:
-		return page
+		r.Response = page
 	case why == NoServer, why == ConnectFailed:
-		return serversAway
+		r.Response = serversAway
 	}
-	return serversBusy
-}
-
-// explainsRefusal reports whether an HTTP/1 client that gets no server of f is sent an error
-// response. Otherwise the connection is just closed, as by the original pen.
-func (f *frontend) explainsRefusal(entry *frontend, sel *backend.Selection) bool {
-	return sel.RefusedByQueue() || f != entry || f.errorPage.Load() != nil
+	return r
 }
 
 // httpSettings returns the HTTP settings, or nil if the service does not parse HTTP.

@@ -546,7 +546,7 @@ func TestNetHTTP(t *testing.T) {
 func TestHTTPManyRequestsAtOnce(t *testing.T) {
 	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	c := s.dial()
-	const n = 10 * maxPipelined
+	const n = 10 * http1.MaxPipelined
 	go io.WriteString(c, strings.Repeat("GET / HTTP/1.1\r\nHost: a\r\n\r\n", n))
 	in := bufio.NewReader(c)
 	for range n {

@@ -21,7 +21,7 @@ type httpScenario struct {
 	notGRPC string
 }
 
-const grpcSharesOneConnection = "all calls share one connection to the server, so they do not fill it"
+const grpcHasNoSocket = "the site cannot take the socket of an HTTP/2 request"
 
 // httpScenarios has a row for each thing that pen does with requests. A new HTTP feature adds its
 // rows here. See httpRig for what they start with.
@@ -68,6 +68,67 @@ var httpScenarios = []httpScenario{
 		s.want(s.do("GET", "/away", nil)[:3], "503")
 	}},
 
+	{name: "a path that begins with two slashes is unchanged", run: func(s *httpRig) {
+		var seen atomic.Value
+		s.SetHooks(Hooks{OnRequest: func(r *Request) { seen.Store(string(r.Data)) }})
+		s.do("GET", "//x%2Fy", nil)
+		s.want(strings.Fields(fmt.Sprint(seen.Load(), " - -"))[1], "//x%2Fy")
+	}},
+	{name: "a response of pen's own is counted", run: func(s *httpRig) {
+		s.route("*/away", "away", refusing(s.t))
+		s.want(s.do("GET", "/away", nil)[:3], "503")
+		s.want(fmt.Sprint(s.Stats("away").HTTP.OwnResponses[503]), "1")
+	}},
+
+	// Server connections.
+	{name: "requests in a row use one server connection", run: func(s *httpRig) {
+		first := s.peer()
+		s.do("POST", "/echo", strings.NewReader("order"))
+		s.awaitIdle()
+		s.want(s.peer(), first)
+	}},
+	{name: "clients share server connections only with http_reuse", run: func(s *httpRig) {
+		s.wantShared(s.reuse, "/peer")
+	}},
+	{name: "a connection with NTLM is never shared", run: func(s *httpRig) {
+		s.wantShared(false, "/peer", "Authorization", "NTLM TlRMTVNTUAAB")
+	}},
+	{name: "a connection that was asked to Negotiate is never shared", run: func(s *httpRig) {
+		s.wantShared(false, "/challenge")
+	}},
+	{name: "http_reuse selects a server for each request", run: func(s *httpRig) {
+		s.set(state.OptRoundRobin, state.Bool(true))
+		first := s.own()
+		s.awaitIdle()
+		if s.reuse {
+			first = s.other(first)
+		}
+		s.wantServer(first)
+	}},
+	{name: "with http_reuse an idle client does not count against max", run: func(s *httpRig) {
+		own, want := s.own(), 1
+		if s.reuse {
+			want = 0
+		}
+		eventually(s.t, fmt.Sprint(want, " connections counted"), func() bool { return s.Servers("")[own.index].Conns == want })
+	}},
+	{name: "a GET is repeated when a pooled connection closes", notGRPC: grpcHasNoSocket, run: func(s *httpRig) {
+		s.own()
+		s.awaitIdle()
+		if s.pools() {
+			s.want(s.do("GET", "/crash", nil), "200 ")
+			s.want(fmt.Sprint(s.Stats("").HTTP.Repeated), "1")
+		} else {
+			s.want(s.do("GET", "/crash", nil), "error")
+		}
+	}},
+	{name: "a POST is left to the client when a kept connection closes", notGRPC: grpcHasNoSocket, run: func(s *httpRig) {
+		own := s.own()
+		s.awaitIdle()
+		s.want(s.do("POST", "/crash", strings.NewReader("order")), "error")
+		s.want(fmt.Sprint(own.crashes.Load()), "1")
+	}},
+
 	// Many requests of one client.
 	{name: "uploads at the same time", run: func(s *httpRig) {
 		s.own()
@@ -97,14 +158,14 @@ var httpScenarios = []httpScenario{
 	}},
 
 	// Full servers.
-	{name: "a full server sends its client to the other", notGRPC: grpcSharesOneConnection, run: func(s *httpRig) {
+	{name: "a full server sends its client to the other", run: func(s *httpRig) {
 		s.limit(2)
 		own := s.own()
 		s.stream()
 		s.stream()
 		s.wantServer(s.other(own))
 	}},
-	{name: "503 after queue_timeout", notGRPC: grpcSharesOneConnection, run: func(s *httpRig) {
+	{name: "503 after queue_timeout", run: func(s *httpRig) {
 		s.fill()
 		s.set(state.OptQueueTimeout, state.Int(100))
 		began := time.Now()
@@ -113,7 +174,7 @@ var httpScenarios = []httpScenario{
 			s.t.Errorf("refused after %v, want queue_timeout first", took)
 		}
 	}},
-	{name: "a queued request gets the slot that becomes free", notGRPC: grpcSharesOneConnection, run: func(s *httpRig) {
+	{name: "a queued request gets the slot that becomes free", run: func(s *httpRig) {
 		stream := s.fill()
 		var queued sync.WaitGroup
 		queued.Go(func() { s.wantServer(s.sites[0]) })
@@ -121,7 +182,7 @@ var httpScenarios = []httpScenario{
 		stream.Close()
 		queued.Wait()
 	}},
-	{name: "client_conn_max bounds a client's streams", notGRPC: grpcSharesOneConnection, run: func(s *httpRig) {
+	{name: "client_conn_max bounds a client's streams", run: func(s *httpRig) {
 		s.set(state.OptClientConnMax, state.Int(2))
 		s.set(state.OptQueueTimeout, state.Int(100))
 		s.stream()
@@ -215,7 +276,11 @@ var httpScenarios = []httpScenario{
 		own := s.own()
 		s.setState(s.other(own), state.Maint)
 		s.setState(own, state.Leave)
-		s.wantServer(own)
+		if s.reuse { // a client has no server of its own
+			s.want(s.do("GET", "/", nil)[:3], "503")
+		} else {
+			s.wantServer(own)
+		}
 	}},
 	{name: "checks that fail everywhere move nobody", run: func(s *httpRig) {
 		own := s.own()
@@ -252,19 +317,26 @@ func inState(wanted state.ServerState) func(*httpRig, *rigSite) {
 	return func(s *httpRig, v *rigSite) { s.setState(v, wanted) }
 }
 
+// rigCells are the settings with which each protocol runs each scenario.
+var rigCells = []struct {
+	limit int // the servers' max
+	reuse bool
+}{{100, false}, {0, true}, {0, false}, {100, true}}
+
 func TestHTTPScenarios(t *testing.T) {
 	for _, scenario := range httpScenarios {
 		t.Run(scenario.name, func(t *testing.T) {
 			checkLeaks(t)
 			var cells sync.WaitGroup // at once, since they mostly wait
 			for _, protocol := range rigProtocols {
-				for _, limit := range []int{0, 100} {
-					if protocol.grpc && scenario.notGRPC != "" {
+				for i, cell := range rigCells {
+					// The short run gives each protocol two cells, which differ in both.
+					if protocol.grpc && scenario.notGRPC != "" || testing.Short() && i >= 2 {
 						continue
 					}
 					cells.Go(func() {
-						t.Run(fmt.Sprint(protocol.name, ", max ", limit), func(t *testing.T) {
-							s := newHTTPRig(t, protocol, limit)
+						t.Run(fmt.Sprint(protocol.name, ", max ", cell.limit, ", reuse ", cell.reuse), func(t *testing.T) {
+							s := newHTTPRig(t, protocol, cell.limit, cell.reuse)
 							scenario.run(s)
 							s.end()
 						})

@@ -25,16 +25,15 @@ type rigProtocol struct {
 	tls, http2, grpc bool
 }
 
-// rigProtocols has every protocol on the usual engine, and HTTP/1 on each of the others.
-var rigProtocols = func() []rigProtocol {
-	usual := testEngines[0]
-	all := []rigProtocol{
-		{name: "HTTP1", engine: usual},
-		{name: "HTTP2", engine: usual, tls: true, http2: true},
-		{name: "gRPC", engine: usual, tls: true, http2: true, grpc: true},
-	}
+// rigProtocols has every protocol on every engine.
+var rigProtocols = func() (all []rigProtocol) {
 	for _, e := range testEngines {
-		all = append(all, rigProtocol{name: "HTTP1 with TLS on " + e.name, engine: e, tls: true})
+		all = append(all,
+			rigProtocol{name: "HTTP1 on " + e.name, engine: e},
+			rigProtocol{name: "HTTP1 with TLS on " + e.name, engine: e, tls: true},
+			rigProtocol{name: "HTTP2 on " + e.name, engine: e, tls: true, http2: true},
+			rigProtocol{name: "gRPC without TLS on " + e.name, engine: e, http2: true, grpc: true},
+		)
 	}
 	return all
 }()
@@ -44,6 +43,7 @@ var rigProtocols = func() []rigProtocol {
 type httpRig struct {
 	*safe
 	protocol rigProtocol
+	reuse    bool // http_reuse
 	sites    [2]*rigSite
 	client   http.RoundTripper
 
@@ -54,13 +54,14 @@ type httpRig struct {
 }
 
 // newHTTPRig gives each server that max, unless it is 0.
-func newHTTPRig(t *testing.T, protocol rigProtocol, limit int) *httpRig {
-	s := &httpRig{protocol: protocol, finished: make(chan struct{})}
+func newHTTPRig(t *testing.T, protocol rigProtocol, limit int, reuse bool) *httpRig {
+	s := &httpRig{protocol: protocol, reuse: reuse, finished: make(chan struct{})}
 	s.safe = &safe{testProxy: protocol.engine.newProxy(t, Options{Loops: 2}, 0), root: certtest.NewAuthority(t, "root", nil)}
 	s.finish = sync.OnceFunc(func() { close(s.finished) })
 	s.requests, s.cancel = context.WithTimeout(t.Context(), hangs)
 	s.apply(state.SetLevel{Level: state.NewestLevel})
 	s.set(state.OptHTTP, state.Bool(true))
+	s.set(state.OptHTTPReuse, state.Bool(reuse))
 	if protocol.tls {
 		s.text(state.OptTLSCertificate, certtest.WriteFile(t, t.TempDir(), "cert.pem", s.root.Issue("localhost").Both()))
 	}
@@ -71,19 +72,33 @@ func newHTTPRig(t *testing.T, protocol rigProtocol, limit int) *httpRig {
 	}
 	s.limit(limit)
 	s.start()
-	s.client = &plainClient{dial: s.connect}
-	if protocol.http2 {
-		tr := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
-		tr.Protocols.SetHTTP2(true)
-		tr.DialTLSContext = func(context.Context, string, string) (net.Conn, error) { return s.connect(s.requests) }
-		conn, err := tr.NewClientConn(s.requests, "https", "localhost:443")
-		if err != nil {
-			t.Fatal(err)
-		}
-		context.AfterFunc(s.requests, func() { conn.Close() })
-		s.client = conn
-	}
+	s.client = s.newClient()
 	return s
+}
+
+// newClient returns a client with connections of its own.
+func (s *httpRig) newClient() http.RoundTripper {
+	if !s.protocol.http2 {
+		return &plainClient{dial: s.connect}
+	}
+	tr := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
+	tr.Protocols.SetHTTP2(true)
+	tr.Protocols.SetUnencryptedHTTP2(true)
+	tr.DialContext = func(context.Context, string, string) (net.Conn, error) { return s.connect(s.requests) }
+	tr.DialTLSContext = tr.DialContext
+	conn, err := tr.NewClientConn(s.requests, s.scheme(), "localhost:443")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	context.AfterFunc(s.requests, func() { conn.Close() })
+	return conn
+}
+
+func (s *httpRig) scheme() string {
+	if s.protocol.tls {
+		return "https"
+	}
+	return "http"
 }
 
 // handshakes keeps a crowd of them from running into handshakeTimeout on a busy machine.
@@ -118,6 +133,7 @@ type rigSite struct {
 	sick          atomic.Bool  // it fails its checks
 	held          atomic.Int32 // requests that wait for httpRig.finish
 	conns         atomic.Int32 // open connections
+	crashes       atomic.Int32 // requests for /crash, of which the first gets no response
 }
 
 func (s *httpRig) newSite(name string) *rigSite {
@@ -163,6 +179,16 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 		}
 	case "head":
 		fmt.Fprint(w, r.RequestURI, " ", r.Header["X-Forwarded-For"])
+	case "peer":
+		io.WriteString(w, r.RemoteAddr)
+	case "challenge":
+		w.Header().Set("WWW-Authenticate", "Basic realm=x, Negotiate")
+		io.WriteString(w, r.RemoteAddr)
+	case "crash":
+		if v.crashes.Add(1) == 1 {
+			conn, _, _ := w.(http.Hijacker).Hijack()
+			conn.Close()
+		}
 	case "status":
 		status, _ := strconv.Atoi(rest)
 		w.WriteHeader(status)
@@ -188,11 +214,7 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 const firstEvent = "data: 1\n\n"
 
 func (s *httpRig) send(method, target string, body io.Reader, header ...string) (*http.Response, error) {
-	scheme := "http"
-	if s.protocol.tls {
-		scheme = "https"
-	}
-	request, err := http.NewRequestWithContext(s.requests, method, scheme+"://localhost"+target, body)
+	request, err := http.NewRequestWithContext(s.requests, method, s.scheme()+"://localhost"+target, body)
 	if err != nil {
 		return nil, err
 	}
@@ -315,4 +337,40 @@ func atOnce(n int, do func()) {
 		running.Go(do)
 	}
 	running.Wait()
+}
+
+// pools reports whether the server connections wait in a pool between two requests.
+func (s *httpRig) pools() bool { return s.reuse || s.protocol.http2 }
+
+// awaitIdle returns when the connection of the last request has arrived there.
+func (s *httpRig) awaitIdle() {
+	s.t.Helper()
+	eventually(s.t, "an idle server connection", func() bool { return !s.pools() || s.Stats("").HTTP.IdleConns > 0 })
+}
+
+// peer returns from where the site gets a request.
+func (s *httpRig) peer() string {
+	defer s.awaitIdle()
+	return s.do("GET", "/peer", nil)
+}
+
+// wantShared checks whether other clients get the server connection of a request. There are several,
+// since each loop has its own pool.
+func (s *httpRig) wantShared(want bool, target string, header ...string) {
+	s.t.Helper()
+	seen, shared := map[string]bool{}, false
+	for range 4 {
+		idle := s.Stats("").HTTP.IdleConns
+		peer := s.do("GET", target, nil, header...)
+		if !strings.HasPrefix(peer, "200 127.") {
+			s.t.Fatalf("got %q, want an address", peer)
+		}
+		if shared = shared || seen[peer]; want && !seen[peer] {
+			eventually(s.t, "one more idle connection", func() bool { return s.Stats("").HTTP.IdleConns > idle })
+		}
+		seen[peer], s.client = true, s.newClient()
+	}
+	if shared != want {
+		s.t.Errorf("shared: got %t, want %t: %v", shared, want, seen)
+	}
 }

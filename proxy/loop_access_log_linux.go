@@ -66,8 +66,12 @@ func (l *loop) reportClosed(c *conn, a *accessInfo) {
 func (c *conn) cause() Cause {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
-	case c.phase == phaseProxyHeader, c.phase == phaseDummyPage, c.phase == phaseRequest, c.phase == phaseClientHello:
+	case c.phase == phaseProxyHeader, c.phase == phaseDummyPage, c.phase == phaseRequest, c.phase == phaseClientHello, c.phase == phaseNoSlot:
 		return ClientLeft
+	case c.phase == phaseMultiplexed && d.is(readFailed|writeFailed):
+		return ClientReset
+	case c.phase == phaseMultiplexed:
+		return ClientClosed
 	case c.server == nil:
 		return causeOfSelection(&c.selection)
 	case c.phase < phaseOpen:

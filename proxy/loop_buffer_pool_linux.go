@@ -108,6 +108,14 @@ func (p *pool) release(pd *pendingData) {
 	}
 }
 
+// discard releases *pd, if there is any, and clears it.
+func (p *pool) discard(pd **pendingData) {
+	if *pd != nil {
+		p.release(*pd)
+		*pd = nil
+	}
+}
+
 // getPipe returns an empty pipe, or nil if there is none to be had.
 func (l *loop) getPipe() *pipe {
 	p := &l.pool

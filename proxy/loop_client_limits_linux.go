@@ -47,7 +47,7 @@ func (c *conn) countedIn() uint8 { return uint8(c.half[clientSide].flags >> coun
 
 // countClient counts a connection that was opened before per-client limits were configured.
 func (c *loopConn) countClient() {
-	if counts := c.frontend.countedClients(c.client); counts != nil && c.phase != phaseProxyHeader && c.countedIn() != counts.mark {
+	if counts := c.frontend.countedClients(c.client); counts != nil && c.phase != phaseProxyHeader && !c.half[clientSide].is(isStream) && c.countedIn() != counts.mark {
 		counts.count(c.client)
 		c.setCounted(counts)
 	}

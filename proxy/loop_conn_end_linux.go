@@ -5,10 +5,20 @@ import "log/slog"
 // flushAndClose closes a connection on pen's initiative. It stops reading from both peers, and
 // first delivers the data that is already buffered.
 func (l *loop) flushAndClose(c *conn, why Cause) {
+	if why == ShutDown && c.half[clientSide].is(isStream) {
+		return // it has until the process ends, see endSession
+	}
 	l.setCause(c, why)
 	between := c.half[clientSide].is(speaksHTTP) && l.isBetweenRequests(c)
 	switch c.phase {
 	case phaseOpen:
+		if c.half[clientSide].is(isStream) {
+			l.abort(c)
+			return
+		}
+	case phaseMultiplexed:
+		l.endSession(l.sessions[c.index], why)
+		return
 	case phaseRequest:
 		if between {
 			l.sendCloseNotify(c)
@@ -49,6 +59,10 @@ func (l *loop) abort(c *conn) {
 // closeWhenFlushed aborts a connection with a broken stream once the buffered data has been
 // delivered and acknowledged: an earlier reset would discard that data.
 func (l *loop) closeWhenFlushed(c *conn) {
+	if c.half[clientSide].is(isStream) {
+		l.abort(c)
+		return
+	}
 	if c.phase != phaseClosing {
 		c.phase, c.lastActive = phaseClosing, l.tick
 	}
@@ -103,7 +117,7 @@ func (l *loop) closeWithCause(c *conn, why Cause) {
 // is released before the sockets are closed: a client that reconnects at once must not find the
 // server full because of its own old connection.
 func (l *loop) close(c *conn) {
-	f := c.frontend
+	f, stream := c.frontend, c.half[clientSide].is(isStream)
 	l.countTraffic(c)
 	if a := l.accessInfos.at(c.index); a != nil {
 		l.reportClosed(c, a)
@@ -113,6 +127,8 @@ func (l *loop) close(c *conn) {
 		f.awaitingHeader.Add(-1)
 	case c.phase == phaseClientHello:
 		l.forgetClientHello(c)
+	case c.phase == phaseMultiplexed:
+		l.closeSession(c)
 	case c.phase == phaseQueued:
 		l.leaveQueue(c)
 	case c.server == nil:
@@ -130,6 +146,10 @@ func (l *loop) close(c *conn) {
 		delete(l.secure, c.index)
 	}
 	if c.half[clientSide].is(speaksHTTP) {
+		l.closeServerHalf(c)
+		if stream {
+			l.closeStream(c)
+		}
 		l.closeHTTP(c)
 	}
 	for side := range c.half {
@@ -149,10 +169,12 @@ func (l *loop) close(c *conn) {
 		l.engine.flowCount.Add(-1)
 	}
 	l.engine.debugConn("closed", f, int(c.number), c.client, slog.Attr{})
-	f.connNumbers.release(int(c.number))
+	if !stream {
+		f.connNumbers.release(int(c.number))
+		f.releaseConnSlot()
+		l.engine.releaseFiles(files)
+	}
 	l.conns.recycle(c)
-	f.releaseConnSlot()
-	l.engine.releaseFiles(files)
 	l.engine.connClosed()
 	l.requestAccept(f)
 }

@@ -44,6 +44,8 @@ const (
 	phaseClientHello       // has no server: waits for the TLS server name
 	phaseChallenge         // has no server: waits for an ACME challenge lookup
 	phaseRequest           // has no server: waits for the head of the first request
+	phaseMultiplexed       // has no server: an HTTP/2 client, see loopSession
+	phaseNoSlot            // has no server: a stream that waits for a connection slot
 	phaseNoFiles           // waits for a descriptor to connect with
 	phaseBacklogFull       // waits for room in the backlog of a server on a Unix socket
 	phaseDummyPage         // has no server: waits for client data, see dummyPage
@@ -78,6 +80,8 @@ const (
 	waitNoted                         // client: its unanswered wait was reported, see RecordResponseTimeout
 	speaksHTTP                        // client: its requests are parsed, see httpState
 	speaksTLS                         // client: see loopTLS
+	isStream                          // client: a stream of an HTTP/2 client, without a descriptor
+	speaksHTTP2                       // server: see serverConn
 	heldBack                          // client: buffered requests may not be forwarded yet
 )
 
@@ -138,6 +142,11 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 			}
 		}
 		l.relay(c)
+	case c.phase == phaseMultiplexed:
+		if events&unix.EPOLLOUT != 0 {
+			h.flags |= writable
+		}
+		l.markDirty(l.sessions[c.index])
 	case c.phase == phaseProxyHeader && events&unix.EPOLLERR == 0:
 		l.readProxyHeader(c)
 	case c.phase == phaseClientHello:

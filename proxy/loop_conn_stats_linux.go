@@ -51,7 +51,7 @@ func (c *conn) stats() ConnStats {
 	if c.server != nil {
 		st.Server = c.server.Index()
 	}
-	if c.phase >= phaseOpen && c.server != nil {
+	if c.phase >= phaseOpen && c.server != nil || c.phase == phaseMultiplexed {
 		st.State = StateConnected
 	}
 	if c.phase == phaseDummyPage {

@@ -23,7 +23,7 @@ func (l *loop) connectNext(c *conn) {
 		}
 		if c.server = v; v == nil {
 			if h := &c.half[clientSide]; h.is(speaksHTTP) {
-				if c.frontend.explainsRefusal(l.http.at(c.index).entry, &c.selection) {
+				if l.http.at(c.index).explainsRefusal(c.frontend, &c.selection) {
 					l.refuseRequest(c, c.frontend, causeOfSelection(&c.selection))
 					return
 				}
@@ -47,6 +47,9 @@ func (l *loop) dial(c *conn) bool {
 	c.phase, c.lastActive = phaseConnecting, l.tick
 	if f.hasServerTLS() { // enabled since the accept: send no plaintext
 		l.closeWithCause(c, NoServer)
+		return true
+	}
+	if c.half[clientSide].is(speaksHTTP) && !l.idleServers.isEmpty() && l.reuseShared(c, c.server) {
 		return true
 	}
 	fd, err := l.openServerSocket(c, settings)
@@ -76,7 +79,7 @@ func (l *loop) dial(c *conn) bool {
 	if c.server.Path() != "" {
 		h.flags = readUntilEAGAIN | noDelay
 	}
-	if e := l.watch(c, serverSide); e != 0 {
+	if e := l.watchServer(c); e != 0 {
 		closeFD(fd)
 		h.fd = -1
 		f.noResources.Add(1)
@@ -150,13 +153,18 @@ func (l *loop) connected(c *conn) {
 		l.connectFailed(c, unix.ECONNREFUSED)
 		return
 	}
+	c.frontend.backend.Connected(c.server, l.stateTime)
+	l.open(c)
+}
+
+// open begins to relay, over a new or an idle connection to the server.
+func (l *loop) open(c *conn) {
 	f := c.frontend
 	c.phase, c.lastActive = phaseOpen, l.tick
 	c.half[serverSide].flags |= writable
 	if !f.settings.Load().NoDelay {
 		c.half[serverSide].flags |= noDelay
 	}
-	f.backend.Connected(c.server, l.stateTime)
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.connected = a.elapsed(l.now)
 	}
@@ -187,7 +195,7 @@ func (l *loop) isSelfConnect(fd int32, v *backend.Server) bool {
 // of the client's data has been lost.
 func (l *loop) connectFailed(c *conn, err errno) {
 	l.wheel.remove(&l.conns, c)
-	l.closeHalf(&c.half[serverSide])
+	l.closeServerHalf(c)
 	c.frontend.backend.Failed(c.server, err, l.stateTime)
 	c.server = nil
 	l.connectNext(c)
@@ -224,7 +232,7 @@ func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 		return
 	}
 	if heads := httpSettings(c.frontend.settings.Load()); heads != nil {
-		l.awaitRequest(c, heads, e, early)
+		l.awaitRequest(c, requester{addr: c.client}, heads, e, early)
 		return
 	}
 	if c.frontend.router.Load() != nil {

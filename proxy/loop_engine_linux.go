@@ -84,6 +84,11 @@ func (e *engine) run(ctx context.Context) error {
 	for _, l := range loops {
 		wg.Go(func() { failures <- l.run() })
 	}
+	defer context.AfterFunc(e.draining, func() {
+		for _, l := range loops {
+			l.post((*loop).drainSessions)
+		}
+	})()
 	close(e.serving)
 	var err error
 	select {

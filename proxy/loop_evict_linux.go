@@ -107,7 +107,7 @@ func (l *loop) evictUnresponsive(f *frontend, n int) {
 			return
 		}
 		l.evictionCursor++
-		if c.phase != phaseOpen || f != nil && c.frontend != f || !c.client.IsValid() || c.lastActive+ticks(c.frontend.backend.Silence()) > l.tick {
+		if c.phase != phaseOpen || c.half[clientSide].is(isStream) || f != nil && c.frontend != f || !c.client.IsValid() || c.lastActive+ticks(c.frontend.backend.Silence()) > l.tick {
 			continue
 		}
 		if t := (connRef{c.index, c.half[clientSide].gen}); l.liveness.shouldProbe(t, time.Duration(l.tick-c.lastActive)*tickLength, l.now) {

@@ -1,9 +1,78 @@
 package proxy
 
-// mustLeave reports whether the next request of c needs another server. That is possible only while
-// the ends of the responses can be found.
-func (l *loop) mustLeave(c *conn, h *httpState) bool {
-	return c.server != nil && !h.unsure && !h.ended && c.frontend.backend.MustLeave(c.server, c.client, l.stateTime)
+import (
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http1"
+)
+
+// isFlushed reports whether nothing is buffered in either direction, and neither side has failed.
+func (c *conn) isFlushed() bool {
+	d, u := &c.half[clientSide], &c.half[serverSide]
+	return d.pending == nil && u.pending == nil && (d.flags|u.flags)&(readFailed|writeFailed) == 0
+}
+
+// releaseServer parts c from its server, which has answered everything, and goes on with the
+// client's next request as with a first one.
+func (l *loop) releaseServer(c *conn, h *httpState, why Cause) {
+	d := &c.half[clientSide]
+	held := min(d.read, uint64(h.unparsed.size())) // counted for the next server
+	d.read -= held
+	last := h.IsLast()
+	l.leaveServer(c, h, why)
+	d.read = held
+	switch {
+	case h.stream != nil, last && h.unparsed == nil && !d.is(readable):
+		l.sendCloseNotify(c)
+		l.close(c)
+		return
+	case last:
+		l.lingerAfterAnswer(c)
+		return
+	}
+	h.Restart()
+	h.headDone(c.frontend)
+	h.repeated, c.lastActive = false, l.tick
+	l.wheel.add(&l.conns, c, l.deadline(c))
+	if h.unparsed != nil {
+		l.dispatchFirstRequest(c, h, l.takeUnparsed(h))
+	}
+	if c.phase == phaseRequest {
+		l.readFirstRequest(c) // its event may have come already
+	}
+}
+
+// leaveServer ends the access record of c, and gives the server's connection to the pool or closes
+// it.
+func (l *loop) leaveServer(c *conn, h *httpState, why Cause) {
+	l.countTraffic(c)
+	if a := l.accessInfos.at(c.index); a != nil {
+		a.cause = why
+		l.reportClosed(c, a)
+	}
+	l.dropServer(c, h, why == Answered)
+}
+
+// dropServer frees all that c has of its server.
+func (l *loop) dropServer(c *conn, h *httpState, reusable bool) {
+	l.onServerData(c)
+	l.pool.discard(&h.repeat)
+	if !reusable || !l.park(c, h) {
+		c.frontend.backend.Release(c.server)
+		l.closeServerHalf(c)
+	}
+	c.half[serverSide].flags = 0
+	c.half[clientSide].flags &^= written | waitNoted | endForwarded
+	c.server, c.selection, c.phase, c.queued = nil, backend.Selection{}, phaseRequest, false
+}
+
+// dropRerouted discards the held-back request and treats the client's stream as ended. The client
+// will resend the unanswered request.
+func (l *loop) dropRerouted(c *conn, h *httpState) {
+	d := &c.half[clientSide]
+	l.pool.discard(&h.unparsed)
+	h.headDone(c.frontend)
+	h.DropRerouted()
+	d.flags = d.flags&^heldBack | readEnded
 }
 
 func (c *loopConn) leaveIfIdle() bool {
@@ -12,21 +81,60 @@ func (c *loopConn) leaveIfIdle() bool {
 		return false
 	}
 	h := l.http.at(c.index)
-	idle := c.phase == phaseOpen && l.isBetweenRequests(c.conn) && h.responses.BetweenResponses() && !h.switched &&
-		d.pending == nil && u.pending == nil && (d.flags|u.flags)&(readEnded|readFailed|writeFailed) == 0
-	if idle && l.mustLeave(c.conn, h) {
-		h.restart(c.frontend)
-		l.leaveServer(c.conn)
-		l.wheel.add(&l.conns, c.conn, l.deadline(c.conn))
-		l.readFirstRequest(c.conn) // its event may have come already
+	idle := c.phase == phaseOpen && h.ServerIdle() && h.Step() == http1.Relay && h.unparsed == nil && c.isFlushed() && !d.is(readEnded) && !u.is(readEnded)
+	if idle && h.mustLeave(c.frontend, c.server, l.stateTime) {
+		l.releaseServer(c.conn, h, Rerouted)
 	}
 	return true
 }
 
-// resumeRequests starts the head timeout and the access record of a connection that was idle
-// without a server, and has sent something.
-func (l *loop) resumeRequests(c *conn, h *httpState) {
-	h.headBegan = l.sinceOrigin()
-	l.wheel.add(&l.conns, c, l.deadline(c))
-	l.openAccessInfo(c, h.addrs.Client.Port())
+// recoverRequest handles the end of the server's connection, and reports whether c has nothing more
+// to do with that server.
+func (l *loop) recoverRequest(c *conn, h *httpState) bool {
+	d, u := &c.half[clientSide], &c.half[serverSide]
+	if h.stream == nil && h.repeat == nil || c.phase != phaseOpen || d.flags&(readFailed|writeFailed) != 0 {
+		return false
+	}
+	if h.server != nil && h.server.http2 != nil {
+		if code, reset := h.server.http2.ResetCode(); reset && !h.server.broken {
+			h.stream.Reset(code)
+			l.setCause(c, ServerReset)
+			l.abort(c)
+			return true
+		}
+	}
+	how := serverClose{reset: u.is(readFailed), unacked: u.is(writeFailed) || unackedBytes(u.fd) > 0, after: l.quietFor(c)}
+	switch h.serverLost(h.repeat != nil && !d.is(readEnded), how) {
+	case repeatRequest:
+		out := append(l.requests[:0], h.repeat.data()...)
+		l.pool.discard(&d.pending)
+		l.countTraffic(c)
+		l.dropServer(c, h, false)
+		h.reused, h.repeated, c.phase = false, true, phaseConnecting
+		c.frontend.repeatedRequests.Add(1)
+		l.sendRequest(c, h, out)
+	case refuseStream:
+		h.stream.Refuse()
+		l.closeWithCause(c, ServerClosed)
+	case sendBadGateway:
+		l.sendBadGateway(c, h, errNoResponse)
+	default:
+		if h.stream != nil && u.is(readFailed) && u.pending == nil {
+			l.abort(c)
+			return true
+		}
+		return false
+	}
+	return true
+}
+
+// sendBadGateway answers a stream whose server has sent nothing that can be passed on.
+func (l *loop) sendBadGateway(c *conn, h *httpState, why error) {
+	d, u := &c.half[clientSide], &c.half[serverSide]
+	if u.pending != nil {
+		l.dropPending(u)
+	}
+	d.flags = d.flags&^writeFailed | writable
+	h.stream.Discard()
+	l.sendLastAnswer(c, ownResponse{badGateway, c.frontend, BadResponse, why}, h.Request())
 }

@@ -8,14 +8,12 @@ func (l *loop) answeredEarly(c *conn) bool {
 	if c.half[clientSide].flags&(speaksHTTP|readEnded|writeFailed) != speaksHTTP {
 		return false
 	}
-	h := l.http.at(c.index)
-	return h.incomplete && h.ended && !h.unsure && len(h.pending) == 0
+	return l.http.at(c.index).AnsweredEarly()
 }
 
-// lingerAfterAnswer starts the lingering close of a connection that was answeredEarly, once the
-// response is delivered.
+// lingerAfterAnswer starts the lingering close of a connection whose last response is delivered.
 func (l *loop) lingerAfterAnswer(c *conn) {
-	l.closeHalf(&c.half[serverSide])
+	l.closeServerHalf(c)
 	l.sendCloseNotify(c)
 	shutdown(c.half[clientSide].fd)
 	c.phase, c.lastActive = phaseLastAnswer, l.tick

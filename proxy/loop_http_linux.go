@@ -9,35 +9,25 @@ import (
 	"pen/state"
 )
 
-// httpState is the HTTP/1 state of a connection in a loop. It is dropped when the connection
-// switches to another protocol.
+// httpState is the HTTP state of a connection in a loop. It is dropped when the connection switches
+// to another protocol.
 type httpState struct {
-	entry     *frontend // the service that accepted the client
-	requests  http1.RequestParser
-	responses http1.ResponseParser
-	addrs     proxyproto.Addrs // the client's addresses, from a PROXY header if any
-	unparsed  *pendingData     // client input: a partial head, or see heldBack
-
-	pending      []http1.Request // requests awaiting a response, oldest first
-	pendingArray [4]http1.Request
+	httpExchange
+	addrs    proxyproto.Addrs // the client's addresses, from a PROXY header if any
+	unparsed *pendingData     // client input: a partial head, or see heldBack
+	repeat   *pendingData     // a copy of the request, see mayRepeat
+	session  *loopSession     // of a stream
+	server   *serverConn      // the server's connection, if it may go to the pool
 
 	headBegan time.Duration // start of the wait for a head, or time of a fault, since engine.origin; 0: none
 	slow      *list.Element // entry in the service's readingHead, once the head is slow
 
 	unsent     [2]string // head and body of pen's own response, see sendLastAnswer
-	firstHead  [2]uint32 // start and end of the first head in the client's pending data
+	headAt     uint32    // where the first head begins in the client's pending data
 	discarded  uint32    // bytes of the current discardStep
 	discardEnd tick      // end of the lingering close; 0: it has not begun
-	fault      http1.Fault
-
-	begun      bool // the client has sent a head
-	incomplete bool // a request is only partly forwarded
-	maySwitch  bool // a pending request may switch protocols
-	rerouted   bool // the held-back request is for another service or server, see reroute
-	switched   bool // the protocol has been switched
-	unsure     bool // response boundaries are no longer known
-	ended      bool // the server sends no more responses
-	rejected   bool // the fault is counted
+	rejected   bool      // the fault is counted
+	repeated   bool      // the request is sent for the second time
 }
 
 // httpStates holds the HTTP state of a loop's connections, indexed like the slab.
@@ -51,7 +41,7 @@ func (s *httpStates) at(index int32) *httpState {
 }
 
 // openHTTP starts parsing the client's stream as HTTP requests.
-func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *httpState {
+func (l *loop) openHTTP(c *conn, from requester, mode state.Forwarded, addrs proxyproto.Addrs) *httpState {
 	s := &l.http
 	for int(c.index/chunkSize) >= len(s.parts) {
 		s.parts = append(s.parts, nil)
@@ -60,10 +50,10 @@ func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *
 		*part = new([chunkSize]httpState)
 	}
 	h := s.at(c.index)
-	h.requests.Rewriter = http1.Rewriter{Mode: settings.Forwarded, Client: c.client, Secure: c.half[clientSide].is(speaksTLS)}
-	h.responses.Pending = h
-	h.entry, h.pending, h.addrs = c.frontend, h.pendingArray[:0], addrs
+	h.init(c.frontend, from, mode)
+	h.addrs = addrs
 	c.half[clientSide].flags |= speaksHTTP
+	c.phase, c.lastActive = phaseRequest, l.tick
 	return h
 }
 
@@ -71,60 +61,30 @@ func (l *loop) openHTTP(c *conn, settings *state.HTTP, addrs proxyproto.Addrs) *
 func (l *loop) closeHTTP(c *conn) {
 	h := l.http.at(c.index)
 	h.headDone(c.frontend)
-	if h.unparsed != nil {
-		l.pool.release(h.unparsed)
+	l.pool.discard(&h.unparsed)
+	l.pool.discard(&h.repeat)
+	if h.server != nil { // of a tunnel, which keeps the socket
+		l.adoptServerConn(c, h)
 	}
 	*h = httpState{}
 	c.half[clientSide].flags &^= speaksHTTP | heldBack
 }
 
-// Oldest returns the request whose answer comes next.
-func (h *httpState) Oldest() (http1.Request, bool) {
-	if len(h.pending) == 0 {
-		return http1.Request{}, false
-	}
-	return h.pending[0], true
-}
-
-// Pop takes out the oldest request.
-func (h *httpState) Pop(switched bool) {
-	h.pending = h.pending[:copy(h.pending, h.pending[1:])]
-	h.switched = switched
-	h.maySwitch = h.maySwitch && len(h.pending) > 0
-}
-
-// GiveUp notes that response boundaries can no longer be found.
-func (h *httpState) GiveUp() { h.unsure, h.maySwitch, h.pending = true, false, h.pending[:0] }
-
-// restart makes the client's next request a first one, for a new server.
-func (h *httpState) restart(f *frontend) {
-	h.headDone(f)
-	h.unparsed, h.rerouted, h.begun, h.firstHead = nil, false, false, [2]uint32{}
-	h.responses = http1.ResponseParser{Pending: h}
-}
-
-// mustWait reports whether parsing of the client's next request has to wait.
-func (h *httpState) mustWait() bool {
-	return h.fault != http1.FaultNone || h.switched || h.rerouted ||
-		!h.incomplete && !h.ended && (h.maySwitch || len(h.pending) >= maxPipelined)
-}
-
 // awaitRequest makes c wait for its first request; early is what has been read of it already. No
 // server is contacted until the head is complete.
-func (l *loop) awaitRequest(c *conn, settings *state.HTTP, addrs proxyproto.Addrs, early []byte) {
+func (l *loop) awaitRequest(c *conn, from requester, settings *state.HTTP, addrs proxyproto.Addrs, early []byte) {
 	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
 		l.closeWithCause(c, why)
 		return
 	}
-	h, d := l.openHTTP(c, settings, addrs), &c.half[clientSide]
-	c.phase, c.lastActive = phaseRequest, l.tick
+	h, d := l.openHTTP(c, from, settings.Forwarded, addrs), &c.half[clientSide]
 	h.headBegan = l.sinceOrigin()
+	d.flags |= readable
 	if len(early) > 0 {
 		d.read, d.flags = uint64(len(early)), d.flags|spoke
 		l.dispatchFirstRequest(c, h, early)
 	}
 	if c.phase == phaseRequest {
-		d.flags |= readable
 		l.readFirstRequest(c)
 	}
 	if c.phase == phaseRequest {
@@ -132,14 +92,11 @@ func (l *loop) awaitRequest(c *conn, settings *state.HTTP, addrs proxyproto.Addr
 	}
 }
 
-// readFirstRequest reads the available part of c's first request.
+// readFirstRequest reads the available part of a request of c, which has no server.
 func (l *loop) readFirstRequest(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	for c.phase == phaseRequest && d.flags&(readable|readEnded) == readable {
 		if in := l.readRequests(c, h); len(in) > 0 {
-			if h.headBegan == 0 {
-				l.resumeRequests(c, h)
-			}
 			l.dispatchFirstRequest(c, h, in)
 		}
 	}
@@ -152,28 +109,44 @@ func (l *loop) readFirstRequest(c *conn) {
 // dispatchFirstRequest parses in and, once the first head is complete, routes c and selects a
 // server.
 func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
-	f, d := c.frontend, &c.half[clientSide]
+	f := c.frontend
+	if l.onClose != nil && l.accessInfos.at(c.index) == nil { // each server gets its own record
+		l.openAccessInfo(c, h.addrs.Client.Port())
+	}
 	out := l.parseRequests(c, h, in)
-	if !h.begun {
-		if h.fault != http1.FaultNone {
-			f.logHint(expectsHTTP, c.client, httpHint(h.fault, in))
-			l.rejectRequest(c, h)
-		}
+	switch {
+	case h.Begun():
+	case h.Fault() == http1.FaultNone:
+		l.timeHead(c, h)
+		return
+	case h.beginsHTTP2(in):
+		l.switchToHTTP2(c, h, in)
+		return
+	default:
+		f.logHint(expectsHTTP, c.client, httpHint(h.Fault(), in))
+		l.rejectRequest(c, h)
 		return
 	}
 	f.protocolHints[expectsHTTP].markValid()
+	h.headDone(f)
 	l.wheel.remove(&l.conns, c)
 	c.phase = phaseConnecting
-	if !l.routeRequest(c, h, out[:h.firstHead[1]]) {
+	if l.routeRequest(c, h, out) {
+		l.sendRequest(c, h, h.prepare(c.frontend, out))
+	}
+}
+
+// sendRequest finds a server for the first output of the Exchange. It buffers that, behind the PROXY
+// header if a new connection needs one.
+func (l *loop) sendRequest(c *conn, h *httpState, out []byte) {
+	f, d := c.frontend, &c.half[clientSide]
+	if h.headAt = 0; h.stream != nil && l.reuseOwn(c, h, out) {
 		return
 	}
-	f = c.frontend
 	c.selection = f.backend.Select(c.client, h.addrs.Client.Port(), l.stateTime)
 	if f.sendsProxyHeader() {
 		header := l.appendProxyHeader(l.buf[:0], c, &h.addrs, tlsFields(l.clientTLS(c)))
-		h.firstHead[0] += uint32(len(header))
-		h.firstHead[1] += uint32(len(header))
-		out = append(header, out...)
+		h.headAt, out = uint32(len(header)), append(header, out...)
 	}
 	d.pending = l.pool.store(out)
 	l.connectNext(c)
@@ -182,6 +155,7 @@ func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 // reportFirstRequest passes the buffered first head to the OnRequest hook, without any PROXY
 // header.
 func (l *loop) reportFirstRequest(c *conn) {
-	at := l.http.at(c.index).firstHead
-	l.reportRequest(c, c.half[clientSide].pending.data()[at[0]:at[1]])
+	if h := l.http.at(c.index); !h.repeated {
+		l.reportRequest(c, h.FirstHead(c.half[clientSide].pending.data()[h.headAt:]))
+	}
 }

@@ -12,7 +12,7 @@ import (
 // response is in progress.
 func (l *loop) isBetweenRequests(c *conn) bool {
 	h := l.http.at(c.index)
-	return h.unparsed == nil && !h.incomplete && !h.unsure && h.fault == http1.FaultNone && len(h.pending) == 0
+	return h.unparsed == nil && h.Quiet()
 }
 
 // rejectRequest drives the close of a connection after a bad request; it is called repeatedly.
@@ -20,61 +20,53 @@ func (l *loop) isBetweenRequests(c *conn) bool {
 // that for the response to another request.
 func (l *loop) rejectRequest(c *conn, h *httpState) {
 	d, u := &c.half[clientSide], &c.half[serverSide]
-	response := h.fault.ErrorResponse()
+	fault := h.Fault()
 	if !h.rejected {
 		h.rejected = true
-		c.frontend.countFault(h.fault, c.client)
-		l.setCause(c, causeOfFault(h.fault))
-		l.engine.debugConn("request refused", c.frontend, int(c.number), c.client, slog.String("reason", h.fault.String()))
-		if h.fault == http1.FaultTime && h.unparsed == nil {
+		c.frontend.countFault(fault, c.client)
+		l.setCause(c, causeOfFault(fault))
+		l.engine.debugConn("request refused", c.frontend, int(c.number), c.client, slog.String("reason", fault.String()))
+		if fault == http1.FaultTime && h.unparsed == nil {
 			l.close(c) // nothing was sent: a browser's preconnect
 			return
 		}
 		h.headDone(c.frontend)
 		h.headBegan = l.sinceOrigin() // now times the wait for responses
 	}
-	if c.server == nil {
-		if response == nil {
-			l.abort(c)
-			return
-		}
-		l.sendLastAnswer(c, response, http1.Request{})
-		return
+	verdict := h.Verdict()
+	if (d.flags|u.flags)&(readFailed|writeFailed) != 0 {
+		verdict = http1.Disconnect
 	}
-	last := 0 // pending requests that get no response from the server
-	if h.incomplete {
-		last = 1
-	}
-	broken := h.unsure || response == nil || (d.flags|u.flags)&(readFailed|writeFailed) != 0
 	switch {
-	case !broken && (d.pending != nil || u.pending != nil || !h.ended && len(h.pending) > last):
-		l.wheel.add(&l.conns, c, l.deadline(c))
-	case !broken && len(h.pending) == last && h.responses.BetweenResponses():
-		l.sendLastAnswer(c, response, http1.Request{})
-	default:
+	case verdict == http1.Disconnect && c.server == nil:
+		l.abort(c)
+	case verdict == http1.Disconnect:
 		d.flags |= readEnded | readFailed // reset the server: its request is truncated
-		l.flushAndClose(c, causeOfFault(h.fault))
+		l.flushAndClose(c, causeOfFault(fault))
+	case c.server != nil && (verdict == http1.AwaitResponses || !c.isFlushed()):
+		l.wheel.add(&l.conns, c, l.deadline(c))
+	default:
+		l.sendLastAnswer(c, faultResponse(c.frontend, fault), http1.Request{})
 	}
 }
 
 // refuseRequest sends the error response for a request that gets no server of f.
 func (l *loop) refuseRequest(c *conn, f *frontend, why Cause) {
-	l.setCause(c, why)
 	h := l.http.at(c.index)
-	l.sendLastAnswer(c, f.refusalResponse(h.entry, why), h.requests.Request)
+	l.sendLastAnswer(c, f.refusalResponse(h.entry, why), h.Request())
 }
 
 // sendLastAnswer sends a response of pen's own and then closes the connection. A server that has
 // received part of a request is reset.
-func (l *loop) sendLastAnswer(c *conn, response *http1.Response, to http1.Request) {
+func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 	h, d, u := l.http.at(c.index), &c.half[clientSide], &c.half[serverSide]
+	l.setCause(c, response.cause)
+	response.report(c.client, c.server, l.now)
 	l.countTraffic(c)
-	if u.fd >= 0 {
-		if h.incomplete {
-			resetOnClose(u.fd)
-		}
-		l.closeHalf(u)
+	if u.fd >= 0 && h.InRequest() {
+		resetOnClose(u.fd)
 	}
+	l.closeServerHalf(c)
 	if d.pending != nil {
 		l.dropPending(d) // it never reached a server
 	}
@@ -105,10 +97,14 @@ func (l *loop) continueLastAnswer(c *conn) {
 			a.sent += uint64(n)
 		}
 		ofHead := min(n, len(*head))
-		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 {
+		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 && h.stream == nil {
 			l.sendCloseNotify(c) // no need to wait for it: the response has a length
 			shutdown(d.fd)
 		}
+	}
+	if h.stream != nil {
+		l.close(c)
+		return
 	}
 	l.discardRequests(c)
 }

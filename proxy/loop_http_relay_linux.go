@@ -11,31 +11,39 @@ func (l *loop) relayHTTP(c *conn) {
 	h := l.http.at(c.index)
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	more := l.pumpRequests(c, h)
-	waits := h.mustWait()
+	waits := h.Step() != http1.Relay
 	more = l.pumpResponses(c, h) || more
-	if u.is(readEnded) && !h.ended {
-		h.ended, h.unsure = true, h.unsure || !h.responses.BetweenResponses()
+	if u.is(readEnded) {
+		if l.recoverRequest(c, h) {
+			return
+		}
+		h.ServerEnded()
 	}
-	if h.switched && h.fault == http1.FaultNone && d.pending == nil {
-		l.startTunnel(c, h)
-		l.relay(c)
-		return
-	}
-	if waits && !h.mustWait() || d.flags&(writeFailed|readable) == writeFailed|readable {
+	if waits && h.Step() == http1.Relay || d.flags&(writeFailed|readable) == writeFailed|readable {
 		more = l.pumpRequests(c, h) || more
 	}
-	if h.fault != http1.FaultNone && c.phase == phaseOpen {
+	switch step := h.Step(); {
+	case step == http1.Tunnel && d.pending == nil:
+		l.startTunnel(c, h)
+		l.relay(c)
+	case step == http1.Refuse && c.phase == phaseOpen:
 		if more {
 			l.queueTurn(c)
 		}
 		l.rejectRequest(c, h)
-		return
+	case h.stream != nil:
+		l.endStreamTurn(c, h, more)
+	case step == http1.Release && c.phase == phaseOpen && c.isFlushed() && h.Rerouted():
+		l.releaseServer(c, h, Rerouted)
+	case step == http1.Release && c.phase == phaseOpen && c.isFlushed():
+		l.releaseServer(c, h, Answered)
+	default:
+		if h.Rerouted() && (!h.Tracked() || c.phase != phaseOpen) {
+			l.dropRerouted(c, h) // the responses end only with the connection
+		}
+		l.timeHead(c, h)
+		l.endTurn(c, more)
 	}
-	if h.rerouted && l.reroute(c, h) {
-		return
-	}
-	l.timeHead(c, h)
-	l.endTurn(c, more)
 }
 
 // startTunnel stops parsing HTTP after a protocol switch. From now on data is relayed as is.
@@ -51,21 +59,19 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 	if src.pending != nil && !l.flush(c, src, dst) {
 		return false
 	}
-	for left := turnBudget; dst.flags&(writable|writeFailed) == writable && !h.mustWait(); {
+	for left := turnBudget; dst.flags&(writable|writeFailed) == writable && h.Step() == http1.Relay; {
 		if left <= 0 {
 			return true
 		}
 		var in []byte
-		switch size := h.requests.BodyLeft(); {
+		switch size := h.RequestBodyLeft(); {
 		case src.is(heldBack):
-			in = l.buf[:copy(l.buf, h.unparsed.data())]
-			l.pool.release(h.unparsed)
-			h.unparsed = nil
+			in = l.takeUnparsed(h)
 		case src.flags&(readable|readEnded) != readable:
 			return false
 		case size >= bufferSize:
 			n := l.moveBody(c, src, dst, size)
-			h.requests.BodyPassed(int64(n))
+			h.RequestBodyPassed(int64(n))
 			left -= n
 			continue
 		default:
@@ -76,7 +82,7 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 			l.deliver(c, src, dst, out)
 		}
 	}
-	if h.mustWait() && (src.is(peerEnded) || src.is(speaksTLS) && src.is(readable)) { // close_notify may precede the FIN
+	if (src.is(peerEnded) || src.is(speaksTLS) && src.is(readable)) && h.Step() != http1.Relay { // close_notify may precede the FIN
 		l.checkClientLeft(c, h)
 	}
 	return false
@@ -103,19 +109,20 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 	if src.pending != nil && !l.flush(c, src, dst) {
 		return false
 	}
-	for left := turnBudget; src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable && !h.switched; {
+	for left := turnBudget; src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
 		if left <= 0 {
 			return true
 		}
-		n := 0
-		if size := h.responses.BodyLeft(); size >= bufferSize {
-			n = l.moveBody(c, src, dst, size)
-			h.responses.BodyPassed(int64(n))
-		} else {
-			n = l.copy(c, src, dst, l.buf)
-			h.responses.Parse(l.buf[:n])
+		if size := h.ResponseBodyLeft(); size >= bufferSize {
+			n := l.moveBody(c, src, dst, size)
+			h.ResponseBodyPassed(int64(n))
+			left -= n
+		} else if data := l.readOnce(c, src, dst, l.buf); len(data) > 0 {
+			h.FromServer(data)
+			l.pool.discard(&h.repeat)
+			l.writeOnce(c, src, dst, data)
+			left -= len(data)
 		}
-		left -= n
 	}
 	return false
 }
@@ -141,10 +148,7 @@ func (l *loop) readRequests(c *conn, h *httpState) []byte {
 		d.noteReadResult(n, err)
 		return nil
 	}
-	if h.unparsed != nil {
-		l.pool.release(h.unparsed)
-		h.unparsed = nil
-	}
+	l.pool.discard(&h.unparsed)
 	if l.dump != DumpOff {
 		l.dumpData(c, clientSide, l.buf[held:held+n])
 	}
@@ -157,59 +161,33 @@ func (l *loop) readRequests(c *conn, h *httpState) []byte {
 	return l.buf[:held+n]
 }
 
+// takeUnparsed returns the buffered input, in l.buf.
+func (l *loop) takeUnparsed(h *httpState) []byte {
+	defer l.pool.discard(&h.unparsed)
+	return l.buf[:copy(l.buf, h.unparsed.data())]
+}
+
 // parseRequests parses client input and returns the bytes to forward, which are valid until the
 // next call. It buffers a partial head, and requests that may not be forwarded yet.
 func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
+	out, n, held := h.FromClient(l.requests[:0], in, func(head []byte) bool {
+		if !h.stays(head, c.frontend, c.server, l.stateTime) {
+			return false
+		}
+		if h.headDone(c.frontend); l.onRequest != nil {
+			l.reportRequest(c, head)
+		}
+		return true
+	})
 	d := &c.half[clientSide]
-	d.flags &^= heldBack
-	out := l.requests[:0]
-	for ev := http1.HeadRead; ev != http1.NeedsMore && ev != http1.BodyFollows; {
-		begin, n := len(out), 0
-		out, n, ev, h.fault = h.requests.Next(out, in)
-		if ev == http1.HeadRead && h.begun && (h.entry.dispatch(l.requester(c), out[begin:]).service != c.frontend || l.mustLeave(c, h)) {
-			h.requests.UnreadHead()
-			out, h.rerouted, d.flags = out[:begin], true, d.flags|heldBack
-			break
-		}
-		if in = in[n:]; h.fault != http1.FaultNone {
-			in = nil
-			break
-		}
-		switch ev {
-		case http1.HeadRead:
-			l.onHead(c, h, out[begin:])
-		case http1.RequestEnd:
-			h.incomplete, h.maySwitch = false, h.requests.Request.MaySwitch() && len(h.pending) > 0
-			// Until there is a server only the first request is parsed: the next may be for another
-			// service.
-			if h.mustWait() || len(out) >= bufferSize || c.server == nil {
-				if len(in) > 0 {
-					d.flags |= heldBack
-				}
-				ev = http1.NeedsMore
-			}
-		}
+	if d.flags &^= heldBack; held {
+		d.flags |= heldBack
 	}
-	if len(in) > 0 {
-		h.unparsed = l.pool.store(in)
+	if n < len(in) {
+		h.unparsed = l.pool.store(in[n:])
 	}
 	if l.requests = out; cap(out) > 2*bufferSize {
 		l.requests = nil // do not keep a buffer grown for a large head
 	}
 	return out
-}
-
-// onHead records a request that is forwarded with this head.
-func (l *loop) onHead(c *conn, h *httpState, head []byte) {
-	h.headDone(c.frontend)
-	if !h.begun {
-		h.firstHead[1] = uint32(len(head))
-	}
-	h.begun, h.incomplete = true, true
-	if !h.unsure {
-		h.pending = append(h.pending, h.requests.Request)
-	}
-	if l.onRequest != nil && c.server != nil {
-		l.reportRequest(c, head)
-	}
 }

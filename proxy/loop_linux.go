@@ -35,6 +35,12 @@ type loop struct {
 	queued           map[int32]*backend.Waiter // by slab index, in phaseQueued
 	hellos           map[int32]awaitedHello    // by slab index, in phaseClientHello
 	secure           map[int32]*loopTLS        // by slab index, for clients that speak TLS
+	sessions         map[int32]*loopSession    // by slab index, in phaseMultiplexed
+	dirty, dirtyNext []*loopSession            // see markDirty
+	serverConns      map[int32]*serverConn     // by id
+	lastServerID     int32
+	idleServers      serverPool[*serverConn]
+	sweptAt          time.Time
 	flows            flows
 	pendingEvictions int      // datagrams waiting for an eviction in another loop
 	packets          *packets // nil until the first datagram
@@ -79,8 +85,9 @@ type connRef struct {
 
 // Events that are not for a connection carry one of these instead of a slab index.
 const (
-	wakeupEvent   = -1
-	listenerEvent = -2
+	wakeupEvent     = -1
+	listenerEvent   = -2
+	serverConnEvent = -3
 )
 
 const (
@@ -95,6 +102,8 @@ func newLoop(e *engine, index int) (*loop, error) {
 	}
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
 	l.hellos, l.secure = map[int32]awaitedHello{}, map[int32]*loopTLS{}
+	l.sessions, l.serverConns = map[int32]*loopSession{}, map[int32]*serverConn{}
+	l.idleServers.files, l.idleServers.close = &e.fileBudget, l.closeIdle
 	l.liveness.withFD = l.withClientFD
 	l.updateClock()
 	l.wheel.init(l.tick)
@@ -146,6 +155,7 @@ func (l *loop) run() (err error) {
 	l.runPosted()
 	l.closeDraining(func(drainingListener) bool { return true })
 	l.conns.all(l.abort)
+	l.idleServers.removeAll()
 	return err
 }
 
@@ -180,6 +190,12 @@ func (l *loop) runOnce() error {
 	if len(l.acceptQueue) > 0 {
 		l.resumeAccept()
 	}
+	if len(l.dirty) > 0 {
+		l.serveSessions()
+	}
+	if !l.idleServers.isEmpty() {
+		l.sweepIdleServers()
+	}
 	return nil
 }
 
@@ -213,7 +229,7 @@ func (l *loop) updateClock() {
 
 // waitTimeout returns how long the loop may wait for events; negative: indefinitely.
 func (l *loop) waitTimeout() time.Duration {
-	if len(l.ready) > 0 || len(l.acceptQueue) > 0 {
+	if len(l.ready) > 0 || len(l.acceptQueue) > 0 || len(l.dirty) > 0 {
 		return 0
 	}
 	wait := time.Duration(-1)
@@ -222,6 +238,9 @@ func (l *loop) waitTimeout() time.Duration {
 	}
 	if len(l.drainingListeners) > 0 && (wait < 0 || wait > backlogDrainEvery) {
 		wait = backlogDrainEvery
+	}
+	if !l.idleServers.isEmpty() && (wait < 0 || wait > poolSweepEvery) {
+		wait = poolSweepEvery
 	}
 	for _, b := range l.backoffs {
 		if left := max(b.until.Sub(l.now), time.Millisecond); wait < 0 || left < wait {
@@ -239,6 +258,11 @@ func (l *loop) dispatch(ev *unix.EpollEvent) {
 		var count [8]byte
 		_, _ = unix.Read(int(l.wakeup), count[:])
 		l.runPosted()
+		return
+	case serverConnEvent:
+		if s := l.serverConns[ev.Pad]; s != nil {
+			l.handleServerConnEvent(s, ev.Events)
+		}
 		return
 	case listenerEvent:
 		// Accept last: the client's previous connection may close in this same turn and free the

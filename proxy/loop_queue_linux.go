@@ -26,7 +26,11 @@ func (l *loop) enqueue(c *conn) bool {
 	}
 	c.phase = phaseQueued
 	l.queued[index] = w
-	if f.backend.Enqueue(w, &c.selection, c.client, l.peerOf(h.fd).Port()) {
+	port := l.peerOf(h.fd).Port()
+	if h.is(isStream) {
+		port = l.http.at(index).addrs.Client.Port()
+	}
+	if f.backend.Enqueue(w, &c.selection, c.client, port) {
 		return true
 	}
 	delete(l.queued, index)

@@ -66,10 +66,19 @@ func (l *loop) pump(c *conn, side int) bool {
 
 // copy relays one read through buf, and returns the number of bytes read.
 func (l *loop) copy(c *conn, src, dst *half, buf []byte) int {
+	data := l.readOnce(c, src, dst, buf)
+	if len(data) > 0 {
+		l.writeOnce(c, src, dst, data)
+	}
+	return len(data)
+}
+
+// readOnce reads from src into buf, and accounts for the data. It returns nothing if there was none.
+func (l *loop) readOnce(c *conn, src, dst *half, buf []byte) []byte {
 	n, err := l.recv(c, src, buf)
 	if n <= 0 {
 		src.noteReadResult(n, err)
-		return 0
+		return nil
 	}
 	if l.dump != DumpOff {
 		l.dumpData(c, c.sideOf(src), buf[:n])
@@ -86,10 +95,14 @@ func (l *loop) copy(c *conn, src, dst *half, buf []byte) int {
 	if n < len(buf) {
 		src.shortRead()
 	}
-	if l.deliver(c, src, dst, buf[:n]) && n == bufferSize && !src.is(noSplice) && !c.half[clientSide].is(speaksTLS) {
+	return buf[:n]
+}
+
+// writeOnce delivers what readOnce has returned. After a full buffer, further data is spliced.
+func (l *loop) writeOnce(c *conn, src, dst *half, data []byte) {
+	if l.deliver(c, src, dst, data) && len(data) == bufferSize && !src.is(noSplice) && !c.half[clientSide].is(speaksTLS) {
 		src.flags |= useSplice
 	}
-	return n
 }
 
 // deliver writes data to dst, and stores what the socket does not take in src.pending. It reports

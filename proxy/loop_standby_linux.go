@@ -145,6 +145,12 @@ func (l *loop) resetAll() {
 		dl.ln.resetBacklog(&l.addr, maxBacklog)
 	}
 	l.closeDraining(func(drainingListener) bool { return true })
+	for _, s := range l.sessions { // first, so that their streams end with them
+		s.entry.resetByStandby.Add(1)
+		l.setCause(s.conn, NodeStandsBy)
+		l.abort(s.conn)
+	}
+	l.idleServers.removeAll()
 	var clients, servers []int32
 	l.conns.all(func(c *conn) {
 		clients = c.half[clientSide].detach(clients)

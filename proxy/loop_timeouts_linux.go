@@ -43,6 +43,12 @@ func (c *conn) deadline() tick {
 
 // deadline returns when c's next timer is due, including that for an HTTP head; 0: never.
 func (l *loop) deadline(c *conn) tick {
+	switch c.phase {
+	case phaseMultiplexed:
+		return l.sessionDeadline(c)
+	case phaseNoSlot:
+		return l.tick + 1
+	}
 	t := c.deadline()
 	if c.half[clientSide].is(speaksHTTP) {
 		switch head := l.headDeadline(l.http.at(c.index)); {
@@ -57,6 +63,14 @@ func (l *loop) deadline(c *conn) tick {
 
 // onTimer is called by the timer wheel. The deadline of c may have moved on since it was added.
 func (l *loop) onTimer(c *conn) {
+	switch c.phase {
+	case phaseMultiplexed:
+		l.onSessionTimer(c)
+		return
+	case phaseNoSlot:
+		l.retryAdmission(c)
+		return
+	}
 	if t := c.silenceDeadline(); t != 0 && t <= l.tick {
 		l.onSilence(c)
 	}
@@ -149,9 +163,9 @@ func (l *loop) headDeadline(h *httpState) tick {
 	}
 	wait := l.engine.goroutines.headTime
 	switch {
-	case h.fault != http1.FaultNone:
+	case h.Fault() != http1.FaultNone:
 		wait = responseTimeout
-	case h.slow == nil && !h.rerouted:
+	case h.slow == nil && !h.Rerouted():
 		wait = min(wait, handshakeGrace)
 	}
 	return l.engine.tickAt(l.engine.origin.Add(h.headBegan+wait)) + 1
@@ -161,8 +175,8 @@ func (l *loop) headDeadline(h *httpState) tick {
 // for the server: pen does not read the rest then, which is not the client's fault.
 func (l *loop) timeHead(c *conn, h *httpState) {
 	d := &c.half[clientSide]
-	abandoned := h.rerouted && d.is(peerEnded) // a hung server must get the client's EOF
-	switch begun := abandoned || h.unparsed != nil && d.pending == nil && d.flags&(heldBack|readEnded) == 0 && h.requests.BetweenRequests(); {
+	abandoned := h.Rerouted() && d.is(peerEnded) // a hung server must get the client's EOF
+	switch begun := abandoned || h.unparsed != nil && d.pending == nil && d.flags&(heldBack|readEnded) == 0 && !h.InRequest(); {
 	case begun && h.headBegan == 0:
 		h.headBegan = l.sinceOrigin()
 		l.wheel.add(&l.conns, c, l.deadline(c))
@@ -187,22 +201,22 @@ func (l *loop) onHeadTimer(c *conn) bool {
 		return false
 	}
 	switch since := l.sinceOrigin() - h.headBegan; {
-	case h.fault != http1.FaultNone:
+	case h.Fault() != http1.FaultNone:
 		if since < responseTimeout {
 			return false
 		}
 		h.GiveUp()
-	case h.rerouted:
+	case h.Rerouted():
 		if since >= l.engine.goroutines.headTime {
 			l.dropRerouted(c, h)
 			l.queueTurn(c)
 		}
 		return false
 	case since >= l.engine.goroutines.headTime:
-		if !h.begun && h.unparsed == nil {
+		if !h.Begun() && h.unparsed == nil {
 			c.frontend.logHint(expectsHTTP, c.client, httpHint(os.ErrDeadlineExceeded, nil))
 		}
-		h.fault = http1.FaultTime
+		h.Fail(http1.FaultTime)
 	case h.slow == nil && since >= handshakeGrace:
 		l.noteSlowHead(c, h)
 		return false
@@ -220,7 +234,7 @@ func (l *loop) noteSlowHead(c *conn, h *httpState) {
 	h.slow = c.frontend.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {
 		post(func(c *conn) {
 			if h.slow != nil {
-				h.fault = http1.FaultTooManySlow
+				h.Fail(http1.FaultTooManySlow)
 				l.rejectRequest(c, h)
 			}
 		})

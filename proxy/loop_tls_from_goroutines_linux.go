@@ -8,7 +8,7 @@ import (
 	"pen/state"
 )
 
-// An HTTP/1 client returns to a loop after its TLS handshake, before it has a server. It keeps its
+// An HTTP client returns to a loop after its TLS handshake, before it has a server. It keeps its
 // admission, connection number and descriptor budget. It belongs to the goroutine engine until the
 // loop adopts it, so enterStandby finds it in one or the other.
 
@@ -39,14 +39,18 @@ func (l *loop) adopt(from *netConn, heads *state.HTTP) {
 	if !addrPortOf(from.raw.RemoteAddr()).IsValid() { // on a Unix socket
 		c.half[clientSide].flags |= readUntilEAGAIN
 	}
-	l.openTLS(c, from.clientTLS, from.requester(f))
+	l.openTLS(c, from.clientTLS)
 	l.openAccessInfo(c, from.accessInfo.port)
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.start = from.accessInfo.start
 	}
 	addrs, gen := from.addrs, c.half[clientSide].gen
 	addrs.Client = netip.AddrPortFrom(from.client, from.accessInfo.port)
-	l.awaitRequest(c, heads, addrs, nil)
+	if from.choseHTTP2() {
+		l.openSession(c, from.requester(f), heads.Forwarded, addrs, nil)
+	} else {
+		l.awaitRequest(c, from.requester(f), heads, addrs, nil)
+	}
 	l.watchClient(c, gen)
 }
 

@@ -15,7 +15,6 @@ import (
 type loopTLS struct {
 	conn   *tls.Conn
 	socket loopSocket
-	from   requester
 	// heldByte is set while encrypted records are still buffered. send then reports the last
 	// plaintext byte as unsent, so that code that waits for pending data also waits for the
 	// records.
@@ -24,44 +23,49 @@ type loopTLS struct {
 }
 
 // openTLS makes the client's side of c use a TLS connection whose handshake is complete.
-func (l *loop) openTLS(c *conn, secure *tls.Conn, from requester) {
+func (l *loop) openTLS(c *conn, secure *tls.Conn) {
 	h, transport := &c.half[clientSide], transportOf(secure)
-	s := &loopTLS{conn: secure, socket: loopSocket{Conn: transport.Conn, fd: h.fd}, from: from}
+	s := &loopTLS{conn: secure, socket: loopSocket{Conn: transport.Conn, fd: h.fd}}
 	transport.Conn, l.secure[c.index] = &s.socket, s
 	h.flags |= speaksTLS
 }
 
 // clientTLS returns the client's TLS connection, or nil for plaintext.
 func (l *loop) clientTLS(c *conn) *tls.Conn {
+	if c.half[clientSide].is(isStream) {
+		c = l.http.at(c.index).session.conn
+	}
 	if !c.half[clientSide].is(speaksTLS) {
 		return nil
 	}
 	return l.secure[c.index].conn
 }
 
-// requester describes the client of c for routing.
-func (l *loop) requester(c *conn) requester {
-	if !c.half[clientSide].is(speaksTLS) {
-		return requester{addr: c.client}
-	}
-	return l.secure[c.index].from
-}
-
-// recv reads from one side of c, through TLS if that side uses it.
+// recv reads from one side of c, through TLS or HTTP/2 if that side uses it.
 func (l *loop) recv(c *conn, h *half, b []byte) (int, errno) {
-	if h.is(speaksTLS) {
+	switch {
+	case !h.is(speaksTLS | isStream | speaksHTTP2):
+		return recv(h.fd, b)
+	case h.is(speaksTLS):
 		return l.secure[c.index].recv(h, b)
+	case h.is(isStream):
+		return l.recvStream(l.http.at(c.index), b)
 	}
-	return recv(h.fd, b)
+	return l.http.at(c.index).server.recv(b)
 }
 
-// send writes to one side of c, through TLS if that side uses it. After a short write, the next
-// call must start with the unsent bytes.
+// send writes to one side of c, through TLS or HTTP/2 if that side uses it. After a short write,
+// the next call must start with the unsent bytes.
 func (l *loop) send(c *conn, h *half, b []byte) (int, errno) {
-	if h.is(speaksTLS) {
+	switch {
+	case !h.is(speaksTLS | isStream | speaksHTTP2):
+		return send(h.fd, b)
+	case h.is(speaksTLS):
 		return l.secure[c.index].send(b)
+	case h.is(isStream):
+		return l.sendStream(l.http.at(c.index), b)
 	}
-	return send(h.fd, b)
+	return l.http.at(c.index).server.send(b)
 }
 
 // sendCloseNotify sends close_notify to a TLS client, once. It reports whether nothing is left to

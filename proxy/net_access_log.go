@@ -12,6 +12,7 @@ import (
 type netAccessInfo struct {
 	accessInfo // owned by the goroutine that serves the connection
 	enabled    bool
+	skipped    atomic.Bool   // there is nothing to record
 	first      atomic.Int64  // when the server's first byte came, in nanoseconds since origin; 0: not yet
 	cause      atomic.Uint32 // the first Cause that was set
 	endedFirst atomic.Int32  // 1 + the side whose stream ended first; 0: none
@@ -37,7 +38,7 @@ func (c *netConn) cause() Cause {
 	switch why := Cause(a.cause.Load()); {
 	case why != causeUnset:
 		return why
-	case c.multiplexed:
+	case c.session != nil:
 	case c.server == nil || !c.open:
 		return ClientLeft
 	case a.endedFirst.Load() == serverSide+1:
@@ -50,7 +51,7 @@ func (c *netConn) cause() Cause {
 // goroutine that served c may call it.
 func (c *netConn) reportClosed() {
 	a, w := &c.accessInfo, c.engine.hooks.Load()
-	if !a.enabled || w.OnClose == nil {
+	if !a.enabled || a.skipped.Load() || w.OnClose == nil {
 		return
 	}
 	if first := a.first.Load(); first != 0 {

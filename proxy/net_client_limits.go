@@ -52,7 +52,7 @@ func (c *netConn) countClient() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	counts := c.frontend.countedClients(c.client)
-	if counts != nil && counts != c.counts && !c.idler && !c.pooled && !c.released {
+	if counts != nil && counts != c.counts && !c.idler && !c.isStream && !c.released {
 		counts.count(c.client)
 		c.counts = counts
 	}

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/base/wait"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http2"
@@ -32,25 +31,27 @@ type netConn struct {
 	clientTLS  *tls.Conn          // nil: plaintext
 	accessInfo netAccessInfo
 
-	serverProtocols []string    // offered to a server by ALPN
-	pooled          bool        // server side only, for the requests of an HTTP/2 client
-	admissionOwner  wait.Signal // signalled on release if c borrows that client's admission
+	serverProtocols   []string              // offered to a server by ALPN
+	isStream          bool                  // its client is a stream of an HTTP/2 client
+	multiplexesServer bool                  // its server speaks HTTP/2
+	onSelected        func(*backend.Server) // is called before a connect, and with nil before a wait; may be nil
 
 	read           [2]atomic.Uint64 // bytes read from each side
 	sent           atomic.Uint64    // bytes written to the client
 	requestPending atomic.Bool      // a pending request was read before c took the client over
 	active         atomic.Int64     // when bytes moved last, in nanoseconds since origin
 
-	mu          sync.Mutex // guards the rest
-	conns       [2]net.Conn
-	server      *backend.Server // being connected to or connected; nil: none
-	open        bool            // the connect has succeeded
-	page        bool            // the client gets the dummy page, see serveDummyPage
-	closed      bool
-	multiplexed bool // client side only, of an HTTP/2 client
-	handedOver  bool // another netConn or a loop has the client, see moveTo and detachSocket
-	passedOn    bool // that netConn has c's connection slot, too
-	serverLeft  bool // c no longer counts against its server, see dropServer
+	mu         sync.Mutex // guards the rest
+	conns      [2]net.Conn
+	server     *backend.Server // being connected to or connected; nil: none
+	open       bool            // the connect has succeeded
+	page       bool            // the client gets the dummy page, see serveDummyPage
+	closed     bool
+	session    *netSession // of an HTTP/2 client; c then has no server
+	serverless bool        // an HTTP/1 client between two requests, without a server
+	handedOver bool        // another netConn or a loop has the client, see moveTo and detachSocket
+	passedOn   bool        // that netConn has c's connection slot too, or the slot is a stream's
+	serverLeft bool        // c no longer counts against its server, see dropServer
 
 	leaveIdleServer func() // closes the server's side if no request is in progress; nil: not HTTP
 
@@ -143,12 +144,17 @@ func (c *netConn) serveInspected(ctx context.Context, t *certs.Store, heads *sta
 		c.release()
 	case heads == nil:
 		c.serveStream(ctx)
-	case t != nil && c.clientTLS.ConnectionState().NegotiatedProtocol == http2.Protocol:
-		c.onFreshStack(func() { c.serveHTTP2(ctx, heads) })
 	case t != nil && c.engine.toLoop != nil && c.engine.toLoop(c, heads):
+	case c.choseHTTP2():
+		c.onFreshStack(func() { c.serveHTTP2(ctx, c.requester(c.frontend), heads.Forwarded, nil) })
 	default:
-		c.newHTTPConn(c.frontend, heads.Forwarded).serve(ctx)
+		c.newHTTPConn(c.requester(c.frontend), heads.Forwarded).serve(ctx)
 	}
+}
+
+// choseHTTP2 reports whether the TLS handshake has agreed on HTTP/2.
+func (c *netConn) choseHTTP2() bool {
+	return c.clientTLS != nil && c.clientTLS.ConnectionState().NegotiatedProtocol == http2.Protocol
 }
 
 // handshakeClient reads the PROXY header and makes the TLS handshake, where these are configured.

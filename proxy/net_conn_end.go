@@ -40,16 +40,23 @@ func (c *netConn) markBroken(side int) {
 // flushAndClose closes a connection on pen's initiative. It stops reading from both peers, and
 // first delivers the data that is already buffered.
 func (c *netConn) flushAndClose(why Cause) {
+	if why == ShutDown && c.isStream {
+		return // it has until the process ends, see netSession.stop
+	}
 	c.setCause(why)
 	c.mu.Lock()
-	open, page, pause := c.open, c.page, c.betweenMessages
+	open, page, pause, session := c.open, c.page, c.betweenMessages, c.session
 	c.mu.Unlock()
+	if session != nil {
+		session.stop(why)
+		return
+	}
 	between := pause != nil && pause()
 	switch {
 	case c.datagrams, c.idler, page, between && !open:
 		c.close()
 		return
-	case !open, c.pooled:
+	case !open, c.isStream:
 		c.reset()
 		return
 	}
@@ -103,7 +110,7 @@ func (c *netConn) loadFlag(what *bool) bool {
 // side's complete stream gets a reset, after all data written to it has been delivered.
 func (c *netConn) closeFinished() {
 	c.mu.Lock()
-	relayed := c.open && !c.closed && !c.datagrams && !c.idler && !c.pooled && !c.handedOver
+	relayed := c.open && !c.closed && !c.datagrams && !c.idler && !c.isStream && !c.handedOver
 	streams := c.streamEnds
 	c.mu.Unlock()
 	if !relayed {
@@ -197,7 +204,7 @@ func (c *netConn) release() {
 	if c.timer != nil {
 		c.timer.Stop()
 	}
-	c.releaseServer()
+	c.uncountServer()
 	c.uncountClient()
 	c.mu.Unlock()
 	e, f := c.engine, c.frontend
@@ -217,8 +224,8 @@ func (c *netConn) release() {
 	e.connFreed(f)
 }
 
-// releaseServer stops counting c against its server, once. The caller holds mu.
-func (c *netConn) releaseServer() {
+// uncountServer stops counting c against its server, once. The caller holds mu.
+func (c *netConn) uncountServer() {
 	c.clearOverdue()
 	if c.open && !c.serverLeft {
 		c.serverLeft = true
@@ -230,10 +237,6 @@ func (c *netConn) releaseServer() {
 func (c *netConn) releasePlace() {
 	f := c.frontend
 	if c.passedOn {
-		return
-	}
-	if c.admissionOwner != nil {
-		c.admissionOwner.Send()
 		return
 	}
 	f.connNumbers.release(c.number)

@@ -40,7 +40,7 @@ func (c *netConn) stats() ConnStats {
 		st.Server = c.server.Index()
 	}
 	switch {
-	case c.open, c.multiplexed:
+	case c.open, c.session != nil:
 		st.State = StateConnected
 	case c.page:
 		st.State = stateDummyPage

@@ -23,7 +23,11 @@ func (c *netConn) connect(ctx context.Context, v *backend.Server) bool {
 	for ; v != nil; v = c.nextServer(ctx) {
 		c.setServer(v)
 		f.backend.Connecting(&c.selection, v, c.client, clock.At(time.Now()))
+		c.noteSelected(v)
 		conn, err := c.dialSelected(ctx, v)
+		if err == nil && c.multiplexesServer {
+			conn = newGRPCConn(conn, &c.engine.work)
+		}
 		now := clock.At(time.Now())
 		if err == nil && c.setConnected(conn) {
 			if c.datagrams {
@@ -57,6 +61,12 @@ func (c *netConn) connect(ctx context.Context, v *backend.Server) bool {
 	}
 	c.noteNoServer(ctx)
 	return false
+}
+
+func (c *netConn) noteSelected(v *backend.Server) {
+	if c.onSelected != nil {
+		c.onSelected(v)
+	}
 }
 
 func (c *netConn) setServer(v *backend.Server) {

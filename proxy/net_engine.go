@@ -40,7 +40,7 @@ type netEngine struct {
 	onBegin      func() // not for accepted connections
 	onEnd        func()
 
-	// toLoop offers an HTTP/1 client to the loops after its handshake, and reports whether one took
+	// toLoop offers an HTTP client to the loops after its handshake, and reports whether one took
 	// it. It is nil where there are no loops.
 	toLoop func(*netConn, *state.HTTP) bool
 
@@ -54,17 +54,21 @@ type netEngine struct {
 	closing   int           // retired listeners that are still accepting
 	emptied   chan struct{} // closed when conns and closing reach 0; nil: no waiter
 
+	idleServers netPool
+
 	standbyMu sync.Mutex     // held while standby changes
 	work      sync.WaitGroup // accept loops and connections
 }
 
 func newNetEngine(share *engineShare) *netEngine {
-	return &netEngine{
+	e := &netEngine{
 		engineShare: share, standby: share.opts.Standby,
 		listeners: map[*netListener]bool{}, conns: map[*netConn]bool{},
 		ready:        make(chan struct{}),
 		handshakeCPU: make(cpuLimiter, runtime.NumCPU()), headTime: headTimeout, discardTime: discardTimeout,
 	}
+	e.idleServers.init(share)
+	return e
 }
 
 // run serves until ctx ends and closes all connections.
@@ -104,6 +108,8 @@ func (e *netEngine) stop(until time.Time) {
 		}
 	})
 	defer late.Stop()
+	e.waitIdle(context.Background())
+	e.idleServers.with(e.idleServers.removeAll)
 	e.work.Wait()
 }
 
@@ -139,7 +145,7 @@ func (e *netEngine) enterStandby() {
 	e.standby = true
 	for c := range e.conns {
 		c.setCause(NodeStandsBy)
-		if c.pooled {
+		if c.isStream {
 			continue // ends with its client, which must not get an error response
 		}
 		if c.reset(); !c.idler {
@@ -148,6 +154,7 @@ func (e *netEngine) enterStandby() {
 	}
 	e.mu.Unlock()
 	e.waitIdle(context.Background())
+	e.idleServers.with(e.idleServers.removeAll)
 }
 
 // isStandby reports whether the engine stands by.

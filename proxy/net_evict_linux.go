@@ -30,7 +30,7 @@ func (e *netEvictor) add(c *netConn) {
 func (c *netConn) isOpen() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return (c.open || c.multiplexed) && !c.closed
+	return (c.open || c.session != nil) && !c.closed
 }
 
 // idleFor returns how long c has been idle.
@@ -70,7 +70,7 @@ func (e *netEvictor) evictUnresponsive(f *frontend, n int) {
 	e.liveness.forgetOld(now)
 	for _, c := range e.engine.someConns(maxEvictionScan - len(e.liveness.probing)) {
 		// Until it is open, a PROXY header may change its client.
-		if (f == nil || c.frontend == f) && c.isOpen() && c.client.IsValid() && !c.idler && !c.pooled && !c.datagrams &&
+		if (f == nil || c.frontend == f) && c.isOpen() && c.client.IsValid() && !c.idler && !c.isStream && !c.datagrams &&
 			c.idleFor() >= c.frontend.backend.Silence() && e.liveness.shouldProbe(c, c.idleFor(), now) {
 			e.liveness.probe(c, now)
 		}

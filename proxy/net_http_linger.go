@@ -29,11 +29,10 @@ func (c *netConn) discardRequests() {
 // answeredEarly reports whether the server sent a complete response and aborted while the client
 // was still sending its request. It is called after the relay has ended.
 func (h *httpConn) answeredEarly() bool {
-	return h.requests.incomplete && h.responses.pendingExactly(0) &&
-		h.streamEndOf(serverSide) == streamBroken && h.streamEndOf(clientSide) == streamOpen
+	return h.AnsweredEarly() && h.streamEndOf(serverSide) == streamBroken && h.streamEndOf(clientSide) == streamOpen
 }
 
-// lingerAfterAnswer does a lingering close of a connection for which answeredEarly is true.
+// lingerAfterAnswer does a lingering close of a connection whose last response is written.
 func (c *netConn) lingerAfterAnswer() {
 	c.waitDelivered(clientSide)
 	c.closeWrite(clientSide)

@@ -1,10 +1,10 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"os"
 	"sync"
 	"time"
@@ -12,190 +12,234 @@ import (
 	"pen/internal/base/wait"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/rawconn"
-	"pen/state"
 )
 
-// httpConn is a client connection that is parsed as HTTP/1 requests and responses.
-type httpConn struct {
-	*netConn            // changes with the service
-	entry     *frontend // the service that accepted the client
-	from      requester
-	requests  requests
-	responses *pendingResponses
-}
+// idleBufSize is what a connection may keep between two requests.
+const idleBufSize = 4 << 10
 
-func (c *netConn) newHTTPConn(entry *frontend, mode state.Forwarded) *httpConn {
-	h := &httpConn{entry: entry, from: c.requester(entry)}
-	h.requests.Rewriter = http1.Rewriter{Mode: mode, Client: c.client, Secure: h.from.secure}
-	h.requests.startHeadTimer = h.limitHeadTime
-	h.requests.stays = h.stays
-	h.attach(c)
-	return h
-}
+// Why the relay of requests has stopped, besides an error of the client's connection or a Fault.
+var (
+	errSwitched = errors.New("another protocol is spoken")
+	errRerouted = errors.New("the next request is for another server")
+	errLeaving  = errors.New("the relay is leaving its server")
+)
 
-// attach makes c the connection that carries the following requests.
-func (h *httpConn) attach(c *netConn) {
-	q, responses := &h.requests, newPendingResponses()
-	h.netConn, h.responses = c, responses
-	q.src = countingReader{newConnReader(c.conns[clientSide], false), c}
-	q.addPending, q.waitSwitched, q.onHead = responses.add, responses.waitAll, c.reportRequest
-	c.mu.Lock()
-	c.betweenMessages = func() bool { return q.idle.Load() && responses.pendingExactly(0) }
-	c.leaveIdleServer = func() {
-		if responses.resetIfIdle(&q.idle) {
-			c.dropServer()
-		}
+// writeError is an error in writing to the server.
+type writeError struct{ error }
+
+func (e writeError) Unwrap() error { return e.error }
+
+// relay forwards requests and responses, or raw bytes after a protocol switch. It returns when both
+// streams have ended, or when the client has no more use for this server: see leaving.
+func (h *httpConn) relay() {
+	var other sync.WaitGroup
+	other.Go(h.relayResponses)
+	switch err := h.relayRequests(); {
+	case errors.Is(err, errSwitched):
+		h.pump(clientSide)
+	case errors.Is(err, errRerouted):
+		h.awaitAnswers()
+	case !errors.Is(err, errLeaving):
+		h.endRequests(err)
 	}
-	c.mu.Unlock()
+	other.Wait()
 }
 
-// serve serves the client until the connection ends.
-func (h *httpConn) serve(ctx context.Context) {
-	if !h.readFirstHead() || !h.findServer(ctx) {
-		h.release()
+// leave ends both directions of the relay, without closing anything. The caller holds xmu.
+func (h *httpConn) leave(why Cause) {
+	if h.leaving != causeUnset {
 		return
 	}
-	h.engine.work.Go(func() { // a fresh goroutine, without the stack that the handshake has grown
-		for rerouted := h.relay(); rerouted && h.findServer(ctx); {
-			rerouted = h.relay()
+	h.leaving = why
+	h.changed.Broadcast()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for side := range h.conns {
+		if conn := h.rawSide(side); conn != nil {
+			_ = conn.SetReadDeadline(expiredDeadline)
 		}
-		if h.answeredEarly() {
-			h.lingerAfterAnswer()
+	}
+	if h.stream != nil { // its server may have answered without reading the request
+		_ = h.rawSide(serverSide).SetWriteDeadline(expiredDeadline)
+	}
+}
+
+// noteProgress is called, with xmu held, when the Exchange may have a new Step.
+func (h *httpConn) noteProgress() {
+	h.changed.Broadcast()
+	switch {
+	case h.writing || h.requestsEnded:
+	case h.stream != nil && h.stream.ended() && (!h.InRequest() || !h.wantsRestOfRequest()):
+		h.leave(Answered)
+	case h.Step() != http1.Release:
+	case h.Rerouted():
+		h.leave(Rerouted)
+	default:
+		h.leave(Answered)
+	}
+}
+
+// relayRequests forwards requests, beginning with h.out, and returns why it has stopped.
+func (h *httpConn) relayRequests() error {
+	for {
+		if err := h.flush(); err != nil {
+			return err
 		}
-		h.release()
+		h.xmu.Lock()
+		for len(h.in) > 0 && h.Step() == http1.Wait && !h.Rerouted() && h.leaving == causeUnset {
+			h.changed.Wait()
+		}
+		h.noteProgress()
+		step, rerouted, left, leaving := h.Step(), h.Rerouted(), h.RequestBodyLeft(), h.leaving != causeUnset
+		parses := step == http1.Relay && !leaving && len(h.in) > 0 && !h.starved
+		if parses {
+			h.parse()
+		}
+		h.xmu.Unlock()
+		var err error
+		switch {
+		case leaving:
+			return errLeaving
+		case parses:
+			h.reportHeads()
+		case step == http1.Refuse:
+			return h.Fault()
+		case step == http1.Tunnel:
+			h.out, h.in = append(h.out, h.in...), nil
+			return cmp.Or(h.flush(), errSwitched)
+		case rerouted:
+			return errRerouted
+		case left > 0 && len(h.in) == 0:
+			err = h.relayBody(left)
+		default:
+			err = h.fill(step == http1.Relay && len(h.in) > 0 && !h.InRequest())
+		}
+		if err != nil && !(timedOut(err) && h.isLeaving()) {
+			return err
+		}
+	}
+}
+
+func (h *httpConn) isLeaving() bool {
+	h.xmu.Lock()
+	defer h.xmu.Unlock()
+	return h.leaving != causeUnset
+}
+
+// parse passes the client's input to the Exchange. The caller holds xmu.
+func (h *httpConn) parse() {
+	out, n, held := h.FromClient(h.out, h.in, func(head []byte) bool {
+		stays := h.stays(head, h.frontend, h.server, h.engine.opts.Clock.At(time.Now()))
+		if stays {
+			h.heads = append(h.heads, head)
+		}
+		return stays
 	})
+	h.out, h.in, h.starved = out, h.in[n:], !held
+	h.hasInput = len(h.in) > 0
+	if n > 0 || len(h.in) == 0 {
+		h.headDone()
+	}
 }
 
-// findServer connects to a server for the buffered request head, and reports whether it did. If
-// not, it has sent the client a response where that is possible.
-func (h *httpConn) findServer(ctx context.Context) bool {
-	d := h.entry.dispatch(h.from, h.requests.out)
-	if d.service == nil {
-		h.setCause(d.cause)
-		h.sendLastResponse(h.ownResponse(ctx, h.entry, d), h.requests.Request)
-		return false
+// reportHeads passes the heads that parse has accepted to the OnRequest hook, without a lock.
+func (h *httpConn) reportHeads() {
+	for _, head := range h.heads {
+		h.reportRequest(head)
 	}
-	next, why := h.moveTo(d.service)
-	if why != causeUnset {
-		h.setCause(why)
-		h.sendLastResponse(d.service.refusalResponse(h.entry, why), h.requests.Request)
-		return false
-	}
-	if next != h.netConn {
-		h.attach(next)
-		next.requestPending.Store(true)
-	}
-	_ = h.responses.add(h.requests.Request, nil) // the first one does not wait
-	if h.selectServer(ctx) {
-		return true
-	}
-	if h.frontend.explainsRefusal(h.entry, &h.selection) && !h.loadFlag(&h.closed) {
-		h.sendLastResponse(h.frontend.refusalResponse(h.entry, causeOfSelection(&h.selection)), h.requests.Request)
-	}
-	return false
+	clear(h.heads)
+	h.heads = h.heads[:0]
 }
 
-// ownResponse counts a request that pen answers itself, and returns the response.
-func (c *netConn) ownResponse(ctx context.Context, entry *frontend, d destination) *http1.Response {
-	if entry.countAnswer(d.cause, c.client); d.response != nil {
-		return d.response
+// fill reads more from the client. forHead says that a head has begun, which must not take long.
+// The timer starts only now, when the server has all that came before.
+func (h *httpConn) fill(forHead bool) error {
+	if forHead && h.slow == nil {
+		h.limitHeadTime()
 	}
-	return c.engine.challenges.answer(ctx, entry, c.client, d.challenge)
+	data, err := h.readClient(idleBufSize)
+	defer h.reader.release()
+	if len(h.in) == 0 && cap(h.buf) > idleBufSize {
+		h.buf = nil // it was for a large head
+	}
+	if len(data) == 0 {
+		return err
+	}
+	h.buf = append(append(h.buf[:0], h.in...), data...)
+	h.xmu.Lock()
+	h.in, h.starved, h.hasInput = h.buf, false, true
+	h.xmu.Unlock()
+	return nil // an error comes again
 }
 
-// countingReader reads from the client and counts.
-type countingReader struct {
-	*connReader
-	c *netConn
-}
-
-func (c countingReader) read(limit int) ([]byte, error) {
-	c.limit = limit
-	if c.c.loadFlag(&c.c.readClosed[clientSide]) { // the deadline that signaled this may have been cleared
+// readClient reads at most limit bytes, which are valid until the reader is released.
+func (h *httpConn) readClient(limit int) ([]byte, error) {
+	if h.loadFlag(&h.readClosed[clientSide]) { // the deadline that signaled this may have been cleared
 		return nil, os.ErrDeadlineExceeded
 	}
-	data, err := c.connReader.read()
-	c.c.read[clientSide].Add(uint64(len(data)))
-	c.c.touch()
+	h.reader.limit = limit
+	data, err := h.reader.read()
+	h.read[clientSide].Add(uint64(len(data)))
+	h.touch()
 	return data, err
 }
 
 // limitHeadTime starts the timeout for a request head and adds the client to the slowClients.
-// Calling over undoes both.
-func (h *httpConn) limitHeadTime() (over func() http1.Fault) {
+func (h *httpConn) limitHeadTime() {
 	c, f := h.netConn, h.frontend
-	el := f.readingHead.add(func() {
+	h.slow = f.readingHead.add(func() {
+		f.countFault(http1.FaultTooManySlow, c.client)
 		c.setCause(RequestCrowded)
 		c.reset()
 	}, f.maxSlowClients())
 	_ = h.conns[clientSide].SetReadDeadline(time.Now().Add(h.engine.headTime))
-	return func() http1.Fault {
-		if f.readingHead.remove(el) {
-			return http1.FaultTooManySlow
-		}
+}
+
+// headDone undoes limitHeadTime.
+func (h *httpConn) headDone() {
+	if h.slow != nil {
+		h.frontend.readingHead.remove(h.slow)
+		h.slow = nil
 		_ = h.conns[clientSide].SetReadDeadline(time.Time{})
-		return http1.FaultNone
 	}
 }
 
-// readFirstHead reads the first request head and reports whether it is valid. No server is
-// contacted before that.
-func (h *httpConn) readFirstHead() bool {
-	if _, err := h.requests.advance(); err != nil {
-		h.frontend.logHint(expectsHTTP, h.client, httpHint(err, h.requests.in))
-		h.endRequests(err)
-		return false
+// relayBody passes on one read of a body, through a buffer that the connection does not keep.
+func (h *httpConn) relayBody(left int64) error {
+	data, err := h.readClient(int(min(left, int64(len(netBuffer{})))))
+	defer h.reader.release()
+	if len(data) == 0 {
+		return err
 	}
-	h.frontend.protocolHints[expectsHTTP].markValid()
-	return true
+	if _, err := writeTo(h.conns[serverSide], data); err != nil {
+		return writeError{err}
+	}
+	h.xmu.Lock()
+	defer h.xmu.Unlock()
+	h.RequestBodyPassed(int64(len(data)))
+	return nil // an error comes again
 }
 
-// relay forwards requests and responses, or raw bytes after a protocol switch, until both streams
-// have ended. It reports whether it left the server for a request to another service or server.
-func (h *httpConn) relay() (rerouted bool) {
-	var other sync.WaitGroup
-	h.requests.dst = h.conns[serverSide]
-	var switched bool
-	other.Go(func() {
-		switch err := h.requests.run(); {
-		case errors.Is(err, errSwitched):
-			switched = true
-		case errors.Is(err, errRerouted):
-			rerouted = h.leaveServer()
-		default:
-			h.endRequests(err)
-		}
-	})
-	h.relayResponses()
-	other.Wait()
-	if switched {
-		h.netConn.relay()
+// flush sends out to the server.
+func (h *httpConn) flush() error {
+	if len(h.out) == 0 {
+		return nil
 	}
-	if rerouted && h.loadFlag(&h.endForwarded[clientSide]) { // the server closed first
-		h.streamEnded(clientSide)
-		return false
+	_, err := writeTo(h.conns[serverSide], h.out)
+	if h.out = h.out[:0]; cap(h.out) > 2*idleBufSize {
+		h.out = nil
 	}
-	return rerouted && h.responses.pendingExactly(0) && !h.loadFlag(&h.flushing)
+	if err != nil {
+		return writeError{err}
+	}
+	return nil
 }
 
-// leaveServer closes the server side once all requests are answered, and reports whether it did. If
-// not, the client's connection ends too, and the client retries its unanswered requests.
-func (h *httpConn) leaveServer() bool {
-	if !h.responses.pendingExactly(0) && !h.awaitAnswers() {
-		h.streamEnded(clientSide)
-		return false
-	}
-	h.responses.markReset()
-	h.closeWrite(serverSide)
-	withoutTLS(h.conns[serverSide]).Close()
-	return true
-}
-
-// awaitAnswers waits for all pending responses and reports whether they came. After the client's
-// EOF it waits for at most the head timeout: a hanging server must get that EOF.
-func (h *httpConn) awaitAnswers() bool {
+// awaitAnswers waits until the client can leave its server for a request to another. If it cannot,
+// the client's connection ends too, and the client retries that request. After the client's EOF it
+// waits for at most the head timeout: a hanging server must get that EOF.
+func (h *httpConn) awaitAnswers() {
 	left, stop := rawconn.WatchEnd(h.raw)
-	defer stop()
 	waiting, answered := context.WithCancel(context.Background())
 	var watch sync.WaitGroup
 	watch.Go(func() {
@@ -203,122 +247,116 @@ func (h *httpConn) awaitAnswers() bool {
 		case <-waiting.Done():
 		case <-left:
 			if wait.Sleep(waiting, h.engine.headTime) {
-				h.responses.GiveUp()
+				h.giveUp()
 			}
 		}
 	})
-	h.responses.wait(0)
+	h.xmu.Lock()
+	for h.leaving == causeUnset && h.Tracked() {
+		h.changed.Wait()
+	}
+	stays := h.leaving == causeUnset
+	h.requestsEnded = stays
+	h.xmu.Unlock()
 	answered()
 	watch.Wait()
-	return h.responses.pendingExactly(0)
-}
-
-// endRequests handles the error that ended the client's request stream.
-func (h *httpConn) endRequests(err error) {
-	_, unsent := errors.AsType[writeError](err)
-	f, faulty := errors.AsType[http1.Fault](err)
-	switch {
-	case unsent:
-		h.markBroken(serverSide)
-		// relayResponses delivers what the server has sent, and then ends, as the server is gone.
-	case faulty:
-		h.rejectRequest(f)
-	case h.loadFlag(&h.readClosed[clientSide]): // pen stopped reading on purpose
-	case timedOut(err):
-		h.rejectRequest(http1.FaultTime)
-	case h.requests.flush() != nil:
-		h.markBroken(serverSide)
-	default:
-		h.readStopped(clientSide, err)
+	if stop(); stays {
+		h.streamEnded(clientSide)
 	}
 }
 
-// rejectRequest ends a client's connection because of a fault. The client gets an error response if
-// that cannot be mistaken for the response to another request.
-func (h *httpConn) rejectRequest(f http1.Fault) {
-	h.frontend.countFault(f, h.client)
-	h.setCause(causeOfFault(f))
-	h.engine.debugConn("request refused", h.frontend, h.number, h.client, slog.String("reason", f.String()))
-	if f == http1.FaultTime && len(h.requests.in) == 0 {
-		h.close() // nothing was sent: a browser's preconnect
-		return
-	}
-	response := f.ErrorResponse()
-	if response == nil || h.requests.flush() != nil || !h.waitResponses() {
-		h.reset()
-		return
-	}
-	h.sendLastResponse(response, http1.Request{})
+// giveUp stops waiting for the responses that are due.
+func (h *httpConn) giveUp() {
+	h.xmu.Lock()
+	defer h.xmu.Unlock()
+	h.GiveUp()
+	h.changed.Broadcast()
 }
 
-// sendLastResponse answers a request, and closes the connection.
-func (c *netConn) sendLastResponse(response *http1.Response, to http1.Request) {
-	client := c.conns[clientSide]
-	_ = client.SetDeadline(time.Now().Add(lingerTimeout))
-	head, body := response.Wire(to)
-	n, err := io.WriteString(client, head+body)
-	c.sent.Add(uint64(n))
-	if err == nil {
-		if half, ok := client.(interface{ CloseWrite() error }); ok {
-			_ = half.CloseWrite()
-		}
-		c.discardRequests()
-	}
-	c.close()
-}
-
-// waitResponses waits for the responses to all complete requests, and reports whether they have
-// certainly arrived. A server that has received a partial request is reset, so that it does not
-// treat the request as complete.
-func (h *httpConn) waitResponses() bool {
-	late := time.AfterFunc(responseTimeout, h.responses.GiveUp)
-	defer late.Stop()
-	if !h.requests.incomplete {
-		h.responses.wait(0)
-		return h.responses.pendingExactly(0)
-	}
-	h.responses.wait(1)
-	h.responses.markReset()
-	h.mu.Lock()
-	resetConn(h.conns[serverSide])
-	h.mu.Unlock()
-	h.responses.wait(0) // until relayResponses has ended
-	return h.responses.pendingExactly(1)
-}
-
-// relayResponses forwards responses until they end or the protocol is switched.
+// relayResponses forwards responses until they end, or the relay leaves the server.
 func (h *httpConn) relayResponses() {
-	follow := http1.ResponseParser{Pending: h.responses}
-	defer func() { h.responses.end(follow.BetweenResponses()) }()
-	c := newConnReader(h.conns[serverSide], false)
-	defer c.release()
+	in := newConnReader(h.conns[serverSide], false)
+	defer in.release()
 	for {
-		data, err := c.read()
-		if len(data) > 0 && !h.writeResponse(data) {
-			h.markBroken(clientSide)
-			return // requests.run delivers the client's remaining data
-		}
-		// Parse after the write: a goroutine that waits for this response may then write to the
-		// client.
-		if follow.Parse(data) {
-			return
-		}
-		c.release()
-		if err != nil {
-			if !h.responses.wasReset() {
-				h.readStopped(serverSide, err)
+		data, err := in.read()
+		step := http1.Relay
+		if len(data) > 0 {
+			var failed error
+			if step, failed = h.writeResponse(data, err); failed != nil {
+				h.responseFailed(failed)
+				return // relayRequests delivers the client's remaining data
 			}
+		}
+		switch in.release(); {
+		case err != nil:
+			h.responsesEnded(err)
+			return
+		case step == http1.Tunnel:
+			h.pump(serverSide)
 			return
 		}
 	}
 }
 
-// writeResponse writes response bytes to the client, and reports whether that succeeded.
-func (h *httpConn) writeResponse(data []byte) bool {
+// writeResponse writes bytes from the server to the client, and returns the next step. after is the
+// error that was read with them.
+func (h *httpConn) writeResponse(data []byte, after error) (http1.Step, error) {
 	h.read[serverSide].Add(uint64(len(data)))
 	h.onServerData(h.touch())
+	h.xmu.Lock()
+	h.FromServer(data)
+	h.writing, h.serverErr = true, after
+	h.xmu.Unlock()
 	n, err := writeTo(h.conns[clientSide], data)
 	h.sent.Add(uint64(n))
 	h.touch()
-	return err == nil
+	h.xmu.Lock()
+	defer h.xmu.Unlock()
+	if h.writing = false; err == nil {
+		h.noteProgress()
+	}
+	return h.Step(), err
+}
+
+// responseFailed handles an error in writing to the client.
+func (h *httpConn) responseFailed(err error) {
+	h.xmu.Lock()
+	if bad, ok := errors.AsType[badResponseError](err); ok {
+		h.serverErr = bad
+		h.leave(BadResponse)
+		h.xmu.Unlock()
+		resetConn(h.conns[serverSide]) // it may not read the rest of the request
+		return
+	}
+	h.GiveUp()
+	h.ServerEnded()
+	h.changed.Broadcast()
+	h.xmu.Unlock()
+	h.markBroken(clientSide)
+}
+
+// responsesEnded handles the error or EOF that has ended reading from the server.
+func (h *httpConn) responsesEnded(err error) {
+	h.xmu.Lock()
+	if h.leaving != causeUnset {
+		if !timedOut(err) {
+			h.serverErr = err
+		}
+		h.xmu.Unlock()
+		return
+	}
+	recovers := !timedOut(err) && !h.requestsEnded && (h.stream != nil || h.repeat != nil && !h.Answered())
+	if h.serverErr = err; recovers && errors.Is(err, io.EOF) {
+		h.leave(ServerClosed)
+	} else if recovers {
+		h.leave(ServerReset)
+	} else {
+		h.ServerEnded()
+		h.changed.Broadcast()
+	}
+	cutOff := h.cutOff
+	h.xmu.Unlock()
+	if !recovers && !cutOff {
+		h.readStopped(serverSide, err)
+	}
 }

@@ -15,6 +15,9 @@ func (c *netConn) serverConn(v *backend.Server) net.Conn {
 	if c.server != v || !c.open || c.serverLeft || c.closed || c.datagrams || v.Path() != "" {
 		return nil
 	}
+	if g, ok := c.conns[serverSide].(*grpcConn); ok {
+		return withoutTLS(g.frames.socket)
+	}
 	return c.rawSide(serverSide)
 }
 

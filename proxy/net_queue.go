@@ -34,6 +34,7 @@ func (c *netConn) waitInQueue(ctx context.Context) (_ *backend.Server, there boo
 	if !c.frontend.backend.Enqueue(w, &c.selection, c.client, c.accessInfo.port) {
 		return nil, true
 	}
+	c.noteSelected(nil)
 	left, stop := rawconn.WatchEnd(c.raw)
 	defer stop()
 	select {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 
+	"pen/proxy/internal/http2"
 	"pen/proxy/internal/rawconn"
 )
 
@@ -23,6 +24,7 @@ var netBuffers = sync.Pool{New: func() any { return new(netBuffer) }}
 // two goroutines.
 type connReader struct {
 	conn      net.Conn
+	stream    *streamConn     // conn, if that is a stream
 	transport *tlsTransport   // below conn, if that uses TLS
 	raw       syscall.RawConn // nil: can not be waited for without a buffer
 	try       func(uintptr) bool
@@ -34,7 +36,10 @@ type connReader struct {
 
 func newConnReader(conn net.Conn, datagrams bool) *connReader {
 	c := &connReader{conn: conn, transport: transportOf(conn)}
+	stream, isStream := conn.(interface{ asStream() *streamConn })
 	switch {
+	case isStream:
+		c.stream = stream.asStream()
 	case datagrams: // an empty datagram is not EOF
 	case c.transport != nil:
 		c.raw = c.transport.stopWaiting()
@@ -49,6 +54,8 @@ func newConnReader(conn net.Conn, datagrams bool) *connReader {
 // error.
 func (c *connReader) read() (data []byte, err error) {
 	switch {
+	case c.stream != nil:
+		err = c.readStream()
 	case c.raw == nil:
 		c.allocBuffer()
 		c.n, err = c.conn.Read(c.space())
@@ -101,6 +108,19 @@ func (c *connReader) tryRead(fd uintptr) bool {
 		return false
 	}
 	return true
+}
+
+// readStream reads from an HTTP/2 stream as soon as there is something.
+func (c *connReader) readStream() (err error) {
+	for err == nil {
+		c.allocBuffer()
+		if c.n, err = c.stream.tryRead(c.space()); !errors.Is(err, http2.ErrWouldBlock) {
+			break
+		}
+		c.release()
+		err = c.stream.await(forReading)
+	}
+	return err
 }
 
 // eofIfEmpty returns io.EOF for a read of 0 bytes without an error, and otherwise err.

@@ -52,7 +52,7 @@ func (c *netConn) serverName() ([]byte, Cause) {
 // is released: other code relies on a netConn keeping one service and one server for life. If it
 // returns a cause, the client was refused and nothing has changed.
 func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
-	if to == c.frontend && !c.open {
+	if to == c.frontend && !c.open && !c.isStream {
 		return c, causeUnset
 	}
 	number, counts, why := c.takePlaceIn(to)
@@ -60,6 +60,7 @@ func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 		return nil, why
 	}
 	next := c.sibling(to)
+	next.isStream, next.passedOn = c.isStream, c.isStream
 	next.number, next.counts, next.cancel, next.raw, next.conns[clientSide] = number, counts, c.cancel, c.raw, c.conns[clientSide]
 	if !c.open { // c had no server, so it gets no access record of its own
 		next.accessInfo.start, c.accessInfo.enabled = c.accessInfo.start, false
@@ -81,6 +82,9 @@ func (c *netConn) moveTo(to *frontend) (*netConn, Cause) {
 // takePlaceIn returns a connection slot of service to for c's client, and where the client is
 // counted. Within its own service c passes on what it has, so that no limit can refuse the client.
 func (c *netConn) takePlaceIn(to *frontend) (number int, counts *clientCounts, why Cause) {
+	if stream, ok := c.raw.(*netStream); ok {
+		return stream.number, nil, causeUnset
+	}
 	if to == c.frontend {
 		c.mu.Lock()
 		defer c.mu.Unlock()

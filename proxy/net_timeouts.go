@@ -20,10 +20,10 @@ func (c *netConn) checkIdle() {
 		c.timer.Stop()
 		c.timer = nil
 	}
-	open, flushing := (c.open || c.multiplexed) && !c.closed, c.flushing
+	open, flushing := (c.open || c.session != nil || c.serverless) && !c.closed, c.flushing
 	if flushing {
 		idle = lingerTimeout
-	} else if c.serverLeft {
+	} else if c.serverless {
 		idle = serverlessTimeout(c.frontend.settings.Load())
 	}
 	late := open && idle > 0 && quiet >= idle

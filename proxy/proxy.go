@@ -34,6 +34,7 @@ import (
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/http2"
 	"pen/proxy/internal/tally"
 	"pen/state"
 )
@@ -146,15 +147,22 @@ type frontend struct {
 	idlers      idlers
 	connNumbers connNumbers
 
-	handshakes     slowClients
-	rejected       [rejections]atomic.Uint64 // clients turned away before server selection
-	lastRejected   [rejections]tally.LastClient
-	awaitingHeader atomic.Int64                // clients whose PROXY header is pending
-	readingHead    slowClients                 // clients whose HTTP request head is pending
-	faults         [http1.Faults]atomic.Uint64 // rejected requests, by fault
-	lastFaulty     [http1.Faults]tally.LastClient
-	protocolHints  [protocolCount]protocolHints
-	finalDotLog    tally.LogLimiter
+	handshakes      slowClients
+	rejected        [rejections]atomic.Uint64 // clients turned away before server selection
+	lastRejected    [rejections]tally.LastClient
+	awaitingHeader  atomic.Int64                // clients whose PROXY header is pending
+	readingHead     slowClients                 // clients whose HTTP request head is pending
+	faults          [http1.Faults]atomic.Uint64 // rejected requests, by fault
+	lastFaulty      [http1.Faults]tally.LastClient
+	http2Faults     [http2.Faults]atomic.Uint64
+	lastHTTP2Faulty [http2.Faults]tally.LastClient
+	ownResponses    ownResponses
+	protocolHints   [protocolCount]protocolHints
+	finalDotLog     tally.LogLimiter
+
+	idleServerConns   atomic.Int64  // in the pools of all engines
+	reusedServerConns atomic.Uint64 // requests that got one of those
+	repeatedRequests  atomic.Uint64 // of which the server had closed the connection
 
 	openListeners  atomic.Pointer[listenerList] // notified when a slot becomes free; nil: none
 	lastAccepted   atomic.Pointer[listener]     // the listener that accepted last, if there are several

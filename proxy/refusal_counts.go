@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/http2"
 	"pen/proxy/internal/tally"
 	"pen/state"
 )
@@ -67,6 +68,9 @@ func (f *frontend) lastRefusals() map[string]*tally.LastClient {
 	}
 	for r := http1.FaultNone + 1; r < http1.Faults; r++ {
 		all[r.String()] = &f.lastFaulty[r]
+	}
+	for r := range http2.Faults {
+		all[r.String()] = &f.lastHTTP2Faulty[r]
 	}
 	return all
 }

@@ -9,7 +9,6 @@ import (
 
 	"pen/proxy/internal/acme"
 	"pen/proxy/internal/http1"
-	"pen/proxy/internal/http2"
 	"pen/proxy/internal/route"
 	"pen/state"
 )
@@ -100,11 +99,10 @@ type requester struct {
 }
 
 // boundName returns the SNI name of a client that may only reach the service which this name routes
-// to, and gets status 421 otherwise; nil: it may reach any. A client is bound over HTTP/2, where
-// browsers reuse a connection for all names of its certificate, and where a client certificate was
+// to, and gets status 421 otherwise; nil: it may reach any. A client is bound if its certificate was
 // verified for that name only.
 func boundName(s tls.ConnectionState, settings *state.TLS) []byte {
-	if s.NegotiatedProtocol == http2.Protocol && s.ServerName != "" || settings.Client != state.ClientCertificateOff && settings.SNIPath != "" {
+	if settings.Client != state.ClientCertificateOff && settings.SNIPath != "" {
 		return []byte(s.ServerName)
 	}
 	return nil

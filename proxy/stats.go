@@ -12,6 +12,7 @@ import (
 	"pen/proxy/internal/affinity"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/http2"
 	"pen/state"
 )
 
@@ -66,12 +67,13 @@ type ServiceStats struct {
 
 	Accepted       uint64
 	Refused        map[string]uint64 // clients turned away, by reason
-	Handshakes     int               // of TLS, under way
-	Idlers         int               // connections that are kept open for no client
-	Reset          uint64            // clients reset because this node stands by
-	LostServer     uint64            // connections that ended because their server was gone
-	Failovers      uint64            // connections that moved on to another server
-	NotTransparent uint64            // connects that left from another address than the client's, against transparent
+	HTTP           HTTPStats
+	Handshakes     int    // of TLS, under way
+	Idlers         int    // connections that are kept open for no client
+	Reset          uint64 // clients reset because this node stands by
+	LostServer     uint64 // connections that ended because their server was gone
+	Failovers      uint64 // connections that moved on to another server
+	NotTransparent uint64 // connects that left from another address than the client's, against transparent
 
 	// Recent is the number of decisions that this node has taken and the
 	// replicated table does not yet show, RecentAge the age of the oldest.
@@ -246,11 +248,28 @@ func (p *Proxy) Stats(service string) ServiceStats {
 			st.Refused[r.String()] = n
 		}
 	}
+	for r := range http2.Faults {
+		if n := f.http2Faults[r].Load(); n > 0 || httpSettings(f.settings.Load()) != nil {
+			st.Refused[r.String()] = n
+		}
+	}
+	st.HTTP = HTTPStats{
+		OwnResponses: f.ownResponses.counts(), IdleConns: int(f.idleServerConns.Load()),
+		Reused: f.reusedServerConns.Load(), Repeated: f.repeatedRequests.Load(),
+	}
 	f.clientStats(&st)
 	st.Max, st.Used, st.Last = f.connNumbers.usage()
 	st.Recent, st.RecentAge = f.backend.Affinity().Pending(p.opts.Clock.At(time.Now()))
 	st.Pipes, st.Buffers = p.engine.buffersInUse()
 	return st
+}
+
+// HTTPStats are the statistics of a service's requests.
+type HTTPStats struct {
+	OwnResponses map[int]uint64 // error responses that pen has made itself, by status
+	IdleConns    int            // server connections that wait for a request
+	Reused       uint64         // requests that got one of those
+	Repeated     uint64         // requests that were sent again, because the server had closed it
 }
 
 // GeoIPStats are the statistics of the GeoIP database on this node.

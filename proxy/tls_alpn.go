@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"strings"
 
 	"pen/proxy/internal/http2"
@@ -20,4 +21,10 @@ func clientProtocols(settings *state.Settings, level state.Level) []string {
 		return httpProtocols
 	}
 	return nil
+}
+
+// offersHTTP2 reports whether f's clients may speak HTTP/2.
+func (f *frontend) offersHTTP2() bool {
+	protocols := f.protocols.Load()
+	return protocols != nil && slices.Contains(*protocols, http2.Protocol)
 }

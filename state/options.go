@@ -97,6 +97,8 @@ const (
 
 	OptHealthUser         Option = 73
 	OptHealthPasswordFile Option = 74
+
+	OptHTTPReuse Option = 75
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -233,6 +235,8 @@ var options = [...]option{
 
 	OptHealthUser:         row(4, anyEngine, textOption("health_user", func(t optionTarget) *string { return &t.Health.User })),
 	OptHealthPasswordFile: row(4, anyEngine, textOption("health_password_file", func(t optionTarget) *string { return &t.Health.PasswordFile })),
+
+	OptHTTPReuse: row(4, streams, boolOption("http_reuse", func(t optionTarget) *bool { return &t.HTTP.Reuse })),
 }
 
 // Options returns all options, in the order of their numbers.

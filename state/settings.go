@@ -156,6 +156,7 @@ const NoList = -1
 type HTTP struct {
 	Heads     bool // request heads are parsed and get X-Forwarded-* fields
 	Forwarded Forwarded
+	Reuse     bool // all clients share the server connections, and a server is selected for each request
 
 	// Responses that pen generates itself, from level 3 on.
 	RedirectPort int    // of HTTPS, to which clients without TLS are sent; 0: they are served

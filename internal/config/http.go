@@ -7,6 +7,9 @@ var httpKeywords = []Keyword{
 	withDetails(onOff(state.OptHTTP, "tell servers their client's address and protocol in each HTTP request (option -H)"),
 		"X-Forwarded-Proto and X-Forwarded-For; what clients send under these names is taken out, see http_forwarded",
 		"a request that could be read in two ways ends the connection, see counters"),
+	withDetails(notOriginal(onOff(state.OptHTTPReuse, "choose a server for each request, and share idle server connections among all clients")),
+		"max, queue and wait then count requests in progress",
+		"connections with proxy_out, transparent, NTLM, Negotiate or an upgrade are never shared"),
 	{
 		Name: "http_forwarded", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "HOW", Type: TypeEnum, Among: forwardings}},

@@ -21,6 +21,20 @@ func (h *Handler) counters(_ context.Context, q request) error {
 	return nil
 }
 
+// requestMetrics reports the metrics of a service's HTTP requests.
+func requestMetrics(s proxy.HTTPStats, m metrics.Sink) {
+	for _, status := range slices.Sorted(maps.Keys(s.OwnResponses)) {
+		code := strconv.Itoa(status)
+		m(metrics.Figure{
+			Name: "own_responses_" + code, Value: s.OwnResponses[status], Kind: metrics.Counter, Help: "Error responses that pen made itself, by status.",
+			Metric: "own_responses", Label: metrics.Label{Name: "status", Value: code},
+		})
+	}
+	m.Gauge("server_connections_idle", s.IdleConns, "Server connections that wait in the pool for a request.")
+	m.Counter("requests_reusing", s.Reused, "Requests that were sent over a connection from the pool.")
+	m.Counter("requests_repeated", s.Repeated, "Requests that were sent again because the server had closed that connection.")
+}
+
 // serviceMetrics reports the metrics of one service.
 func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	m = h.withCarried(v.Name+"/", m)
@@ -56,6 +70,9 @@ func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	m.Counter("failovers", s.Failovers, "Connects that moved on to another server.")
 	if v.Transparent {
 		m.Counter("transparent_failed", s.NotTransparent, "Connects that left from this machine's address, against transparent.")
+	}
+	if v.HTTP.Heads || v.Listen.Text == "" { // a service without a listener may get requests by a route
+		requestMetrics(s.HTTP, m)
 	}
 	m.Gauge("idlers", s.Idlers, "Connections to servers that are kept open for no client.")
 	m.Gauge("idlers_wanted", max(v.Idlers, 0), "Connections to servers that shall be kept open for no client.")

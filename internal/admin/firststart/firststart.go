@@ -111,5 +111,9 @@ func render(line *config.CommandLine, file string) (string, error) {
 		fmt.Fprintln(&text, "# All nodes have the same file.")
 	}
 	_, err = draft.WriteTo(&text)
-	return strings.Replace(text.String(), "\n\n", "\n", 1), err
+	content := strings.Replace(text.String(), "\n\n", "\n", 1)
+	if !line.Sets("http_reuse") { // it is off by default only for the sake of running sites
+		content = strings.ReplaceAll(content, "\nhttp\n", "\nhttp\nhttp_reuse\n")
+	}
+	return content, err
 }

@@ -45,6 +45,11 @@ func (s *Service) attemptDone(v *Server) {
 // whatever the outcome.
 func (s *Service) Connecting(sel *Selection, v *Server, client netip.Addr, now state.Time) {
 	v.attempts.Add(1)
+	s.assign(sel, v, client, now)
+}
+
+// assign gives the client affinity to v.
+func (s *Service) assign(sel *Selection, v *Server, client netip.Addr, now state.Time) {
 	if v.isHanging() {
 		v.silentTriedAt.Store(int64(now))
 	}
@@ -112,3 +117,11 @@ func (sel *Selection) ConnectTimeout(settings *state.Settings) time.Duration {
 // TriesMarked reports whether the server chosen is tried although it is marked as failed. It then
 // has a shorter ConnectTimeout.
 func (sel *Selection) TriesMarked() bool { return sel.stage == tryingMarked }
+
+// Reusing is Connecting and Connected for a request that gets an idle connection to v. That is no
+// evidence that v accepts connections.
+func (s *Service) Reusing(sel *Selection, v *Server, client netip.Addr, now state.Time) {
+	s.assign(sel, v, client, now)
+	s.attemptDone(v)
+	s.serveQueue(maxQueueScan)
+}

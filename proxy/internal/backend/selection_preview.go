@@ -56,6 +56,16 @@ func (s *Service) Preview(client netip.Addr, known int, now state.Time) (int, af
 	return state.None, affinity.ByNoServer
 }
 
+// HasLimits reports whether a server has a connection limit.
+func (s *Service) HasLimits() bool {
+	for slot := range s.config.Load().allSlots() {
+		if slot.soft > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // IsFull reports whether v is at its connection limit, for a client with affinity to it.
 func (s *Service) IsFull(v *Server) bool {
 	slot, sel := s.config.Load().slot(v.index), Selection{index: int16(v.index), remembered: int16(v.index)}

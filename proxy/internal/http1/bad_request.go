@@ -2,30 +2,32 @@ package http1
 
 import "bytes"
 
-// requestLine reads METHOD SP TARGET SP VERSION and reports whether that is HTTP/1.0.
-func (r *Request) requestLine(line []byte) (target []byte, http10 bool, f Fault) {
+// requestLine reads METHOD SP TARGET SP VERSION.
+func (r *Request) requestLine(line []byte) (target []byte, f Fault) {
 	name, rest, ok := bytes.Cut(line, space)
 	target, version, ok2 := bytes.Cut(rest, space)
 	if !ok || !ok2 || !isToken(name) || len(target) == 0 || bytes.IndexByte(target, '\t') >= 0 {
-		return nil, false, FaultLine
+		return nil, FaultLine
 	}
 	switch string(version) {
 	case "HTTP/1.1":
 	case "HTTP/1.0":
-		http10 = true
+		r.http10 = true
 	default:
 		if bytes.HasPrefix(version, []byte("HTTP/")) {
-			return nil, false, FaultVersion
+			return nil, FaultVersion
 		}
-		return nil, false, FaultLine
+		return nil, FaultLine
 	}
 	switch string(name) {
+	case "GET", "OPTIONS", "PUT", "DELETE":
+		r.idempotent = true
 	case "HEAD":
-		r.method = headMethod
+		r.method, r.idempotent = headMethod, true
 	case "CONNECT":
 		r.method = connectMethod
 	}
-	return target, http10, FaultNone
+	return target, FaultNone
 }
 
 var space = []byte(" ")
@@ -84,6 +86,9 @@ func (r *Request) addField(field fieldLine, seen *seenFields) Fault {
 				return FaultConnection
 			}
 		}
+		r.closes = r.closes || listsClose(field.value)
+	case authorizationField:
+		r.login = r.login || isConnectionLogin(field.value)
 	case upgradeField:
 		r.Upgrade = r.Upgrade || !offersHTTP(field.value)
 	}
@@ -91,11 +96,11 @@ func (r *Request) addField(field fieldLine, seen *seenFields) Fault {
 }
 
 // validate refuses fields that contradict each other or the request line.
-func (r *Request) validate(target []byte, http10 bool, seen *seenFields) Fault {
+func (r *Request) validate(target []byte, seen *seenFields) Fault {
 	switch {
 	case seen.host && target[0] != '/' && !sameHost(target, seen.hostName):
 		return FaultHost
-	case r.chunked && (http10 || r.length != noLength):
+	case r.chunked && (r.http10 || r.length != noLength):
 		return FaultLength
 	case r.method == connectMethod && (r.chunked || r.length > 0):
 		return FaultLength

@@ -29,6 +29,8 @@ const (
 	connectionField
 	upgradeField
 	settingsField // of HTTP/2, beside an offer of it
+	authorizationField
+	challengeField
 	forField
 	protoField
 	forVariant // variants: other spellings that CGI maps to the same name, see sameCGIName
@@ -49,6 +51,8 @@ var kinds = [...]named{
 	{"Connection", connectionField},
 	{"Upgrade", upgradeField},
 	{"HTTP2-Settings", settingsField},
+	{"Authorization", authorizationField},
+	{"WWW-Authenticate", challengeField},
 	{forwardedFor, forField},
 	{forwardedProto, protoField},
 }
@@ -109,6 +113,31 @@ func offersHTTP(protocols []byte) bool {
 	for p := range bytes.SplitSeq(protocols, []byte(",")) {
 		p, _, _ = bytes.Cut(bytes.Trim(p, " \t"), []byte("/"))
 		if equalFold(p, "h2c") || equalFold(p, "h2") || equalFold(p, "HTTP") || equalFold(p, "TLS") {
+			return true
+		}
+	}
+	return false
+}
+
+// listsClose reports whether the value of a Connection field has the option "close".
+func listsClose(options []byte) bool {
+	for option := range bytes.SplitSeq(options, []byte(",")) {
+		if equalFold(trimBlanks(option), "close") {
+			return true
+		}
+	}
+	return false
+}
+
+// isConnectionLogin reports whether credentials or a list of challenges have a scheme that
+// authenticates the connection instead of the request (RFC 4559).
+func isConnectionLogin(value []byte) bool {
+	for item := range bytes.SplitSeq(value, []byte(",")) {
+		scheme := trimBlanks(item)
+		if i := bytes.IndexAny(scheme, " \t"); i >= 0 {
+			scheme = scheme[:i]
+		}
+		if equalFold(scheme, "NTLM") || equalFold(scheme, "Negotiate") {
 			return true
 		}
 	}

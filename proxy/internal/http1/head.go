@@ -52,6 +52,11 @@ type Request struct {
 	chunked bool
 	method  methodKind
 	Upgrade bool // another protocol is offered
+
+	http10     bool
+	idempotent bool // its method
+	closes     bool // Connection lists "close"
+	login      bool // see isConnectionLogin
 }
 
 // MaySwitch reports whether the answer may turn the connection to another protocol.
@@ -71,7 +76,7 @@ const (
 func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 	line, rest, _ := bytes.Cut(head, crlf)
 	r := Request{length: noLength}
-	target, http10, fault := r.requestLine(line)
+	target, fault := r.requestLine(line)
 	if fault != FaultNone {
 		return out, r, fault
 	}
@@ -93,7 +98,7 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 			out = append(append(out, line...), crlf...)
 		}
 	}
-	if fault := r.validate(target, http10, &seen); fault != FaultNone {
+	if fault := r.validate(target, &seen); fault != FaultNone {
 		return out, r, fault
 	}
 	return append(h.appendForwarded(out, rest, &seen), crlf...), r, FaultNone

@@ -25,6 +25,8 @@ type ResponseParser struct {
 	line    []byte // an incomplete line, continued in the next bytes
 	size    int    // of the head or trailer up to now
 	head    responseHead
+	closes  bool // a response has announced the end of the connection, or is not HTTP/1.1
+	login   bool // see isConnectionLogin
 }
 
 type responseStage uint8
@@ -46,6 +48,8 @@ type responseHead struct {
 	encoded   bool // there is a Transfer-Encoding
 	chunked   bool // and it ends with chunked
 	ambiguous bool // the framing is ambiguous
+	closes    bool
+	login     bool
 	last      kind // of the field before
 }
 
@@ -164,7 +168,7 @@ func (p *ResponseParser) headLine(line []byte) (switched bool) {
 		if r.status = statusOf(line); r.status == 0 {
 			p.stopParsing()
 		}
-		r.length = noLength
+		r.length, r.closes = noLength, !bytes.HasPrefix(line, []byte("HTTP/1.1"))
 	case len(line) == 0:
 		return p.endOfHead()
 	default:
@@ -204,6 +208,10 @@ func (r *responseHead) field(line []byte) {
 		n, ok := parseLength(value)
 		r.ambiguous = r.ambiguous || !ok || r.length != noLength && r.length != n
 		r.length = n
+	case connectionField:
+		r.closes = r.closes || listsClose(value)
+	case challengeField:
+		r.login = r.login || isConnectionLogin(value)
 	case encodingField:
 		last := value[bytes.LastIndexByte(value, ',')+1:]
 		r.encoded, r.chunked = true, equalFold(bytes.Trim(last, " \t"), "chunked")
@@ -213,6 +221,8 @@ func (r *responseHead) field(line []byte) {
 // endOfHead is called at the end of a head. It finds out what follows.
 func (p *ResponseParser) endOfHead() (switched bool) {
 	h := &p.head
+	// Other recipients may frame a response with both lengths differently (RFC 9112, 6.1).
+	p.closes, p.login = p.closes || h.closes || h.encoded && h.length != noLength, p.login || h.login
 	r, asked := p.Pending.Oldest()
 	switch {
 	case !asked:

@@ -1,0 +1,193 @@
+package proxy
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http2"
+	"pen/state"
+)
+
+// An HTTP/2 client's connection stays at the entry service, and has no server. Each of its streams
+// is served like an HTTP/1 client with one request, and takes a connection slot of the service that
+// it is routed to. Unlike such a client it waits for that slot: a browser may send a hundred
+// requests at once, where with HTTP/1 it would send six.
+
+const (
+	// A client's burst of requests gets this many server connections at a time, and fewer if servers
+	// have a limit. A request counts towards the burst for burstTime, so that event streams and long
+	// polls do not hold up the others.
+	burstConns   = 32
+	limitedBurst = 6
+	burstTime    = 250 * time.Millisecond
+	// stallTime is how long none of a client's requests may start before the client gives up on its
+	// full server.
+	stallTime = time.Second
+
+	windowTimeout = time.Minute // for a client to open a flow control window
+)
+
+// http2Client is what both engines keep of an HTTP/2 client, beside the protocol's state. The
+// engine guards it if it needs to.
+type http2Client struct {
+	entry     *frontend
+	from      requester
+	forwarded state.Forwarded
+	number    int  // of its connection
+	lent      bool // a stream has the connection's slot; otherwise a service full of clients could serve none
+	services  map[*frontend]*serviceUse
+}
+
+// serviceUse is an HTTP/2 client's use of one service.
+type serviceUse struct {
+	counts   *clientCounts // where a routed client is counted, once for all its streams
+	inFlight int
+	burst    []time.Time     // when the requests of the current burst began, oldest first
+	began    time.Time       // when the latest request did
+	server   *backend.Server // of that request; nil: none yet
+}
+
+// clientStream is a stream with its connection slot.
+type clientStream struct {
+	*http2.Stream
+	client   *http2Client
+	arrived  time.Time
+	service  *frontend // where it has a slot; nil: nowhere yet
+	admitted time.Time
+	number   int  // of the slot
+	borrowed bool // the slot is that of the client's connection
+}
+
+// newHTTP2 returns the protocol's state for a client of entry.
+func newHTTP2(entry *frontend, client netip.Addr, headTime time.Duration, now time.Time) *http2.Conn {
+	timeouts := http2.Timeouts{Head: headTime, Idle: serverlessIdle, Stall: windowTimeout}
+	return http2.NewServer(timeouts, now, func(why http2.Fault) {
+		entry.http2Faults[why].Add(1)
+		entry.lastHTTP2Faulty[why].Note(client)
+	})
+}
+
+func (c *http2Client) newStream(s *http2.Stream, now time.Time) clientStream {
+	return clientStream{Stream: s, client: c, arrived: now, number: c.number}
+}
+
+// release is called when the client and all its streams have ended.
+func (c *http2Client) release() {
+	for _, use := range c.services {
+		if use.counts != nil {
+			use.counts.uncount(c.from.addr)
+		}
+	}
+}
+
+// ownKey returns where the client's own idle connections for such a stream to f are kept.
+func (s *clientStream) ownKey(f *frontend) poolKey {
+	return poolKey{service: f, owner: s.client, grpc: s.IsGRPC()}
+}
+
+// admit takes a connection slot of f for the stream. If it cannot, it returns a cause, or else the
+// stream must try again: when another of the client's streams has ended, and now and then. hasIdle
+// says that the client has an idle connection for it.
+func (s *clientStream) admit(f *frontend, share *engineShare, hasIdle bool, now time.Time) (admitted bool, _ Cause) {
+	c := s.client
+	use, why := c.use(f, now)
+	if why != causeUnset {
+		return false, why
+	}
+	settings := f.settings.Load()
+	overdue := now.Sub(s.arrived) >= time.Duration(settings.Queue.Timeout)*time.Millisecond
+	if limit := settings.ClientLimits.ConnMax; limit > 0 && use.inFlight >= limit {
+		if counts := f.countedClients(c.from.addr); counts != nil && overdue {
+			return false, f.overLimit(counts, c.from.addr, ClientConnMax, now)
+		} else if counts != nil {
+			return false, causeUnset
+		}
+	}
+	if !hasIdle && !overdue && use.awaitsOwnRequests(f, s, now, share.opts.Clock.At(now)) {
+		return false, causeUnset
+	}
+	switch {
+	case f == c.entry && !c.lent:
+		c.lent, s.borrowed = true, true
+	case share.admit(f) == shortOfNothing:
+		s.number, _ = f.connNumbers.acquire()
+	case overdue:
+		return false, f.reject(ServiceFull, c.from.addr)
+	default:
+		if f.atConnMax() {
+			f.requestEviction()
+		}
+		return false, causeUnset
+	}
+	s.service, s.admitted = f, now
+	use.inFlight, use.began, use.burst = use.inFlight+1, now, append(use.burst, now)
+	return true, causeUnset
+}
+
+// use returns the client's use of f. At its first request there, f may refuse the client.
+func (c *http2Client) use(f *frontend, now time.Time) (*serviceUse, Cause) {
+	if use := c.services[f]; use != nil {
+		return use, causeUnset
+	}
+	use, why := &serviceUse{}, causeUnset
+	if f != c.entry {
+		f.accepted.Add(1)
+		if use.counts, why = f.admitClient(c.from.addr, now); why != causeUnset {
+			return nil, why
+		}
+	}
+	if c.services == nil {
+		c.services = map[*frontend]*serviceUse{}
+	}
+	c.services[f] = use
+	return use, causeUnset
+}
+
+// awaitsOwnRequests reports whether a stream had better wait for the client's other requests than
+// ask for a further server connection: that would crowd out other clients, be refused, or take the
+// client away from its server although its requests there are moving.
+func (u *serviceUse) awaitsOwnRequests(f *frontend, s *clientStream, at time.Time, now state.Time) bool {
+	if u.inFlight == 0 {
+		return false
+	}
+	u.burst = slices.DeleteFunc(u.burst, func(began time.Time) bool { return at.Sub(began) >= burstTime })
+	limited, burst := f.backend.HasLimits(), burstConns
+	if limited {
+		burst = limitedBurst
+	}
+	switch {
+	case len(u.burst) >= burst && !s.IsGRPC() && (limited || !f.sharesServers()):
+		return true
+	case !limited || u.server == nil:
+		return false
+	case f.backend.IsFull(u.server) && at.Sub(u.began) < stallTime && !f.settings.Load().RoundRobin:
+		return true
+	}
+	return f.settings.Load().Queue.Places == 0 && f.backend.AllFull(u.server, s.client.from.addr, now)
+}
+
+// noteServer records which server the stream has got.
+func (s *clientStream) noteServer(v *backend.Server) { s.client.services[s.service].server = v }
+
+// release closes the stream and frees its slot.
+func (s *clientStream) release(share *engineShare) {
+	s.Close()
+	f := s.service
+	if f == nil {
+		return
+	}
+	use := s.client.services[f]
+	if use.inFlight--; len(use.burst) > 0 {
+		if i := slices.IndexFunc(use.burst, s.admitted.Equal); i >= 0 {
+			use.burst = slices.Delete(use.burst, i, i+1)
+		}
+	}
+	if s.borrowed {
+		s.client.lent = false
+		return
+	}
+	f.connNumbers.release(s.number)
+	share.releaseAdmission(f)
+}

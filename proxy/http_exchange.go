@@ -1,0 +1,153 @@
+package proxy
+
+import (
+	"bytes"
+	"errors"
+	"net/http"
+	"time"
+
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http1"
+	"pen/proxy/internal/http2"
+	"pen/state"
+)
+
+// Every request passes these phases, whatever its protocol and engine. An HTTP/2 stream is a client
+// that sends one HTTP/1.1 request, so it needs none of its own.
+//
+//	request head           Exchange.FromClient parses it, refuses what is ambiguous, and rewrites it
+//	route                  route, or stays for a further request on a kept server connection
+//	choice of server       backend.Service; poolKey says which idle connections may be used
+//	request to the server  prepare
+//	response head          Exchange.FromServer sees it before the client does
+//	end                    Exchange.Step says when; serverLost, if the server's connection ends first
+//
+// The engines own sockets, buffers and timers, and decide nothing about a request.
+
+// httpExchange is what both engines keep of an HTTP/1 client, or of a stream of an HTTP/2 client.
+type httpExchange struct {
+	http1.Exchange
+	entry  *frontend // the service that accepted the client
+	from   requester
+	stream *clientStream // nil: an HTTP/1 client
+	reused bool          // the server's connection comes from a pool
+}
+
+// init prepares x for a client's first request.
+func (x *httpExchange) init(entry *frontend, from requester, mode state.Forwarded) {
+	x.entry, x.from = entry, from
+	x.Init(http1.Rewriter{Mode: mode, Client: from.addr, Secure: from.secure})
+}
+
+// route returns where the first request goes. out is the first output of the Exchange.
+func (x *httpExchange) route(out []byte) destination {
+	return x.entry.dispatch(x.from, x.FirstHead(out))
+}
+
+// stays reports whether a further request goes to server v of f, like the one before.
+func (x *httpExchange) stays(head []byte, f *frontend, v *backend.Server, now state.Time) bool {
+	return x.entry.dispatch(x.from, head).service == f && !x.mustLeave(f, v, now)
+}
+
+// mustLeave reports whether the next request needs another server than v, and can get one.
+func (x *httpExchange) mustLeave(f *frontend, v *backend.Server, now state.Time) bool {
+	return x.Tracked() && f.backend.MustLeave(v, x.from.addr, now)
+}
+
+// prepare returns the first output of the Exchange as a server of f gets it.
+func (x *httpExchange) prepare(f *frontend, out []byte) []byte {
+	if x.reused = false; x.stream != nil || f.sharesServers() {
+		return x.Borrow(out)
+	}
+	return out
+}
+
+// sharesServers reports whether all clients of f share its server connections. A connection that
+// carries a client's address, in a PROXY header or as its source, belongs to that client.
+func (f *frontend) sharesServers() bool {
+	settings := f.settings.Load()
+	return settings.HTTP.Reuse && !f.sendsProxyHeader() && !settings.Transparent
+}
+
+// poolKey returns where the request's connection to server v of f is kept while it is idle. It
+// returns false if the connection stays with its client instead.
+func (x *httpExchange) poolKey(f *frontend, v *backend.Server) (poolKey, bool) {
+	switch {
+	case x.stream == nil:
+		return poolKey{service: f, server: v}, x.Borrows() && f.sharesServers()
+	case f.sharesServers() && !x.HasLogin():
+		return poolKey{service: f, server: v, grpc: x.stream.IsGRPC()}, true
+	}
+	return x.stream.ownKey(f), true
+}
+
+// explainsRefusal reports whether a client that gets no server of f is sent an error response.
+// Otherwise the connection is just closed, as by the original pen.
+func (x *httpExchange) explainsRefusal(f *frontend, sel *backend.Selection) bool {
+	return x.stream != nil || f != x.entry || sel.RefusedByQueue() || f.errorPage.Load() != nil || f.settings.Load().HTTP.Reuse
+}
+
+// wantsRestOfRequest reports whether a server that has answered a stream early is going to read the
+// rest of the request, because it keeps its connection.
+func (x *httpExchange) wantsRestOfRequest() bool { return x.Borrows() && !x.stream.IsGRPC() }
+
+// recovery is what becomes of a request whose server has closed the connection.
+type recovery uint8
+
+const (
+	passEndOn      recovery = iota // the client sees the end, and decides for itself
+	repeatRequest                  // on a new connection
+	refuseStream                   // the client learns that it may repeat even a POST
+	sendBadGateway                 // status 502
+)
+
+// mayRepeat reports whether serverLost may return repeatRequest, so that the request must be kept.
+func (x *httpExchange) mayRepeat() bool { return x.reused && !x.Answered() && x.CanRepeat() }
+
+// serverClose is how a server has ended its connection.
+type serverClose struct {
+	reset   bool
+	unacked bool          // it has not acknowledged all of the request
+	after   time.Duration // since the last traffic
+}
+
+// crossingTime is more than a round trip to a server takes.
+const crossingTime = 250 * time.Millisecond
+
+// missedRequest reports whether the server has closed without reading the request: before that
+// arrived, or while it lay unread, for which the kernel sends a reset.
+func (c serverClose) missedRequest() bool {
+	if c.reset {
+		return c.after < crossingTime
+	}
+	return c.unacked
+}
+
+// serverLost decides about a request whose server has closed the connection. kept says that the
+// engine still has the request.
+func (x *httpExchange) serverLost(kept bool, how serverClose) recovery {
+	switch crossed := x.reused && !x.Answered(); { // the request may have crossed the close of an idle connection
+	case crossed && kept:
+		return repeatRequest
+	case x.stream == nil || !x.stream.CanRespond():
+		return passEndOn
+	case crossed && how.missedRequest():
+		return refuseStream
+	case crossed:
+		return passEndOn
+	}
+	return sendBadGateway
+}
+
+var (
+	badGateway = http1.TextResponse(http.StatusBadGateway, "the server sent no valid response")
+
+	errNoResponse = errors.New("the server closed the connection without a response")
+)
+
+// beginsHTTP2 reports whether a client that was refused at its first bytes, in, speaks HTTP/2 by
+// prior knowledge, and may. With TLS only ALPN selects HTTP/2 (RFC 9113, 3.3).
+func (x *httpExchange) beginsHTTP2(in []byte) bool {
+	const prefaceHead = len("PRI * HTTP/2.0\r\n\r\n")
+	return x.stream == nil && !x.from.secure && bytes.HasPrefix(in, []byte(http2.Preface[:prefaceHead])) && x.entry.offersHTTP2()
+}

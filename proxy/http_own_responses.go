@@ -1,0 +1,75 @@
+package proxy
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http1"
+	"pen/proxy/internal/tally"
+)
+
+// ownStatuses are those of the error responses that pen makes itself.
+var ownStatuses = [...]int{
+	http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusRequestTimeout,
+	http.StatusMisdirectedRequest, http.StatusTooManyRequests, http.StatusRequestHeaderFieldsTooLarge,
+	http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusHTTPVersionNotSupported,
+}
+
+// ownResponses counts a service's own error responses, in the order of ownStatuses.
+type ownResponses [len(ownStatuses)]struct {
+	count atomic.Uint64
+	log   tally.LogLimiter
+}
+
+const ownResponseLogEvery = time.Minute // for each service and status
+
+// ownResponse is a response that pen makes itself, and why.
+type ownResponse struct {
+	*http1.Response
+	service *frontend // that counts it
+	cause   Cause
+	err     error // the details; may be nil
+}
+
+// faultResponse returns the response to a request that is refused as invalid. It may have none.
+func faultResponse(f *frontend, fault http1.Fault) ownResponse {
+	return ownResponse{fault.ErrorResponse(), f, causeOfFault(fault), fault}
+}
+
+// report counts and logs r if it is an error. v is the request's server, or nil.
+func (r ownResponse) report(client netip.Addr, v *backend.Server, now time.Time) {
+	i := slices.Index(ownStatuses[:], r.Status)
+	if i < 0 {
+		return
+	}
+	f, own := r.service, &r.service.ownResponses[i]
+	count := own.count.Add(1)
+	if !own.log.Allow(now, ownResponseLogEvery) {
+		return
+	}
+	attrs := []any{"service", f.name, "status", r.Status, "why", r.cause.String(), "client", client, "total", count}
+	if v != nil {
+		attrs = append(attrs, v.Attrs())
+	}
+	if r.err != nil {
+		attrs = append(attrs, "err", r.err)
+	}
+	log := f.log.Info
+	if r.Status == http.StatusBadGateway || r.Status == http.StatusServiceUnavailable {
+		log = f.log.Warn
+	}
+	log("request answered with an error", attrs...)
+}
+
+// counts returns the number of responses by status.
+func (o *ownResponses) counts() map[int]uint64 {
+	all := map[int]uint64{}
+	for i, status := range ownStatuses {
+		all[status] = o[i].count.Load()
+	}
+	return all
+}

@@ -1,0 +1,290 @@
+package http1
+
+import "bytes"
+
+// Exchange is the state of one client's HTTP/1 conversation with its servers, one server at a time.
+// It owns both parsers, matches responses to requests, and decides what may be forwarded when. The
+// caller owns the sockets, buffers and timers, and asks Step what to do. An Exchange must not be
+// copied after Init.
+type Exchange struct {
+	requests  RequestParser
+	responses ResponseParser
+	queue     requestQueue
+	firstHead uint32 // length of the first head for this server
+	fault     Fault
+
+	begun      bool // this server has a request
+	incomplete bool // a request is only partly forwarded
+	answered   bool // this server has sent something
+	ended      bool // it sends no more
+	rerouted   bool // the next request is for another server
+	borrowed   bool // the server's connection is for this request only, see Borrow
+	lastOne    bool // the client has asked to close after this request, and the server was not told
+}
+
+// Step is what the caller of an Exchange has to do next.
+type Step uint8
+
+// The steps.
+const (
+	Relay   Step = iota // pass on what the client and the server send
+	Wait                // pass on responses only: the client's next bytes depend on them
+	Release             // the server has answered everything and is no longer needed: call Restart
+	Tunnel              // the protocol has changed: relay both directions unparsed
+	Refuse              // the client has made a Fault: see Verdict
+)
+
+// MaxPipelined is how many requests may be unanswered before the client's next one must wait.
+const MaxPipelined = 64
+
+// Init prepares x for a new client.
+func (x *Exchange) Init(r Rewriter) {
+	x.requests.Rewriter = r
+	x.Restart()
+}
+
+// Restart forgets the server, between two requests. The client's next request is a first one again.
+func (x *Exchange) Restart() {
+	*x = Exchange{requests: RequestParser{Rewriter: x.requests.Rewriter}}
+	x.queue.pending, x.responses.Pending = x.queue.array[:0], &x.queue
+}
+
+// Step returns what to do next.
+func (x *Exchange) Step() Step {
+	switch q := &x.queue; {
+	case x.fault != FaultNone:
+		return Refuse
+	case q.switched:
+		return Tunnel
+	case x.rerouted || x.Borrows() && !x.incomplete:
+		if x.ServerIdle() {
+			return Release
+		}
+		return Wait
+	case !x.incomplete && !x.ended && len(q.pending) > 0 && (len(q.pending) >= MaxPipelined || x.requests.Request.MaySwitch()):
+		return Wait
+	}
+	return Relay
+}
+
+// FromClient parses in, appends what may be forwarded to out, and returns how much of in it has
+// consumed. The next call begins with the rest. If held is set, the rest is not just incomplete, and
+// needs no new input to be passed in again. FromClient must be called only while the Step is Relay.
+//
+// The first request for a server is returned alone, and Begun becomes true: the caller then finds
+// that server. For each further head, stays decides whether the same server gets it.
+func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ []byte, n int, held bool) {
+	for first, limit := !x.begun, len(out)+MaxHeadSize; ; {
+		begin := len(out)
+		var size int
+		var ev Event
+		if out, size, ev, x.fault = x.requests.Next(out, in[n:]); x.fault != FaultNone {
+			return out, len(in), false
+		}
+		switch ev {
+		case HeadRead:
+			if x.begun && !stays(out[begin:]) {
+				x.requests.UnreadHead()
+				x.rerouted = true
+				return out[:begin], n, true
+			}
+			if !x.begun {
+				x.firstHead = uint32(len(out) - begin)
+			}
+			x.begun, x.incomplete = true, true
+			x.queue.push(x.requests.Request)
+		case RequestEnd:
+			if x.incomplete = false; first || len(out) >= limit || x.Step() != Relay {
+				return out, n + size, n+size < len(in)
+			}
+		default:
+			return out, n + size, false
+		}
+		n += size
+	}
+}
+
+// FromServer is called with the server's bytes before they are written to the client.
+func (x *Exchange) FromServer(b []byte) {
+	x.answered = x.answered || len(b) > 0
+	x.responses.Parse(b)
+}
+
+// RequestBodyLeft returns how many bytes from the client may be forwarded without FromClient.
+func (x *Exchange) RequestBodyLeft() int64 { return x.requests.BodyLeft() }
+
+// RequestBodyPassed notes that n of those were forwarded.
+func (x *Exchange) RequestBodyPassed(n int64) {
+	if x.requests.BodyPassed(n); x.requests.stage == requestDone {
+		x.requests.stage, x.incomplete = atRequest, false
+	}
+}
+
+// ResponseBodyLeft returns how many bytes from the server may be forwarded without FromServer.
+func (x *Exchange) ResponseBodyLeft() int64 { return x.responses.BodyLeft() }
+
+// ResponseBodyPassed notes that n of those were forwarded.
+func (x *Exchange) ResponseBodyPassed(n int64) { x.responses.BodyPassed(n) }
+
+// Request returns the latest request.
+func (x *Exchange) Request() Request { return x.requests.Request }
+
+// Begun reports whether there is a request for a server.
+func (x *Exchange) Begun() bool { return x.begun }
+
+// FirstHead returns the head with which out, the first output for a server, begins.
+func (x *Exchange) FirstHead(out []byte) []byte { return out[:x.firstHead] }
+
+// InRequest reports whether a request is only partly forwarded.
+func (x *Exchange) InRequest() bool { return x.incomplete }
+
+// Answered reports whether the server has sent anything.
+func (x *Exchange) Answered() bool { return x.answered }
+
+// ServerEnded notes that the server sends no more.
+func (x *Exchange) ServerEnded() {
+	if !x.ended && !x.responses.BetweenResponses() {
+		x.queue.unsure = true
+	}
+	x.ended = true
+}
+
+// GiveUp stops waiting for the responses that are due.
+func (x *Exchange) GiveUp() { x.queue.GiveUp() }
+
+// Tracked reports whether the ends of further responses can be found. Otherwise the client cannot
+// get another server: the responses end only with the connection.
+func (x *Exchange) Tracked() bool { return !x.queue.unsure && !x.ended }
+
+// Quiet reports whether no request or response is in progress, so that a close cuts nothing off.
+func (x *Exchange) Quiet() bool {
+	return !x.incomplete && len(x.queue.pending) == 0 && !x.queue.unsure && !x.queue.switched && x.fault == FaultNone
+}
+
+// ServerIdle reports whether the server has answered every request, and could take another.
+func (x *Exchange) ServerIdle() bool {
+	return x.begun && x.Quiet() && !x.ended && x.responses.BetweenResponses()
+}
+
+// AnsweredEarly reports whether the server has sent a whole response and closed, while the client is
+// still sending its request.
+func (x *Exchange) AnsweredEarly() bool {
+	return x.incomplete && x.ended && !x.queue.unsure && len(x.queue.pending) == 0
+}
+
+// Rerouted reports whether the client's next request waits for another server.
+func (x *Exchange) Rerouted() bool { return x.rerouted }
+
+// DropRerouted notes that the caller has discarded that request, and reads no further one.
+func (x *Exchange) DropRerouted() { x.rerouted = false }
+
+// Borrow makes the first request the only one for its server, so that the connection can serve
+// others afterwards. out is the first output; Borrow returns it without a "Connection: close", which
+// concerns only the client's connection.
+func (x *Exchange) Borrow(out []byte) []byte {
+	r := &x.requests.Request
+	if x.borrowed = !r.http10; r.closes && x.Borrows() {
+		rest, removed := withoutClose(out, int(x.firstHead))
+		x.firstHead -= uint32(len(out) - len(rest))
+		out, x.lastOne, x.borrowed = rest, removed, removed
+	}
+	return out
+}
+
+// withoutClose removes the Connection fields from the head at the start of out, if "close" is all
+// that they say. It reports whether it did.
+func withoutClose(out []byte, head int) ([]byte, bool) {
+	from, to, at := 0, 0, 0
+	for line := range bytes.Lines(out[:head]) {
+		if name, value, ok := bytes.Cut(line, []byte(":")); at > 0 && ok && kindOf(name) == connectionField {
+			if to > 0 || !equalFold(trimBlanks(value), "close") {
+				return out, false
+			}
+			from, to = at, at+len(line)
+		}
+		at += len(line)
+	}
+	return append(out[:from], out[to:]...), true
+}
+
+// Reusable reports whether the server's connection can take another request now.
+func (x *Exchange) Reusable() bool { return x.ServerIdle() && !x.responses.closes }
+
+// Borrows reports whether the server's connection will be free for others after this request. That
+// ends when the server closes it, or when it becomes the client's own by a login.
+func (x *Exchange) Borrows() bool {
+	return x.borrowed && x.Tracked() && !x.responses.closes && !x.HasLogin()
+}
+
+// HasLogin reports whether the request or its response belongs to an authentication that holds for
+// the whole connection: NTLM or Negotiate.
+func (x *Exchange) HasLogin() bool { return x.responses.login || x.requests.Request.login }
+
+// IsLast reports whether the caller must close the client's connection after this request.
+func (x *Exchange) IsLast() bool { return x.lastOne }
+
+// CanRepeat reports whether the first request is complete, and may be sent twice (RFC 9110, 9.2.2).
+func (x *Exchange) CanRepeat() bool { return !x.incomplete && x.requests.Request.idempotent }
+
+// Fault returns why the client is refused.
+func (x *Exchange) Fault() Fault { return x.fault }
+
+// Fail refuses the client for a fault that the caller has found, such as a timeout.
+func (x *Exchange) Fail(f Fault) { x.fault = f }
+
+// Verdict is how a connection ends after a Fault.
+type Verdict uint8
+
+// The verdicts.
+const (
+	AwaitResponses Verdict = iota // earlier requests are answered first
+	Respond                       // send the fault's ErrorResponse, and close
+	Disconnect                    // the client could take that for the response to another request
+)
+
+// Verdict returns how to go on when the Step is Refuse.
+func (x *Exchange) Verdict() Verdict {
+	due := len(x.queue.pending)
+	if x.incomplete {
+		due-- // the faulty request itself
+	}
+	switch {
+	case x.queue.unsure || x.fault == FaultTooManySlow:
+		return Disconnect
+	case due > 0 && !x.ended:
+		return AwaitResponses
+	case due == 0 && x.responses.BetweenResponses():
+		return Respond
+	}
+	return Disconnect
+}
+
+// requestQueue holds the requests that await a response, oldest first.
+type requestQueue struct {
+	pending  []Request
+	array    [4]Request
+	switched bool // a response has switched protocols
+	unsure   bool // the boundaries of responses are no longer known
+}
+
+func (q *requestQueue) push(r Request) {
+	if !q.unsure {
+		q.pending = append(q.pending, r)
+	}
+}
+
+func (q *requestQueue) Oldest() (Request, bool) {
+	if len(q.pending) == 0 {
+		return Request{}, false
+	}
+	return q.pending[0], true
+}
+
+func (q *requestQueue) Pop(switched bool) {
+	if len(q.pending) > 0 { // a timer may have given up in the middle of the response
+		q.pending = q.pending[:copy(q.pending, q.pending[1:])]
+	}
+	q.switched = switched
+}
+
+func (q *requestQueue) GiveUp() { q.unsure, q.pending = true, q.pending[:0] }

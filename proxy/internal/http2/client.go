@@ -1,0 +1,58 @@
+package http2
+
+import (
+	"io"
+	"time"
+)
+
+// Client is the client's end of a connection, for servers that need HTTP/2. Like an HTTP/1.1
+// connection it carries one request at a time: Write takes requests, and Read returns responses.
+type Client struct {
+	*Conn
+	stream *Stream // of the latest request
+	secure bool
+}
+
+// NewClient returns a Client. secure says whether the underlying connection uses TLS.
+func NewClient(secure bool) *Client {
+	c := newConn(time.Time{})
+	c.isClient = true
+	*c.output() = append(*c.output(), Preface...)
+	c.sendSettings(setting{settingEnablePush, 0})
+	return &Client{Conn: c, secure: secure}
+}
+
+// Reusable reports whether the connection can take another request.
+func (c *Client) Reusable() bool {
+	s := c.stream
+	return c.stage == running && c.lastID < maxStreamID && (s == nil || s.err == nil && s.out.ended && s.in.drained())
+}
+
+// Next prepares for the next request. It is called before each, also the first.
+func (c *Client) Next() {
+	reusable := c.Reusable()
+	if c.stream != nil {
+		c.stream.Close()
+	}
+	c.lastID = min(c.lastID+1, maxStreamID) | 1
+	s := c.newStream(c.lastID)
+	s.isGRPC, s.out.secure, s.out.decoder.IsRequest = true, c.secure, true
+	if c.stream = s; !reusable {
+		s.fail(codeRefused)
+	}
+}
+
+// Write is Stream.Write for the current request.
+func (c *Client) Write(b []byte) (int, error) { return c.stream.Write(b) }
+
+// Read is Stream.Read for the current response, but does not return io.EOF after it.
+func (c *Client) Read(b []byte) (int, error) {
+	n, err := c.stream.Read(b)
+	if err == io.EOF { //nolint:errorlint // never wrapped
+		err = ErrWouldBlock
+	}
+	return n, err
+}
+
+// ResetCode returns the code with which the current request has failed, if it has.
+func (c *Client) ResetCode() (Code, bool) { return c.stream.code, c.stream.err != nil }

@@ -1,0 +1,233 @@
+// Package http2 is the HTTP/2 protocol (RFC 9113) as a state machine without I/O, clock, locks or
+// goroutines. The caller passes in the bytes of a connection and sends its output.
+//
+// To the caller each Stream looks like a non-blocking connection that carries one HTTP/1.1 request
+// and its response. So requests of both versions take the same path, and pass the same parser.
+package http2
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/net/http2/hpack"
+)
+
+// Protocol is the name of HTTP/2 in ALPN.
+const Protocol = "h2"
+
+// Preface is what a client sends first.
+const Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+
+// Conn is one end of an HTTP/2 connection. After each call of a method of Conn or its streams, the
+// caller serves the streams of NextReady and sends the Output.
+type Conn struct {
+	onFault  func(Fault) // may be nil
+	isClient bool
+
+	// Receiving.
+	preface  string // the rest that is still expected
+	partial  []byte // an incomplete frame
+	settled  bool   // the peer's first SETTINGS has arrived
+	received int    // bytes of DATA since the last WINDOW_UPDATE for the connection
+	spare    int    // what is left of spareWindow
+	decoder  *hpack.Decoder
+	block    headerBlock
+	budgets  budgets
+
+	// Sending.
+	out           *[]byte // from outputs; nil while there is no output
+	sent          int     // bytes of out that the caller has sent
+	window        int     // how much DATA the peer takes on the connection
+	initialWindow int     // and on a new stream
+	shrinkTable   bool    // the next header block must confirm a new size of the peer's table
+
+	streams map[uint32]*Stream // those that are open for the protocol
+	held    int                // those that the caller has yet to close
+	lastID  uint32             // of the newest stream
+	resets  []uint32           // the latest streams that this end has reset
+	ready   []*Stream          // see NextReady
+	served  int                // how many of ready were returned
+	blocked []*Stream          // those that wait for a window, or for room in out
+
+	stage stage
+	timer timer
+}
+
+// stage says how far the shutdown of a connection has come.
+type stage uint8
+
+const (
+	running  stage = iota
+	warned         // a first GOAWAY is on its way; streams that cross it are still served
+	draining       // no new streams
+	failed         // a connection error
+)
+
+// NewServer returns the server's end of a connection. onFault is called for each request and each
+// connection that is refused; it must not call back.
+func NewServer(timeouts Timeouts, now time.Time, onFault func(Fault)) *Conn {
+	c := newConn(now)
+	c.onFault, c.preface, c.timer.Timeouts = onFault, Preface, timeouts
+	c.sendSettings(setting{settingMaxStreams, MaxStreams})
+	return c
+}
+
+func newConn(now time.Time) *Conn {
+	c := &Conn{
+		streams: map[uint32]*Stream{}, window: defaultWindow, initialWindow: defaultWindow, spare: spareWindow,
+		budgets: fullBudgets(now), timer: timer{since: now},
+	}
+	c.decoder = hpack.NewDecoder(defaultTableSize, c.onField)
+	c.decoder.SetMaxStringLength(maxHeaderList)
+	return c
+}
+
+// Output returns the bytes to send to the peer. They are valid until the next call of another
+// method, but later results begin with the same bytes until Sent is called.
+func (c *Conn) Output() []byte {
+	if c.out == nil {
+		return nil
+	}
+	return (*c.out)[c.sent:]
+}
+
+// Sent notes that the first n bytes of the Output were sent.
+func (c *Conn) Sent(n int) {
+	if n == 0 {
+		return
+	}
+	wasFull := c.outputRoom() <= 0
+	if c.sent += n; c.sent == len(*c.out) {
+		*c.out = (*c.out)[:0]
+		outputs.Put(c.out)
+		c.out, c.sent = nil, 0
+	} else if c.sent >= maxOutput {
+		*c.out, c.sent = (*c.out)[:copy(*c.out, c.Output())], 0
+	}
+	if wasFull && c.outputRoom() > 0 {
+		c.unblock()
+	}
+}
+
+// outputs holds the output buffers, so that an idle connection needs none.
+var outputs = sync.Pool{New: func() any { return new([]byte) }}
+
+// output returns the buffer to append frames to.
+func (c *Conn) output() *[]byte {
+	if c.out == nil {
+		c.out = outputs.Get().(*[]byte)
+	}
+	return c.out
+}
+
+// outputRoom returns how much more the streams may add to the output.
+func (c *Conn) outputRoom() int { return maxOutput - len(c.Output()) }
+
+// WantsInput reports whether Receive may be called. It is false while the peer does not read the
+// replies to its own frames.
+func (c *Conn) WantsInput() bool { return c.outputRoom() > -2*maxOutput }
+
+// NextReady returns a stream that is new, or on which Read or Write may now succeed or fail. It
+// returns nil if there is none.
+func (c *Conn) NextReady() (next *Stream) {
+	for next == nil && c.served < len(c.ready) {
+		s := c.ready[c.served]
+		c.ready[c.served], s.isReady = nil, false
+		if c.served++; !s.seen && s.err != nil {
+			s.Close() // reset before any work was done for it
+		}
+		if !s.closed {
+			s.seen = true
+			next = s
+		}
+	}
+	if c.served == len(c.ready) {
+		c.ready, c.served = c.ready[:0], 0
+	} else if c.served > maxHeld {
+		c.ready, c.served = slices.Delete(c.ready, 0, c.served), 0
+	}
+	return next
+}
+
+// Ready returns at most how many streams NextReady has now.
+func (c *Conn) Ready() int { return len(c.ready) - c.served }
+
+func (c *Conn) markReady(s *Stream) {
+	if !s.isReady && !s.closed && !c.isClient {
+		s.isReady, c.ready = true, append(c.ready, s)
+	}
+}
+
+// unblock lets the blocked streams try again. Each time another one goes first, since the first may
+// take all that has become available.
+func (c *Conn) unblock() {
+	for i := range c.blocked {
+		s := c.blocked[(i+1)%len(c.blocked)]
+		s.isBlocked = false
+		c.markReady(s)
+	}
+	clear(c.blocked)
+	c.blocked = c.blocked[:0]
+}
+
+// Idle reports whether no request is in progress.
+func (c *Conn) Idle() bool { return len(c.streams) == 0 }
+
+// Begun reports whether the client has sent a request.
+func (c *Conn) Begun() bool { return c.lastID > 0 }
+
+// Shutdown asks the client to send further requests on another connection. Open streams go on.
+func (c *Conn) Shutdown() {
+	if c.stage == running {
+		// Requests may be on their way. The PING shows when the last has arrived (RFC 9113, 6.8).
+		c.stage = warned
+		c.sendGoAway(maxStreamID, codeNone)
+		c.sendFrame(framePing, 0, 0, []byte(shutdownPing))
+	}
+}
+
+const shutdownPing = "shutdown"
+
+// StopAccepting is Shutdown without waiting for requests that are on their way. The client learns
+// that these were not processed.
+func (c *Conn) StopAccepting() {
+	if c.stage < draining {
+		c.stage = draining
+		c.sendGoAway(c.lastID, codeNone)
+	}
+}
+
+// Done reports whether the connection is to be closed, once the Output is sent.
+func (c *Conn) Done() bool { return c.stage == failed || c.stage == draining && c.Idle() }
+
+// Broken reports whether the connection has ended with an error.
+func (c *Conn) Broken() bool { return c.stage == failed }
+
+// Abort ends all streams, because the underlying connection is gone.
+func (c *Conn) Abort() {
+	c.stage, c.partial = failed, nil
+	for _, s := range c.streams {
+		s.fail(codeInternal)
+	}
+}
+
+// fail ends the connection with an error.
+func (c *Conn) fail(why Fault, code Code) {
+	if c.stage == failed {
+		return
+	}
+	c.report(why)
+	if c.isClient {
+		c.sendGoAway(0, code)
+	} else {
+		c.sendGoAway(c.lastID, code)
+	}
+	c.Abort()
+}
+
+func (c *Conn) report(why Fault) {
+	if c.onFault != nil {
+		c.onFault(why)
+	}
+}

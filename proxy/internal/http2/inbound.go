@@ -1,0 +1,180 @@
+package http2
+
+import (
+	"bytes"
+	"io"
+	"strconv"
+
+	"pen/proxy/internal/http1"
+)
+
+// inbound is the message that a stream receives, on its way to Read.
+type inbound struct {
+	text    []byte       // a head or framing; it is read first
+	body    bytes.Buffer // then this, in chunks if chunked
+	trailer []byte       // then the last chunk and the trailer
+	chunk   int          // bytes of body that the last size line has announced
+	chunked bool
+
+	begun, ended bool  // the final head was received; so was END_STREAM
+	left         int64 // of content-length; negative: none
+
+	window int // how much more the peer may send
+	size   int // of the window when nothing is buffered or unconfirmed
+	freed  int // bytes that were read and for which no WINDOW_UPDATE was sent
+}
+
+// maxInterim bounds the interim responses that wait to be read. No window applies to them.
+const maxInterim = http1.MaxHeadSize
+
+func (s *Stream) receiveRequest(b *headerBlock) {
+	method, path, host := b.pseudo[pseudoMethod], b.pseudo[pseudoPath], b.pseudo[pseudoAuthority]
+	head := make([]byte, 0, len(method)+len(path)+len(host)+len(b.lines)+len(b.cookie)+80)
+	head = append(append(append(append(head, method...), ' '), path...), " HTTP/1.1\r\n"...)
+	if b.hasPseudo[pseudoAuthority] || !b.hasHost {
+		head = append(append(append(head, "Host: "...), host...), "\r\n"...)
+	}
+	head = b.appendFields(head)
+	switch {
+	case b.length >= 0:
+		head = append(strconv.AppendInt(append(head, "Content-Length: "...), b.length, 10), "\r\n"...)
+	case !b.endsStream:
+		head, s.in.chunked = append(head, chunkedField...), true
+	case method == "POST" || method == "PUT" || method == "PATCH": // RFC 9110, 8.6
+		head = append(head, "Content-Length: 0\r\n"...)
+	}
+	if head = append(head, "\r\n"...); len(head) > http1.MaxHeadSize {
+		head = bytes.Clone(head[:http1.MaxHeadSize]) // enough for the parser to refuse it
+		s.conn.spend(&s.conn.budgets.resets)
+	}
+	s.isGRPC, s.out.decoder.ToHEAD = b.isGRPC, method == "HEAD"
+	s.in.text, s.in.left, s.in.begun, s.in.ended = head, b.length, true, b.endsStream
+	s.conn.markReady(s)
+}
+
+const chunkedField = "Transfer-Encoding: chunked\r\n"
+
+// receiveResponse takes the head of a response. A body is always passed on in chunks, since only
+// these can have a trailer.
+func (s *Stream) receiveResponse(b *headerBlock) {
+	status, err := strconv.ParseUint(b.pseudo[pseudoStatus], 10, 16)
+	interim := status/100 == 1
+	if b.malformed || err != nil || status < 100 || status > 999 || status == 101 || interim && b.endsStream || len(s.in.text) > maxInterim {
+		s.reject(codeProtocol)
+		return
+	}
+	head := append(strconv.AppendUint(append(s.in.text, "HTTP/1.1 "...), status, 10), " \r\n"...)
+	head = b.appendFields(head)
+	switch {
+	case interim:
+	case b.endsStream:
+		head = append(head, "Content-Length: 0\r\n"...)
+	case s.out.isHEAD || status == 204 || status == 304:
+		b.length = 0
+	default:
+		head, s.in.chunked = append(head, chunkedField...), true
+	}
+	s.in.text, s.in.left, s.in.begun, s.in.ended = append(head, "\r\n"...), b.length, !interim, b.endsStream
+	s.retireIfEnded()
+}
+
+// receiveData takes the data of a frame that has used size bytes of the window.
+func (s *Stream) receiveData(data []byte, size int, end bool) {
+	in := &s.in
+	if !in.begun || in.left >= 0 && int64(len(data)) > in.left {
+		s.reject(codeProtocol)
+		return
+	}
+	in.left -= int64(len(data))
+	in.window -= size
+	in.body.Write(data)
+	if s.free(size - len(data)); end {
+		s.receiveEnd(nil)
+	}
+	s.conn.markReady(s)
+}
+
+func (s *Stream) receiveTrailer(b *headerBlock) {
+	if b.malformed || !b.endsStream || b.hasPseudo != [pseudoFields]bool{} || b.length >= 0 {
+		s.reject(codeProtocol)
+		return
+	}
+	s.receiveEnd(b)
+	s.conn.markReady(s)
+}
+
+// receiveEnd ends the message. A body with a length cannot have a trailer in HTTP/1.1, so that is
+// dropped.
+func (s *Stream) receiveEnd(trailer *headerBlock) {
+	in := &s.in
+	if in.left > 0 || trailer != nil && len(trailer.lines)+len(trailer.cookie) > http1.MaxHeadSize {
+		s.reject(codeProtocol)
+		return
+	}
+	if in.ended = true; in.chunked {
+		if in.trailer = []byte("0\r\n"); trailer != nil {
+			in.trailer = trailer.appendFields(in.trailer)
+		}
+		in.trailer = append(in.trailer, "\r\n"...)
+	}
+	s.retireIfEnded()
+}
+
+// Read returns the next bytes of the received message. It returns io.EOF only when the sent message
+// is complete too: to an HTTP/1 peer, an earlier end would mean that the client has left.
+func (s *Stream) Read(b []byte) (int, error) {
+	if s.err != nil {
+		return 0, s.err
+	}
+	n, ofBody := s.in.read(b)
+	s.free(ofBody)
+	switch {
+	case n > 0:
+		return n, nil
+	case s.in.ended && s.out.ended:
+		return 0, io.EOF
+	}
+	return 0, ErrWouldBlock
+}
+
+func (in *inbound) read(b []byte) (n, ofBody int) {
+	for n < len(b) {
+		switch {
+		case len(in.text) > 0:
+			m := copy(b[n:], in.text)
+			in.text, n = in.text[m:], n+m
+		case in.chunk > 0:
+			m, _ := in.body.Read(b[n:min(len(b), n+in.chunk)])
+			if in.chunk, n, ofBody = in.chunk-m, n+m, ofBody+m; in.chunk == 0 && in.chunked {
+				in.text = append(in.text, "\r\n"...)
+			}
+		case in.body.Len() > 0:
+			if in.chunk = in.body.Len(); in.chunked {
+				in.text = append(strconv.AppendInt(in.text, int64(in.chunk), 16), "\r\n"...)
+			}
+		case in.trailer != nil:
+			in.text, in.trailer = in.trailer, nil
+		default:
+			return n, ofBody
+		}
+	}
+	return n, ofBody
+}
+
+// drained reports whether all of the message was received and read.
+func (in *inbound) drained() bool {
+	return in.ended && len(in.text) == 0 && in.body.Len() == 0 && in.trailer == nil
+}
+
+// free gives n bytes of the window back to the peer, in portions that are worth a frame.
+func (s *Stream) free(n int) {
+	in, c := &s.in, s.conn
+	if in.freed += n; in.ended || in.freed < in.size/2 {
+		return
+	}
+	if more := min(in.size, maxStreamWindow-in.size, c.spare); in.body.Len() == 0 {
+		in.size, in.freed, c.spare = in.size+more, in.freed+more, c.spare-more
+	}
+	c.sendNumbers(frameWindowUpdate, s.id, uint32(in.freed))
+	in.window, in.freed = in.window+in.freed, 0
+}

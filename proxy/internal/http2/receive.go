@@ -1,0 +1,265 @@
+package http2
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+// Receive consumes bytes from the peer, in pieces of any size.
+func (c *Conn) Receive(in []byte, now time.Time) {
+	c.budgets.advance(now)
+	if n := min(len(c.preface), len(in)); n > 0 {
+		if string(in[:n]) != c.preface[:n] {
+			c.fail(FaultProtocol, codeProtocol)
+		}
+		c.preface, in = c.preface[n:], in[n:]
+	}
+	for len(in) > 0 && c.stage != failed {
+		var whole []byte
+		if whole, in = c.nextFrame(in); whole != nil {
+			if code := c.onFrame(parseFrame(whole)); code != codeNone {
+				c.fail(FaultProtocol, code)
+			}
+		}
+	}
+}
+
+// nextFrame returns the next frame, or nil if in ends before it does. Only a frame that arrives in
+// pieces is copied.
+func (c *Conn) nextFrame(in []byte) (whole, rest []byte) {
+	if c.partial == nil && len(in) >= frameHeaderSize {
+		if size := frameHeaderSize + payloadSize(in); size <= min(len(in), frameHeaderSize+maxFrameSize) {
+			return in[:size], in[size:]
+		}
+	}
+	if in = c.fillPartial(in, frameHeaderSize); len(c.partial) < frameHeaderSize {
+		return nil, nil
+	}
+	size := frameHeaderSize + payloadSize(c.partial)
+	if size > frameHeaderSize+maxFrameSize {
+		c.fail(FaultProtocol, codeFrameSize)
+		return nil, nil
+	}
+	if in = c.fillPartial(in, size); len(c.partial) == size {
+		whole, c.partial = c.partial, nil
+	}
+	return whole, in
+}
+
+// fillPartial moves bytes from in to the incomplete frame until that has size, and returns the rest.
+func (c *Conn) fillPartial(in []byte, size int) []byte {
+	missing := max(size-len(c.partial), 0)
+	n := min(missing, len(in))
+	c.partial = append(slices.Grow(c.partial, missing), in[:n]...)
+	return in[n:]
+}
+
+// onFrame returns the code of a connection error, or codeNone.
+func (c *Conn) onFrame(f frame) Code {
+	switch {
+	case !c.settled && f.kind != frameSettings, c.block.open != (f.kind == frameContinuation):
+		return codeProtocol
+	case f.kind > frameContinuation: // an extension
+		c.spend(&c.budgets.empty)
+		return codeNone
+	}
+	if rule := frameRules[f.kind]; rule.onStream && f.stream == 0 || rule.onConn && f.stream != 0 || rule.notIdle && f.stream > c.lastID {
+		return codeProtocol
+	} else if rule.size != 0 && len(f.payload) != rule.size {
+		return codeFrameSize
+	}
+	switch f.kind {
+	case frameData:
+		return c.onData(f)
+	case frameHeaders:
+		return c.onHeaders(f)
+	case frameContinuation:
+		return c.onFragment(f, f.payload)
+	case frameReset:
+		c.onReset(f)
+	case frameSettings:
+		return c.onSettings(f)
+	case framePing:
+		c.onPing(f)
+	case frameGoAway:
+		return c.onGoAway(f)
+	case frameWindowUpdate:
+		return c.onWindowUpdate(f)
+	case framePriority: // deprecated, so only validated
+		if c.spend(&c.budgets.empty); uint31(f.payload) == f.stream {
+			return codeProtocol
+		}
+	case framePushPromise:
+		return codeProtocol
+	}
+	return codeNone
+}
+
+// frameRules say where each kind of frame is allowed, and its size if that is fixed.
+var frameRules = [...]struct {
+	onStream, onConn, notIdle bool
+	size                      int
+}{
+	frameData:         {onStream: true, notIdle: true},
+	frameHeaders:      {onStream: true},
+	framePriority:     {onStream: true, size: 5},
+	frameReset:        {onStream: true, notIdle: true, size: 4},
+	frameSettings:     {onConn: true},
+	framePing:         {onConn: true, size: 8},
+	frameGoAway:       {onConn: true},
+	frameWindowUpdate: {notIdle: true, size: 4},
+	frameContinuation: {onStream: true},
+}
+
+func (c *Conn) onData(f frame) Code {
+	data, ok := f.unpadded()
+	if !ok {
+		return codeProtocol
+	}
+	if c.received += len(f.payload); c.received >= connWindow/2 {
+		c.sendNumbers(frameWindowUpdate, 0, uint32(c.received))
+		c.received = 0
+	}
+	end := f.flags&flagEndStream != 0
+	s := c.streams[f.stream]
+	switch {
+	case s == nil && c.isIgnored(f.stream):
+		if len(data) < maxFrameSize/2 {
+			c.spend(&c.budgets.empty)
+		}
+	case s == nil:
+		c.sendReset(f.stream, codeStreamClosed)
+		c.spend(&c.budgets.resets)
+	case s.in.ended:
+		s.reject(codeStreamClosed)
+	case len(f.payload) > s.in.window:
+		s.reject(codeFlowControl)
+	case len(data) == 0 && !end:
+		s.receiveData(nil, len(f.payload), false)
+		c.spend(&c.budgets.empty)
+	default:
+		c.budgets.reward()
+		s.receiveData(data, len(f.payload), end)
+	}
+	return codeNone
+}
+
+// isIgnored reports whether the peer may have sent frames on a closed stream before it could know
+// that this end has closed it.
+func (c *Conn) isIgnored(id uint32) bool { return c.isClient || slices.Contains(c.resets, id) }
+
+func (c *Conn) sendReset(id uint32, code Code) {
+	if len(c.resets) == maxHeld {
+		c.resets = slices.Delete(c.resets, 0, 1)
+	}
+	c.resets = append(c.resets, id)
+	c.sendNumbers(frameReset, id, uint32(code))
+}
+
+func (c *Conn) onReset(f frame) {
+	s := c.streams[f.stream]
+	if s == nil {
+		c.spend(&c.budgets.empty)
+		return
+	}
+	code := Code(binary.BigEndian.Uint32(f.payload))
+	if c.isClient && s.in.ended {
+		s.out.ended = true // the response is complete, and the rest of the request unwanted
+		s.retireIfEnded()
+		return
+	}
+	if s.fail(code); !s.out.begun {
+		c.spend(&c.budgets.resets)
+	}
+}
+
+func (c *Conn) onSettings(f frame) Code {
+	if len(f.payload)%settingSize != 0 || f.flags&flagAck != 0 && len(f.payload) > 0 {
+		return codeFrameSize
+	}
+	if c.spend(&c.budgets.control); f.flags&flagAck != 0 || c.stage == failed {
+		return codeNone
+	}
+	initial := c.initialWindow
+	for b := range slices.Chunk(f.payload, settingSize) {
+		switch id, value := binary.BigEndian.Uint16(b), binary.BigEndian.Uint32(b[2:]); {
+		case id == settingEnablePush && value > 1, id == settingMaxFrameSize && (value < maxFrameSize || value >= 1<<24):
+			return codeProtocol
+		case id == settingInitialWindow && value > maxWindow:
+			return codeFlowControl
+		case id == settingInitialWindow:
+			initial = int(value)
+		case id == settingTableSize:
+			c.shrinkTable = true
+		}
+	}
+	for _, s := range c.streams {
+		if !addToWindow(&s.out.window, initial-c.initialWindow) {
+			return codeFlowControl
+		}
+	}
+	c.settled, c.initialWindow = true, initial
+	c.sendFrame(frameSettings, flagAck, 0, nil)
+	c.unblock()
+	return codeNone
+}
+
+// addToWindow reports whether the window can take n more.
+func addToWindow(window *int, n int) bool {
+	if int64(*window)+int64(n) > maxWindow {
+		return false
+	}
+	*window += n
+	return true
+}
+
+func (c *Conn) onPing(f frame) {
+	switch c.spend(&c.budgets.control); {
+	case c.stage == failed:
+	case f.flags&flagAck == 0:
+		c.sendFrame(framePing, flagAck, 0, f.payload)
+	case c.stage == warned && string(f.payload) == shutdownPing:
+		c.StopAccepting()
+	}
+}
+
+func (c *Conn) onGoAway(f frame) Code {
+	if len(f.payload) < 8 {
+		return codeFrameSize
+	}
+	if !c.isClient { // it concerns streams that a server would open
+		c.spend(&c.budgets.control)
+		return codeNone
+	}
+	c.stage = draining
+	for id, s := range c.streams {
+		if id > uint31(f.payload) {
+			s.fail(codeRefused)
+		}
+	}
+	return codeNone
+}
+
+func (c *Conn) onWindowUpdate(f frame) Code {
+	c.spend(&c.budgets.empty)
+	n := int(uint31(f.payload))
+	switch s := c.streams[f.stream]; {
+	case n == 0:
+		return codeProtocol
+	case f.stream == 0:
+		wasShut := c.window <= 0
+		if !addToWindow(&c.window, n) {
+			return codeFlowControl
+		}
+		if wasShut {
+			c.unblock()
+		}
+	case s == nil:
+	case !addToWindow(&s.out.window, n):
+		s.reject(codeFlowControl)
+	case s.isBlocked:
+		c.markReady(s)
+	}
+	return codeNone
+}

@@ -1,0 +1,297 @@
+package proxy
+
+import (
+	"container/list"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/http1"
+	"pen/proxy/internal/http2"
+	"pen/proxy/internal/proxyproto"
+	"pen/state"
+)
+
+// loopSession is an HTTP/2 client in a loop. Its connection is in phaseMultiplexed. Each stream is a
+// conn of its own, whose client half has no descriptor: see isStream.
+type loopSession struct {
+	http2Client
+	conn     *conn
+	protocol *http2.Conn
+	addrs    proxyproto.Addrs
+
+	streams []*loopStream // those that have a conn
+	waiting []*loopStream // those in phaseNoSlot, oldest first
+	retry   bool          // a stream has ended, so that those may get a slot
+
+	nextTick tick          // of the protocol
+	slow     *list.Element // entry in the service's readingHead, while the first request is late
+	isDirty  bool          // it is in loop.dirty
+	closesAt tick          // end of the lingering close; 0: it has not begun
+	closed   bool
+}
+
+// openSession begins to speak HTTP/2 with the client of c. early is what has been read already.
+func (l *loop) openSession(c *conn, from requester, mode state.Forwarded, addrs proxyproto.Addrs, early []byte) {
+	f, d := c.frontend, &c.half[clientSide]
+	if !addrs.Local.IsValid() {
+		addrs.Local = l.localOf(d.fd)
+	}
+	s := &loopSession{
+		http2Client: http2Client{entry: f, from: from, forwarded: mode, number: int(c.number)},
+		conn:        c, protocol: newHTTP2(f, c.client, l.engine.goroutines.headTime, l.now), addrs: addrs,
+	}
+	c.phase, c.lastActive, l.sessions[c.index] = phaseMultiplexed, l.tick, s
+	s.protocol.Receive(early, l.now)
+	if l.engine.draining.Err() != nil {
+		s.protocol.Shutdown()
+	}
+	s.nextTick = l.tick + ticks(s.protocol.Tick(l.now))
+	l.wheel.add(&l.conns, c, l.deadline(c))
+	d.flags |= readable
+	l.markDirty(s)
+}
+
+// switchToHTTP2 continues with a client that has begun with the HTTP/2 preface instead of a request.
+func (l *loop) switchToHTTP2(c *conn, h *httpState, in []byte) {
+	from, addrs := h.from, h.addrs
+	l.closeHTTP(c)
+	c.frontend.protocolHints[expectsHTTP].markValid()
+	l.openSession(c, from, c.frontend.settings.Load().HTTP.Forwarded, addrs, in)
+}
+
+// markDirty schedules serveSession for the end of the turn. So the responses that arrive in one turn
+// leave in one write, and the protocol is never entered from within itself.
+func (l *loop) markDirty(s *loopSession) {
+	if !s.isDirty {
+		s.isDirty, l.dirty = true, append(l.dirty, s)
+	}
+}
+
+func (l *loop) serveSessions() {
+	dirty := l.dirty
+	l.dirty, l.dirtyNext = l.dirtyNext[:0], dirty
+	for i, s := range dirty {
+		more := !s.closed && l.serveSession(s)
+		if s.isDirty, dirty[i] = false, nil; more {
+			l.markDirty(s)
+		}
+	}
+}
+
+// sessionRounds is how often a session is read and written before others get their turn.
+const sessionRounds = turnBudget / bufferSize
+
+// serveSession reads frames, serves the streams that are ready, and sends the output. It reports
+// whether there may be more to do.
+func (l *loop) serveSession(s *loopSession) (more bool) {
+	c, d := s.conn, &s.conn.half[clientSide]
+	if s.closesAt != 0 {
+		return l.discardFrames(s)
+	}
+	for range sessionRounds {
+		l.receiveFrames(s)
+		l.serveStreams(s)
+		l.sendFrames(s)
+		served := l.serveStreams(s) // those that waited for room in the output
+		switch {
+		case d.is(readEnded | writeFailed):
+			l.close(c)
+			return false
+		case served || d.is(readable) && s.protocol.WantsInput():
+		case s.protocol.Done() && len(s.protocol.Output()) == 0:
+			return l.lingerSession(s)
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+func (l *loop) receiveFrames(s *loopSession) {
+	c, d := s.conn, &s.conn.half[clientSide]
+	if d.flags&(readable|readEnded) != readable || !s.protocol.WantsInput() {
+		return
+	}
+	n, err := l.recv(c, d, l.buf)
+	if n <= 0 {
+		d.noteReadResult(n, err)
+		return
+	}
+	if n < len(l.buf) {
+		d.shortRead()
+	}
+	d.read, c.lastActive = d.read+uint64(n), l.tick
+	if s.protocol.Receive(l.buf[:n], l.now); s.slow != nil && s.protocol.Begun() {
+		s.stopBeingSlow()
+	}
+}
+
+// maxFrameWrite is the most for one write. With its TLS records it fits into maxUnsent.
+const maxFrameWrite = maxUnsent * 3 / 4
+
+func (l *loop) sendFrames(s *loopSession) {
+	c, d := s.conn, &s.conn.half[clientSide]
+	for out := s.protocol.Output(); len(out) > 0 && d.flags&(writable|writeFailed) == writable; out = s.protocol.Output() {
+		out = out[:min(len(out), maxFrameWrite)]
+		n, err := l.send(c, d, out)
+		if n < 0 && err != unix.EAGAIN {
+			d.flags |= writeFailed
+			return
+		}
+		if n = max(n, 0); n < len(out) {
+			d.flags &^= writable
+		}
+		s.protocol.Sent(n)
+		if a := l.accessInfos.at(c.index); a != nil {
+			a.sent += uint64(n)
+		}
+		c.lastActive = l.tick
+	}
+}
+
+// serveStreams serves the streams that are ready now, and reports whether there were any.
+func (l *loop) serveStreams(s *loopSession) (served bool) {
+	for range s.protocol.Ready() {
+		ready := s.protocol.NextReady()
+		if ready == nil {
+			break
+		}
+		served = true
+		switch stream, _ := ready.Owner.(*loopStream); {
+		case stream == nil:
+			l.openStream(s, ready)
+		case ready.Failed():
+			l.abortStream(stream.conn)
+		default:
+			l.handleEvent(stream.conn, clientSide, unix.EPOLLIN|unix.EPOLLOUT)
+		}
+	}
+	for ; s.retry && len(s.waiting) > 0; served = true {
+		s.retry = false
+		for _, stream := range slices.Clone(s.waiting) {
+			l.retryAdmission(stream.conn)
+		}
+	}
+	s.retry = false
+	return served
+}
+
+// closeSession is the part of close that ends an HTTP/2 client's streams and idle connections.
+func (l *loop) closeSession(c *conn) {
+	s, why := l.sessions[c.index], ClientReset
+	if l.engine.isStandby() {
+		why = NodeStandsBy
+	}
+	for len(s.streams) > 0 {
+		stream := s.streams[0].conn
+		l.setCause(stream, why)
+		l.abort(stream)
+	}
+	s.stopBeingSlow()
+	l.idleServers.removeOwn(&s.http2Client)
+	s.release()
+	s.closed = true
+	delete(l.sessions, c.index)
+}
+
+// endSession is flushAndClose for an HTTP/2 client. Its streams may finish only if the process ends,
+// which waits a moment for them.
+func (l *loop) endSession(s *loopSession, why Cause) {
+	s.protocol.StopAccepting()
+	if why == ShutDown && !s.protocol.Idle() {
+		l.markDirty(s)
+		return
+	}
+	if l.sendFrames(s); s.protocol.Idle() {
+		l.sendCloseNotify(s.conn)
+		l.close(s.conn)
+	} else {
+		l.abort(s.conn)
+	}
+}
+
+// lingerSession begins the lingering close of a connection that is Done. Closing with unread input
+// would send a reset, which could destroy the last frames.
+func (l *loop) lingerSession(s *loopSession) (more bool) {
+	c := s.conn
+	l.sendCloseNotify(c)
+	shutdown(c.half[clientSide].fd)
+	s.closesAt = l.tick + ticks(lastResponseTimeout)
+	l.wheel.add(&l.conns, c, s.closesAt)
+	c.half[clientSide].flags |= readable
+	return l.discardFrames(s)
+}
+
+func (l *loop) discardFrames(s *loopSession) (more bool) {
+	n, err := recv(s.conn.half[clientSide].fd, l.buf)
+	if n <= 0 && err != unix.EAGAIN {
+		l.close(s.conn)
+	}
+	return n > 0
+}
+
+// sessionDeadline is deadline for an HTTP/2 client.
+func (l *loop) sessionDeadline(c *conn) tick {
+	s := l.sessions[c.index]
+	if s.closesAt != 0 {
+		return s.closesAt
+	}
+	if idle := c.idleDeadline(c.frontend.settings.Load()); idle != 0 {
+		return min(idle, s.nextTick)
+	}
+	return s.nextTick
+}
+
+// onSessionTimer is onTimer for an HTTP/2 client.
+func (l *loop) onSessionTimer(c *conn) {
+	s := l.sessions[c.index]
+	idle := c.idleDeadline(c.frontend.settings.Load())
+	switch {
+	case s.closesAt != 0 && l.tick >= s.closesAt:
+		l.close(c)
+		return
+	case s.closesAt != 0:
+	case s.protocol.Broken() && l.tick >= c.lastActive+ticks(lastResponseTimeout): // it does not read its GOAWAY
+		l.abort(c)
+		return
+	case idle != 0 && idle <= l.tick && !l.hasProgress(c):
+		l.flushAndClose(c, Idle)
+		return
+	case s.nextTick <= l.tick:
+		s.nextTick = l.tick + ticks(s.protocol.Tick(l.now))
+		l.noteSlowSession(s)
+		l.markDirty(s)
+	}
+	l.wheel.add(&l.conns, c, l.deadline(c))
+}
+
+// noteSlowSession adds a client without a request to the service's slow clients, see noteSlowHead.
+func (l *loop) noteSlowSession(s *loopSession) {
+	if s.slow != nil || s.protocol.Begun() {
+		return
+	}
+	post := l.posterFor(s.conn)
+	s.slow = s.entry.readingHead.addBegun(l.now.Add(-handshakeGrace), func() {
+		post(func(c *conn) {
+			s.entry.countFault(http1.FaultTooManySlow, c.client)
+			l.setCause(c, RequestCrowded)
+			l.abort(c)
+		})
+	}, s.entry.maxSlowClients())
+}
+
+func (s *loopSession) stopBeingSlow() {
+	if s.slow != nil {
+		s.entry.readingHead.remove(s.slow)
+		s.slow = nil
+	}
+}
+
+// drainSessions asks all HTTP/2 clients to send further requests elsewhere.
+func (l *loop) drainSessions() {
+	for _, s := range l.sessions {
+		s.protocol.Shutdown()
+		l.markDirty(s)
+	}
+}

@@ -1,0 +1,164 @@
+package proxy
+
+import (
+	"errors"
+	"io"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/http2"
+)
+
+// loopStream is a stream in a loop.
+type loopStream struct {
+	clientStream
+	conn        *conn
+	at          int       // index in the session's streams
+	target      *frontend // in phaseNoSlot: the service that it waits for
+	badResponse error     // why the server's response cannot be translated
+}
+
+// openStream gives a new stream its conn, and reads its request.
+func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
+	l.engine.conns.Add(1)
+	c := l.newConn(s.entry, -1, s.conn.client, s.number, nil)
+	c.half[clientSide].flags |= isStream | readable | readUntilEAGAIN | noSplice
+	stream := &loopStream{clientStream: s.newStream(ready, l.now), conn: c, at: len(s.streams)}
+	ready.Owner, s.streams = stream, append(s.streams, stream)
+	h := l.openHTTP(c, s.from, s.forwarded, s.addrs)
+	h.stream, h.session = &stream.clientStream, s
+	l.readFirstRequest(c)
+}
+
+// loopStream returns the stream of a conn that isStream.
+func (h *httpState) loopStream() *loopStream { return h.stream.Owner.(*loopStream) }
+
+// admitStream moves a stream to the service that its request, out, is for. It reports whether it
+// did; if not, the stream waits or is refused.
+func (l *loop) admitStream(c *conn, h *httpState, to *frontend, out []byte) bool {
+	admitted, why := h.stream.admit(to, l.engine.engineShare, l.idleServers.has(h.stream.ownKey(to)), l.now)
+	switch {
+	case admitted:
+		c.frontend, c.number = to, int32(h.stream.number)
+	case why != causeUnset:
+		l.refuseRequest(c, to, why)
+	default:
+		stream := h.loopStream()
+		stream.target, h.session.waiting = to, append(h.session.waiting, stream)
+		c.phase, c.half[clientSide].pending = phaseNoSlot, l.pool.store(out)
+		l.wheel.add(&l.conns, c, l.deadline(c))
+	}
+	return admitted
+}
+
+// retryAdmission is admitStream for a stream in phaseNoSlot.
+func (l *loop) retryAdmission(c *conn) {
+	h, d := l.http.at(c.index), &c.half[clientSide]
+	stream := h.loopStream()
+	to := stream.target
+	admitted, why := stream.admit(to, l.engine.engineShare, l.idleServers.has(stream.ownKey(to)), l.now)
+	if !admitted && why == causeUnset {
+		l.wheel.add(&l.conns, c, l.deadline(c))
+		return
+	}
+	h.session.stopWaiting(stream)
+	l.wheel.remove(&l.conns, c)
+	if c.phase = phaseConnecting; !admitted {
+		l.refuseRequest(c, to, why)
+		return
+	}
+	c.frontend, c.number = to, int32(stream.number)
+	out := append(l.requests[:0], d.pending.data()...)
+	l.pool.discard(&d.pending)
+	l.sendRequest(c, h, h.prepare(to, out))
+}
+
+func (s *loopSession) stopWaiting(stream *loopStream) {
+	if i := slices.Index(s.waiting, stream); i >= 0 {
+		s.waiting = slices.Delete(s.waiting, i, i+1)
+	}
+}
+
+// recvStream and sendStream make a stream look like a socket.
+func (l *loop) recvStream(h *httpState, b []byte) (int, errno) {
+	l.markDirty(h.session)
+	return streamResult(h.stream.Read(b))
+}
+
+func (l *loop) sendStream(h *httpState, b []byte) (int, errno) {
+	n, err := h.stream.Write(b)
+	if l.markDirty(h.session); len(h.session.protocol.Output()) >= bufferSize/2 {
+		l.sendFrames(h.session) // in bulk there is nothing to gain by waiting
+	}
+	if err != nil && !errors.Is(err, http2.ErrWouldBlock) && !errors.Is(err, http2.ErrReset) {
+		h.loopStream().badResponse = err
+		return -1, unix.EPROTO
+	}
+	return streamResult(n, err)
+}
+
+// streamResult turns the result of a stream's Read or Write into that of a system call.
+func streamResult(n int, err error) (int, errno) {
+	switch {
+	case n > 0 || err == nil || errors.Is(err, io.EOF):
+		return n, 0
+	case errors.Is(err, http2.ErrWouldBlock):
+		return -1, unix.EAGAIN
+	}
+	return -1, unix.ECONNRESET
+}
+
+// endStreamTurn is endTurn for a stream. A stream is never half-closed, and never lingers: it ends
+// with its response.
+func (l *loop) endStreamTurn(c *conn, h *httpState, more bool) {
+	u := &c.half[serverSide]
+	switch bad := h.loopStream().badResponse; {
+	case bad != nil && h.stream.CanRespond():
+		l.sendBadGateway(c, h, bad)
+	case bad != nil:
+		l.setCause(c, BadResponse)
+		l.abort(c)
+	case h.stream.Responded() && !h.InRequest() && c.isFlushed():
+		l.releaseServer(c, h, Answered)
+	case h.stream.Failed(), h.stream.Responded() && (u.is(writeFailed) || !h.wantsRestOfRequest()):
+		l.abortStream(c)
+	case u.is(readEnded) && u.pending == nil:
+		if !u.is(readFailed) {
+			h.stream.CloseWrite()
+		}
+		l.close(c)
+	case more:
+		l.queueTurn(c)
+	}
+}
+
+// abortStream ends a stream whose request is unfinished or unwanted.
+func (l *loop) abortStream(c *conn) {
+	switch a := l.accessInfos.at(c.index); {
+	case a == nil || a.cause != causeUnset:
+	case l.http.at(c.index).stream.Responded():
+		a.cause = Answered
+	case c.phase >= phaseOpen:
+		a.cause = ClientReset
+	default:
+		a.cause = ClientLeft
+	}
+	l.abort(c)
+}
+
+// closeStream is the part of close that frees the slot of a stream.
+func (l *loop) closeStream(c *conn) {
+	h := l.http.at(c.index)
+	s, stream := h.session, h.loopStream()
+	if c.phase == phaseNoSlot {
+		s.stopWaiting(stream)
+	}
+	last := len(s.streams) - 1
+	s.streams[stream.at], s.streams[last].at = s.streams[last], stream.at
+	s.streams[last], s.streams = nil, s.streams[:last]
+	stream.release(l.engine.engineShare)
+	c.half[clientSide].gen++
+	s.retry = true
+	l.markDirty(s)
+}

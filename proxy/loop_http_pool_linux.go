@@ -1,0 +1,250 @@
+package proxy
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http2"
+)
+
+// serverConn is a server connection that may serve several clients in turn. Its epoll events carry
+// its own id, so passing it on takes no system call.
+type serverConn struct {
+	id    int32
+	fd    int32
+	user  *conn   // nil: it is in the pool
+	key   poolKey // under which it is there
+	flags flags   // those of a half that belong to the socket
+
+	http2  *http2.Client // nil: the server speaks HTTP/1
+	broken bool          // the socket below http2 has ended
+}
+
+const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2
+
+// watchServer adds the socket of a new connection to c's server to epoll.
+func (l *loop) watchServer(c *conn) errno {
+	u := &c.half[serverSide]
+	if !c.half[clientSide].is(speaksHTTP) {
+		return l.watch(c, serverSide)
+	}
+	h := l.http.at(c.index)
+	if h.stream != nil {
+		h.stream.noteServer(c.server)
+		u.flags |= noSplice
+	} else if !h.Borrows() {
+		return l.watch(c, serverSide)
+	}
+	for l.lastServerID++; l.serverConns[l.lastServerID] != nil; { // after a wrap
+		l.lastServerID++
+	}
+	s := &serverConn{id: l.lastServerID, fd: u.fd, user: c}
+	l.event = unix.EpollEvent{Events: connEvents, Fd: serverConnEvent, Pad: s.id}
+	if err := epollAdd(l.epoll, s.fd, &l.event); err != 0 {
+		return err
+	}
+	l.serverConns[s.id], h.server = s, s
+	if h.stream != nil && h.stream.IsGRPC() {
+		s.http2 = http2.NewClient(false)
+		s.http2.Next()
+		u.flags |= speaksHTTP2 | readUntilEAGAIN | noDelay
+		setFlag(s.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
+	}
+	return 0
+}
+
+// closeServerHalf closes the connection to c's server.
+func (l *loop) closeServerHalf(c *conn) {
+	if c.half[clientSide].is(speaksHTTP) {
+		if h := l.http.at(c.index); h.server != nil {
+			delete(l.serverConns, h.server.id)
+			h.server = nil
+		}
+	}
+	if u := &c.half[serverSide]; u.fd >= 0 {
+		l.closeHalf(u)
+	}
+}
+
+// adoptServerConn makes the server's connection an ordinary part of c.
+func (l *loop) adoptServerConn(c *conn, h *httpState) {
+	delete(l.serverConns, h.server.id)
+	h.server = nil
+	u := &c.half[serverSide]
+	l.event = unix.EpollEvent{Events: connEvents, Fd: c.index<<1 | serverSide, Pad: int32(u.gen)}
+	if unix.EpollCtl(int(l.epoll), unix.EPOLL_CTL_MOD, int(u.fd), &l.event) != nil {
+		u.flags |= readEnded | readFailed | writeFailed
+	}
+}
+
+// park moves the connection to c's server into the pool, with its reservation. It reports whether
+// it did.
+func (l *loop) park(c *conn, h *httpState) bool {
+	s, u := h.server, &c.half[serverSide]
+	key, pooled := h.poolKey(c.frontend, c.server)
+	if s == nil || !pooled || !h.Reusable() || u.is(peerEnded|readEnded|readable) || c.half[clientSide].is(endForwarded) || !s.isReusable() {
+		return false
+	}
+	s.user, s.key, s.flags, h.server = nil, key, u.flags&socketFlags, nil
+	u.fd = -1
+	u.gen++
+	l.idleServers.put(key, idleConn[*serverConn]{s, c.server, c.selection, l.now}, l.stateTime)
+	return true
+}
+
+func (s *serverConn) isReusable() bool { return s.http2 == nil || s.http2.Reusable() }
+
+// isSilent reports whether an idle connection is still open, and has no input.
+func (s *serverConn) isSilent() bool {
+	if s.http2 != nil {
+		return s.isReusable()
+	}
+	var b [1]byte
+	_, err := recv(s.fd, b[:])
+	return err == unix.EAGAIN
+}
+
+// closeIdle closes a connection that the pool has dropped.
+func (l *loop) closeIdle(s *serverConn) {
+	delete(l.serverConns, s.id)
+	closeFD(s.fd)
+}
+
+// takeIdle takes a connection from the pool. For a request that cannot be repeated, it does not rely
+// on having seen all events.
+func (l *loop) takeIdle(h *httpState, key poolKey) (idleConn[*serverConn], bool) {
+	switch {
+	case h.repeated:
+		return idleConn[*serverConn]{}, false
+	case h.CanRepeat():
+		return l.idleServers.take(key, l.stateTime, nil)
+	}
+	return l.idleServers.take(key, l.stateTime, (*serverConn).isSilent)
+}
+
+// reuseOwn sends the request of a stream over an idle connection of its client, and reports whether
+// there was one.
+func (l *loop) reuseOwn(c *conn, h *httpState, out []byte) bool {
+	key, _ := h.poolKey(c.frontend, nil)
+	if key.owner == nil {
+		return false
+	}
+	idle, ok := l.takeIdle(h, key)
+	if ok {
+		c.server, c.selection = idle.server, idle.selection
+		c.half[clientSide].pending = l.pool.store(out)
+		l.attachIdle(c, h, idle.conn)
+	}
+	return ok
+}
+
+// reuseShared sends the buffered request over an idle connection to v, which was selected for it. It
+// reports whether there was one.
+func (l *loop) reuseShared(c *conn, v *backend.Server) bool {
+	f, h := c.frontend, l.http.at(c.index)
+	key, pooled := h.poolKey(f, v)
+	if !pooled || key.owner != nil {
+		return false
+	}
+	idle, ok := l.takeIdle(h, key)
+	if ok {
+		f.backend.Reusing(&c.selection, v, c.client, l.stateTime)
+		l.attachIdle(c, h, idle.conn)
+	}
+	return ok
+}
+
+func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
+	u := &c.half[serverSide]
+	u.fd, u.flags = s.fd, s.flags|written
+	s.user, h.server, h.reused = c, s, true
+	if h.stream != nil {
+		h.stream.noteServer(c.server)
+		u.flags |= noSplice
+	} else {
+		u.flags &^= noSplice
+	}
+	if s.http2 != nil {
+		s.http2.Next()
+	}
+	if h.mayRepeat() {
+		h.repeat = l.pool.store(c.half[clientSide].pending.data())
+	}
+	l.open(c)
+}
+
+// handleServerConnEvent deals with what epoll reports of a serverConn.
+func (l *loop) handleServerConnEvent(s *serverConn, events uint32) {
+	c := s.user
+	if s.http2 != nil && (c == nil || c.phase >= phaseOpen) {
+		l.exchangeFrames(s)
+		events = unix.EPOLLIN | unix.EPOLLOUT // of the stream
+	}
+	switch {
+	case c != nil:
+		l.handleEvent(c, serverSide, events)
+	case events != unix.EPOLLOUT && !s.isSilent():
+		l.idleServers.remove(s.key, s)
+	}
+}
+
+// sweepIdleServers sweeps the pool when that is due.
+func (l *loop) sweepIdleServers() {
+	if l.now.Sub(l.sweptAt) >= poolSweepEvery {
+		l.sweptAt = l.now
+		l.idleServers.sweep(l.now, l.stateTime)
+	}
+}
+
+// exchangeFrames moves what it can between a server's socket and its HTTP/2 state. The windows bound
+// the input.
+func (l *loop) exchangeFrames(s *serverConn) {
+	s.sendFrames()
+	for left := 4 * turnBudget; !s.broken; {
+		n, err := recv(s.fd, l.buf)
+		if err == unix.EAGAIN {
+			break
+		}
+		if left -= n; n <= 0 || left < 0 || !s.http2.WantsInput() {
+			s.abort()
+			return
+		}
+		s.http2.Receive(l.buf[:n], l.now)
+	}
+	s.sendFrames()
+}
+
+func (s *serverConn) sendFrames() {
+	if out := s.http2.Output(); len(out) > 0 && !s.broken {
+		if n, err := send(s.fd, out); n >= 0 {
+			s.http2.Sent(n)
+		} else if err != unix.EAGAIN {
+			s.http2.Sent(len(out)) // the next read reports the error, after any response
+		}
+	}
+}
+
+func (s *serverConn) abort() {
+	_, reset := s.http2.ResetCode()
+	s.broken = !reset
+	s.http2.Abort()
+}
+
+// recv and send make the current stream look like a socket.
+func (s *serverConn) recv(b []byte) (int, errno) {
+	n, err := s.http2.Read(b)
+	s.sendFrames()
+	return streamResult(n, err)
+}
+
+func (s *serverConn) send(b []byte) (int, errno) {
+	for n := 0; ; {
+		m, err := s.http2.Write(b[n:])
+		s.sendFrames()
+		if n += m; m == 0 || !errors.Is(err, http2.ErrWouldBlock) {
+			return streamResult(n, err)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"time"
+
+	"pen/proxy/internal/http1"
+)
+
+// endRequests handles the error that ended the client's request stream.
+func (h *httpConn) endRequests(err error) {
+	h.headDone()
+	_, unsent := errors.AsType[writeError](err)
+	fault, faulty := errors.AsType[http1.Fault](err)
+	h.xmu.Lock()
+	// relayResponses may still repeat the request, or find a response.
+	undecided := h.leaving != causeUnset || unsent && (h.stream != nil || h.repeat != nil)
+	h.requestsEnded, h.unsent = !undecided, true
+	h.xmu.Unlock()
+	switch {
+	case undecided:
+	case unsent:
+		h.markBroken(serverSide) // relayResponses delivers what the server has sent, and then ends
+	case faulty:
+		h.rejectRequest(fault)
+	case h.loadFlag(&h.readClosed[clientSide]): // pen stopped reading on purpose
+	case timedOut(err):
+		h.rejectRequest(http1.FaultTime)
+	case h.stream != nil && errors.Is(err, io.EOF): // its response is complete
+		h.xmu.Lock()
+		h.requestsEnded, h.unsent = false, false
+		h.noteProgress()
+		h.xmu.Unlock()
+	default:
+		h.readStopped(clientSide, err)
+	}
+}
+
+// rejectRequest ends a client's connection because of a fault. The client gets an error response if
+// that cannot be mistaken for the response to another request.
+func (h *httpConn) rejectRequest(f http1.Fault) {
+	h.frontend.countFault(f, h.client)
+	h.setCause(causeOfFault(f))
+	h.engine.debugConn("request refused", h.frontend, h.number, h.client, slog.String("reason", f.String()))
+	switch {
+	case f == http1.FaultTime && len(h.in) == 0:
+		h.close() // nothing was sent: a browser's preconnect
+	case h.awaitVerdict(f) == http1.Respond:
+		h.sendLastResponse(faultResponse(h.frontend, f), http1.Request{})
+	default:
+		h.reset()
+	}
+}
+
+// awaitVerdict waits for the responses to all complete requests. A server that has received a partial
+// request is then reset, so that it does not treat the request as complete.
+func (h *httpConn) awaitVerdict(f http1.Fault) http1.Verdict {
+	late := time.AfterFunc(responseTimeout, h.giveUp)
+	defer late.Stop()
+	h.xmu.Lock()
+	defer h.xmu.Unlock()
+	for h.Fail(f); h.writing || h.Verdict() == http1.AwaitResponses; {
+		h.changed.Wait()
+	}
+	if server := h.conns[serverSide]; server != nil && h.InRequest() {
+		h.cutOff = true
+		resetConn(server)
+		for h.Tracked() { // until relayResponses has ended
+			h.changed.Wait()
+		}
+	}
+	return h.Verdict()
+}
+
+// refuse answers a request that gets no server of f.
+func (h *httpConn) refuse(f *frontend, why Cause) {
+	h.sendLastResponse(f.refusalResponse(h.entry, why), h.Request())
+}
+
+// ownResponse counts a request that pen answers itself, and returns the response.
+func (c *netConn) ownResponse(ctx context.Context, entry *frontend, d destination) ownResponse {
+	if entry.countAnswer(d.cause, c.client); d.response == nil {
+		d.response = c.engine.challenges.answer(ctx, entry, c.client, d.challenge)
+	}
+	return ownResponse{Response: d.response, service: entry, cause: d.cause}
+}
+
+// sendLastResponse answers a request, and closes the connection.
+func (c *netConn) sendLastResponse(response ownResponse, to http1.Request) {
+	c.setCause(response.cause)
+	response.report(c.client, c.server, time.Now())
+	client := c.conns[clientSide]
+	_ = client.SetDeadline(time.Now().Add(lingerTimeout))
+	head, body := response.Wire(to)
+	n, err := io.WriteString(client, head+body)
+	c.sent.Add(uint64(n))
+	if err == nil && !c.isStream {
+		if half, ok := client.(interface{ CloseWrite() error }); ok {
+			_ = half.CloseWrite()
+		}
+		c.discardRequests()
+	}
+	c.close()
+}
