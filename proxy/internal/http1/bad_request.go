@@ -141,6 +141,3 @@ func checkTrailer(fields []byte) Fault {
 		fields = rest
 	}
 }
-
-// MayBeTrailer reports whether a field of that name may follow a body.
-func MayBeTrailer(name []byte) bool { return isToken(name) && kindOf(name) == otherField }

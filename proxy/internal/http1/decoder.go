@@ -55,6 +55,7 @@ var (
 	errStatusLine = errors.New("there is no valid status line")
 	errUpgrade    = errors.New("status 101 answers a request without Upgrade")
 	errControl    = errors.New("a field contains a control character")
+	errFold       = errors.New("the first field begins with a blank")
 	errLength     = errors.New("the Content-Length is invalid or ambiguous")
 	errEncoding   = errors.New("the Transfer-Encoding is not a single chunked")
 	errChunk      = errors.New("a chunk is malformed")
@@ -262,20 +263,25 @@ func fieldLines(lines []byte) iter.Seq2[[]byte, []byte] {
 
 // trimBlanks is bytes.Trim for blanks and line ends, without building their set at each call.
 func trimBlanks(b []byte) []byte {
-	for len(b) > 0 && b[0] <= ' ' {
+	for len(b) > 0 && isSpace(b[0]) {
 		b = b[1:]
 	}
-	for len(b) > 0 && b[len(b)-1] <= ' ' {
+	for len(b) > 0 && isSpace(b[len(b)-1]) {
 		b = b[:len(b)-1]
 	}
 	return b
 }
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
 // unfold joins continued lines (RFC 9112, 5.2), in a copy if there are any. It refuses NUL and a
 // bare CR, which a recipient might take for the end of a field.
 func unfold(lines []byte) ([]byte, error) {
 	if bytes.IndexByte(lines, 0) >= 0 {
 		return nil, errControl
+	}
+	if lines[0] == ' ' || lines[0] == '\t' { // a ResponseParser would not see that field
+		return nil, errFold
 	}
 	joined, copied := lines, false
 	for at := 0; at < len(lines); {

@@ -14,6 +14,9 @@ type Exchange struct {
 	fault     Fault
 
 	begun      bool // this server has a request
+	several    bool // and a further one
+	login      bool // one of them had credentials for the connection, see HasLogin
+	closes     bool // one of them lets the server close the connection
 	incomplete bool // a request is only partly forwarded
 	answered   bool // this server has sent something
 	ended      bool // it sends no more
@@ -56,7 +59,7 @@ func (x *Exchange) Step() Step {
 		return Refuse
 	case q.switched:
 		return Tunnel
-	case x.rerouted || x.Borrows() && !x.incomplete:
+	case x.rerouted || !x.incomplete && (x.Borrows() || x.lastOne && x.Tracked()):
 		if x.ServerIdle() {
 			return Release
 		}
@@ -91,8 +94,10 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 			if !x.begun {
 				x.firstHead = uint32(len(out) - begin)
 			}
-			x.begun, x.incomplete = true, true
-			x.queue.push(x.requests.Request)
+			r := x.requests.Request
+			x.several, x.begun, x.incomplete = x.begun, true, true
+			x.login, x.closes = x.login || r.login, x.closes || r.closes || r.http10
+			x.queue.push(r)
 		case RequestEnd:
 			if x.incomplete = false; first || len(out) >= limit || x.Step() != Relay {
 				return out, n + size, n+size < len(in)
@@ -115,6 +120,9 @@ func (x *Exchange) RequestBodyLeft() int64 { return x.requests.BodyLeft() }
 
 // RequestBodyPassed notes that n of those were forwarded.
 func (x *Exchange) RequestBodyPassed(n int64) {
+	if n == 0 {
+		return // the parser would take it for the end of the body, even between two chunks
+	}
 	if x.requests.BodyPassed(n); x.requests.stage == requestDone {
 		x.requests.stage, x.incomplete = atRequest, false
 	}
@@ -186,7 +194,7 @@ func (x *Exchange) Borrow(out []byte) []byte {
 	if x.borrowed = !r.http10; r.closes && x.Borrows() {
 		rest, removed := withoutClose(out, int(x.firstHead))
 		x.firstHead -= uint32(len(out) - len(rest))
-		out, x.lastOne, x.borrowed = rest, removed, removed
+		out, x.lastOne, x.borrowed, x.closes = rest, removed, removed, !removed
 	}
 	return out
 }
@@ -208,7 +216,7 @@ func withoutClose(out []byte, head int) ([]byte, bool) {
 }
 
 // Reusable reports whether the server's connection can take another request now.
-func (x *Exchange) Reusable() bool { return x.ServerIdle() && !x.responses.closes }
+func (x *Exchange) Reusable() bool { return x.ServerIdle() && !x.closes && !x.responses.closes }
 
 // Borrows reports whether the server's connection will be free for others after this request. That
 // ends when the server closes it, or when it becomes the client's own by a login.
@@ -216,15 +224,18 @@ func (x *Exchange) Borrows() bool {
 	return x.borrowed && x.Tracked() && !x.responses.closes && !x.HasLogin()
 }
 
-// HasLogin reports whether the request or its response belongs to an authentication that holds for
-// the whole connection: NTLM or Negotiate.
-func (x *Exchange) HasLogin() bool { return x.responses.login || x.requests.Request.login }
+// HasLogin reports whether any request or response of this server belongs to an authentication that
+// holds for the whole connection: NTLM or Negotiate.
+func (x *Exchange) HasLogin() bool { return x.login || x.responses.login }
 
 // IsLast reports whether the caller must close the client's connection after this request.
 func (x *Exchange) IsLast() bool { return x.lastOne }
 
-// CanRepeat reports whether the first request is complete, and may be sent twice (RFC 9110, 9.2.2).
-func (x *Exchange) CanRepeat() bool { return !x.incomplete && x.requests.Request.idempotent }
+// CanRepeat reports whether the first request is complete and the only one, and may be sent twice
+// (RFC 9110, 9.2.2).
+func (x *Exchange) CanRepeat() bool {
+	return !x.incomplete && !x.several && x.requests.Request.idempotent
+}
 
 // Fault returns why the client is refused.
 func (x *Exchange) Fault() Fault { return x.fault }

@@ -52,7 +52,9 @@ var kinds = [...]named{
 	{"Upgrade", upgradeField},
 	{"HTTP2-Settings", settingsField},
 	{"Authorization", authorizationField},
+	{"Proxy-Authorization", authorizationField},
 	{"WWW-Authenticate", challengeField},
+	{"Proxy-Authenticate", challengeField},
 	{forwardedFor, forField},
 	{forwardedProto, protoField},
 }

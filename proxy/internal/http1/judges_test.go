@@ -161,7 +161,7 @@ func complete(sent string) (string, bool) {
 		case ev == BodyFollows && p.BodyLeft() < 1<<20:
 			more := strings.Repeat("z", int(p.BodyLeft()))
 			rest, sent = append(rest, more...), sent+more
-		case ev == NeedsMore && p.BetweenRequests() && len(rest) == 0:
+		case ev == NeedsMore && p.stage == atRequest && len(rest) == 0:
 			// An answer to HEAD has a length and no body, which is known only to who has asked.
 			return sent + "GET /last HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n", !slices.Contains(methods, "HEAD")
 		case ev == NeedsMore && p.stage == afterRequestChunk && len(rest) == 0:

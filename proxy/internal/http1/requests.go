@@ -106,9 +106,6 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 // UnreadHead undoes the head that Next has just read; the caller will pass it in again.
 func (p *RequestParser) UnreadHead() { *p = RequestParser{Rewriter: p.Rewriter} }
 
-// BetweenRequests reports whether the next byte begins a request, or goes on with its head.
-func (p *RequestParser) BetweenRequests() bool { return p.stage == atRequest }
-
 // BodyLeft returns how many bytes of the body or chunk may be forwarded without calling Next.
 func (p *RequestParser) BodyLeft() int64 { return p.left }
 
