@@ -6,6 +6,7 @@
 package http2
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -26,17 +27,18 @@ type Conn struct {
 	isClient bool
 
 	// Receiving.
-	preface  string // the rest that is still expected
-	partial  []byte // an incomplete frame
-	settled  bool   // the peer's first SETTINGS has arrived
-	received int    // bytes of DATA since the last WINDOW_UPDATE for the connection
-	spare    int    // what is left of spareWindow
+	preface  string  // the rest that is still expected
+	partial  *[]byte // an incomplete frame, from partials
+	settled  bool    // the peer's first SETTINGS has arrived
+	received int     // bytes of DATA since the last WINDOW_UPDATE for the connection
+	spare    int     // what is left of spareWindow
 	decoder  *hpack.Decoder
 	block    headerBlock
 	budgets  budgets
 
 	// Sending.
 	out           *[]byte // from outputs; nil while there is no output
+	frames        uint64  // how many the streams have sent
 	sent          int     // bytes of out that the caller has sent
 	window        int     // how much DATA the peer takes on the connection
 	initialWindow int     // and on a new stream
@@ -45,6 +47,7 @@ type Conn struct {
 	streams map[uint32]*Stream // those that are open for the protocol
 	held    int                // those that the caller has yet to close
 	lastID  uint32             // of the newest stream
+	finalID uint32             // the lowest that a GOAWAY has named
 	resets  []uint32           // the latest streams that this end has reset
 	ready   []*Stream          // see NextReady
 	served  int                // how many of ready were returned
@@ -76,7 +79,7 @@ func NewServer(timeouts Timeouts, now time.Time, onFault func(Fault)) *Conn {
 func newConn(now time.Time) *Conn {
 	c := &Conn{
 		streams: map[uint32]*Stream{}, window: defaultWindow, initialWindow: defaultWindow, spare: spareWindow,
-		budgets: fullBudgets(now), timer: timer{since: now},
+		finalID: maxStreamID, budgets: fullBudgets(now), timer: timer{since: now},
 	}
 	c.decoder = hpack.NewDecoder(defaultTableSize, c.onField)
 	c.decoder.SetMaxStringLength(maxHeaderList)
@@ -159,11 +162,11 @@ func (c *Conn) markReady(s *Stream) {
 	}
 }
 
-// unblock lets the blocked streams try again. Each time another one goes first, since the first may
-// take all that has become available.
+// unblock lets the blocked streams try again. The one that has waited longest since its last frame
+// goes first, since the first may take all that has become available.
 func (c *Conn) unblock() {
-	for i := range c.blocked {
-		s := c.blocked[(i+1)%len(c.blocked)]
+	slices.SortFunc(c.blocked, func(a, b *Stream) int { return cmp.Compare(a.out.lastFrame, b.out.lastFrame) })
+	for _, s := range c.blocked {
 		s.isBlocked = false
 		c.markReady(s)
 	}
@@ -206,9 +209,9 @@ func (c *Conn) Broken() bool { return c.stage == failed }
 
 // Abort ends all streams, because the underlying connection is gone.
 func (c *Conn) Abort() {
-	c.stage, c.partial = failed, nil
+	c.stage, c.partial, c.block = failed, nil, headerBlock{}
 	for _, s := range c.streams {
-		s.fail(codeInternal)
+		s.cutOff(codeInternal)
 	}
 }
 

@@ -115,8 +115,10 @@ func (c *Conn) sendNumbers(kind frameKind, stream uint32, numbers ...uint32) {
 	}
 }
 
+// sendGoAway never raises the last stream id: the peer may have repeated later requests elsewhere.
 func (c *Conn) sendGoAway(lastID uint32, code Code) {
-	c.sendNumbers(frameGoAway, 0, lastID, uint32(code))
+	c.finalID = min(c.finalID, lastID)
+	c.sendNumbers(frameGoAway, 0, c.finalID, uint32(code))
 }
 
 // sendSettings sends this end's preface, and opens the connection's window.

@@ -52,7 +52,7 @@ func (c *Conn) onHeaders(f frame) Code {
 		}
 		fragment = fragment[5:]
 	}
-	c.block = headerBlock{stream: f.stream, endsStream: f.flags&flagEndStream != 0, length: -1, lines: c.block.lines[:0]}
+	c.block = headerBlock{stream: f.stream, endsStream: f.flags&flagEndStream != 0, length: -1, lines: c.block.lines, cookie: c.block.cookie}
 	c.decoder.SetEmitEnabled(true)
 	return c.onFragment(f, fragment)
 }
@@ -77,13 +77,18 @@ func (c *Conn) onFragment(f frame, fragment []byte) Code {
 		c.fail(FaultContinuation, codeCalm)
 	case !b.open:
 		code := c.onBlock(b)
-		if cap(b.lines) > 2<<10 {
-			b.lines = nil // an idle connection does not keep it
-		}
-		*b = headerBlock{lines: b.lines}
+		*b = headerBlock{lines: keepIfSmall(b.lines), cookie: keepIfSmall(b.cookie)}
 		return code
 	}
 	return codeNone
+}
+
+// keepIfSmall empties a buffer for the next block. An idle connection does not keep a large one.
+func keepIfSmall(b []byte) []byte {
+	if cap(b) > 2<<10 {
+		return nil
+	}
+	return b[:0]
 }
 
 // onField is called by the decoder.
@@ -197,17 +202,17 @@ func (c *Conn) accept(b *headerBlock) {
 	c.lastID = b.stream
 	switch {
 	case c.stage == draining:
-		c.sendReset(b.stream, codeRefused)
+		c.sendReset(b.stream, codeRefused, defaultWindow)
 	case len(c.streams) >= MaxStreams || c.held >= maxHeld:
 		c.report(FaultStreams)
-		c.sendReset(b.stream, codeRefused)
+		c.sendReset(b.stream, codeRefused, defaultWindow)
 	case b.pseudo[pseudoMethod] == "CONNECT" && !b.malformed:
 		c.report(FaultTunnel)
 		c.sendStatus(b.stream, 501)
-		c.sendReset(b.stream, codeNone)
+		c.sendReset(b.stream, codeNone, defaultWindow)
 	case !b.isRequest():
 		c.report(FaultMalformed)
-		c.sendReset(b.stream, codeProtocol)
+		c.sendReset(b.stream, codeProtocol, defaultWindow)
 	default:
 		c.timer.progress = true
 		c.budgets.reward()
@@ -224,10 +229,20 @@ func (b *headerBlock) isRequest() bool {
 		(strings.HasPrefix(path, "/") || path == "*" && method == "OPTIONS") && (b.length <= 0 || !b.endsStream)
 }
 
+// status returns the status of a well-formed head of a response (RFC 9113, 8.3.2), or else 0.
+func (b *headerBlock) status() int {
+	text := b.pseudo[pseudoStatus]
+	n, _ := strconv.Atoi(text)
+	if b.malformed || b.hasPseudo != [pseudoFields]bool{pseudoStatus: true} || len(text) != 3 || n < 100 || n == 101 {
+		return 0
+	}
+	return n
+}
+
 // appendFields appends the regular fields, without content-length.
 func (b *headerBlock) appendFields(out []byte) []byte {
 	out = append(out, b.lines...)
-	if b.cookie != nil {
+	if len(b.cookie) > 0 {
 		out = append(append(append(out, "Cookie: "...), b.cookie...), "\r\n"...)
 	}
 	return out

@@ -10,11 +10,12 @@ import (
 
 // inbound is the message that a stream receives, on its way to Read.
 type inbound struct {
-	text    []byte       // a head or framing; it is read first
-	body    bytes.Buffer // then this, in chunks if chunked
-	trailer []byte       // then the last chunk and the trailer
-	chunk   int          // bytes of body that the last size line has announced
+	text    []byte // a head or framing; it is read first
+	body    ring   // then this, in chunks if chunked
+	trailer []byte // then the last chunk and the trailer
+	chunk   int    // bytes of body that the last size line has announced
 	chunked bool
+	framing [8]byte // room for text: a size line of up to maxStreamWindow
 
 	begun, ended bool  // the final head was received; so was END_STREAM
 	left         int64 // of content-length; negative: none
@@ -37,11 +38,11 @@ func (s *Stream) receiveRequest(b *headerBlock) {
 	head = b.appendFields(head)
 	switch {
 	case b.length >= 0:
-		head = append(strconv.AppendInt(append(head, "Content-Length: "...), b.length, 10), "\r\n"...)
+		head = appendLength(head, b.length)
 	case !b.endsStream:
 		head, s.in.chunked = append(head, chunkedField...), true
 	case method == "POST" || method == "PUT" || method == "PATCH": // RFC 9110, 8.6
-		head = append(head, "Content-Length: 0\r\n"...)
+		head = appendLength(head, 0)
 	}
 	if head = append(head, "\r\n"...); len(head) > http1.MaxHeadSize {
 		head = bytes.Clone(head[:http1.MaxHeadSize]) // enough for the parser to refuse it
@@ -54,23 +55,30 @@ func (s *Stream) receiveRequest(b *headerBlock) {
 
 const chunkedField = "Transfer-Encoding: chunked\r\n"
 
+func appendLength(head []byte, n int64) []byte {
+	return append(strconv.AppendInt(append(head, "Content-Length: "...), n, 10), "\r\n"...)
+}
+
 // receiveResponse takes the head of a response. A body is always passed on in chunks, since only
 // these can have a trailer.
 func (s *Stream) receiveResponse(b *headerBlock) {
-	status, err := strconv.ParseUint(b.pseudo[pseudoStatus], 10, 16)
-	interim := status/100 == 1
-	if b.malformed || err != nil || status < 100 || status > 999 || status == 101 || interim && b.endsStream || len(s.in.text) > maxInterim {
+	status := b.status()
+	interim, bodiless := status/100 == 1, s.out.isHEAD || status == 204 || status == 304
+	if status == 0 || b.endsStream && (interim || b.length > 0 && !bodiless) || len(s.in.text) > maxInterim {
 		s.reject(codeProtocol)
 		return
 	}
-	head := append(strconv.AppendUint(append(s.in.text, "HTTP/1.1 "...), status, 10), " \r\n"...)
+	head := append(strconv.AppendInt(append(s.in.text, "HTTP/1.1 "...), int64(status), 10), " \r\n"...)
 	head = b.appendFields(head)
 	switch {
 	case interim:
-	case b.endsStream:
-		head = append(head, "Content-Length: 0\r\n"...)
-	case s.out.isHEAD || status == 204 || status == 304:
+	case bodiless:
+		if b.length >= 0 {
+			head = appendLength(head, b.length)
+		}
 		b.length = 0
+	case b.endsStream:
+		head = appendLength(head, 0)
 	default:
 		head, s.in.chunked = append(head, chunkedField...), true
 	}
@@ -87,7 +95,7 @@ func (s *Stream) receiveData(data []byte, size int, end bool) {
 	}
 	in.left -= int64(len(data))
 	in.window -= size
-	in.body.Write(data)
+	in.body.write(data, in.size)
 	if s.free(size - len(data)); end {
 		s.receiveEnd(nil)
 	}
@@ -131,7 +139,7 @@ func (s *Stream) Read(b []byte) (int, error) {
 	switch {
 	case n > 0:
 		return n, nil
-	case s.in.ended && s.out.ended:
+	case s.in.drained() && s.out.ended:
 		return 0, io.EOF
 	}
 	return 0, ErrWouldBlock
@@ -142,15 +150,17 @@ func (in *inbound) read(b []byte) (n, ofBody int) {
 		switch {
 		case len(in.text) > 0:
 			m := copy(b[n:], in.text)
-			in.text, n = in.text[m:], n+m
-		case in.chunk > 0:
-			m, _ := in.body.Read(b[n:min(len(b), n+in.chunk)])
-			if in.chunk, n, ofBody = in.chunk-m, n+m, ofBody+m; in.chunk == 0 && in.chunked {
-				in.text = append(in.text, "\r\n"...)
+			if in.text, n = in.text[m:], n+m; len(in.text) == 0 {
+				in.text = nil // frees the head
 			}
-		case in.body.Len() > 0:
-			if in.chunk = in.body.Len(); in.chunked {
-				in.text = append(strconv.AppendInt(in.text, int64(in.chunk), 16), "\r\n"...)
+		case in.chunk > 0:
+			m := in.body.read(b[n:min(len(b), n+in.chunk)])
+			if in.chunk, n, ofBody = in.chunk-m, n+m, ofBody+m; in.chunk == 0 && in.chunked {
+				in.text = append(in.framing[:0], "\r\n"...)
+			}
+		case in.body.used > 0:
+			if in.chunk = in.body.used; in.chunked {
+				in.text = append(strconv.AppendInt(in.framing[:0], int64(in.chunk), 16), "\r\n"...)
 			}
 		case in.trailer != nil:
 			in.text, in.trailer = in.trailer, nil
@@ -163,7 +173,7 @@ func (in *inbound) read(b []byte) (n, ofBody int) {
 
 // drained reports whether all of the message was received and read.
 func (in *inbound) drained() bool {
-	return in.ended && len(in.text) == 0 && in.body.Len() == 0 && in.trailer == nil
+	return in.ended && len(in.text) == 0 && in.body.used == 0 && in.trailer == nil
 }
 
 // free gives n bytes of the window back to the peer, in portions that are worth a frame.
@@ -172,7 +182,7 @@ func (s *Stream) free(n int) {
 	if in.freed += n; in.ended || in.freed < in.size/2 {
 		return
 	}
-	if more := min(in.size, maxStreamWindow-in.size, c.spare); in.body.Len() == 0 {
+	if more := min(in.size, maxStreamWindow-in.size, c.spare); in.body.used == 0 {
 		in.size, in.freed, c.spare = in.size+more, in.freed+more, c.spare-more
 	}
 	c.sendNumbers(frameWindowUpdate, s.id, uint32(in.freed))

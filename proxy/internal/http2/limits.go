@@ -10,7 +10,8 @@ import (
 // MaxStreams is how many requests a client may have in flight.
 const MaxStreams = 128
 
-// Bounds on memory.
+// Bounds on memory. An open stream holds at most 64 KiB each of head, body and trailer, until they
+// are read. With the reserve, the output and a header block, a client can occupy about 28 MiB.
 const (
 	// maxHeld also counts streams that have ended and that the caller has yet to close.
 	maxHeld = 2 * MaxStreams
@@ -71,7 +72,21 @@ func (b *budget) refill(n int32) { b.left = min(b.left+n, b.burst) }
 type budgets struct {
 	resets, control, empty budget
 	refilled               time.Time
+
+	// These are earned, and are used up before empty. They can be far above its burst, because a
+	// whole window may be on its way.
+	updates  int // WINDOW_UPDATE frames, for DATA that was sent
+	lateData int // bytes of DATA, for streams that this end has reset
 }
+
+const (
+	maxUpdates  = 1 << 20
+	maxLateData = MaxStreams*defaultWindow + spareWindow
+)
+
+// expectUpdates notes that a frame with n bytes of DATA was sent. A client may confirm each read of
+// its application, down to 256 bytes, for both the stream and the connection.
+func (b *budgets) expectUpdates(n int) { b.updates = min(b.updates+2*(1+n/256), maxUpdates) }
 
 func fullBudgets(now time.Time) budgets {
 	return budgets{
@@ -96,7 +111,7 @@ func (b *budgets) advance(now time.Time) {
 // reward notes a frame that has moved a message forward.
 func (b *budgets) reward() {
 	b.control.refill(1)
-	b.empty.refill(3) // two WINDOW_UPDATEs and a PRIORITY
+	b.empty.refill(3) // such as a WINDOW_UPDATE and two PRIORITY frames for a new stream
 }
 
 // spend takes a token, and ends the connection if there is none. A server is trusted.

@@ -11,10 +11,11 @@ import (
 // outbound is the message that a stream sends.
 type outbound struct {
 	decoder      http1.Decoder
-	window       int  // how much DATA the peer takes
-	begun, ended bool // the final head was sent; so was END_STREAM
-	isHEAD       bool // the request, at the client's end
-	secure       bool // likewise: its scheme is https
+	window       int    // how much DATA the peer takes
+	lastFrame    uint64 // conn.frames after its latest frame
+	begun, ended bool   // the final head was sent; so was END_STREAM
+	isHEAD       bool   // the request, at the client's end
+	secure       bool   // likewise: its scheme is https
 }
 
 // Write takes the next bytes of the message to send, as HTTP/1, and returns how many. It discards
@@ -104,6 +105,9 @@ func (s *Stream) sendData(data []byte, end bool) {
 	}
 	// A client that opens its window by a few bytes at a time does not earn the frames for that.
 	useful := len(data) < s.sendWindow() || len(data) >= 1<<10
+	if useful {
+		s.conn.budgets.expectUpdates(len(data))
+	}
 	s.conn.sendFrame(frameData, flags, s.id, data)
 	s.out.window -= len(data)
 	s.conn.window -= len(data)
@@ -111,17 +115,19 @@ func (s *Stream) sendData(data []byte, end bool) {
 }
 
 func (s *Stream) sendTrailer(fields []byte) {
-	if len(fields) <= len("\r\n") {
-		s.sendData(nil, true)
+	for range s.out.decoder.EndToEnd(fields) {
+		b, start := s.conn.beginBlock()
+		s.conn.endBlock(appendFields(b, &s.out.decoder, fields), start, s.id, true)
+		s.sent(true, true)
 		return
 	}
-	b, start := s.conn.beginBlock()
-	s.conn.endBlock(appendFields(b, &s.out.decoder, fields), start, s.id, true)
-	s.sent(true, true)
+	s.sendData(nil, true) // some clients refuse an empty header block
 }
 
 // sent is called after each frame of the message.
 func (s *Stream) sent(end, useful bool) {
+	s.conn.frames++
+	s.out.lastFrame = s.conn.frames
 	if s.conn.timer.progress = true; useful {
 		s.conn.budgets.reward()
 	}

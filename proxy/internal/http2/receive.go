@@ -3,6 +3,7 @@ package http2
 import (
 	"encoding/binary"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -16,43 +17,49 @@ func (c *Conn) Receive(in []byte, now time.Time) {
 		c.preface, in = c.preface[n:], in[n:]
 	}
 	for len(in) > 0 && c.stage != failed {
-		var whole []byte
-		if whole, in = c.nextFrame(in); whole != nil {
-			if code := c.onFrame(parseFrame(whole)); code != codeNone {
-				c.fail(FaultProtocol, code)
-			}
+		if size := frameSize(in); c.partial == nil && size <= min(len(in), frameHeaderSize+maxFrameSize) {
+			c.receiveFrame(in[:size])
+			in = in[size:]
+		} else {
+			in = c.receivePiece(in)
 		}
 	}
 }
 
-// nextFrame returns the next frame, or nil if in ends before it does. Only a frame that arrives in
-// pieces is copied.
-func (c *Conn) nextFrame(in []byte) (whole, rest []byte) {
-	if c.partial == nil && len(in) >= frameHeaderSize {
-		if size := frameHeaderSize + payloadSize(in); size <= min(len(in), frameHeaderSize+maxFrameSize) {
-			return in[:size], in[size:]
-		}
+// frameSize returns the size of the frame at the start of b, as far as b shows it.
+func frameSize(b []byte) int {
+	if len(b) < frameHeaderSize {
+		return frameHeaderSize
 	}
-	if in = c.fillPartial(in, frameHeaderSize); len(c.partial) < frameHeaderSize {
-		return nil, nil
+	return frameHeaderSize + payloadSize(b)
+}
+
+// partials holds buffers for frames that arrive in pieces, as most of an upload's do.
+var partials = sync.Pool{New: func() any { return new([]byte) }}
+
+// receivePiece adds the start of in to the incomplete frame, and returns the rest.
+func (c *Conn) receivePiece(in []byte) []byte {
+	if c.partial == nil {
+		c.partial = partials.Get().(*[]byte)
 	}
-	size := frameHeaderSize + payloadSize(c.partial)
-	if size > frameHeaderSize+maxFrameSize {
+	p := c.partial
+	n := min(frameSize(*p)-len(*p), len(in))
+	*p = append(*p, in[:n]...)
+	switch size := frameSize(*p); {
+	case size > frameHeaderSize+maxFrameSize:
 		c.fail(FaultProtocol, codeFrameSize)
-		return nil, nil
+	case size == len(*p):
+		c.receiveFrame(*p)
+		c.partial, *p = nil, (*p)[:0]
+		partials.Put(p)
 	}
-	if in = c.fillPartial(in, size); len(c.partial) == size {
-		whole, c.partial = c.partial, nil
-	}
-	return whole, in
+	return in[n:]
 }
 
-// fillPartial moves bytes from in to the incomplete frame until that has size, and returns the rest.
-func (c *Conn) fillPartial(in []byte, size int) []byte {
-	missing := max(size-len(c.partial), 0)
-	n := min(missing, len(in))
-	c.partial = append(slices.Grow(c.partial, missing), in[:n]...)
-	return in[n:]
+func (c *Conn) receiveFrame(whole []byte) {
+	if code := c.onFrame(parseFrame(whole)); code != codeNone {
+		c.fail(FaultProtocol, code)
+	}
 }
 
 // onFrame returns the code of a connection error, or codeNone.
@@ -64,7 +71,7 @@ func (c *Conn) onFrame(f frame) Code {
 		c.spend(&c.budgets.empty)
 		return codeNone
 	}
-	if rule := frameRules[f.kind]; rule.onStream && f.stream == 0 || rule.onConn && f.stream != 0 || rule.notIdle && f.stream > c.lastID {
+	if rule := frameRules[f.kind]; rule.onStream && f.stream == 0 || rule.onConn && f.stream != 0 || rule.notIdle && c.isIdle(f.stream) {
 		return codeProtocol
 	} else if rule.size != 0 && len(f.payload) != rule.size {
 		return codeFrameSize
@@ -96,6 +103,9 @@ func (c *Conn) onFrame(f frame) Code {
 	return codeNone
 }
 
+// isIdle reports whether a stream was never opened. Without server push, no even one is.
+func (c *Conn) isIdle(id uint32) bool { return id > c.lastID || id != 0 && id%2 == 0 }
+
 // frameRules say where each kind of frame is allowed, and its size if that is fixed.
 var frameRules = [...]struct {
 	onStream, onConn, notIdle bool
@@ -125,11 +135,13 @@ func (c *Conn) onData(f frame) Code {
 	s := c.streams[f.stream]
 	switch {
 	case s == nil && c.isIgnored(f.stream):
-		if len(data) < maxFrameSize/2 {
+		if len(data) > 0 && len(f.payload) <= c.budgets.lateData {
+			c.budgets.lateData -= len(f.payload)
+		} else {
 			c.spend(&c.budgets.empty)
 		}
 	case s == nil:
-		c.sendReset(f.stream, codeStreamClosed)
+		c.sendReset(f.stream, codeStreamClosed, 0)
 		c.spend(&c.budgets.resets)
 	case s.in.ended:
 		s.reject(codeStreamClosed)
@@ -149,7 +161,9 @@ func (c *Conn) onData(f frame) Code {
 // that this end has closed it.
 func (c *Conn) isIgnored(id uint32) bool { return c.isClient || slices.Contains(c.resets, id) }
 
-func (c *Conn) sendReset(id uint32, code Code) {
+// sendReset resets a stream on which window bytes of DATA may be on their way.
+func (c *Conn) sendReset(id uint32, code Code, window int) {
+	c.budgets.lateData = min(c.budgets.lateData+window, maxLateData)
 	if len(c.resets) == maxHeld {
 		c.resets = slices.Delete(c.resets, 0, 1)
 	}
@@ -163,13 +177,7 @@ func (c *Conn) onReset(f frame) {
 		c.spend(&c.budgets.empty)
 		return
 	}
-	code := Code(binary.BigEndian.Uint32(f.payload))
-	if c.isClient && s.in.ended {
-		s.out.ended = true // the response is complete, and the rest of the request unwanted
-		s.retireIfEnded()
-		return
-	}
-	if s.fail(code); !s.out.begun {
+	if s.cutOff(Code(binary.BigEndian.Uint32(f.payload))); !s.out.begun {
 		c.spend(&c.budgets.resets)
 	}
 }
@@ -242,7 +250,11 @@ func (c *Conn) onGoAway(f frame) Code {
 }
 
 func (c *Conn) onWindowUpdate(f frame) Code {
-	c.spend(&c.budgets.empty)
+	if c.budgets.updates > 0 {
+		c.budgets.updates--
+	} else {
+		c.spend(&c.budgets.empty)
+	}
 	n := int(uint31(f.payload))
 	switch s := c.streams[f.stream]; {
 	case n == 0:

@@ -57,10 +57,13 @@ func (s *Stream) Refuse() { s.Reset(codeRefused) }
 
 // Reset ends the stream with an error, unless it has ended already.
 func (s *Stream) Reset(code Code) {
-	if s.conn.streams[s.id] == s {
-		s.conn.sendReset(s.id, code)
-		s.fail(code)
+	if s.conn.streams[s.id] != s {
+		return
 	}
+	if !s.conn.isClient || s.out.begun { // otherwise the server does not know the stream
+		s.conn.sendReset(s.id, code, s.in.window)
+	}
+	s.fail(code)
 }
 
 // Close frees the stream, and resets it if it has not ended. The caller must close each stream that
@@ -91,7 +94,19 @@ func (s *Stream) reject(code Code) {
 // fail notes that the stream was reset, by either end.
 func (s *Stream) fail(code Code) {
 	s.err, s.code = ErrReset, code
+	s.in.text, s.in.body, s.in.trailer = nil, ring{}, nil
 	s.retire()
+}
+
+// cutOff notes that the peer takes no more of the stream. A complete response can still be read: only
+// the rest of its request is unwanted.
+func (s *Stream) cutOff(code Code) {
+	if s.conn.isClient && s.in.ended {
+		s.out.ended = true
+		s.retire()
+	} else {
+		s.fail(code)
+	}
 }
 
 // retireIfEnded closes the stream for the protocol if both directions have ended.
