@@ -221,7 +221,8 @@ func (x *Exchange) Reusable() bool { return x.ServerIdle() && !x.closes && !x.re
 // Borrows reports whether the server's connection will be free for others after this request. That
 // ends when the server closes it, or when it becomes the client's own by a login.
 func (x *Exchange) Borrows() bool {
-	return x.borrowed && x.Tracked() && !x.responses.closes && !x.HasLogin()
+	stray := len(x.queue.pending) == 0 && !x.queue.switched && !x.responses.BetweenResponses() // bytes after the response
+	return x.borrowed && x.Tracked() && !x.responses.closes && !x.HasLogin() && !stray
 }
 
 // HasLogin reports whether any request or response of this server belongs to an authentication that

@@ -242,3 +242,28 @@ func TestTimeouts(t *testing.T) {
 		})
 	}
 }
+
+// TestRequestMayEndAfterItsResponse: curl 7.88 reports a failure if a reset follows the response.
+func TestRequestMayEndAfterItsResponse(t *testing.T) {
+	tick := func(p *peer) { p.conn.Tick(time.Time{}) }
+	for name, c := range map[string]struct {
+		then func(*peer)
+		want string
+	}{
+		"the rest":      {func(p *peer) { p.data(1, true, "rest") }, ""},
+		"a trailer":     {func(p *peer) { p.headers(1, true, "sum=1") }, ""},
+		"nothing":       {func(p *peer) { tick(p); tick(p) }, "RST 1 NO_ERROR"},
+		"a full window": {func(p *peer) { p.data(1, false, strings.Repeat("x", defaultWindow)) }, "RST 1 NO_ERROR"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := dial(t)
+			s := p.open(1, false, post)
+			p.respond(s, "HTTP/1.1 204 \r\n\r\n")
+			s.Close()
+			p.expect("HEADERS 1 :status=204; END 1")
+			c.then(p)
+			p.expect(c.want)
+			equal(t, p.conn.Idle(), true)
+		})
+	}
+}

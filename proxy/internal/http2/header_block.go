@@ -187,6 +187,8 @@ func (c *Conn) onBlock(b *headerBlock) Code {
 		c.spend(&c.budgets.empty)
 	case s == nil:
 		return codeStreamClosed
+	case s.closed:
+		s.retire()
 	case s.in.ended:
 		s.reject(codeStreamClosed)
 	case s.in.begun:

@@ -115,6 +115,10 @@ func (s *Stream) receiveTrailer(b *headerBlock) {
 // dropped.
 func (s *Stream) receiveEnd(trailer *headerBlock) {
 	in := &s.in
+	if in.left > 0 && s.out.ended && !s.conn.isClient { // a client that gives up after an early response
+		s.fail(codeCancel)
+		return
+	}
 	if in.left > 0 || trailer != nil && len(trailer.lines)+len(trailer.cookie) > http1.MaxHeadSize {
 		s.reject(codeProtocol)
 		return

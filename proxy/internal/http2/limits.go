@@ -152,6 +152,12 @@ type timer struct {
 // Tick enforces the Timeouts, and returns when to call it again. A timeout may strike that much
 // later than it is due, never earlier.
 func (c *Conn) Tick(now time.Time) (next time.Duration) {
+	for _, s := range c.streams {
+		if s.overdue {
+			s.Reset(codeNone)
+		}
+		s.overdue = s.closed
+	}
 	t := &c.timer
 	if w := c.waitsFor(); w != t.wait || t.progress {
 		t.wait, t.since, t.progress = w, now, false

@@ -203,7 +203,9 @@ func TestUsualClientsTripNoBound(t *testing.T) {
 			}
 		},
 		"small messages that cross the response": func(p *peer) {
-			p.respond(p.open(1, false, grpc), noContent)
+			s := p.open(1, false, grpc)
+			p.respond(s, noContent)
+			s.Close()
 			p.expect("HEADERS 1 :status=204; END 1; RST 1 NO_ERROR")
 			for range defaultWindow / len(message) {
 				p.data(1, false, message)

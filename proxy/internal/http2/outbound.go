@@ -131,9 +131,7 @@ func (s *Stream) sent(end, useful bool) {
 	if s.conn.timer.progress = true; useful {
 		s.conn.budgets.reward()
 	}
-	if s.out.ended = end; end && !s.in.ended && !s.conn.isClient {
-		s.Reset(codeNone) // the client may stop sending (RFC 9113, 8.1)
-	}
+	s.out.ended = end
 	s.retireIfEnded()
 }
 

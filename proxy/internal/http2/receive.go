@@ -143,6 +143,10 @@ func (c *Conn) onData(f frame) Code {
 	case s == nil:
 		c.sendReset(f.stream, codeStreamClosed, 0)
 		c.spend(&c.budgets.resets)
+	case s.closed:
+		if s.linger(len(f.payload), end); len(data) == 0 {
+			c.spend(&c.budgets.empty)
+		}
 	case s.in.ended:
 		s.reject(codeStreamClosed)
 	case len(f.payload) > s.in.window:
@@ -174,6 +178,7 @@ func (c *Conn) sendReset(id uint32, code Code, window int) {
 func (c *Conn) onReset(f frame) {
 	s := c.streams[f.stream]
 	if s == nil {
+		c.resets = slices.DeleteFunc(c.resets, func(id uint32) bool { return id == f.stream }) // now the peer knows
 		c.spend(&c.budgets.empty)
 		return
 	}

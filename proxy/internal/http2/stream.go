@@ -21,6 +21,7 @@ type Stream struct {
 	code      Code  // of that reset
 	seen      bool  // the caller knows the stream
 	closed    bool  // by the caller
+	overdue   bool  // a Tick has seen it linger
 	isReady   bool  // it is in conn.ready
 	isBlocked bool  // it is in conn.blocked
 }
@@ -73,14 +74,27 @@ func (s *Stream) Close() {
 		return
 	}
 	s.closed = true
-	if s.conn.isClient {
+	switch in := &s.in; {
+	case s.conn.isClient:
 		s.Reset(codeCancel)
-	} else {
+	case !s.out.ended:
 		s.Reset(codeInternal)
+	case s.isGRPC || in.window == 0 || in.left > int64(in.window):
+		s.Reset(codeNone) // the client may stop sending (RFC 9113, 8.1)
 	}
 	s.conn.held--
 	s.conn.spare += s.in.size - defaultWindow
-	s.in, s.err = inbound{}, ErrReset
+	s.in, s.err = inbound{window: s.in.window}, ErrReset
+}
+
+// linger discards a frame of a closed stream, whose response was complete before its request. Some
+// clients take a reset for an error even then, so the request may end within the present window.
+func (s *Stream) linger(size int, end bool) {
+	if s.in.window -= size; end {
+		s.retire()
+	} else if s.in.window <= 0 {
+		s.Reset(codeNone)
+	}
 }
 
 // reject resets the stream because of an error of the peer. That is charged like a reset by the
