@@ -175,7 +175,7 @@ func TestTheTextOfAProblemNamesItsMember(t *testing.T) {
 	s := three()
 	s.Members[2].Alive, s.Members[2].Heard = false, s.Now.Add(-7*time.Second)
 	const want = "node pen3 has not responded for 7 s"
-	if got := s.problems(true); len(got) != 1 || got[0].Text != want {
+	if got := s.problems(false); len(got) != 1 || got[0].Text != want {
 		t.Errorf("got %#v, want the text %q", got, want)
 	}
 }
