@@ -62,11 +62,17 @@ func (d *daemon) nginx(t *testing.T, at string) {
 // nginxWith runs one that listens as it is told to and gives an answer.
 func (d *daemon) nginxWith(t *testing.T, at, listening, answer string) {
 	t.Helper()
+	d.nginxServer(t, at, listening, `return 200 "`+answer+`\n";`)
+}
+
+// nginxServer runs one whose server has the given directives.
+func (d *daemon) nginxServer(t *testing.T, at, listening, directives string) {
+	t.Helper()
 	file := rig.WriteFile(t, d.dir, "nginx.conf", fmt.Sprintf(`daemon off;
 master_process off; # a worker would outlive a master that is killed
 pid %[1]s/nginx.pid;
 error_log stderr;
-events {}
+events { worker_connections 1000; }
 http {
     access_log off;
     client_body_temp_path %[1]s/body;
@@ -77,10 +83,10 @@ http {
     server {
         listen %[2]s %[3]s;
         client_max_body_size 100m;
-        return 200 "%[4]s\n";
+        %[4]s
     }
 }
-`, d.dir, at, listening, answer))
+`, d.dir, at, listening, directives))
 	d.up(rig.Start(t, d.dir, peer(t, "nginx"), "-p", d.dir, "-e", "stderr", "-c", file), at)
 }
 

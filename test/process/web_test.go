@@ -63,7 +63,7 @@ func newBrowser(t testing.TB) *browser {
 		t.Fatal("chromedriver does not answer")
 	}
 	var made struct{ SessionID string }
-	b.do("POST", "", map[string]any{"capabilities": map[string]any{"alwaysMatch": map[string]any{"goog:chromeOptions": options}}}, &made)
+	b.do("POST", "", map[string]any{"capabilities": map[string]any{"alwaysMatch": map[string]any{"goog:chromeOptions": options, "acceptInsecureCerts": true}}}, &made)
 	b.session += "/" + made.SessionID
 	t.Cleanup(func() { b.do("DELETE", "", struct{}{}, nil) })
 	return b
