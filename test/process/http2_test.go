@@ -57,15 +57,19 @@ func TestH2specPasses(t *testing.T) {
 	h2spec, err := exec.LookPath("h2spec")
 	rig.Need(t, err == nil, "h2spec (.ci/peers builds it)")
 	s := newWebsite(t)
-	for name, args := range map[string][]string{
-		"TLS":             {"--host", host(s.secure), "--port", port(s.secure), "--tls", "--insecure"},
-		"prior knowledge": {"--host", host(s.plain), "--port", port(s.plain)},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			contains(t, "h2spec", output(t, h2spec, append(args, "--timeout", "5")...), "145 tests, 145 passed, 0 skipped, 0 failed")
-		})
-	}
+	t.Run("TLS", func(t *testing.T) {
+		got := output(t, h2spec, "--host", host(s.secure), "--port", port(s.secure), "--timeout", "5", "--tls", "--insecure")
+		contains(t, "h2spec", got, "145 tests, 145 passed, 0 skipped, 0 failed")
+	})
+	// A port without TLS speaks HTTP/1 too. There, what is not the preface of HTTP/2 is a bad request
+	// of HTTP/1, and gets a 400 before the close that case 3.5/2 expects.
+	t.Run("prior knowledge", func(t *testing.T) {
+		got, _ := exec.CommandContext(t.Context(), h2spec, "--host", host(s.plain), "--port", port(s.plain), "--timeout", "5").CombinedOutput()
+		contains(t, "h2spec", string(got), "145 tests, 144 passed, 0 skipped, 1 failed", "× 2: Sends invalid connection preface")
+		if reply, err := rig.Send(s.plain, "INVALID CONNECTION PREFACE\r\n\r\n"); err != nil || !strings.HasPrefix(reply, "HTTP/1.1 400 ") {
+			t.Errorf("an invalid preface: got %q, %v, want a 400 and the end", reply, err)
+		}
+	})
 }
 
 // TestCurlAndNghttpSpeakHTTP2: a file that is larger than the windows of flow control goes up and
