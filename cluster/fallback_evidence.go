@@ -21,6 +21,7 @@ type Fallback struct {
 	peers      *peerTable
 	peerList   *atomic.Pointer[peerList]
 	generation *generation
+	removal    *pendingRemoval
 	timeout    *heartbeatTimeout
 	mux        *transport.Mux
 	gossip     *transport.Gossip
@@ -122,6 +123,9 @@ func (f *Fallback) PeerEvidence() PeerEvidence {
 	s := PeerEvidence{Pair: len(all) == 2 && other != "" && (all[0] == c.id || all[1] == c.id)}
 	if s.Pair = s.Pair && f.generation.staleReason() == ""; !s.Pair {
 		return s
+	}
+	if f.removal.is.Load() {
+		return PeerEvidence{RemovalPending: true}
 	}
 	s.Learner = len(c.servers()) > len(all)
 	last, now := f.startedAt, time.Now()

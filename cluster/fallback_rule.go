@@ -60,6 +60,7 @@ type Gateway struct {
 // PeerEvidence is what a node knows of the other node of a pair, the peer.
 type PeerEvidence struct {
 	Pair            bool            // there are two voters, this node is one of them
+	RemovalPending  bool            // Pair is unset only because the removal of the third voter may not be committed
 	Learner         bool            // there is a third member, which may have been given a vote without this node's knowledge
 	Leader          bool            // another node leads
 	Silence         time.Duration   // since the peer was last heard on any path; since the start if never
@@ -166,11 +167,19 @@ const (
 	whyOrdered  = "an operator has declared that the other node is off"
 )
 
+func (e PeerEvidence) whyNoPair() string {
+	if e.RemovalPending {
+		return "the other voter has not confirmed the removal of the third, so those two may have a quorum: start the other voter, or see cluster recover"
+	}
+	return "these are not two voters"
+}
+
 // DecideFallback returns what a node without a quorum should do with the address. hb is the
 // heartbeat timeout, see Fallback.Timeout.
 func DecideFallback(e Evidence, hb time.Duration) Decision {
 	if e.Ordered && !(e.Disabled && e.Learner) {
-		e.Disabled, e.NotRequired, e.Claimed, e.RepliesUnheard = false, true, false, false
+		// The gateway stays as it is: keepsAddress must compare what this node reports to the peer.
+		e.Disabled, e.Claimed, e.RepliesUnheard = false, false, false
 	}
 	if e.Holds == HoldsNothing {
 		return e.decideTakeover(hb)
@@ -180,7 +189,7 @@ func DecideFallback(e Evidence, hb time.Duration) Decision {
 	keep := func(why string) Decision { return Decision{Act: ActKeep, Why: why, HoldTime: lasts} }
 	switch {
 	case !e.Pair:
-		return no("these are not two voters")
+		return no(e.whyNoPair())
 	case e.Disabled:
 		return no(whyDisabled)
 	case e.Leader:
@@ -218,7 +227,7 @@ func DecideFallback(e Evidence, hb time.Duration) Decision {
 // not needed if the peer's process has exited or has just replied.
 func (e Evidence) holdTime(hb time.Duration) (most time.Duration) {
 	right := FallbackHoldTime(hb)
-	if e.NotRequired || e.ProcessEnded && (e.NoRouter || e.ProcessEndedAge < processEndValid) {
+	if e.NotRequired || e.Ordered || e.ProcessEnded && (e.NoRouter || e.ProcessEndedAge < processEndValid) {
 		return right
 	}
 	if e.Answers {
@@ -254,7 +263,7 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 	silence, begin, every := e.challengeTiming(hb)
 	switch {
 	case !e.Pair:
-		return waitDecision("these are not two voters")
+		return waitDecision(e.whyNoPair())
 	case e.Disabled:
 		return waitDecision(whyDisabled)
 	case e.Ordered:

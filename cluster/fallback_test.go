@@ -126,20 +126,23 @@ func TestFallbackRightEndsFirst(t *testing.T) {
 // Of two that hold and see each other exactly one keeps the address, whatever they
 // are.
 func TestFallbackHasOneWinner(t *testing.T) {
-	for n := range 64 {
+	for n := range 128 {
 		bit := func(i int) bool { return n>>i&1 == 1 }
-		side := func(gateway, incumbent, before bool, other FallbackStatus) Evidence {
-			e := Evidence{Holds: HoldsChallenger, Eligible: true, Carrier: true, Gateway: Gateway{Answers: gateway}, PeerEvidence: PeerEvidence{Pair: true, Outranks: before, Fallback: &other}}
+		side := func(gateway, incumbent, ordered, outranked bool) Evidence {
+			e := Evidence{
+				Holds: HoldsChallenger, Eligible: true, Carrier: true, Ordered: ordered, Gateway: Gateway{Answers: gateway},
+				PeerEvidence: PeerEvidence{Pair: true, Outranks: outranked, HearsUs: true},
+			}
 			if incumbent {
 				e.Holds = HoldsIncumbent
 			}
 			return e
 		}
-		if !bit(0) || !bit(1) || bit(5) {
-			continue // without a gateway it lets go in any case
+		report := func(e Evidence) *FallbackStatus {
+			return &FallbackStatus{Since: t0, Gateway: e.SeesGateway(200 * ms), Incumbent: e.Holds == HoldsIncumbent}
 		}
-		a := side(bit(0), bit(2), bit(4), FallbackStatus{Since: t0, Gateway: bit(1), Incumbent: bit(3)})
-		b := side(bit(1), bit(3), !bit(4), FallbackStatus{Since: t0, Gateway: bit(0), Incumbent: bit(2)})
+		a, b := side(bit(0), bit(1), bit(2), bit(6)), side(bit(3), bit(4), bit(5), !bit(6))
+		a.Fallback, b.Fallback = report(b), report(a)
 		x, y := DecideFallback(a, 200*ms).Act, DecideFallback(b, 200*ms).Act
 		if (x == ActKeep) == (y == ActKeep) {
 			t.Errorf("%+v: %v, and %+v: %v", a, x, b, y)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -27,6 +28,7 @@ type memberChanger struct {
 	peers    *peerTable
 	peerList *atomic.Pointer[peerList]
 	timeout  *heartbeatTimeout
+	removal  *pendingRemoval
 	name     string                 // this node's
 	label    func(id string) string // names a member in messages
 	log      *slog.Logger
@@ -49,18 +51,18 @@ func (mc *memberChanger) update(ctx context.Context, c *raftCore) {
 			return // it stays a learner
 		}
 	}
-	var f raft.IndexFuture
+	var err error
 	switch act {
 	case changeNone:
 		return
 	case changeRemove:
-		f = c.raft.RemoveServer(s.ID, 0, time.Second)
+		err = mc.removal.removeServer(ctx, c, s.ID, time.Second)
 	case changeAddLearner:
-		f = c.raft.AddNonvoter(s.ID, s.Address, 0, time.Second)
+		err = c.await(ctx, c.raft.AddNonvoter(s.ID, s.Address, 0, time.Second))
 	case changeAddVoter:
-		f = c.raft.AddVoter(s.ID, s.Address, 0, time.Second)
+		err = c.await(ctx, c.raft.AddVoter(s.ID, s.Address, 0, time.Second))
 	}
-	if err := c.await(ctx, f); err != nil {
+	if err != nil {
 		mc.log.Warn("raft membership change failed", "member", mc.label(string(s.ID)), "id", s.ID, "addr", s.Address, "err", err)
 		return
 	}
@@ -249,8 +251,8 @@ func (p peer) isRemoved() bool {
 }
 
 // thirdVoterBlocked reports whether a promotion must wait because one of two voters has fallback
-// enabled, and names that one. With a third voter, the other two could form a quorum while that
-// node holds the address without one.
+// enabled, or is not heard and so may have, and names that one. With a third voter, the other two
+// could form a quorum while that node holds the address without one.
 func (m membership) thirdVoterBlocked(third raft.ServerID) (who string, blocked bool) {
 	voters, who, enabled := 0, m.name, m.fallbackEnabled
 	for _, s := range m.servers {
@@ -261,8 +263,8 @@ func (m membership) thirdVoterBlocked(third raft.ServerID) (who string, blocked 
 			return "", false // already a voter: only its address changes
 		}
 		voters++
-		if p := m.alive[parseID(s.ID)]; !enabled && p.FallbackEnabled {
-			enabled, who = true, p.hello.Name
+		if p, heard := m.alive[parseID(s.ID)]; !enabled && string(s.ID) != m.self && (p.FallbackEnabled || !heard) {
+			enabled, who = true, cmp.Or(p.hello.Name, string(s.Address))
 		}
 	}
 	return who, enabled && voters == 2

@@ -101,6 +101,7 @@ type Node struct {
 	// What this node knows of the cluster.
 	bootstrap     *bootstrap
 	generation    *generation
+	removal       pendingRemoval
 	peers         *peerTable
 	unreplicated  unreplicatedClients
 	restartPermit guarded[restartPermit]

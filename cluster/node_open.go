@@ -111,6 +111,8 @@ func (n *Node) openPort(p storage.NodeMeta) (err error) {
 	n.streams = n.mux
 	n.generation = &generation{store: n.store, mux: n.mux, log: cfg.Log}
 	n.generation.newer.Store(p.NewerGeneration)
+	n.removal.meta = n.store.Meta
+	n.removal.is.Store(p.RemovalPending)
 	n.mux.OnNewerGeneration = n.onNewerGeneration
 	n.gossip = transport.NewGossip(n.mux, listed, cfg.Log)
 	n.bootstrap = newBootstrap(cfg.Self, listed, n.streams, n.store.Meta, max(cfg.HeartbeatTimeout/2, 100*time.Millisecond), cfg.Log)
@@ -130,7 +132,7 @@ func (n *Node) buildParts() {
 		timeout: n.timeout, name: name, log: n.log, newTerm: wait.NewSignal(),
 	}
 	n.members = &memberChanger{
-		core: core, self: n.Self, peers: n.peers, peerList: list, timeout: n.timeout,
+		core: core, self: n.Self, peers: n.peers, peerList: list, timeout: n.timeout, removal: &n.removal,
 		name: name, label: n.label, log: n.log,
 	}
 	n.level = &levelRaiser{
@@ -145,7 +147,7 @@ func (n *Node) buildParts() {
 	n.Fallback = &Fallback{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, generation: n.generation,
 		timeout: n.timeout, mux: n.mux, gossip: n.gossip, store: n.store, replica: n.replica,
-		propose: n.Propose, startedAt: n.startedAt, log: n.log,
+		removal: &n.removal, propose: n.Propose, startedAt: n.startedAt, log: n.log,
 	}
 	n.reports = &reporter{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, replica: n.replica,

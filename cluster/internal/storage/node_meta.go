@@ -35,6 +35,9 @@ type NodeMeta struct {
 	// RecoverPending is set when a recovery has begun in this generation, and raft's configuration
 	// is not yet reset to this node alone.
 	RecoverPending bool `json:"recover,omitempty"`
+	// RemovalPending is set when this node, as leader, has begun to remove a voter, and does not know
+	// yet that a configuration of two voters is committed.
+	RemovalPending bool `json:"removing,omitempty"`
 	// NewerGeneration is the generation in which the cluster was recovered without this
 	// node; zero: it was not, as far as is known.
 	NewerGeneration uint64 `json:"overtaken,omitempty"`

@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pen/cluster/internal/election"
+	"pen/cluster/internal/storage"
+)
+
+// pendingRemoval remembers that this node, as leader, has begun to remove a voter. Raft uses a
+// configuration before it is committed, so a leader that is cut off at that moment sees a pair,
+// while the other two still have a quorum. It must not enter fallback then, nor after a restart,
+// when raft no longer knows what is committed.
+type pendingRemoval struct {
+	meta *storage.MetaFile
+	is   atomic.Bool // NodeMeta.RemovalPending, for readers that must not wait for the disk
+}
+
+// removeServer removes a member from raft's configuration, and waits until that is committed.
+func (p *pendingRemoval) removeServer(ctx context.Context, c *raftCore, id raft.ServerID, timeout time.Duration) error {
+	if len(election.Voters(c.raft)) > 2 {
+		if err := p.meta.Update(func(m *storage.NodeMeta) { m.RemovalPending = true; p.is.Store(true) }); err != nil {
+			return fmt.Errorf("record the removal: %w", err)
+		}
+	}
+	if err := c.await(ctx, c.raft.RemoveServer(id, 0, timeout)); err != nil {
+		return err
+	}
+	_ = p.clearIfCommitted(c) // a record that stays on the disk is cleared after the next start
+	return nil
+}
+
+// clearIfCommitted forgets the removal once a configuration of two voters is committed. With any
+// other number of voters the record has no effect.
+func (p *pendingRemoval) clearIfCommitted(c *raftCore) error {
+	if !p.is.Load() {
+		return nil
+	}
+	return p.meta.Update(func(m *storage.NodeMeta) {
+		// In this order: the last index then includes the configuration.
+		if len(election.Voters(c.raft)) == 2 && c.raft.LastIndex() <= c.raft.CommitIndex() {
+			m.RemovalPending = false
+			p.is.Store(false)
+		}
+	})
+}
