@@ -13,6 +13,7 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 
@@ -139,6 +140,25 @@ func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
 		return now, fmt.Errorf("the state stays at level %d until all nodes know a newer one: %s", now, strings.Join(waits, ", "))
 	}
 	return to, n.level.proposeLevel(ctx, by, to)
+}
+
+// RaiseFirstLevel is for a new cluster whose initial settings have raised the level. It waits until
+// all nodes are heard, and then raises the level to the newest that they support: there is no
+// upgrade to undo, so there is no delay. It returns early only when ctx ends.
+func (n *Node) RaiseFirstLevel(ctx context.Context, by string) {
+	for n.View().Level() < state.NewestLevel {
+		if c := n.core.Load(); c != nil {
+			all := n.level.peerVersions(c)
+			to, _ := commonLevel(all, state.NewestLevel)
+			heard := !slices.ContainsFunc(all, func(p peerVersion) bool { return !p.heard })
+			if heard && (to <= n.View().Level() || n.level.proposeLevel(ctx, by, to) == nil) {
+				return
+			}
+		}
+		if !wait.Sleep(ctx, n.HeartbeatTimeout()) {
+			return
+		}
+	}
 }
 
 // persist records the state level in this node's hello, for the other nodes, and in its

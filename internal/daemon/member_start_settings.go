@@ -55,6 +55,7 @@ func (m *member) seedNewCluster(ctx context.Context) {
 	}
 	if bootstrapped {
 		m.applyNewServiceLimits(ctx)
+		m.node.RaiseFirstLevel(ctx, "start")
 	}
 }
 
@@ -80,8 +81,8 @@ func (m *member) adoptSettings() {
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)
-	case changeCount(c) > 0:
-		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", changeCount(c))
+	case changeCount(c) > 1 && !m.file.isFirstSeed(m.filePlan()): // one is the seed, which is no setting
+		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", changeCount(c)-1)
 	}
 	m.owner.SettingsKnown()
 	m.wake()

@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"bytes"
+
 	"pen/internal/config"
 	"pen/state"
 )
@@ -65,3 +67,16 @@ func (f *fileSettings) seedFor(plan *config.Plan) (state.SetSeed, error) {
 	}
 	return seedOf(want)
 }
+
+// isFirstSeed reports whether the state has just the seed that a new cluster gets from this plan.
+// That lacks what the first level can not hold, until applyNewServiceLimits adds it.
+func (f *fileSettings) isFirstSeed(plan *config.Plan) bool {
+	empty := &fileSettings{state: state.New(), committer: atFirstLevel{f.committer}}
+	first, err := empty.seedFor(plan)
+	return err == nil && bytes.Equal(first.Seed, f.state.View().Seed)
+}
+
+// atFirstLevel is a committer as it was when its cluster was new.
+type atFirstLevel struct{ committer }
+
+func (atFirstLevel) usableLevel() state.Level { return 1 }

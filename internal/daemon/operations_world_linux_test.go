@@ -58,7 +58,26 @@ type world struct {
 	peers   []string
 	vars    map[string]string // what $NAME stands for in rows
 	nodes   []*testNode       // the first is under test; nil: stopped
+	log     lockedText        // of all nodes
 	old     string            // the control socket of the previous release
+}
+
+// lockedText is text that any goroutine may append to.
+type lockedText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *lockedText) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *lockedText) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
 
 // A testNode is a daemon that runs in this process.
@@ -288,7 +307,7 @@ func (w *world) startNode(i int) {
 	asked, end := context.WithCancel(context.Background())
 	d := &daemon{
 		end: end, file: &fileSettings{line: line}, started: time.Now(), program: filepath.Join(w.dir, "new-pen"), files: 1 << 20, hooks: noHooks, clusterNetwork: w.network, announcer: &paperAddresses{},
-		log: slog.New(slog.DiscardHandler), logOutput: logs.NewOutput(io.Discard, 0), wakeup: wait.NewSignal(), sdUpdate: wait.NewSignal(),
+		log: slog.New(slog.NewTextHandler(&w.log, nil)), logOutput: logs.NewOutput(io.Discard, 0), wakeup: wait.NewSignal(), sdUpdate: wait.NewSignal(),
 	}
 	if os.Getenv("PEN_LOG") != "" {
 		d.log = slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("n", i)
