@@ -36,26 +36,26 @@ const usage = `usage: penctl [-o FORMAT] [-t SECONDS] [ADDRESS] COMMAND...
 
 Sends a command to the control port of pen and prints the reply.
 
-ADDRESS is what pen -C has: HOST:PORT, [IPV6]:PORT, a bare PORT on this machine,
-or the /PATH of a Unix socket. Without it the environment variable PENCTL counts,
-or else /run/pen/ctl. A token of control_tokens is taken from PENCTL_TOKEN.
+ADDRESS is the value of pen -C: HOST:PORT, [IPV6]:PORT, a bare PORT on this machine,
+or the /PATH of a Unix socket. The default is the environment variable PENCTL, or
+else /run/pen/ctl. A token from control_tokens is read from PENCTL_TOKEN.
 
-  -o FORMAT   json; table: for people, as on a terminal; text: as pen says it, as elsewhere
-  -t SECONDS  give up when pen is silent for so long (30)
+  -o FORMAT   json, table (the default on a terminal) or text (the default elsewhere)
+  -t SECONDS  give up if pen does not respond for this long (30)
   --version   print the version
   --help      print this text; for the commands: penctl ADDRESS help
 
-Some questions: events, events -f, client ADDRESS, connections, servers, services,
+Common queries: events, events -f, client ADDRESS, connections, servers, services,
 config, acl N; top shows them all, every two seconds.
 
-After a command about a server, wait SECONDS waits until that has no connections
-any more: penctl ADDRESS server 1 state drain wait 600
+After a server command, wait SECONDS waits until the server has no connections
+left: penctl ADDRESS server 1 state drain wait 600
 
-doctor tells what is wrong and what mends it. bugreport [FILE [LOG...]] packs that, the
-settings and the log into a file, without secrets.
+doctor finds problems and shows how to fix them. bugreport [FILE [LOG...]] packs its
+output, the settings and the log into a file, without secrets.
 
 Exit status: 0 done, 1 refused by pen, 2 pen not reached or wrong usage, 3 connections
-are left when the time to wait is up, 4 doctor has found something.
+are left after the wait, 4 doctor has found a problem.
 `
 
 // defaultAddress is where the packages and the systemd unit have the control port.

@@ -12,8 +12,8 @@ import (
 var clientKeyword = Keyword{
 	Name: "client", Kind: KindRead, PerService: true, Contexts: InControl, NotOriginal: true,
 	Args:    []Arg{{Name: "ADDRESS", Type: TypeText}, {Name: "SERVICE", Type: TypeService, Optional: true}},
-	Help:    "tell which server a client has, since when and why, and its connections",
-	details: []string{"without a service: of all"},
+	Help:    "show a client's server, since when and why it has it, and the client's connections",
+	details: []string{"without a service, it covers all services"},
 	check: func(s *Statement) *Error {
 		if _, ok := ClientAddress(s.Args[0].Text); !ok {
 			return &Error{Pos: s.at(0), What: fmt.Sprintf("client %q", s.Args[0].Text), Want: "the address of a client"}

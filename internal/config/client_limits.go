@@ -4,14 +4,14 @@ import "pen/state"
 
 // clientLimitKeywords limit the connections and the connection rate of each client.
 var clientLimitKeywords = []Keyword{
-	withNone(0, notOriginal(number(state.OptClientConnMax, count(1, maxConns), "connections, or flows of UDP, that one client may have at once"))),
-	withDetails(parsedKeyword(state.OptClientRate, true, "new connections that one client may make in so many seconds",
+	withNone(0, notOriginal(number(state.OptClientConnMax, count(1, maxConns), "maximum number of connections or UDP flows per client"))),
+	withDetails(parsedKeyword(state.OptClientRate, true, "maximum rate of new connections per client",
 		func(text string) error { _, err := state.ParseRate(text); return err }, Arg{Name: "N/SECONDS"}),
-		"N at once, and after that one more each time that SECONDS/N have passed"),
-	withDetails(parsedKeyword(state.OptClientPrefix, false, "bits of an address that tell one client from another",
+		"a client may open N in a burst, and then one every SECONDS/N"),
+	withDetails(parsedKeyword(state.OptClientPrefix, false, "prefix lengths that identify a client for its limits",
 		func(text string) error { _, err := state.ParsePrefixLengths(text); return err }, Arg{Name: "IPV4"}, Arg{Name: "IPV6"}),
-		"24 56: a whole /24 of IPv4, or /56 of IPv6, is one client; without it 32 64"),
-	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients without client_conn_max and client_rate"))),
+		"with 24 56, an IPv4 /24 or an IPv6 /56 is one client; the default is 32 64"),
+	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from client_conn_max and client_rate"))),
 }
 
 // clientLimits warns about limits without effect, and about exemption lists that exempt every

@@ -26,8 +26,8 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name:    "cluster_key",
 		Args:    []Arg{{Name: "FILE", Type: TypePath}},
-		Help:    "file with the key, the same on all nodes; pen --genkey makes one",
-		details: []string{"a relative path begins beside the file that names it"},
+		Help:    "file with the cluster key, the same on all nodes; pen --genkey generates one",
+		details: []string{"a relative path starts in the directory of the configuration file"},
 		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.ClusterKey = s.path(v.Text) }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(l.ClusterKey)
@@ -36,10 +36,10 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "peers", Reloaded: true,
 		Args: []Arg{{Name: "PEER", Type: TypePeers}},
-		Help: "the addresses of all nodes, this one's too; the same list on each node",
+		Help: "addresses of all nodes, including this one; the same list on every node",
 		details: []string{
 			fmt.Sprintf("blanks or commas between them, at most %d; port %d if not said; IPv6 in brackets when something follows", MaxPeers, DefaultClusterPort),
-			"of the nodes that could hold the addresses the one with the greatest prio goes first; 0 if not said",
+			"the eligible node with the highest prio is preferred; the default is 0",
 			"a witness votes and never holds an address",
 			"this node's own address changes only at a restart",
 		},
@@ -51,11 +51,11 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "vip", Repeatable: true, Reloaded: true,
 		Args: []Arg{{Name: "ADDRESS", Type: TypeVIP}},
-		Help: "address that one node of the cluster holds; each line adds one",
+		Help: "virtual address, held by one node of the cluster; each line adds one",
 		details: []string{
-			"LEN is that of its subnet; without dev the interface is the one that has the subnet",
-			"where there is one, a listener with a port alone is on these addresses and on no other",
-			"a change counts when all nodes have read it; to add the first or remove the last takes a restart",
+			"LEN is the subnet's prefix length; without dev, the interface in that subnet is used",
+			"with virtual addresses, a listener that names only a port listens on these addresses only",
+			"a change takes effect when all nodes have reloaded it; adding the first address or removing the last needs a restart",
 		},
 		set:   addVIP,
 		reply: vipReply,
@@ -63,7 +63,7 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "self",
 		Args: []Arg{{Name: "ADDR[:PORT]", Type: TypePeer}},
-		Help: "which of the peers this node is, where its addresses do not tell",
+		Help: "which of the peers this node is, if its addresses do not show that",
 		set:  setSelf,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			if !l.Self.IsValid() {
@@ -75,7 +75,7 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "timing", Reloaded: true,
 		Args:    []Arg{{Name: "PACE", Type: TypeEnum, Among: timingNames()}},
-		Help:    "after how long without a sign a node is taken for dead: 100, 200, 500 or 1000 ms [lan]",
+		Help:    "heartbeat timeout after which a node counts as dead: 100, 200, 500 or 1000 ms [lan]",
 		details: []string{"the same on all nodes"},
 		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Heartbeat = timingOf(v.Text) }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
@@ -85,7 +85,7 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "preempt", Reloaded: true,
 		Args: []Arg{{Name: "never|SECONDS", Type: TypePreempt}},
-		Help: "how long a node of a greater prio has to be ready before it takes over [never]",
+		Help: "how long a node with a higher prio must be ready before it takes over [never]",
 		set: func(s *Statement, l *Local) {
 			setIfGiven(s, func(v Value) { l.Preempt = time.Duration(v.Int) * time.Second })
 		},
@@ -101,8 +101,8 @@ var clusterKeywords = []Keyword{
 		Args: []Arg{{Name: "RULE", Type: TypeEnum, Among: []string{"hold", "fallback"}}},
 		Help: "what a node does without a majority of the peers [fallback for two peers, else hold]",
 		details: []string{
-			"under hold it gives the addresses up, and nobody has them until there is a majority again",
-			"under fallback, for two peers only, it goes by what it sees of the other one and of the network: see cluster.md",
+			"with hold it gives up the addresses, and no node has them until there is a majority again",
+			"with fallback (two peers only) it decides by what it sees of its peer and the network; see cluster.md",
 		},
 		set: func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.QuorumLoss = v.Text }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
@@ -119,7 +119,7 @@ var clusterKeywords = []Keyword{
 		details: []string{
 			"auto is the router of the default route on the interface of the addresses; without one, whoever answers there",
 			fmt.Sprintf("of several addresses, at most %d, one must answer", maxGateways),
-			"none asks nobody: then only the carrier tells that the network is there",
+			"none probes no machine, so only the link state counts",
 		},
 		set: setGateway,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
@@ -130,8 +130,8 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name:    "notify",
 		Args:    []Arg{{Name: "FILE", Type: TypePath}},
-		Help:    "program to run when this node's part in the cluster changes",
-		details: []string{"run as FILE holder|standby|fault CLUSTER TERM, never by a shell"},
+		Help:    "program to run when this node's role in the cluster changes",
+		details: []string{"it runs as FILE holder|standby|fault CLUSTER TERM, without a shell"},
 		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Notify = v.Text }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(l.Notify)

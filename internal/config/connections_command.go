@@ -11,8 +11,8 @@ var connectionsKeyword = Keyword{
 	Args: []Arg{
 		{Name: "close", Type: TypeText, Optional: true}, {Name: "client|server", Type: TypeText, Optional: true}, {Name: "ADDRESS|N", Type: TypeText, Optional: true},
 	},
-	Help:    "tell connections of clients, or end them with close",
-	details: []string{"[close] client ADDRESS: of one client; [close] server N: to one server", "without a service before it: of all"},
+	Help:    "list client connections, or end them with close",
+	details: []string{"[close] client ADDRESS selects those of one client, and [close] server N those to one server", "without a service, it covers all services"},
 	check: func(s *Statement) *Error {
 		c := s.Connections()
 		switch {

@@ -12,32 +12,32 @@ import (
 var queryKeywords = []Keyword{
 	clientKeyword,
 	clusterKeyword,
-	queryKeyword("close", "end a connection at once", optionalInt("N")),
-	queryKeyword("connection", "tell about one connection", optionalInt("N")),
-	notOriginal(queryKeyword("config", "tell the settings in force, as a short file")),
+	queryKeyword("close", "close a connection at once", optionalInt("N")),
+	queryKeyword("connection", "show one connection", optionalInt("N")),
+	notOriginal(queryKeyword("config", "show the current settings as a short configuration file")),
 	connectionsKeyword,
-	notOriginal(queryKeyword("counters", "tell what this node has counted: refusals by reason, failovers, bounds met")),
-	notOriginal(queryKeyword("diff", "tell how the settings differ from the file, as `cluster diff`", optionalNode)),
-	notOriginal(queryKeyword("doctor", "tell what is wrong on this machine and between the nodes, and what mends it", Arg{Name: "json", Type: TypeEnum, Among: []string{"json"}, Optional: true})),
-	notOriginal(queryKeyword("events", "tell what has happened: moves, servers, settings, refusals", optionalCount("N"))),
-	queryKeyword("exit", "end pen, if allow_exit is on"),
-	notOriginal(queryKeyword("facts", "tell how this node, its cluster and its services are, as JSON")),
+	notOriginal(queryKeyword("counters", "show this node's counters: refusals by reason, failovers, limits reached")),
+	notOriginal(queryKeyword("diff", "show how the settings differ from the file, like `cluster diff`", optionalNode)),
+	notOriginal(queryKeyword("doctor", "find problems on the nodes and between them, and show how to fix them", Arg{Name: "json", Type: TypeEnum, Among: []string{"json"}, Optional: true})),
+	notOriginal(queryKeyword("events", "show recent events: moves, servers, settings, refusals", optionalCount("N"))),
+	queryKeyword("exit", "stop pen, if allow_exit is on"),
+	notOriginal(queryKeyword("facts", "show the status of this node, its cluster and its services, as JSON")),
 	{
-		Name: "pid", Kind: KindRead, Contexts: InControl | InArgs, Help: "tell the number of the process",
+		Name: "pid", Kind: KindRead, Contexts: InControl | InArgs, Help: "show the process ID",
 		reply: func(*Statement, *state.View, *Local) string { return lineInt(os.Getpid()) },
 	},
-	queryKeyword("recent", "tell the clients of the last seconds, 300 if not said", optionalInt("SECONDS")),
+	queryKeyword("recent", "list the clients of the last SECONDS, by default 300", optionalInt("SECONDS")),
 	notOriginal(queryKeyword("reload", "read the configuration file again, as on SIGHUP")),
-	notOriginal(queryKeyword("reopen", "open the files of logs again, as after a rotation; no settings are read")),
-	notOriginal(queryKeyword("revert", "make the settings what the file says, as `cluster revert`", optionalNode, Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
-	queryKeyword("servers", "tell the servers, one each line"),
-	queryKeyword("socket", "tell which connection a socket belongs to", optionalInt("FD")),
+	notOriginal(queryKeyword("reopen", "reopen the log files after a rotation, without reading the settings")),
+	notOriginal(queryKeyword("revert", "reset the settings to those of the file, like `cluster revert`", optionalNode, Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
+	queryKeyword("servers", "list the servers, one per line"),
+	queryKeyword("socket", "show which connection a socket belongs to", optionalInt("FD")),
 	queryKeyword("status", "write the HTML status file and send it"),
-	notOriginal(queryKeyword("upgrade", "let the program that is on the disk now take over; nobody is refused or cut off")),
+	notOriginal(queryKeyword("upgrade", "replace the running program with the installed one, without refusing clients")),
 	queryKeyword("write", "save the settings, to the configuration file if none is named", Arg{Name: "FILE", Type: TypePath, Optional: true}),
 	{
 		Name: "include", Kind: KindRead, Args: []Arg{{Name: "FILE", Type: TypePath}},
-		Help: "read words from another file",
+		Help: "read settings from another file",
 		reject: func(s *Statement) *Reply {
 			if len(s.Args) == 0 {
 				return &Reply{Log: "include: expected a file"}
@@ -47,13 +47,13 @@ var queryKeywords = []Keyword{
 	},
 	{
 		Name: "mode", Kind: KindRead, PerService: true, Contexts: InControl | InArgs,
-		Help: "tell how servers are chosen", reply: modeReply,
+		Help: "show how servers are chosen", reply: modeReply,
 	},
-	notOriginal(queryKeyword("services", "tell the services, one each line")),
+	notOriginal(queryKeyword("services", "list the services, one per line")),
 	{
 		Name: "help", Kind: KindRead, NotOriginal: true, Contexts: InControl,
 		Args: []Arg{{Name: "WORD", Type: TypeKeyword, Optional: true}},
-		Help: "tell about the language, or about one word",
+		Help: "list the keywords, or explain one",
 		reply: func(s *Statement, _ *state.View, _ *Local) string {
 			if len(s.Args) == 0 {
 				return Help("")

@@ -69,6 +69,6 @@ func (d *serviceDefaults) mention(name string) bool {
 
 var defaultsKeyword = Keyword{
 	Name: "defaults", Kind: KindRead, Contexts: InFile, NotOriginal: true,
-	Help:    "the lines up to the next `service` are for all services after them",
-	details: []string{"a service's own lines overrule them; listen, server and route stand in services only"},
+	Help:    "the lines up to the next `service` apply to all later services",
+	details: []string{"a service's own lines override them; listen, server and route are allowed only in services"},
 }

@@ -12,8 +12,8 @@ var directKeywords = []Keyword{
 	{
 		Name: "dsr_if", Kind: KindReplicated, Negatable: true, PerService: true,
 		Args:    []Arg{{Name: "INTERFACE", Type: TypeText}},
-		Help:    "pass packets on to servers that answer clients themselves; auto finds the interface",
-		details: []string{"direct server return: the servers have the address, too, and are on that interface's segment", "listen ADDRESS:PORT, or ADDRESS alone for every port", "auto is the interface that has a subnet with the address"},
+		Help:    "interface on which to forward packets to servers that reply to clients directly",
+		details: []string{"for direct server return, the servers must also have the address, and be on that interface's segment", "listen takes ADDRESS:PORT, or only ADDRESS for all ports", "auto selects the interface whose subnet contains the address"},
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 {
 				return nil
@@ -26,10 +26,10 @@ var directKeywords = []Keyword{
 		ops:    directOps,
 		reject: directRefuse,
 	},
-	tarpitKeyword(listKeyword(state.OptTarpit, state.OptTarpitList, "access list of addresses that nobody has and that seem to be there; -1: none")),
+	tarpitKeyword(listKeyword(state.OptTarpit, state.OptTarpitList, "access list of unused addresses that accept connections and never serve them; -1: none")),
 	{
 		Name: "dsr_ip", Kind: KindIgnored, Args: []Arg{text("ADDRESS")},
-		Help:     "accepted without effect, as ever",
+		Help:     "accepted without effect, as in the original",
 		noEffect: func(*Statement) string { return "the address is that of listen" },
 	},
 }

@@ -4,8 +4,8 @@ import "pen/state"
 
 // followKeyword lets a service use the affinity table of another one.
 var followKeyword = withDetails(
-	textKeyword(state.OptFollow, Arg{Name: "SERVICE", Type: TypeService}, "give clients the machine that they have in another service"),
-	"if that has no server here, or it is down or taken out, the client is treated as without follow")
+	textKeyword(state.OptFollow, Arg{Name: "SERVICE", Type: TypeService}, "send clients to the machine that they use in another service"),
+	"if that machine has no available server here, the server is chosen as without follow")
 
 // follow checks that the followed service exists and that following it has an effect.
 func (c *checks) follow(s *state.Service) {

@@ -15,9 +15,9 @@ var healthKeywords = []Keyword{
 	{
 		Name: "health", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "CHECK", Type: TypeCheck}},
-		Help: "ask servers all the time whether they are well; else only those that have failed",
+		Help: "check all servers continuously; by default only failed servers are tested",
 		details: append(checkLines(), `a blank in a text is \x20`,
-			"a program runs only where this node's file or command line names it, as FILE SERVICE N ADDRESS PORT"),
+			"a program runs as FILE SERVICE N ADDRESS PORT, and only if this node's file or command line names it"),
 		check: checkHealth,
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			if !s.No && len(s.Args) == 0 {
@@ -28,18 +28,18 @@ var healthKeywords = []Keyword{
 		set:   allowProgram,
 		reply: queryReply(func(s *state.Settings) string { return s.Health.Check }),
 	},
-	milliseconds(state.OptHealthInterval, "from one check of a server to the next; fractions like 0.5 are allowed"),
+	milliseconds(state.OptHealthInterval, "time between two checks of a server; fractions like 0.5 are allowed"),
 	milliseconds(state.OptHealthTimeout, "how long a check may take; fractions like 0.5 are allowed"),
-	notOriginal(number(state.OptHealthRise, count(1, 1000), "checks in a row that a server which is down has to pass")),
-	notOriginal(number(state.OptHealthFall, count(1, 1000), "checks in a row that a server has to fail until it is down")),
+	notOriginal(number(state.OptHealthRise, count(1, 1000), "successful checks in a row after which a server is up")),
+	notOriginal(number(state.OptHealthFall, count(1, 1000), "failed checks in a row after which a server is down")),
 	withNone(0, notOriginal(number(state.OptHealthPort, Arg{Name: "PORT", Type: TypeInt, Min: 1, Max: 65535}, "port that the checks connect to, if it is not the server's"))),
-	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in HTTP and TLS, which their certificate has to be for"),
+	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "host name for HTTP and TLS checks; the servers' certificates must be valid for it"),
 	textKeyword(state.OptHealthUser, Arg{Name: "NAME", Type: TypeText}, "user that the mysql, postgres and redis checks log in as"),
 	passwordFileKeyword(),
-	withDetails(enumWord(state.OptHealthAllDown, "what becomes of clients when all servers fail their checks"),
-		"serve: they get servers as if there were no checks", "refuse: they are sent away, unless there is an emergency server"),
-	withDetails(enumWord(state.OptOnDown, "what becomes of connections to a server that is down"),
-		"close: those that the server does not know any more are reset, if there is another server", "keep: they stay",
+	withDetails(enumWord(state.OptHealthAllDown, "what happens to clients when all servers fail their checks"),
+		"serve: they get servers as if there were no checks", "refuse: they are refused, unless there is an emergency server"),
+	withDetails(enumWord(state.OptOnDown, "what happens to the connections of a server that is down"),
+		"close: those that its machine no longer acknowledges are reset, if there is another server", "keep: they stay open",
 		"reset: like close, and all are reset as soon as the server fails its health checks"),
 }
 

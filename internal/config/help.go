@@ -42,7 +42,7 @@ func list() string {
 		}
 		fmt.Fprintf(&b, "%-32s %s\n", k.short(), k.Help)
 	}
-	b.WriteString("help WORD tells more; service NAME WORD ... is about the service of that name\n")
+	b.WriteString("help WORD explains a keyword; service NAME WORD ... applies it to that service\n")
 	return b.String()
 }
 
@@ -71,8 +71,8 @@ func (k *Keyword) short() string {
 
 // Notes that many keywords share.
 const (
-	notePerService  = "about one service"
-	noteTellsValue  = "without a value: tells the present one"
+	notePerService  = "applies to one service"
+	noteTellsValue  = "without a value, it prints the current one"
 	noteControlOnly = "only on the control port"
 )
 
@@ -98,9 +98,9 @@ func (k *Keyword) notes() []string {
 	}
 	switch {
 	case k.Reloaded:
-		notes = append(notes, "when pen starts, as --"+dashed(k.Name)+" too, and when it reads its file again")
+		notes = append(notes, "at the start, also as --"+dashed(k.Name)+", and at a reload")
 	case k.StartOnly:
-		notes = append(notes, "only when pen starts: in the file or as --"+dashed(k.Name))
+		notes = append(notes, "only at the start, in the file or as --"+dashed(k.Name))
 	case k.Contexts == InControl:
 		notes = append(notes, noteControlOnly)
 	case k.Contexts&InArgs != 0 && k.Name != "service":
@@ -130,17 +130,17 @@ brackets, or the path of a Unix socket.
 		fmt.Fprintf(&b, "  %-22s %s\n", strings.TrimSpace(fmt.Sprintf("-%c %s", o.letter, o.arg)), o.help)
 	}
 	b.WriteString(`
-  --WORD VALUE           any word of the configuration file, as --drain-timeout 30
-  --no-WORD              the same turned off
-  --check                say what is wrong with the configuration, and start nothing
+  --WORD VALUE           any keyword of the file, such as --drain-timeout 30
+  --no-WORD              turn that keyword off
+  --check                report errors in the configuration, and start nothing
   --json                 with --check or --version: for programs
   --completion SHELL     print a completion script for ` + textfmt.Or(shells) + `
-  --init                 write the other words into a first file, with the key of a
-                         cluster; ask for what is missing
-  --import FILE [FILE]   translate haproxy.cfg, keepalived.conf or both into a file of pen
-  --genkey               print a new key for a cluster
-  --release              take away the addresses that a killed pen has left
-  --takeover SOCKET      take the place of the pen that answers there; see upgrade
+  --init                 write a first configuration file and a cluster key from the
+                         other arguments; ask for what is missing
+  --import FILE [FILE]   translate haproxy.cfg, keepalived.conf or both into a file for pen
+  --genkey               print a new cluster key
+  --release              remove the addresses that a killed pen has left behind
+  --takeover SOCKET      replace the pen that listens on this socket; see upgrade
   --help, --version
 
 example: pen 80 www1:8000:10 www2:80:10 www3

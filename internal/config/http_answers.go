@@ -14,7 +14,7 @@ var answerKeywords = []Keyword{
 	{
 		Name: "redirect", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "TO", Type: TypeEnum, Among: []string{"https"}}, {Name: "PORT", Type: TypeInt, Min: 1, Max: 65535, Optional: true}},
-		Help: "send clients without TLS to the same URL with https",
+		Help: "redirect clients without TLS to the same URL with https",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			port := httpsPort
 			switch {
@@ -29,8 +29,8 @@ var answerKeywords = []Keyword{
 		},
 		reply: queryReply(func(s *state.Settings) string { return redirectText(s.HTTP.RedirectPort) }),
 	},
-	publicFileKeyword(state.OptErrorPage, "FILE", "page for clients that get no server", Arg{Name: "STATUS", Type: TypeEnum, Among: []string{"503"}}),
-	publicFileKeyword(state.OptACMEDir, "DIR", "answer challenges of ACME from DIR/.well-known/acme-challenge of any node"),
+	publicFileKeyword(state.OptErrorPage, "FILE", "page to send when no server is available", Arg{Name: "STATUS", Type: TypeEnum, Among: []string{"503"}}),
+	publicFileKeyword(state.OptACMEDir, "DIR", "serve ACME challenges from DIR/.well-known/acme-challenge on any node"),
 }
 
 func redirectText(port int) string {

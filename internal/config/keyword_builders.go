@@ -114,7 +114,7 @@ func fileKeyword(o state.Option, arg, help string) Keyword {
 	k := Keyword{
 		Name: o.String(), Kind: KindReplicated, Negatable: true, PerService: !o.Global(), NotOriginal: true,
 		Args: []Arg{{Name: arg, Type: TypePath}}, Help: help,
-		details: []string{"a relative path begins beside the file that names it"},
+		details: []string{"a relative path starts in the directory of the configuration file"},
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			name := ""
 			if !s.No && len(s.Args) == 0 {

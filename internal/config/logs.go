@@ -22,7 +22,7 @@ var logKeywords = []Keyword{
 	{
 		Name: "log", Kind: KindLocal, Negatable: true,
 		Args: []Arg{{Name: "FILE|HOST:PORT", Type: TypePath}},
-		Help: "write down what clients send, to a file or to penlogd (option -l)",
+		Help: "log what clients send, to a file or to penlogd (option -l)",
 		set:  setLog(func(l *Local) *string { return &l.Log }),
 		reply: func(s *Statement, _ *state.View, l *Local) string {
 			if s.No {
@@ -38,14 +38,14 @@ var logKeywords = []Keyword{
 	{
 		Name: "access_log", Kind: KindLocal, Negatable: true, NotOriginal: true,
 		Args:  []Arg{{Name: "FILE|stderr|syslog", Type: TypePath}},
-		Help:  "write a line about each connection and each flow of datagrams when it is over",
+		Help:  "log one line when a connection or a UDP flow ends",
 		set:   setLog(func(l *Local) *string { return &l.AccessLog }),
 		reply: func(_ *Statement, _ *state.View, l *Local) string { return line(l.AccessLog) },
 	},
 	{
 		Name: "access_log_format", Kind: KindLocal, NotOriginal: true,
 		Args: []Arg{{Name: "FORMAT", Type: TypeEnum, Among: accessFormats}},
-		Help: "how lines of the access log look; logfmt: key=value",
+		Help: "format of the access log; logfmt is key=value",
 		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.AccessJSON = v.Text == FormatJSON }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(accessFormat(l))

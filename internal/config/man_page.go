@@ -22,7 +22,7 @@ var sections = []struct {
 	{"TLS to servers", serverTLSKeywords},
 	{"Direct server return", directKeywords},
 	{"HTTP", httpKeywords},
-	{"Answers without a server", answerKeywords},
+	{"Responses without a server", answerKeywords},
 	{"Services and servers", serverKeywords},
 	{"Access lists and all services", listKeywords},
 	{"The process", processKeywords},
@@ -39,7 +39,7 @@ func WordsRoff() string {
 		fmt.Fprintf(&b, ".SS %s\n", section.title)
 		omitted := []string{noteTellsValue}
 		if !slices.ContainsFunc(section.rows, func(k Keyword) bool { return !k.PerService && k.Kind != KindIgnored }) {
-			b.WriteString("These words are about one service.\n")
+			b.WriteString("These keywords apply to one service.\n")
 			omitted = append(omitted, notePerService)
 		}
 		for _, k := range section.rows {

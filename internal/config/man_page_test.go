@@ -9,8 +9,8 @@ import (
 func TestManualKeepsTheCaseOfWhatIsTyped(t *testing.T) {
 	roff := WordsRoff() + OptionsRoff()
 	for _, want := range []string{
-		"health http ", "compat: ", "auto is ", "listen ADDRESS", "no_sslv2, ", "ssl23, ", "v2 says ",
-		"Close the connection ", "These words are about one service.",
+		"health http ", "compat: ", "auto is ", "listen takes ADDRESS", "no_sslv2, ", "ssl23, ", "v2 also ",
+		"Close the connection ", "These keywords apply to one service.",
 	} {
 		if !strings.Contains(roff, "\n"+want) {
 			t.Errorf("no line begins with %q", want)

@@ -36,7 +36,7 @@ func (s *Statement) namesProgram() bool {
 func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword {
 	k := fileKeyword(o, arg, help)
 	k.Args = slices.Concat(before, k.Args)
-	k.details = append(k.details, "it counts only where this node's file or command line names it")
+	k.details = append(k.details, "it takes effect only if this node's file or command line names it")
 	k.check = func(s *Statement) *Error {
 		if s.context == InControl && len(s.Args) > 0 {
 			return &Error{Pos: s.Pos, What: o.String() + ": the control port can not name what clients get to read", Want: "that line in the file, and a reload"}

@@ -10,8 +10,8 @@ import (
 
 // processKeywords are settings of this process alone.
 var processKeywords = []Keyword{
-	switchKeyword("ascii", func(l *Local) *bool { return &l.ASCII }, "dump traffic, which debug 3 does, as text instead of hexadecimal numbers (option -a)"),
-	switchKeyword("abort_on_error", func(l *Local) *bool { return &l.AbortOnError }, "end with the stacks of all goroutines and a core file when pen itself fails"),
+	switchKeyword("ascii", func(l *Local) *bool { return &l.ASCII }, "show the traffic dumps of debug 3 as text instead of hexadecimal (option -a)"),
+	switchKeyword("abort_on_error", func(l *Local) *bool { return &l.AbortOnError }, "on an internal error, abort with a stack dump and a core file"),
 	{
 		Name: "debug", Kind: KindLocal,
 		Args:  []Arg{{Name: "LEVEL", Type: TypeInt, Min: minInt, Max: maxInt}},
@@ -37,58 +37,58 @@ var processKeywords = []Keyword{
 		},
 	},
 	reloaded(startText("control", "[HOST:]PORT|PATH", TypeListen, func(l *Local) *string { return &l.Control },
-		"where commands are waited for; a bare port is on loopback (option -C)")),
+		"address of the control port; a bare port is on loopback (option -C)")),
 	metricsKeyword,
 	webKeyword,
 	requireAbsPath(reloaded(startText("web_certificate", "FILE", TypePath, func(l *Local) *string { return &l.WebCert },
-		"certificate, chain and private key for web in one file: talk TLS there"))),
+		"serve web over TLS, with the certificate, chain and private key in this file"))),
 	tokensKeyword,
 	anonymousKeyword(),
 	startText("user", "USER", TypeText, func(l *Local) *string { return &l.User },
 		"run as this user (option -u)"),
 	startText("chroot", "DIR", TypePath, func(l *Local) *string { return &l.Chroot },
-		"run in this directory as the root (option -j)"),
+		"change the root directory to this one (option -j)"),
 	startText("pid_file", "FILE", TypePath, func(l *Local) *string { return &l.PidFile },
-		"write the number of the process to a file (option -p)"),
+		"write the process ID to a file (option -p)"),
 	startText("data_dir", "DIR", TypePath, func(l *Local) *string { return &l.DataDir },
 		"keep the state on disk, so that it survives a restart"),
 	notifyServersKeyword,
 	atStart(switchKeyword("foreground", func(l *Local) *bool { return &l.Foreground }, "stay in the foreground (option -f)")),
-	atStart(switchKeyword("allow_exit", func(l *Local) *bool { return &l.AllowExit }, "let the control port end pen with exit (option -X)")),
+	atStart(switchKeyword("allow_exit", func(l *Local) *bool { return &l.AllowExit }, "allow the command exit on the control port (option -X)")),
 }
 
 var metricsKeyword = withDetails(
 	reloaded(startText("metrics", "[HOST:]PORT", TypePort, func(l *Local) *string { return &l.Metrics },
-		"where Prometheus gets the figures of this node; a bare port is on loopback")),
-	"HTTP, at /metrics", "another address needs control_acl, and obeys it", "in a cluster the address of any peer stands for each node's own",
+		"address of the Prometheus metrics; a bare port is on loopback")),
+	"they are served over HTTP, at /metrics", "any other address requires a control_acl, which then applies", "in a cluster, the address of any peer means each node's own address",
 )
 
 var webKeyword = withDetails(
 	reloaded(startText("web", "[HOST:]PORT", TypePort, func(l *Local) *string { return &l.Web },
-		"where browsers get a page on this node; a bare port is on loopback")),
-	"HTTP; also /api/v1, /healthz, /readyz, /holder and /metrics", "another address needs control_acl, and obeys it", "in a cluster the address of any peer stands for each node's own",
+		"address of the status page; a bare port is on loopback")),
+	"it also serves /api/v1, /healthz, /readyz, /holder and /metrics", "any other address requires a control_acl, which then applies", "in a cluster, the address of any peer means each node's own address",
 )
 
 var tokensKeyword = withDetails(
 	requireAbsPath(reloaded(startText("control_tokens", "FILE", TypePath, func(l *Local) *string { return &l.Tokens },
-		"tokens for penctl and the page of web: a line for each, NAME LEVEL TOKEN"))),
-	"LEVEL is read, operate or all", "others must not be able to read the file",
+		"file with tokens for penctl and the status page, one NAME LEVEL TOKEN per line"))),
+	"LEVEL is read, operate or all", "other users must not be able to read the file",
 )
 
 func anonymousKeyword() Keyword {
 	k := reloaded(startText("control_anonymous", "LEVEL", TypeEnum, func(l *Local) *string { return &l.Anonymous },
-		"what the control port permits over TCP without a token; all if not said"))
+		"level of TCP users of the control port who have no token; the default is all"))
 	k.Args[0].Among = []string{"none", "read", "operate", "all"}
 	k.Negatable = false // `no control_anonymous` would read as none, and mean all
 	k.reply = func(_ *Statement, _ *state.View, l *Local) string { return line(cmp.Or(l.Anonymous, "all")) }
-	return withDetails(k, "a Unix socket permits all to those who may open it")
+	return withDetails(k, "users who can open the Unix socket always have the level all")
 }
 
 var notifyServersKeyword = atStart(Keyword{
 	Name: "notify_servers", Kind: KindLocal,
 	Args:    []Arg{{Name: "FILE", Type: TypePath}},
 	Help:    "program to run when a server goes down or comes back",
-	details: []string{"run as FILE SERVICE N up|down REASON, never by a shell", "in a cluster by the node that has the clients"},
+	details: []string{"it runs as FILE SERVICE N up|down REASON, without a shell", "in a cluster, the node that serves the clients runs it"},
 	set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.NotifyServers = v.Text }) },
 	reply: func(s *Statement, _ *state.View, l *Local) string {
 		if s.context != InControl {

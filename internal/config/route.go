@@ -17,8 +17,8 @@ var routeKeyword = Keyword{
 	NoArgs: []Arg{routePattern},
 	Help:   "send clients that ask for a name to another service",
 	details: []string{
-		"with http by Host and path, else by the name in the TLS handshake",
-		"the name itself counts first, then the longest *.example.com, then *; of each the longest path",
+		"with http it matches Host and path, otherwise the name in the TLS handshake",
+		"the exact name wins, then the longest *.example.com, then *; within each, the longest path",
 	},
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 0 {

@@ -4,10 +4,10 @@ import "pen/state"
 
 // serverTLSKeywords say how servers are talked to over TLS.
 var serverTLSKeywords = []Keyword{
-	withDetails(enumWord(state.OptServerTLS, "talk TLS to servers, also in health checks"),
-		"verify: their certificates have to be of a trusted authority, and for their name", "insecure: any certificate will do"),
-	fileKeyword(state.OptServerTLSCAFile, "FILE", "authorities for servers' certificates, instead of the system's"),
-	textKeyword(state.OptServerTLSName, Arg{Name: "NAME", Type: TypeHost}, "name of the servers in TLS (SNI), instead of the address of each"),
+	withDetails(enumWord(state.OptServerTLS, "use TLS to servers, also for health checks"),
+		"verify: their certificates must be issued by a trusted CA and valid for their name", "insecure: any certificate is accepted"),
+	fileKeyword(state.OptServerTLSCAFile, "FILE", "CA certificates for verifying servers, instead of the system's"),
+	textKeyword(state.OptServerTLSName, Arg{Name: "NAME", Type: TypeHost}, "server name for TLS (SNI), instead of each server's address"),
 }
 
 // serverTLS finds what does not go together with TLS to servers.

@@ -12,14 +12,14 @@ import (
 // tlsKeywords configure TLS termination. The file names are replicated; each node has its own
 // files.
 var tlsKeywords = []Keyword{
-	fileKeyword(state.OptTLSCertificate, "FILE", "certificate in PEM, with its chain: talk TLS to clients (option -E)"),
+	fileKeyword(state.OptTLSCertificate, "FILE", "use TLS to clients, with this PEM certificate and its chain (option -E)"),
 	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM, if not in that file (option -K)"),
-	fileKeyword(state.OptTLSCAFile, "FILE", "authorities for clients' certificates and for the chain (option -G)"),
-	fileKeyword(state.OptTLSCAPath, "DIR", "directory of such files (option -A)"),
+	fileKeyword(state.OptTLSCAFile, "FILE", "CA certificates for verifying clients and completing the chain (option -G)"),
+	fileKeyword(state.OptTLSCAPath, "DIR", "directory of CA certificates (option -A)"),
 	{
 		Name: "ssl_client_certificate", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "WHETHER", Type: TypeEnum, Among: clientCertificates}},
-		Help: "whether clients have to show a certificate (option -R: require)",
+		Help: "whether clients must present a certificate (option -R: require)",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			return enumOps(s, state.OptTLSClient, clientCertificates), nil
 		},
@@ -30,7 +30,7 @@ var tlsKeywords = []Keyword{
 	{
 		Name: "ssl_ciphers", Kind: KindReplicated, PerService: true, BareAllowed: true,
 		Args: []Arg{{Name: "LIST", Type: TypeText, Optional: true}},
-		Help: "ciphers of TLS 1.2, as OpenSSL names them; nothing: all good ones",
+		Help: "TLS 1.2 ciphers, by their OpenSSL names; the default is all secure ones",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			list := ""
 			if len(s.Args) > 0 {
@@ -42,8 +42,8 @@ var tlsKeywords = []Keyword{
 	{
 		Name: "ssl_option", Kind: KindReplicated, Negatable: true, PerService: true,
 		Args:    []Arg{{Name: "WORD", Type: TypeText}},
-		Help:    "speak TLS 1.3 alone with no_tlsv1.2, 1.2 alone with no_tlsv1.3",
-		details: []string{"the last one counts", "no_sslv2, no_sslv3, no_tlsv1, no_tlsv1.1 and cipher_server_preference say what is so anyway"},
+		Help:    "turn off a TLS version, with no_tlsv1.2 or no_tlsv1.3",
+		details: []string{"the last such line wins", "no_sslv2, no_sslv3, no_tlsv1, no_tlsv1.1 and cipher_server_preference are always in effect"},
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 || slices.Contains(tlsOptions, s.Args[0].Text) {
 				return nil
@@ -66,7 +66,7 @@ var tlsKeywords = []Keyword{
 			return ""
 		},
 	},
-	inOriginal(fileKeyword(state.OptTLSOCSP, "FILE", "OCSP response in DER to hand out with the certificate")),
+	inOriginal(fileKeyword(state.OptTLSOCSP, "FILE", "OCSP response (DER) to staple to the certificate")),
 	inOriginal(fileKeyword(state.OptTLSSNIPath, "DIR", "directory of certificates by name: NAME.crt, NAME.key")),
 	alpnKeyword(),
 }
@@ -75,8 +75,8 @@ var tlsKeywords = []Keyword{
 const maxProtocolName = 255
 
 func alpnKeyword() Keyword {
-	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText}, "protocols that clients of TLS may choose, the best first: h2,http/1.1")
-	k.details = []string{"without it these two where there is http, and none elsewhere"}
+	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText}, "protocols that TLS clients may choose, preferred first, such as h2,http/1.1")
+	k.details = []string{"the default is these two with http, and none without"}
 	k.check = func(s *Statement) *Error {
 		for _, list := range s.texts(0) {
 			for name := range strings.SplitSeq(list, ",") {
