@@ -76,8 +76,8 @@ func TestCheckFindsWhatIsSetTwice(t *testing.T) {
 
 func TestCheckFinds(t *testing.T) {
 	for _, c := range []struct{ conf, want string }{
-		{"server 0 address 10.0.0.1 port 80\n", "error: no listener: nothing says address on which the service accepts clients"},
-		{"cluster shop\n", "error: no listener: nothing says address on which the service accepts clients; all nodes have the same file, also a witness, which opens none"},
+		{"server 0 address 10.0.0.1 port 80\n", "error: no listener: nothing says where clients are waited for"},
+		{"cluster shop\n", "error: no listener: nothing says where clients are waited for; all nodes have the same file, also a witness, which opens none"},
 		{"listen 8080\n", "pen.conf:1:1: warning: no servers: clients will be closed"},
 		{goodConf + "service web\nlisten 127.0.0.1:8080\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: error: service web: 127.0.0.1:8080 is where service default listens already"},
 		{goodConf + "service web\nserver 0 address 10.0.0.1 port 80\n", "warning: service web: servers but no listener"},
