@@ -112,6 +112,7 @@ func endsOf(conn net.Conn) proxyproto.Addrs {
 // Probe finds out whether v accepts connections at address. Nobody has asked for probes, so they
 // must not harm a server: MySQL blocks an address after 100 connections that end before a login, and
 // many servers log each one. So a probe stays half open, unless it has to make a TLS handshake.
+// One that the server does see, as on a Unix socket, sends the PROXY header that the server expects.
 func (h prober) Probe(ctx context.Context, v *backend.Server, address string) error {
 	p, f := h.proxy, h.frontend
 	if p.frontend(f.name) != f || !p.engine.reserveFiles(1) {
@@ -120,13 +121,15 @@ func (h prober) Probe(ctx context.Context, v *backend.Server, address string) er
 	defer p.engine.releaseFiles(1)
 	settings, client, how := f.settings.Load(), f.serverTLS.Load(), halfOpen
 	asClient := settings.Protocol == state.TCP && address == v.String()
-	if asClient && client != nil {
+	if asClient && (client != nil || v.Path() != "" || !rawconn.CanWithholdAck) {
 		how = fullHandshake
 	}
 	conn, err := h.connect(ctx, v, "tcp", address, asClient, how)
 	if err == nil && how == fullHandshake {
-		_, _ = conn.Write(localProxyHeader(settings.ProxyOut, endsOf(conn))) // the handshake will report any error
-		conn, err = f.tlsToServer(ctx, client, conn, v, nil)
+		_, _ = conn.Write(localProxyHeader(settings.ProxyOut, endsOf(conn))) // the connect is the verdict, or the handshake
+		if client != nil {
+			conn, err = f.tlsToServer(ctx, client, conn, v, nil)
+		}
 	}
 	switch {
 	case err == nil:

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -100,5 +101,23 @@ func TestChecksOverTLSNameTheServer(t *testing.T) {
 				t.Errorf("%s: passed %t with %q, want %q", check, passed, *names.Load(), want)
 			}
 		})
+	}
+}
+
+// TestProbeOfUnixSocketSendsProxyHeader: such a probe can not stay half open, and servers log a
+// connection that ends without the header.
+func TestProbeOfUnixSocketSendsProxyHeader(t *testing.T) {
+	var heard atomic.Pointer[string]
+	s := newTestProxy(t, Options{}, startServer(t, filepath.Join(t.TempDir(), "back"), func(c duplex) {
+		b, _ := io.ReadAll(c)
+		heard.Store(new(string(b)))
+	}))
+	s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
+	if err := s.TryServer(t.Context(), "", 0); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the probe", func() bool { return heard.Load() != nil })
+	if got := *heard.Load(); got != "PROXY UNKNOWN\r\n" {
+		t.Errorf("the server got %q", got)
 	}
 }
