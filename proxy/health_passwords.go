@@ -2,6 +2,8 @@ package proxy
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"pen/internal/health"
 	"pen/proxy/internal/backend"
@@ -19,14 +21,25 @@ func (p *Proxy) AllowPasswords(uses []state.PasswordUse) {
 	p.publishPasswords()
 }
 
+// PasswordErrors returns an error for each password file that was allowed, and has never been read.
+func (p *Proxy) PasswordErrors() (all []error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, file := range slices.Sorted(maps.Keys(p.files.passwordErrors)) {
+		all = append(all, p.files.passwordErrors[file])
+	}
+	return all
+}
+
 // publishPasswords gives the checks their passwords. The caller holds mu.
 func (p *Proxy) publishPasswords() {
 	allowed := backend.Passwords{}
+	p.files.passwordErrors = map[string]error{}
 	for _, use := range p.files.passwordUses {
 		password, err := p.files.passwords.Get(use.File)
 		l := health.Login{Password: password}
 		if err != nil {
-			l.Withheld = err.Error()
+			l.Withheld, p.files.passwordErrors[use.File] = err.Error(), err
 		}
 		allowed[use] = l
 	}

@@ -26,8 +26,9 @@ type serviceFiles struct {
 	errorPages files.Cache[string, *http1.Response]
 	public     []string // see AllowPublicFiles
 
-	passwords    files.Cache[string, health.Password]
-	passwordUses []state.PasswordUse // see AllowPasswords
+	passwords      files.Cache[string, health.Password]
+	passwordUses   []state.PasswordUse // see AllowPasswords
+	passwordErrors map[string]error    // by file
 }
 
 func newServiceFiles() *serviceFiles {

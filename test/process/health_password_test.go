@@ -68,3 +68,18 @@ func TestPasswordOfHealthChecks(t *testing.T) {
 		t.Errorf("want the name of the file, and not the password, in\n%q", said)
 	}
 }
+
+// TestDoctorNamesMissingPassword: pen starts without the file, and on a standby nothing else says
+// why its checks fail.
+func TestDoctorNamesMissingPassword(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	text := fmt.Sprintf("listen %s\nhealth redis\nhealth_password_file password\nserver 0 address 127.0.0.1 port %d\n", d.block.Listen(), rig.NewPort(t))
+	d.start("-F", rig.WriteFile(t, d.dir, "conf", text))
+	contains(t, "doctor", d.ask("doctor"), "a health check has no password", filepath.Join(d.dir, "password"))
+	rig.WriteFile(t, d.dir, "password", "secret\n")
+	d.ask("reload")
+	if got := d.ask("doctor"); strings.Contains(got, "password") {
+		t.Errorf("after a reload with the file:\n%s", got)
+	}
+}

@@ -103,6 +103,9 @@ func New(c Config) *Handler {
 	h := &Handler{Config: c, selfStatus: func() SelfStatus { return SelfStatus{} }}
 	h.kind = standaloneNode{h}
 	h.doctor = doctor.New(doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name()})
+	if c.Proxy != nil {
+		h.doctor.PasswordErrors = c.Proxy.PasswordErrors
+	}
 	h.restorer = newRestorer(h.recordClients, c.Log)
 	h.rehearsalClient = newRehearsalClient(h.isVirtual)
 	return h

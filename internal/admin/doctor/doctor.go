@@ -33,6 +33,9 @@ type Config struct {
 	Name    string  // of this node
 	Cluster Cluster // nil: a standalone node
 
+	// PasswordErrors says which passwords of health checks this process lacks. It may be nil.
+	PasswordErrors func() []error
+
 	// SetImpaired is told by Watch why this node should leave the virtual addresses to another, or
 	// "" when the reason is gone. It may be nil.
 	SetImpaired func(why string)

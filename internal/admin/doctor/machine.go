@@ -19,6 +19,8 @@ type machine struct {
 	local *config.Local
 	view  *state.View
 	proc  string // mount point of procfs
+
+	passwordErrors func() []error // see Config.PasswordErrors
 }
 
 func newMachine(l *config.Local, v *state.View) *machine {

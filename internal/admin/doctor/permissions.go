@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"pen/internal/node/privileges"
+	"pen/internal/node/self"
 )
 
 // missingRights finds capabilities that the settings need and the process does not have.
@@ -48,5 +49,26 @@ func unreadableFiles(m *machine) (all []Finding, err error) {
 		tryOpen(s.TLS.Certificate, "a renewed certificate")
 		tryOpen(s.TLS.Key, "a renewed certificate")
 	}
-	return all, nil
+	return append(all, missingPasswords(m)...), nil
+}
+
+// missingPasswords finds the password files that the process has never been able to read. A witness
+// checks no servers.
+func missingPasswords(m *machine) (all []Finding) {
+	if m.passwordErrors == nil {
+		return nil
+	}
+	for _, err := range m.passwordErrors() {
+		all = append(all, Finding{
+			What: fmt.Sprintf("a health check has no password: %v", err),
+			Why:  "a check that needs a login fails on this node, and the others see less",
+			Mend: "put the password into that file, then penctl reload; restart pen if only root may read it",
+		})
+	}
+	if len(all) > 0 && m.local.Clustered() {
+		if me, err := self.Of(m.local); err == nil && me.Witness {
+			return nil
+		}
+	}
+	return all
 }

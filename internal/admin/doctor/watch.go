@@ -53,7 +53,9 @@ func (d *Doctor) Findings() (all []Finding) {
 
 // runCheck runs a local check and records its findings.
 func (d *Doctor) runCheck(c check) ([]Finding, error) {
-	found, err := c.run(newMachine(d.Local(), d.View()))
+	m := newMachine(d.Local(), d.View())
+	m.passwordErrors = d.PasswordErrors
+	found, err := c.run(m)
 	for i := range found {
 		found[i].Check = c.name
 	}
