@@ -68,7 +68,7 @@ func firstDifference(got, want string) string {
 }
 
 func TestManualPagesHaveEveryWord(t *testing.T) {
-	words := section(t, "man/pen.conf.5", "WORDS") + section(t, "man/penctl.1", "COMMANDS")
+	words := section(t, "man/pen.conf.5", "KEYWORDS") + section(t, "man/penctl.1", "COMMANDS")
 	for _, k := range config.Keywords() {
 		if !names(words, k.Name) {
 			t.Errorf("neither pen.conf.5 nor penctl.1 has %q", k.Name)

@@ -46,7 +46,7 @@ else /run/pen/ctl. A token from control_tokens is read from PENCTL_TOKEN.
   --help      print this text; for the commands: penctl ADDRESS help
 
 Common queries: events, events -f, client ADDRESS, connections, servers, services,
-config, acl N; top shows them all, every two seconds.
+config, acl N. top shows problems, servers and events, every two seconds.
 
 After a server command, wait SECONDS waits until the server has no connections
 left: penctl ADDRESS server 1 state drain wait 600

@@ -38,7 +38,7 @@ var clusterKeywords = []Keyword{
 		Args: []Arg{{Name: "PEER", Type: TypePeers}},
 		Help: "addresses of all nodes, including this one; the same list on every node",
 		details: []string{
-			fmt.Sprintf("blanks or commas between them, at most %d; port %d if not said; IPv6 in brackets when something follows", MaxPeers, DefaultClusterPort),
+			fmt.Sprintf("at most %d, separated by spaces or commas; the default port is %d; put an IPv6 address in brackets if anything follows it", MaxPeers, DefaultClusterPort),
 			"the eligible node with the highest prio is preferred; the default is 0",
 			"a witness votes and never holds an address",
 			"this node's own address changes only at a restart",
@@ -115,11 +115,11 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "gateway",
 		Args: []Arg{{Name: "auto|none|ADDRESS ...", Type: TypeWords}},
-		Help: "who has to answer if a node of two is to hold the addresses without the other [auto]",
+		Help: "machine that one node of a pair must reach to hold the addresses alone [auto]",
 		details: []string{
-			"auto is the router of the default route on the interface of the addresses; without one, whoever answers there",
-			fmt.Sprintf("of several addresses, at most %d, one must answer", maxGateways),
-			"none probes no machine, so only the link state counts",
+			"auto: the default router on the interface of the addresses, or any neighbour if there is no router",
+			fmt.Sprintf("with several addresses (at most %d), one of them must answer", maxGateways),
+			"none: no machine is probed, and only the link state counts",
 		},
 		set: setGateway,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {

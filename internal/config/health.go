@@ -16,7 +16,7 @@ var healthKeywords = []Keyword{
 		Name: "health", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "CHECK", Type: TypeCheck}},
 		Help: "check all servers continuously; by default only failed servers are tested",
-		details: append(checkLines(), `a blank in a text is \x20`,
+		details: append(checkLines(), `write a space in a text as \x20`,
 			"a program runs as FILE SERVICE N ADDRESS PORT, and only if this node's file or command line names it"),
 		check: checkHealth,
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
@@ -37,7 +37,7 @@ var healthKeywords = []Keyword{
 	textKeyword(state.OptHealthUser, Arg{Name: "NAME", Type: TypeText}, "user that the mysql, postgres and redis checks log in as"),
 	passwordFileKeyword(),
 	withDetails(enumWord(state.OptHealthAllDown, "what happens to clients when all servers fail their checks"),
-		"serve: they get servers as if there were no checks", "refuse: they are refused, unless there is an emergency server"),
+		"serve: the checks are ignored, unless there is an emergency server", "refuse: they are refused, unless there is an emergency server"),
 	withDetails(enumWord(state.OptOnDown, "what happens to the connections of a server that is down"),
 		"close: those that its machine no longer acknowledges are reset, if there is another server", "keep: they stay open",
 		"reset: like close, and all are reset as soon as the server fails its health checks"),

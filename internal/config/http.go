@@ -8,7 +8,7 @@ var httpKeywords = []Keyword{
 		"the headers are X-Forwarded-For and X-Forwarded-Proto; those that clients send are removed, see http_forwarded",
 		"an ambiguous request is refused and ends the connection; see counters"),
 	withDetails(notOriginal(onOff(state.OptHTTPReuse, "choose a server for each request, and share idle server connections among all clients")),
-		"max, queue and wait then count requests in progress",
+		"the limits max and queue, and the command wait, then count requests in progress",
 		"connections with proxy_out, transparent, NTLM, Negotiate or an upgrade are never shared"),
 	{
 		Name: "http_forwarded", Kind: KindReplicated, PerService: true, NotOriginal: true,

@@ -116,7 +116,7 @@ var serverKeywords = []Keyword{
 		Name: "service", Kind: KindReplicated, Negatable: true, NotOriginal: true,
 		Args:   []Arg{{Name: "NAME", Type: TypeService}},
 		NoArgs: []Arg{{Name: "NAME", Type: TypeService}},
-		Help:   "the following lines apply to this service; before a command, only that command does",
+		Help:   "select the service for the following lines, or for the command that follows",
 		ops:    serviceOps,
 	},
 	{

@@ -9,7 +9,7 @@ import (
 func TestManualKeepsTheCaseOfWhatIsTyped(t *testing.T) {
 	roff := WordsRoff() + OptionsRoff()
 	for _, want := range []string{
-		"health http ", "compat: ", "auto is ", "listen takes ADDRESS", "no_sslv2, ", "ssl23, ", "v2 also ",
+		"health http ", "compat: ", "auto: ", "listen takes ADDRESS", "no_sslv2, ", "ssl23, ", "v2 also ",
 		"Close the connection ", "These keywords apply to one service.",
 	} {
 		if !strings.Contains(roff, "\n"+want) {

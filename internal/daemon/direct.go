@@ -88,14 +88,14 @@ func (d *daemon) directTotalMetrics(m metrics.Sink) {
 		return
 	}
 	c := d.direct.Totals()
-	m.Counter("process_direct_answers", c.Answers, "Answers to ARP and neighbour discovery for addresses of services.")
-	m.Counter("process_direct_pieces", c.OrphanFragments, "Pieces of datagrams that came without their first.")
-	m.Counter("process_direct_broken", c.Malformed, "Packets that are not what they say.")
-	m.Counter("process_direct_standby", c.Standby, "Packets that came while this node may not pass them on.")
-	m.Counter("process_direct_returned", c.Looped, "Packets that came from the server that would get them.")
-	m.Counter("process_direct_dropped", c.Dropped, "Frames that could not be sent on.")
+	m.Counter("process_direct_answers", c.Answers, "ARP and neighbour discovery replies sent for the addresses of services.")
+	m.Counter("process_direct_pieces", c.OrphanFragments, "Fragments that arrived without the first fragment of their datagram.")
+	m.Counter("process_direct_broken", c.Malformed, "Malformed packets.")
+	m.Counter("process_direct_standby", c.Standby, "Packets that arrived while this node was not allowed to forward.")
+	m.Counter("process_direct_returned", c.Looped, "Packets not forwarded because they came from the server that would get them.")
+	m.Counter("process_direct_dropped", c.Dropped, "Frames that could not be forwarded.")
 	m.Counter("process_direct_overflows", c.Overflows, "Frames that the kernel dropped because pen was too slow.")
 	m.Counter("process_tarpit_connections", c.TarpitConns, "Connections that the tarpit has accepted.")
-	m.Counter("process_tarpit_answers", c.TarpitReplies, "Answers to ARP and neighbour discovery of the tarpit.")
-	m.Counter("process_tarpit_spared", c.TarpitLimited, "Answers of the tarpit that were too many.")
+	m.Counter("process_tarpit_answers", c.TarpitReplies, "ARP and neighbour discovery replies sent by the tarpit.")
+	m.Counter("process_tarpit_spared", c.TarpitLimited, "Tarpit replies suppressed by the rate limit.")
 }

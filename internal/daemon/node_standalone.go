@@ -93,17 +93,17 @@ func (n standaloneNode) counters(m metrics.Sink) {
 	if st.Dir == "" {
 		return
 	}
-	m.Gauge("state_log_bytes", st.Bytes, "Log of the state since the last snapshot.")
+	m.Gauge("state_log_bytes", st.Bytes, "Size of the state's log since the last snapshot.")
 	m(metrics.Figure{
-		Name: "state_snapshot_age_s", Value: ageOf(st.Snapshot), Kind: metrics.Gauge, Help: "Age of the last snapshot of the state; -1: none yet.",
+		Name: "state_snapshot_age_s", Value: ageOf(st.Snapshot), Kind: metrics.Gauge, Help: "Age of the state's last snapshot; -1 if there is none.",
 		Metric: "state_snapshot_age_seconds",
 	})
-	m.Gauge("state_disk_ok", st.Err == nil, "Whether the last write of the state worked.")
+	m.Gauge("state_disk_ok", st.Err == nil, "Whether the last write of the state succeeded.")
 }
 
 // stateIndex reports the one metric that standalone nodes and members share.
 func stateIndex(s interface{ View() *state.View }, m metrics.Sink) {
-	m.Gauge("state_index", s.View().Index, "Changes of the state so far.")
+	m.Gauge("state_index", s.View().Index, "Number of changes applied to the state.")
 }
 
 // ageOf returns the seconds since t; -1 for the zero time.

@@ -55,9 +55,9 @@ func (d *daemon) serversNotifierMetrics(m metrics.Sink) {
 		return
 	}
 	f := d.serversNotifier.Figures()
-	m.Gauge("notify_servers_waiting", f.Waiting, "Changes of servers that the program of notify_servers has yet to be told.")
-	m.Counter("notify_servers_told", f.Delivered, "Changes of servers that the program of notify_servers was told.")
-	m.Counter("notify_servers_failed", f.Failed, "Runs of the program of notify_servers that failed or took too long.")
-	m.Counter("notify_servers_merged", f.Merged, "Changes of servers that were over before the program of notify_servers was told.")
-	m.Counter("notify_servers_dropped", f.Dropped, "Changes of servers that the program of notify_servers was not told, because too many waited.")
+	m.Gauge("notify_servers_waiting", f.Waiting, "Server state changes waiting for the notify_servers program.")
+	m.Counter("notify_servers_told", f.Delivered, "Server state changes reported to the notify_servers program.")
+	m.Counter("notify_servers_failed", f.Failed, "Runs of the notify_servers program that failed or timed out.")
+	m.Counter("notify_servers_merged", f.Merged, "Server state changes that were superseded before they were reported.")
+	m.Counter("notify_servers_dropped", f.Dropped, "Server state changes not reported because too many were waiting.")
 }

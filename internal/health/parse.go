@@ -21,19 +21,19 @@ type Kind struct {
 
 // kinds are all of them, the general ones first.
 var kinds = []Kind{
-	{"tcp", "", "it accepts a connection", plain(tcp{})},
-	{"tls", "", "it makes a TLS handshake, and its certificate has not expired", plain(tlsHandshake{})},
-	{"http", "[METHOD] PATH [STATUS...] [body TEXT]", "it answers an HTTP request with one of the statuses (200-399 if none is named), and the body has the text", parseHTTP(false)},
+	{"tcp", "", "the server accepts a connection", plain(tcp{})},
+	{"tls", "", "the TLS handshake succeeds, and the certificate has not expired", plain(tlsHandshake{})},
+	{"http", "[METHOD] PATH [STATUS...] [body TEXT]", "the response has one of these statuses (default 200-399), and its body contains TEXT", parseHTTP(false)},
 	{"https", "[METHOD] PATH [STATUS...] [body TEXT]", "the same over TLS", parseHTTP(true)},
-	{"udp", "SEND EXPECT", "it answers a datagram with one that contains a text", parseUDP},
-	{"smtp", "", "it greets, and answers EHLO", plain(smtp{})},
-	{"mysql", "", "it answers a login, see health_user", plain(mysql{})},
-	{"postgres", "[primary]", "it answers a login, see health_user; primary: and is no standby", withRole(postgres{}, postgres{primary: true})},
-	{"redis", "[primary]", "it answers PING; primary: and is no replica", withRole(redis{}, redis{primary: true})},
-	{"dns", "NAME", "it knows the name", parseDNS},
-	{"ldap", "", "it answers a bind without a name", plain(ldap{})},
-	{"exec", "FILE", "a program says so by its exit status 0", parseProgram},
-	{"none", "", "nothing is asked", plain(nil)},
+	{"udp", "SEND EXPECT", "the reply to the datagram SEND contains EXPECT", parseUDP},
+	{"smtp", "", "the server sends its greeting and answers EHLO", plain(smtp{})},
+	{"mysql", "", "the server responds to a login; see health_user", plain(mysql{})},
+	{"postgres", "[primary]", "the server responds to a login; with primary, it must not be a standby", withRole(postgres{}, postgres{primary: true})},
+	{"redis", "[primary]", "the server answers PING; with primary, it must not be a replica", withRole(redis{}, redis{primary: true})},
+	{"dns", "NAME", "the server resolves NAME", parseDNS},
+	{"ldap", "", "the server responds to an anonymous bind", plain(ldap{})},
+	{"exec", "FILE", "the program exits with status 0", parseProgram},
+	{"none", "", "no checks, and no tests of failed servers", plain(nil)},
 }
 
 // Kinds are the kinds of checks.

@@ -26,10 +26,12 @@ const longestOut = 365 * 24 * 3600
 var serverActions = map[string]struct{ word, clients string }{
 	"ready": {word: "state ready"},
 	"drain": {"state drain", "known clients still get it"},
-	"leave": {"state leave", "known clients get another server on their next connection"},
-	"maint": {"state maint", "known clients get another server on their next connection; its health is not checked"},
-	"out":   {"blacklist", "known clients get another server on their next connection"},
+	"leave": {"state leave", clientsMove},
+	"maint": {"state maint", clientsMove + "; its health is not checked"},
+	"out":   {"blacklist", clientsMove},
 }
+
+const clientsMove = "known clients get another server on their next connection (with http, their next request)"
 
 // planned is a validated action: its control command, and a sentence that describes the effect.
 type planned struct{ line, sentence string }
