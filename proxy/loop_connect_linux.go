@@ -46,6 +46,9 @@ func (l *loop) dial(c *conn) bool {
 	settings := f.settings.Load()
 	c.phase, c.lastActive = phaseConnecting, l.tick
 	if f.hasServerTLS() { // enabled since the accept: send no plaintext
+		if c.half[clientSide].is(isStream) {
+			l.http.at(c.index).askToReconnect()
+		}
 		l.closeWithCause(c, NoServer)
 		return true
 	}
@@ -154,6 +157,9 @@ func (l *loop) connected(c *conn) {
 		return
 	}
 	c.frontend.backend.Connected(c.server, l.stateTime)
+	if c.half[serverSide].is(speaksHTTP2) {
+		l.beginHTTP2(c, l.http.at(c.index))
+	}
 	l.open(c)
 }
 

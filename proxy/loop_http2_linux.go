@@ -121,7 +121,9 @@ func (l *loop) receiveFrames(s *loopSession) {
 	if n < len(l.buf) {
 		d.shortRead()
 	}
-	d.read, c.lastActive = d.read+uint64(n), l.tick
+	if d.read += uint64(n); !s.protocol.Done() { // or a client could put off the close for ever
+		c.lastActive = l.tick
+	}
 	if s.protocol.Receive(l.buf[:n], l.now); s.slow != nil && s.protocol.Begun() {
 		s.stopBeingSlow()
 	}
@@ -248,11 +250,13 @@ func (l *loop) onSessionTimer(c *conn) {
 	s := l.sessions[c.index]
 	idle := c.idleDeadline(c.frontend.settings.Load())
 	switch {
-	case s.closesAt != 0 && l.tick >= s.closesAt:
+	case s.closesAt > l.tick:
+	case s.closesAt != 0 && l.isStillReading(s):
+		s.closesAt = l.tick + ticks(lastResponseTimeout)
+	case s.closesAt != 0:
 		l.close(c)
 		return
-	case s.closesAt != 0:
-	case s.protocol.Broken() && l.tick >= c.lastActive+ticks(lastResponseTimeout): // it does not read its GOAWAY
+	case s.protocol.Done() && l.tick >= c.lastActive+ticks(lastResponseTimeout) && !l.isStillReading(s): // its GOAWAY is stuck
 		l.abort(c)
 		return
 	case idle != 0 && idle <= l.tick && !l.hasProgress(c):
@@ -264,6 +268,16 @@ func (l *loop) onSessionTimer(c *conn) {
 		l.markDirty(s)
 	}
 	l.wheel.add(&l.conns, c, l.deadline(c))
+}
+
+// isStillReading reports whether the client of a connection that is Done has yet to receive the end
+// of its responses. After a close, its next WINDOW_UPDATE would cause a reset that discards them.
+func (l *loop) isStillReading(s *loopSession) bool {
+	c := s.conn
+	if s.protocol.Broken() || unackedBytes(c.half[clientSide].fd) == 0 && len(s.protocol.Output()) == 0 {
+		return false
+	}
+	return l.hasProgress(c) || l.tick < c.lastActive+ticks(windowTimeout)
 }
 
 // noteSlowSession adds a client without a request to the service's slow clients, see noteSlowHead.

@@ -34,6 +34,13 @@ func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
 // loopStream returns the stream of a conn that isStream.
 func (h *httpState) loopStream() *loopStream { return h.stream.Owner.(*loopStream) }
 
+// askToReconnect refuses a stream that no loop can serve, and has the client repeat it on a new
+// connection.
+func (h *httpState) askToReconnect() {
+	h.session.protocol.Shutdown()
+	h.stream.Refuse()
+}
+
 // admitStream moves a stream to the service that its request, out, is for. It reports whether it
 // did; if not, the stream waits or is refused.
 func (l *loop) admitStream(c *conn, h *httpState, to *frontend, out []byte) bool {

@@ -31,7 +31,7 @@ func (l *loop) releaseServer(c *conn, h *httpState, why Cause) {
 	}
 	h.Restart()
 	h.headDone(c.frontend)
-	h.repeated, c.lastActive = false, l.tick
+	h.repeated, h.restarted, c.lastActive = false, true, l.tick
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	if h.unparsed != nil {
 		l.dispatchFirstRequest(c, h, l.takeUnparsed(h))
@@ -95,6 +95,9 @@ func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 	if h.stream == nil && h.repeat == nil || c.phase != phaseOpen || d.flags&(readFailed|writeFailed) != 0 {
 		return false
 	}
+	if u.pending != nil { // the response may be whole, and only wait for room in the client's output
+		return false
+	}
 	if h.server != nil && h.server.http2 != nil {
 		if code, reset := h.server.http2.ResetCode(); reset && !h.server.broken {
 			h.stream.Reset(code)
@@ -119,7 +122,7 @@ func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 	case sendBadGateway:
 		l.sendBadGateway(c, h, errNoResponse)
 	default:
-		if h.stream != nil && u.is(readFailed) && u.pending == nil {
+		if h.stream != nil && u.is(readFailed) {
 			l.abort(c)
 			return true
 		}

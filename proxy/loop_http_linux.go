@@ -28,6 +28,7 @@ type httpState struct {
 	discardEnd tick      // end of the lingering close; 0: it has not begun
 	rejected   bool      // the fault is counted
 	repeated   bool      // the request is sent for the second time
+	restarted  bool      // an earlier request was served, see releaseServer
 }
 
 // httpStates holds the HTTP state of a loop's connections, indexed like the slab.
@@ -119,7 +120,7 @@ func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 	case h.Fault() == http1.FaultNone:
 		l.timeHead(c, h)
 		return
-	case h.beginsHTTP2(in):
+	case !h.restarted && h.beginsHTTP2(in):
 		l.switchToHTTP2(c, h, in)
 		return
 	default:

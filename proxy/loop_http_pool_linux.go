@@ -19,7 +19,7 @@ type serverConn struct {
 	flags flags   // those of a half that belong to the socket
 
 	http2  *http2.Client // nil: the server speaks HTTP/1
-	broken bool          // the socket below http2 has ended
+	broken bool          // the connection has failed, rather than one stream
 }
 
 const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2
@@ -53,6 +53,22 @@ func (l *loop) watchServer(c *conn) errno {
 		setFlag(s.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
 	}
 	return 0
+}
+
+// beginHTTP2 is called when the connect to a server that speaks HTTP/2 has succeeded. A PROXY header
+// is no part of the request, and precedes the preface.
+func (l *loop) beginHTTP2(c *conn, h *httpState) {
+	s, pd := h.server, c.half[clientSide].pending
+	if size := int(h.headAt); size > 0 {
+		if n, _ := send(s.fd, pd.data()[:size]); n != size { // a new socket has room for it
+			s.abort()
+		}
+		pd.from, h.headAt = pd.from+size, 0
+	}
+	if u := &c.half[serverSide]; u.is(readable) || s.broken { // no further event reports that
+		l.exchangeFrames(s)
+		u.flags |= readable
+	}
 }
 
 // closeServerHalf closes the connection to c's server.
@@ -212,6 +228,7 @@ func (l *loop) exchangeFrames(s *serverConn) {
 			return
 		}
 		s.http2.Receive(l.buf[:n], l.now)
+		s.broken = s.http2.Broken()
 	}
 	s.sendFrames()
 }
@@ -242,6 +259,9 @@ func (s *serverConn) recv(b []byte) (int, errno) {
 func (s *serverConn) send(b []byte) (int, errno) {
 	for n := 0; ; {
 		m, err := s.http2.Write(b[n:])
+		if err != nil && !errors.Is(err, http2.ErrWouldBlock) && !errors.Is(err, http2.ErrReset) {
+			s.abort() // the request cannot be translated, so no response will come
+		}
 		s.sendFrames()
 		if n += m; m == 0 || !errors.Is(err, http2.ErrWouldBlock) {
 			return streamResult(n, err)
