@@ -5,6 +5,7 @@ package process
 import (
 	"fmt"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"pen/test/rig"
@@ -56,20 +57,33 @@ func TestGRPC(t *testing.T) {
 	t.Parallel()
 	const python = "/usr/bin/python3"
 	rig.Need(t, exec.Command(python, "-c", "import grpc").Run() == nil, "python3-grpcio")
-	for mode, proto := range map[string]string{"http": "https", "ssl_alpn h2": "unread"} {
-		for _, serverTLS := range []string{"off", "verify"} {
-			t.Run(mode+" "+serverTLS, func(t *testing.T) {
-				d := place(t)
-				cert := rig.WriteFile(t, d.dir, "cert.pem", rig.Certificate(t))
-				d.start("-E", cert, "-F", rig.WriteFile(t, d.dir, "conf",
-					mode+"\nssl_servers "+serverTLS+"\nssl_servers_name localhost\nssl_servers_ca_file cert.pem\n"), "{listen}", d.backendAddr(0))
-				cmd := exec.CommandContext(t.Context(), python, "testdata/grpc_echo.py", d.backendAddr(0), d.block.Listen(), cert, serverTLS)
-				cmd.Stderr = t.Output()
-				got, err := cmd.Output()
-				if want := "unary ('" + proto + "', '3')\nerror NOT_FOUND gone\necho 1\necho 2000000\necho 3\nend [] OK\n"; string(got) != want || err != nil {
-					t.Errorf("got %q, %v; want %q", got, err, want)
-				}
-			})
-		}
+	for _, c := range []struct {
+		mode, clientTLS, serverTLS string
+		proto, spread              string // X-Forwarded-Proto; of 10 calls on one channel
+	}{
+		{"http", "tls", "off", "https", "10"},
+		{"http", "tls", "verify", "https", "10"},
+		{"ssl_alpn h2", "tls", "off", "unread", "10"},
+		{"ssl_alpn h2", "tls", "verify", "unread", "10"},
+		{"http", "plain", "off", "http", "10"},
+		{"http\nhttp_reuse\nroundrobin", "plain", "off", "http", "5 5"},
+		{"http\nhttp_reuse\nroundrobin", "tls", "verify", "https", "5 5"},
+	} {
+		t.Run(strings.Join(append(strings.Fields(c.mode), c.clientTLS, c.serverTLS), " "), func(t *testing.T) {
+			d := place(t)
+			cert := rig.WriteFile(t, d.dir, "cert.pem", rig.Certificate(t))
+			conf := c.mode + "\nssl_servers " + c.serverTLS + "\nssl_servers_name localhost\nssl_servers_ca_file cert.pem\n"
+			if c.clientTLS == "tls" {
+				conf += "ssl_certificate cert.pem\n"
+			}
+			d.start("-F", rig.WriteFile(t, d.dir, "conf", conf), "{listen}", d.backendAddr(0), d.backendAddr(1))
+			cmd := exec.CommandContext(t.Context(), python, "testdata/grpc_echo.py", d.backendAddr(0), d.block.Listen(), cert, c.serverTLS, c.clientTLS, d.backendAddr(1))
+			cmd.Stderr = t.Output()
+			got, err := cmd.Output()
+			want := "spread " + c.spread + "\nunary ('" + c.proto + "', '3')\nerror NOT_FOUND gone\necho 1\necho 2000000\necho 3\nend [] OK\n"
+			if string(got) != want || err != nil {
+				t.Errorf("got %q, %v; want %q", got, err, want)
+			}
+		})
 	}
 }
