@@ -131,6 +131,8 @@ func (x *httpExchange) serverLost(kept bool, how serverClose) recovery {
 		return repeatRequest
 	case x.stream == nil || !x.stream.CanRespond():
 		return passEndOn
+	case x.stream.IsGRPC(): // its server names the calls that it has missed, by GOAWAY
+		return sendBadGateway
 	case crossed && how.missedRequest():
 		return refuseStream
 	case crossed:

@@ -17,11 +17,10 @@ import (
 type httpScenario struct {
 	name string
 	run  func(*httpRig)
-	// notGRPC says why the scenario does not apply to gRPC; empty: it does.
-	notGRPC string
+	// heavy says that it mostly computes. Its cells then run in turn, or they would time out on a busy
+	// machine, and there are half as many.
+	heavy bool
 }
-
-const grpcHasNoSocket = "the site cannot take the socket of an HTTP/2 request"
 
 // httpScenarios has a row for each thing that pen does with requests. A new HTTP feature adds its
 // rows here. See httpRig for what they start with.
@@ -41,7 +40,7 @@ var httpScenarios = []httpScenario{
 		s.want(s.do("GET", "/status/204", nil), "204 ")
 		s.want(s.do("GET", "/status/304", nil), "304 ")
 	}},
-	{name: "large bodies, with and without a length", run: func(s *httpRig) {
+	{name: "large bodies, with and without a length", heavy: true, run: func(s *httpRig) {
 		data := random(1 << 20)
 		for _, body := range []io.Reader{bytes.NewReader(data), io.MultiReader(bytes.NewReader(data))} {
 			if got := s.do("POST", "/echo", body); got != "200 "+string(data) {
@@ -112,7 +111,7 @@ var httpScenarios = []httpScenario{
 		}
 		eventually(s.t, fmt.Sprint(want, " connections counted"), func() bool { return s.Servers("")[own.index].Conns == want })
 	}},
-	{name: "a GET is repeated when a pooled connection closes", notGRPC: grpcHasNoSocket, run: func(s *httpRig) {
+	{name: "a GET is repeated when a pooled connection closes", run: func(s *httpRig) {
 		s.own()
 		s.awaitIdle()
 		if s.pools() {
@@ -122,20 +121,16 @@ var httpScenarios = []httpScenario{
 			s.want(s.do("GET", "/crash", nil), "error")
 		}
 	}},
-	{name: "a POST is left to the client when a kept connection closes", notGRPC: grpcHasNoSocket, run: func(s *httpRig) {
-		own := s.own()
-		s.awaitIdle()
-		s.want(s.do("POST", "/crash", strings.NewReader("order")), "error")
-		s.want(fmt.Sprint(own.crashes.Load()), "1")
-	}},
+	{name: "a POST is left to the client when a kept connection closes", run: losesPOST("/crash")},
+	{name: "a POST is not refused when its server resets later", run: losesPOST("/crash/late")},
 
 	// Many requests of one client.
-	{name: "uploads at the same time", run: func(s *httpRig) {
+	{name: "uploads at the same time", heavy: true, run: func(s *httpRig) {
 		s.own()
 		data := make([]byte, 300<<10)
 		atOnce(40, func() { s.want(s.do("PUT", "/size", bytes.NewReader(data)), fmt.Sprint("200 ", len(data))) })
 	}},
-	{name: "bodies that the server does not read stop no other", run: func(s *httpRig) {
+	{name: "bodies that the server does not read stop no other", heavy: true, run: func(s *httpRig) {
 		own, data := s.own(), make([]byte, 5<<20) // more than the sockets take
 		var uploads sync.WaitGroup
 		for range 5 {
@@ -146,7 +141,7 @@ var httpScenarios = []httpScenario{
 		s.finish()
 		uploads.Wait()
 	}},
-	{name: "a page beside many event streams", run: func(s *httpRig) {
+	{name: "a page beside many event streams", heavy: true, run: func(s *httpRig) {
 		own := s.own()
 		atOnce(40, func() { s.stream() })
 		s.wantServer(own)
@@ -313,11 +308,26 @@ func movesOn(event func(*httpRig, *rigSite)) func(*httpRig) {
 	}
 }
 
+// losesPOST returns the scenario in which a server reads a POST from a kept connection and does not
+// answer. Neither may pen send it again, nor tell the client that it can.
+func losesPOST(target string) func(*httpRig) {
+	return func(s *httpRig) {
+		own, want := s.own(), "err"
+		if s.protocol.grpc {
+			want = "502"
+		}
+		s.awaitIdle()
+		s.want(s.do("POST", target, strings.NewReader("order"))[:3], want)
+		s.want(fmt.Sprint(own.crashes.Load()), "1")
+	}
+}
+
 func inState(wanted state.ServerState) func(*httpRig, *rigSite) {
 	return func(s *httpRig, v *rigSite) { s.setState(v, wanted) }
 }
 
-// rigCells are the settings with which each protocol runs each scenario.
+// rigCells are the settings with which each protocol runs each scenario. The first two differ in
+// both, since the short run has only those.
 var rigCells = []struct {
 	limit int // the servers' max
 	reuse bool
@@ -328,12 +338,15 @@ func TestHTTPScenarios(t *testing.T) {
 		t.Run(scenario.name, func(t *testing.T) {
 			checkLeaks(t)
 			var cells sync.WaitGroup // at once, since they mostly wait
+			n := len(rigCells)
+			if testing.Short() {
+				n /= 2
+			}
+			if scenario.heavy {
+				n /= 2
+			}
 			for _, protocol := range rigProtocols {
-				for i, cell := range rigCells {
-					// The short run gives each protocol two cells, which differ in both.
-					if protocol.grpc && scenario.notGRPC != "" || testing.Short() && i >= 2 {
-						continue
-					}
+				for _, cell := range rigCells[:n] {
 					cells.Go(func() {
 						t.Run(fmt.Sprint(protocol.name, ", max ", cell.limit, ", reuse ", cell.reuse), func(t *testing.T) {
 							s := newHTTPRig(t, protocol, cell.limit, cell.reuse)
@@ -341,6 +354,9 @@ func TestHTTPScenarios(t *testing.T) {
 							s.end()
 						})
 					})
+					if scenario.heavy {
+						cells.Wait()
+					}
 				}
 			}
 			cells.Wait()

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
@@ -145,6 +146,7 @@ func (s *httpRig) newSite(name string) *rigSite {
 	srv := &http.Server{
 		Handler:   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { v.serve(w, r, s.finished) }),
 		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10, MaxReceiveBufferPerConnection: 16 << 20},
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, socketKey{}, c) },
 		ConnState: func(_ net.Conn, to http.ConnState) {
 			v.conns.Add(map[http.ConnState]int32{http.StateNew: 1, http.StateClosed: -1}[to])
 		},
@@ -156,6 +158,9 @@ func (s *httpRig) newSite(name string) *rigSite {
 	s.t.Cleanup(func() { s.finish(); srv.Close(); serving.Wait() })
 	return v
 }
+
+// socketKey finds a request's connection in its context.
+type socketKey struct{}
 
 // serve answers as the path says, and otherwise with the site's name.
 func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan struct{}) {
@@ -185,8 +190,12 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 		w.Header().Set("WWW-Authenticate", "Basic realm=x, Negotiate")
 		io.WriteString(w, r.RemoteAddr)
 	case "crash":
+		conn := r.Context().Value(socketKey{}).(*net.TCPConn)
+		if rest == "late" {
+			time.Sleep(3 * crossingTime)
+			conn.SetLinger(0)
+		}
 		if v.crashes.Add(1) == 1 {
-			conn, _, _ := w.(http.Hijacker).Hijack()
 			conn.Close()
 		}
 	case "status":
@@ -227,7 +236,7 @@ func (s *httpRig) send(method, target string, body io.Reader, header ...string) 
 	return s.client.RoundTrip(request)
 }
 
-// do returns the status and the body of the response, or "error", or "no answer".
+// do returns the status and the body of the response, or "error", "refused" or "no answer".
 func (s *httpRig) do(method, target string, body io.Reader, header ...string) string {
 	var text []byte
 	r, err := s.send(method, target, body, header...)
@@ -241,6 +250,8 @@ func (s *httpRig) do(method, target string, body io.Reader, header ...string) st
 	case s.requests.Err() != nil:
 		s.t.Errorf("%s %s: %v", method, target, err)
 		return "no answer"
+	case strings.Contains(err.Error(), "REFUSED_STREAM"):
+		return "refused"
 	}
 	s.t.Logf("%s %s: %v", method, target, err)
 	return "error"

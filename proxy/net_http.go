@@ -5,8 +5,8 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"io"
 	"sync"
+	"syscall"
 	"time"
 
 	"pen/proxy/internal/http1"
@@ -116,7 +116,8 @@ func (h *httpConn) readHead(first bool) error {
 		case fault != http1.FaultNone:
 			return fault
 		case !first && len(h.in) == 0:
-			h.headDone() // it was an empty line
+			h.headDone() // it may have been an empty line
+			h.beginServerless()
 		}
 		if err := h.fill(h.stream == nil && (first || len(h.in) > 0)); err != nil {
 			return err
@@ -130,9 +131,6 @@ func (h *httpConn) readHead(first bool) error {
 // awaitRequest reads the next request of a client that has left its server, and reports whether
 // there is one.
 func (h *httpConn) awaitRequest() bool {
-	if len(h.in) == 0 {
-		h.beginServerless()
-	}
 	err := h.readHead(false)
 	if err != nil {
 		h.endRequests(err)
@@ -229,7 +227,7 @@ func (h *httpConn) releaseServer() bool {
 	h.xmu.Lock()
 	defer h.xmu.Unlock()
 	h.Restart()
-	h.leaving, h.serverErr = causeUnset, nil
+	h.leaving, h.serverErr, h.unsent = causeUnset, nil, false
 	return true
 }
 
@@ -240,24 +238,23 @@ func (h *httpConn) recoverRequest(ctx context.Context) bool {
 	if bad, ok := errors.AsType[badResponseError](h.serverErr); ok {
 		why = bad.error
 	}
-	closed := errors.Is(h.serverErr, io.EOF)
+	_, reset := errors.AsType[syscall.Errno](h.serverErr) // and not an error of TLS
 	if h.stream != nil && h.stream.passReset(h.conns[serverSide]) {
 		h.setCause(ServerReset)
 		h.dropServer()
 		return false
 	}
 	next := h.serverLost(h.repeat != nil, serverClose{
-		reset: !closed, unacked: h.unsent || rawconn.Unacked(withoutTLS(h.conns[serverSide])) > 0,
+		reset: reset, unacked: h.unsent || rawconn.Unacked(withoutTLS(h.conns[serverSide])) > 0,
 		after: time.Since(origin) - time.Duration(h.active.Load()),
 	})
 	h.dropServer()
 	if next == repeatRequest {
-		h.unsent = false
 		h.frontend.repeatedRequests.Add(1)
 		h.accessInfo.skipped.Store(true)
 		h.changeService(h.frontend)
 		h.xmu.Lock()
-		h.out, h.leaving, h.serverErr = h.repeat, causeUnset, nil
+		h.out, h.leaving, h.serverErr, h.unsent = h.repeat, causeUnset, nil, false
 		h.xmu.Unlock()
 		return h.connectFor(ctx, true)
 	}
@@ -268,7 +265,7 @@ func (h *httpConn) recoverRequest(ctx context.Context) bool {
 	}
 	if h.setCause(h.leaving); next == refuseStream {
 		h.stream.locked(h.stream.Refuse)
-	} else if closed {
+	} else if h.leaving == ServerClosed {
 		h.closeWrite(clientSide)
 	}
 	return false

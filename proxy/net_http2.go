@@ -18,7 +18,7 @@ import (
 // netSession is an HTTP/2 client on goroutines. Each stream is served by an httpConn.
 type netSession struct {
 	conn    *netConn
-	ctx     context.Context // of conn
+	ctx     context.Context // ends with conn
 	streams sync.WaitGroup
 	// turn holds a token while a stream may select a server. A new client sends many requests at
 	// once, which must not each get a different server, nor all race for a server's last free slot.
@@ -43,6 +43,7 @@ type netStream struct {
 // been read from it already.
 func (c *netConn) serveHTTP2(ctx context.Context, from requester, mode state.Forwarded, early []byte) {
 	e, f := c.engine, c.frontend
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // streams outlast the engine's, see stop
 	s := &netSession{
 		conn: c, ctx: ctx, turn: wait.NewSignal(), freed: wait.NewSignal(), onBegun: c.countAsSlow(),
 		http2Client: http2Client{entry: f, from: from, forwarded: mode, number: c.number},
@@ -69,6 +70,7 @@ func (c *netConn) serveHTTP2(ctx context.Context, from requester, mode state.For
 	s.locked(s.protocol.Abort)
 	s.end()
 	c.close()
+	cancel()
 	others.Wait()
 	s.streams.Wait()
 	s.locked(s.stopBeingSlow)
@@ -81,16 +83,20 @@ func (s *netSession) runSender() {
 	c := s.conn
 	if err := s.send(func(n int) { c.sent.Add(uint64(n)); c.touch() }); err != nil {
 		c.close()
+		s.end() // the receiver may be waiting for room
 		return
 	}
 	_ = c.raw.SetDeadline(time.Now().Add(lastResponseTimeout))
 	c.closeWrite(clientSide)
 }
 
+// runTimer applies the protocol's timeouts. At the end it bounds the wait for a client that does not
+// read its last frames.
 func (s *netSession) runTimer() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for broken := false; !broken; {
+	done, broken := false, false
+	for !done {
 		select {
 		case <-s.ended:
 			return
@@ -98,10 +104,14 @@ func (s *netSession) runTimer() {
 		}
 		s.locked(func() {
 			timer.Reset(s.protocol.Tick(time.Now()))
-			broken = s.protocol.Broken()
+			done, broken = s.protocol.Done(), s.protocol.Broken()
 		})
 	}
-	_ = s.conn.raw.SetDeadline(time.Now().Add(lastResponseTimeout)) // it may not read its GOAWAY
+	if broken {
+		_ = s.conn.raw.SetDeadline(time.Now().Add(lastResponseTimeout))
+	} else {
+		s.conn.startFlush()
+	}
 }
 
 // stop is flushAndClose for an HTTP/2 client. Its streams may finish only if the process ends, which
@@ -164,14 +174,16 @@ func (s *netStream) serve(ctx context.Context) {
 	c.raw, c.conns[clientSide], c.addrs = s, s, session.conn.clientAddrs()
 	h := c.newHTTPConn(session.from, session.forwarded)
 	h.stream, h.httpExchange.stream = s, &s.clientStream
-	defer context.AfterFunc(ctx, h.abandon)()
+	stopWatching := context.AfterFunc(ctx, h.abandon)
 	if !c.engine.add(c, nil) {
 		c.setCause(NodeStandsBy)
+		s.locked(s.Refuse)
 	} else if err := h.readHead(true); err != nil {
 		h.endRequests(err)
 	} else if h.findServer(ctx) {
 		h.useServer(ctx)
 	}
+	stopWatching() // release ends ctx
 	h.release()
 	s.locked(func() { s.release(c.engine.engineShare) })
 	if session.freed.Send(); s.service != nil {

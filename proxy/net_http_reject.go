@@ -16,9 +16,13 @@ func (h *httpConn) endRequests(err error) {
 	_, unsent := errors.AsType[writeError](err)
 	fault, faulty := errors.AsType[http1.Fault](err)
 	h.xmu.Lock()
-	// relayResponses may still repeat the request, or find a response.
-	undecided := h.leaving != causeUnset || unsent && (h.stream != nil || h.repeat != nil)
-	h.requestsEnded, h.unsent = !undecided, true
+	for h.writingLast() { // a client that leaves right after its response must not cost the pool a connection
+		h.changed.Wait()
+	}
+	// relayResponses may still repeat the request, or find a response. A stream's EOF only says that its
+	// response is complete.
+	undecided := h.leaving != causeUnset || unsent && (h.stream != nil || h.repeat != nil) || h.stream != nil && errors.Is(err, io.EOF)
+	h.requestsEnded, h.unsent = !undecided, unsent
 	h.xmu.Unlock()
 	switch {
 	case undecided:
@@ -29,11 +33,6 @@ func (h *httpConn) endRequests(err error) {
 	case h.loadFlag(&h.readClosed[clientSide]): // pen stopped reading on purpose
 	case timedOut(err):
 		h.rejectRequest(http1.FaultTime)
-	case h.stream != nil && errors.Is(err, io.EOF): // its response is complete
-		h.xmu.Lock()
-		h.requestsEnded, h.unsent = false, false
-		h.noteProgress()
-		h.xmu.Unlock()
 	default:
 		h.readStopped(clientSide, err)
 	}

@@ -86,7 +86,7 @@ func (h *httpConn) relayRequests() error {
 			return err
 		}
 		h.xmu.Lock()
-		for len(h.in) > 0 && h.Step() == http1.Wait && !h.Rerouted() && h.leaving == causeUnset {
+		for len(h.in) > 0 && h.holdsInput() {
 			h.changed.Wait()
 		}
 		h.noteProgress()
@@ -119,6 +119,15 @@ func (h *httpConn) relayRequests() error {
 		}
 	}
 }
+
+// holdsInput reports whether the client's next bytes must wait for a response. The caller holds xmu.
+func (h *httpConn) holdsInput() bool {
+	return (h.Step() == http1.Wait || h.writingLast()) && !h.Rerouted() && h.leaving == causeUnset
+}
+
+// writingLast reports whether the relay leaves its server as soon as the present write to the client
+// returns. The caller holds xmu.
+func (h *httpConn) writingLast() bool { return h.writing && h.Step() == http1.Release }
 
 func (h *httpConn) isLeaving() bool {
 	h.xmu.Lock()
@@ -179,8 +188,10 @@ func (h *httpConn) readClient(limit int) ([]byte, error) {
 	}
 	h.reader.limit = limit
 	data, err := h.reader.read()
-	h.read[clientSide].Add(uint64(len(data)))
-	h.touch()
+	if len(data) > 0 { // a read that leave has ended is no traffic, see serverClose
+		h.read[clientSide].Add(uint64(len(data)))
+		h.touch()
+	}
 	return data, err
 }
 
