@@ -24,6 +24,7 @@ type rigProtocol struct {
 	name             string
 	engine           testEngine
 	tls, http2, grpc bool
+	serverTLS        bool // ssl_servers
 }
 
 // rigProtocols has every protocol on every engine.
@@ -36,7 +37,11 @@ var rigProtocols = func() (all []rigProtocol) {
 			rigProtocol{name: "gRPC without TLS on " + e.name, engine: e, http2: true, grpc: true},
 		)
 	}
-	return all
+	// With ssl_servers the loops leave every client to the goroutines.
+	return append(all,
+		rigProtocol{name: "HTTP1 to TLS servers", engine: testEngines[0], serverTLS: true},
+		rigProtocol{name: "gRPC to TLS servers", engine: testEngines[0], http2: true, grpc: true, serverTLS: true},
+	)
 }()
 
 // httpRig is where an httpScenario runs: a service with `http`, its two servers, and one client. The
@@ -66,6 +71,7 @@ func newHTTPRig(t *testing.T, protocol rigProtocol, limit int, reuse bool) *http
 	if protocol.tls {
 		s.text(state.OptTLSCertificate, certtest.WriteFile(t, t.TempDir(), "cert.pem", s.root.Issue("localhost").Both()))
 	}
+	s.secureServers("")
 	for i, name := range []string{"a", "b"} {
 		s.sites[i] = s.newSite(name)
 		s.sites[i].index = i
@@ -75,6 +81,18 @@ func newHTTPRig(t *testing.T, protocol rigProtocol, limit int, reuse bool) *http
 	s.start()
 	s.client = s.newClient()
 	return s
+}
+
+// secureServers sets ssl_servers in a service, if the protocol has it.
+func (s *httpRig) secureServers(service string) {
+	if s.protocol.serverTLS {
+		s.apply(state.Set{Service: service, Option: state.OptServerTLS, Value: state.Int(int(state.ServerTLSInsecure))})
+	}
+}
+
+func (s *httpRig) route(pattern, service string, servers ...string) {
+	s.safe.route(pattern, service, servers...)
+	s.secureServers(service)
 }
 
 // newClient returns a client with connections of its own.
@@ -142,6 +160,9 @@ func (s *httpRig) newSite(name string) *rigSite {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	if s.protocol.serverTLS {
+		ln = tls.NewListener(ln, &tls.Config{Certificates: []tls.Certificate{s.root.Issue("localhost").Pair()}, NextProtos: httpProtocols})
+	}
 	v := &rigSite{name: name, address: ln.Addr().String()}
 	srv := &http.Server{
 		Handler:   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { v.serve(w, r, s.finished) }),
@@ -152,6 +173,7 @@ func (s *httpRig) newSite(name string) *rigSite {
 		},
 	}
 	srv.Protocols.SetHTTP1(true)
+	srv.Protocols.SetHTTP2(true)
 	srv.Protocols.SetUnencryptedHTTP2(true)
 	var serving sync.WaitGroup
 	serving.Go(func() { srv.Serve(ln) })
@@ -190,10 +212,13 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 		w.Header().Set("WWW-Authenticate", "Basic realm=x, Negotiate")
 		io.WriteString(w, r.RemoteAddr)
 	case "crash":
-		conn := r.Context().Value(socketKey{}).(*net.TCPConn)
+		conn := r.Context().Value(socketKey{}).(net.Conn)
+		if secure, ok := conn.(*tls.Conn); ok {
+			conn = secure.NetConn()
+		}
 		if rest == "late" {
 			time.Sleep(3 * crossingTime)
-			conn.SetLinger(0)
+			setResetOnClose(conn)
 		}
 		if v.crashes.Add(1) == 1 {
 			conn.Close()
