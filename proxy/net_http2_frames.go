@@ -38,6 +38,11 @@ func (c *framedConn) locked(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
+	c.changed()
+}
+
+// changed acts on a use of the protocol. The caller holds mu.
+func (c *framedConn) changed() {
 	if c.onChange(); len(c.protocol.Output()) > 0 || c.protocol.Done() {
 		c.hasOutput.Send()
 	}
@@ -179,14 +184,21 @@ func (s *streamConn) Read(b []byte) (int, error) {
 // badResponseError says why a server's response cannot be sent as HTTP/2.
 type badResponseError struct{ error }
 
-func (s *streamConn) Write(b []byte) (n int, err error) {
+// tryWrite is Write without waiting.
+func (s *streamConn) tryWrite(b []byte) (int, error) {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	n, err := s.stream.Write(b)
+	if n > 0 || !errors.Is(err, http2.ErrWouldBlock) { // otherwise the writer would wake itself
+		s.conn.changed()
+	}
+	return n, err
+}
+
+func (s *streamConn) Write(b []byte) (n int, _ error) {
 	for !s.expired(forWriting) {
-		s.locked(func() {
-			var m int
-			m, err = s.stream.Write(b[n:])
-			n += m
-		})
-		switch {
+		m, err := s.tryWrite(b[n:])
+		switch n += m; {
 		case err == nil || errors.Is(err, http2.ErrReset):
 			return n, err
 		case !errors.Is(err, http2.ErrWouldBlock):

@@ -66,6 +66,31 @@ func TestHTTPEmptyLineAfterARequestKeepsIdleTimeout(t *testing.T) {
 	})
 }
 
+// countedWrites counts the calls of Write.
+type countedWrites struct {
+	io.ReadWriter
+	calls int
+}
+
+func (w *countedWrites) Write(b []byte) (int, error) {
+	w.calls++
+	return w.ReadWriter.Write(b)
+}
+
+func TestNetGRPCWriterSleepsWithoutAWindow(t *testing.T) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	c := newGRPCConn(dial(t, startServer(t, loopback, func(c duplex) { io.Copy(io.Discard, c) })), &work)
+	defer c.Close()
+	writes := &countedWrites{ReadWriter: c.stream}
+	c.stream = writes
+	c.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+	_, err := io.WriteString(c, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n"+strings.Repeat("x", 100_000))
+	if !timedOut(err) || writes.calls > 50 {
+		t.Errorf("got %v after %d attempts, want a timeout after a few", err, writes.calls)
+	}
+}
+
 // Where there are no loops, the end of the engine's context begins the stop.
 func TestNetStopLetsStreamsFinish(t *testing.T) {
 	arrived, answer := make(chan struct{}), make(chan struct{})
