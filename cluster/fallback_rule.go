@@ -177,7 +177,7 @@ func (e PeerEvidence) whyNoPair() string {
 // DecideFallback returns what a node without a quorum should do with the address. hb is the
 // heartbeat timeout, see Fallback.Timeout.
 func DecideFallback(e Evidence, hb time.Duration) Decision {
-	if e.Ordered && !(e.Disabled && e.Learner) {
+	if e.Ordered && (!e.Disabled || !e.Learner) {
 		// The gateway stays as it is: keepsAddress must compare what this node reports to the peer.
 		e.Disabled, e.Claimed, e.RepliesUnheard = false, false, false
 	}

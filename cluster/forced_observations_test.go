@@ -14,7 +14,8 @@ import (
 func TestObservationsOfAMonthAreMerged(t *testing.T) {
 	first := state.Address{Host: "app.test", IP: netip.MustParseAddr("10.0.0.1")}
 	base, err := state.New().View().Preview(state.Command{Ops: []state.Op{
-		state.SetLevel{Level: state.NewestLevel}, state.SetSeed{Seed: []byte("seed")},
+		state.SetLevel{Level: state.NewestLevel},
+		state.SetSeed{Seed: []byte("seed")},
 		state.SetServer{Fields: state.FieldAddress, Server: state.Server{Address: first}},
 	}})
 	if err != nil {

@@ -131,8 +131,9 @@ func (c *http2Client) use(f *frontend, now time.Time) (*serviceUse, Cause) {
 	if use := c.services[f]; use != nil {
 		return use, causeUnset
 	}
-	use, why := &serviceUse{}, causeUnset
+	use := &serviceUse{}
 	if f != c.entry {
+		var why Cause
 		f.accepted.Add(1)
 		if use.counts, why = f.admitClient(c.from.addr, now); why != causeUnset {
 			return nil, why

@@ -35,14 +35,14 @@ func newSafe(t testing.TB, opts Options, servers ...string) *safe {
 }
 
 // startSafe starts a proxy with a certificate.
-func (p *testProxy) startSafe() *safe {
-	t := p.t
+func (s *testProxy) startSafe() *safe {
+	t := s.t
 	t.Helper()
-	s := &safe{testProxy: p, root: certtest.NewAuthority(t, "root", nil), dir: t.TempDir()}
-	s.apply(state.SetLevel{Level: 2})
-	s.text(state.OptTLSCertificate, certtest.WriteFile(t, s.dir, "cert.pem", s.root.Issue("localhost").Both()))
-	s.start()
-	return s
+	secure := &safe{testProxy: s, root: certtest.NewAuthority(t, "root", nil), dir: t.TempDir()}
+	secure.apply(state.SetLevel{Level: 2})
+	secure.text(state.OptTLSCertificate, certtest.WriteFile(t, secure.dir, "cert.pem", secure.root.Issue("localhost").Both()))
+	secure.start()
+	return secure
 }
 
 func (s *safe) text(o state.Option, v string) { s.t.Helper(); s.set(o, state.Text(v)) }

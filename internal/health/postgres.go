@@ -58,7 +58,7 @@ func (p postgres) login(ctx context.Context, c *conn, s *Server) error {
 			} else if err != nil {
 				return p.withoutTLS()
 			}
-			defer t.Close()
+			defer func() { _ = t.Close() }()
 			session.w, session.r, session.overTLS = t, bufio.NewReader(t), true
 		case answer[0] != 'E': // which it sends if it cannot start a process
 			return errNotPostgres

@@ -40,7 +40,7 @@ func TestScriptsOfTheFirstRelease(t *testing.T) {
 		return got
 	})
 	for what, before := range released {
-		if now := ours[what]; now != before && !(strings.HasPrefix(what, "servers ") && len(missing(before, now)) == 0) {
+		if now := ours[what]; now != before && (!strings.HasPrefix(what, "servers ") || len(missing(before, now)) > 0) {
 			t.Errorf("%s: got %q, want %q", what, now, before)
 		}
 	}

@@ -140,7 +140,7 @@ func (r *Recorder) Record(now time.Time, readings []Reading, serving bool) {
 		r.series = map[Key]*recorded{}
 	}
 	r.omitted = max(len(readings)-MaxSeries, 0)
-	steps := int(min(max((now.Sub(r.last).Round(Step))/Step, 1), time.Duration(Length)))
+	steps := int(min(max(now.Sub(r.last).Round(Step)/Step, 1), time.Duration(Length)))
 	r.last = now
 	for _, reading := range readings[:len(readings)-r.omitted] {
 		s := r.series[reading.Key]

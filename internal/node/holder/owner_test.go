@@ -59,8 +59,10 @@ func (s *surroundings) TransferBeforeExit(context.Context) error {
 	return nil
 }
 
-func (s *surroundings) SetAddresses(a cluster.Addresses)       { s.locked(func() { s.addresses = a }) }
-func (s *surroundings) SetImpaired(why string)                 { s.locked(func() { s.impaired = why }) }
+func (s *surroundings) SetAddresses(a cluster.Addresses) { s.locked(func() { s.addresses = a }) }
+
+func (s *surroundings) SetImpaired(why string) { s.locked(func() { s.impaired = why }) }
+
 func (s *surroundings) SetHolderStatus(h cluster.HolderStatus) { s.locked(func() { s.published = h }) }
 func (s *surroundings) HasSuccessor(term uint64) bool          { return s.led(term) }
 func (s *surroundings) SuccessorHolds(term uint64) bool        { return s.led(term) }
