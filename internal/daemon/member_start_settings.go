@@ -77,11 +77,12 @@ func (m *member) seedCluster(ctx context.Context) error {
 // adoptSettings puts the cluster's settings in force on this node, and warns if its file differs.
 func (m *member) adoptSettings() {
 	m.fillAddresses()
+	incomplete := m.file.isFirstSeed(m.filePlan()) // asked first: the seed may be completed meanwhile
 	c, err := m.file.seed(m.filePlan(), "")
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)
-	case changeCount(c) > 1 && !m.file.isFirstSeed(m.filePlan()): // one is the seed, which is no setting
+	case changeCount(c) > 1 && !incomplete: // one is the seed, which is no setting
 		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", changeCount(c)-1)
 	}
 	m.owner.SettingsKnown()
