@@ -31,6 +31,7 @@ type httpExchange struct {
 	from   requester
 	stream *clientStream // nil: an HTTP/1 client
 	reused bool          // the server's connection comes from a pool
+	shared bool          // its service shared connections when the request was prepared
 }
 
 // init prepares x for a client's first request.
@@ -56,7 +57,7 @@ func (x *httpExchange) mustLeave(f *frontend, v *backend.Server, now state.Time)
 
 // prepare returns the first output of the Exchange as a server of f gets it.
 func (x *httpExchange) prepare(f *frontend, out []byte) []byte {
-	if x.reused = false; x.stream != nil || f.sharesServers() {
+	if x.reused, x.shared = false, f.sharesServers(); x.stream != nil || x.shared {
 		return x.Borrow(out)
 	}
 	return out
@@ -75,7 +76,7 @@ func (x *httpExchange) poolKey(f *frontend, v *backend.Server) (poolKey, bool) {
 	switch {
 	case x.stream == nil:
 		return poolKey{service: f, server: v}, x.Borrows() && f.sharesServers()
-	case f.sharesServers() && !x.HasLogin():
+	case x.shared && f.sharesServers() && !x.HasLogin():
 		return poolKey{service: f, server: v, grpc: x.stream.IsGRPC()}, true
 	}
 	return x.stream.ownKey(f), true

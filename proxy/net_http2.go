@@ -12,6 +12,7 @@ import (
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/http2"
+	"pen/proxy/internal/rawconn"
 	"pen/state"
 )
 
@@ -86,8 +87,23 @@ func (s *netSession) runSender() {
 		s.end() // the receiver may be waiting for room
 		return
 	}
+	s.awaitDelivery()
 	_ = c.raw.SetDeadline(time.Now().Add(lastResponseTimeout))
 	c.closeWrite(clientSide)
+}
+
+// awaitDelivery waits until the client has the end of its responses. After a close, its next
+// WINDOW_UPDATE would cause a reset that discards them. runTimer bounds the wait.
+func (s *netSession) awaitDelivery() {
+	broken := false
+	s.locked(func() { broken = s.protocol.Broken() })
+	for !broken && rawconn.Unacked(s.conn.raw) > 0 {
+		select {
+		case <-s.ended:
+			return
+		case <-time.After(lastResponseTimeout / 20):
+		}
+	}
 }
 
 // runTimer applies the protocol's timeouts. At the end it bounds the wait for a client that does not
@@ -265,7 +281,7 @@ func (s *netStream) passReset(server net.Conn) (reset bool) {
 	if g, ok := server.(*grpcConn); ok {
 		g.locked(func() {
 			code, reset = g.client.ResetCode()
-			reset = reset && !g.broken
+			reset = reset && (g.wasReset || !g.client.Broken())
 		})
 	}
 	if reset {

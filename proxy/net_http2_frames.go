@@ -234,9 +234,9 @@ func (s *streamConn) setDeadline(what int, t time.Time) error {
 // grpcConn is a server connection that speaks HTTP/2, and carries one call at a time.
 type grpcConn struct {
 	streamConn
-	frames framedConn
-	client *http2.Client
-	broken bool // the socket has ended before the current call did; guarded by frames.mu
+	frames   framedConn
+	client   *http2.Client
+	wasReset bool // the server has reset the current call before the socket ended; guarded by frames.mu
 }
 
 // newGRPCConn begins to speak HTTP/2 on socket. work runs its goroutines.
@@ -250,7 +250,7 @@ func newGRPCConn(socket net.Conn, work *sync.WaitGroup) *grpcConn {
 		_ = s.frames.receive(func(int) {})
 		s.locked(func() {
 			_, reset := s.client.ResetCode()
-			s.broken = !reset
+			s.wasReset = reset && !s.client.Broken()
 			s.client.Abort()
 		})
 	})
