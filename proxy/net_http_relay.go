@@ -114,7 +114,7 @@ func (h *httpConn) relayRequests() error {
 		default:
 			err = h.fill(step == http1.Relay && len(h.in) > 0 && !h.InRequest())
 		}
-		if err != nil && !(timedOut(err) && h.isLeaving()) {
+		if err != nil && (!timedOut(err) || !h.isLeaving()) {
 			return err
 		}
 	}
