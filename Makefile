@@ -3,7 +3,6 @@ COMMIT = $(shell git describe --always --abbrev=7 --exclude='*' --dirty=.dirty 2
 VERSION ?= $(shell cat internal/base/buildinfo/VERSION)$(addprefix +,$(COMMIT))
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 NFPM = github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
-GOTESTSUM = gotest.tools/gotestsum@v1.13.0
 FUZZTIME ?= 10s
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
@@ -36,17 +35,19 @@ test: peers ## every package, in some minutes; what takes long is left to test-l
 
 test-long: peers lint race simulations trials ## all that must hold before a change is merged
 
-# Failures that are few and happen once are named at the end.
-RETRY = go run $(GOTESTSUM) --format standard-quiet --rerun-fails=1 --rerun-fails-max-failures=12 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race
+# The packages whose tests have leases or timeouts in real time run one at a time.
+REAL_TIME = ^pen/(cluster|vip|proxy$$|proxy/direct|internal/daemon|internal/health)
+RERUN_LISTED = .ci/with-programs .ci/rerun-listed -timeout 30m
 
-race: ## the packages of the program in full, under the race detector (needs a C compiler); one at a time, for many tests look at the clock; those that fail run once more if they are few, and are named
-	CGO_ENABLED=1 .ci/with-programs $(RETRY) --packages "$$(go list ./... | grep -v '^pen/test/')" -- -race -timeout 20m -p 1 -parallel 4
+race: ## the packages of the program in full, under the race detector (needs a C compiler); only tests in .ci/reruns run again
+	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '^pen/test/|$(REAL_TIME)')" $(RERUN_LISTED) -race -parallel 4
+	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -E '$(REAL_TIME)')" $(RERUN_LISTED) -race -p 1 -parallel 4
 
 simulations: ## what skips under the race detector, in full: clusters in virtual time, a million clients
 	go test -p 1 -parallel 8 ./cluster ./cluster/internal/transport ./state
 
 trials: ## the tests of whole programs in full, rerun as in race; the programs are those that are shipped
-	.ci/with-programs $(RETRY) --packages ./test/... -- -timeout 20m -p 1
+	PACKAGES=./test/... $(RERUN_LISTED) -p 1
 
 .PHONY: audit
 audit: ## known vulnerabilities and licences of what the programs are made of; needs the network, and says so
