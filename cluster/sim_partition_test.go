@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 )
@@ -36,6 +37,36 @@ func TestSimHealedPartitionTakesOneElection(t *testing.T) {
 			}})
 		})
 	}
+}
+
+// What a dead leader had sent reaches a follower that was cut off, and restarts its timers. Only
+// the other follower has the log to win, and by then its raft may be collecting pre-votes.
+func TestSimLateDataOfADeadLeaderDelaysByOneTimeout(t *testing.T) {
+	const step = 4 * ms
+	simulate(t, 1, weather{hb: 200 * ms, script: func(s *sim) {
+		var slow []time.Duration
+		for late := step; late < s.w.hb; late += step {
+			leader, _ := s.steadyLeader()
+			behind, ahead := (leader+1)%simNodes, (leader+2)%simNodes
+			var cut sync.WaitGroup
+			cut.Go(func() { s.partition([][2]int{{leader, behind}}, 900*ms+late) })
+			for range 90 {
+				s.nodes[leader].core.raft.Apply([]byte("x"), 0)
+				time.Sleep(10 * ms)
+			}
+			s.kill(leader, true)
+			cut.Wait()
+			healed := time.Now()
+			await(s.t, "a lease", 5*time.Second, func() bool { return s.look(behind) || s.look(ahead) })
+			if took := time.Since(healed); took > 2*s.w.hb {
+				slow = append(slow, took)
+			}
+			s.start(leader, nil)
+		}
+		if len(slow) > 2 { // raft's timers are random, and may make two candidates
+			s.t.Errorf("after the late data, there was no lease for %v", slow)
+		}
+	}})
 }
 
 // partition cuts ways between nodes for a while.

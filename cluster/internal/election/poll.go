@@ -104,6 +104,12 @@ func lastLogEntry(r *raft.Raft) (index, term uint64) {
 	return index, term
 }
 
+// hasNewerLog reports whether raft's log is more up to date than one that ends at term and index.
+func hasNewerLog(r *raft.Raft, term, index uint64) bool {
+	ownIndex, ownTerm := lastLogEntry(r)
+	return ownTerm > term || ownTerm == term && ownIndex > index
+}
+
 // AnswerPoll reports whether this node would vote for the polling node. Like a vote, the answer is
 // delayed until the vote rule allows it.
 func (e *Elector) AnswerPoll(q Poll, down <-chan struct{}) bool {
@@ -111,8 +117,7 @@ func (e *Elector) AnswerPoll(q Poll, down <-chan struct{}) bool {
 	if r == nil || !e.awaitFallbackEnd(q.LastTerm, q.LastIndex, down) || !e.awaitVoteAllowed(down) || r.State() == raft.Leader || e.DiskStuck != nil && e.DiskStuck() {
 		return false
 	}
-	index, term := lastLogEntry(r)
-	if term > q.LastTerm || term == q.LastTerm && index > q.LastIndex {
+	if hasNewerLog(r, q.LastTerm, q.LastIndex) {
 		return false
 	}
 	e.mu.Lock()

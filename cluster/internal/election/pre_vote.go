@@ -1,6 +1,7 @@
 package election
 
 import (
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +36,18 @@ func (p *preVotes) tryCandidacy(now time.Time, hasPrecedence bool) bool {
 	}
 	p.standsUntil = now.Add(PromiseTime)
 	return true
+}
+
+// grantsDespiteLeader reports whether raft would have granted a pre-vote if it had forgotten its
+// leader. Raft remembers a silent leader for up to 3 HB, whereas the vote rule, which the request
+// has passed, gives it up after one. A refused candidate would wait for raft's timer, since a node
+// that collects pre-votes cannot poll.
+func (e *Elector) grantsDespiteLeader(candidate string, q *raft.RequestPreVoteRequest) bool {
+	r := e.Raft.Load()
+	if r == nil || r.State() != raft.Follower || q.Term < r.CurrentTerm() || !slices.Contains(Voters(r), candidate) {
+		return false
+	}
+	return !hasNewerLog(r, q.LastLogTerm, q.LastLogIndex)
 }
 
 // confirmPreVote reports whether a pre-vote that raft has granted may be sent.

@@ -19,6 +19,9 @@ func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
 	}
 	t.elector.votesInRaft.Add(1)
 	defer t.elector.votesInRaft.Add(-1)
+	if q, ok := rpc.Command.(*raft.RequestVoteRequest); ok {
+		q.LeadershipTransfer = true // or raft refuses while it remembers a leader, see grantsDespiteLeader
+	}
 	answer := make(chan raft.RPCResponse, 1)
 	if !t.deliver(raft.RPC{Command: rpc.Command, RespChan: answer}) {
 		rpc.Respond(nil, raft.ErrTransportShutdown)
@@ -28,7 +31,8 @@ func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
 	case a := <-answer:
 		switch v := a.Response.(type) {
 		case *raft.RequestPreVoteResponse:
-			v.Granted = v.Granted && t.elector.confirmPreVote(candidate)
+			q := rpc.Command.(*raft.RequestPreVoteRequest)
+			v.Granted = (v.Granted || t.elector.grantsDespiteLeader(candidate, q)) && t.elector.confirmPreVote(candidate)
 		case *raft.RequestVoteResponse:
 			if !v.Granted {
 				t.elector.onVoteRefused()
