@@ -37,6 +37,21 @@ func (s script) serve(c net.Conn) {
 	}
 }
 
+// result runs a check once and returns what it says, "" if the server is well.
+func result(t testing.TB, s *Server, check string) (string, error) {
+	t.Helper()
+	c, err := ParseText(check)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	if err = c.Run(ctx, s); err == nil {
+		return "", nil
+	}
+	return err.Error(), err
+}
+
 // scripted is a server of which each connection follows the script.
 func scripted(s script) *Server {
 	return &Server{Address: "10.0.0.1:80", Dial: func(context.Context, string) (net.Conn, error) {

@@ -28,21 +28,6 @@ func atAddress(address string) *Server {
 	}}
 }
 
-// result runs a check once and returns what it says, "" if the server is well.
-func result(t testing.TB, s *Server, check string) (string, error) {
-	t.Helper()
-	c, err := ParseText(check)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	if err = c.Run(ctx, s); err == nil {
-		return "", nil
-	}
-	return err.Error(), err
-}
-
 // becomes waits until a check says what is wanted: servers start and change in their own time.
 func becomes(t testing.TB, s *Server, check, want string) {
 	t.Helper()
