@@ -171,6 +171,7 @@ func TestRecipeForPatroni(t *testing.T) {
 	}
 	s.shell("touch patroni1/primary patroni2/replica")
 	s.startWithoutWarnings()
+	s.holder(s.nodes...).says("state failed", "service", "primary", "server", "1") // until then it may get clients
 
 	psql := func(port, query string) []string {
 		return []string{bin + "/psql", "-XAt", "-h", "10.0.0.10", "-p", port, "-U", "postgres", "-c", query}
