@@ -71,7 +71,7 @@ func (k *Keyword) short() string {
 
 // Notes that many keywords share.
 const (
-	notePerService  = "applies to one service"
+	notePerService  = "about one service"
 	noteTellsValue  = "without a value, it prints the current one"
 	noteControlOnly = "only on the control port"
 )

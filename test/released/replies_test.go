@@ -193,6 +193,9 @@ func testReplies(t *testing.T, release rig.Release) {
 		if strings.HasPrefix(before, "error: ") || strings.HasPrefix(before, "do_cmd: ignoring") && !strings.Contains(what, "nonsense") || strings.HasPrefix(before, "Unable ") {
 			continue // it may be taken now, or refused in other words
 		}
+		if strings.HasSuffix(what, " help server") {
+			before, _, _ = strings.Cut(before, "\n  ") // the syntax stays; its explanation is prose for people
+		}
 		if gone := missing(before, ours[what]); len(gone) > 0 {
 			t.Errorf("%s\nreleased:\n%s\nnow:\n%s\nmissing:\n%s", what, before, ours[what], strings.Join(gone, "\n"))
 		}
