@@ -53,9 +53,11 @@ func (l *Lab) configuration(more []string) string {
 		"cluster shop",
 		"cluster_key cluster.key",
 		"peers " + strings.Join(peers, " "),
-		"vip " + VIP.String() + "/24",
-		fmt.Sprintf("listen %d", Port),
 	}
+	if l.router == nil {
+		lines = append(lines, "vip "+VIP.String()+"/24")
+	}
+	lines = append(lines, fmt.Sprintf("listen %d", Port))
 	for i, s := range l.Servers {
 		lines = append(lines, fmt.Sprintf("server %d address %s port %d", i, s.Addr, Port))
 	}

@@ -83,7 +83,11 @@ func (n *Node) PowerOn() error {
 }
 
 func (n *Node) ports() map[string]string {
-	return map[string]string{n.port(): "front", n.backPort(): "back"}
+	front := "front"
+	if n.lab.router != nil {
+		front = routedBridge(n.number + 1)
+	}
+	return map[string]string{n.port(): front, n.backPort(): "back"}
 }
 
 // setPort adds a port to a bridge or takes it out. An ioctl is done in

@@ -3,26 +3,37 @@
 package lab
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
+	"runtime"
 	"strings"
+	"sync"
 	"time"
 )
 
 // Fetch is one request of a client. It tells the server that has answered, and
 // the node that the request went through.
-func (l *Lab) Fetch(client int) (server string, node *Node, err error) {
+func (l *Lab) Fetch(client int) (server string, node *Node, err error) { return l.FetchAt(VIP, client) }
+
+// FetchAt is Fetch from another address, of either family.
+func (l *Lab) FetchAt(to netip.Addr, client int) (server string, node *Node, err error) {
 	var answer []byte
 	err = l.clients.do(func() (err error) {
-		answer, err = fetch(client)
+		answer, err = fetch(to, client, time.Second)
 		return err
 	})
 	if err != nil {
 		return "", nil, fmt.Errorf("client %s: %w", ClientAddr(client), err)
 	}
+	return l.readAnswer(client, answer)
+}
+
+// readAnswer returns the server and the node that an answer names.
+func (l *Lab) readAnswer(client int, answer []byte) (server string, node *Node, err error) {
 	_, body, _ := strings.Cut(string(answer), "\r\n\r\n")
 	name, from, ok := strings.Cut(strings.TrimSpace(body), " ")
 	if !ok {
@@ -36,14 +47,18 @@ func (l *Lab) Fetch(client int) (server string, node *Node, err error) {
 	return "", nil, fmt.Errorf("client %s: %s came from %s, which is no node", ClientAddr(client), name, from)
 }
 
-func fetch(client int) ([]byte, error) {
-	d := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: ClientAddr(client).AsSlice()}}
-	c, err := d.Dial("tcp4", netip.AddrPortFrom(VIP, Port).String())
+func fetch(to netip.Addr, client int, patience time.Duration) ([]byte, error) {
+	from := ClientAddr(client)
+	if to.Is6() {
+		from = ClientAddr6(client)
+	}
+	d := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: from.AsSlice()}}
+	c, err := d.Dial("tcp", netip.AddrPortFrom(to, Port).String())
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(time.Second))
+	c.SetDeadline(time.Now().Add(patience))
 	if _, err := c.Write(request); err != nil {
 		return nil, err
 	}
@@ -52,4 +67,39 @@ func fetch(client int) ([]byte, error) {
 		err = errors.New("no answer, only the end")
 	}
 	return answer, err
+}
+
+// FirstAnswer sends a request every 2 ms, and returns when the first was answered through another
+// node than old. No request waits for an earlier one, whose packets may have been dropped.
+func (l *Lab) FirstAnswer(ctx context.Context, old *Node) (time.Time, error) {
+	const threads, every = 50, 2 * time.Millisecond
+	ctx, stop := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer stop()
+	answered := make(chan time.Time, threads)
+	for client := range threads {
+		asking.Go(func() {
+			runtime.LockOSThread() // stays locked: the thread ends in the clients' namespace
+			if moveTo(netnsDir+"/"+l.clients.name) != nil {
+				return
+			}
+			time.Sleep(time.Duration(client) * every)
+			turn := time.NewTicker(threads * every)
+			defer turn.Stop()
+			for ; ctx.Err() == nil; <-turn.C {
+				answer, _ := fetch(VIP, client, threads*every)
+				if _, n, err := l.readAnswer(client, answer); err == nil && n != old {
+					answered <- time.Now()
+					return
+				}
+			}
+		})
+	}
+	select {
+	case at := <-answered:
+		return at, nil
+	case <-ctx.Done():
+		return time.Time{}, fmt.Errorf("no other node than %s answers: %w", old.Name, ctx.Err())
+	}
 }

@@ -44,6 +44,9 @@ const MaxClients = 250
 type Config struct {
 	Nodes   int // 0: 3
 	Servers int // 0: 3
+	// Routed puts each node into a subnet of its own, with IPv4 and IPv6, behind a router. The
+	// files of NewCluster then have no vip line.
+	Routed bool
 }
 
 // Lab is the network. It is made by New.
@@ -59,6 +62,7 @@ type Lab struct {
 	clients  *cell
 	observer *cell
 	web      *cell
+	router   *cell // nil unless the lab is routed
 
 	mu        sync.Mutex // guards the rest
 	processes []*Process
@@ -119,6 +123,11 @@ func (l *Lab) build(c Config) (err error) {
 	if err := os.Chmod(l.Dir, 0o755); err != nil {
 		return err
 	}
+	if c.Routed {
+		if l.router, err = l.addCell("router"); err != nil {
+			return err
+		}
+	}
 	for i := range c.Nodes {
 		if err := l.addNode(i); err != nil {
 			return err
@@ -144,6 +153,10 @@ func (l *Lab) build(c Config) (err error) {
 
 func (l *Lab) addNode(i int) error {
 	n := &Node{Name: fmt.Sprintf("pen%d", i+1), Addr: host(front, firstNode+i), lab: l, number: i}
+	if l.router != nil {
+		subnet, _ := routedNet(i + 1)
+		n.Addr = host(subnet, firstNode)
+	}
 	n.Dir = filepath.Join(l.Dir, n.Name)
 	if err := os.Mkdir(n.Dir, 0o755); err != nil {
 		return err
@@ -222,7 +235,7 @@ func (l *Lab) cells() (all []*cell) {
 	for _, n := range l.Nodes {
 		all = append(all, n.cell)
 	}
-	for _, c := range []*cell{l.sw, l.clients, l.observer, l.web} {
+	for _, c := range []*cell{l.sw, l.clients, l.observer, l.web, l.router} {
 		if c != nil {
 			all = append(all, c)
 		}

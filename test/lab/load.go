@@ -35,7 +35,7 @@ func (a *Load) run(ctx context.Context, l *Lab, client int) {
 		return
 	}
 	for ; ctx.Err() == nil; client++ {
-		if _, err := fetch(client % MaxClients); err != nil {
+		if _, err := fetch(VIP, client%MaxClients, time.Second); err != nil {
 			a.Failed.Add(1)
 			time.Sleep(10 * time.Millisecond) // nobody is there: not at full speed
 			continue

@@ -71,7 +71,10 @@ func (l *Lab) wire(servers int) error {
 	if err := l.nft(filter); err != nil {
 		return err
 	}
-	return l.address(servers)
+	if err := l.address(servers); err != nil || l.router == nil {
+		return err
+	}
+	return l.wireRouter()
 }
 
 // cable is a pair: one end is a port of a bridge, the other somebody's interface.
@@ -132,6 +135,9 @@ func (n *Node) configure() error {
 // configureFront gives a node what its front interface has, which maybe has another
 // name by now. What is there already stays.
 func (n *Node) configureFront(link string) error {
+	if n.lab.router != nil {
+		return n.cell.dual(link, uplink(link, n.number+1, firstNode))
+	}
 	lines := fmt.Sprintf("link set %s up\naddr replace %s/24 dev %s\nroute replace %s via %s dev %s",
 		link, n.Addr, link, clients, host(front, routerHost), link)
 	if err := ip(n.Namespace, lines); err != nil {
