@@ -16,6 +16,7 @@
 //	go run ./bench/failover -results FILE -contenders keepalived
 //	go run ./bench/failover -results FILE -load 10m          no fault, but both cores are busy
 //	go run ./bench/failover -results FILE -newcomers 20s     clients that nobody knows, 50,000 a second
+//	go run ./bench/failover -results FILE -track 8           a tracked check fails; by ARP and by BGP
 //	go run ./bench/failover -results FILE -rounds 0 -markdown docs/benchmarks.md
 //
 // It needs root. A contender that is not installed is left out, and the result
@@ -53,6 +54,7 @@ type options struct {
 	results    string
 	load       time.Duration
 	newcomers  time.Duration
+	track      int
 }
 
 func parseOptions(args []string, stderr io.Writer) (options, error) {
@@ -68,11 +70,12 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.results, "results", "", "the file with the figures of earlier runs, which gets those of this one")
 	flags.DurationVar(&o.load, "load", 0, "instead of faults: for so long keep all cores busy with traffic through the holder, and count elections")
 	flags.DurationVar(&o.newcomers, "newcomers", 0, "instead of faults: for so long replicate 50,000 new clients a second, and measure connections beside")
+	flags.IntVar(&o.track, "track", 0, "instead of faults: so often let the holder's tracked check fail, and measure from its verdict")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
-	if o.rounds < 0 || o.load < 0 || o.newcomers < 0 {
-		return o, errors.New("-rounds, -load and -newcomers must not be negative")
+	if o.rounds < 0 || o.load < 0 || o.newcomers < 0 || o.track < 0 {
+		return o, errors.New("-rounds, -load, -newcomers and -track must not be negative")
 	}
 	if o.rounds == 0 && o.results == "" {
 		return o, errors.New("-rounds 0 shows what is in -results, which is missing")
@@ -131,6 +134,8 @@ func (r *results) fill(ctx context.Context, o options, progress io.Writer) (err 
 		r.Load, err = loadFor(ctx, o, progress)
 	case o.newcomers > 0:
 		r.New, err = newcomersFor(ctx, o.newcomers, progress)
+	case o.track > 0:
+		err = r.measureTracking(ctx, o, progress)
 	case o.rounds > 0:
 		err = r.measure(ctx, o, progress)
 	}

@@ -38,6 +38,7 @@ func (r *results) String() string {
 	b.WriteString(r.goals())
 	b.WriteString(r.gaps())
 	b.WriteString(r.others())
+	b.WriteString(r.Tracked.String())
 	b.WriteString(r.Load.String())
 	b.WriteString(r.New.String())
 	b.WriteString(r.remarks())

@@ -20,6 +20,7 @@ type results struct {
 	Notes   []string            `json:"notes"`
 	Load    *loaded             `json:"load,omitempty"`
 	New     *newcomers          `json:"newcomers,omitempty"`
+	Tracked tracked             `json:"tracked,omitempty"`
 
 	// Of this run.
 	bin        string
