@@ -36,7 +36,7 @@ test: peers ## every package, in some minutes; what takes long is left to test-l
 test-long: peers lint race simulations trials ## all that must hold before a change is merged
 
 # The packages whose tests have leases or timeouts in real time run one at a time.
-REAL_TIME = ^pen/(cluster|vip|proxy$$|proxy/direct|internal/daemon|internal/health)
+REAL_TIME = ^pen/(bench/failover|cluster|vip|proxy$$|proxy/direct|internal/daemon|internal/health)
 RERUN_LISTED = .ci/with-programs .ci/rerun-listed -timeout 30m
 
 race: ## the packages of the program in full, under the race detector (needs a C compiler); only tests in .ci/reruns run again
