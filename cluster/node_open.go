@@ -149,6 +149,7 @@ func (n *Node) buildParts() {
 		timeout: n.timeout, mux: n.mux, gossip: n.gossip, store: n.store, replica: n.replica,
 		removal: &n.removal, propose: n.Propose, startedAt: n.startedAt, log: n.log,
 	}
+	n.Transfers.pairEvidence = n.Fallback.PeerEvidence
 	n.reports = &reporter{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, replica: n.replica,
 		moves: &n.Transfers.capacityMoves,

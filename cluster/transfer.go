@@ -40,6 +40,8 @@ type Transfers struct {
 	label    func(id string) string // names a member in messages
 	log      *slog.Logger
 
+	pairEvidence func() PeerEvidence // Fallback.PeerEvidence
+
 	active        atomic.Bool               // one is in progress
 	exiting       atomic.Bool               // see Node.TransferBeforeExit
 	release       guarded[election.Release] // of the current or last one

@@ -109,10 +109,14 @@ func (t *Transfers) criteria(c *raftCore) (s election.TransferCriteria, why stri
 // HasBetterHolder reports whether this leader should pass the addresses on instead of taking them:
 // another node can hold more, or as many while this node should not hold them. Nodes to which a
 // transfer has just failed do not count, and none does once readySuccessor has timed out in this
-// term: a dead node's last report stays valid for a second or more.
+// term, or the other node of a pair is silent: a dead node's last report stays valid for a second or
+// more.
 func (t *Transfers) HasBetterHolder() bool {
 	c := t.core.Load()
 	if c == nil || t.policy.nobodyReady.Load() == c.raft.CurrentTerm() {
+		return false
+	}
+	if other := t.pairEvidence(); other.Pair && other.Silence >= t.timeout.get() {
 		return false
 	}
 	s, _ := t.criteria(c)

@@ -79,6 +79,28 @@ func TestImpairedLeaderDoesNotWaitForASilentNode(t *testing.T) {
 	})
 }
 
+// Nor may that report delay the fallback of an impaired node whose peer was the holder.
+func TestImpairedSurvivorDoesNotWaitForItsSilentPeer(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c, network := newTestCluster(t, 2), lan.New()
+		c.lan = network
+		for i := range 2 {
+			c.start(i)
+		}
+		at := c.holder()
+		await(t, "two members", 10*time.Second, c.members(2))
+		c.allEligible(at)
+		survivor := c.nodes[1-at]
+		survivor.Self.SetImpaired("reaches no server of service web")
+		time.Sleep(time.Second)
+		if !survivor.Transfers.HasBetterHolder() {
+			t.Fatal("the living holder is not the better one")
+		}
+		network.Partition(func(netip.Addr, netip.Addr) bool { return true })
+		await(t, "the survivor may hold the address", c.hb*3/2, func() bool { return !survivor.Transfers.HasBetterHolder() })
+	})
+}
+
 // A founder learns the settings at about the same time as the others, and then takes the addresses.
 func TestTransferIsCalledOffWhenTheLeaderBecomesEligible(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
