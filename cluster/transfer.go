@@ -166,6 +166,9 @@ func (t *Transfers) runTransfer(ctx context.Context, c *raftCore, plan transferP
 		w.Why += ": " + plan.why
 	}
 	if !plan.raftBlocked {
+		if err := t.awaitOwnVote(ctx, c); err != nil {
+			return err
+		}
 		// A successor that lacks an entry which others have loses the election, and raft's transfer
 		// checks only what was sent to it, not what has arrived.
 		c.blockProposals(true)
@@ -230,6 +233,14 @@ func (t *Transfers) endLease(ctx context.Context, c *raftCore, w election.Releas
 	}
 	t.core.changed.Send()
 	return c.elector.AwaitRelease(ctx, w.Term, until)
+}
+
+// awaitOwnVote waits until fallback no longer blocks this node's vote, which the successor needs.
+// A node that was elected during its fallback is blocked until its grant has expired.
+func (t *Transfers) awaitOwnVote(ctx context.Context, c *raftCore) error {
+	ctx, cancel := t.whileRunning(ctx, 2*t.timeout.get(), errors.New("this node is still in fallback"))
+	defer cancel()
+	return wait.Until(ctx, time.Millisecond, func() bool { return !c.elector.InFallback() })
 }
 
 // syncSuccessorLog waits until all proposals are committed and the successor has them. The caller

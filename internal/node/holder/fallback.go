@@ -438,8 +438,10 @@ func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d clu
 // unblockVotes lets this node vote and acknowledge again, once it has a lease, or its grant has
 // expired and the address is removed. It is called with mu held.
 func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s AnnouncerState) {
-	leased := f.holding == cluster.HoldsQuorum && l.Valid && !f.aboutToEnd(l, now)
-	gone := f.holding == cluster.HoldsNothing && s.Clear && !s.Answering && !now.Before(f.grant.Until)
+	// A leader that fallback would not let keep the address has a lease, but holds nothing here.
+	expired := f.holding == cluster.HoldsNothing && !now.Before(f.grant.Until)
+	leased := (f.holding == cluster.HoldsQuorum || expired) && l.Valid && !f.aboutToEnd(l, now)
+	gone := expired && s.Clear && !s.Answering
 	if f.votesBlocked && (leased || gone) {
 		f.votesBlocked = false
 		f.pair.SetActive(false)

@@ -220,6 +220,24 @@ func TestVotesStayShutUntilTheAddressIsGone(t *testing.T) {
 	})
 }
 
+// Such a leader is about to transfer, and its successor needs its vote.
+func TestVotesOpenForALeaderThatWouldNotKeepTheAddress(t *testing.T) {
+	alongside(t, func(p *two, f *Fallback) {
+		p.change(func() { p.seen.Silence, p.net.Free = 10*time.Second, true })
+		time.Sleep(time.Second)
+		if !p.closed() {
+			t.Fatal("votes are open in fallback")
+		}
+		p.change(func() { p.seen.Silence, p.dark = 0, true })
+		time.Sleep(beat / 4)
+		p.set(leaseOf(8, time.Hour))
+		time.Sleep(2 * beat)
+		if held := f.State().Held; !held || p.closed() {
+			t.Errorf("held %t, votes shut %t with a lease", held, p.closed())
+		}
+	})
+}
+
 func TestAHolderThatTransfersDoesNotKeepTheAddress(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.set(leaseOf(5, time.Hour))
