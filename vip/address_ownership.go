@@ -21,9 +21,9 @@ func labelOf(link string) string {
 	return ""
 }
 
-// isOurs reports whether a pen process added the address. Without any mark (IPv6 or a long
-// interface name, on an old kernel) it goes by the unusual form: a deprecated /32 or /128 with a
-// short lifetime.
+// isOurs reports whether a pen process added the address. Without any mark (IPv6, a configured
+// label or a long interface name, on an old kernel) it goes by the unusual form: a deprecated /32
+// or /128 with a short lifetime.
 func (k kernelAddr) isOurs() bool {
 	if k.Proto != 0 {
 		return k.Proto == proto

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,10 +16,10 @@ import (
 // replaceAddress adds or renews the address with the given lifetime. The machine's outgoing
 // connections should not use it as their source: for IPv6 it is deprecated from the start (RFC
 // 6724), for IPv4 see scopeOn.
-func replaceAddress(to linkAddr, valid time.Duration) error {
+func replaceAddress(to linkAddr, label string, valid time.Duration) error {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK)
 	addrAttributes(req, to.Addr, to.Link.Index, to.Addr.BitLen(), unix.IFA_F_NODAD, scopeOn(to.Link.Name))
-	if label := labelOf(to.Link.Name); label != "" && to.Addr.Is4() {
+	if label != "" && to.Addr.Is4() {
 		req.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated(label)))
 	}
 	req.AddData(nl.NewRtAttr(ifaProto, []byte{proto}))
@@ -93,18 +94,32 @@ func removeOwnAddresses(addrs []netip.Addr) (int, error) {
 	return gone, errors.Join(errs...)
 }
 
+// labelFor returns the configured label of an address, or else the one that marks it as ours.
+func (v *VIP) labelFor(to linkAddr) string {
+	for _, a := range v.set.Load().addresses {
+		if a.Prefix.Addr() == to.Addr && a.Label != "" {
+			return a.Label
+		}
+	}
+	return labelOf(to.Link.Name)
+}
+
 // addAddress adds or renews an address, and records whether the kernel accepted it. have is the
 // kernel's addresses before the call.
 func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
+	label := v.labelFor(to)
 	if to.Addr.Is4() {
-		// Replacing an address does not change its scope, so delete it first.
+		// Replacing an address changes neither its scope nor its label, so delete it first.
 		scope := scopeOn(to.Link.Name)
-		if was, had := v.scopes[to.Addr]; had && was != scope {
+		relabel := label != "" && slices.ContainsFunc(have, func(k kernelAddr) bool {
+			return k.Prefix.Addr() == to.Addr && k.Link == to.Link.Index && k.isOurs() && k.Label != label
+		})
+		if was, had := v.scopes[to.Addr]; had && was != scope || relabel {
 			_ = deleteAddress(kernelAddr{Prefix: netip.PrefixFrom(to.Addr, to.Addr.BitLen()), Link: to.Link.Index})
 		}
 		v.scopes[to.Addr] = scope
 	}
-	if err := v.recordAddResult(to.Addr, replaceAddress(to, lifetime)); err != nil {
+	if err := v.recordAddResult(to.Addr, replaceAddress(to, label, lifetime)); err != nil {
 		return err
 	}
 	if err := v.addSubnetRoute(to, have); err != nil {

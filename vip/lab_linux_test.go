@@ -76,8 +76,9 @@ func (l line) config() Config {
 	c := Config{Name: l.Name, FenceTimeout: cmp.Or(l.Lease, 100*time.Millisecond), fenceless: l.Unfenced}
 	c.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	for _, v := range l.Vips {
+		v, label, _ := strings.Cut(v, " label ")
 		prefix, dev, _ := strings.Cut(v, " dev ")
-		c.Addresses = append(c.Addresses, Address{Prefix: netip.MustParsePrefix(prefix), Link: dev})
+		c.Addresses = append(c.Addresses, Address{Prefix: netip.MustParsePrefix(prefix), Link: dev, Label: label})
 	}
 	return c
 }

@@ -28,9 +28,11 @@ type Address struct {
 	Prefix netip.Prefix
 	// Link is the interface. Empty: the one that has a subnet with the address.
 	Link string
+	// Label is the kernel's name for an IPv4 address, at most 15 bytes. Empty: LINK:pen.
+	Label string
 }
 
-// String gives the address as the configuration writes it.
+// String gives the address and its interface as the configuration writes them.
 func (a Address) String() string {
 	if a.Link == "" {
 		return a.Prefix.String()

@@ -36,7 +36,7 @@ func TestWordsOfACluster(t *testing.T) {
 			peer("10.0.0.11:7950", false, 5), peer("10.0.0.12:7950", false, 0), peer("10.0.0.13:7951", true, 0),
 			peer("[2001:db8::14]:7950", true, 0), peer("[2001:db8::15]:7950", false, 0),
 		},
-		VIPs: []VIP{{Prefix: netip.MustParsePrefix("10.0.0.10/24")}, {netip.MustParsePrefix("2001:db8::10/64"), "eth0"}},
+		VIPs: []VIP{{Prefix: netip.MustParsePrefix("10.0.0.10/24")}, {netip.MustParsePrefix("2001:db8::10/64"), "eth0", ""}},
 		Self: netip.MustParseAddrPort("10.0.0.13:7951"), Heartbeat: 100 * time.Millisecond, Preempt: 30 * time.Second, QuorumLoss: "hold", Notify: "/etc/pen/notify",
 	})
 	if got.Local.DataDir != DefaultClusterDir {
@@ -92,7 +92,7 @@ func TestWordsOfAClusterAsOptions(t *testing.T) {
 	equal(t, "membership", local.Membership, Membership{
 		Cluster: "shop", ClusterKey: "k",
 		Peers: []Peer{{Addr: netip.MustParseAddrPort("10.0.0.1:7950")}, {Addr: netip.MustParseAddrPort("10.0.0.2:8000"), Priority: -1}},
-		VIPs:  []VIP{{Prefix: netip.MustParsePrefix("10.0.0.10/24")}, {netip.MustParsePrefix("10.0.1.10/16"), "eth0"}}, Heartbeat: 500 * time.Millisecond,
+		VIPs:  []VIP{{Prefix: netip.MustParsePrefix("10.0.0.10/24")}, {netip.MustParsePrefix("10.0.1.10/16"), "eth0", ""}}, Heartbeat: 500 * time.Millisecond,
 	})
 	if local.StartLines != nil || line.Genkey {
 		t.Errorf("filed %v, genkey %v", local.StartLines, line.Genkey)

@@ -69,7 +69,7 @@ const (
 	TypeCluster             // the name of a cluster
 	TypePeers               // ADDR[:PORT][:witness][:prio=N], one or more
 	TypePeer                // ADDR[:PORT]
-	TypeVIP                 // ADDR/LEN [dev LINK]
+	TypeVIP                 // ADDR/LEN [dev LINK] [label NAME]
 	TypePreempt             // never or seconds
 	TypeSeconds             // seconds with a fraction, from Min to Max milliseconds
 	TypeCheck               // a health check: all words that are left

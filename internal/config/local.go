@@ -80,10 +80,11 @@ type Peer struct {
 }
 
 // VIP is a virtual address: the address with the length of its subnet, and the
-// interface if it was named.
+// interface and the label if they were named.
 type VIP struct {
 	Prefix netip.Prefix
 	Link   string
+	Label  string
 }
 
 // Defaults of the cluster settings.

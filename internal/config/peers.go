@@ -16,7 +16,7 @@ const (
 
 const (
 	peerForm = "ADDR[:PORT][:witness][:prio=N]"
-	vipForm  = "ADDR/LEN [dev LINK]"
+	vipForm  = "ADDR/LEN [dev LINK] [label NAME]"
 )
 
 // String is the peer as the language writes it.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,18 +13,23 @@ import (
 
 // String is the address as the language writes it.
 func (v VIP) String() string {
-	if v.Link == "" {
-		return v.Prefix.String()
+	text := v.Prefix.String()
+	if v.Link != "" {
+		text += " dev " + v.Link
 	}
-	return v.Prefix.String() + " dev " + v.Link
+	if v.Label != "" {
+		text += " label " + v.Label
+	}
+	return text
 }
 
 // vipLength returns how many of the words belong to the `vip` statement.
 func vipLength(words []field) int {
-	if len(words) > 1 && words[1].text == "dev" {
-		return 3
+	n := 1
+	for n < len(words) && (words[n].text == "dev" || words[n].text == "label") {
+		n += 2
 	}
-	return 1
+	return n
 }
 
 // vip checks the arguments of `vip`.
@@ -42,28 +48,46 @@ func (r *parser) vip(words []field) []Value {
 	return all
 }
 
-// parseVIP reads ADDR/LEN [dev LINK].
-func parseVIP(words []string) (VIP, error) {
-	var v VIP
+// parseVIP reads ADDR/LEN [dev LINK] [label NAME], with dev and label in either order.
+func parseVIP(words []string) (v VIP, err error) {
 	if len(words) == 0 {
 		return v, errors.New("no address")
 	}
-	prefix, err := parsePrefix(words[0])
-	if err != nil {
+	if v.Prefix, err = parsePrefix(words[0]); err != nil {
 		return v, err
 	}
-	v.Prefix = prefix
-	switch {
-	case len(words) == 2:
-		return v, errors.New("dev without an interface")
-	case len(words) > 2 && !linkName(words[2]):
-		return v, fmt.Errorf("%q can not be the name of an interface", words[2])
-	case len(words) > 2:
-		v.Link = words[2]
-	case prefix.Addr().Is6() && prefix.Addr().IsLinkLocalUnicast():
-		return v, fmt.Errorf("%s: every interface has this subnet; say which one: vip %s dev LINK", prefix.Addr(), prefix)
+	for option := range slices.Chunk(words[1:], 2) {
+		if err := v.setOption(option[0], option[1:]); err != nil {
+			return v, err
+		}
+	}
+	if ip := v.Prefix.Addr(); v.Link == "" && ip.Is6() && ip.IsLinkLocalUnicast() {
+		return v, fmt.Errorf("%s: every interface has this subnet; say which one: vip %s dev LINK", ip, v.Prefix)
 	}
 	return v, nil
+}
+
+// setOption sets dev or label. value is empty at the end of the line.
+func (v *VIP) setOption(name string, value []string) error {
+	switch {
+	case name == "dev" && v.Link != "", name != "dev" && v.Label != "":
+		return fmt.Errorf("%s is given twice", name)
+	case name == "dev" && len(value) == 0:
+		return errors.New("dev without an interface")
+	case name == "dev" && !linkName(value[0]):
+		return fmt.Errorf("%q can not be the name of an interface", value[0])
+	case name == "dev":
+		v.Link = value[0]
+	case len(value) == 0:
+		return errors.New("label without a name, such as eth0:1")
+	case v.Prefix.Addr().Is6():
+		return errors.New("only IPv4 addresses have a label")
+	case !linkName(strings.ReplaceAll(value[0], ":", "_")):
+		return fmt.Errorf("%q can not be a label, expected at most 15 characters, such as eth0:1", value[0])
+	default:
+		v.Label = value[0]
+	}
+	return nil
 }
 
 // parsePrefix reads an address with the length of its subnet.
