@@ -17,6 +17,7 @@ import (
 type Hooks struct {
 	OnRequest func(*Request)      // called with the data of one read from a client
 	OnClose   func(*AccessRecord) // called when a connection or a flow has ended
+	OnHTTP    func([]*HTTPRecord) // called with requests that have ended, see http_log
 }
 
 // Request is data that a client sent and a server gets.

@@ -24,6 +24,7 @@ type engineShare struct {
 	hooks      atomic.Pointer[Hooks] // never nil
 	dump       atomic.Uint32         // a Dump
 	challenges challenges
+	netMeter   requestMeter // of the goroutine engine
 
 	draining   context.Context // canceled when Drain begins
 	beginDrain context.CancelFunc
@@ -34,6 +35,7 @@ type engineShare struct {
 
 func newEngineShare(opts *Options) *engineShare {
 	share := &engineShare{log: opts.Log, opts: opts, fileBudget: fileBudget{maxFiles: int64(opts.Files)}}
+	share.netMeter.share = share
 	share.challenges.askOthers = opts.FindChallenge
 	share.draining, share.beginDrain = context.WithCancel(context.Background())
 	share.hooks.Store(&Hooks{})

@@ -20,7 +20,8 @@ import (
 //	choice of server       backend.Service; poolKey says which idle connections may be used
 //	request to the server  prepare
 //	response head          Exchange.FromServer sees it before the client does
-//	end                    Exchange.Step says when; serverLost, if the server's connection ends first
+//	end                    Exchange.Step says when; serverLost, if the server's connection ends first;
+//	                       http_trace.go counts and logs the request
 //
 // The engines own sockets, buffers and timers, and decide nothing about a request.
 
@@ -32,6 +33,7 @@ type httpExchange struct {
 	stream *clientStream // nil: an HTTP/1 client
 	reused bool          // the server's connection comes from a pool
 	shared bool          // its service shared connections when the request was prepared
+	traces requestTraces
 }
 
 // init prepares x for a client's first request.

@@ -1,6 +1,9 @@
 package proxy
 
-import "pen/internal/base/inet"
+import (
+	"pen/internal/base/inet"
+	"pen/proxy/internal/backend"
+)
 
 // accessInfos holds the access log data of a loop's connections, indexed like the slab. Nothing is
 // allocated unless an OnClose hook is set.
@@ -57,10 +60,22 @@ func (l *loop) reportClosed(c *conn, a *accessInfo) {
 		if secure := l.clientTLS(c); secure != nil {
 			l.recordBuf.TLS = tlsInfoOf(secure.ConnectionState())
 		}
+		l.meter.flush() // its requests come first
 		l.onClose(&l.recordBuf)
 	}
 	*a = accessInfo{}
 }
+
+// endTraces ends the open requests of a closing HTTP connection.
+func (l *loop) endTraces(c *conn) {
+	why := c.cause()
+	if a := l.accessInfos.at(c.index); a != nil && a.cause != causeUnset {
+		why = a.cause
+	}
+	l.http.at(c.index).endTraces(why)
+}
+
+func (c *conn) servedBy() (*frontend, *backend.Server) { return c.frontend, c.server }
 
 // cause derives from the state of c why it ends.
 func (c *conn) cause() Cause {

@@ -118,6 +118,9 @@ func (l *loop) closeWithCause(c *conn, why Cause) {
 // server full because of its own old connection.
 func (l *loop) close(c *conn) {
 	f, stream := c.frontend, c.half[clientSide].is(isStream)
+	if c.half[clientSide].is(speaksHTTP) {
+		l.endTraces(c)
+	}
 	l.countTraffic(c)
 	if a := l.accessInfos.at(c.index); a != nil {
 		l.reportClosed(c, a)

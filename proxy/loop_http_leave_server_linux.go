@@ -44,6 +44,7 @@ func (l *loop) releaseServer(c *conn, h *httpState, why Cause) {
 // leaveServer ends the access record of c, and gives the server's connection to the pool or closes
 // it.
 func (l *loop) leaveServer(c *conn, h *httpState, why Cause) {
+	h.endTraces(why)
 	l.countTraffic(c)
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.cause = why

@@ -52,6 +52,7 @@ func (l *loop) openHTTP(c *conn, from requester, mode state.Forwarded, addrs pro
 	}
 	h := s.at(c.index)
 	h.init(c.frontend, from, mode)
+	h.trace(&l.meter, c, l.index, addrs.Client.Port())
 	h.addrs = addrs
 	c.half[clientSide].flags |= speaksHTTP
 	c.phase, c.lastActive = phaseRequest, l.tick

@@ -72,6 +72,7 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 	}
 	c.phase, c.lastActive = phaseLastAnswer, l.tick
 	h.unsent[0], h.unsent[1] = response.Wire(to)
+	h.answeredItself(response, len(h.unsent[1]))
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	l.continueLastAnswer(c)
 }

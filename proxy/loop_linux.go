@@ -67,6 +67,7 @@ type loop struct {
 	onClose    func(*AccessRecord)
 	requestBuf Request
 	recordBuf  AccessRecord
+	meter      requestMeter
 
 	mu     sync.Mutex // guards posted and ended
 	posted []func(*loop)
@@ -105,6 +106,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 	l.sessions, l.serverConns = map[int32]*loopSession{}, map[int32]*serverConn{}
 	l.idleServers.files, l.idleServers.close = &e.fileBudget, l.closeIdle
 	l.liveness.withFD = l.withClientFD
+	l.meter = requestMeter{share: e.engineShare, turnTime: &l.now}
 	l.updateClock()
 	l.wheel.init(l.tick)
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
@@ -155,6 +157,7 @@ func (l *loop) run() (err error) {
 	l.runPosted()
 	l.closeDraining(func(drainingListener) bool { return true })
 	l.conns.all(l.abort)
+	l.meter.flush()
 	l.idleServers.removeAll()
 	return err
 }
@@ -196,6 +199,7 @@ func (l *loop) runOnce() error {
 	if !l.idleServers.isEmpty() {
 		l.sweepIdleServers()
 	}
+	l.meter.flush()
 	return nil
 }
 

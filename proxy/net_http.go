@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/rawconn"
 	"pen/state"
@@ -45,9 +46,18 @@ type httpConn struct {
 func (c *netConn) newHTTPConn(from requester, mode state.Forwarded) *httpConn {
 	h := &httpConn{reader: newConnReader(c.conns[clientSide], false)}
 	h.init(c.frontend, from, mode)
+	h.trace(&c.engine.netMeter, h, c.number, c.accessInfo.port)
 	h.changed.L = &h.xmu
 	h.attach(c)
 	return h
+}
+
+func (h *httpConn) servedBy() (*frontend, *backend.Server) { return h.frontend, h.server }
+
+// release ends the open requests, and then the connection.
+func (h *httpConn) release() {
+	h.endTraces(h.cause())
+	h.netConn.release()
 }
 
 // attach makes c the connection that carries the following requests.

@@ -88,12 +88,16 @@ func (c *netConn) ownResponse(ctx context.Context, entry *frontend, d destinatio
 }
 
 // sendLastResponse answers a request, and closes the connection.
-func (c *netConn) sendLastResponse(response ownResponse, to http1.Request) {
+func (h *httpConn) sendLastResponse(response ownResponse, to http1.Request) {
+	c := h.netConn
 	c.setCause(response.cause)
 	response.report(c.client, c.server, time.Now())
 	client := c.conns[clientSide]
 	_ = client.SetDeadline(time.Now().Add(lingerTimeout))
 	head, body := response.Wire(to)
+	h.xmu.Lock()
+	h.answeredItself(response, len(body))
+	h.xmu.Unlock()
 	n, err := io.WriteString(client, head+body)
 	c.sent.Add(uint64(n))
 	if err == nil && !c.isStream {

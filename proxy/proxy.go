@@ -157,6 +157,7 @@ type frontend struct {
 	http2Faults     [http2.Faults]atomic.Uint64
 	lastHTTP2Faulty [http2.Faults]tally.LastClient
 	ownResponses    ownResponses
+	serverless      tally.Responses // to requests that no server had
 	protocolHints   [protocolCount]protocolHints
 	finalDotLog     tally.LogLimiter
 

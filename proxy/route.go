@@ -23,6 +23,7 @@ type router struct {
 	table     *route.Table
 	services  map[string]*frontend // the route targets, by name
 	serverTLS bool                 // one of these talks TLS to its servers
+	httpLog   bool                 // one of these logs its requests
 }
 
 // configureRoutes installs the routers of all services.
@@ -48,6 +49,7 @@ func newRouter(routes state.Routes, all map[string]*frontend, old *router) *rout
 		if to := all[name]; to != nil && to.settings.Load().Protocol == state.TCP {
 			r.services[name] = to
 			r.serverTLS = r.serverTLS || to.hasServerTLS()
+			r.httpLog = r.httpLog || to.settings.Load().HTTP.Log
 		}
 	}
 	return r

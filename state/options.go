@@ -99,6 +99,7 @@ const (
 	OptHealthPasswordFile Option = 74
 
 	OptHTTPReuse Option = 75
+	OptHTTPLog   Option = 76
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -237,6 +238,7 @@ var options = [...]option{
 	OptHealthPasswordFile: row(4, anyEngine, textOption("health_password_file", func(t optionTarget) *string { return &t.Health.PasswordFile })),
 
 	OptHTTPReuse: row(4, streams, boolOption("http_reuse", func(t optionTarget) *bool { return &t.HTTP.Reuse })),
+	OptHTTPLog:   row(4, streams, boolOption("http_log", func(t optionTarget) *bool { return &t.HTTP.Log })),
 }
 
 // Options returns all options, in the order of their numbers.

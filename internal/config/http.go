@@ -10,6 +10,9 @@ var httpKeywords = []Keyword{
 	withDetails(notOriginal(onOff(state.OptHTTPReuse, "choose a server for each request, and share idle server connections among all clients")),
 		"the limits max and queue, and the command wait, then count requests in progress",
 		"connections with proxy_out, transparent, NTLM, Negotiate or an upgrade are never shared"),
+	withDetails(notOriginal(onOff(state.OptHTTPLog, "add a line for each request to the access log")),
+		"it has method, host, path, status, bytes, server and times; the query is left out",
+		"in a listening service it also covers the requests that are routed to others"),
 	{
 		Name: "http_forwarded", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "HOW", Type: TypeEnum, Among: forwardings}},

@@ -50,7 +50,7 @@ func (c *checks) answers(s *state.Service) {
 	case s.Listen.Text == "":
 		c.noEffect(s, "listen: the service that listens answers challenges", state.OptACMEDir)
 	case !s.HTTP.Heads:
-		c.noEffect(s, "http", state.OptErrorPage, state.OptACMEDir, state.OptHTTPReuse)
+		c.noEffect(s, "http", state.OptErrorPage, state.OptACMEDir, state.OptHTTPReuse, state.OptHTTPLog)
 		if s.HTTP.RedirectPort != 0 {
 			c.errorf(redirect, "redirect needs http")
 		}

@@ -16,7 +16,7 @@ var extensionOptions = []state.Option{
 	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
 	state.OptDirectLink, state.OptTarpit,
-	state.OptForwarded, state.OptHTTPReuse, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
+	state.OptForwarded, state.OptHTTPReuse, state.OptHTTPLog, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
 	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
 	state.OptHealthHost, state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthAllDown,
 	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,

@@ -73,21 +73,22 @@ func New(to Target, counts *Counts, onError func(error)) *Spool {
 	}
 }
 
-// Put queues a newline-terminated line, or drops and counts it. It never blocks. It returns false
-// if the spool is closed; the caller may then try its successor, if any.
-func (s *Spool) Put(line []byte) bool {
+// Put queues newline-terminated lines, and drops and counts those that do not fit. It never blocks.
+// It returns false if the spool is closed; the caller may then try its successor, if any.
+func (s *Spool) Put(lines []byte) bool {
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
 		return false
 	}
-	if len(s.lines)+len(line) > MaxBuffered || len(line) > MaxLine {
-		s.mu.Unlock()
-		s.counts.Lost.Add(1)
-		return true
-	}
 	first := len(s.lines) == 0
-	s.lines = append(s.lines, line...)
+	for line := range bytes.Lines(lines) {
+		if len(s.lines)+len(line) > MaxBuffered || len(line) > MaxLine {
+			s.counts.Lost.Add(1)
+		} else {
+			s.lines = append(s.lines, line...)
+		}
+	}
 	s.mu.Unlock()
 	if first {
 		s.wakeup.Send()

@@ -28,23 +28,29 @@ func (c *Clients) writeAccess(v *proxy.AccessRecord) {
 	c.access.put(c.format.append(room[:0], v))
 }
 
-// append appends the line with its newline. Fields without a value are omitted.
-func (a *accessFormat) append(b []byte, v *proxy.AccessRecord) []byte {
+// begin appends the fields with which every line starts.
+func (a *accessFormat) begin(b []byte, began time.Time, service string) fields {
 	w := fields{b: b, json: a.json.Load()}
 	w.open()
 	w.key("time")
-	w.quoted(func(b []byte) []byte { return v.Began.UTC().AppendFormat(b, "2006-01-02T15:04:05.000000Z") })
+	w.quoted(func(b []byte) []byte { return began.UTC().AppendFormat(b, "2006-01-02T15:04:05.000000Z") })
 	if a.node != "" {
 		w.text("node", a.node)
 	}
-	w.text("service", v.Service)
+	w.text("service", service)
+	return w
+}
+
+// append appends the line with its newline. Fields without a value are omitted.
+func (a *accessFormat) append(b []byte, v *proxy.AccessRecord) []byte {
+	w := a.begin(b, v.Began, v.Service)
 	if v.Protocol == state.UDP {
 		w.text("protocol", "udp")
 	} else {
 		w.text("protocol", "tcp")
 	}
 	w.client(v.Client)
-	w.server(v)
+	w.server(proxy.ServerID{Index: v.Server, Name: v.Name, Address: v.Backend, Path: v.Path})
 	w.text("end", v.Cause.String())
 	if v.Server != state.None {
 		choice := "new"
@@ -159,8 +165,8 @@ func (w *fields) client(a netip.AddrPort) {
 }
 
 // server writes the server's slot, name and address.
-func (w *fields) server(v *proxy.AccessRecord) {
-	switch v.Server {
+func (w *fields) server(v proxy.ServerID) {
+	switch v.Index {
 	case state.None:
 		return
 	case state.Emergency:
@@ -168,7 +174,7 @@ func (w *fields) server(v *proxy.AccessRecord) {
 	case state.Abuse:
 		w.text("server", "abuse")
 	default:
-		w.number("server", uint64(v.Server))
+		w.number("server", uint64(v.Index))
 	}
 	if v.Name != "" {
 		w.text("server_name", v.Name)
@@ -177,7 +183,7 @@ func (w *fields) server(v *proxy.AccessRecord) {
 		w.text("backend", v.Path)
 		return
 	}
-	w.address("backend", v.Backend)
+	w.address("backend", v.Address)
 }
 
 func (w *fields) tls(s *proxy.TLSInfo) {

@@ -180,7 +180,7 @@ func (c *Clients) updateHooks() {
 		}
 	}
 	if c.access.target != "" {
-		w.OnClose = c.writeAccess
+		w.OnClose, w.OnHTTP = c.writeAccess, c.writeHTTP
 	}
 	c.watch(w)
 }
@@ -270,7 +270,7 @@ func (c *Clients) Close() {
 	}
 }
 
-// put queues a line. If the spool was just replaced, it retries with the new one.
+// put queues whole lines. If the spool was just replaced, it retries with the new one.
 func (c *clientLog) put(line []byte) {
 	for s := c.spool.Load(); s != nil && !s.Put(line); s = c.spool.Load() {
 	}

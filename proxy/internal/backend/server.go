@@ -8,6 +8,7 @@ import (
 
 	"pen/proxy/internal/balance"
 	"pen/proxy/internal/localports"
+	"pen/proxy/internal/tally"
 	"pen/state"
 )
 
@@ -62,6 +63,9 @@ type Server struct {
 	notTransparent atomic.Bool // see NoteNotTransparent
 
 	portRotation localports.Rotation // local ports to connect from
+
+	// Responses is counted by the engines.
+	Responses tally.Responses
 
 	sync failureSync
 }
@@ -120,6 +124,7 @@ func (v *Server) stats() ServerStats {
 	}
 	st.FailedProbes = int(v.failedTries.Load())
 	st.FirstByte = v.firstByteTime.mean()
+	st.Responses = v.Responses.Counts()
 	st.CameUp, st.WentDown = v.transitionCounts()
 	if f := v.lastFailure.Load(); f != nil {
 		st.LastFailure, st.Reason = f.at, f.reason

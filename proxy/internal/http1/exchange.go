@@ -48,7 +48,7 @@ func (x *Exchange) Init(r Rewriter) {
 
 // Restart forgets the server, between two requests. The client's next request is a first one again.
 func (x *Exchange) Restart() {
-	*x = Exchange{requests: RequestParser{Rewriter: x.requests.Rewriter}}
+	*x = Exchange{requests: RequestParser{Rewriter: x.requests.Rewriter}, responses: ResponseParser{observer: x.responses.observer}}
 	x.queue.pending, x.responses.Pending = x.queue.array[:0], &x.queue
 }
 
@@ -98,6 +98,7 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 			x.several, x.begun, x.incomplete = x.begun, true, true
 			x.login, x.closes = x.login || r.login, x.closes || r.closes || r.http10
 			x.queue.push(r)
+			x.responses.observed().RequestBegun(in[n : n+size])
 		case RequestEnd:
 			if x.incomplete = false; first || len(out) >= limit || x.Step() != Relay {
 				return out, n + size, n+size < len(in)

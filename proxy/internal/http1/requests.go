@@ -8,9 +8,10 @@ type RequestParser struct {
 	Rewriter
 	Request Request // the last one of which the head was read
 
-	stage requestStage
-	scan  headScan // of a head, or of what follows the last chunk
-	left  int64    // bytes of a body or chunk
+	stage  requestStage
+	scan   headScan // of a head, or of what follows the last chunk
+	left   int64    // bytes of a body or chunk
+	passed int64    // bytes of all bodies
 }
 
 type requestStage uint8
@@ -67,7 +68,7 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 		case inRequestBody, inRequestChunk:
 			size = int(min(p.left, int64(len(rest))))
 			if p.left > int64(size) {
-				p.left -= int64(size)
+				p.BodyPassed(int64(size))
 				return append(out, rest[:size]...), n + size, BodyFollows, FaultNone
 			}
 			p.BodyPassed(p.left)
@@ -104,13 +105,14 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 }
 
 // UnreadHead undoes the head that Next has just read; the caller will pass it in again.
-func (p *RequestParser) UnreadHead() { *p = RequestParser{Rewriter: p.Rewriter} }
+func (p *RequestParser) UnreadHead() { *p = RequestParser{Rewriter: p.Rewriter, passed: p.passed} }
 
 // BodyLeft returns how many bytes of the body or chunk may be forwarded without calling Next.
 func (p *RequestParser) BodyLeft() int64 { return p.left }
 
 // BodyPassed notes that n of those bytes were forwarded.
 func (p *RequestParser) BodyPassed(n int64) {
+	p.passed += n
 	if p.left -= n; p.left > 0 {
 		return
 	}

@@ -27,6 +27,9 @@ type ResponseParser struct {
 	head    responseHead
 	closes  bool // a response has announced the end of the connection, or is not HTTP/1.1
 	login   bool // see isConnectionLogin
+
+	observer Observer // may be nil
+	passed   int64    // bytes of the latest body
 }
 
 type responseStage uint8
@@ -70,7 +73,7 @@ func (p *ResponseParser) Parse(b []byte) bool {
 		}
 		if !whole {
 			p.line = append(p.line, line...)
-			break
+			return false
 		}
 		b = rest
 		if len(p.line) > 0 {
@@ -81,6 +84,7 @@ func (p *ResponseParser) Parse(b []byte) bool {
 			return true
 		}
 	}
+	p.passed += int64(len(b)) // of a body that ends with the connection
 	return false
 }
 
@@ -97,6 +101,7 @@ func (p *ResponseParser) BodyLeft() int64 {
 
 // BodyPassed notes that n of those bytes were forwarded.
 func (p *ResponseParser) BodyPassed(n int64) {
+	p.passed += n
 	switch p.stage {
 	case inBody:
 		if p.left -= n; p.left == 0 {
@@ -142,6 +147,7 @@ func (p *ResponseParser) parseLine(line []byte) (switched bool) {
 func (p *ResponseParser) responseDone() {
 	p.stage, p.size, p.head = inHead, 0, responseHead{}
 	p.Pending.Pop(false)
+	p.observed().ResponseEnded()
 }
 
 func (p *ResponseParser) chunk(line []byte) {
@@ -224,6 +230,10 @@ func (p *ResponseParser) endOfHead() (switched bool) {
 	// Other recipients may frame a response with both lengths differently (RFC 9112, 6.1).
 	p.closes, p.login = p.closes || h.closes || h.encoded && h.length != noLength, p.login || h.login
 	r, asked := p.Pending.Oldest()
+	if asked && (h.status >= 200 || h.status == 101) {
+		p.passed = 0
+		p.observed().ResponseBegun(h.status)
+	}
 	switch {
 	case !asked:
 		p.stopParsing()
@@ -231,6 +241,7 @@ func (p *ResponseParser) endOfHead() (switched bool) {
 	case h.status == 101 && r.Upgrade, h.status/100 == 2 && r.method == connectMethod:
 		p.stage = untilClose
 		p.Pending.Pop(true)
+		p.observed().ResponseEnded()
 		return true
 	case h.status == 101:
 		p.stopParsing()

@@ -1,0 +1,52 @@
+package logs
+
+import (
+	"sync"
+	"unsafe"
+
+	"pen/proxy"
+)
+
+var lineBatches = sync.Pool{New: func() any { return new([]byte) }}
+
+// writeHTTP writes the lines of http_log for some requests.
+func (c *Clients) writeHTTP(records []*proxy.HTTPRecord) {
+	batch := lineBatches.Get().(*[]byte)
+	lines := (*batch)[:0]
+	for _, r := range records {
+		lines = c.format.appendHTTP(lines, r)
+	}
+	c.access.put(lines)
+	*batch = lines
+	lineBatches.Put(batch)
+}
+
+// appendHTTP appends the line for a request, with its newline. Fields without a value are omitted.
+func (a *accessFormat) appendHTTP(b []byte, r *proxy.HTTPRecord) []byte {
+	w := a.begin(b, r.Began, r.Service)
+	w.text("protocol", "http")
+	w.client(r.Client)
+	w.server(r.Server)
+	if r.Version != "" {
+		w.text("version", r.Version)
+	}
+	w.clientText("method", r.Method)
+	w.clientText("host", r.Host)
+	w.clientText("path", r.Path)
+	if r.Status != 0 {
+		w.number("status", uint64(r.Status))
+	}
+	w.text("end", r.Cause.String())
+	w.seconds("first", r.First)
+	w.seconds("total", max(r.Total, 1))
+	w.number("received", uint64(r.Received))
+	w.number("sent", uint64(r.Sent))
+	return w.close()
+}
+
+// clientText is text for bytes, which it neither copies nor keeps.
+func (w *fields) clientText(name string, b []byte) {
+	if len(b) > 0 {
+		w.text(name, unsafe.String(&b[0], len(b)))
+	}
+}

@@ -1,0 +1,119 @@
+package proxy
+
+import (
+	"bytes"
+	"net/netip"
+	"sync"
+	"time"
+
+	"pen/proxy/internal/http1"
+)
+
+// HTTPRecord describes a request that has ended, in a service with http_log.
+type HTTPRecord struct {
+	Service string
+	Client  netip.AddrPort // the address is invalid for a Unix socket
+	Server  ServerID
+
+	// These are empty for an invalid request. The last three are the client's bytes, cut at a limit.
+	Version            string // of HTTP: 1.0, 1.1 or 2
+	Method, Host, Path []byte // Host has no port, and Path no query
+
+	Status int   // 0: there was no response
+	Cause  Cause // Answered for a server's whole response
+
+	Began          time.Time     // when the request's head was complete
+	First          time.Duration // until the response's head; 0: there was none
+	Total          time.Duration
+	Received, Sent int64 // bytes of the request's and the response's body
+
+	bodyAt int64 // Exchange.RequestBodyBytes when the request began
+	text   [maxLoggedMethod + maxLoggedHost + maxLoggedPath]byte
+	alone  [1]*HTTPRecord // a batch of one, without an allocation
+}
+
+// ServerID identifies a server in a record.
+type ServerID struct {
+	Index   int            // or state.None, state.Emergency, state.Abuse
+	Name    string         // it may have none
+	Address netip.AddrPort // invalid for no server or a Unix socket
+	Path    string         // of its Unix socket
+}
+
+// These limits keep a line within that of the log, even if every byte must be escaped.
+const (
+	maxLoggedMethod = 32
+	maxLoggedHost   = 255
+	maxLoggedPath   = 300
+)
+
+var httpRecords = sync.Pool{New: func() any { return new(HTTPRecord) }}
+
+// newHTTPRecord returns a record with the target of a valid request head, or with none if head is
+// nil. The caller sets the other fields, and returns it to httpRecords.
+func newHTTPRecord(head []byte) *HTTPRecord {
+	r := httpRecords.Get().(*HTTPRecord)
+	var t http1.Target
+	if head != nil {
+		t = http1.TargetOf(bytes.TrimLeft(head, "\r\n"))
+	}
+	method, host, path := r.text[:maxLoggedMethod], r.text[maxLoggedMethod:][:maxLoggedHost], r.text[maxLoggedMethod+maxLoggedHost:]
+	r.Method, r.Host, r.Path = method[:copy(method, t.Method)], host[:copy(host, t.Host)], path[:copy(path, t.Path)]
+	r.Version = ""
+	return r
+}
+
+// mayLogRequests reports whether a request that enters at f may belong to a service with http_log.
+func (f *frontend) mayLogRequests() bool {
+	r := f.router.Load()
+	return f.settings.Load().HTTP.Log || r != nil && r.httpLog
+}
+
+// requestMeter is an engine's side of counting and logging requests. Each loop has its own, and
+// goroutines share one.
+type requestMeter struct {
+	share    *engineShare
+	turnTime *time.Time    // a loop's clock; nil: goroutines
+	batch    []*HTTPRecord // of a loop's turn
+}
+
+// maxRecordBatch is how many records a loop collects at most before it passes them on.
+const maxRecordBatch = 64
+
+func (m *requestMeter) time() time.Time {
+	if m.turnTime == nil {
+		return time.Now()
+	}
+	return *m.turnTime
+}
+
+// now returns the time since origin.
+func (m *requestMeter) now() time.Duration { return m.time().Sub(origin) }
+
+// log takes over r. A loop passes on its records once per turn, so that loops seldom meet at the
+// log's lock.
+func (m *requestMeter) log(r *HTTPRecord) {
+	if m.turnTime == nil {
+		r.alone[0] = r
+		m.deliver(r.alone[:])
+	} else if m.batch = append(m.batch, r); len(m.batch) == maxRecordBatch {
+		m.flush()
+	}
+}
+
+// flush passes on the records that a loop has collected.
+func (m *requestMeter) flush() {
+	if len(m.batch) > 0 {
+		m.deliver(m.batch)
+		m.batch = m.batch[:0]
+	}
+}
+
+func (m *requestMeter) deliver(records []*HTTPRecord) {
+	if hook := m.share.hooks.Load().OnHTTP; hook != nil {
+		hook(records)
+	}
+	for _, r := range records {
+		httpRecords.Put(r)
+	}
+}

@@ -1,0 +1,174 @@
+package proxy
+
+import (
+	"net/netip"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http1"
+	"pen/state"
+)
+
+// Every request is counted once, and logged once, when it ends: with its server's response, with
+// one of pen's own (answeredItself), or with its connection (endTraces).
+
+// requestTraces follows the requests of an httpExchange that have not ended.
+type requestTraces struct {
+	meter   *requestMeter
+	carrier requestCarrier
+	shard   uint32 // see tally.Responses
+	port    uint16 // the client's
+
+	open     []requestTrace // oldest first
+	array    [1]requestTrace
+	response responseTrace // to the oldest
+}
+
+// requestCarrier is an engine's connection.
+type requestCarrier interface {
+	// servedBy returns the service and the server that have the open requests. The server may be nil.
+	servedBy() (*frontend, *backend.Server)
+}
+
+type requestTrace struct {
+	began  time.Duration // since origin
+	record *HTTPRecord   // nil: it is not logged
+}
+
+type responseTrace struct {
+	began  time.Duration // since origin
+	status uint16        // 0: there is no response yet
+	whole  bool
+}
+
+// requestEnd is how a request has ended.
+type requestEnd struct {
+	responseTrace
+	service *frontend
+	server  *backend.Server // may be nil
+	cause   Cause
+	sent    int64
+}
+
+// trace makes x count and log its requests. Call it after init.
+func (x *httpExchange) trace(m *requestMeter, c requestCarrier, shard int, clientPort uint16) {
+	x.traces = requestTraces{meter: m, carrier: c, shard: uint32(shard), port: clientPort}
+	x.traces.open = x.traces.array[:0]
+	x.Observe(x)
+}
+
+// RequestBegun implements http1.Observer.
+func (x *httpExchange) RequestBegun(head []byte) {
+	t := &x.traces
+	r := requestTrace{began: t.meter.now()}
+	if x.entry.mayLogRequests() && t.meter.share.hooks.Load().OnHTTP != nil {
+		if r.record = newHTTPRecord(head); head != nil {
+			r.record.Version = x.version()
+		}
+		r.record.bodyAt = x.RequestBodyBytes()
+	}
+	if n := len(t.open); n > 0 && t.open[n-1].record != nil {
+		t.open[n-1].record.Received = x.RequestBodyBytes() - t.open[n-1].record.bodyAt
+	}
+	if t.open = append(t.open, r); len(t.open) > http1.MaxPipelined { // responses can no longer be told apart
+		x.endOldest(x.serverEnd(causeUnset))
+	}
+}
+
+func (x *httpExchange) version() string {
+	switch {
+	case x.stream != nil:
+		return "2"
+	case x.Request().IsHTTP10():
+		return "1.0"
+	}
+	return "1.1"
+}
+
+// ResponseBegun implements http1.Observer.
+func (x *httpExchange) ResponseBegun(status int) {
+	x.traces.response = responseTrace{began: x.traces.meter.now(), status: uint16(status)}
+}
+
+// ResponseEnded implements http1.Observer. A stream's request ends with the stream, because a
+// response that cannot be translated is still replaced by an error.
+func (x *httpExchange) ResponseEnded() {
+	if x.traces.response.whole = true; x.stream == nil && len(x.traces.open) > 0 {
+		x.endOldest(x.serverEnd(Answered))
+	}
+}
+
+// answeredItself ends the oldest request with a response of pen's own, whose body has that size. If
+// no request is open, the response is for one that could not be parsed.
+func (x *httpExchange) answeredItself(r ownResponse, bodySize int) {
+	t := &x.traces
+	end := requestEnd{service: r.service, cause: r.cause, sent: int64(bodySize)}
+	if len(t.open) == 0 {
+		x.RequestBegun(nil)
+	} else if f, v := t.carrier.servedBy(); f == r.service {
+		end.server = v
+	}
+	end.responseTrace = responseTrace{began: t.meter.now(), status: uint16(r.Status)}
+	x.endOldest(end)
+}
+
+// hasTraces reports whether any request has not ended.
+func (x *httpExchange) hasTraces() bool { return len(x.traces.open) > 0 }
+
+// endTraces ends all requests, because their connection ends for that cause.
+func (x *httpExchange) endTraces(why Cause) {
+	for x.hasTraces() {
+		x.endOldest(x.serverEnd(why))
+	}
+}
+
+// serverEnd returns the end of the oldest request with what its server has sent.
+func (x *httpExchange) serverEnd(why Cause) requestEnd {
+	end := requestEnd{responseTrace: x.traces.response, cause: why}
+	if end.service, end.server = x.traces.carrier.servedBy(); end.status != 0 {
+		end.sent = x.ResponseBodyBytes()
+	}
+	if end.whole {
+		end.cause = Answered
+	}
+	return end
+}
+
+// endOldest counts and logs the oldest request.
+func (x *httpExchange) endOldest(end requestEnd) {
+	t := &x.traces
+	r := t.open[0]
+	t.open, t.response = t.open[:copy(t.open, t.open[1:])], responseTrace{}
+	counts := &end.service.serverless
+	if end.server != nil {
+		counts = &end.server.Responses
+	}
+	counts.Count(t.shard, int(end.status), end.began-r.began)
+	switch {
+	case r.record == nil:
+	case x.entry.settings.Load().HTTP.Log || end.service.settings.Load().HTTP.Log:
+		x.completeRecord(r, &end)
+		t.meter.log(r.record)
+	default:
+		httpRecords.Put(r.record)
+	}
+}
+
+func (x *httpExchange) completeRecord(r requestTrace, end *requestEnd) {
+	t, to := &x.traces, r.record
+	now := t.meter.time()
+	to.Service, to.Client = end.service.name, netip.AddrPortFrom(inet.Canonical(x.from.addr), t.port)
+	to.Status, to.Cause, to.Sent = int(end.status), end.cause, end.sent
+	to.Total, to.First, to.Server = now.Sub(origin)-r.began, 0, ServerID{Index: state.None}
+	to.Began = now.Add(-to.Total) // origin's wall clock may have been stepped since
+	if end.status != 0 {
+		to.First = max(end.began-r.began, 1)
+	}
+	if v := end.server; v != nil {
+		to.Server = ServerID{Index: v.Index(), Name: v.Name(), Address: v.Addr(), Path: v.Path()}
+	}
+	if !x.hasTraces() { // otherwise the next request has set it
+		to.Received = x.RequestBodyBytes() - to.bodyAt
+	}
+}
