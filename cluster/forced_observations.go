@@ -8,13 +8,13 @@ import (
 
 // A node in fallback keeps following the names of servers and rotating the key of session tickets.
 // Both wait for the quorum among the forced changes. Fallback may last for weeks, so they are
-// merged: between two changes by an operator there is at most one command with addresses, and one
-// for each key that the state keeps.
+// merged: between two changes by an operator there is at most one command with addresses, one with
+// discovered servers, and one for each key that the state keeps.
 
 // IsObservation reports whether a command is one that a node in fallback forces by itself, because
 // it takes effect only through the state.
 func IsObservation(c state.Command) bool {
-	return consistsOf[state.UpdateServerIP](c) || consistsOf[state.RotateTickets](c)
+	return consistsOf[state.UpdateServerIP](c) || consistsOf[state.SetTarget](c) || consistsOf[state.RotateTickets](c)
 }
 
 // consistsOf reports whether c has operations beside its request id, all of type T.
@@ -37,8 +37,12 @@ func withObservation(pending []state.Command, c state.Command) []state.Command {
 	if consistsOf[state.RotateTickets](c) {
 		return slices.Concat(pending[:first], withoutExpiredKey(append(recent, c)))
 	}
-	if i := slices.IndexFunc(recent, consistsOf[state.UpdateServerIP]); i >= 0 {
-		c.Ops = append(c.Ops[:1:1], mergeAddresses(recent[i].Ops[1:], c.Ops[1:])...)
+	sameKind, merge := consistsOf[state.UpdateServerIP], mergeAddresses
+	if consistsOf[state.SetTarget](c) {
+		sameKind, merge = consistsOf[state.SetTarget], mergeTargets
+	}
+	if i := slices.IndexFunc(recent, sameKind); i >= 0 {
+		c.Ops = append(c.Ops[:1:1], merge(recent[i].Ops[1:], c.Ops[1:])...)
 		recent = slices.Delete(recent, i, i+1)
 	}
 	return slices.Concat(pending[:first], recent, []state.Command{c})
@@ -61,6 +65,18 @@ func mergeAddresses(earlier, later []state.Op) []state.Op {
 		all[i] = next
 	}
 	return all
+}
+
+// mergeTargets returns the last change of each slot.
+func mergeTargets(earlier, later []state.Op) []state.Op {
+	superseded := func(o state.Op) bool {
+		t := o.(state.SetTarget)
+		return slices.ContainsFunc(later, func(o state.Op) bool {
+			next := o.(state.SetTarget)
+			return next.Slot == t.Slot && next.Service == t.Service
+		})
+	}
+	return append(slices.DeleteFunc(slices.Clone(earlier), superseded), later...)
 }
 
 // withoutExpiredKey removes the oldest rotation if the later ones push its key out of the state.

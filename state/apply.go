@@ -58,6 +58,10 @@ func (d *viewDraft) apply(o Op) error {
 		return d.updateHealth(u)
 	case SetRoute:
 		return d.setRoute(u)
+	case SetDiscovery:
+		return d.setDiscovery(u)
+	case SetTarget:
+		return d.setTarget(u)
 	case Timestamp, Request:
 		return nil // see Machine.Apply
 	}
@@ -150,6 +154,9 @@ func (d *viewDraft) setServer(o SetServer) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkNotDiscovered(o.Index); err != nil && o.Fields&^(runtimeFields|FieldState) != 0 {
+		return err
+	}
 	slot, err := s.makeSlot(o.Index)
 	if err != nil {
 		return err
@@ -171,6 +178,7 @@ func (d *viewDraft) setServer(o SetServer) error {
 	if d.view.Level() >= 3 && o.Fields&runtimeFields == FieldFailedAt { // the command was built before the level rose
 		slot.takeOut(s.Blacklist)
 	}
+	s.trimSlots()
 	return nil
 }
 
@@ -210,6 +218,8 @@ func (d *viewDraft) removeServer(o RemoveServer) error {
 	switch last := len(s.Servers) - 1; {
 	case s.Server(o.Index) == nil:
 		return errors.New("there is none")
+	case s.Discovered(o.Index):
+		return s.checkNotDiscovered(o.Index)
 	case o.Index == Emergency:
 		s.Emergency = nil
 	case o.Index == Abuse:
@@ -221,6 +231,7 @@ func (d *viewDraft) removeServer(o RemoveServer) error {
 	default:
 		s.Servers[o.Index] = Server{}
 	}
+	s.trimSlots()
 	return nil
 }
 
@@ -237,7 +248,7 @@ func (d *viewDraft) updateServerIP(u UpdateServerIP) error {
 	}
 	server := s.Server(u.Index)
 	u.Was.IP = u.Was.IP.Unmap()
-	if server == nil || server.Address != u.Was || server.Path() || server.IP == to {
+	if server == nil || server.Address != u.Was || server.Path() || server.IP == to || s.Discovered(u.Index) {
 		return nil
 	}
 	s, err := d.writableService(u.Service)

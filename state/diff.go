@@ -7,7 +7,7 @@ func Ops(v *View) []Op { return Diff(New().View(), v) }
 
 // Diff returns the operations that turn the settings of one view into those of another: services,
 // their options, servers and routes, access lists and global options. It ignores the servers'
-// runtimeFields, client tables and the seed.
+// runtimeFields, servers that come from DNS, client tables and the seed.
 func Diff(from, to *View) []Op {
 	var ops []Op
 	for _, o := range Options() {
@@ -48,6 +48,7 @@ func diffACL(list int, from, to []ACLEntry) []Op {
 }
 
 func diffService(from, to *Service) []Op {
+	from, to = from.Configured(), to.Configured()
 	var ops []Op
 	for _, o := range Options() {
 		v := to.Get(o)
@@ -57,7 +58,12 @@ func diffService(from, to *Service) []Op {
 		ops = append(ops, Set{to.Name, o, v})
 	}
 	for i := len(from.Servers) - 1; i >= len(to.Servers); i-- {
-		ops = append(ops, RemoveServer{to.Name, i})
+		if len(from.Discoveries) == 0 || from.Servers[i] != (Server{}) { // else the gap goes by itself, see trimSlots
+			ops = append(ops, RemoveServer{to.Name, i})
+		}
+	}
+	for _, o := range diffDiscoveries(from, to) { // first, since they may give up slots
+		ops = append(ops, o)
 	}
 	for i := range to.Servers {
 		ops = append(ops, diffServer(to.Name, i, from.Server(i), &to.Servers[i])...)

@@ -156,13 +156,18 @@ type effect struct {
 	max      int  // if positive, resize to so many slots
 	clear    bool // forget all; tracking is that of the service
 	tracking int
-	visits   []Visit // or record these
-	servers  int     // number of servers of the service
+	visits   []Visit      // or record these
+	servers  int          // number of servers of the service
+	forget   map[int]Time // or forget the clients of these servers, see forgetClients
 
 	newestWins bool // the visit with the latest time, not the one applied last, sets the server
 }
 
 func (e effect) do(now Time, rest func()) {
+	if e.forget != nil {
+		e.table.forget(e.forget, rest)
+		return
+	}
 	if e.max > 0 {
 		e.table.resize(e.max)
 	}
@@ -231,6 +236,7 @@ func (d *viewDraft) writableService(name string) (*Service, error) {
 	if !d.copied[name] {
 		s := *d.view.Services[i]
 		s.Servers, s.Routes = slices.Clone(s.Servers), maps.Clone(s.Routes)
+		s.Discoveries, s.Targets = maps.Clone(s.Discoveries), maps.Clone(s.Targets)
 		d.putService(i, &s)
 	}
 	return d.view.Services[i], nil

@@ -179,6 +179,8 @@ const (
 	opUpdateServerIP
 	opUpdateHealth
 	opSetRoute
+	opSetDiscovery
+	opSetTarget
 )
 
 func (AddService) op() opcode     { return opAddService }

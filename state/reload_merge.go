@@ -46,6 +46,7 @@ func mergeService(base, want, have *Service) *Service {
 	case base == nil:
 		base = &Service{Settings: Defaults()}
 	}
+	have = have.Configured()
 	s := &Service{Name: have.Name, Settings: have.Settings, Servers: slices.Clone(have.Servers)}
 	for _, o := range Options() {
 		if v := want.Get(o); !o.Global() && v != base.Get(o) {
@@ -68,6 +69,8 @@ func mergeService(base, want, have *Service) *Service {
 	s.Emergency = mergeServer(base.Emergency, want.Emergency, have.Emergency)
 	s.Abuse = mergeServer(base.Abuse, want.Abuse, have.Abuse)
 	s.Routes = mergeRoutes(base, want, have)
+	s.Discoveries = mergeDiscoveries(base, want, have)
+	s.trimSlots()
 	s.moveNames(want)
 	return s
 }

@@ -82,6 +82,10 @@ func checkPatternName(name string) error {
 	case len(name) > MaxHostName:
 		return fmt.Errorf("a name has %d characters at most", MaxHostName)
 	}
+	return checkLabels(host)
+}
+
+func checkLabels(host string) error {
 	for label := range strings.SplitSeq(host, ".") {
 		if label == "" || len(label) > maxHostLabel || checkName(label) != nil {
 			return fmt.Errorf("a name has 1 to %d letters, digits, '-' and '_' before and after each dot", maxHostLabel)
@@ -173,5 +177,5 @@ func (v *View) RoutedTo() map[string]bool {
 // Serverless reports whether a service has no servers and needs none: it sends its clients on, or
 // answers them itself.
 func (s *Service) Serverless() bool {
-	return len(s.Servers) == 0 && (len(s.Routes) > 0 || s.HTTP.RedirectPort != 0 || s.HTTP.ACMEDir != "" || s.Dummy)
+	return !s.HasServers() && (len(s.Routes) > 0 || s.HTTP.RedirectPort != 0 || s.HTTP.ACMEDir != "" || s.Dummy)
 }

@@ -124,6 +124,9 @@ type Service struct {
 	Abuse     *Server // nil: none
 	Routes    Routes
 
+	Discoveries Discoveries
+	Targets     map[int]Target // what they have found, by slot
+
 	clients *Table
 }
 

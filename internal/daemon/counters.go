@@ -30,6 +30,11 @@ func (d *daemon) Counters(m metrics.Sink) {
 		m.Counter("names_failed", d.dnsRefresher.Failures.Load(), "Lookups of server names that gave no usable address.")
 		m.Counter("names_moved", d.dnsRefresher.Moves.Load(), "Times that a lookup changed a server's address.")
 	}
+	if slices.ContainsFunc(view.Services, func(s *state.Service) bool { return len(s.Discoveries) > 0 }) {
+		m.Counter("discover_asked", d.discoverer.Lookups.Load(), "Lookups of the names of discover.")
+		m.Counter("discover_failed", d.discoverer.Failures.Load(), "Lookups of the names of discover that failed, wholly or in part.")
+		m.Counter("discover_changed", d.discoverer.Changes.Load(), "Times that discover added, changed or removed a server.")
+	}
 	if slices.ContainsFunc(view.Services, func(s *state.Service) bool { return s.Health.Check != "" }) {
 		checks := d.proxy.HealthChecks()
 		m.Counter("health_checks", checks.Checks, "Health checks run.")

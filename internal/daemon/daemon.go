@@ -53,6 +53,7 @@ type daemon struct {
 	metrics      *metrics.Server
 	web          *web.Server
 	dnsRefresher *dns.Refresher
+	discoverer   *dns.Discoverer
 	pid          pidFile
 
 	serversNotifier *notify.Servers // nil without notify_servers
@@ -121,6 +122,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	defer stopOnTakeover()
 	group.Go(func() error { return d.direct.Run(untilTakeover) }) // or both processes would forward each frame
 	group.Go(func() error { d.dnsRefresher.Run(untilTakeover); return nil })
+	group.Go(func() error { d.discoverer.Run(untilTakeover); return nil })
 	group.Go(func() error { d.pid.run(untilTakeover); return nil })
 	group.Go(func() error { return d.runSDNotify(untilTakeover) })
 	group.Go(func() error { return d.control.Run(untilTakeover) })

@@ -346,6 +346,7 @@ func (w *world) startNode(i int) {
 	parts.Go(func() { d.commands.Run(ctx) })
 	if w.network == nil {
 		parts.Go(func() { d.dnsRefresher.Run(ctx) })
+		parts.Go(func() { d.discoverer.Run(ctx) })
 		run(d.proxy.Run)
 	}
 	w.nodes[i] = &testNode{d, asked.Done(), func() {

@@ -226,12 +226,13 @@ func (d *daemon) setNode(n node, c committer, s stateStore) {
 // build creates the components and connects them to the state and to each other. It opens nothing.
 // mayForward is direct.Options.Allowed; leads reports whether this node looks up server names.
 func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool), leads func() bool) {
-	d.dnsRefresher = d.newDNSRefresher(leads)
+	d.dnsRefresher, d.discoverer = d.newDNSRefresher(leads), d.newDiscoverer(leads)
 	d.openServersNotifier(d.local.Load())
 	d.proxy = proxy.New(o)
 	d.direct = direct.New(direct.Options{Log: d.log, Allowed: mayForward})
 	d.commands = commands.New(commands.Config{
 		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct,
+		Discoverer: d.discoverer,
 	})
 	d.control = control.New(control.Options{
 		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,

@@ -22,6 +22,7 @@ import (
 	"pen/internal/admin/history"
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
+	"pen/internal/node/dns"
 	"pen/internal/node/self"
 	"pen/proxy"
 	"pen/proxy/direct"
@@ -76,6 +77,8 @@ type Config struct {
 	Clock   *state.Clock
 	Proxy   *proxy.Proxy
 	Direct  *direct.Forwarder
+
+	Discoverer *dns.Discoverer // nil: none
 }
 
 // Handler carries out the commands of the control port.

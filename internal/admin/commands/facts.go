@@ -89,7 +89,7 @@ func (m memberNode) addClusterFacts(n *facts.Node) *clusterStatus {
 
 // isPlaceholder reports whether s is the default service, left empty because all others have names.
 func (h *Handler) isPlaceholder(s *state.Service) bool {
-	return len(h.State.View().Services) > 1 && s.Listen.Text == "" && len(s.Servers) == 0
+	return len(h.State.View().Services) > 1 && s.Listen.Text == "" && !s.HasServers()
 }
 
 // facts returns a summary of the cluster.

@@ -84,6 +84,9 @@ func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 		}
 		all = append(all, facts.Problem{Kind: facts.CheckKind(f.Check), Severe: f.Severe && serves, Service: f.Service, Text: f.What, Why: f.Why, Fix: f.Mend})
 	}
+	if h.Discoverer != nil {
+		all = append(all, discoveryProblems(h.Discoverer.Troubles())...)
+	}
 	if dir := h.Local().DataDir; dir != "" {
 		if free, size, ok := durable.Space(dir); ok && (free < 64<<20 || free < size/20) {
 			all = append(all, facts.Problem{

@@ -64,7 +64,7 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 		var known []state.Op
 		known, clients, left = knownClients(v, backupMax)
 		known, later = inBatches(known)
-		ops = append(ops, known...)
+		ops = slices.Concat(ops, state.TargetOps(v), known) // clients refer to the slots that the servers had
 	}
 	what := "restore of " + path
 	if head.Clients {

@@ -56,6 +56,9 @@ const (
 	ServerDown    Kind = "server_down"
 	ServerSlow    Kind = "server_slow"
 
+	DiscoveryFailed Kind = "discovery_failed"
+	DiscoveryFull   Kind = "discovery_full"
+
 	// More ends a list that was cut short, and says how many are left out.
 	More Kind = "more"
 )

@@ -14,10 +14,10 @@ type Server struct {
 	*state.Server
 }
 
-// Servers are the servers of s that are given by names.
+// Servers are the servers of s that an operator has given by names.
 func Servers(s *state.Service) (all []Server) {
 	add := func(i int) {
-		if v := s.Server(i); v != nil && config.IsHostName(v.Address) {
+		if v := s.Server(i); v != nil && config.IsHostName(v.Address) && !s.Discovered(i) {
 			all = append(all, Server{i, v})
 		}
 	}

@@ -1,4 +1,4 @@
-// Package dns keeps the addresses of servers that are given by names.
+// Package dns keeps the addresses of servers that are given by names, and discovers servers.
 package dns
 
 import (
@@ -123,7 +123,7 @@ func (r *Refresher) refreshExpired(ctx context.Context, now time.Time) (next tim
 			if r.leads() {
 				r.refresh(ctx, s)
 			}
-			d.at = time.Now().Add(period - period/jitterDivisor + rand.N(2*period/jitterDivisor))
+			d.at = time.Now().Add(jittered(period))
 		}
 		r.schedule[s.ID] = d
 		if next.IsZero() || d.at.Before(next) {
@@ -253,17 +253,22 @@ func (r *Refresher) lookupOne(ctx context.Context, host string, inUse []netip.Ad
 		r.Failures.Add(1)
 		return nil, err
 	}
-	var good []netip.Addr
-	for _, a := range all {
-		if a = a.Unmap(); a.IsValid() && !a.IsUnspecified() && !a.IsMulticast() && !slices.Contains(good, a) {
-			good = append(good, a)
-		}
-	}
+	good := serverAddrs(all)
 	if len(good) == 0 {
 		r.Failures.Add(1)
 		return nil, fmt.Errorf("lookup %s: no address that a server can have", host)
 	}
 	return good, nil
+}
+
+// serverAddrs returns the addresses that a server can have, each once.
+func serverAddrs(all []netip.Addr) (good []netip.Addr) {
+	for _, a := range all {
+		if a = a.Unmap(); a.IsValid() && !a.IsUnspecified() && !a.IsMulticast() && !slices.Contains(good, a) {
+			good = append(good, a)
+		}
+	}
+	return good
 }
 
 // logResult logs when a name stops or resumes resolving, at most once per logInterval.

@@ -19,7 +19,7 @@ func (h *Monitor) AllowPasswords(p Passwords) {
 // login returns who the checks of v log in as. Without its password the user is left out too,
 // because refused logins may lock the account.
 func (h *Monitor) login(cfg *serviceConfig, v *Server) health.Login {
-	server := cfg.Server(v.index)
+	server := cfg.Configuration(v.index)
 	use, needed := cfg.PasswordUse(server)
 	if !needed {
 		return health.Login{User: cfg.Health.User}

@@ -1,0 +1,80 @@
+package dns
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"pen/state"
+)
+
+// missesToLeave is in how many answers in a row a target must be missing before it loses its slot.
+// Some name servers list only a part of the servers in each answer.
+const missesToLeave = 3
+
+// answer is what DNS lists for a discovery.
+type answer struct {
+	targets map[netip.AddrPort]state.Target // with address, port, weight and priority
+	// failed are the hosts of SRV records whose own lookup has failed. Their targets stay.
+	failed map[string]error
+}
+
+func endpoint(t state.Target) netip.AddrPort { return netip.AddrPortFrom(t.IP, t.Port) }
+
+// slotPlan is what one answer changes in the slots of a discovery.
+type slotPlan struct {
+	changes  map[int]state.Target   // by slot
+	misses   map[netip.AddrPort]int // of the targets that have a slot and are not listed
+	unplaced int                    // targets for which there is no slot
+}
+
+// planSlots assigns the targets of an answer, which is not empty, to the slots of d. misses is from
+// the previous plan.
+func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.AddrPort]int, now state.Time) slotPlan {
+	p := slotPlan{changes: map[int]state.Target{}, misses: map[netip.AddrPort]int{}}
+	arrivals := maps.Clone(a.targets)
+	var vacant, missing []state.Target
+	for slot := d.First; slot <= d.Last; slot++ {
+		t := s.Targets[slot]
+		listed, isListed := arrivals[endpoint(t)]
+		t.Discovery, t.Slot = d.Name, slot
+		switch {
+		case isListed: // it keeps its slot, or returns to it
+			delete(arrivals, endpoint(t))
+			if listed.Discovery, listed.Slot, listed.Since = d.Name, slot, t.Since; listed != t {
+				p.put(listed, t, now)
+			}
+		case !s.Discovered(slot):
+			vacant = append(vacant, t)
+		case a.failed[t.Host] != nil:
+		case misses[endpoint(t)]+1 < missesToLeave:
+			p.misses[endpoint(t)] = misses[endpoint(t)] + 1
+			missing = append(missing, t)
+		default:
+			t.Gone = true
+			p.put(t, t, now)
+			vacant = append(vacant, p.changes[slot])
+		}
+	}
+	slices.SortStableFunc(vacant, func(a, b state.Target) int { return cmp.Compare(a.Since, b.Since) })
+	if len(arrivals) == len(a.targets) { // all were replaced at once: the new ones do not wait for room
+		vacant = append(vacant, missing...)
+	}
+	queue := slices.SortedFunc(maps.Values(arrivals), func(a, b state.Target) int {
+		return cmp.Or(cmp.Compare(a.Prio, b.Prio), endpoint(a).Compare(endpoint(b)))
+	})
+	for i := range min(len(queue), len(vacant)) {
+		delete(p.misses, endpoint(vacant[i]))
+		p.put(queue[i], vacant[i], now)
+	}
+	p.unplaced = max(len(queue)-len(vacant), 0)
+	return p
+}
+
+// put plans to replace before with t. The change must not look older than what it replaces, which a
+// former leader may have dated by a clock that was slightly ahead.
+func (p *slotPlan) put(t, before state.Target, now state.Time) {
+	t.Discovery, t.Slot, t.Since = before.Discovery, before.Slot, max(now, before.Since)
+	p.changes[t.Slot] = t
+}

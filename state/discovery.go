@@ -1,0 +1,195 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+)
+
+// MaxDiscoveries bounds the `discover` lines of one service.
+const MaxDiscoveries = 16
+
+// Discovery reserves a range of a service's slots for the servers that DNS lists under a name, from
+// level 4 on. It is a setting; what DNS answers is not, see Target.
+type Discovery struct {
+	Name        string
+	Port        uint16 // of all servers; 0: Name has SRV records, which give the ports
+	First, Last int    // slots
+	Family      Family
+
+	// The settings of each server. A Weight or Prio of 0 leaves that of the target.
+	Soft, Hard, Weight, Prio int
+}
+
+// Family restricts the addresses of a Discovery.
+type Family uint8
+
+// The families.
+const (
+	AnyFamily Family = iota
+	IPv4
+	IPv6
+)
+
+// Families are their names, in the order of the numbers.
+var Families = []string{"any", "ipv4", "ipv6"}
+
+// Has reports whether the slot is in the discovery's range.
+func (d Discovery) Has(slot int) bool { return d.First <= slot && slot <= d.Last }
+
+// Server returns what the configuration says about each of the discovery's servers.
+func (d Discovery) Server() *Server {
+	return &Server{Address: Address{Host: d.Name}, Port: d.Port, Soft: d.Soft, Hard: d.Hard, Weight: d.Weight, Prio: d.Prio}
+}
+
+// String returns the line of a configuration file.
+func (d Discovery) String() string {
+	text := "discover " + quoteText(d.Name)
+	add := func(key string, n int) {
+		if n != 0 {
+			text += fmt.Sprintf(" %s %d", key, n)
+		}
+	}
+	add("port", int(d.Port))
+	text += fmt.Sprintf(" slots %d-%d", d.First, d.Last)
+	if d.Family == IPv4 || d.Family == IPv6 {
+		text += " family " + Families[d.Family]
+	}
+	add("max", d.Soft)
+	add("hard", d.Hard)
+	add("weight", d.Weight)
+	add("prio", d.Prio)
+	return text
+}
+
+// CheckDNSName returns an error unless name can be looked up. It may end with a dot.
+func CheckDNSName(name string) error {
+	if name = strings.TrimSuffix(name, "."); len(name) > MaxHostName {
+		return fmt.Errorf("a name has %d characters at most", MaxHostName)
+	}
+	return checkLabels(name)
+}
+
+func (d Discovery) check() error {
+	switch {
+	case d.First < 0 || d.Last < d.First || d.Last >= MaxServers:
+		return fmt.Errorf("slots are no range within 0..%d", MaxServers-1)
+	case int(d.Family) >= len(Families):
+		return fmt.Errorf("there is no family %d", d.Family)
+	case min(d.Soft, d.Hard, d.Weight, d.Prio) < 0 || max(d.Soft, d.Hard, d.Weight, d.Prio) > math.MaxInt32:
+		return fmt.Errorf("a number is outside 0..%d", math.MaxInt32)
+	}
+	return CheckDNSName(d.Name)
+}
+
+// HasServers reports whether a service has servers or looks for some in DNS.
+func (s *Service) HasServers() bool { return len(s.Servers) > 0 || len(s.Discoveries) > 0 }
+
+// Discoveries are those of a service, by name.
+type Discoveries map[string]Discovery
+
+// Sorted returns the discoveries in the order of their slots.
+func (all Discoveries) Sorted() []Discovery {
+	return slices.SortedFunc(maps.Values(all), func(a, b Discovery) int {
+		return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// SetDiscovery adds a discovery to a service or replaces the one of that name, from level 4 on. Its
+// servers stay if their slots are still in its range.
+type SetDiscovery struct {
+	Service string
+	Discovery
+	Remove bool // the discovery of that name goes with its servers, if it is there
+}
+
+func (SetDiscovery) op() opcode { return opSetDiscovery }
+
+func (o SetDiscovery) String() string {
+	if o.Remove {
+		return servicePrefix(o.Service) + "no discover " + quoteText(o.Name)
+	}
+	return servicePrefix(o.Service) + o.Discovery.String()
+}
+
+func (o *SetDiscovery) code(c *coder) {
+	c.text(&o.Service)
+	c.text(&o.Name)
+	c.bool(&o.Remove)
+	c.uint16(&o.Port)
+	c.byte((*uint8)(&o.Family))
+	for _, n := range []*int{&o.First, &o.Last, &o.Soft, &o.Hard, &o.Weight, &o.Prio} {
+		c.int(n)
+	}
+}
+
+func (d *viewDraft) setDiscovery(o SetDiscovery) error {
+	if err := o.check(); err != nil && !o.Remove {
+		return err
+	}
+	s, err := d.writableService(o.Service)
+	if err != nil {
+		return err
+	}
+	for slot, t := range s.Targets { // in any order: the slots are independent
+		switch {
+		case t.Discovery != o.Name:
+		case o.Remove || !o.Has(slot):
+			s.vacate(slot)
+			delete(s.Targets, slot)
+		default:
+			s.place(o.Discovery, t)
+		}
+	}
+	if len(s.Targets) == 0 {
+		s.Targets = nil
+	}
+	s.trimSlots() // while it still counts as a service with a discovery
+	if s.Discoveries.set(o); len(s.Discoveries) > MaxDiscoveries {
+		return fmt.Errorf("%d names are the most for one service", MaxDiscoveries)
+	}
+	s.trimSlots()
+	return nil
+}
+
+// set leaves nil where no discovery is left, as in a service that never had any.
+func (all *Discoveries) set(o SetDiscovery) {
+	switch {
+	case o.Remove:
+		if delete(*all, o.Name); len(*all) == 0 {
+			*all = nil
+		}
+	case *all == nil:
+		*all = Discoveries{o.Name: o.Discovery}
+	default:
+		(*all)[o.Name] = o.Discovery
+	}
+}
+
+// diffDiscoveries returns what makes the discoveries of one service into those of another. Those
+// that go come first, to make room.
+func diffDiscoveries(from, to *Service) (ops []SetDiscovery) {
+	for _, d := range from.Discoveries.Sorted() {
+		if _, stays := to.Discoveries[d.Name]; !stays {
+			ops = append(ops, SetDiscovery{Service: to.Name, Discovery: Discovery{Name: d.Name}, Remove: true})
+		}
+	}
+	for _, d := range to.Discoveries.Sorted() {
+		if d != from.Discoveries[d.Name] {
+			ops = append(ops, SetDiscovery{Service: to.Name, Discovery: d})
+		}
+	}
+	return ops
+}
+
+// mergeDiscoveries is Merge for the discoveries of a service.
+func mergeDiscoveries(base, want, have *Service) Discoveries {
+	merged := maps.Clone(have.Discoveries)
+	for _, o := range diffDiscoveries(base, want) {
+		merged.set(o)
+	}
+	return merged
+}
