@@ -36,7 +36,7 @@ func (k *Keyword) isServiceSetting() bool { return k.PerService && k.Kind == Kin
 
 // canBeDefault reports whether services can share what the word sets.
 func (k *Keyword) canBeDefault() bool {
-	return k.isServiceSetting() && k.Name != "listen" && k.Name != "server" && k.Name != "route"
+	return k.isServiceSetting() && k.Name != "listen" && k.Name != "server" && k.Name != "discover" && k.Name != "route"
 }
 
 // beginService ends the block and returns the default statements for a service, unless the service
@@ -70,5 +70,5 @@ func (d *serviceDefaults) mention(name string) bool {
 var defaultsKeyword = Keyword{
 	Name: "defaults", Kind: KindRead, Contexts: InFile, NotOriginal: true,
 	Help:    "the lines up to the next `service` apply to all later services",
-	details: []string{"a service's own lines override them; listen, server and route are allowed only in services"},
+	details: []string{"a service's own lines override them; listen, server, discover and route are allowed only in services"},
 }

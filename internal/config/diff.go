@@ -62,6 +62,8 @@ func Subjects(o state.Op) string {
 		return named(o.Service, slotName(o.Index))
 	case state.SetRoute:
 		return named(o.Service, "route "+o.Pattern)
+	case state.SetDiscovery:
+		return named(o.Service, "discover "+o.Name)
 	case state.AddService:
 		return named(o.Service, "")
 	case state.RemoveService:
@@ -118,7 +120,7 @@ func serviceLines(s *state.Service) (all []settingLine) {
 		line = strings.TrimSuffix(line, "\n")
 		words := strings.Fields(strings.TrimPrefix(line, "no "))
 		what := words[0]
-		if what == "server" || what == "route" {
+		if what == "server" || what == "discover" || what == "route" {
 			what += " " + words[1]
 		}
 		all = append(all, settingLine{before + line, s.Name + "/" + what})

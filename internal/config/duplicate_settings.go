@@ -77,11 +77,14 @@ func (s *Statement) assignments(known map[settingKey]assignment) func(func(setti
 					return
 				}
 			}
-		case name == "acl", name == "service", name == "ssl_option", s.Keyword.Repeatable && name != "route":
+		case name == "acl", name == "service", name == "ssl_option", s.Keyword.Repeatable && name != "route" && name != "discover":
 		default:
 			at := settingKey{word: name}
 			if name == "route" {
 				at.word += " " + s.pattern()
+			}
+			if name == "discover" {
+				at.word += " " + s.discoveryName()
 			}
 			if s.Keyword.PerService {
 				at.service = s.Service

@@ -114,7 +114,7 @@ func (c *checks) listeners() {
 	for i, s := range c.View.Services {
 		at := position{s.Name, "listen", 0}
 		if s.Listen.Text == "" {
-			if len(s.Servers) > 0 && c.Listening() && !routed[s.Name] {
+			if s.HasServers() && c.Listening() && !routed[s.Name] {
 				c.warnf(at, "servers but no listener")
 			}
 			continue

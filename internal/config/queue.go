@@ -16,6 +16,9 @@ func (c *checks) queue(s *state.Service) {
 	for i := range s.Servers {
 		full = full || s.Servers[i].Soft > 0
 	}
+	for _, d := range s.Discoveries {
+		full = full || d.Soft > 0
+	}
 	switch {
 	case s.Queue.Places == 0:
 		if s.Queue != state.Defaults().Queue {

@@ -107,7 +107,7 @@ func (c *checks) resolve(s *state.Service) {
 			return
 		}
 	}
-	if s.Resolve > 0 && !named(s.Emergency) && !named(s.Abuse) && !c.broken {
+	if s.Resolve > 0 && len(s.Discoveries) == 0 && !named(s.Emergency) && !named(s.Abuse) && !c.broken {
 		c.warnf(position{s.Name, "resolve", 0}, "resolve has no effect: no server is given by a name")
 	}
 }

@@ -94,7 +94,7 @@ func (c *checks) routeTarget(at position, from, to *state.Service) {
 		c.errorf(at, "%s would pass by http of service %s: only the service that listens reads requests", at.word, to.Name)
 	case to.Listen.Text == "" && to.TLS.Certificate != "" && to.TLS != from.TLS:
 		c.warnf(at, "%s: ssl_certificate of service %s has no effect: put it into ssl_sni_path of the service that listens", at.word, to.Name)
-	case len(to.Servers) == 0 && to.Emergency == nil && !answersItself(to) && !c.broken:
+	case !to.HasServers() && to.Emergency == nil && !answersItself(to) && !c.broken:
 		c.warnf(at, "%s: service %s has no servers", at.word, to.Name)
 	}
 }

@@ -8,7 +8,9 @@ import (
 )
 
 func (c *checks) servers(s *state.Service) {
-	if len(s.Servers) == 0 && s.Listen.Text != "" && !c.broken && !s.Serverless() && s.HTTP.ErrorPage == "" {
+	c.discoveries(s)
+	s = s.Configured()
+	if !s.HasServers() && s.Listen.Text != "" && !c.broken && !s.Serverless() && s.HTTP.ErrorPage == "" {
 		c.warnf(position{s.Name, "listen", 0}, "no servers: clients will be closed")
 	}
 	type target struct {

@@ -76,9 +76,11 @@ func (c *checks) neverChosen(s *state.Service) {
 	}
 }
 
-// usesWeights reports whether the choice of servers looks at weights as `hash` does.
+// usesWeights reports whether the choice of servers looks at weights as `hash` does. Servers
+// from DNS always have one.
 func usesWeights(s *state.Service) bool {
-	return (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.Weight && !s.Prio && slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 })
+	return (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.Weight && !s.Prio &&
+		(len(s.Discoveries) > 0 || slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 }))
 }
 
 // Weights returns the implicit weights to append to the operations of a control command, see

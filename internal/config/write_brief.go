@@ -69,7 +69,7 @@ func briefLines(s *state.Service, v *state.View, l *Local) (all []string) {
 			return 0
 		case "protocol":
 			return 1
-		case "server":
+		case "server", "discover":
 			return 3
 		case "emergency", "abuse":
 			return 4

@@ -56,6 +56,7 @@ var keywordRows = []keywordRow{
 	{add: "emergency 127.0.0.1:2", change: "emergency 127.0.0.1:3"},
 	{add: "abuse 127.0.0.1:2", change: "abuse 127.0.0.1:3"},
 	{add: "resolve 70", change: "resolve 80"},
+	{add: "discover localhost port 2 slots 4-5 family ipv4", change: "discover localhost port 3 slots 5-6 family ipv4", except: newLevel},
 	{add: "listen 127.0.0.2:$PORT1", change: "listen 127.0.0.2:$PORT2"},
 	{add: "protocol udp", change: "protocol tcp"},
 

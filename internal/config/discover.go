@@ -1,0 +1,137 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pen/internal/base/inet"
+	"pen/internal/base/textfmt"
+	"pen/state"
+)
+
+var discoverName = Arg{Name: "NAME", Type: TypeText}
+
+// discoverKeys are the keys of `discover NAME KEY VALUE ...`.
+var discoverKeys = []string{"port", "slots", "family", "max", "hard", "weight", "prio"}
+
+// discoverKeyword takes servers from DNS.
+var discoverKeyword = Keyword{
+	Name: "discover", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Repeatable: true,
+	Args:   []Arg{discoverName, {Name: "[port PORT] slots FIRST-LAST [KEY VALUE ...]", Type: TypeWords}},
+	NoArgs: []Arg{discoverName},
+	Help:   "fill a range of server numbers with the servers that DNS lists for a name",
+	details: []string{
+		"with port, the name's A and AAAA records; without, its SRV records",
+		"it also takes family ipv4 or ipv6, and max, hard, weight and prio for each server",
+		"the name is looked up every 10 seconds, or as resolve says; a failed or empty answer changes nothing",
+	},
+	check: func(s *Statement) *Error {
+		if len(s.Args) == 0 {
+			return nil
+		}
+		_, err := s.discovery()
+		return err
+	},
+	ops: func(s *Statement, e *environment) ([]state.Op, error) {
+		if len(s.Args) == 0 {
+			return nil, nil
+		}
+		d, _ := s.discovery() // it was checked
+		if _, has := serviceOr(e.view, s.Service).Discoveries[d.Name]; s.No && s.context == InControl && !has {
+			return nil, notFoundError(fmt.Errorf("no discover %s", d.Name))
+		}
+		return []state.Op{state.SetDiscovery{Service: s.Service, Discovery: d, Remove: s.No}}, nil
+	},
+	reply: func(s *Statement, v *state.View, _ *Local) (text string) {
+		if len(s.Args) > 0 {
+			return ""
+		}
+		for _, d := range serviceOr(v, s.Service).Discoveries.Sorted() {
+			text += line(d.String())
+		}
+		return text
+	},
+}
+
+// discoveryName returns the canonical name of a `discover` statement.
+func (s *Statement) discoveryName() string { return strings.ToLower(s.Args[0].Text) }
+
+// discovery parses the arguments of a `discover` statement.
+func (s *Statement) discovery() (state.Discovery, *Error) {
+	d := state.Discovery{Name: s.discoveryName()}
+	if _, literal := inet.ParseAddr(d.Name); literal {
+		return d, &Error{Pos: s.at(0), What: fmt.Sprintf("discover %q is an address", d.Name), Want: "a name; an address belongs into a server line"}
+	}
+	if err := state.CheckDNSName(d.Name); err != nil {
+		return d, &Error{Pos: s.at(0), What: fmt.Sprintf("discover %q: %v", s.Args[0].Text, err)}
+	}
+	seen := map[string]bool{}
+	for i := 1; i < len(s.Args); i += 2 {
+		key := s.Args[i].Text
+		switch {
+		case !slices.Contains(discoverKeys, key):
+			return d, &Error{Pos: s.at(i), What: fmt.Sprintf("unknown key %q of discover", key), Want: textfmt.Or(discoverKeys), Hint: nearest(key, discoverKeys)}
+		case seen[key]:
+			return d, &Error{Pos: s.at(i), What: key + " given twice"}
+		case i+1 == len(s.Args):
+			return d, &Error{Pos: s.at(i), What: key + " without a value", Want: setDiscoveryKey(&d, key, "")}
+		}
+		seen[key] = true
+		if want := setDiscoveryKey(&d, key, s.Args[i+1].Text); want != "" {
+			return d, &Error{Pos: s.at(i + 1), What: fmt.Sprintf("%s %q", key, s.Args[i+1].Text), Want: want}
+		}
+	}
+	if !s.No && !seen["slots"] {
+		return d, &Error{Pos: s.at(0), What: "discover without slots", Want: "the server numbers that it may fill, such as slots 0-9"}
+	}
+	return d, nil
+}
+
+// setDiscoveryKey sets one of the discoverKeys. If the value is invalid it returns what is expected.
+func setDiscoveryKey(d *state.Discovery, key, value string) (want string) {
+	switch key {
+	case "port":
+		port, ok := servicePort(value)
+		if d.Port = uint16(port); !ok || port == 0 {
+			return "a number from 1 to 65535 or the name of a service"
+		}
+	case "slots":
+		first, last, _ := strings.Cut(value, "-")
+		var okFirst, okLast bool
+		d.First, okFirst = strictInt(first)
+		d.Last, okLast = strictInt(last)
+		if !okFirst || !okLast || d.First > d.Last || d.Last >= state.MaxServers {
+			return "a range of server numbers such as 10-29, up to " + strconv.Itoa(state.MaxServers-1)
+		}
+	case "family":
+		i := slices.Index(state.Families, value)
+		if d.Family = state.Family(max(i, 0)); i < 0 {
+			return textfmt.Or(state.Families)
+		}
+	default:
+		n, ok := strictInt(value)
+		*map[string]*int{"max": &d.Soft, "hard": &d.Hard, "weight": &d.Weight, "prio": &d.Prio}[key] = n
+		if !ok || n < 0 {
+			return "a number, 0 or more"
+		}
+	}
+	return ""
+}
+
+// discoveries reports slots that have two owners.
+func (c *checks) discoveries(s *state.Service) {
+	all, servers := s.Discoveries.Sorted(), s.Configured().Servers
+	for i, d := range all {
+		at := position{s.Name, "discover " + d.Name, 0}
+		if j := slices.IndexFunc(all[:i], func(other state.Discovery) bool { return other.Has(d.First) }); j >= 0 {
+			c.errorf(at, "%s: slot %d also belongs to discover %s: give each name its own slots", at.word, d.First, all[j].Name)
+		}
+		for slot := d.First; slot <= min(d.Last, len(servers)-1); slot++ {
+			if servers[slot] != (state.Server{}) {
+				c.errorf(at, "%s: server %d is within slots %d-%d, which are filled from DNS: give it another number", at.word, slot, d.First, d.Last)
+			}
+		}
+	}
+}
