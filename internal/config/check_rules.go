@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 
 	"pen/state"
 )
@@ -91,7 +92,7 @@ func (c *checks) noEffect(s *state.Service, without string, options ...state.Opt
 
 func (c *checks) run(statements []Statement) {
 	c.byPort = servicesByPort(c.View)
-	if !c.Listening() && !c.broken {
+	if !c.Listening() && !c.onlyAddresses() && !c.broken {
 		what := "no listener: nothing says where clients are waited for"
 		if c.Local.Clustered() { // the first leader seeds the cluster's settings
 			what += "; all nodes have the same file, also a witness, which opens none"
@@ -125,6 +126,12 @@ func (c *checks) run(statements []Statement) {
 			c.warnf(at, "%q does nothing; remove it", s.Text)
 		}
 	}
+}
+
+// onlyAddresses reports whether the file asks for virtual addresses and for no balancing. Servers
+// without any listener are still a forgotten line.
+func (c *checks) onlyAddresses() bool {
+	return len(c.Local.VIPs) > 0 && !slices.ContainsFunc(c.View.Services, func(s *state.Service) bool { return len(s.Servers) > 0 })
 }
 
 // services runs the checks of each service, and those of the access lists.

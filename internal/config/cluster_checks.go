@@ -17,6 +17,7 @@ func (c *checks) cluster() {
 	before := len(c.findings)
 	c.clusterBasics()
 	c.vips()
+	c.tracks()
 	if len(l.Peers) > 0 {
 		c.peers()
 	}
@@ -28,8 +29,8 @@ func (c *checks) cluster() {
 
 // notClustered reports cluster keywords that are used without `cluster`.
 func (c *checks) notClustered() {
-	for i := range clusterKeywords {
-		name := clusterKeywords[i].Name
+	for _, k := range slices.Concat(clusterKeywords, trackKeywords) {
+		name := k.Name
 		if _, explicit := c.positions[position{word: name}]; explicit && name != "cluster" && !c.broken {
 			c.errorf(position{word: name}, "%s: only in a cluster: name it with `cluster NAME`", name)
 		}

@@ -6,7 +6,10 @@ import (
 	"strings"
 )
 
-// relocateKeyPath rewrites a "cluster_key FILE" line from a file in directory from for a file in
+// secretPaths are the start-only keywords whose path is relative to the file that names it.
+var secretPaths = []string{"cluster_key", "track_password_file"}
+
+// relocateKeyPath rewrites a line of secretPaths from a file in directory from for a file in
 // directory to: a relative path becomes absolute.
 func relocateKeyPath(text, from, to string) string {
 	word, path, _ := strings.Cut(text, " ")
@@ -25,9 +28,11 @@ func sameDir(a, b string) bool { return a == b || canonicalPath(a) == canonicalP
 
 // forFile returns l adjusted for being saved to path.
 func (l Local) forFile(path string) Local {
-	if text := l.StartLines["cluster_key"]; text != "" {
-		l.StartLines = maps.Clone(l.StartLines)
-		l.StartLines["cluster_key"] = relocateKeyPath(text, filepath.Dir(l.File), filepath.Dir(path))
+	for _, word := range secretPaths {
+		if text := l.StartLines[word]; text != "" {
+			l.StartLines = maps.Clone(l.StartLines)
+			l.StartLines[word] = relocateKeyPath(text, filepath.Dir(l.File), filepath.Dir(path))
+		}
 	}
 	return l
 }

@@ -67,10 +67,11 @@ func (l *Local) checkPasswordUses(v *state.View) error {
 // IsPasswordFile reports whether name is, under any of its paths, the password file of a check.
 func (l *Local) IsPasswordFile(name string) bool {
 	named, err := os.Stat(name)
-	return err == nil && slices.ContainsFunc(l.PasswordUses, func(u state.PasswordUse) bool {
-		secret, err := os.Stat(u.File)
+	same := func(file string) bool {
+		secret, err := os.Stat(file)
 		return err == nil && os.SameFile(named, secret)
-	})
+	}
+	return err == nil && (same(l.Tracking.PasswordFile) || slices.ContainsFunc(l.PasswordUses, func(u state.PasswordUse) bool { return same(u.File) }))
 }
 
 // passwordUses yields the use of a password for each server that has one, with its service.

@@ -51,6 +51,9 @@ type Local struct {
 	// Write omits defaults that neither names.
 	Mentioned *Mentioned
 
+	// Tracking is what this node must pass to hold the virtual addresses.
+	Tracking Tracking
+
 	Membership
 }
 

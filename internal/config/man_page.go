@@ -28,6 +28,7 @@ var sections = []struct {
 	{"The process", processKeywords},
 	{"Logs", logKeywords},
 	{"The cluster", clusterKeywords},
+	{"Tracking a local program", trackKeywords},
 	{"Not in this version, or without effect", unsupportedKeywords},
 }
 

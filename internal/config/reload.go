@@ -45,6 +45,13 @@ func (l *Local) lines() (all []settingLine) {
 		w.line("preempt never")
 	}
 	_ = w.Flush() // into memory
+	for _, line := range l.Tracking.Lines() {
+		subject, _, _ := strings.Cut(line, " ")
+		if subject == "track" {
+			subject = line
+		}
+		all = append(all, settingLine{line, subject})
+	}
 	for line := range strings.Lines(b.String()) {
 		line = strings.TrimSuffix(line, "\n")
 		word, _, _ := strings.Cut(strings.TrimPrefix(line, "no "), " ")

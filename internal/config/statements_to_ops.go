@@ -198,7 +198,7 @@ func (s *Statement) recordStartLine(lines map[string]string, home string) {
 	if before := lines[s.Keyword.Name]; s.Keyword.Repeatable && before != "" {
 		text = before + "\n" + text
 	}
-	if s.Keyword.Name == "cluster_key" {
+	if slices.Contains(secretPaths, s.Keyword.Name) {
 		text = relocateKeyPath(text, s.dir, home)
 	}
 	lines[s.Keyword.Name] = text

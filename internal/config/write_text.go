@@ -231,7 +231,7 @@ func listenText(text string) string {
 
 // start writes the start-only lines that came from files, see Local.StartLines.
 func (w writer) start(l *Local) {
-	for _, rows := range [][]Keyword{processKeywords, clusterKeywords} {
+	for _, rows := range [][]Keyword{processKeywords, clusterKeywords, trackKeywords} {
 		for i := range rows {
 			if text := l.StartLines[rows[i].Name]; text != "" {
 				w.line("%s", text)

@@ -88,7 +88,7 @@ func parseHTTP(overTLS bool) func([]string) (*Check, error) {
 		if len(args) == 0 {
 			return nil, errors.New("the path of the request is missing")
 		}
-		path, err := unescape(args[0])
+		path, err := Unescape(args[0])
 		switch {
 		case err != nil:
 			return nil, err
@@ -195,15 +195,15 @@ func parseProgram(args []string) (*Check, error) {
 
 // text unescapes a text to send or expect, which must not be empty.
 func text(name, word string) (string, error) {
-	s, err := unescape(word)
+	s, err := Unescape(word)
 	if err == nil && s == "" {
 		err = fmt.Errorf("%s is empty", name)
 	}
 	return s, err
 }
 
-// unescape replaces \xNN, \r, \n, \t and \\: a word has no blanks.
-func unescape(word string) (string, error) {
+// Unescape replaces \xNN, \r, \n, \t and \\: a word has no blanks.
+func Unescape(word string) (string, error) {
 	var b strings.Builder
 	for rest := word; rest != ""; {
 		before, after, found := strings.Cut(rest, `\`)
