@@ -76,6 +76,12 @@ func (s *Self) offeredCapacity(own ownStatus, now time.Time) (c election.Capacit
 	return c, why, false
 }
 
+// isLastResort reports whether only an impairment keeps this node from offering its capacity.
+func (s *Self) isLastResort(own ownStatus, now time.Time) bool {
+	c, _ := s.capacity(own)
+	return own.impaired != "" && !c.IsZero() && s.store.Health.Fault(now) == nil
+}
+
 // eligibility returns whether the table shows member m as eligible, and why not. What the cluster
 // knows of it goes before what it has reported in p, which is its offeredCapacity.
 func (t *peerTable) eligibility(m MemberStatus, p peer) (eligible bool, why string) {

@@ -14,9 +14,10 @@ import (
 // Older versions omit some fields.
 type nodeReport struct {
 	Applied         uint64                 `json:"applied"`
-	Eligible        bool                   `json:"eligible"`           // it could hold every address
-	Capacity        int                    `json:"capacity,omitempty"` // how many it could hold
-	Why             string                 `json:"why,omitempty"`      // why not all
+	Eligible        bool                   `json:"eligible"`              // it could hold every address
+	Capacity        int                    `json:"capacity,omitempty"`    // how many it could hold
+	Why             string                 `json:"why,omitempty"`         // why not all
+	LastResort      bool                   `json:"last_resort,omitempty"` // it offers no capacity only because it is impaired
 	CapacityMoves   election.CapacityMoves `json:"gains,omitempty"`
 	Leased          bool                   `json:"leased,omitempty"` // its lease is valid
 	Rank            *election.Rank         `json:"rank,omitempty"`   // supersedes that in its hello
@@ -113,6 +114,7 @@ func (r *reporter) build() nodeReport {
 	}
 	c, why, diskStuck := r.self.offeredCapacity(own, now)
 	o.Eligible, o.Capacity, o.Why, o.DiskStuck = c.All, c.Addresses, transport.ReasonText(why), diskStuck
+	o.LastResort = r.self.isLastResort(own, now)
 	k := r.core.Load()
 	if k == nil {
 		return o
@@ -151,7 +153,7 @@ func (r *reporter) receive(c *raftCore, h transport.Hello, o nodeReport) (counts
 	if o.Leadership != nil && o.Leadership.Applied > 0 {
 		r.replica.onLeaderApplied(o.Leadership.Applied)
 	}
-	if !was.heard() || was.capacity() != o.capacity() || was.Leased != o.Leased || was.hello.Witness != h.Witness || was.hello.Priority != h.Priority ||
+	if !was.heard() || was.capacity() != o.capacity() || was.LastResort != o.LastResort || was.Leased != o.Leased || was.hello.Witness != h.Witness || was.hello.Priority != h.Priority ||
 		(was.Fallback == nil) != (o.Fallback == nil) {
 		r.core.changed.Send()
 	}

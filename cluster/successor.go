@@ -40,9 +40,21 @@ func (t *Transfers) capacityOf(id string) (election.Capacity, string) {
 		return election.Capacity{}, "it does not answer"
 	case p.hello.Witness:
 		return election.Capacity{}, "witness"
+	case p.LastResort && t.holdsNothing():
+		return election.Capacity{Addresses: 1}, p.Why // the least that is better than no holder
 	default:
 		return p.capacity(), p.Why
 	}
+}
+
+// holdsNothing reports whether this node, as the leader, would leave all addresses unserved.
+func (t *Transfers) holdsNothing() bool {
+	c := t.core.Load()
+	if c == nil {
+		return false
+	}
+	s, _ := t.criteria(c)
+	return s.Own.IsZero()
 }
 
 // successorMaxLag is how many entries a successor may be behind. It must receive them before it can
