@@ -16,6 +16,7 @@ type link struct {
 	Up       bool // administratively up
 	Carrier  bool
 	IPv6     ipv6State
+	Router   bool // it forwards IPv6
 }
 
 // ready reports whether frames sent now can arrive.

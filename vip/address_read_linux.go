@@ -54,8 +54,8 @@ const (
 	skipStatistics = 1 << 3 // RTEXT_FILTER_SKIP_STATS
 	// inet6Conf is IFLA_INET6_CONF: the interface's net.ipv6.conf values, in the order of
 	// linux/ipv6.h. They are read by netlink because a jail may have no /proc.
-	inet6Conf, disableIPv6 = 2, 26
-	attributeKind          = 0x3fff // NLA_TYPE_MASK
+	inet6Conf, forwardsIPv6, disableIPv6 = 2, 0, 26
+	attributeKind                        = 0x3fff // NLA_TYPE_MASK
 )
 
 func parseLink(m []byte) (link, bool) {
@@ -75,7 +75,7 @@ func parseLink(m []byte) (link, bool) {
 		case unix.IFLA_ADDRESS:
 			l.MAC = net.HardwareAddr(a.Value)
 		case unix.IFLA_AF_SPEC:
-			l.IPv6 = ipv6Of(a.Value)
+			l.IPv6, l.Router = ipv6Of(a.Value), ipv6Setting(a.Value, forwardsIPv6)
 		}
 	}
 	l.Ethernet = head.Type == unix.ARPHRD_ETHER && len(l.MAC) == 6 && head.Flags&unix.IFF_NOARP == 0
@@ -84,15 +84,19 @@ func parseLink(m []byte) (link, bool) {
 
 // ipv6Of extracts an interface's IPv6 state from its IFLA_AF_SPEC attribute.
 func ipv6Of(families []byte) ipv6State {
-	inet6 := attribute(families, unix.AF_INET6)
-	conf := attribute(inet6, inet6Conf)
 	switch {
-	case inet6 == nil:
+	case attribute(families, unix.AF_INET6) == nil:
 		return ipv6None
-	case len(conf) >= 4*(disableIPv6+1) && binary.NativeEndian.Uint32(conf[4*disableIPv6:]) != 0:
+	case ipv6Setting(families, disableIPv6):
 		return ipv6Off
 	}
 	return ipv6On
+}
+
+// ipv6Setting reports whether the net.ipv6.conf value at that index is on.
+func ipv6Setting(families []byte, index int) bool {
+	conf := attribute(attribute(families, unix.AF_INET6), inet6Conf)
+	return len(conf) >= 4*(index+1) && binary.NativeEndian.Uint32(conf[4*index:]) != 0
 }
 
 // attribute returns the value of a nested netlink attribute, or nil if it is absent.

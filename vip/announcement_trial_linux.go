@@ -28,7 +28,7 @@ func TryAnnouncing(addresses []Address) (all []Announced, err error) {
 		sent, began := 0, time.Now()
 		for _, after := range trialOffsets {
 			time.Sleep(time.Until(began.Add(after)))
-			if err = s.send(neigh.Gratuitous(l.MAC, own[i])); err != nil {
+			if err = s.send(l.announcement(own[i])); err != nil {
 				break
 			}
 			sent++

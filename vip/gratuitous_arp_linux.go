@@ -52,7 +52,7 @@ func (v *VIP) sendAnnouncements(ask bool) {
 		if hold, answer := v.holdAllowed(); !hold || !answer {
 			break
 		}
-		err := l.send(neigh.Gratuitous(l.link.MAC, t.Addr))
+		err := l.send(l.link.announcement(t.Addr))
 		if err == nil {
 			sent++
 		}
@@ -68,6 +68,15 @@ func (v *VIP) sendAnnouncements(ask bool) {
 		f.announcing = false
 		s.Announced += sent
 	})
+}
+
+// announcement builds the frame that says that addr is on this interface. Like the kernel's own
+// advertisements, it has the Router flag if the interface forwards.
+func (l link) announcement(addr netip.Addr) ([]byte, error) {
+	if l.Router {
+		return neigh.GratuitousOfRouter(l.MAC, addr)
+	}
+	return neigh.Gratuitous(l.MAC, addr)
 }
 
 // Announce restarts the announcements, if there is anything to announce. It is for an event that

@@ -44,6 +44,17 @@ func Gratuitous(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	return advertise(nil, mac, addr, allNodes, false)
 }
 
+// GratuitousOfRouter is Gratuitous for a machine that forwards IPv6. Hosts drop their default route
+// through an address that is advertised without the Router flag (RFC 4861 7.2.5).
+func GratuitousOfRouter(mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
+	if addr.Is4() {
+		return Gratuitous(mac, addr)
+	}
+	m := advertisement(mac, addr, false)
+	m.Router = true
+	return ndpFrame(nil, mac, addr, allNodes, m)
+}
+
 // Request builds an ARP request or neighbour solicitation for addr, sent to the MAC to, or to all
 // if that is nil. from is the sender's address. Without one the frame is a probe, which changes no
 // neighbour cache (RFC 5227 2.1.1, RFC 4862 5.4.2).
@@ -84,12 +95,16 @@ func Reply(mac net.HardwareAddr, question Message) ([]byte, error) {
 }
 
 func advertise(to, mac net.HardwareAddr, addr, reader netip.Addr, solicited bool) ([]byte, error) {
-	return ndpFrame(to, mac, addr, reader, &ndp.NeighborAdvertisement{
+	return ndpFrame(to, mac, addr, reader, advertisement(mac, addr, solicited))
+}
+
+func advertisement(mac net.HardwareAddr, addr netip.Addr, solicited bool) *ndp.NeighborAdvertisement {
+	return &ndp.NeighborAdvertisement{
 		Solicited:     solicited,
 		Override:      true,
 		TargetAddress: addr,
 		Options:       []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: mac}},
-	})
+	}
 }
 
 func arpFrame(to net.HardwareAddr, op arp.Operation, mac net.HardwareAddr, sender netip.Addr, targetMAC net.HardwareAddr, target netip.Addr) ([]byte, error) {
