@@ -43,6 +43,7 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 		for _, e := range splitErrors(vip.Check(vipConfig(l, slog.New(slog.DiscardHandler)))) {
 			all = append(all, config.Problem{Keyword: "vip", Index: vipOfError(l, e), Err: e})
 		}
+		all = append(all, trackProblems(l)...)
 		if err := checkGateway(l); err != nil {
 			all = append(all, config.Problem{Keyword: "vip", Err: err, Warning: true})
 		}

@@ -94,12 +94,15 @@ func (f *fileSettings) planner(r config.Resolver) config.Planner {
 
 // digest is a hash of the configuration, by which operators compare the files of nodes.
 // Node-specific settings are left out.
-func digest(v *state.View, m config.Membership) uint64 {
+func digest(v *state.View, m *config.Local) uint64 {
 	b, err := state.Command{Ops: state.Ops(v)}.Append(nil)
 	if err != nil {
 		return 0
 	}
 	b = fmt.Appendf(b, "%q %v %v %v %v", m.Cluster, m.Peers, m.VIPs, m.Heartbeat, m.Preempt)
+	for _, line := range m.Tracking.Lines() {
+		b = fmt.Appendf(b, " %q", line)
+	}
 	sum := sha256.Sum256(b)
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }

@@ -47,8 +47,9 @@ type member struct {
 	proxy    *proxy.Proxy
 	direct   *direct.Forwarder
 
-	owner  *holder.Owner
-	notify *notify.Program // nil without `notify`
+	owner    *holder.Owner
+	tracking tracking
+	notify   *notify.Program // nil without `notify`
 
 	holds context.Context    // for work that must not outlast this node's service
 	stop  context.CancelFunc // ends holds
@@ -75,7 +76,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	}
 	d.setNode(m, m, m.node)
 	d.authorSuffix = m.authorSuffix()
-	d.hooks = hooks{afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts, configured: m.configured, reloaded: m.applyReloadedFile}
+	d.hooks = hooks{afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts, configured: m.configured, reloading: m.prepareTracking, reloaded: m.applyReloadedFile}
 	d.logs.SetNode(self.Name())
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge = m.sharesClients, m.findChallenge
@@ -101,6 +102,9 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	if m.self, err = self.Of(local); err != nil {
 		return nil, nil, err
 	}
+	if err := m.openTracking(local); err != nil {
+		return nil, nil, err
+	}
 	key, old, err := cluster.ReadKey(local.ClusterKey)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster_key: %w", err)
@@ -112,7 +116,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	}
 	c := cluster.Config{
 		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: self.Name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
-		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local.Membership), Log: d.log,
+		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local), Log: d.log,
 		AnswerQuery:    func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
 		BeforeTransfer: func(ctx context.Context) { d.commands.Flush(ctx) },
 		Network:        d.clusterNetwork,
@@ -196,6 +200,7 @@ func (m *member) run(ctx context.Context) error {
 	defer leave()
 	group.Go(func() error { return m.node.Run(clusterCtx) })
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
+	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
 	group.Go(func() error { m.upgrader.run(m.holds); return nil })
 	notifyCtx, stopNotify := context.WithCancel(always)

@@ -67,13 +67,17 @@ func (m *member) usableLevel() state.Level { return m.node.View().Level() }
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,
 // once all nodes support it.
 func (m *member) withLevel(c state.Command) (state.Command, error) {
-	need, now := state.RequiredLevel(c.Ops), m.node.View().Level()
-	switch {
+	return c, m.requireLevel(state.RequiredLevel(c.Ops))
+}
+
+// requireLevel returns an error that says what to do if the state is below that level.
+func (m *member) requireLevel(need state.Level) error {
+	switch now := m.node.View().Level(); {
 	case need <= now:
-		return c, nil
+		return nil
 	case need <= m.node.Status().Level.Next:
-		return c, fmt.Errorf("state level %d is needed, and the state is at %d: say `cluster level` first; then no node can go back to the version before", need, now)
+		return fmt.Errorf("state level %d is needed, and the state is at %d: say `cluster level` first; then no node can go back to the version before", need, now)
 	default:
-		return c, fmt.Errorf("state level %d is needed, and the state is at %d: not all nodes are new enough, or known to be; see the word cluster", need, now)
+		return fmt.Errorf("state level %d is needed, and the state is at %d: not all nodes are new enough, or known to be; see the word cluster", need, now)
 	}
 }

@@ -24,6 +24,10 @@ func (m *member) counters(t metrics.Sink) {
 	t.Counter("vip_guard_ends", v.GuardEnds, "Times that the guard process exited or hung, and was replaced.")
 	t.Counter("vip_carrier_losses", v.CarrierLosses, "Times that an interface lost its carrier.")
 	t.Counter("vip_announced", v.Announced, "Address announcements sent.")
+	if s := m.tracking.Status(); s.Tracks > 0 {
+		t.Gauge("track_up", s.Err == nil, "Whether this node passes all its tracked checks.")
+		t.Counter("track_falls", s.Falls, "Times that a tracked check went down.")
+	}
 	conflicts := uint64(0)
 	for _, c := range v.Conflicts {
 		conflicts += c.Count

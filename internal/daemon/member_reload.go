@@ -11,9 +11,9 @@ import (
 	"pen/state"
 )
 
-// applyReloadedFile applies a reload's changes to peers, preempt, timing and the virtual addresses.
-// Other cluster settings, and changes that this node can not make while running, take effect at the
-// next start: words lists them. The notes are for the requester.
+// applyReloadedFile applies a reload's changes to peers, preempt, timing, the virtual addresses and
+// the tracked checks. Other cluster settings, and changes that this node can not make while running,
+// take effect at the next start: words lists them. The notes are for the requester.
 func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
 	back := m.revertsPeerFile(m.filePlan(), plan, before, m.node.View())
 	now, file := m.local.Load().Membership, plan.Local.Membership
@@ -41,9 +41,10 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 	if !restart {
 		words = slices.DeleteFunc(words, func(w string) bool { return w == "vip" })
 	}
+	m.applyTracking()
 	m.planMu.Lock()
 	m.plan = plan
-	m.node.SetDigest(digest(plan.View, file))
+	m.node.SetDigest(digest(plan.View, &plan.Local))
 	m.planMu.Unlock()
 	if back != "" {
 		notes = append(notes, "warning: "+back)
@@ -51,7 +52,7 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 	}
 	return func(l *config.Local) {
 		now.VIPs = l.VIPs
-		l.Membership = now
+		l.Membership, l.Tracking = now, plan.Local.Tracking
 	}, words, notes
 }
 

@@ -23,7 +23,7 @@ func (m *member) newOwner(announcer holder.Announcer) *holder.Owner {
 	}
 	if announcer != nil {
 		c.Announcer, c.Addresses = announcer, vipConfig(m.local.Load(), m.log).Addresses
-		c.Conditions = append(c.Conditions, m.directErr)
+		c.Conditions, c.Mandatory = append(c.Conditions, m.directErr, m.trackPending), m.trackErr
 	}
 	return holder.NewOwner(c)
 }
@@ -41,7 +41,7 @@ func (m *member) sharesClients() bool {
 func (m *member) roleChanged(before, now holder.Role) {
 	m.updateSystemd()
 	if m.notify != nil && now.Fallback == before.Fallback {
-		m.notify.Follow(now.String(), now.Term)
+		m.notify.Follow(now.String(), now.Term, now.Reason)
 	}
 }
 

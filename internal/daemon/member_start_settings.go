@@ -67,7 +67,11 @@ func (m *member) seedCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if need := state.RequiredLevel(c.Ops); need >= 3 && need > m.node.View().Level() {
+	need := state.RequiredLevel(c.Ops)
+	if len(m.local.Load().Tracking.Tracks) > 0 && len(m.node.View().Seed) == 0 {
+		need = max(need, config.TrackLevel)
+	}
+	if need >= 3 && need > m.node.View().Level() {
 		c.Ops = append(c.Ops, state.SetLevel{Level: need})
 	}
 	res, err := m.node.Propose(ctx, c)
@@ -85,6 +89,9 @@ func (m *member) adoptSettings() {
 	case changeCount(c) > 1 && !incomplete: // one is the seed, which is no setting
 		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", changeCount(c)-1)
 	}
+	if err := m.requireLevel(config.TrackLevel); err != nil && len(m.local.Load().Tracking.Tracks) > 0 {
+		m.log.Warn("a node of an older version would hold the addresses without the tracked checks", "err", err)
+	}
 	m.owner.SettingsKnown()
 	m.wake()
 }
@@ -100,7 +107,7 @@ func (m *member) fillAddresses() {
 	if want, err := dns.FillAddresses(m.plan.View, before, m.node.View()); err == nil && want != m.plan.View {
 		known := *m.plan
 		known.View, m.plan = want, &known
-		m.node.SetDigest(digest(want, m.local.Load().Membership))
+		m.node.SetDigest(digest(want, m.local.Load()))
 	}
 }
 

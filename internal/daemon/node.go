@@ -51,6 +51,8 @@ type hooks struct {
 	dropPorts func([]vip.Port)
 	// configured gets the result of applying the settings to the data plane.
 	configured func(error)
+	// reloading gets the local settings of a reloaded file before anything is applied, and may refuse it.
+	reloading func(*config.Local) error
 	// reloaded gets the plan of a reloaded file and the settings before it. It returns the change
 	// to the local settings, the keywords that need a restart, and notes for the requester.
 	reloaded func(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
@@ -62,6 +64,7 @@ var noHooks = hooks{
 	catchUp:    func(context.Context) {},
 	dropPorts:  func([]vip.Port) {},
 	configured: func(error) {},
+	reloading:  func(*config.Local) error { return nil },
 	reloaded: func(*config.Plan, *state.View) (func(*config.Local), []string, []string) {
 		return func(*config.Local) {}, nil, nil
 	},

@@ -76,6 +76,9 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	if err := unresolvedIn(statements, plan.Unresolved); err != nil {
 		return nil, err
 	}
+	if err := d.hooks.reloading(&plan.Local); err != nil {
+		return nil, err
+	}
 	// A new server is checked as soon as it is in the state, and needs its password by then.
 	d.proxy.AllowPasswords(slices.Concat(d.local.Load().PasswordUses, plan.Local.PasswordUses))
 	before := d.state.View()

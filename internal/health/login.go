@@ -17,6 +17,8 @@ type Login struct {
 	// Withheld says why a password that the settings ask for is not here. It becomes part of the
 	// reason if the check cannot do without.
 	Withheld string
+	// Hint says in a reason where the login is set; empty: by the keywords of a service.
+	Hint string
 }
 
 // Password is a secret that does not show when it is formatted.
@@ -57,7 +59,7 @@ func (l Login) refused(answer string) error {
 	if l.Withheld != "" {
 		return &failure{fmt.Sprintf(format, l.quote(answer), l.Withheld), errors.Join(ErrMismatch, errWithheld)}
 	}
-	return mismatch(format, l.quote(answer), "see health_user and health_password_file")
+	return mismatch(format, l.quote(answer), cmp.Or(l.Hint, "see health_user and health_password_file"))
 }
 
 // errWithheld does not take down a server whose last check has passed. Otherwise a reload on one

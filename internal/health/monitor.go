@@ -29,10 +29,11 @@ type Plan struct {
 
 // Result is what a check has found.
 type Result struct {
-	Err         error // why it failed; nil: it passed
-	Down        bool  // the server's status now
-	Changed     bool  // this result changed the status
-	ObserveOnly bool  // see Plan.ObserveOnly
+	Err         error     // why it failed; nil: it passed
+	Down        bool      // the server's status now
+	Changed     bool      // this result changed the status
+	ObserveOnly bool      // see Plan.ObserveOnly
+	Began       time.Time // when the check began
 }
 
 // maxRunning bounds how many checks are under way at once, for all servers.

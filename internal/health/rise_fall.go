@@ -29,7 +29,7 @@ func (m *Monitor[K]) evaluate(w *watch[K], err error) (r Result, counts bool) {
 	if r.Changed = w.recordResult(err); r.Changed {
 		w.Down = !w.Down
 	}
-	r.Down, r.ObserveOnly = w.Down, w.ObserveOnly
+	r.Down, r.ObserveOnly, r.Began = w.Down, w.ObserveOnly, w.began
 	return r, true
 }
 

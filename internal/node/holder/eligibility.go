@@ -96,5 +96,11 @@ func (r Readiness) MayAcquire(outdone, peers bool) bool {
 	return !c.IsZero() && !outdone
 }
 
-// ErrNotOpen is what a Condition returns on a node that has just started. It is no fault.
-var ErrNotOpen = errors.New("the listeners are not open yet")
+// Starting marks the error of a Condition that is not met because the node has just started. That
+// is no fault.
+func Starting(err error) error { return startingError{err} }
+
+type startingError struct{ error }
+
+// ErrNotOpen is the Starting error of the data plane.
+var ErrNotOpen = Starting(errors.New("the listeners are not open yet"))

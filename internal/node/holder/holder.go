@@ -42,6 +42,9 @@ type Holder struct {
 	HeartbeatTimeout func() time.Duration // the timeout, as it is now
 	// Eligible reports whether this node may take the addresses now.
 	Eligible func() bool
+	// Mandatory returns why this node may not even keep them; nil: it always may. Changed signals
+	// a change.
+	Mandatory Condition
 	// NewLeader reports whether another node leads by now, in a later term.
 	NewLeader func(term uint64) bool
 	// SuccessorHolds reports whether that new leader also holds the addresses.
@@ -53,6 +56,8 @@ type Holder struct {
 	BeforeServe func()
 	// OnEvent is called when a term begins, is ending, and has ended.
 	OnEvent func(e Event, term uint64)
+
+	released uint64 // the last term whose release was announced
 }
 
 // Run goes from term to term until ctx ends. The last term has then been undone.
@@ -63,6 +68,11 @@ func (v *Holder) Run(ctx context.Context) {
 		if l.Valid && l.CaughtUp && v.Eligible() {
 			v.runTerm(ctx, l.Term)
 			continue
+		}
+		// A leader without the addresses has nothing to stop, so its transfer need not wait for the
+		// lease to expire.
+		if l.Transferring && l.Term > v.released && v.Address.State().Clear {
+			v.release(l.Term)
 		}
 		var look <-chan time.Time
 		if l.Valid { // poll: Changed does not signal a change of Eligible
@@ -83,6 +93,7 @@ const (
 	endLost     termEnd = iota // the lease is over
 	endTransfer                // it is being given to another node
 	endStop                    // this process ends
+	endBarred                  // this node may not keep the addresses; the lease goes on
 )
 
 // runTerm is one term of holding the addresses.
@@ -100,6 +111,8 @@ func (v *Holder) runTerm(ctx context.Context, term uint64) {
 		v.transfer(ctx, term)
 	case endStop:
 		v.stop(term)
+	case endBarred:
+		v.withdraw(term)
 	}
 	v.OnEvent(TermEnded, term)
 }
@@ -112,6 +125,8 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 	for {
 		changed := v.Changed()
 		switch l := v.Lease(); {
+		case v.barred():
+			return endBarred, term
 		case l.Term == term && l.Transferring:
 			return endTransfer, term
 		case l.Valid && l.Term != term && v.Continues != nil && v.Continues(term, l.Term):
@@ -183,10 +198,14 @@ func (v *Holder) leaseLost(ctx context.Context, term uint64) {
 func (v *Holder) transfer(ctx context.Context, term uint64) {
 	v.OnEvent(TermEnding, term)
 	v.stopAnswering(term)
-	v.AnnounceRelease(term)
+	v.release(term)
 	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
 	// has the addresses.
-	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool { return v.hasLease() || v.SuccessorHolds(term) })
+	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool { return v.hasLease() || v.SuccessorHolds(term) || v.barred() })
+	if v.barred() {
+		v.withdraw(term)
+		return
+	}
 	if v.hasLease() {
 		return // the transfer failed; connections are unaffected
 	}
@@ -201,6 +220,22 @@ func (v *Holder) stop(term uint64) {
 	v.stopAnswering(term)
 	v.resetConns(term)
 	v.removeAddrs(term)
+	v.release(term)
+}
+
+// barred reports whether this node may not keep the addresses.
+func (v *Holder) barred() bool { return v.Mandatory != nil && v.Mandatory() != nil }
+
+// withdraw gives the addresses up whether or not another node takes them. It announces no release:
+// a released term never has a lease again, and this node may be the next to pass.
+func (v *Holder) withdraw(term uint64) {
+	v.resetConns(term)
+	v.removeAddrs(term)
+}
+
+// release tells the cluster that this node does not answer for the rest of the term.
+func (v *Holder) release(term uint64) {
+	v.released = term
 	v.AnnounceRelease(term)
 }
 

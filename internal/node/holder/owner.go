@@ -47,6 +47,9 @@ func NewOwner(c Config) *Owner {
 	if o.announcer == nil {
 		o.announcer = inert{}
 	}
+	if c.Mandatory != nil {
+		o.cfg.Conditions = append([]Condition{c.Mandatory}, c.Conditions...)
+	}
 	o.terms, o.endTerms = context.WithCancel(context.Background())
 	o.addresses.setFile(addrsOf(c.Addresses))
 	o.addresses.setOwn(addrsOf(c.Addresses))
@@ -60,7 +63,7 @@ func NewOwner(c Config) *Owner {
 		Eligible:         func() bool { return o.canHold() && !o.isDrained() },
 		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
 		BeforeServe: func() { c.Traffic.AdoptAffinity(o.node.ConsumeUnreplicated()) },
-		OnEvent:     o.roles.Handle,
+		OnEvent:     o.roles.Handle, Mandatory: c.Mandatory,
 	}
 	return o
 }

@@ -11,7 +11,8 @@ import (
 	"pen/vip"
 )
 
-// Config is what an Owner works with. Only Announcer, Addresses and Conditions may be left out.
+// Config is what an Owner works with. Only Announcer, Addresses, Conditions and Mandatory may be
+// left out.
 type Config struct {
 	Cluster Cluster
 	Traffic Traffic
@@ -22,6 +23,9 @@ type Config struct {
 	// Conditions must all be met for this node to hold any address. The first that is not gives
 	// the reason. Call Owner.Recheck when one changes, or that takes up to half a second.
 	Conditions []Condition
+	// Mandatory is a condition that comes before those. A holder that does not meet it gives the
+	// addresses up at once, even if no other node can take them.
+	Mandatory Condition
 
 	// Settings returns the settings that a reload can change.
 	Settings func() Settings

@@ -56,7 +56,10 @@ func (o *Owner) SettingsKnown() {
 func (o *Owner) Impairment(source string) func(why string) { return o.impairments.Source(source) }
 
 // Recheck evaluates the conditions now, and tells the cluster what this node could hold.
-func (o *Owner) Recheck() { o.reportReadiness() }
+func (o *Owner) Recheck() {
+	o.reportReadiness()
+	o.changed.Send()
+}
 
 func (o *Owner) reportReadiness() Readiness {
 	o.reporting.Lock()
@@ -117,13 +120,14 @@ func (o *Owner) report(ctx context.Context) {
 			o.cfg.OnMembers(members)
 			guardConns = o.updateGuardConns(guardConns)
 		}
-		switch r := o.reportReadiness(); {
+		r := o.reportReadiness()
+		switch _, starting := errors.AsType[startingError](r.Unmet); {
 		case !o.HasAddresses():
 			o.roles.Handle(BecameIneligible, 0)
 		case r.Eligible():
 			o.roles.Handle(BecameEligible, 0)
-		case !errors.Is(r.Unmet, ErrNotOpen): // not open yet is no fault
-			o.roles.Handle(BecameIneligible, 0)
+		case !starting:
+			o.roles.Ineligible(r.IneligibleReason())
 		}
 		o.self.SetHolderStatus(o.holderStatus())
 		select {

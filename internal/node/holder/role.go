@@ -12,6 +12,7 @@ type Role struct {
 	Term     uint64    // in which it last took the addresses
 	Since    time.Time // when it took them; zero: it does not hold them
 	Stopping bool      // the process is about to end
+	Reason   string    // why it has entered Fault; empty in any other state
 
 	// Fallback says that its right to the addresses is a grant, not a lease. That is no State: a
 	// grant may begin before Acquiring, end before Leaving, and alternate with a lease in between.
@@ -76,7 +77,7 @@ func (r Role) Next(e Event, term uint64, at time.Time) Role {
 	if !changes {
 		return r
 	}
-	r.State = next
+	r.State, r.Reason = next, ""
 	switch e {
 	case TermBegan:
 		r.Term, r.Since = term, at
@@ -126,11 +127,19 @@ func (k *RoleKeeper) Role() Role {
 }
 
 // Handle applies an event to the role.
-func (k *RoleKeeper) Handle(e Event, term uint64) {
+func (k *RoleKeeper) Handle(e Event, term uint64) { k.handle(e, term, "") }
+
+// Ineligible is Handle of BecameIneligible, with the reason.
+func (k *RoleKeeper) Ineligible(reason string) { k.handle(BecameIneligible, 0, reason) }
+
+func (k *RoleKeeper) handle(e Event, term uint64, reason string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.role
 	k.role = before.Next(e, term, time.Now()) // keep the monotonic reading: the wall clock may be stepped
+	if k.role.State == Fault && before.State != Fault {
+		k.role.Reason = reason
+	}
 	if k.role != before && k.OnChange != nil {
 		k.OnChange(before, k.role)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/internal/base/textfmt"
 	"pen/internal/node/privileges"
 )
 
@@ -16,8 +17,9 @@ import (
 // Runs are sequential and in order. Of the changes that arrive during a run, only the newest is
 // passed on, so the program always gets the current role. Nothing waits for it.
 //
-// The environment has PEN_CLUSTER, PEN_NODE, PEN_STATE and PEN_TERM, beside what program.Run sets.
-// The program is killed after 30 seconds, or 5 seconds after pen begins to stop.
+// The environment has PEN_CLUSTER, PEN_NODE, PEN_STATE, PEN_TERM and, for a fault, PEN_REASON,
+// beside what program.Run sets. The program is killed after 30 seconds, or 5 seconds after pen
+// begins to stop.
 type Program struct {
 	runner
 	cluster, node string
@@ -32,8 +34,9 @@ type Program struct {
 
 // A change is a new role to pass to the program.
 type change struct {
-	state string
-	term  uint64
+	state  string
+	term   uint64
+	reason string // of a fault
 }
 
 // New returns a Program that runs file for that cluster and node.
@@ -43,11 +46,11 @@ func New(file, cluster, node string, log *slog.Logger) *Program {
 
 // Follow is given every transition of this node's role, and queues those that the program does not
 // know yet. An empty state is one that is not notified. It never blocks.
-func (n *Program) Follow(state string, term uint64) {
+func (n *Program) Follow(state string, term uint64, reason string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.role = (change{state, term}); state != "" && state != n.told {
-		n.queue(state, term)
+	if n.role = (change{state, term, reason}); state != "" && state != n.told {
+		n.queue(n.role)
 	}
 }
 
@@ -59,18 +62,18 @@ func (n *Program) RepeatHolder(rivalUntil time.Time) bool {
 	if n.role.state != "holder" || !n.toldAt.Before(rivalUntil) {
 		return false
 	}
-	n.queue(n.role.state, n.role.term)
+	n.queue(n.role)
 	return true
 }
 
 // queue replaces the pending change. It is called with mu held.
-func (n *Program) queue(state string, term uint64) {
-	n.told, n.toldAt = state, time.Now()
+func (n *Program) queue(c change) {
+	n.told, n.toldAt = c.state, time.Now()
 	select {
 	case <-n.next:
 	default:
 	}
-	n.next <- change{state, term}
+	n.next <- c
 }
 
 // Run runs the program for each change until ctx ends. A change pending then is still delivered: it
@@ -102,7 +105,9 @@ func (n *Program) notify(parent context.Context, c change) {
 	stop := context.AfterFunc(parent, func() { time.AfterFunc(n.last, cancel) })
 	defer stop()
 	term := strconv.FormatUint(c.term, 10)
-	n.run(ctx, []string{c.state, n.cluster, term},
-		[]string{"PEN_CLUSTER=" + n.cluster, "PEN_NODE=" + n.node, "PEN_STATE=" + c.state, "PEN_TERM=" + term},
-		[]any{"state", c.state}, "term", c.term)
+	env := []string{"PEN_CLUSTER=" + n.cluster, "PEN_NODE=" + n.node, "PEN_STATE=" + c.state, "PEN_TERM=" + term}
+	if c.reason != "" {
+		env = append(env, "PEN_REASON="+textfmt.Printable(c.reason))
+	}
+	n.run(ctx, []string{c.state, n.cluster, term}, env, []any{"state", c.state}, "term", c.term)
 }

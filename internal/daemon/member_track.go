@@ -1,0 +1,116 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"pen/internal/config"
+	"pen/internal/node/holder"
+	"pen/internal/node/self"
+	"pen/internal/node/track"
+	"pen/vip"
+)
+
+// tracking connects a member's tracked checks to the owner of its addresses.
+type tracking struct {
+	*track.Tracker
+
+	reporting sync.Mutex // held from reading the verdict to passing it on, so that the newest wins
+
+	// Guarded by the daemon's reloadMu:
+	plan track.Plan // in force
+	next track.Plan // of the file that is being reloaded
+}
+
+// openTracking prepares the checks of this node's file. A witness runs none.
+func (m *member) openTracking(l *config.Local) error {
+	var err error
+	if m.tracking.plan, err = m.planTracking(l); err != nil {
+		return err
+	}
+	m.tracking.Tracker = track.New(m.tracking.plan, track.Links{Up: vip.LinkUp, Watch: vip.WatchLinks}, m.verdictChanged, m.log)
+	return nil
+}
+
+func (m *member) planTracking(l *config.Local) (track.Plan, error) {
+	if m.self.Witness {
+		return track.Plan{}, nil
+	}
+	plan, problems := track.NewPlan(l, self.Name(), m.tracking.plan)
+	var errs []error
+	for _, p := range problems {
+		if p.Warning {
+			m.log.Warn("tracked checks", "err", p.Err)
+		} else {
+			errs = append(errs, p.Err)
+		}
+	}
+	return plan, errors.Join(errs...)
+}
+
+// prepareTracking returns why the checks of a reloaded file can not be put in force. Tracking
+// begins only at a state level that locks out older nodes, which would count as passing.
+func (m *member) prepareTracking(l *config.Local) (err error) {
+	if len(l.Tracking.Tracks) > 0 && len(m.local.Load().Tracking.Tracks) == 0 {
+		if err := m.requireLevel(config.TrackLevel); err != nil {
+			return fmt.Errorf("track: %w", err)
+		}
+	}
+	m.tracking.next, err = m.planTracking(l)
+	return err
+}
+
+// applyTracking puts in force what prepareTracking has accepted.
+func (m *member) applyTracking() {
+	m.tracking.plan = m.tracking.next
+	m.tracking.Set(m.tracking.plan)
+}
+
+// trackErr returns why the tracked checks forbid this node to hold the addresses. With
+// `track_all_down serve` a failure is only an impairment.
+func (m *member) trackErr() error {
+	switch s := m.tracking.Status(); {
+	case s.Serve:
+		return nil
+	case errors.Is(s.Err, track.ErrPending):
+		return holder.Starting(s.Err)
+	default:
+		return s.Err
+	}
+}
+
+// trackPending returns an error while a check has no verdict. Even with `serve`, a node that has
+// just started does not take the addresses before it knows.
+func (m *member) trackPending() error {
+	if err := m.tracking.Status().Err; errors.Is(err, track.ErrPending) {
+		return holder.Starting(err)
+	}
+	return nil
+}
+
+// verdictChanged tells the cluster at once what the tracked checks say.
+func (m *member) verdictChanged() {
+	m.tracking.reporting.Lock()
+	defer m.tracking.reporting.Unlock()
+	why := ""
+	if s := m.tracking.Status(); s.Serve && s.Err != nil && !errors.Is(s.Err, track.ErrPending) {
+		why = s.Err.Error()
+	}
+	m.owner.Impairment("track")(why)
+	m.owner.Recheck()
+}
+
+// trackProblems returns what this machine lacks for the tracked checks.
+func trackProblems(l *config.Local) []config.Problem {
+	_, all := track.NewPlan(l, self.Name(), track.Plan{})
+	for i, t := range l.Tracking.Tracks {
+		if t.Link == "" {
+			continue
+		}
+		if err := vip.LinkUp(t.Link); err != nil {
+			all = append(all, config.Problem{Keyword: "track", Index: i, Err: fmt.Errorf("track %s: %w", t.Text, err), Warning: true})
+		}
+	}
+	return all
+}

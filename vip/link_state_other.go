@@ -1,0 +1,15 @@
+//go:build !linux
+
+package vip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// LinkUp returns errors.ErrUnsupported.
+func LinkUp(string) error { return fmt.Errorf("read the interface: %w", errors.ErrUnsupported) }
+
+// WatchLinks returns at once.
+func WatchLinks(context.Context, func()) {}
