@@ -21,12 +21,14 @@ const (
 
 // judge looks at what was seen from outside.
 type judge struct {
-	limit   time.Duration // until somebody holds the address, where somebody can
-	since   time.Time     // when it looked last
-	born    time.Time     // when the cluster of these clients began
-	servers map[int]*belonging
-	outages []outage // of servers
-	pair    bool     // the cluster has two nodes
+	limit     time.Duration // until somebody holds the address, where somebody can
+	since     time.Time     // when it looked last
+	born      time.Time     // when the cluster of these clients began
+	servers   map[int]*belonging
+	outages   []outage      // of servers
+	illnesses []illness     // of tracked programs
+	bound     time.Duration // until a node whose check is down answers no more
+	pair      bool          // the cluster has two nodes
 	// served means that all clients are to be answered whose servers can be.
 	served bool
 }
@@ -74,6 +76,7 @@ func (j *judge) look(s lab.Sight, duties []duty, excuses []span, to time.Time) v
 				strings.Join(a.Nodes, " and "), a.Questions, clock(a.From), clock(a.To)))
 		}
 	}
+	v.wrong = append(v.wrong, heldWhileIll(s.Answers, j.illnesses, j.bound)...)
 	for _, d := range duties {
 		v.held(d, s, j.limit)
 	}

@@ -146,6 +146,12 @@ var kinds = []kind{
 	{name: "addresses changed", weight: 10, first: true, readdresses: true, do: (*play).readdress},
 	{name: "address added without a node", weight: 2, least: 50 * ms, most: 1500 * ms, aimed: true, alone: true, full: true, majority: true, do: (*play).missAddress},
 	{name: "holder drained", weight: 3, least: 200 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, do: (*play).drainHolder},
+	{name: "check down", weight: 14, least: 100 * ms, most: 2200 * ms, aimed: true, do: (*play).failCheck},
+	{name: "holder's check down", weight: 8, least: 1300 * ms, most: 2200 * ms, atHolder: true, aimed: true, do: (*play).failCheck},
+	{name: "check flapping", weight: 12, least: 400 * ms, most: 1800 * ms, aimed: true, do: (*play).flapCheck},
+	{name: "all checks down", weight: 8, least: 1300 * ms, most: 2200 * ms, do: (*play).failCheck},
+	{name: "all checks flapping", weight: 8, least: 400 * ms, most: 1800 * ms, do: (*play).flapCheck},
+	{name: "switchover", weight: 8, least: 1000 * ms, most: 3000 * ms, first: true, do: (*play).switchOver},
 	{name: "killed for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, do: func(p *play, _ strike, n int) (func() error, error) {
 		return p.end(n, func() { p.Nodes[n].Signal(syscall.SIGKILL) })
 	}},

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -34,6 +35,7 @@ type play struct {
 	judge   *judge
 	six     *six // nil: there is no IPv6
 	names   *names.Server
+	tracked []*http.Server // by node
 	logs    logReader
 	tally   *tally
 	say     func(format string, args ...any)
@@ -76,13 +78,16 @@ func (p *play) leave() error {
 	if p.names != nil {
 		p.names.Close()
 	}
+	for _, s := range p.tracked {
+		s.Close()
+	}
 	return p.Close()
 }
 
 // prepare makes the nodes a cluster. Without the hash only the replicated table
 // tells where a client belongs.
 func (p *play) prepare(bin string, limit time.Duration) (err error) {
-	lines := []string{"no hash", "timing lan", strings.TrimSuffix(registers, "\n")}
+	lines := []string{"no hash", "timing lan", trackLines, strings.TrimSuffix(registers, "\n")}
 	if p.episode.lineup == pair {
 		lines = append(lines, "gateway "+gateway)
 	}
@@ -113,6 +118,9 @@ func (p *play) prepare(bin string, limit time.Duration) (err error) {
 		}
 	}
 	p.world = newWorld(p.episode.lineup)
+	if err := p.serveTracked(); err != nil {
+		return err
+	}
 	if err := p.Start(p.Nodes...); err != nil {
 		return err
 	}
@@ -219,6 +227,10 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
 		owners = append(owners, a.Nodes...)
 	}
 	p.judge.outages = p.world.suffered(p.judge.since, owners)
+	p.judge.illnesses, p.judge.bound = p.world.illnessesSince(p.judge.since), trackBound+heartbeat
+	if r.strikes[0].kind.retimes {
+		p.judge.bound = trackBound + slowHeartbeat
+	}
 	v := p.judge.look(s, duties, p.world.excuses(), to)
 	if r.promises(p.episode.lineup, func(k *kind) when { return k.stays }) && v.moved() {
 		*wrong = append(*wrong, fmt.Sprintf("the address was with %s, and nothing was a reason to move it; the nodes say %q",
@@ -231,6 +243,7 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
 		}
 	}
 	if p.six != nil {
+		p.six.judge.illnesses, p.six.judge.bound = p.judge.illnesses, p.judge.bound
 		*wrong = append(*wrong, p.six.look(p.Lab, duties, to, &v)...)
 	}
 	p.tally.round(r, v, from, healed, well)

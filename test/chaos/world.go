@@ -10,12 +10,13 @@ import (
 // world is what the harness itself has done to the nodes and the network: from it
 // follows when somebody must hold the address.
 type world struct {
-	mu      sync.Mutex // guards the rest
-	nodes   []machine
-	cuts    map[int][]way // by the number of the fault
-	busy    int           // changes under way
-	phases  []phase
-	outages []*outage
+	mu        sync.Mutex // guards the rest
+	nodes     []machine
+	cuts      map[int][]way // by the number of the fault
+	busy      int           // changes under way
+	phases    []phase
+	outages   []*outage
+	illnesses []*illness
 
 	pair   bool
 	muted  bool // two nodes do not hear each other on the cluster's port, and in ARP they do
@@ -35,7 +36,9 @@ type machine struct {
 	running bool // its processes are there and run
 	linked  bool
 	drained bool
-	unfit   bool // it can not take the address for a reason of its own
+	unfit   bool     // it can not take the address for a reason of its own
+	ill     *illness // nil: its tracked program passes
+	causes  int      // of that illness
 	// sure: it was seen to be well since anything has happened to it. A node that
 	// comes back needs its time; only sure ones are counted on.
 	sure bool
@@ -112,7 +115,7 @@ func (w *world) mark() {
 	case w.busy > 0:
 	case w.pair:
 		p.need = w.pairNeed()
-	case w.needsHolder():
+	case w.needsHolder() && !w.illAndCut():
 		p.need = soon
 	}
 	w.phases = append(w.phases, p)
@@ -140,7 +143,7 @@ func (w *world) needsHolder() bool {
 }
 
 // able reports whether it can hold the address.
-func (m machine) able() bool { return !m.witness && !m.drained && !m.unfit }
+func (m machine) able() bool { return !m.witness && !m.drained && !m.unfit && m.ill == nil }
 
 func (w *world) counts(n int) bool {
 	m := w.nodes[n]
