@@ -48,6 +48,8 @@ func (d *viewDraft) apply(o Op) error {
 		return d.setNode(u)
 	case RotateTickets:
 		return d.rotateTickets(u)
+	case PutCertificate:
+		return d.putCertificate(u)
 	case SetLevel:
 		return d.setLevel(u)
 	case SetClients:

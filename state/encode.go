@@ -169,10 +169,11 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.text(&o.Pattern)
 		c.text(&o.To)
 	}),
-	opSetDiscovery: typedCodec(func(c *coder, o *SetDiscovery) { o.code(c) }),
-	opSetTarget:    typedCodec(func(c *coder, o *SetTarget) { o.code(c) }),
-	opSetLevel:     typedCodec(func(c *coder, o *SetLevel) { c.uint32((*uint32)(&o.Level)) }),
-	opTimestamp:    typedCodec(func(c *coder, o *Timestamp) { c.int64((*int64)(&o.Wall)) }),
+	opSetDiscovery:   typedCodec(func(c *coder, o *SetDiscovery) { o.code(c) }),
+	opSetTarget:      typedCodec(func(c *coder, o *SetTarget) { o.code(c) }),
+	opPutCertificate: typedCodec((*coder).putCertificate),
+	opSetLevel:       typedCodec(func(c *coder, o *SetLevel) { c.uint32((*uint32)(&o.Level)) }),
+	opTimestamp:      typedCodec(func(c *coder, o *Timestamp) { c.int64((*int64)(&o.Wall)) }),
 	opSetClients: typedCodec(func(c *coder, o *SetClients) {
 		c.text(&o.Service)
 		c.visits(&o.Clients)

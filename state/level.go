@@ -38,7 +38,7 @@ func (o opcode) level() Level {
 		return 2
 	case opUpdateHealth, opSetRoute:
 		return 3
-	case opSetDiscovery, opSetTarget:
+	case opSetDiscovery, opSetTarget, opPutCertificate:
 		return 4
 	}
 	return 1

@@ -181,6 +181,7 @@ const (
 	opSetRoute
 	opSetDiscovery
 	opSetTarget
+	opPutCertificate
 )
 
 func (AddService) op() opcode     { return opAddService }

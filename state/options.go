@@ -100,6 +100,11 @@ const (
 
 	OptHTTPReuse Option = 75
 	OptHTTPLog   Option = 76
+
+	OptACME        Option = 77
+	OptACMEAccount Option = 78
+	OptACMEServer  Option = 79
+	OptACMECAFile  Option = 80
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -239,6 +244,11 @@ var options = [...]option{
 
 	OptHTTPReuse: row(4, streams, boolOption("http_reuse", func(t optionTarget) *bool { return &t.HTTP.Reuse })),
 	OptHTTPLog:   row(4, streams, boolOption("http_log", func(t optionTarget) *bool { return &t.HTTP.Log })),
+
+	OptACME:        row(4, streams, acmeNamesOption()),
+	OptACMEAccount: row(4, anyEngine, globalOption(textOption("acme_account", func(t optionTarget) *string { return &t.ACME.Account }))),
+	OptACMEServer:  row(4, anyEngine, globalOption(textOption("acme_server", func(t optionTarget) *string { return &t.ACME.Server }))),
+	OptACMECAFile:  row(4, anyEngine, globalOption(textOption("acme_ca_file", func(t optionTarget) *string { return &t.ACME.CAFile }))),
 }
 
 // Options returns all options, in the order of their numbers.

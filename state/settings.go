@@ -198,7 +198,7 @@ const (
 // TLS holds a service's settings for TLS with clients. The state stores only file names: each node
 // has its own copy of the files.
 type TLS struct {
-	Certificate string // PEM, the server's first; empty: no TLS
+	Certificate string // PEM, the server's first; see Enabled
 	Key         string // empty: in the file of the certificate
 	CAFile      string // CAs for verifying client certificates
 	CAPath      string // a directory of such CAs
@@ -207,6 +207,7 @@ type TLS struct {
 	Versions    TLSVersions
 	OCSP        string // a response to staple; empty: none
 	SNIPath     string // a directory of certificates by name; empty: one for all
+	ACME        string // host names whose certificates pen orders, with blanks between them; from level 4 on
 }
 
 // ServerTLS holds a service's settings for TLS with its servers, from level 3 on.
@@ -231,6 +232,7 @@ type Global struct {
 	ControlACL   List   // who may use a control port that is not a Unix socket
 	DrainTimeout int    // how long SIGTERM lets connections finish, in seconds
 	GeoIPDB      string // a database of countries by address; each node has its own under that name; empty: none
+	ACME         ACME
 }
 
 // Queue configures the waiting of clients while all servers are full, from level 3 on.

@@ -158,12 +158,13 @@ type View struct {
 	Global   Global
 	Seed     []byte // the settings last seeded from files, see SetSeed
 
-	tickets       []TicketKey // the newest first
-	nextServiceID uint32      // ID of the next new service
-	drained       []string    // ids of nodes, in order
-	requests      []outcome   // the last ones, the newest last
-	level         Level       // see Level
-	changes       []Change    // see Changes
+	tickets       []TicketKey   // the newest first
+	certificates  []Certificate // in the order of their names
+	nextServiceID uint32        // ID of the next new service
+	drained       []string      // ids of nodes, in order
+	requests      []outcome     // the last ones, the newest last
+	level         Level         // see Level
+	changes       []Change      // see Changes
 }
 
 // Service returns the service of that name, or nil. The empty name means

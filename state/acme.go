@@ -1,0 +1,193 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Bounds of the certificates that are ordered by ACME.
+const (
+	MaxACMENames    = 200      // names in all services; a survivor must be able to force a certificate for each
+	MaxCertificates = 512      // records, including those of names that are no longer in use
+	MaxChain        = 16 << 10 // bytes
+	maxSealedKey    = 2 << 10  // bytes
+)
+
+// ACME holds the global settings for ordering certificates, from level 4 on.
+type ACME struct {
+	Account string // the contact's mail address; empty: the CA's terms are not accepted
+	Server  string // URL of the CA's directory; empty: DefaultACMEServer
+	CAFile  string // CAs for verifying that server; empty: the system's
+}
+
+// DefaultACMEServer is the directory of Let's Encrypt.
+const DefaultACMEServer = "https://acme-v02.api.letsencrypt.org/directory"
+
+// Directory returns the URL of the CA's directory.
+func (a ACME) Directory() string { return cmp.Or(a.Server, DefaultACMEServer) }
+
+// Enabled reports whether the service speaks TLS with its clients.
+func (t *TLS) Enabled() bool { return t.Certificate != "" || t.ACME != "" }
+
+// ACMENames returns the host names whose certificates the service needs from ACME. A service that
+// does not listen needs none.
+func (s *Service) ACMENames() []string {
+	if s.Listen.Text == "" {
+		return nil
+	}
+	return strings.Fields(s.TLS.ACME)
+}
+
+// ACMENames returns those of all services, sorted and without duplicates.
+func (v *View) ACMENames() (all []string) {
+	for _, s := range v.Services {
+		all = append(all, s.ACMENames()...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// ParseACMEName returns a host name in canonical form, or why no certificate can be ordered for it.
+func ParseACMEName(text string) (string, error) {
+	name := strings.ToLower(strings.TrimSuffix(text, "."))
+	if _, err := netip.ParseAddr(name); err == nil {
+		return "", errors.New("that is an address, and a host name is needed")
+	}
+	switch {
+	case strings.Contains(name, "*"):
+		return "", errors.New("a wildcard needs a DNS challenge, which pen does not answer: list the names, or use ssl_certificate")
+	case strings.ContainsAny(name, "/:,_"):
+		return "", errors.New("a host name has only letters, digits, hyphens and dots; put blanks between names")
+	}
+	return name, checkPatternName(name)
+}
+
+// acmeNamesOption is the row of OptACME.
+func acmeNamesOption() option {
+	o := textOption("acme", func(t optionTarget) *string { return &t.TLS.ACME })
+	o.parse = func(text string) error {
+		for name := range strings.FieldsSeq(text) {
+			if canonical, err := ParseACMEName(name); err != nil || canonical != name {
+				return fmt.Errorf("%q is no host name in canonical form", name)
+			}
+		}
+		return checkText(text)
+	}
+	return o
+}
+
+// ACMEAccount is the Name of the record whose Key is that of the account. No host has this name.
+const ACMEAccount = "@account"
+
+// Certificate is all that the nodes know about the certificate of one host name, so that any of them
+// can serve it, renew it, or finish its order. Times are those of the wall clock, because the state's
+// time stands still while no node runs. The state does not interpret keys, and they never appear in
+// text.
+type Certificate struct {
+	Name    string
+	Version uint64 // grows with each change; 0: there is no such record
+
+	// The certificate in use, if Chain is not empty.
+	Chain   []byte // DER, the leaf first
+	Key     []byte // encrypted by the proposer
+	Server  string // the directory of the CA that issued it
+	Issued  Time   // when it was downloaded
+	Expires Time
+	Renew   Time // when its successor is due
+
+	// The order in progress, if Order is not empty.
+	Order     string // its URL
+	OrderKey  []byte // like Key
+	Method    string // the type of challenge; between orders, the one to try next
+	Challenge string // the key authorization (RFC 8555, 8.1) that all nodes answer with
+
+	// The attempts since the last success.
+	Settings string // identifies the settings that they, and Order, were made with
+	Failures int
+	Retry    Time // no attempt is made before
+	Error    string
+}
+
+// PutCertificate replaces a record, or removes it if Version is 0. It does nothing unless Was is
+// the present Version, or it brings a certificate that was issued later: an issued certificate counts
+// against the CA's limits, and is not thrown away for a concurrent note of a failure.
+type PutCertificate struct {
+	Was uint64
+	Certificate
+}
+
+func (PutCertificate) op() opcode { return opPutCertificate }
+
+func (o PutCertificate) String() string { return "certificate " + quoteText(o.Name) }
+
+// Certificates returns all records in the order of their names. The caller must not modify them.
+func (v *View) Certificates() []Certificate { return slices.Clip(v.certificates) }
+
+// Certificate returns the record of that name. If there is none, only Name is set.
+func (v *View) Certificate(name string) Certificate {
+	if i, found := v.findCertificate(name); found {
+		return v.certificates[i]
+	}
+	return Certificate{Name: name}
+}
+
+func (v *View) findCertificate(name string) (int, bool) {
+	return slices.BinarySearchFunc(v.certificates, name, func(c Certificate, name string) int { return strings.Compare(c.Name, name) })
+}
+
+func (d *viewDraft) putCertificate(o PutCertificate) error {
+	if err := cmp.Or(checkText(o.Name), checkText(o.Error)); err != nil {
+		return err
+	}
+	if old := d.view.Certificate(o.Name); o.Was != old.Version {
+		if o.Version == 0 || o.Issued <= old.Issued {
+			return nil
+		}
+		o.Version = max(o.Version, old.Version+1)
+	}
+	all := slices.Clone(d.view.certificates)
+	switch i, found := d.view.findCertificate(o.Name); {
+	case o.Version == 0 && !found:
+		return nil
+	case o.Version == 0:
+		if all = slices.Delete(all, i, i+1); len(all) == 0 {
+			all = nil // as in a state that never had any
+		}
+	case found:
+		all[i] = o.Certificate
+	case len(all) == MaxCertificates:
+		return fmt.Errorf("%d certificates are the most", MaxCertificates)
+	default:
+		all = slices.Insert(all, i, o.Certificate)
+	}
+	d.view.certificates, d.changed = all, true
+	return nil
+}
+
+// certificatesOf returns the operations that put v's records into a state that has none.
+func certificatesOf(v *View) (ops []Op) {
+	for _, c := range v.certificates {
+		ops = append(ops, PutCertificate{Certificate: c})
+	}
+	return ops
+}
+
+func (c *coder) putCertificate(o *PutCertificate) {
+	c.uint64(&o.Was, math.MaxInt64)
+	c.uint64(&o.Version, math.MaxInt64)
+	for _, text := range []*string{&o.Name, &o.Server, &o.Order, &o.Method, &o.Challenge, &o.Settings, &o.Error} {
+		c.text(text)
+	}
+	for _, t := range []*Time{&o.Issued, &o.Expires, &o.Renew, &o.Retry} {
+		c.int64((*int64)(t))
+	}
+	c.int(&o.Failures)
+	c.bytes(&o.Chain, MaxChain)
+	c.bytes(&o.Key, maxSealedKey)
+	c.bytes(&o.OrderKey, maxSealedKey)
+}
