@@ -6,15 +6,15 @@ import (
 	"pen/state"
 )
 
-// A node in fallback keeps following the names of servers and rotating the key of session tickets.
-// Both wait for the quorum among the forced changes. Fallback may last for weeks, so they are
-// merged: between two changes by an operator there is at most one command with addresses, one with
-// discovered servers, and one for each key that the state keeps.
+// A node in fallback keeps following the names of servers, renewing certificates and rotating the key
+// of session tickets. These wait for the quorum among the forced changes. Fallback may last for weeks,
+// so they are merged: between two changes by an operator there is at most one command with addresses,
+// one with discovered servers, one with certificates, and one for each key that the state keeps.
 
 // IsObservation reports whether a command is one that a node in fallback forces by itself, because
 // it takes effect only through the state.
 func IsObservation(c state.Command) bool {
-	return consistsOf[state.UpdateServerIP](c) || consistsOf[state.SetTarget](c) || consistsOf[state.RotateTickets](c)
+	return consistsOf[state.UpdateServerIP](c) || consistsOf[state.SetTarget](c) || consistsOf[state.RotateTickets](c) || consistsOf[state.PutCertificate](c)
 }
 
 // consistsOf reports whether c has operations beside its request id, all of type T.
@@ -40,6 +40,9 @@ func withObservation(pending []state.Command, c state.Command) []state.Command {
 	sameKind, merge := consistsOf[state.UpdateServerIP], mergeAddresses
 	if consistsOf[state.SetTarget](c) {
 		sameKind, merge = consistsOf[state.SetTarget], mergeTargets
+	}
+	if consistsOf[state.PutCertificate](c) {
+		sameKind, merge = consistsOf[state.PutCertificate], mergeCertificates
 	}
 	if i := slices.IndexFunc(recent, sameKind); i >= 0 {
 		c.Ops = append(c.Ops[:1:1], merge(recent[i].Ops[1:], c.Ops[1:])...)
