@@ -28,8 +28,11 @@ func check(cfg Config) (targets []target, obstacles, err error) {
 		return nil, obstacles, err
 	}
 	if !cfg.fenceless {
-		if err := newFence(tableName(cfg.Name)+"_check", addressesOf(targets), cfg.FenceTimeout).checkSupport(); err != nil {
+		f := newFence(tableName(cfg.Name)+"_check", addressesOf(targets), cfg.FenceTimeout)
+		if err := f.checkSupport(); err != nil {
 			cfg.logger().Warn("no nf_tables: a frozen node is silenced later, by its guard", "err", err)
+		} else if f.localOnly {
+			cfg.logger().Warn("the fence does not cover ports that are forwarded to containers: the kernel lacks nft_fib_inet or nft_ct")
 		}
 	}
 	return targets, obstacles, nil

@@ -66,7 +66,11 @@ func (f *fence) list() ([]ruleID, error) {
 		return nil, err
 	}
 	var found []ruleID
-	for _, c := range []nftables.Chain{{Name: "answers", Table: f.arp}, {Name: "in", Table: f.inet}, {Name: "out", Table: f.inet}} {
+	chains := []nftables.Chain{{Name: "answers", Table: f.arp}, {Name: "in", Table: f.inet}, {Name: "out", Table: f.inet}}
+	if !f.localOnly {
+		chains = append(chains, nftables.Chain{Name: "before_nat", Table: f.inet}, nftables.Chain{Name: "after_nat", Table: f.inet})
+	}
+	for _, c := range chains {
 		rules, err := f.conn.GetRules(c.Table, &c)
 		if err != nil {
 			f.disconnect()

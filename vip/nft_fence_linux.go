@@ -27,6 +27,7 @@ type fence struct {
 	lease     time.Duration
 	tick      time.Duration // of the kernel's clock
 	dropPorts []Port        // see DropPorts
+	localOnly bool          // the kernel lacks what addForwardingRules needs
 
 	conn  *nftables.Conn
 	nl    *netlink.Conn // the socket under conn, for setting deadlines
@@ -131,10 +132,12 @@ func (f *fence) disconnect() {
 // build recreates the tables and opens them as open does, in one transaction, so that existing
 // tables are replaced without a gap.
 func (f *fence) build(left time.Duration, answer bool) error {
-	pass, wantPass, wantAnswer := f.wanted(left, answer)
+	end := time.Now().Add(left)
+	var pass time.Duration
+	var wantPass, wantAnswer phase
 	f.passing, f.answering = unknown, unknown
-	err := f.flush(func(c *nftables.Conn) {
-		f.addTables(c)
+	err := f.flushWithTables(func(c *nftables.Conn) {
+		pass, wantPass, wantAnswer = f.wanted(time.Until(end), answer)
 		f.setElements(c, closed, wantAnswer, pass, f.answer4, f.answer6)
 		f.setElements(c, closed, wantPass, pass, f.pass4, f.pass6)
 	})
@@ -157,12 +160,23 @@ func (f *fence) build(left time.Duration, answer bool) error {
 	return nil
 }
 
+// flushWithTables creates the tables and sends batch in the same transaction. A kernel that has
+// nf_tables without the modules nft_fib_inet and nft_ct still gets a fence for its own ports.
+func (f *fence) flushWithTables(batch func(*nftables.Conn)) error {
+	all := func(c *nftables.Conn) { f.addTables(c); batch(c) }
+	err := f.flush(all)
+	if !f.localOnly && (errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP)) {
+		f.localOnly = true
+		err = f.flush(all)
+	}
+	return err
+}
+
 // checkSupport tests for nf_tables by creating and deleting the tables in one transaction, which
 // changes nothing.
 func (f *fence) checkSupport() error {
 	defer f.disconnect()
-	return f.flush(func(c *nftables.Conn) {
-		f.addTables(c)
+	return f.flushWithTables(func(c *nftables.Conn) {
 		c.DelTable(f.arp)
 		c.DelTable(f.inet)
 	})

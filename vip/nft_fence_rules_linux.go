@@ -29,23 +29,26 @@ func (f *fence) addTables(c *nftables.Conn) {
 	in := c.AddChain(&nftables.Chain{Name: "in", Table: f.inet, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: raw})
 	out := c.AddChain(&nftables.Chain{Name: "out", Table: f.inet, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: raw})
 
+	if !f.localOnly {
+		f.addForwardingRules(c)
+	}
 	f.addPortRules(c, in)
-	const arpSender, ip4From, ip6From = 14, 12, 8
+	const arpSender = 14
 	network, transport := expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	for _, a := range f.addrs {
 		if a.Is4() {
 			f.addDropRule(c, answers, f.answer4, matchBytes(network, arpSender, a.AsSlice()))
 			f.addDropRule(c, in, f.pass4, matchDestination(a))
-			f.addDropRule(c, out, f.pass4, matchFamily(unix.NFPROTO_IPV4), matchBytes(network, ip4From, a.AsSlice()))
+			f.addDropRule(c, out, f.pass4, matchSource(a))
 			continue
 		}
 		// Advertisements name the address as their target, and a solicitation tells
 		// its sender's link layer address too.
 		const targetAt = 8
 		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Advertisement}), matchBytes(transport, targetAt, a.AsSlice()))
-		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Solicitation}), matchFamily(unix.NFPROTO_IPV6), matchBytes(network, ip6From, a.AsSlice()))
+		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Solicitation}), matchSource(a))
 		f.addDropRule(c, in, f.pass6, matchDestination(a))
-		f.addDropRule(c, out, f.pass6, matchFamily(unix.NFPROTO_IPV6), matchBytes(network, ip6From, a.AsSlice()))
+		f.addDropRule(c, out, f.pass6, matchSource(a))
 	}
 }
 
