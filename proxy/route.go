@@ -78,7 +78,7 @@ func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend
 		return f, false
 	}
 	name, ambiguous := r.table.Find(host, path)
-	if name == "" && (len(sv.Servers) > 0 || sv.Emergency != nil || sv.HTTP.RedirectPort != 0) {
+	if name == "" && (sv.HasServers() || sv.Emergency != nil || sv.HTTP.RedirectPort != 0) {
 		return f, ambiguous
 	}
 	return r.services[name], ambiguous
