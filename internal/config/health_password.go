@@ -78,8 +78,14 @@ func (l *Local) IsPasswordFile(name string) bool {
 func passwordUses(v *state.View) iter.Seq2[*state.Service, state.PasswordUse] {
 	return func(yield func(*state.Service, state.PasswordUse) bool) {
 		for _, s := range v.Services {
-			for i := min(state.Emergency, state.Abuse); i < len(s.Servers); i++ {
-				server := s.Server(i)
+			servers := []*state.Server{s.Abuse, s.Emergency}
+			for i := range s.Servers {
+				servers = append(servers, s.Configuration(i))
+			}
+			for _, d := range s.Discoveries.Sorted() {
+				servers = append(servers, d.Server())
+			}
+			for _, server := range servers {
 				if server == nil || server.IP.IsUnspecified() {
 					continue
 				}
