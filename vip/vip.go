@@ -40,6 +40,9 @@ func (a Address) String() string {
 	return a.Prefix.String() + " dev " + a.Link
 }
 
+// Loopback is the name of the loopback interface.
+const Loopback = "lo"
+
 // A Config says which addresses to hold and by which means.
 type Config struct {
 	Addresses []Address
@@ -49,6 +52,12 @@ type Config struct {
 	// FenceTimeout is the longest time for which the nftables fence stays open without a renewal:
 	// half the heartbeat timeout, or less. It is renewed at least twice in that time.
 	FenceTimeout time.Duration
+	// NoARP leaves it to others to tell the network where the addresses are: no gratuitous ARP or
+	// neighbour advertisement is sent, and no conflict is noticed. Any kind of interface will do,
+	// and an address that is in no interface's subnet goes on Loopback.
+	NoARP bool
+	// Route offers the addresses to a routing daemon.
+	Route Route
 	// Guard makes the command that runs the guard; it must end in RunGuard. Nil
 	// means this program again. The command gets its descriptor and its
 	// environment from this package.

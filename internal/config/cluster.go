@@ -61,6 +61,8 @@ var clusterKeywords = []Keyword{
 		set:   addVIP,
 		reply: vipReply,
 	}),
+	announceKeyword,
+	anycastKeyword,
 	asClusterKeyword(Keyword{
 		Name: "self",
 		Args: []Arg{{Name: "ADDR[:PORT]", Type: TypePeer}},

@@ -26,6 +26,8 @@ func (m Membership) Differs(other Membership) []string {
 		{"cluster_key", m.ClusterKey == other.ClusterKey},
 		{"peers", slices.Equal(sorted(m.Peers, comparePeers), sorted(other.Peers, comparePeers))},
 		{"vip", slices.Equal(sorted(m.VIPs, compareVIPs), sorted(other.VIPs, compareVIPs))},
+		{"announce", m.Announce == other.Announce},
+		{"anycast", slices.Equal(sorted(m.Anycast, netip.Addr.Compare), sorted(other.Anycast, netip.Addr.Compare))},
 		{"self", m.Self == other.Self},
 		{"timing", m.Timing() == other.Timing()},
 		{"preempt", m.Preempt == other.Preempt},

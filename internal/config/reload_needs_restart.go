@@ -43,6 +43,8 @@ func WhyRestart(words []string) (notes []string) {
 			why = "only who starts pen decides what may end it, and whom it tells"
 		case "cluster", "cluster_key", "self":
 			why = "the other nodes know this one by it"
+		case "announce", "anycast":
+			why = "what this node has announced must be withdrawn in the same way"
 		case "quorum_loss", "gateway":
 			why = "who holds the address without a quorum must be decided by one rule"
 		default:

@@ -47,8 +47,9 @@ func (a arp) Run(ctx context.Context) error {
 	return a.VIP.Run(ctx)
 }
 
-func (a arp) State() AnnouncerState {
-	s := a.VIP.State()
+func (a arp) State() AnnouncerState { return announcerState(a.VIP.State()) }
+
+func announcerState(s vip.State) AnnouncerState {
 	return AnnouncerState{Held: s.Held, Since: s.Since, Answering: s.Answering, Clear: s.Clear, Connected: s.Connected, Problems: s.Problems}
 }
 

@@ -1,0 +1,166 @@
+package config
+
+import (
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pen/state"
+)
+
+// Announce is how the network learns which node has an address. At most one field is set; the zero
+// value means ARP and neighbour discovery.
+type Announce struct {
+	Table   int    // the kernel's routing table that gets a host route
+	Program string // tells a cloud provider
+}
+
+// ByARP reports whether the addresses are announced by ARP and neighbour discovery.
+func (a Announce) ByARP() bool { return a == Announce{} }
+
+// Method returns arp, route or exec.
+func (a Announce) Method() string {
+	method, _, _ := strings.Cut(a.String(), " ")
+	return method
+}
+
+// String returns the arguments of `announce`.
+func (a Announce) String() string {
+	switch {
+	case a.Table != 0:
+		return "route " + strconv.Itoa(a.Table)
+	case a.Program != "":
+		return "exec " + a.Program
+	}
+	return "arp"
+}
+
+const announceForms = "arp, route TABLE or exec FILE"
+
+// localTable is the routing table in which the kernel lists the machine's own addresses.
+const localTable = 255
+
+var announceKeyword = asClusterKeyword(Keyword{
+	Name: "announce",
+	Args: []Arg{{Name: "arp|route TABLE|exec FILE", Type: TypeWords}},
+	Help: "how the network learns which node has the addresses [arp]",
+	details: []string{
+		"arp: gratuitous ARP and neighbour advertisements; the nodes share a subnet",
+		"route: a host route in the kernel's routing table of that number, for BIRD or FRR to export",
+		"exec: a program tells the cloud provider; only this node's own file or command line can name it",
+		"with route and exec, two peers need a witness or quorum_loss hold; see networks.md",
+	},
+	set: func(s *Statement, l *Local) {
+		if len(s.Args) > 0 {
+			l.Announce, _ = parseAnnounce(s)
+		}
+	},
+	reply: func(_ *Statement, _ *state.View, l *Local) string { return line(l.Announce.String()) },
+	check: func(s *Statement) *Error {
+		if len(s.Args) == 0 {
+			return nil
+		}
+		_, err := parseAnnounce(s)
+		return err
+	},
+})
+
+// parseAnnounce reads the arguments of s, which has at least one.
+func parseAnnounce(s *Statement) (Announce, *Error) {
+	words := s.texts(0)
+	fail := func(i int, want, what string, args ...any) (Announce, *Error) {
+		return Announce{}, &Error{Pos: s.at(i), What: fmt.Sprintf(what, args...), Want: want}
+	}
+	length, want := 2, ""
+	switch words[0] {
+	case "arp":
+		length = 1
+	case "route":
+		want = fmt.Sprintf("the number of a routing table, from 1 to %d but not %d", math.MaxInt32, localTable)
+	case "exec":
+		want = "the whole path of a program"
+	default:
+		return fail(0, announceForms, "%q for announce", words[0])
+	}
+	switch {
+	case len(words) < length:
+		return fail(0, want, "announce %s without a value", words[0])
+	case len(words) > length:
+		return fail(length, "the end of the line", "%q is too much for announce %s", words[length], words[0])
+	case words[0] == "route":
+		table, ok := strictInt(words[1])
+		if !ok || table < 1 || table == localTable {
+			return fail(1, want, "%q for announce route", words[1])
+		}
+		return Announce{Table: table}, nil
+	case words[0] == "exec":
+		if !strings.HasPrefix(words[1], "/") {
+			return fail(1, want, "announce exec: %q is not absolute", words[1])
+		}
+		return Announce{Program: words[1]}, nil
+	}
+	return Announce{}, nil
+}
+
+var anycastKeyword = asClusterKeyword(Keyword{
+	Name: "anycast", Repeatable: true,
+	Args: []Arg{text("ADDR")},
+	Help: "address that every ready node serves and announces; each line adds one",
+	details: []string{
+		"it needs announce route, and a router that spreads the traffic by ECMP; see networks.md",
+		"a listener that names only a port listens on these addresses only",
+	},
+	set: func(s *Statement, l *Local) {
+		setIfGiven(s, func(v Value) {
+			if a, err := parseAnycast(v.Text); err == nil {
+				l.Anycast = append(slices.Clip(l.Anycast), a)
+			}
+		})
+	},
+	reply: func(_ *Statement, _ *state.View, l *Local) (all string) {
+		for _, a := range l.Anycast {
+			all += line(a.String())
+		}
+		return all
+	},
+	check: func(s *Statement) *Error {
+		if len(s.Args) == 0 {
+			return nil
+		}
+		if _, err := parseAnycast(s.Args[0].Text); err != nil {
+			return &Error{Pos: s.at(0), What: "anycast: " + err.Error()}
+		}
+		return nil
+	},
+})
+
+// parseAnycast reads an address, which may be written as a /32 or /128.
+func parseAnycast(text string) (netip.Addr, error) {
+	if !strings.Contains(text, "/") {
+		a, _ := netip.ParseAddr(text) // parsePrefix reports the error
+		text = fmt.Sprintf("%s/%d", text, a.BitLen())
+	}
+	p, err := parsePrefix(text)
+	switch {
+	case err != nil:
+		return netip.Addr{}, err
+	case !p.IsSingleIP():
+		return netip.Addr{}, fmt.Errorf("%s has no subnet; write it as %s", p, p.Addr())
+	case p.Addr().IsLinkLocalUnicast():
+		return netip.Addr{}, fmt.Errorf("%s is link-local, and no router forwards to it", p.Addr())
+	}
+	return p.Addr(), nil
+}
+
+// Virtual returns the addresses of `vip` or `anycast`. A listener that names only a port listens on
+// these.
+func (m Membership) Virtual() []netip.Addr {
+	all := slices.Clone(m.Anycast)
+	for _, v := range m.VIPs {
+		all = append(all, v.Prefix.Addr())
+	}
+	return all
+}

@@ -1,0 +1,59 @@
+package vip
+
+import (
+	"hash/crc32"
+	"net/netip"
+)
+
+// A Route says how the addresses are offered to a routing daemon. The zero value offers nothing.
+type Route struct {
+	// Table is the kernel's routing table that has a host route for each address while it is here.
+	Table int
+	// Anycast means that other nodes have the addresses at the same time. All routes then have the
+	// same metric, and are there only with Desired.Answer. Otherwise a later term has a lower
+	// metric, and the routes stay through a transfer, until the successor's have displaced them.
+	Anycast bool
+}
+
+// maxMetric is the highest metric that FRR exports: it takes the upper 8 bits for the
+// administrative distance.
+const maxMetric = 1<<24 - 1
+
+// metric returns the routes' metric while w is held; 0: there are no routes.
+func (r Route) metric(w Desired) uint32 {
+	switch {
+	case r.Table == 0, r.Anycast && !w.Answer:
+		return 0
+	case r.Anycast:
+		return maxMetric
+	}
+	return maxMetric - uint32(w.Term%maxMetric)
+}
+
+// peer returns the point-to-point peer with which an address is configured; the zero Addr if it has
+// none. FRR derives a connected route from every address, and prefers that to ours, which it then
+// does not export. With a peer, the connected route is the peer's. A loopback address leads nowhere
+// and is never exported. In IPv4 each address needs its own: of two with the same peer, one would
+// be a secondary and be removed with the other.
+func (r Route) peer(addr netip.Addr) netip.Addr {
+	switch {
+	case r.Table == 0:
+		return netip.Addr{}
+	case addr.Is6():
+		return netip.IPv6Loopback()
+	}
+	sum := crc32.ChecksumIEEE(addr.AsSlice())
+	return netip.AddrFrom4([4]byte{127, 128 | byte(sum>>16), byte(sum >> 8), byte(sum)})
+}
+
+// inEvents returns the addresses that the kernel's events about addrs begin with: for IPv4 that is
+// the peer, if there is one.
+func (r Route) inEvents(addrs []netip.Addr) []netip.Addr {
+	all := make([]netip.Addr, len(addrs))
+	for i, a := range addrs {
+		if all[i] = a; r.peer(a).Is4() {
+			all[i] = r.peer(a)
+		}
+	}
+	return all
+}
