@@ -64,7 +64,7 @@ func restartObstacle(s NodeStatus, who ident.ID) string {
 			why = "is not heard of"
 		case m.Role == roleAbsent || m.Role == roleLearner:
 			why = "is not a voter yet"
-		case m.Role != roleWitness && !m.Eligible && !m.Drained && m.Why != noVIP:
+		case m.Role != roleWitness && !m.Eligible && !m.Drained && m.Why != noVIP && m.Why != Anycasts:
 			why = "is not ready: " + cmp.Or(m.Why, "unknown")
 		}
 		if why != "" {
@@ -76,6 +76,10 @@ func restartObstacle(s NodeStatus, who ident.ID) string {
 
 // noVIP is why a node of a cluster without virtual addresses can hold none.
 const noVIP = "no vip"
+
+// Anycasts is that reason on a node that announces its anycast addresses. One that does not says
+// why.
+const Anycasts = "anycast"
 
 // supportsPermits reports whether a node's version supports restart permits. An older one would
 // treat the request as an empty command.

@@ -56,10 +56,10 @@ func (v *VIP) addressStep(event bool) time.Duration {
 	// Where other programs change thousands of addresses, checks are slow and events frequent. The
 	// pause limits checks to a small share of this loop's time.
 	rest := v.checkDuration*checkPauseFactor - now.Sub(v.seenAt)
-	if hold != v.holding || !now.Before(v.nextCheck) || v.checkRequested && rest <= 0 {
+	if hold != v.holding || v.wantedMetric(hold) != v.look.routeMetric || !now.Before(v.nextCheck) || v.checkRequested && rest <= 0 {
 		v.check(hold)
 	}
-	v.announce(hold && answer)
+	v.announce(hold && answer && !v.cfg.NoARP)
 	next := time.Until(v.nextCheck)
 	if v.checkRequested {
 		next = min(next, rest)
@@ -88,8 +88,9 @@ func (v *VIP) holdAllowed() (hold, answer bool) {
 		return false, false
 	}
 	if !f.fenced {
-		// Without a fence, only removing the address stops the kernel from answering.
-		return w.Answer, w.Answer
+		// Without a fence, only removing the address stops the kernel from answering. A routed
+		// address is not asked for.
+		return w.Answer || v.cfg.Route.Table != 0, w.Answer
 	}
 	return f.passing, f.answering && w.Answer
 }
@@ -152,6 +153,7 @@ type addressLook struct {
 	kernelAddrs []kernelAddr
 	readAt      time.Time    // when these were last read
 	failedAdds  []netip.Addr // our addresses that could not be added
+	routeMetric uint32       // of the host routes that may be in the kernel; 0: there are none
 	// up means that all possible addresses are present, and at least one. upWhenRead is its value
 	// at the last check that could read the kernel's state.
 	up, upWhenRead bool
@@ -163,6 +165,11 @@ type addressLook struct {
 func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	look := before
 	look.up, look.added = false, false
+	var routesErr error
+	metric := v.wantedMetric(hold)
+	if metric == 0 {
+		routesErr = v.withdrawRoutes(&look)
+	}
 	links, err := readLinks()
 	var have []kernelAddr
 	whole := false
@@ -172,7 +179,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	if err != nil {
 		// The addresses remain until their lifetime expires.
 		look.up = hold && before.upWhenRead && time.Since(before.readAt) < lifetime-renewal
-		return look, err
+		return look, errors.Join(err, routesErr)
 	}
 	look.links, look.kernelAddrs, look.readAt = links, have, v.seenAt
 	v.updateTargets(links, have)
@@ -180,8 +187,8 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 		clear(v.additions)
 	}
 	p := makePlan(v.set.Load().targets, links, have, hold)
-	var errs []error
-	removed := true
+	errs := []error{routesErr}
+	removed := routesErr == nil
 	for _, a := range p.Remove {
 		err := deleteAddress(a)
 		removed = removed && err == nil
@@ -212,12 +219,15 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	for _, a := range p.Renew {
 		errs = append(errs, v.addAddress(a, have))
 	}
+	if metric != 0 {
+		errs = append(errs, v.putRoutes(&look, metric))
+	}
 	err = errors.Join(errs...)
 	if still, _ := v.holdAllowed(); hold && !still && len(p.Add)+len(p.Renew) > 0 {
 		// The lease ended meanwhile, while this process was busy or frozen.
 		v.wakeAddresses.Send()
 		look.upWhenRead = false
-		_, sweepErr := removeOwnAddresses(v.set.Load().addrs)
+		_, sweepErr := removeRoutesAndAddresses(v.cfg.Route.Table, v.set.Load().addrs)
 		return look, errors.Join(err, sweepErr)
 	}
 	if !hold {

@@ -26,6 +26,7 @@ func (l link) ready() bool { return l.Up && l.Carrier }
 type kernelAddr struct {
 	Link      int
 	Prefix    netip.Prefix
+	Peer      netip.Addr // of a point-to-point address, or zero
 	Label     string
 	Proto     uint8
 	Valid     uint32 // seconds; forever is all ones

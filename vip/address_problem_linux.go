@@ -12,7 +12,7 @@ func (v *VIP) addressProblems(look addressLook, hold bool, now time.Time) (all [
 	several := slices.ContainsFunc(v.set.Load().targets, func(t target) bool { return t.Link != v.set.Load().targets[0].Link })
 	for _, t := range v.set.Load().targets {
 		o := AddressProblem{Addr: t.Addr, Why: cmp.Or(cannotAddReason(t, look.links), noCarrierReason(t, look.links, several))}
-		if o.Why == "" && v.sockets[t.Link] == nil {
+		if o.Why == "" && v.lacksSocket(t.Link) {
 			o.Why = "nothing can be announced on " + t.Link
 		}
 		if r, no := v.rejected[t.Addr]; o.Why == "" && no {

@@ -186,6 +186,8 @@ func parsePresent(m []byte) (kernelAddr, bool) {
 	// With a peer, IFA_ADDRESS is the other end.
 	if !local.IsValid() {
 		local = address
+	} else if address != local {
+		k.Peer = address
 	}
 	k.Prefix = netip.PrefixFrom(local, int(head.Prefixlen))
 	return k, k.Prefix.IsValid()

@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -16,11 +17,14 @@ import (
 // replaceAddress adds or renews the address with the given lifetime. The machine's outgoing
 // connections should not use it as their source: for IPv6 it is deprecated from the start (RFC
 // 6724), for IPv4 see scopeOn.
-func replaceAddress(to linkAddr, label string, valid time.Duration) error {
+func replaceAddress(to linkAddr, peer netip.Addr, label string, valid time.Duration) error {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK)
-	addrAttributes(req, to.Addr, to.Link.Index, to.Addr.BitLen(), unix.IFA_F_NODAD, scopeOn(to.Link.Name))
+	addrAttributes(req, to.Addr, peer, to.Link.Index, to.Addr.BitLen(), unix.IFA_F_NODAD, scopeOn(to.Link.Name))
 	if label != "" && to.Addr.Is4() {
 		req.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated(label)))
+	}
+	if peer.IsValid() {
+		req.AddData(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
 	}
 	req.AddData(nl.NewRtAttr(ifaProto, []byte{proto}))
 	info := nl.IfaCacheInfo{IfaCacheinfo: unix.IfaCacheinfo{Valid: uint32(valid / time.Second)}}
@@ -34,7 +38,7 @@ func replaceAddress(to linkAddr, label string, valid time.Duration) error {
 // deleteAddress deletes the address. One that is gone already is no error.
 func deleteAddress(k kernelAddr) error {
 	req := nl.NewNetlinkRequest(unix.RTM_DELADDR, unix.NLM_F_ACK)
-	addrAttributes(req, k.Prefix.Addr(), k.Link, k.Prefix.Bits(), 0, 0)
+	addrAttributes(req, k.Prefix.Addr(), k.Peer, k.Link, k.Prefix.Bits(), 0, 0)
 	_, err := req.Execute(unix.NETLINK_ROUTE, 0)
 	if err == nil || errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENODEV) {
 		return nil
@@ -56,7 +60,7 @@ func scopeOn(link string) uint8 {
 	return unix.RT_SCOPE_HOST
 }
 
-func addrAttributes(req *nl.NetlinkRequest, addr netip.Addr, index, bits int, flags, scope uint8) {
+func addrAttributes(req *nl.NetlinkRequest, addr, peer netip.Addr, index, bits int, flags, scope uint8) {
 	head := nl.NewIfAddrmsg(unix.AF_INET)
 	if addr.Is6() {
 		head.Family = unix.AF_INET6
@@ -67,7 +71,7 @@ func addrAttributes(req *nl.NetlinkRequest, addr netip.Addr, index, bits int, fl
 	head.Prefixlen, head.Index, head.Flags = uint8(bits), uint32(index), flags
 	req.AddData(head)
 	req.AddData(nl.NewRtAttr(unix.IFA_LOCAL, addr.AsSlice()))
-	req.AddData(nl.NewRtAttr(unix.IFA_ADDRESS, addr.AsSlice()))
+	req.AddData(nl.NewRtAttr(unix.IFA_ADDRESS, cmp.Or(peer, addr).AsSlice()))
 }
 
 // removeOwnAddresses removes those of addrs that carry pen's mark, and returns how many. The mark
@@ -107,7 +111,7 @@ func (v *VIP) labelFor(to linkAddr) string {
 // addAddress adds or renews an address, and records whether the kernel accepted it. have is the
 // kernel's addresses before the call.
 func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
-	label := v.labelFor(to)
+	peer, label := v.cfg.Route.peer(to.Addr), v.labelFor(to)
 	if to.Addr.Is4() {
 		// Replacing an address changes neither its scope nor its label, so delete it first.
 		scope := scopeOn(to.Link.Name)
@@ -115,11 +119,11 @@ func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
 			return k.Prefix.Addr() == to.Addr && k.Link == to.Link.Index && k.isOurs() && k.Label != label
 		})
 		if was, had := v.scopes[to.Addr]; had && was != scope || relabel {
-			_ = deleteAddress(kernelAddr{Prefix: netip.PrefixFrom(to.Addr, to.Addr.BitLen()), Link: to.Link.Index})
+			_ = deleteAddress(kernelAddr{Prefix: netip.PrefixFrom(to.Addr, to.Addr.BitLen()), Peer: peer, Link: to.Link.Index})
 		}
 		v.scopes[to.Addr] = scope
 	}
-	if err := v.recordAddResult(to.Addr, replaceAddress(to, label, lifetime)); err != nil {
+	if err := v.recordAddResult(to.Addr, replaceAddress(to, peer, label, lifetime)); err != nil {
 		return err
 	}
 	if err := v.addSubnetRoute(to, have); err != nil {

@@ -192,7 +192,7 @@ func (v *VIP) orderGuard(w Desired, left time.Duration) {
 			v.releaseMessage.message = nil
 		}
 	}
-	o := guardOrder{Holder: os.Getpid(), Addrs: v.covers, Table: v.table, Fence: fenced, Deadline: v.deadline}
+	o := guardOrder{Holder: os.Getpid(), Addrs: v.covers, Table: v.table, RouteTable: v.cfg.Route.Table, Fence: fenced, Deadline: v.deadline}
 	if v.deadline != 0 {
 		o.Message = v.releaseMessage.message
 	}

@@ -46,6 +46,8 @@ type guardOrder struct {
 	Holder int // pid of the parent
 	Addrs  []netip.Addr
 	Table  string
+	// RouteTable is Route.Table.
+	RouteTable int
 	// Fence means that there is an nftables fence, which the guard must close.
 	Fence bool
 	// Deadline is when to remove the addresses, on CLOCK_BOOTTIME; 0 while nothing is held. The
@@ -293,11 +295,11 @@ func (g *guard) closeFence(how func(*fence) error) error {
 	return nil
 }
 
-// removeAddresses removes the addresses, with up to three attempts.
+// removeAddresses removes the addresses and their routes, with up to three attempts.
 func (g *guard) removeAddresses() error {
 	var err error
 	for range 3 {
-		if _, err = removeOwnAddresses(g.order.Addrs); err == nil {
+		if _, err = removeRoutesAndAddresses(g.order.RouteTable, g.order.Addrs); err == nil {
 			return nil
 		}
 		time.Sleep(time.Millisecond)

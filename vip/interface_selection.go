@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -59,6 +60,19 @@ func resolve(addresses []Address, links []link, have []kernelAddr) ([]target, er
 		targets = append(targets, t)
 	}
 	return targets, errors.Join(errs...)
+}
+
+// resolveWithoutARP is resolve for addresses that no neighbour asks for, see Config.NoARP.
+func resolveWithoutARP(addresses []Address, links []link, have []kernelAddr) (targets []target, err error) {
+	for _, a := range addresses {
+		inSubnet, _ := subnetOf(a, links, have)
+		t := target{Addr: a.Prefix.Addr(), Link: cmp.Or(a.Link, inSubnet, Loopback)}
+		if !slices.ContainsFunc(links, func(l link) bool { return l.Name == t.Link }) {
+			err = errors.Join(err, fmt.Errorf("vip %v: no interface %s", a, t.Link))
+		}
+		targets = append(targets, t)
+	}
+	return targets, err
 }
 
 func subnetOf(a Address, links []link, have []kernelAddr) (string, error) {

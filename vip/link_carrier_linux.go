@@ -25,7 +25,7 @@ func (v *VIP) countCarriers(links []link) (up, down int, returned bool) {
 		if i < 0 {
 			continue
 		}
-		before, now := f.up, links[i].ready() && v.sockets[t.Link] != nil
+		before, now := f.up, links[i].ready() && !v.lacksSocket(t.Link)
 		if f.observe(v.seenAt, now) {
 			v.carrierLosses++
 			v.log.Warn("no carrier", "iface", t.Link, "times", f.total)

@@ -186,6 +186,9 @@ func ageOf(oob []byte, now time.Time) time.Duration {
 // openSockets keeps one socket open per interface, where possible, and reopens it if the interface
 // was replaced or the families of its addresses have changed.
 func (v *VIP) openSockets(links []link) {
+	if v.cfg.NoARP {
+		return
+	}
 	own := make([]net.HardwareAddr, 0, len(links))
 	for _, l := range links {
 		own = append(own, l.MAC)
@@ -222,6 +225,9 @@ func (v *VIP) openSockets(links []link) {
 		v.sockets[t.Link] = s
 	}
 }
+
+// lacksSocket reports whether the addresses on an interface should be announced, and cannot be.
+func (v *VIP) lacksSocket(link string) bool { return !v.cfg.NoARP && v.sockets[link] == nil }
 
 // families reports whether an interface has IPv4 and IPv6 virtual addresses.
 func (v *VIP) families(name string) (four, six bool) {

@@ -69,7 +69,7 @@ func (v *VIP) watchKernel(ctx context.Context) {
 		v.mu.Lock()
 		v.rewatch = again
 		v.mu.Unlock()
-		_ = filterEvents(s.GetFd(), v.set.Load().addrs) // a failure only costs needless wake-ups
+		_ = filterEvents(s.GetFd(), v.cfg.Route.inEvents(v.set.Load().addrs)) // a failure only costs needless wake-ups
 		stop := context.AfterFunc(watching, s.Close)
 		for err == nil || errors.Is(err, unix.ENOBUFS) {
 			var events []syscall.NetlinkMessage

@@ -54,7 +54,7 @@ func (v *VIP) retryRejected(links []link) {
 		if f.maybePassing || f.maybeAnswering || on < 0 {
 			continue
 		}
-		if v.recordAddResult(addr, replaceAddress(linkAddr{addr, links[on]}, "", time.Second)) == nil {
+		if v.recordAddResult(addr, replaceAddress(linkAddr{addr, links[on]}, netip.Addr{}, "", time.Second)) == nil {
 			// If this fails, the next check removes the address or it expires.
 			_ = deleteAddress(kernelAddr{Link: links[on].Index, Prefix: netip.PrefixFrom(addr, addr.BitLen())})
 		}

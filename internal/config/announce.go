@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -163,4 +164,76 @@ func (m Membership) Virtual() []netip.Addr {
 		all = append(all, v.Prefix.Addr())
 	}
 	return all
+}
+
+// announce refuses what is safe, or works at all, only with ARP.
+func (c *checks) announce() {
+	l, at := &c.Local, position{word: "announce"}
+	if l.Announce.ByARP() {
+		return
+	}
+	how := "announce " + l.Announce.Method()
+	if l.Fallback() && (len(l.Anycast) == 0 || l.QuorumLoss != "") {
+		c.errorf(at, "%s: fallback decides by ARP, and without it both of two peers could hold the addresses: add a witness on a third machine, or say `quorum_loss hold`", how)
+	}
+	if cmp.Or(l.Gateway, "auto") != "auto" {
+		c.errorf(position{word: "gateway"}, "gateway is for fallback, which needs ARP: remove it, or %s", how)
+	}
+	for _, s := range c.View.Services {
+		if Direct(s) {
+			c.errorf(position{s.Name, "dsr_if", 0}, "dsr_if answers ARP for its address, and does not go with %s", how)
+		}
+	}
+	if l.Announce.Table == 0 {
+		return
+	}
+	if len(l.Virtual()) == 0 && !c.broken {
+		c.errorf(at, "announce route has nothing to announce: add `vip ADDR/32` or `anycast ADDR`")
+	}
+	for i, v := range l.VIPs {
+		at, ip := position{"", "vip", i}, v.Prefix.Addr()
+		if ip.IsLinkLocalUnicast() {
+			c.errorf(at, "vip %s is link-local, and no router forwards to it: it needs `announce arp`", ip)
+		} else if !v.Prefix.IsSingleIP() {
+			c.errorf(at, "vip %s: with announce route, neighbours in that subnet are not told when the address moves: take one outside all subnets, and write it as /%d", v.Prefix, ip.BitLen())
+		}
+	}
+}
+
+// anycast checks the addresses that all nodes serve at once.
+func (c *checks) anycast() {
+	l, first := &c.Local, position{word: "anycast"}
+	if len(l.Anycast) == 0 {
+		return
+	}
+	if l.Announce.Table == 0 && !c.broken {
+		c.errorf(first, "anycast needs `announce route TABLE`: only a router can spread an address over several nodes")
+	}
+	if len(l.VIPs) > 0 {
+		c.errorf(first, "anycast does not go with vip: either all nodes serve or one does; run a second instance for the other addresses")
+	}
+	if l.Tracking.Serve {
+		c.errorf(position{word: "track_all_down"}, "track_all_down serve does not go with anycast, where each node decides by itself")
+	}
+	for i, ip := range l.Anycast {
+		switch at := (position{"", "anycast", i}); {
+		case slices.ContainsFunc(l.Peers, func(p Peer) bool { return p.Addr.Addr() == ip }):
+			c.errorf(at, "anycast %s is the address of a peer", ip)
+		case slices.Contains(l.Anycast[:i], ip):
+			c.errorf(at, "anycast %s is given twice", ip)
+		case i == MaxVIPs:
+			c.errorf(at, "more than %d anycast addresses", MaxVIPs)
+		}
+	}
+	for _, s := range c.View.Services {
+		if len(s.Servers) > 1 && !s.RoundRobin && (s.Hash == state.HashOff || s.Weight || s.Prio) {
+			c.warnf(position{s.Name, "listen", 0}, "anycast without hash, or with weight or prio: a new client that reaches two nodes at once may get two servers, until the nodes have told each other")
+		}
+		if s.Transparent && !s.Source.IsValid() {
+			c.errorf(position{s.Name, "transparent", 0}, "transparent does not go with anycast: a server's replies may be routed to another node; use proxy_out")
+		}
+		if slices.Contains(l.Anycast, s.Source) {
+			c.errorf(position{s.Name, "source", 0}, "source %s is an anycast address: a server's replies may be routed to another node", s.Source)
+		}
+	}
 }

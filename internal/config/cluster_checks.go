@@ -17,6 +17,8 @@ func (c *checks) cluster() {
 	before := len(c.findings)
 	c.clusterBasics()
 	c.vips()
+	c.announce()
+	c.anycast()
 	c.tracks()
 	if len(l.Peers) > 0 {
 		c.peers()
@@ -49,7 +51,7 @@ func (c *checks) clusterBasics() {
 	if len(c.Local.Peers) == 0 {
 		c.errorf(at, "cluster %s has no nodes: list them all with `peers ADDR ADDR ADDR`", c.Local.Cluster)
 	}
-	if len(c.Local.VIPs) == 0 {
+	if len(c.Local.Virtual()) == 0 && c.Local.Announce.ByARP() {
 		c.warnf(at, "no virtual address: the nodes share their state, and no address moves between them")
 	}
 }
@@ -97,6 +99,8 @@ func (c *checks) peers() {
 		c.errorf(position{word: "quorum_loss"}, "quorum_loss fallback is for two peers, and here are %d: the others could agree without this node; say hold", n)
 	}
 	switch {
+	case len(l.Anycast) > 0: // a node serves without a quorum
+	case n == 2 && l.Fallback() && !l.Announce.ByARP(): // refused
 	case n == 2 && l.Fallback():
 		c.warnf(at, "two peers: when they lose each other, each decides by what it sees of the network, and if they do not even see each other's ARP, both may hold the addresses; a witness on a third machine makes it certain")
 	case n == 2:
@@ -108,12 +112,13 @@ func (c *checks) peers() {
 
 // boundAddrs returns the addresses that a listener binds. A bare port binds every virtual address.
 func (c *checks) boundAddrs(l state.Listen) []state.Listen {
-	if !l.Bare() || len(c.Local.VIPs) == 0 {
+	virtual := c.Local.Virtual()
+	if !l.Bare() || len(virtual) == 0 {
 		return []state.Listen{l}
 	}
 	var all []state.Listen
-	for _, v := range c.Local.VIPs {
-		all = append(all, state.Listen{Text: l.Text, Addr: netip.AddrPortFrom(v.Prefix.Addr(), l.Addr.Port())})
+	for _, ip := range virtual {
+		all = append(all, state.Listen{Text: l.Text, Addr: netip.AddrPortFrom(ip, l.Addr.Port())})
 	}
 	return all
 }
@@ -130,7 +135,7 @@ func (c *checks) listenersConflict(one, other state.Listen) bool {
 
 // isVIP reports whether an address is virtual.
 func (c *checks) isVIP(ip netip.Addr) bool {
-	return slices.ContainsFunc(c.Local.VIPs, func(v VIP) bool { return v.Prefix.Addr() == ip })
+	return slices.Contains(c.Local.Virtual(), ip)
 }
 
 // isOwnListener reports whether the server is the listener l, on this node or on a peer with the
@@ -140,7 +145,7 @@ func (c *checks) isOwnListener(server *state.Server, l state.Listen) bool {
 		return true
 	}
 	ip, everywhere := server.IP, l.Addr.Addr()
-	if server.Path() || l.Bare() && len(c.Local.VIPs) > 0 || server.Port != l.Addr.Port() || !covers(everywhere, ip) {
+	if server.Path() || l.Bare() && len(c.Local.Virtual()) > 0 || server.Port != l.Addr.Port() || !covers(everywhere, ip) {
 		return false
 	}
 	return c.isVIP(ip) || slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return p.Addr.Addr() == ip })

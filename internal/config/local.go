@@ -65,6 +65,8 @@ type Membership struct {
 	Peers      []Peer
 	Self       netip.AddrPort // invalid: the peer that has a local address; in a Plan the port is set
 	VIPs       []VIP
+	Anycast    []netip.Addr
+	Announce   Announce
 	Heartbeat  time.Duration // timing; 0: DefaultHeartbeat, see Timing
 	Preempt    time.Duration // 0: never
 	QuorumLoss string        // hold, fallback; empty: see Fallback

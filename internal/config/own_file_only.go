@@ -24,11 +24,11 @@ func allowProgram(s *Statement, l *Local) {
 	}
 }
 
-// namesProgram reports whether a statement names a program that would be run for servers.
+// namesProgram reports whether a statement names a program that would be run for servers or addresses.
 func (s *Statement) namesProgram() bool {
 	var l Local
 	s.Set(&l)
-	return len(l.Programs) > 0 || l.NotifyServers != ""
+	return len(l.Programs) > 0 || l.NotifyServers != "" || l.Announce.Program != ""
 }
 
 // publicFileKeyword builds a keyword for a file or directory that is served to clients. The control

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -240,7 +241,7 @@ func (c *checks) tracks() {
 		}
 		return
 	}
-	if len(c.Local.VIPs) == 0 {
+	if len(c.Local.Virtual()) == 0 {
 		c.errorf(position{word: "track"}, "track decides which node holds the virtual addresses, and there is none: add `vip ADDRESS/LEN`")
 	}
 	logsIn := false
@@ -252,7 +253,7 @@ func (c *checks) tracks() {
 			c.errorf(at, "more than %d track lines", MaxTracks)
 		case slices.ContainsFunc(t.Tracks[:i], func(other Track) bool { return other.Text == track.Text }):
 			c.errorf(at, "track %s is given twice", track.Text)
-		case slices.ContainsFunc(c.Local.VIPs, func(v VIP) bool { return v.Prefix.Addr().String() == host }):
+		case slices.ContainsFunc(c.Local.Virtual(), func(a netip.Addr) bool { return a.String() == host }):
 			c.errorf(at, "track %s asks the virtual address, which a standby does not have: check the program on this node's own address", track.Text)
 		case track.Check == "tcp" && strings.HasSuffix(track.Address, ":3306"):
 			c.warnf(at, "MySQL counts connections that end before a login, and logs them: use track 3306 mysql")

@@ -39,9 +39,13 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 		return all
 	}
 	addProblem("self", checkSelfAddr(l))
-	if len(l.VIPs) > 0 && !self.Witness {
+	if len(l.Virtual()) > 0 && !self.Witness {
+		word := "vip"
+		if len(l.Anycast) > 0 {
+			word = "anycast"
+		}
 		for _, e := range splitErrors(vip.Check(vipConfig(l, slog.New(slog.DiscardHandler)))) {
-			all = append(all, config.Problem{Keyword: "vip", Index: vipOfError(l, e), Err: e})
+			all = append(all, config.Problem{Keyword: word, Index: vipOfError(l, e), Err: e})
 		}
 		all = append(all, trackProblems(l)...)
 		if err := checkGateway(l); err != nil {
@@ -62,7 +66,7 @@ func checkNotify(file string) error {
 // checkGateway returns an error if fallback is configured but this node has no gateway to probe, by
 // which it would find out whether it is cut off.
 func checkGateway(l *config.Local) error {
-	if !l.Fallback() {
+	if !l.Fallback() || !l.Announce.ByARP() {
 		return nil
 	}
 	err := vip.CheckGateway(vipConfig(l, slog.New(slog.DiscardHandler)), gatewayOf(l))
@@ -79,7 +83,7 @@ func vipOfError(l *config.Local, err error) int {
 	for _, w := range words {
 		w, _, _ = strings.Cut(strings.TrimSuffix(w, ":"), "/")
 		ip, bad := netip.ParseAddr(w)
-		if i := slices.IndexFunc(l.VIPs, func(v config.VIP) bool { return v.Prefix.Addr() == ip }); bad == nil && i >= 0 {
+		if i := slices.Index(l.Virtual(), ip); bad == nil && i >= 0 {
 			return i
 		}
 	}

@@ -104,7 +104,7 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	case s.Listen.Text != "" && !config.Direct(s) && !slices.Contains(virtualAddrs(l), s.Listen.Addr.Addr()):
 		if err := checkLocalAddress(s.Listen.Addr.Addr()); err != nil {
 			addProblem(state.OptListen, err)
-		} else if s.Protocol == state.TCP && (!s.Listen.Bare() || len(l.VIPs) == 0) {
+		} else if s.Protocol == state.TCP && (!s.Listen.Bare() || len(l.Virtual()) == 0) {
 			// Only a warning: the other program may be stopped just before pen starts.
 			if err := portOwner(s.Listen.Addr); err != nil {
 				all = append(all, config.Problem{Service: s.Name, Keyword: state.OptListen.String(), Err: fmt.Errorf("listen: %w", err), Warning: true})

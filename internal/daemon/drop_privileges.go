@@ -56,7 +56,7 @@ func (m *member) afterDrop(l *config.Local) (func() error, error) {
 	was, err := os.Stat(dir)
 	return func() error {
 		errs := []error{privileges.CheckDataDir(dir, was)}
-		if m.owner.HasAddresses() {
+		if m.owner.HasAddresses() || m.anycast != nil {
 			errs = append(errs, privileges.CheckGuard())
 		}
 		if m.notify != nil {

@@ -103,6 +103,9 @@ func digest(v *state.View, m *config.Local) uint64 {
 	for _, line := range m.Tracking.Lines() {
 		b = fmt.Appendf(b, " %q", line)
 	}
+	if !m.Announce.ByARP() { // table and program may differ between nodes
+		b = fmt.Appendf(b, " %s %v", m.Announce.Method(), m.Anycast)
+	}
 	sum := sha256.Sum256(b)
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }

@@ -48,6 +48,7 @@ type member struct {
 	direct   *direct.Forwarder
 
 	owner    *holder.Owner
+	anycast  holder.Announcer // nil without `anycast`
 	tracking tracking
 	notify   *notify.Program // nil without `notify`
 
@@ -109,10 +110,13 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster_key: %w", err)
 	}
-	if announcer = d.announcer; announcer == nil && len(local.VIPs) > 0 && !m.self.Witness {
-		if announcer, err = holder.ARP(vipConfig(local, d.log), gatewayOf(local), m.self.Addr.Addr()); err != nil {
+	if announcer = d.announcer; announcer == nil {
+		if announcer, err = m.newAnnouncer(local); err != nil {
 			return nil, nil, err
 		}
+	}
+	if m.anycast, err = m.newAnycast(local); err != nil {
+		return nil, nil, err
 	}
 	c := cluster.Config{
 		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: self.Name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
@@ -176,6 +180,11 @@ func gatewayOf(l *config.Local) vip.Gateway {
 
 func vipConfig(l *config.Local, log *slog.Logger) vip.Config {
 	c := vip.Config{Name: l.Cluster, FenceTimeout: fenceTimeout(&l.Membership), Log: log}
+	c.NoARP, c.Route = !l.Announce.ByARP(), vip.Route{Table: l.Announce.Table, Anycast: len(l.Anycast) > 0}
+	for _, a := range l.Anycast {
+		c.FenceTimeout = holder.AnycastLease
+		c.Addresses = append(c.Addresses, vip.Address{Prefix: netip.PrefixFrom(a, a.BitLen()), Link: vip.Loopback})
+	}
 	for _, a := range l.VIPs {
 		c.Addresses = append(c.Addresses, vip.Address(a))
 	}
@@ -183,13 +192,7 @@ func vipConfig(l *config.Local, log *slog.Logger) vip.Config {
 }
 
 // virtualAddrs returns the virtual addresses, on which a service with a bare port listens.
-func virtualAddrs(l *config.Local) []netip.Addr {
-	var all []netip.Addr
-	for _, a := range l.VIPs {
-		all = append(all, a.Prefix.Addr())
-	}
-	return all
-}
+func virtualAddrs(l *config.Local) []netip.Addr { return l.Virtual() }
 
 // run takes part in the cluster until ctx ends. Then it removes the addresses, announces their
 // release, and leaves the cluster last.

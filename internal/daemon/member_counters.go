@@ -11,6 +11,9 @@ func (m *member) counters(t metrics.Sink) {
 	t.Counter("cluster_votes_held_back", s.DelayedVotes, "Vote requests delayed until a lease had expired.")
 	t.Counter("cluster_votes_late", s.DroppedVotes, "Votes that were withheld and never sent.")
 	t.Counter("cluster_refused", m.node.RefusedTotal(), "Refused connections to the cluster port.")
+	if m.anycast != nil {
+		t.Gauge("anycast_announced", m.owner.Status().Anycast.Announced, "Whether this node announces the anycast addresses.")
+	}
 	if !m.owner.HasAddresses() {
 		return
 	}

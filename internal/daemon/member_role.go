@@ -16,7 +16,7 @@ func (m *member) newOwner(announcer holder.Announcer) *holder.Owner {
 		Conditions: []holder.Condition{func() error { return *m.configureErr.Load() }},
 		Settings: func() holder.Settings {
 			l := m.local.Load()
-			return holder.Settings{HeartbeatTimeout: l.Timing(), Fallback: l.Fallback(), NoFallback: l.QuorumLoss == "hold"}
+			return holder.Settings{HeartbeatTimeout: l.Timing(), Fallback: l.Fallback(), NoFallback: l.QuorumLoss == "hold" || !l.Announce.ByARP()}
 		},
 		Now:          func() state.Time { return m.file.clock.At(time.Now()) },
 		UseDiskState: m.useDiskState, OnRole: m.roleChanged, OnMembers: m.notifyAfterSplit,
@@ -24,6 +24,9 @@ func (m *member) newOwner(announcer holder.Announcer) *holder.Owner {
 	if announcer != nil {
 		c.Announcer, c.Addresses = announcer, vipConfig(m.local.Load(), m.log).Addresses
 		c.Conditions, c.Mandatory = append(c.Conditions, m.directErr, m.trackPending), m.trackErr
+	}
+	if m.anycast != nil {
+		c.Anycast, c.Mandatory = m.anycast, m.trackErr
 	}
 	return holder.NewOwner(c)
 }
@@ -77,7 +80,7 @@ func (m *member) selfStatus() commands.SelfStatus {
 	s := m.owner.Status()
 	h := commands.SelfStatus{
 		Readiness: s.Readiness, Address: m.owner.Fence().KernelState(), VIP: m.owner.HasAddresses(), Witness: m.self.Witness,
-		Status: s.Published, Lease: m.node.Lease(), KeepReason: s.KeepReason, UpgradeWaits: m.upgrader.waitReason(),
+		Status: s.Published, Lease: m.node.Lease(), Anycast: s.Anycast, KeepReason: s.KeepReason, UpgradeWaits: m.upgrader.waitReason(),
 	}
 	if f := s.Fallback; f != nil {
 		h.Fallback = &commands.FallbackStatus{Holder: s.Role.Fallback, Act: f.Act.String(), Why: f.Why, Count: f.Count, ClaimedBy: f.ClaimedBy}

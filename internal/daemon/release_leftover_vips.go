@@ -13,9 +13,9 @@ import (
 	"pen/vip"
 )
 
-// Release removes the configured virtual addresses and their nftables rules from this machine, if a
-// pen that was killed together with its guard has left them. It writes what it found to w. It
-// refuses while a pen runs here.
+// Release removes the configured virtual addresses, their routes and their nftables rules from this
+// machine, if a pen that was killed together with its guard has left them. It writes what it found
+// to w. It refuses while a pen runs here.
 func Release(line *config.CommandLine, w io.Writer) error {
 	file := readStart(line.Local.File)
 	if file.err != nil {
@@ -25,7 +25,7 @@ func Release(line *config.CommandLine, w io.Writer) error {
 	for _, s := range line.With(file.Statements) {
 		s.Set(&local)
 	}
-	if !local.Clustered() || len(local.VIPs) == 0 {
+	if !local.Clustered() || len(local.Virtual()) == 0 {
 		return nil
 	}
 	if self, err := self.Of(&local); err == nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/node/holder"
 	"pen/vip"
 )
 
@@ -35,6 +36,8 @@ type clusterStatus struct {
 	DiffersFromFile bool            `json:"settings_differ"` // from this node's file, see diff
 	UpgradeWaits    string          `json:"upgrade_waits,omitempty"`
 	Fallback        *FallbackStatus `json:"fallback,omitempty"` // nil: fallback is not configured
+
+	Anycast *holder.AnycastStatus `json:"anycast,omitempty"` // on this node; nil: it has no such address
 }
 
 // vipStatus is the state of the virtual addresses in this node's kernel.
@@ -58,7 +61,7 @@ type vipStatus struct {
 
 func (h *Handler) clusterStatus() *clusterStatus {
 	v, self := h.State.View(), h.selfStatus()
-	s := &clusterStatus{Now: time.Now(), NodeStatus: h.node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback}
+	s := &clusterStatus{Now: time.Now(), NodeStatus: h.node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback, Anycast: self.Anycast}
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}

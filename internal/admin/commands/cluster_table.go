@@ -140,6 +140,10 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 		return "silent for " + s.span(m.Heard)
 	case m.Role == "absent":
 		return "not in the cluster"
+	case m.Why == cluster.Anycasts && m.Leader:
+		return "serving, leader"
+	case m.Why == cluster.Anycasts:
+		return "serving"
 	case m.Leader:
 		return "leader"
 	}
@@ -148,7 +152,7 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 
 func eligibleText(m *cluster.MemberStatus) string {
 	switch {
-	case m.Eligible:
+	case m.Eligible, m.Why == cluster.Anycasts:
 		return "yes"
 	case m.Capacity > 0 && !m.Drained:
 		return "partly: " + m.Why

@@ -89,6 +89,8 @@ func (s *clusterStatus) statusLine(self SelfStatus) string {
 	switch {
 	case self.Role.Holds() && self.Role.Fallback:
 		return "holds the address without a quorum"
+	case self.Anycast != nil && !self.Anycast.Announced && self.Role.KnowsSettings():
+		return "anycast withdrawn: " + self.Anycast.Why
 	case s.Voters == 0 || !s.Quorum:
 		return s.quorum()
 	case self.Witness:

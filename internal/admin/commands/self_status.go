@@ -9,14 +9,15 @@ import (
 // SelfStatus is this node's own view of its status as a member; zero on a standalone node.
 type SelfStatus struct {
 	holder.Readiness
-	Address      vip.State            // in the kernel
-	VIP          bool                 // there are addresses that it may hold
-	Witness      bool                 // it never holds addresses
-	Status       cluster.HolderStatus // as published to the other nodes
-	Lease        cluster.Lease        // of the cluster
-	Fallback     *FallbackStatus      // nil: fallback is not configured
-	KeepReason   string               // why this node keeps the address although it does not reach everything
-	UpgradeWaits string               // what an upgrade waits for; empty: none was requested
+	Address      vip.State             // in the kernel
+	VIP          bool                  // there are addresses that it may hold
+	Witness      bool                  // it never holds addresses
+	Status       cluster.HolderStatus  // as published to the other nodes
+	Lease        cluster.Lease         // of the cluster
+	Fallback     *FallbackStatus       // nil: fallback is not configured
+	Anycast      *holder.AnycastStatus // nil: there are no anycast addresses
+	KeepReason   string                // why this node keeps the address although it does not reach everything
+	UpgradeWaits string                // what an upgrade waits for; empty: none was requested
 }
 
 // standsBy reports whether this node's clients are another node's.

@@ -92,7 +92,7 @@ type trial struct {
 
 // tryAnnouncements tests that each node receives the announcements of the others.
 func (d *Doctor) tryAnnouncements(ctx context.Context) (r Report) {
-	if len(d.Local().VIPs) == 0 {
+	if l := d.Local(); len(l.VIPs) == 0 || !l.Announce.ByARP() {
 		return r
 	}
 	var all []*trial

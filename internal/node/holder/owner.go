@@ -33,6 +33,7 @@ type Owner struct {
 	fallback    *Fallback
 	monitor     *reach.Monitor
 	addresses   addressList
+	anycast     *anycast // nil without Config.Anycast
 
 	terms      context.Context // no term begins or goes on after it has ended
 	endTerms   context.CancelFunc
@@ -49,6 +50,9 @@ func NewOwner(c Config) *Owner {
 	}
 	if c.Mandatory != nil {
 		o.cfg.Conditions = append([]Condition{c.Mandatory}, c.Conditions...)
+	}
+	if c.Anycast != nil {
+		o.anycast = newAnycast(c.Anycast, c.Log)
 	}
 	o.terms, o.endTerms = context.WithCancel(context.Background())
 	o.addresses.setFile(addrsOf(c.Addresses))
@@ -100,7 +104,11 @@ func (o *Owner) Run(ctx context.Context) (err error) {
 	defer fail()
 	partsCtx, stopParts := context.WithCancel(context.WithoutCancel(ctx))
 	var parts sync.WaitGroup
-	parts.Go(func() { err = o.announcer.Run(partsCtx); fail() })
+	run := o.announcer.Run
+	if o.anycast != nil {
+		run = o.anycast.run
+	}
+	parts.Go(func() { err = run(partsCtx); fail() })
 	parts.Go(func() { o.report(partsCtx) })
 	if o.HasAddresses() {
 		parts.Go(func() { o.holder.Run(o.terms); close(o.termsEnded) })
@@ -134,6 +142,9 @@ func (o *Owner) Resign(ctx context.Context) {
 	}
 	o.roles.Handle(Stop, 0)
 	o.Recheck()
+	if o.anycast != nil {
+		o.awaitWithdrawal(ctx)
+	}
 	o.endTerms()
 	select {
 	case <-o.termsEnded:

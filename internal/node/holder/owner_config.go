@@ -20,6 +20,9 @@ type Config struct {
 	// made with.
 	Announcer Announcer
 	Addresses []vip.Address
+	// Anycast holds addresses that all nodes have at once. It is nil if there are none, and
+	// whenever there is an Announcer.
+	Anycast Announcer
 	// Conditions must all be met for this node to hold any address. The first that is not gives
 	// the reason. Call Owner.Recheck when one changes, or that takes up to half a second.
 	Conditions []Condition

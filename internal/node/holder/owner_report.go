@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -23,6 +24,7 @@ type Status struct {
 	// ServerMoves and ClientMoves count the moves away from this node, by what it did not reach.
 	ServerMoves, ClientMoves uint64
 	Fallback                 *FallbackStatus // nil: fallback is neither enabled nor in use
+	Anycast                  *AnycastStatus  // nil: there are no anycast addresses
 }
 
 // FallbackStatus is what a node of a pair has decided to do without the other one.
@@ -37,6 +39,9 @@ func (o *Owner) Status() Status {
 	s := Status{
 		Readiness: o.readiness(), Published: o.holderStatus(), KeepReason: o.monitor.KeepReason(),
 		ServerMoves: o.monitor.ServerMoves.Load(), ClientMoves: o.monitor.ClientMoves.Load(),
+	}
+	if o.anycast != nil {
+		s.Anycast = o.anycast.status()
 	}
 	if o.HasAddresses() && (o.fallback.Enabled() || s.Role.Fallback) {
 		s.Fallback = &FallbackStatus{ClaimedBy: o.fallback.ClaimedBy()}
@@ -65,9 +70,12 @@ func (o *Owner) reportReadiness() Readiness {
 	o.reporting.Lock()
 	defer o.reporting.Unlock()
 	r := o.readiness()
-	if o.HasAddresses() {
+	switch {
+	case o.HasAddresses():
 		o.self.SetCapacity(r.Capacity())
-	} else {
+	case o.anycast != nil:
+		o.self.SetCapacity(cluster.Capacity{}, cmp.Or(o.followReadiness(r), cluster.Anycasts))
+	default:
 		o.self.SetCapacity(cluster.Capacity{}, "no vip")
 	}
 	return r

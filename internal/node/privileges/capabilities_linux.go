@@ -44,7 +44,7 @@ func Needed(l *config.Local, v *state.View) capabilities {
 	if self.Witness(l) {
 		return c // a witness serves no clients, although it has the same file
 	}
-	if len(l.VIPs) == 0 {
+	if len(l.Virtual()) == 0 {
 		c = append(c, rawCapabilities(v)...)
 	} else {
 		// To add and fence the addresses, and to announce them. The sockets for announcements are

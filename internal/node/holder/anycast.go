@@ -1,0 +1,120 @@
+package holder
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"pen/internal/base/wait"
+	"pen/proxy"
+	"pen/vip"
+)
+
+// AnycastLease is how long a frozen node keeps attracting traffic for its anycast addresses. No
+// other node waits for this lease, so it can be long enough for a busy machine.
+const AnycastLease = time.Second
+
+// anycast keeps addresses that all nodes have at once, and announces them while this node is ready.
+// It needs no election: the node gives itself a lease, by which the guard withdraws the routes of a
+// process that is dead or frozen. The addresses stay while the node is not ready, since packets
+// keep coming until the router has followed.
+type anycast struct {
+	announcer Announcer
+	log       *slog.Logger
+
+	mu       sync.Mutex // guards obstacle; held while it is passed on, so that the newest wins
+	obstacle string     // why nothing is announced; empty: the node is ready
+}
+
+func newAnycast(a Announcer, log *slog.Logger) *anycast {
+	return &anycast{announcer: a, log: log, obstacle: "starting"}
+}
+
+// set announces the addresses, or withdraws them for the given reason.
+func (a *anycast) set(obstacle string) {
+	a.mu.Lock()
+	before := a.obstacle
+	a.obstacle = obstacle
+	a.mu.Unlock()
+	switch {
+	case obstacle == before:
+		return
+	case obstacle == "":
+		a.log.Info("announcing the anycast addresses")
+	case before == "":
+		a.log.Info("withdrawing the anycast addresses", "reason", obstacle)
+	}
+	a.renew()
+}
+
+func (a *anycast) renew() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.announcer.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(AnycastLease), Answer: a.obstacle == ""})
+}
+
+// run keeps the lease until ctx ends or the Announcer fails, and then removes the addresses.
+func (a *anycast) run(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	var renewals sync.WaitGroup
+	defer renewals.Wait()
+	defer stop()
+	renewals.Go(func() {
+		for a.renew(); wait.Sleep(ctx, AnycastLease/4); {
+			a.renew()
+		}
+	})
+	return a.announcer.Run(ctx)
+}
+
+// anycastObstacle returns why this node should get no traffic, or "". A failed disk or a lost
+// quorum is no reason: the node still serves, and all nodes could be in that state at once.
+func (o *Owner) anycastObstacle(r Readiness) string {
+	if why := r.notReadyReason(); why != "" {
+		return why
+	}
+	if o.isDrained() {
+		return "drained"
+	}
+	return ""
+}
+
+// followReadiness announces or withdraws the anycast addresses, and returns why not all of them are
+// announced, or "".
+func (o *Owner) followReadiness(r Readiness) string {
+	why := o.anycastObstacle(r)
+	o.anycast.set(why)
+	if problems := o.anycast.announcer.State().Problems; why == "" && len(problems) > 0 {
+		return problems[0].Why
+	}
+	return why
+}
+
+// awaitWithdrawal serves on until the router has moved the traffic of a stopping node away, and
+// then resets the connections, while their clients can still be told.
+func (o *Owner) awaitWithdrawal(ctx context.Context) {
+	wait.Sleep(ctx, o.anycast.announcer.Delays().Announce)
+	o.cfg.Traffic.SetMode(proxy.Standby)
+}
+
+// AnycastStatus is whether a node attracts traffic for its anycast addresses.
+type AnycastStatus struct {
+	Announced bool   `json:"announced"`
+	Why       string `json:"why,omitempty"` // it does not
+}
+
+func (a *anycast) status() *AnycastStatus {
+	s := a.announcer.State()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case a.obstacle != "":
+		return &AnycastStatus{Why: a.obstacle}
+	case !s.Held && len(s.Problems) > 0:
+		return &AnycastStatus{Why: s.Problems[0].Why}
+	case !s.Held:
+		return &AnycastStatus{Why: "the addresses are not in the kernel yet"}
+	}
+	return &AnycastStatus{Announced: true}
+}
