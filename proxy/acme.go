@@ -52,7 +52,7 @@ func (c *challenges) answer(ctx context.Context, f *frontend, client netip.Addr,
 	if len(text) == 0 {
 		return noChallenge
 	}
-	return &http1.Response{Status: http.StatusOK, ContentType: "application/octet-stream", Body: string(text)}
+	return challengeResponse(string(text))
 }
 
 // Challenge returns the response to an ACME challenge from the service's acme_dir on this node, or

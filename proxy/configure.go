@@ -54,10 +54,12 @@ func (p *Proxy) Configure(view *state.View) error {
 		p.log.Warn("GeoIP database not usable, entries of access lists about countries match as before, or nobody", "err", err)
 	}
 	p.acls = p.acls.Compile(view, p.geoip)
+	issued := p.issuedFor(view)
 	var errs []error
 	for _, sv := range view.Services {
 		f := p.frontendFor(before[sv.Name], view, sv)
-		errs = append(errs, p.configureTLS(f, sv), p.files.configure(f, &sv.Settings))
+		f.setHTTPChallenges(issued.HTTPChallenges)
+		errs = append(errs, p.configureTLS(f, sv, &issued), p.files.configure(f, &sv.Settings))
 		after[sv.Name] = f
 	}
 	linkFollowed(after)

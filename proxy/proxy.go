@@ -85,6 +85,10 @@ type Options struct {
 	// Proxy.Challenge. nil means that there are no other nodes.
 	FindChallenge func(ctx context.Context, service, token string) []byte
 
+	// Issued returns the certificates and challenges of ACME for a view that is being configured. nil
+	// means that there are none.
+	Issued func(*state.View) Issued
+
 	// Inherited are listening sockets that another process has opened. They are used before new
 	// ones are made.
 	Inherited Sockets
@@ -143,6 +147,8 @@ type frontend struct {
 	errorPage atomic.Pointer[http1.Response] // nil: none
 	acmeDir   atomic.Pointer[string]         // nil: none
 	fileLog   tally.LogLimiter               // of warnings about these two
+
+	httpChallenges atomic.Pointer[map[string]string] // see Issued; nil: none
 
 	idlers      idlers
 	connNumbers connNumbers

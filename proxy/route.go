@@ -67,7 +67,7 @@ func (f *frontend) leadsToServerTLS() bool {
 
 // dispatches reports whether f's handling of a request depends on its name or path.
 func (f *frontend) dispatches() bool {
-	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.settings.Load().HTTP.RedirectPort != 0
+	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.httpChallenges.Load() != nil || f.settings.Load().HTTP.RedirectPort != 0
 }
 
 // serviceFor returns the service for a client of entry f that requests host and path, or nil if
@@ -116,6 +116,9 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 		return destination{service: f}
 	}
 	target := http1.TargetOf(head)
+	if response := f.pendingChallenge(&target); response != nil {
+		return destination{cause: ACMEChallenge, response: response}
+	}
 	if token, ok := bytes.CutPrefix(target.Path, []byte(acme.Path)); ok && target.IsRead() && f.acmeDir.Load() != nil {
 		return destination{cause: ACMEChallenge, challenge: string(token)}
 	}

@@ -20,7 +20,7 @@ func certsKeyOf(sv *state.Service) certsKey { return certsKey{sv.Name, sv.TLS} }
 // CheckTLS returns why this machine cannot serve TLS with a service's settings, such as an
 // unreadable file or a key that does not match the certificate. It returns nil without TLS.
 func CheckTLS(sv *state.Service) error {
-	if sv.TLS.Certificate == "" {
+	if !sv.TLS.Enabled() {
 		return nil
 	}
 	return certs.Check(sv, nil)
@@ -52,7 +52,7 @@ func (p *Proxy) prepareTLS(view *state.View) (map[certsKey]*certs.Store, error) 
 	fresh := map[certsKey]*certs.Store{}
 	for _, sv := range view.Services {
 		id := certsKeyOf(sv)
-		if sv.TLS.Certificate == "" || p.certsFor(id) != nil {
+		if !sv.TLS.Enabled() || p.certsFor(id) != nil {
 			continue
 		}
 		t, err := certs.New(p.log, sv, &p.ticketRing, p.currentCert(sv))
@@ -87,8 +87,8 @@ func (p *Proxy) certsFor(id certsKey) *certs.Store {
 
 // configureTLS applies a service's TLS settings. If the certificates cannot be loaded, a service
 // that had TLS keeps its old ones, and any other rejects its clients. The caller holds mu.
-func (p *Proxy) configureTLS(f *frontend, sv *state.Service) error {
-	if sv.TLS.Certificate == "" {
+func (p *Proxy) configureTLS(f *frontend, sv *state.Service, issued *Issued) error {
+	if !sv.TLS.Enabled() {
 		f.tls.Store(nil)
 		return nil
 	}
@@ -100,8 +100,10 @@ func (p *Proxy) configureTLS(f *frontend, sv *state.Service) error {
 		if old := f.tls.Load(); old == nil {
 			f.tls.Store(certs.NewRejecting(p.log, sv, &p.ticketRing))
 		}
+		f.tls.Load().SetIssued(issued.Certificates, issued.TLSChallenges)
 		return withServiceName(sv, err)
 	}
+	t.SetIssued(issued.Certificates, issued.TLSChallenges)
 	f.tls.Store(t)
 	return nil
 }

@@ -83,6 +83,10 @@ func (c *netConn) terminateTLS(t *certs.Store) bool {
 		return false
 	}
 	f.protocolHints[expectsTLS].markValid()
+	if t.IsChallenge(conn) {
+		c.setCause(ACMEChallenge)
+		return false
+	}
 	c.mu.Lock()
 	c.conns[clientSide], c.clientTLS = conn, conn
 	c.mu.Unlock()

@@ -24,7 +24,7 @@ const maxFaults = 100
 // Inspect examines all TLS files of a service, including those of server names. It also reports the
 // faults that Check ignores because some clients can be served despite them.
 func Inspect(sv *state.Service) (all []Fault) {
-	if sv.TLS.Certificate == "" {
+	if !sv.TLS.Enabled() {
 		return nil
 	}
 	if err := Check(sv, nil); err != nil {

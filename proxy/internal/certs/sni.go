@@ -16,18 +16,30 @@ func (t *Store) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	if t.main == nil {
 		return nil, ErrNoCertificate
 	}
+	if cfg := t.challengeConfig(hello); cfg != nil {
+		return cfg, nil
+	}
+	l, file, err := t.certFromFiles(hello.ServerName)
+	if err != nil {
+		return nil, err
+	}
+	if l = t.withIssued(l, file, hello.ServerName); l == nil {
+		return nil, ErrNoCertificate
+	}
+	return forConn(l.withTicketKeys(t.keys), hello), nil
+}
+
+// certFromFiles returns what the files have for a host, and its name in ssl_sni_path; that is empty
+// for the default certificate.
+func (t *Store) certFromFiles(host string) (_ *loadedCert, file string, _ error) {
 	if t.set.SNIPath != "" {
-		for _, name := range fileNames(hello.ServerName) {
-			l, err := t.certForName(name)
-			if err != nil {
-				return nil, err
-			}
-			if l != nil {
-				return forConn(l.withTicketKeys(t.keys), hello), nil
+		for _, name := range fileNames(host) {
+			if l, err := t.certForName(name); l != nil || err != nil {
+				return l, name, err
 			}
 		}
 	}
-	return forConn(t.main.latest(t, "").withTicketKeys(t.keys), hello), nil
+	return t.main.latest(t, ""), "", nil
 }
 
 // certForName returns the certificate with that file name in ssl_sni_path, or nil if there is none.

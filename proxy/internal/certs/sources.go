@@ -43,6 +43,9 @@ type sources struct {
 
 // mainSources returns the files of the default certificate.
 func mainSources(settings *state.TLS) sources {
+	if settings.Certificate == "" { // all certificates are issued by ACME, or in ssl_sni_path
+		return sources{caFile: settings.CAFile, caPath: settings.CAPath}
+	}
 	return sources{certificate: settings.Certificate, key: settings.Key, caFile: settings.CAFile, caPath: settings.CAPath, ocsp: settings.OCSP}
 }
 
@@ -92,6 +95,12 @@ func (src *sources) stamps() []files.Stamp { return files.Stamps(src.files()...)
 // load reads the files. Its errors name the file.
 func (src *sources) load() (*bundle, error) {
 	b := &bundle{}
+	if src.certificate == "" {
+		authorities, faults, err := src.authorities()
+		b.caFaults = faults
+		b.setClientCAs(authorities)
+		return b, err
+	}
 	pair, faults, err := src.pair()
 	if src.fallback != nil && (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
 		b.warnings = append(b.warnings, fmt.Errorf("%w: it stays as it was read before", err))

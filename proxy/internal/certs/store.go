@@ -4,6 +4,7 @@
 package certs
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type Store struct {
 
 	main        *watchedCert // the default certificate; nil: none could be loaded
 	certsByName cache
+	issued      atomic.Pointer[issuedNames] // nil: none
 }
 
 // ErrNoCertificate fails the handshakes of a service whose certificate cannot be loaded.
@@ -37,7 +39,7 @@ var ErrNoCertificate = errors.New("no certificate")
 // denied, it uses fallback, unless that is nil.
 func New(log *slog.Logger, sv *state.Service, keys *Tickets, fallback *tls.Certificate) (*Store, error) {
 	t := NewRejecting(log, sv, keys)
-	if sv.TLS.Certificate == "" {
+	if !sv.TLS.Enabled() {
 		return nil, errors.New("ssl_certificate is not set")
 	}
 	if _, err := ciphers.Parse(sv.TLS.Ciphers); err != nil {
@@ -73,8 +75,9 @@ func (t *Store) Serves(settings *state.TLS) bool { return t.main != nil && t.set
 type loadedCert struct {
 	config *tls.Config
 	stamps []files.Stamp
-	leaf   []byte
-	keys   atomic.Uint64 // version of the ticket keys it has
+	leaf   []byte            // nil: a service with acme has no ssl_certificate, and this has only its client CAs
+	trust  [sha256.Size]byte // see bundle
+	keys   atomic.Uint64     // version of the ticket keys it has
 }
 
 // withTicketKeys returns the configuration, with the present keys of session tickets.
@@ -88,7 +91,7 @@ func (l *loadedCert) withTicketKeys(ring *Tickets) *tls.Config {
 // Certificate returns the certificate of the service as it was read last, if these settings
 // name the same files; nil: they do not, or there is none.
 func (t *Store) Certificate(settings *state.TLS) *tls.Certificate {
-	if t == nil || t.main == nil || t.set.Certificate != settings.Certificate || t.set.Key != settings.Key {
+	if t == nil || t.main == nil || settings.Certificate == "" || t.set.Certificate != settings.Certificate || t.set.Key != settings.Key {
 		return nil
 	}
 	c := t.main.loaded.Load().config.Certificates[0]

@@ -49,7 +49,11 @@ func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
 		}
 		return ss, nil
 	}
-	return &loadedCert{config: cfg, leaf: b.certificate.Certificate[0]}
+	l := &loadedCert{config: cfg, trust: b.trust}
+	if len(b.certificate.Certificate) > 0 {
+		l.leaf = b.certificate.Certificate[0]
+	}
+	return l
 }
 
 // Conn is a client's connection that takes part in configuring its handshake.

@@ -24,7 +24,7 @@ func NewClient(set state.ServerTLS) (*Client, error) {
 		return c, nil
 	}
 	var err error
-	if c.roots, err = serverAuthorities(set.CAFile); err != nil {
+	if c.roots, err = ServerAuthorities(set.CAFile); err != nil {
 		return nil, fmt.Errorf("authorities for servers: %w", err)
 	}
 	if c.roots.Equal(x509.NewCertPool()) { // no error for package x509, but every handshake would fail
@@ -33,7 +33,8 @@ func NewClient(set state.ServerTLS) (*Client, error) {
 	return c, nil
 }
 
-func serverAuthorities(file string) (*x509.CertPool, error) {
+// ServerAuthorities reads the CAs that a file trusts for servers; for the empty name, the system's.
+func ServerAuthorities(file string) (*x509.CertPool, error) {
 	if file == "" {
 		return x509.SystemCertPool()
 	}

@@ -1,0 +1,98 @@
+package certs
+
+import (
+	"crypto/tls"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// challengeProtocol is the ALPN protocol of the challenge tls-alpn-01 (RFC 8737).
+const challengeProtocol = "acme-tls/1"
+
+// issuedName is what ACME has provided for one of a service's names.
+type issuedName struct {
+	cert      *tls.Certificate // nil: not issued yet
+	challenge *tls.Certificate // nil: none is pending
+	ready     atomic.Pointer[issuedConfig]
+}
+
+// issuedConfig is an issued certificate combined with the client CAs of base.
+type issuedConfig struct{ base, loaded *loadedCert }
+
+// issuedNames are those of a service. The map is immutable.
+type issuedNames struct {
+	byName map[string]*issuedName
+	first  *issuedName // with a certificate; nil: there is none
+}
+
+// SetIssued installs the certificates of the names in the acme setting, and the responses to their
+// challenges. Both maps are by host name. Calls must not overlap.
+func (t *Store) SetIssued(certificates, challenges map[string]*tls.Certificate) {
+	if t == nil || t.set.ACME == "" {
+		return
+	}
+	all := &issuedNames{byName: map[string]*issuedName{}}
+	for name := range strings.FieldsSeq(t.set.ACME) {
+		n := t.issued.Load().find(name)
+		if n == nil || n.cert != certificates[name] || n.challenge != challenges[name] {
+			n = &issuedName{cert: certificates[name], challenge: challenges[name]}
+		}
+		if all.byName[name] = n; all.first == nil && n.cert != nil {
+			all.first = n
+		}
+	}
+	t.issued.Store(all)
+}
+
+func (all *issuedNames) find(host string) *issuedName {
+	if all == nil {
+		return nil
+	}
+	return all.byName[strings.ToLower(host)]
+}
+
+// challengeConfig returns the configuration for a CA that validates a name, or nil for any other
+// client. It asks for no client certificate, so the connection must end after the handshake.
+func (t *Store) challengeConfig(hello *tls.ClientHelloInfo) *tls.Config {
+	if !slices.Equal(hello.SupportedProtos, []string{challengeProtocol}) {
+		return nil
+	}
+	n := t.issued.Load().find(hello.ServerName)
+	if n == nil || n.challenge == nil {
+		return nil
+	}
+	return &tls.Config{
+		Certificates: []tls.Certificate{*n.challenge}, NextProtos: []string{challengeProtocol},
+		MinVersion: minVersion, SessionTicketsDisabled: true,
+	}
+}
+
+// IsChallenge reports whether a completed handshake was the validation of a name. Such a client is
+// not authenticated, and must not be served.
+func (t *Store) IsChallenge(conn *tls.Conn) bool {
+	return t.set.ACME != "" && conn.ConnectionState().NegotiatedProtocol == challengeProtocol
+}
+
+// withIssued returns base with the certificate that was issued for host, if there is one. The client
+// CAs stay those of the files. If base has no certificate either, the first issued one is the
+// default; without any the result is nil. file is base's name in ssl_sni_path, or empty.
+func (t *Store) withIssued(base *loadedCert, file, host string) *loadedCert {
+	all := t.issued.Load()
+	n := all.find(host)
+	if n == nil || n.cert == nil {
+		if base.leaf != nil {
+			return base
+		}
+		if all == nil || all.first == nil {
+			return nil
+		}
+		n = all.first
+	}
+	if ready := n.ready.Load(); ready != nil && ready.base == base {
+		return ready.loaded
+	}
+	l := t.newLoadedCert(&bundle{certificate: *n.cert, authorities: base.config.ClientCAs, trust: base.trust}, file)
+	n.ready.Store(&issuedConfig{base, l})
+	return l
+}
