@@ -7,6 +7,7 @@ import (
 	"pen/internal/base/inet"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/tally"
 	"pen/state"
 )
 
@@ -49,6 +50,17 @@ type requestEnd struct {
 	server  *backend.Server // may be nil
 	cause   Cause
 	sent    int64
+}
+
+func (e *requestEnd) class() tally.Class {
+	if e.status != 0 {
+		return tally.ClassOf(int(e.status))
+	}
+	switch e.cause {
+	case ClientClosed, ClientReset, ClientLeft, ClientDenied, NoAbuseServer, BadRequest:
+		return tally.Aborted
+	}
+	return tally.Failed
 }
 
 // trace makes x count and log its requests. Call it after init.
@@ -144,7 +156,7 @@ func (x *httpExchange) endOldest(end requestEnd) {
 	if end.server != nil {
 		counts = &end.server.Responses
 	}
-	counts.Count(t.shard, int(end.status), end.began-r.began)
+	counts.Count(t.shard, end.class(), end.began-r.began)
 	switch {
 	case r.record == nil:
 	case x.entry.settings.Load().HTTP.Log || end.service.settings.Load().HTTP.Log:

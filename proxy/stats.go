@@ -13,7 +13,6 @@ import (
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/http2"
-	"pen/proxy/internal/tally"
 	"pen/state"
 )
 
@@ -256,7 +255,7 @@ func (p *Proxy) Stats(service string) ServiceStats {
 	}
 	st.HTTP = HTTPStats{
 		OwnResponses: f.ownResponses.counts(), IdleConns: int(f.idleServerConns.Load()),
-		Reused: f.reusedServerConns.Load(), Repeated: f.repeatedRequests.Load(), Serverless: f.serverless.Counts(),
+		Reused: f.reusedServerConns.Load(), Repeated: f.repeatedRequests.Load(),
 	}
 	f.clientStats(&st)
 	st.Max, st.Used, st.Last = f.connNumbers.usage()
@@ -271,14 +270,7 @@ type HTTPStats struct {
 	IdleConns    int            // server connections that wait for a request
 	Reused       uint64         // requests that got one of those
 	Repeated     uint64         // requests that were sent again, because the server had closed it
-	Serverless   ResponseCounts // of requests that no server had; see ServerStats for the others
 }
-
-// ResponseCounts are numbers of HTTP responses, by status class and by time.
-type ResponseCounts = tally.ResponseCounts
-
-// ResponseTimeBounds are the upper bounds of ResponseCounts.ByTime.
-var ResponseTimeBounds = tally.ResponseTimeBounds
 
 // GeoIPStats are the statistics of the GeoIP database on this node.
 type GeoIPStats = acl.CountryStats

@@ -161,17 +161,58 @@ func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 	for i := range n.Services {
 		s := &n.Services[i]
 		fmt.Fprintf(w, "\n%s  %s  %s: %d of %d connections%s, %d known clients\n", s.Name, cmp.Or(s.Listen, "-"), s.Text, s.Connections, s.Limit, newClients(n, before, s), s.Clients)
+		columns := "FIRST BYTE"
+		if s.Requests != nil {
+			rate, errors, took := requestFigures(s.Requests)
+			fmt.Fprintf(w, "  %s requests per second", rate)
+			if s.Requests.Recent > 0 {
+				fmt.Fprintf(w, "; in the last minute %s errors, response time %s", errors, took)
+			}
+			fmt.Fprintln(w)
+			columns = "REQ/S\tERRORS\tRESPONSE"
+		}
 		if len(s.Servers) == 0 {
 			continue
 		}
 		t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(t, "  SERVER\tNAME\tADDRESS\tSTATE\tCONN\tFIRST BYTE\tSENT\tRECEIVED")
+		fmt.Fprintln(t, "  SERVER\tNAME\tADDRESS\tSTATE\tCONN\t"+columns+"\tSENT\tRECEIVED")
 		for j := range s.Servers {
 			v := &s.Servers[j]
-			fmt.Fprintf(t, "  %d\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", v.Number, cmp.Or(v.Name, "-"), cmp.Or(v.Address, "-"), v.Text, v.Connections, firstByte(v), size(v.Sent), size(v.Received))
+			figures := firstByte(v)
+			if s.Requests != nil {
+				rate, errors, took := requestFigures(v.Requests)
+				figures = rate + "\t" + errors + "\t" + took
+			}
+			fmt.Fprintf(t, "  %d\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", v.Number, cmp.Or(v.Name, "-"), cmp.Or(v.Address, "-"), v.Text, v.Connections, figures, size(v.Sent), size(v.Received))
 		}
 		_ = t.Flush() // into memory
 	}
+}
+
+// requestFigures formats the rate, the share of errors and the response time. r may be nil.
+func requestFigures(r *facts.Requests) (rate, errors, took string) {
+	rate, errors, took = "-", "-", "-"
+	if r == nil {
+		return rate, errors, took
+	}
+	if rate = fewDigits(r.PerSecond); r.Recent > 0 {
+		errors = fewDigits(100*r.ErrorShare) + " %"
+	}
+	if r.TimeUS > 0 {
+		took = milliseconds(r.TimeUS / 1000)
+	}
+	return rate, errors, took
+}
+
+// fewDigits formats a number without hiding that it is above zero.
+func fewDigits(n float64) string {
+	switch {
+	case n == 0 || n >= 10:
+		return fmt.Sprintf("%.0f", n)
+	case n < 0.1:
+		return "<0.1"
+	}
+	return fmt.Sprintf("%.1f", n)
 }
 
 func firstByte(v *facts.Server) string {

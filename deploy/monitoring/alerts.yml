@@ -6,14 +6,14 @@ groups:
   - name: pen
     rules:
       - alert: PenOutage
-        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="critical", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down"})
+        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="critical", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors"})
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "clients are not served: {{ $labels.kind }}{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}{{ with $labels.server }}, server {{ . }}{{ end }}"
           description: "penctl doctor shows the details and the fix."
       - alert: PenProblem
-        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="warning", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down"})
+        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="warning", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -48,6 +48,13 @@ groups:
         annotations:
           summary: "server {{ $labels.server }} of service {{ $labels.service }} is down"
           description: "penctl servers shows why."
+      - alert: PenServerErrors
+        expr: max by (job, service, server) (pen_problem{kind="server_errors"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "server {{ $labels.server }} of service {{ $labels.service }} answers mostly with 5xx"
+          description: "It still gets clients. Check its log; to take it out: penctl service {{ $labels.service }} server {{ $labels.server }} state leave"
       - alert: PenNoServer
         expr: max by (job, service) (pen_problem{kind=~"no_server|checks_ignored|emergency_only"})
         for: 30s
@@ -129,6 +136,14 @@ groups:
         annotations:
           summary: "service {{ $labels.service }} refuses clients: {{ $labels.reason }}"
           description: "penctl events names the last of them; docs/monitoring.md explains each reason."
+      # The second condition keeps single errors of an idle service quiet.
+      - alert: PenRequestsFail
+        expr: sum by (job, service) (rate(pen_http_responses_total{class=~"5xx|failed"}[5m])) / sum by (job, service) (rate(pen_http_responses_total[5m])) > 0.05 and sum by (job, service) (rate(pen_http_responses_total{class=~"5xx|failed"}[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests of service {{ $labels.service }} get a 5xx response, or none"
+          description: "penctl top shows the errors of each server, and http_log the requests."
       - alert: PenVersionsDiffer
         expr: count by (job) (count by (job, version) (pen_build_info)) > 1
         for: 1h

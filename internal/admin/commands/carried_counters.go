@@ -50,6 +50,7 @@ func (h *Handler) Figures() Carried {
 		emergency, abuse := h.specialStats(s.Name)
 		addServerCounters(all, s.Name+"/emergency", &emergency)
 		addServerCounters(all, s.Name+"/abuse", &abuse)
+		h.addResponseCounters(all, s)
 	}
 	return all
 }

@@ -93,6 +93,7 @@ type Handler struct {
 	fileDiff        fileDiffCache
 	transitions     serverEvents
 	history         history.Recorder
+	requestWindow   history.Window
 	changeCursor    changeLogCursor
 	forbidden       atomic.Uint64
 	refusalLog      control.LogLimiter

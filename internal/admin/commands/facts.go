@@ -145,6 +145,7 @@ func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 			f.ChecksIgnored = true
 		}
 	}
+	h.addRequestFacts(&f, s)
 	markSlow(f.Servers, func(server int) bool {
 		return h.history.Idle(history.Key{Service: s.Name, Server: server}) > staleAfter
 	})

@@ -33,8 +33,10 @@ func (h *Handler) History(ctx context.Context) history.History {
 
 // recordHistory samples the counters of the data plane until ctx ends.
 func (h *Handler) recordHistory(ctx context.Context) {
+	h.requestWindow.Record(time.Now(), nil)
 	for step := 1; wait.Sleep(ctx, ticks.Until(history.Step)); step++ {
 		self := h.selfStatus()
+		h.requestWindow.Record(time.Now(), h.requestCounts())
 		h.history.Record(time.Now(), h.readings(), !self.standsBy() && !self.Witness)
 		// Ask between two samples: with equal clocks, the holder takes its own right now.
 		if step%copySteps == 0 && self.standsBy() && h.Local().Web != "" && wait.Sleep(ctx, history.Step/2) {
@@ -63,11 +65,19 @@ func (h *Handler) readings() []history.Reading {
 		for _, n := range figures.Refused {
 			whole.Failures += n
 		}
+		responses := h.responses(s)
+		whole.HTTP = responses != nil
+		for _, c := range responses {
+			whole.Requests = whole.Requests.Plus(requestsOf(&c))
+		}
 		for i, f := range h.Proxy.Servers(s.Name) {
 			if i >= len(s.Servers) || s.Servers[i] == (state.Server{}) {
 				continue
 			}
 			r := history.Reading{Key: history.Key{Service: s.Name, Server: i}, Connects: f.Attempts, Failures: f.Failures, Bytes: f.Sent + f.Received, FirstByte: f.FirstByte}
+			if c, ok := responses[i]; ok {
+				r.HTTP, r.Requests = true, requestsOf(&c)
+			}
 			whole.Bytes += r.Bytes
 			servers = append(servers, r)
 		}

@@ -26,6 +26,7 @@ func (h *Handler) CollectMetrics(ctx context.Context, set *metrics.Set) {
 		label := metrics.Label{Name: "service", Value: s.Name}
 		h.serviceMetrics(s, set.Sink("pen_service_", label))
 		h.serversMetrics(set, s)
+		h.responseMetrics(set, s)
 	}
 	h.upkeepMetrics(set)
 	problemMetrics(set, h.factsWithAllProblems(ctx))

@@ -67,6 +67,10 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 		switch {
 		case isBroken(v):
 			p.Kind, p.Text = facts.ServerDown, fmt.Sprintf("server %s %s", v.Label(), v.Text)
+		case failsRequests(v):
+			p.Kind, p.Text = facts.ServerErrors, fmt.Sprintf("server %s answered %.0f %% of %d requests in the last minute with 5xx, or not at all",
+				v.Label(), 100*v.Requests.ErrorShare, v.Requests.Recent)
+			p.Why, p.Fix = "it still gets clients, and they get errors", fmt.Sprintf("check the server's log; to take it out: penctl service %s server %d state leave", s.Name, v.Number)
 		case v.Slow:
 			p.Kind, p.Text = facts.ServerSlow, fmt.Sprintf("server %s is slow: it responds after %s, the others typically after %s",
 				v.Label(), replies.Milliseconds(v.FirstByte), replies.Milliseconds(typicalFirstByte(s.Servers).Milliseconds()))

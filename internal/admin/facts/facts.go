@@ -73,6 +73,7 @@ type Service struct {
 	Accepted    uint64            `json:"accepted"`
 	Refused     map[string]uint64 `json:"refused"` // by reason, without those that are 0
 	Servers     []Server          `json:"servers"`
+	Requests    *Requests         `json:"requests,omitempty"` // nil: it gets no HTTP requests
 
 	Level         Level `json:"level"`                    // of its worst problem
 	ChecksIgnored bool  `json:"checks_ignored,omitempty"` // all servers fail their checks, and get clients anyway
@@ -97,6 +98,7 @@ type Server struct {
 	FirstByte   int64     `json:"first_byte_ms,omitempty"`
 	FirstByteUS int64     `json:"first_byte_us,omitempty"` // absent if it has not answered yet
 	Slow        bool      `json:"slow,omitempty"`          // it responds far more slowly than the others
+	Requests    *Requests `json:"requests,omitempty"`      // nil: it gets no HTTP requests
 }
 
 // FirstByteTime returns the mean time to the server's first byte; 0 if it has not answered yet.

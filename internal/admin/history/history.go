@@ -17,7 +17,7 @@ const (
 	Step = 5 * time.Second
 	// Length is the number of samples in a series.
 	Length = int(10 * time.Minute / Step)
-	// MaxSeries bounds the services and servers that have a history; each takes 2 KiB.
+	// MaxSeries bounds the services and servers that have a history; each takes 3.5 KiB.
 	MaxSeries = 500
 )
 
@@ -37,6 +37,8 @@ type Reading struct {
 	Failures  uint64        // of a service: refused clients
 	Bytes     uint64        // in both directions
 	FirstByte time.Duration // a running mean; 0: unknown
+	HTTP      bool          // it has Requests
+	Requests  Requests
 }
 
 // Series is the history of a service or a server. The rates are per second.
@@ -46,10 +48,31 @@ type Series struct {
 	Failures  Samples `json:"failures"`
 	Bytes     Samples `json:"bytes"`
 	FirstByte Samples `json:"first_byte_ms"` // unknown while there is no traffic
+
+	// Unknown without HTTP.
+	Requests     Samples `json:"requests"`
+	Errors       Samples `json:"errors"`
+	ResponseTime Samples `json:"response_ms"` // the mean; unknown while there is no response
 }
 
-func (s *Series) all() [4]*Samples {
-	return [4]*Samples{&s.Connects, &s.Failures, &s.Bytes, &s.FirstByte}
+func (s *Series) all() [7]*Samples {
+	return [7]*Samples{&s.Connects, &s.Failures, &s.Bytes, &s.FirstByte, &s.Requests, &s.Errors, &s.ResponseTime}
+}
+
+// shift makes room for n samples, which are unknown.
+func (s *Series) shift(n int) {
+	for _, samples := range s.all() {
+		for i := copy(samples[:], samples[n:]); i < Length; i++ {
+			samples[i] = unknown
+		}
+	}
+}
+
+// UnmarshalJSON leaves the samples unknown that the sender does not have.
+func (s *Series) UnmarshalJSON(b []byte) error {
+	type fields Series
+	s.shift(Length)
+	return json.Unmarshal(b, (*fields)(s))
 }
 
 // Samples has a value for each Step, the newest last. An unknown value is NaN, and null in JSON.
@@ -160,15 +183,6 @@ func (r *Recorder) Record(now time.Time, readings []Reading, serving bool) {
 	}
 }
 
-// shift makes room for n samples, which are unknown.
-func (s *recorded) shift(n int) {
-	for _, samples := range s.all() {
-		for i := copy(samples[:], samples[n:]); i < Length; i++ {
-			samples[i] = unknown
-		}
-	}
-}
-
 // sample sets the newest sample from the growth of the counters. They start again when a server's
 // address changes.
 func (s *recorded) sample(r Reading, now time.Time) {
@@ -179,6 +193,12 @@ func (s *recorded) sample(r Reading, now time.Time) {
 	}
 	rate := func(grown uint64) float32 { return float32(float64(grown) / seconds) }
 	s.Connects[newest], s.Failures[newest], s.Bytes[newest] = rate(r.Connects-before.Connects), rate(r.Failures-before.Failures), rate(r.Bytes-before.Bytes)
+	if r.HTTP && !r.Requests.restarted(before.Requests) {
+		grown := r.Requests.since(before.Requests)
+		if s.Requests[newest], s.Errors[newest] = rate(grown.Total), rate(grown.Errors); grown.Answered > 0 {
+			s.ResponseTime[newest] = float32(grown.MeanTime().Seconds() * 1000)
+		}
+	}
 	if r.Connects == before.Connects && r.Bytes == before.Bytes {
 		return
 	}

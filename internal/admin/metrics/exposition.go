@@ -19,8 +19,9 @@ type Kind string
 
 // The kinds that there are here.
 const (
-	Counter Kind = "counter" // only grows, until the process starts again
-	Gauge   Kind = "gauge"
+	Counter   Kind = "counter" // only grows, until the process starts again
+	Gauge     Kind = "gauge"
+	histogram Kind = "histogram"
 )
 
 // Label is one of a series. Its name is one of the program's.
@@ -36,27 +37,51 @@ type Set struct {
 type family struct {
 	kind   Kind
 	help   string
-	labels map[string]bool // of the samples
+	series map[string]bool // of the samples
 	text   bytes.Buffer    // the samples
 }
 
 // Add adds a sample. Name, and the names of the labels, are letters, digits and
 // '_'. Help is of the first sample of that name.
 func (s *Set) Add(kind Kind, name, help string, value float64, labels ...Label) {
+	s.family(kind, name, help).add(name, value, labels)
+}
+
+// AddHistogram adds a histogram. counts has the observations up to each of the ascending bounds and
+// above the one before, and last those above all bounds.
+func (s *Set) AddHistogram(name, help string, bounds []float64, counts []uint64, sum float64, labels ...Label) {
+	f, total := s.family(histogram, name, help), 0.0
+	for i, n := range counts {
+		bound := math.Inf(1)
+		if i < len(bounds) {
+			bound = bounds[i]
+		}
+		total += float64(n)
+		f.add(name+"_bucket", total, append(slices.Clip(labels), Label{"le", number(bound)}))
+	}
+	f.add(name+"_sum", sum, labels)
+	f.add(name+"_count", total, labels)
+}
+
+func (s *Set) family(kind Kind, name, help string) *family {
 	if s.families == nil {
 		s.families = map[string]*family{}
 	}
 	f := s.families[name]
 	if f == nil {
-		f = &family{kind: kind, help: help, labels: map[string]bool{}}
+		f = &family{kind: kind, help: help, series: map[string]bool{}}
 		s.families[name] = f
 	}
-	text := labelText(labels)
-	if f.labels[text] {
+	return f
+}
+
+func (f *family) add(name string, value float64, labels []Label) {
+	series := name + labelText(labels)
+	if f.series[series] {
 		return
 	}
-	f.labels[text] = true
-	f.text.WriteString(name + text + " " + number(value) + "\n")
+	f.series[series] = true
+	f.text.WriteString(series + " " + number(value) + "\n")
 }
 
 // WriteTo writes the set as text, version 0.0.4.

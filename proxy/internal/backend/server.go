@@ -124,7 +124,6 @@ func (v *Server) stats() ServerStats {
 	}
 	st.FailedProbes = int(v.failedTries.Load())
 	st.FirstByte = v.firstByteTime.mean()
-	st.Responses = v.Responses.Counts()
 	st.CameUp, st.WentDown = v.transitionCounts()
 	if f := v.lastFailure.Load(); f != nil {
 		st.LastFailure, st.Reason = f.at, f.reason

@@ -27,7 +27,6 @@ type ServerStats struct {
 	FailedProbes int // connects by checks and the retrier that have failed in a row
 
 	FirstByte time.Duration // until the first byte of its answer, a running mean; 0: it has not answered
-	Responses tally.ResponseCounts
 
 	// The last failure that this node has seen, even if the server has recovered. Reason is nil if
 	// there was none.

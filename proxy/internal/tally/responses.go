@@ -6,9 +6,21 @@ import (
 	"time"
 )
 
-// StatusClasses is the number of classes of responses: a status divided by 100, and 0 for a request
-// that has ended without a response.
-const StatusClasses = 6
+// Class is how a request has ended: with a status, divided by 100, or without a response.
+type Class uint8
+
+// The classes other than those of statuses 1xx to 4xx.
+const (
+	Aborted     Class = 0 // no response: the client has left, or was turned away
+	ServerError Class = 5
+	Failed      Class = 6 // no response, for any other reason
+)
+
+// ClassNames has the name of each Class.
+var ClassNames = [...]string{"aborted", "1xx", "2xx", "3xx", "4xx", "5xx", "failed"}
+
+// ClassOf returns the class of a status. One above 599 counts as 5xx (RFC 9110, 15).
+func ClassOf(status int) Class { return min(Class(status/100), ServerError) }
 
 // ResponseTimeBounds are the upper bounds of the histogram of response times.
 var ResponseTimeBounds = [...]time.Duration{
@@ -19,21 +31,26 @@ var ResponseTimeBounds = [...]time.Duration{
 
 // ResponseCounts is a snapshot of Responses.
 type ResponseCounts struct {
-	ByClass [StatusClasses]uint64
+	ByClass [len(ClassNames)]uint64
 	// ByTime counts each response at the first bound that its time does not exceed, or else last.
 	ByTime [len(ResponseTimeBounds) + 1]uint64
 	Micros uint64 // the sum of the response times
 }
 
-// Add adds other to c.
-func (c *ResponseCounts) Add(other *ResponseCounts) {
-	for i, n := range other.ByClass {
-		c.ByClass[i] += n
+// Total returns the number of requests.
+func (c *ResponseCounts) Total() uint64 { return sum(c.ByClass[:]) }
+
+// Errors returns the number of requests that got a 5xx response, or have failed without one.
+func (c *ResponseCounts) Errors() uint64 { return c.ByClass[ServerError] + c.ByClass[Failed] }
+
+// Answered returns the number of requests that got a response.
+func (c *ResponseCounts) Answered() uint64 { return sum(c.ByTime[:]) }
+
+func sum(counts []uint64) (all uint64) {
+	for _, n := range counts {
+		all += n
 	}
-	for i, n := range other.ByTime {
-		c.ByTime[i] += n
-	}
-	c.Micros += other.Micros
+	return all
 }
 
 // Responses counts responses by status class and by time. Writers with different shard numbers
@@ -42,24 +59,23 @@ type Responses struct {
 	shards atomic.Pointer[[]responseShard]
 }
 
-// responseShard fills three cache lines, and the allocator aligns a list of them.
+// responseShard fills three cache lines.
 type responseShard struct {
 	micros  atomic.Uint64
-	byClass [StatusClasses]atomic.Uint64
+	byClass [len(ClassNames)]atomic.Uint64
 	byTime  [len(ResponseTimeBounds) + 1]atomic.Uint64
-	_       [16]byte
+	_       [8]byte
 }
 
-// Count counts a response that took so long. Status 0 counts a request without a response, which
-// has no time. A status above 599 counts as 5xx (RFC 9110, 15).
-func (r *Responses) Count(shard uint32, status int, took time.Duration) {
+// Count counts a request, and the time that its response took, if it had one.
+func (r *Responses) Count(shard uint32, class Class, took time.Duration) {
 	all := r.shards.Load()
 	if all == nil {
 		r.shards.CompareAndSwap(nil, new(make([]responseShard, runtime.GOMAXPROCS(0))))
 		all = r.shards.Load()
 	}
 	s := &(*all)[shard%uint32(len(*all))]
-	if s.byClass[min(status/100, StatusClasses-1)].Add(1); status == 0 {
+	if s.byClass[class].Add(1); class == Aborted || class == Failed {
 		return
 	}
 	bucket := 0

@@ -19,12 +19,14 @@ type Family struct {
 
 // Sample is one series.
 type Sample struct {
+	Part   string // of a histogram: _bucket, _sum or _count
 	Labels map[string]string
 	Value  float64
 }
 
 var (
 	nameForm  = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+	partForm  = regexp.MustCompile(`^_(bucket|sum|count)`)
 	labelForm = regexp.MustCompile(`^([a-z][a-z0-9_]*)="((?:[^"\\\n]|\\[\\"n])*)"`)
 )
 
@@ -90,7 +92,7 @@ func (p *parser) kind(rest string) error {
 	switch {
 	case p.now == nil || name != p.name || p.now.Kind != "":
 		return errors.New("a type that does not follow its help")
-	case kind != "counter" && kind != "gauge":
+	case kind != "counter" && kind != "gauge" && kind != "histogram":
 		return errors.New("an unknown type")
 	case (kind == "counter") != strings.HasSuffix(name, "_total"):
 		return errors.New("a counter ends in _total, and nothing else does")
@@ -105,6 +107,12 @@ func (p *parser) sample(line string) error {
 	}
 	s := Sample{Labels: map[string]string{}}
 	rest := strings.TrimPrefix(line, p.name)
+	if p.now.Kind == "histogram" {
+		if s.Part = partForm.FindString(rest); s.Part == "" {
+			return errors.New("no part of a histogram")
+		}
+		rest = rest[len(s.Part):]
+	}
 	if strings.HasPrefix(rest, "{") {
 		var err error
 		if rest, err = s.labels(rest); err != nil {

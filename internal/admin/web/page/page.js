@@ -51,6 +51,8 @@ const count = (n) => n.toLocaleString("en");
 const rate = (n) => (n === null ? "–" : n >= 10 || n === 0 ? count(Math.round(n)) : n.toFixed(1));
 const capital = (text) => text[0].toUpperCase() + text.slice(1);
 const duration = (ms) => (ms === null ? "–" : ms < 1 ? "<1 ms" : ms < 1000 ? `${Math.floor(ms)} ms` : `${+(ms / 1000).toFixed(1)} s`);
+const errorShare = (r) => (!r?.recent ? "–" : r.error_share > 0 && r.error_share < 0.001 ? "<0.1 %" : `${rate(100 * r.error_share)} %`);
+const responseTime = (r) => duration(r?.response_time_us / 1000 || null);
 
 function bytesPerSecond(n) {
   if (n === null) return "–";
@@ -66,7 +68,7 @@ const colours = { ok: "good", warning: "warn", critical: "bad" };
 // last. null is a time of which nothing is known.
 
 let past = { step: 5, series: new Map() };
-const noSeries = { connects: [], failures: [], bytes: [], first_byte_ms: [] };
+const noSeries = { connects: [], failures: [], bytes: [], first_byte_ms: [], requests: [], errors: [], response_ms: [] };
 const seriesOf = (service, server) => past.series.get(`${service}/${server}`) || noSeries;
 const newest = (samples) => samples.at(-1) ?? null;
 const total = (samples) => Math.round(samples.reduce((sum, n) => sum + n, 0) * past.step);
@@ -197,7 +199,7 @@ function showCluster(n) {
 // Services, and their servers.
 
 const columns = [
-  ["Server", "who"], ["State", "how"], ["Connections", "number open"], ["Response time", "number time"], ["New per second", "number more"],
+  ["Server", "who"], ["State", "how"], ["Connections", "number open"], ["Response time", "number time"], ["Errors in 1 min", "number errors"], ["New per second", "number more rate"],
   ["Traffic", "number more wide"], ["Failed connects in 10 min", "number more failed"], ["", "chart"], ["", "act"],
 ];
 
@@ -207,7 +209,7 @@ function newService() {
   return el("article", "",
     el("header", "", el("h2", ""), el("span", "state"), el("small", "")),
     el("dl", "figures"),
-    el("div", "charts", figure("New connections"), figure("Slowest response time")),
+    el("div", "charts", figure("New connections"), figure("Requests; errors in red"), figure("Slowest response time")),
     el("table", "", el("thead", "", head), el("tbody", "")));
 }
 
@@ -226,6 +228,11 @@ function showService(e, s, n) {
     ["traffic", bytesPerSecond(newest(whole.bytes))],
     ["known clients", count(s.clients)],
   ];
+  const http = s.requests;
+  if (http) {
+    figures.unshift(["requests per second", rate(growth(e, "requests", http.total, n) ?? http.per_second)], ["errors in 1 min", errorShare(http)], ["response time", responseTime(http)]);
+  }
+  e.classList.toggle("http", Boolean(http));
   if (s.waiting) figures.push(["waiting to be accepted", count(s.waiting)]);
   if (s.queue) figures.push(["queued", `${count(s.queued)} of ${count(s.queue)}`]);
   const refused = Object.entries(s.refused).map(([why, times]) => `${count(times)} ${why.replaceAll("_", " ")}`);
@@ -233,13 +240,17 @@ function showService(e, s, n) {
   list(numbers, figures, (f) => f[0], () => el("div", "", el("dt", ""), el("dd", "")), (d, f) => { tell(d.children[0], f[0]); tell(d.children[1], f[1]); });
 
   const ofServers = s.servers.map((v) => seriesOf(s.name, v.number));
-  const slowest = whole.connects.map((_, i) => ofServers.reduce((most, h) => (h.first_byte_ms[i] == null ? most : Math.max(most, h.first_byte_ms[i])), null));
-  showFigure(charts.children[0], whole.connects, whole.failures, (v) => `${count(v)}/s`);
-  showFigure(charts.children[1], slowest, [], duration);
+  const [connects, requests, times] = charts.children, time = http ? "response_ms" : "first_byte_ms";
+  const slowest = whole.connects.map((_, i) => ofServers.reduce((most, h) => (h[time][i] == null ? most : Math.max(most, h[time][i])), null));
+  showFigure(connects, whole.connects, whole.failures, (v) => `${count(v)}/s`);
+  showFigure(requests, whole.requests, whole.errors, (v) => `${count(v)}/s`);
+  showFigure(times, slowest, [], duration);
+  requests.hidden = !http;
 
-  const top = scaleOf(...ofServers.map((h) => h.connects)); // one scale, so that servers can be compared
-  charts.children[1].hidden = table.hidden = s.servers.length === 0;
-  tell(table.querySelector("th.chart"), `New connections, 10 min, 0 to ${count(top)}/s`);
+  const top = scaleOf(...ofServers.map((h) => (http ? h.requests : h.connects))); // one scale, so that servers can be compared
+  times.hidden = table.hidden = s.servers.length === 0;
+  tell(table.querySelector("th.rate"), http ? "Requests per second" : "New per second");
+  tell(table.querySelector("th.chart"), `${http ? "Requests" : "New connections"}, 10 min, 0 to ${count(top)}/s`);
   list(table.tBodies[0], s.servers, (v) => v.number, newServer, (row, v) => showServer(row, v, s, n, top));
 }
 
@@ -263,7 +274,7 @@ function newServer() {
 function showServer(row, v, s, n, top) {
   row.service = s.name;
   row.server = v;
-  const [who, how, connections, time, fresh, traffic, failures, picture] = row.children;
+  const [who, how, connections, time, errors, fresh, traffic, failures, picture] = row.children;
   const h = seriesOf(s.name, v.number);
   const { state, replica } = v.condition;
   const colour = state === "up" || replica ? "good" : state === "failed" || state === "silent" ? "bad" : "warn";
@@ -273,12 +284,17 @@ function showServer(row, v, s, n, top) {
   tell(how.children[0], v.text);
   paint(how.children[0], "state " + colour);
   tell(connections, v.connections_max ? `${count(v.connections)} of ${count(v.connections_max)}` : count(v.connections));
-  tell(time, duration(v.first_byte_us / 1000 || v.first_byte_ms || null));
+  tell(time, s.requests ? responseTime(v.requests) : duration(v.first_byte_us / 1000 || v.first_byte_ms || null));
   time.classList.toggle("slow", Boolean(v.slow));
-  tell(fresh, rate(growth(row, "connects", v.connects, n) ?? newest(h.connects)));
+  tell(errors, errorShare(v.requests));
+  errors.classList.toggle("some", v.requests?.error_share > 0);
+  errors.classList.toggle("most", v.requests?.error_share > 0.5);
+  if (s.requests) tell(fresh, rate(v.requests ? (growth(row, "requests", v.requests.total, n) ?? v.requests.per_second) : null));
+  else tell(fresh, rate(growth(row, "connects", v.connects, n) ?? newest(h.connects)));
   tell(traffic, bytesPerSecond(newest(h.bytes)));
   tell(failures, h === noSeries ? "–" : count(total(h.failures)));
-  draw(picture.children[0], h.connects, h.failures, top, `new connections in the last 10 minutes: at most ${rate(Math.max(0, ...h.connects))} per second`);
+  const [what, samples, marks] = s.requests ? ["requests", h.requests, h.errors.map((n, i) => n + h.failures[i])] : ["new connections", h.connects, h.failures];
+  draw(picture.children[0], samples, marks, top, `${what} in the last 10 minutes: at most ${rate(Math.max(0, ...samples))} per second`);
 }
 
 let latest = null; // facts

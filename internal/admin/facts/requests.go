@@ -1,0 +1,14 @@
+package facts
+
+// Requests are the figures of the HTTP requests of a service or a server. An error is a request
+// that got a 5xx response, or none although its client waited.
+type Requests struct {
+	Total     uint64  `json:"total"` // since the process started, like Errors
+	Errors    uint64  `json:"errors"`
+	PerSecond float64 `json:"per_second"` // in the last 5 to 10 seconds
+
+	// Of the last minute.
+	Recent     uint64  `json:"recent"`
+	ErrorShare float64 `json:"error_share"`                // from 0 to 1
+	TimeUS     int64   `json:"response_time_us,omitempty"` // the mean; absent if there was no response
+}
