@@ -21,7 +21,11 @@ func check(cfg Config) (targets []target, obstacles, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	targets, err = resolve(cfg.Addresses, links, have)
+	if cfg.NoARP {
+		targets, err = resolveWithoutARP(cfg.Addresses, links, have)
+	} else {
+		targets, err = resolve(cfg.Addresses, links, have)
+	}
 	obstacles = checkSupported(targets, links)
 	err = errors.Join(err, checkForeign(targets, links, have), checkCapabilities(cfg.Addresses), checkOtherClusters(cfg.Name, addressesOf(targets)))
 	if err != nil {
