@@ -19,7 +19,7 @@ func newAddressSet(addresses []Address, targets []target) *addressSet {
 }
 
 // SetAddresses replaces the set of virtual addresses without disturbing those that stay. It does
-// not wait for the change. On an error, which is that of Check, nothing changes.
+// not wait for the change. On an error, which is that of New, nothing changes.
 //
 // The guard and the fence must cover an address for as long as it is in the kernel. So fenceLoop
 // first covers both sets, then addressLoop switches over, and then fenceLoop drops the old set.
@@ -28,6 +28,11 @@ func (v *VIP) SetAddresses(addresses []Address) error {
 	cfg.Addresses, cfg.fenceless = addresses, true // nf_tables support was checked by New
 	targets, _, err := check(cfg)
 	if err != nil {
+		return err
+	}
+	v.claimsMu.Lock()
+	defer v.claimsMu.Unlock()
+	if err := v.claims.add(addressesOf(targets)); err != nil {
 		return err
 	}
 	v.mu.Lock()
@@ -91,6 +96,7 @@ func (v *VIP) changeAddresses() {
 	}
 	rewatch := v.rewatch
 	v.mu.Unlock()
+	v.releaseUnusedClaims()
 	if rewatch != nil {
 		rewatch()
 	}

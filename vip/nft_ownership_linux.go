@@ -42,8 +42,10 @@ func (c tableClaim) release() {
 
 // isClaimed reports whether a running process has that table, without getting in the way of one
 // that is about to claim it.
-func isClaimed(table string) bool {
-	c, err := net.DialUnix("unixgram", nil, lockAddr(table))
+func isClaimed(table string) bool { return isBound(lockAddr(table)) }
+
+func isBound(lock *net.UnixAddr) bool {
+	c, err := net.DialUnix("unixgram", nil, lock)
 	if err == nil {
 		_ = c.Close() // nothing was written
 	}

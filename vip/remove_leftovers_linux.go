@@ -6,9 +6,9 @@ import (
 )
 
 // RemoveLeftovers cleans up after a process that was killed together with its guard: it removes the
-// addresses, then the cluster's tables and any other of pen's that drop these addresses. It must
-// not be called while a process on this machine may hold the addresses. It returns the number of
-// addresses removed.
+// addresses, then the cluster's tables and any other of pen's that drop these addresses. It leaves
+// alone the addresses of a running process, which may be another cluster's. It returns the number
+// of addresses removed.
 //
 // It is not needed for safety: the fence has closed by then, and the addresses expire. But a closed
 // fence also blocks any other program that is to use the address on this machine.
@@ -16,6 +16,7 @@ func RemoveLeftovers(cfg Config) (int, error) {
 	if err := cfg.validate(); err != nil {
 		return 0, err
 	}
+	cfg.Addresses = withoutRunning(cfg.Addresses)
 	var addrs []netip.Addr
 	for _, a := range cfg.Addresses {
 		addrs = append(addrs, a.Prefix.Addr())

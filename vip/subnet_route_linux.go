@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -10,8 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// subnetMetric is the metric of our subnet routes, high enough that any other route wins.
-const subnetMetric = 10000
+// subnetMetric returns the metric of the route that an address brings, high enough that any other
+// route wins. It differs for each address of a subnet, so that two clusters on one machine do not
+// replace or delete each other's route.
+func subnetMetric(from netip.Addr, subnet netip.Prefix) uint32 {
+	const base, maxHostBits = 10000, 24
+	bytes := from.As16()
+	hostBits := min(from.BitLen()-subnet.Bits(), maxHostBits)
+	return base + binary.BigEndian.Uint32(bytes[12:])&(1<<hostBits-1)
+}
 
 // A subnet is one that only the holder of an address reaches directly.
 type subnet struct {
@@ -61,7 +69,7 @@ func subnetRoute(what, flags int, s subnet, from netip.Addr) error {
 	req.AddData(head)
 	req.AddData(nl.NewRtAttr(unix.RTA_DST, s.prefix.Addr().AsSlice()))
 	req.AddData(nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(s.link))))
-	req.AddData(nl.NewRtAttr(unix.RTA_PRIORITY, nl.Uint32Attr(subnetMetric)))
+	req.AddData(nl.NewRtAttr(unix.RTA_PRIORITY, nl.Uint32Attr(subnetMetric(from, s.prefix))))
 	if from.Is4() {
 		// The kernel removes routes whose preferred source has gone.
 		req.AddData(nl.NewRtAttr(unix.RTA_PREFSRC, from.AsSlice()))

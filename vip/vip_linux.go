@@ -70,6 +70,9 @@ type VIP struct {
 	checkRequested bool                           // an event has requested a check
 	checkDuration  time.Duration                  // of the last check
 
+	claimsMu sync.Mutex    // guards claims; taken before mu
+	claims   addressClaims // cover set and nextSet, from New until Run ends
+
 	mu             sync.Mutex  // guards the fields below
 	nextSet        *addressSet // see SetAddresses; nil: no change pending
 	rewatch        func()      // makes watchKernel resubscribe
@@ -110,14 +113,19 @@ type loopState struct {
 	covered []netip.Addr // known to the guard and the fence; replaced, never changed
 }
 
-// New runs the checks of Check and prepares to hold the addresses. It starts nothing.
+// New runs the checks of Check and prepares to hold the addresses. Until Run has ended, New and
+// SetAddresses refuse them to any other VIP on this machine. It starts nothing.
 func New(cfg Config) (*VIP, error) {
 	targets, _, err := check(cfg)
 	if err != nil {
 		return nil, err
 	}
+	claims := addressClaims{}
+	if err := claims.add(addressesOf(targets)); err != nil {
+		return nil, err
+	}
 	v := &VIP{
-		cfg: cfg, log: cfg.logger(),
+		cfg: cfg, claims: claims, log: cfg.logger(),
 		wakeFence: wait.NewSignal(), wakeAddresses: wait.NewSignal(),
 		sockets: map[string]*linkSocket{}, flapHistory: map[string]*flapHistory{}, additions: map[netip.Addr]addition{}, rejected: map[netip.Addr]rejectedAddress{}, scopes: map[netip.Addr]uint8{}, subnetRoutes: map[subnet]netip.Addr{},
 		changed: make(chan struct{}),
@@ -182,6 +190,7 @@ func (v *VIP) Changed() <-chan struct{} {
 // earlier process left. It may be called once. An error means that addresses may remain, until
 // their lifetime expires.
 func (v *VIP) Run(ctx context.Context) error {
+	defer v.releaseClaims()
 	gone, err := removeOwnAddresses(v.set.Load().addrs)
 	if err != nil {
 		return fmt.Errorf("remove what an earlier process left: %w", err)
