@@ -29,6 +29,7 @@ for page in README.md CHANGELOG.md SECURITY.md DESIGN.md CONTRIBUTING.md docs/*.
 	put 644 "$made/page" "share/doc/pen/$page"
 done
 for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
+for file in deploy/routing/*.conf; do put 644 "$file" "share/doc/pen/examples/routing/${file##*/}"; done
 
 complete() { # SHELL PATH...
 	"$PEN" --completion "$1" >"$made/completion"
@@ -40,8 +41,10 @@ complete bash share/bash-completion/completions/pen share/bash-completion/comple
 complete zsh share/zsh/site-functions/_pen
 complete fish share/fish/vendor_completions.d/pen.fish share/fish/vendor_completions.d/penctl.fish
 
-sed "s|/usr/local/bin/|$PREFIX/bin/|" deploy/pen.service >"$made/unit"
-put 644 "$made/unit" lib/systemd/system/pen.service
+for unit in pen.service pen@.service; do
+	sed "s|/usr/local/bin/|$PREFIX/bin/|" deploy/$unit >"$made/unit"
+	put 644 "$made/unit" lib/systemd/system/$unit
+done
 put 644 deploy/sysusers.conf lib/sysusers.d/pen.conf
 
 if [ "$1" = uninstall ]; then

@@ -21,6 +21,7 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/base/buildinfo"
+	"pen/internal/host/instance"
 )
 
 // The exit status.
@@ -32,7 +33,7 @@ const (
 	toMend      = 4
 )
 
-const usage = `usage: penctl [-o FORMAT] [-t SECONDS] [ADDRESS] COMMAND...
+const usage = `usage: penctl [-o FORMAT] [-t SECONDS] [-i NAME | ADDRESS] COMMAND...
 
 Sends a command to the control port of pen and prints the reply.
 
@@ -40,6 +41,7 @@ ADDRESS is the value of pen -C: HOST:PORT, [IPV6]:PORT, a bare PORT on this mach
 or the /PATH of a Unix socket. The default is the environment variable PENCTL, or
 else /run/pen/ctl. A token from control_tokens is read from PENCTL_TOKEN.
 
+  -i NAME     ask the instance of the unit pen@NAME; also --instance NAME
   -o FORMAT   json, table (the default on a terminal) or text (the default elsewhere)
   -t SECONDS  give up if pen does not respond for this long (30)
   --version   print the version
@@ -69,6 +71,15 @@ func defaultAddressIfExists() string {
 	return defaultAddress
 }
 
+// instancesHint is a line that names the instances on this machine, or "" if there are none.
+func instancesHint() string {
+	names := instance.Running()
+	if names == nil {
+		return ""
+	}
+	return "instances on this machine, for penctl -i NAME: " + strings.Join(names, ", ") + "\n"
+}
+
 // version may be set by the linker.
 var version string
 
@@ -87,7 +98,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 		io.WriteString(stdout, usage)
 		return done
 	case err != nil:
-		fmt.Fprintf(stderr, "penctl: %v\n%s", err, usage)
+		fmt.Fprintf(stderr, "penctl: %v\n%s%s", err, instancesHint(), usage)
 		return unreachable
 	case r.version:
 		fmt.Fprintln(stdout, "penctl", buildinfo.Version(version))
@@ -121,6 +132,9 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 		fmt.Fprintln(stderr, err)
 		if preset == "" && !isAddress(r.Addr) {
 			fmt.Fprintf(stderr, "%s is no address, and %s, which is asked without one, is not there\n", r.Addr, defaultAddress)
+		}
+		if !isAddress(r.Addr) || errors.Is(err, os.ErrNotExist) {
+			io.WriteString(stderr, instancesHint())
 		}
 		return unreachable
 	case !ok:
@@ -159,10 +173,23 @@ func parse(args []string, preset string) (*request, error) {
 	flags.BoolVar(&r.version, "version", false, "")
 	flags.Func("o", "", r.setFormat)
 	flags.Func("t", "", r.setTimeout)
+	var named instance.Name
+	setInstance := func(text string) (err error) {
+		named, err = instance.Parse(text)
+		return err
+	}
+	flags.Func("i", "", setInstance)
+	flags.Func("instance", "", setInstance)
 	if err := flags.Parse(args); err != nil || r.version {
 		return r, err
 	}
 	r.words = flags.Args()
+	if named != "" {
+		if len(r.words) > 0 && isAddress(r.words[0]) {
+			return nil, fmt.Errorf("-i %s and %s both say which pen to ask: leave one out", named, r.words[0])
+		}
+		preset = named.Socket()
+	}
 	// No command contains a colon or a slash, or is a number.
 	if preset != "" && (len(r.words) == 0 || !isAddress(r.words[0])) {
 		r.words = append([]string{preset}, r.words...)

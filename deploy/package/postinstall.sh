@@ -2,7 +2,7 @@
 # After an installation or an upgrade, for dpkg (configure [OLD]), rpm (1 or 2) and apk
 # (NEW [OLD]). Nothing here may fail the installation of other packages.
 set -u
-socket=/run/pen/ctl conf=/etc/pen/pen.conf
+unit=pen socket=/run/pen/ctl conf=/etc/pen/pen.conf
 
 case ${1:-} in
 abort-*) exit 0 ;; # dpkg: what is there was not stopped
@@ -12,7 +12,7 @@ configure) old=${2:-} ;;
 *) old=${2:-} ;;
 esac
 
-say() { printf 'pen: %s\n' "$@" >&2; }
+say() { for line; do printf '%s: %s\n' "$unit" "$line" >&2; done; }
 
 # The user stays after a removal: files may belong to it.
 id -u pen >/dev/null 2>&1 ||
@@ -29,30 +29,29 @@ fi
 # An installation by hand comes first on PATH, and its unit before the package's.
 byhand() {
 	found=
-	for file in /usr/local/bin/pen /usr/local/bin/penctl /usr/local/lib/systemd/system/pen.service; do
+	for file in /usr/local/bin/pen /usr/local/bin/penctl /usr/local/lib/systemd/system/pen.service /usr/local/lib/systemd/system/pen@.service; do
 		[ ! -e $file ] || found="$found $file"
 	done
-	unit=/etc/systemd/system/pen.service
-	if grep -qs '^ExecStart=/usr/local/bin/pen ' $unit; then
-		found="$found $unit"
-	fi
+	for file in /etc/systemd/system/pen.service /etc/systemd/system/pen@.service; do
+		! grep -qs '^ExecStart=/usr/local/bin/pen ' $file || found="$found $file"
+	done
 	[ -n "$found" ] || return 1
 	say "there is an installation by hand, which goes on and comes before this one:$found" \
 		"to move over to the package, with the same settings and state:"
-	printf '\n  /usr/bin/pen --check -F %s && rm%s && hash -r && systemctl daemon-reload && systemctl try-restart pen\n\n' $conf "$found" >&2
+	printf '\n  /usr/bin/pen --check -F %s && rm%s && hash -r && systemctl daemon-reload && systemctl try-restart pen "pen@*"\n\n' $conf "$found" >&2
 }
 
 # forbidden asks the administrator's policy, as invoke-rc.d does.
 forbidden() {
 	[ -x /usr/sbin/policy-rc.d ] || return 1
-	/usr/sbin/policy-rc.d pen restart >/dev/null 2>&1
+	/usr/sbin/policy-rc.d "$unit" restart >/dev/null 2>&1
 	[ $? = 101 ]
 }
 
 # bounded keeps a program that hangs from holding the lock of the package manager.
 bounded() { timeout --verbose --signal KILL --foreground 60 "$@"; }
 
-# upgrade changes the program of the service that runs. It never stops a node that is needed.
+# upgrade changes the program of a unit that runs. It never stops a node that is needed.
 upgrade() {
 	if forbidden; then
 		say "policy-rc.d forbids to restart services: the old program runs on"
@@ -66,22 +65,26 @@ upgrade() {
 		[ -z "$answer" ] || say "$answer"
 	elif [ $? != 1 ]; then # no refusal, so nothing is known of this node
 		say "no answer to the upgrade, and nothing is restarted: $answer" \
-			"say upgrade on its control port, or when it can be spared: systemctl restart pen"
+			"say upgrade on its control port, or when it can be spared: systemctl restart $unit"
 	elif /usr/bin/penctl $socket help 2>/dev/null | grep -qw upgrade; then
 		say "the old program runs on: $answer"
 	elif /usr/bin/penctl $socket cluster >/dev/null 2>&1 || [ $? != 1 ]; then
 		say "the old program runs on, for the other nodes may be restarting as well. When they are ready:" \
-			"systemctl restart pen"
+			"systemctl restart $unit"
 	else
-		systemctl try-restart pen.service || say "the service did not start again: systemctl status pen"
+		systemctl try-restart "$unit.service" || say "the service did not start again: systemctl status $unit"
 	fi
 }
 
 byhand
 if [ -d /run/systemd/system ] && ! systemd-detect-virt -q --chroot; then
 	systemctl daemon-reload
-	case $(systemctl show -P ExecStart pen.service) in
-	*path=/usr/bin/pen\ *) [ -z "$old" ] || ! systemctl -q is-active pen.service || upgrade ;;
-	esac
+	# One instance that stays behind does not hold up the others.
+	for unit in pen $(systemctl list-units --plain --no-legend 'pen@*.service' | sed 's/\.service .*//'); do
+		[ "$unit" = pen ] || socket=/run/$unit/ctl conf=/etc/pen/${unit#pen@}/pen.conf
+		case $(systemctl show -P ExecStart "$unit.service") in
+		*path=/usr/bin/pen\ *) [ -z "$old" ] || ! systemctl -q is-active "$unit.service" || upgrade ;;
+		esac
+	done
 fi
 exit 0

@@ -8,7 +8,16 @@ if [ "${1:-}" = purge ]; then
 	if [ -e /usr/local/bin/pen ]; then
 		echo "pen: /usr/local/bin/pen is there, so /etc/pen, /var/lib/pen and /var/log/pen stay" >&2
 	else
+		# A directory in /etc/pen that no unit has run may be anything, such as a backup.
+		for state in /var/lib/pen@?*; do
+			[ -d "$state" ] || continue
+			dir=/etc/pen/${state#*@}
+			rm -rf "$state"
+			rm -f "$dir/pen.conf" "$dir/cluster.key"
+			rmdir "$dir" 2>/dev/null
+		done
 		rm -rf /var/lib/pen /var/log/pen
+		rm -f /etc/systemd/system/multi-user.target.wants/pen@*.service
 		rm -f /etc/pen/pen.conf /etc/pen/cluster.key /etc/systemd/system/multi-user.target.wants/pen.service
 		rmdir /etc/pen 2>/dev/null || [ ! -d /etc/pen ] || echo "pen: /etc/pen has other files, and stays" >&2
 	fi

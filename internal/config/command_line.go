@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"strings"
 
+	"pen/internal/host/instance"
 	"pen/state"
 )
 
@@ -23,6 +24,7 @@ type CommandLine struct {
 	Genkey     bool          // print a new cluster key
 	Init       bool          // write the first configuration file
 	Release    bool          // clean up after a killed process
+	Instance   instance.Name // empty: the default instance
 	Takeover   string        // control socket of the process to take over from
 	Completion string        // a shell
 	Import     []string      // files of haproxy and keepalived to translate
@@ -72,6 +74,7 @@ func parseArgs(args []string, windows bool) (*CommandLine, error) {
 		a.keepServiceArgs(used)
 	}
 	a.imports()
+	a.instancePaths()
 	a.positionals()
 	a.installation()
 	if a.JSON && !a.Check && !a.Version {

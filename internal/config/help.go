@@ -137,6 +137,7 @@ brackets, or the path of a Unix socket.
   --completion SHELL     print a completion script for ` + textfmt.Or(shells) + `
   --init                 write a first configuration file and a cluster key from the
                          other arguments; ask for what is missing
+  --instance NAME        use the file, state and control socket of the unit pen@NAME
   --import FILE [FILE]   translate haproxy.cfg, keepalived.conf or both into a file for pen
   --genkey               print a new cluster key
   --release              remove the addresses that a killed pen has left behind

@@ -59,27 +59,24 @@ func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 	case "release":
 		a.Release = true
 	case "import":
-		if !given && len(a.rest) > 0 {
-			value, a.rest = a.rest[0], a.rest[1:]
-		}
+		value = a.optionValue(value, given)
 		if value == "" || value[0] == '-' && len(value) > 1 {
 			a.usageError("--import", "a value is missing, expected a file of haproxy or keepalived")
 		}
 		a.Import = append(a.Import, value)
 		return true
+	case "instance":
+		a.setInstance(a.optionValue(value, given))
+		return true
 	case "takeover":
-		if !given && len(a.rest) > 0 {
-			value, a.rest = a.rest[0], a.rest[1:]
-		}
+		value = a.optionValue(value, given)
 		if !strings.HasPrefix(value, "/") {
 			a.fail("--takeover", fmt.Sprintf("%q", value), "the path of the control socket of the running pen")
 		}
 		a.Takeover = value
 		return true
 	case "completion":
-		if !given && len(a.rest) > 0 {
-			value, a.rest = a.rest[0], a.rest[1:]
-		}
+		value = a.optionValue(value, given)
 		if _, err := Complete(value); err != nil {
 			a.fail("--completion", fmt.Sprintf("%q", value), textfmt.Or(shells))
 		}
@@ -92,6 +89,14 @@ func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 		a.usageError("--"+name, "takes no value")
 	}
 	return true
+}
+
+// optionValue returns the value that was given after "=", or else takes the next argument.
+func (a *arguments) optionValue(value string, given bool) string {
+	if !given && len(a.rest) > 0 {
+		value, a.rest = a.rest[0], a.rest[1:]
+	}
+	return value
 }
 
 // strict parses a long option like a line of a file.

@@ -33,6 +33,7 @@ var programOptions = []choice{
 	{"--json", "with --check or --version: for programs"},
 	{"--completion", "print a completion script"},
 	{"--init", "write the first configuration file, and the key of a cluster"},
+	{"--instance", "use the file, state and control socket of the unit pen@NAME"},
 	{"--import", "translate files of haproxy and keepalived"},
 	{"--genkey", "print a new key for a cluster"},
 	{"--release", "take away the addresses that a killed pen has left"},
@@ -219,6 +220,8 @@ func completeFish() string {
 		switch name {
 		case "completion":
 			values = " -x -a " + quote(strings.Join(shells, " "))
+		case "instance":
+			values = " -x"
 		case "import":
 			values = " -r -F"
 		}

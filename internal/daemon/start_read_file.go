@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"pen/internal/config"
+	"pen/internal/host/instance"
 	"pen/internal/node/logs"
 )
 
@@ -55,7 +56,7 @@ func (d *daemon) firstPlan(ctx context.Context, c Config, start startFile) (*con
 	}
 	if err := d.checkStart(plan, statements); err != nil {
 		if start.Missing {
-			err = fmt.Errorf("%w\n%w; to write a first one: %s", err, start.err, initCommand(c.Line.Local.File))
+			err = fmt.Errorf("%w\n%w; to write a first one: %s", err, start.err, initCommand(c.Line.Instance, c.Line.Local.File))
 		}
 		return nil, err
 	}
@@ -67,11 +68,15 @@ func (d *daemon) firstPlan(ctx context.Context, c Config, start startFile) (*con
 }
 
 // initCommand returns the command that creates the missing configuration file.
-func initCommand(file string) string {
-	if file == "/etc/pen/pen.conf" {
-		return "pen --init"
+func initCommand(name instance.Name, file string) string {
+	command := "pen --init"
+	if name != "" {
+		command += " --instance " + string(name)
 	}
-	return "pen --init -F " + file
+	if file != name.File(instance.ConfigDir) {
+		command += " -F " + file
+	}
+	return command
 }
 
 // firstFile returns the statements of the file and logs its warnings. As in the original, a missing

@@ -286,3 +286,8 @@ queue_only
 	}
 	s.clientGets(queue, "after a failure", "smtp: server 1 is down")
 }
+
+func TestRecipeForTwoActiveNodes(t *testing.T) {
+	rig.Long(t)
+	twoActiveNodes(t, newRecipeSite(t, "Two active nodes"))
+}

@@ -2,6 +2,7 @@ package firststart
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +72,7 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 		}
 	}
 	if clustered && !d.typed.Sets("cluster") {
-		say("cluster", "pen")
+		say("cluster", cmp.Or(string(d.typed.Instance), "pen"))
 	}
 	if clustered && !d.typed.Sets("cluster_key") {
 		say("cluster-key", keyName)

@@ -5,6 +5,7 @@ package firststart
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,10 +16,8 @@ import (
 	"strings"
 
 	"pen/internal/config"
+	"pen/internal/host/instance"
 )
-
-// DefaultFile is what the service reads.
-const DefaultFile = "/etc/pen/pen.conf"
 
 const keyName = "cluster.key" // beside the file
 
@@ -29,7 +28,8 @@ type Config struct {
 	Out   io.Writer
 	Check func(context.Context, *config.CommandLine) config.Report
 
-	networks []network // of tests; nil: this machine's
+	networks  []network // of tests; nil: this machine's
+	configDir string    // of tests; empty: instance.ConfigDir
 }
 
 // ErrMissing is wrapped by Run when a required setting is missing and can not be prompted for.
@@ -49,11 +49,9 @@ func Run(ctx context.Context, cfg Config) error {
 	if len(line.Warnings) > 0 { // a start would tolerate them, but --check treats them as errors
 		return line.Warnings
 	}
-	file := line.Local.File
-	if file == "" {
-		file = DefaultFile
-	}
-	if file, err = filepath.Abs(file); err != nil {
+	name := line.Instance
+	file, err := filepath.Abs(cmp.Or(line.Local.File, name.File(instance.ConfigDir)))
+	if err != nil {
 		return err
 	}
 	if _, err := os.Lstat(file); err == nil {
@@ -73,11 +71,16 @@ func Run(ctx context.Context, cfg Config) error {
 		if err != nil {
 			return err
 		}
+		if name != "" || line.Local.File == "" { // another file may be meant for another machine
+			if err := fitBeside(line, neighbours(cmp.Or(cfg.configDir, instance.ConfigDir))); err != nil {
+				return err
+			}
+		}
 		text, err := render(line, file)
 		if err != nil {
 			return err
 		}
-		f := &files{path: file, text: text, key: settings(line).ClusterKey, check: cfg.Check}
+		f := &files{path: file, text: text, instance: name, key: settings(line).ClusterKey, check: cfg.Check}
 		report, err := f.write(ctx)
 		if errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("%w: run this as root, or name another file with -F", err)

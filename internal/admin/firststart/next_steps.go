@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"pen/internal/config"
+	"pen/internal/host/instance"
 	"pen/internal/host/program"
 )
 
@@ -16,7 +17,7 @@ const serviceUser = "pen"
 
 // printNextSteps prints what to type now: here, and for the other nodes.
 func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
-	start, control := startCommand(f.path)
+	start, control := startCommand(f.instance, f.path)
 	fmt.Fprintf(d.out, "\nWritten: %s. Start pen:\n\n  %s\n", strings.Join(f.made, " and "), start)
 	dir, names := filepath.Dir(f.path), []string{filepath.Base(f.path), f.key}
 	if filepath.IsAbs(f.key) {
@@ -41,21 +42,27 @@ func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
 	fmt.Fprintf(d.out, "\nSee how it is:\n\n  penctl %s %s\n", control, what)
 }
 
-// startCommand returns the command that starts pen, through systemd if possible, and the address of
-// its control port.
-func startCommand(file string) (start, control string) {
-	const socket = "/run/pen/ctl"
-	file = program.CommandLine(file)
+// startCommand returns the command that starts pen, through systemd if possible, and the arguments
+// with which penctl reaches it.
+func startCommand(inst instance.Name, file string) (start, control string) {
+	control, options := inst.Socket(), "-C "+inst.Socket()
+	if inst != "" {
+		control, options = "-i "+string(inst), "--instance "+string(inst)
+	}
 	_, err := os.Stat("/run/systemd/system") // as sd_booted(3)
 	switch {
-	case err == nil && file == DefaultFile:
-		return "systemctl enable --now pen", socket
+	case err == nil && file == inst.File(instance.ConfigDir):
+		return "systemctl enable --now " + inst.Unit(), control
+	case os.Geteuid() != 0 && inst != "": // a fixed port or state directory would be the same for all
+		dir := filepath.Dir(file)
+		socket := filepath.Join(dir, "ctl")
+		return program.CommandLine("pen", "-C", socket, "--data-dir", filepath.Join(dir, "state"), "-F", file), program.CommandLine(socket)
 	case os.Geteuid() != 0:
-		return "pen -C 8888 -F " + file, "localhost:8888"
+		return "pen -C 8888 -F " + program.CommandLine(file), "localhost:8888"
 	}
 	name := serviceUser
 	if _, err := user.Lookup(name); err != nil {
 		name = "nobody"
 	}
-	return fmt.Sprintf("mkdir -p /run/pen && pen -u %s -C %s -F %s", name, socket, file), socket
+	return fmt.Sprintf("mkdir -p %s && pen -u %s %s -F %s", inst.RunDir(), name, options, program.CommandLine(file)), control
 }

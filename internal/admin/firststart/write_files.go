@@ -14,6 +14,7 @@ import (
 	"pen/cluster"
 	"pen/internal/base/durable"
 	"pen/internal/config"
+	"pen/internal/host/instance"
 )
 
 // files are the configuration file and the key beside it.
@@ -22,6 +23,8 @@ type files struct {
 	text  string
 	key   string // as the file names it; empty: none is needed
 	check func(context.Context, *config.CommandLine) config.Report
+
+	instance instance.Name
 
 	made []string // the files that were created
 }
@@ -34,12 +37,18 @@ func (f *files) keyIsBeside() bool { return filepath.Base(f.key) == f.key }
 // would, and links them into place only if there is no error. Existing files are left unchanged.
 func (f *files) write(ctx context.Context) (report config.Report, err error) {
 	dir := filepath.Dir(f.path)
-	fresh, err := makeDir(dir)
-	if err != nil {
-		return nil, err
+	dirs := []string{dir}
+	if f.instance != "" { // the first instance also needs the directory above its own
+		dirs = []string{filepath.Dir(dir), dir}
 	}
-	if fresh {
-		defer func() { os.Remove(dir) }() // fails when there is something in it
+	for _, dir := range dirs {
+		fresh, err := makeDir(dir)
+		if err != nil {
+			return nil, err
+		}
+		if fresh {
+			defer os.Remove(dir) // fails when there is something in it
+		}
 	}
 	draft, err := os.MkdirTemp(dir, ".pen-init-")
 	if err != nil {
@@ -53,7 +62,11 @@ func (f *files) write(ctx context.Context) (report config.Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	line, err := config.ParseArgs([]string{"-F", filepath.Join(draft, filepath.Base(f.path))})
+	args := []string{"--check", "-F", filepath.Join(draft, filepath.Base(f.path))}
+	if f.instance != "" {
+		args = append(args, "--instance", string(f.instance))
+	}
+	line, err := config.ParseArgs(args)
 	if err != nil {
 		return nil, err
 	}

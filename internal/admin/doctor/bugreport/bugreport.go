@@ -27,7 +27,7 @@ var programs = []struct {
 	file string
 	argv []string
 }{
-	{"log.txt", []string{"journalctl", "--unit=pen", "--since=-2d", "--lines=20000", "--no-pager", "--output=short-iso-precise"}},
+	{"log.txt", []string{"journalctl", "--unit=pen", "--unit=pen@*", "--since=-2d", "--lines=20000", "--no-pager", "--output=short-iso-precise"}},
 	{"machine.txt", []string{"uname", "-a"}},
 	{"addresses.txt", []string{"ip", "-details", "address"}},
 	{"routes.txt", []string{"ip", "route", "show", "table", "all"}},
