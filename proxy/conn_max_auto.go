@@ -1,9 +1,6 @@
 package proxy
 
 import (
-	"maps"
-	"slices"
-
 	"pen/state"
 )
 
@@ -41,7 +38,11 @@ func (o *Options) withConnLimits(view *state.View) *state.View {
 }
 
 func countRouteTargets(sv *state.Service) int {
-	return len(slices.Compact(slices.Sorted(maps.Values(sv.Routes))))
+	targets := map[string]bool{}
+	for _, r := range sv.Routes {
+		targets[r.To] = true
+	}
+	return len(targets)
 }
 
 // An idle connection's two sockets cost the kernel about 8 KiB; TLS costs this process 19 KiB more.

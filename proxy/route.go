@@ -45,9 +45,9 @@ func newRouter(routes state.Routes, all map[string]*frontend, old *router) *rout
 	} else {
 		r.table = route.New(routes)
 	}
-	for _, name := range routes {
-		if to := all[name]; to != nil && to.settings.Load().Protocol == state.TCP {
-			r.services[name] = to
+	for _, way := range routes {
+		if to := all[way.To]; to != nil && to.settings.Load().Protocol == state.TCP {
+			r.services[way.To] = to
 			r.serverTLS = r.serverTLS || to.hasServerTLS()
 			r.httpLog = r.httpLog || to.settings.Load().HTTP.Log
 		}

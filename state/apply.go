@@ -58,6 +58,8 @@ func (d *viewDraft) apply(o Op) error {
 		return d.updateServerIP(u)
 	case UpdateHealth:
 		return d.updateHealth(u)
+	case SetHeader:
+		return d.setHeader(u)
 	case SetRoute:
 		return d.setRoute(u)
 	case SetDiscovery:

@@ -71,6 +71,9 @@ func diffService(from, to *Service) []Op {
 	for _, i := range []int{Emergency, Abuse} {
 		ops = append(ops, diffServer(to.Name, i, from.Server(i), to.Server(i))...)
 	}
+	for _, o := range diffHeaders(from, to) {
+		ops = append(ops, o)
+	}
 	for _, o := range diffRoutes(from, to) {
 		ops = append(ops, o)
 	}

@@ -164,10 +164,14 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.down(&o.To)
 		c.bool(&o.Silent)
 	}),
-	opSetRoute: typedCodec(func(c *coder, o *SetRoute) {
+	opSetRoute:          routeCodec(false),
+	opSetStrippingRoute: routeCodec(true),
+	opSetHeader: typedCodec(func(c *coder, o *SetHeader) {
 		c.text(&o.Service)
-		c.text(&o.Pattern)
-		c.text(&o.To)
+		c.bool(&o.Rule.Response)
+		c.byte((*uint8)(&o.Rule.Action))
+		c.text(&o.Rule.Name)
+		c.text(&o.Rule.Value)
 	}),
 	opSetDiscovery:   typedCodec(func(c *coder, o *SetDiscovery) { o.code(c) }),
 	opSetTarget:      typedCodec(func(c *coder, o *SetTarget) { o.code(c) }),

@@ -154,7 +154,9 @@ func goldenOps() []Op {
 		RemoveNamedACL{"office"},
 		UpdateServerIP{"web", 1, server.Address, netip.MustParseAddr("2001:db8::7")},
 		UpdateHealth{"web", 1, server.Address, 80, 77, Down{78, "HTTP 503 instead of 200"}, true},
-		SetRoute{"web", "*.example.com/api", "api"},
+		SetRoute{"web", "*.example.com/api", "api", false},
+		SetRoute{"web", "*.example.com/api", "api", true},
+		SetHeader{"web", HeaderRule{true, HeaderAdd, "Via", "1.1 $host"}},
 	}
 }
 

@@ -38,7 +38,7 @@ func (o opcode) level() Level {
 		return 2
 	case opUpdateHealth, opSetRoute:
 		return 3
-	case opSetDiscovery, opSetTarget, opPutCertificate:
+	case opSetDiscovery, opSetTarget, opPutCertificate, opSetStrippingRoute, opSetHeader:
 		return 4
 	}
 	return 1
@@ -81,7 +81,7 @@ func requiredLevelOf(o Op) Level {
 // command, SetLevel must precede the operations that need it.
 func (v *View) checkLevel(o Op) error {
 	switch o.(type) {
-	case nil, SetLevel, AppendNamedACL, RemoveNamedACL, SetRoute, SetDiscovery:
+	case nil, SetLevel, AppendNamedACL, RemoveNamedACL, SetRoute, SetHeader, SetDiscovery:
 		return nil
 	}
 	need := o.op().level()

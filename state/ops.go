@@ -182,6 +182,8 @@ const (
 	opSetDiscovery
 	opSetTarget
 	opPutCertificate
+	opSetStrippingRoute
+	opSetHeader
 )
 
 func (AddService) op() opcode     { return opAddService }

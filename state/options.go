@@ -105,6 +105,11 @@ const (
 	OptACMEAccount Option = 78
 	OptACMEServer  Option = 79
 	OptACMECAFile  Option = 80
+
+	OptCookie          Option = 81
+	OptRespond         Option = 82
+	OptRedirectTo      Option = 83 // redirect, if that is to a URL
+	OptResponseTimeout Option = 84 // milliseconds
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -235,7 +240,7 @@ var options = [...]option{
 	OptServerTLS:       row(3, streams, enumOption("ssl_servers", func(t optionTarget) *ServerTLSMode { return &t.ServerTLS.Mode }, "off", "verify", "insecure")),
 	OptServerTLSCAFile: row(3, streams, textOption("ssl_servers_ca_file", func(t optionTarget) *string { return &t.ServerTLS.CAFile })),
 	OptServerTLSName:   row(3, streams, textOption("ssl_servers_name", func(t optionTarget) *string { return &t.ServerTLS.Name })),
-	OptRedirect:        row(3, streams, rangeOption("redirect", func(t optionTarget) *int { return &t.HTTP.RedirectPort }, 0, math.MaxUint16)),
+	OptRedirect:        row(3, streams, redirectPortOption()),
 	OptErrorPage:       row(3, streams, textOption("error_page", func(t optionTarget) *string { return &t.HTTP.ErrorPage })),
 	OptACMEDir:         row(3, streams, textOption("acme_dir", func(t optionTarget) *string { return &t.HTTP.ACMEDir })),
 
@@ -249,6 +254,11 @@ var options = [...]option{
 	OptACMEAccount: row(4, anyEngine, globalOption(textOption("acme_account", func(t optionTarget) *string { return &t.ACME.Account }))),
 	OptACMEServer:  row(4, anyEngine, globalOption(textOption("acme_server", func(t optionTarget) *string { return &t.ACME.Server }))),
 	OptACMECAFile:  row(4, anyEngine, globalOption(textOption("acme_ca_file", func(t optionTarget) *string { return &t.ACME.CAFile }))),
+
+	OptCookie:          row(4, streams, cookieOption()),
+	OptRespond:         row(4, streams, parsedOption("respond", ParseStatus, func(t optionTarget) *Status { return &t.HTTP.Respond })),
+	OptRedirectTo:      row(4, streams, redirectToOption()),
+	OptResponseTimeout: row(4, streams, responseTimeoutOption()),
 }
 
 // Options returns all options, in the order of their numbers.

@@ -82,7 +82,13 @@ var anyOp = rapid.OneOf(
 	}),
 	op(func(t *rapid.T) SetRoute {
 		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "a..test"})
-		return SetRoute{Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to")}
+		return SetRoute{Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to"), Strip: rapid.Bool().Draw(t, "strip")}
+	}),
+	op(func(t *rapid.T) SetHeader {
+		return SetHeader{Rule: HeaderRule{
+			rapid.Bool().Draw(t, "response"), HeaderAction(rapid.IntRange(0, 4).Draw(t, "action")),
+			rapid.SampledFrom([]string{"Via", "via", "X-A", "TE"}).Draw(t, "name"), rapid.SampledFrom([]string{"", "a", "b $host"}).Draw(t, "value"),
+		}}
 	}),
 	op(func(t *rapid.T) RemoveNamedACL { return RemoveNamedACL{anyListName.Draw(t, "list")} }),
 	op(func(t *rapid.T) ClearACL { return ClearACL{rapid.IntRange(-1, 10).Draw(t, "list")} }),

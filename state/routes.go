@@ -13,8 +13,22 @@ import (
 const MaxRoutes = 10_000
 
 // Routes send the clients of a service on to other services. The keys are patterns as ParsePattern
-// returns them, the values service names. Routes have no order.
-type Routes map[string]string
+// returns them. Routes have no order.
+type Routes map[string]Route
+
+// Route is where a pattern leads.
+type Route struct {
+	To    string // a service
+	Strip bool   // requests lose the pattern's path; from level 4 on
+}
+
+// String returns what follows the pattern in a file.
+func (r Route) String() string {
+	if r.Strip {
+		return quoteText(r.To) + " strip"
+	}
+	return quoteText(r.To)
+}
 
 // Patterns returns the patterns, sorted.
 func (r Routes) Patterns() []string { return slices.Sorted(maps.Keys(r)) }
@@ -24,15 +38,33 @@ type SetRoute struct {
 	Service string
 	Pattern string
 	To      string // empty: the route goes, if it is there
+	Strip   bool
 }
 
-func (SetRoute) op() opcode { return opSetRoute }
+// op has a number for each value of Strip, which the encoding of level 3 has no room for.
+func (o SetRoute) op() opcode {
+	if o.Strip {
+		return opSetStrippingRoute
+	}
+	return opSetRoute
+}
+
+func routeCodec(strip bool) func(*coder, Op) Op {
+	return typedCodec(func(c *coder, o *SetRoute) {
+		c.text(&o.Service)
+		c.text(&o.Pattern)
+		c.text(&o.To)
+		o.Strip = strip
+	})
+}
+
+func (o SetRoute) route() Route { return Route{o.To, o.Strip} }
 
 func (o SetRoute) String() string {
 	if o.To == "" {
 		return servicePrefix(o.Service) + "no route " + quoteText(o.Pattern)
 	}
-	return servicePrefix(o.Service) + "route " + quoteText(o.Pattern) + " " + quoteText(o.To)
+	return servicePrefix(o.Service) + "route " + quoteText(o.Pattern) + " " + o.route().String()
 }
 
 // SplitPattern returns the name of a pattern and its path, which is empty or begins with a slash.
@@ -118,16 +150,16 @@ func (d *viewDraft) setRoute(o SetRoute) error {
 	if err != nil {
 		return err
 	}
-	if s.Routes.set(pattern, o.To); len(s.Routes) > MaxRoutes {
+	if s.Routes.set(pattern, o.route()); len(s.Routes) > MaxRoutes {
 		return fmt.Errorf("%d routes are the most", MaxRoutes)
 	}
 	return nil
 }
 
 // set leaves nil where no route is left, as in a service that never had any.
-func (r *Routes) set(pattern, to string) {
+func (r *Routes) set(pattern string, to Route) {
 	switch {
-	case to == "":
+	case to.To == "":
 		if delete(*r, pattern); len(*r) == 0 {
 			*r = nil
 		}
@@ -142,13 +174,13 @@ func (r *Routes) set(pattern, to string) {
 // come first, to make room.
 func diffRoutes(from, to *Service) (ops []SetRoute) {
 	for _, pattern := range from.Routes.Patterns() {
-		if to.Routes[pattern] == "" {
+		if to.Routes[pattern].To == "" {
 			ops = append(ops, SetRoute{Service: to.Name, Pattern: pattern})
 		}
 	}
 	for _, pattern := range to.Routes.Patterns() {
-		if service := to.Routes[pattern]; service != from.Routes[pattern] {
-			ops = append(ops, SetRoute{to.Name, pattern, service})
+		if r := to.Routes[pattern]; r != from.Routes[pattern] {
+			ops = append(ops, SetRoute{to.Name, pattern, r.To, r.Strip})
 		}
 	}
 	return ops
@@ -158,7 +190,7 @@ func diffRoutes(from, to *Service) (ops []SetRoute) {
 func mergeRoutes(base, want, have *Service) Routes {
 	merged := maps.Clone(have.Routes)
 	for _, o := range diffRoutes(base, want) {
-		merged.set(o.Pattern, o.To)
+		merged.set(o.Pattern, o.route())
 	}
 	return merged
 }
@@ -167,8 +199,8 @@ func mergeRoutes(base, want, have *Service) Routes {
 func (v *View) RoutedTo() map[string]bool {
 	all := map[string]bool{}
 	for _, s := range v.Services {
-		for _, to := range s.Routes {
-			all[to] = all[to] || s.Listen.Text != ""
+		for _, r := range s.Routes {
+			all[r.To] = all[r.To] || s.Listen.Text != ""
 		}
 	}
 	return all
@@ -177,5 +209,5 @@ func (v *View) RoutedTo() map[string]bool {
 // Serverless reports whether a service has no servers and needs none: it sends its clients on, or
 // answers them itself.
 func (s *Service) Serverless() bool {
-	return !s.HasServers() && (len(s.Routes) > 0 || s.HTTP.RedirectPort != 0 || s.HTTP.ACMEDir != "" || s.Dummy)
+	return !s.HasServers() && (len(s.Routes) > 0 || s.HTTP.RedirectPort != 0 || s.HTTP.AnswersAll() || s.HTTP.ACMEDir != "" || s.Dummy)
 }

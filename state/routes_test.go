@@ -37,14 +37,14 @@ func TestRoutesAreMergedOneByOne(t *testing.T) {
 		}
 		return v
 	}
-	before := Routes{"same": "by-hand", "changed": "a", "deleted": "a", "typed": "a"}
-	base, file, have := with(Routes{"same": "a", "changed": "a", "deleted": "a"}), with(Routes{"same": "a", "changed": "b", "new": "a"}), with(before)
+	before := Routes{"same": {To: "by-hand"}, "changed": {To: "a"}, "deleted": {To: "a"}, "typed": {To: "a"}}
+	base, file, have := with(Routes{"same": {To: "a"}, "changed": {To: "a"}, "deleted": {To: "a"}}), with(Routes{"same": {To: "a"}, "changed": {To: "b"}, "new": {To: "a"}}), with(before)
 	ops := Merge(base, file, have)
 	got, err := have.Preview(Command{Ops: ops})
 	if err != nil || RequiredLevel(ops) != 3 {
 		t.Fatalf("%v: level %d, %v; want level 3", ops, RequiredLevel(ops), err)
 	}
-	if d := cmp.Diff(Routes{"same": "by-hand", "changed": "b", "new": "a", "typed": "a"}, got.Services[0].Routes); d != "" {
+	if d := cmp.Diff(Routes{"same": {To: "by-hand"}, "changed": {To: "b"}, "new": {To: "a"}, "typed": {To: "a"}}, got.Services[0].Routes); d != "" {
 		t.Errorf("merged (-want +got):\n%s", d)
 	}
 	if d := cmp.Diff(before, have.Services[0].Routes); d != "" {

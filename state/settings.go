@@ -163,6 +163,12 @@ type HTTP struct {
 	RedirectPort int    // of HTTPS, to which clients without TLS are sent; 0: they are served
 	ErrorPage    string // file for clients that get no server; empty: none
 	ACMEDir      string // web root in which a client of ACME leaves its challenges; empty: none
+
+	// From level 4 on.
+	Cookie          string // name of the cookie that keeps a client on its server; empty: its address does
+	Respond         Status // of the response to every request
+	RedirectTo      Redirect
+	ResponseTimeout int // from the end of a request to the end of its response's head, in milliseconds; 0: no limit
 }
 
 // Forwarded says what happens to the X-Forwarded-For and X-Forwarded-Proto that a client sends.

@@ -123,6 +123,7 @@ type Service struct {
 	Emergency *Server // nil: none
 	Abuse     *Server // nil: none
 	Routes    Routes
+	Headers   HeaderRules
 
 	Discoveries Discoveries
 	Targets     map[int]Target // what they have found, by slot

@@ -49,6 +49,8 @@ func positionsOf(statements []Statement) map[position]Pos {
 			p = listPosition(s.Args[0].list())
 		case p.word == "route" && len(s.Args) > 0:
 			p.word += " " + s.pattern()
+		case p.word == "header" && len(s.Args) > 0:
+			p.word += " " + s.headerRule().Header()
 		case s.Keyword.Repeatable:
 			p.index = seen[p.word]
 			seen[p.word]++
@@ -152,6 +154,7 @@ func (c *checks) services() {
 		c.queue(s)
 		c.http(s)
 		c.answers(s)
+		c.rules(s)
 		c.routes(s)
 		c.transparent(s)
 		c.localPorts(s)

@@ -60,6 +60,8 @@ func Subjects(o state.Op) string {
 		return named(o.Service, slotName(o.Index))
 	case state.RemoveServer:
 		return named(o.Service, slotName(o.Index))
+	case state.SetHeader:
+		return named(o.Service, "header "+o.Rule.Header())
 	case state.SetRoute:
 		return named(o.Service, "route "+o.Pattern)
 	case state.SetDiscovery:
@@ -123,6 +125,9 @@ func serviceLines(s *state.Service) (all []settingLine) {
 		if what == "server" || what == "discover" || what == "route" {
 			what += " " + words[1]
 		}
+		if what == "header" {
+			what += " " + words[1] + " " + strings.ToLower(words[3])
+		}
 		all = append(all, settingLine{before + line, s.Name + "/" + what})
 	}
 	return all
@@ -155,26 +160,28 @@ func compareServices(all []Difference, first, second *state.Service, name string
 	return kept
 }
 
-// compare appends the differences of two sets of lines. Each subject may occur once in a set.
+// compare appends the differences of two sets of lines. Lines with one subject are compared in
+// their order.
 func compare(all []Difference, first, second []settingLine) []Difference {
-	theirs := map[string]string{}
+	theirs := map[string][]string{}
 	for _, l := range second {
-		theirs[l.subject] = l.text
+		theirs[l.subject] = append(theirs[l.subject], l.text)
 	}
 	for _, l := range first {
-		text, there := theirs[l.subject]
-		if delete(theirs, l.subject); there && text == l.text {
+		texts := theirs[l.subject]
+		if len(texts) == 0 {
+			all = append(all, Difference{l.text, false, l.subject})
 			continue
 		}
-		all = append(all, Difference{l.text, false, l.subject})
-		if there {
-			all = append(all, Difference{text, true, l.subject})
+		if theirs[l.subject] = texts[1:]; texts[0] != l.text {
+			all = append(all, Difference{l.text, false, l.subject}, Difference{texts[0], true, l.subject})
 		}
 	}
 	for _, l := range second {
-		if _, left := theirs[l.subject]; left {
-			all = append(all, Difference{l.text, true, l.subject})
+		for _, text := range theirs[l.subject] {
+			all = append(all, Difference{text, true, l.subject})
 		}
+		delete(theirs, l.subject)
 	}
 	return all
 }

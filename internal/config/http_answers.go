@@ -1,7 +1,9 @@
 package config
 
 import (
+	"fmt"
 	"strconv"
+	"strings"
 
 	"pen/state"
 )
@@ -13,39 +15,71 @@ const httpsPort = 443
 var answerKeywords = []Keyword{
 	{
 		Name: "redirect", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args: []Arg{{Name: "TO", Type: TypeEnum, Among: []string{"https"}}, {Name: "PORT", Type: TypeInt, Min: 1, Max: 65535, Optional: true}},
-		Help: "redirect clients without TLS to the same URL with https",
-		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
-			port := httpsPort
-			switch {
-			case s.No:
-				port = 0
-			case len(s.Args) == 0:
-				return nil, nil
-			case len(s.Args) > 1:
-				port = s.Args[1].Int
-			}
-			return []state.Op{set(s, state.OptRedirect, state.Int(port))}, nil
+		Args: []Arg{{Name: "https [PORT]|to URL [STATUS]", Type: TypeWords}},
+		Help: "redirect clients without TLS to the same URL with https, or all clients to another URL",
+		details: []string{
+			"STATUS is 301, 302, 307 or 308, and 302 by default",
+			"a URL that ends with $path gets the request's path and query",
 		},
-		reply: queryReply(func(s *state.Settings) string { return redirectText(s.HTTP.RedirectPort) }),
+		check: func(s *Statement) *Error { _, err := s.redirect(); return err },
+		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
+			ops, _ := s.redirect() // it was checked
+			return ops, nil
+		},
+		reply: queryReply(func(s *state.Settings) string { return redirectText(&s.HTTP) }),
 	},
 	publicFileKeyword(state.OptErrorPage, "FILE", "page to send when no server is available", Arg{Name: "STATUS", Type: TypeEnum, Among: []string{"503"}}),
 	publicFileKeyword(state.OptACMEDir, "DIR", "serve ACME challenges from DIR/.well-known/acme-challenge on any node"),
 }
 
-func redirectText(port int) string {
-	switch port {
+// redirect returns the operations of a `redirect` statement.
+func (s *Statement) redirect() ([]state.Op, *Error) {
+	words, port := s.texts(0), httpsPort
+	switch {
+	case s.No:
+		port = 0
+	case len(words) == 0:
+		return nil, nil
+	case words[0] == "to":
+		to, err := state.ParseRedirect(strings.Join(words, " "))
+		if err != nil {
+			return nil, &Error{Pos: s.at(1), What: "redirect: " + err.Error()}
+		}
+		return []state.Op{set(s, state.OptRedirectTo, state.Text(to.String()))}, nil
+	case words[0] != "https":
+		return nil, &Error{Pos: s.at(0), What: fmt.Sprintf("%q for redirect", words[0]), Want: "https, or to URL", Hint: nearest(words[0], []string{"https"})}
+	case len(words) > 2:
+		return nil, &Error{Pos: s.at(2), What: fmt.Sprintf("%q is too much for redirect", words[2]), Want: "the end of the line"}
+	case len(words) == 2:
+		if port, _ = strictInt(words[1]); port < 1 || port > 65535 || !isNumber(words[1]) {
+			return nil, &Error{Pos: s.at(1), What: fmt.Sprintf("%q for redirect", words[1]), Want: "a number from 1 to 65535"}
+		}
+	}
+	return []state.Op{set(s, state.OptRedirect, state.Int(port))}, nil
+}
+
+func redirectText(h *state.HTTP) string {
+	switch h.RedirectPort {
 	case 0:
-		return ""
+		return h.RedirectTo.String()
 	case httpsPort:
 		return "https"
 	}
-	return "https " + strconv.Itoa(port)
+	return "https " + strconv.Itoa(h.RedirectPort)
 }
 
 // answers reports responses that no client could get.
 func (c *checks) answers(s *state.Service) {
 	redirect := position{s.Name, "redirect", 0}
+	switch respond := (position{s.Name, "respond", 0}); {
+	case s.HTTP.Respond != 0 && s.HTTP.RedirectTo.URL != "":
+		c.errorf(respond, "respond and redirect to both answer every request: keep one")
+	case c.getsRequests(s):
+	case s.HTTP.Respond != 0:
+		c.errorf(respond, "respond needs http")
+	case s.HTTP.RedirectTo.URL != "":
+		c.errorf(redirect, "redirect needs http")
+	}
 	switch {
 	case s.Listen.Text == "":
 		c.noEffect(s, "listen: the service that listens answers challenges", state.OptACMEDir)

@@ -34,10 +34,10 @@ func (c *CommandLine) overridingOptions() map[string]*Statement {
 
 // replacesEarlier reports whether the statement replaces all earlier ones for its setting, in the
 // file or the options. That excludes start-only settings, -e and -B, which are applied after the
-// file, and servers, routes and access lists, which accumulate.
+// file, and servers, routes, header rules and access lists, which accumulate.
 func (s *Statement) replacesEarlier() bool {
 	switch s.Keyword.Name {
-	case "acl", "discover", "emergency", "abuse", "include", "route", "server", "service":
+	case "acl", "discover", "emergency", "abuse", "header", "include", "route", "server", "service":
 		return false
 	}
 	return (s.Keyword.Kind == KindReplicated || s.Keyword.Kind == KindLocal) && !s.Keyword.StartOnly && (s.No || s.Keyword.BareAllowed || len(s.Args) > 0)

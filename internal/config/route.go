@@ -13,12 +13,13 @@ var routePattern = Arg{Name: "NAME[/PATH]", Type: TypeText}
 // routeKeyword sends clients on to other services.
 var routeKeyword = Keyword{
 	Name: "route", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Repeatable: true,
-	Args:   []Arg{routePattern, {Name: "SERVICE", Type: TypeService}},
+	Args:   []Arg{routePattern, {Name: "SERVICE", Type: TypeService}, {Name: "HOW", Type: TypeEnum, Among: []string{"strip"}, Optional: true}},
 	NoArgs: []Arg{routePattern},
 	Help:   "send clients that ask for a name to another service",
 	details: []string{
 		"with http it matches Host and path, otherwise the name in the TLS handshake",
 		"the exact name wins, then the longest *.example.com, then *; within each, the longest path",
+		"strip: the server gets the request without PATH",
 	},
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 0 {
@@ -27,16 +28,23 @@ var routeKeyword = Keyword{
 		if _, err := state.ParsePattern(s.Args[0].Text); err != nil {
 			return &Error{Pos: s.at(0), What: fmt.Sprintf("route %q can never match: %v", s.Args[0].Text, err)}
 		}
+		if _, path := state.SplitPattern(s.pattern()); len(s.Args) > 2 && path == "" {
+			return &Error{Pos: s.at(2), What: fmt.Sprintf("route %s has no path to strip", s.pattern())}
+		}
 		return nil
 	},
 	ops: func(s *Statement, e *environment) ([]state.Op, error) {
 		switch {
 		case len(s.Args) == 0:
 			return nil, nil
-		case s.No && s.context == InControl && serviceOr(e.view, s.Service).Routes[s.pattern()] == "":
+		case s.No && s.context == InControl && serviceOr(e.view, s.Service).Routes[s.pattern()].To == "":
 			return nil, notFoundError(fmt.Errorf("no route %s", s.pattern()))
 		}
-		return []state.Op{state.SetRoute{Service: s.Service, Pattern: s.pattern(), To: strings.Join(s.texts(1), "")}}, nil
+		o := state.SetRoute{Service: s.Service, Pattern: s.pattern(), Strip: len(s.Args) > 2}
+		if !s.No {
+			o.To = s.Args[1].Text
+		}
+		return []state.Op{o}, nil
 	},
 	reply: func(s *Statement, v *state.View, _ *Local) string {
 		if len(s.Args) > 0 {
@@ -54,7 +62,7 @@ func (s *Statement) pattern() string {
 
 func routeLines(s *state.Service) (all []string) {
 	for _, pattern := range s.Routes.Patterns() {
-		all = append(all, "route "+pattern+" "+s.Routes[pattern])
+		all = append(all, "route "+pattern+" "+s.Routes[pattern].String())
 	}
 	return all
 }
@@ -62,12 +70,12 @@ func routeLines(s *state.Service) (all []string) {
 // routes reports routes that can never match or whose target can not serve the client.
 func (c *checks) routes(s *state.Service) {
 	for _, pattern := range s.Routes.Patterns() {
-		at, to := position{s.Name, "route " + pattern, 0}, c.View.Service(s.Routes[pattern])
+		at, to := position{s.Name, "route " + pattern, 0}, c.View.Service(s.Routes[pattern].To)
 		name, path := state.SplitPattern(pattern)
 		_, noAddress := netip.ParseAddr(name)
 		switch {
 		case to == nil:
-			c.errorf(at, "%s: there has to be a service %s", at.word, s.Routes[pattern])
+			c.errorf(at, "%s: there has to be a service %s", at.word, s.Routes[pattern].To)
 		case !connects(s) || !connects(to):
 			c.errorf(at, "%s: routes are between services of TCP, without dsr_if and dummy", at.word)
 		case path != "" && !s.HTTP.Heads:
@@ -102,7 +110,7 @@ func (c *checks) routeTarget(at position, from, to *state.Service) {
 // answersItself reports whether a service answers routed clients without a server. Its own routes
 // do not count: a client takes only one.
 func answersItself(s *state.Service) bool {
-	return s.HTTP.RedirectPort != 0 || s.HTTP.ACMEDir != "" || s.HTTP.ErrorPage != ""
+	return s.HTTP.RedirectPort != 0 || s.HTTP.AnswersAll() || s.HTTP.ACMEDir != "" || s.HTTP.ErrorPage != ""
 }
 
 // connects reports whether a service makes a connection to a server for each client.

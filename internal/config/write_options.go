@@ -17,6 +17,7 @@ var extensionOptions = []state.Option{
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
 	state.OptDirectLink, state.OptTarpit,
 	state.OptForwarded, state.OptHTTPReuse, state.OptHTTPLog, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
+	state.OptCookie, state.OptRespond, state.OptResponseTimeout,
 	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
 	state.OptHealthHost, state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthAllDown,
 	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,
@@ -36,13 +37,17 @@ func (w writer) options(s *state.Settings, options ...state.Option) {
 // optionLine returns the statement that gives an option the value that it has in s.
 func optionLine(s *state.Settings, o state.Option) string {
 	word, value := o.String(), s.Format(o)
+	if o == state.OptRedirect || o == state.OptRedirectTo {
+		if value = redirectText(&s.HTTP); value != "" {
+			return word + " " + value
+		}
+		return "no " + word
+	}
 	switch {
 	case s.Get(o) == state.Bool(true), o == state.OptHash && s.Hash == state.HashOn:
 		return word
 	case s.Get(o) == state.Bool(false), lookup(word, InFile).Negatable && value == unsetSettings.Format(o):
 		return "no " + word
-	case o == state.OptRedirect:
-		value = redirectText(s.HTTP.RedirectPort)
 	case o == state.OptErrorPage:
 		value = "503 " + value
 	}

@@ -197,8 +197,8 @@ func (w writer) extensions(s *state.Service) {
 	w.options(&s.Settings, extensionOptions...)
 	w.spec("emergency", s.Emergency)
 	w.spec("abuse", s.Abuse)
-	for _, route := range routeLines(s) {
-		w.line("%s", route)
+	for _, line := range append(headerLines(s), routeLines(s)...) {
+		w.line("%s", line)
 	}
 }
 

@@ -35,7 +35,7 @@ func New(routes state.Routes) *Table {
 		if rest, ok := strings.CutPrefix(name, "*"); ok {
 			name, names = rest, t.wildcard
 		}
-		names[name] = append(names[name], prefix{below, routes[pattern]})
+		names[name] = append(names[name], prefix{below, routes[pattern].To})
 	}
 	return t
 }

@@ -11,7 +11,7 @@ import (
 var table = func() *Table {
 	routes := state.Routes{}
 	for pattern := range strings.FieldsSeq("a.test a.test/api a.test/api/v2 b.test/only *.test *.eu.test */status *") {
-		routes[pattern] = pattern
+		routes[pattern] = state.Route{To: pattern}
 	}
 	return New(routes)
 }()
@@ -56,7 +56,7 @@ func FuzzPatternsMatch(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if got, ambiguous := New(state.Routes{pattern: "it"}).Find([]byte(host), []byte(path)); got != "it" || ambiguous {
+		if got, ambiguous := New(state.Routes{pattern: {To: "it"}}).Find([]byte(host), []byte(path)); got != "it" || ambiguous {
 			t.Errorf("%q does not match %q", pattern, host+path)
 		}
 	})

@@ -1,0 +1,157 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"pen/state"
+)
+
+var (
+	headerDirection = Arg{Name: "MESSAGE", Type: TypeEnum, Among: []string{"request", "response"}}
+	headerName      = Arg{Name: "NAME", Type: TypeText}
+)
+
+// ruleKeywords say what is changed in HTTP messages, and how long a response may take.
+var ruleKeywords = []Keyword{
+	{
+		Name: "header", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Repeatable: true,
+		Args: []Arg{
+			headerDirection, {Name: "ACTION", Type: TypeEnum, Among: state.HeaderActions}, headerName,
+			{Name: "VALUE", Type: TypeWords, Optional: true},
+		},
+		NoArgs: []Arg{headerDirection, headerName},
+		Help:   "change a header of each request or response",
+		details: []string{
+			"VALUE is the rest of the line, and may contain $client, $host, $scheme, $port and $client_cert_subject",
+			"set and remove replace the earlier rules for that header; no header deletes them",
+			"the rules of the service that listens apply first, then those of the routed service",
+		},
+		check: func(s *Statement) *Error {
+			if len(s.Args) == 0 {
+				return nil
+			}
+			if err := s.headerRule().Check(); err != nil {
+				return &Error{Pos: s.at(min(2, len(s.Args)-1)), What: "header: " + err.Error()}
+			}
+			return nil
+		},
+		ops: headerOps,
+		reply: func(s *Statement, v *state.View, _ *Local) string {
+			if len(s.Args) > 0 {
+				return ""
+			}
+			return line(strings.Join(headerLines(serviceOr(v, s.Service)), "\n"))
+		},
+	},
+	withDetails(parsedKeyword(state.OptCookie, true, "keep each browser on its server with a cookie, instead of by its address",
+		state.CheckCookieName, Arg{Name: "NAME", Type: TypeText}),
+		"requests without a valid cookie go to the servers in turn, or by weight or prio; hash and follow do not apply"),
+	withDetails(parsedKeyword(state.OptRespond, true, "answer every request with this status, without a server",
+		func(text string) error { _, err := state.ParseStatus(text); return err }, Arg{Name: "STATUS", Type: TypeText}),
+		"with 503 the body is the error_page, if there is one"),
+	responseTimeoutKeyword(),
+}
+
+func responseTimeoutKeyword() Keyword {
+	k := withNo(milliseconds(state.OptResponseTimeout, "answer with 504 if a server takes longer to begin its response"), state.OptResponseTimeout, 0)
+	k.details = []string{"the time runs from the end of the request to the end of the response's head"}
+	k.reply = queryReply(func(s *state.Settings) string {
+		if s.HTTP.ResponseTimeout == 0 {
+			return "off"
+		}
+		return inSeconds(s.HTTP.ResponseTimeout)
+	})
+	return k
+}
+
+func headerOps(s *Statement, e *environment) ([]state.Op, error) {
+	if len(s.Args) == 0 {
+		return nil, nil
+	}
+	rule := s.headerRule()
+	if s.No && s.context == InControl && len(serviceOr(e.view, s.Service).Headers.Of(rule.Header())) == 0 {
+		return nil, notFoundError(fmt.Errorf("no rule for header %s", rule.Header()))
+	}
+	return []state.Op{state.SetHeader{Service: s.Service, Rule: rule}}, nil
+}
+
+// headerRule returns the rule of a `header` statement. Its value keeps the distances between words.
+func (s *Statement) headerRule() state.HeaderRule {
+	rule := state.HeaderRule{Response: s.Args[0].Text == "response", Name: s.Args[1].Text}
+	if s.No {
+		return rule
+	}
+	rule.Action, rule.Name = state.HeaderSet+state.HeaderAction(slices.Index(state.HeaderActions, s.Args[1].Text)), s.Args[2].Text
+	for i, word := range s.Args[3:] {
+		if before := s.Args[i+2]; i > 0 {
+			rule.Value += strings.Repeat(" ", max(1, word.Column-before.Column-len(before.Text)))
+		}
+		rule.Value += word.Text
+	}
+	return rule
+}
+
+func headerLines(s *state.Service) (all []string) {
+	for _, rule := range s.Headers {
+		all = append(all, rule.String())
+	}
+	return all
+}
+
+// rules reports rules that no request would meet, and values that are probably mistyped.
+func (c *checks) rules(s *state.Service) {
+	unparsed := !c.getsRequests(s)
+	if unparsed {
+		c.noEffect(s, "http", state.OptCookie, state.OptResponseTimeout)
+	}
+	for _, rule := range s.Headers {
+		at := position{s.Name, "header " + rule.Header(), 0}
+		switch inside := strings.Trim(rule.Value, `"`); {
+		case unparsed: // an error, since a rule may be all that keeps a forged header from a server
+			c.errorf(at, "header needs http")
+			return
+		case rule.Value == `"`+inside+`"` && !strings.Contains(inside, `"`) && strings.ContainsAny(inside, " =$"):
+			c.warnf(at, "header %s: the quotes are sent as part of the value", rule.Name)
+		}
+	}
+	c.sharedCookies(s)
+}
+
+// getsRequests reports whether the clients of s are parsed as HTTP. That depends on the service that
+// listens, so it is assumed of a service that nothing leads to yet.
+func (c *checks) getsRequests(s *state.Service) bool {
+	if s.Listen.Text != "" {
+		return s.HTTP.Heads && connects(s)
+	}
+	for _, from := range c.View.Services {
+		for _, route := range from.Routes {
+			if route.To == s.Name && from.Listen.Text != "" && !from.HTTP.Heads {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// sharedCookies warns about two services under one host name that would overwrite each other's
+// cookie.
+func (c *checks) sharedCookies(entry *state.Service) {
+	owners := map[[2]string]string{} // by host name and cookie name
+	for _, pattern := range entry.Routes.Patterns() {
+		to := c.View.Service(entry.Routes[pattern].To)
+		if to == nil || to.HTTP.Cookie == "" {
+			continue
+		}
+		host, _ := state.SplitPattern(pattern)
+		key := [2]string{host, to.HTTP.Cookie}
+		if _, whole := entry.Routes[host]; !whole && len(entry.Servers) > 0 && entry.HTTP.Cookie == to.HTTP.Cookie {
+			owners[key] = entry.Name // it gets the other paths
+		}
+		if other := owners[key]; other != "" && other != to.Name {
+			c.warnf(position{to.Name, "cookie", 0}, "service %s also sets the cookie %s for %s: use another name, or browsers lose their server", other, to.HTTP.Cookie, host)
+		}
+		owners[key] = to.Name
+	}
+}

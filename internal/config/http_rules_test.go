@@ -1,0 +1,102 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+func TestRulesAreReadAndWritten(t *testing.T) {
+	first := planned(t, `defaults
+header response set Server pen
+header response add Via pen
+service a
+listen 80
+http
+cookie route
+response_timeout 2.5
+header request set X-Real-IP $client
+header response add Link </a>;  title="a#b" # a comment
+header response remove server
+no header response via
+route */app b strip
+service b
+redirect https
+redirect to https://b.test$path 308
+service c
+redirect to /b
+redirect https
+respond 410
+`)
+	a := first.View.Service("a")
+	equal(t, "rules", headerLines(a), []string{"header request set X-Real-IP $client", `header response add Link </a>;  title="a#b"`, "header response remove server"})
+	equal(t, "routes", routeLines(a), []string{"route */app b strip"})
+	equal(t, "settings", []state.HTTP{a.HTTP, first.View.Service("b").HTTP, first.View.Service("c").HTTP}, []state.HTTP{
+		{Heads: true, Cookie: "route", ResponseTimeout: 2500},
+		{RedirectTo: state.Redirect{URL: "https://b.test", WithPath: true, Status: 308}},
+		{RedirectPort: 443, Respond: 410},
+	})
+	if ops := state.Diff(first.View, planned(t, writtenPlan(t, first)).View); len(ops) > 0 {
+		t.Errorf("written and read, it differs by %v", ops)
+	}
+}
+
+func TestDifferencesOfRulesForOneHeader(t *testing.T) {
+	const same = "listen 80\nhttp\nheader request add A 1\nheader response add A 3\n"
+	got := Differences(planned(t, same+"header request add A 2\n").View, planned(t, same+"header request add A 3\nheader request add A 4\n").View)
+	subject := Subjects(state.SetHeader{Rule: state.HeaderRule{Name: "a"}})
+	equal(t, "differences", got, []Difference{{"header request add A 2", false, subject}, {"header request add A 3", true, subject}, {"header request add A 4", true, subject}})
+}
+
+func TestMistakesInRules(t *testing.T) {
+	for line, want := range map[string]string{
+		"header request set Content-Length 1": "Content-Length is about the framing",
+		"header request set X-A":              "X-A needs a value",
+		"header request del X-A":              "expected set, add or remove",
+		"header request set X-A $remote_addr": "unknown variable $remote_addr",
+		"header request set X-A b #c":         "starts a comment",
+		"header request":                      "without a value",
+		"cookie a=b":                          "no cookie name",
+		"respond 101":                         "no status from 200 to 599",
+		"redirect to":                         "write to URL",
+		"redirect to example.com":             "neither a URL",
+		"redirect to https://a.test 303":      "not 301, 302, 307 or 308",
+		"redirect to https://$host/":          "the only variable is $path",
+		"redirect to /$path":                  "leave out the one before it",
+		"redirect https 0":                    "a number from 1 to 65535",
+		"redirect http":                       "expected https, or to URL",
+		"route a.test shop strip":             "no path to strip",
+		"response_timeout 0":                  "response_timeout",
+	} {
+		if _, reply := ParseControl(line); reply == nil || !strings.Contains(reply.Text, want) {
+			t.Errorf("%s: got %+v, want an error with %q", line, reply, want)
+		}
+	}
+}
+
+func TestCheckOfRules(t *testing.T) {
+	const server = "server 0 address 10.0.0.2 port 80\n"
+	for text, want := range map[string]string{
+		"http\nrespond 200\n":                                                       "",
+		"http\nroute * gone\nservice gone\nredirect to /\n":                         "",
+		"respond 200\n":                                                             "2 error: respond needs http",
+		"route * gone\nservice gone\nredirect to /\n":                               "4 error: service gone: redirect needs http",
+		"http\nrespond 200\nredirect to /\n":                                        "3 error: respond and redirect to both",
+		"header request remove A\n" + server:                                        "2 error: header needs http",
+		"cookie a\n" + server:                                                       "2 warning: cookie has no effect without http",
+		"http\nheader response set A \"max-age=1\"\n" + server:                      "3 warning: header A: the quotes are sent",
+		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\n":    "8 warning: service shop: service default also sets the cookie a",
+		"http\ncookie a\nroute a.test shop\n" + server + shopService + "cookie a\n": "",
+	} {
+		statements := read(t, "listen 8080\n"+text)
+		got := ""
+		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+			got += fmt.Sprintf("%d %s: %s\n", f.Line, f.Severity, f.What)
+		}
+		if !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}

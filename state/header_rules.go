@@ -1,0 +1,233 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Bounds of header rules. With them a rule fits into a line of a file.
+const (
+	MaxHeaderRules = 64 // of one service
+	maxHeaderName  = 128
+	maxHeaderValue = 3800
+)
+
+// HeaderAction is what a rule does to a header.
+type HeaderAction uint8
+
+// The actions.
+const (
+	HeaderUnruled HeaderAction = iota // only in SetHeader: the header has no rules any more
+	HeaderSet
+	HeaderAdd
+	HeaderRemove
+)
+
+// HeaderActions are the words for HeaderSet, HeaderAdd and HeaderRemove.
+var HeaderActions = []string{"set", "add", "remove"}
+
+// HeaderRule changes one header of each request or of each response.
+type HeaderRule struct {
+	Response bool
+	Action   HeaderAction
+	Name     string
+	Value    string // see SplitHeaderValue; empty for HeaderRemove
+}
+
+// HeaderRules are the rules of a service, sorted by Header: rules for different headers have no
+// order. Of those for one header only the first may be other than HeaderAdd, since it would undo the
+// earlier ones.
+type HeaderRules []HeaderRule
+
+// SetHeader adds a rule to a service, from level 4 on. Unless its action is HeaderAdd, it replaces
+// the earlier rules for its header. A rule that is there already is not added again.
+type SetHeader struct {
+	Service string
+	Rule    HeaderRule
+}
+
+func (SetHeader) op() opcode { return opSetHeader }
+
+func (o SetHeader) String() string { return servicePrefix(o.Service) + quoteText(o.Rule.String()) }
+
+func (r HeaderRule) direction() string {
+	if r.Response {
+		return "response"
+	}
+	return "request"
+}
+
+// Header identifies what the rule is about, as in "request x-real-ip".
+func (r HeaderRule) Header() string { return r.direction() + " " + strings.ToLower(r.Name) }
+
+// String returns the rule as a line of a file.
+func (r HeaderRule) String() string {
+	if r.Action == HeaderUnruled || r.Action > HeaderRemove {
+		return "no header " + r.direction() + " " + r.Name
+	}
+	return strings.TrimSuffix("header "+r.direction()+" "+HeaderActions[r.Action-1]+" "+r.Name+" "+r.Value, " ")
+}
+
+// connectionHeaders say where a message ends, or concern only one connection (RFC 9110, 7.6.1).
+var connectionHeaders = []string{
+	"connection", "content-length", "http2-settings", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade",
+}
+
+// Check returns an error if the rule is malformed, or could break the framing of a message.
+func (r HeaderRule) Check() error {
+	hasValue := r.Action == HeaderSet || r.Action == HeaderAdd
+	switch name := strings.Map(cgiLetter, r.Name); {
+	case r.Action > HeaderRemove:
+		return errors.New("unknown action")
+	case !isToken(r.Name) || len(r.Name) > maxHeaderName:
+		return fmt.Errorf("%.140q is no header name: it has up to %d letters, digits and '-', and no colon", r.Name, maxHeaderName)
+	case slices.Contains(connectionHeaders, name):
+		return fmt.Errorf("%s is about the framing or the connection, which no rule may change", r.Name)
+	case name == "host" && !r.Response && (r.Action == HeaderAdd || r.Action == HeaderRemove):
+		return errors.New("a request has exactly one Host: use set")
+	case hasValue && r.Value == "":
+		return fmt.Errorf("%s needs a value", r.Name)
+	case !hasValue && r.Value != "":
+		return fmt.Errorf("%s is removed whatever its value is: leave that out", r.Name)
+	case len(r.Value) > maxHeaderValue:
+		return fmt.Errorf("a value has %d bytes at most", maxHeaderValue)
+	case strings.TrimSpace(r.Value) != r.Value || strings.Contains(" "+r.Value, " #"):
+		return errors.New("a value has no blanks around it, and no word that begins with #, which starts a comment in a file")
+	}
+	_, err := SplitHeaderValue(r.Value)
+	return cmp.Or(checkText(r.Value), err)
+}
+
+// cgiLetter maps the spellings of a name that CGI cannot tell apart to one.
+func cgiLetter(r rune) rune {
+	switch {
+	case 'A' <= r && r <= 'Z':
+		return r + 'a' - 'A'
+	case 'a' <= r && r <= 'z', '0' <= r && r <= '9':
+		return r
+	}
+	return '-'
+}
+
+// isToken reports whether s is a token of RFC 9110, 5.6.2 that does not begin a comment.
+func isToken(s string) bool {
+	return s != "" && s[0] != '#' && !strings.ContainsFunc(s, func(r rune) bool {
+		return cgiLetter(r) == '-' && !strings.ContainsRune("!#$%&'*+-.^_`|~", r)
+	})
+}
+
+// Variable is a fact about a request that a header's value can contain.
+type Variable uint8
+
+// The variables.
+const (
+	VarNone Variable = iota
+	VarClient
+	VarHost
+	VarScheme
+	VarPort
+	VarCertSubject
+)
+
+var variableNames = []string{"$client", "$host", "$scheme", "$port", "$client_cert_subject"}
+
+// ValuePart is a literal text and the variable that follows it, if any.
+type ValuePart struct {
+	Text     string
+	Variable Variable
+}
+
+// SplitHeaderValue splits a value at its variables. "$$" stands for a dollar sign.
+func SplitHeaderValue(value string) (parts []ValuePart, _ error) {
+	for value != "" {
+		text, rest, found := strings.Cut(value, "$")
+		if !found || strings.HasPrefix(rest, "$") {
+			parts, value = append(parts, ValuePart{Text: value[:len(value)-len(rest)]}), strings.TrimPrefix(rest, "$")
+			continue
+		}
+		value = strings.TrimLeftFunc(rest, func(r rune) bool { return r == '_' || cgiLetter(r) != '-' })
+		name := "$" + rest[:len(rest)-len(value)]
+		i := slices.Index(variableNames, name)
+		if i < 0 {
+			return nil, fmt.Errorf("unknown variable %.40s: there are %s, and $$ for a dollar sign", name, strings.Join(variableNames, ", "))
+		}
+		parts = append(parts, ValuePart{text, Variable(i + 1)})
+	}
+	return parts, nil
+}
+
+// Of returns the rules for one Header.
+func (all HeaderRules) Of(header string) HeaderRules {
+	from, to := all.span(header)
+	return all[from:to]
+}
+
+// span returns where the rules for a header are, or would be.
+func (all HeaderRules) span(header string) (from, to int) {
+	from, _ = slices.BinarySearchFunc(all, header, func(r HeaderRule, header string) int { return cmp.Compare(r.Header(), header) })
+	for to = from; to < len(all) && all[to].Header() == header; {
+		to++
+	}
+	return from, to
+}
+
+// with returns the rules after a SetHeader, and nil if none is left. It does not change all.
+func (all HeaderRules) with(r HeaderRule) HeaderRules {
+	from, to := all.span(r.Header())
+	switch {
+	case r.Action == HeaderUnruled:
+		return slices.Concat(all[:from], all[to:])
+	case r.Action != HeaderAdd:
+		return slices.Concat(all[:from], HeaderRules{r}, all[to:])
+	case slices.Contains(all, r):
+		return all
+	}
+	return slices.Concat(all[:to], HeaderRules{r}, all[to:])
+}
+
+func (d *viewDraft) setHeader(o SetHeader) error {
+	if err := o.Rule.Check(); err != nil {
+		return err
+	}
+	s, err := d.writableService(o.Service)
+	if err != nil {
+		return err
+	}
+	if s.Headers = s.Headers.with(o.Rule); len(s.Headers) > MaxHeaderRules {
+		return fmt.Errorf("%d header rules are the most", MaxHeaderRules)
+	}
+	return nil
+}
+
+// diffHeaders returns what makes the header rules of one service into those of another. Those that
+// go come first, to make room.
+func diffHeaders(from, to *Service) (ops []SetHeader) {
+	changed := func(r HeaderRule) bool { return !slices.Equal(from.Headers.Of(r.Header()), to.Headers.Of(r.Header())) }
+	for _, r := range from.Headers {
+		if r == from.Headers.Of(r.Header())[0] && changed(r) {
+			ops = append(ops, SetHeader{to.Name, HeaderRule{Response: r.Response, Name: r.Name}})
+		}
+	}
+	for _, r := range to.Headers {
+		if changed(r) {
+			ops = append(ops, SetHeader{to.Name, r})
+		}
+	}
+	return ops
+}
+
+// mergeHeaders is Merge for the header rules of a service. The rules for one header count as one
+// setting.
+func mergeHeaders(base, want, have *Service) HeaderRules {
+	merged, ops := have.Headers, diffHeaders(base, want)
+	for _, o := range ops {
+		merged = merged.with(HeaderRule{Response: o.Rule.Response, Name: o.Rule.Name})
+	}
+	for _, o := range ops {
+		merged = merged.with(o.Rule)
+	}
+	return merged
+}

@@ -1,0 +1,138 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Redirect sends all clients of a service to another URL. The zero value sends none.
+type Redirect struct {
+	URL      string
+	WithPath bool // the request's path and query follow the URL
+	Status   int
+}
+
+const (
+	pathVariable    = "$path"
+	defaultRedirect = 302
+	maxRedirectURL  = 2048
+)
+
+// ParseRedirect parses "to URL [STATUS]", or nothing.
+func ParseRedirect(text string) (r Redirect, _ error) {
+	if text == "" {
+		return r, nil
+	}
+	words := strings.Split(text, " ")
+	if len(words) < 2 || len(words) > 3 || words[0] != "to" {
+		return r, errors.New("write to URL [301|302|307|308]")
+	}
+	if r.Status = defaultRedirect; len(words) == 3 {
+		if !slices.Contains([]string{"301", "302", "307", "308"}, words[2]) {
+			return Redirect{}, fmt.Errorf("status %.20q is not 301, 302, 307 or 308", words[2])
+		}
+		r.Status, _ = strconv.Atoi(words[2])
+	}
+	r.URL, r.WithPath = strings.CutSuffix(words[1], pathVariable)
+	if err := r.checkURL(); err != nil {
+		return Redirect{}, err
+	}
+	return r, nil
+}
+
+func (r Redirect) checkURL() error {
+	u, err := url.Parse(r.URL)
+	switch {
+	case len(r.URL) > maxRedirectURL:
+		return fmt.Errorf("a URL has %d characters at most", maxRedirectURL)
+	case strings.Contains(r.URL, "$"):
+		return errors.New("the only variable is " + pathVariable + ", at the end of the URL; write %24 for a dollar sign")
+	case strings.ContainsFunc(r.URL, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return errors.New("a URL is ASCII: use percent-encoding, and xn-- for names")
+	case err != nil || !strings.HasPrefix(r.URL, "/") && (u.Scheme == "" || u.Host == ""):
+		return fmt.Errorf("%q is neither a URL like https://example.com/ nor a path that begins with /", r.URL)
+	case r.WithPath && strings.HasSuffix(r.URL, "/"): // "/" and "/host" would name another host
+		return errors.New(pathVariable + " begins with a slash: leave out the one before it")
+	}
+	return nil
+}
+
+// String returns what ParseRedirect reads.
+func (r Redirect) String() string {
+	if r.URL == "" {
+		return ""
+	}
+	text := "to " + r.URL
+	if r.WithPath {
+		text += pathVariable
+	}
+	if r.Status != defaultRedirect {
+		text += " " + strconv.Itoa(r.Status)
+	}
+	return text
+}
+
+// redirectPortOption and redirectToOption are the two rows of `redirect`. Setting either replaces
+// the other, so that `no redirect` and `redirect https` need no newer state level than their own.
+func redirectPortOption() option {
+	o := rangeOption("redirect", func(t optionTarget) *int { return &t.HTTP.RedirectPort }, 0, 65535)
+	o.set = func(t optionTarget, v Value) { t.HTTP.RedirectPort, t.HTTP.RedirectTo = v.num, Redirect{} }
+	return o
+}
+
+func redirectToOption() option {
+	o := parsedOption("redirect", ParseRedirect, func(t optionTarget) *Redirect { return &t.HTTP.RedirectTo })
+	o.set = func(t optionTarget, v Value) {
+		if t.HTTP.RedirectTo, _ = ParseRedirect(v.text); v.text != "" {
+			t.HTTP.RedirectPort = 0
+		}
+	}
+	return o
+}
+
+// Status is the status of a final response; 0: none.
+type Status int
+
+// ParseStatus parses a status from 200 to 599, or nothing.
+func ParseStatus(text string) (Status, error) {
+	n, _ := strconv.Atoi(text)
+	if text != "" && (n < 200 || n > 599 || len(text) != 3) {
+		return 0, fmt.Errorf("%.20q is no status from 200 to 599", text)
+	}
+	return Status(n), nil
+}
+
+// String returns what ParseStatus reads.
+func (s Status) String() string {
+	if s == 0 {
+		return ""
+	}
+	return strconv.Itoa(int(s))
+}
+
+// AnswersAll reports whether the service answers every request by itself.
+func (h *HTTP) AnswersAll() bool { return h.Respond != 0 || h.RedirectTo.URL != "" }
+
+// CheckCookieName returns an error if name is neither empty nor valid for a cookie.
+func CheckCookieName(name string) error {
+	if name != "" && (!isToken(name) || len(name) > 64) {
+		return fmt.Errorf("%.80q is no cookie name: it has up to 64 letters, digits, '-', '_' and '.'", name)
+	}
+	return nil
+}
+
+func cookieOption() option {
+	o := textOption("cookie", func(t optionTarget) *string { return &t.HTTP.Cookie })
+	o.parse = CheckCookieName
+	return o
+}
+
+func responseTimeoutOption() option {
+	o := millisecondsOption("response_timeout", func(t optionTarget) *int { return &t.HTTP.ResponseTimeout })
+	o.low = 0
+	return o
+}
