@@ -56,7 +56,7 @@ func (l *Lab) routeClients() error {
 	if err := l.clients.do(func() error { return set("ipv6/ip_nonlocal_bind", "1") }); err != nil {
 		return err
 	}
-	lines := fmt.Sprintf("addr flush dev eth0\n%s\nroute add local %s dev lo", uplink("eth0", 0, routerHost), clients6)
+	lines := fmt.Sprintf("addr flush dev eth0 to %s\n%s\nroute add local %s dev lo", front, uplink("eth0", 0, routerHost), clients6)
 	if err := l.clients.dual("eth0", lines); err != nil {
 		return err
 	}
