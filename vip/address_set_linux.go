@@ -82,7 +82,7 @@ func (v *VIP) changeAddresses() {
 	before := v.set.Load().addrs
 	gone := slices.DeleteFunc(slices.Clone(before), func(a netip.Addr) bool { return slices.Contains(next.addrs, a) })
 	if len(gone) > 0 {
-		if _, err := removeOwnAddresses(gone); err != nil {
+		if _, err := removeRoutesAndAddresses(v.cfg.Route.Table, gone); err != nil {
 			v.log.Warn("addresses that are not wanted any more can not be removed yet", "err", err)
 			return // the next check retries
 		}

@@ -6,7 +6,7 @@ import (
 )
 
 // RemoveLeftovers cleans up after a process that was killed together with its guard: it removes the
-// addresses, then the cluster's tables and any other of pen's that drop these addresses. It leaves
+// routes and addresses, then the cluster's tables and any other of pen's that drop these addresses. It leaves
 // alone the addresses of a running process, which may be another cluster's. It returns the number
 // of addresses removed.
 //
@@ -21,7 +21,7 @@ func RemoveLeftovers(cfg Config) (int, error) {
 	for _, a := range cfg.Addresses {
 		addrs = append(addrs, a.Prefix.Addr())
 	}
-	gone, err := removeOwnAddresses(addrs)
+	gone, err := removeRoutesAndAddresses(cfg.Route.Table, addrs)
 	if err != nil || cfg.fenceless {
 		return gone, err // keep the fence while an address may remain
 	}
