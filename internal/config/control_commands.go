@@ -10,6 +10,7 @@ import (
 
 // queryKeywords change no setting. Most are answered by the daemon.
 var queryKeywords = []Keyword{
+	certificatesKeyword,
 	clientKeyword,
 	clusterKeyword,
 	queryKeyword("close", "close a connection at once", optionalInt("N")),

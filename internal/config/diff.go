@@ -100,11 +100,11 @@ func globalLines(v *state.View) []settingLine {
 	if v.Global.GeoIPDB == "" {
 		geo = "no geoip_db"
 	}
-	return []settingLine{
+	return append([]settingLine{
 		{fmt.Sprint("control_acl ", v.Global.ControlACL), "control_acl"},
 		{fmt.Sprint("drain_timeout ", v.Global.DrainTimeout), "drain_timeout"},
 		{geo, "geoip_db"},
-	}
+	}, acmeLines(v)...)
 }
 
 // serviceLines returns the lines that Write would save for a service.

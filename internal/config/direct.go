@@ -96,8 +96,8 @@ func (c *checks) direct(s *state.Service) {
 	}
 	c.directListen(s, listen)
 	at := position{s.Name, "dsr_if", 0}
-	if s.TLS.Certificate != "" {
-		c.errorf(at, "dsr_if: packets go to the servers as they are, so TLS is for the servers: remove ssl_certificate")
+	if s.TLS.Enabled() {
+		c.errorf(at, "dsr_if: packets go to the servers as they are, so TLS is for the servers: remove %s", tlsKeyword(s))
 	}
 	for i := range s.Servers {
 		c.directServer(s, i)

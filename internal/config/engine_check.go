@@ -12,7 +12,7 @@ func (c *checks) engine(s *state.Service) {
 		switch {
 		case o.Global(), o.HonouredBy(e), isDefault(s, o), c.ineffective[at]:
 			continue
-		case o == state.OptTLSCertificate, o == state.OptServerTLS:
+		case o == state.OptTLSCertificate, o == state.OptACME, o == state.OptServerTLS:
 			continue // errors, since the traffic would silently be unencrypted
 		case e == state.EngineDirect:
 			c.warnf(at, "%v has no effect with dsr_if", o)

@@ -92,9 +92,9 @@ func (c *checks) routes(s *state.Service) {
 
 // routeTarget reports settings of the target service that would not apply to routed clients.
 func (c *checks) routeTarget(at position, from, to *state.Service) {
-	unopened := !from.HTTP.Heads && from.TLS.Certificate == ""
+	unopened := !from.HTTP.Heads && !from.TLS.Enabled()
 	switch {
-	case unopened && (to.TLS.Certificate != "" || to.HTTP.Heads || to.ServerTLS.Mode != state.ServerTLSOff):
+	case unopened && (to.TLS.Enabled() || to.HTTP.Heads || to.ServerTLS.Mode != state.ServerTLSOff):
 		c.errorf(at, "%s: without http and ssl_certificate here TLS passes unopened, so service %s can not have http, ssl_certificate or ssl_servers", at.word, to.Name)
 	case to.TLS.Client > from.TLS.Client:
 		c.errorf(at, "%s would pass by ssl_client_certificate of service %s: only the service that listens talks TLS", at.word, to.Name)

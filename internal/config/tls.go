@@ -119,16 +119,28 @@ func tlsOptionRefuse(s *Statement) *Reply {
 	return nil
 }
 
+// tlsKeyword returns the keyword that has turned on TLS in a service.
+func tlsKeyword(s *state.Service) string {
+	if s.TLS.Certificate == "" {
+		return state.OptACME.String()
+	}
+	return state.OptTLSCertificate.String()
+}
+
 // tls reports TLS settings that conflict or have no effect.
 func (c *checks) tls(s *state.Service) {
 	t := s.TLS
-	if t.Certificate == "" {
+	if !t.Enabled() {
 		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN)
 		return
 	}
-	at := position{s.Name, "ssl_certificate", 0}
+	if t.Certificate == "" {
+		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSOCSP)
+	}
+	c.acme(s)
+	at := position{s.Name, tlsKeyword(s), 0}
 	if s.Protocol == state.UDP {
-		c.errorf(at, "TLS is for TCP: protocol udp and ssl_certificate do not go together")
+		c.errorf(at, "TLS is for TCP: protocol udp and %s do not go together", at.word)
 	}
 	if t.Client != state.ClientCertificateOff && t.CAFile == "" && t.CAPath == "" {
 		c.warnf(position{s.Name, "ssl_client_certificate", 0}, "clients' certificates may be of any authority that this system trusts: name yours with ssl_ca_file")

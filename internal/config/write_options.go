@@ -13,7 +13,7 @@ var extensionOptions = []state.Option{
 	state.OptKeepalive, state.OptTransparent, state.OptDummy, state.OptIdlers, state.OptSource, state.OptProxyOut, state.OptProxyIn,
 	state.OptResolve, state.OptFollow, state.OptSlowStart,
 	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSCiphers,
-	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN,
+	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN, state.OptACME,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
 	state.OptDirectLink, state.OptTarpit,
 	state.OptForwarded, state.OptHTTPReuse, state.OptHTTPLog, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,

@@ -62,6 +62,9 @@ func (w writer) defaultService(s *state.Service, v *state.View, l *Local) {
 	w.extensions(s)
 	w.line("drain_timeout %d", v.Global.DrainTimeout)
 	w.text("geoip_db", v.Global.GeoIPDB)
+	for _, l := range acmeLines(v) {
+		w.line("%s", l.text)
+	}
 	w.text("access_log", l.AccessLog)
 	w.line("access_log_format %s", accessFormat(l))
 	w.flag("abort_on_error", l.AbortOnError)

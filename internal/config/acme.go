@@ -1,0 +1,102 @@
+package config
+
+import (
+	"fmt"
+	"net/mail"
+	"net/url"
+	"slices"
+	"strings"
+
+	"pen/state"
+)
+
+// acmeKeywords configure the certificates that pen orders and renews itself.
+var acmeKeywords = []Keyword{
+	{
+		Name: "acme", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
+		Args:    []Arg{{Name: "NAME ...", Type: TypeWords}},
+		Help:    "use TLS to clients, with certificates for these host names that pen orders and renews",
+		details: []string{"it needs acme_account, and the CA must reach each name on port 80 or 443", "`certificates` shows their state"},
+		check: func(s *Statement) *Error {
+			for i, a := range s.Args {
+				if _, err := state.ParseACMEName(a.Text); err != nil {
+					return &Error{Pos: s.at(i), What: fmt.Sprintf("acme %q: %v", a.Text, err)}
+				}
+			}
+			return nil
+		},
+		ops:   acmeOps,
+		reply: queryReply(func(s *state.Settings) string { return s.TLS.ACME }),
+	},
+	acmeSetting(state.OptACMEAccount, "EMAIL", "contact address for the CA of acme; this line accepts the CA's terms of service",
+		"a mail address, such as admin@example.com", func(text string) bool {
+			a, err := mail.ParseAddress(text)
+			return err == nil && a.Address == text
+		}),
+	acmeSetting(state.OptACMEServer, "URL", "directory of the CA of acme; the default is Let's Encrypt",
+		"a URL that begins with https://, without a password", func(text string) bool {
+			u, err := url.Parse(text)
+			return err == nil && u.Scheme == "https" && u.Hostname() != "" && u.User == nil
+		}),
+	fileKeyword(state.OptACMECAFile, "FILE", "CA certificates for verifying acme_server; the default is the system's"),
+}
+
+var certificatesKeyword = Keyword{
+	Name: "certificates", Kind: KindRead, Contexts: InControl, NotOriginal: true,
+	Args: []Arg{{Name: "renew", Type: TypeEnum, Among: []string{"renew"}, Optional: true}, {Name: "NAME", Type: TypeText, Optional: true}},
+	Help: "list the certificates of acme with expiry, next attempt and last error; renew: order one now",
+}
+
+func acmeOps(s *Statement, _ *environment) ([]state.Op, error) {
+	if !s.No && len(s.Args) == 0 {
+		return nil, nil
+	}
+	var names []string
+	for _, text := range s.texts(0) {
+		if name, _ := state.ParseACMEName(text); !slices.Contains(names, name) { // it was checked
+			names = append(names, name)
+		}
+	}
+	return []state.Op{set(s, state.OptACME, state.Text(strings.Join(names, " ")))}, nil
+}
+
+// acmeSetting builds a keyword for a global text.
+func acmeSetting(o state.Option, arg, help, want string, valid func(string) bool) Keyword {
+	k := textKeyword(o, Arg{Name: arg, Type: TypeText}, help)
+	k.PerService, k.reply = false, fileKeyword(o, arg, help).reply
+	k.check = func(s *Statement) *Error {
+		if len(s.Args) == 0 || valid(s.Args[0].Text) {
+			return nil
+		}
+		return &Error{Pos: s.at(0), What: fmt.Sprintf("%q for %v", s.Args[0].Text, o), Want: want}
+	}
+	return k
+}
+
+// acmeLines returns the global settings of ACME as Write saves them.
+func acmeLines(v *state.View) (all []settingLine) {
+	for _, o := range []state.Option{state.OptACMEAccount, state.OptACMEServer, state.OptACMECAFile} {
+		text := "no " + o.String()
+		if value := v.Global.Get(o).Text(); value != "" {
+			text = o.String() + " " + value
+		}
+		all = append(all, settingLine{text, o.String()})
+	}
+	return all
+}
+
+// acme reports what keeps a service's certificates from being ordered or kept.
+func (c *checks) acme(s *state.Service) {
+	at := position{s.Name, "acme", 0}
+	switch n := len(c.View.ACMENames()); {
+	case s.TLS.ACME == "":
+	case s.Listen.Text == "":
+		c.warnf(at, "acme has no effect without listen: put the names into the service that listens")
+	case c.View.Global.ACME.Account == "":
+		c.errorf(at, "acme needs acme_account EMAIL, which accepts the terms of the CA")
+	case n > state.MaxACMENames:
+		c.errorf(at, "acme: the services have %d names, and %d are the most", n, state.MaxACMENames)
+	case c.Local.DataDir == "" && !c.Local.Clustered():
+		c.warnf(at, "acme without data_dir orders new certificates at each start, and Let's Encrypt issues five a week for a name: add data_dir")
+	}
+}
