@@ -1,7 +1,6 @@
 package docs_test
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
@@ -25,11 +24,11 @@ func TestImportedExampleIsWhatComesOut(t *testing.T) {
 		}
 		names = append(names, name)
 	}
-	var got bytes.Buffer
-	if _, err := importer.Import(&got, names...); err != nil {
+	files, _, err := importer.Import(importer.Options{}, names...)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if got.String() != example["pen"] {
-		t.Errorf("got\n%s\nbut the page has\n%s", got.String(), example["pen"])
+	if got := string(files[0].Text); got != example["pen"] {
+		t.Errorf("got\n%s\nbut the page has\n%s", got, example["pen"])
 	}
 }

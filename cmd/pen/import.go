@@ -1,21 +1,20 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 
+	"pen/internal/admin/firststart"
+	"pen/internal/config"
 	"pen/internal/config/importer"
+	"pen/internal/node/self"
 )
 
 // importFiles translates haproxy and keepalived files. The exit status is failed if something could
 // not be translated, and misuse if no file was produced.
-func importFiles(names []string) int {
-	var file bytes.Buffer
-	notes, err := importer.Import(&file, names...)
-	if err == nil {
-		_, err = file.WriteTo(os.Stdout)
-	}
+func importFiles(line *config.CommandLine) int {
+	notes, err := writeImport(line)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "import:", err)
 		return misuse
@@ -24,4 +23,27 @@ func importFiles(names []string) int {
 		return failed
 	}
 	return ok
+}
+
+func writeImport(line *config.CommandLine) (notes *importer.Notes, err error) {
+	var given config.Local
+	for i := range line.Statements {
+		line.Statements[i].Set(&given)
+	}
+	o := importer.Options{Peers: given.Peers}
+	o.Own, _ = self.Addresses() // without them the notes say which node is assumed
+	if line.Output != "" {
+		if o.Dir, err = filepath.Abs(line.Output); err != nil {
+			return nil, err
+		}
+	}
+	files, notes, err := importer.Import(o, line.Import...)
+	switch {
+	case err != nil:
+	case o.Dir == "":
+		_, err = os.Stdout.Write(files[0].Text)
+	default:
+		err = firststart.WriteImported(o.Dir, files, os.Stdout)
+	}
+	return notes, err
 }

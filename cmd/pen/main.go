@@ -80,7 +80,7 @@ func run(args []string) int {
 		return complete(line.Completion)
 	case line.Import != nil:
 		stop()
-		return importFiles(line.Import)
+		return importFiles(line)
 	case line.Check:
 		stop() // nothing is to be undone: a signal ends it at once
 		return check(context.Background(), line)

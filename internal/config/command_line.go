@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 
 	"pen/internal/host/instance"
@@ -28,6 +29,7 @@ type CommandLine struct {
 	Takeover   string        // control socket of the process to take over from
 	Completion string        // a shell
 	Import     []string      // files of haproxy and keepalived to translate
+	Output     string        // the directory into which the import writes; empty: standard output
 	Install    *Installation // of a Windows service; nil: not requested
 
 	positional []Statement
@@ -115,14 +117,17 @@ func (a *arguments) usageError(option, what string) {
 // imports takes the positional words of --import, which are files.
 func (a *arguments) imports() {
 	if a.Import == nil {
+		if a.Output != "" {
+			a.usageError("--output", "is only for --import")
+		}
 		return
 	}
 	a.Import, a.words = append(a.Import, a.words...), nil
 	switch {
 	case len(a.Import) > 2:
 		a.usageError("--import", "takes one file or two: haproxy.cfg keepalived.conf")
-	case len(a.Statements) > 0 || a.Local.File != "" || a.Check:
-		a.usageError("--import", "takes no other option; it writes the file to standard output: pen --import haproxy.cfg > pen.conf")
+	case slices.ContainsFunc(a.Statements, func(s Statement) bool { return s.Keyword.Name != "peers" }) || a.Local.File != "" || a.Instance != "" || a.Check:
+		a.usageError("--import", "takes no other option than --peers and --output; without the latter it writes the file to standard output: pen --import haproxy.cfg > pen.conf")
 	}
 }
 

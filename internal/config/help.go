@@ -117,7 +117,7 @@ func Usage() string {
 	b.WriteString(`usage: pen [option ...] [[HOST:]PORT|PATH] [SERVER ...]
        pen --check [--json] [option ...] ...
        pen --init [option ...] [[HOST:]PORT|PATH] [SERVER ...]
-       pen --import haproxy.cfg [keepalived.conf]
+       pen --import FILE [FILE] [--peers LIST] [--output DIR]
 
 A SERVER is HOST[:PORT[:SOFT[:HARD[:WEIGHT[:PRIO]]]]], with IPv6 addresses in
 brackets, or the path of a Unix socket.
@@ -139,6 +139,7 @@ brackets, or the path of a Unix socket.
                          other arguments; ask for what is missing
   --instance NAME        use the file, state and control socket of the unit pen@NAME
   --import FILE [FILE]   translate haproxy.cfg, keepalived.conf or both into a file for pen
+  --output DIR           with --import: write all instances, keys and scripts into DIR
   --genkey               print a new cluster key
   --release              remove the addresses that a killed pen has left behind
   --takeover SOCKET      replace the pen that listens on this socket; see upgrade

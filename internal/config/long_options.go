@@ -65,6 +65,11 @@ func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 		}
 		a.Import = append(a.Import, value)
 		return true
+	case "output":
+		if a.Output = a.optionValue(value, given); a.Output == "" || !printable(a.Output) {
+			a.usageError("--output", "expected a directory without blanks in its name")
+		}
+		return true
 	case "instance":
 		a.setInstance(a.optionValue(value, given))
 		return true

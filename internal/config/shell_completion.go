@@ -35,6 +35,7 @@ var programOptions = []choice{
 	{"--init", "write the first configuration file, and the key of a cluster"},
 	{"--instance", "use the file, state and control socket of the unit pen@NAME"},
 	{"--import", "translate files of haproxy and keepalived"},
+	{"--output", "with --import: the directory for the new files"},
 	{"--genkey", "print a new key for a cluster"},
 	{"--release", "take away the addresses that a killed pen has left"},
 	{"--takeover", "take the place of the pen whose control socket that is"},
@@ -113,7 +114,7 @@ func enums(context Context) map[string][]string {
 
 // fileOptions lists the options after which a file name stands.
 func fileOptions() []string {
-	all := []string{"--import"}
+	all := []string{"--import", "--output"}
 	for _, k := range table {
 		if worthCompleting(k, InArgs) && len(k.Args) > 0 && k.Args[0].Type == TypePath {
 			all = append(all, "--"+dashed(k.Name))
@@ -222,7 +223,7 @@ func completeFish() string {
 			values = " -x -a " + quote(strings.Join(shells, " "))
 		case "instance":
 			values = " -x"
-		case "import":
+		case "import", "output":
 			values = " -r -F"
 		}
 		fmt.Fprintf(&b, "complete -c pen -l %s%s -d %s\n", name, values, quote(c.help))

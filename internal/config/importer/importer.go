@@ -1,58 +1,151 @@
 package importer
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
-	"io"
+	"net/netip"
 	"os"
+	"path/filepath"
 
 	"pen/internal/config"
+	host "pen/internal/host/instance"
 )
 
-// Import reads one file or two, those of haproxy and of keepalived in either order, and writes
-// a configuration of pen. The notes say what is not in it. An error means that a file can not be
-// read; nothing has been written then.
-func Import(out io.Writer, names ...string) (*Notes, error) {
+// Options are what the old files do not say.
+type Options struct {
+	// Peers are all nodes, which a file for multicast does not name.
+	Peers []config.Peer
+	// Own are the addresses of this machine. They show which node's file is read.
+	Own []netip.Addr
+	// Dir is the absolute directory for which the new files are made: one configuration for each
+	// set of addresses that moves independently, and the scripts that they name. Without it there
+	// is a single file, which has the scripts in comments.
+	Dir string
+
+	lookup func(string) (string, bool) // the variables that haproxy would find; nil: this process's
+}
+
+// A File is one result of an import.
+type File struct {
+	Path string // empty without Options.Dir
+	Text []byte
+
+	Key    string // the path of the cluster key that a configuration needs, if any
+	Script bool   // it is to be executable
+}
+
+// maxParts bounds the instances of one import, each of which is a cluster with its own processes.
+const maxParts = 64
+
+// Import reads one file or two, those of haproxy and of keepalived in either order, and returns the
+// files for pen. The notes say what is not in them. It writes nothing.
+func Import(o Options, names ...string) ([]File, *Notes, error) {
 	var sources []*source
 	for _, name := range names {
 		s, err := readSource(name)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		sources = append(sources, s)
 	}
-	return translate(out, os.LookupEnv, sources...)
+	o.lookup = os.LookupEnv
+	return o.translate(sources...)
 }
 
-// translate is Import of texts, with the variables that haproxy would find.
-func translate(out io.Writer, lookup func(string) (string, bool), sources ...*source) (*Notes, error) {
-	notes := &Notes{}
-	var forHaproxy []*source
-	to := &setup{}
+// importJob is the state of one import.
+type importJob struct {
+	Options
+	at         config.Pos // for notes about the whole
+	notes      *Notes
+	haproxy    []*source
+	keepalived *keepalivedFile
+	parts      []*part
+}
+
+func (o Options) translate(sources ...*source) ([]File, *Notes, error) {
+	j := importJob{Options: o, at: config.Pos{File: sources[0].name}, notes: &Notes{}}
+	j.keepalived = newKeepalivedFile(j.notes)
 	for _, s := range sources {
 		switch {
 		case s.isKeepalived():
-			readKeepalived(s, to, notes)
+			j.keepalived.parse(s)
 		case s.isPen():
-			return nil, fmt.Errorf("%s: is a configuration of pen already", s.name)
+			return nil, nil, fmt.Errorf("%s: is a configuration of pen already", s.name)
 		case s.isHaproxy():
-			forHaproxy = append(forHaproxy, s)
+			j.haproxy = append(j.haproxy, s)
 		default:
-			return nil, fmt.Errorf("%s: neither a configuration of haproxy nor one of keepalived", s.name)
+			return nil, nil, fmt.Errorf("%s: neither a configuration of haproxy nor one of keepalived", s.name)
 		}
 	}
-	if len(forHaproxy) > 0 {
-		h := newHaproxy(notes, lookup)
-		for _, s := range forHaproxy {
+	switch j.parts = j.keepalived.parts(); {
+	case len(j.parts) == 0 && o.Peers != nil:
+		return nil, nil, errors.New("--peers: without a virtual address in a file of keepalived there is no cluster")
+	case len(j.parts) > maxParts && o.Dir != "":
+		return nil, nil, fmt.Errorf("%d independent instances, at most %d: put those that may move together into a vrrp_sync_group", len(j.parts), maxParts)
+	}
+	var files []File
+	if len(j.parts) > 1 && o.Dir != "" {
+		for i := range j.parts {
+			files = append(files, j.files(i)...)
+		}
+	} else {
+		for _, p := range j.parts[min(1, len(j.parts)):] {
+			j.notes.add(missing, p.blocks[0].at, p.blocks[0].subject(2), oneNode+", with the first instance's priority and the checks of all: "+
+				"`--output DIR` writes an instance of pen for each, so that they move independently")
+		}
+		files = j.files(allParts)
+	}
+	j.keepalived.noteUnused()
+	return files, j.notes, nil
+}
+
+const allParts = -1
+
+// files returns the configuration for one of the parts, or for allParts, and its scripts.
+func (j *importJob) files(index int) []File {
+	to := &setup{peers: j.Peers, local: j.Own}
+	k := keepalived{keepalivedFile: j.keepalived, to: to, withHaproxy: len(j.haproxy) > 0}
+	var file File
+	var name host.Name
+	for i, p := range j.parts {
+		if index != allParts && i != index {
+			k.others = append(k.others, p.blocks...)
+		}
+	}
+	k.translate()
+	if len(j.haproxy) > 0 {
+		h := newHaproxy(j.notes, j.lookup)
+		for _, s := range j.haproxy {
 			h.scan(s)
 		}
 		h.finish(to)
 	}
-	to.withoutItself(notes)
-	to.shareTables(notes)
-	if at := (config.Pos{File: sources[0].name}); len(to.services) == 0 && len(forHaproxy) == 0 {
-		notes.add(missing, at, "", "no services: import haproxy.cfg as well, or add `listen` and `server`")
-	} else if len(to.services) == 0 {
-		notes.add(missing, at, "", "nothing is left on which pen could listen: add `listen` and `server`")
+	to.withoutItself(j.notes)
+	switch {
+	case len(to.services) > 0:
+	case len(j.haproxy) > 0:
+		j.notes.add(missing, j.at, "", "nothing is left on which pen could listen: add `listen` and `server`")
+	case !to.clustered():
+		j.notes.add(missing, j.at, "", "no services: import haproxy.cfg as well, or add `listen` and `server`")
 	}
-	return notes, to.write(out, notes)
+	if index != allParts {
+		to.name, to.portOffset = j.parts[index].name, uint16(index+1)
+		name = host.Name(to.name)
+		to.keepOwnServices(index == 0, j.notes)
+	}
+	to.shareTables(j.notes)
+
+	w := writer{notes: j.notes}
+	if j.Dir != "" {
+		file.Path = name.File(j.Dir)
+		if w.dir = filepath.Dir(file.Path); to.clustered() {
+			file.Key = filepath.Join(w.dir, keyFile)
+		}
+	}
+	w.setup(to)
+	var text bytes.Buffer
+	_, _ = w.draft.WriteTo(&text) // a buffer does not fail
+	file.Text = text.Bytes()
+	return append(w.scripts, file)
 }

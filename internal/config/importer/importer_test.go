@@ -30,15 +30,15 @@ func parseSource(t testing.TB, name, text string) *source {
 // translated is the new file, and the notes about the old ones.
 func translated(t testing.TB, sources ...*source) (file, notes string, complete bool) {
 	t.Helper()
-	var out, report bytes.Buffer
-	n, err := translate(&out, noEnvironment, sources...)
+	var report bytes.Buffer
+	files, n, err := Options{lookup: noEnvironment}.translate(sources...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.WriteTo(&report); err != nil {
 		t.Fatal(err)
 	}
-	return out.String(), report.String(), n.Complete()
+	return string(files[0].Text), report.String(), n.Complete()
 }
 
 // The samples show what becomes of whole files: testdata/NAME has the old ones, the new one in

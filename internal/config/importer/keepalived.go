@@ -1,41 +1,65 @@
 package importer
 
 import (
+	"slices"
 	"strings"
 
 	"pen/internal/config"
 )
 
-// keepalived reads a configuration of keepalived.
-type keepalived struct {
-	notes   *Notes
-	to      *setup
+// keepalivedFile is a configuration of keepalived, and which of its lines have been translated.
+type keepalivedFile struct {
+	keepalivedParser
+	root    *block
 	carried map[config.Pos]bool
-
-	instances []*instance
-	tracked   []*block          // interfaces
-	groups    map[string]*block // of virtual servers
 }
 
-func readKeepalived(s *source, to *setup, notes *Notes) {
+func newKeepalivedFile(notes *Notes) *keepalivedFile {
 	root := &block{}
-	p := keepalivedParser{notes: notes, values: map[string]string{}, open: []*block{root}}
-	p.parse(s)
-	k := keepalived{notes: notes, to: to, carried: map[config.Pos]bool{}, groups: map[string]*block{}}
-	for _, b := range root.inner {
-		if b.arg(0) == "virtual_server_group" {
-			k.groups[b.arg(1)] = b
+	return &keepalivedFile{keepalivedParser{notes: notes, values: map[string]string{}, open: []*block{root}}, root, map[config.Pos]bool{}}
+}
+
+// find returns the section of that kind and name, or nil.
+func (f *keepalivedFile) find(kind, name string) *block {
+	for _, b := range f.root.inner {
+		if b.arg(0) == kind && b.arg(1) == name {
+			return b
 		}
 	}
-	for _, b := range root.inner {
-		k.section(b)
+	return nil
+}
+
+// noteUnused reports the lines that no translation has used.
+func (f *keepalivedFile) noteUnused() {
+	for _, at := range f.lines {
+		if !f.carried[at] && !f.notes.hasNote(at) {
+			f.notes.add(needless, at, "", "no effect on the new file")
+		}
+	}
+}
+
+// keepalived translates a keepalivedFile into one setup.
+type keepalived struct {
+	*keepalivedFile
+	to          *setup
+	others      []*block // instances and groups that belong to other setups
+	withHaproxy bool     // pen replaces haproxy as well
+
+	instances []*instance
+	tracked   []tracked
+	paces     []pace
+}
+
+func (k *keepalived) translate() {
+	for _, b := range k.others {
+		k.to.foreign = append(k.to.foreign, addressesOf(b)...)
+	}
+	for _, b := range k.root.inner {
+		if !slices.Contains(k.others, b) {
+			k.section(b)
+		}
 	}
 	k.cluster()
-	for _, at := range p.lines {
-		if !k.carried[at] && !notes.hasNote(at) {
-			notes.add(needless, at, "", "no effect on the new file")
-		}
-	}
 }
 
 func (k *keepalived) markTranslated(at config.Pos) { k.carried[lineOf(at)] = true }
@@ -62,21 +86,24 @@ func (k *keepalived) section(b *block) {
 		k.instance(b)
 	case "virtual_server":
 		k.virtualServer(b)
-	case "vrrp_script":
-		k.script(b)
+	case "vrrp_script", "vrrp_track_process": // translated where they are tracked
 	case "vrrp_sync_group":
 		k.notes.add(needless, b.at, b.arg(0), oneNode)
 		for _, s := range b.inner {
 			if k.hook(s, "GROUP", b.arg(1), 0) {
 				continue
 			}
-			if s.arg(0) == "track_interface" {
-				k.trackInterfaces(s)
+			if trackLists[s.arg(0)] {
+				k.trackList(s)
 				continue
 			}
 			t, ok := instanceWords[s.arg(0)]
-			if !ok { // the instances
+			switch {
+			case ok:
+			case s.arg(0) == "group", s.arg(0) == "global_tracking", s.arg(0) == "sync_group_tracking_weight":
 				t = treatment{severity: needless, text: oneNode}
+			default:
+				t = treatment{severity: missing, text: unknownKeepalived}
 			}
 			k.say(t.severity, s, s.subject(1), t.text)
 		}
@@ -111,12 +138,13 @@ func (k *keepalived) globalDefs(b *block) {
 const (
 	unknownKeepalived = "not known here: look up in the manual of keepalived what it does, and whether it is needed"
 	oneNode           = "all addresses are on one node, and move together"
+	trackProgram      = "pen does not read that: let a program ask for it, and name it in `track exec`"
 	bySystem          = "the system's network settings do that"
 )
 
 var keepalivedSections = merged(
 	unneeded(notNeeded, "net_namespace", "net_namespace_ipvs", "namespace_with_ipsets", "instance", "use_pid_dir", "linkbeat_use_polling", "linkbeat_interfaces", "process_names",
 		"SSL", "garp_group", "vrrp_version", "child_wait_time", "config_save_dir", "local_address_group"),
-	lost("a process of somebody else does not move the address: let a program run `penctl cluster drain`", "vrrp_track_process", "vrrp_track_file", "track_file", "bfd_instance"),
+	lost(trackProgram, "vrrp_track_file", "track_file", "bfd_instance"),
 	lost(bySystem, "static_ipaddress", "static_routes", "static_rules"),
 )

@@ -1,26 +1,28 @@
 package importer
 
 import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 
 	"pen/internal/config"
+	host "pen/internal/host/instance"
 )
 
-// keepalived runs a program for each state, with arguments of its own; pen runs one program for all
-// roles. So the new file names a script, whose text it has in a comment.
+// keepalived runs a program for each event, with arguments of its own; pen runs one program for all
+// roles, and one for all servers. So the new file names scripts that call the old programs.
 
-// notifyScript is where the operator is asked to save it.
-const notifyScript = "/etc/pen/notify"
-
-// hook is a shell command to run when the node gets a role.
+// hook is a shell command to run at an event.
 type hook struct {
-	at            config.Pos
-	role, command string
+	at             config.Pos
+	event, command string
 }
 
 // hookRoles are the words that name a program, with the role for which it runs; none: for all.
-var hookRoles = map[string]string{"notify_master": "holder", "notify_backup": "standby", "notify_fault": "fault", "notify": ""}
+var hookRoles = map[string]string{"notify_master": "holder", "notify_backup": "standby", "notify_fault": "fault", "notify_stop": "stop", "notify": ""}
 
 // roles are those of pen, with their names in keepalived.
 var roles = []struct{ pen, keepalived string }{{"holder", "MASTER"}, {"standby", "BACKUP"}, {"fault", "FAULT"}}
@@ -31,42 +33,94 @@ func (k *keepalived) hook(s *block, kind, name string, priority int) bool {
 	if !ok {
 		return false
 	}
-	k.markTranslated(s.at)
-	if s.arg(1) == "" {
-		k.notes.mistake(s.pos(0), "%s without a program", s.arg(0))
-		return true
-	}
-	for _, role := range roles {
-		switch only {
-		case role.pen:
-			k.to.hooks = append(k.to.hooks, hook{s.at, role.pen, s.arg(1)})
-		case "":
+	switch command := k.hookCommand(s); {
+	case command == "":
+	case only == "":
+		for _, role := range roles {
 			quoted := "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-			command := strings.Join([]string{s.arg(1), kind, quoted, role.keepalived, strconv.Itoa(priority)}, " ")
-			k.to.hooks = append(k.to.hooks, hook{s.at, role.pen, command})
+			k.to.hooks = append(k.to.hooks, hook{s.at, role.pen, strings.Join([]string{command, kind, quoted, role.keepalived, strconv.Itoa(priority)}, " ")})
 		}
+	default:
+		k.to.hooks = append(k.to.hooks, hook{s.at, only, command})
 	}
 	return true
 }
 
-// notify writes the keyword, and the script that calls the programs as keepalived did.
-func (w *writer) notify(hooks []hook) {
-	if len(hooks) == 0 {
-		return
+// hookCommand returns the command line of a notify statement; "" after a mistake.
+func (k *keepalived) hookCommand(s *block) string {
+	k.markTranslated(s.at)
+	words := k.command(s)
+	switch {
+	case len(words) == 0 || strings.TrimSpace(words[0]) == "":
+		k.notes.mistake(s.pos(0), "%s without a program", s.arg(0))
+		return ""
+	case len(words) > 1:
+		k.notes.add(missing, s.at, s.arg(0), "the words after the program name a user and a group, and are left out: arguments belong inside the quotes")
 	}
-	w.add("", line{hooks[0].at, []string{"notify", notifyScript}})
-	w.draft.Comment("", "#!/bin/sh")
-	w.draft.Comment("", `case "$1" in`)
-	for _, role := range roles {
-		w.draft.Comment("", role.pen+")")
-		for _, h := range hooks {
-			if h.role == role.pen {
-				w.draft.Comment("", "    "+h.command)
-				w.notes.add(missing, h.at, "notify", "save the comment below `notify`, without the \"# \" that begins each line, as the executable file "+notifyScript+
-					" on each node; it runs as the user of pen, without capabilities or sudo")
+	return words[0]
+}
+
+// notify writes the keyword for the roles, and its script.
+func (w *writer) notify(hooks []hook) {
+	file := w.script("notify", `"$1"`, hooks)
+	for _, h := range hooks {
+		if h.event == "stop" {
+			w.notes.add(missing, h.at, "notify_stop", "pen reports its end as the role standby: to run this program, add `ExecStopPost="+file+" stop` with systemctl edit")
+		}
+	}
+}
+
+// notifyServers writes the keyword for the servers of all services, and its script.
+func (w *writer) notifyServers(services []*service) {
+	var hooks []hook
+	for _, s := range services {
+		name := s.name
+		if len(services) == 1 { // the file does not name it
+			name = "*"
+		}
+		for i, server := range s.servers {
+			for _, h := range server.hooks {
+				hooks = append(hooks, hook{h.at, fmt.Sprintf("%s/%d/%s", name, i, h.event), h.command})
 			}
 		}
-		w.draft.Comment("", "    ;;")
 	}
-	w.draft.Comment("", "esac")
+	w.script("notify_servers", `"$1/$2/$3"`, hooks)
+}
+
+// script writes a keyword with a script of the same name, which runs the hooks whose event matches
+// subject. It returns the script's path.
+func (w *writer) script(keyword, subject string, hooks []hook) string {
+	if len(hooks) == 0 {
+		return ""
+	}
+	lines := []string{"#!/bin/sh", "case " + subject + " in"}
+	for i, first := range hooks {
+		if slices.ContainsFunc(hooks[:i], func(h hook) bool { return h.event == first.event }) {
+			continue
+		}
+		lines = append(lines, first.event+")")
+		for _, h := range hooks[i:] {
+			if h.event == first.event {
+				lines = append(lines, "    "+h.command)
+			}
+		}
+		lines = append(lines, "    ;;")
+	}
+	lines = append(lines, "esac")
+
+	file, text := path.Join(cmp.Or(w.dir, host.ConfigDir), keyword), asPen
+	w.add("", line{hooks[0].at, []string{keyword, file}})
+	if w.dir != "" {
+		w.scripts = append(w.scripts, File{Path: file, Text: []byte(strings.Join(lines, "\n") + "\n"), Script: true})
+	} else {
+		text = "save the comment below `" + keyword + "`, without the \"# \" that begins each line, as the executable file " + file +
+			" on each node, or import with `--output DIR`; " + text
+		for _, l := range lines {
+			w.draft.Comment("", l)
+		}
+	}
+	for _, h := range hooks {
+		w.notes.add(missing, h.at, keyword, text)
+	}
+	return file
 }

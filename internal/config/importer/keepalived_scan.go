@@ -195,11 +195,11 @@ func scanKeepalived(line string) (words []word, unclosed int) {
 			i++
 			continue
 		case '"':
-			end := strings.IndexByte(line[i+1:], '"')
+			end := closingQuote(line[i+1:])
 			if end < 0 {
 				return nil, i + 1
 			}
-			words = append(words, word{text: line[i+1 : i+1+end], column: i + 1, quoted: true})
+			words = append(words, word{text: strings.ReplaceAll(line[i+1:i+1+end], `\"`, `"`), column: i + 1, quoted: true})
 			i += end + 2
 			continue
 		}
@@ -214,6 +214,19 @@ func scanKeepalived(line string) (words []word, unclosed int) {
 		words = append(words, word{text: line[start:i], column: start + 1})
 	}
 	return words, 0
+}
+
+// closingQuote returns the index of the first double quote that no backslash escapes, or -1.
+func closingQuote(text string) int {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"':
+			return i
+		}
+	}
+	return -1
 }
 
 // isKeepalived reports whether a text has blocks of keepalived.

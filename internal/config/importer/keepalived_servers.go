@@ -56,7 +56,7 @@ func (k *keepalived) virtualServer(b *block) {
 
 // group are the addresses of a virtual_server_group.
 func (k *keepalived) group(b *block) (all [][2]string) {
-	g := k.groups[b.arg(2)]
+	g := k.find("virtual_server_group", b.arg(2))
 	if g == nil {
 		k.notes.mistake(b.pos(2), "there is no virtual_server_group %q", b.arg(2))
 		return nil
@@ -209,7 +209,9 @@ func (k *keepalived) realServer(s *service, b *block) {
 			server.max, _ = strconv.Atoi(w.arg(1))
 			k.markTranslated(w.at)
 		case "notify_up", "notify_down":
-			k.say(missing, w, w.subject(1), "`notify_servers` names one program for all servers, run as FILE SERVICE N up|down REASON")
+			if command := k.hookCommand(w); command != "" {
+				server.hooks = append(server.hooks, hook{w.at, strings.TrimPrefix(w.arg(0), "notify_"), command})
+			}
 		default:
 			if isCheck(w) || inheritedByChecks[w.arg(0)] {
 				continue

@@ -2,12 +2,9 @@ package importer
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-
-	"pen/internal/config"
 )
 
 // instance is a vrrp_instance.
@@ -30,17 +27,25 @@ var instanceWords = merged(
 	lost("the address moves to another MAC address with each takeover, which pen announces: neighbours have to accept gratuitous ARP", "use_vmac", "use_vmac_addr", "vmac_xmit_base", "use_ipvlan", "vmac_addr"),
 	unneeded("established connections end when the address moves, and clients keep their servers", "lvs_sync_daemon_interface", "lvs_sync_daemon_inteface"),
 	lost(noMail, "smtp_alert"),
-	lost("`notify FILE` is told of the roles holder, standby and fault alone: for the end of pen use ExecStopPost= in its unit", "notify_stop", "notify_master_rx_lower_pri"),
+	lost("`notify FILE` is told of the roles holder, standby and fault alone", "notify_master_rx_lower_pri"),
 	lost("pen moves addresses, and no routes or rules: let the program of `notify` set them", "virtual_routes", "virtual_rules"),
-	lost("a process of somebody else does not move the address: let a program run `penctl cluster drain`", "track_process", "track_file", "track_bfd"),
+	lost(trackProgram, "track_file", "track_bfd"),
 )
+
+// trackLists are the words whose entries become `track` lines.
+var trackLists = words("track_script track_process track_interface")
 
 func (k *keepalived) instance(b *block) {
 	k.markTranslated(b.at)
-	i := &instance{block: b, priority: 100}
-	k.instances = append(k.instances, i)
-	if k.to.at == (config.Pos{}) {
-		k.to.at = b.at
+	i := &instance{block: b, priority: defaultPriority}
+	if len(addressesOf(b)) == 0 {
+		k.notes.add(missing, b.at, b.subject(2), "it has no virtual address, and without one pen elects no holder")
+		if k.others != nil { // it belongs to none of the new instances
+			k.markBlockTranslated(b)
+			return
+		}
+	} else {
+		k.instances = append(k.instances, i)
 	}
 	for _, s := range b.inner { // where the addresses are may stand behind them
 		if s.arg(0) == "interface" {
@@ -55,6 +60,17 @@ func (k *keepalived) instance(b *block) {
 	}
 	for _, s := range b.inner { // they are told the priority
 		k.hook(s, "INSTANCE", b.arg(1), i.priority)
+	}
+	if i.state == "MASTER" && i.delay != 0 {
+		k.notes.add(missing, b.at, "nopreempt, preempt_delay", "keepalived ignores them with `state MASTER`, but the new file does as they say: `preempt 1` takes the addresses back at once")
+	}
+	// keepalived tracks the interface of its advertisements, too.
+	has := func(word string) int {
+		return slices.IndexFunc(b.inner, func(s *block) bool { return s.arg(0) == word })
+	}
+	if at := has("interface"); i.link != "" && has("dont_track_primary") < 0 && !slices.ContainsFunc(k.to.vips, func(v vip) bool { return v.link == i.link }) {
+		entry := &block{statement: statement{b.inner[at].at, []word{{text: i.link}}}}
+		k.tracked = append(k.tracked, tracked{entry, "track_interface"})
 	}
 }
 
@@ -99,10 +115,8 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 		for _, peer := range s.inner {
 			k.node(peer, 0)
 		}
-	case "track_interface":
-		k.trackInterfaces(s)
-	case "track_script":
-		k.markBlockTranslated(s) // what it runs is told where it is defined
+	case "track_script", "track_process", "track_interface":
+		k.trackList(s)
 	default:
 		t, ok := instanceWords[s.arg(0)]
 		if !ok {
@@ -134,76 +148,51 @@ func (k *keepalived) address(i *instance, s *block) {
 		prefix = netip.PrefixFrom(addr, addr.BitLen())
 	}
 	v := vip{at: s.at, prefix: prefix, link: i.link}
-	for n := 1; n+1 < len(s.words); n++ {
-		switch s.arg(n) {
-		case "dev":
-			v.link = s.arg(n + 1)
-		case "label":
-			k.notes.add(needless, s.at, "label", "the address gets no label: `ip address` shows it, ifconfig does not")
+	for n := 1; n < len(s.words); n++ {
+		switch option, value := s.arg(n), s.arg(n+1); {
+		case option == "dev":
+			v.link = value
+			n++
+		case option == "label" && prefix.Addr().Is4() && len(value) <= maxLabel:
+			v.label = value
+			n++
+		case option == "brd", option == "broadcast", option == "scope" && value == "global":
+			k.notes.add(needless, s.at, option, "pen adds a single address, with a route to its subnet if the machine has none")
+			n++
+		default:
+			k.notes.add(missing, s.at, option, "`vip` takes one address with `dev`, and for IPv4 a `label` of up to 15 bytes: this word is left out")
 		}
 	}
 	k.markTranslated(s.at)
-	if !slices.ContainsFunc(k.to.vips, func(o vip) bool { return o.prefix.Addr() == prefix.Addr() }) {
+	if slices.Contains(k.to.foreign, prefix.Addr()) {
+		k.notes.mistake(s.pos(0), "%v is in another instance as well: remove it from one", prefix.Addr())
+	}
+	if !k.to.hasAddress(prefix.Addr()) {
 		k.to.vips = append(k.to.vips, v)
 	}
 }
 
-// trackInterfaces notes interfaces; they are judged when all addresses are known.
-func (k *keepalived) trackInterfaces(b *block) {
-	k.markTranslated(b.at)
-	k.tracked = append(k.tracked, b.inner...)
-}
-
-// trackedInterface says whether pen watches an interface: it does if a virtual address is there.
-func (k *keepalived) trackedInterface(b *block) {
-	link := b.arg(0)
-	if slices.ContainsFunc(k.to.vips, func(v vip) bool { return v.link == link }) {
-		k.notes.add(needless, b.at, "track_interface "+link, byItself)
-		return
-	}
-	k.notes.add(missing, b.at, "track_interface "+link, "pen watches only interfaces that have a `vip`, and whether it reaches servers and clients: "+
-		"for this one let a program run `penctl cluster drain`")
-}
-
-// ownCheck matches a script that looks whether the balancer works that pen replaces: a word of it,
-// without its directories, names haproxy or pen.
-var ownCheck = regexp.MustCompile(`(haproxy|(^|[^a-z])pen(ctl)?([^a-z/\s]|\b))[^/\s]*(\s|$)`)
-
-// script says what becomes of a check whose failure moves the address.
-func (k *keepalived) script(b *block) {
-	text := ""
-	for _, s := range b.inner {
-		if s.arg(0) == "script" {
-			text = strings.ToLower(s.text(1))
-		}
-	}
-	if ownCheck.MatchString(text) || len(b.inner) == 0 {
-		k.say(needless, b, "vrrp_script", "pen gives the address away when it fails, or reaches no server or no client")
-		return
-	}
-	k.say(missing, b, "vrrp_script "+b.arg(1), "nothing in the new file runs this script, so its failure does not move the address: "+
-		"let a timer run it, followed by `penctl cluster drain` if it fails")
-}
+// maxLabel is the kernel's limit.
+const maxLabel = 15
 
 // cluster takes over what the instances say together.
 func (k *keepalived) cluster() {
-	for _, b := range k.tracked {
-		k.trackedInterface(b)
-	}
 	if !k.to.clustered() {
 		for _, h := range k.to.hooks {
 			k.notes.add(missing, h.at, "notify", "without a virtual address there is no cluster, and no role changes")
 		}
-	}
-	if len(k.instances) == 0 {
+		for _, t := range k.tracked {
+			k.notes.add(missing, t.at, t.kind, "without a virtual address there is nothing to move")
+		}
 		return
 	}
+	k.tracks()
 	first := k.instances[0]
-	k.to.name = config.PlainServiceName(first.arg(1))
+	k.to.at, k.to.name = first.at, instanceName(first.arg(1))
 	k.to.priority, k.to.isPreferred, k.to.delay = first.priority, first.state == "MASTER", first.delay
 	for _, i := range k.instances[1:] {
-		if i.state != first.state || (i.priority > 100) != (first.priority > 100) {
-			k.notes.add(missing, i.at, "vrrp_instance", oneNode+": the other nodes stand by, and do not share the work")
+		if i.state != first.state || i.priority != first.priority || i.delay != first.delay {
+			k.notes.add(missing, i.at, i.subject(2), oneNode+": state, priority and preemption are those of "+first.arg(1))
 		}
 	}
 }

@@ -85,7 +85,7 @@ func TestNoSilentLossOfKeepalived(t *testing.T) {
 		{"no persistence", "lb_algo rr; persistence_timeout 0; " + server + "}", []string{"roundrobin\n", "!tracking"}},
 		{"failover", "lb_algo fo; " + server + "}", []string{"warning: lb_algo fo"}},
 		{"maglev", "lb_algo mh; " + server + "}", []string{"hash machine", "!roundrobin"}},
-		{"script", "}; vrrp_script vpn {; script \"pidof openvpn\"", []string{"warning: vrrp_script vpn"}},
+		{"script", "}; vrrp_instance a {; virtual_ipaddress {; 10.0.0.9; }; track_script {; vpn; }; }; vrrp_script vpn {; script \"pidof openvpn\"", []string{"warning: vrrp_script vpn"}},
 		{"mail", "}; global_defs {; notification_email {; root; }", []string{"warning: notification_email"}},
 		{
 			"group with itself", "}; virtual_server_group g {; 10.0.0.1 80; 10.0.0.5 80; }; virtual_server group g {; " + server + "}; real_server 10.0.0.2 80 {; }",

@@ -29,12 +29,19 @@ type setup struct {
 	isPreferred bool // it has the addresses when all is well
 	delay       int  // seconds until it takes them back; -1: never
 	hooks       []hook
+	tracks      []line
+
+	peers      []config.Peer // given by the operator
+	local      []netip.Addr  // of this machine
+	foreign    []netip.Addr  // the virtual addresses of other instances
+	portOffset uint16        // of this instance's cluster port
 }
 
 type vip struct {
 	at     config.Pos
 	prefix netip.Prefix
 	link   string
+	label  string
 }
 
 // line is a line of the new file, and what it comes from.
@@ -75,6 +82,7 @@ type server struct {
 	prio       int
 	maintained bool // gets no clients until somebody says so
 	drained    bool // gets only those that it knows
+	hooks      []hook
 }
 
 // clustered reports whether the new file is that of a cluster.

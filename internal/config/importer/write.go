@@ -2,7 +2,6 @@ package importer
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,10 +14,13 @@ import (
 type writer struct {
 	draft config.Draft
 	notes *Notes
+
+	dir     string // of the file; empty: scripts stand in comments
+	scripts []File
 }
 
-func (s *setup) write(out io.Writer, notes *Notes) error {
-	w := writer{notes: notes}
+func (w *writer) setup(s *setup) {
+	notes := w.notes
 	if s.clustered() {
 		w.cluster(s)
 	}
@@ -44,8 +46,7 @@ func (s *setup) write(out io.Writer, notes *Notes) error {
 			}
 		}
 	}
-	_, err := w.draft.WriteTo(out)
-	return err
+	w.notifyServers(s.services)
 }
 
 // unique is the name, with a number behind it if it is taken.

@@ -1,86 +1,162 @@
 package importer
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"pen/internal/config"
 )
 
-// cluster writes the words of a cluster. The key, and nodes that no file names, are for people.
+const keyFile = "cluster.key"
+
+// cluster writes the words of a cluster. Nodes that nothing names are left to the operator.
 func (w *writer) cluster(s *setup) {
 	w.add("", line{s.at, []string{"cluster", s.name}})
-	w.add("", line{s.at, []string{"cluster_key", "cluster.key"}})
-	w.notes.add(missing, s.at, "cluster_key", "make a key with `pen --genkey > cluster.key`, and copy it beside the file of each node")
-
-	slices.SortFunc(s.nodes, func(a, b string) int {
-		x, _ := netip.ParseAddr(a)
-		y, _ := netip.ParseAddr(b)
-		return x.Compare(y)
-	})
-	s.nodes = slices.Compact(s.nodes)
-	switch {
+	w.add("", line{s.at, []string{"cluster_key", keyFile}})
+	if w.dir == "" {
+		w.notes.add(missing, s.at, "cluster_key", "make a key with `pen --genkey > cluster.key`, and copy it beside the file of each node")
+	}
+	switch named := s.namedPeers(); {
+	case s.peers != nil:
+		for _, n := range named {
+			if indexOfPeer(s.peers, n.Addr.Addr()) < 0 {
+				w.notes.add(missing, s.at, "peers", fmt.Sprintf("the file names the node %v, which --peers does not", n.Addr.Addr()))
+			}
+		}
+		w.peers(s, slices.Clone(s.peers), w.ownAmongGiven(s, named))
 	case s.others && s.own == "" && !s.complete:
-		w.draft.Comment("", strings.Join(append([]string{"peers"}, s.nodes...), " ")+" "+s.ownPeer())
-		w.notes.add(missing, s.at, "peers", "the address of this node is in no file: put it in the place of ADDRESS, and remove the # before `peers`; the line is the same on each node")
+		w.draft.Comment("", strings.Join(s.peerWords(named), " ")+" "+s.ownPeer())
+		w.notes.add(missing, s.at, "peers", "the address of this node is in no file: import again with `--peers` and the addresses of all nodes, "+
+			"or put it in the place of ADDRESS and remove the # before `peers`")
 		w.openPriorities(s)
-	case len(s.nodes) < 2:
-		w.draft.Comment("", "peers "+s.ownPeer()+" ADDRESS ADDRESS:witness")
-		w.notes.add(missing, s.at, "peers", "no file names the other nodes: write the addresses of all into `peers`, alike on each node")
+	case len(named) < 2:
+		w.draft.Comment("", "peers "+s.ownPeer()+" ADDRESS"+s.peerPort()+" ADDRESS"+s.peerPort()+":witness")
+		w.notes.add(missing, s.at, "peers", "no file names the other nodes: import again with `--peers` and the addresses of all nodes, or write them into `peers`, alike on each node")
 		w.openPriorities(s)
 	default:
-		w.peers(s)
+		w.peers(s, named, s.ownAmong(named))
 	}
 	for _, v := range s.vips {
 		words := []string{"vip", v.prefix.String()}
 		if v.link != "" {
 			words = append(words, "dev", v.link)
 		}
+		if v.label != "" {
+			words = append(words, "label", v.label)
+		}
 		w.add("", line{v.at, words})
+	}
+	for _, l := range s.tracks {
+		w.add("", l)
 	}
 	w.notify(s.hooks)
 }
 
-// ownPeer stands in `peers` for the node whose file was read, if its address is not known.
-func (s *setup) ownPeer() string {
-	if s.delay < 0 {
-		return "ADDRESS"
-	}
-	return fmt.Sprintf("ADDRESS:prio=%d", s.priority)
-}
-
-// openPriorities keeps preemption where `peers` is left to the operator.
-func (w *writer) openPriorities(s *setup) {
-	if s.delay < 0 {
-		return
-	}
-	w.add("", line{s.at, []string{"preempt", strconv.Itoa(max(s.delay, 1))}})
-	w.notes.add(missing, s.at, "priority", fmt.Sprintf("this node's is %d: in `peers` write `:prio=N` behind each other node, too, with the priority from its own file; "+
-		"the node with the greatest takes the addresses back", s.priority))
-}
-
-// peers writes all nodes. Each knows its own priority alone, which says who is first only if there
-// is one other node.
-func (w *writer) peers(s *setup) {
-	first := s.isPreferred && s.own != "" && len(s.nodes) == 2 && s.priority > 0
-	words := []string{"peers"}
+// namedPeers are the nodes that the old files name, in order.
+func (s *setup) namedPeers() (all []config.Peer) {
 	for _, n := range s.nodes {
-		if first && n == s.own {
-			if a, err := netip.ParseAddr(n); err == nil && a.Is6() {
-				n = "[" + n + "]"
-			}
-			n += fmt.Sprintf(":prio=%d", s.priority)
+		if a, err := netip.ParseAddr(n); err == nil {
+			all = append(all, config.Peer{Addr: netip.AddrPortFrom(a, config.DefaultClusterPort)})
 		}
-		words = append(words, n)
 	}
-	w.add("", line{s.at, words})
-	switch {
-	case s.delay < 0: // whoever has the addresses keeps them
-	case first:
+	slices.SortFunc(all, func(a, b config.Peer) int { return a.Addr.Compare(b.Addr) })
+	return slices.Compact(all)
+}
+
+func indexOfPeer(peers []config.Peer, a netip.Addr) int {
+	return slices.IndexFunc(peers, func(p config.Peer) bool { return p.Addr.Addr() == a })
+}
+
+// ownAmong returns the index of the node whose file was read, or -1.
+func (s *setup) ownAmong(peers []config.Peer) int {
+	if own, err := netip.ParseAddr(s.own); err == nil {
+		return indexOfPeer(peers, own)
+	}
+	return slices.IndexFunc(peers, func(p config.Peer) bool { return !p.Witness && slices.Contains(s.local, p.Addr.Addr()) })
+}
+
+// ownAmongGiven is ownAmong for --peers. If nothing shows the node, it is the first that the file
+// does not name as another.
+func (w *writer) ownAmongGiven(s *setup, named []config.Peer) int {
+	own := s.ownAmong(s.peers)
+	if own >= 0 || s.own != "" {
+		return own
+	}
+	own = slices.IndexFunc(s.peers, func(p config.Peer) bool {
+		return !p.Witness && (s.complete || indexOfPeer(named, p.Addr.Addr()) < 0)
+	})
+	if own >= 0 {
+		w.notes.add(needless, s.at, "--peers", fmt.Sprintf("the file is taken as that of %v", s.peers[own].Addr.Addr()))
+	}
+	return own
+}
+
+// peerWords is the `peers` line, with the ports of this instance.
+func (s *setup) peerWords(peers []config.Peer) []string {
+	words := []string{"peers"}
+	for _, p := range peers {
+		p.Addr = netip.AddrPortFrom(p.Addr.Addr(), p.Addr.Port()+s.portOffset)
+		words = append(words, p.String())
+	}
+	return words
+}
+
+// peerPort follows an address that the operator fills in.
+func (s *setup) peerPort() string {
+	if s.portOffset == 0 {
+		return ""
+	}
+	return fmt.Sprintf(":%d", config.DefaultClusterPort+s.portOffset)
+}
+
+// ownPeer stands in `peers` for the node whose file was read, if its address is not known.
+func (s *setup) ownPeer() string { return fmt.Sprintf("ADDRESS%s:prio=%d", s.peerPort(), s.priority) }
+
+// openPriorities leaves the priorities to the operator.
+func (w *writer) openPriorities(s *setup) {
+	w.preempt(s)
+	w.notes.add(missing, s.at, "priority", fmt.Sprintf("this node's is %d: in `peers` write `:prio=N` behind each node, with the priority from its own file; "+
+		"the node with the greatest is preferred", s.priority))
+}
+
+func (w *writer) preempt(s *setup) {
+	if s.delay >= 0 {
 		w.add("", line{s.at, []string{"preempt", strconv.Itoa(max(s.delay, 1))}})
-	default:
+	}
+}
+
+// defaultPriority is keepalived's.
+const defaultPriority = 100
+
+// peers writes all nodes. A file has the priority of its own node alone, which gives the whole order
+// only for the MASTER of a pair.
+func (w *writer) peers(s *setup, peers []config.Peer, own int) {
+	given := slices.ContainsFunc(peers, func(p config.Peer) bool { return p.Priority != 0 })
+	if own < 0 && !given {
+		w.add("", line{s.at, s.peerWords(peers)})
 		w.notes.add(missing, s.at, "priority", "each node's file knows its own alone: write `:prio=N` behind the addresses in `peers`, alike on each node, "+
 			"and `preempt SECONDS` if the node with the greatest is to take the addresses back")
+		return
 	}
+	if !given {
+		first, candidates := s.isPreferred || s.priority > defaultPriority, 0
+		for i := range peers {
+			if peers[i].Witness {
+				continue
+			}
+			if candidates++; !first {
+				peers[i].Priority = s.priority + 1
+			}
+		}
+		if peers[own].Priority = cmp.Or(s.priority, 1); !s.isPreferred || candidates > 2 {
+			guess := map[bool]string{true: "lower", false: "higher"}[first]
+			w.notes.add(missing, s.at, "priority", fmt.Sprintf("the file has only that of %v, and the others are taken as %s: compare `:prio=N` in `peers` with their files", peers[own].Addr.Addr(), guess))
+		}
+	}
+	w.add("", line{s.at, s.peerWords(peers)})
+	w.preempt(s)
 }
