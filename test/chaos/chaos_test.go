@@ -18,7 +18,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
 // The faults of the short form.
-const few, fewSeed = 20, 392817
+const few, fewSeed = 20, 629203
 
 // The short form: a few faults, always the same ones. The machine is busy with
 // other tests, so the address may be away for longer; what must never be is never
@@ -30,7 +30,7 @@ func TestFewFaults(t *testing.T) {
 	if err := os.WriteFile(file, []byte("before\n"+markBegin+"old\n"+markEnd+"after\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"server hung", "server frozen", "name lost", "cut off from the servers", "holder without servers", "addresses of others", "addresses changed", "drained"} {
+	for _, name := range []string{"server hung", "server frozen", "name lost", "cut off from the servers", "holder without servers", "addresses of others", "addresses changed", "drained", "check flapping"} {
 		if !slices.ContainsFunc(planOf(fewSeed, few)[0].rounds, func(r round) bool { return r.has(name) }) {
 			t.Errorf("%q is not among them: take another seed", name)
 		}

@@ -147,7 +147,7 @@ var kinds = []kind{
 	{name: "address added without a node", weight: 2, least: 50 * ms, most: 1500 * ms, aimed: true, alone: true, full: true, majority: true, do: (*play).missAddress},
 	{name: "holder drained", weight: 3, least: 200 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, do: (*play).drainHolder},
 	{name: "check down", weight: 14, least: 100 * ms, most: 2200 * ms, aimed: true, do: (*play).failCheck},
-	{name: "holder's check down", weight: 8, least: 1300 * ms, most: 2200 * ms, atHolder: true, aimed: true, do: (*play).failCheck},
+	{name: "holder's check down", weight: 8, least: 1300 * ms, most: 2200 * ms, atHolder: true, aimed: true, first: true, do: (*play).failCheck},
 	{name: "check flapping", weight: 12, least: 400 * ms, most: 1800 * ms, aimed: true, do: (*play).flapCheck},
 	{name: "all checks down", weight: 8, least: 1300 * ms, most: 2200 * ms, do: (*play).failCheck},
 	{name: "all checks flapping", weight: 8, least: 400 * ms, most: 1800 * ms, do: (*play).flapCheck},

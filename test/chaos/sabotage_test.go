@@ -36,6 +36,7 @@ func TestSabotageIsNoticed(t *testing.T) {
 	}{
 		{"a second node has the address", secondHolder, []string{"two nodes answered for the address: ", "IPv6: two nodes answered for the address: "}},
 		{"all are frozen, unseen", frozenUnseen, []string{"nobody held the address for ", "IPv6: nobody held the address for "}},
+		{"a holder ignores its check", ignoredCheck, []string{"longer than the bound of ", "IPv6: pen"}},
 		{"a new cluster in place of the old", otherCluster, []string{"are not linearizable:", "came to web"}},
 	} {
 		k := kind{name: c.name, do: c.do}
@@ -59,6 +60,13 @@ func secondHolder(p *play, _ strike, _ int) (func() error, error) {
 		p.Pen(n).Signal(syscall.SIGCONT)
 		return err
 	}, err
+}
+
+// ignoredCheck records an illness of the holder's program that the program does not have.
+func ignoredCheck(p *play, _ strike, _ int) (func() error, error) {
+	ill := &illness{span: span{from: time.Now().Add(-trackBound)}, node: p.Nodes[p.roles()[holder]].Name}
+	p.world.note(func() { p.world.illnesses = append(p.world.illnesses, ill) })
+	return func() error { p.world.note(func() { ill.to = time.Now() }); return nil }, nil
 }
 
 func frozenUnseen(p *play, _ strike, _ int) (func() error, error) {
