@@ -20,6 +20,7 @@ type Tracking struct {
 	Interval, Timeout time.Duration // 0: see WithDefaults, as for Rise and Fall
 	Rise, Fall        int
 	Serve             bool // `track_all_down serve`
+	ExpectOne         bool // `track_expect one`
 
 	Host, User, PasswordFile string
 }
@@ -35,6 +36,9 @@ type Track struct {
 
 // MaxTracks is the most `track` lines. That many programs can run at once.
 const MaxTracks = 32
+
+// TrackReason begins the reason of a node that is not eligible because of a tracked check.
+const TrackReason = "track "
 
 // TrackLevel is the state level from which every node of a cluster knows `track`.
 const TrackLevel state.Level = 4
@@ -102,6 +106,16 @@ var trackKeywords = []Keyword{
 			return "release"
 		}),
 		"release: no node holds them", "serve: one node holds them all the same"),
+	withDetails(trackSetting("track_expect", Arg{Name: "NODES", Type: TypeEnum, Among: []string{"all", "one"}},
+		"how many nodes pass their tracked checks when all is well [all]",
+		func(s *Statement, t *Tracking) { t.ExpectOne = s.Args[0].Text == "one" },
+		func(t *Tracking) string {
+			if t.ExpectOne {
+				return "one"
+			}
+			return "all"
+		}),
+		"one: a node that fails is not reported as a problem while the holder passes, as with the replicas of a database"),
 	trackSetting("track_host", Arg{Name: "NAME", Type: TypeHost}, "host name for tracked HTTP and TLS checks; the certificate must be valid for it",
 		func(s *Statement, t *Tracking) { t.Host = s.Args[0].Text }, func(t *Tracking) string { return t.Host }),
 	trackSetting("track_user", Arg{Name: "NAME", Type: TypeText}, "user that tracked mysql, postgres and redis checks log in as",

@@ -26,10 +26,12 @@ var (
 	notAlone   = refusal{single, "stands alone", "cluster_key and peers"}
 	alone      = refusal{survivor, "needs a quorum", "start the other node, or see cluster recover"}
 	inCluster  = refusals{{single, "only in a cluster", "cluster NAME"}}
+	tracks     = slices.Concat(inCluster, newLevel)
 )
 
 const (
 	withTLS    = "ssl_certificate $DIR/a.pem"
+	withTrack  = "track exec /bin/true"
 	withChecks = "health tcp"
 	withLists  = "acl 1 permit 127.0.0.0/8 / acl 2 permit 127.0.0.0/9"
 	withOthers = "service a / service b / service default"
@@ -147,6 +149,16 @@ var keywordRows = []keywordRow{
 	// The cluster. A further address needs an interface, see test/cluster.
 	{add: "peers $SELF:prio=1 $REST", change: "peers $SELF:prio=2 $REST", except: inCluster},
 	{add: "preempt 7", change: "preempt 8", except: inCluster},
+	{add: withTrack, change: withTrack + " again", except: tracks},
+	{add: "track_interval 7", change: "track_interval 8", with: withTrack, except: tracks},
+	{add: "track_timeout 7", change: "track_timeout 8", with: withTrack, except: tracks},
+	{add: "track_rise 7", change: "track_rise 8", with: withTrack, except: tracks},
+	{add: "track_fall 7", change: "track_fall 8", with: withTrack, except: tracks},
+	{add: "track_all_down serve", change: "track_all_down release", with: withTrack, except: tracks},
+	{add: "track_expect one", change: "track_expect all", with: withTrack, except: tracks},
+	{add: "track_host a.test", change: "track_host b.test", with: withTrack, except: tracks},
+	{add: "track_user ann", change: "track_user bob", with: withTrack, except: tracks},
+	{add: "track_password_file $DIR/a.txt", change: "track_password_file $DIR/b.txt", with: withTrack, except: tracks},
 	{add: "timing vm", change: "timing wan", except: inCluster},
 	{add: "vip 198.51.100.11/24 dev absent0", except: append(refusals{{anyMember, "no interface absent0", "until pen is started again"}}, inCluster...)},
 }

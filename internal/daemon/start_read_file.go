@@ -26,8 +26,8 @@ func readStart(name string) startFile {
 	return startFile{file, err}
 }
 
-// peekSettings reports whether to stay in the foreground and whether there is anything to listen
-// on. It validates nothing: the serving process reports mistakes, so that they appear once.
+// peekSettings reports whether to stay in the foreground and whether there is anything to listen on
+// or to hold. It validates nothing: the serving process reports mistakes, so that they appear once.
 func peekSettings(line *config.CommandLine, file startFile) (foreground, listening bool) {
 	listening = file.err != nil // unknown; the serving process reports the error
 	var local config.Local
@@ -35,7 +35,7 @@ func peekSettings(line *config.CommandLine, file startFile) (foreground, listeni
 		s.Set(&local)
 		listening = listening || s.Keyword.Name == "listen" && len(s.Args) > 0
 	}
-	return local.Foreground, listening
+	return local.Foreground, listening || len(local.VIPs) > 0
 }
 
 // firstPlan computes the settings from the command line and the file. Replies to their statements

@@ -37,6 +37,8 @@ type clusterStatus struct {
 	UpgradeWaits    string          `json:"upgrade_waits,omitempty"`
 	Fallback        *FallbackStatus `json:"fallback,omitempty"` // nil: fallback is not configured
 
+	onePasses bool // `track_expect one`
+
 	Anycast *holder.AnycastStatus `json:"anycast,omitempty"` // on this node; nil: it has no such address
 }
 
@@ -68,6 +70,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 	if self.VIP {
 		s.Address = h.vipStatus(&self)
 	}
+	s.onePasses = h.Local().Tracking.ExpectOne
 	s.self().Fallback = self.Role.Fallback
 	s.dropStaleHolders()
 	return s

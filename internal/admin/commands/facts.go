@@ -87,9 +87,10 @@ func (m memberNode) addClusterFacts(n *facts.Node) *clusterStatus {
 	return c
 }
 
-// isPlaceholder reports whether s is the default service, left empty because all others have names.
+// isPlaceholder reports whether s is the default service, left empty because all others have names
+// or the cluster only holds addresses.
 func (h *Handler) isPlaceholder(s *state.Service) bool {
-	return len(h.State.View().Services) > 1 && s.Listen.Text == "" && !s.HasServers()
+	return (len(h.State.View().Services) > 1 || len(h.Local().VIPs) > 0) && s.Listen.Text == "" && !s.HasServers()
 }
 
 // facts returns a summary of the cluster.

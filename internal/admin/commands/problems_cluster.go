@@ -8,6 +8,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/admin/facts"
+	"pen/internal/config"
 	"pen/vip"
 )
 
@@ -95,7 +96,7 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 		add(facts.NodeDown, text, lessRedundancy, fmt.Sprintf("on %s: systemctl status pen; if the node is gone for good: penctl cluster remove %[1]s", name))
 	case m.Role == "absent":
 		add(facts.NodeDown, "has not joined the cluster", lessRedundancy, fmt.Sprintf("penctl cluster on %s shows what it waits for", name))
-	case virtual && !m.Eligible && !m.Drained && m.Role != "witness":
+	case virtual && !m.Eligible && !m.Drained && m.Role != "witness" && !s.failsAsExpected(m):
 		add(facts.NodeIneligible, "is not eligible to hold the address: "+m.Why, "a failover to this node would not serve all clients", "")
 	}
 	if s.fileOf(m) == "DIFFERS" {
@@ -107,6 +108,12 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 			"after a failover these clients may get another server", "check the network between the nodes, and their disks")
 	}
 	return all
+}
+
+// failsAsExpected reports whether m fails a tracked check that only the holder is meant to pass.
+func (s *clusterStatus) failsAsExpected(m *cluster.MemberStatus) bool {
+	return s.onePasses && strings.HasPrefix(m.Why, config.TrackReason) &&
+		slices.ContainsFunc(s.Members, func(o cluster.MemberStatus) bool { return o.Holding && o.Eligible })
 }
 
 // ownProblems returns the problems of the cluster that only this node knows of.

@@ -129,7 +129,7 @@ func (t *Tracker) Status() Status {
 			err = fmt.Errorf("it has not passed for %v", t.plan.bound())
 		}
 		if err != nil && (s.Err == nil || errors.Is(s.Err, ErrPending) && !errors.Is(err, ErrPending)) {
-			s.Err = fmt.Errorf("track %s: %w", c.Text, err)
+			s.Err = fmt.Errorf("%s%s: %w", config.TrackReason, c.Text, err)
 		}
 	}
 	return s

@@ -143,6 +143,8 @@ function headline(n) {
     const [s] = services, said = severe.find((p) => p.service === s.name && p.text === s.text);
     return [`${s.name}: ${said ? s.text : s.text.split(":")[0]}`, said]; // else the list has the reason
   }
+  const holder = n.cluster?.members.find((m) => m.holder);
+  if (n.services.length === 0 && holder) return [`${holder.name} holds the address${n.problems.length ? ", with warnings" : ""}`];
   if (n.services.length === 0) return ["There is no service yet"];
   return [n.problems.length ? "Clients are served, with warnings" : "Clients are served"];
 }
