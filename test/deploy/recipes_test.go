@@ -29,8 +29,14 @@ func recipe(t testing.TB, heading string) string {
 }
 
 func TestEveryRecipeHasATest(t *testing.T) {
-	tests, err := os.ReadFile("recipes_test.go")
+	files, err := filepath.Glob("recipes*_test.go")
 	must(t, err)
+	var tests []byte
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		must(t, err)
+		tests = append(tests, text...)
+	}
 	for _, m := range regexp.MustCompile(`(?m)^## (.*)$`).FindAllSubmatch(docsPage(t, "recipes.md"), -1) {
 		if !strings.Contains(string(tests), fmt.Sprintf("newRecipeSite(t, %q", m[1])) {
 			t.Errorf("no test runs the recipe %q", m[1])
