@@ -110,6 +110,8 @@ const (
 	OptRespond         Option = 82
 	OptRedirectTo      Option = 83 // redirect, if that is to a URL
 	OptResponseTimeout Option = 84 // milliseconds
+
+	OptLeastConn Option = 85
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -259,6 +261,8 @@ var options = [...]option{
 	OptRespond:         row(4, streams, parsedOption("respond", ParseStatus, func(t optionTarget) *Status { return &t.HTTP.Respond })),
 	OptRedirectTo:      row(4, streams, redirectToOption()),
 	OptResponseTimeout: row(4, streams, responseTimeoutOption()),
+
+	OptLeastConn: row(4, proxied, boolOption("leastconn", func(t optionTarget) *bool { return &t.LeastConn })),
 }
 
 // Options returns all options, in the order of their numbers.

@@ -63,6 +63,7 @@ type Settings struct {
 	RoundRobin  bool // without memory of clients
 	Hash        Hash
 	Weight      bool
+	LeastConn   bool // as Weight, and a server without a weight counts as 1; from level 4 on
 	Prio        bool
 	Stubborn    bool // no failover
 	Timeout     int  // for a connect to a server

@@ -27,7 +27,7 @@ func newDefaultHash(clustered bool, level state.Level, statements []Statement) d
 		switch s.Keyword.Name {
 		case "hash":
 			d.explicit[s.Service] = true
-		case "roundrobin", "weight", "prio":
+		case "roundrobin", "leastconn", "weight", "prio":
 			modeOn[s.Service+" "+s.Keyword.Name] = !s.No // the last one counts
 		}
 	}

@@ -41,6 +41,8 @@ func init() {
 var selectionKeywords = []Keyword{
 	onOff(state.OptRoundRobin, "choose a server for each connection, and do not remember clients"),
 	onOff(state.OptWeight, "choose the server with the fewest connections in relation to its weight"),
+	withDetails(notOriginal(onOff(state.OptLeastConn, "choose the server with the fewest connections")),
+		"like weight, but a server without a weight counts as 1, and servers with equal load take turns"),
 	onOff(state.OptPrio, "choose the available server with the lowest prio"),
 	onOff(state.OptStubborn, "close the connection if the chosen server is not available"),
 	{
@@ -132,6 +134,7 @@ var serverKeywords = []Keyword{
 		ops:    serverOps,
 		reject: serverRefuse,
 	},
+	discoverKeyword,
 	withNone(0, notOriginal(number(state.OptResolve, seconds(1), "look up server names again at this interval"))),
 	specKeyword("emergency", state.Emergency, "server of last resort (option -e)"),
 	specKeyword("abuse", state.Abuse, "server for clients that client_acl denies (option -B)"),

@@ -56,7 +56,7 @@ type omittedLines struct {
 // omittedLinesOf returns the lines that Write may omit for a service.
 func omittedLinesOf(s *state.Service, l *Local) omittedLines {
 	hash := state.HashOff
-	if l.Clustered() && !s.RoundRobin && !s.Weight && !s.Prio {
+	if l.Clustered() && !s.RoundRobin && !s.LeastConn && !s.Weight && !s.Prio {
 		hash = state.HashMachine // see defaultHash
 	}
 	o := omittedLines{l.Mentioned, s.Name, map[string]bool{}}

@@ -79,7 +79,7 @@ func (c *checks) neverChosen(s *state.Service) {
 // usesWeights reports whether the choice of servers looks at weights as `hash` does. Servers
 // from DNS always have one.
 func usesWeights(s *state.Service) bool {
-	return (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.Weight && !s.Prio &&
+	return (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.LeastConn && !s.Weight && !s.Prio &&
 		(len(s.Discoveries) > 0 || slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 }))
 }
 

@@ -162,10 +162,14 @@ func (w writer) originalSettings(s *state.Service, v *state.View, l *Local) {
 		w.text("log", l.Log)
 	}
 	w.options(&s.Settings, state.OptRoundRobin)
-	for i := range s.Servers {
-		if i == len(s.Servers)-1 || s.Servers[i] != (state.Server{}) { // else a gap in the numbers
-			w.server(i, &s.Servers[i])
+	servers := s.Configured().Servers
+	for i := range servers {
+		if i == len(servers)-1 || servers[i] != (state.Server{}) { // else a gap in the numbers
+			w.server(i, &servers[i])
 		}
+	}
+	for _, d := range s.Discoveries.Sorted() {
+		w.line("%v", d)
 	}
 	w.options(&s.Settings, state.OptStubborn, state.OptFastclose, state.OptNoDelay, state.OptTimeout, state.OptTracking)
 	if global {

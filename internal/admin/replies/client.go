@@ -9,7 +9,7 @@ import (
 
 // reasons say why a client has a server, or would get it.
 var reasons = map[string]string{
-	"roundrobin": "by round robin", "hash": "by the hash of its address", "weight": "by weight", "prio": "by priority", "known": "the one that it has", "follow": "the machine that it has in another service",
+	"roundrobin": "by round robin", "hash": "by the hash of its address", "weight": "by weight", "leastconn": "by the fewest connections", "prio": "by priority", "known": "the one that it has", "follow": "the machine that it has in another service",
 	"failover": "because the first choice is not available", "emergency": "because no other is available", "abuse": "since client_acl denies it",
 }
 

@@ -11,6 +11,7 @@ const (
 	byCompat
 	byHash
 	byWeight
+	byLeastConn
 	byPrio
 	ByMemory    // it had the server before
 	ByFailover  // the previous server was unavailable
@@ -24,7 +25,7 @@ const (
 // String returns the configuration keyword responsible, where there is one.
 func (c Reason) String() string {
 	return [...]string{
-		ByTurn: "roundrobin", byCompat: "hash", byHash: "hash", byWeight: "weight", byPrio: "prio",
+		ByTurn: "roundrobin", byCompat: "hash", byHash: "hash", byWeight: "weight", byLeastConn: "leastconn", byPrio: "prio",
 		ByMemory: "known", ByFailover: "failover", ByEmergency: "emergency", ByAbuse: "abuse", ByDenial: "denied", ByNoServer: "none", ByFollowing: "follow",
 	}[c]
 }

@@ -266,7 +266,7 @@ func (s *Service) specialSlot(existing map[serverKey]*Server, i int, srv *state.
 
 // noneWeighted reports whether balancing by weight can select no server, because none has a weight.
 func (cfg *serviceConfig) noneWeighted() bool {
-	return cfg != nil && cfg.Weight && !cfg.Prio && cfg.equalWeights && len(cfg.slots) > 0
+	return cfg != nil && cfg.algorithm == balance.Weight && cfg.equalWeights && len(cfg.slots) > 0
 }
 
 // slot returns the slot with that index, or nil.

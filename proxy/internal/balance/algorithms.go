@@ -17,6 +17,7 @@ const (
 	Compat                   // the original's hash
 	Hash                     // weighted rendezvous
 	Weight
+	LeastConn
 	Prio
 )
 
@@ -25,6 +26,8 @@ func MethodOf(s *state.Settings) Method {
 	switch {
 	case s.Prio:
 		return Prio
+	case s.LeastConn:
+		return LeastConn
 	case s.Weight:
 		return Weight
 	case s.Hash == state.HashCompat:
@@ -34,6 +37,9 @@ func MethodOf(s *state.Settings) Method {
 	}
 	return RoundRobin
 }
+
+// TakesTurns reports whether the method depends on Params.Last.
+func (m Method) TakesTurns() bool { return m == RoundRobin || m == LeastConn }
 
 // Server is the input to Pick for one slot of the server list.
 type Server struct {
@@ -83,6 +89,8 @@ func Pick(q Params, n int, at func(int) Server) int {
 		return pickPrio(r, n, at)
 	case Weight:
 		return pickWeight(r, n, at)
+	case LeastConn:
+		return pickLeastConn(q.Last, r, n, at)
 	case Hash:
 		return pickHash(q, n, at)
 	case Compat:
@@ -118,6 +126,21 @@ func pickWeight(r slowStartFilter, n int, at func(int) Server) int {
 		}
 	}
 	return best
+}
+
+// pickLeastConn is pickWeight with a weight of at least 1. Of equal loads it takes the next after
+// last: clients of an idle service would otherwise all get the first server, and keep it.
+func pickLeastConn(last int, r slowStartFilter, n int, at func(int) Server) int {
+	index := func(step int) int { return (last + 1 + step) % n }
+	step := pickWeight(r, n, func(step int) Server {
+		c := at(index(step))
+		c.Weight = max(c.Weight, 1)
+		return c
+	})
+	if step == state.None {
+		return state.None
+	}
+	return index(step)
 }
 
 // pickRoundRobin takes the next available index after last, going round; last itself
