@@ -104,7 +104,7 @@ const (
 	ServiceFull                    // the target service of a route was at conn_max
 	ACMECrowded                    // too many concurrent ACME challenge requests
 	ACMEChallenge                  // an ACME challenge was answered
-	Redirected                     // to HTTPS
+	Redirected                     // by redirect
 	Rerouted                       // the client's next request is for another service or server
 	Answered                       // the request is done, and its server connection is no longer the client's
 	BadResponse                    // the server sent no valid response to an HTTP/2 client
@@ -119,6 +119,8 @@ const (
 	Evicted                        // closed to make room for other clients
 	ListenerClosed                 // flows only
 	ServerDown                     // on_down reset
+	Responded                      // by respond
+	ResponseTimeout                // the server's response was late
 	causes
 )
 
@@ -137,6 +139,7 @@ var causeNames = [causes]string{
 	BadRequest: "bad_request", RequestTimeout: "http_timeout", RequestCrowded: "http_crowded",
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed", ServerDown: "server_down",
+	Responded: "respond", ResponseTimeout: "response_timeout",
 }
 
 // causeOfSelection returns why a selection found no server for the client.

@@ -113,6 +113,7 @@ func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *f
 	f.connNumbers.grow(sv.ConnMax)
 	f.protocols.Store(new(clientProtocols(&sv.Settings, view.Level())))
 	f.backend.Configure(view, sv, p.acls)
+	f.httpRules.Store(newHTTPRules(sv))
 	old := f.settings.Swap(&sv.Settings)
 	f.limitClients(sv, p.engine)
 	if old != nil && (old.Idle != sv.Idle || old.Protocol != sv.Protocol || old.Timeout != sv.Timeout) {

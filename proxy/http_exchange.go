@@ -15,11 +15,11 @@ import (
 // Every request passes these phases, whatever its protocol and engine. An HTTP/2 stream is a client
 // that sends one HTTP/1.1 request, so it needs none of its own.
 //
-//	request head           Exchange.FromClient parses it, refuses what is ambiguous, and rewrites it
-//	route                  route, or stays for a further request on a kept server connection
-//	choice of server       backend.Service; poolKey says which idle connections may be used
+//	request head           Exchange.FromClient parses it, refuses what is ambiguous, and sets X-Forwarded-*
+//	route                  Route, which also says what the Exchange edits; stays, on a kept server connection
+//	choice of server       beginSelection; suits and poolKey say which idle connections may be used
 //	request to the server  prepare
-//	response head          Exchange.FromServer sees it before the client does
+//	response head          fromServer sees and edits it before the client does
 //	end                    Exchange.Step says when; serverLost, if the server's connection ends first;
 //	                       http_trace.go counts and logs the request
 //
@@ -30,6 +30,7 @@ type httpExchange struct {
 	http1.Exchange
 	entry  *frontend // the service that accepted the client
 	from   requester
+	plan   requestPlan
 	stream *clientStream // nil: an HTTP/1 client
 	reused bool          // the server's connection comes from a pool
 	shared bool          // its service shared connections when the request was prepared
@@ -39,17 +40,12 @@ type httpExchange struct {
 // init prepares x for a client's first request.
 func (x *httpExchange) init(entry *frontend, from requester, mode state.Forwarded) {
 	x.entry, x.from = entry, from
-	x.Init(http1.Rewriter{Mode: mode, Client: from.addr, Secure: from.secure})
-}
-
-// route returns where the first request goes. out is the first output of the Exchange.
-func (x *httpExchange) route(out []byte) destination {
-	return x.entry.dispatch(x.from, x.FirstHead(out))
+	x.Init(http1.Rewriter{Mode: mode, Client: from.addr, Secure: from.secure, Router: x})
 }
 
 // stays reports whether a further request goes to server v of f, like the one before.
-func (x *httpExchange) stays(head []byte, f *frontend, v *backend.Server, now state.Time) bool {
-	return x.entry.dispatch(x.from, head).service == f && !x.mustLeave(f, v, now)
+func (x *httpExchange) stays(f *frontend, v *backend.Server, now state.Time) bool {
+	return x.plan.service == f && !x.mustLeave(f, v, now) && (!x.Tracked() || x.suits(f, v, now))
 }
 
 // mustLeave reports whether the next request needs another server than v, and can get one.

@@ -16,7 +16,7 @@ import (
 var ownStatuses = [...]int{
 	http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusRequestTimeout,
 	http.StatusMisdirectedRequest, http.StatusTooManyRequests, http.StatusRequestHeaderFieldsTooLarge,
-	http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusHTTPVersionNotSupported,
+	http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusHTTPVersionNotSupported,
 }
 
 // ownResponses counts a service's own error responses, in the order of ownStatuses.
@@ -43,7 +43,7 @@ func faultResponse(f *frontend, fault http1.Fault) ownResponse {
 // report counts and logs r if it is an error. v is the request's server, or nil.
 func (r ownResponse) report(client netip.Addr, v *backend.Server, now time.Time) {
 	i := slices.Index(ownStatuses[:], r.Status)
-	if i < 0 {
+	if i < 0 || r.cause == Responded {
 		return
 	}
 	f, own := r.service, &r.service.ownResponses[i]
@@ -59,7 +59,7 @@ func (r ownResponse) report(client netip.Addr, v *backend.Server, now time.Time)
 		attrs = append(attrs, "err", r.err)
 	}
 	log := f.log.Info
-	if r.Status == http.StatusBadGateway || r.Status == http.StatusServiceUnavailable {
+	if r.Status >= http.StatusBadGateway && r.Status <= http.StatusGatewayTimeout {
 		log = f.log.Warn
 	}
 	log("request answered with an error", attrs...)

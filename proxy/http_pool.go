@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"time"
 
 	"pen/proxy/internal/backend"
@@ -66,14 +67,14 @@ func (key poolKey) unwanted(v *backend.Server, now state.Time) bool {
 	return key.service.backend.IsLeaving(v, now) || !key.service.sharesServers()
 }
 
-// take removes the connection that was used last, so that surplus ones expire. usable may be nil.
-// With an owner, the caller takes over the reservation of the server.
-func (p *serverPool[C]) take(key poolKey, now state.Time, usable func(C) bool) (idleConn[C], bool) {
-	for all := p.idle[key]; len(all) > 0; {
-		last := len(all) - 1
-		c := all[last]
-		all[last], all = idleConn[C]{}, all[:last]
-		p.idle[key] = all
+// take removes the connection for x's request that was used last, so that surplus ones expire.
+// usable may be nil. With an owner, the caller takes over the reservation of the server.
+func (p *serverPool[C]) take(key poolKey, x *httpExchange, now state.Time, usable func(C) bool) (idleConn[C], bool) {
+	for i, c := range slices.Backward(p.idle[key]) {
+		if key.owner != nil && !x.suits(key.service, c.server, now) {
+			continue
+		}
+		p.idle[key] = slices.Delete(p.idle[key], i, i+1)
 		if key.owner != nil && key.unwanted(c.server, now) || usable != nil && !usable(c.conn) {
 			p.drop(key, c)
 			continue

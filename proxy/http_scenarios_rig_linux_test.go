@@ -206,6 +206,10 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 		}
 	case "head":
 		fmt.Fprint(w, r.RequestURI, " ", r.Header["X-Forwarded-For"])
+	case "fields":
+		for name := range strings.SplitSeq(rest, "/") {
+			fmt.Fprint(w, r.Header[name])
+		}
 	case "peer":
 		io.WriteString(w, r.RemoteAddr)
 	case "challenge":

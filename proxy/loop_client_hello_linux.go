@@ -67,7 +67,7 @@ func (l *loop) routeClientHello(c *conn, name, early []byte) {
 	}
 	c.phase = phaseConnecting
 	c.frontend.protocolHints[expectsTLS].markValid()
-	to, _ := c.frontend.serviceFor(c.client, name, nil)
+	to, _, _ := c.frontend.serviceFor(c.client, name, nil)
 	if to == nil {
 		l.flushAndClose(c, c.frontend.reject(NoRoute, c.client))
 	} else if why := l.moveTo(c, to); why != causeUnset {

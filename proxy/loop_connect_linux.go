@@ -238,7 +238,7 @@ func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 		return
 	}
 	if heads := httpSettings(c.frontend.settings.Load()); heads != nil {
-		l.awaitRequest(c, requester{addr: c.client}, heads, e, early)
+		l.awaitRequest(c, requester{addr: c.client, port: e.Local.Port()}, heads, e, early)
 		return
 	}
 	if c.frontend.router.Load() != nil {

@@ -57,6 +57,7 @@ func (l *loop) leaveServer(c *conn, h *httpState, why Cause) {
 func (l *loop) dropServer(c *conn, h *httpState, reusable bool) {
 	l.onServerData(c)
 	l.pool.discard(&h.repeat)
+	h.responseDue = 0
 	if !reusable || !l.park(c, h) {
 		c.frontend.backend.Release(c.server)
 		l.closeServerHalf(c)
@@ -134,11 +135,18 @@ func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 
 // sendBadGateway answers a stream whose server has sent nothing that can be passed on.
 func (l *loop) sendBadGateway(c *conn, h *httpState, why error) {
+	l.answerForServer(c, h, ownResponse{badGateway, c.frontend, BadResponse, why})
+}
+
+// answerForServer sends a response in place of the server's, of which the client has seen nothing.
+func (l *loop) answerForServer(c *conn, h *httpState, response ownResponse) {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	if u.pending != nil {
 		l.dropPending(u)
 	}
 	d.flags = d.flags&^writeFailed | writable
-	h.stream.Discard()
-	l.sendLastAnswer(c, ownResponse{badGateway, c.frontend, BadResponse, why}, h.Request())
+	if h.stream != nil {
+		h.stream.Discard()
+	}
+	l.sendLastAnswer(c, response, h.Request())
 }

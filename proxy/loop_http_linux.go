@@ -22,13 +22,15 @@ type httpState struct {
 	headBegan time.Duration // start of the wait for a head, or time of a fault, since engine.origin; 0: none
 	slow      *list.Element // entry in the service's readingHead, once the head is slow
 
-	unsent     [2]string // head and body of pen's own response, see sendLastAnswer
-	headAt     uint32    // where the first head begins in the client's pending data
-	discarded  uint32    // bytes of the current discardStep
-	discardEnd tick      // end of the lingering close; 0: it has not begun
-	rejected   bool      // the fault is counted
-	repeated   bool      // the request is sent for the second time
-	restarted  bool      // an earlier request was served, see releaseServer
+	unsent      [2]string // head and body of pen's own response, see sendLastAnswer
+	headAt      uint32    // where the first head begins in the client's pending data
+	discarded   uint32    // bytes of the current discardStep
+	discardEnd  tick      // end of the lingering close; 0: it has not begun
+	responseDue tick      // see timeResponse; 0: its timer does not run
+	forwarded   uint32    // of the client's bytes when that timer started, modulo 2^32
+	rejected    bool      // the fault is counted
+	repeated    bool      // the request is sent for the second time
+	restarted   bool      // an earlier request was served, see releaseServer
 }
 
 // httpStates holds the HTTP state of a loop's connections, indexed like the slab.
@@ -145,7 +147,7 @@ func (l *loop) sendRequest(c *conn, h *httpState, out []byte) {
 	if h.headAt = 0; h.stream != nil && l.reuseOwn(c, h, out) {
 		return
 	}
-	c.selection = f.backend.Select(c.client, h.addrs.Client.Port(), l.stateTime)
+	c.selection = h.beginSelection(f, c.client, h.addrs.Client.Port(), l.stateTime)
 	if f.sendsProxyHeader() {
 		header := l.appendProxyHeader(l.buf[:0], c, &h.addrs, tlsFields(l.clientTLS(c)))
 		h.headAt, out = uint32(len(header)), append(header, out...)

@@ -135,9 +135,9 @@ func (l *loop) takeIdle(h *httpState, key poolKey) (idleConn[*serverConn], bool)
 	case h.repeated:
 		return idleConn[*serverConn]{}, false
 	case h.CanRepeat():
-		return l.idleServers.take(key, l.stateTime, nil)
+		return l.idleServers.take(key, &h.httpExchange, l.stateTime, nil)
 	}
-	return l.idleServers.take(key, l.stateTime, (*serverConn).isSilent)
+	return l.idleServers.take(key, &h.httpExchange, l.stateTime, (*serverConn).isSilent)
 }
 
 // reuseOwn sends the request of a stream over an idle connection of its client, and reports whether

@@ -71,7 +71,7 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 		l.dropPending(d) // it never reached a server
 	}
 	c.phase, c.lastActive = phaseLastAnswer, l.tick
-	h.unsent[0], h.unsent[1] = response.Wire(to)
+	h.unsent[0], h.unsent[1] = h.wire(response, to)
 	h.answeredItself(response, len(h.unsent[1]))
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	l.continueLastAnswer(c)

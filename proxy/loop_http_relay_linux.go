@@ -22,6 +22,7 @@ func (l *loop) relayHTTP(c *conn) {
 	if waits && h.Step() == http1.Relay || d.flags&(writeFailed|readable) == writeFailed|readable {
 		more = l.pumpRequests(c, h) || more
 	}
+	l.timeResponse(c, h)
 	switch step := h.Step(); {
 	case step == http1.Tunnel && d.pending == nil:
 		l.startTunnel(c, h)
@@ -118,10 +119,13 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 			h.ResponseBodyPassed(int64(n))
 			left -= n
 		} else if data := l.readOnce(c, src, dst, l.buf); len(data) > 0 {
-			h.FromServer(data)
-			l.pool.discard(&h.repeat)
-			l.writeOnce(c, src, dst, data)
 			left -= len(data)
+			l.pool.discard(&h.repeat)
+			if data = h.fromServer(&l.requests, data, c.server); len(data) > 0 {
+				l.writeOnce(c, src, dst, data)
+			} else {
+				dst.flags |= written // the next read does not bring the first byte
+			}
 		}
 	}
 	return false
@@ -171,7 +175,7 @@ func (l *loop) takeUnparsed(h *httpState) []byte {
 // next call. It buffers a partial head, and requests that may not be forwarded yet.
 func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 	out, n, held := h.FromClient(l.requests[:0], in, func(head []byte) bool {
-		if !h.stays(head, c.frontend, c.server, l.stateTime) {
+		if !h.stays(c.frontend, c.server, l.stateTime) {
 			return false
 		}
 		if h.headDone(c.frontend); l.onRequest != nil {

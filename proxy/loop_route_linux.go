@@ -1,5 +1,7 @@
 package proxy
 
+import "cmp"
+
 // moveTo moves c, which has no server, to another service. If it returns a cause, c was refused and
 // has not moved.
 func (l *loop) moveTo(c *conn, to *frontend) Cause {
@@ -24,7 +26,7 @@ func (l *loop) moveTo(c *conn, to *frontend) Cause {
 // routeRequest moves c, which has no server, to the service that its request, out, is for. It
 // reports whether it did; if not, the request is answered here, or waits.
 func (l *loop) routeRequest(c *conn, h *httpState, out []byte) bool {
-	d := h.route(out)
+	d := h.plan.destination
 	switch {
 	case d.service != nil && h.stream != nil:
 		return l.admitStream(c, h, d.service, out)
@@ -37,7 +39,7 @@ func (l *loop) routeRequest(c *conn, h *httpState, out []byte) bool {
 	}
 	h.entry.countAnswer(d.cause, c.client)
 	if d.response != nil {
-		l.sendLastAnswer(c, ownResponse{Response: d.response, service: h.entry, cause: d.cause}, h.Request())
+		l.sendLastAnswer(c, ownResponse{Response: d.response, service: cmp.Or(d.answerer, h.entry), cause: d.cause}, h.Request())
 	} else {
 		l.awaitChallenge(c, h, d.challenge)
 	}

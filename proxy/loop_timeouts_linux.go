@@ -51,7 +51,11 @@ func (l *loop) deadline(c *conn) tick {
 	}
 	t := c.deadline()
 	if c.half[clientSide].is(speaksHTTP) {
-		switch head := l.headDeadline(l.http.at(c.index)); {
+		h := l.http.at(c.index)
+		if h.responseDue != 0 && c.phase == phaseOpen && (t == 0 || h.responseDue < t) {
+			t = h.responseDue
+		}
+		switch head := l.headDeadline(h); {
 		case head != 0 && (t == 0 || head < t):
 			return head
 		case c.phase == phaseRequest: // no head has begun, see leaveIfIdle
@@ -74,7 +78,7 @@ func (l *loop) onTimer(c *conn) {
 	if t := c.silenceDeadline(); t != 0 && t <= l.tick {
 		l.onSilence(c)
 	}
-	if c.half[clientSide].is(speaksHTTP) && l.onHeadTimer(c) {
+	if c.half[clientSide].is(speaksHTTP) && (l.onResponseTimer(c) || l.onHeadTimer(c)) {
 		return
 	}
 	t := l.deadline(c)

@@ -136,7 +136,8 @@ type loopSocket struct {
 }
 
 // maxUnsent has room for one write of a loop, plus the records that package tls sends on its own.
-const maxUnsent = 2 * bufferSize
+// The largest write is a read with a response head that was held, and has grown by header rules.
+const maxUnsent = 1 << 20
 
 func (s *loopSocket) Read(b []byte) (int, error) {
 	if s.drained {

@@ -40,7 +40,8 @@ type httpConn struct {
 	cutOff        bool   // pen has closed the server's connection
 	unsent        bool   // the server may lack a part of what the Exchange has passed
 	leaving       Cause  // why the relay ends although the client may stay; causeUnset: it does not
-	serverErr     error  // that has ended the server's connection
+	responseTimer responseTimer
+	serverErr     error // that has ended the server's connection
 }
 
 func (c *netConn) newHTTPConn(from requester, mode state.Forwarded) *httpConn {
@@ -151,7 +152,7 @@ func (h *httpConn) awaitRequest() bool {
 // findServer routes the request in out and connects to a server, and reports whether it did. If not,
 // it has sent the client a response where that is possible.
 func (h *httpConn) findServer(ctx context.Context) bool {
-	d := h.route(h.out)
+	d := h.plan.destination
 	if d.service == nil {
 		h.sendLastResponse(h.ownResponse(ctx, h.entry, d), h.Request())
 		return false
@@ -205,6 +206,10 @@ func (h *httpConn) useServer(ctx context.Context) bool {
 		_ = h.raw.SetReadDeadline(time.Time{})
 		if h.leaving == Answered || h.leaving == Rerouted {
 			return h.releaseServer()
+		}
+		if h.leaving == ResponseTimeout {
+			h.answerLate()
+			return false
 		}
 		if !h.recoverRequest(ctx) {
 			return false

@@ -69,10 +69,10 @@ func (p *netPool) with(f func()) {
 }
 
 // get is take. It stops the connection's goroutine, which needs no lock for that.
-func (p *netPool) get(key poolKey) (idleConn[*netIdleConn], bool) {
+func (p *netPool) get(key poolKey, x *httpExchange) (idleConn[*netIdleConn], bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.take(key, p.clock.At(time.Now()), func(c *netIdleConn) bool {
+	return p.take(key, x, p.clock.At(time.Now()), func(c *netIdleConn) bool {
 		bare := withoutTLS(c.Conn)
 		_ = bare.SetReadDeadline(expiredDeadline)
 		silent := <-c.silent
@@ -93,15 +93,15 @@ func (h *httpConn) connectOrReuse(ctx context.Context, mayReuse bool) bool {
 	}
 	key, pooled := h.poolKey(f, nil)
 	if key.owner != nil && mayReuse {
-		if idle, ok := e.idleServers.get(key); ok {
+		if idle, ok := e.idleServers.get(key, &h.httpExchange); ok {
 			h.selection = idle.selection
 			return h.attachIdle(idle)
 		}
 	}
-	h.selection = f.backend.Select(h.client, h.accessInfo.port, e.opts.Clock.At(time.Now()))
+	h.selection = h.beginSelection(f, h.client, h.accessInfo.port, e.opts.Clock.At(time.Now()))
 	v := h.nextServer(ctx)
 	if key.server = v; v != nil && pooled && key.owner == nil && mayReuse {
-		if idle, ok := e.idleServers.get(key); ok {
+		if idle, ok := e.idleServers.get(key, &h.httpExchange); ok {
 			f.backend.Reusing(&h.selection, v, h.client, e.opts.Clock.At(time.Now()))
 			e.connFreed(f)
 			return h.attachIdle(idle)

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -84,7 +85,7 @@ func (c *netConn) ownResponse(ctx context.Context, entry *frontend, d destinatio
 	if entry.countAnswer(d.cause, c.client); d.response == nil {
 		d.response = c.engine.challenges.answer(ctx, entry, c.client, d.challenge)
 	}
-	return ownResponse{Response: d.response, service: entry, cause: d.cause}
+	return ownResponse{Response: d.response, service: cmp.Or(d.answerer, entry), cause: d.cause}
 }
 
 // sendLastResponse answers a request, and closes the connection.
@@ -94,8 +95,8 @@ func (h *httpConn) sendLastResponse(response ownResponse, to http1.Request) {
 	response.report(c.client, c.server, time.Now())
 	client := c.conns[clientSide]
 	_ = client.SetDeadline(time.Now().Add(lingerTimeout))
-	head, body := response.Wire(to)
 	h.xmu.Lock()
+	head, body := h.wire(response, to)
 	h.answeredItself(response, len(body))
 	h.xmu.Unlock()
 	n, err := io.WriteString(client, head+body)

@@ -43,6 +43,9 @@ func (h *httpConn) relay() {
 		h.endRequests(err)
 	}
 	other.Wait()
+	h.xmu.Lock()
+	defer h.xmu.Unlock()
+	h.timeResponse(false)
 }
 
 // leave ends both directions of the relay, without closing anything. The caller holds xmu.
@@ -59,7 +62,7 @@ func (h *httpConn) leave(why Cause) {
 			_ = conn.SetReadDeadline(expiredDeadline)
 		}
 	}
-	if h.stream != nil { // its server may have answered without reading the request
+	if h.stream != nil || why == ResponseTimeout { // its server may not be reading the request
 		_ = h.rawSide(serverSide).SetWriteDeadline(expiredDeadline)
 	}
 }
@@ -138,7 +141,7 @@ func (h *httpConn) isLeaving() bool {
 // parse passes the client's input to the Exchange. The caller holds xmu.
 func (h *httpConn) parse() {
 	out, n, held := h.FromClient(h.out, h.in, func(head []byte) bool {
-		stays := h.stays(head, h.frontend, h.server, h.engine.opts.Clock.At(time.Now()))
+		stays := h.stays(h.frontend, h.server, h.engine.opts.Clock.At(time.Now()))
 		if stays {
 			h.heads = append(h.heads, head)
 		}
@@ -222,13 +225,7 @@ func (h *httpConn) relayBody(left int64) error {
 	if len(data) == 0 {
 		return err
 	}
-	if _, err := writeTo(h.conns[serverSide], data); err != nil {
-		return writeError{err}
-	}
-	h.xmu.Lock()
-	defer h.xmu.Unlock()
-	h.RequestBodyPassed(int64(len(data)))
-	return nil // an error comes again
+	return h.writeRequest(data, true) // an error of the read comes again
 }
 
 // flush sends out to the server.
@@ -236,14 +233,11 @@ func (h *httpConn) flush() error {
 	if len(h.out) == 0 {
 		return nil
 	}
-	_, err := writeTo(h.conns[serverSide], h.out)
+	err := h.writeRequest(h.out, false)
 	if h.out = h.out[:0]; cap(h.out) > 2*idleBufSize {
 		h.out = nil
 	}
-	if err != nil {
-		return writeError{err}
-	}
-	return nil
+	return err
 }
 
 // awaitAnswers waits until the client can leave its server for a request to another. If it cannot,
@@ -309,13 +303,23 @@ func (h *httpConn) relayResponses() {
 	}
 }
 
+// editBuffers hold edited responses while they are written.
+var editBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // writeResponse writes bytes from the server to the client, and returns the next step. after is the
 // error that was read with them.
 func (h *httpConn) writeResponse(data []byte, after error) (http1.Step, error) {
 	h.read[serverSide].Add(uint64(len(data)))
 	h.onServerData(h.touch())
+	scratch := editBuffers.Get().(*[]byte)
+	defer editBuffers.Put(scratch)
 	h.xmu.Lock()
-	h.FromServer(data)
+	if h.leaving == ResponseTimeout { // the response has crossed the timer
+		h.xmu.Unlock()
+		return http1.Relay, nil
+	}
+	data = h.fromServer(scratch, data, h.server)
+	awaited := h.ResponseTimeout() > 0
 	h.writing, h.serverErr = true, after
 	h.xmu.Unlock()
 	n, err := writeTo(h.conns[clientSide], data)
@@ -323,6 +327,9 @@ func (h *httpConn) writeResponse(data []byte, after error) (http1.Step, error) {
 	h.touch()
 	h.xmu.Lock()
 	defer h.xmu.Unlock()
+	if !awaited && !h.responseTimer.due.IsZero() { // a further response could not be read during this write
+		h.timeResponse(true)
+	}
 	if h.writing = false; err == nil {
 		h.noteProgress()
 	}

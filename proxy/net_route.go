@@ -16,7 +16,7 @@ func (c *netConn) routeStream() (*netConn, Cause) {
 	if why != causeUnset {
 		return nil, why
 	}
-	to, _ := f.serviceFor(c.client, name, nil)
+	to, _, _ := f.serviceFor(c.client, name, nil)
 	if to == nil {
 		return nil, f.reject(NoRoute, c.client)
 	}
@@ -111,9 +111,10 @@ func (c *netConn) sibling(f *frontend) *netConn {
 
 // requester describes the client for routing at entry.
 func (c *netConn) requester(entry *frontend) requester {
-	r := requester{addr: c.client, secure: c.clientTLS != nil}
+	r := requester{addr: c.client, secure: c.clientTLS != nil, port: c.addrs.Local.Port()}
 	if r.secure {
-		r.boundTo = boundName(c.clientTLS.ConnectionState(), &entry.settings.Load().TLS)
+		s := c.clientTLS.ConnectionState()
+		r.boundTo, r.subject = boundName(s, &entry.settings.Load().TLS), certificateSubject(&s)
 	}
 	return r
 }

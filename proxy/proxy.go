@@ -143,6 +143,7 @@ type frontend struct {
 	serverTLS atomic.Pointer[certs.Client] // nil: no TLS towards servers
 
 	router    atomic.Pointer[router]         // nil: it has no routes
+	httpRules atomic.Pointer[httpRules]      // nil: it has none
 	routedTo  atomic.Bool                    // a listening service has a route to it
 	errorPage atomic.Pointer[http1.Response] // nil: none
 	acmeDir   atomic.Pointer[string]         // nil: none

@@ -67,27 +67,32 @@ func (f *frontend) leadsToServerTLS() bool {
 
 // dispatches reports whether f's handling of a request depends on its name or path.
 func (f *frontend) dispatches() bool {
-	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.httpChallenges.Load() != nil || f.settings.Load().HTTP.RedirectPort != 0
+	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.httpChallenges.Load() != nil || answers(&f.settings.Load().HTTP)
 }
+
+// answers reports whether a service answers some or all requests itself.
+func answers(h *state.HTTP) bool { return h.RedirectPort != 0 || h.AnswersAll() }
 
 // serviceFor returns the service for a client of entry f that requests host and path, or nil if
 // there is none. The client stays at f if no route matches, or if it is for the abuse server.
-func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend, ambiguous bool) {
+func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend, strip int, ambiguous bool) {
 	r, sv := f.router.Load(), f.backend.Spec()
 	if r == nil || !f.backend.Permits(sv.ClientACL, client) {
-		return f, false
+		return f, 0, false
 	}
-	name, ambiguous := r.table.Find(host, path)
-	if name == "" && (sv.HasServers() || sv.Emergency != nil || sv.HTTP.RedirectPort != 0) {
-		return f, ambiguous
+	match, ambiguous := r.table.Find(host, path)
+	if match.Service == "" && (sv.HasServers() || sv.Emergency != nil || answers(&sv.HTTP)) {
+		return f, 0, ambiguous
 	}
-	return r.services[name], ambiguous
+	return r.services[match.Service], match.Strip, ambiguous
 }
 
 // destination is where a request goes: to a service's servers, or, if service is nil, pen answers
 // it itself.
 type destination struct {
 	service   *frontend
+	strip     int             // bytes of the path that the server does not get
+	answerer  *frontend       // the service whose settings give the response; nil: the entry
 	response  *http1.Response // pen's response; nil for an ACME challenge
 	cause     Cause           // why pen answers
 	challenge string          // the ACME token
@@ -98,6 +103,8 @@ type requester struct {
 	addr    netip.Addr
 	secure  bool
 	boundTo []byte // see boundName
+	port    uint16 // to which it has connected, by a PROXY header; 0: the listener's
+	subject string // of its certificate
 }
 
 // boundName returns the SNI name of a client that may only reach the service which this name routes
@@ -122,25 +129,27 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 	if token, ok := bytes.CutPrefix(target.Path, []byte(acme.Path)); ok && target.IsRead() && f.acmeDir.Load() != nil {
 		return destination{cause: ACMEChallenge, challenge: string(token)}
 	}
-	to, ambiguous := f.serviceFor(from.addr, target.Host, target.Path)
+	to, strip, ambiguous := f.serviceFor(from.addr, target.Host, target.Path)
 	switch {
 	case ambiguous:
 		return uncertainTarget
 	case to == nil:
 		return destination{cause: NoRoute, response: noRoute}
 	case from.boundTo != nil:
-		if named, _ := f.serviceFor(from.addr, from.boundTo, target.Path); named != to {
+		if named, _, _ := f.serviceFor(from.addr, from.boundTo, target.Path); named != to {
 			return destination{cause: Misdirected, response: misdirected}
 		}
 	}
-	port := to.settings.Load().HTTP.RedirectPort
-	if port == 0 || from.secure {
-		return destination{service: to}
+	switch settings := &to.settings.Load().HTTP; {
+	case settings.RedirectPort != 0 && !from.secure:
+		if redirect := http1.RedirectToHTTPS(&target, settings.RedirectPort); redirect != nil {
+			return destination{answerer: to, cause: Redirected, response: redirect}
+		}
+		return uncertainTarget
+	case settings.AnswersAll() && to.backend.Permits(to.backend.Spec().ClientACL, from.addr):
+		return to.fixedAnswer(f, settings, &target, strip)
 	}
-	if redirect := http1.RedirectToHTTPS(&target, port); redirect != nil {
-		return destination{cause: Redirected, response: redirect}
-	}
-	return uncertainTarget
+	return destination{service: to, strip: strip}
 }
 
 var uncertainTarget = destination{cause: BadRequest, response: http1.FaultTarget.ErrorResponse()}

@@ -13,7 +13,7 @@ import (
 // remains if that one is unavailable. It is kept in the connection. The first candidate comes from
 // the affinity table or, for a new client, from the algorithms of package balance.
 type Selection struct {
-	clientSlot int32 // the client's slot in the affinity table; -1: none yet
+	clientSlot int32 // the client's slot in the affinity table; -1: none yet; or byCookie
 	index      int16 // the server to try next, or tried last
 	remembered int16 // the client's server in the affinity table
 	remaining  int16 // servers left in the round
@@ -84,11 +84,13 @@ func (r Refusal) String() string {
 func (s *Service) Select(client netip.Addr, port uint16, now state.Time) Selection {
 	client = inet.Canonical(client)
 	if s.RefusesAllDown(client) {
-		return Selection{clientSlot: -1, index: state.None, remembered: state.None, stage: exhausted, refusal: RefusedAllDown}
+		return refusedAllDown
 	}
 	known, slot := s.affinity.Record(client, now)
 	return s.newSelection(client, port, known, slot, now, true)
 }
+
+var refusedAllDown = Selection{clientSlot: -1, index: state.None, remembered: state.None, stage: exhausted, refusal: RefusedAllDown}
 
 // newSelection makes the first choice for a client whose affinity entry names server known. If
 // commit is false it is a dry run, which advances no round robin and counts no ACL hit.
@@ -98,6 +100,8 @@ func (s *Service) newSelection(client netip.Addr, port uint16, known, slot int, 
 	switch {
 	case commit && !cfg.admitByClientACL(client), !commit && !cfg.passesClientACL(client):
 		sel.deny(cfg)
+	case slot == byCookie:
+		s.chooseByCookie(cfg, &sel, client, now, commit)
 	case cfg.RoundRobin:
 		sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
 	default:
@@ -229,7 +233,9 @@ func (cfg *serviceConfig) tryReserveFor(slot *serverSlot, sel *Selection) bool {
 // sent to the client and received from it. It may be called more than once for
 // a connection, with what is new.
 func (s *Service) CountTraffic(sel *Selection, client netip.Addr, sent, received uint64) {
-	s.affinity.CountTraffic(inet.Canonical(client), int(sel.clientSlot), sent, received)
+	if sel.clientSlot != byCookie {
+		s.affinity.CountTraffic(inet.Canonical(client), int(sel.clientSlot), sent, received)
+	}
 }
 
 // pickParamsFor returns the balancing parameters for a client without affinity.

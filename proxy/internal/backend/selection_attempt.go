@@ -54,7 +54,7 @@ func (s *Service) assign(sel *Selection, v *Server, client netip.Addr, now state
 		v.silentTriedAt.Store(int64(now))
 	}
 	s.current.Store(int32(v.index))
-	if int(sel.remembered) != v.index && !sel.idler {
+	if int(sel.remembered) != v.index && !sel.idler && sel.clientSlot != byCookie {
 		sel.remembered = int16(v.index)
 		s.affinity.SetServer(inet.Canonical(client), v.index, s.config.Load().choiceReason(sel, v.index), now)
 	}

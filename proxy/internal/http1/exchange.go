@@ -12,6 +12,7 @@ type Exchange struct {
 	queue     requestQueue
 	firstHead uint32 // length of the first head for this server
 	fault     Fault
+	heldHead  []byte // the incomplete head of a response, see EditResponses
 
 	begun      bool // this server has a request
 	several    bool // and a further one
@@ -49,6 +50,7 @@ func (x *Exchange) Init(r Rewriter) {
 // Restart forgets the server, between two requests. The client's next request is a first one again.
 func (x *Exchange) Restart() {
 	*x = Exchange{requests: RequestParser{Rewriter: x.requests.Rewriter}, responses: ResponseParser{observer: x.responses.observer}}
+	x.requests.edits = Edits{}
 	x.queue.pending, x.responses.Pending = x.queue.array[:0], &x.queue
 }
 
@@ -64,7 +66,7 @@ func (x *Exchange) Step() Step {
 			return Release
 		}
 		return Wait
-	case !x.incomplete && !x.ended && len(q.pending) > 0 && (len(q.pending) >= MaxPipelined || x.requests.Request.MaySwitch()):
+	case !x.incomplete && !x.ended && len(q.pending) > 0 && (len(q.pending) >= MaxPipelined || x.requests.Request.MaySwitch() || x.requests.edits.response):
 		return Wait
 	}
 	return Relay
@@ -75,7 +77,7 @@ func (x *Exchange) Step() Step {
 // needs no new input to be passed in again. FromClient must be called only while the Step is Relay.
 //
 // The first request for a server is returned alone, and Begun becomes true: the caller then finds
-// that server. For each further head, stays decides whether the same server gets it.
+// that server. For each further head, after the Router and its edits, stays decides whether the same server gets it.
 func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ []byte, n int, held bool) {
 	for first, limit := !x.begun, len(out)+MaxHeadSize; ; {
 		begin := len(out)
@@ -86,10 +88,22 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 		}
 		switch ev {
 		case HeadRead:
+			var edits *Edits
+			if x.requests.Router != nil {
+				edits = x.requests.Router.Route(out[begin:])
+			}
+			if edits != nil {
+				if out, x.fault = x.requests.editRequest(out, begin, edits); x.fault != FaultNone {
+					return out, len(in), false
+				}
+			}
 			if x.begun && !stays(out[begin:]) {
 				x.requests.UnreadHead()
 				x.rerouted = true
 				return out[:begin], n, true
+			}
+			if x.requests.edits = (Edits{}); edits != nil {
+				x.requests.edits = *edits
 			}
 			if !x.begun {
 				x.firstHead = uint32(len(out) - begin)

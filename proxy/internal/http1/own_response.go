@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"cmp"
 	"net/http"
 	"strconv"
 )
@@ -18,13 +19,24 @@ func TextResponse(status int, text string) *Response {
 	return &Response{Status: status, ContentType: "text/plain", Body: text + "\n"}
 }
 
+// StatusResponse is one that says no more than its status.
+func StatusResponse(status int) *Response {
+	if status == http.StatusNoContent || status == http.StatusResetContent || status == http.StatusNotModified {
+		return &Response{Status: status}
+	}
+	return TextResponse(status, cmp.Or(http.StatusText(status), strconv.Itoa(status)))
+}
+
 // Wire serialises r as the response to a request, with "Connection: close". The body is not copied.
 func (r *Response) Wire(to Request) (head, body string) {
 	head = "HTTP/1.1 " + strconv.Itoa(r.Status) + " " + http.StatusText(r.Status) + "\r\n"
 	if r.Location != "" {
 		head += "Location: " + r.Location + "\r\n"
 	}
-	head += "Content-Type: " + r.ContentType + "\r\nContent-Length: " + strconv.Itoa(len(r.Body)) + "\r\nConnection: close\r\n\r\n"
+	if r.Status != http.StatusNoContent && r.Status != http.StatusNotModified { // RFC 9110, 8.6
+		head += "Content-Type: " + cmp.Or(r.ContentType, "text/plain") + "\r\nContent-Length: " + strconv.Itoa(len(r.Body)) + "\r\n"
+	}
+	head += "Connection: close\r\n\r\n"
 	if to.method == headMethod {
 		return head, ""
 	}

@@ -1,9 +1,21 @@
 package http1
 
 import (
+	"cmp"
 	"net/http"
 	"strconv"
+
+	"pen/state"
 )
+
+// RedirectTo returns the response of `redirect to`. The first strip bytes of the path are left out.
+func RedirectTo(to state.Redirect, t *Target, strip int) *Response {
+	r := StatusResponse(to.Status)
+	if r.Location = to.URL; to.WithPath {
+		r.Location += cmp.Or(string(t.Path[strip:]), "/") + string(t.Query)
+	}
+	return r
+}
 
 // RedirectToHTTPS returns a redirect to the same target on an HTTPS port, or nil if the request
 // names no valid host.

@@ -1,6 +1,9 @@
 package http1
 
-import "bytes"
+import (
+	"bytes"
+	"cmp"
+)
 
 // RequestParser parses a client's requests and produces the bytes to forward to the server. It
 // keeps none of the input, needs no connection, and allocates nothing.
@@ -90,7 +93,7 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 			size, p.stage = len(crlf), atRequestChunk
 		case inRequestTrailer:
 			if size, f = p.scan.find(rest); size > 0 {
-				f = checkTrailer(rest[:size])
+				f = cmp.Or(checkTrailer(rest[:size]), p.edits.checkTrailer(rest[:size]))
 			}
 			if size == 0 || f != FaultNone {
 				return out, n, NeedsMore, f

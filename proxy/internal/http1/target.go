@@ -59,6 +59,18 @@ func Fields(head []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
+// Values are those of the fields of that name, in a head that a RequestParser has passed on.
+func Values(head []byte, name string) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for line, rest := cutLine(head); len(rest) > 0; {
+			line, rest = cutLine(rest)
+			if n := len(name); len(line) > n && line[n] == ':' && equalFold(line[:n], name) && !yield(trimBlanks(line[n+1:])) {
+				return
+			}
+		}
+	}
+}
+
 // IsRead reports whether the method is GET or HEAD.
 func (t *Target) IsRead() bool { return string(t.Method) == "GET" || string(t.Method) == "HEAD" }
 

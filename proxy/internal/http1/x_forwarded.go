@@ -7,11 +7,14 @@ import (
 	"pen/state"
 )
 
-// Rewriter holds what is needed to set X-Forwarded-For and X-Forwarded-Proto.
+// Rewriter holds what is needed to set X-Forwarded-For and X-Forwarded-Proto, and to edit heads.
 type Rewriter struct {
 	Mode   state.Forwarded
 	Client netip.Addr // invalid: it has no address
 	Secure bool       // it uses TLS
+	Router Router     // nil: nothing is edited
+
+	edits Edits // of the latest request
 }
 
 // keepsField reports whether a field goes on to the server as it is.

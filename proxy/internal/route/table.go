@@ -22,7 +22,16 @@ type Table struct {
 // prefixes are the routes of one name, the longest path first.
 type prefixes []prefix
 
-type prefix struct{ path, service string }
+type prefix struct {
+	path string
+	Match
+}
+
+// Match is where a request goes. The zero value means that no route matches.
+type Match struct {
+	Service string
+	Strip   int // bytes to remove from the beginning of the path
+}
 
 // New makes routes ready for use.
 func New(routes state.Routes) *Table {
@@ -35,51 +44,55 @@ func New(routes state.Routes) *Table {
 		if rest, ok := strings.CutPrefix(name, "*"); ok {
 			name, names = rest, t.wildcard
 		}
-		names[name] = append(names[name], prefix{below, routes[pattern].To})
+		match := Match{Service: routes[pattern].To}
+		if routes[pattern].Strip {
+			match.Strip = len(below)
+		}
+		names[name] = append(names[name], prefix{below, match})
 	}
 	return t
 }
 
-// Find returns the service for a host name and a path without its query; empty: no route matches.
+// Find returns the match for a host name and a path without its query.
 // The name itself counts first, then the longest wildcard, then "*"; of each the longest path.
 //
 // Servers differ in how they treat percent-encoding, dot segments and double slashes. The path is
-// ambiguous if that would change the service.
-func (t *Table) Find(host, urlPath []byte) (service string, ambiguous bool) {
+// ambiguous if that would change the match.
+func (t *Table) Find(host, urlPath []byte) (m Match, ambiguous bool) {
 	var room [state.MaxHostName]byte
 	host = canonicalHost(room[:0], host)
-	service = t.find(host, urlPath)
+	m = t.find(host, urlPath)
 	if bytes.IndexByte(urlPath, '%') < 0 && !bytes.Contains(urlPath, []byte("//")) && !bytes.Contains(urlPath, []byte("/.")) {
-		return service, false
+		return m, false
 	}
 	decoded := unescape(urlPath)
-	return service, service != t.find(host, decoded) || service != t.find(host, []byte(path.Clean(string(decoded))))
+	return m, m != t.find(host, decoded) || m != t.find(host, []byte(path.Clean(string(decoded))))
 }
 
-func (t *Table) find(host, urlPath []byte) string {
-	if service := t.exact[string(host)].find(urlPath); service != "" {
-		return service
+func (t *Table) find(host, urlPath []byte) Match {
+	if m := t.exact[string(host)].find(urlPath); m.Service != "" {
+		return m
 	}
 	for i := 1; i < len(host); i++ {
 		if host[i] != '.' {
 			continue
 		}
-		if service := t.wildcard[string(host[i:])].find(urlPath); service != "" {
-			return service
+		if m := t.wildcard[string(host[i:])].find(urlPath); m.Service != "" {
+			return m
 		}
 	}
 	return t.wildcard[""].find(urlPath)
 }
 
 // find compares whole segments: /api is no prefix of /apiary.
-func (all prefixes) find(urlPath []byte) string {
+func (all prefixes) find(urlPath []byte) Match {
 	for _, p := range all {
 		n := len(p.path)
 		if n == 0 || len(urlPath) >= n && string(urlPath[:n]) == p.path && (len(urlPath) == n || urlPath[n] == '/') {
-			return p.service
+			return p.Match
 		}
 	}
-	return ""
+	return Match{}
 }
 
 // canonicalHost appends host in lower case without a final dot, or nothing if it is too long.

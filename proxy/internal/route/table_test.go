@@ -24,8 +24,8 @@ func TestPrecedence(t *testing.T) {
 		"a.test/api/a%2Fb//c/../d": "a.test/api", "a.test/100%": "a.test", strings.Repeat("a", 300) + ".test": "*",
 	} {
 		host, path := state.SplitPattern(url)
-		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != want || ambiguous {
-			t.Errorf("%s takes %q, ambiguous %v; want %q", url, got, ambiguous, want)
+		if got, ambiguous := table.Find([]byte(host), []byte(path)); got.Service != want || ambiguous {
+			t.Errorf("%s takes %v, ambiguous %v; want %q", url, got, ambiguous, want)
 		}
 	}
 }
@@ -33,7 +33,7 @@ func TestPrecedence(t *testing.T) {
 func TestPathsWithTwoReadings(t *testing.T) {
 	for path := range strings.FieldsSeq("//api /./api /x/../api /api/../x /%61pi /api%2Fx /api/%2e%2E/x /%zz/../%61pi /%61pi/../x") {
 		if got, ambiguous := table.Find([]byte("a.test"), []byte(path)); !ambiguous {
-			t.Errorf("%s takes %q, want it to be ambiguous", path, got)
+			t.Errorf("%s takes %v, want it to be ambiguous", path, got)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func FuzzPatternsMatch(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if got, ambiguous := New(state.Routes{pattern: {To: "it"}}).Find([]byte(host), []byte(path)); got != "it" || ambiguous {
+		if got, ambiguous := New(state.Routes{pattern: {To: "it"}}).Find([]byte(host), []byte(path)); got.Service != "it" || ambiguous {
 			t.Errorf("%q does not match %q", pattern, host+path)
 		}
 	})

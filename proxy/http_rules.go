@@ -1,0 +1,137 @@
+package proxy
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/cookie"
+	"pen/proxy/internal/http1"
+	"pen/state"
+)
+
+// httpRules is what a service does to requests and responses beyond forwarding them. It is
+// immutable. A service that does nothing has none, and pays one comparison for each request.
+type httpRules struct {
+	headers *http1.Rules
+	cookies *cookie.Table
+	timeout time.Duration // for a response's head
+}
+
+var noHTTPRules httpRules
+
+func newHTTPRules(sv *state.Service) *httpRules {
+	r := httpRules{http1.NewRules(sv.Headers), cookie.New(sv), time.Duration(sv.HTTP.ResponseTimeout) * time.Millisecond}
+	if r == noHTTPRules {
+		return nil
+	}
+	return &r
+}
+
+// requestPlan is what Route has decided about a client's latest request.
+type requestPlan struct {
+	destination
+	edits   http1.Edits
+	cookies *cookie.Table // nil: the service has none
+	named   int           // the server that the request's cookie names, or state.None
+}
+
+// Route decides about a request, and returns what the Exchange is to change in it.
+func (x *httpExchange) Route(head []byte) *http1.Edits {
+	p := &x.plan
+	p.destination, p.cookies = x.entry.dispatch(x.from, head), nil
+	entry, routed := x.entry.httpRules.Load(), (*httpRules)(nil)
+	to := cmp.Or(p.service, p.answerer, x.entry)
+	if to != x.entry {
+		routed = to.httpRules.Load()
+	}
+	if entry == nil && routed == nil && p.strip == 0 {
+		return nil
+	}
+	entry, routed = cmp.Or(entry, &noHTTPRules), cmp.Or(routed, &noHTTPRules)
+	if p.cookies = routed.cookies; to == x.entry {
+		p.cookies = entry.cookies
+	}
+	if p.cookies != nil {
+		p.named = p.cookies.Server(head)
+	}
+	p.edits = http1.Edits{
+		Entry: entry.headers, Routed: routed.headers, Strip: p.strip, SetsCookie: p.cookies != nil,
+		Timeout: cmp.Or(routed.timeout, entry.timeout), Port: x.localPort(), Subject: x.from.subject,
+	}
+	return &p.edits
+}
+
+// localPort returns the port to which the client has connected; 0 on a Unix socket.
+func (x *httpExchange) localPort() uint16 {
+	return cmp.Or(x.from.port, x.entry.settings.Load().Listen.Addr.Port())
+}
+
+// certificateSubject returns the subject of the client's certificate, or nothing.
+func certificateSubject(s *tls.ConnectionState) string {
+	if len(s.PeerCertificates) == 0 {
+		return ""
+	}
+	var name pkix.RDNSequence // Subject.String would reorder the attributes
+	if _, err := asn1.Unmarshal(s.PeerCertificates[0].RawSubject, &name); err != nil {
+		return s.PeerCertificates[0].Subject.String()
+	}
+	return name.String()
+}
+
+// beginSelection starts the search for a server of f.
+func (x *httpExchange) beginSelection(f *frontend, client netip.Addr, port uint16, now state.Time) backend.Selection {
+	if x.plan.cookies != nil {
+		return f.backend.SelectByCookie(client, x.plan.named, now)
+	}
+	return f.backend.Select(client, port, now)
+}
+
+// suits reports whether the request may use its client's kept connection to server v of f.
+func (x *httpExchange) suits(f *frontend, v *backend.Server, now state.Time) bool {
+	return x.plan.cookies == nil || f.backend.SuitsCookie(v, x.plan.named, x.from.addr, now)
+}
+
+// fromServer passes the bytes of server v to the Exchange, and returns what the client gets. That is
+// valid until data or *scratch changes.
+func (x *httpExchange) fromServer(scratch *[]byte, data []byte, v *backend.Server) []byte {
+	if !x.EditsResponse() {
+		x.FromServer(data)
+		return data
+	}
+	field := ""
+	if p := &x.plan; p.cookies != nil && p.named != v.Index() {
+		field = p.cookies.Field(v.Index(), x.from.secure)
+	}
+	return x.EditResponses(scratch, data, field)
+}
+
+// wire serialises one of pen's own responses, with the header rules applied.
+func (x *httpExchange) wire(r ownResponse, to http1.Request) (head, body string) {
+	var unrouted *http1.Edits
+	if rules := x.entry.httpRules.Load(); rules != nil {
+		unrouted = &http1.Edits{Entry: rules.headers, Port: x.localPort(), Subject: x.from.subject}
+	}
+	head, body = r.Wire(to)
+	return x.EditOwn(head, unrouted), body
+}
+
+// fixedAnswer returns the response of a service with `respond` or `redirect to`. strip bytes of the
+// path belong to the route.
+func (f *frontend) fixedAnswer(entry *frontend, settings *state.HTTP, target *http1.Target, strip int) destination {
+	if settings.Respond == 0 {
+		return destination{answerer: f, cause: Redirected, response: http1.RedirectTo(settings.RedirectTo, target, strip)}
+	}
+	page := cmp.Or(f.errorPage.Load(), entry.errorPage.Load())
+	if page == nil || settings.Respond != http.StatusServiceUnavailable {
+		page = http1.StatusResponse(int(settings.Respond))
+	}
+	return destination{answerer: f, cause: Responded, response: page}
+}
+
+var gatewayTimeout = http1.TextResponse(http.StatusGatewayTimeout, "the server took too long to respond")

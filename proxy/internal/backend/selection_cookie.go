@@ -1,0 +1,58 @@
+package backend
+
+import (
+	"net/netip"
+
+	"pen/internal/base/inet"
+	"pen/proxy/internal/balance"
+	"pen/state"
+)
+
+// A request's cookie takes the place of the affinity table: the server that it names is treated as
+// the client's own, with the hard limit and while it drains. The client's address has no say, so
+// neither the table nor a hash nor follow applies.
+
+// byCookie is the clientSlot of a selection that uses no affinity table.
+const byCookie = -2
+
+// SelectByCookie is Select for a request whose cookie names that server, or state.None.
+func (s *Service) SelectByCookie(client netip.Addr, named int, now state.Time) Selection {
+	client = inet.Canonical(client)
+	if s.RefusesAllDown(client) {
+		return refusedAllDown
+	}
+	return s.newSelection(client, 0, named, byCookie, now, true)
+}
+
+// chooseByCookie makes the first choice. If the cookie's server is unavailable, its clients are
+// spread like new ones.
+func (s *Service) chooseByCookie(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time, commit bool) {
+	named := int(sel.remembered)
+	if !cfg.takesBack(named, client, now) && (!cfg.Stubborn || !cfg.usable(named)) {
+		q := cfg.pickParamsFor(client, 0)
+		if q.Method == balance.Hash || q.Method == balance.Compat {
+			q.Method = balance.RoundRobin
+		}
+		if sel.index = int16(s.pickServer(cfg, q, now, commit)); sel.index != state.None || !cfg.usable(named) {
+			return
+		}
+	}
+	sel.index, sel.origin = sel.remembered, byMemory
+}
+
+// takesBack reports whether server i is available to a client whose cookie names it.
+func (cfg *serviceConfig) takesBack(i int, client netip.Addr, now state.Time) bool {
+	sel := Selection{index: int16(i), remembered: int16(i), origin: byMemory}
+	return cfg.usable(i) && !cfg.isSkippedBy(&sel, cfg.slots[i].server, now) && cfg.acls.Permits(cfg.slots[i].acl, client)
+}
+
+// SuitsCookie reports whether a request whose cookie names that server, or state.None, may use a
+// connection to v that its client has kept. Such a client may be a proxy with many browsers behind
+// it. See also MustLeave.
+func (s *Service) SuitsCookie(v *Server, named int, client netip.Addr, now state.Time) bool {
+	if named == v.index || v.index == state.Abuse {
+		return true
+	}
+	cfg := s.config.Load()
+	return !cfg.takesBack(named, inet.Canonical(client), now) && (!v.isTakenOut(now) || !cfg.serves(now))
+}

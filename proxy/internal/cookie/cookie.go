@@ -1,0 +1,80 @@
+// Package cookie names the servers of a service in a cookie, and finds the server that a request
+// names.
+//
+// A value is a digest of the service's name and the server's name or number. So every node computes
+// the same, with no key to distribute or to lose. The address is left out, since there are few
+// enough to try them all against a digest.
+package cookie
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"strconv"
+
+	"pen/proxy/internal/http1"
+	"pen/state"
+)
+
+// Table has the cookies of a service. It is immutable.
+type Table struct {
+	prefix  string         // "NAME="
+	servers map[string]int // by value
+	fields  []string       // for each server the value of Set-Cookie, ending with secure
+}
+
+const secure = "; Secure"
+
+// New returns nil if the service has no cookie.
+func New(sv *state.Service) *Table {
+	if sv.HTTP.Cookie == "" {
+		return nil
+	}
+	t := &Table{prefix: sv.HTTP.Cookie + "=", servers: map[string]int{}, fields: make([]string, len(sv.Servers))}
+	for i := range sv.Servers {
+		if !sv.Servers[i].Usable() {
+			continue
+		}
+		value := digest(sv.Name, strconv.Itoa(i))
+		t.servers[value] = i // also beside a name, so that naming a server moves no client
+		if name := sv.Servers[i].Name; name != "" {
+			value = digest(sv.Name, name)
+			t.servers[value] = i
+		}
+		t.fields[i] = t.prefix + value + "; Path=/; HttpOnly; SameSite=Lax" + secure
+	}
+	return t
+}
+
+func digest(service, server string) string {
+	sum := sha256.Sum256([]byte("pen cookie\x00" + service + "\x00" + server))
+	return hex.EncodeToString(sum[:8])
+}
+
+// Server returns the server that the first valid cookie in a request's head names, or state.None.
+func (t *Table) Server(head []byte) int {
+	for list := range http1.Values(head, "Cookie") {
+		for pair := range bytes.SplitSeq(list, []byte(";")) {
+			if pair = bytes.TrimSpace(pair); len(pair) <= len(t.prefix) || string(pair[:len(t.prefix)]) != t.prefix {
+				continue
+			}
+			if i, ok := t.servers[string(pair[len(t.prefix):])]; ok {
+				return i
+			}
+		}
+	}
+	return state.None
+}
+
+// Field returns the value of the Set-Cookie that names a server. It is empty for the emergency and
+// the abuse server, so that a client returns to its own server afterwards.
+func (t *Table) Field(server int, overTLS bool) string {
+	if server < 0 || server >= len(t.fields) || t.fields[server] == "" {
+		return ""
+	}
+	field := t.fields[server]
+	if overTLS {
+		return field
+	}
+	return field[:len(field)-len(secure)]
+}

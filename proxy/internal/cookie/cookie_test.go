@@ -1,0 +1,76 @@
+package cookie
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+// shop has a server for each name, and a gap for "-".
+func shop(names ...string) *state.Service {
+	sv := &state.Service{Name: "shop", Servers: make([]state.Server, len(names))}
+	sv.HTTP.Cookie = "route"
+	for i, name := range names {
+		if name != "-" {
+			sv.Servers[i] = state.Server{Name: name, Port: 80, Address: state.Address{IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})}}
+		}
+	}
+	return sv
+}
+
+func pair(t *Table, server int) string {
+	text, _, _ := strings.Cut(t.Field(server, false), ";")
+	return text
+}
+
+func head(fields string) []byte { return []byte("GET / HTTP/1.1\r\n" + fields + "\r\n\r\n") }
+
+// Browsers keep their cookies across an upgrade, and nodes of two versions must agree.
+func TestValuesStay(t *testing.T) {
+	table := New(shop("", "web2"))
+	for got, want := range map[string]string{
+		table.Field(0, false):              "route=af2976102821257b; Path=/; HttpOnly; SameSite=Lax",
+		table.Field(1, true):               "route=a23be4d85ccac1d9; Path=/; HttpOnly; SameSite=Lax; Secure",
+		table.Field(state.Emergency, true): "",
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestServerOfARequest(t *testing.T) {
+	before, other := New(shop("", "", "web3", "")), shop("")
+	other.Name = "blog"
+	now := New(shop("web1", "-", "", "", "web3"))
+	for fields, want := range map[string]int{
+		"Cookie: " + pair(before, 3):                         3,
+		"cookie:a=b;" + pair(before, 3) + " ; c":             3,
+		"Cookie: route=x\r\nCookie: route=; " + pair(now, 2): 2,
+		"Cookie: " + pair(before, 0):                         0, // it has got a name
+		"Cookie: " + pair(before, 2):                         4, // its name has another number
+		"Cookie: " + pair(before, 1):                         state.None,
+		"Cookie: " + pair(New(other), 0):                     state.None,
+		"Cookie: x" + pair(now, 2):                           state.None,
+		"Cookie: " + pair(now, 2) + "0":                      state.None,
+		"Cookie2: " + pair(now, 2):                           state.None,
+		"Cookie: route=2":                                    state.None,
+	} {
+		request, got := head(fields), 0
+		if n := testing.AllocsPerRun(1, func() { got = now.Server(request) }); got != want || n != 0 {
+			t.Errorf("%q: server %d with %v allocations, want %d with none", fields, got, n, want)
+		}
+	}
+}
+
+func FuzzServer(f *testing.F) {
+	table := New(shop("a", "b"))
+	f.Add("Cookie: a=b; " + pair(table, 1))
+	f.Fuzz(func(t *testing.T, fields string) {
+		if i := table.Server(head(fields)); i != state.None && !strings.Contains(fields, pair(table, i)) && !strings.Contains(fields, pair(New(shop("", "")), i)) {
+			t.Errorf("%q names server %d", fields, i)
+		}
+	})
+}

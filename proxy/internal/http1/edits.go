@@ -1,0 +1,226 @@
+package http1
+
+import (
+	"bytes"
+	"time"
+	"unique"
+)
+
+// Router is asked about each request as soon as its head is complete.
+type Router interface {
+	// Route returns what is changed in the request and its response, or nil. It is asked again if
+	// the request has had to wait for another server.
+	Route(head []byte) *Edits
+}
+
+// Edits say what is changed in one request and its response. While a response is to be edited, the
+// client's next request waits, so that one set of Edits is enough for a connection.
+type Edits struct {
+	Entry, Routed *Rules        // they apply in this order
+	Strip         int           // bytes to remove from the beginning of the path
+	SetsCookie    bool          // the caller may pass a cookie to EditResponses
+	Timeout       time.Duration // for the response's head, which the caller enforces; 0: none
+
+	Port    uint16 // to which the client has connected; 0: none
+	Subject string // of the client's certificate, as in RFC 4514
+
+	host     unique.Handle[string] // outlives the head without an allocation for each request
+	response bool                  // the response's head is held until it is complete, and edited
+}
+
+func (e *Edits) chain(response bool) ruleChain {
+	return ruleChain{e.Entry.list(response), e.Routed.list(response), !response}
+}
+
+func (h *Rewriter) variables(e *Edits) variables {
+	v := variables{client: h.Client, secure: h.Secure, port: e.Port, subject: e.Subject}
+	if e.host != (unique.Handle[string]{}) {
+		v.host = e.host.Value()
+	}
+	return v
+}
+
+// maxHost bounds $host: the longest name, with a final dot.
+const maxHost = 254
+
+// editRequest completes e, and applies it to the head at out[begin:].
+func (h *Rewriter) editRequest(out []byte, begin int, e *Edits) ([]byte, Fault) {
+	head, rules, later := out[begin:], e.chain(false), e.chain(true)
+	e.response = e.SetsCookie || e.Timeout > 0 || !later.isEmpty()
+	if rules.usesHost() || later.usesHost() {
+		if t := TargetOf(head); t.hasValidHost() && len(t.Host) <= maxHost {
+			e.host = unique.Make(string(t.Host))
+		}
+	}
+	if rules.isEmpty() && e.Strip == 0 {
+		return out, FaultNone
+	}
+	end := len(out)
+	line, fields := cutLine(head)
+	_, setsHost := rules.find([]byte("Host"))
+	out = appendRequestLine(out, line, e.Strip, setsHost)
+	for len(fields) > len(crlf) {
+		line, fields = cutLine(fields)
+		name := line[:bytes.IndexByte(line, ':')]
+		if equalFold(name, "Connection") && rules.isListedIn(line[len(name)+1:]) {
+			return out[:begin], FaultConnection // the next proxy would remove the rule's field
+		}
+		if _, dropped := rules.find(name); !dropped {
+			out = append(out, line...)
+		}
+	}
+	v := h.variables(e)
+	out = append(rules.appendFields(out, &v), crlf...)
+	return append(out[:begin], out[end:]...), FaultNone
+}
+
+// cutLine cuts b after its first LF, if there is one.
+func cutLine(b []byte) (line, rest []byte) {
+	if i := bytes.IndexByte(b, '\n'); i >= 0 {
+		return b[:i+1], b[i+1:]
+	}
+	return b, nil
+}
+
+func trimLineEnd(line []byte) []byte {
+	return bytes.TrimSuffix(bytes.TrimSuffix(line, crlf[1:]), crlf[:1])
+}
+
+// isListedIn reports whether a rule is about one of the names in a list.
+func (c ruleChain) isListedIn(names []byte) bool {
+	for name := range bytes.SplitSeq(names, []byte(",")) {
+		if ruled, _ := c.find(trimBlanks(name)); ruled {
+			return true
+		}
+	}
+	return false
+}
+
+// appendRequestLine appends a request line without the first strip bytes of its path. With setsHost
+// an absolute target loses its scheme and host, which a server would prefer to the Host field.
+func appendRequestLine(out, line []byte, strip int, setsHost bool) []byte {
+	at := bytes.IndexByte(line, ' ') + 1
+	out, rest := append(out, line[:at]...), line[at:]
+	if rest[0] != '/' {
+		scheme := bytes.Index(rest, []byte("://"))
+		if scheme < 0 { // "*", or the target of CONNECT
+			return append(out, rest...)
+		}
+		_, path := cutBefore(rest[scheme+len("://"):], "/?# ")
+		if !setsHost {
+			out = append(out, rest[:len(rest)-len(path)]...)
+		}
+		rest = path
+	}
+	if rest = rest[strip:]; rest[0] != '/' {
+		out = append(out, '/')
+	}
+	return append(out, rest...)
+}
+
+// checkTrailer refuses a trailer with a field that a rule is about: some servers merge it into the
+// head.
+func (e *Edits) checkTrailer(fields []byte) Fault {
+	for name := range fieldLines(fields) {
+		if ruled, _ := e.chain(false).find(name); ruled {
+			return FaultTrailer
+		}
+	}
+	return FaultNone
+}
+
+// EditsResponse reports whether the server's bytes must go to EditResponses instead of FromServer.
+func (x *Exchange) EditsResponse() bool { return x.requests.edits.response || x.heldHead != nil }
+
+// ResponseTimeout returns the Timeout of the request whose response head is due, or 0.
+func (x *Exchange) ResponseTimeout() time.Duration {
+	if timeout := x.requests.edits.Timeout; timeout > 0 && len(x.queue.pending) == 1 && x.responses.stage == inHead && !x.ended {
+		return timeout
+	}
+	return 0
+}
+
+// EditResponses is FromServer, and returns what the client gets instead of b. That may be nothing,
+// since a head is held until it is complete. The result is a part of b if it can be; otherwise it is
+// built in *scratch. cookie is the value of a Set-Cookie for a final response, or empty.
+func (x *Exchange) EditResponses(scratch *[]byte, b []byte, cookie string) []byte {
+	p, out, copied := &x.responses, (*scratch)[:0], 0
+	for at := 0; at < len(b); {
+		if left := p.BodyLeft(); left > 0 {
+			n := int(min(left, int64(len(b)-at)))
+			x.FromServer(b[at : at+n])
+			at += n
+			continue
+		}
+		begin, whole := at, p.BetweenResponses() || x.heldHead != nil // else it began before there were edits
+		for more := true; more && at < len(b); more = p.inHead() {
+			line, _ := cutLine(b[at:])
+			x.FromServer(line)
+			at += len(line)
+		}
+		if !whole {
+			continue
+		}
+		head := b[begin:at]
+		out, copied = append(out, b[copied:begin]...), at
+		if x.heldHead != nil || p.inHead() {
+			head = append(x.heldHead, head...)
+		}
+		if x.heldHead = head; !p.inHead() {
+			out, x.heldHead = x.editResponse(out, head, &x.requests.edits, cookie), nil
+		}
+	}
+	if copied == 0 {
+		return b
+	}
+	*scratch = append(out, b[copied:]...)
+	return *scratch
+}
+
+// inHead reports whether a head has begun, and is not complete.
+func (p *ResponseParser) inHead() bool { return p.stage == inHead && p.size > 0 }
+
+// editResponse appends a response's head with its edits. An interim response stays as it is, and so
+// does what the parser has given up on.
+func (x *Exchange) editResponse(out, head []byte, e *Edits, cookie string) []byte {
+	line, fields := cutLine(head)
+	status := statusOf(trimLineEnd(line))
+	if status < 200 && status != 101 || !bytes.HasSuffix(head, []byte("\n\r\n")) && !bytes.HasSuffix(head, []byte("\n\n")) {
+		return append(out, head...)
+	}
+	out = append(out, line...)
+	rules, dropped := e.chain(true), false
+	for line, fields = cutLine(fields); len(fields) > 0; line, fields = cutLine(fields) {
+		if line[0] != ' ' && line[0] != '\t' { // else it continues the field before
+			name := trimBlanks(line[:max(bytes.IndexByte(line, ':'), 0)])
+			_, dropped = rules.find(name)
+			dropped = dropped || cookie != "" && overridesCacheControl(name)
+		}
+		if !dropped {
+			out = append(out, line...)
+		}
+	}
+	v := x.requests.variables(e)
+	if out = rules.appendFields(out, &v); cookie != "" {
+		out = append(append(append(out, "Set-Cookie: "...), cookie...), "\r\nCache-Control: private\r\n"...)
+	}
+	return append(out, line...)
+}
+
+// overridesCacheControl reports whether some shared caches obey a field instead of Cache-Control.
+func overridesCacheControl(name []byte) bool {
+	return equalFold(name, "CDN-Cache-Control") || equalFold(name, "Surrogate-Control") || equalFold(name, "X-Accel-Expires")
+}
+
+// EditOwn applies the response rules to the head of one of pen's own responses. If that answers no
+// valid request, those of unrouted apply, which may be nil.
+func (x *Exchange) EditOwn(head string, unrouted *Edits) string {
+	e := &x.requests.edits
+	if !x.begun || x.fault != FaultNone && !x.incomplete {
+		e = unrouted
+	}
+	if e == nil || e.chain(true).isEmpty() {
+		return head
+	}
+	return string(x.editResponse(nil, []byte(head), e, ""))
+}

@@ -1,0 +1,176 @@
+package http1
+
+import (
+	"net/netip"
+	"strconv"
+
+	"pen/state"
+)
+
+// Rules are the header rules of one service, ready for use. They are immutable; nil has none.
+type Rules struct {
+	request, response ruleList
+}
+
+// ruleList holds the rules for one direction.
+type ruleList struct {
+	rules    []rule
+	lengths  uint64 // has a bit for each name's length, modulo 64, which rules out most fields at once
+	usesHost bool
+}
+
+type rule struct {
+	name  string
+	drops bool // the fields of that name that are there
+	value []state.ValuePart
+}
+
+// NewRules returns nil if there are no rules. They must have passed their Check.
+func NewRules(all state.HeaderRules) *Rules {
+	if len(all) == 0 {
+		return nil
+	}
+	r := &Rules{}
+	for _, one := range all {
+		list := r.list(one.Response)
+		value, _ := state.SplitHeaderValue(one.Value)
+		list.rules = append(list.rules, rule{one.Name, one.Action != state.HeaderAdd, value})
+		list.lengths |= 1 << (len(one.Name) % 64)
+		for _, part := range value {
+			list.usesHost = list.usesHost || part.Variable == state.VarHost
+		}
+	}
+	return r
+}
+
+var noRules ruleList
+
+func (r *Rules) list(response bool) *ruleList {
+	switch {
+	case r == nil:
+		return &noRules
+	case response:
+		return &r.response
+	}
+	return &r.request
+}
+
+// ruleChain is the rules for one message: those of the service that listens, then those of the
+// routed one.
+type ruleChain struct {
+	entry, routed *ruleList
+	request       bool
+}
+
+func (c ruleChain) isEmpty() bool  { return c.entry.lengths|c.routed.lengths == 0 }
+func (c ruleChain) usesHost() bool { return c.entry.usesHost || c.routed.usesHost }
+
+// find reports whether a rule is about the field, and whether one drops it.
+func (c ruleChain) find(name []byte) (ruled, dropped bool) {
+	if (c.entry.lengths|c.routed.lengths)>>(len(name)%64)&1 == 0 {
+		return false, false
+	}
+	for _, list := range [...]*ruleList{c.entry, c.routed} {
+		for i := range list.rules {
+			if r := &list.rules[i]; sameName(name, r.name, c.request) {
+				ruled, dropped = true, dropped || r.drops
+			}
+		}
+	}
+	return ruled, dropped
+}
+
+// sameName compares field names. In a request, a client must not get past a rule for X-Real-IP by
+// sending X_Real_IP, which CGI maps to the same variable.
+func sameName[T string | []byte](a T, b string, cgi bool) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for i := range len(a) {
+		if lower(a[i]) != lower(b[i]) && (!cgi || isAlphanumeric(a[i]) || isAlphanumeric(b[i])) {
+			return false
+		}
+	}
+	return true
+}
+
+// appendFields appends the fields that the rules set or add.
+func (c ruleChain) appendFields(out []byte, v *variables) []byte {
+	for i := range c.entry.rules {
+		if r := &c.entry.rules[i]; !c.routed.drops(r.name) {
+			out = r.appendField(out, v)
+		}
+	}
+	for i := range c.routed.rules {
+		out = c.routed.rules[i].appendField(out, v)
+	}
+	return out
+}
+
+func (l *ruleList) drops(name string) bool {
+	for i := range l.rules {
+		if l.rules[i].drops && sameName(name, l.rules[i].name, false) {
+			return true
+		}
+	}
+	return false
+}
+
+// appendField appends the rule's field, unless its value is empty.
+func (r *rule) appendField(out []byte, v *variables) []byte {
+	if len(r.value) == 0 {
+		return out
+	}
+	begin := len(out)
+	out = append(append(out, r.name...), ": "...)
+	valueAt := len(out)
+	for _, part := range r.value {
+		out = v.appendTo(append(out, part.Text...), part.Variable)
+	}
+	if len(trimBlanks(out[valueAt:])) == 0 {
+		return out[:begin]
+	}
+	return append(out, crlf...)
+}
+
+// variables has what the values of rules can contain. Nothing in it can end a field, a quoted
+// string or, but for the commas of a subject, an item of a list.
+type variables struct {
+	client  netip.Addr
+	secure  bool
+	port    uint16
+	host    string
+	subject string
+}
+
+func (v *variables) appendTo(out []byte, which state.Variable) []byte {
+	switch {
+	case which == state.VarClient && v.client.IsValid():
+		return v.client.Unmap().WithZone("").AppendTo(out)
+	case which == state.VarHost:
+		return append(out, v.host...)
+	case which == state.VarScheme && v.secure:
+		return append(out, "https"...)
+	case which == state.VarScheme:
+		return append(out, "http"...)
+	case which == state.VarPort && v.port != 0:
+		return strconv.AppendUint(out, uint64(v.port), 10)
+	case which == state.VarCertSubject:
+		return appendSubject(out, v.subject)
+	}
+	return out
+}
+
+// appendSubject appends a distinguished name, in which quotes and separators are escaped already.
+// It escapes the bytes outside printable ASCII too (RFC 4514, 2.4).
+func appendSubject(out []byte, subject string) []byte {
+	const digits = "0123456789ABCDEF"
+	for i := range len(subject) {
+		if c := subject[i]; c < ' ' || c > '~' {
+			out = append(out, '\\', digits[c>>4], digits[c&0xf])
+		} else {
+			out = append(out, c)
+		}
+	}
+	return out
+}

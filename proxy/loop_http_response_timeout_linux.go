@@ -1,0 +1,33 @@
+package proxy
+
+// timeResponse starts or stops the timer of response_timeout, after a turn of c. It runs while pen
+// waits for the server alone: the request is complete, or the server takes no more of it.
+func (l *loop) timeResponse(c *conn, h *httpState) {
+	d, u := &c.half[clientSide], &c.half[serverSide]
+	timeout := h.ResponseTimeout()
+	if timeout == 0 || h.InRequest() && d.pending == nil || u.pending != nil {
+		h.responseDue = 0
+		return
+	}
+	forwarded := uint32(d.read) - uint32(d.pending.size()+h.unparsed.size())
+	if h.responseDue == 0 || forwarded != h.forwarded {
+		h.responseDue, h.forwarded = l.tick+ticks(timeout), forwarded
+		l.wheel.add(&l.conns, c, l.deadline(c))
+	}
+}
+
+// onResponseTimer answers a request whose response is late, and reports whether it did.
+func (l *loop) onResponseTimer(c *conn) bool {
+	h := l.http.at(c.index)
+	if h.responseDue == 0 || h.responseDue > l.tick {
+		return false
+	}
+	if h.responseDue = 0; c.phase != phaseOpen {
+		return false
+	}
+	if c.half[clientSide].pending != nil {
+		resetOnClose(c.half[serverSide].fd) // its request is truncated
+	}
+	l.answerForServer(c, h, ownResponse{gatewayTimeout, c.frontend, ResponseTimeout, nil})
+	return true
+}
