@@ -57,6 +57,7 @@ type line struct {
 	Name     string
 	Lease    time.Duration
 	Unfenced bool
+	Route    Route
 	Drop     []uintptr // capabilities
 
 	Want  Desired
@@ -74,6 +75,7 @@ type word struct {
 
 func (l line) config() Config {
 	c := Config{Name: l.Name, FenceTimeout: cmp.Or(l.Lease, 100*time.Millisecond), fenceless: l.Unfenced}
+	c.NoARP, c.Route = l.Route.Table != 0, l.Route
 	c.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	for _, v := range l.Vips {
 		v, label, _ := strings.Cut(v, " label ")

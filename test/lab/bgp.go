@@ -27,8 +27,8 @@ func adapt(sample string, node int) string {
 		"10.1.1.", fmt.Sprintf("10.1.%d.", node+1), "2001:db8:1:", fmt.Sprintf("2001:db8:%d:", node+1)).Replace(sample)
 }
 
-// StartRouter starts BIRD on the router of a routed lab of three nodes, with that interval for BFD.
-// With 0 there is no BFD, and a dead node's routes stay for minutes.
+// StartRouter starts BIRD on the router of a routed lab of up to three nodes, with that interval
+// for BFD. With 0 there is no BFD, and a dead node's routes stay for minutes.
 func (l *Lab) StartRouter(bfd time.Duration) error {
 	config := strings.Replace(adapt(routing.Router, 0), "interval 100 ms", fmt.Sprintf("interval %d ms", max(bfd.Milliseconds(), 1)), 1)
 	if bfd == 0 {

@@ -1,0 +1,94 @@
+package vip
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+const testTable = 1112 // does not fit the message header's byte
+
+// routes waits until the table has exactly these routes, each as "PREFIX PROTOCOL METRIC".
+func (h *host) routes(want ...string) {
+	h.t.Helper()
+	slices.Sort(want)
+	eventually(h.t, fmt.Sprint("the routes ", want), func() bool {
+		all, err := h.nl.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Table: testTable}, netlink.RT_FILTER_TABLE)
+		var got []string
+		for _, r := range all {
+			got = append(got, fmt.Sprintf("%v %d %d", r.Dst, int(r.Protocol), r.Priority))
+		}
+		slices.Sort(got)
+		return err == nil && slices.Equal(got, want)
+	})
+}
+
+func TestHostRoutesFollowTheLease(t *testing.T) {
+	const four, other, six = "192.0.2.10/32", "192.0.2.11/32", "2001:db8::10/128"
+	ours := func(prefix string, term int) string { return fmt.Sprintf("%s 112 %d", prefix, 1<<24-1-term) }
+	for _, unfenced := range []bool{false, true} {
+		t.Run(fmt.Sprint("unfenced=", unfenced), func(t *testing.T) {
+			a := newLab(t).host(11)
+			route := func(protocol netlink.RouteProtocol, metric int) *netlink.Route {
+				return &netlink.Route{
+					Table: testTable, Dst: ipNet(netip.MustParsePrefix(four)), LinkIndex: a.link("lo").Attrs().Index,
+					Scope: netlink.SCOPE_LINK, Protocol: protocol, Priority: metric,
+				}
+			}
+			const operators = four + " 4 5"
+			must(t, a.nl.RouteAdd(route(unix.RTPROT_STATIC, 5)))
+			must(t, a.nl.RouteAdd(route(proto, 9))) // of a process that was killed
+			a.do(line{Do: "config", Vips: []string{four, other, six}, Name: "lab", Route: Route{Table: testTable}, Unfenced: unfenced})
+			a.routes(operators)
+
+			a.hold(3, patienceOfTests)
+			a.routes(operators, ours(four, 3), ours(other, 3), ours(six, 3))
+			a.hold(4, patienceOfTests)
+			all := []string{operators, ours(four, 4), ours(other, 4), ours(six, 4)}
+			a.routes(all...)
+			must(t, a.nl.RouteDel(route(proto, 0)))
+			a.routes(all...)
+
+			// In a transfer the routes stay, and an address that leaves the file takes only its own.
+			a.do(line{Do: "want", Want: Desired{Hold: true, Term: 4}, Stand: patienceOfTests})
+			if w := a.ask(line{Do: "addresses", Vips: []string{other, six}}); w.Err != "" {
+				t.Fatal(w.Err)
+			}
+			a.routes(operators, ours(other, 4), ours(six, 4))
+			if s := a.until("held", func(s State) bool { return s.Held }); s.Readded > 0 || s.Announced > 0 {
+				t.Errorf("%d addresses were lost, and %d announced by ARP", s.Readded, s.Announced)
+			}
+
+			a.hold(5, time.Second)
+			a.routes(operators, ours(other, 5), ours(six, 5))
+			a.signal(syscall.SIGSTOP)
+			a.routes(operators)
+		})
+	}
+}
+
+func TestRouteMetrics(t *testing.T) {
+	single, anycast := Route{Table: 1}, Route{Table: 1, Anycast: true}
+	for _, c := range []struct {
+		route Route
+		w     Desired
+		want  uint32
+	}{
+		{Route{}, Desired{Answer: true, Term: 1}, 0},
+		{single, Desired{Term: 7}, 16777208},
+		{single, Desired{Term: 16777214}, 1},
+		{single, Desired{Term: 16777215}, 16777215}, // never 0, which means no route
+		{anycast, Desired{Answer: true, Term: 7}, 16777215},
+		{anycast, Desired{}, 0},
+	} {
+		if got := c.route.metric(c.w); got != c.want {
+			t.Errorf("%+v, %+v: metric %d, want %d", c.route, c.w, got, c.want)
+		}
+	}
+}
