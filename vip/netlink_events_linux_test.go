@@ -27,7 +27,7 @@ func TestEventsThatWakeUs(t *testing.T) {
 		{unix.RTM_NEWLINK, "10.200.0.1", true},
 	} {
 		req := nl.NewNetlinkRequest(c.kind, 0)
-		addrAttributes(req, netip.MustParseAddr(c.addr), 2, 24, 0, 0)
+		addrAttributes(req, netip.MustParseAddr(c.addr), netip.Addr{}, 2, 24, 0, 0)
 		req.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated("eth0")))
 		if n, err := vm.Run(req.Serialize()); err != nil || n > 0 != c.want {
 			t.Errorf("event %d about %s: %d bytes, %v; want it let through: %t", c.kind, c.addr, n, err, c.want)

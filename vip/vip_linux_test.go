@@ -780,7 +780,7 @@ func leaveOurs(t *testing.T, h *host, addr netip.Addr) {
 		must(t, err)
 		for _, l := range links {
 			if l.Name == "eth0" {
-				must(t, replaceAddress(linkAddr{addr, l}, labelOf(l.Name), lifetime))
+				must(t, replaceAddress(linkAddr{addr, l}, netip.Addr{}, labelOf(l.Name), lifetime))
 			}
 		}
 	})
