@@ -47,16 +47,16 @@ func TestHostRoutesFollowTheLease(t *testing.T) {
 			a.do(line{Do: "config", Vips: []string{four, other, six}, Name: "lab", Route: Route{Table: testTable}, Unfenced: unfenced})
 			a.routes(operators)
 
-			a.hold(3, patienceOfTests)
+			a.hold(3, time.Second)
 			a.routes(operators, ours(four, 3), ours(other, 3), ours(six, 3))
-			a.hold(4, patienceOfTests)
+			a.hold(4, time.Second)
 			all := []string{operators, ours(four, 4), ours(other, 4), ours(six, 4)}
 			a.routes(all...)
 			must(t, a.nl.RouteDel(route(proto, 0)))
 			a.routes(all...)
 
 			// In a transfer the routes stay, and an address that leaves the file takes only its own.
-			a.do(line{Do: "want", Want: Desired{Hold: true, Term: 4}, Stand: patienceOfTests})
+			a.do(line{Do: "want", Want: Desired{Hold: true, Term: 4}, Stand: time.Second})
 			if w := a.ask(line{Do: "addresses", Vips: []string{other, six}}); w.Err != "" {
 				t.Fatal(w.Err)
 			}
