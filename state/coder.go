@@ -25,6 +25,14 @@ func (c *coder) fail(format string, args ...any) {
 	}
 }
 
+// store sets *v to what was read. Encoding must not write to v, not even the value that it has:
+// other goroutines read the same view.
+func store[T any](c *coder, v *T, read T) {
+	if c.reading {
+		*v = read
+	}
+}
+
 // next returns the next n bytes.
 func (c *coder) next(n int) []byte {
 	if c.err == nil && n > len(c.buf) {
@@ -59,7 +67,7 @@ func (c *coder) bool(v *bool) {
 	if b > 1 {
 		c.fail("%d is neither yes nor no", b)
 	}
-	*v = b == 1
+	store(c, v, b == 1)
 }
 
 func (c *coder) uint64(v *uint64, most uint64) {
@@ -88,20 +96,20 @@ func (c *coder) uint64(v *uint64, most uint64) {
 func (c *coder) uint32(v *uint32) {
 	u := uint64(*v)
 	c.uint64(&u, math.MaxUint32)
-	*v = uint32(u)
+	store(c, v, uint32(u))
 }
 
 func (c *coder) uint16(v *uint16) {
 	u := uint64(*v)
 	c.uint64(&u, math.MaxUint16)
-	*v = uint16(u)
+	store(c, v, uint16(u))
 }
 
 // int64 codes small negative numbers as small ones, as varints usually do.
 func (c *coder) int64(v *int64) {
 	u := uint64(*v)<<1 ^ uint64(*v>>63)
 	c.uint64(&u, math.MaxUint64)
-	*v = int64(u>>1) ^ -int64(u&1)
+	store(c, v, int64(u>>1)^-int64(u&1))
 }
 
 func (c *coder) int(v *int) {
@@ -110,7 +118,7 @@ func (c *coder) int(v *int) {
 	if int64(int(i)) != i {
 		c.fail("%d is too large for this computer", i)
 	}
-	*v = int(i)
+	store(c, v, int(i))
 }
 
 func (c *coder) bytes(v *[]byte, most int) {
@@ -136,7 +144,9 @@ func (c *coder) text(v *string) {
 	}
 	b := []byte(*v)
 	c.bytes(&b, MaxText)
-	*v = string(b)
+	if c.reading {
+		*v = string(b)
+	}
 }
 
 // The kinds of addresses.
@@ -207,5 +217,5 @@ func (c *coder) addrPort(v *netip.AddrPort) {
 	a, p := v.Addr(), v.Port()
 	c.addr(&a)
 	c.uint16(&p)
-	*v = netip.AddrPortFrom(a, p)
+	store(c, v, netip.AddrPortFrom(a, p))
 }

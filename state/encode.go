@@ -209,7 +209,7 @@ func (c *coder) op(o *Op) {
 		c.fail("unknown operation %d", code)
 	}
 	if c.err == nil {
-		*o = opCodecs[code](c, *o)
+		store(c, o, opCodecs[code](c, *o))
 	}
 	if c.err == nil && requiredLevelOf(*o) > NewestLevel { // a program of that level would not know it
 		c.fail("%v: of a later level", *o)
@@ -249,7 +249,7 @@ func (c *coder) value(o Option, v *Value) {
 	case kindBool:
 		yes := v.num != 0
 		c.bool(&yes)
-		*v = Bool(yes)
+		store(c, v, Bool(yes))
 	case kindText:
 		c.text(&v.text)
 	case kindListen:
