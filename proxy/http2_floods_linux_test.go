@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"runtime"
@@ -109,11 +110,17 @@ func endless(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// liveHeap returns the smallest of several readings: a collection keeps what sync.Pools held before
+// it, and all that was allocated while it ran.
 func liveHeap() int {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
+	least := math.MaxInt
+	for range 4 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		least = min(least, int(m.HeapAlloc))
+	}
+	return least
 }
 
 func TestHTTP2Floods(t *testing.T) {
