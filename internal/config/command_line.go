@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/host/instance"
 	"pen/state"
 )
 
@@ -15,7 +14,7 @@ type CommandLine struct {
 	Statements []Statement  // of the options, in their order
 	Listen     string       // the first positional word, unless an option gives the listener
 	Servers    []ServerSpec // the other positional words
-	Local      Local        // only File is set, by -F; the other settings are in Statements
+	Local      Local        // only File and Instance are set; the other settings are in Statements
 	Notices    []string     // lines for standard error
 	Warnings   Errors       // probable mistakes; they do not prevent a start
 	Check      bool
@@ -25,7 +24,6 @@ type CommandLine struct {
 	Genkey     bool          // print a new cluster key
 	Init       bool          // write the first configuration file
 	Release    bool          // clean up after a killed process
-	Instance   instance.Name // empty: the default instance
 	Takeover   string        // control socket of the process to take over from
 	Completion string        // a shell
 	Import     []string      // files of haproxy and keepalived to translate
@@ -126,7 +124,7 @@ func (a *arguments) imports() {
 	switch {
 	case len(a.Import) > 2:
 		a.usageError("--import", "takes one file or two: haproxy.cfg keepalived.conf")
-	case slices.ContainsFunc(a.Statements, func(s Statement) bool { return s.Keyword.Name != "peers" }) || a.Local.File != "" || a.Instance != "" || a.Check:
+	case slices.ContainsFunc(a.Statements, func(s Statement) bool { return s.Keyword.Name != "peers" }) || a.Local.File != "" || a.Local.Instance != "" || a.Check:
 		a.usageError("--import", "takes no other option than --peers and --output; without the latter it writes the file to standard output: pen --import haproxy.cfg > pen.conf")
 	}
 }

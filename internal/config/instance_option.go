@@ -13,12 +13,12 @@ func (a *arguments) setInstance(value string) {
 	if err != nil {
 		a.fail("--instance", err.Error(), "")
 	}
-	a.Instance = name
+	a.Local.Instance = name
 }
 
 // instancePaths adds the options that --instance stands for, unless they were given.
 func (a *arguments) instancePaths() {
-	name := a.Instance
+	name := a.Local.Instance
 	if name == "" || a.Import != nil {
 		return
 	}

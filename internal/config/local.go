@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"pen/internal/host/instance"
 	"pen/state"
 )
 
@@ -31,6 +32,8 @@ type Local struct {
 	AccessLog    string // a file, LogToStderr or LogToSyslog
 	AccessJSON   bool   // instead of logfmt
 	File         string // -F
+
+	Instance instance.Name // --instance
 
 	NotifyServers string // program to run when a server goes down or comes back
 

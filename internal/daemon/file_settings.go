@@ -89,7 +89,7 @@ func (f *fileSettings) planStart(ctx context.Context, file []config.Statement) (
 
 // planner plans for an empty state. An unresolvable name is no error, but listed in the plan.
 func (f *fileSettings) planner(r config.Resolver) config.Planner {
-	return config.Planner{View: state.New().View(), Local: config.Local{File: f.line.Local.File}, Now: time.Now(), Resolve: r, AllowUnresolved: true}
+	return config.Planner{View: state.New().View(), Local: f.line.Local, Now: time.Now(), Resolve: r, AllowUnresolved: true}
 }
 
 // digest is a hash of the configuration, by which operators compare the files of nodes.

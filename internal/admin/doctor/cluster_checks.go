@@ -175,7 +175,7 @@ func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found 
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return []Finding{{
 			What: fmt.Sprintf("nothing listens on %s port %d", label(m), m.Addr.Port()),
-			Why:  "that node can neither vote nor take the addresses", Mend: fmt.Sprintf("on %s: systemctl start pen; journalctl -u pen shows why it stopped", label(m)),
+			Why:  "that node can neither vote nor take the addresses", Mend: fmt.Sprintf("on %s: systemctl start %s; journalctl -u %[2]s shows why it stopped", label(m), d.Local().Instance.Unit()),
 		}}, nil
 	case err != nil:
 		return []Finding{{
@@ -315,7 +315,7 @@ func (d *Doctor) compareNodes() (r Report) {
 		r.add(name, "key", []Finding{{
 			What: fmt.Sprintf("its cluster key differs from that of %s", d.nodeName()),
 			Why:  "it cannot join the cluster or take the addresses",
-			Mend: fmt.Sprintf("scp %s root@%s:%[1]s, then systemctl restart pen there", d.Local().ClusterKey, refused.Peer),
+			Mend: fmt.Sprintf("scp %s root@%s:%[1]s, then systemctl restart %[3]s there", d.Local().ClusterKey, refused.Peer, d.Local().Instance.Unit()),
 		}}, nil)
 	}
 	return r

@@ -25,7 +25,7 @@ func fewOpenFiles(m *machine) ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	const mend = "systemctl edit pen, with LimitNOFILE=1048576 in [Service] (without systemd: ulimit -n 1048576 before the start); then systemctl restart pen"
+	mend := fmt.Sprintf("systemctl edit %s, with LimitNOFILE=1048576 in [Service] (without systemd: ulimit -n 1048576 before the start); then systemctl restart %[1]s", m.local.Instance.Unit())
 	wanted := 0
 	for _, s := range m.view.Services {
 		wanted += proxy.FilesPerConn * max(s.ConnMax, state.Defaults().ConnMax)

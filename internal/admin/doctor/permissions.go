@@ -16,7 +16,7 @@ func missingRights(m *machine) (all []Finding, err error) {
 		all = append(all, Finding{
 			What: fmt.Sprintf("pen lacks the capability %s, which %s needs", c.Name, c.Word),
 			Why:  c.Word + " does not work from the next change on",
-			Mend: "systemctl edit pen, with AmbientCapabilities=" + c.Name + " in [Service]; then systemctl restart pen",
+			Mend: fmt.Sprintf("systemctl edit %s, with AmbientCapabilities=%s in [Service]; then systemctl restart %[1]s", m.local.Instance.Unit(), c.Name),
 		})
 	}
 	return all, nil

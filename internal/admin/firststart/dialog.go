@@ -72,7 +72,7 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 		}
 	}
 	if clustered && !d.typed.Sets("cluster") {
-		say("cluster", cmp.Or(string(d.typed.Instance), "pen"))
+		say("cluster", cmp.Or(string(d.typed.Local.Instance), "pen"))
 	}
 	if clustered && !d.typed.Sets("cluster_key") {
 		say("cluster-key", keyName)

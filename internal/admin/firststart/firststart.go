@@ -49,7 +49,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if len(line.Warnings) > 0 { // a start would tolerate them, but --check treats them as errors
 		return line.Warnings
 	}
-	name := line.Instance
+	name := line.Local.Instance
 	file, err := filepath.Abs(cmp.Or(line.Local.File, name.File(instance.ConfigDir)))
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ func neighbours(dir string) (all []neighbour) {
 
 // fitBeside gives a named instance a cluster port of its own, and checks it against the others.
 func fitBeside(line *config.CommandLine, others []neighbour) error {
-	if line.Instance != "" && line.Sets("peers") {
+	if line.Local.Instance != "" && line.Sets("peers") {
 		port, err := freePort(others)
 		if err != nil {
 			return err

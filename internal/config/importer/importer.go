@@ -80,7 +80,7 @@ func (o Options) translate(sources ...*source) ([]File, *Notes, error) {
 	}
 	switch j.parts = j.keepalived.parts(); {
 	case len(j.parts) == 0 && o.Peers != nil:
-		return nil, nil, errors.New("--peers: without a virtual address in a file of keepalived there is no cluster")
+		return nil, nil, errors.New("--peers: no virtual address could be read, so there is no cluster; without --peers and --output the import reports each line")
 	case len(j.parts) > maxParts && o.Dir != "":
 		return nil, nil, fmt.Errorf("%d independent instances, at most %d: put those that may move together into a vrrp_sync_group", len(j.parts), maxParts)
 	}

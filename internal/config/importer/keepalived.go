@@ -100,7 +100,7 @@ func (k *keepalived) section(b *block) {
 			t, ok := instanceWords[s.arg(0)]
 			switch {
 			case ok:
-			case s.arg(0) == "group", s.arg(0) == "global_tracking", s.arg(0) == "sync_group_tracking_weight":
+			case s.arg(0) == "group", k.find("vrrp_instance", s.arg(0)) != nil, s.arg(0) == "global_tracking", s.arg(0) == "sync_group_tracking_weight":
 				t = treatment{severity: needless, text: oneNode}
 			default:
 				t = treatment{severity: missing, text: unknownKeepalived}

@@ -82,6 +82,10 @@ func TestIndependentInstances(t *testing.T) {
 	if d := cmp.Diff(want, files); d != "" || strings.Contains(notes, "no effect") {
 		t.Errorf("got + want -\n%s%s", d, notes)
 	}
+	old, _ := imported(t, Options{Dir: "/new"}, "10.0.0.11,10.0.0.12", strings.Replace(threeInstances, "group {; in; out; }", "in; out", 1))
+	if d := cmp.Diff(want, old); d != "" {
+		t.Errorf("a group in the old form: got + want -\n%s", d)
+	}
 	files, notes = imported(t, Options{}, "", threeInstances)
 	if strings.Count(files[""], "\nvip ") != 3 || !strings.Contains(notes, "warning: vrrp_instance alone: ") || !strings.Contains(notes, "`--output DIR` writes an instance") {
 		t.Errorf("as one file:\n%s%s", files[""], notes)

@@ -24,8 +24,8 @@ type hook struct {
 // hookRoles are the words that name a program, with the role for which it runs; none: for all.
 var hookRoles = map[string]string{"notify_master": "holder", "notify_backup": "standby", "notify_fault": "fault", "notify_stop": "stop", "notify": ""}
 
-// roles are those of pen, with their names in keepalived.
-var roles = []struct{ pen, keepalived string }{{"holder", "MASTER"}, {"standby", "BACKUP"}, {"fault", "FAULT"}}
+// roles are those of pen, with their names in keepalived. Only the unit can report a stop.
+var roles = []struct{ pen, keepalived string }{{"holder", "MASTER"}, {"standby", "BACKUP"}, {"fault", "FAULT"}, {"stop", "STOP"}}
 
 // hook takes over a program of an instance or a group, and reports whether s names one.
 func (k *keepalived) hook(s *block, kind, name string, priority int) bool {
@@ -65,7 +65,7 @@ func (w *writer) notify(hooks []hook) {
 	file := w.script("notify", `"$1"`, hooks)
 	for _, h := range hooks {
 		if h.event == "stop" {
-			w.notes.add(missing, h.at, "notify_stop", "pen reports its end as the role standby: to run this program, add `ExecStopPost="+file+" stop` with systemctl edit")
+			w.notes.add(missing, h.at, "notify", "pen reports its end as the role standby: for what keepalived ran at its stop, add `ExecStopPost="+file+" stop` with systemctl edit")
 		}
 	}
 }

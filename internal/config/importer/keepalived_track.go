@@ -221,9 +221,14 @@ func execWords(command string) []string {
 	return words
 }
 
+var inHome = regexp.MustCompile(`(^|[\s'])/(root|home)/`)
+
 // command returns the arguments of a statement that names a program. The first is the command line,
 // without the single quotes in which it may stand.
 func (k *keepalived) command(s *block) []string {
+	if inHome.MatchString(s.text(1)) {
+		k.notes.add(missing, s.at, s.arg(0), "the unit hides /root and /home (ProtectHome): move the program, to /usr/local/bin for example")
+	}
 	var all []string
 	for _, w := range s.words[1:] {
 		all = append(all, w.text)

@@ -34,6 +34,8 @@ func TestWhatMovesTheAddressIsKeptOrReported(t *testing.T) {
 		{"interface of the advertisements", "}; vrrp_instance b {; interface sync0; virtual_ipaddress {; 10.0.0.9/24 dev eth0; }", []string{"\ntrack link sync0\n"}},
 		{"two addresses in a line", "virtual_ipaddress {; 10.0.0.8 10.0.0.9; }", []string{"warning: 10.0.0.9: "}},
 		{"user of a program", "notify_master /bin/n master", []string{"#     /bin/n\n", "warning: notify_master: the words after"}},
+		{"in a home directory", script("/root/check.sh"), []string{"ProtectHome"}},
+		{"stop of a general program", "notify /bin/n", []string{"ExecStopPost=/etc/pen/notify stop"}},
 		{"stop", "notify_stop /bin/n", []string{"# stop)\n#     /bin/n\n", "ExecStopPost=/etc/pen/notify stop"}},
 		{"interface of the address", "track_interface {; eth0; }", []string{"note: track_interface eth0"}},
 		{"other interface", "track_interface {; wan0 weight -20; }", []string{"\ntrack link wan0\ntrack_all_down serve\n"}},
@@ -64,6 +66,7 @@ func TestNotifyScript(t *testing.T) {
 	for role, want := range map[string]string{
 		"holder":  "now  first\nINSTANCE a MASTER 150\n",
 		"standby": "INSTANCE a BACKUP 150\n",
+		"stop":    "INSTANCE a STOP 150\n",
 		"fault":   "broken\nINSTANCE a FAULT 150\n",
 	} {
 		if got, err := exec.CommandContext(t.Context(), "sh", "-c", script, "notify", role, "a", "7").CombinedOutput(); string(got) != want || err != nil {
