@@ -1,13 +1,17 @@
 package proxy
 
 import (
+	"bufio"
 	"bytes"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"pen/state"
@@ -140,6 +144,42 @@ var ruleScenarios = []httpScenario{
 		counted := s.Stats("").HTTP
 		s.want(fmt.Sprint(r.StatusCode, r.Header["A"], counted.OwnResponses[504], counted.Repeated), "504 [b] 1 0")
 		eventually(s.t, "the server sees the request end", func() bool { return s.sites[0].held.Load()+s.sites[1].held.Load() == 0 })
+	}},
+	{name: "an upload that its server does not read becomes 504", heavy: true, run: func(s *httpRig) {
+		s.set(state.OptResponseTimeout, state.Int(50))
+		if s.protocol.http2 {
+			s.want(s.do("POST", "/later/", rand.Reader)[:3], "504")
+			return
+		}
+		conn, err := s.connect(s.requests)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		var upload sync.WaitGroup
+		defer upload.Wait()
+		defer conn.Close()
+		upload.Go(func() {
+			io.Copy(conn, io.MultiReader(strings.NewReader("POST /later/ HTTP/1.1\r\nHost: a\r\nContent-Length: 999999999999\r\n\r\n"), rand.Reader))
+		})
+		conn.SetReadDeadline(time.Now().Add(hangs))
+		s.want(fmt.Sprint(headStatus(s.t, bufio.NewReader(conn), "POST")), "504")
+	}},
+	{name: "pipelined requests are answered in order up to a 504", run: func(s *httpRig) {
+		if s.protocol.http2 {
+			return
+		}
+		s.route("*/later", "late", s.newSite("late").address)
+		s.apply(state.Set{Service: "late", Option: state.OptResponseTimeout, Value: state.Int(50)})
+		s.rule("", "response set A $host")
+		conn, err := s.connect(s.requests)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.SetDeadline(time.Now().Add(hangs))
+		io.WriteString(conn, "GET / HTTP/1.1\r\nHost: a\r\n\r\nGET / HTTP/1.1\r\nHost: b\r\n\r\nGET /later/ HTTP/1.1\r\nHost: c\r\n\r\n")
+		got := regexp.MustCompile(`HTTP/1.1 \d+|A: .`).FindAllString(all(s.t, conn), -1)
+		s.want(strings.Join(got, ", "), "HTTP/1.1 200, A: a, HTTP/1.1 200, A: b, HTTP/1.1 504, A: c")
 	}},
 	{name: "response_timeout spares a slow upload and a slow body", run: func(s *httpRig) {
 		const timeout = 400 * time.Millisecond

@@ -155,3 +155,10 @@ func (c *checks) sharedCookies(entry *state.Service) {
 		owners[key] = to.Name
 	}
 }
+
+// SetsHeader reports whether an option has a rule for the same header as rule.
+func (c *CommandLine) SetsHeader(rule state.HeaderRule) bool {
+	return slices.ContainsFunc(c.Statements, func(s Statement) bool {
+		return s.Keyword.Name == "header" && len(s.Args) > 0 && s.headerRule().Header() == rule.Header()
+	})
+}

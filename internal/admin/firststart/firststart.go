@@ -17,6 +17,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/host/instance"
+	"pen/state"
 )
 
 const keyName = "cluster.key" // beside the file
@@ -118,5 +119,23 @@ func render(line *config.CommandLine, file string) (string, error) {
 	if !line.Sets("http_reuse") { // it is off by default only for the sake of running sites
 		content = strings.ReplaceAll(content, "\nhttp\n", "\nhttp\nhttp_reuse\n")
 	}
+	if !line.Sets("http_forwarded") { // else a proxy in front is trusted
+		content = strings.ReplaceAll(content, "\nhttp\n", "\nhttp\n"+rulesAgainstForgery(line))
+	}
 	return content, err
+}
+
+// rulesAgainstForgery returns rules for the headers that applications prefer to X-Forwarded-For,
+// unless the command line has its own for them.
+func rulesAgainstForgery(line *config.CommandLine) (lines string) {
+	for _, rule := range []state.HeaderRule{
+		{Action: state.HeaderSet, Name: "X-Real-IP", Value: "$client"},
+		{Action: state.HeaderRemove, Name: "X-Forwarded-Host"},
+		{Action: state.HeaderRemove, Name: "Forwarded"},
+	} {
+		if !line.SetsHeader(rule) {
+			lines += rule.String() + "\n"
+		}
+	}
+	return lines
 }

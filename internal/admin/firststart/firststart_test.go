@@ -71,9 +71,11 @@ server 1 address 10.0.1.2 port 8080
 `
 
 func TestTheCommandLineBecomesAFile(t *testing.T) {
+	const realIP = "header request set X-Real-IP $client\nheader request remove X-Forwarded-Host\n"
 	for want, args := range map[string][]string{
-		"listen 80\nserver 0 address 10.0.1.1 port 80\n":                   {"80", "10.0.1.1"},
-		"http\nhttp_reuse\nlisten 80\nserver 0 address 10.0.1.1 port 80\n": {"-H", "80", "10.0.1.1"},
+		"listen 80\nserver 0 address 10.0.1.1 port 80\n":                                                                      {"80", "10.0.1.1"},
+		"http\n" + realIP + "header request remove Forwarded\nhttp_reuse\nlisten 80\nserver 0 address 10.0.1.1 port 80\n":     {"-H", "80", "10.0.1.1"},
+		"http\n" + realIP + "http_reuse\nheader request add forwarded by=pen\nlisten 80\nserver 0 address 10.0.1.1 port 80\n": {"-H", "-O", "header request add forwarded by=pen", "80", "10.0.1.1"},
 		cluster3: {"--vip", "10.0.0.10/24", "--peers", "10.0.0.11,10.0.0.12,10.0.0.13", "80", "10.0.1.1", "10.0.1.2:8080"},
 		"idle_timeout 60\nroundrobin\nlisten 127.0.0.2:443\nserver 0 address localhost port 443 max 10 hard 20\nserver 1 address /run/x\n": {"--idle-timeout", "60", "-r", "127.0.0.2:443", "localhost:443:10:20", "/run/x"},
 	} {
