@@ -44,14 +44,13 @@ type Tracker struct {
 // A check is the status of one `track` line.
 type check struct {
 	config.Track
-	err     error       // why it is down; nil: it is up, until expires
-	expires time.Time   // see Plan.bound
-	expiry  *time.Timer // reports that
-	upSince time.Time   // of an interface; zero: it is down
+	err     error     // why it is down; nil: it is up, until expires
+	expires time.Time // see Plan.bound
+	upSince time.Time // of an interface; zero: it is down
 }
 
-// New returns a Tracker whose checks are all pending. It calls onChange, with no lock held, when
-// the verdict may have changed.
+// New returns a Tracker whose checks are all pending. Run and Set call onChange, with no lock held,
+// when the verdict may have changed.
 func New(p Plan, links Links, onChange func(), log *slog.Logger) *Tracker {
 	t := &Tracker{links: links, onChange: onChange, log: log, replan: wait.NewSignal()}
 	t.monitor = health.NewMonitor(t.checked)
@@ -85,7 +84,7 @@ func (t *Tracker) set(p Plan, initial error) {
 			c = &check{Track: line, err: initial}
 		}
 		if old[line.Text] == nil || time.Now().Before(c.expires) {
-			t.renew(c, time.Now()) // the bound may have changed
+			c.expires = time.Now().Add(p.bound()) // the bound may have changed
 		}
 		t.checks = append(t.checks, c)
 		if line.Link == "" {
@@ -94,17 +93,6 @@ func (t *Tracker) set(p Plan, initial error) {
 	}
 	t.monitor.Set(watched)
 	t.replan.Send()
-}
-
-// renew extends the time for which a check counts as up, after a pass that began then. It is called
-// with mu held.
-func (t *Tracker) renew(c *check, began time.Time) {
-	c.expires = began.Add(t.plan.bound())
-	if c.expiry == nil {
-		c.expiry = time.AfterFunc(time.Until(c.expires), t.onChange)
-	} else {
-		c.expiry.Reset(time.Until(c.expires))
-	}
 }
 
 // Status is the verdict of a Tracker.
@@ -142,20 +130,46 @@ func (t *Tracker) Run(ctx context.Context) {
 	running.Go(func() { t.monitor.Run(ctx) })
 	changed := wait.NewSignal()
 	watch := sync.OnceFunc(func() { running.Go(func() { t.links.Watch(ctx, changed.Send) }) })
-	for {
-		var again <-chan time.Time
+	for looked := time.Now(); ; {
+		var again, expiry <-chan time.Time
 		if interval, some := t.checkLinks(); some {
 			watch()
 			again = time.After(interval)
 		}
+		now := time.Now()
+		expired, next := t.expiries(looked, now)
+		if looked = now; expired {
+			t.onChange()
+		}
+		if !next.IsZero() {
+			expiry = time.After(time.Until(next))
+		}
 		select {
 		case <-ctx.Done():
 			return
+		case <-expiry:
 		case <-t.replan:
 		case <-changed:
 		case <-again:
 		}
 	}
+}
+
+// expiries reports whether a pass has expired between two moments, and when the next one will; zero:
+// no check is up.
+func (t *Tracker) expiries(from, to time.Time) (expired bool, next time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.checks {
+		switch {
+		case c.err != nil, !c.expires.After(from):
+		case !c.expires.After(to):
+			expired = true
+		case next.IsZero() || c.expires.Before(next):
+			next = c.expires
+		}
+	}
+	return expired, next
 }
 
 // checkLinks reads the tracked interfaces, if there are some. An interface is down at once, since
@@ -183,7 +197,7 @@ func (t *Tracker) checkLinks() (interval time.Duration, some bool) {
 			if time.Since(c.upSince) >= time.Duration(p.Rise-1)*p.Interval {
 				c.err = nil
 			}
-			t.renew(c, began)
+			c.expires = began.Add(p.bound())
 		})
 	}
 	return p.Interval, some
@@ -195,7 +209,7 @@ func (t *Tracker) checked(c *check, r health.Result) {
 		switch {
 		case r.Err == nil && !r.Down:
 			c.err = nil
-			t.renew(c, r.Began)
+			c.expires = r.Began.Add(t.plan.bound())
 		case r.Err != nil && r.Down:
 			c.err = r.Err
 		}
@@ -218,6 +232,7 @@ func (t *Tracker) update(c *check, change func()) {
 	t.onChange()
 	switch {
 	case now == nil:
+		t.replan.Send() // there is an expiry to wait for
 		t.log.Info("tracked check is up", "track", c.Text)
 	case before == nil, errors.Is(before, ErrPending):
 		t.log.Warn("tracked check is down", "track", c.Text, "err", now)

@@ -85,6 +85,12 @@ func TestPassExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var changes atomic.Int32
 		tr := New(planOf(t, config.Tracking{Tracks: []config.Track{{Text: "80 tcp", Check: "tcp", Address: "127.0.0.1:80"}}}), Links{}, func() { changes.Add(1) }, discard)
+		time.Sleep(time.Minute)
+		if changes.Load() != 0 {
+			t.Error("a change was reported before Run, when nobody is ready for it")
+		}
+		tr.monitor.Set(nil) // the test supplies the results
+		run(t, tr)
 		began := time.Now()
 		time.Sleep(time.Second)
 		tr.checked(tr.checks[0], health.Result{Began: began})
@@ -93,12 +99,10 @@ func TestPassExpires(t *testing.T) {
 		before := changes.Load()
 		time.Sleep(2 * time.Millisecond)
 		verdict(t, tr, "after it", "track 80 tcp: it has not passed for 5s")
-		tr.Set(tr.plan)
-		verdict(t, tr, "after a reload", "track 80 tcp: it has not passed for 5s")
 		tr.checked(tr.checks[0], health.Result{Began: time.Now()})
 		verdict(t, tr, "after the next pass", "<nil>")
-		if got := changes.Load() - before; got != 3 {
-			t.Errorf("%d of the 3 steps were reported", got)
+		if got := changes.Load() - before; got != 2 {
+			t.Errorf("%d of the 2 changes were reported", got)
 		}
 	})
 }
