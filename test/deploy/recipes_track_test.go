@@ -51,7 +51,12 @@ func TestRecipeForThePatroniPrimary(t *testing.T) {
 	bin := found[len(found)-1]
 	s := newRecipeSite(t, "An address for the Patroni primary", "setpriv", "patroni", "etcd", "curl", bin+"/postgres", bin+"/psql")
 	s.startServer("etcd", "--data-dir", s.workDir("etcd"), "--listen-client-urls", "http://10.0.1.1:2379", "--advertise-client-urls", "http://10.0.1.1:2379")
-	s.startWithoutWarnings()
+	for _, m := range s.nodes { // none passes yet
+		if out := s.checked(m); out != "" {
+			t.Errorf("--check says %s", out)
+		}
+		m.start()
+	}
 	await := func(what string, done func() bool) {
 		t.Helper()
 		for end := time.Now().Add(patroniTime); !done(); time.Sleep(200 * time.Millisecond) {
