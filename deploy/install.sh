@@ -30,6 +30,11 @@ for page in README.md CHANGELOG.md SECURITY.md DESIGN.md CONTRIBUTING.md docs/*.
 done
 for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
 for file in deploy/routing/*.conf; do put 644 "$file" "share/doc/pen/examples/routing/${file##*/}"; done
+# Not under doc, which some systems leave out: pen runs these.
+for program in hetzner aws; do
+	put 755 "deploy/cloud/$program" "share/pen/cloud/$program"
+	put 644 "deploy/cloud/$program.env" "share/pen/cloud/$program.env"
+done
 
 complete() { # SHELL PATH...
 	"$PEN" --completion "$1" >"$made/completion"
@@ -48,7 +53,7 @@ done
 put 644 deploy/sysusers.conf lib/sysusers.d/pen.conf
 
 if [ "$1" = uninstall ]; then
-	find "$DESTDIR$PREFIX/share/doc/pen" -depth -type d -exec rmdir {} \; 2>/dev/null || true
+	find "$DESTDIR$PREFIX/share/doc/pen" "$DESTDIR$PREFIX/share/pen" -depth -type d -exec rmdir {} \; 2>/dev/null || true
 elif [ -z "$DESTDIR" ] && [ -e /etc/systemd/system/pen.service ]; then
 	echo "systemd goes on with /etc/systemd/system/pen.service. To use the new unit:" >&2
 	echo "  rm /etc/systemd/system/pen.service && systemctl daemon-reload" >&2

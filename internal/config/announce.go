@@ -166,6 +166,10 @@ func (m Membership) Virtual() []netip.Addr {
 	return all
 }
 
+// HasHolder reports whether one node at a time serves: with `vip`, or with an address that only the
+// program of `announce exec` knows.
+func (m Membership) HasHolder() bool { return len(m.VIPs) > 0 || m.Announce.Program != "" }
+
 // announce refuses what is safe, or works at all, only with ARP.
 func (c *checks) announce() {
 	l, at := &c.Local, position{word: "announce"}

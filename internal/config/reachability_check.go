@@ -26,7 +26,7 @@ func (c *checks) reachability(s *state.Service) {
 			holders++
 		}
 	}
-	if word, ok := CanProbeServers(s); !ok && len(c.Local.VIPs) > 0 && holders > 1 {
+	if word, ok := CanProbeServers(s); !ok && c.Local.HasHolder() && holders > 1 {
 		c.warnf(position{s.Name, word, 0}, "%s: no other node can try these servers as the holder does, so a holder that is cut off from them keeps the address", word)
 	}
 }

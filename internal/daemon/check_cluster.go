@@ -39,6 +39,9 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 		return all
 	}
 	addProblem("self", checkSelfAddr(l))
+	if l.Announce.Program != "" && !self.Witness {
+		addProblem("announce", checkAnnounceProgram(l.Announce.Program))
+	}
 	if len(l.Virtual()) > 0 && !self.Witness {
 		word := "vip"
 		if len(l.Anycast) > 0 {

@@ -19,7 +19,7 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	local := d.local.Load()
 	o := proxy.Options{
 		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), Memory: cmp.Or(memoryLimit(), assumedMemory),
-		Virtual: virtualAddrs(local), Standby: len(local.VIPs) > 0, CheckOnStandby: true,
+		Virtual: virtualAddrs(local), Standby: local.HasHolder(), CheckOnStandby: true,
 		OnServerTransition: d.onServerTransition,
 	}
 	d.predecessor.inherit(&o)

@@ -56,8 +56,11 @@ func (m *member) afterDrop(l *config.Local) (func() error, error) {
 	was, err := os.Stat(dir)
 	return func() error {
 		errs := []error{privileges.CheckDataDir(dir, was)}
-		if m.owner.HasAddresses() || m.anycast != nil {
+		if len(l.VIPs) > 0 && m.owner.HasAddresses() || m.anycast != nil {
 			errs = append(errs, privileges.CheckGuard())
+		}
+		if m.exec != nil {
+			errs = append(errs, checkAnnounceProgram(l.Announce.Program))
 		}
 		if m.notify != nil {
 			errs = append(errs, checkNotify(l.Notify))

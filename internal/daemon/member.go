@@ -51,6 +51,7 @@ type member struct {
 	anycast  holder.Announcer // nil without `anycast`
 	tracking tracking
 	notify   *notify.Program // nil without `notify`
+	exec     *holder.Exec    // nil without `announce exec`
 
 	holds context.Context    // for work that must not outlast this node's service
 	stop  context.CancelFunc // ends holds
@@ -85,6 +86,9 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	m.proxy, m.direct = d.proxy, d.direct
 	m.owner = m.newOwner(announcer)
 	d.commands.SetMember(m.node, m.selfStatus, m.owner.Impairment("doctor"), m.takeAddresses)
+	if m.exec != nil {
+		d.commands.SetAnnounceErrors(func() []error { return m.exec.Status().Errors })
+	}
 	return nil
 }
 

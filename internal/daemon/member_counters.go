@@ -18,6 +18,10 @@ func (m *member) counters(t metrics.Sink) {
 		return
 	}
 	v, own := m.owner.Fence().KernelState(), m.owner.Status()
+	if m.exec != nil {
+		v.Held = m.exec.State().Held
+		m.execCounters(t)
+	}
 	t.Gauge("vip_held", v.Held, "Whether this node has the virtual addresses.")
 	t.Counter("vip_given_servers", own.ServerMoves, "Times that this node gave up the addresses because it reached no server of a service.")
 	t.Counter("vip_given_clients", own.ClientMoves, "Times that this node gave up the addresses because it reached no client.")

@@ -33,7 +33,7 @@ func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 	case m.self.Witness:
 		m.setLocal(func(l *config.Local) { l.VIPs = file.VIPs })
 		return "", false
-	case !m.owner.HasAddresses() || len(file.VIPs) == 0:
+	case len(now) == 0 || len(file.VIPs) == 0:
 		return "", vipsText(now) != vipsText(file.VIPs)
 	}
 	if vipsText(now) != vipsText(file.VIPs) {

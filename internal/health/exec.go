@@ -1,7 +1,6 @@
 package health
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +34,7 @@ func (c *Check) acquireProgramSlot(ctx context.Context, timeout time.Duration) (
 // runProgram runs an exec check. Exit status 0 passes; otherwise the first line of output is the
 // reason.
 func runProgram(ctx context.Context, file string, s *Server) error {
-	said, began := &firstLine{}, time.Now()
+	said, began := &program.FirstLine{Max: maxQuoted + 1}, time.Now()
 	err := program.Run(ctx, &program.Command{File: file, Args: s.Args, Env: s.Env, Output: said})
 	switch exit, ended := errors.AsType[*exec.ExitError](err); {
 	case err == nil:
@@ -46,8 +45,8 @@ func runProgram(ctx context.Context, file string, s *Server) error {
 		return errors.Join(ErrUnable, err)
 	case !ended:
 		return mismatch("the program can not be run: %s", err)
-	case len(said.text) > 0:
-		return failed("%s: %s", exit, quote(said.text))
+	case len(said.Text) > 0:
+		return failed("%s: %s", exit, quote(said.Text))
 	default:
 		return failed("%s, without a word", exit)
 	}
@@ -61,22 +60,4 @@ func isShortage(err error) bool {
 		return true
 	}
 	return false
-}
-
-// firstLine keeps the beginning of the first line that is not empty.
-type firstLine struct {
-	text []byte
-	done bool
-}
-
-func (l *firstLine) Write(b []byte) (int, error) {
-	for line := range bytes.Lines(b) {
-		if l.done {
-			break
-		}
-		line, whole := bytes.CutSuffix(line, []byte("\n"))
-		l.text = append(l.text, line[:min(len(line), maxQuoted+1-len(l.text))]...)
-		l.done = whole && len(l.text) > 0 || len(l.text) > maxQuoted
-	}
-	return len(b), nil
 }

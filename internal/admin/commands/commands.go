@@ -123,6 +123,10 @@ func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair
 	h.doctor.Cluster, h.doctor.SetImpaired = node, impair
 }
 
+// SetAnnounceErrors gives the local checks the failures of the program of `announce exec`. Call it
+// before Run.
+func (h *Handler) SetAnnounceErrors(errs func() []error) { h.doctor.AnnounceErrors = errs }
+
 // Run does the background work until ctx ends: the local checks, the history, restores,
 // rehearsal probes, and the log of refused clients.
 func (h *Handler) Run(ctx context.Context) {

@@ -23,7 +23,7 @@ const copySteps = 3
 // History returns the traffic of the last minutes. With virtual addresses it is that of whichever
 // node held them at the time.
 func (h *Handler) History(ctx context.Context) history.History {
-	if len(h.Local().VIPs) > 0 {
+	if h.Local().HasHolder() {
 		for _, theirs := range askOthers[history.History](ctx, h, h.kind.members(), askHistory) {
 			h.history.Fill(theirs)
 		}

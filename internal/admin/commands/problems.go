@@ -31,7 +31,7 @@ const maxProblems = 20
 func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
 	all := []facts.Problem{}
 	if c != nil {
-		all = append(all, c.problems(len(n.Cluster.Addresses) > 0)...)
+		all = append(all, c.problems(len(n.Cluster.Addresses) > 0 || c.Address != nil)...)
 	}
 	serverless := slices.ContainsFunc(n.Services, func(s facts.Service) bool { return s.Usable == 0 && !s.Serverless })
 	for _, p := range ofNodes {

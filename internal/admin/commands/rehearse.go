@@ -100,6 +100,9 @@ func (h *Handler) probeAt() (netip.AddrPort, error) {
 func (h *Handler) rehearse(ctx context.Context, q request) error {
 	wish, check := q.nodeAndCheck()
 	r, err := planRehearsal(h.clusterStatus(), wish)
+	if h.Local().Announce.Program != "" {
+		err = errors.New("a provider moves an address more slowly than a rehearsal may last: use cluster transfer, and watch from a client")
+	}
 	if err == nil {
 		r.at, err = h.probeAt()
 	}

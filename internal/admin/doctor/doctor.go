@@ -35,6 +35,8 @@ type Config struct {
 
 	// PasswordErrors says which passwords of health checks this process lacks. It may be nil.
 	PasswordErrors func() []error
+	// AnnounceErrors says which runs of the program of `announce exec` have failed. It may be nil.
+	AnnounceErrors func() []error
 
 	// SetImpaired is told by Watch why this node should leave the virtual addresses to another, or
 	// "" when the reason is gone. It may be nil.
@@ -73,6 +75,9 @@ var machineChecks = []check{
 	{name: "prefix", run: prefixMismatch},
 	{name: "route", run: noRoute},
 	{name: "ipv6", run: ipv6IsOff},
+	{name: "nonlocal bind", run: needsNonlocalBind},
+	{name: "udp source", run: wildcardUDP},
+	{name: "announce", run: announceFails},
 	{name: "certificates", run: expiringCertificates},
 }
 

@@ -21,6 +21,7 @@ type machine struct {
 	proc  string // mount point of procfs
 
 	passwordErrors func() []error // see Config.PasswordErrors
+	announceErrors func() []error // see Config.AnnounceErrors
 }
 
 func newMachine(l *config.Local, v *state.View) *machine {

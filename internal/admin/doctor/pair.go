@@ -12,7 +12,7 @@ import (
 // examinePair finds what keeps the survivor of two voters from holding the addresses.
 func (d *Doctor) examinePair() (r Report) {
 	s := d.status()
-	if s.Voters != 2 || len(d.Local().VIPs) == 0 {
+	if s.Voters != 2 || !d.Local().HasHolder() {
 		return r
 	}
 	r.Checks = 2

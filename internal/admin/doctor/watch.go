@@ -54,7 +54,7 @@ func (d *Doctor) Findings() (all []Finding) {
 // runCheck runs a local check and records its findings.
 func (d *Doctor) runCheck(c check) ([]Finding, error) {
 	m := newMachine(d.Local(), d.View())
-	m.passwordErrors = d.PasswordErrors
+	m.passwordErrors, m.announceErrors = d.PasswordErrors, d.AnnounceErrors
 	found, err := c.run(m)
 	for i := range found {
 		found[i].Check = c.name

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"time"
 )
 
@@ -25,6 +26,9 @@ type Command struct {
 	Args   []string  // what it is told, without a shell
 	Env    []string  // NAME=VALUE; with PATH that is all there is
 	Output io.Writer // gets what it says, on both ways
+
+	// EndsWithParent has Linux kill the program, though not its children, when this process dies.
+	EndsWithParent bool
 }
 
 // Run runs a program to its end. When ctx ends before it is killed, with all that is in its
@@ -40,6 +44,12 @@ func Run(ctx context.Context, c *Command) error {
 	cmd.Stdout, cmd.Stderr = c.Output, c.Output // the same: one writer
 	cmd.WaitDelay = outputDelay
 	group(cmd)
+	if c.EndsWithParent {
+		// The kernel's parent is the thread, which another goroutine could lock and end.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		endWithParent(cmd)
+	}
 	// A jail has no /dev/null.
 	input, end, err := os.Pipe()
 	if err != nil {

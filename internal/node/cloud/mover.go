@@ -1,0 +1,197 @@
+// Package cloud has a provider send the traffic of the addresses to this node, through the program
+// of `announce exec`. It knows no provider.
+//
+// Providers take no fencing token, so a former holder's request can move an address after its
+// successor's has. The holder therefore keeps checking, and takes the address again. For the same
+// reason nothing is ever released: a late release would undo the successor's take.
+package cloud
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"pen/internal/base/wait"
+)
+
+// NoAddress stands for the address where the provider translates it, so that only the program
+// knows it.
+const NoAddress = "-"
+
+// A Mover runs the program for each address, one run at a time for each. Its methods are safe for
+// concurrent use, before, during and after Run.
+type Mover struct {
+	program  runner
+	onChange func()
+	log      *slog.Logger
+	wake     wait.Signal
+
+	mu        sync.Mutex // guards the rest
+	addresses []string   // replaced, never changed
+	term      uint64
+	until     time.Time // end of the lease
+	serving   phase     // what the workers do
+	progress  map[string]progress
+	counts    Counts
+}
+
+// A phase is a time in which the workers' orders stay the same.
+type phase struct {
+	holding   bool
+	term      uint64 // only while holding
+	addresses []string
+}
+
+func (p phase) equal(q phase) bool {
+	return p.holding == q.holding && p.term == q.term && slices.Equal(p.addresses, q.addresses)
+}
+
+// progress is what is known about one address.
+type progress struct {
+	taken   bool  // a take has succeeded in this phase
+	overdue bool  // the node is impaired, see impairAfter
+	err     error // of the last run
+}
+
+// Status is how far a Mover has come.
+type Status struct {
+	// Taken says that the provider has moved the addresses here in this term: all of them, or some
+	// while the others are overdue.
+	Taken bool
+	// Taking says that a take may be running, or be started.
+	Taking bool
+	// Impaired is why this node should leave the addresses to another, or "".
+	Impaired string
+	// Errors has one for each address whose last run has failed.
+	Errors []error
+	Counts
+}
+
+// Counts are totals since the start.
+type Counts struct {
+	Takes, FailedTakes, FailedChecks uint64
+	Retakes                          uint64 // the holder found an address elsewhere
+}
+
+// New returns a Mover that runs file with the environment env. onChange is called after Status has
+// changed; it must not block. New starts nothing.
+func New(file string, env []string, onChange func(), log *slog.Logger) *Mover {
+	return &Mover{
+		program: programRunner(file, env), onChange: onChange, log: log.With("program", file),
+		wake: wait.NewSignal(), progress: map[string]progress{},
+	}
+}
+
+// SetAddresses replaces the addresses. A holder then takes all of them again.
+func (m *Mover) SetAddresses(addresses []string) {
+	m.mu.Lock()
+	m.addresses = slices.Sorted(slices.Values(addresses))
+	m.mu.Unlock()
+	m.wake.Send()
+}
+
+// SetLease says until when this node may take the addresses, and in which term. At that time, or at
+// once if it is zero, a running program is killed.
+func (m *Mover) SetLease(term uint64, until time.Time) {
+	m.mu.Lock()
+	m.term, m.until = term, until
+	m.mu.Unlock()
+	m.wake.Send()
+}
+
+// wanted returns the phase that should be served now, and how long its lease lasts.
+func (m *Mover) wanted() (phase, time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.wantedLocked(), time.Until(m.until)
+}
+
+func (m *Mover) wantedLocked() phase {
+	if time.Now().Before(m.until) {
+		return phase{true, m.term, m.addresses}
+	}
+	return phase{addresses: m.addresses}
+}
+
+// Status returns the current status.
+func (m *Mover) Status() Status {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	want := m.wantedLocked()
+	s := Status{Taking: m.serving.holding || want.holding, Counts: m.counts}
+	some, pending := false, false
+	for _, address := range m.serving.addresses {
+		p := m.progress[address]
+		some, pending = some || p.taken, pending || !p.taken && !p.overdue
+		if p.err != nil {
+			s.Errors = append(s.Errors, p.err)
+		}
+		if p.overdue && s.Impaired == "" {
+			s.Impaired = overdueReason(address)
+		}
+	}
+	s.Taken = some && !pending && m.serving.equal(want)
+	return s
+}
+
+// Run follows the lease until ctx ends. No program runs when it returns.
+func (m *Mover) Run(ctx context.Context) {
+	defer m.begin(phase{})
+	for firstCheck := startCheck; ctx.Err() == nil; firstCheck = standbyRetry {
+		p, _ := m.wanted()
+		m.begin(p)
+		working, stop := context.WithCancel(ctx)
+		var workers sync.WaitGroup
+		for _, address := range p.addresses {
+			w := m.newWorker(address)
+			if p.holding {
+				workers.Go(func() { w.hold(working, p.term) })
+			} else {
+				workers.Go(func() { w.standBy(working, firstCheck) })
+			}
+		}
+		m.awaitEnd(ctx, p)
+		stop()
+		workers.Wait()
+	}
+}
+
+// begin starts a phase. An address stays overdue, or the node would get it back at once.
+func (m *Mover) begin(p phase) {
+	m.update(func() {
+		m.serving = p
+		maps.DeleteFunc(m.progress, func(address string, _ progress) bool { return !slices.Contains(p.addresses, address) })
+		for address, was := range m.progress {
+			m.progress[address] = progress{overdue: was.overdue, err: was.err}
+		}
+	})
+}
+
+// awaitEnd returns when another phase is wanted, or ctx has ended.
+func (m *Mover) awaitEnd(ctx context.Context, p phase) {
+	for ctx.Err() == nil {
+		want, left := m.wanted()
+		if !want.equal(p) {
+			return
+		}
+		var expired <-chan time.Time
+		if p.holding {
+			expired = time.After(left)
+		}
+		select {
+		case <-ctx.Done():
+		case <-m.wake:
+		case <-expired:
+		}
+	}
+}
+
+func (m *Mover) update(change func()) {
+	m.mu.Lock()
+	change()
+	m.mu.Unlock()
+	m.onChange()
+}

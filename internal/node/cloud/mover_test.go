@@ -1,0 +1,180 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var errHangs = errors.New("runs until it is killed")
+
+// A bench is a running Mover whose program is a table of results.
+type bench struct {
+	*Mover
+	t     *testing.T
+	began time.Time
+
+	lock    sync.Mutex
+	results map[string]error // by "ACTION ADDRESS"
+	runs    []string
+}
+
+func onBench(t *testing.T, test func(*bench), addresses ...string) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &bench{Mover: New("", nil, func() {}, slog.New(slog.DiscardHandler)), t: t, began: time.Now(), results: map[string]error{}}
+		b.program = b.run
+		b.SetAddresses(addresses)
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer stop()
+		running.Go(func() { b.Run(ctx) })
+		synctest.Wait()
+		test(b)
+	})
+}
+
+func (b *bench) run(ctx context.Context, a action, address string, term uint64) error {
+	note := func(what string) error {
+		b.lock.Lock()
+		defer b.lock.Unlock()
+		b.runs = append(b.runs, fmt.Sprint(time.Since(b.began), " ", what))
+		return b.results[a.name+" "+address]
+	}
+	err := note(fmt.Sprint(a.name, " ", address, " ", term))
+	if errors.Is(err, errHangs) {
+		<-ctx.Done()
+		_ = note("killed")
+	}
+	return err
+}
+
+func (b *bench) answer(run string, err error) {
+	b.lock.Lock()
+	defer b.lock.Unlock()
+	b.results[run] = err
+}
+
+func (b *bench) hold(term uint64) { b.SetLease(term, time.Now().Add(24*time.Hour)) }
+
+// pass lets time pass, and returns the runs since the last call.
+func (b *bench) pass(d time.Duration) (runs []string) {
+	time.Sleep(d)
+	synctest.Wait()
+	b.lock.Lock()
+	defer b.lock.Unlock()
+	runs, b.runs = b.runs, nil
+	return runs
+}
+
+func (b *bench) expect(d time.Duration, want ...string) {
+	b.t.Helper()
+	if got := b.pass(d); !slices.Equal(got, want) {
+		b.t.Errorf("runs: got %q, want %q", got, want)
+	}
+}
+
+func (b *bench) is(taken, impaired bool, errs int) {
+	b.t.Helper()
+	if s := b.Status(); s.Taken != taken || (s.Impaired != "") != impaired || len(s.Errors) != errs {
+		b.t.Errorf("at %v: got %+v, want taken %v, impaired %v, %d errors", time.Since(b.began), s, taken, impaired, errs)
+	}
+}
+
+func TestHolderChecksAndTakesAgain(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.hold(7)
+		b.expect(3*time.Minute, "0s take a 7", "5s check a 7", "15s check a 7", "1m0s check a 7", "2m0s check a 7", "3m0s check a 7")
+		b.is(true, false, 0)
+
+		b.answer("check a", errors.New("HTTP 503"))
+		b.expect(2*time.Minute, "4m0s check a 7", "5m0s check a 7")
+		b.is(true, false, 1)
+
+		b.answer("check a", errElsewhere)
+		b.expect(time.Minute, "6m0s check a 7", "6m0s take a 7")
+		b.answer("check a", nil)
+		b.expect(5*time.Second, "6m5s check a 7")
+		if got, want := b.Status().Counts, (Counts{Takes: 2, FailedChecks: 2, Retakes: 1}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}, "a")
+}
+
+func TestFailingTakeBacksOffAndImpairs(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("take b", errors.New("HTTP 429"))
+		b.hold(1)
+		b.pass(impairAfter - time.Millisecond)
+		b.is(false, false, 1)
+		if n := b.Status().FailedTakes; n < 7 || n > 8 {
+			t.Errorf("%d takes in 90 s, want 7 or 8", n)
+		}
+		b.pass(time.Millisecond)
+		b.is(true, true, 1) // a is served while no other node can take over
+		b.answer("take b", nil)
+		b.pass(lastRetry)
+		b.is(true, false, 0)
+	}, "a", "b")
+}
+
+func TestImpairmentOutlastsTheTerm(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("take a", errHangs)
+		b.answer("check a", errors.New("HTTP 401"))
+		b.hold(1)
+		b.expect(2*time.Minute, "0s take a 1")
+		b.SetLease(1, time.Time{})
+		b.expect(standbyRetry, "2m0s killed", "7m0s check a 0")
+		b.is(false, true, 1)
+		b.answer("check a", errElsewhere)
+		b.expect(standbyRetry, "12m0s check a 0")
+		b.is(false, false, 0)
+	}, "a")
+}
+
+func TestTakeEndsWithTheLease(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("take a", errHangs)
+		b.SetLease(1, time.Now().Add(time.Second))
+		b.expect(500*time.Millisecond, "0s take a 1")
+		b.SetLease(1, time.Now().Add(time.Second))
+		b.expect(time.Minute, "1.5s killed")
+		if b.Status().Taking {
+			t.Error("still taking")
+		}
+		b.answer("take a", nil)
+		b.hold(2)
+		b.expect(0, "1m0.5s take a 2")
+		b.answer("take a", errHangs)
+		b.hold(3)
+		b.is(false, false, 0) // another node may have held it between the terms
+		b.expect(0, "1m0.5s take a 3")
+	}, "a")
+}
+
+func TestStandbyOnlyChecks(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("check -", errElsewhere)
+		b.expect(150*time.Minute, "5s check - 0", "1h0m5s check - 0", "2h0m5s check - 0")
+		b.is(false, false, 0)
+	}, NoAddress)
+}
+
+func TestRemovedAddressIsForgotten(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("take a", errors.New("no such address"))
+		b.hold(1)
+		b.pass(2 * time.Minute)
+		b.is(false, true, 1)
+		b.SetAddresses([]string{"b"})
+		b.expect(0, "2m0s take b 1")
+		b.is(true, false, 0)
+	}, "a")
+}

@@ -1,0 +1,144 @@
+package holder
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/internal/base/wait"
+	"pen/internal/node/cloud"
+	"pen/vip"
+)
+
+// Exec is the Announcer that has a program tell a cloud provider. The provider does not know the
+// lease, so traffic may still arrive after its end; the fence then drops it.
+type Exec struct {
+	Announcer // has the addresses in the kernel; translated if there are none
+	Fence
+
+	mover   *cloud.Mover
+	changed wait.Broadcast
+}
+
+var _ guard = (*Exec)(nil)
+
+// NewExec returns an Exec that runs file with the environment env. cfg may have no addresses, where
+// the provider translates them. impair is told why this node should leave the addresses to another.
+// Errors are those of vip.New.
+func NewExec(cfg vip.Config, file string, env []string, impair func(why string), log *slog.Logger) (*Exec, error) {
+	e := &Exec{Announcer: &translated{}}
+	if len(cfg.Addresses) > 0 {
+		v, err := vip.New(cfg)
+		if err != nil {
+			return nil, err
+		}
+		e.Announcer = inKernel{Unannounced{v}}
+	}
+	e.Fence = optional[Fence](e.Announcer)
+	var reporting sync.Mutex // so that the newest status wins
+	e.mover = cloud.New(file, env, func() {
+		reporting.Lock()
+		defer reporting.Unlock()
+		impair(e.mover.Status().Impaired)
+		e.changed.Send()
+	}, log)
+	e.mover.SetAddresses(programArguments(cfg.Addresses))
+	return e, nil
+}
+
+func programArguments(addresses []vip.Address) (all []string) {
+	if len(addresses) == 0 {
+		return []string{cloud.NoAddress}
+	}
+	for _, a := range addrsOf(addresses) {
+		all = append(all, a.String())
+	}
+	return all
+}
+
+// Run implements Announcer.
+func (e *Exec) Run(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	defer stop()
+	parts.Go(func() { e.mover.Run(ctx) })
+	parts.Go(func() { e.relayChanges(ctx) })
+	return e.Announcer.Run(ctx)
+}
+
+func (e *Exec) relayChanges(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed := e.Announcer.Changed()
+		e.changed.Send()
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		}
+	}
+}
+
+// SetDesired implements Announcer. Taking counts as answering, and so ends when a transfer begins.
+func (e *Exec) SetDesired(d vip.Desired) {
+	e.Announcer.SetDesired(d)
+	if !d.Hold || !d.Answer {
+		d.Until = time.Time{}
+	}
+	e.mover.SetLease(d.Term, d.Until)
+}
+
+// SetAddresses implements Announcer.
+func (e *Exec) SetAddresses(addresses []vip.Address) error {
+	if err := e.Announcer.SetAddresses(addresses); err != nil {
+		return err
+	}
+	e.mover.SetAddresses(programArguments(addresses))
+	return nil
+}
+
+// State implements Announcer. The addresses are held only when the provider has moved them: in a
+// transfer the old holder serves until then.
+func (e *Exec) State() AnnouncerState {
+	s, moved := e.Announcer.State(), e.mover.Status()
+	s.Held, s.Answering, s.Clear = s.Held && moved.Taken, s.Answering || moved.Taking, s.Clear && !moved.Taking
+	return s
+}
+
+// Changed implements Announcer.
+func (e *Exec) Changed() <-chan struct{} { return e.changed.Next() }
+
+// Delays allows for a provider that needs some seconds, within the time that a service manager
+// allows for a stop.
+func (*Exec) Delays() Delays {
+	return Delays{Transfer: 10 * time.Second, Announce: 250 * time.Millisecond}
+}
+
+// GuardConns passes the connections on to the guard, if there is one.
+func (e *Exec) GuardConns(conns []*os.File, released func(term uint64) []byte) {
+	optional[guard](e.Announcer).GuardConns(conns, released)
+}
+
+// Status returns how the program has fared.
+func (e *Exec) Status() cloud.Status { return e.mover.Status() }
+
+// inKernel stands for addresses that the provider delivers as they are.
+type inKernel struct{ Unannounced }
+
+func (inKernel) Delays() Delays { return Delays{} }
+
+// translated stands for an address that the provider translates to the node's own. The kernel has
+// nothing to hold.
+type translated struct {
+	inert
+	hold atomic.Bool
+}
+
+func (t *translated) SetDesired(d vip.Desired) { t.hold.Store(d.Hold) }
+
+func (t *translated) State() AnnouncerState {
+	hold := t.hold.Load()
+	return AnnouncerState{Held: hold, Clear: !hold, Connected: true}
+}
