@@ -40,6 +40,7 @@ type clusterStatus struct {
 	onePasses bool // `track_expect one`
 
 	Anycast *holder.AnycastStatus `json:"anycast,omitempty"` // on this node; nil: it has no such address
+	anycast bool                  // the cluster has such addresses
 }
 
 // vipStatus is the state of the virtual addresses in this node's kernel.
@@ -64,6 +65,7 @@ type vipStatus struct {
 func (h *Handler) clusterStatus() *clusterStatus {
 	v, self := h.State.View(), h.selfStatus()
 	s := &clusterStatus{Now: time.Now(), NodeStatus: h.node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback, Anycast: self.Anycast}
+	s.anycast = len(h.Local().Anycast) > 0
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}

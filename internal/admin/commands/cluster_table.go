@@ -50,6 +50,8 @@ func (s *clusterStatus) quorum() string {
 		return fmt.Sprintf("no quorum (fallback), %d of %d alive: nothing can be changed", s.LiveVoters, s.Voters)
 	case !s.Quorum && s.Fallback != nil:
 		return fmt.Sprintf("no quorum (fallback), %d of %d alive: nothing can be changed; %s", s.LiveVoters, s.Voters, s.Fallback.Why)
+	case !s.Quorum && s.anycast:
+		return fmt.Sprintf("no quorum, %d of %d alive: nothing can be changed", s.LiveVoters, s.Voters)
 	case !s.Quorum:
 		return fmt.Sprintf("no quorum, %d of %d alive: nothing can be changed, and the address is not held here", s.LiveVoters, s.Voters)
 	}
@@ -60,6 +62,9 @@ func (s *clusterStatus) quorum() string {
 func (s *clusterStatus) holderText() string {
 	if s.NotMemberReason != "" {
 		return "holder unknown here; a node that is a member knows it"
+	}
+	if s.anycast {
+		return s.anycastText()
 	}
 	var was string
 	for i := range s.Members {
@@ -140,19 +145,21 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 		return "silent for " + s.span(m.Heard)
 	case m.Role == "absent":
 		return "not in the cluster"
-	case m.Why == cluster.Anycasts && m.Leader:
+	case announces(m) && m.Leader:
 		return "serving, leader"
-	case m.Why == cluster.Anycasts:
+	case announces(m):
 		return "serving"
 	case m.Leader:
 		return "leader"
+	case s.anycast && m.Role != "witness":
+		return "withdrawn"
 	}
 	return "standby"
 }
 
 func eligibleText(m *cluster.MemberStatus) string {
 	switch {
-	case m.Eligible, m.Why == cluster.Anycasts:
+	case m.Eligible, announces(m):
 		return "yes"
 	case m.Capacity > 0 && !m.Drained:
 		return "partly: " + m.Why

@@ -99,6 +99,12 @@ func (s *clusterStatus) resolved(r cluster.Refusal) bool {
 
 // warnLastHolder warns if a drained node keeps the addresses because no other node can hold them.
 func (s *clusterStatus) warnLastHolder(w io.Writer) {
+	if s.anycast {
+		if s.lastAnycastDrained() {
+			fmt.Fprintln(w, "drained, and no other node announces the anycast addresses, so no client is served: undrain a node")
+		}
+		return
+	}
 	most := 0 // the highest capacity among the drained nodes
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Drained {

@@ -41,6 +41,9 @@ func (s *clusterStatus) problems(virtual bool) (all []facts.Problem) {
 			all = append(all, s.unheldProblem(m))
 		}
 	}
+	if s.anycast {
+		all = append(all, s.anycastProblems()...)
+	}
 	if !quorum {
 		all = append(all, s.quorumProblem(unserved))
 	}

@@ -1,0 +1,60 @@
+package commands
+
+import (
+	"fmt"
+
+	"pen/cluster"
+	"pen/internal/admin/facts"
+)
+
+// announces reports whether a member attracts traffic for the anycast addresses.
+func announces(m *cluster.MemberStatus) bool { return m.Alive && m.Why == cluster.Anycasts }
+
+// announcing returns how many nodes announce the anycast addresses, and how many are meant to.
+func (s *clusterStatus) announcing() (some, of int) {
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Role != "witness" {
+			of++
+			if announces(m) {
+				some++
+			}
+		}
+	}
+	return some, of
+}
+
+// anycastText stands in for holderText.
+func (s *clusterStatus) anycastText() string {
+	some, of := s.announcing()
+	return fmt.Sprintf("anycast from %d of %d nodes; leader %s, term %d", some, of, s.name(s.Leader), s.Term)
+}
+
+// anycastProblems returns the nodes that have withdrawn although nobody asked them to, and whether
+// none is left.
+func (s *clusterStatus) anycastProblems() (all []facts.Problem) {
+	if some, _ := s.announcing(); some == 0 {
+		all = append(all, facts.Problem{
+			Kind: facts.NoHolder, Severe: true, Text: notServed + "no node announces the anycast address",
+			Why: "clients get no response", Fix: "penctl cluster shows for each node why it does not",
+		})
+	}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Alive && !announces(m) && !m.Drained && m.Role != "witness" && m.Role != "absent" {
+			all = append(all, facts.Problem{
+				Kind: facts.NodeIneligible, Node: s.nameOf(m), Text: "node " + s.nameOf(m) + " does not announce the anycast address: " + m.Why,
+				Why: "the other nodes get its clients",
+			})
+		}
+	}
+	return all
+}
+
+// lastAnycastDrained reports whether no node that is not drained announces.
+func (s *clusterStatus) lastAnycastDrained() bool {
+	for i := range s.Members {
+		if m := &s.Members[i]; announces(m) && !m.Drained {
+			return false
+		}
+	}
+	return true
+}
