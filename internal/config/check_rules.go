@@ -51,6 +51,8 @@ func positionsOf(statements []Statement) map[position]Pos {
 			p.word += " " + s.pattern()
 		case p.word == "header" && len(s.Args) > 0:
 			p.word += " " + s.headerRule().Header()
+		case p.word == "discover" && len(s.Args) > 0:
+			p.word += " " + s.discoveryName()
 		case s.Keyword.Repeatable:
 			p.index = seen[p.word]
 			seen[p.word]++
@@ -188,7 +190,7 @@ func (c *checks) modes(s *state.Service) {
 		}
 	}
 	at := position{s.Name, "weight", 0}
-	if s.Weight && weighted == 0 && len(s.Servers) > 0 {
+	if s.Weight && !s.LeastConn && weighted == 0 && len(s.Servers) > 0 && len(s.Discoveries) == 0 {
 		c.warnf(at, "weight is on and no server has a weight: none will be chosen")
 	}
 	c.neverChosen(s)
@@ -198,6 +200,11 @@ func (c *checks) modes(s *state.Service) {
 	_, explicit := c.positions[position{s.Name, "hash", 0}]
 	if s.Hash != state.HashOff && (s.Weight || s.Prio) && (explicit || !c.Local.Clustered()) {
 		c.warnf(position{s.Name, "hash", 0}, "hash has no effect while weight or prio is on")
+	}
+	if s.LeastConn && s.Prio {
+		c.warnf(position{s.Name, "leastconn", 0}, "leastconn has no effect while prio is on")
+	} else if s.LeastConn && s.Hash != state.HashOff && explicit {
+		c.warnf(position{s.Name, "hash", 0}, "hash has no effect while leastconn is on")
 	}
 	if s.Dummy && len(s.Servers) > 0 {
 		c.warnf(position{s.Name, "dummy", 0}, "clients get the test page of dummy, and no server")

@@ -275,7 +275,7 @@ func (s *Service) pickServer(cfg *serviceConfig, q balance.Params, now state.Tim
 		last := s.lastRoundRobin.Load()
 		q.Last = int(last)
 		i := balance.Pick(q, len(cfg.slots), at)
-		if q.Method != balance.RoundRobin || i == state.None || !commit || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
+		if !q.Method.TakesTurns() || i == state.None || !commit || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
 			return i
 		}
 	}
