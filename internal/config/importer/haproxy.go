@@ -26,12 +26,15 @@ type haproxy struct {
 
 	lines   []config.Pos        // that say something
 	carried map[config.Pos]bool // lines that are in the new file
+
+	stripped map[*statement]bool // rules that a route with strip carries out
 }
 
 func newHaproxy(n *Notes, lookup func(string) (string, bool)) *haproxy {
 	h := &haproxy{
 		notes: n, env: environment{set: map[string]string{}, lookup: lookup},
 		defaults: map[string]*proxy{}, byName: map[string]*proxy{}, listNames: map[string]bool{}, carried: map[config.Pos]bool{},
+		stripped: map[*statement]bool{},
 	}
 	h.base = &proxy{h: h, set: map[string]*statement{}}
 	h.global = &proxy{h: h, kind: "global", set: map[string]*statement{}}
@@ -40,6 +43,16 @@ func newHaproxy(n *Notes, lookup func(string) (string, bool)) *haproxy {
 
 // markTranslated notes that the new file has what a line says.
 func (h *haproxy) markTranslated(at config.Pos) { h.carried[lineOf(at)] = true }
+
+// markWithLists is markTranslated for a rule of p and the lists that it names.
+func (h *haproxy) markWithLists(p *proxy, s *statement) {
+	h.markTranslated(s.at)
+	for _, w := range s.words {
+		for _, list := range p.lists[strings.TrimPrefix(w.text, "!")] {
+			h.markTranslated(list.at)
+		}
+	}
+}
 
 // line takes a line over into its section.
 func (h *haproxy) line(s *statement) {
@@ -53,6 +66,8 @@ func (h *haproxy) line(s *statement) {
 		h.word(h.now, s)
 	case h.ignored == "peers":
 		h.peer(s)
+	case h.ignored == "resolvers" && name == "nameserver":
+		h.notes.add(missing, s.at, name, "pen asks the name servers of the system: see to it that they know the servers' names")
 	case h.ignored != "":
 		t := ignoredSections[h.ignored]
 		h.notes.add(t.severity, s.at, h.ignored, t.text)

@@ -117,14 +117,9 @@ var refuses = words("reject deny silent-drop tarpit")
 
 // markRuleTranslated notes that the new file has a rule, with the lists that it names.
 func (p *proxy) markRuleTranslated(s *statement) {
-	p.h.markTranslated(s.at)
+	p.h.markWithLists(p, s)
 	if s.arg(0) == "http-request" {
 		p.h.notes.add(needless, s.at, s.subject(2), "whom an access list denies is closed, and gets no page; `abuse` can name a server for him")
-	}
-	for _, w := range s.words {
-		for _, list := range p.lists[strings.TrimPrefix(w.text, "!")] {
-			p.h.markTranslated(list.at)
-		}
 	}
 }
 

@@ -1,13 +1,13 @@
 package importer
 
 import (
-	"cmp"
 	"strconv"
 	"strings"
 )
 
 // choice says which server a client gets: by `balance`, and whether clients come back to theirs.
-func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clustered bool) {
+// cookie says that the service has one for that.
+func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clustered, cookie bool) {
 	balance, at := "roundrobin", back.at
 	if from := back.get("balance"); from != nil && len(from.words) > 1 {
 		if balance, at = from.arg(1), from.at; !balances[balance] {
@@ -25,7 +25,14 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clust
 	remembered := h.memory(s, back) || balance == "source"
 	regular := regularServers(servers)
 	weighted := differ(regular)
-	if !remembered {
+	switch {
+	case cookie && (remembered || weighted && balance != "leastconn" && balance != "first"):
+		h.notes.add(missing, at, "cookie", "a browser without the cookie gets a server in turn, or with `leastconn` by connections and weight: its address does not count")
+		if balance = "roundrobin"; weighted {
+			balance = "leastconn"
+		}
+		remembered, s.table = false, ""
+	case !remembered && !cookie:
 		s.say(at, "roundrobin")
 	}
 	switch balance {
@@ -39,8 +46,10 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clust
 			s.say(at, "no", "hash")
 		}
 	case "leastconn":
-		weighted = true
-		s.say(at, "weight")
+		s.say(at, "leastconn")
+		for _, v := range regular {
+			v.drained = v.weight == 0 // which would count as 1
+		}
 	case "source": // backends with the same servers agree
 		s.say(at, "hash", "machine")
 	case "first":
@@ -109,10 +118,6 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 		if from.arg(2) != "src" {
 			h.notes.add(missing, from.at, from.subject(3), noCookie)
 		}
-	}
-	if from := back.get("cookie"); from != nil {
-		remembered, s.table = true, cmp.Or(s.table, back.name)
-		h.notes.add(missing, from.at, "cookie", noCookie)
 	}
 	table := h.tableOwner(back, s.table).get("stick-table")
 	if table == nil {

@@ -3,7 +3,6 @@ package importer
 import (
 	"cmp"
 	"slices"
-	"strings"
 )
 
 // haproxy treats X-Forwarded-For and X-Forwarded-Proto separately, by any rule. pen has three modes
@@ -15,35 +14,12 @@ const (
 	forwardedProto = "x-forwarded-proto"
 )
 
-// headerRule is a rule about a request header.
-type headerRule struct {
-	from                   *statement
-	action                 string // set, add or del
-	name, value, condition string
-}
-
-// header keeps a rule about the headers that `http` gives; any other is a loss.
-func (p *proxy) header(s *statement, r headerRule) {
-	r.from, r.name = s, strings.ToLower(strings.TrimSuffix(r.name, ":"))
-	if r.name != forwardedFor && r.name != forwardedProto {
-		p.note(missing, s.at, s.subject(3), noChange)
-		return
-	}
-	p.headerRules = append(p.headerRules, r)
-}
-
-// oldHeader is reqadd, of versions before 2.1.
-func (p *proxy) oldHeader(s *statement) {
-	name, value, _ := strings.Cut(s.arg(1), ":")
-	p.header(s, headerRule{action: "add", name: name, value: strings.TrimSpace(value), condition: s.text(2)})
-}
-
 // forwarded tells servers the clients' addresses in HTTP. Behind routes it is called with the same
 // service for each backend.
 func (h *haproxy) forwarded(s *service, p, back *proxy) {
-	rules := p.headerRules
+	rules := p.forwardedRules
 	if back != p {
-		rules = slices.Concat(rules, back.headerRules)
+		rules = slices.Concat(rules, back.forwardedRules)
 	}
 	mode, from := h.forwardedMode(cmp.Or(p.get("option forwardfor"), back.get("option forwardfor")), rules)
 	replacesProto := false
@@ -52,9 +28,12 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) {
 		if from = cmp.Or(from, r.from); r.name != forwardedProto {
 			continue
 		}
+		isRule := func(other headerRule) bool { return other.from == r.from }
 		switch {
+		case slices.ContainsFunc(p.headers, isRule), slices.ContainsFunc(back.headers, isRule): // `header` does it
+			replacesProto = true
 		case !p.isTrueProtocol(r):
-			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the protocol by which the client came, and can not set another: let the servers assume it")
+			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the protocol by which the client came: `header request set X-Forwarded-Proto` sends another, without a condition")
 		case r.action == "add":
 		case mode == "":
 			mode, replacesProto = "remove", true
@@ -127,16 +106,11 @@ func (h *haproxy) forwardedMode(option *statement, rules []headerRule) (mode str
 // isTrueProtocol reports whether a rule for X-Forwarded-Proto gives each client of the frontend p
 // the protocol by which it came, or removes what the client claims.
 func (p *proxy) isTrueProtocol(r headerRule) bool {
-	condition := strings.ReplaceAll(strings.Replace(r.condition, "unless ", "if !", 1), " ", "")
-	test, negated := strings.CutPrefix(strings.TrimPrefix(condition, "if"), "!")
-	if lines := p.lists[test]; len(lines) == 1 {
-		test = "{" + lines[0].text(2) + "}"
-	}
-	switch {
-	case test == "{ssl_fc}":
-		return r.value == "https" && !negated || r.value == "http" && negated
-	case condition != "":
+	switch withTLS, without, ok := p.tlsCondition(r.condition); {
+	case !ok:
 		return false
+	case withTLS != without:
+		return r.value == "https" && withTLS || r.value == "http" && without
 	case r.action == "del", r.value == "%[ssl_fc,iif(https,http)]":
 		return true
 	}

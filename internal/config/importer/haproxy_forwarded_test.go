@@ -16,10 +16,10 @@ func TestForwardedHeadersKeepTheirValues(t *testing.T) {
 		{"replaced for some", option + set + "For %[src] unless { src 10.0.0.0/8 }", []string{"http_forwarded append\n", "warning: http-request set-header"}},
 		{"copied", set + "For %[req.hdr(X-Forwarded-For)]", []string{"http_forwarded keep\n", "warning: http-request set-header"}},
 		{"except", "option forwardfor except 127.0.0.0/8", []string{"warning: option forwardfor except"}},
-		{"TLS ends in front", set + "Proto https", []string{"http_forwarded keep\n", "warning: http-request set-header X-Forwarded-Proto https"}},
+		{"TLS ends in front", set + "Proto https", []string{"http_forwarded keep\n", "header request set X-Forwarded-Proto https\n", "!warning"}},
 		{"true protocol", set + "For %[src]; " + set + "Proto https if { ssl_fc }; " + set + "Proto http unless { ssl_fc }", []string{"http_forwarded remove\n", "!warning"}},
 		{"TLS alone", "bind :443 ssl crt a.pem; redirect scheme https code 301 if !{ ssl_fc }; " + set + "For %[src]; " + set + "Proto https", []string{"!warning"}},
-		{"the client's protocol passes", option + set + "Proto http", []string{"http_forwarded append\n", "that the client sends passes"}},
+		{"the client's protocol is replaced", option + set + "Proto http", []string{"http_forwarded append\n", "header request set X-Forwarded-Proto http\n", "!warning"}},
 		{
 			"routes differ", "use_backend b if { path_beg /b/ }; " + option + "backend b; server s 10.0.0.2:80; " + set + "For %[src]",
 			[]string{"all routes of a service have one `http_forwarded`"},

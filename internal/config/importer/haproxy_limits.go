@@ -17,6 +17,9 @@ func (h *haproxy) splitLimits() {
 		if p.asBackend < 2 {
 			continue
 		}
+		if s := p.set["cookie"]; s != nil && p.http() {
+			h.notes.add(missing, s.at, "cookie", "several services have these servers, and a `cookie` is valid in one: give the servers one service, and the others `route * SERVICE`")
+		}
 		for _, at := range p.limited {
 			h.notes.add(missing, at, "maxconn of servers", "several services have this server, and each counts its `max` separately, so the server may get more: divide the limit among them")
 		}

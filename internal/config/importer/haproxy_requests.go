@@ -10,14 +10,16 @@ import (
 // httpRequest takes a rule about requests over, where pen has something like it.
 func (p *proxy) httpRequest(s *statement) {
 	switch action := s.arg(1); {
-	case refuses[action], action == "allow":
+	case action == "deny", action == "allow":
 		p.accessRule(s)
-	case action == "redirect":
-		p.redirect(s)
-	case strings.HasPrefix(action, "set-header"), strings.HasPrefix(action, "add-header"):
-		p.header(s, headerRule{action: action[:len("set")], name: s.arg(2), value: s.arg(3), condition: s.text(4)})
-	case action == "del-header":
-		p.header(s, headerRule{action: "del", name: s.arg(2), condition: s.text(3)})
+		p.answerRule(s)
+	case refuses[action]:
+		p.accessRule(s)
+	case action == "redirect", action == "return":
+		p.answerRule(s)
+	case p.headerAction(s):
+	case action == "set-path", strings.HasPrefix(action, "replace-path"):
+		p.rewritePath(s)
 	case action == "auth":
 		p.note(missing, s.at, s.subject(2), noAuth)
 	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
@@ -27,12 +29,13 @@ func (p *proxy) httpRequest(s *statement) {
 	case action == "use-service" && s.arg(2) == "prometheus-exporter":
 		p.h.notes.add(missing, s.at, s.arg(2), "`metrics PORT` gives figures to Prometheus, under other names")
 		p.stats = append(p.stats, s)
-	case action == "return":
-		p.note(missing, s.at, s.subject(2), noAnswer)
 	default:
 		p.note(missing, s.at, s.subject(2), noChange)
 	}
 }
+
+// answerRule notes a rule for readAnswers.
+func (p *proxy) answerRule(s *statement) { p.answerRules = append(p.answerRules, s) }
 
 var (
 	plainRedirect     = regexp.MustCompile(`redirect( code \d+)? scheme https( code \d+)?( (if ! ?|unless )\{ ssl_fc \})?$`)

@@ -106,6 +106,9 @@ type routeCondition struct {
 	section  *proxy
 	narrowed bool // haproxy matches more
 	tooMany  bool // it needs more than maxPatterns
+
+	exactPaths bool // a whole path may stand for a prefix
+	widened    bool // one does, so haproxy matches less
 }
 
 // read takes tests that must all hold, and `or` between such groups.
@@ -199,6 +202,8 @@ func (c *routeCondition) value(comparison, value string) (all []pattern) {
 	case value == "", value[0] == '-', strings.Contains(value, "*"):
 	case comparison == "path beg" && value[0] == '/':
 		texts, c.narrowed = []string{"*" + value}, c.narrowed || !strings.HasSuffix(value, "/")
+	case comparison == "path str" && c.exactPaths && value[0] == '/' && value != "/":
+		texts, c.widened = []string{"*" + value}, true
 	case strings.Contains(value, "/"):
 	case comparison == "name str":
 		texts = []string{value}
@@ -246,11 +251,12 @@ func (h *haproxy) routed(to *setup, p, others *proxy, port int) (front service, 
 		if made[r.to] == nil {
 			made[r.to] = h.target(to, p, r.to, port)
 			targets = append(targets, target{made[r.to], r.to})
-			if p.http() {
+			if p.http() && r.to.answer == nil {
 				h.forwarded(&front, p, r.to)
+				h.routedHeaders(p, r.to)
 			}
 		}
-		front.routes = append(front.routes, route{r.from.at, r.name + r.path, made[r.to]})
+		front.routes = append(front.routes, route{r.from.at, r.name + r.path, made[r.to], p.stripsPath(r)})
 	}
 	if p.http() {
 		front.readRequests()
@@ -262,13 +268,23 @@ var ofListeners = words("http http_forwarded conn_max backlog")
 
 // target is a backend as a service that does not listen.
 func (h *haproxy) target(to *setup, p, back *proxy, port int) *service {
-	s, servers := &service{name: back.name, at: back.at}, back.backendServers()
+	s := &service{name: back.name, at: back.at}
 	if back != p {
 		h.restrict(to, s, back)
-		if len(back.redirects) > 0 {
+		h.headerLines(s, p, nil, back)
+		if len(back.redirects) > 0 && back.answer == nil {
 			s.say(back.redirects[0].at, "redirect", "https")
 		}
 	}
+	if back.answer != nil {
+		if !p.http() {
+			h.notes.add(missing, back.answer.at, "backend "+back.name, onlyListenerReads)
+		}
+		s.say(back.answer.at, back.answer.words...)
+		back.used()
+		return s
+	}
+	servers := back.backendServers()
 	h.balance(to, s, p, back, servers)
 	if s.hasKeyword("http") && !p.http() {
 		h.notes.add(missing, back.at, "option forwardfor", "only the service that listens reads requests: give it `http`")

@@ -45,7 +45,7 @@ func TestRoutesRedirectsAndTLS(t *testing.T) {
 		{"redirect", "bind :443 ssl crt a.pem; redirect scheme https code 301 if !{ ssl_fc }", []string{"listen 80\nhttp\nredirect https\n\n", "listen 443", "!warning: redirect"}},
 		{"redirect alone", "frontend g; bind :81; http-request redirect scheme https", []string{"listen 81\nhttp\nredirect https\n"}},
 		{"redirect of some", "redirect scheme https if !{ ssl_fc } !{ path_beg /.well-known }", []string{"warning: redirect", "acme_dir"}},
-		{"redirect elsewhere", "redirect location https://a.org/", []string{"warning: redirect"}},
+		{"redirect elsewhere", "redirect location https://a.org/", []string{"redirect to https://a.org/ 302\n", "warning: backend a"}},
 		{"HTTP/2", "bind :443 ssl crt a.pem alpn h2,http/1.1", []string{"ssl_alpn h2,http/1.1\nhttp\n"}},
 		{"any certificate", own + "verify none", []string{"ssl_servers insecure"}},
 		{"verified", own + "ca-file ca.pem sni str(a.org)", []string{"ssl_servers_name a.org\nssl_servers verify\nssl_servers_ca_file ca.pem", "!warning: s"}},

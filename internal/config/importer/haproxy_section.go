@@ -15,21 +15,26 @@ type proxy struct {
 	at    config.Pos
 	lines []config.Pos
 
-	set           map[string]*statement // settings of which the last one counts, by their words
-	binds         []*statement
-	servers       []*statement
-	defaultServer []word
-	defaultFrom   []config.Pos
-	lists         map[string][]*statement // acl, by name
-	access        []*statement            // who may connect, in order
-	backends      []*statement            // use_backend
-	rules         []backendRule           // those of them that become routes
-	inFile        bool                    // something of it is in the new file
-	redirects     []*statement            // to https
-	checkRules    []checkRule
-	headerRules   []headerRule // about X-Forwarded-For and X-Forwarded-Proto
-	stats         []*statement // that ask for the statistics page
-	notes         []pendingNote
+	set            map[string]*statement // settings of which the last one counts, by their words
+	binds          []*statement
+	servers        []*statement
+	defaultServer  []word
+	defaultFrom    []config.Pos
+	lists          map[string][]*statement // acl, by name
+	access         []*statement            // who may connect, in order
+	backends       []*statement            // use_backend
+	rules          []backendRule           // those of them that become routes
+	inFile         bool                    // something of it is in the new file
+	redirects      []*statement            // to https
+	checkRules     []checkRule
+	forwardedRules []headerRule // about X-Forwarded-For and X-Forwarded-Proto
+	headers        []headerRule // those that become `header`
+	strips         []stripRule
+	answerRules    []*statement  // that may answer a request
+	answered       []backendRule // those of them that become routes
+	answer         *answer       // the one that answers all other requests; nil: none
+	stats          []*statement  // that ask for the statistics page
+	notes          []pendingNote
 
 	asFrontend, asBackend int          // services with servers that were made of it
 	limited               []config.Pos // its servers that have a maxconn
@@ -83,7 +88,7 @@ func (h *haproxy) section(s *statement) {
 var ignoredSections = merged(
 	lost("pen forwards no logs: let the syslog server do it, or give it a service with `protocol udp`", "log-forward"),
 	lost("name the certificate with ssl_certificate, others go into the directory of ssl_sni_path", "crt-store"),
-	lost("pen fetches no certificates: certbot can, and pen reads files again when they change", "acme"),
+	lost("`acme NAME` and `acme_account` obtain and renew certificates", "acme"),
 	unneeded("pen asks the name servers of the system", "resolvers"),
 	unneeded("systemd starts programs", "program"),
 	unneeded(noLog, "ring", "log-profile", "traces"),
@@ -118,7 +123,8 @@ func (p *proxy) child(s *statement) *proxy {
 	c.checkRules = slices.Clip(p.checkRules)
 	if p.kind == "defaults" { // rules of named defaults count for the sections that use them
 		c.access, c.backends, c.redirects = slices.Clip(p.access), slices.Clip(p.backends), slices.Clip(p.redirects)
-		c.notes, c.stats, c.headerRules = slices.Clip(p.notes), slices.Clip(p.stats), slices.Clip(p.headerRules)
+		c.notes, c.stats, c.forwardedRules = slices.Clip(p.notes), slices.Clip(p.stats), slices.Clip(p.forwardedRules)
+		c.headers, c.strips, c.answerRules = slices.Clip(p.headers), slices.Clip(p.strips), slices.Clip(p.answerRules)
 	}
 	return c
 }

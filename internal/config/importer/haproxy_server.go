@@ -41,12 +41,12 @@ var serverTreatments = merged(
 	lost("no program on the server tells pen how it is: take it out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
 	lost("servers get what clients send, or with `http` HTTP/1.1 and gRPC", "proto"),
 	lost("a server is checked at its own address", "addr"),
-	lost(noCookie, "cookie"),
+	unneeded("pen makes the values of its `cookie` itself", "cookie"),
 	lost(noAnswer, "redir"),
 	lost("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
 	lost("a server is judged by its own checks and by connecting to it", "track", "observe", "on-error", "error-limit"),
 	lost("connections to backup servers stay when a server is back: `penctl server NAME close` ends them", "on-marked-up"),
-	unneeded(byItself, "fastinter", "downinter", "init-addr", "resolve-prefer", "resolve-net", "resolve-opts",
+	unneeded(byItself, "fastinter", "downinter", "init-addr", "resolve-net", "resolve-opts",
 		"stick", "non-stick", "no-agent-check", "init-state"),
 	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "ciphers", "ciphersuites",
 		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
@@ -79,9 +79,12 @@ func (p *proxy) backendServers() (all []backendServer) {
 		}
 		b.options(p, s, p.defaultServer, true)
 		b.options(p, s, s.words[first+1:], false)
+		if !p.discover(&b, prefix != "") {
+			continue
+		}
 		for i := range count {
 			if prefix != "" {
-				b.name, b.resolved = fmt.Sprintf("%s%d", prefix, templateStart(s.arg(2))+i), true
+				b.name = fmt.Sprintf("%s%d", prefix, templateStart(s.arg(2))+i)
 			}
 			all = append(all, b)
 		}
@@ -119,9 +122,6 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	switch {
 	case !ok:
 		p.h.notes.add(missing, s.at, s.subject(i+1), "pen connects to addresses, names and Unix sockets, and to nothing else")
-		return false
-	case strings.HasPrefix(host, "_"):
-		p.h.notes.add(missing, s.at, s.subject(i+1), "pen does not read SRV records: name each server and its port")
 		return false
 	case host == "" || host == "0.0.0.0" || host == "*":
 		p.h.notes.add(missing, s.at, s.subject(i+1), "pen connects to servers that are named, not to where the client wanted to go")
@@ -206,6 +206,8 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			b.proxyOut = "v2"
 		case "resolvers":
 			b.resolved = true
+		case "resolve-prefer":
+			b.family = value
 		case "ssl":
 			b.tls = true
 		case "verify":

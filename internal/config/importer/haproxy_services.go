@@ -12,10 +12,14 @@ import (
 func (h *haproxy) services(to *setup) {
 	h.globalLines(to)
 	for _, p := range h.proxies {
+		p.readAnswers()
+	}
+	for _, p := range h.proxies {
 		if p.kind == "backend" {
 			continue
 		}
-		back := h.backendOf(p)
+		back := p.withAnswers(h.backendOf(p))
+		p.routeStrips(back)
 		switch {
 		case p.set["disabled"] != nil:
 			p.leaveOut(needless, "is disabled")
@@ -36,6 +40,7 @@ func (h *haproxy) services(to *setup) {
 			p.leaveOut(missing, "servers that no service of the new file has")
 		}
 	}
+	h.lostStrips()
 	h.lostStatsPages()
 	h.splitLimits()
 	h.globalLimit(to)
@@ -85,9 +90,9 @@ func (h *haproxy) backendOf(p *proxy) *proxy {
 	return h.backend(name)
 }
 
-// backend is the section of that name, if it has servers to give.
+// backend is the section of that name, if it has servers or an answer to give.
 func (h *haproxy) backend(name string) *proxy {
-	if b := h.byName[name]; b != nil && len(b.servers) > 0 && b.set["disabled"] == nil {
+	if b := h.byName[name]; b != nil && (len(b.servers) > 0 || b.answer != nil) && b.set["disabled"] == nil {
 		return b
 	}
 	return nil
@@ -109,14 +114,21 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 	var common service
 	var servers []backendServer
 	var targets []target
+	sections := []*proxy{p} // whose header rules the listening services get
 	switch {
 	case len(listeners) == 0:
 		p.leaveOut(missing, "nothing is left on which pen could listen")
 		return
 	case len(p.rules) > 0:
 		common, targets = h.routed(to, p, back, listeners[0].port)
+	case back != nil && back.answer != nil:
+		sections = append(sections, back)
+		h.restrict(to, &common, p, back)
+		common.say(back.answer.at, "http")
+		common.say(back.answer.at, back.answer.words...)
+		back.used()
 	case back != nil:
-		servers, redirects = back.backendServers(), slices.Concat(redirects, back.redirects)
+		servers, redirects, sections = back.backendServers(), slices.Concat(redirects, back.redirects), append(sections, back)
 		h.restrict(to, &common, p, back)
 		h.balance(to, &common, p, back, servers)
 		back.used()
@@ -135,6 +147,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 			s.table = ""
 			s.say(redirects[0].at, "http")
 			s.say(redirects[0].at, "redirect", "https")
+		case s.answersItself():
 		case len(targets) > 0:
 			s.routes, routes = common.routes, true
 		case len(servers) > 0:
@@ -144,6 +157,10 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 			h.notes.add(missing, l.from.at, "bind "+l.listen, noServer)
 			continue
 		}
+		if s.value("redirect") != "https" {
+			h.headerLines(s, p, &l, sections...)
+		}
+		h.requestLog(s, p)
 		if s.hasKeyword("ssl_alpn") && p.http() { // else servers would get HTTP/2
 			s.readRequests()
 		}
@@ -187,7 +204,7 @@ func (h *haproxy) balance(to *setup, s *service, p, back *proxy, servers []backe
 		}
 	}
 	h.queue(s, p, back, servers)
-	h.choice(s, back, servers, to.clustered())
+	h.choice(s, back, servers, to.clustered(), h.cookie(s, p, back))
 	h.proxyHeaders(s, servers)
 	h.tlsToServers(s, servers)
 	h.checks(s, back, servers)
@@ -253,9 +270,7 @@ func (h *haproxy) clientLog(to *setup) {
 		}
 		p.get("log")
 		for _, o := range []string{"option httplog", "option tcplog", "option httpslog"} {
-			if from := p.get(o); from != nil && o != "option tcplog" && p.http() {
-				h.notes.add(missing, from.at, o, "`access_log` has a line for each connection, without method, path and status: let the servers log requests")
-			}
+			p.get(o) // see requestLog
 		}
 		if written {
 			continue

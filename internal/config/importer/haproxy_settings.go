@@ -49,8 +49,9 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 	}
 	if http, too := p.http(), back.http(); http || too {
 		h.forwarded(s, p, back)
+		h.requestSettings(s, p, back)
 		for _, one := range []*proxy{p, back} {
-			if one.http() && len(p.rules) == 0 {
+			if one.http() && len(p.rules) == 0 && !p.sharesConnections(back) {
 				h.notes.add(needless, one.set["mode"].at, "mode http", "requests of one connection go to one server")
 			}
 		}
@@ -66,8 +67,8 @@ func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
 	s.say(servers[i].at, "queue", strconv.Itoa(state.MaxQueue))
 	s.limitQueue()
 	h.notes.add(needless, servers[i].at, "maxconn of servers", "`queue` says how many clients may wait while all are full")
-	if p.http() && back.http() {
-		h.notes.add(missing, servers[i].at, "maxconn of servers", "`max` counts connections, also idle ones, where haproxy counts requests: raise it")
+	if p.http() && back.http() && !p.sharesConnections(back) {
+		h.notes.add(missing, servers[i].at, "maxconn of servers", "`max` counts connections, also idle ones, where haproxy counts requests: raise it, or add `http_reuse`")
 	}
 	for _, name := range []string{"timeout queue", "timeout connect"} {
 		if seconds, from := h.duration(back, name); seconds > 0 {

@@ -14,19 +14,19 @@ type treatment struct {
 // What is said about several words is the same text, so that it is said once.
 const (
 	noRules        = "`route NAME[/PATH] SERVICE` goes by names and the beginning of paths: say it with these, or give these servers a port of their own"
-	noChange       = "pen changes neither requests nor answers: let the servers do it"
-	noAnswer       = "pen itself answers only for `redirect https`, `acme_dir` and `error_page`: let a web server do the rest"
-	noFilter       = "pen does not judge requests, so they get through now: let the servers refuse them"
+	noChange       = "pen changes only headers, with `header`, and cuts off prefixes of paths: let the servers do the rest"
+	noAnswer       = "`respond` and `redirect to` give a fixed answer to the names and paths of a `route`: let a web server do the rest"
+	noFilter       = "these requests get through now: a `route` to a service with `respond 403` refuses names and paths, and the servers must refuse the rest"
 	noAuth         = "pen asks for no passwords, so everybody gets through now: let the servers ask"
 	noRates        = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
-	noCookie       = "pen knows a client by its address, so clients behind one address share a server"
+	noCookie       = "pen knows a client by its address, so clients behind one address share a server; with `http`, `cookie NAME` tells browsers apart"
 	noErrorPages   = "with `http`, `error_page 503 FILE` is for clients that get no server: the page alone, without the head of HTTP"
 	noMail         = "pen sends no mail: raise alarms with `metrics` or `notify`"
 	byUnit         = "the service of systemd does that"
 	byItself       = "pen does that by itself"
 	notNeeded      = "pen has no need of it"
 	notReadingHTTP = "pen passes requests on as they are"
-	noLog          = "a line for each connection has the times and bytes: see access_log"
+	noLog          = "the lines of the log have a fixed set of keys: see access_log and http_log"
 )
 
 func lost(text string, words ...string) map[string]treatment {
@@ -68,7 +68,7 @@ func settingName(s *statement) string {
 // proxyWords are the words of defaults, frontend, backend and listen; the more exact row of two
 // words counts.
 var proxyWords = merged(
-	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "log", "cookie", "disabled", "hash-type",
+	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "log", "cookie", "http-reuse", "disabled", "hash-type",
 		"timeout connect", "timeout client", "timeout server", "timeout tunnel", "timeout check", "timeout queue",
 		"stick on", "stick match", "stick store-request",
 		"option forwardfor", "option httpchk", "option allbackups",
@@ -100,12 +100,17 @@ var proxyWords = merged(
 		"tcp-request content":    {translate: (*proxy).accessRule},
 		"http-request":           {translate: (*proxy).httpRequest},
 		"block":                  {translate: (*proxy).accessRule},
-		"redirect":               {translate: (*proxy).redirect},
+		"redirect":               {translate: (*proxy).answerRule},
 		"errorfile":              {translate: (*proxy).errorFile},
 		"reqadd":                 {translate: (*proxy).oldHeader},
+		"rspadd":                 {translate: (*proxy).oldHeader},
+		"reqrep":                 {translate: (*proxy).rewritePath},
+		"reqirep":                {translate: (*proxy).rewritePath},
+		"http-response":          {translate: (*proxy).httpResponse},
+		"http-after-response":    {translate: (*proxy).httpResponse},
 	},
 	lost(noRules, "use-server", "force-persist", "ignore-persist", "use-fcgi-app", "tcp-request", "tcp-response", "option http_proxy"),
-	lost(noChange, "http-response", "http-after-response", "rspadd", "rspdel", "rspidel", "rsprep", "rspirep", "reqrep", "reqirep", "reqdel", "reqidel",
+	lost(noChange, "rspdel", "rspidel", "rsprep", "rspirep", "reqdel", "reqidel",
 		"compression", "filter", "http-send-name-header", "unique-id-header", "unique-id-format", "option originalto"),
 	lost(noFilter, "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit", "rspdeny", "rspideny"),
 	lost(noRates, "rate-limit"),
@@ -125,10 +130,10 @@ var proxyWords = merged(
 		"option accept-unsafe-violations-in-http-response", "option http-use-proxy-header", "option h1-case-adjust-bogus-client",
 		"option h1-case-adjust-bogus-server", "option disable-h2-upgrade", "option http-restrict-req-hdr-names", "option idle-close-on-response",
 		"option checkcache", "option http-drop-request-trailers", "option http-drop-response-trailers",
-		"http-reuse", "timeout http-request", "timeout http-keep-alive", "max-keep-alive-queue", "retry-on", "option httpslog"),
+		"timeout http-request", "timeout http-keep-alive", "max-keep-alive-queue", "retry-on", "option httpslog"),
 	unneeded(notNeeded, "timeout client-fin", "timeout server-fin", "timeout client-hs", "timeout tarpit", "description", "id", "fullconn", "bind-process", "guid", "option abortonclose", "option nolinger", "option independent-streams",
 		"max-session-srv-conns", "clitcpka-cnt", "clitcpka-idle", "clitcpka-intvl", "srvtcpka-cnt", "srvtcpka-idle", "srvtcpka-intvl",
-		"load-server-state-from-file", "server-state-file-name", "external-check", "hash-balance-factor", "hash-preserve-affinity"),
+		"dynamic-cookie-key", "load-server-state-from-file", "server-state-file-name", "external-check", "hash-balance-factor", "hash-preserve-affinity"),
 )
 
 func merged(parts ...map[string]treatment) map[string]treatment {
@@ -150,7 +155,7 @@ func treatmentOf(table map[string]treatment, s *statement) (t treatment, words i
 	}
 	t, ok = table[s.arg(0)]
 	words = 1
-	if ok && t.translate == nil && len(s.words) > 1 && strings.Contains(" stats http-response http-after-response tcp-request monitor ", " "+s.arg(0)+" ") {
+	if ok && t.translate == nil && len(s.words) > 1 && strings.Contains(" stats tcp-request monitor ", " "+s.arg(0)+" ") {
 		words = 2
 	}
 	return t, words, ok

@@ -56,7 +56,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"listen with a backend", "default_backend other; backend other; server o 10.0.0.7:80", []string{"address 10.0.0.7", "!address 10.0.0.1"}},
 		{"disabled backend", "frontend f; bind :81; default_backend b; backend b; disabled; server o 10.0.0.7:80", []string{"!address 10.0.0.7"}},
 		{"exporter", "frontend f; bind :8404; http-request use-service prometheus-exporter", []string{"warning", "`metrics PORT`"}},
-		{"line for each request", "log 127.0.0.1 local0; option httplog", []string{"warning: option httplog"}},
+		{"line for each request", "log 127.0.0.1 local0; option httplog", []string{"http_log\n", "!warning"}},
 		{"no requests to log", "mode tcp; log 127.0.0.1 local0; option httplog", []string{"!warning"}},
 		{"temporary redirect", "redirect scheme https code 302", []string{"warning: redirect: `redirect https` answers 301"}},
 		{"redirect without a code", "redirect scheme https", []string{"warning: redirect: `redirect https` answers 301"}},

@@ -69,6 +69,7 @@ type route struct {
 	at      config.Pos
 	pattern string
 	to      *service
+	strip   bool
 }
 
 // server is one of a service.
@@ -83,6 +84,9 @@ type server struct {
 	maintained bool // gets no clients until somebody says so
 	drained    bool // gets only those that it knows
 	hooks      []hook
+
+	discovered bool   // stands for a slot of `discover`, with address as its name
+	family     string // of its addresses; empty: any
 }
 
 // clustered reports whether the new file is that of a cluster.
@@ -113,6 +117,9 @@ func (s *service) value(word string) string {
 	}
 	return ""
 }
+
+// answersItself reports whether the service needs no servers for its requests.
+func (s *service) answersItself() bool { return s.hasKeyword("redirect") || s.hasKeyword("respond") }
 
 // readRequests gives a service `http`. What clients say of themselves stays, as without it.
 func (s *service) readRequests() {
@@ -222,5 +229,5 @@ func (s *setup) withoutItself(notes *Notes) {
 			return itself != nil
 		})
 	}
-	s.services = slices.DeleteFunc(s.services, func(o *service) bool { return len(o.servers)+len(o.routes) == 0 && !o.hasKeyword("redirect") })
+	s.services = slices.DeleteFunc(s.services, func(o *service) bool { return len(o.servers)+len(o.routes) == 0 && !o.answersItself() })
 }

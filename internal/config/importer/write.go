@@ -40,7 +40,11 @@ func (w *writer) setup(s *setup) {
 		w.service(service, s.clustered())
 		for _, r := range service.routes {
 			if slices.Contains(s.services, r.to) {
-				w.add(service.name, line{r.at, []string{"route", r.pattern, r.to.name}})
+				words := []string{"route", r.pattern, r.to.name}
+				if r.strip {
+					words = append(words, "strip")
+				}
+				w.add(service.name, line{r.at, words})
 			} else {
 				notes.add(missing, r.at, "use_backend", "its servers are not in the new file, so its clients take another route")
 			}
@@ -84,8 +88,12 @@ func (w *writer) service(s *service, clustered bool) {
 		w.add(s.name, line{s.at, []string{"follow", s.follows.name}})
 	}
 	names := map[string]bool{}
-	for i := range s.servers {
+	for i := 0; i < len(s.servers); i++ {
 		server := &s.servers[i]
+		if server.discovered {
+			i += w.discovery(s, i) - 1
+			continue
+		}
 		if server.name != "" {
 			if names[server.name] || config.CheckServerName(server.name) != nil {
 				w.notes.add(needless, server.at, server.name, "a server's name begins with a letter, has letters, digits, '-', '_' and '.', and is no word of pen: this one goes by its number")

@@ -1,0 +1,75 @@
+package importer
+
+import "testing"
+
+func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
+	const tls = "bind :443 ssl crt a.pem; "
+	for _, c := range []translation{
+		{"headers", `http-request set-header X-Real-IP %[src]; http-request del-header Proxy; http-response add-header Link '<a>;rel=b c$ 5%%'`,
+			[]string{"header request set X-Real-IP $client\nheader request remove Proxy\nheader response add Link <a>;rel=b c$$ 5%\n", "\nhttp\n", "!warning"}},
+		{"old headers", `reqadd X-A:\ 5%; rspadd X-B:\ c`, []string{"header request add X-A 5%\n", "header response add X-B c\n", "!warning"}},
+		{"header with TLS alone", tls + "http-response set-header X-A b if { ssl_fc }; http-response set-header X-A c unless { ssl_fc }",
+			[]string{"listen 80\nheader response set X-A c\nserver", "a.pem\nheader response set X-A b\nserver", "!warning"}},
+		{"header with a condition", "http-request set-header X-A b if { path /c }", []string{"!header request", "warning: http-request set-header X-A: `header` has no conditions"}},
+		{"header by a pattern", "http-request del-header X- -m beg", []string{"!header request", "warning: http-request del-header"}},
+		{"unknown sample", "http-request set-header X-A %[uuid()]", []string{"!header request", "warning: http-request set-header X-A: a value"}},
+		{"framing", "http-request set-header Connection close", []string{"!header request", "warning: http-request set-header Connection"}},
+		{"host at another port", "bind :81; http-request set-header X-A %[req.hdr(host)]", []string{"X-A $host\n", "warning: http-request set-header X-A: $host"}},
+		{"response passes the backend first", "http-response set-header A back; frontend f; bind :81; default_backend web; http-response set-header A front",
+			[]string{"header response set A back\nheader response set A front\n"}},
+
+		{"cookie", "cookie SRV insert indirect nocache; server b 10.0.0.2:80 cookie b", []string{"cookie SRV\n", "\nhttp\n", "!roundrobin", "!warning"}},
+		{"cookie of the application", "cookie JSESSIONID prefix", []string{"cookie JSESSIONID-server\n", "!warning"}},
+		{"cookie for a domain", "cookie SRV insert domain .a.org", []string{"cookie SRV\n", "warning: cookie domain"}},
+		{"cookie on two ports", "cookie SRV insert; bind :81", []string{"warning: cookie: several services"}},
+		{"cookie and address", "cookie SRV insert; balance source", []string{"cookie SRV\n", "!hash", "warning: cookie"}},
+
+		{"deny a path", "http-request deny if { path_beg /admin/ }", []string{"route */admin web-403\nroute * web", "service web-403\nrespond 403\n", "!warning"}},
+		{"deny a prefix", "http-request deny deny_status 404 if { path_beg /admin }", []string{"respond 404\n", "warning: http-request deny: a route matches whole"}},
+		{"deny with an exception", "http-request allow if { src 10.0.0.0/8 }; http-request deny if { path_beg /admin/ }", []string{"!\nrespond", "warning: http-request deny"}},
+		{"return", "http-request return status 200 content-type text/plain string ok if { path /up }",
+			[]string{"route */up web-200\n", "respond 200\n", "warning: http-request return: `respond` sends", "also matches the paths below"}},
+		{"answer before an access list", "http-request return if { path_beg /up/ }; http-request deny unless { src 10.0.0.0/8 }", []string{"warning: http-request deny: the access list comes first"}},
+		{"return to all", "frontend f; bind :81; http-request return status 204", []string{"listen 81\nhttp\nrespond 204\n", "!warning"}},
+		{"backend that refuses", "use_backend no if { hdr(host) a.org }; backend no; http-request deny", []string{"route a.org no\n", "service no\nrespond 403\n", "!warning"}},
+		{"answers come first", "use_backend b if { path_beg /x/y/ }; http-request deny if { path_beg /x/ }; backend b; server s 10.0.0.2:80", []string{"route */x/y web-403\n"}},
+		{"listen as a backend", "http-request deny if { path_beg /x/ }; frontend f; bind :81; default_backend web", []string{"warning: http-request deny: a client takes one route"}},
+		{"redirect a name", "redirect prefix https://www.a.org code 301 if { hdr(host) -i a.org }", []string{"route a.org web-redirect\n", "redirect to https://www.a.org$path 301\n", "!warning"}},
+		{"redirect all", "frontend f; bind :81; http-request redirect location https://a.org/b", []string{"redirect to https://a.org/b 302\n", "!warning"}},
+		{"redirect by a sample", "http-request redirect location http://a.org/%[path]", []string{"!\nredirect", "warning: redirect"}},
+
+		{"timeout server", "timeout server 30s", []string{"response_timeout 30\n", "\nhttp\n"}},
+		{"timeout server of TCP", "mode tcp; timeout server 30s", []string{"!response_timeout"}},
+		{"reuse", "http-reuse safe; server b 10.0.0.2:80 maxconn 9", []string{"http_reuse\n", "!warning"}},
+		{"no reuse", "http-reuse never", []string{"!http_reuse"}},
+		{"leastconn", "balance leastconn", []string{"leastconn\n", "!weight"}},
+		{"leastconn with weight 0", "balance leastconn; server b 10.0.0.2:80 weight 0", []string{"name b state drain"}},
+
+		{"template", "server-template s 5 app.a.org:8080 maxconn 9 resolve-prefer ipv4; server z 10.0.0.9:80",
+			[]string{"discover app.a.org port 8080 slots 1-5 family ipv4 max 9\nserver 6 address 10.0.0.9", "!resolve 10"}},
+		{"template of SRV", "server-template s 2-4 _http._tcp.a.org", []string{"discover _http._tcp.a.org slots 1-3\n", "!warning"}},
+		{"one name twice", "server-template s 2 a.org:80; server-template t 2 a.org:81", []string{"warning: a.org: a service has one"}},
+		{"backups from SRV", "server-template s 2 _http._tcp.a.org backup", []string{"!\ndiscover", "warning: server-template s"}},
+		{"own name server", "resolvers r; nameserver consul 127.0.0.1:8600", []string{"warning: nameserver"}},
+	} {
+		c.run(t, "haproxy.cfg", "defaults; mode http; listen web; bind :80; server a 10.0.0.1:80; ", "")
+	}
+}
+
+func TestPrefixesThatAreCutOff(t *testing.T) {
+	kept := []string{"route */app b strip\n", "!warning"}
+	for _, c := range []translation{
+		{"manual", `http-request replace-path /app(/)?(.*) /\2`, kept},
+		{"slash", `http-request replace-path ^/app/(.*)$ /\1`, kept},
+		{"rest", `http-request replace-path /app(/.*) \1 if { path_beg /app/ }`, kept},
+		{"regsub", `http-request set-path "%[path,regsub(^/app/?,/)]"`, kept},
+		{"old", `reqrep ^([^\ :]*)\ /app/(.*) \1\ /\2`, kept},
+		{"below the route", `http-request replace-path /app/v1/(.*) /\1`, []string{"route */app/v1 b strip\n", "route */app b\n", "!warning"}},
+		{"another prefix", `http-request replace-path /other/(.*) /\1`, []string{"! strip\n", "warning: http-request replace-path: no route"}},
+		{"another path", `http-request replace-path /app/(.*) /new/\1`, []string{"! strip\n", "warning: http-request replace-path"}},
+		{"for some", `http-request replace-path /app/(.*) /\1 if { src 10.0.0.0/8 }`, []string{"! strip\n", "warning: http-request replace-path"}},
+		{"without routes", `listen l; bind :81; server s 10.0.0.3:80; http-request replace-path /x/(.*) /\1`, []string{"route */x l-2 strip\nroute * l-2\n"}},
+	} {
+		c.run(t, "haproxy.cfg", "defaults; mode http; frontend f; bind :80; use_backend b if { path_beg /app/ }; backend b; server s 10.0.0.2:80; ", "")
+	}
+}
