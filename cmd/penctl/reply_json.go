@@ -26,6 +26,7 @@ var (
 // for a malformed reply.
 var replyParsers = map[string]func(reply string) (any, bool){
 	"acl":          accessList,
+	"certificates": rows("certificates", certificateRow),
 	"client":       func(reply string) (any, bool) { return replies.Client(reply) },
 	"events":       events,
 	"server":       server,

@@ -21,10 +21,11 @@ import (
 // tables render replies as tables, by command. They return false if the reply lacks the needed
 // fields, as the original's do.
 var tables = map[string]func(w io.Writer, reply object, now time.Time) bool{
-	"acl":         accessListTable,
-	"client":      clientTable,
-	"connections": connectionTable,
-	"events":      eventTable,
+	"acl":          accessListTable,
+	"certificates": certificateTable,
+	"client":       clientTable,
+	"connections":  connectionTable,
+	"events":       eventTable,
 	"server": func(w io.Writer, reply object, now time.Time) bool {
 		return serverTable(w, object{"servers": []object{reply}, "note": reply["note"]}, now)
 	},

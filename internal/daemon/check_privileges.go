@@ -85,6 +85,7 @@ func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Probl
 	}
 	addProblem("", "", l.File)
 	addProblem("", "cluster_key", l.ClusterKey)
+	addProblem("", state.OptACMECAFile.String(), v.Global.ACME.CAFile)
 	for _, s := range v.Services {
 		addProblem(s.Name, state.OptTLSCertificate.String(), s.TLS.Certificate)
 		addProblem(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)

@@ -64,6 +64,7 @@ func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) 
 		all = append(all, config.Problem{Keyword: "control_tokens", Err: err})
 	}
 	if !self.Witness(l) {
+		all = append(all, acmeProblems(l, v)...)
 		if l.NotifyServers != "" {
 			addProblem("notify_servers", "", program.Check(filepath.Join(l.Chroot, l.NotifyServers)))
 		}
@@ -114,7 +115,7 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	if c, err := health.ParseText(s.Health.Check); err == nil && c.Program() != "" {
 		addProblem(state.OptHealth, program.Check(filepath.Join(l.Chroot, c.Program())))
 	}
-	if s.TLS.Certificate != "" {
+	if s.TLS.Enabled() {
 		all = append(all, unreadableCertificates(l, who, s)...)
 	}
 	return all

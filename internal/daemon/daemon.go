@@ -24,6 +24,7 @@ import (
 	"pen/internal/base/wait"
 	"pen/internal/config"
 	"pen/internal/host/systemd"
+	"pen/internal/node/acme"
 	"pen/internal/node/dns"
 	"pen/internal/node/holder"
 	"pen/internal/node/logs"
@@ -54,6 +55,7 @@ type daemon struct {
 	web          *web.Server
 	dnsRefresher *dns.Refresher
 	discoverer   *dns.Discoverer
+	certificates *acme.Manager
 	pid          pidFile
 
 	serversNotifier *notify.Servers // nil without notify_servers
@@ -123,6 +125,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	group.Go(func() error { return d.direct.Run(untilTakeover) }) // or both processes would forward each frame
 	group.Go(func() error { d.dnsRefresher.Run(untilTakeover); return nil })
 	group.Go(func() error { d.discoverer.Run(untilTakeover); return nil })
+	group.Go(func() error { d.certificates.Run(untilTakeover); return nil })
 	group.Go(func() error { d.pid.run(untilTakeover); return nil })
 	group.Go(func() error { return d.runSDNotify(untilTakeover) })
 	group.Go(func() error { return d.control.Run(untilTakeover) })

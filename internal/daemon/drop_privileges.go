@@ -36,6 +36,7 @@ func (d *daemon) dropPrivileges(local *config.Local, who *privileges.User, v *st
 	if err != nil {
 		return err
 	}
+	d.loadACMERoots(local, v)
 	if local.Chroot != "" {
 		if err := privileges.Chroot(local.Chroot); err != nil {
 			return err

@@ -37,6 +37,7 @@ var (
 type member struct {
 	node          *cluster.Node
 	self          config.Peer
+	keys          []cluster.Key                 // the cluster key, and the old one or a zero
 	local         *atomic.Pointer[config.Local] // the daemon's
 	file          *fileSettings
 	log           *slog.Logger
@@ -82,6 +83,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	d.logs.SetNode(self.Name())
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge = m.sharesClients, m.findChallenge
+	d.certificates = d.newCertificateManager(m.ordersCertificates, m.keys...)
 	d.build(o, m.mayForward, m.recordsObservations)
 	m.proxy, m.direct = d.proxy, d.direct
 	m.owner = m.newOwner(announcer)
@@ -114,6 +116,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster_key: %w", err)
 	}
+	m.keys = []cluster.Key{key, old}
 	if announcer = d.announcer; announcer == nil {
 		if announcer, err = m.newAnnouncer(local); err != nil {
 			return nil, nil, err

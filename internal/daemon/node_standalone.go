@@ -28,6 +28,7 @@ func (d *daemon) openStandalone(plan *config.Plan) error {
 	}
 	n := standaloneNode{store, d}
 	d.setNode(n, n, store)
+	d.certificates = d.newCertificateManager(func() bool { return true })
 	d.build(d.proxyOptions(plan), nil, func() bool { return true })
 	// In a cluster the leader does this, with the names in the replicated settings.
 	for _, u := range plan.Unresolved {

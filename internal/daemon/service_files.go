@@ -55,6 +55,10 @@ func (d *daemon) checkFiles(s *state.Service) []config.Problem {
 // change do not block it.
 func (d *daemon) checkCertificates(before, after *state.View) error {
 	var errs []error
+	if file := after.Global.ACME.CAFile; file != before.Global.ACME.CAFile {
+		_, err := d.certificates.LoadRoots(file)
+		errs = append(errs, err)
+	}
 	for _, s := range after.Services {
 		old := before.Service(s.Name)
 		if old != nil && old.TLS == s.TLS {

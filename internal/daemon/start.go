@@ -228,11 +228,13 @@ func (d *daemon) setNode(n node, c committer, s stateStore) {
 func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool), leads func() bool) {
 	d.dnsRefresher, d.discoverer = d.newDNSRefresher(leads), d.newDiscoverer(leads)
 	d.openServersNotifier(d.local.Load())
+	o.Issued = d.certificates.Issued
 	d.proxy = proxy.New(o)
 	d.direct = direct.New(direct.Options{Log: d.log, Allowed: mayForward})
 	d.commands = commands.New(commands.Config{
 		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct,
-		Discoverer: d.discoverer,
+		Certificates: d.certificates,
+		Discoverer:   d.discoverer,
 	})
 	d.control = control.New(control.Options{
 		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,

@@ -38,6 +38,10 @@ func (h *Handler) levelFor(r request) control.Level {
 			return control.Operate
 		}
 		return control.Read
+	case "certificates":
+		if len(r.Args) == 0 {
+			return control.Read
+		}
 	case "server":
 		return h.levelForServer(r)
 	case "acl":

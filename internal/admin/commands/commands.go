@@ -22,6 +22,7 @@ import (
 	"pen/internal/admin/history"
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
+	"pen/internal/node/acme"
 	"pen/internal/node/dns"
 	"pen/internal/node/self"
 	"pen/proxy"
@@ -77,6 +78,8 @@ type Config struct {
 	Clock   *state.Clock
 	Proxy   *proxy.Proxy
 	Direct  *direct.Forwarder
+
+	Certificates *acme.Manager
 
 	Discoverer *dns.Discoverer // nil: none
 }
@@ -163,32 +166,33 @@ type word struct {
 
 // words is the table of all such commands, including the subcommands of `cluster`.
 var words = map[string]word{
-	"acl":         {do: (*Handler).accessList},
-	"client":      {do: (*Handler).client, settings: true},
-	"close":       {do: (*Handler).closeConnection},
-	"conn_max":    {do: (*Handler).connMax},
-	"config":      {do: (*Handler).config, settings: true},
-	"connection":  {do: (*Handler).connection},
-	"connections": {do: (*Handler).connections, settings: true},
-	"counters":    {do: (*Handler).counters},
-	"diff":        {do: (*Handler).diff, settings: true},
-	"doctor":      {do: (*Handler).examine},
-	"events":      {do: (*Handler).events, settings: true},
-	"exit":        {do: (*Handler).exit},
-	"facts":       {do: (*Handler).allFacts, settings: true},
-	"idlers":      {do: (*Handler).idlers},
-	"include":     {do: (*Handler).include},
-	"recent":      {do: (*Handler).recent, settings: true},
-	"reload":      {do: (*Handler).reload},
-	"reopen":      {do: (*Handler).reopen},
-	"revert":      {do: (*Handler).revert, settings: true},
-	"server":      {do: (*Handler).server},
-	"servers":     {do: (*Handler).servers, settings: true},
-	"services":    {do: (*Handler).services, settings: true},
-	"socket":      {do: (*Handler).socket},
-	"status":      {do: (*Handler).status},
-	"upgrade":     {do: (*Handler).upgrade},
-	"write":       {do: (*Handler).write, settings: true},
+	"acl":          {do: (*Handler).accessList},
+	"certificates": {do: (*Handler).certificates, settings: true},
+	"client":       {do: (*Handler).client, settings: true},
+	"close":        {do: (*Handler).closeConnection},
+	"conn_max":     {do: (*Handler).connMax},
+	"config":       {do: (*Handler).config, settings: true},
+	"connection":   {do: (*Handler).connection},
+	"connections":  {do: (*Handler).connections, settings: true},
+	"counters":     {do: (*Handler).counters},
+	"diff":         {do: (*Handler).diff, settings: true},
+	"doctor":       {do: (*Handler).examine},
+	"events":       {do: (*Handler).events, settings: true},
+	"exit":         {do: (*Handler).exit},
+	"facts":        {do: (*Handler).allFacts, settings: true},
+	"idlers":       {do: (*Handler).idlers},
+	"include":      {do: (*Handler).include},
+	"recent":       {do: (*Handler).recent, settings: true},
+	"reload":       {do: (*Handler).reload},
+	"reopen":       {do: (*Handler).reopen},
+	"revert":       {do: (*Handler).revert, settings: true},
+	"server":       {do: (*Handler).server},
+	"servers":      {do: (*Handler).servers, settings: true},
+	"services":     {do: (*Handler).services, settings: true},
+	"socket":       {do: (*Handler).socket},
+	"status":       {do: (*Handler).status},
+	"upgrade":      {do: (*Handler).upgrade},
+	"write":        {do: (*Handler).write, settings: true},
 
 	"cluster":          {do: (*Handler).clusterTable, clustered: true},
 	"cluster backup":   {do: (*Handler).backup, settings: true},

@@ -42,6 +42,7 @@ func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
 	ofCluster := len(all)
 	for i := range n.Services {
 		all = append(all, serviceProblems(&n.Services[i])...)
+		all = append(all, certificateProblems(&n.Services[i], n.Time)...)
 	}
 	for i := range n.Services {
 		markService(&n.Services[i], all[:ofCluster], all[ofCluster:])

@@ -52,6 +52,8 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	head.Clients = head.Clients && !skipsClients
 	ops := state.Diff(have, v)
 	changes, clients, left := len(ops), 0, 0
+	certificates, undecryptable := h.Certificates.Restore(have, v)
+	ops = append(ops, certificates...)
 	var later []batch
 	if head.Clients {
 		if have.Level() < 2 {
@@ -87,6 +89,9 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	text := fmt.Sprintf("restored what %s was after %d changes, %s: %d settings changed", head.origin(), head.Index, head.Time.Format(time.DateTime), changes)
 	if head.Clients {
 		text += fmt.Sprintf(", %d clients known", clients)
+	}
+	if undecryptable > 0 {
+		text += fmt.Sprintf("; %d certificates of acme are encrypted with another cluster key, and are ordered anew", undecryptable)
 	}
 	if skipsClients {
 		text += "; its known clients are not restored without a quorum: repeat the command when the other node is back"

@@ -106,7 +106,7 @@ type figure struct {
 // extraTables returns the tables for TLS and UDP services. Without any, the page is the same as the
 // original's.
 func (r *report) extraTables() (all []extraTable) {
-	if r.service.TLS.Certificate != "" {
+	if r.service.TLS.Enabled() {
 		p := extraTable{title: "TLS", figures: []figure{{"handshakes under way", uint64(max(0, r.stats.Handshakes))}}}
 		for _, why := range slices.Sorted(maps.Keys(r.stats.Refused)) {
 			if strings.HasPrefix(why, "tls_") {

@@ -73,7 +73,9 @@ type Service struct {
 	Accepted    uint64            `json:"accepted"`
 	Refused     map[string]uint64 `json:"refused"` // by reason, without those that are 0
 	Servers     []Server          `json:"servers"`
-	Requests    *Requests         `json:"requests,omitempty"` // nil: it gets no HTTP requests
+
+	Certificates []Certificate `json:"certificates,omitempty"` // of acme
+	Requests     *Requests     `json:"requests,omitempty"`     // nil: it gets no HTTP requests
 
 	Level         Level `json:"level"`                    // of its worst problem
 	ChecksIgnored bool  `json:"checks_ignored,omitempty"` // all servers fail their checks, and get clients anyway

@@ -55,6 +55,7 @@ const (
 	ServiceFull   Kind = "service_full"
 	ServerDown    Kind = "server_down"
 	ServerSlow    Kind = "server_slow"
+	ACMEFails     Kind = "acme"
 	ServerErrors  Kind = "server_errors"
 
 	DiscoveryFailed Kind = "discovery_failed"

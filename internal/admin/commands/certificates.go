@@ -1,0 +1,102 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"pen/internal/admin/facts"
+	"pen/state"
+)
+
+// certificates answers `certificates` with a line for each name of each service, and
+// `certificates renew NAME`.
+func (h *Handler) certificates(ctx context.Context, r request) error {
+	if len(r.Args) > 0 {
+		return h.renewCertificate(ctx, r)
+	}
+	v := h.State.View()
+	for _, s := range v.Services {
+		for _, c := range h.certificateFacts(v, s) {
+			fmt.Fprintf(r.w, "%s service %s state %s expires %s next_attempt %s failures %d",
+				c.Name, s.Name, c.State, timeOr(c.Expires, "-"), timeOr(c.Next, "now"), c.Failures)
+			if c.Error != "" {
+				fmt.Fprintf(r.w, " error %s", c.Error)
+			}
+			fmt.Fprintln(r.w)
+		}
+	}
+	return nil
+}
+
+func timeOr(t time.Time, zero string) string {
+	if t.IsZero() {
+		return zero
+	}
+	return t.UTC().Format(time.RFC3339)
+}
+
+func (h *Handler) renewCertificate(ctx context.Context, r request) error {
+	name := r.arg(1)
+	if name == "" {
+		return replyError(r.w, errors.New("certificates renew: a name is needed; `certificates` lists them"))
+	}
+	if err := h.Certificates.Renew(ctx, name); err != nil {
+		return replyError(r.w, fmt.Errorf("certificates renew: %w", err))
+	}
+	h.Log.Info("renewal of a certificate asked for", "name", name, "by", r.by)
+	fmt.Fprintf(r.w, "a certificate for %s is being ordered; `certificates` shows the outcome\n", name)
+	return nil
+}
+
+func (h *Handler) certificateFacts(v *state.View, s *state.Service) (all []facts.Certificate) {
+	now := time.Now()
+	for _, name := range s.ACMENames() {
+		status := h.Certificates.Status(v, name)
+		c := facts.Certificate{
+			Name: name, State: facts.CertificateValid, Expires: status.Expires, Next: status.Next,
+			Failures: status.Failures, Error: status.Error, Fallback: s.TLS.Certificate != "",
+		}
+		switch {
+		case c.Expires.IsZero():
+			c.State = facts.CertificateMissing
+		case c.Expires.Before(now):
+			c.State = facts.CertificateExpired
+		case c.Failures > 0 || !c.Next.After(now):
+			c.State = facts.CertificateRenewing
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// overdueAfter is how late a renewal may be without any failure: no node is ordering.
+const overdueAfter = time.Hour
+
+// certificateProblems returns the problems of a service's certificates. A renewal is due long before
+// the expiry, so its first failure is an early warning.
+func certificateProblems(s *facts.Service, now time.Time) (all []facts.Problem) {
+	for _, c := range s.Certificates {
+		p := facts.Problem{
+			Kind: facts.ACMEFails, Service: s.Name, Why: "clients refuse a name without a valid certificate",
+			Fix: fmt.Sprintf("check that the CA reaches %s on port 80 or 443, then penctl certificates renew %[1]s", c.Name),
+		}
+		left := facts.Span(int64(c.Expires.Sub(now).Abs().Seconds()))
+		switch {
+		case c.State == facts.CertificateMissing:
+			p.Severe, p.Text = !c.Fallback && c.Failures > 0, c.Name+" has no certificate yet"
+		case c.State == facts.CertificateExpired:
+			p.Severe, p.Text = true, fmt.Sprintf("the certificate of %s expired %s ago", c.Name, left)
+		case c.Failures > 0, !c.Next.IsZero() && now.Sub(c.Next) > overdueAfter:
+			p.Text = fmt.Sprintf("the certificate of %s is not renewed, and expires in %s", c.Name, left)
+		default:
+			continue
+		}
+		if c.Error != "" {
+			p.Text += ": " + c.Error
+		}
+		all = append(all, p)
+	}
+	return all
+}

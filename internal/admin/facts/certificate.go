@@ -1,0 +1,27 @@
+package facts
+
+import "time"
+
+// Certificate is the condition of a certificate that pen orders by ACME.
+type Certificate struct {
+	Name     string           `json:"name"`
+	State    CertificateState `json:"state"`
+	Expires  time.Time        `json:"expires,omitzero"`      // absent: there is none yet
+	Next     time.Time        `json:"next_attempt,omitzero"` // absent: now
+	Failures int              `json:"failures"`              // attempts in a row
+	Error    string           `json:"error,omitempty"`       // of the last one
+
+	// Fallback says that ssl_certificate serves the name while it has no certificate of its own.
+	Fallback bool `json:"fallback,omitempty"`
+}
+
+// CertificateState sums up a Certificate.
+type CertificateState string
+
+// The states.
+const (
+	CertificateMissing  CertificateState = "missing"
+	CertificateValid    CertificateState = "valid"
+	CertificateRenewing CertificateState = "renewing" // valid, and its successor is due
+	CertificateExpired  CertificateState = "expired"
+)

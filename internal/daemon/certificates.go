@@ -1,0 +1,69 @@
+package daemon
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/config"
+	"pen/internal/node/acme"
+	"pen/state"
+)
+
+// newCertificateManager creates what orders the certificates of `acme`, while leads reports true.
+// keys are those of the cluster; a zero one is skipped.
+func (d *daemon) newCertificateManager(leads func() bool, keys ...cluster.Key) *acme.Manager {
+	c := acme.Config{State: d.state, Leads: leads, Commit: d.commitCertificate, UserAgent: "pen/" + d.version, Log: d.log}
+	for _, key := range keys {
+		if key != (cluster.Key{}) {
+			c.Secrets = append(c.Secrets, key.Derive("acme private keys", 32))
+		}
+	}
+	return acme.New(c)
+}
+
+func (d *daemon) commitCertificate(ctx context.Context, op state.Op) error {
+	r, err := d.proposeLearned(ctx, state.Command{Time: d.clock.At(time.Now()), By: d.Author("acme"), Ops: []state.Op{op}})
+	if err := errors.Join(err, r.Err); err != nil {
+		return err
+	}
+	d.configure()
+	return nil
+}
+
+// ordersCertificates reports whether this node is the one that orders. With virtual addresses it
+// waits until it holds them: before, the CA could not reach a challenge.
+func (m *member) ordersCertificates() bool {
+	return !m.self.Witness && m.recordsObservations() && (!m.owner.HasAddresses() || m.owner.Role().Holds())
+}
+
+// loadACMERoots reads the CAs for acme_server while their files are within reach. The system's are
+// read even without `acme`, which a reload may add.
+func (d *daemon) loadACMERoots(local *config.Local, v *state.View) {
+	if local.Chroot != "" {
+		_, _ = x509.SystemCertPool() // package x509 keeps them
+	}
+	_, _ = d.certificates.LoadRoots(v.Global.ACME.CAFile) // an order reports the error
+}
+
+// acmeProblems returns what keeps this machine from ordering certificates.
+func acmeProblems(l *config.Local, v *state.View) (all []config.Problem) {
+	if file := v.Global.ACME.CAFile; file != "" {
+		if _, err := acme.ReadRoots(file); err != nil {
+			all = append(all, config.Problem{Keyword: state.OptACMECAFile.String(), Err: err})
+		}
+	}
+	if l.Chroot == "" || len(v.ACMENames()) == 0 {
+		return all
+	}
+	if _, err := os.Stat(filepath.Join(l.Chroot, "etc", "resolv.conf")); err != nil {
+		err = fmt.Errorf("acme looks up its CA from inside the chroot: copy /etc/resolv.conf to %s", filepath.Join(l.Chroot, "etc"))
+		all = append(all, config.Problem{Keyword: "chroot", Err: err, Warning: true})
+	}
+	return all
+}

@@ -1,0 +1,211 @@
+// Package acme orders and renews certificates (RFC 8555), and turns the replicated records of them
+// into what the proxy serves.
+//
+// One node orders at a time, but nothing that matters lives only in its memory: the order in
+// progress, its challenge and the backoff are in the state. So any node answers the CA, and a new
+// leader continues where the last one stopped. Each host name has its own certificate, so that a
+// name that fails holds up no other. DNS challenges, and therefore wildcards, are left out.
+package acme
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"pen/internal/base/wait"
+	"pen/state"
+)
+
+// Config is what a Manager needs.
+type Config struct {
+	State interface {
+		View() *state.View
+		Watch() <-chan struct{}
+	}
+	// Leads reports whether this node is the one that orders.
+	Leads func() bool
+	// Commit returns when the operation is in this node's view, and in force in its proxy.
+	Commit func(context.Context, state.Op) error
+	// Secrets encrypt the private keys, see keyring. A standalone node has none.
+	Secrets   [][]byte
+	UserAgent string
+	Log       *slog.Logger
+}
+
+// Manager keeps the certificates of a state valid. Its methods are safe for concurrent use; Run is
+// called once.
+type Manager struct {
+	Config
+	keys keyring
+
+	nextInquiry map[string]time.Time // when to ask for renewal information, by name; owned by Run
+
+	mu         sync.Mutex // guards the rest
+	loaded     map[string]loadedCertificate
+	challenges map[string]*tls.Certificate // by key authorization
+	caFile     string                      // that roots are from
+	roots      *x509.CertPool
+}
+
+// New returns a Manager. It starts nothing.
+func New(c Config) *Manager {
+	return &Manager{Config: c, keys: newKeyring(c.Secrets), nextInquiry: map[string]time.Time{}}
+}
+
+const (
+	// checkEvery is how often the leadership and the wall clock are looked at. A timer would miss a
+	// step of the clock, and a suspended machine.
+	checkEvery = time.Second
+
+	// If the state can not be changed, neither can the backoff in it. These bound a local one.
+	minCommitPause = time.Second
+	maxCommitPause = 5 * time.Minute
+)
+
+// Run does the work that is due while this node leads, one job at a time, until ctx ends.
+func (m *Manager) Run(ctx context.Context) {
+	pause := minCommitPause
+	for ctx.Err() == nil {
+		changed := m.State.Watch()
+		v := m.State.View()
+		var job func(context.Context) error
+		if m.Leads() {
+			job = m.nextJob(v, time.Now())
+		} else {
+			clear(m.nextInquiry)
+		}
+		if job == nil {
+			idle(ctx, v, changed)
+			continue
+		}
+		if err := m.whileLeading(ctx, job); err != nil {
+			m.Log.Warn("cannot save the state of a certificate", "err", err, "retry", pause)
+			wait.Sleep(ctx, pause)
+			pause = min(2*pause, maxCommitPause)
+			continue
+		}
+		pause = minCommitPause
+	}
+}
+
+// idle waits until there may be work. Without ACME only a change of the state can bring some.
+func idle(ctx context.Context, v *state.View, changed <-chan struct{}) {
+	var tick <-chan time.Time
+	if len(v.Certificates()) > 0 || len(v.ACMENames()) > 0 {
+		tick = time.After(checkEvery)
+	}
+	select {
+	case <-ctx.Done():
+	case <-changed:
+	case <-tick:
+	}
+}
+
+// whileLeading runs job, and cancels it if this node stops leading. That is no error.
+func (m *Manager) whileLeading(ctx context.Context, job func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		_ = wait.Until(ctx, checkEvery, func() bool { return !m.Leads() }) // either end cancels
+		cancel()
+	})
+	if err := job(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// nextJob returns the most urgent work, or nil. A job's error is about the state; what the CA does
+// wrong goes into the record.
+func (m *Manager) nextJob(v *state.View, now time.Time) func(context.Context) error {
+	names := v.ACMENames()
+	for _, c := range v.Certificates() {
+		if isObsolete(v, names, c, now) {
+			delete(m.nextInquiry, c.Name)
+			return func(ctx context.Context) error {
+				return m.Commit(ctx, state.PutCertificate{Was: c.Version, Certificate: state.Certificate{Name: c.Name}})
+			}
+		}
+		if m.keys.isStale(c.Key) || m.keys.isStale(c.OrderKey) {
+			return func(ctx context.Context) error { return m.reseal(ctx, c) }
+		}
+	}
+	if len(names) > 0 && !m.keys.canOpen(v.Certificate(state.ACMEAccount).Key) {
+		return func(ctx context.Context) error { return m.createAccountKey(ctx, v) }
+	}
+	for _, name := range names {
+		if c := v.Certificate(name); !m.nextAttempt(v, c).After(now) {
+			return func(ctx context.Context) error { return m.attempt(ctx, v, c) }
+		}
+	}
+	for _, name := range names {
+		if c := v.Certificate(name); c.Failures == 0 && !m.nextInquiry[name].After(now) {
+			return func(ctx context.Context) error { return m.inquire(ctx, v, c) }
+		}
+	}
+	return nil
+}
+
+// isObsolete reports whether a record can go. The certificate of a name that was removed stays while
+// it is valid and there is room, so that undoing the removal needs no order.
+func isObsolete(v *state.View, names []string, c state.Certificate, now time.Time) bool {
+	if _, used := slices.BinarySearch(names, c.Name); used || c.Name == state.ACMEAccount {
+		return false
+	}
+	return c.Expires < state.At(now) || len(v.Certificates()) >= state.MaxCertificates
+}
+
+// put commits the next version of a record, and updates c to it. If another writer came first
+// nothing may have changed; the next job starts from the view again.
+func (m *Manager) put(ctx context.Context, c *state.Certificate) error {
+	was := c.Version
+	c.Version++
+	return m.Commit(ctx, state.PutCertificate{Was: was, Certificate: *c})
+}
+
+func (m *Manager) reseal(ctx context.Context, c state.Certificate) error {
+	c.Key, c.OrderKey = m.keys.reseal(c.Key), m.keys.reseal(c.OrderKey)
+	m.Log.Info("encrypting a private key for the present cluster keys", "name", c.Name)
+	return m.put(ctx, &c)
+}
+
+func (m *Manager) createAccountKey(ctx context.Context, v *state.View) (err error) {
+	c := v.Certificate(state.ACMEAccount)
+	if c.Key, err = m.keys.generate(); err != nil {
+		return err
+	}
+	return m.put(ctx, &c)
+}
+
+// Restore returns the operations that bring the certificates of a backup into a state. It leaves out
+// those that are older than the present ones, and those that this node can not decrypt: for such a
+// name the present certificate stays, or a new one is ordered.
+func (m *Manager) Restore(have, backup *state.View) (ops []state.Op, undecryptable int) {
+	names := backup.ACMENames()
+	if len(names) == 0 {
+		return nil, 0
+	}
+	room := state.MaxCertificates - len(have.Certificates())
+	for _, name := range append(names, state.ACMEAccount) {
+		old, c := have.Certificate(name), backup.Certificate(name)
+		switch {
+		case len(c.Key) == 0, m.keys.canOpen(old.Key) && old.Issued >= c.Issued, old.Version == 0 && len(ops) >= room:
+		case !m.keys.canOpen(c.Key):
+			if name != state.ACMEAccount {
+				undecryptable++
+			}
+		default:
+			ops = append(ops, state.PutCertificate{Was: old.Version, Certificate: state.Certificate{
+				Name: name, Version: old.Version + 1, Chain: c.Chain, Key: m.keys.reseal(c.Key),
+				Server: c.Server, Issued: c.Issued, Expires: c.Expires, Renew: c.Renew, Method: c.Method,
+			}})
+		}
+	}
+	return ops, undecryptable
+}
