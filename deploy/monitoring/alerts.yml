@@ -103,7 +103,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a certificate expires soon{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}"
-          description: "Renew it, then penctl reload; penctl doctor names the file."
+          description: "Renew it, then penctl reload; penctl doctor names the file. For acme, see penctl certificates."
 
   # What no single node can see: nodes that are down or cut off, and what lasts too long.
   - name: pen-fleet
