@@ -255,7 +255,7 @@ func (c *checks) tracks() {
 		}
 		return
 	}
-	if len(c.Local.Virtual()) == 0 {
+	if len(c.Local.Virtual()) == 0 && !c.Local.HasHolder() {
 		c.errorf(position{word: "track"}, "track decides which node holds the virtual addresses, and there is none: add `vip ADDRESS/LEN`")
 	}
 	logsIn := false
