@@ -135,7 +135,7 @@ func (c *checks) run(statements []Statement) {
 // onlyAddresses reports whether the file asks for virtual addresses and for no balancing. Servers
 // without any listener are still a forgotten line.
 func (c *checks) onlyAddresses() bool {
-	return len(c.Local.Virtual()) > 0 && !slices.ContainsFunc(c.View.Services, func(s *state.Service) bool { return len(s.Servers) > 0 })
+	return (len(c.Local.Virtual()) > 0 || c.Local.HasHolder()) && !slices.ContainsFunc(c.View.Services, func(s *state.Service) bool { return len(s.Servers) > 0 })
 }
 
 // services runs the checks of each service, and those of the access lists.
