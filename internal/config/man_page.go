@@ -22,6 +22,7 @@ var sections = []struct {
 	{"TLS to servers", serverTLSKeywords},
 	{"Direct server return", directKeywords},
 	{"HTTP", httpKeywords},
+	{"Header rules, cookies and fixed answers", ruleKeywords},
 	{"Responses without a server", answerKeywords},
 	{"Services and servers", serverKeywords},
 	{"Access lists and all services", listKeywords},
