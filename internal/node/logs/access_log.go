@@ -33,7 +33,7 @@ func (a *accessFormat) begin(b []byte, began time.Time, service string) fields {
 	w := fields{b: b, json: a.json.Load()}
 	w.open()
 	w.key("time")
-	w.quoted(func(b []byte) []byte { return began.UTC().AppendFormat(b, "2006-01-02T15:04:05.000000Z") })
+	w.quoted(func(b []byte) []byte { return appendTime(b, began) })
 	if a.node != "" {
 		w.text("node", a.node)
 	}
@@ -124,11 +124,39 @@ const maxLogText = 300
 func (w *fields) text(name, s string) {
 	w.key(name)
 	s = textfmt.Truncate(s, maxLogText)
-	if w.json {
+	switch {
+	case isPlain(s):
+		w.quoted(func(b []byte) []byte { return append(b, s...) })
+	case w.json:
 		w.b = appendJSON(w.b, s)
-	} else {
+	default:
 		w.b = appendValue(w.b, s)
 	}
+}
+
+// isPlain reports whether s needs no escape in either format, without decoding it.
+func isPlain(s string) bool {
+	for i := range len(s) {
+		if c := s[i]; c <= '"' || c > '~' || c == '=' || c == '\\' {
+			return false
+		}
+	}
+	return s != ""
+}
+
+// appendTime appends t in UTC, with microseconds. Package time has a fast path only for RFC3339.
+func appendTime(b []byte, t time.Time) []byte {
+	b = t.UTC().AppendFormat(b, time.RFC3339)
+	return append(appendMicros(b[:len(b)-len("Z")], uint32(t.Nanosecond()/1000)), 'Z')
+}
+
+// appendMicros appends a fraction of a second, with its point.
+func appendMicros(b []byte, us uint32) []byte {
+	digits := [7]byte{'.'}
+	for i := 6; i > 0; i, us = i-1, us/10 {
+		digits[i] = byte('0' + us%10)
+	}
+	return append(b, digits[:]...)
 }
 
 func (w *fields) number(name string, n uint64) {
@@ -143,11 +171,7 @@ func (w *fields) seconds(name string, d time.Duration) {
 	}
 	w.key(name)
 	us := max(0, d.Microseconds())
-	w.b = strconv.AppendInt(w.b, us/1e6, 10)
-	w.b = append(w.b, '.')
-	for digit := int64(1e5); digit > 0; digit /= 10 {
-		w.b = append(w.b, byte('0'+us/digit%10))
-	}
+	w.b = appendMicros(strconv.AppendInt(w.b, us/1e6, 10), uint32(us%1e6))
 }
 
 func (w *fields) address(name string, a netip.AddrPort) {
