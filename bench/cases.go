@@ -36,6 +36,8 @@ func (c loadCase) contenders() []string {
 		return []string{ours, baseline, original}
 	case c.Load.http2():
 		return http2Proxies
+	case c.Load == sessions:
+		return []string{ours, haproxy}
 	case c.Load == visits:
 		return []string{ours, reusing, baseline, original, haproxy, nginx}
 	case c.Backend == pages && !c.Load.secure():
@@ -64,6 +66,7 @@ var loadCases = []loadCase{
 	{"up64", sink, send, 64, 1},
 	{"http64", pages, requests, 64, 1},
 	{"http1000", pages, requests, 1000, 1},
+	{"httpsite", pages, sessions, 64, 1},
 	{"httprate", pages, visits, 64, 1},
 	{"https64", pages, requestsTLS, 64, 1},
 	{"https1000", pages, requestsTLS, 1000, 1},

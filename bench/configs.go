@@ -27,6 +27,9 @@ func haproxyArguments(kind haproxyKind) func(place) ([]string, error) {
 		if err := os.WriteFile(file, []byte(haproxyConfig(kind, p)), 0o600); err != nil {
 			return nil, err
 		}
+		if p.Site { // -q would discard the log
+			return []string{"-db", "-f", file}, nil
+		}
 		return []string{"-db", "-q", "-f", file}, nil
 	}
 }
@@ -42,6 +45,9 @@ func haproxyConfig(kind haproxyKind, p place) string {
 		line("  maxpipes 128")
 	case haproxyStick:
 		line("  stats socket %s level admin", filepath.Join(p.Dir, stickTableSocket))
+	}
+	if p.Site {
+		line("  log stdout format raw local0")
 	}
 	line("defaults")
 	if p.HTTP {
@@ -68,6 +74,9 @@ func haproxyConfig(kind haproxyKind, p place) string {
 		line("  http-request set-header x-forwarded-proto http")
 		line("  option forwardfor")
 	}
+	if p.Site {
+		b.WriteString(haproxySite)
+	}
 	if kind == haproxyStick {
 		line("  balance roundrobin")
 		// A full table of haproxy's throws out a part of its entries: leave room.
@@ -77,7 +86,7 @@ func haproxyConfig(kind haproxyKind, p place) string {
 		line("  balance source")
 	}
 	for i, s := range p.Servers {
-		line("  server s%d %s%s", i+1, s, when(p.GRPC, " proto h2"))
+		line("  server s%d %s%s%s", i+1, s, when(p.GRPC, " proto h2"), when(p.Site, fmt.Sprintf(" cookie s%d", i+1)))
 	}
 	return b.String()
 }

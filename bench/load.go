@@ -43,6 +43,7 @@ type conn struct {
 	started time.Time // of the operation under way
 	asked   bool      // the message has been sent
 	got     int       // bytes of the answer so far
+	request []byte    // its own, with a cookie; nil: that of the load
 	answer  [answerMost]byte
 }
 

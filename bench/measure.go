@@ -27,7 +27,7 @@ const roomFactor = 6
 // clients talk to the backend.
 func (s *setup) measure(ctx context.Context, c loadCase, p *contestant) (sample, error) {
 	st, err := s.set(ctx, request{
-		proxy: p, mode: c.Backend, secure: c.Load.secure(), http2: c.Load.http2(),
+		proxy: p, mode: c.Backend, secure: c.Load.secure(), http2: c.Load.http2(), site: c.Load == sessions,
 		conns: max(defaultConns, roomFactor*c.Conns*c.Streams),
 	})
 	if err != nil {

@@ -25,6 +25,7 @@ type place struct {
 	HTTP    bool // the proxy tells the servers of the clients in the heads of requests
 	HTTP2   bool // clients may speak HTTP/2
 	GRPC    bool // the servers speak HTTP/2 without TLS
+	Site    bool // a cookie, four header rules, and a line in a file for each request
 	// Certificate is the file of the certificate and its key with which TLS of the
 	// clients is ended; empty: it is none of the proxy's business.
 	Certificate string
@@ -118,6 +119,13 @@ func penArguments(p place) ([]string, error) {
 	}
 	if p.Data != "" {
 		args = append(args, "--data-dir", p.Data)
+	}
+	if p.Site {
+		file := filepath.Join(p.Dir, "pen.conf")
+		if err := os.WriteFile(file, []byte(penSite(p)), 0o600); err != nil {
+			return nil, err
+		}
+		args = append(args, "-F", file)
 	}
 	return append(args, words(p)...), nil
 }

@@ -23,6 +23,7 @@ var goals = []goal{
 	{"the same, p99", "http64", p99, key{"", haproxy}, 1.20, "%.2f"},
 	{"request of HTTP, 1,000 connections, CPU time against haproxy", "http1000", cpuEach, key{"", haproxy}, 0.95, "%.2f"},
 	{"the same, p99", "http1000", p99, key{"", haproxy}, 1.20, "%.2f"},
+	{"request of HTTP with a cookie, four header rules and a log, CPU time against haproxy", "httpsite", cpuEach, key{"", haproxy}, 0.95, "%.2f"},
 	{"connection with a request of HTTP, CPU time against haproxy", "httprate", cpuEach, key{"", haproxy}, 0.95, "%.2f"},
 	{"the same, p99", "httprate", p99, key{"", haproxy}, 1.20, "%.2f"},
 	{"TLS: request of HTTP, 64 connections, CPU time against haproxy", "https64", cpuEach, key{"", haproxy}, 0.95, "%.2f"},

@@ -61,6 +61,7 @@ type request struct {
 	mode    backendMode
 	secure  bool // the proxy ends TLS
 	http2   bool // and offers HTTP/2
+	site    bool // see place.Site
 	conns   int
 	clients int    // 0: the proxy's default
 	data    string // directory of ours with clients to know; empty: none
@@ -105,7 +106,7 @@ func (st *stage) fill(r request) error {
 	}
 	p := place{
 		Dir: st.dir, Listen: listenAddr, Servers: serverAddrs, Conns: r.conns, Clients: r.clients, Data: r.data,
-		UDP: r.mode == packet, HTTP: r.mode.http(), HTTP2: r.http2, GRPC: r.mode == calls,
+		UDP: r.mode == packet, HTTP: r.mode.http(), HTTP2: r.http2, GRPC: r.mode == calls, Site: r.site,
 	}
 	if r.secure {
 		p.Certificate = filepath.Join(st.dir, "bench.pem")

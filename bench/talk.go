@@ -44,8 +44,12 @@ func (l *load) transferred(i, n int, err error) {
 
 // ask sends the message.
 func (l *load) ask(c *conn) error {
-	n, err := unix.Write(c.fd, l.request)
-	if err == nil && n < len(l.request) {
+	request := c.request
+	if request == nil {
+		request = l.request
+	}
+	n, err := unix.Write(c.fd, request)
+	if err == nil && n < len(request) {
 		err = io.ErrShortWrite
 	}
 	return err
@@ -110,6 +114,11 @@ func (l *load) answered(i int) {
 	case connects, visits:
 		unix.Close(c.fd)
 		l.open(i)
+	case sessions:
+		if c.request == nil {
+			c.request = requestAfter(c.answer[:c.got])
+		}
+		fallthrough
 	case roundTrip, datagrams, requests:
 		c.started, c.got = now, 0
 		if err := l.ask(c); err != nil {

@@ -44,6 +44,7 @@ const (
 	roundTrip loadMode = "roundTrip" // round trips on connections that stay
 	datagrams loadMode = "datagrams" // the same with sockets of UDP
 	requests  loadMode = "requests"  // the same with requests of HTTP
+	sessions  loadMode = "sessions"  // the same, with the cookie that a proxy with rules and a log has set
 	visits    loadMode = "visits"    // as connects, with a request of HTTP
 	receive   loadMode = "receive"   // takes all that comes
 	send      loadMode = "send"      // sends without end
@@ -74,7 +75,7 @@ func (m loadMode) secure() bool {
 
 // http reports whether the clients speak HTTP/1.1.
 func (m loadMode) http() bool {
-	return m == requests || m == visits || m == requestsTLS || m == visitsTLS
+	return m == requests || m == sessions || m == visits || m == requestsTLS || m == visitsTLS
 }
 
 // bulk reports whether bytes count, not operations.
