@@ -78,6 +78,9 @@ var httpScenarios = []httpScenario{
 		s.want(s.do("GET", "/away", nil)[:3], "503")
 		s.want(fmt.Sprint(s.Stats("away").HTTP.OwnResponses[503]), "1")
 	}},
+	{name: "each request is counted and logged once", run: logsEachRequest},
+	{name: "a request without a response is counted", run: countsRequestsWithoutResponse},
+	{name: "a late response is logged for its server", run: logsLateResponse},
 
 	// Server connections.
 	{name: "requests in a row use one server connection", run: func(s *httpRig) {

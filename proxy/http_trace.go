@@ -135,6 +135,14 @@ func (x *httpExchange) endTraces(why Cause) {
 	}
 }
 
+// serverClosed ends the requests of an HTTP/1 client after the server's EOF, since the client may
+// keep its connection for long. A faulty request still gets a response.
+func (x *httpExchange) serverClosed() {
+	if x.stream == nil && x.Fault() == http1.FaultNone {
+		x.endTraces(ServerClosed)
+	}
+}
+
 // serverEnd returns the end of the oldest request with what its server has sent.
 func (x *httpExchange) serverEnd(why Cause) requestEnd {
 	end := requestEnd{responseTrace: x.traces.response, cause: why}

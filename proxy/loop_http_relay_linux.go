@@ -17,7 +17,9 @@ func (l *loop) relayHTTP(c *conn) {
 		if l.recoverRequest(c, h) {
 			return
 		}
-		h.ServerEnded()
+		if h.ServerEnded(); !u.is(readFailed) && !d.is(readEnded) {
+			h.serverClosed()
+		}
 	}
 	if waits && h.Step() == http1.Relay || d.flags&(writeFailed|readable) == writeFailed|readable {
 		more = l.pumpRequests(c, h) || more

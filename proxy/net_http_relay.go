@@ -369,7 +369,9 @@ func (h *httpConn) responsesEnded(err error) {
 	} else if recovers {
 		h.leave(ServerReset)
 	} else {
-		h.ServerEnded()
+		if h.ServerEnded(); errors.Is(err, io.EOF) && !h.requestsEnded {
+			h.serverClosed()
+		}
 		h.changed.Broadcast()
 	}
 	cutOff := h.cutOff
