@@ -169,7 +169,8 @@ func exportsWhere(series string, is func(float64) bool) func(scrape) bool {
 // The alerts fire on what nodes export while things go wrong, and none fires while all is well.
 // Dashboard and alerts ask for nothing that is not exported.
 func TestAlertsFireOnRealFailures(t *testing.T) {
-	a := &alarms{suite: prepare(t, "metrics 9100", "conn_max 300", "service tls", "listen 443", "ssl_certificate "+certificate(t), "server 0 address 10.0.1.1 port 80")}
+	a := &alarms{suite: prepare(t, "metrics 9100", "conn_max 300", "service tls", "listen 443", "ssl_certificate "+certificate(t), "server 0 address 10.0.1.1 port 80",
+		"service site", "listen 8080", "http", "server 0 address 10.0.1.1 port 80")}
 	must(t, a.Nodes[2].Disk())
 	must(t, a.Start(a.Nodes...))
 	a.well(t)
@@ -214,6 +215,14 @@ func TestAlertsFireOnRealFailures(t *testing.T) {
 	a.ask(t, holder, "client_acl", "1")
 	a.whileClientsCome(func() { a.when(t, func(scrape) bool { return true }, "PenClientsRefused") })
 	a.ask(t, holder, "client_acl", "0")
+
+	fail := func(int) {
+		_, _ = a.RunClient(t.Context(), "curl", "-s", "--max-time", "2", fmt.Sprintf("http://%s:8080/error?[1-5]", lab.VIP))
+	}
+	a.whileRepeating(fail, func() {
+		a.when(t, exports(`^pen_problem\{.*kind="server_errors"`, 1), "PenServerErrors", "PenRequestsFail")
+	})
+	a.ask(t, holder, "no", "service", "site")
 
 	var guests []net.Conn
 	for range 310 { // ten too many
@@ -283,12 +292,16 @@ func TestAlertsFireOnRealFailures(t *testing.T) {
 
 // whileClientsCome does something while a client comes again and again.
 func (s *suite) whileClientsCome(do func()) {
+	s.whileRepeating(func(i int) { _, _, _ = s.Fetch(i % 20) }, do)
+}
+
+func (s *suite) whileRepeating(again func(i int), do func()) {
 	ctx, stop := context.WithCancel(s.t.Context())
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
 		for i := 0; ctx.Err() == nil; i++ {
-			_, _, _ = s.Fetch(i % 20)
+			again(i)
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()

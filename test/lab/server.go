@@ -134,6 +134,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/forwarded" {
 		from = strings.Join(r.Header.Values("X-Forwarded-For"), ", ")
 	}
+	if r.URL.Path == "/error" {
+		w.WriteHeader(http.StatusInternalServerError)
+	}
 	fmt.Fprintf(w, "%s %s\n", s.Name, from)
 }
 
