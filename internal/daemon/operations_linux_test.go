@@ -127,6 +127,10 @@ var keywordRows = []keywordRow{
 	{add: "ssl_alpn http/1.1", change: "ssl_alpn h2", with: withTLS},
 	{add: "ssl_ciphers ECDHE-ECDSA-AES128-GCM-SHA256", change: "ssl_ciphers ECDHE-ECDSA-AES256-GCM-SHA384", with: withTLS},
 	{add: "ssl_option no_tlsv1.2", change: "ssl_option no_tlsv1.3", with: withTLS},
+	{add: "acme a.test", change: "acme b.test c.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir", except: newLevel},
+	{add: "acme_account a@a.test", change: "acme_account b@a.test", except: newLevel},
+	{add: "acme_server https://127.0.0.1:1/a", change: "acme_server https://127.0.0.1:1/b", except: newLevel},
+	{add: "acme_ca_file $DIR/a.pem", change: "acme_ca_file $DIR/b.pem", except: newLevel},
 	{add: "ssl_servers insecure", change: "ssl_servers off"},
 	{add: "ssl_servers_ca_file $DIR/a.pem", change: "ssl_servers_ca_file $DIR/b.pem", with: "ssl_servers insecure"},
 	{add: "ssl_servers_name a.test", change: "ssl_servers_name b.test", with: "ssl_servers insecure"},
@@ -175,6 +179,10 @@ var commandRows = []commandRow{
 	{before: "server 1 address 127.0.0.1 port 2", do: "no server 1", ask: "diff", want: "no difference", forced: true},
 	{before: "service a", do: "no service a", ask: "diff", want: "no difference", forced: true},
 	{before: "acl 3 permit 10.0.0.0/8", do: "no acl 3", ask: "diff", want: "no difference", forced: true},
+	{
+		before: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / acme a.test", do: "certificates renew a.test",
+		ask: "certificates", want: "a.test service default state missing", except: refusals{{mixed, "no service that listens has acme", "`certificates` lists"}},
+	},
 	{do: "close 0", want: "Forcibly closing connection 0"},
 	{do: "connections close client 127.0.0.9", want: "closed 0"},
 	{do: "reload", ask: "diff", want: "no difference"},
@@ -289,5 +297,16 @@ var jobRows = []jobRow{
 		if reply, forced := w.try("reload"); forced || serial() == before {
 			w.t.Errorf("the old certificate stays, or force is needed (%t): %s", forced, reply)
 		}
+	}},
+	{"acme", "", func(w *world, _ *rig.Backend) {
+		site := netip.MustParseAddrPort(w.expand("127.0.0.2:$PORT0"))
+		ca := rig.NewPebble(w.t, rig.PebbleConfig{Host: netip.MustParseAddr("127.0.0.1"), Site: site.Addr(), TLSPort: int(site.Port()), Lifetime: 90 * 86400})
+		w.writeFile(append(ca.Lines(), "acme_account a@a.test", "acme a.test")...)
+		if r, refused := newLevel.of(w.situation); refused {
+			w.refuses("reload", r)
+			return
+		}
+		w.works("reload")
+		ca.Await(w.t, "a.test", nil)
 	}},
 }

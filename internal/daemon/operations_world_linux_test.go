@@ -347,6 +347,7 @@ func (w *world) startNode(i int) {
 	if w.network == nil {
 		parts.Go(func() { d.dnsRefresher.Run(ctx) })
 		parts.Go(func() { d.discoverer.Run(ctx) })
+		parts.Go(func() { d.certificates.Run(ctx) })
 		run(d.proxy.Run)
 	}
 	w.nodes[i] = &testNode{d, asked.Done(), func() {
