@@ -51,6 +51,7 @@ func TestRecipeForThePatroniPrimary(t *testing.T) {
 	bin := found[len(found)-1]
 	s := newRecipeSite(t, "An address for the Patroni primary", "setpriv", "patroni", "etcd", "curl", bin+"/postgres", bin+"/psql")
 	s.startServer("etcd", "--data-dir", s.workDir("etcd"), "--listen-client-urls", "http://10.0.1.1:2379", "--advertise-client-urls", "http://10.0.1.1:2379")
+	s.rewrite("\ntrack ", "\ntiming vm\ntrack ") // the databases keep the machine busy
 	for _, m := range s.nodes { // none passes yet
 		if out := s.checked(m); out != "" {
 			t.Errorf("--check says %s", out)
@@ -77,7 +78,9 @@ func TestRecipeForThePatroniPrimary(t *testing.T) {
 		dir := s.workDir(m.Name + "-db")
 		file := rig.WriteFile(t, dir, "patroni.yml", fmt.Sprintf(patroniFile, m.Name, m.Addr, dir, bin))
 		s.shell("chmod a+r " + file)
-		patroni, err := m.Start("setpriv", "--reuid", fmt.Sprint(nobody), "--regid", fmt.Sprint(nobody), "--clear-groups", "env", "-C", dir, "HOME="+dir, "patroni", file)
+		// Python needs a /dev/shm that its user can write to.
+		patroni, err := m.Start("unshare", "--mount", "sh", "-ec", `mount -t tmpfs shm /dev/shm; exec "$@"`, "sh",
+			"setpriv", "--reuid", fmt.Sprint(nobody), "--regid", fmt.Sprint(nobody), "--clear-groups", "env", "-C", dir, "HOME="+dir, "patroni", file)
 		must(t, err)
 		t.Cleanup(func() {
 			if t.Failed() {
@@ -138,7 +141,7 @@ func TestRecipeForThePatroniPrimary(t *testing.T) {
 		t.Logf("%v since the first switchover began", time.Since(began).Round(time.Millisecond))
 		is(from, "sync")
 	}
-	a.says("track 8008 http /primary: ", "cluster")
+	a.says("track 8008 http /primary 200: ", "cluster")
 	_, err := a.Run(t.Context(), "sh", "-c", "kill -KILL $(head -n 1 "+filepath.Join(s.Dir, a.Name+"-db/data/postmaster.pid")+")")
 	must(t, err)
 	writesAt(b)
