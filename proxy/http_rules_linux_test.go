@@ -261,5 +261,3 @@ func movesCookie(event func(*httpRig, *rigSite)) func(*httpRig) {
 		s.want(s.visit(cookies[0]), "b "+cookies[1])
 	}
 }
-
-func init() { httpScenarios = append(httpScenarios, ruleScenarios...) }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -337,7 +338,7 @@ var rigCells = []struct {
 }{{100, false}, {0, true}, {0, false}, {100, true}}
 
 func TestHTTPScenarios(t *testing.T) {
-	for _, scenario := range httpScenarios {
+	for _, scenario := range slices.Concat(httpScenarios, ruleScenarios) {
 		t.Run(scenario.name, func(t *testing.T) {
 			checkLeaks(t)
 			var cells sync.WaitGroup // at once, since they mostly wait

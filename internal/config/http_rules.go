@@ -18,7 +18,9 @@ var ruleKeywords = []Keyword{
 	{
 		Name: "header", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Repeatable: true,
 		Args: []Arg{
-			headerDirection, {Name: "ACTION", Type: TypeEnum, Among: state.HeaderActions}, headerName,
+			headerDirection,
+			{Name: "ACTION", Type: TypeEnum, Among: state.HeaderActions},
+			headerName,
 			{Name: "VALUE", Type: TypeWords, Optional: true},
 		},
 		NoArgs: []Arg{headerDirection, headerName},
