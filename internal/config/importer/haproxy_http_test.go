@@ -5,18 +5,24 @@ import "testing"
 func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 	const tls = "bind :443 ssl crt a.pem; "
 	for _, c := range []translation{
-		{"headers", `http-request set-header X-Real-IP %[src]; http-request del-header Proxy; http-response add-header Link '<a>;rel=b c$ 5%%'`,
-			[]string{"header request set X-Real-IP $client\nheader request remove Proxy\nheader response add Link <a>;rel=b c$$ 5%\n", "\nhttp\n", "!warning"}},
+		{
+			"headers", `http-request set-header X-Real-IP %[src]; http-request del-header Proxy; http-response add-header Link '<a>;rel=b c$ 5%%'`,
+			[]string{"header request set X-Real-IP $client\nheader request remove Proxy\nheader response add Link <a>;rel=b c$$ 5%\n", "\nhttp\n", "!warning"},
+		},
 		{"old headers", `reqadd X-A:\ 5%; rspadd X-B:\ c`, []string{"header request add X-A 5%\n", "header response add X-B c\n", "!warning"}},
-		{"header with TLS alone", tls + "http-response set-header X-A b if { ssl_fc }; http-response set-header X-A c unless { ssl_fc }",
-			[]string{"listen 80\nheader response set X-A c\nserver", "a.pem\nheader response set X-A b\nserver", "!warning"}},
+		{
+			"header with TLS alone", tls + "http-response set-header X-A b if { ssl_fc }; http-response set-header X-A c unless { ssl_fc }",
+			[]string{"listen 80\nheader response set X-A c\nserver", "a.pem\nheader response set X-A b\nserver", "!warning"},
+		},
 		{"header with a condition", "http-request set-header X-A b if { path /c }", []string{"!header request", "warning: http-request set-header X-A: `header` has no conditions"}},
 		{"header by a pattern", "http-request del-header X- -m beg", []string{"!header request", "warning: http-request del-header"}},
 		{"unknown sample", "http-request set-header X-A %[uuid()]", []string{"!header request", "warning: http-request set-header X-A: a value"}},
 		{"framing", "http-request set-header Connection close", []string{"!header request", "warning: http-request set-header Connection"}},
 		{"host at another port", "bind :81; http-request set-header X-A %[req.hdr(host)]", []string{"X-A $host\n", "warning: http-request set-header X-A: $host"}},
-		{"response passes the backend first", "http-response set-header A back; frontend f; bind :81; default_backend web; http-response set-header A front",
-			[]string{"header response set A back\nheader response set A front\n"}},
+		{
+			"response passes the backend first", "http-response set-header A back; frontend f; bind :81; default_backend web; http-response set-header A front",
+			[]string{"header response set A back\nheader response set A front\n"},
+		},
 
 		{"cookie", "cookie SRV insert indirect nocache; server b 10.0.0.2:80 cookie b", []string{"cookie SRV\n", "\nhttp\n", "!roundrobin", "!warning"}},
 		{"cookie of the application", "cookie JSESSIONID prefix", []string{"cookie JSESSIONID-server\n", "!warning"}},
@@ -27,8 +33,10 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"deny a path", "http-request deny if { path_beg /admin/ }", []string{"route */admin web-403\nroute * web", "service web-403\nrespond 403\n", "!warning"}},
 		{"deny a prefix", "http-request deny deny_status 404 if { path_beg /admin }", []string{"respond 404\n", "warning: http-request deny: a route matches whole"}},
 		{"deny with an exception", "http-request allow if { src 10.0.0.0/8 }; http-request deny if { path_beg /admin/ }", []string{"!\nrespond", "warning: http-request deny"}},
-		{"return", "http-request return status 200 content-type text/plain string ok if { path /up }",
-			[]string{"route */up web-200\n", "respond 200\n", "warning: http-request return: `respond` sends", "also matches the paths below"}},
+		{
+			"return", "http-request return status 200 content-type text/plain string ok if { path /up }",
+			[]string{"route */up web-200\n", "respond 200\n", "warning: http-request return: `respond` sends", "also matches the paths below"},
+		},
 		{"answer before an access list", "http-request return if { path_beg /up/ }; http-request deny unless { src 10.0.0.0/8 }", []string{"warning: http-request deny: the access list comes first"}},
 		{"return to all", "frontend f; bind :81; http-request return status 204", []string{"listen 81\nhttp\nrespond 204\n", "!warning"}},
 		{"backend that refuses", "use_backend no if { hdr(host) a.org }; backend no; http-request deny", []string{"route a.org no\n", "service no\nrespond 403\n", "!warning"}},
@@ -45,8 +53,10 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"leastconn", "balance leastconn", []string{"leastconn\n", "!weight"}},
 		{"leastconn with weight 0", "balance leastconn; server b 10.0.0.2:80 weight 0", []string{"name b state drain"}},
 
-		{"template", "server-template s 5 app.a.org:8080 maxconn 9 resolve-prefer ipv4; server z 10.0.0.9:80",
-			[]string{"discover app.a.org port 8080 slots 1-5 family ipv4 max 9\nserver 6 address 10.0.0.9", "!resolve 10"}},
+		{
+			"template", "server-template s 5 app.a.org:8080 maxconn 9 resolve-prefer ipv4; server z 10.0.0.9:80",
+			[]string{"discover app.a.org port 8080 slots 1-5 family ipv4 max 9\nserver 6 address 10.0.0.9", "!resolve 10"},
+		},
 		{"template of SRV", "server-template s 2-4 _http._tcp.a.org", []string{"discover _http._tcp.a.org slots 1-3\n", "!warning"}},
 		{"one name twice", "server-template s 2 a.org:80; server-template t 2 a.org:81", []string{"warning: a.org: a service has one"}},
 		{"backups from SRV", "server-template s 2 _http._tcp.a.org backup", []string{"!\ndiscover", "warning: server-template s"}},
