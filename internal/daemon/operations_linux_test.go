@@ -41,6 +41,7 @@ var keywordRows = []keywordRow{
 	// Selection.
 	{add: "roundrobin", change: "no roundrobin"},
 	{add: "weight", change: "no weight"},
+	{add: "leastconn", change: "no leastconn", except: newLevel},
 	{add: "prio", change: "no prio"},
 	{add: "stubborn", change: "no stubborn"},
 	{add: "hash compat", change: "hash machine"},
@@ -251,6 +252,15 @@ var jobRows = []jobRow{
 			w.t.Fatal(err)
 		}
 		w.await("the name to be followed", func() bool { return w.nodes[0].state.View().Service("").Servers[1].IP != stale.To })
+	}},
+	{"discovery", "", func(w *world, _ *rig.Backend) {
+		if w.situation == mixed {
+			return // its keyword is refused
+		}
+		w.writeFile("discover localhost port $SERVER slots 4-5 family ipv4")
+		w.works("reload")
+		w.sees("servers", w.expand("4 addr 127.0.0.1 port $SERVER "))
+		w.sees("diff", "no difference")
 	}},
 	{"health checks", toServer + " / health tcp / health_interval 0.1", func(w *world, server *rig.Backend) {
 		server.Stop()
