@@ -113,6 +113,7 @@ var keywordRows = []keywordRow{
 	{add: "http", change: "no http"},
 	{add: "http_forwarded append", change: "http_forwarded keep", with: "http"},
 	{add: "http_reuse", change: "no http_reuse", with: "http", except: newLevel},
+	{add: "http_log", change: "no http_log", with: "http", except: newLevel},
 	{add: "redirect https", change: "redirect https 8443", with: "http"},
 	{add: "error_page 503 $DIR/a.txt", change: "error_page 503 $DIR/b.txt", with: "http", fileOnly: true},
 	{add: "acme_dir $DIR/a", change: "acme_dir $DIR/b", with: "http", fileOnly: true},
