@@ -165,7 +165,7 @@ var keywordRows = []keywordRow{
 	{add: "track_host a.test", change: "track_host b.test", with: withTrack, except: tracks},
 	{add: "track_user ann", change: "track_user bob", with: withTrack, except: tracks},
 	{add: "track_password_file $DIR/a.txt", change: "track_password_file $DIR/b.txt", with: withTrack, except: tracks},
-	{add: "announce route 112", with: "quorum_loss hold", except: append(refusals{{anyMember, "nothing to announce", "add `vip"}}, inCluster...)}, // test/cluster has a router
+	{add: "announce route 112", with: "quorum_loss hold", except: append(refusals{{anyMember, "neighbours in that subnet", "write it as /32"}}, inCluster...)}, // test/cluster has a router
 	{add: "anycast 198.51.100.12", except: append(refusals{{anyMember, "anycast needs", "announce route TABLE"}}, inCluster...)},
 	{add: "timing vm", change: "timing wan", except: inCluster},
 	{add: "vip 198.51.100.11/24 dev absent0", except: append(refusals{{anyMember, "no interface absent0", "until pen is started again"}}, inCluster...)},
