@@ -15,7 +15,7 @@ var acmeKeywords = []Keyword{
 	{
 		Name: "acme", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
 		Args:    []Arg{{Name: "NAME ...", Type: TypeWords}},
-		Help:    "use TLS to clients, with certificates for these host names that pen orders and renews",
+		Help:    "use TLS to clients, and order and renew certificates for these names",
 		details: []string{"it needs acme_account, and the CA must reach each name on port 80 or 443", "`certificates` shows their state"},
 		check: func(s *Statement) *Error {
 			for i, a := range s.Args {
@@ -28,7 +28,7 @@ var acmeKeywords = []Keyword{
 		ops:   acmeOps,
 		reply: queryReply(func(s *state.Settings) string { return s.TLS.ACME }),
 	},
-	acmeSetting(state.OptACMEAccount, "EMAIL", "contact address for the CA of acme; this line accepts the CA's terms of service",
+	acmeSetting(state.OptACMEAccount, "EMAIL", "contact address for the CA of acme; accepts its terms of service",
 		"a mail address, such as admin@example.com", func(text string) bool {
 			a, err := mail.ParseAddress(text)
 			return err == nil && a.Address == text
@@ -44,7 +44,7 @@ var acmeKeywords = []Keyword{
 var certificatesKeyword = Keyword{
 	Name: "certificates", Kind: KindRead, Contexts: InControl, NotOriginal: true,
 	Args: []Arg{{Name: "renew", Type: TypeEnum, Among: []string{"renew"}, Optional: true}, {Name: "NAME", Type: TypeText, Optional: true}},
-	Help: "list the certificates of acme with expiry, next attempt and last error; renew: order one now",
+	Help: "list the certificates of acme and their state; renew: order one now",
 }
 
 func acmeOps(s *Statement, _ *environment) ([]state.Op, error) {

@@ -19,6 +19,7 @@ var sections = []struct {
 	{"Waiting for a server", queueKeywords},
 	{"The PROXY protocol", proxyKeywords},
 	{"TLS", tlsKeywords},
+	{"Certificates by ACME", acmeKeywords},
 	{"TLS to servers", serverTLSKeywords},
 	{"Direct server return", directKeywords},
 	{"HTTP", httpKeywords},
