@@ -36,13 +36,12 @@ func newHTTPRules(sv *state.Service) *httpRules {
 // requestPlan is what Route has decided about a client's latest request.
 type requestPlan struct {
 	destination
-	edits   http1.Edits
 	cookies *cookie.Table // nil: the service has none
 	named   int           // the server that the request's cookie names, or state.None
 }
 
 // Route decides about a request, and returns what the Exchange is to change in it.
-func (x *httpExchange) Route(head []byte) *http1.Edits {
+func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 	p := &x.plan
 	p.destination, p.cookies = x.entry.dispatch(x.from, head), nil
 	entry, routed := x.entry.httpRules.Load(), (*httpRules)(nil)
@@ -51,7 +50,7 @@ func (x *httpExchange) Route(head []byte) *http1.Edits {
 		routed = to.httpRules.Load()
 	}
 	if entry == nil && routed == nil && p.strip == 0 {
-		return nil
+		return http1.Edits{}, false
 	}
 	entry, routed = cmp.Or(entry, &noHTTPRules), cmp.Or(routed, &noHTTPRules)
 	if p.cookies = routed.cookies; to == x.entry {
@@ -60,11 +59,10 @@ func (x *httpExchange) Route(head []byte) *http1.Edits {
 	if p.cookies != nil {
 		p.named = p.cookies.Server(head)
 	}
-	p.edits = http1.Edits{
+	return http1.Edits{
 		Entry: entry.headers, Routed: routed.headers, Strip: p.strip, SetsCookie: p.cookies != nil,
 		Timeout: cmp.Or(routed.timeout, entry.timeout), Port: x.localPort(), Subject: x.from.subject,
-	}
-	return &p.edits
+	}, true
 }
 
 // localPort returns the port to which the client has connected; 0 on a Unix socket.

@@ -8,9 +8,9 @@ import (
 
 // Router is asked about each request as soon as its head is complete.
 type Router interface {
-	// Route returns what is changed in the request and its response, or nil. It is asked again if
-	// the request has had to wait for another server.
-	Route(head []byte) *Edits
+	// Route returns what is changed in the request and its response, if anything. It is asked again
+	// if the request has had to wait for another server.
+	Route(head []byte) (_ Edits, edited bool)
 }
 
 // Edits say what is changed in one request and its response. While a response is to be edited, the
@@ -18,14 +18,14 @@ type Router interface {
 type Edits struct {
 	Entry, Routed *Rules        // they apply in this order
 	Strip         int           // bytes to remove from the beginning of the path
-	SetsCookie    bool          // the caller may pass a cookie to EditResponses
 	Timeout       time.Duration // for the response's head, which the caller enforces; 0: none
 
-	Port    uint16 // to which the client has connected; 0: none
-	Subject string // of the client's certificate, as in RFC 4514
+	Subject    string // of the client's certificate, as in RFC 4514
+	Port       uint16 // to which the client has connected; 0: none
+	SetsCookie bool   // the caller may pass a cookie to EditResponses
 
-	host     unique.Handle[string] // outlives the head without an allocation for each request
 	response bool                  // the response's head is held until it is complete, and edited
+	host     unique.Handle[string] // outlives the head without an allocation for each request
 }
 
 func (e *Edits) chain(response bool) ruleChain {

@@ -24,13 +24,13 @@ func rulesOf(lines ...string) *Rules {
 }
 
 // sameEdits is a Router that edits all requests alike.
-type sameEdits struct{ all, latest Edits }
+type sameEdits Edits
 
-func (r *sameEdits) Route([]byte) *Edits { r.latest = r.all; return &r.latest }
+func (r sameEdits) Route([]byte) (Edits, bool) { return Edits(r), true }
 
 func editing(e Edits, size int) *driver {
 	d := &driver{size: size}
-	d.Init(Rewriter{Mode: state.ForwardedRemove, Client: netip.MustParseAddr("192.0.2.7"), Router: &sameEdits{all: e}})
+	d.Init(Rewriter{Mode: state.ForwardedRemove, Client: netip.MustParseAddr("192.0.2.7"), Router: sameEdits(e)})
 	return d
 }
 

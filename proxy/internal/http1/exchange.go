@@ -88,12 +88,12 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 		}
 		switch ev {
 		case HeadRead:
-			var edits *Edits
+			edits, edited := Edits{}, false
 			if x.requests.Router != nil {
-				edits = x.requests.Router.Route(out[begin:])
+				edits, edited = x.requests.Router.Route(out[begin:])
 			}
-			if edits != nil {
-				if out, x.fault = x.requests.editRequest(out, begin, edits); x.fault != FaultNone {
+			if edited {
+				if out, x.fault = x.requests.editRequest(out, begin, &edits); x.fault != FaultNone {
 					return out, len(in), false
 				}
 			}
@@ -102,9 +102,7 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 				x.rerouted = true
 				return out[:begin], n, true
 			}
-			if x.requests.edits = (Edits{}); edits != nil {
-				x.requests.edits = *edits
-			}
+			x.requests.edits = edits
 			if !x.begun {
 				x.firstHead = uint32(len(out) - begin)
 			}
