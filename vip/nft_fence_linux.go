@@ -17,6 +17,11 @@ var errLapsed = errors.New("the kernel lease had run out")
 // netlinkTimeout bounds the wait for the kernel's answer to one batch.
 const netlinkTimeout = time.Second
 
+// netlinkBuffer is the limit of the socket's buffers. A transaction is sent as one message, and the
+// kernel queues all replies before the first is read. If they do not fit, the tables are made but
+// the call fails, and nobody would open them.
+const netlinkBuffer = 4 << 20
+
 // A fence is a pair of nftables tables that enforce the lease in the kernel. Packets to and from
 // the addresses, and ARP and neighbour answers for them, pass only while a set element with a
 // timeout exists. The sets are empty while the addresses are not held, so it is closed by default.
@@ -107,7 +112,12 @@ func (f *fence) dial() error {
 	if f.conn != nil {
 		return nil
 	}
-	keep := func(c *netlink.Conn) error { f.nl = c; return nil }
+	keep := func(c *netlink.Conn) error {
+		f.nl = c
+		// The default sizes do for a few addresses, so a refusal is no error yet.
+		_, _ = c.SetWriteBuffer(netlinkBuffer), c.SetReadBuffer(netlinkBuffer)
+		return nil
+	}
 	conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(keep))
 	if err != nil {
 		return err
