@@ -73,7 +73,7 @@ func TestRequestsAcrossAnUpgrade(t *testing.T) {
 		r.Body.Close()
 		for line := range strings.Lines(holds(t, log, `"path":"`+path+`"`)) {
 			var got struct{ Path, Method, End string }
-			if err := json.Unmarshal([]byte(line), &got); err != nil || got.Path == path && (got.Method != "GET" || got.End != "redirected") || strings.Contains(line, "secret") {
+			if err := json.Unmarshal([]byte(line), &got); err != nil || got.Path == path && (got.Method != http.MethodGet || got.End != "redirected") || strings.Contains(line, "secret") {
 				t.Errorf("got %s: %v", line, err)
 			}
 		}

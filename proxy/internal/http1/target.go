@@ -62,7 +62,8 @@ func Fields(head []byte) iter.Seq2[[]byte, []byte] {
 // Values are those of the fields of that name, in a head that a RequestParser has passed on.
 func Values(head []byte, name string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for line, rest := cutLine(head); len(rest) > 0; {
+		for _, rest := cutLine(head); len(rest) > 0; {
+			var line []byte
 			line, rest = cutLine(rest)
 			if n := len(name); len(line) > n && line[n] == ':' && equalFold(line[:n], name) && !yield(trimBlanks(line[n+1:])) {
 				return
