@@ -76,6 +76,7 @@ func (t *Tracker) set(p Plan, initial error) {
 	for _, c := range t.checks {
 		old[c.Text] = c
 	}
+	otherBound := p.bound() != t.plan.bound()
 	t.plan, t.checks = p, nil
 	watched := map[*check]health.Plan{}
 	for _, line := range p.Tracks {
@@ -83,8 +84,8 @@ func (t *Tracker) set(p Plan, initial error) {
 		if c == nil {
 			c = &check{Track: line, err: initial}
 		}
-		if old[line.Text] == nil || time.Now().Before(c.expires) {
-			c.expires = time.Now().Add(p.bound()) // the bound may have changed
+		if old[line.Text] == nil || otherBound && time.Now().Before(c.expires) {
+			c.expires = time.Now().Add(p.bound())
 		}
 		t.checks = append(t.checks, c)
 		if line.Link == "" {

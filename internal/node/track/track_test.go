@@ -129,6 +129,20 @@ func TestReloadKeepsTheVerdict(t *testing.T) {
 	})
 }
 
+func TestReloadDoesNotProlongAPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := planOf(t, config.Tracking{Tracks: []config.Track{link("a")}})
+		tr := New(p, Links{Up: func(string) error { return nil }}, func() {}, discard)
+		tr.checkLinks()
+		for range 5 {
+			verdict(t, tr, "within the bound", "<nil>")
+			tr.Set(p)
+			time.Sleep(time.Second)
+		}
+		verdict(t, tr, "after it", "track link a: it has not passed for 5s")
+	})
+}
+
 func TestCheckOverAUnixSocket(t *testing.T) {
 	dir, err := os.MkdirTemp("", "track") // t.TempDir is too long for a socket on some systems
 	if err != nil {
