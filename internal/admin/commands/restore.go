@@ -65,8 +65,12 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 		}
 		var known []state.Op
 		known, clients, left = knownClients(v, backupMax)
+		targets, moved := state.RestoreTargets(have, v)
+		for _, o := range known {
+			moved.Renumber(o.(state.SetClients))
+		}
 		known, later = inBatches(known)
-		ops = slices.Concat(ops, state.TargetOps(v), known) // clients refer to the slots that the servers had
+		ops = slices.Concat(ops, targets, known)
 	}
 	what := "restore of " + path
 	if head.Clients {

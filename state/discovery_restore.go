@@ -1,0 +1,69 @@
+package state
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// MovedSlots gives, by service and by slot in a backup, the slot that a discovered server has now.
+// None means that it has none.
+type MovedSlots map[string]map[int]int
+
+// Renumber makes the clients of a backup refer to the present slots of their servers.
+func (m MovedSlots) Renumber(o SetClients) {
+	moved := m[o.Service]
+	for i, v := range o.Clients {
+		if to, ok := moved[v.Server]; ok {
+			o.Clients[i].Server = to
+		}
+	}
+}
+
+// RestoreTargets returns the operations for the discovered servers of a backup, to follow those of
+// Diff. A discovery that has servers keeps them, since DNS has listed them more recently, perhaps in
+// other slots. Any other gets those of the backup.
+func RestoreTargets(have, backup *View) (ops []Op, moved MovedSlots) {
+	moved = MovedSlots{}
+	for _, s := range backup.Services {
+		moved[s.Name] = map[int]int{}
+		for _, d := range s.Discoveries.Sorted() {
+			present := targetsKept(have.Service(s.Name), d)
+			for _, t := range targetsKept(s, d) {
+				now := t
+				if len(present) == 0 {
+					ops = append(ops, SetTarget{s.Name, t})
+				} else {
+					now = sameServer(present, t)
+					moved[s.Name][t.Slot] = now.Slot
+				}
+				if !t.Gone && !now.Gone && s.Servers[t.Slot].State != Ready {
+					ops = append(ops, SetServer{s.Name, now.Slot, FieldState, Server{State: s.Servers[t.Slot].State}})
+				}
+			}
+		}
+	}
+	return ops, moved
+}
+
+// targetsKept returns the targets that s, which may be nil, has once d is set in it.
+func targetsKept(s *Service, d Discovery) (all []Target) {
+	if s == nil {
+		return nil
+	}
+	for _, slot := range slices.Sorted(maps.Keys(s.Targets)) {
+		if t := s.Targets[slot]; t.Discovery == d.Name && d.Has(slot) {
+			t.Port = cmp.Or(d.Port, t.Port)
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// sameServer returns the target with the address and port of t, or one that is gone and has no slot.
+func sameServer(all []Target, t Target) Target {
+	if i := slices.IndexFunc(all, func(o Target) bool { return o.IP == t.IP && o.Port == t.Port }); i >= 0 {
+		return all[i]
+	}
+	return Target{Slot: None, Gone: true}
+}
