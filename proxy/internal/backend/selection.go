@@ -241,6 +241,7 @@ func (s *Service) CountTraffic(sel *Selection, client netip.Addr, sent, received
 // pickParamsFor returns the balancing parameters for a client without affinity.
 func (cfg *serviceConfig) pickParamsFor(client netip.Addr, port uint16) balance.Params {
 	q := balance.Params{Method: cfg.algorithm, Client: client, EqualWeights: cfg.equalWeights, Machines: cfg.machines}
+	q.SharedPrio = len(cfg.Discoveries) > 0
 	if cfg.RoundRobin {
 		q.Port = port
 	}
@@ -275,7 +276,7 @@ func (s *Service) pickServer(cfg *serviceConfig, q balance.Params, now state.Tim
 		last := s.lastRoundRobin.Load()
 		q.Last = int(last)
 		i := balance.Pick(q, len(cfg.slots), at)
-		if !q.Method.TakesTurns() || i == state.None || !commit || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
+		if !q.TakesTurns() || i == state.None || !commit || s.lastRoundRobin.CompareAndSwap(last, int64(i)) {
 			return i
 		}
 	}

@@ -38,8 +38,10 @@ func MethodOf(s *state.Settings) Method {
 	return RoundRobin
 }
 
-// TakesTurns reports whether the method depends on Params.Last.
-func (m Method) TakesTurns() bool { return m == RoundRobin || m == LeastConn }
+// TakesTurns reports whether the choice depends on Last.
+func (q *Params) TakesTurns() bool {
+	return q.Method == RoundRobin || q.Method == LeastConn || q.Method == Prio && q.SharedPrio
+}
 
 // Server is the input to Pick for one slot of the server list.
 type Server struct {
@@ -70,6 +72,7 @@ type Params struct {
 	Port         uint16     // of the client, if it is to be mixed into the hash; else 0
 	Last         int        // what round robin chose last
 	EqualWeights bool       // no server has a weight: the hash treats all alike
+	SharedPrio   bool       // servers of equal prio share the clients, as SRV records ask
 	Machines     *Machines  // the hash chooses among these; nil: among servers
 	Starting     bool       // some server may be in slow start (Held > 0)
 	Turn         uint64     // number of earlier choices; used only while Starting
@@ -86,6 +89,9 @@ func Pick(q Params, n int, at func(int) Server) int {
 	r := newSlowStartFilter(&q, n, at)
 	switch q.Method {
 	case Prio:
+		if q.SharedPrio {
+			return pickSharedPrio(q.Last, r, n, at)
+		}
 		return pickPrio(r, n, at)
 	case Weight:
 		return pickWeight(r, n, at)
@@ -107,6 +113,24 @@ func pickPrio(r slowStartFilter, n int, at func(int) Server) int {
 		if c.available() && (best == state.None || c.Prio < prio) && !r.skips(&c) {
 			best, prio = i, c.Prio
 		}
+	}
+	return best
+}
+
+// pickSharedPrio is pickLeastConn among the servers with the smallest prio number.
+func pickSharedPrio(last int, r slowStartFilter, n int, at func(int) Server) int {
+	first := pickPrio(r, n, at)
+	if first == state.None {
+		return state.None
+	}
+	prio := at(first).Prio
+	best := pickLeastConn(last, r, n, func(i int) Server {
+		c := at(i)
+		c.Usable = c.Usable && c.Prio == prio
+		return c
+	})
+	if best == state.None { // they have failed meanwhile
+		return first
 	}
 	return best
 }

@@ -28,3 +28,23 @@ func TestLeastConn(t *testing.T) {
 		}
 	}
 }
+
+func TestServersOfEqualPrioShare(t *testing.T) {
+	list := []Server{{Usable: true, Prio: 2}, {Usable: true, Prio: 1, Weight: 1}, {Usable: true, Prio: 1, Weight: 3}, {Usable: true, Skipped: true}}
+	q := Params{Method: Prio, SharedPrio: true}
+	for _, want := range []int{1, 2, 1} {
+		if q.Last = pickFrom(q, list); q.Last != want || !q.TakesTurns() {
+			t.Fatalf("while idle: got %d, want %d in turn", q.Last, want)
+		}
+	}
+	for range 40 {
+		list[pickFrom(q, list)].Conns++
+	}
+	if list[1].Conns != 10 || list[2].Conns != 30 {
+		t.Errorf("got %d and %d connections, want 10 and 30", list[1].Conns, list[2].Conns)
+	}
+	list[1].Skipped, list[2].Skipped = true, true
+	if got := pickFrom(q, list); got != 0 {
+		t.Errorf("after both have failed: got %d, want 0", got)
+	}
+}
