@@ -61,6 +61,12 @@ var httpScenarios = []httpScenario{
 		s.want(s.do("GET", "/api", nil), "200 api")
 		s.wantServer(own)
 	}},
+	{name: "a pending http-01 challenge is answered, and other tokens reach the servers", run: func(s *httpRig) {
+		const path = "/.well-known/acme-challenge/"
+		s.route("*/.well-known", "own", s.newSite("own").address)
+		s.want(s.do("GET", path+"token", nil), "200 token.key")
+		s.want(s.do("GET", path+"other", nil), "200 own")
+	}},
 	{name: "a server that refuses connections is skipped", run: func(s *httpRig) {
 		s.route("*/api", "api", refusing(s.t), s.newSite("api").address, refusing(s.t))
 		s.route("*/away", "away", refusing(s.t))

@@ -62,7 +62,8 @@ type httpRig struct {
 // newHTTPRig gives each server that max, unless it is 0.
 func newHTTPRig(t *testing.T, protocol rigProtocol, limit int, reuse bool) *httpRig {
 	s := &httpRig{protocol: protocol, reuse: reuse, finished: make(chan struct{})}
-	s.safe = &safe{testProxy: protocol.engine.newProxy(t, Options{Loops: 2}, 0), root: certtest.NewAuthority(t, "root", nil)}
+	issued := func(*state.View) Issued { return Issued{HTTPChallenges: map[string]string{"token": "token.key"}} }
+	s.safe = &safe{testProxy: protocol.engine.newProxy(t, Options{Loops: 2, Issued: issued}, 0), root: certtest.NewAuthority(t, "root", nil)}
 	s.finish = sync.OnceFunc(func() { close(s.finished) })
 	s.requests, s.cancel = context.WithTimeout(t.Context(), hangs)
 	s.apply(state.SetLevel{Level: state.NewestLevel})
