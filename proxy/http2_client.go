@@ -89,8 +89,8 @@ func (s *clientStream) ownKey(f *frontend) poolKey {
 
 // admit takes a connection slot of f for the stream. If it cannot, it returns a cause, or else the
 // stream must try again: when another of the client's streams has ended, and now and then. hasIdle
-// says that the client has an idle connection for it.
-func (s *clientStream) admit(f *frontend, share *engineShare, hasIdle bool, now time.Time) (admitted bool, _ Cause) {
+// says that the client has an idle connection for its request, x.
+func (s *clientStream) admit(f *frontend, x *httpExchange, share *engineShare, hasIdle bool, now time.Time) (admitted bool, _ Cause) {
 	c := s.client
 	use, why := c.use(f, now)
 	if why != causeUnset {
@@ -105,7 +105,7 @@ func (s *clientStream) admit(f *frontend, share *engineShare, hasIdle bool, now 
 			return false, causeUnset
 		}
 	}
-	if !hasIdle && !overdue && use.awaitsOwnRequests(f, s, now, share.opts.Clock.At(now)) {
+	if !hasIdle && !overdue && use.awaitsOwnRequests(f, x, now, share.opts.Clock.At(now)) {
 		return false, causeUnset
 	}
 	switch {
@@ -149,7 +149,7 @@ func (c *http2Client) use(f *frontend, now time.Time) (*serviceUse, Cause) {
 // awaitsOwnRequests reports whether a stream had better wait for the client's other requests than
 // ask for a further server connection: that would crowd out other clients, be refused, or take the
 // client away from its server although its requests there are moving.
-func (u *serviceUse) awaitsOwnRequests(f *frontend, s *clientStream, at time.Time, now state.Time) bool {
+func (u *serviceUse) awaitsOwnRequests(f *frontend, x *httpExchange, at time.Time, now state.Time) bool {
 	if u.inFlight == 0 {
 		return false
 	}
@@ -159,14 +159,21 @@ func (u *serviceUse) awaitsOwnRequests(f *frontend, s *clientStream, at time.Tim
 		burst = limitedBurst
 	}
 	switch {
-	case len(u.burst) >= burst && !s.IsGRPC() && (limited || !f.sharesServers()):
+	case len(u.burst) >= burst && !x.stream.IsGRPC() && (limited || !f.sharesServers()):
 		return true
 	case !limited || u.server == nil:
 		return false
-	case f.backend.IsFull(u.server) && at.Sub(u.began) < stallTime && !f.settings.Load().RoundRobin:
+	}
+	settings := f.settings.Load()
+	own, sticks := u.server, !settings.RoundRobin
+	if x.plan.cookies != nil {
+		own = f.backend.CookieServer(x.plan.named, x.from.addr, now)
+		sticks = own != nil
+	}
+	if sticks && f.backend.IsFull(own) && at.Sub(u.began) < stallTime {
 		return true
 	}
-	return f.settings.Load().Queue.Places == 0 && f.backend.AllFull(u.server, s.client.from.addr, now)
+	return settings.Queue.Places == 0 && f.backend.AllFull(own, x.from.addr, now)
 }
 
 // noteServer records which server the stream has got.

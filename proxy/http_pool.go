@@ -86,8 +86,10 @@ func (p *serverPool[C]) take(key poolKey, x *httpExchange, now state.Time, usabl
 	return idleConn[C]{}, false
 }
 
-// has reports whether there is an idle connection under key.
-func (p *serverPool[C]) has(key poolKey) bool { return len(p.idle[key]) > 0 }
+// hasOwn reports whether the client of stream x has an idle connection that x may use at f.
+func (p *serverPool[C]) hasOwn(f *frontend, x *httpExchange, now state.Time) bool {
+	return slices.ContainsFunc(p.idle[x.stream.ownKey(f)], func(c idleConn[C]) bool { return x.suits(f, c.server, now) })
+}
 
 // remove closes one connection, if it is in the pool.
 func (p *serverPool[C]) remove(key poolKey, conn C) {

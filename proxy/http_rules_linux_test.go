@@ -48,6 +48,27 @@ var ruleScenarios = []httpScenario{
 	{name: "maint gives a client another cookie", run: movesCookie(inState(state.Maint))},
 	{name: "failed checks give a client another cookie", run: movesCookie((*httpRig).sicken)},
 	{name: "a refused connect gives a client another cookie", run: movesCookie(func(s *httpRig, v *rigSite) { s.server(v.index, refusing(s.t), nil) })},
+	{name: "a burst of streams stays at its cookie's full server", run: func(s *httpRig) {
+		if !s.protocol.http2 {
+			return
+		}
+		cookies := s.cookies()
+		for _, v := range s.sites {
+			s.setState(v, state.Maint) // frees the slots of kept connections
+			s.awaitUnused(v)
+			s.setState(v, state.Ready)
+		}
+		s.limit(2)
+		s.set(state.OptRoundRobin, state.Bool(true))
+		s.client = s.newClient()
+		began := time.Now()
+		s.want(s.visit(cookies[1]), "b ") // leaves an idle connection that suits none of the following
+		atOnce(30, func() {
+			if got := s.visit(cookies[0]); time.Since(began) < stallTime { // after that it may give up on its server
+				s.want(got, "a ")
+			}
+		})
+	}},
 	{name: "a client with a cookie waits in the queue", run: func(s *httpRig) {
 		cookies := s.cookies()
 		s.setState(s.sites[0], state.Maint) // frees the slots of kept connections

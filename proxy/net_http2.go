@@ -228,8 +228,8 @@ func (s *netStream) findServer(ctx context.Context, h *httpConn, f *frontend) bo
 	defer poll.Stop()
 	for s.takeTurn(ctx) {
 		hasIdle, admitted, why := false, false, causeUnset
-		e.idleServers.with(func() { hasIdle = e.idleServers.has(s.ownKey(f)) })
-		s.locked(func() { admitted, why = s.admit(f, e.engineShare, hasIdle, time.Now()) })
+		e.idleServers.with(func() { hasIdle = e.idleServers.hasOwn(f, &h.httpExchange, e.opts.Clock.At(time.Now())) })
+		s.locked(func() { admitted, why = s.admit(f, &h.httpExchange, e.engineShare, hasIdle, time.Now()) })
 		if admitted {
 			s.session.freed.Send() // the next may fit, too
 			h.changeService(f)

@@ -46,6 +46,14 @@ func (cfg *serviceConfig) takesBack(i int, client netip.Addr, now state.Time) bo
 	return cfg.usable(i) && !cfg.isSkippedBy(&sel, cfg.slots[i].server, now) && cfg.acls.Permits(cfg.slots[i].acl, client)
 }
 
+// CookieServer returns the server that a client's cookie names, or nil if that is not available.
+func (s *Service) CookieServer(named int, client netip.Addr, now state.Time) *Server {
+	if cfg := s.config.Load(); cfg.takesBack(named, inet.Canonical(client), now) {
+		return cfg.slots[named].server
+	}
+	return nil
+}
+
 // SuitsCookie reports whether a request whose cookie names that server, or state.None, may use a
 // connection to v that its client has kept. Such a client may be a proxy with many browsers behind
 // it. See also MustLeave.

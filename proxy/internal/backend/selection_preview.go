@@ -73,11 +73,14 @@ func (s *Service) IsFull(v *Server) bool {
 }
 
 // AllFull reports whether all eligible servers are at their connection limit, for a client with
-// affinity to own.
+// affinity to own, which may be nil.
 func (s *Service) AllFull(own *Server, client netip.Addr, now state.Time) (full bool) {
-	cfg := s.config.Load()
+	cfg, remembered := s.config.Load(), int16(state.None)
+	if own != nil {
+		remembered = int16(own.index)
+	}
 	for i := range cfg.slots {
-		slot, sel := &cfg.slots[i], Selection{index: int16(i), remembered: int16(own.index)}
+		slot, sel := &cfg.slots[i], Selection{index: int16(i), remembered: remembered}
 		if !cfg.isEligible(slot, &sel, inet.Canonical(client), now, noHangFilter) {
 			continue
 		}
