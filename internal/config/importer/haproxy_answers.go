@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -84,6 +85,9 @@ func (p *proxy) routeToAnswer(s *statement, condition []word, a *answer) bool {
 	if len(patterns) == 0 || len(p.answered)+len(patterns) > maxPatterns {
 		return false
 	}
+	if slices.ContainsFunc(patterns, func(from pattern) bool { return a.loops(from, c.widened) }) {
+		return false
+	}
 	name := p.name + "-redirect"
 	if a.words[0] == "respond" {
 		name = p.name + "-" + a.words[1]
@@ -98,10 +102,26 @@ func (p *proxy) routeToAnswer(s *statement, condition []word, a *answer) bool {
 	if c.narrowed {
 		p.note(missing, s.at, s.subject(2), "a route matches whole parts of names and paths, in their case, so /apiary and /API get through where /api does not: add a `route` for what else is meant")
 	}
+	cutsFirst := func(strip stripRule) bool {
+		return s.arg(0) == "redirect" || strip.from.at.File != s.at.File || strip.from.at.Line < s.at.Line
+	}
+	if slices.ContainsFunc(p.strips, cutsFirst) && slices.ContainsFunc(patterns, func(one pattern) bool { return one.path != "" }) {
+		p.note(missing, s.at, s.subject(2), "haproxy cuts a prefix off before this rule, and routes match the path that the client has sent: add the rule's routes with that prefix too")
+	}
 	if c.widened {
 		p.note(missing, s.at, s.subject(2), "a route also matches the paths below its own, which now get the same answer")
 	}
 	return true
+}
+
+// loops reports whether a is a redirect whose clients may take the same route again, as from /docs
+// to /docs/. widened says that the route matches more than the rule did.
+func (a *answer) loops(from pattern, widened bool) bool {
+	if a.words[0] != "redirect" {
+		return false
+	}
+	to, err := url.Parse(strings.TrimSuffix(a.words[2], "$path"))
+	return err == nil && (to.Host == "" || widened && from.path != "") && from.covers(pattern{from.name, to.Path})
 }
 
 // statusAnswer reads the arguments of deny and return.
@@ -126,7 +146,7 @@ func statusAnswer(action string, args *statement) (a answer) {
 // redirectAnswer reads the arguments of redirect. It gives no words for what `redirect to` can not
 // do.
 func redirectAnswer(_ string, args *statement) (a answer) {
-	url, code := "", "302"
+	to, code := "", "302"
 	for i := 0; i < len(args.words); i += 2 {
 		switch value := args.arg(i + 1); {
 		case strings.ContainsAny(value, "%$"):
@@ -134,14 +154,14 @@ func redirectAnswer(_ string, args *statement) (a answer) {
 		case args.arg(i) == "code":
 			code = value
 		case args.arg(i) == "location":
-			url = value
+			to = value
 		case args.arg(i) == "prefix" && !strings.HasSuffix(value, "/"):
-			url = value + "$path"
+			to = value + "$path"
 		default:
 			return a
 		}
 	}
-	a.words = []string{"redirect", "to", url, code}
+	a.words = []string{"redirect", "to", to, code}
 	return a
 }
 

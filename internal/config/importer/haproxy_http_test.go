@@ -44,6 +44,10 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"listen as a backend", "http-request deny if { path_beg /x/ }; frontend f; bind :81; default_backend web", []string{"warning: http-request deny: a client takes one route"}},
 		{"redirect a name", "redirect prefix https://www.a.org code 301 if { hdr(host) -i a.org }", []string{"route a.org web-redirect\n", "redirect to https://www.a.org$path 301\n", "!warning"}},
 		{"redirect all", "frontend f; bind :81; http-request redirect location https://a.org/b", []string{"redirect to https://a.org/b 302\n", "!warning"}},
+		{"redirect to the same route", "redirect location /docs/ if { path /docs }", []string{"!\nredirect", "!\nroute", "warning: redirect"}},
+		{"redirect to its URL", "redirect location https://a.org/docs/ if { path /docs }", []string{"!\nredirect", "!\nroute", "warning: redirect"}},
+		{"redirect to another route", "redirect location /docs2/ if { path /docs }", []string{"redirect to /docs2/ 302\n"}},
+		{"deny after a cut", `http-request replace-path /x/(.*) /\1; http-request deny if { path_beg /admin/ }`, []string{"warning: http-request deny: haproxy cuts a prefix off"}},
 		{"redirect by a sample", "http-request redirect location http://a.org/%[path]", []string{"!\nredirect", "warning: redirect"}},
 
 		{"timeout server", "timeout server 30s", []string{"response_timeout 30\n", "\nhttp\n"}},
