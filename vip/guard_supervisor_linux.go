@@ -58,9 +58,10 @@ type guardSupervisor struct {
 }
 
 // guardCommand runs this process's own executable, even if the file on disk has been replaced by
-// another version.
+// another version. The guard uses neither standard input nor output, but for a stream that is nil
+// package exec opens /dev/null, which a chroot may lack.
 func guardCommand() *exec.Cmd {
-	return &exec.Cmd{Path: "/proc/self/exe", Args: []string{"pen-guard"}, Stderr: os.Stderr}
+	return &exec.Cmd{Path: "/proc/self/exe", Args: []string{"pen-guard"}, Stdin: os.Stderr, Stdout: os.Stderr, Stderr: os.Stderr}
 }
 
 // run keeps a guard running until ctx ends. Then the guard is told that nothing
