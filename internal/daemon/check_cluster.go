@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -40,7 +41,7 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 	}
 	addProblem("self", checkSelfAddr(l))
 	if l.Announce.Program != "" && !self.Witness {
-		addProblem("announce", checkAnnounceProgram(l.Announce.Program))
+		addProblem("announce", checkAnnounceProgram(filepath.Join(l.Chroot, l.Announce.Program)))
 	}
 	if len(l.Virtual()) > 0 && !self.Witness {
 		word := "vip"
@@ -50,10 +51,12 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 		for _, e := range splitErrors(vip.Check(vipConfig(l, slog.New(slog.DiscardHandler)))) {
 			all = append(all, config.Problem{Keyword: word, Index: vipOfError(l, e), Err: e})
 		}
-		all = append(all, trackProblems(l)...)
 		if err := checkGateway(l); err != nil {
 			all = append(all, config.Problem{Keyword: "vip", Err: err, Warning: true})
 		}
+	}
+	if (l.HasHolder() || len(l.Anycast) > 0) && !self.Witness {
+		all = append(all, trackProblems(l)...)
 	}
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"pen/internal/host/program"
 	"pen/internal/node/holder"
 	"pen/internal/node/self"
+	"pen/vip"
 )
 
 // newAnnouncer returns what brings the traffic of the addresses to this node, as `announce` says,
@@ -42,6 +43,16 @@ func checkAnnounceProgram(file string) error {
 		return fmt.Errorf("announce exec: %w", err)
 	}
 	return nil
+}
+
+// addressState returns the state of the addresses in the kernel. With `announce exec` they are held
+// once the provider has moved them, also if the kernel has none.
+func (m *member) addressState() vip.State {
+	s := m.owner.Fence().KernelState()
+	if m.exec != nil {
+		s.Held, s.Since = m.exec.State().Held, m.owner.Role().Since
+	}
+	return s
 }
 
 // execCounters reports how the program of `announce exec` has fared.

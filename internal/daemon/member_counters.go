@@ -17,9 +17,8 @@ func (m *member) counters(t metrics.Sink) {
 	if !m.owner.HasAddresses() {
 		return
 	}
-	v, own := m.owner.Fence().KernelState(), m.owner.Status()
+	v, own := m.addressState(), m.owner.Status()
 	if m.exec != nil {
-		v.Held = m.exec.State().Held
 		m.execCounters(t)
 	}
 	t.Gauge("vip_held", v.Held, "Whether this node has the virtual addresses.")

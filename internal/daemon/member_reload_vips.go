@@ -35,6 +35,8 @@ func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 		return "", false
 	case len(now) == 0 || len(file.VIPs) == 0:
 		return "", vipsText(now) != vipsText(file.VIPs)
+	case file.Announce.Method() != m.local.Load().Announce.Method():
+		return "", true // the addresses were checked for a way of announcing that is not in force
 	}
 	if vipsText(now) != vipsText(file.VIPs) {
 		if err := vip.Check(vipConfig(file, m.log)); err != nil {

@@ -79,7 +79,7 @@ func (m *member) directErr() error {
 func (m *member) selfStatus() commands.SelfStatus {
 	s := m.owner.Status()
 	h := commands.SelfStatus{
-		Readiness: s.Readiness, Address: m.owner.Fence().KernelState(), VIP: m.owner.HasAddresses(), Witness: m.self.Witness,
+		Readiness: s.Readiness, Address: m.addressState(), VIP: m.owner.HasAddresses(), Witness: m.self.Witness,
 		Status: s.Published, Lease: m.node.Lease(), Anycast: s.Anycast, KeepReason: s.KeepReason, UpgradeWaits: m.upgrader.waitReason(),
 	}
 	if f := s.Fallback; f != nil {

@@ -140,6 +140,12 @@ func TestElasticIPWithoutVIP(t *testing.T) {
 	if standby := first%3 + 1; c.serves(standby, p.Nodes[standby-1].Addr) {
 		t.Error("a standby serves")
 	}
+	if !c.says(first, "cluster json", `"held": true`) || c.says(first%3+1, "cluster json", `"held": true`) {
+		t.Error("address.held is not true on exactly the holder")
+	}
+	if c.says(first, "cluster", "\naddress: ") {
+		t.Error("the holder warns about a fence that it does not need")
+	}
 	holder := c.Pen(p.Nodes[first-1])
 	holder.Signal(syscall.SIGTERM)
 	c.served(first)

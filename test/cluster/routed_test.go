@@ -380,3 +380,19 @@ func TestARoutedPairWaitsForTakeover(t *testing.T) {
 	s.ask(t, survivor, "cluster", "takeover")
 	s.servedBesides(t, holder)
 }
+
+// The new file's address is in a subnet, which announce route refuses.
+func TestAReloadKeepsTheAddressesWhenAnnounceChanges(t *testing.T) {
+	s := beginRouted(t, bird, 0, "vip")
+	s.well(t)
+	byARP := slices.DeleteFunc(strings.Split(s.Config, "\n"), func(line string) bool {
+		return strings.HasPrefix(line, "announce ") || strings.HasPrefix(line, "vip ")
+	})
+	s.file(t, strings.Join(byARP, "\n")+"\nvip 198.51.100.20/24 dev eth0\n", s.Nodes...)
+	for _, n := range s.Nodes {
+		if got, want := s.ask(t, n, "reload"), "vip, announce: as before"; !strings.HasPrefix(got, want) {
+			t.Errorf("reload on %s says %q, want %q", n.Name, got, want)
+		}
+	}
+	s.servedBesides(t, nil)
+}

@@ -28,10 +28,11 @@ func (s *clusterStatus) warnings() (lines []string) {
 		if v.KeepReason != "" {
 			lines = append(lines, "address: it stays here: "+v.KeepReason)
 		}
-		if v.Held && !v.Fences.NFT {
+		inKernel := v.Held && len(v.Addresses) > 0 // an address that a provider translates has no fence
+		if inKernel && !v.Fences.NFT {
 			lines = append(lines, "address: no kernel lease: nf_tables is missing")
 		}
-		if v.Held && !v.Fences.Guard {
+		if inKernel && !v.Fences.Guard {
 			lines = append(lines, "address: the guard does not answer")
 		}
 		lines = append(lines, v.interferenceText()...)

@@ -90,7 +90,8 @@ func (m memberNode) addClusterFacts(n *facts.Node) *clusterStatus {
 // isPlaceholder reports whether s is the default service, left empty because all others have names
 // or the cluster only holds addresses.
 func (h *Handler) isPlaceholder(s *state.Service) bool {
-	return (len(h.State.View().Services) > 1 || len(h.Local().VIPs) > 0) && s.Listen.Text == "" && !s.HasServers()
+	l := h.Local()
+	return (len(h.State.View().Services) > 1 || l.HasHolder() || len(l.Anycast) > 0) && s.Listen.Text == "" && !s.HasServers()
 }
 
 // facts returns a summary of the cluster.

@@ -3,6 +3,7 @@ package commands
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,7 +119,7 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 	} else if connections > 1 {
 		what = fmt.Sprintf("The %d open connections are reset; their clients can connect again at once, and get the same servers.", connections)
 	}
-	p.sentence = fmt.Sprintf("%s moves from %s to %s. %s", strings.Join(c.Addresses, ", "), c.Holder, to, what)
+	p.sentence = fmt.Sprintf("%s moves from %s to %s. %s", cmp.Or(strings.Join(c.Addresses, ", "), "The address"), c.Holder, to, what)
 	return p, nil
 }
 
