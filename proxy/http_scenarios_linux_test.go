@@ -64,8 +64,8 @@ var httpScenarios = []httpScenario{
 	{name: "a pending http-01 challenge is answered, and other tokens reach the servers", run: func(s *httpRig) {
 		const path = "/.well-known/acme-challenge/"
 		s.route("*/.well-known", "own", s.newSite("own").address)
-		s.want(s.do("GET", path+"token", nil), "200 token.key")
 		s.want(s.do("GET", path+"other", nil), "200 own")
+		s.want(s.do("GET", path+"token", nil), "200 token.key") // last, since HTTP/1 closes after it
 	}},
 	{name: "a server that refuses connections is skipped", run: func(s *httpRig) {
 		s.route("*/api", "api", refusing(s.t), s.newSite("api").address, refusing(s.t))
