@@ -73,6 +73,18 @@ func TestFirstStart(t *testing.T) {
 	if out := b.inside("pen --check -F /etc/pen/pen.conf; stat -c %U:%G:%a /etc/pen/cluster.key"); out != "root:pen:640\n" {
 		t.Errorf("a new key: %s", out)
 	}
+
+	// Somebody comes from keepalived with multicast instead.
+	b.stop()
+	b.inside("rm /etc/pen/*; mkdir /etc/keepalived")
+	rig.WriteFile(t, b.at("system/etc/keepalived"), "keepalived.conf", "vrrp_instance web {\n interface eth0\n virtual_ipaddress {\n  10.0.0.10/24\n }\n}\n")
+	const translate = "pen --import /etc/keepalived/keepalived.conf --peers 10.0.0.11,10.0.0.12 --output /etc/pen"
+	if out := b.inside(translate + " 2>&1 || echo warned"); !strings.Contains(out, "warning: priority") || !strings.Contains(out, "warned") {
+		t.Errorf("the import does not warn that it has guessed the order: %s", out)
+	}
+	if out := b.inside("pen --check -F /etc/pen/pen.conf && cat /etc/pen/pen.conf"); !strings.Contains(out, "vip 10.0.0.10/24") || !strings.Contains(out, "peers 10.0.0.11") {
+		t.Errorf("the imported file: %s", out)
+	}
 }
 
 // installed gives the machine an /etc and a /run of its own, with the user that the package makes

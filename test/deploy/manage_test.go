@@ -50,7 +50,7 @@ func blocks(t testing.TB, page, kind string) (all []string) {
 // What an operator is told to type has been typed here.
 func TestEveryCommandIsTried(t *testing.T) {
 	var tests []byte
-	for _, name := range []string{"manage_test.go", "release_test.go", "first_start_test.go", "../packages/life_test.go"} {
+	for _, name := range []string{"manage_test.go", "release_test.go", "first_start_test.go", "../packages/life_test.go", "../packages/instances_test.go"} {
 		text, err := os.ReadFile(name)
 		must(t, err)
 		tests = append(tests, text...)

@@ -26,6 +26,13 @@ func TestInstances(t *testing.T) {
 	m.types("until [ -s /var/log/pen/web.log ]; do sleep 0.01; done; logrotate -f /etc/logrotate.d/pen")
 	m.types("/mnt/self ask 127.0.0.4:80; until [ -s /var/log/pen/web.log ]; do sleep 0.01; done")
 
+	// The manual's example, on the first of its three machines.
+	m.types("ip link add shop type veth && ip addr add 10.0.0.11/24 dev shop && ip link set shop up && ip link set veth0 up")
+	m.types("pen --init --instance shop --peers 10.0.0.11,10.0.0.12,10.0.0.13 --vip 10.0.0.20/24 80 10.0.1.1")
+	m.types("systemctl enable --now pen@shop")
+	m.types("penctl -i shop cluster", "10.0.0.11:7952")
+	m.types("pen --check --instance shop", "!warning")
+
 	m.types("dpkg -r pen; systemctl is-active pen pen@web-1 pen@db || true", "inactive\ninactive\ninactive\n")
 	m.types("cp -r /etc/pen/db /etc/pen/backup; dpkg -P pen >/dev/null 2>&1; find /etc/pen /var/lib/pen* /etc/systemd/system/*/pen* -name 'pen*' -prune 2>/dev/null; find /etc/pen -type f",
 		"backup/pen.conf", "!pen@", "!/db", "!web-1")
