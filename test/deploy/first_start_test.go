@@ -69,13 +69,14 @@ func TestFirstStart(t *testing.T) {
 	b.startInside()
 
 	// A key that was made by hand is right for the service at once.
+	b.says("quorum, 3 of 3 alive", "cluster")
+	b.stop()
 	b.inside("rm /etc/pen/cluster.key; pen --genkey > /etc/pen/cluster.key")
 	if out := b.inside("pen --check -F /etc/pen/pen.conf; stat -c %U:%G:%a /etc/pen/cluster.key"); out != "root:pen:640\n" {
 		t.Errorf("a new key: %s", out)
 	}
 
 	// Somebody comes from keepalived with multicast instead.
-	b.stop()
 	b.inside("rm /etc/pen/*; mkdir /etc/keepalived")
 	rig.WriteFile(t, b.at("system/etc/keepalived"), "keepalived.conf", "vrrp_instance web {\n interface eth0\n virtual_ipaddress {\n  10.0.0.10/24\n }\n}\n")
 	const translate = "pen --import /etc/keepalived/keepalived.conf --peers 10.0.0.11,10.0.0.12 --output /etc/pen"
