@@ -63,7 +63,13 @@ func (m *member) seedNewCluster(ctx context.Context) {
 // A file with keywords of level 3 or above raises the level at once: no older program could start with it,
 // and waiting for all nodes would serve clients without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
-	c, err := m.file.seed(m.filePlan(), "start")
+	file := m.file
+	if len(m.local.Load().Anycast) > 0 && len(m.node.View().Seed) == 0 {
+		// All nodes serve from the first command on. If a second one changed the hash, those that
+		// have applied it would send a client to another server than the rest.
+		file = &fileSettings{line: file.line, state: file.state, clock: file.clock, committer: atLevel{file.committer, newServiceLevel}}
+	}
+	c, err := file.seed(m.filePlan(), "start")
 	if err != nil {
 		return err
 	}

@@ -71,12 +71,15 @@ func (f *fileSettings) seedFor(plan *config.Plan) (state.SetSeed, error) {
 // isFirstSeed reports whether the state has just the seed that a new cluster gets from this plan.
 // That lacks what the first level can not hold, until applyNewServiceLimits adds it.
 func (f *fileSettings) isFirstSeed(plan *config.Plan) bool {
-	empty := &fileSettings{state: state.New(), committer: atFirstLevel{f.committer}}
+	empty := &fileSettings{state: state.New(), committer: atLevel{f.committer, 1}}
 	first, err := empty.seedFor(plan)
 	return err == nil && bytes.Equal(first.Seed, f.state.View().Seed)
 }
 
-// atFirstLevel is a committer as it was when its cluster was new.
-type atFirstLevel struct{ committer }
+// atLevel is a committer as if its state had that level.
+type atLevel struct {
+	committer
+	level state.Level
+}
 
-func (atFirstLevel) usableLevel() state.Level { return 1 }
+func (a atLevel) usableLevel() state.Level { return a.level }

@@ -237,6 +237,9 @@ func TestAnycastNeverSplitsAClient(t *testing.T) {
 			}
 			servedBy(s.Nodes...)
 			first, second, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+			if hash := s.same(t, "hash"); !strings.Contains(hash, "machine") || strings.Contains(s.Pen(first).Log(), `change="hash machine`) {
+				t.Errorf("hash is %q, want machine from the first command on", hash)
+			}
 
 			t.Log("drain")
 			if reply := s.ask(t, second, "cluster", "drain", first.Addr.String()); reply != "" {
