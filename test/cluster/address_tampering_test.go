@@ -72,7 +72,7 @@ var meddlings = []meddling{
 				from := time.Now()
 				whole := func() bool {
 					text, err := holder.Run(t.Context(), "nft", "list ruleset")
-					return err == nil && strings.Count(text, "drop") == 3
+					return err == nil && strings.Count(text, "drop") == 5
 				}
 				if !rig.Eventually(rig.Patience, whole) {
 					t.Fatalf("after %s: the rules do not come back", how)
