@@ -113,7 +113,8 @@ ENABLED = false
 
 	api := slices.Concat(curl, []string{"-f", "-u", "ann:secret-1"})
 	s.clientGets(append(api, "--json", `{"name":"notes"}`, base+"/api/v1/user/repos"), `"clone_url":"`+base+`/ann/notes.git"`)
-	git := []string{"git", "-c", "http.sslCAInfo=" + s.Dir + "/www.pem", "-c", "http.curloptResolve=www.example.com:443:10.0.0.10"}
+	// With HTTP/2, git with libcurl 7.88 corrupts an upload when its socket is full, through any proxy.
+	git := []string{"git", "-c", "http.version=HTTP/1.1", "-c", "http.sslCAInfo=" + s.Dir + "/www.pem", "-c", "http.curloptResolve=www.example.com:443:10.0.0.10"}
 	const remote = "https://ann:secret-1@www.example.com/git/ann/notes.git"
 	s.shell("git init -q -b fix/one work; cd work; echo hello >'a b'; head -c 3000000 /dev/urandom >large; git add .; git -c user.name=Ann -c user.email=ann@example.com commit -qm one")
 	s.clientGets(append(git, "-C", s.Dir+"/work", "push", remote, "fix/one"))
