@@ -237,8 +237,8 @@ func TestAnycastNeverSplitsAClient(t *testing.T) {
 			}
 			servedBy(s.Nodes...)
 			first, second, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
-			if hash := s.same(t, "hash"); !strings.Contains(hash, "machine") || strings.Contains(s.Pen(first).Log(), `change="hash machine`) {
-				t.Errorf("hash is %q, want machine from the first command on", hash)
+			if diff := s.same(t, "diff"); diff != "no difference" || strings.Contains(s.Pen(first).Log(), `change="hash machine`) {
+				t.Errorf("diff says %q; want the final hash from the first command on", diff)
 			}
 
 			t.Log("drain")
