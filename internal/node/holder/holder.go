@@ -53,7 +53,9 @@ type Holder struct {
 	// that of the earlier one ended; nil: none does.
 	Continues func(before, after uint64) bool
 	// BeforeServe is called when a term begins, before clients are served; may be nil.
-	BeforeServe func()
+	BeforeServe func(term uint64)
+	// Drain keeps the connections after a transfer; nil: they are reset.
+	Drain Drain
 	// OnEvent is called when a term begins, is ending, and has ended.
 	OnEvent func(e Event, term uint64)
 
@@ -63,15 +65,29 @@ type Holder struct {
 // Run goes from term to term until ctx ends. The last term has then been undone.
 func (v *Holder) Run(ctx context.Context) {
 	for ctx.Err() == nil {
+		term, ok := v.awaitTerm(ctx, func(s AnnouncerState) bool { return s.Clear })
+		for ok {
+			var drains bool
+			if term, drains = v.runTerm(ctx, term); !drains {
+				break
+			}
+			term, ok = v.drain(ctx, term)
+		}
+	}
+}
+
+// awaitTerm waits until this node may take the addresses, and returns the term. It returns false
+// when ctx ends first. silent reports whether this node has stopped attracting traffic.
+func (v *Holder) awaitTerm(ctx context.Context, silent func(AnnouncerState) bool) (term uint64, ok bool) {
+	for ctx.Err() == nil {
 		changed := v.Changed()
 		l := v.Lease()
 		if l.Valid && l.CaughtUp && v.Eligible() {
-			v.runTerm(ctx, l.Term)
-			continue
+			return l.Term, true
 		}
 		// A leader without the addresses has nothing to stop, so its transfer need not wait for the
 		// lease to expire.
-		if l.Transferring && l.Term > v.released && v.Address.State().Clear {
+		if l.Transferring && l.Term > v.released && silent(v.Address.State()) {
 			v.release(l.Term)
 		}
 		var look <-chan time.Time
@@ -84,6 +100,7 @@ func (v *Holder) Run(ctx context.Context) {
 		case <-look:
 		}
 	}
+	return 0, false
 }
 
 // termEnd is why a term ends.
@@ -96,10 +113,11 @@ const (
 	endBarred                  // this node may not keep the addresses; the lease goes on
 )
 
-// runTerm is one term of holding the addresses.
-func (v *Holder) runTerm(ctx context.Context, term uint64) {
+// runTerm is one term of holding the addresses. It returns the term in which that ended, and
+// whether a drain has begun.
+func (v *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains bool) {
 	if v.BeforeServe != nil {
-		v.BeforeServe()
+		v.BeforeServe(term)
 	}
 	v.Traffic.SetMode(proxy.Serving)
 	v.OnEvent(TermBegan, term)
@@ -108,13 +126,14 @@ func (v *Holder) runTerm(ctx context.Context, term uint64) {
 	case endLost:
 		v.leaseLost(ctx, term)
 	case endTransfer:
-		v.transfer(ctx, term)
+		drains = v.transfer(ctx, term)
 	case endStop:
 		v.stop(term)
 	case endBarred:
 		v.withdraw(term)
 	}
 	v.OnEvent(TermEnded, term)
+	return term, drains
 }
 
 // renew keeps the addresses for as long as the lease of that term stands, or one
@@ -194,8 +213,8 @@ func (v *Holder) leaseLost(ctx context.Context, term uint64) {
 
 // transfer hands the addresses to a successor. This node first stops answering ARP and neighbour
 // discovery, then the successor claims the addresses. Clients that still reach this node meanwhile
-// are served or reset, never silently dropped.
-func (v *Holder) transfer(ctx context.Context, term uint64) {
+// are served or reset, never silently dropped. It reports whether a drain has begun.
+func (v *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
 	v.OnEvent(TermEnding, term)
 	v.stopAnswering(term)
 	v.release(term)
@@ -204,14 +223,17 @@ func (v *Holder) transfer(ctx context.Context, term uint64) {
 	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool { return v.hasLease() || v.SuccessorHolds(term) || v.barred() })
 	if v.barred() {
 		v.withdraw(term)
-		return
+		return false
 	}
 	if v.hasLease() {
-		return // the transfer failed; connections are unaffected
+		return false // the transfer failed; connections are unaffected
 	}
 	time.Sleep(v.Address.Delays().Announce)
-	v.resetConns(term)
-	v.removeAddrs(term)
+	if v.Drain != nil && v.Drain.Begin(ctx) {
+		return true
+	}
+	v.withdraw(term)
+	return false
 }
 
 // stop gives the addresses up because this process ends and no other node has

@@ -199,7 +199,7 @@ func TestHolderKnowsTheClientsBeforeItServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		v := w.holder()
-		v.BeforeServe = func() { w.did("adopt clients") }
+		v.BeforeServe = func(uint64) { w.did("adopt clients") }
 		got := play(t, w, v, func() {
 			w.set(stands(3))
 			time.Sleep(beat)

@@ -7,6 +7,12 @@ import (
 	"sync"
 )
 
+// The sources of impairments that the Owner has itself.
+const (
+	sourceReach     = "reach"
+	sourceStandBack = "stand back"
+)
+
 // Impairments keeps the reasons why this node should leave the addresses to another, one for each
 // source, so that a source that recovers does not clear the reason of another. It is safe for
 // concurrent use.
@@ -36,4 +42,11 @@ func (i *Impairments) Source(name string) func(why string) {
 		}
 		i.publish(strings.Join(slices.Sorted(maps.Values(i.reasons)), "; "))
 	}
+}
+
+// reason returns the reason of one source.
+func (i *Impairments) reason(source string) string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.reasons[source]
 }

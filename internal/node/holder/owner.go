@@ -66,10 +66,16 @@ func NewOwner(c Config) *Owner {
 		HeartbeatTimeout: func() time.Duration { return c.Settings().HeartbeatTimeout },
 		Eligible:         func() bool { return o.canHold() && !o.isDrained() },
 		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
-		BeforeServe: func() { c.Traffic.AdoptAffinity(o.node.ConsumeUnreplicated()) },
-		OnEvent:     o.roles.Handle, Mandatory: c.Mandatory,
+		BeforeServe: o.beforeServe, OnEvent: o.roles.Handle, Mandatory: c.Mandatory, Drain: c.Drain,
 	}
 	return o
+}
+
+func (o *Owner) beforeServe(term uint64) {
+	o.cfg.Traffic.AdoptAffinity(o.node.ConsumeUnreplicated())
+	if o.cfg.BeforeServe != nil {
+		o.cfg.BeforeServe(term)
+	}
 }
 
 func (o *Owner) newFallback() *Fallback {
@@ -92,7 +98,7 @@ func (o *Owner) newMonitor() *reach.Monitor {
 			return o.node.Query(ctx, node.String(), reach.Query)
 		},
 		MoveCooldownEnd: o.transfers.MoveCooldownEnd, Transfer: o.transfers.ToBetterHolder,
-		SetImpaired: o.impairments.Source("reach"), Log: o.cfg.Log,
+		SetImpaired: o.impairments.Source(sourceReach), Log: o.cfg.Log,
 	}
 }
 
@@ -129,7 +135,8 @@ func (o *Owner) Run(ctx context.Context) (err error) {
 const exitTransferTimeout = 2 * time.Second
 
 // Resign gives up the addresses for good, to another node if one can take them. It returns when
-// they are gone, so that closing the listeners afterwards refuses no client.
+// they are gone, after a drain if there is one, so that closing the listeners afterwards refuses no
+// client.
 func (o *Owner) Resign(ctx context.Context) {
 	if o.HasAddresses() && o.node.Lease().Valid {
 		asking, cancel := context.WithTimeout(ctx, exitTransferTimeout)
@@ -137,13 +144,16 @@ func (o *Owner) Resign(ctx context.Context) {
 		if err := o.node.TransferBeforeExit(asking); err != nil {
 			o.cfg.Log.Warn("nobody takes the addresses over", "err", err)
 		} else {
-			o.awaitTransfer(ctx, func() bool { return o.announcer.State().Clear })
+			o.AwaitHandover(ctx)
 		}
 	}
 	o.roles.Handle(Stop, 0)
 	o.Recheck()
 	if o.anycast != nil {
 		o.awaitWithdrawal(ctx)
+	}
+	if o.cfg.Drain != nil {
+		o.cfg.Drain.Wait(ctx)
 	}
 	o.endTerms()
 	select {
@@ -153,13 +163,10 @@ func (o *Owner) Resign(ctx context.Context) {
 	}
 }
 
-// AwaitHandover waits until this node is no longer the holder, for as long as a transfer may take.
+// AwaitHandover waits until this node's term has ended, for as long as a transfer may take. Its
+// connections have then been reset, or a drain has begun.
 func (o *Owner) AwaitHandover(ctx context.Context) {
-	o.awaitTransfer(ctx, func() bool { return !o.Role().Holds() })
-}
-
-func (o *Owner) awaitTransfer(ctx context.Context, done func() bool) {
-	o.holder.waitFor(ctx, o.announcer.Delays().Transfer+o.holder.HeartbeatTimeout(), done)
+	o.holder.waitFor(ctx, 2*o.announcer.Delays().Transfer+o.holder.HeartbeatTimeout(), func() bool { return !o.Role().InTerm() })
 }
 
 // HasAddresses reports whether this node may ever hold addresses. That does not change.

@@ -11,8 +11,8 @@ import (
 	"pen/vip"
 )
 
-// Config is what an Owner works with. Only Announcer, Addresses, Conditions and Mandatory may be
-// left out.
+// Config is what an Owner works with. Only Announcer, Addresses, Conditions, Mandatory, Drain
+// and BeforeServe may be left out.
 type Config struct {
 	Cluster Cluster
 	Traffic Traffic
@@ -29,6 +29,10 @@ type Config struct {
 	// Mandatory is a condition that comes before those. A holder that does not meet it gives the
 	// addresses up at once, even if no other node can take them.
 	Mandatory Condition
+	// Drain keeps this node's connections after a transfer. Without it they are reset.
+	Drain Drain
+	// BeforeServe is called when a term begins. No client is served until it returns.
+	BeforeServe func(term uint64)
 
 	// Settings returns the settings that a reload can change.
 	Settings func() Settings

@@ -60,6 +60,20 @@ func (o *Owner) SettingsKnown() {
 // addresses to another that can hold as many; "" clears its reason.
 func (o *Owner) Impairment(source string) func(why string) { return o.impairments.Source(source) }
 
+// StandBack leaves the addresses to other nodes, as an impairment does, for a reason that is no
+// fault; "" ends that.
+func (o *Owner) StandBack(why string) { o.impairments.Source(sourceStandBack)(why) }
+
+// onlyStandsBack reports whether this node would be eligible but for StandBack.
+func (o *Owner) onlyStandsBack(r Readiness) bool {
+	own := o.impairments.reason(sourceStandBack)
+	if own == "" || r.Impaired != own {
+		return false
+	}
+	r.Impaired = ""
+	return r.Eligible()
+}
+
 // Recheck evaluates the conditions now, and tells the cluster what this node could hold.
 func (o *Owner) Recheck() {
 	o.reportReadiness()
@@ -132,7 +146,7 @@ func (o *Owner) report(ctx context.Context) {
 		switch _, starting := errors.AsType[startingError](r.Unmet); {
 		case !o.HasAddresses():
 			o.roles.Handle(BecameIneligible, 0)
-		case r.Eligible():
+		case r.Eligible() || o.onlyStandsBack(r):
 			o.roles.Handle(BecameEligible, 0)
 		case !starting:
 			o.roles.Ineligible(r.IneligibleReason())

@@ -96,6 +96,9 @@ func (s State) KnowsSettings() bool { return s != Joining }
 // Holds reports whether the addresses are this node's, or about to be.
 func (s State) Holds() bool { return s == Acquiring || s == Holding }
 
+// InTerm reports whether a term has begun and not ended.
+func (s State) InTerm() bool { return s.Holds() || s == Leaving }
+
 // String returns the state's name for the `notify` program; empty: the state is not notified.
 func (s State) String() string {
 	switch s {

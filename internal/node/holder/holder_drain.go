@@ -1,0 +1,60 @@
+package holder
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"pen/vip"
+)
+
+// A Drain serves a former holder's connections, whose packets the new holder forwards. See
+// drain.Drainer.
+type Drain interface {
+	// Begin is called when the successor holds the addresses, and reports whether a drain has begun.
+	// If so, Serve and Finish follow.
+	Begin(ctx context.Context) bool
+	// Serve returns when the drain is over or ctx ends. Meanwhile it calls allow with each time until
+	// which this node may send.
+	Serve(ctx context.Context, allow func(until time.Time))
+	// Finish is called last. resumed says that this node holds the addresses again, and so keeps the
+	// connections.
+	Finish(resumed bool)
+	// Wait returns when no drain is in progress, or ctx ends.
+	Wait(ctx context.Context)
+}
+
+// drain lets packets pass, without answering for the addresses, until the drain that followed the
+// term is over. If this node may take the addresses first, it returns the new term, and the
+// connections stay.
+func (v *Holder) drain(ctx context.Context, term uint64) (next uint64, resumed bool) {
+	ctx, end := context.WithCancel(ctx)
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		defer end()
+		v.Drain.Serve(ctx, func(until time.Time) {
+			v.Address.SetDesired(vip.Desired{Hold: true, Until: until, Term: term})
+		})
+	})
+	next, resumed = v.awaitTerm(ctx, func(s AnnouncerState) bool { return !s.Answering })
+	end()
+	serving.Wait()
+	if !resumed {
+		v.withdraw(term)
+	}
+	v.Drain.Finish(resumed)
+	return next, resumed
+}
+
+// Unfit returns why this node's connections are better reset than kept when the addresses move:
+// they would hang on a node that is cut off from their clients or servers.
+func (o *Owner) Unfit() error {
+	if problems := o.announcer.State().Problems; len(problems) > 0 {
+		return errors.New(problems[0].Why)
+	}
+	if why := o.impairments.reason(sourceReach); why != "" {
+		return errors.New(why)
+	}
+	return nil
+}
