@@ -112,6 +112,9 @@ const (
 	OptResponseTimeout Option = 84 // milliseconds
 
 	OptLeastConn Option = 85
+
+	OptTransferDrain Option = 86
+	OptSurvive       Option = 87
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -263,6 +266,9 @@ var options = [...]option{
 	OptResponseTimeout: row(4, streams, responseTimeoutOption()),
 
 	OptLeastConn: row(4, proxied, boolOption("leastconn", func(t optionTarget) *bool { return &t.LeastConn })),
+
+	OptTransferDrain: row(4, anyEngine, globalOption(transferDrainOption())),
+	OptSurvive:       row(4, proxied, boolOption("survive", func(t optionTarget) *bool { return &t.Survive })),
 }
 
 // Options returns all options, in the order of their numbers.

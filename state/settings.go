@@ -101,6 +101,7 @@ type Settings struct {
 	Follow       string // the service whose affinity table is consulted first; empty: none; from level 3 on
 	ALPN         string // comma-separated, by preference; empty: HTTP's, if that is parsed; from level 3 on
 	ServerTLS    ServerTLS
+	Survive      bool // long connections and flows outlive the holder; from level 4 on
 }
 
 // Health says how servers are checked, from level 3 on. Times are in milliseconds.
@@ -240,6 +241,8 @@ type Global struct {
 	DrainTimeout int    // how long SIGTERM lets connections finish, in seconds
 	GeoIPDB      string // a database of countries by address; each node has its own under that name; empty: none
 	ACME         ACME
+
+	TransferDrain TransferDrain // from level 4 on; see TransferDrainTime
 }
 
 // Queue configures the waiting of clients while all servers are full, from level 3 on.

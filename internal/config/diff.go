@@ -103,6 +103,7 @@ func globalLines(v *state.View) []settingLine {
 	return append([]settingLine{
 		{fmt.Sprint("control_acl ", v.Global.ControlACL), "control_acl"},
 		{fmt.Sprint("drain_timeout ", v.Global.DrainTimeout), "drain_timeout"},
+		{fmt.Sprint("transfer_drain ", v.Global.TransferDrain.Seconds()), "transfer_drain"},
 		{geo, "geoip_db"},
 	}, acmeLines(v)...)
 }

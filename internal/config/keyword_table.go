@@ -102,6 +102,7 @@ var trafficKeywords = []Keyword{
 	onOff(state.OptNoDelay, "send small writes at once (TCP_NODELAY)"),
 	onOff(state.OptKeepalive, "let the kernel probe idle connections to servers (SO_KEEPALIVE)"),
 	onOff(state.OptTransparent, "connect to servers from the client's address"),
+	surviveKeyword,
 	{
 		Name: "source", Kind: KindReplicated, Negatable: true, PerService: true,
 		Args:  []Arg{{Name: "ADDRESS", Type: TypeHost}},
@@ -158,6 +159,7 @@ var listKeywords = []Keyword{
 	listKeyword(state.OptControlACL, state.OptControlList, "access list of the addresses that may use the control port"),
 	fileKeyword(state.OptGeoIPDB, "FILE", "country database in MaxMind's format, for access list entries with country"),
 	notOriginal(number(state.OptDrainTimeout, seconds(0), "how long connections may take to finish when pen is stopped")),
+	transferDrainKeyword,
 }
 
 // maxConns is the most that the state takes for conn_max.

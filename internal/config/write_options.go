@@ -11,7 +11,7 @@ import (
 var extensionOptions = []state.Option{
 	state.OptProtocol, state.OptConnMax, state.OptClientsMax, state.OptIdle, state.OptPendingMax, state.OptAcceptMax, state.OptBacklog,
 	state.OptKeepalive, state.OptTransparent, state.OptDummy, state.OptIdlers, state.OptSource, state.OptProxyOut, state.OptProxyIn,
-	state.OptResolve, state.OptLeastConn, state.OptFollow, state.OptSlowStart,
+	state.OptResolve, state.OptLeastConn, state.OptFollow, state.OptSlowStart, state.OptSurvive,
 	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSCiphers,
 	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN, state.OptACME,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,

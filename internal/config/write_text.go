@@ -61,6 +61,7 @@ func (w writer) defaultService(s *state.Service, v *state.View, l *Local) {
 	w.originalSettings(s, v, l)
 	w.extensions(s)
 	w.line("drain_timeout %d", v.Global.DrainTimeout)
+	w.line("transfer_drain %d", v.Global.TransferDrain.Seconds())
 	w.text("geoip_db", v.Global.GeoIPDB)
 	for _, l := range acmeLines(v) {
 		w.line("%s", l.text)

@@ -131,6 +131,7 @@ func TestWhatIsWrittenReadsBackAsTheSameState(t *testing.T) {
 		all = append(all,
 			state.Set{Option: state.OptGeoIPDB, Value: state.Text(rapid.SampledFrom([]string{"", "/var/lib/geo.mmdb"}).Draw(t, "geoip_db"))},
 			state.Set{Option: state.OptControlACL, Value: state.Int(number.Draw(t, "control_acl"))},
+			state.Set{Option: state.OptTransferDrain, Value: state.Int(rapid.IntRange(0, state.MaxTransferDrain).Draw(t, "transfer_drain"))},
 			state.Set{Option: state.OptDrainTimeout, Value: state.Int(number.Draw(t, "drain_timeout"))})
 		m := state.New()
 		if r := m.Apply(state.Command{Time: state.At(noon), Ops: all}); r.Err != nil {

@@ -86,6 +86,8 @@ var keywordRows = []keywordRow{
 	{add: "idle_timeout 7", change: "idle_timeout 8"},
 	{add: "idlers 1", change: "idlers 2"},
 	{add: "drain_timeout 7", change: "drain_timeout 8"},
+	{add: "transfer_drain 7", change: "transfer_drain 0", except: newLevel},
+	{add: "survive", change: "no survive", except: newLevel},
 	{add: "tcp_fastclose up", change: "tcp_fastclose both"},
 	{add: "no tcp_nodelay", change: "tcp_nodelay"},
 	{add: "keepalive", change: "no keepalive"},
