@@ -29,6 +29,7 @@ type ownStatus struct {
 	impaired         string            // see SetImpaired
 	holder           HolderStatus
 	addresses        Addresses
+	connections      connectionReport
 	fallback         FallbackStatus
 	fallbackEnabled  bool
 	pastFallbacks    uint64    // how often fallback has ended

@@ -53,6 +53,12 @@ type MemberStatus struct {
 	FallbackEnded   time.Time `json:"fallback_ended,omitzero"`
 	// Addresses are from its last report, also if it is not alive.
 	Addresses Addresses `json:"addresses,omitzero"`
+	// Draining says that it has moved the addresses away, and still serves ConnectionsLeft of its
+	// connections. It has nothing to do with Drained, which keeps a node from holding.
+	Draining        bool `json:"draining"`
+	ConnectionsLeft int  `json:"connections_left"`
+	// MoveObstacle is why a planned move from it would reset its connections; empty: none is known.
+	MoveObstacle string `json:"move_obstacle,omitempty"`
 }
 
 // The values of MemberStatus.Role.
@@ -131,6 +137,7 @@ func (m *MemberStatus) setHolding(p peer) {
 	m.Unreplicated, m.UnreplicatedAge = h.Unreplicated, h.UnreplicatedAge
 	if m.Alive {
 		m.Missing, m.Capacity = h.Missing, max(p.Capacity, 0)
+		m.Draining, m.ConnectionsLeft, m.MoveObstacle = p.Connections.Draining, p.Connections.Left, p.Connections.Obstacle
 	}
 }
 

@@ -26,6 +26,7 @@ type nodeReport struct {
 	Leadership      *leadership            `json:"lead,omitempty"`   // of a leader
 	Holder          *holderStatusJSON      `json:"facts,omitempty"`
 	Addresses       Addresses              `json:"vips,omitzero"`
+	Connections     connectionReport       `json:"conns,omitzero"`
 	Fallback        *fallbackStatusJSON    `json:"alone,omitempty"`     // it holds the address without a quorum
 	FallbackEnabled bool                   `json:"falls,omitempty"`     // fallback is configured
 	PastFallbacks   *pastFallbacks         `json:"was_alone,omitempty"` // nil: none in this process
@@ -107,7 +108,7 @@ func (r *reporter) build() nodeReport {
 	o := nodeReport{
 		Rank: new(r.peerList.Load().rank()), RemovedBy: own.removedBy, Holder: own.holder.pack(now),
 		Fallback: own.fallback.pack(now), FallbackEnabled: own.fallbackEnabled, KeepsToHoldTime: true,
-		CapacityMoves: r.moves.load().ForReport(now), Addresses: own.addresses,
+		CapacityMoves: r.moves.load().ForReport(now), Addresses: own.addresses, Connections: own.connections,
 	}
 	if own.pastFallbacks > 0 {
 		o.PastFallbacks = &pastFallbacks{own.pastFallbacks, now.Sub(own.fallbackEnded).Milliseconds()}
@@ -135,7 +136,7 @@ func (r *reporter) build() nodeReport {
 // no longer one for that peer.
 func (r *reporter) receive(c *raftCore, h transport.Hello, o nodeReport) (counts bool) {
 	o.Why, o.RemovedBy = transport.ReasonText(o.Why), transport.ReasonText(o.RemovedBy)
-	o.Addresses = o.Addresses.bounded()
+	o.Addresses, o.Connections = o.Addresses.bounded(), o.Connections.bounded()
 	if o.Leadership != nil {
 		o.Leadership.Reason = transport.ReasonText(o.Leadership.Reason)
 	}
