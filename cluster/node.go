@@ -51,7 +51,10 @@ type Config struct {
 	AnswerQuery func(ctx context.Context, what string) ([]byte, error)
 	// BeforeTransfer is called before this node transfers the leadership; the successor will have
 	// whatever it proposes. It must return quickly, and may be nil.
-	BeforeTransfer func(context.Context)
+	BeforeTransfer func(ctx context.Context, successor ID)
+	// AfterTransfer is called once for each BeforeTransfer, when the transfer has succeeded, failed
+	// or been called off. It must not block, and may be nil.
+	AfterTransfer func()
 	// Unreplicated returns the client visits that this node has not proposed yet, or does not know
 	// to be committed. They are sent with the release message, see ConsumeUnreplicated. It may be
 	// nil.

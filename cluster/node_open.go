@@ -142,7 +142,7 @@ func (n *Node) buildParts() {
 	n.Transfers = &Transfers{
 		core: core, self: n.Self, leaders: n.leaders, members: n.members, peers: n.peers, peerList: list,
 		replica: n.replica, timeout: n.timeout, running: n.running,
-		before: n.cfg.BeforeTransfer, label: n.label, log: n.log,
+		before: n.cfg.BeforeTransfer, after: n.cfg.AfterTransfer, label: n.label, log: n.log,
 	}
 	n.Fallback = &Fallback{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, generation: n.generation,

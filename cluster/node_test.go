@@ -122,7 +122,7 @@ func (c *testCluster) start(i int) *testNode {
 	}
 	var n *Node
 	if c.beforeTransfer != nil {
-		cfg.BeforeTransfer = func(ctx context.Context) { c.beforeTransfer(ctx, n) }
+		cfg.BeforeTransfer = func(ctx context.Context, _ ID) { c.beforeTransfer(ctx, n) }
 	}
 	n, err := Open(cfg)
 	if err != nil {

@@ -35,9 +35,10 @@ type Transfers struct {
 	peerList *atomic.Pointer[peerList]
 	replica  *replica
 	timeout  *heartbeatTimeout
-	running  context.Context        // ends with Node.Run
-	before   func(context.Context)  // Config.BeforeTransfer
-	label    func(id string) string // names a member in messages
+	running  context.Context           // ends with Node.Run
+	before   func(context.Context, ID) // Config.BeforeTransfer
+	after    func()                    // Config.AfterTransfer
+	label    func(id string) string    // names a member in messages
 	log      *slog.Logger
 
 	pairEvidence func() PeerEvidence // Fallback.PeerEvidence
@@ -97,7 +98,10 @@ func (t *Transfers) transferLeadership(ctx context.Context, c *raftCore, plan tr
 		return err
 	}
 	if t.before != nil {
-		t.before(ctx)
+		t.before(ctx, parseID(plan.to))
+	}
+	if t.after != nil {
+		defer t.after()
 	}
 	if err := t.runTransfer(ctx, c, plan); err != nil {
 		return explainTransferError(err, c.peers.connected(plan.to))

@@ -27,10 +27,15 @@ const (
 
 	// purposeProbe only exchanges hellos. It is never passed to Accept.
 	purposeProbe Purpose = 6
+
+	// PurposeRecords carries the daemon's records of connections. A node below RecordsProtocol
+	// refuses it as a bad hello.
+	PurposeRecords Purpose = 7
 )
 
 var purposes = [...]string{
 	PurposeRaft: "raft", PurposeGossip: "gossip", PurposePeer: "forward", PurposeRelease: "release", PurposeBootstrap: "form", purposeProbe: "probe",
+	PurposeRecords: "records",
 }
 
 func (p Purpose) String() string {
@@ -41,7 +46,7 @@ func (p Purpose) String() string {
 }
 
 // known reports whether this version has such a purpose.
-func (p Purpose) known() bool { return p >= PurposeRaft && p <= purposeProbe }
+func (p Purpose) known() bool { return p >= PurposeRaft && p <= PurposeRecords }
 
 const (
 	// NameMax is how long the name of a cluster or a node may be, in bytes.

@@ -87,8 +87,10 @@ func NewMux(cfg MuxConfig) (*Mux, error) {
 	m.refusals.log = m.log
 	known := addrSet(cfg.Peers)
 	m.knownPeers.Store(&known)
-	for p := PurposeRaft; p < purposeProbe; p++ {
-		m.accepted[p] = make(chan Stream, acceptBacklog)
+	for p := PurposeRaft; p.known(); p++ {
+		if p != purposeProbe {
+			m.accepted[p] = make(chan Stream, acceptBacklog)
+		}
 	}
 	if m.network == nil {
 		m.network = osNetwork{}

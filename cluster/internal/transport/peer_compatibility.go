@@ -10,9 +10,12 @@ import (
 const ProtocolMin uint16 = 1
 
 // ProtocolMax is the newest wire protocol that this program speaks. 2 adds queries to other nodes,
-// see Node.Query. The previous version of the program speaks it too. When adding a protocol, keep
-// supporting this one for that version, see state.NewestLevel.
-const ProtocolMax uint16 = 2
+// see Node.Query, and 3 adds PurposeRecords. When adding a protocol, keep supporting those of the
+// released versions, see state.NewestLevel.
+const ProtocolMax uint16 = 3
+
+// RecordsProtocol is the first wire protocol with PurposeRecords.
+const RecordsProtocol uint16 = 3
 
 // CheckCompatible returns why two nodes must not talk to each other, or nil. It uses only the two
 // hellos.
