@@ -20,6 +20,7 @@ import (
 	"pen/internal/node/holder"
 	"pen/internal/node/notify"
 	"pen/internal/node/reach"
+	"pen/internal/node/records"
 	"pen/internal/node/self"
 	"pen/proxy"
 	"pen/proxy/direct"
@@ -48,6 +49,7 @@ type member struct {
 	proxy    *proxy.Proxy
 	direct   *direct.Forwarder
 
+	records  *records.Exchange
 	owner    *holder.Owner
 	anycast  holder.Announcer // nil without `anycast`
 	tracking tracking
@@ -129,7 +131,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: self.Name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
 		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local), Log: d.log,
 		AnswerQuery:    func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
-		BeforeTransfer: func(ctx context.Context) { d.commands.Flush(ctx) },
+		BeforeTransfer: func(ctx context.Context, successor cluster.ID) { m.beforeTransfer(ctx, successor, d.commands) },
 		Network:        d.clusterNetwork,
 		Unreplicated:   func() state.Command { return d.proxy.UnreplicatedAffinity() },
 	}
@@ -139,8 +141,14 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	if m.node, err = cluster.Open(c); err != nil {
 		return nil, nil, err
 	}
+	m.records = records.New(m.node)
 	m.configureErr.Store(&holder.ErrNotOpen)
 	return m, announcer, nil
+}
+
+// beforeTransfer gives the successor what it needs to take the addresses over.
+func (m *member) beforeTransfer(ctx context.Context, _ cluster.ID, h *commands.Handler) {
+	h.Flush(ctx)
 }
 
 // answerQuery answers another node, see cluster.Node.Query.
@@ -209,6 +217,7 @@ func (m *member) run(ctx context.Context) error {
 	clusterCtx, leave := context.WithCancel(parts)
 	defer leave()
 	group.Go(func() error { return m.node.Run(clusterCtx) })
+	group.Go(func() error { m.records.Run(clusterCtx); return nil })
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
 	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
