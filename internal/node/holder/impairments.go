@@ -10,7 +10,7 @@ import (
 // The sources of impairments that the Owner has itself.
 const (
 	sourceReach     = "reach"
-	sourceStandBack = "stand back"
+	sourceStandBack = "stand back" // also the prefix of the other sources that are no fault
 )
 
 // Impairments keeps the reasons why this node should leave the addresses to another, one for each
@@ -42,6 +42,18 @@ func (i *Impairments) Source(name string) func(why string) {
 		}
 		i.publish(strings.Join(slices.Sorted(maps.Values(i.reasons)), "; "))
 	}
+}
+
+// hasFault reports whether there is a reason other than for standing back.
+func (i *Impairments) hasFault() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for source := range i.reasons {
+		if !strings.HasPrefix(source, sourceStandBack) {
+			return true
+		}
+	}
+	return false
 }
 
 // reason returns the reason of one source.

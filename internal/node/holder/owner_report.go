@@ -64,10 +64,14 @@ func (o *Owner) Impairment(source string) func(why string) { return o.impairment
 // fault; "" ends that.
 func (o *Owner) StandBack(why string) { o.impairments.Source(sourceStandBack)(why) }
 
+// StandBackFor returns a StandBack of its own for the named source.
+func (o *Owner) StandBackFor(source string) func(why string) {
+	return o.impairments.Source(sourceStandBack + " for " + source)
+}
+
 // onlyStandsBack reports whether this node would be eligible but for StandBack.
 func (o *Owner) onlyStandsBack(r Readiness) bool {
-	own := o.impairments.reason(sourceStandBack)
-	if own == "" || r.Impaired != own {
+	if r.Impaired == "" || o.impairments.hasFault() {
 		return false
 	}
 	r.Impaired = ""
