@@ -54,6 +54,7 @@ func (p *Proxy) Configure(view *state.View) error {
 		p.log.Warn("GeoIP database not usable, entries of access lists about countries match as before, or nobody", "err", err)
 	}
 	p.acls = p.acls.Compile(view, p.geoip)
+	p.engine.sources.configure(view, p.opts.Virtual)
 	issued := p.issuedFor(view)
 	var errs []error
 	for _, sv := range view.Services {
@@ -73,6 +74,7 @@ func (p *Proxy) Configure(view *state.View) error {
 		errs = append(errs, err)
 	}
 	p.frontends.Store(&after)
+	p.countForeign()
 	p.setTicketKeys(view)
 	routedTo := view.RoutedTo()
 	for _, f := range after {

@@ -20,14 +20,17 @@ type engineShare struct {
 	log  *slog.Logger
 	opts *Options
 	fileBudget
-	localPorts localports.Ports
-	hooks      atomic.Pointer[Hooks] // never nil
-	dump       atomic.Uint32         // a Dump
-	challenges challenges
-	netMeter   requestMeter // of the goroutine engine
+	localPorts  localports.Ports
+	sharedPorts localports.Shared // of the virtual addresses
+	sources     sources
+	hooks       atomic.Pointer[Hooks] // never nil
+	dump        atomic.Uint32         // a Dump
+	challenges  challenges
+	netMeter    requestMeter // of the goroutine engine
 
 	draining   context.Context // canceled when Drain begins
 	beginDrain context.CancelFunc
+	movedAway  atomic.Bool // the mode is Draining
 
 	mu           sync.Mutex // guards the rest
 	loggedSource netip.Addr // the source address that last could not be bound
@@ -39,6 +42,7 @@ func newEngineShare(opts *Options) *engineShare {
 	share.challenges.askOthers = opts.FindChallenge
 	share.draining, share.beginDrain = context.WithCancel(context.Background())
 	share.hooks.Store(&Hooks{})
+	share.sources.current.Store(&sourceTable{virtual: opts.Virtual})
 	share.localPorts.Current(time.Now()) // reads the port range now, before any chroot
 	return share
 }

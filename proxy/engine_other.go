@@ -2,6 +2,8 @@
 
 package proxy
 
+import "pen/internal/base/inet"
+
 // Outside Linux there are no event loops: the goroutine engine does everything.
 type (
 	engine   = netEngine
@@ -18,3 +20,6 @@ func (e *netEngine) stopEviction()                {}
 
 // goroutineEngine returns the engine itself.
 func (e *netEngine) goroutineEngine() *netEngine { return e }
+
+// udpFlows returns none, since there are no virtual addresses.
+func (e *netEngine) udpFlows() []inet.Flow { return nil }

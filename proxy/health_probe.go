@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync"
 	"syscall"
+	"time"
 
 	"pen/internal/health"
 	"pen/proxy/internal/backend"
@@ -65,16 +66,25 @@ func (h prober) connect(ctx context.Context, v *backend.Server, network, address
 		network = "unix"
 	}
 	d := net.Dialer{KeepAlive: -1}
-	if from := settings.Source.Unmap(); from.IsValid() && v.Path() == "" && from.Is4() == v.Addr().Addr().Is4() {
-		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
-		if network == "udp" {
-			d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
-		}
-	}
 	if how == halfOpen {
 		d.Control = rawconn.WithholdAck(rawconn.PrepareDial)
 	}
-	return d.DialContext(ctx, network, address)
+	to, err := netip.ParseAddrPort(address)
+	if err != nil || !settings.Source.IsValid() || v.Path() != "" || settings.Source.Unmap().Is4() != v.Addr().Addr().Is4() {
+		return d.DialContext(ctx, network, address)
+	}
+	plan := dialPlan{server: v, to: to, source: settings.Source, udp: network == "udp", survives: settings.Survive}
+	var conn net.Conn
+	err = syscall.EADDRNOTAVAIL
+	h.proxy.engine.fromLocalAddr(plan, time.Now(), func(source netip.Addr, port uint16) bool {
+		from := netip.AddrPortFrom(source.Unmap(), port)
+		if d.LocalAddr = net.TCPAddrFromAddrPort(from); plan.udp {
+			d.LocalAddr = net.UDPAddrFromAddrPort(from)
+		}
+		conn, err = d.DialContext(ctx, network, address)
+		return isPortInUse(err)
+	})
+	return conn, err
 }
 
 func unableToCheck(err error) error { return errors.Join(health.ErrUnable, err) }

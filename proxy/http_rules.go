@@ -96,8 +96,9 @@ func (x *httpExchange) suits(f *frontend, v *backend.Server, now state.Time) boo
 }
 
 // fromServer passes the bytes of server v to the Exchange, and returns what the client gets. That is
-// valid until data or *scratch changes.
-func (x *httpExchange) fromServer(scratch *[]byte, data []byte, v *backend.Server) []byte {
+// valid until data or *scratch changes. With reconnect an HTTP/1 client is asked to do so.
+func (x *httpExchange) fromServer(scratch *[]byte, data []byte, v *backend.Server, reconnect bool) []byte {
+	x.AskToClose(reconnect && x.stream == nil)
 	if !x.EditsResponse() {
 		x.FromServer(data)
 		return data

@@ -36,7 +36,7 @@ func (l *loop) accept(ln *listener) {
 	if f == nil || ln.retired.Load() {
 		return
 	}
-	if l.engine.standby.Load() {
+	if l.engine.standby.Load() || ln.path != "" && l.engine.movedAway.Load() {
 		l.resetNewClients(ln, f)
 		return
 	}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"log/slog"
+	"net/netip"
 
 	"golang.org/x/sys/unix"
 
@@ -103,18 +104,19 @@ func (l *loop) dial(c *conn) bool {
 func (l *loop) openServerSocket(c *conn, settings *state.Settings) (fd int32, err errno) {
 	v := c.server
 	if v.Path() != "" {
-		return l.openServerSocketFrom(c, settings, 0)
+		return l.openServerSocketFrom(c, settings, netip.Addr{}, 0)
 	}
-	v.FromLocalPort(l.engine.localPorts.Current(l.now), l.now, func(port uint16) bool {
-		fd, err = l.openServerSocketFrom(c, settings, port)
+	fd, err = -1, unix.EADDRNOTAVAIL
+	l.engine.fromLocalAddr(l.dialPlanFor(c, v, settings), l.now, func(source netip.Addr, port uint16) bool {
+		fd, err = l.openServerSocketFrom(c, settings, source, port)
 		return err == unix.EADDRNOTAVAIL || err == unix.EADDRINUSE
 	})
 	return fd, err
 }
 
-// openServerSocketFrom is openServerSocket from a given local port; 0: the kernel chooses. If
+// openServerSocketFrom is openServerSocket from a given address and port, see bindLocal. If
 // client data is already buffered, it is sent along with the end of the TCP handshake.
-func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint16) (int32, errno) {
+func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, source netip.Addr, port uint16) (int32, errno) {
 	v, eager := c.server, c.half[clientSide].pending != nil
 	family := unix.AF_UNIX
 	if v.Path() == "" {
@@ -134,7 +136,7 @@ func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, port uint
 			setFlag(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, true)
 		}
 		setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true) // see localports.Rotation; also blocks no listener's bind
-		if err := l.bindLocal(fd, family, c, v, port); err != 0 {
+		if err := l.bindLocal(fd, family, c, v, source, port); err != 0 {
 			closeFD(fd)
 			return -1, err
 		}

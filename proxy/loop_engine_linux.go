@@ -127,7 +127,7 @@ func (e *engine) stopAccepting() {
 	for _, ln := range *e.listeners.Load() {
 		ln.mu.Lock()
 		ln.unregister(e)
-		_ = ln.dropInKernel(true) // on failure new clients are reset shortly
+		_ = ln.dropInKernel(dropAll) // on failure new clients are reset shortly
 		ln.mu.Unlock()
 	}
 }

@@ -210,6 +210,3 @@ func (p *Proxy) WaitIdle(ctx context.Context) {
 	p.wakeIdlers()
 	p.engine.waitIdle(ctx)
 }
-
-// ConnsLeft is how many connections there are.
-func (p *Proxy) ConnsLeft() int { return int(p.engine.conns.Load()) }

@@ -123,7 +123,7 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 		} else if data := l.readOnce(c, src, dst, l.buf); len(data) > 0 {
 			left -= len(data)
 			l.pool.discard(&h.repeat)
-			if data = h.fromServer(&l.requests, data, c.server); len(data) > 0 {
+			if data = h.fromServer(&l.requests, data, c.server, l.engine.movedAway.Load()); len(data) > 0 {
 				l.writeOnce(c, src, dst, data)
 			} else {
 				dst.flags |= written // the next read does not bring the first byte

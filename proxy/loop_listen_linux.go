@@ -17,10 +17,11 @@ import (
 // listener is a listening socket and the service that it feeds.
 type listener struct {
 	listenAddr
-	fd   int32
-	id   int32 // identifies it in epoll events
-	name string
-	file os.FileInfo // identifies the file of a Unix socket, see unlink
+	fd    int32
+	id    int32 // identifies it in epoll events
+	name  string
+	bound netip.AddrPort // with the port that the kernel may have chosen
+	file  os.FileInfo    // identifies the file of a Unix socket, see unlink
 
 	virtual bool // a virtual address: may be on another node
 
@@ -39,7 +40,7 @@ type listener struct {
 
 	mu         sync.Mutex // guards which epoll sets it is in
 	registered bool
-	dropping   bool // the kernel drops what new clients send
+	dropping   dropFilter
 	backlog    int
 	noDelay    bool
 }
@@ -52,24 +53,25 @@ func (ln *listener) String() string { return ln.name }
 func (e *engine) open(at listenAddr, settings *state.Settings, others map[listenAddr]*listener) (*listener, error) {
 	ln := &listener{listenAddr: at, fd: -1, backlog: settings.Backlog, noDelay: settings.NoDelay}
 	ln.virtual = at.path == "" && e.opts.isVirtual(at.addr.Addr())
-	standby := e.standby.Load()
+	filter := e.filterFor(ln)
 	bind := ln.bind
 	if at.udp {
-		bind = func(overlapping []*listener, standby bool) error {
-			return ln.bindUDP(e.loopCount(), overlapping, standby)
+		bind = func(overlapping []*listener, filter dropFilter) error {
+			return ln.bindUDP(e.loopCount(), overlapping, filter)
 		}
 	}
 	inherited, err := ln.inherit(e.opts.Inherited)
 	if !inherited {
-		err = bind(nil, standby)
+		err = bind(nil, filter)
 	}
 	if errors.Is(err, unix.EADDRINUSE) && at.path == "" {
 		e.closeDrainingOn(at.addr.Port())
-		err = bind(overlappingListeners(at, others), standby)
+		err = bind(overlappingListeners(at, others), filter)
 	}
 	if err != nil {
 		return nil, err
 	}
+	ln.bound = localAddress(int(ln.fd))
 	e.forceFiles(int64(len(ln.sockets()) - 1)) // the first comes out of the reserve
 	e.mu.Lock()
 	e.lastID++
@@ -84,7 +86,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 // as 0.0.0.0:80 does with 10.0.0.1:80. They share the port by SO_REUSEPORT only for the moment of
 // the bind, so that no other process can take it. On a standby the drop filter is attached before
 // listen, so no client is ever answered.
-func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
+func (ln *listener) bind(overlapping []*listener, filter dropFilter) (err error) {
 	domain := unix.AF_UNIX
 	if ln.path == "" {
 		domain = addressFamily(ln.addr)
@@ -116,8 +118,8 @@ func (ln *listener) bind(overlapping []*listener, standby bool) (err error) {
 	if err = unix.Bind(fd, socketAddress(ln.addr)); err != nil {
 		return err
 	}
-	ln.dropping = false
-	_ = ln.dropInKernel(standby) // applyStandby retries, and logs a failure
+	ln.dropping = dropNone
+	_ = ln.dropInKernel(filter) // applyStandby retries, and logs a failure
 	if err = unix.Listen(fd, ln.backlog); err != nil {
 		return err
 	}
@@ -252,7 +254,7 @@ func (ln *listener) register(e *engine) {
 	if e.paused.Load() || ln.registered || ln.suspended.Load() || ln.retired.Load() || ln.frontend.Load() == nil || len(loops) == 0 {
 		return
 	}
-	if e.standby.Load() && ln.dropping {
+	if e.standby.Load() && ln.dropping == dropAll {
 		return
 	}
 	ln.registered = true
@@ -298,7 +300,7 @@ func (e *engine) retire(ln *listener) {
 	ln.unregister(e)
 	shared := ln.shared
 	if !shared {
-		_ = ln.dropInKernel(true) // or a connect between the last accept and the close is reset
+		_ = ln.dropInKernel(dropAll) // or a connect between the last accept and the close is reset
 	}
 	ln.mu.Unlock()
 	e.mu.Lock()

@@ -53,6 +53,15 @@ var callTimeout = 100 * time.Millisecond
 // callLoops runs f in every loop and returns the results. A loop that does not answer in time is
 // left out, so the results may be incomplete, but each is consistent.
 func callLoops[T any](e *engine, f func(*loop) T) []T {
+	late := time.NewTimer(callTimeout)
+	defer late.Stop()
+	return callLoopsUntil(e, late.C, f)
+}
+
+// awaitLoops is callLoops for results that must be complete.
+func awaitLoops[T any](e *engine, f func(*loop) T) []T { return callLoopsUntil(e, nil, f) }
+
+func callLoopsUntil[T any](e *engine, late <-chan time.Time, f func(*loop) T) []T {
 	loops := e.runningLoops()
 	answers := make(chan T, len(loops))
 	asked := 0
@@ -61,14 +70,12 @@ func callLoops[T any](e *engine, f func(*loop) T) []T {
 			asked++
 		}
 	}
-	late := time.NewTimer(callTimeout)
-	defer late.Stop()
 	all := make([]T, 0, asked)
 	for range asked {
 		select {
 		case a := <-answers:
 			all = append(all, a)
-		case <-late.C:
+		case <-late:
 			return all
 		}
 	}

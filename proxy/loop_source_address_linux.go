@@ -9,19 +9,29 @@ import (
 	"pen/state"
 )
 
+// dialPlanFor says from where c connects to v. Parsed HTTP cannot survive, so it has no use for a
+// virtual address.
+func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings) dialPlan {
+	p := dialPlan{server: v, to: v.Addr(), source: settings.Source, udp: c.phase == phaseFlow, survives: settings.Survive}
+	if p.survives && !c.half[clientSide].is(speaksHTTP) {
+		p.source = l.engine.sources.survivalSource(settings, v)
+	}
+	return p
+}
+
 // bindLocal binds a server-side socket of c to the source address or, with transparent, to the
 // client's address. If that address is unavailable, it is logged and left out. With port 0 the
 // choice is left to connect, so the port need only be unused towards this server. The only error is
 // that of binding a given port.
-func (l *loop) bindLocal(fd int32, family int, c *conn, v *backend.Server, port uint16) errno {
-	if settings := c.frontend.settings.Load(); settings.Source.IsValid() || settings.Transparent {
+func (l *loop) bindLocal(fd int32, family int, c *conn, v *backend.Server, source netip.Addr, port uint16) errno {
+	if settings := c.frontend.settings.Load(); source.IsValid() || settings.Transparent && !settings.Source.IsValid() {
 		setFlag(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, true)
-		err := l.bindAddress(fd, family, c, settings, port)
+		err := l.bindAddress(fd, family, c, source, port)
 		switch {
 		case err == 0, err == unix.EADDRINUSE && port != 0:
 			return err
-		case settings.Source.IsValid():
-			l.engine.logSourceUnavailable(settings.Source, err)
+		case source.IsValid():
+			l.engine.logSourceUnavailable(source, err)
 		default:
 			c.frontend.logNotTransparent(v, c.client, err)
 		}
@@ -36,9 +46,9 @@ func (l *loop) bindLocal(fd int32, family int, c *conn, v *backend.Server, port 
 	return l.bindTo(fd, family, netip.AddrPortFrom(anywhere, port))
 }
 
-func (l *loop) bindAddress(fd int32, family int, c *conn, settings *state.Settings, port uint16) errno {
-	if settings.Source.IsValid() {
-		return l.bindTo(fd, family, netip.AddrPortFrom(settings.Source, port))
+func (l *loop) bindAddress(fd int32, family int, c *conn, source netip.Addr, port uint16) errno {
+	if source.IsValid() {
+		return l.bindTo(fd, family, netip.AddrPortFrom(source, port))
 	}
 	return l.bindClient(fd, family, c.client, port)
 }

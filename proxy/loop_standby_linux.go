@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"errors"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -30,6 +31,7 @@ func (e *engine) enterStandby() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
 	e.standby.Store(true)
+	e.movedAway.Store(false)
 	for _, ln := range *e.listeners.Load() {
 		ln.applyStandby(e)
 	}
@@ -56,7 +58,7 @@ func (e *engine) enterStandby() {
 // isStandby reports whether the engine stands by.
 func (e *engine) isStandby() bool { return e.standby.Load() }
 
-// applyStandby makes ln serve or stand by, as the engine does. open publishes a listener before it
+// applyStandby makes ln serve, drain or stand by, as the engine does. open publishes a listener before it
 // calls this, so a concurrent change of role cannot miss it.
 func (ln *listener) applyStandby(e *engine) {
 	ln.mu.Lock()
@@ -66,7 +68,7 @@ func (ln *listener) applyStandby(e *engine) {
 		if standby {
 			ln.unregister(e)
 		}
-		err = ln.dropInKernel(standby)
+		err = ln.dropInKernel(e.filterFor(ln))
 	}
 	ln.mu.Unlock()
 	if err != 0 {
@@ -76,34 +78,66 @@ func (ln *listener) applyStandby(e *engine) {
 	ln.register(e)
 }
 
-// dropAllFilter is a filter that lets no packet through.
-var dropAllFilter = unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
+// dropFilter says which packets to a listener the kernel drops.
+type dropFilter uint8
 
-// dropInKernel attaches or removes a socket filter that drops all packets to the listener. An
+const (
+	dropNone dropFilter = iota
+	dropSYN             // only those that begin a connection, unless they come from this machine
+	dropAll
+)
+
+// dropPrograms are the filters' programs. That of a TCP socket sees a packet from its TCP header on.
+var dropPrograms = [...][]unix.SockFilter{
+	dropAll: {{Code: unix.BPF_RET | unix.BPF_K}},
+	dropSYN: {
+		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: 13},    // the flags
+		{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: 0x12}, // SYN and ACK
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: 0x02, Jf: 3},
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: 1<<32 - 0x1000 + 28}, // SKF_AD_OFF + SKF_AD_HATYPE
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.ARPHRD_LOOPBACK, Jt: 1},
+		{Code: unix.BPF_RET | unix.BPF_K},
+		{Code: unix.BPF_RET | unix.BPF_K, K: math.MaxUint32},
+	},
+}
+
+// filterFor returns the filter that ln needs in the engine's mode. A draining node opens a flow
+// for any datagram that reaches it: its sender may have had one until a moment ago.
+func (e *engine) filterFor(ln *listener) dropFilter {
+	switch {
+	case e.standby.Load():
+		return dropAll
+	case e.movedAway.Load() && !ln.udp:
+		return dropSYN
+	}
+	return dropNone
+}
+
+// dropInKernel attaches, replaces or removes the socket filter of the listener. An
 // unanswered client retransmits a second later and reaches the new listener or another node.
 // Without the filter it would be reset, or hang in the backlog of a standby. The caller holds mu
 // once the listener is published.
-func (ln *listener) dropInKernel(on bool) errno {
-	if ln.path != "" || ln.dropping == on {
+func (ln *listener) dropInKernel(filter dropFilter) errno {
+	if ln.path != "" || ln.dropping == filter {
 		return 0
 	}
 	for _, fd := range ln.sockets() {
-		if err := setDropFilter(int(fd), on); err != nil && (on || !errors.Is(err, unix.ENOENT)) {
+		if err := setDropFilter(int(fd), filter); err != nil && (filter != dropNone || !errors.Is(err, unix.ENOENT)) {
 			no, _ := errors.AsType[errno](err) // setsockopt fails with an errno
 			return cmp.Or(no, unix.EINVAL)
 		}
 	}
-	ln.dropping = on
-	if !on {
+	ln.dropping = filter
+	if filter == dropNone {
 		ln.filtered.Add(1)
 	}
 	return 0
 }
 
-// setDropFilter attaches or removes the filter that drops every packet to a socket.
-func setDropFilter(fd int, on bool) error {
-	if on {
-		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &dropAllFilter})
+// setDropFilter attaches, replaces or removes the filter of a socket.
+func setDropFilter(fd int, filter dropFilter) error {
+	if program := dropPrograms[filter]; program != nil {
+		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 	}
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0)
 }
@@ -133,7 +167,7 @@ func (ln *listener) resetBacklog(client *sockaddr, limit int) {
 	}
 }
 
-// resetNewClients is accept on a node that stands by.
+// resetNewClients is accept on a node that stands by, or at a Unix socket of one that drains.
 func (l *loop) resetNewClients(ln *listener, f *frontend) {
 	ln.resetBacklog(&l.addr, f.settings.Load().AcceptMax)
 	ln.resume(l.engine)

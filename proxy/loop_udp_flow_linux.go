@@ -104,10 +104,22 @@ func (l *loop) connectFlow(c *conn) bool {
 }
 
 // newFlowSocket returns a UDP socket for c that is connected to v.
-func (l *loop) newFlowSocket(c *conn, v *backend.Server) (int32, errno) {
+func (l *loop) newFlowSocket(c *conn, v *backend.Server) (fd int32, err errno) {
 	if v.Path() != "" {
 		return -1, unix.EPROTONOSUPPORT
 	}
+	found := l.engine.fromLocalAddr(l.dialPlanFor(c, v, c.frontend.settings.Load()), l.now, func(source netip.Addr, port uint16) bool {
+		fd, err = l.newFlowSocketFrom(c, v, source, port)
+		return err == unix.EADDRINUSE
+	})
+	if !found {
+		return -1, unix.EAGAIN // as connect says when no port is free
+	}
+	return fd, err
+}
+
+// newFlowSocketFrom is newFlowSocket from a given address and port, see bindLocal.
+func (l *loop) newFlowSocketFrom(c *conn, v *backend.Server, source netip.Addr, port uint16) (int32, errno) {
 	family := l.setAddr(v.Addr())
 	n, err := retrySyscall(unix.SYS_SOCKET, uintptr(family), unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0, 0, 0)
 	if err != 0 {
@@ -115,7 +127,10 @@ func (l *loop) newFlowSocket(c *conn, v *backend.Server) (int32, errno) {
 	}
 	fd := int32(n)
 	enableICMPErrors(fd, family)
-	l.bindLocal(fd, family, c, v, 0)
+	if err := l.bindLocal(fd, family, c, v, source, port); err != 0 {
+		closeFD(fd)
+		return -1, err
+	}
 	l.setAddr(v.Addr())
 	if err := connect(fd, &l.addr); err != 0 {
 		closeFD(fd)

@@ -25,7 +25,7 @@ func (ln *listener) socket(l *loop) int32 {
 // bindUDP creates one SO_REUSEPORT socket for each of n loops. The kernel delivers all datagrams
 // from one client port to the same socket. The first is bound without SO_REUSEPORT, so that the
 // bind fails if another process has the port, even a second pen. For overlapping see bind.
-func (ln *listener) bindUDP(n int, overlapping []*listener, standby bool) (err error) {
+func (ln *listener) bindUDP(n int, overlapping []*listener, filter dropFilter) (err error) {
 	ln.domain = addressFamily(ln.addr)
 	ln.anyAddr = ln.addr.Addr().IsUnspecified()
 	ln.udpSockets, ln.floodStates = nil, make([]floodState, n)
@@ -44,7 +44,7 @@ func (ln *listener) bindUDP(n int, overlapping []*listener, standby bool) (err e
 			return err
 		}
 		ln.udpSockets = append(ln.udpSockets, int32(fd))
-		if err := ln.prepareUDP(fd, standby); err != nil {
+		if err := ln.prepareUDP(fd, filter); err != nil {
 			return err
 		}
 		if i > 0 || len(overlapping) > 0 {
@@ -60,14 +60,14 @@ func (ln *listener) bindUDP(n int, overlapping []*listener, standby bool) (err e
 			}
 		}
 	}
-	ln.fd, ln.dropping = ln.udpSockets[0], standby
+	ln.fd, ln.dropping = ln.udpSockets[0], filter
 	ln.name = localAddress(int(ln.fd)).String()
 	return nil
 }
 
 // prepareUDP sets the socket options needed before bind. On a standby that includes the drop
 // filter, so that no datagram is ever received.
-func (ln *listener) prepareUDP(fd int, standby bool) error {
+func (ln *listener) prepareUDP(fd int, filter dropFilter) error {
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) != nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) // capped by net.core.rmem_max
 	}
@@ -83,8 +83,8 @@ func (ln *listener) prepareUDP(fd int, standby bool) error {
 			return err
 		}
 	}
-	if standby {
-		return setDropFilter(fd, true)
+	if filter != dropNone {
+		return setDropFilter(fd, filter)
 	}
 	return nil
 }

@@ -220,7 +220,11 @@ func mapped(a [4]byte) (b [16]byte) {
 
 // sender returns the source address of datagram i.
 func (p *packets) sender(i int) (addr [16]byte, port uint16, scope uint32) {
-	name := &p.names[i]
+	return senderOf(&p.names[i])
+}
+
+// senderOf reads an address of either family in the kernel's format.
+func senderOf(name *unix.RawSockaddrInet6) (addr [16]byte, port uint16, scope uint32) {
 	if name.Family == unix.AF_INET {
 		sa := (*unix.RawSockaddrInet4)(unsafe.Pointer(name))
 		return mapped(sa.Addr), hostPort(&sa.Port), 0

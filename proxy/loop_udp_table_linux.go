@@ -1,6 +1,10 @@
 package proxy
 
-import "golang.org/x/sys/unix"
+import (
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
 
 // flowKey identifies a flow by source and destination. One loop receives all datagrams of a flow,
 // so its table needs no lock.
@@ -18,7 +22,8 @@ type flow struct {
 	name        unix.RawSockaddrInet6 // the sender, in the kernel's format
 	size        uint32                // length of name
 	listener    *listener
-	header      []byte // PROXY header for each datagram to the server; nil: none
+	source      netip.AddrPort // of the socket to the server; invalid: not asked for yet
+	header      []byte         // PROXY header for each datagram to the server; nil: none
 	service     *serviceFlows
 	client      *clientFlows
 	links       [2]flowLinks

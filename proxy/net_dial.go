@@ -68,8 +68,15 @@ func (c *netConn) dialWith(ctx context.Context, v *backend.Server, how tcpHandsh
 		d := dialer(settings)
 		return dialUnix(ctx, &d, v.Path())
 	}
-	v.FromLocalPort(c.engine.localPorts.Current(time.Now()), time.Now(), func(port uint16) bool {
-		conn, err = c.dialFrom(ctx, v, settings, port, how)
+	return c.dialFromAnyPort(ctx, v, settings, how)
+}
+
+// dialFromAnyPort connects over TCP or UDP from a local port that is free.
+func (c *netConn) dialFromAnyPort(ctx context.Context, v *backend.Server, settings *state.Settings, how tcpHandshake) (conn net.Conn, err error) {
+	plan := dialPlan{server: v, to: v.Addr(), source: settings.Source, udp: settings.Protocol == state.UDP, survives: settings.Survive}
+	err = syscall.EADDRNOTAVAIL
+	c.engine.fromLocalAddr(plan, time.Now(), func(source netip.Addr, port uint16) bool {
+		conn, err = c.dialFrom(ctx, v, settings, netip.AddrPortFrom(source, port), how)
 		return isPortInUse(err)
 	})
 	return conn, err
@@ -88,14 +95,14 @@ func dialer(settings *state.Settings) net.Dialer {
 	return d
 }
 
-// dialFrom connects from a given local port; 0: the system chooses. If the local address is
-// unavailable it connects without it, as the original pen does.
-func (c *netConn) dialFrom(ctx context.Context, v *backend.Server, settings *state.Settings, port uint16, how tcpHandshake) (net.Conn, error) {
+// dialFrom connects from a given source address and port; the system chooses what is missing. If the
+// address is unavailable it connects without it, as the original pen does.
+func (c *netConn) dialFrom(ctx context.Context, v *backend.Server, settings *state.Settings, from netip.AddrPort, how tcpHandshake) (net.Conn, error) {
 	d, network := dialer(settings), "tcp"
 	if settings.Protocol == state.UDP {
 		network = "udp"
 	}
-	sourceFallback := c.setLocalAddr(&d, network, v, settings, port)
+	sourceFallback := c.setLocalAddr(&d, network, v, settings, from)
 	connect := func() (net.Conn, error) {
 		if how == halfOpen {
 			d.Control = rawconn.WithholdAck(d.Control)
@@ -104,7 +111,7 @@ func (c *netConn) dialFrom(ctx context.Context, v *backend.Server, settings *sta
 	}
 	conn, err := connect()
 	if failed, ok := errors.AsType[*os.SyscallError](err); d.LocalAddr != nil && (ok && failed.Syscall == "bind" || sourceFallback.refused != nil) {
-		if port != 0 {
+		if from.Port() != 0 && errors.Is(err, syscall.EADDRINUSE) {
 			return nil, syscall.EADDRINUSE // another port may do
 		}
 		sourceFallback.note(cmp.Or(sourceFallback.refused, err))
@@ -128,10 +135,12 @@ type sourceFallback struct {
 
 // setLocalAddr sets the dialer's local port and address: the source address or, with transparent,
 // the client's.
-func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *backend.Server, settings *state.Settings, port uint16) *sourceFallback {
-	local, w := settings.Source.Unmap(), &sourceFallback{}
+func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *backend.Server, settings *state.Settings, from netip.AddrPort) *sourceFallback {
+	local, port, w := from.Addr().Unmap(), from.Port(), &sourceFallback{}
+	transparent := settings.Transparent && !settings.Source.IsValid()
+	wanted := local.IsValid() || transparent
 	w.note = func(err error) { c.engine.logSourceUnavailable(local, err) }
-	if !local.IsValid() && settings.Transparent {
+	if transparent {
 		local = c.client.Unmap()
 		w.note = func(err error) { c.frontend.logNotTransparent(v, local, plainError(err)) }
 		d.Control = func(network, address string, raw syscall.RawConn) error {
@@ -139,7 +148,6 @@ func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *backend.Server,
 			return cmp.Or(w.refused, rawconn.PrepareDial(network, address, raw))
 		}
 	}
-	wanted := settings.Source.IsValid() || settings.Transparent
 	if wanted && (!local.IsValid() || local.Is4() != v.Addr().Addr().Is4()) {
 		w.note(syscall.EAFNOSUPPORT)
 		d.Control, local = rawconn.PrepareDial, netip.Addr{}
@@ -147,7 +155,7 @@ func (c *netConn) setLocalAddr(d *net.Dialer, network string, v *backend.Server,
 	switch {
 	case local.IsValid() && network == "udp":
 		d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(local, port))
-	case local.IsValid() || port != 0:
+	case network == "tcp" && (local.IsValid() || port != 0):
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(local, port))
 	}
 	return w

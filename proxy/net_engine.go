@@ -134,6 +134,15 @@ func (e *netEngine) activate() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.standby = false
+	e.movedAway.Store(false)
+}
+
+// enterDraining resets new clients from now on, and reports whether it does: a standby stays one.
+func (e *netEngine) enterDraining() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.movedAway.Store(!e.standby)
+	return !e.standby
 }
 
 // enterStandby resets every connection, and every new client from now on. It returns when no
@@ -143,6 +152,7 @@ func (e *netEngine) enterStandby() {
 	defer e.standbyMu.Unlock()
 	e.mu.Lock()
 	e.standby = true
+	e.movedAway.Store(false)
 	for c := range e.conns {
 		c.setCause(NodeStandsBy)
 		if c.isStream {

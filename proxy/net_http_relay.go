@@ -318,7 +318,7 @@ func (h *httpConn) writeResponse(data []byte, after error) (http1.Step, error) {
 		h.xmu.Unlock()
 		return http1.Relay, nil
 	}
-	data = h.fromServer(scratch, data, h.server)
+	data = h.fromServer(scratch, data, h.server, h.engine.movedAway.Load())
 	awaited := h.ResponseTimeout() > 0
 	h.writing, h.serverErr = true, after
 	h.xmu.Unlock()

@@ -166,7 +166,7 @@ func (e *netEngine) acceptLoop(ctx context.Context, ln *netListener) {
 			continue
 		}
 		conn, err := ln.Accept()
-		if err == nil && e.isStandby() {
+		if err == nil && (e.isStandby() || e.movedAway.Load()) {
 			e.releaseAdmission(f)
 			f.resetByStandby.Add(1)
 			resetConn(conn)

@@ -252,7 +252,7 @@ func (e *netEngine) evict(ctx context.Context, f *frontend, except *netConn) boo
 // used flow.
 func (c *netConn) dialFlow(ctx context.Context, v *backend.Server, settings *state.Settings) (conn net.Conn, err error) {
 	for range localports.MaxTries {
-		conn, err = c.dialFrom(ctx, v, settings, 0, fullHandshake)
+		conn, err = c.dialFromAnyPort(ctx, v, settings, fullHandshake)
 		if !errors.Is(err, syscall.EAGAIN) && !isPortInUse(err) {
 			return c.withDatagramHeader(conn, settings), err
 		}

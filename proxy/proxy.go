@@ -123,6 +123,9 @@ type Proxy struct {
 	background sync.WaitGroup // services that run
 	health     *backend.Monitor
 
+	drainBegun wait.Signal // wakes runReconnectSweep
+	foreign    foreignConns
+
 	ticketRing     certs.Tickets
 	ticketKeys     atomic.Pointer[[]state.TicketKey] // as the state has them
 	ticketCheck    wait.Signal                       // wakes runTicketRotation
@@ -175,6 +178,7 @@ type frontend struct {
 	openListeners  atomic.Pointer[listenerList] // notified when a slot becomes free; nil: none
 	lastAccepted   atomic.Pointer[listener]     // the listener that accepted last, if there are several
 	conns          atomic.Int64                 // connections, and accepts under way
+	foreign        atomic.Int64                 // of those, the ones on draining nodes
 	draining       atomic.Int32                 // retired listeners at which clients still wait
 	accepted       atomic.Uint64                // clients
 	noResources    atomic.Uint64                // clients sent away for lack of descriptors or memory
@@ -216,7 +220,7 @@ func New(opts Options) *Proxy {
 	if opts.Log == nil {
 		opts.Log = discardLog
 	}
-	p := &Proxy{opts: opts, log: opts.Log, files: newServiceFiles(), prepared: map[listenAddr]*listener{}, ticketCheck: wait.NewSignal()}
+	p := &Proxy{opts: opts, log: opts.Log, files: newServiceFiles(), prepared: map[listenAddr]*listener{}, ticketCheck: wait.NewSignal(), drainBegun: wait.NewSignal()}
 	p.frontends.Store(&map[string]*frontend{})
 	p.geoip = acl.NewCountries(opts.Log)
 	p.engine = newEngine(p)
@@ -245,6 +249,8 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.background.Go(func() { p.runTicketRotation(base) })
 	p.background.Go(func() { p.geoip.Watch(base) })
 	p.background.Go(func() { p.health.Run(base) })
+	p.background.Go(func() { p.runReconnectSweep(base) })
+	p.background.Go(func() { p.engine.sources.refresh(base) })
 	err := p.engine.run(ctx)
 	p.closeListeners()
 	stop() // the services now flush their last changes to the state

@@ -15,6 +15,13 @@ const (
 	// Entering it resets every connection, including those without a server yet and those in the
 	// listen backlog. The reset goes to clients and servers; Unix sockets are just closed.
 	Standby
+
+	// Draining serves the connections that there are, after the addresses have moved to another node.
+	// New connects get no answer, except those from this machine; those that the kernel has already
+	// answered are served. HTTP clients are asked to reconnect between requests. For Unix sockets,
+	// health checks and all else that only one node may do, it is like Standby. It can be entered only
+	// from Serving.
+	Draining
 )
 
 // SetMode changes the mode, effective when it returns: on Standby no connection is left. A change
@@ -25,14 +32,21 @@ func (p *Proxy) SetMode(m Mode) {
 		for _, f := range *p.frontends.Load() {
 			f.backend.UnconfirmMarks()
 		}
+		p.EndMove()
 		p.engine.activate()
 		p.ticketCheck.Send()
 		p.wakeIdlers()
 	case Standby:
 		p.engine.enterStandby()
+		p.EndMove()
+	case Draining:
+		if p.engine.enterDraining() {
+			p.drainBegun.Send()
+			p.wakeIdlers()
+		}
 	}
 	p.health.Update()
 }
 
-// serving reports whether clients are accepted.
-func (p *Proxy) serving() bool { return !p.engine.isStandby() }
+// serving reports whether the mode is Serving.
+func (p *Proxy) serving() bool { return !p.engine.isStandby() && !p.engine.movedAway.Load() }

@@ -54,6 +54,7 @@ func (c *ConnStats) ClientAddr() netip.Addr { return inet.Canonical(c.client) }
 type ServiceStats struct {
 	Current int // index of the server tried last
 	Used    int // connection slots in use
+	Foreign int // of those, by the connections of draining nodes
 	Last    int // the connection slot used last
 	Max     int // connection slots there are
 
@@ -259,6 +260,8 @@ func (p *Proxy) Stats(service string) ServiceStats {
 	}
 	f.clientStats(&st)
 	st.Max, st.Used, st.Last = f.connNumbers.usage()
+	st.Foreign = int(f.foreign.Load())
+	st.Used += st.Foreign
 	st.Recent, st.RecentAge = f.backend.Affinity().Pending(p.opts.Clock.At(time.Now()))
 	st.Pipes, st.Buffers = p.engine.buffersInUse()
 	return st

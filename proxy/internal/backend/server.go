@@ -34,6 +34,7 @@ type Server struct {
 	label atomic.Pointer[string] // the configured name; nil: none
 
 	conns         atomic.Int64 // connections and attempts; the limits apply to this
+	foreign       atomic.Int64 // of these, see Service.AddForeign
 	unanswered    atomic.Int64 // of these, see Service.AddUnanswered
 	connects      atomic.Int64 // of these, attempts under way
 	failedTries   atomic.Int32 // connects by checks and the retrier that have failed in a row
@@ -112,6 +113,7 @@ func (v *Server) release() { v.conns.Add(-1) }
 func (v *Server) stats() ServerStats {
 	st := ServerStats{
 		Conns:    int(v.conns.Load()),
+		Foreign:  int(v.foreign.Load()),
 		Sent:     v.sent.Load(),
 		Received: v.received.Load(),
 		Attempts: v.attempts.Load(),

@@ -10,6 +10,7 @@ import (
 // ServerStats are the statistics of one server on this node.
 type ServerStats struct {
 	Conns    int        // connections and attempts
+	Foreign  int        // of those, the ones on draining nodes
 	Sent     uint64     // bytes read from clients for it
 	Received uint64     // bytes read from it
 	Attempts uint64     // connects begun

@@ -145,6 +145,15 @@ func (t *Table) Add(addr netip.Addr, now time.Duration) {
 	}
 }
 
+// Adjust changes a client's connections by n, without checking the limits.
+func (t *Table) Adjust(addr netip.Addr, n int, now time.Duration) {
+	s, set, key := t.lock(addr)
+	defer s.mu.Unlock()
+	if e := t.find(set, &key, now); e != nil {
+		e.conns = max(e.conns+int32(n), 0)
+	}
+}
+
 // Release ends the count of a connection that was admitted or added.
 func (t *Table) Release(addr netip.Addr) {
 	s, set, key := t.lock(addr)

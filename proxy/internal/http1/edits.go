@@ -130,7 +130,39 @@ func (e *Edits) checkTrailer(fields []byte) Fault {
 }
 
 // EditsResponse reports whether the server's bytes must go to EditResponses instead of FromServer.
-func (x *Exchange) EditsResponse() bool { return x.requests.edits.response || x.heldHead != nil }
+func (x *Exchange) EditsResponse() bool {
+	return x.requests.edits.response || x.heldHead != nil || x.asksToClose && !x.lastOne
+}
+
+// AskToClose says whether the client is to end its connection. The next response after which nothing
+// is due then gets "Connection: close", and IsLast becomes true.
+func (x *Exchange) AskToClose(ask bool) { x.asksToClose = ask }
+
+// closesAfter reports whether the response with this head, which has just been parsed, may be the
+// last. A step of a login that needs the same connection may not.
+func (x *Exchange) closesAfter(head []byte) bool {
+	line, _ := cutLine(head)
+	status := statusOf(trimLineEnd(line))
+	return status >= 200 && endsHead(head) && !x.queue.switched && (!x.HasLogin() || status != 401 && status != 407)
+}
+
+// withClose edits the response head at out[begin:] so that it ends the connection. The field comes
+// first, since some clients read only one of that name.
+func withClose(out []byte, begin int) []byte {
+	line, fields := cutLine(bytes.Clone(out[begin:]))
+	out = append(out[:begin+len(line)], "Connection: close\r\n"...)
+	dropped := false
+	for line := range bytes.Lines(fields) {
+		if line[0] != ' ' && line[0] != '\t' { // else it continues the field before
+			name, value, _ := bytes.Cut(trimLineEnd(line), []byte(":"))
+			dropped = equalFold(name, "Keep-Alive") || equalFold(name, "Connection") && (listsClose(value) || bytes.Contains(bytes.ToLower(value), []byte("keep-alive")))
+		}
+		if !dropped {
+			out = append(out, line...)
+		}
+	}
+	return out
+}
 
 // ResponseTimeout returns the Timeout of the request whose response head is due, or 0.
 func (x *Exchange) ResponseTimeout() time.Duration {
@@ -153,6 +185,7 @@ func (x *Exchange) EditResponses(scratch *[]byte, b []byte, cookie string) []byt
 			continue
 		}
 		begin, whole := at, p.BetweenResponses() || x.heldHead != nil // else it began before there were edits
+		last := x.asksToClose && len(x.queue.pending) == 1 && !x.incomplete && x.fault == FaultNone
 		for more := true; more && at < len(b); more = p.inHead() {
 			line, _ := cutLine(b[at:])
 			x.FromServer(line)
@@ -167,7 +200,11 @@ func (x *Exchange) EditResponses(scratch *[]byte, b []byte, cookie string) []byt
 			head = append(x.heldHead, head...)
 		}
 		if x.heldHead = head; !p.inHead() {
+			from := len(out)
 			out, x.heldHead = x.editResponse(out, head, &x.requests.edits, cookie), nil
+			if last && x.closesAfter(head) {
+				out, x.lastOne = withClose(out, from), true
+			}
 		}
 	}
 	if copied == 0 {
@@ -175,6 +212,11 @@ func (x *Exchange) EditResponses(scratch *[]byte, b []byte, cookie string) []byt
 	}
 	*scratch = append(out, b[copied:]...)
 	return *scratch
+}
+
+// endsHead reports whether b ends with an empty line.
+func endsHead(b []byte) bool {
+	return bytes.HasSuffix(b, []byte("\n\r\n")) || bytes.HasSuffix(b, []byte("\n\n"))
 }
 
 // inHead reports whether a head has begun, and is not complete.
@@ -185,7 +227,7 @@ func (p *ResponseParser) inHead() bool { return p.stage == inHead && p.size > 0 
 func (x *Exchange) editResponse(out, head []byte, e *Edits, cookie string) []byte {
 	line, fields := cutLine(head)
 	status := statusOf(trimLineEnd(line))
-	if status < 200 && status != 101 || !bytes.HasSuffix(head, []byte("\n\r\n")) && !bytes.HasSuffix(head, []byte("\n\n")) {
+	if status < 200 && status != 101 || !endsHead(head) {
 		return append(out, head...)
 	}
 	out = append(out, line...)

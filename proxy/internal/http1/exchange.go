@@ -14,16 +14,17 @@ type Exchange struct {
 	fault     Fault
 	heldHead  []byte // the incomplete head of a response, see EditResponses
 
-	begun      bool // this server has a request
-	several    bool // and a further one
-	login      bool // one of them had credentials for the connection, see HasLogin
-	closes     bool // one of them lets the server close the connection
-	incomplete bool // a request is only partly forwarded
-	answered   bool // this server has sent something
-	ended      bool // it sends no more
-	rerouted   bool // the next request is for another server
-	borrowed   bool // the server's connection is for this request only, see Borrow
-	lastOne    bool // the client has asked to close after this request, and the server was not told
+	begun       bool // this server has a request
+	several     bool // and a further one
+	login       bool // one of them had credentials for the connection, see HasLogin
+	closes      bool // one of them lets the server close the connection
+	incomplete  bool // a request is only partly forwarded
+	answered    bool // this server has sent something
+	ended       bool // it sends no more
+	rerouted    bool // the next request is for another server
+	borrowed    bool // the server's connection is for this request only, see Borrow
+	lastOne     bool // the client's connection ends after this request, and the server was not told
+	asksToClose bool // see AskToClose
 }
 
 // Step is what the caller of an Exchange has to do next.

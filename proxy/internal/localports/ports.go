@@ -3,6 +3,7 @@
 package localports
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -26,6 +27,7 @@ type Range struct {
 	// rotation is every second port, in the order in which Rotation uses them. For other programs'
 	// connects Linux tries the other half first.
 	rotation []uint16
+	all      []uint16 // rotation, and then the other half
 }
 
 // ReservedShare leaves one in that many local ports to other programs. UDP flows to all
@@ -80,6 +82,12 @@ func parsePortRange(text [2]string) *Range {
 			if !reserved[port] {
 				r.rotation = append(r.rotation, uint16(port))
 			}
+		}
+	}
+	r.all = slices.Clone(r.rotation)
+	for port := low; port <= high; port += 2 {
+		if !reserved[port] {
+			r.all = append(r.all, uint16(port))
 		}
 	}
 	return r

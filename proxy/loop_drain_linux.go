@@ -1,0 +1,115 @@
+package proxy
+
+import (
+	"net/netip"
+	"slices"
+
+	"pen/internal/base/inet"
+)
+
+// enterDraining stops taking new clients, and reports whether it did: a standby stays one.
+func (e *engine) enterDraining() bool {
+	e.standbyMu.Lock()
+	defer e.standbyMu.Unlock()
+	if e.standby.Load() {
+		return false
+	}
+	e.movedAway.Store(true)
+	for _, ln := range *e.listeners.Load() {
+		ln.applyStandby(e)
+	}
+	return true
+}
+
+// census returns what each connection with a client counts towards. A client that changes engines
+// at that moment may be missed.
+func (e *engine) census() []connUse {
+	return slices.Concat(append([][]connUse{e.goroutines.census()}, awaitLoops(e, (*loop).census)...)...)
+}
+
+func (l *loop) census() []connUse {
+	all := make([]connUse, 0, l.conns.used)
+	l.conns.all(func(c *conn) {
+		use := connUse{frontend: c.frontend, server: c.server, stream: c.half[clientSide].is(isStream)}
+		if c.countedIn() != 0 {
+			use.client = c.client
+		}
+		all = append(all, use)
+	})
+	return all
+}
+
+// askToReconnect is one step of runReconnectSweep.
+func (e *engine) askToReconnect() {
+	awaitLoops(e, func(l *loop) struct{} {
+		l.conns.all(l.askToReconnect)
+		l.idleServers.removeAll()
+		return struct{}{}
+	})
+	e.goroutines.askToReconnect()
+}
+
+// askToReconnect sends an HTTP/2 client a GOAWAY, and closes the connection of an HTTP/1 client that
+// is idle between two requests. A new client gets to send its first request: some take a
+// connection that ends before for a failure.
+func (l *loop) askToReconnect(c *conn) {
+	d, idle := &c.half[clientSide], l.tick >= c.lastActive+ticks(reconnectIdle)
+	if c.phase == phaseMultiplexed {
+		if s := l.sessions[c.index]; idle || s.protocol.Begun() {
+			s.protocol.Shutdown()
+			l.markDirty(s)
+		}
+		return
+	}
+	if !idle || d.flags&(speaksHTTP|isStream) != speaksHTTP {
+		return
+	}
+	kept := c.phase == phaseOpen || c.phase == phaseRequest && l.http.at(c.index).restarted
+	if kept && l.isBetweenRequests(c) && c.isFlushed() && !l.hasProgress(c) && unackedBytes(d.fd) == 0 {
+		l.flushAndClose(c, Idle)
+	}
+}
+
+// udpFlows returns the sides of UDP flows whose datagrams arrive at the holder of the addresses.
+func (e *engine) udpFlows() []inet.Flow {
+	if e.flowCount.Load() == 0 {
+		return nil
+	}
+	return slices.Concat(awaitLoops(e, func(l *loop) (all []inet.Flow) {
+		for _, index := range l.flows.table {
+			c := l.conns.at(index)
+			if client := l.flows.at(index).clientSide(); e.sources.isVirtual(client.Local.Addr()) {
+				all = append(all, client)
+			}
+			server := l.serverSideOf(c)
+			if from := server.Local.Addr(); e.sources.isVirtual(from) || from == c.client && c.frontend.settings.Load().Transparent {
+				all = append(all, server)
+			}
+		}
+		return all
+	})...)
+}
+
+// clientSide returns the addresses and ports of the client's datagrams.
+func (fl *flow) clientSide() inet.Flow {
+	local := fl.listener.bound
+	if fl.listener.anyAddr {
+		local = netip.AddrPortFrom(netip.AddrFrom16(fl.key.local), local.Port())
+	}
+	return inet.Flow{Local: plainAddrPort(local), Remote: plainAddrPort(fl.sender()), UDP: true}
+}
+
+// sender returns where the client's datagrams come from. Behind a proxy, that is not in the key.
+func (fl *flow) sender() netip.AddrPort {
+	addr, port, _ := senderOf(&fl.name)
+	return netip.AddrPortFrom(netip.AddrFrom16(addr), port)
+}
+
+// serverSideOf returns the addresses and ports of a flow's socket.
+func (l *loop) serverSideOf(c *conn) inet.Flow {
+	fl := l.flows.at(c.index)
+	if !fl.source.IsValid() {
+		fl.source = plainAddrPort(l.localOf(c.half[serverSide].fd))
+	}
+	return inet.Flow{Local: fl.source, Remote: plainAddrPort(c.server.Addr()), UDP: true}
+}

@@ -1,0 +1,177 @@
+package proxy
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/localports"
+	"pen/state"
+)
+
+// sources knows from which virtual addresses this node connects to servers.
+type sources struct {
+	current atomic.Pointer[sourceTable] // never nil
+	mu      sync.Mutex                  // held while current is replaced
+}
+
+// sourceTable is immutable.
+type sourceTable struct {
+	virtual []netip.Addr
+	towards map[netip.Addr]netip.Addr // by server of a service with survive; invalid: there is none
+}
+
+// sourceRefresh is how soon a change of routes or addresses affects the source of survive.
+const sourceRefresh = 10 * time.Second
+
+// isVirtual reports whether a is a virtual address. Unlike Options.isVirtual it needs no lock.
+func (s *sources) isVirtual(a netip.Addr) bool {
+	return slices.Contains(s.current.Load().virtual, a.Unmap())
+}
+
+// configure finds the source addresses for the servers in view, unless they are known.
+func (s *sources) configure(view *state.View, virtual []netip.Addr) {
+	next := &sourceTable{virtual: virtual, towards: map[netip.Addr]netip.Addr{}}
+	for _, sv := range view.Services {
+		for _, server := range serversForSurvival(sv) {
+			next.towards[server] = netip.Addr{}
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.current.Load()
+	if !slices.Equal(old.virtual, virtual) || !maps.EqualFunc(old.towards, next.towards, func(_, _ netip.Addr) bool { return true }) {
+		s.resolve(next)
+	}
+}
+
+// serversForSurvival returns the addresses of the servers for which survive chooses the source.
+func serversForSurvival(sv *state.Service) (all []netip.Addr) {
+	if !sv.Survive || sv.Source.IsValid() || sv.Transparent {
+		return nil
+	}
+	add := func(server *state.Server) {
+		if server != nil && server.IP.IsValid() {
+			all = append(all, server.IP)
+		}
+	}
+	for i := range sv.Servers {
+		add(&sv.Servers[i])
+	}
+	add(sv.Emergency)
+	add(sv.Abuse)
+	return all
+}
+
+// resolve fills in next and publishes it. The caller holds mu.
+func (s *sources) resolve(next *sourceTable) {
+	if len(next.towards) > 0 && len(next.virtual) > 0 {
+		networks, old := ownNetworks(), s.current.Load()
+		for server := range next.towards {
+			source, known := sourceAmong(next.virtual, networks, server)
+			if !known && slices.Contains(next.virtual, old.towards[server]) {
+				source = old.towards[server] // out of descriptors, or a link is down for the moment
+			}
+			next.towards[server] = source
+		}
+	}
+	s.current.Store(next)
+}
+
+// refresh follows changes of the machine's routes and addresses until ctx ends.
+func (s *sources) refresh(ctx context.Context) {
+	for wait.Sleep(ctx, sourceRefresh) {
+		s.mu.Lock()
+		old := s.current.Load()
+		s.resolve(&sourceTable{virtual: old.virtual, towards: maps.Clone(old.towards)})
+		s.mu.Unlock()
+	}
+}
+
+// SourceTowards returns the virtual address from which a service with survive connects to server:
+// the first one in the network through which this machine reaches it. The result is invalid if
+// there is none, or if the server is on this machine. No packet is sent.
+func SourceTowards(virtual []netip.Addr, server netip.Addr) netip.Addr {
+	source, _ := sourceAmong(virtual, ownNetworks(), server)
+	return source
+}
+
+func sourceAmong(virtual []netip.Addr, networks []netip.Prefix, server netip.Addr) (source netip.Addr, known bool) {
+	route, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(server, 9)))
+	if err != nil {
+		return netip.Addr{}, false
+	}
+	defer route.Close()
+	own := addrPortOf(route.LocalAddr()).Addr().Unmap()
+	at := slices.IndexFunc(networks, func(n netip.Prefix) bool { return n.Addr() == own })
+	if at < 0 {
+		return netip.Addr{}, false
+	}
+	if i := slices.IndexFunc(virtual, networks[at].Contains); i >= 0 && own != server.Unmap() {
+		source = virtual[i]
+	}
+	return source, true
+}
+
+// ownNetworks returns this machine's addresses with the lengths of their prefixes.
+func ownNetworks() (all []netip.Prefix) {
+	addrs, _ := net.InterfaceAddrs() // on an error, no source is known
+	for _, a := range addrs {
+		if network, err := netip.ParsePrefix(a.String()); err == nil {
+			all = append(all, network)
+		}
+	}
+	return all
+}
+
+// survivalSource returns the address from which a connection to v is made that may survive this
+// node; invalid: the machine's own.
+func (s *sources) survivalSource(settings *state.Settings, v *backend.Server) netip.Addr {
+	if !settings.Survive || settings.Source.IsValid() || settings.Transparent {
+		return settings.Source
+	}
+	return s.current.Load().towards[v.Addr().Addr()]
+}
+
+// A dialPlan says from where a connection to a server is made.
+type dialPlan struct {
+	server   *backend.Server
+	to       netip.AddrPort // of the server, or of its health check
+	source   netip.Addr     // invalid: the machine's own address, or the client's
+	udp      bool
+	survives bool // the service has survive
+}
+
+// fromLocalAddr calls connect with one source address and port after another, until the port is not
+// in use. Port 0 leaves the choice to the kernel. It reports false if no port was left to try.
+func (share *engineShare) fromLocalAddr(p dialPlan, now time.Time, connect func(source netip.Addr, port uint16) (inUse bool)) bool {
+	ports, source := share.localPorts.Current(now), p.source.Unmap()
+	if source.IsValid() && source.Is4() == p.to.Addr().Is4() && ports.Count > 0 && share.sources.isVirtual(source) && (p.survives || share.sharedPorts.InUse()) {
+		flow := inet.Flow{Local: netip.AddrPortFrom(source, 0), Remote: plainAddrPort(p.to), UDP: p.udp}
+		outcome := share.sharedPorts.Connect(ports, flow, p.server.Conns(), func(port uint16) bool { return connect(source, port) })
+		if outcome != localports.BlockExhausted {
+			return outcome == localports.Found
+		}
+		share.logSourceUnavailable(source, errBlockExhausted)
+		p.source = netip.Addr{} // the successor would not forward the server's packets
+	}
+	if p.udp {
+		connect(p.source, 0)
+		return true
+	}
+	p.server.FromLocalPort(ports, now, func(port uint16) bool { return connect(p.source, port) })
+	return true
+}
+
+// plainAddrPort returns a as an inet.Flow has it.
+func plainAddrPort(a netip.AddrPort) netip.AddrPort {
+	return netip.AddrPortFrom(a.Addr().Unmap().WithZone(""), a.Port())
+}
