@@ -17,8 +17,8 @@ x-pen: &pen
     dockerfile: deploy/Dockerfile
   image: pen
   restart: unless-stopped
-  # A handover takes up to two seconds.
-  stop_grace_period: 10s
+  # Longer than drain_timeout, and than a handover.
+  stop_grace_period: 40s
   read_only: true
   # pen is not root. For the address, its announcements and ports below 1024 its file has these
   # three capabilities, which no-new-privileges would take away.

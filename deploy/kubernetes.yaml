@@ -28,6 +28,7 @@ metadata:
 spec:
   hostNetwork: true # the address is for this machine's interface
   priorityClassName: system-node-critical
+  terminationGracePeriodSeconds: 40 # longer than drain_timeout, and than a handover
   containers:
     - name: pen
       image: localhost/pen

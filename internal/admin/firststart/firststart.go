@@ -109,6 +109,11 @@ func render(line *config.CommandLine, file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if line.Sets("vip") && !line.Sets("drain_timeout") { // else stopping the holder resets its connections
+		if err := draft.Add("", "drain_timeout", "30"); err != nil {
+			return "", err
+		}
+	}
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "# The words are in the manual page pen.conf(5). Look at changes with\n# pen --check -F %s\n", file)
 	if line.Sets("cluster") {

@@ -65,6 +65,7 @@ const cluster3 = `cluster pen
 cluster_key cluster.key
 peers 10.0.0.11 10.0.0.12 10.0.0.13
 vip 10.0.0.10/24
+drain_timeout 30
 listen 80
 server 0 address 10.0.1.1 port 80
 server 1 address 10.0.1.2 port 8080
