@@ -43,7 +43,7 @@ func (n *Node) setDrained(by, node string, drained bool, commit func(state.Comma
 		what = "drain"
 	}
 	s := n.Status()
-	m, err := s.find(node)
+	m, err := s.Find(node)
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}

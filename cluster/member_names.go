@@ -14,11 +14,11 @@ func (n *Node) findMember(node string) (MemberStatus, error) {
 	if n.core.Load() == nil {
 		return MemberStatus{}, errNotMember
 	}
-	return n.Status().find(node)
+	return n.Status().Find(node)
 }
 
-// find returns the one member with that name, id or address.
-func (s NodeStatus) find(node string) (MemberStatus, error) {
+// Find returns the one member with that name, id or address.
+func (s NodeStatus) Find(node string) (MemberStatus, error) {
 	all := s.Members
 	var found []MemberStatus
 	for _, m := range all {

@@ -32,7 +32,7 @@ var ErrOldNode = errors.New("it runs a version that can not be asked for this: u
 func (n *Node) Query(ctx context.Context, node, what string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTime)
 	defer cancel()
-	m, err := n.Status().find(node)
+	m, err := n.Status().Find(node)
 	switch {
 	case err != nil:
 		return nil, err

@@ -1,8 +1,8 @@
 // Penctl sends a command to the control port of pen, ours or the original, and
 // prints the reply.
 //
-// Exit status: 0 done, 1 refused by pen, 2 not asked at all or no whole reply, 3 a server still has
-// connections, 4 doctor has found something.
+// Exit status: 0 done, 1 refused by pen, 2 not asked at all or no whole reply, 3 the time of a wait
+// is up, 4 doctor has found something.
 package main
 
 import (
@@ -52,6 +52,7 @@ config, acl N. top shows problems, servers and events, every two seconds.
 
 After a server command, wait SECONDS waits until the server has no connections
 left: penctl ADDRESS server 1 state drain wait 600
+After cluster drain NODE, it waits until that node can be switched off.
 
 doctor finds problems and shows how to fix them. bugreport [FILE [LOG...]] packs its
 output, the settings and the log into a file, without secrets.
@@ -140,10 +141,10 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 	case !ok:
 		return refused
 	case r.wait > 0:
-		err = r.waitUntilUnused(ctx, stdout)
+		err = r.await(ctx, stdout)
 	}
 	switch {
-	case errors.Is(err, errConnectionsLeft):
+	case errors.Is(err, errTimeUp):
 		return notYet
 	case err != nil:
 		fmt.Fprintln(stderr, err)
@@ -160,8 +161,8 @@ type request struct {
 	version bool
 
 	follow bool          // go on with new events
-	wait   time.Duration // until a server has no connections; 0: not at all
-	server []string      // the command that queries that server
+	wait   time.Duration // until poll says done; 0: not at all
+	poll   func(context.Context) (progress, error)
 }
 
 func parse(args []string, preset string) (*request, error) {

@@ -41,6 +41,14 @@ var answers = map[string]string{
 	"servers":      "0 addr 127.0.0.1 port 9101 conn 0 max 0 hard 0 weight 0 prio 0 sx 0 rx 0\n1 addr ::1 port 9102 conn 1 max 10 hard 20 weight 7 prio 3 sx 6 rx 3\n",
 	"roundrobin":   "",
 
+	"cluster drain pen1":               "",
+	"cluster force cluster drain pen1": "",
+	"cluster drain pen1 check":         "pen1 can be switched off\n",
+	"cluster drain pen2":               "",
+	"cluster drain pen2 check":         "pen2 cannot be switched off yet: draining, 37 connections left\n",
+	"cluster drain pen3 check":         "pen3 cannot be switched off yet: it holds the addresses\n",
+	"cluster close pen2":               "closed 37\n",
+
 	"server 1 state drain":  "",
 	"server 1":              "1 addr 10.0.0.1 port 80 conn 7 max 0 hard 0 weight 0 prio 0 sx 0 rx 0 state drain\n",
 	"server 2":              "2 addr 10.0.0.2 port 80 conn 0 max 0\nfigures of a, which stands by; b holds the address\n",

@@ -28,6 +28,7 @@ var replyParsers = map[string]func(reply string) (any, bool){
 	"acl":          accessList,
 	"certificates": rows("certificates", certificateRow),
 	"client":       func(reply string) (any, bool) { return replies.Client(reply) },
+	"cluster":      clusterReply,
 	"events":       events,
 	"server":       server,
 	"servers":      rows("servers", serverRow),
@@ -152,6 +153,14 @@ func server(reply string) (any, bool) {
 	row, ok := serverRow(strings.TrimSuffix(reply, "\n"))
 	maps.Copy(o, row)
 	return o, ok
+}
+
+// clusterReply reads the replies to `cluster close` and `cluster drain NODE check`.
+func clusterReply(reply string) (any, bool) {
+	if m := closedLine.FindStringSubmatch(reply); m != nil {
+		return object{"closed": value(m[1])}, true
+	}
+	return drainCheck(reply)
 }
 
 var eventLine = regexp.MustCompile(`^(\d{4}-\S+) ([a-z]+) (.*)$`)

@@ -97,7 +97,11 @@ func connectionTable(w io.Writer, reply object, _ time.Time) bool {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "CONNECTION\tSERVICE\tCLIENT\tSERVER\tSTATE\tQUIET FOR\tWAITS")
 	for _, c := range conns {
-		fmt.Fprintf(t, "%v\t%v\t%v\t%v\t%s\t%s\t%s\n", c["connection"], c["service"], c["client"], c["server"],
+		number := text(c["connection"])
+		if c["node"] != nil { // a draining one
+			number += " on " + text(c["node"])
+		}
+		fmt.Fprintf(t, "%s\t%v\t%v\t%v\t%s\t%s\t%s\n", number, c["service"], c["client"], c["server"],
 			strings.ReplaceAll(text(c["state"]), "_", " "), span(c["quiet"]), pendingText(c))
 	}
 	_ = t.Flush() // into memory

@@ -151,6 +151,11 @@ func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 	fmt.Fprintf(w, "%s  %s  pen %s, up for %s\n", now.Format(time.TimeOnly), n.Name, n.Version, facts.Span(int64(n.Time.Sub(n.Started)/time.Second)))
 	if c := n.Cluster; c != nil {
 		fmt.Fprintf(w, "cluster %s: %s; %s\n", c.Name, c.Text, holderText(c, n.Time))
+		for _, m := range c.Members {
+			if m.Draining {
+				fmt.Fprintf(w, "%s is %s\n", m.Name, m.State)
+			}
+		}
 	}
 	for _, p := range n.Problems {
 		fmt.Fprintf(w, "! %s\n", p)

@@ -14,28 +14,40 @@ import (
 	"pen/internal/base/wait"
 )
 
-// How often the remaining connections are polled, and printed if the output is not a terminal.
+// How often the progress is polled, and printed if the output is not a terminal.
 const (
+	pollFirst  = pollEvery / 8
 	pollEvery  = time.Second
 	printEvery = 10 * time.Second
 )
 
-// cutWaitArgs removes `wait SECONDS` from the end of a server command. penctl does the waiting,
-// because the node may exit meanwhile; giving up leaves the server as it is.
+// cutWaitArgs removes `wait SECONDS` from the end of a server command or of `cluster drain`. penctl
+// does the waiting, because the node may exit meanwhile; giving up undoes nothing.
 func (r *request) cutWaitArgs() error {
 	words := strings.Fields(strings.Join(r.words, " "))
 	n := len(words)
 	about := words
-	if n > 2 && words[0] == "service" {
+	if n > 2 && (words[0] == "service" || words[0] == "cluster" && words[1] == "force") {
 		about = words[2:]
 	}
-	if len(about) < 3 || about[0] != "server" {
+	subject := 2 // the words that name a server or a node
+	switch {
+	case len(about) > 2 && about[0] == "server":
+		query := words[:n-len(about)+subject]
+		if words[0] == "cluster" {
+			query = query[2:]
+		}
+		r.poll = func(ctx context.Context) (progress, error) { return r.serverProgress(ctx, query) }
+	case len(about) > 3 && about[0] == "cluster" && about[1] == "drain":
+		subject = 3
+		r.poll = func(ctx context.Context) (progress, error) { return r.nodeProgress(ctx, about[2]) }
+	default:
 		return nil
 	}
 	if words[n-1] == "wait" && words[n-2] != "name" && words[n-2] != "acl" {
 		return errors.New("wait without a number of seconds")
 	}
-	if len(about) < 4 || words[n-2] != "wait" {
+	if len(about) < subject+2 || words[n-2] != "wait" {
 		return nil
 	}
 	seconds, err := strconv.ParseUint(words[n-1], 10, 31)
@@ -44,69 +56,106 @@ func (r *request) cutWaitArgs() error {
 	}
 	r.words = words[:n-2]
 	r.wait = time.Duration(seconds) * time.Second
-	r.server = words[:n-len(about)+2]
 	return nil
 }
 
-// errConnectionsLeft says that there are connections when the time is up; penctl ends with notYet.
-var errConnectionsLeft = errors.New("time is up")
+// errTimeUp says that the wait has ended first; penctl ends with notYet.
+var errTimeUp = errors.New("time is up")
+
+// progress is how far a wait has come.
+type progress struct {
+	done bool
+	text string
+	json object
+}
 
 var connsPattern = regexp.MustCompile(`^\d+ addr .* conn (\d+) `)
 
-// connections asks how many the server has.
-func (r *request) connections(ctx context.Context) (int, error) {
-	reply, err := r.Ask(ctx, r.server...)
+// serverProgress asks how many connections a server has.
+func (r *request) serverProgress(ctx context.Context, query []string) (progress, error) {
+	reply, err := r.Ask(ctx, query...)
 	if err != nil {
-		return 0, err
+		return progress{}, err
 	}
 	m := connsPattern.FindSubmatch(reply)
 	if m == nil {
-		return 0, errors.New(strings.TrimSpace(string(reply)))
+		return progress{}, errors.New(strings.TrimSpace(string(reply)))
 	}
 	// Only the holder's count is complete.
 	if _, note, _ := strings.Cut(strings.TrimSpace(string(reply)), "\n"); note != "" && (strings.Contains(note, "\n") || !strings.HasSuffix(note, ", which holds the address")) {
-		return 0, fmt.Errorf("the number of connections is not known: %s", note)
+		return progress{}, fmt.Errorf("the number of connections is not known: %s", note)
 	}
-	return strconv.Atoi(string(m[1]))
+	left, err := strconv.Atoi(string(m[1]))
+	return progress{left == 0, fmt.Sprintf("%d connections left", left), object{"connections": left}}, err
 }
 
-// waitUntilUnused returns when the server has no connections any more, or errConnectionsLeft when
-// the time is up.
-func (r *request) waitUntilUnused(ctx context.Context, w io.Writer) error {
-	terminal, began, lastPrinted, before := isTerminal(w), time.Now(), time.Time{}, -1
-	for {
-		left, err := r.connections(ctx)
+// nodeProgress asks whether a node can be switched off.
+func (r *request) nodeProgress(ctx context.Context, node string) (progress, error) {
+	reply, err := r.Ask(ctx, "cluster", "drain", node, "check")
+	if err != nil {
+		return progress{}, err
+	}
+	line := strings.TrimSpace(string(reply))
+	o, ok := drainCheck(string(reply))
+	if !ok {
+		return progress{}, errors.New(line)
+	}
+	return progress{o["ready"] == true, line, o}, nil
+}
+
+var drainCheckLine = regexp.MustCompile(`^(.+?) (?:can be switched off|cannot be switched off yet: (.*?(?:(\d+) connections? left)?))\n$`)
+
+// drainCheck reads the reply to `cluster drain NODE check`.
+func drainCheck(reply string) (object, bool) {
+	m := drainCheckLine.FindStringSubmatch(reply)
+	switch {
+	case m == nil:
+		return nil, false
+	case m[2] == "":
+		return object{"node": m[1], "ready": true, "connections": 0}, true
+	}
+	o := object{"node": m[1], "ready": false, "why": m[2]}
+	if m[3] != "" {
+		o["connections"] = value(m[3])
+	}
+	return o, true
+}
+
+// await polls until the wait is done, or returns errTimeUp.
+func (r *request) await(ctx context.Context, w io.Writer) error {
+	terminal, began, lastPrinted, shown := isTerminal(w), time.Now(), time.Time{}, ""
+	for pause := pollFirst; ; pause = min(2*pause, pollEvery) {
+		p, err := r.poll(ctx)
 		now := time.Now()
 		over := now.Sub(began) >= r.wait
 		switch {
 		case err != nil && (over || ctx.Err() != nil):
 			return err
 		case err != nil: // the node may be back in time
-			left = -1
 			if r.format != "json" && !terminal && now.Sub(lastPrinted) >= printEvery {
 				fmt.Fprintln(w, err)
 				lastPrinted = now
 			}
 		case r.format == "json":
-			if left == 0 || over {
-				_ = json.NewEncoder(w).Encode(object{"connections": left})
+			if p.done || over {
+				_ = json.NewEncoder(w).Encode(p.json)
 			}
-		case terminal && left != before:
-			fmt.Fprintf(w, "\r%-30s", fmt.Sprintf("%d connections left", left)) // padded to overwrite a longer line
-		case !terminal && (left == 0 || over || now.Sub(lastPrinted) >= printEvery):
-			fmt.Fprintf(w, "%d connections left\n", left)
+		case terminal:
+			fmt.Fprintf(w, "\r%-*s", len(shown), p.text) // padded to overwrite a longer line
+			if shown = p.text; p.done || over {
+				fmt.Fprintln(w)
+			}
+		case p.done || over || now.Sub(lastPrinted) >= printEvery:
+			fmt.Fprintln(w, p.text)
 			lastPrinted = now
 		}
-		if before = left; terminal && err == nil && (left == 0 || over) {
-			fmt.Fprintln(w)
-		}
 		switch {
-		case err == nil && left == 0:
+		case err == nil && p.done:
 			return nil
 		case over:
-			return errConnectionsLeft
+			return errTimeUp
 		}
-		if !wait.Sleep(ctx, min(pollEvery, r.wait-now.Sub(began))) {
+		if !wait.Sleep(ctx, min(pause, r.wait-now.Sub(began))) {
 			return context.Cause(ctx)
 		}
 	}

@@ -18,7 +18,7 @@ func clusterArgsCheck(s *Statement, what string) *Error {
 	if len(s.Args) < 3 {
 		return nil
 	}
-	how, allowed := s.Args[2].Text, map[string]string{"backup": "clients", "rehearse": "check", "remove": "force", "restore": "force", "revert": "check"}[what]
+	how, allowed := s.Args[2].Text, map[string]string{"backup": "clients", "drain": "check", "rehearse": "check", "remove": "force", "restore": "force", "revert": "check"}[what]
 	switch {
 	case allowed == "":
 		return &Error{Pos: s.at(2), What: fmt.Sprintf("%q is too much for cluster %s", how, what), Want: "the end of the line"}
@@ -32,7 +32,7 @@ func clusterArgsCheck(s *Statement, what string) *Error {
 var clusterKeyword = Keyword{
 	Name: "cluster", Kind: KindRead, NotOriginal: true, Contexts: InControl,
 	Args: []Arg{
-		{Name: "WHAT", Type: TypeEnum, Among: []string{"json", "digest", "diff", "level", "log", "transfer", "drain", "undrain", "rehearse", "backup", "restore", "remove", "recover", "revert", "force", "takeover"}, Optional: true},
+		{Name: "WHAT", Type: TypeEnum, Among: []string{"json", "digest", "diff", "level", "log", "transfer", "drain", "undrain", "close", "rehearse", "backup", "restore", "remove", "recover", "revert", "force", "takeover"}, Optional: true},
 		{Name: "NODE", Type: TypeText, Optional: true},
 		{Name: "force|clients|check", Type: TypeText, Optional: true},
 	},
@@ -41,7 +41,8 @@ var clusterKeyword = Keyword{
 		"with json: the status as JSON",
 		"with digest: checksums of the replicated state, to compare nodes",
 		"with transfer: move the addresses to NODE, or to the best standby",
-		"with drain: NODE holds no address until undrain",
+		"with drain: NODE holds no address until undrain; with check, only say whether NODE can be switched off",
+		"with close: reset the connections that NODE still serves after a planned move",
 		"with remove: take NODE out of the cluster; with force, even if no majority remains",
 		"with recover: continue with this node alone after a majority is lost; it prints what would be lost, and needs the cluster's name as confirmation",
 		"with force COMMAND: apply a change on a node that holds the address without a quorum; its peer gets the change when it returns",
@@ -62,7 +63,7 @@ func clusterCheck(s *Statement) *Error {
 		return nil
 	}
 	switch what := s.Args[0].Text; {
-	case (what == "drain" || what == "undrain") && len(s.Args) == 1:
+	case (what == "drain" || what == "undrain" || what == "close") && len(s.Args) == 1:
 		return &Error{Pos: s.at(0), What: "cluster " + what + " without a node", Want: "its name; the word cluster tells which there are"}
 	case what == "remove" && len(s.Args) == 1:
 		return &Error{Pos: s.at(0), What: "cluster remove without a node", Want: "its name; the word cluster tells which there are"}

@@ -176,8 +176,8 @@ func TestTheControlPortShowsClusterSettings(t *testing.T) {
 		{"cluster backup /b force", "error: cluster backup with \"force\", expected the word clients, or the end of the line\n"},
 		{"cluster restore /b force", "(handler)"},
 		{"cluster restore /b clients", "error: cluster restore with \"clients\", expected the word force, or the end of the line\n"},
-		{"cluster shop", "error: \"shop\" for cluster, expected json, digest, diff, level, log, transfer, drain, undrain, rehearse, backup, restore, remove, recover, revert, force or takeover\n"},
-		{"cluster dran n-1", "error: \"dran\" for cluster, expected json, digest, diff, level, log, transfer, drain, undrain, rehearse, backup, restore, remove, recover, revert, force or takeover, did you mean \"drain\"\n"},
+		{"cluster shop", "error: \"shop\" for cluster, expected json, digest, diff, level, log, transfer, drain, undrain, close, rehearse, backup, restore, remove, recover, revert, force or takeover\n"},
+		{"cluster dran n-1", "error: \"dran\" for cluster, expected json, digest, diff, level, log, transfer, drain, undrain, close, rehearse, backup, restore, remove, recover, revert, force or takeover, did you mean \"drain\"\n"},
 		{"no cluster", "error: cluster: there is no `no` to it\n"},
 	} {
 		if got := s.ask(c.ask); got != c.want {

@@ -207,6 +207,8 @@ var commandRows = []commandRow{
 	{do: "cluster backup $DIR/backup clients", want: "known clients", except: refusals{{survivor, "not confirmed", "leave out the word clients"}}},
 	{do: "cluster drain $SELF", check: drained(true), forced: true, except: refusals{notAlone}},
 	{before: "cluster drain $SELF", do: "cluster undrain $SELF", check: drained(false), except: refusals{notAlone}},
+	{do: "cluster drain $SELF check", want: "cannot be switched off yet: it holds the addresses", except: refusals{notAlone}},
+	{do: "cluster close $SELF", except: refusals{notAlone, {anyMember, "is not draining", "cluster transfer"}}}, // test/cluster has connections for a drain
 	{do: "cluster level", want: "state level 4", except: refusals{notAlone, {mixed, "knows up to 3", "until all nodes know"}}},
 	{do: "cluster takeover", want: "holds the address already", except: refusals{notAlone, {quorum | mixed, "there is a quorum", "cluster transfer"}}},
 	// The previous release would need a real address as a successor: see the rolling upgrade of test/cluster.

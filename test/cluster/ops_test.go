@@ -136,7 +136,9 @@ func TestRehearsal(t *testing.T) {
 	t.Log(got)
 	matches(t, "rehearsal", got, `^`+holder.Name+` gives the address to `+others[1].Name+` and takes it back; `+others[0].Name+` connects to 10\.\S+ every 5ms
 `+holder.Name+` -> `+others[1].Name+`: \d+ ms without an answer, \d+ of \d+ connects lost.*
-`+others[1].Name+` -> `+holder.Name+`: \d+ ms without an answer, \d+ of \d+ connects lost.*$`)
+  established connections: \d+ kept, \d+ reset
+`+others[1].Name+` -> `+holder.Name+`: \d+ ms without an answer, \d+ of \d+ connects lost.*
+  established connections: \d+ kept, \d+ reset$`)
 	r := w.Report(from, time.Now())
 	fault{smooth: true}.judgeConnects(t, r, lab.Report{}, before, s.lapses(t))
 	if !held(r, before, s.lapses(t)) && strings.Count(got, " 0 of ") != 2 {

@@ -31,7 +31,12 @@ func (h *Handler) levelFor(r request) control.Level {
 		"recent", "servers", "services", "socket", "status",
 		"cluster", "cluster diff", "cluster digest", "cluster json", "cluster log":
 		return control.Read
-	case "close", "reopen", "cluster drain", "cluster rehearse", "cluster transfer", "cluster undrain":
+	case "close", "reopen", "cluster close", "cluster rehearse", "cluster transfer", "cluster undrain":
+		return control.Operate
+	case "cluster drain":
+		if r.arg(1) == "check" {
+			return control.Read
+		}
 		return control.Operate
 	case "connections":
 		if r.Connections().Close {

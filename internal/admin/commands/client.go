@@ -39,18 +39,20 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	if h.forwardToHolder(ctx, r) {
 		return nil
 	}
-	now := h.Clock.At(time.Now())
+	now, draining := h.Clock.At(time.Now()), h.askDraining(ctx, r)
 	for _, s := range services {
 		if name != "" || !h.isPlaceholder(s) {
-			h.writeClient(r.w, s, address, now)
+			h.writeClient(r.w, s, address, now, draining.of(s.Name))
 		}
 	}
+	writeSilent(r.w, draining.silent)
 	h.writeStandbyNote(r.w)
 	return nil
 }
 
-// writeClient writes the lines about a client in one service.
-func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.Addr, now state.Time) {
+// writeClient writes the lines about a client in one service. elsewhere are the lines of its
+// connections on draining nodes.
+func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.Addr, now state.Time, elsewhere []string) {
 	found, ok := h.Proxy.FindClient(s.Name, address)
 	if !ok {
 		return
@@ -63,7 +65,7 @@ func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.A
 		}
 		fmt.Fprintf(w, " used %d connects %d sx %d rx %d", max(now-found.Used, 0)/1000, found.Connects, found.Sent, found.Received)
 	}
-	fmt.Fprintf(w, " conn %d", found.Current)
+	fmt.Fprintf(w, " conn %d", found.Current+len(elsewhere))
 	if !config.Direct(s) { // direct server return chooses per packet, see direct.Choice
 		fmt.Fprintf(w, " next %s why %s", slotText(found.Next), found.NextReason)
 		h.writeRefusal(w, s, address, &found)
@@ -73,6 +75,7 @@ func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.A
 	for _, c := range found.Conns {
 		fmt.Fprintf(w, "connection %d service %s server %s state %s%s\n", c.Slot, s.Name, slotText(c.Server), connText(&c), waitText(&c))
 	}
+	w.WriteString(strings.Join(elsewhere, ""))
 }
 
 // Client returns the reply to `client` as structured data, with a description in sentences.

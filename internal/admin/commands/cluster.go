@@ -23,6 +23,9 @@ func (h *Handler) transfer(ctx context.Context, r request) error {
 }
 
 func (h *Handler) drain(ctx context.Context, r request) error {
+	if r.arg(1) == "check" {
+		return h.drainCheck(ctx, r)
+	}
 	err := h.Changeable(r.force)
 	switch {
 	case err != nil:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/facts"
 )
 
 // clusterTable answers `cluster`.
@@ -23,6 +24,9 @@ func (s *clusterStatus) writeText(w io.Writer) error {
 	fmt.Fprintf(w, "%s\n", s.movesText())
 	fmt.Fprintf(w, "%s\n", s.replicationText())
 	fmt.Fprintf(w, "%s\n", s.level())
+	if why := s.moveObstacle(); why != "" {
+		fmt.Fprintf(w, "a planned move would reset connections: %s\n", why)
+	}
 	if s.UpgradeWaits != "" {
 		fmt.Fprintf(w, "upgrade waits: %s\n", s.UpgradeWaits)
 	}
@@ -145,6 +149,8 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 		return "silent for " + s.span(m.Heard)
 	case m.Role == "absent":
 		return "not in the cluster"
+	case m.Draining:
+		return facts.DrainingText(m.ConnectionsLeft)
 	case announces(m) && m.Leader:
 		return "serving, leader"
 	case announces(m):

@@ -91,6 +91,7 @@ type Handler struct {
 	node            *cluster.Node // for the commands that only a member runs
 	selfStatus      func() SelfStatus
 	takeAddresses   takeover
+	abortDrain      func()
 	restorer        *restorer
 	rehearsalClient *rehearsalClient
 	fileDiff        fileDiffCache
@@ -126,6 +127,9 @@ func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair
 	h.doctor.Cluster, h.doctor.SetImpaired = node, impair
 }
 
+// SetAbortDrain sets the function that makes this node's drain end soon. Call it before Run.
+func (h *Handler) SetAbortDrain(abort func()) { h.abortDrain = abort }
+
 // SetAnnounceErrors gives the local checks the failures of the program of `announce exec`. Call it
 // before Run.
 func (h *Handler) SetAnnounceErrors(errs func() []error) { h.doctor.AnnounceErrors = errs }
@@ -149,6 +153,7 @@ type request struct {
 	w         *bufio.Writer
 	force     bool // it was prefixed with `cluster force`
 	forwarded bool // it comes from another node, see forwardToHolder
+	ownOnly   bool // that node asks the others itself, see askDraining
 
 	// service is the service that the request is about, if any. It may have been removed since.
 	service *state.Service
@@ -196,6 +201,7 @@ var words = map[string]word{
 
 	"cluster":          {do: (*Handler).clusterTable, clustered: true},
 	"cluster backup":   {do: (*Handler).backup, settings: true},
+	"cluster close":    {do: (*Handler).closeDrain, clustered: true},
 	"cluster diff":     {do: (*Handler).diff, settings: true},
 	"cluster digest":   {do: (*Handler).digest, settings: true, clustered: true},
 	"cluster drain":    {do: (*Handler).drain, clustered: true},

@@ -34,22 +34,27 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	case "server":
 		match = func(c *proxy.ConnStats) bool { return c.Server == index }
 	}
+	draining := h.askDraining(ctx, r)
 	if asked.Close {
 		n := 0
 		for _, s := range services {
 			n += h.Proxy.CloseConnections(s.Name, match)
 		}
 		h.Log.Info("connections closed", asked.Of, asked.Which, "connections", n, "by", r.by)
-		fmt.Fprintf(r.w, "closed %d\n", n)
+		fmt.Fprintf(r.w, "closed %d\n", n+draining.closed)
 	} else {
-		h.writeConnections(r, services, match)
+		h.writeConnections(r, services, match, draining)
 	}
+	writeSilent(r.w, draining.silent)
 	h.writeStandbyNote(r.w)
 	return nil
 }
 
-func (h *Handler) writeConnections(r request, services []*state.Service, match func(*proxy.ConnStats) bool) {
-	left, more := maxConnections, 0
+func (h *Handler) writeConnections(r request, services []*state.Service, match func(*proxy.ConnStats) bool, draining drainingReplies) {
+	// Those of draining nodes come first: an operator waits for them, and the limit must not hide them.
+	listed := draining.connections[:min(len(draining.connections), maxConnections)]
+	r.w.WriteString(strings.Join(listed, ""))
+	left, more := maxConnections-len(listed), draining.more+len(draining.connections)-len(listed)
 	for _, s := range services {
 		conns, all := h.Proxy.MatchingConnections(s.Name, match, left)
 		for i := range conns {

@@ -97,6 +97,7 @@ func (h *Handler) isPlaceholder(s *state.Service) bool {
 // facts returns a summary of the cluster.
 func (s *clusterStatus) facts(l *config.Local) *facts.Cluster {
 	c := &facts.Cluster{Name: s.Cluster, Quorum: s.Quorum, Text: s.quorum(), Addresses: []string{}, Members: []facts.Member{}}
+	c.MoveObstacle = s.moveObstacle()
 	for _, v := range l.VIPs {
 		c.Addresses = append(c.Addresses, v.Prefix.Addr().String())
 	}
@@ -111,7 +112,7 @@ func (s *clusterStatus) facts(l *config.Local) *facts.Cluster {
 		}
 		c.Members = append(c.Members, facts.Member{
 			Name: s.nameOf(m), Address: m.Addr.Addr().String(), Self: m.Self, Alive: m.Alive, Holder: holds, Witness: m.Role == "witness",
-			State: s.stateOf(m), Eligible: eligibleText(m), Version: m.Version,
+			State: s.stateOf(m), Eligible: eligibleText(m), Version: m.Version, Draining: m.Draining, ConnectionsLeft: m.ConnectionsLeft,
 		})
 	}
 	if m := s.LastChange; m.To != "" {

@@ -160,6 +160,7 @@ func (s *clusterStatus) collectMetrics(set *metrics.Set, self *SelfStatus) {
 	level("lag_entries", "Entries in this node's Raft log that are not applied yet.", float64(max(s.Last, s.Applied)-s.Applied))
 	level("state_level", "State level in use.", float64(s.Level.Now))
 	level("state_level_known", "Newest state level that this program supports.", float64(s.Level.Known))
+	level("move_obstacle", "Whether a planned move would reset connections in spite of transfer_drain; penctl cluster says why.", metrics.Bool(s.moveObstacle() != ""))
 	level("forced_changes", "Changes that were forced on this node and are waiting for a quorum.", float64(s.Forced))
 	level("unreplicated_clients", "Assignments of clients to servers that this node has not replicated yet.", float64(self.Status.Unreplicated))
 	level("unreplicated_age_seconds", "Age of the oldest assignment of a client to a server that this node has not replicated yet.", self.Status.UnreplicatedAge.Seconds())
@@ -183,6 +184,8 @@ func (s *clusterStatus) memberMetrics(add func(metrics.Kind, string, string, flo
 		add(metrics.Gauge, "member_alive", "Whether the member is alive, as seen from this node.", metrics.Bool(m.Alive), labels...)
 		add(metrics.Gauge, "member_eligible", "Whether the member is eligible to hold the address.", metrics.Bool(m.Eligible), labels...)
 		add(metrics.Gauge, "member_drained", "Whether an operator has drained the member, so that it does not take the address.", metrics.Bool(m.Drained), labels...)
+		add(metrics.Gauge, "member_draining", "Whether the member still serves connections after a planned move of the address.", metrics.Bool(m.Draining), labels...)
+		add(metrics.Gauge, "member_connections_left", "Connections that the member still serves while it is draining.", float64(m.ConnectionsLeft), labels...)
 		add(metrics.Gauge, "member_file_differs", "Whether the member's configuration file has other shared settings than this node's.", metrics.Bool(s.fileOf(m) == "DIFFERS"), labels...)
 		if m.Role != "absent" {
 			add(metrics.Gauge, "member_lag_entries", "Raft log entries that the member has not applied, as seen from this node.", float64(m.Lag), labels...)

@@ -87,7 +87,7 @@ func (h *Handler) queryJSON(ctx context.Context, node, what string, answer any) 
 
 // answerForwarded answers a command that another node has forwarded. Changes of settings are never
 // forwarded this way.
-func (h *Handler) answerForwarded(ctx context.Context, asked string) ([]byte, error) {
+func (h *Handler) answerForwarded(ctx context.Context, asked string, ownOnly bool) ([]byte, error) {
 	by, line, _ := strings.Cut(asked, "\n")
 	s, reply := config.ParseControl(line)
 	if reply != nil {
@@ -102,7 +102,7 @@ func (h *Handler) answerForwarded(ctx context.Context, asked string) ([]byte, er
 	}
 	var b bytes.Buffer
 	w := bufio.NewWriter(&b)
-	err := handle(h, ctx, request{Statement: s, by: by, w: w, service: about, forwarded: true})
+	err := handle(h, ctx, request{Statement: s, by: by, w: w, service: about, forwarded: true, ownOnly: ownOnly})
 	err = errors.Join(err, w.Flush())
 	return b.Bytes(), err
 }
@@ -110,9 +110,14 @@ func (h *Handler) answerForwarded(ctx context.Context, asked string) ([]byte, er
 // AnswerNode answers what other nodes ask, see cluster.Node.Query.
 func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 	line, forHolder := strings.CutPrefix(what, queryHolder)
+	line, forDraining := strings.CutPrefix(line, queryDraining)
 	switch {
-	case forHolder:
-		return h.answerForwarded(ctx, line)
+	case forHolder, forDraining:
+		return h.answerForwarded(ctx, line, forDraining)
+	case what == askLoad:
+		return json.Marshal(h.ownLoad())
+	case what == askEndDrain:
+		return h.endDrain(ctx)
 	case what == askEvents:
 		return h.answerEvents()
 	case what == askFacts:

@@ -173,6 +173,7 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 
 // moveAndMeasure moves the address, and says what the prober has seen of it.
 func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to string, say func(string, ...any)) error {
+	before, known := h.loadsOf(ctx, from, to)
 	if err := h.node.Transfer(ctx, to); err != nil {
 		return err
 	}
@@ -192,7 +193,30 @@ func (h *Handler) moveAndMeasure(ctx context.Context, r rehearsal, from, to stri
 		text = ": " + p.Err
 	}
 	say("%s -> %s: %.0f ms without an answer, %d of %d connects lost%s", r.nameOf(from), r.nameOf(to), p.GapMS, p.Lost, p.Connects, text)
+	if after, still := h.loadsOf(ctx, from, to); known && still {
+		kept, reset := moveOutcome(before, after)
+		say("  established connections: %d kept, %d reset", kept, reset)
+	}
 	return nil
+}
+
+// moveLoads are the loads of the two nodes of a move.
+type moveLoads struct{ from, to nodeLoad }
+
+// loadsOf asks both nodes of a move. An older version does not answer.
+func (h *Handler) loadsOf(ctx context.Context, from, to string) (l moveLoads, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
+	ok = h.queryJSON(ctx, from, askLoad, &l.from) == nil && h.queryJSON(ctx, to, askLoad, &l.to) == nil
+	return l, ok
+}
+
+// moveOutcome counts the connections that a move has kept and reset. A successor that was draining
+// keeps its own, unless it has reset them.
+func moveOutcome(before, after moveLoads) (kept, reset int) {
+	growth := func(before, after uint64) int { return int(max(before, after) - before) } // a restart clears the totals
+	byHolder, bySuccessor := growth(before.from.Reset, after.from.Reset), growth(before.to.Reset, after.to.Reset)
+	return growth(before.from.Kept, after.from.Kept) + before.from.Surviving + max(before.to.Left-bySuccessor, 0), byHolder + bySuccessor
 }
 
 // isSilent reports whether connects are still being lost.

@@ -62,6 +62,9 @@ func (s *clusterStatus) standbyNote() string {
 	if s.NotMemberReason != "" {
 		return "figures of " + s.name(s.Self.String()) + ", which is not part of the cluster: " + s.NotMemberReason
 	}
+	if s.self().Draining {
+		return "figures of " + s.name(s.Self.String()) + ", which is draining; " + s.holderName()
+	}
 	return "figures of " + s.name(s.Self.String()) + ", which stands by; " + s.holderName()
 }
 
@@ -101,6 +104,8 @@ func (s *clusterStatus) statusLine(self SelfStatus) string {
 		return "serving, as a node of cluster " + s.Cluster
 	case self.Role.Holds():
 		return fmt.Sprintf("holds the address, term %d", self.Role.Term)
+	case s.self().Draining:
+		return "draining; " + s.holderName()
 	case self.Role.State == holder.Fault && !self.Eligible():
 		return "fault: " + self.IneligibleReason()
 	}

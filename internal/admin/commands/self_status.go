@@ -18,10 +18,18 @@ type SelfStatus struct {
 	Anycast      *holder.AnycastStatus // nil: there are no anycast addresses
 	KeepReason   string                // why this node keeps the address although it does not reach everything
 	UpgradeWaits string                // what an upgrade waits for; empty: none was requested
+	Drain        DrainStatus           // read after the role, since a drain begins before the term has ended
 }
 
 // standsBy reports whether this node's clients are another node's.
 func (s SelfStatus) standsBy() bool { return s.VIP && !s.Role.Holds() }
+
+// DrainStatus is about the connections that a node serves after a planned move.
+type DrainStatus struct {
+	Draining bool
+	Left     int    // connections, while it drains
+	Kept     uint64 // connections at the start of all its drains
+}
 
 // FallbackStatus is what a node of a two-node cluster has decided to do without its peer.
 type FallbackStatus struct {

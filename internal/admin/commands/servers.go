@@ -44,6 +44,8 @@ func (h *Handler) server(ctx context.Context, r request) error {
 	}
 	elsewhere, silent := h.countOnOthers(ctx, r)
 	if r.HasAction("close") {
+		draining := h.askDraining(ctx, r)
+		elsewhere, silent = elsewhere+draining.closed, append(silent, draining.silent...)
 		n := h.Proxy.CloseServer(r.Service, i)
 		h.Log.Info("connections of a server closed", "service", r.service.Name, "server", i, "connections", n, "by", r.by)
 		fmt.Fprintf(r.w, "closed %d\n", n+elsewhere)
@@ -54,9 +56,7 @@ func (h *Handler) server(ctx context.Context, r request) error {
 		}
 		lines.write(r.w, i)
 	}
-	if len(silent) > 0 {
-		fmt.Fprintf(r.w, "figures of some nodes: no answer from %s\n", strings.Join(silent, ", "))
-	}
+	writeSilent(r.w, silent)
 	h.writeStandbyNote(r.w)
 	return nil
 }

@@ -114,7 +114,9 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 		connections += n.Services[i].Connections
 	}
 	what := "No connection is open now."
-	if connections == 1 {
+	if connections > 0 && c.MoveObstacle == "" && h.State.View().Global.TransferDrainTime() > 0 {
+		what = fmt.Sprintf("%s goes on serving its %s, for up to %s.", c.Holder, facts.ConnectionsText(connections), facts.Span(int64(h.State.View().Global.TransferDrain.Seconds())))
+	} else if connections == 1 {
 		what = "The open connection is cut; its client can connect again at once, and gets the same server."
 	} else if connections > 1 {
 		what = fmt.Sprintf("The %d open connections are reset; their clients can connect again at once, and get the same servers.", connections)

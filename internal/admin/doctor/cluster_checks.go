@@ -282,8 +282,8 @@ func mtuMismatch(self string, own, theirs map[string]int) (all []Finding) {
 // refusalMaxAge is how long a rejected handshake still counts as a current problem.
 const refusalMaxAge = 2 * time.Minute
 
-// compareNodes finds nodes with a different cluster key or configuration file, using only local
-// knowledge.
+// compareNodes finds nodes with a different cluster key or configuration file, and a holder that
+// could not drain, using only local knowledge.
 func (d *Doctor) compareNodes() (r Report) {
 	s := d.status()
 	r.Checks = 2
@@ -293,6 +293,9 @@ func (d *Doctor) compareNodes() (r Report) {
 	}
 	for i := range s.Members {
 		m := &s.Members[i]
+		if m.Holding && m.MoveObstacle != "" {
+			r.Notes = append(r.Notes, fmt.Sprintf("a planned move away from %s would reset its connections: %s", label(m), m.MoveObstacle))
+		}
 		if m.Self || !m.Alive || m.Digest == 0 || own == 0 || m.Digest == own {
 			continue
 		}

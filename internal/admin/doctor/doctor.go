@@ -101,6 +101,7 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 		r.Checks += o.Checks
 		r.Findings = append(r.Findings, o.Findings...)
 		r.Unknown = append(r.Unknown, o.Unknown...)
+		r.Notes = append(r.Notes, o.Notes...)
 	}
 	slices.Sort(r.Nodes)
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.Node, b.Node) })

@@ -38,6 +38,8 @@ type Report struct {
 	Checks   int       `json:"checks"`
 	Findings []Finding `json:"findings"`
 	Unknown  []string  `json:"unknown"` // checks that could not run, and why
+	// Notes are limits that the operator should know of. They are no problems.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // add records the result of a check.
@@ -67,6 +69,9 @@ func (r Report) Write(w io.Writer) {
 		if f.Mend != "" {
 			fmt.Fprintf(w, "  mend: %s\n", f.Mend)
 		}
+	}
+	for _, n := range r.Notes {
+		fmt.Fprintf(w, "note: %s\n", n)
 	}
 	for _, u := range r.Unknown {
 		fmt.Fprintf(w, "not looked at: %s\n", u)

@@ -32,6 +32,8 @@ type Cluster struct {
 	Since     *time.Time `json:"since,omitempty"`  // since when it holds the addresses
 	Move      *Move      `json:"last_move,omitempty"`
 	Members   []Member   `json:"members"`
+
+	MoveObstacle string `json:"move_obstacle,omitempty"` // why a planned move would reset connections
 }
 
 // Move is the last move of the virtual addresses.
@@ -53,6 +55,9 @@ type Member struct {
 	State    string `json:"state"`    // as `cluster` tells it
 	Eligible string `json:"eligible"` // yes, or why it can not hold the addresses
 	Version  string `json:"version,omitempty"`
+
+	Draining        bool `json:"draining"` // it serves ConnectionsLeft after a planned move
+	ConnectionsLeft int  `json:"connections_left"`
 }
 
 // Service is what clients connect to.

@@ -98,6 +98,9 @@ func connections(s Object) string {
 	var some []string
 	for _, c := range conns {
 		one := Text(c["connection"])
+		if c["node"] != nil {
+			one += " on " + Text(c["node"])
+		}
 		if state := Text(c["state"]); state != "open" {
 			one += " (" + strings.ReplaceAll(state, "_", " ") + ")"
 		}
