@@ -59,13 +59,19 @@ func (n *Node) PowerOff() error {
 }
 
 // PowerOn puts a node back into the network whose power was off. What it has
-// remembered in the kernel is gone: addresses that nobody configured, and the packet filter.
+// remembered in the kernel is gone: addresses that nobody configured, the packet filter, and
+// the filters of traffic control.
 func (n *Node) PowerOn() error {
 	if err := n.cell.do(func() error { return feed("flush ruleset", "nft", "-f", "-") }); err != nil {
 		return err
 	}
 	for _, link := range []string{"eth0", "eth1"} {
 		if err := ip(n.Namespace, "addr flush dev "+link); err != nil {
+			return err
+		}
+		// Replacing first makes the deletion succeed whether or not there was a qdisc.
+		lines := fmt.Sprintf("qdisc replace dev %[1]s clsact\nqdisc del dev %[1]s clsact", link)
+		if err := feed(lines, "tc", "-n", n.Namespace, "-batch", "-"); err != nil {
 			return err
 		}
 	}
@@ -179,6 +185,14 @@ func (l *Lab) LimitARP(n *Node, perMinute int) error {
 
 // Unlimit ends LimitARP.
 func (l *Lab) Unlimit() error { return l.nft("delete table bridge arplimit") }
+
+// BlockPort has the switch drop the TCP packets that a node sends to a port on the front network,
+// until unblock is called.
+func (l *Lab) BlockPort(n *Node, port int) (unblock func() error, err error) {
+	table := fmt.Sprintf("bridge block_%s_%d", n.Name, port)
+	return func() error { return l.nft("delete table " + table) },
+		l.nft(fmt.Sprintf("table %s { chain forward { type filter hook forward priority 1; iifname %q tcp dport %d drop; }; }", table, n.port(), port))
+}
 
 // Heal ends all partitions.
 func (l *Lab) Heal() error { return l.nft("flush set bridge lab cut\nflush set bridge lab mute") }
