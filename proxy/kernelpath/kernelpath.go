@@ -1,0 +1,111 @@
+// Package kernelpath joins the two TCP connections of a relay in the kernel, so that client and
+// server acknowledge each other's bytes. What remains of the relay is a Joined: a few constants with
+// which any machine that has the addresses can carry the connection.
+//
+// The package loads two eBPF programs, keeps their table, and promotes pairs of sockets. Its users
+// attach the programs, renew the deadline, choose the connections, and replicate them.
+package kernelpath
+
+import (
+	"errors"
+	"time"
+)
+
+//go:generate bpf/compile translate.o
+
+// DefaultCapacity is a number of connections for Load. An empty table takes 32 bytes for each
+// connection that it has room for; the rest is allocated as connections are added.
+const DefaultCapacity = 1 << 18
+
+// Linger is how long a connection should stay in the table after its end, for the packets that are
+// still under way.
+const Linger = 2 * time.Second
+
+var (
+	// ErrUnknown is returned for a connection that was removed, or replaced by a newer one with the
+	// same addresses and ports.
+	ErrUnknown = errors.New("connection is not in the kernel's table")
+	// ErrFull is returned when the table has reached its capacity.
+	ErrFull = errors.New("the kernel's table of connections is full")
+)
+
+// A Side is one of the two peers. It is the index of every pair in this package.
+type Side uint8
+
+// The sides of a connection.
+const (
+	Client Side = iota
+	Server
+)
+
+var sides = [2]Side{Client, Server}
+
+func (s Side) other() Side { return 1 - s }
+
+// An End says how a joined connection has ended.
+type End uint8
+
+// The ends of a connection.
+const (
+	Open   End = iota // not at all
+	Closed            // each peer has acknowledged the other's FIN
+	ResetByClient
+	ResetByServer
+	Aborted // by Path.Reset
+)
+
+// Status is what the kernel knows of a joined connection.
+type Status struct {
+	// Bytes were sent by a side and acknowledged by the other, through this node.
+	Bytes [2]uint64
+	// Total is Bytes and what earlier nodes have carried since the promotion. Their part is known
+	// from sequence numbers, and therefore only modulo 4 GiB.
+	Total [2]uint64
+	// Idle is the time since the last payload, and Silent that since the last packet of a side.
+	// Neither reaches back before the connection was installed or inherited.
+	Idle   time.Duration
+	Silent [2]time.Duration
+	// Fin is set for a side whose FIN was acknowledged. If any is, FirstFin has closed first.
+	Fin      [2]bool
+	FirstFin Side
+	End      End
+}
+
+// A Reason says why a connection is not promoted.
+type Reason uint8
+
+// The first three reasons pass; the others are final.
+const (
+	Backlog         Reason = iota + 1 // the relay has acknowledged bytes that it has not delivered yet
+	TableFull                         // see Load
+	NoLease                           // see Path.SetDeadline
+	HalfClosed                        // a peer has closed its direction, or reset the connection
+	MixedFamilies                     // IPv4 on one side, IPv6 on the other
+	NotVirtual                        // a local address is not among those of Path.SetInterfaces
+	OtherRoute                        // packets to a peer do not leave through the interface of the local address
+	SegmentTooLarge                   // one peer may send larger segments than the other takes
+	Failed                            // the kernel has refused a system call
+
+	// NumReasons is greater than every Reason.
+	NumReasons = iota + 1
+)
+
+var reasonNames = [NumReasons]string{
+	"none", "backlog", "table_full", "no_lease", "half_closed", "mixed_families", "not_virtual",
+	"other_route", "segment_size", "failed",
+}
+
+// String returns a name that is fit for the label of a metric.
+func (r Reason) String() string { return reasonNames[r] }
+
+// An Outcome is the result of a step of a promotion.
+type Outcome struct {
+	// Joined is set when the kernel carries the connection. The caller closes both sockets, which
+	// sends nothing, and must not use them otherwise.
+	Joined *Joined
+	// Reason says why Joined is nil.
+	Reason Reason
+	// Retry is when the next step is due; an earlier one does no harm. If it is 0, the promotion is
+	// over.
+	Retry time.Duration
+}

@@ -1,0 +1,315 @@
+package kernelpath
+
+import (
+	"cmp"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"pen/internal/base/inet"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// patience is how long a sender is stopped while its backlog does not shrink.
+	patience = time.Second
+	// A promotion that is given up is tried again after minBackoff, doubled up to maxDoublings times.
+	minBackoff   = time.Second
+	maxDoublings = 6
+	// Steps follow each other within these bounds while a backlog is flushed.
+	minPoll, maxPoll = time.Millisecond, 50 * time.Millisecond
+	// maxUnseen is how often the egress program may miss a socket's probe before the connection is
+	// refused. A probe is also missed while it waits for a neighbour entry.
+	maxUnseen = 3
+)
+
+// A Promotion moves one relayed connection into the kernel. It is not safe for concurrent use.
+type Promotion struct {
+	path *Path
+	id   uint64 // owns the entries until the connection is joined
+	ends [2]end
+
+	last     Outcome   // of the last attempt
+	resume   time.Time // when the next attempt begins
+	attempts int
+	unseen   int
+
+	began, progress time.Time // of this attempt; when the backlog last changed
+	backlog         int       // of the senders that are stopped
+}
+
+// An end is the socket towards one side.
+type end struct {
+	socket
+	flow  inet.Flow
+	state uint8 // of its entry; 0: it has none
+	asked bool  // the other side was asked to acknowledge the last of this side's bytes
+}
+
+// Promote prepares the promotion of a connection, given its two sockets. The caller goes on relaying,
+// and calls Step until the promotion is over, or Abort.
+func (p *Path) Promote(client, server int) *Promotion {
+	return &Promotion{path: p, id: rand.Uint64(), ends: [2]end{{socket: socket{fd: client}}, {socket: socket{fd: server}}}}
+}
+
+// Step advances the promotion without blocking. buffered is how many bytes the caller has read from
+// each side and not yet written to the other. The sockets must not be used during the call.
+func (m *Promotion) Step(now time.Time, buffered [2]int) Outcome {
+	switch {
+	case m.over():
+		return m.last
+	case now.Before(m.resume):
+		return Outcome{Reason: m.last.Reason, Retry: m.resume.Sub(now)}
+	case m.began.IsZero():
+		if reason := m.obstacle(); reason != 0 {
+			return m.giveUp(now, reason)
+		}
+		m.began, m.progress = now, now
+	}
+	backlog := m.backlogs(buffered)
+	if backlog == [2]int{} && !m.failed() {
+		joined, reason := m.join()
+		if joined != nil {
+			m.last = Outcome{Joined: joined}
+			return m.last
+		}
+		if reason != Backlog {
+			return m.giveUp(now, reason)
+		}
+		backlog = m.backlogs(buffered)
+	}
+	if reason := m.flush(now, backlog); reason != 0 {
+		return m.giveUp(now, reason)
+	}
+	return Outcome{Reason: Backlog, Retry: min(max(now.Sub(m.began)/8, minPoll), maxPoll)}
+}
+
+// Abort ends a promotion that is not over, and leaves the connection to its sockets. It must be
+// called before they are closed.
+func (m *Promotion) Abort() {
+	if !m.over() {
+		m.reopen(Client)
+		m.reopen(Server)
+		m.last = Outcome{Reason: Failed}
+	}
+}
+
+func (m *Promotion) over() bool { return m.last != Outcome{} && m.last.Retry == 0 }
+
+func (m *Promotion) failed() bool { return m.ends[Client].err != nil || m.ends[Server].err != nil }
+
+// giveUp undoes the attempt, and plans another if the reason may pass.
+func (m *Promotion) giveUp(now time.Time, reason Reason) Outcome {
+	m.reopen(Client)
+	m.reopen(Server)
+	m.last = Outcome{Reason: reason}
+	if reason == OtherRoute {
+		m.unseen++
+	}
+	if reason <= NoLease || reason == OtherRoute && m.unseen < maxUnseen {
+		m.last.Retry = minBackoff << min(m.attempts, maxDoublings)
+		m.resume, m.began = now.Add(m.last.Retry), time.Time{}
+		m.attempts++
+	}
+	return m.last
+}
+
+// obstacle returns what speaks against an attempt, or 0. The peers notice nothing of it.
+func (m *Promotion) obstacle() Reason {
+	var announced, takes [2]int
+	for s := range m.ends {
+		e := &m.ends[s]
+		e.flow = e.socket.flow()
+		if m.path.ifindex(e.flow.Local.Addr()) == 0 {
+			return NotVirtual
+		}
+		info := e.info()
+		if info.State != tcpEstablished || !e.flow.Remote.IsValid() {
+			return HalfClosed
+		}
+		announced[s], takes[s] = ownSegmentSize(info), e.peerSegmentSize(info, e.flow)
+	}
+	switch {
+	case m.failed():
+		return Failed
+	case m.ends[Client].flow.Local.Addr().Is6() != m.ends[Server].flow.Local.Addr().Is6():
+		return MixedFamilies
+	// What a client has announced is the limit of its own path, so it sends nothing larger either.
+	case announced[Server] > takes[Client] || min(announced[Client], takes[Client]) > takes[Server]:
+		return SegmentTooLarge
+	case !m.path.leased(m.path.now()):
+		return NoLease
+	case m.path.Len() >= m.path.capacity:
+		return TableFull
+	}
+	return 0
+}
+
+// backlogs returns the bytes of each side that this node has received, and the other side has not
+// acknowledged.
+func (m *Promotion) backlogs(buffered [2]int) [2]int {
+	for _, s := range sides {
+		buffered[s] += m.ends[s].queued(unix.SIOCINQ) + m.ends[s.other()].queued(unix.SIOCOUTQ)
+	}
+	return buffered
+}
+
+// flush stops the senders that have a backlog, by showing them a closed window. It stops the second
+// only when the first has none left, since a peer may have to write before it reads on.
+func (m *Promotion) flush(now time.Time, backlog [2]int) Reason {
+	first := Client
+	if (backlog[Server] > backlog[Client]) == (m.attempts%2 == 0) { // the larger one, unless that has just failed
+		first = Server
+	}
+	stopped := 0
+	for _, s := range [2]Side{first, first.other()} {
+		e, other := &m.ends[s], &m.ends[s.other()]
+		if e.info().State != tcpEstablished {
+			return HalfClosed
+		}
+		if e.state == 0 && backlog[s] > 0 && (other.state == 0 || backlog[s.other()] == 0) {
+			if reason := m.enter(s, stateNarrow); reason != 0 {
+				return reason
+			}
+		}
+		if e.state == 0 {
+			continue
+		}
+		stopped += backlog[s]
+		if !e.asked && backlog[s] > 0 && backlog[s] == other.queued(unix.SIOCOUTQ) && other.queued(unix.SIOCOUTQNSD) == 0 {
+			e.asked = true
+			other.probe() // or a delayed acknowledgement takes 40 ms and more
+		}
+	}
+	switch {
+	case m.failed():
+		return Failed
+	case stopped != m.backlog:
+		m.backlog, m.progress = stopped, now
+	case now.Sub(m.progress) > patience:
+		return Backlog
+	}
+	return 0
+}
+
+// join silences both sockets, verifies that they hold nothing, and lets the kernel forward. With the
+// reason Backlog, a packet has come in between, and both senders are stopped for the next step.
+func (m *Promotion) join() (*Joined, Reason) {
+	// Nothing is acknowledged from here on, so a peer repeats whatever the sockets still receive.
+	for _, s := range sides {
+		if reason := m.enter(s, stateHold); reason != 0 {
+			return nil, reason
+		}
+	}
+	j := new(Joined)
+	for _, s := range sides {
+		if reason := m.describe(s, &j.peers[s]); reason != 0 {
+			return nil, reason
+		}
+	}
+	switch backlog := m.backlogs([2]int{}); {
+	case m.failed():
+		return nil, Failed
+	case !m.path.leased(m.path.now()):
+		return nil, NoLease
+	case backlog != [2]int{}:
+		if reason := cmp.Or(m.enter(Client, stateNarrow), m.enter(Server, stateNarrow)); reason != 0 {
+			return nil, reason
+		}
+		return nil, Backlog
+	}
+	entries, err := m.forward(j)
+	if err != nil {
+		return nil, Failed
+	}
+	for _, s := range sides {
+		// This has just worked. If it failed now, the egress program would drop the FIN.
+		m.ends[s].set(unix.IPPROTO_TCP, unix.TCP_REPAIR, unix.TCP_REPAIR_ON)
+		// The peer gets the other's window, and any acknowledgement that was held back. If this is
+		// lost, it asks again.
+		_ = m.path.inject(m.path.segmentTo(j, &entries, s))
+	}
+	return j, 0
+}
+
+// describe reads the state of a socket that is held.
+func (m *Promotion) describe(s Side, p *peer) Reason {
+	e := &m.ends[s]
+	p.flow = e.flow
+	p.seq, p.ack = e.numbers()
+	sent, info := m.lastSent(s), e.info()
+	p.window, p.clock, p.ownClock = info.Snd_wnd, sent.Tsecr, sent.Tsval
+	p.scale, p.ownScale = windowScales(info)
+	p.timestamps, p.sack = info.Options&optionTimestamps != 0, info.Options&optionSACK != 0
+	switch {
+	case e.err != nil:
+		return Failed
+	case info.State != tcpEstablished:
+		return HalfClosed
+	case sent.Ifindex == 0 || sent.Ifindex != m.path.ifindex(e.flow.Local.Addr()):
+		return OtherRoute
+	}
+	return 0
+}
+
+// enter gives the socket towards s an entry that narrows or holds it.
+func (m *Promotion) enter(s Side, state uint8) Reason {
+	p, e := m.path, &m.ends[s]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// An entry that is there belongs to an earlier connection, which has ended.
+	if err := p.put(m.id, keyOf(e.flow), &entry{State: state}); errors.Is(err, unix.E2BIG) || errors.Is(err, unix.ENOMEM) {
+		return TableFull
+	} else if err != nil {
+		return Failed
+	}
+	e.state = state
+	return 0
+}
+
+// lastSent returns what the egress program has last seen of the socket towards s.
+func (m *Promotion) lastSent(s Side) (sent entry) {
+	m.path.mu.RLock()
+	defer m.path.mu.RUnlock()
+	m.ends[s].check(m.path.get(keyOf(m.ends[s].flow), &sent))
+	return sent
+}
+
+func (m *Promotion) forward(j *Joined) (entries [2]entry, err error) {
+	p := m.path
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.now()
+	for _, s := range sides {
+		entries[s] = j.entry(s, p.link(j.Flow(s.other()).Local.Addr()), now)
+		entries[s].HeardAt = now
+		if err := p.put(j.id(), keyOf(j.Flow(s)), &entries[s]); err != nil {
+			return entries, err
+		}
+	}
+	return entries, nil
+}
+
+// reopen removes the entry of the socket towards s, and shows the peer the socket's real window.
+func (m *Promotion) reopen(s Side) {
+	e := &m.ends[s]
+	if e.state == 0 {
+		return
+	}
+	_, written := e.numbers()
+	sent, unsent, info := m.lastSent(s), e.queued(unix.SIOCOUTQNSD), e.info()
+	m.path.mu.Lock()
+	m.path.erase(keyOf(e.flow))
+	m.path.mu.Unlock()
+	e.state, e.asked = 0, false
+	if e.err != nil || sent.Ifindex == 0 {
+		return
+	}
+	// The socket believes its window open, and would send no update. If this one is lost, the peer's
+	// window probe gets another.
+	_ = m.path.inject(segment{
+		flow: e.flow, seq: written - uint32(unsent), ack: uint32(sent.Ack), flags: flagACK, window: uint16(sent.Window),
+		timestamps: info.Options&optionTimestamps != 0, tsval: sent.Tsval, tsecr: sent.Tsecr,
+	})
+}

@@ -1,0 +1,144 @@
+package kernelpath
+
+import (
+	"net/netip"
+	"unsafe"
+
+	"pen/internal/base/inet"
+
+	"golang.org/x/sys/unix"
+)
+
+// From linux/tcp.h.
+const (
+	tcpEstablished = 1
+
+	optionTimestamps = 1
+	optionSACK       = 2
+
+	noQueue      = 0
+	receiveQueue = 1
+	sendQueue    = 2
+)
+
+// timestampsSize is what timestamps take from each segment.
+const timestampsSize = 12
+
+// SegmentSize returns the TCP_MAXSEG to set before connecting to the server for a client, so that
+// the server sends nothing larger than the client takes. It returns 0 if nothing needs to be set.
+func SegmentSize(client int) int {
+	s := socket{fd: client}
+	info := s.info()
+	size := ownSegmentSize(info)
+	// Snd_mss is also lowered for a small window, and then says little about the client's limit.
+	if info.Snd_mss < info.Advmss {
+		size = min(size, s.peerSegmentSize(info, s.flow()))
+	}
+	if s.err != nil || size < 88 || size > 32767 { // the range of TCP_MAXSEG
+		return 0
+	}
+	return size
+}
+
+// A socket is a connected TCP socket. After an error its methods return values without meaning.
+type socket struct {
+	fd  int
+	err error // the first
+}
+
+func (s *socket) check(err error) {
+	if s.err == nil {
+		s.err = err
+	}
+}
+
+func (s *socket) get(level, option int) int {
+	v, err := unix.GetsockoptInt(s.fd, level, option)
+	s.check(err)
+	return v
+}
+
+func (s *socket) set(level, option, value int) {
+	s.check(unix.SetsockoptInt(s.fd, level, option, value))
+}
+
+// queued returns the bytes in a queue: SIOCINQ, SIOCOUTQ or SIOCOUTQNSD.
+func (s *socket) queued(queue uint) int {
+	n, err := unix.IoctlGetUint32(s.fd, queue)
+	s.check(err)
+	return int(n)
+}
+
+func (s *socket) info() *unix.TCPInfo {
+	info, err := unix.GetsockoptTCPInfo(s.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if s.check(err); err != nil {
+		return new(unix.TCPInfo)
+	}
+	return info
+}
+
+// flow returns the socket's addresses, which are invalid unless it is a connected IP socket.
+func (s *socket) flow() inet.Flow {
+	addrPort := func(sa unix.Sockaddr, _ error) netip.AddrPort {
+		switch sa := sa.(type) {
+		case *unix.SockaddrInet4:
+			return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))
+		case *unix.SockaddrInet6:
+			return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr).Unmap(), uint16(sa.Port))
+		}
+		return netip.AddrPort{}
+	}
+	return inet.Flow{Local: addrPort(unix.Getsockname(s.fd)), Remote: addrPort(unix.Getpeername(s.fd))}
+}
+
+// inRepair calls f in repair mode. With probe, the socket then sends a window probe.
+func (s *socket) inRepair(probe bool, f func()) {
+	reuse := s.get(unix.SOL_SOCKET, unix.SO_REUSEADDR)
+	s.set(unix.IPPROTO_TCP, unix.TCP_REPAIR, unix.TCP_REPAIR_ON)
+	f()
+	off := unix.TCP_REPAIR_OFF_NO_WP
+	if probe {
+		off = unix.TCP_REPAIR_OFF
+	}
+	s.set(unix.IPPROTO_TCP, unix.TCP_REPAIR, off)
+	if reuse != 0 { // repair mode clears it, and the listener's port could not be bound again
+		s.set(unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
+	}
+}
+
+// probe sends a window probe, which the peer acknowledges at once.
+func (s *socket) probe() { s.inRepair(true, func() {}) }
+
+// numbers returns the sequence numbers of the next byte to be received and of the next to be
+// written. It sends a window probe, in which the egress program finds the timestamps.
+func (s *socket) numbers() (received, written uint32) {
+	s.inRepair(true, func() {
+		s.set(unix.IPPROTO_TCP, unix.TCP_REPAIR_QUEUE, receiveQueue)
+		received = uint32(s.get(unix.IPPROTO_TCP, unix.TCP_QUEUE_SEQ))
+		s.set(unix.IPPROTO_TCP, unix.TCP_REPAIR_QUEUE, sendQueue)
+		written = uint32(s.get(unix.IPPROTO_TCP, unix.TCP_QUEUE_SEQ))
+		s.set(unix.IPPROTO_TCP, unix.TCP_REPAIR_QUEUE, noQueue)
+	})
+	return received, written
+}
+
+// peerSegmentSize returns the largest segment, with its options, that reaches the peer.
+func (s *socket) peerSegmentSize(info *unix.TCPInfo, f inet.Flow) (size int) {
+	s.inRepair(false, func() { size = s.get(unix.IPPROTO_TCP, unix.TCP_MAXSEG) }) // as the peer announced it
+	headers := 20 + 20
+	if f.Local.Addr().Is6() {
+		headers = 40 + 20
+	}
+	return min(size, int(info.Pmtu)-headers)
+}
+
+// ownSegmentSize returns the segment size that the socket has announced.
+func ownSegmentSize(info *unix.TCPInfo) int {
+	return int(info.Advmss) + int(bit(info.Options&optionTimestamps != 0, timestampsSize))
+}
+
+// windowScales returns a bit field that package unix leaves out. The programs are little-endian.
+func windowScales(info *unix.TCPInfo) (peer, own uint8) {
+	scales := (*[8]uint8)(unsafe.Pointer(info))[6]
+	return scales & 15, scales >> 4
+}

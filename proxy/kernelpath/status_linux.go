@@ -1,0 +1,100 @@
+package kernelpath
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+	"unsafe"
+
+	"pen/internal/base/inet"
+
+	"github.com/cilium/ebpf/ringbuf"
+)
+
+// Read returns the status of a connection, or ErrUnknown.
+func (p *Path) Read(j *Joined) (Status, error) {
+	entries, err := p.read(j)
+	if err != nil {
+		return Status{}, err
+	}
+	return p.status(j, &entries), nil
+}
+
+// Check is Read for the caller that waits for the end of the connection. Where a FIN or a reset has
+// passed that could not be verified, Check probes the peers, whose answers settle the matter.
+func (p *Path) Check(j *Joined) (Status, error) {
+	entries, err := p.read(j)
+	if err != nil {
+		return Status{}, err
+	}
+	status := p.status(j, &entries)
+	for _, s := range sides {
+		e := &entries[s]
+		var doubtful bool
+		switch status.End {
+		case Open: // an earlier node may have seen the other FIN
+			doubtful = e.LastFlags&flagRST != 0 || e.LastFlags&flagFIN != 0 && e.Traits&traitInherited != 0
+		case ResetByClient, ResetByServer: // the reset may have answered a probe with outdated numbers
+			doubtful = e.End != endReset && !p.current(e)
+		}
+		if doubtful {
+			_ = p.probe(j, &entries, s) // as if it were lost
+		}
+	}
+	return status, nil
+}
+
+// Ended calls f with the client's flow whenever a connection has ended or may have, so that f can
+// Check it. Calls are left out if f falls thousands behind. Ended returns nil when ctx ends. Only
+// one call may run at a time.
+func (p *Path) Ended(ctx context.Context, f func(client inet.Flow)) error {
+	defer context.AfterFunc(ctx, func() { _ = p.ended.Flush() })() // fails only after Close
+	var record ringbuf.Record
+	for {
+		err := p.ended.ReadInto(&record)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case errors.Is(err, ringbuf.ErrFlushed): // meant for an earlier call
+		case err != nil:
+			return fmt.Errorf("read the events of the eBPF programs: %w", err)
+		case len(record.RawSample) == int(unsafe.Sizeof(key{})):
+			f((*key)(unsafe.Pointer(&record.RawSample[0])).flow())
+		}
+	}
+}
+
+// current reports whether the numbers in e are the peer's latest: no other node can have carried
+// the connection since they were noted.
+func (p *Path) current(e *entry) bool { return int64(e.HeardAt) > p.control.since.Load() }
+
+func (p *Path) status(j *Joined, entries *[2]entry) (status Status) {
+	now, inherited := p.now(), time.Duration(p.control.since.Load())
+	since := func(t time.Duration) time.Duration { return max(now-max(t, inherited), 0) }
+	client, server := &entries[Client], &entries[Server]
+	status.Idle = since(max(client.PayloadAt, server.PayloadAt))
+	for _, s := range sides {
+		e, other := &entries[s], &entries[s.other()]
+		status.Silent[s] = since(max(e.HeardAt, e.PayloadAt))
+		status.Fin[s] = e.finAcknowledged(other)
+		acknowledged := int64(other.Ack) - int64(j.peers[s.other()].ack) - int64(bit(status.Fin[s], 1))
+		status.Total[s] = uint64(max(acknowledged, 0))
+		// A peer can acknowledge what it likes, so no more is counted than has passed.
+		status.Bytes[s] = min(status.Total[s], e.Payload)
+	}
+	if status.Fin[Server] && (!status.Fin[Client] || server.FinAt < client.FinAt) {
+		status.FirstFin = Server
+	}
+	switch {
+	case client.End == endClosed || server.End == endClosed:
+		status.End = Closed
+	case client.End == endReset:
+		status.End = ResetByClient
+	case server.End == endReset:
+		status.End = ResetByServer
+	case server.State == stateAborted:
+		status.End = Aborted
+	}
+	return status
+}
