@@ -46,6 +46,8 @@ type Checker struct {
 	// Transparent returns what this machine lacks to connect from the clients' addresses; nil: not
 	// checked.
 	Transparent func(*state.Service) []error
+	// Survive returns what this machine lacks for a service with survive; nil: not checked.
+	Survive func(*state.Service, *Local) []error
 	// Ports checks a service's listener and its server connections against this machine's ephemeral
 	// port range; nil: not checked.
 	Ports func(*state.Service) (listener, connections error)

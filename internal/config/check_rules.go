@@ -159,6 +159,7 @@ func (c *checks) services() {
 		c.rules(s)
 		c.routes(s)
 		c.transparent(s)
+		c.survive(s)
 		c.localPorts(s)
 		c.reachability(s)
 		c.sameMachines(s)

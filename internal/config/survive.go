@@ -1,6 +1,13 @@
 package config
 
-import "pen/state"
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"pen/internal/base/textfmt"
+	"pen/state"
+)
 
 var transferDrainKeyword = withDetails(
 	notOriginal(withMaximum(number(state.OptTransferDrain, Arg{Name: "SECONDS", Type: TypeInt, Max: state.MaxTransferDrain},
@@ -11,3 +18,78 @@ var surviveKeyword = withDetails(
 	notOriginal(onOff(state.OptSurvive, "keep long TCP connections and UDP flows when the holder fails")),
 	"servers then see a virtual address as the source of the connections",
 	"TCP needs CAP_BPF and CAP_PERFMON at start; terminated TLS and parsed HTTP do not survive")
+
+// survive warns where `survive` has no effect, and of what this machine lacks for it. Nothing here
+// is an error: such connections are served as without the keyword.
+func (c *checks) survive(s *state.Service) {
+	at := position{s.Name, "survive", 0}
+	if !s.Survive || c.broken {
+		return
+	}
+	if why := SurviveObstacle(s, &c.Local); why != "" {
+		c.warnf(at, "survive has no effect %s", why)
+		return
+	}
+	for _, pattern := range s.Routes.Patterns() {
+		if to := c.View.Service(s.Routes[pattern].To); to != nil && !to.Survive {
+			c.warnf(at, "survive has no effect on route %s: service %s needs its own survive", pattern, to.Name)
+		}
+	}
+	if c.Survive != nil {
+		for _, err := range c.Survive(s, &c.Local) {
+			c.warnf(at, "survive: %v", err)
+		}
+	}
+}
+
+// SurviveObstacle returns why no connection of a service could survive, as words that follow "has no
+// effect"; empty: the settings allow it.
+func SurviveObstacle(s *state.Service, l *Local) string {
+	stream := s.Protocol == state.TCP
+	switch {
+	case !l.Clustered() || !l.HasHolder():
+		return "without a cluster and a vip"
+	case Direct(s):
+		return "with dsr_if"
+	case stream && s.HTTP.Heads:
+		return "with http: only this node knows the state of the requests"
+	case stream && s.TLS.Enabled():
+		return "with TLS that pen terminates: only this node has its keys"
+	case stream && s.ServerTLS.Mode != state.ServerTLSOff:
+		return "with ssl_servers: only this node has the keys"
+	case s.Source.IsValid() && !slices.Contains(l.Virtual(), s.Source):
+		return fmt.Sprintf("with source %v, which is no virtual address", s.Source)
+	case s.Transparent && !s.Source.IsValid():
+		return "with transparent: the servers' connections must come from a virtual address"
+	}
+	if a := s.Listen.Addr.Addr(); s.Listen.Path() != "" || a.IsValid() && !s.Listen.Bare() && !a.IsUnspecified() && !slices.Contains(l.Virtual(), a) {
+		return fmt.Sprintf("with listen %s, which is no virtual address", s.Listen.Text)
+	}
+	return ""
+}
+
+// CheckSurviveSources returns an error that names the servers towards which there is no virtual
+// address. towards is proxy.SourceTowards.
+func CheckSurviveSources(s *state.Service, l *Local, towards func(virtual []netip.Addr, server netip.Addr) netip.Addr) error {
+	const some = 4
+	var lacking []string
+	for i := range s.Servers {
+		switch v := &s.Servers[i]; {
+		case v.Path():
+			lacking = append(lacking, v.Host)
+		case v.IP.IsValid() && !s.Source.IsValid() && !towards(l.Virtual(), v.IP).IsValid():
+			lacking = append(lacking, v.IP.String())
+		}
+	}
+	slices.Sort(lacking)
+	if lacking = slices.Compact(lacking); len(lacking) == 0 {
+		return nil
+	}
+	if n := len(lacking); n > some {
+		lacking = append(lacking[:some], fmt.Sprintf("%d more", n-some))
+	}
+	return fmt.Errorf("no virtual address leads to %s", textfmt.And(lacking))
+}
+
+// SurviveSourceAdvice is the remedy for an error of CheckSurviveSources.
+const SurviveSourceAdvice = "add a vip in the subnet through which the nodes reach the servers; a server on a node itself cannot be used"

@@ -44,6 +44,12 @@ func newChecker(judge func([]config.Problem) []config.Problem) config.Checker {
 			}
 			return proxy.CheckPorts(s)
 		},
+		Survive: func(s *state.Service, l *config.Local) []error {
+			if witness {
+				return nil
+			}
+			return checkSurvive(s, l)
+		},
 		GeoIP: unless(&witness, proxy.CheckGeoIP),
 		Logs:  func(l *config.Local) []config.Problem { return judge(checkLogTargets(l)) },
 		Needs: func(l *config.Local, v *state.View) []config.Problem { return judge(missingRequirements(l, v)) },

@@ -42,7 +42,7 @@ func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	table := v.Clients()
 
 	m.Counter("accepted", s.Accepted, "Connections and UDP flows accepted.")
-	m.Gauge("connections", s.Used, "Open connections and UDP flows.")
+	m.Gauge("connections", s.Used-s.Foreign, "Open connections and UDP flows.")
 	m.Gauge("connections_max", s.Limit, "Maximum number of connections and UDP flows (conn_max).")
 	m.Gauge("connections_waiting", s.Waiting, "Clients waiting to be accepted.")
 	if v.Queue.Places > 0 {

@@ -77,7 +77,7 @@ func (h *Handler) serverMetrics(set *metrics.Set, s *state.Service, server *stat
 		set.Add(kind, "pen_server_"+name, help, value, append(labels[:len(labels):len(labels)], more...)...)
 	}
 	add(metrics.Gauge, "info", "Address and name of the server; always 1.", 1, metrics.Label{Name: "address", Value: endpoint(server)}, metrics.Label{Name: "name", Value: server.Name})
-	add(metrics.Gauge, "connections", "Connections to the server, including connects in progress.", float64(f.Conns))
+	add(metrics.Gauge, "connections", "Connections to the server, including connects in progress.", float64(f.Conns-f.Foreign))
 	add(metrics.Gauge, "connections_max", "Maximum number of connections to the server (max); 0 means no limit.", float64(server.Soft))
 	add(metrics.Counter, "connects_total", "Connection attempts.", float64(f.Attempts))
 	add(metrics.Counter, "connect_failures_total", "Failed connection attempts.", float64(f.Failures))

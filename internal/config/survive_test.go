@@ -1,0 +1,52 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+func TestSurviveWarnsWhereItCannotWork(t *testing.T) {
+	const (
+		cluster = "cluster shop\ncluster_key k\npeers 10.0.0.11 10.0.0.12 10.0.0.13\nvip 10.0.0.10/24\nlisten 80\n"
+		none    = "survive has no effect "
+	)
+	sameSubnet := func(virtual []netip.Addr, server netip.Addr) netip.Addr {
+		if netip.PrefixFrom(virtual[0], 24).Contains(server) {
+			return virtual[0]
+		}
+		return netip.Addr{}
+	}
+	checker := Checker{Survive: func(s *state.Service, l *Local) (all []error) {
+		if err := CheckSurviveSources(s, l, sameSubnet); err != nil {
+			all = append(all, err)
+		}
+		return all
+	}}
+	for text, want := range map[string]string{
+		cluster:                  "",
+		cluster + "protocol udp": "",
+		cluster + "proxy_out v2\nsource 10.0.0.10": "",
+		"listen 80":                       none + "without a cluster and a vip",
+		cluster + "http":                  none + "with http: only this node knows the state of the requests",
+		cluster + "ssl_certificate a.pem": none + "with TLS that pen terminates: only this node has its keys",
+		cluster + "ssl_servers insecure":  none + "with ssl_servers: only this node has the keys",
+		cluster + "source 10.0.0.11":      none + "with source 10.0.0.11, which is no virtual address",
+		cluster + "transparent":           none + "with transparent: the servers' connections must come from a virtual address",
+		cluster + "listen 10.0.0.11:80":   none + "with listen 10.0.0.11:80, which is no virtual address",
+		cluster + "dsr_if eth0":           none + "with dsr_if",
+		cluster + "route a.test a\nservice a\ndummy\nservice default":                    none + "on route a.test: service a needs its own survive",
+		cluster + "server 1 address 10.0.1.1 port 80\nserver 2 address 10.0.1.1 port 81": "survive: no virtual address leads to 10.0.1.1",
+	} {
+		statements := read(t, text+"\nserver 0 address 10.0.0.21 port 80\nsurvive\n")
+		got := slices.DeleteFunc(checker.Examine(plan(t, statements), statements), func(f Finding) bool { return !strings.HasPrefix(f.What, "survive") })
+		switch {
+		case want == "" && len(got) == 0:
+		case len(got) != 1 || got[0].What != want || got[0].Severity != SeverityWarning || got[0].Line != statements[len(statements)-1].Line:
+			t.Errorf("%q: got %v, want the warning %q at the line of survive", text, got, want)
+		}
+	}
+}
