@@ -47,7 +47,7 @@ func (c *checks) survive(s *state.Service) {
 func SurviveObstacle(s *state.Service, l *Local) string {
 	stream := s.Protocol == state.TCP
 	switch {
-	case !l.Clustered() || !l.HasHolder():
+	case !l.Clustered() || len(l.VIPs) == 0:
 		return "without a cluster and a vip"
 	case Direct(s):
 		return "with dsr_if"

@@ -45,7 +45,7 @@ func TestSurviveWarnsWhereItCannotWork(t *testing.T) {
 		got := slices.DeleteFunc(checker.Examine(plan(t, statements), statements), func(f Finding) bool { return !strings.HasPrefix(f.What, "survive") })
 		switch {
 		case want == "" && len(got) == 0:
-		case len(got) != 1 || got[0].What != want || got[0].Severity != SeverityWarning || got[0].Line != statements[len(statements)-1].Line:
+		case len(got) != 1 || got[0].What != want || got[0].Severity != SeverityWarning || got[0].Line != statements[len(statements)-1].Pos.Line:
 			t.Errorf("%q: got %v, want the warning %q at the line of survive", text, got, want)
 		}
 	}
