@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Arrivals is short connections at a steady rate. Each connects, makes one exchange and closes.
+// Arrivals is short connections, or HTTP requests, at a steady rate.
 type Arrivals struct {
 	stop    chan struct{}
 	running sync.WaitGroup
@@ -16,8 +16,9 @@ type Arrivals struct {
 	report Report
 }
 
-// Arrive makes spec.Count connections a second until Stop. One that has no answer after patience
-// has hung. A lost SYN is repeated after a second, so with more patience it shows as a stall.
+// Arrive makes spec.Count connections a second until Stop. Each makes one exchange and closes. One
+// that has no answer after patience has hung. A lost SYN is repeated after a second, so with more
+// patience it shows as a stall.
 func Arrive(dial Dialer, spec Spec, patience time.Duration) *Arrivals {
 	a := &Arrivals{stop: make(chan struct{})}
 	spec.Kind = Exchange
@@ -46,9 +47,15 @@ func (a *Arrivals) visit(dial Dialer, spec Spec, patience time.Duration) {
 	began := time.Now()
 	s, err := connect(ctx, dial, spec)
 	took := time.Since(began)
+	size := 0
 	if err == nil {
+		size = len(s.up.block) + len(s.down.block)
 		s.tcp.Close()
 	}
+	a.count(spec, took, size, err)
+}
+
+func (a *Arrivals) count(spec Spec, took time.Duration, size int, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err != nil {
@@ -57,7 +64,7 @@ func (a *Arrivals) visit(dial Dialer, spec Spec, patience time.Duration) {
 	}
 	a.report.Intact++
 	a.report.Stalls = append(a.report.Stalls, took)
-	a.report.Bytes += int64(len(s.up.block) + len(s.down.block))
+	a.report.Bytes += int64(size)
 }
 
 // Stop waits for the connections that are under way, and reports on all. It must be called once.

@@ -3,6 +3,7 @@ package streams
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -105,12 +106,18 @@ func (s *Set) collect(ctx context.Context, which []int, r *Report) {
 	}
 }
 
-// Close closes all connections.
-func (s *Set) Close() {
-	for _, c := range s.streams {
-		if c != nil {
+// Drop closes n streams, chosen at random, for Reopen to replace.
+func (s *Set) Drop(n int) {
+	for _, i := range rand.Perm(len(s.streams))[:n] {
+		if c := s.streams[i]; c != nil {
 			c.end(net.ErrClosed)
+			s.streams[i] = nil
 		}
 	}
+}
+
+// Close closes all connections.
+func (s *Set) Close() {
+	s.Drop(len(s.streams))
 	s.running.Wait()
 }
