@@ -7,7 +7,7 @@ FUZZTIME ?= 10s
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-long race simulations trials lint vet peers fuzz bench bench-failover bench-checks chaos clean
+.PHONY: build install uninstall demo try test test-long race simulations trials lint vet peers fuzz bench bench-failover bench-connections bench-checks chaos clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -70,6 +70,9 @@ bench: build peers ## beside haproxy, the original pen and nginx; rewrites docs/
 
 bench-failover: build peers ## beside keepalived + haproxy, in network namespaces (root); rewrites its part of docs/benchmarks.md
 	go run ./bench/failover -bin bin -markdown docs/benchmarks.md
+
+bench-connections: build peers ## open connections in moves and failures (root); rewrites its part of docs/benchmarks.md
+	go run ./bench/failover -bin bin -moves 20 -survive 20 -markdown docs/benchmarks.md
 
 bench-checks: build peers ## health checks beside haproxy's; rewrites its part of docs/benchmarks.md
 	go run ./bench/checks -pen bin/pen -markdown docs/benchmarks.md

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"pen/internal/base/wait"
 	"pen/test/lab"
@@ -41,6 +44,10 @@ type programs interface {
 	rest(ctx context.Context) error
 	// retire ends the node's programs as an operator would.
 	retire(n *lab.Node) error
+	// transfer moves the address away from the node, whose proxy goes on running.
+	transfer(ctx context.Context, n *lab.Node) error
+	// upgrade replaces the programs of all nodes, one node at a time.
+	upgrade(ctx context.Context) error
 }
 
 const ours = "pen"
@@ -160,6 +167,62 @@ func (p pens) proxy(n *lab.Node) *lab.Process { return p.Pen(n) }
 func (p pens) retire(n *lab.Node) error {
 	p.Pen(n).Signal(syscall.SIGTERM)
 	return nil
+}
+
+func (p pens) transfer(ctx context.Context, n *lab.Node) error {
+	_, err := p.Ask(ctx, n, "cluster", "transfer")
+	return err
+}
+
+// upgrade tells all nodes at once, and waits until each has restarted.
+func (p pens) upgrade(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	var group errgroup.Group
+	for _, n := range p.nodes {
+		group.Go(func() error {
+			starts := func() int { return strings.Count(p.Pen(n).Log(), "pen serves") }
+			before := starts()
+			if _, err := p.Ask(ctx, n, "upgrade"); err != nil {
+				return err
+			}
+			if err := wait.Until(ctx, 50*time.Millisecond, func() bool { return starts() > before }); err != nil {
+				return fmt.Errorf("%s does not restart: %w", n.Name, err)
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+// awaitProtected waits until the holder says that so many connections would survive it.
+func (p pens) awaitProtected(ctx context.Context, l *lab.Lab, want int) error {
+	for {
+		holder, err := l.Holder(ctx)
+		if err != nil {
+			return err
+		}
+		text, err := p.Ask(ctx, holder, "cluster", "json")
+		if err != nil {
+			return err
+		}
+		var st struct {
+			Survival struct {
+				Protected   int            `json:"protected"`
+				Unprotected map[string]int `json:"unprotected"`
+			} `json:"survival"`
+		}
+		if err := json.Unmarshal([]byte(text), &st); err != nil {
+			return fmt.Errorf("cluster json of %s: %w", holder.Name, err)
+		}
+		// Connections that were just closed may still be counted, but their replacements are young then.
+		if st.Survival.Protected >= want && len(st.Survival.Unprotected) == 0 {
+			return nil
+		}
+		if !wait.Sleep(ctx, 100*time.Millisecond) {
+			return fmt.Errorf("%d of %d connections would survive %s, and not %v", st.Survival.Protected, want, holder.Name, st.Survival.Unprotected)
+		}
+	}
 }
 
 // rest asks all nodes until each says that all are eligible that can be.
@@ -286,12 +349,9 @@ vrrp_instance web {
 `, n.Name, version, filepath.Join(n.Dir, "check"), p.priority[n], advert, delay, lab.VIP)
 }
 
-func (p *pair) start(n *lab.Node) (err error) {
+func (p *pair) start(n *lab.Node) error {
 	if !runs(p.haproxy[n]) {
-		if p.haproxy[n], err = n.Start("/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg", "-L", n.Name); err != nil {
-			return err
-		}
-		if err := os.WriteFile(filepath.Join(n.Dir, "haproxy.pid"), []byte(fmt.Sprint(p.haproxy[n].Pid)), 0o644); err != nil {
+		if err := p.startHAProxy(n); err != nil {
 			return err
 		}
 	}
@@ -314,6 +374,13 @@ func (p *pair) start(n *lab.Node) (err error) {
 	return fmt.Errorf("keepalived on %s does not start: %s", n.Name, p.keepalive[n].Log())
 }
 
+func (p *pair) startHAProxy(n *lab.Node, more ...string) (err error) {
+	if p.haproxy[n], err = n.Start(append([]string{"/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg", "-L", n.Name}, more...)...); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(n.Dir, "haproxy.pid"), []byte(fmt.Sprint(p.haproxy[n].Pid)), 0o644)
+}
+
 func (p *pair) startKeepalived(n *lab.Node) (err error) {
 	at := func(name string) string { return filepath.Join(n.Dir, name) }
 	for _, name := range []string{"keepalived.pid", "vrrp.pid"} {
@@ -330,11 +397,35 @@ func (p *pair) rest(context.Context) error { return nil }
 func (p *pair) proxy(n *lab.Node) *lab.Process { return p.haproxy[n] }
 
 func (p *pair) retire(n *lab.Node) error {
+	if err := p.transfer(context.Background(), n); err != nil {
+		return err
+	}
+	p.haproxy[n].Signal(syscall.SIGTERM)
+	return nil
+}
+
+func (p *pair) transfer(_ context.Context, n *lab.Node) error {
 	p.keepalive[n].Signal(syscall.SIGTERM)
 	if _, ended := p.keepalive[n].Wait(10 * time.Second); !ended {
 		return fmt.Errorf("keepalived on %s does not end", n.Name)
 	}
-	p.haproxy[n].Signal(syscall.SIGTERM)
+	return nil
+}
+
+// upgrade lets a new haproxy take the listeners over from the old one, which finishes its
+// connections, and restarts keepalived.
+func (p *pair) upgrade(ctx context.Context) error {
+	for _, n := range p.lab.Nodes {
+		if err := p.startHAProxy(n, "-x", "haproxy.sock", "-sf", fmt.Sprint(p.haproxy[n].Pid)); err != nil {
+			return err
+		}
+		if !wait.Sleep(ctx, 500*time.Millisecond) {
+			return ctx.Err()
+		}
+		if err := errors.Join(p.transfer(ctx, n), p.start(n)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -17,6 +17,8 @@
 //	go run ./bench/failover -results FILE -load 10m          no fault, but both cores are busy
 //	go run ./bench/failover -results FILE -newcomers 20s     clients that nobody knows, 50,000 a second
 //	go run ./bench/failover -results FILE -track 8           a tracked check fails; by ARP and by BGP
+//	go run ./bench/failover -results FILE -moves 20          open connections in planned moves and an upgrade
+//	go run ./bench/failover -results FILE -survive 20        open connections in failures, with `survive`
 //	go run ./bench/failover -results FILE -rounds 0 -markdown docs/benchmarks.md
 //
 // It needs root. A contender that is not installed is left out, and the result
@@ -55,6 +57,8 @@ type options struct {
 	load       time.Duration
 	newcomers  time.Duration
 	track      int
+	moves      int
+	survive    int
 }
 
 func parseOptions(args []string, stderr io.Writer) (options, error) {
@@ -71,11 +75,13 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.DurationVar(&o.load, "load", 0, "instead of faults: for so long keep all cores busy with traffic through the holder, and count elections")
 	flags.DurationVar(&o.newcomers, "newcomers", 0, "instead of faults: for so long replicate 50,000 new clients a second, and measure connections beside")
 	flags.IntVar(&o.track, "track", 0, "instead of faults: so often let the holder's tracked check fail, and measure from its verdict")
+	flags.IntVar(&o.moves, "moves", 0, "instead of faults: so often move the address under open connections; -run selects cases")
+	flags.IntVar(&o.survive, "survive", 0, "instead of faults: so often let the holder of promoted connections fail; -run selects cases")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
-	if o.rounds < 0 || o.load < 0 || o.newcomers < 0 || o.track < 0 {
-		return o, errors.New("-rounds, -load, -newcomers and -track must not be negative")
+	if o.rounds < 0 || o.load < 0 || o.newcomers < 0 || o.track < 0 || o.moves < 0 || o.survive < 0 {
+		return o, errors.New("-rounds, -load, -newcomers, -track, -moves and -survive must not be negative")
 	}
 	if o.rounds == 0 && o.results == "" {
 		return o, errors.New("-rounds 0 shows what is in -results, which is missing")
@@ -97,7 +103,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if o.markdown != "" {
-		if err := measured.Check(o.markdown); err != nil {
+		if err := errors.Join(measured.Check(o.markdown), movesSection.Check(o.markdown), surviveSection.Check(o.markdown)); err != nil {
 			return err
 		}
 	}
@@ -106,25 +112,27 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	r.bin = o.bin
-	if err := r.fill(ctx, o, stderr); err != nil {
+	// What was measured before an error is kept.
+	err = r.fill(ctx, o, stderr)
+	if o.results != "" {
+		err = errors.Join(err, r.write(o.results))
+	}
+	if err != nil {
 		return err
 	}
-	if o.results != "" {
-		if err := r.write(o.results); err != nil {
+	for _, p := range r.parts() {
+		if o.markdown != "" {
+			// Goals are for those who change pen: the document has the figures alone.
+			if err := p.section.Rewrite(o.markdown, strings.Replace(p.text, p.goals, "", 1)); err != nil {
+				return err
+			}
+			p.text = p.goals
+		}
+		if _, err := io.WriteString(stdout, p.text); err != nil {
 			return err
 		}
 	}
-	text := r.String()
-	if o.markdown != "" {
-		// Goals are for those who change pen: the document has the figures alone.
-		goals := r.goals()
-		if err := measured.Rewrite(o.markdown, strings.Replace(text, goals, "", 1)); err != nil {
-			return err
-		}
-		text = goals
-	}
-	_, err = io.WriteString(stdout, text)
-	return err
+	return nil
 }
 
 // fill does what was asked for.
@@ -136,6 +144,8 @@ func (r *results) fill(ctx context.Context, o options, progress io.Writer) (err 
 		r.New, err = newcomersFor(ctx, o.newcomers, progress)
 	case o.track > 0:
 		err = r.measureTracking(ctx, o, progress)
+	case o.moves > 0 || o.survive > 0:
+		err = r.measureConnections(ctx, o, progress)
 	case o.rounds > 0:
 		err = r.measure(ctx, o, progress)
 	}

@@ -21,6 +21,21 @@ var measured = markdown.Section{
 	End:   "<!-- end: measured by go run ./bench/failover -->",
 }
 
+// part is the text of one section of the document, which includes its goals.
+type part struct {
+	section     markdown.Section
+	text, goals string
+}
+
+// parts are the sections for which there are figures.
+func (r *results) parts() (all []part) {
+	if len(r.Samples) > 0 || len(r.Tracked) > 0 || r.Load != nil || r.New != nil {
+		text := r.String() // chooses the faults
+		all = append(all, part{measured, text, r.goals()})
+	}
+	return append(all, r.connectionParts()...)
+}
+
 // String is the measured part of the document, in Markdown.
 func (r *results) String() string {
 	var b strings.Builder

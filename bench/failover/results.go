@@ -21,6 +21,7 @@ type results struct {
 	Load    *loaded             `json:"load,omitempty"`
 	New     *newcomers          `json:"newcomers,omitempty"`
 	Tracked tracked             `json:"tracked,omitempty"`
+	Cases   []caseResult        `json:"cases,omitempty"` // of -moves and -survive
 
 	// Of this run.
 	bin        string
