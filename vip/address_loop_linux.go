@@ -110,6 +110,9 @@ func (v *VIP) check(hold bool) {
 	v.nextCheck = v.seenAt.Add(ticks.Until(checkInterval(hold)))
 	look, err := v.reconcile(hold, v.look)
 	v.look = look
+	if look.links != nil {
+		v.publishPlacements(look.links, look.kernelAddrs)
+	}
 	if look.added {
 		v.burstBegun = false
 	}

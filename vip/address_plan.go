@@ -31,6 +31,7 @@ type kernelAddr struct {
 	Proto     uint8
 	Valid     uint32 // seconds; forever is all ones
 	Preferred uint32
+	Tentative bool // duplicate address detection is running, or has failed
 }
 
 const forever = ^uint32(0)

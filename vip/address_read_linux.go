@@ -166,7 +166,7 @@ func parsePresent(m []byte) (kernelAddr, bool) {
 	if err != nil {
 		return kernelAddr{}, false
 	}
-	k := kernelAddr{Link: int(head.Index), Valid: forever, Preferred: forever}
+	k := kernelAddr{Link: int(head.Index), Valid: forever, Preferred: forever, Tentative: head.Flags&unix.IFA_F_TENTATIVE != 0}
 	var local, address netip.Addr
 	for _, a := range attributes {
 		v := a.Value

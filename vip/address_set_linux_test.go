@@ -38,7 +38,7 @@ func TestAddressesChangeWhileTheyAreHeld(t *testing.T) {
 	if s.Readded > 0 || s.Lapsed > 0 || s.Repaired > 0 || s.Since.After(began) {
 		t.Errorf("the address that stays was touched: %+v", s)
 	}
-	eventually(t, "rules of the present addresses alone", func() bool { return ruleCount(t, a.nft()) == 12 })
+	eventually(t, "rules of the present addresses alone", func() bool { return ruleCount(t, a.nft()) == 14 })
 
 	must(t, a.cmd.Process.Signal(syscall.SIGKILL))
 	eventually(t, "the guard has taken both", func() bool { return !a.has(vip4) && !a.has(vip4b) })

@@ -122,7 +122,7 @@ func (v *VIP) ensureFence(left time.Duration, answer bool) bool {
 			return false
 		}
 		f := newFence(v.table, v.covers, v.fenceTimeout())
-		f.dropPorts = v.droppedPorts()
+		f.dropPorts, f.placements = v.droppedPorts(), v.asking()
 		if err := f.build(left, answer); err != nil {
 			f.disconnect()
 			v.retry = time.Now().Add(fenceRetry)
@@ -134,20 +134,28 @@ func (v *VIP) ensureFence(left time.Duration, answer bool) bool {
 		return true
 	}
 	ok, err := v.fence.intact()
-	ports := v.droppedPorts()
-	changed := !slices.Equal(ports, v.fence.dropPorts) || !slices.Equal(v.covers, v.fence.addrs)
+	ports, asking := v.droppedPorts(), v.asking()
+	changed := !slices.Equal(ports, v.fence.dropPorts) || !slices.Equal(v.covers, v.fence.addrs) || !slices.Equal(asking, v.fence.placements)
 	if err == nil && ok && !changed {
 		return true
 	}
 	if err != nil || !ok {
 		v.recordRepair()
 	}
-	v.fence.dropPorts, v.fence.addrs = ports, v.covers
+	v.fence.dropPorts, v.fence.addrs, v.fence.placements = ports, v.covers, asking
 	if err := v.fence.build(left, answer); err != nil {
 		v.dropFence(err)
 		return false
 	}
 	return true
+}
+
+// asking returns the placements of the addresses with which this node may drain.
+func (v *VIP) asking() []placement {
+	if v.cfg.NoARP {
+		return nil
+	}
+	return v.placed()
 }
 
 // dropFence continues without the fence; the next step tries to create a new one. A fence that

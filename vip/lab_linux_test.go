@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 
 // A line is an order to a node.
 type line struct {
-	Do       string // config, check, addresses, want, conn, listen, announce, reserve, free, quit
+	Do       string // config, check, addresses, want, conn, listen, drain, announce, reserve, free, quit
 	Vips     []string
 	Name     string
 	Lease    time.Duration
@@ -64,6 +64,8 @@ type line struct {
 	Stand time.Duration // the lease is renewed all the time for as long; 0: Want.Until as it is
 
 	Addr string
+
+	Drain drainOrder
 }
 
 // A word is what a node says.
@@ -71,6 +73,7 @@ type word struct {
 	State *State
 	Text  string
 	Err   string
+	Drain drainAnswer
 }
 
 func (l line) config() Config {
@@ -158,6 +161,9 @@ func node() int {
 			say(word{Text: "free"})
 		case "hush":
 			say(word{Text: "hush", Err: errorText(hush(v.guard, l.Stand))})
+		case "drain":
+			answer, err := l.Drain.carryOut(ctx, v)
+			say(word{Drain: answer, Err: errorText(err)})
 		case "announce":
 			v.Announce()
 		case "quit":
@@ -447,7 +453,7 @@ func (h *host) link(name string) netlink.Link {
 
 func (h *host) read(r io.Reader) {
 	s := bufio.NewScanner(r)
-	s.Buffer(nil, 1<<20)
+	s.Buffer(nil, 16<<20)
 	for s.Scan() {
 		var w word
 		if json.Unmarshal(s.Bytes(), &w) != nil {

@@ -28,11 +28,12 @@ const netlinkBuffer = 4 << 20
 //
 // A fence is not safe for concurrent use.
 type fence struct {
-	addrs     []netip.Addr
-	lease     time.Duration
-	tick      time.Duration // of the kernel's clock
-	dropPorts []Port        // see DropPorts
-	localOnly bool          // the kernel lacks what addForwardingRules needs
+	addrs      []netip.Addr
+	lease      time.Duration
+	tick       time.Duration // of the kernel's clock
+	dropPorts  []Port        // see DropPorts
+	placements []placement   // see addRequestRules
+	localOnly  bool          // the kernel lacks what addForwardingRules needs
 
 	conn  *nftables.Conn
 	nl    *netlink.Conn // the socket under conn, for setting deadlines

@@ -33,7 +33,7 @@ func (f *fence) addTables(c *nftables.Conn) {
 		f.addForwardingRules(c)
 	}
 	f.addPortRules(c, in)
-	const arpSender = 14
+	f.addRequestRules(c, answers, out)
 	network, transport := expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	for _, a := range f.addrs {
 		if a.Is4() {

@@ -15,10 +15,11 @@ import (
 // elements, and reading the ruleset generation. The kernel handles both before the write returns,
 // so nothing here blocks on a reply, needs a timer or wakes a goroutine.
 type nftSocket struct {
-	fd  int
-	seq uint32
-	b   []byte // the request being built
-	in  [4 << 10]byte
+	fd   int
+	seq  uint32
+	b    []byte // the request being built
+	last int    // where its last message begins
+	in   [4 << 10]byte
 }
 
 func openNFTSocket() (*nftSocket, error) {
@@ -35,22 +36,28 @@ func (s *nftSocket) close() { unix.Close(s.fd) }
 // ENOENT and changes nothing.
 func (s *nftSocket) renew(sets []*nftables.Set, addrs []netip.Addr, live time.Duration) error {
 	const create = unix.NLM_F_CREATE
+	return s.transact(func() {
+		for _, set := range sets {
+			if !hasElements(set, addrs) {
+				continue
+			}
+			s.message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_DELSETELEM, 0, byte(set.Table.Family), 0, func() { s.elements(set, addrs, 0) })
+			s.message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWSETELEM, create, byte(set.Table.Family), 0, func() { s.elements(set, addrs, live) })
+		}
+	})
+}
+
+// transact sends the messages that queue appends as one transaction. After an error further replies
+// may be waiting, so the socket must be closed.
+func (s *nftSocket) transact(queue func()) error {
 	s.b = s.b[:0]
 	s.message(unix.NFNL_MSG_BATCH_BEGIN, 0, unix.AF_UNSPEC, unix.NFNL_SUBSYS_NFTABLES, nil)
-	last := 0
-	for _, set := range sets {
-		if !hasElements(set, addrs) {
-			continue
-		}
-		s.message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_DELSETELEM, 0, byte(set.Table.Family), 0, func() { s.elements(set, addrs, 0) })
-		last = len(s.b)
-		s.message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWSETELEM, create, byte(set.Table.Family), 0, func() { s.elements(set, addrs, live) })
-	}
-	if last == 0 {
+	queue()
+	if s.last == 0 {
 		return nil
 	}
 	// One acknowledgement for the batch is enough. Errors are sent unrequested, and come first.
-	flags := s.b[last+6:]
+	flags := s.b[s.last+6:]
 	binary.NativeEndian.PutUint16(flags, binary.NativeEndian.Uint16(flags)|unix.NLM_F_ACK)
 	want := s.seq
 	s.message(unix.NFNL_MSG_BATCH_END, 0, unix.AF_UNSPEC, unix.NFNL_SUBSYS_NFTABLES, nil)
@@ -116,6 +123,7 @@ func (s *nftSocket) exchange() (kind uint16, seq uint32, body []byte, err error)
 func (s *nftSocket) message(kind int, flags uint16, family byte, resource uint16, attributes func()) {
 	s.seq++
 	start := len(s.b)
+	s.last = start
 	s.b = binary.NativeEndian.AppendUint32(s.b, 0)
 	s.b = binary.NativeEndian.AppendUint16(s.b, uint16(kind))
 	s.b = binary.NativeEndian.AppendUint16(s.b, unix.NLM_F_REQUEST|flags)
@@ -143,9 +151,8 @@ func (s *nftSocket) attribute(kind uint16, value func()) {
 
 // elements appends the elements of a set, with a timeout if live is positive.
 func (s *nftSocket) elements(set *nftables.Set, addrs []netip.Addr, live time.Duration) {
-	text := func(t string) func() { return func() { s.b = append(append(s.b, t...), 0) } }
-	s.attribute(unix.NFTA_SET_ELEM_LIST_TABLE, text(set.Table.Name))
-	s.attribute(unix.NFTA_SET_ELEM_LIST_SET, text(set.Name))
+	s.text(unix.NFTA_SET_ELEM_LIST_TABLE, set.Table.Name)
+	s.text(unix.NFTA_SET_ELEM_LIST_SET, set.Name)
 	s.attribute(unix.NFTA_SET_ELEM_LIST_ELEMENTS|unix.NLA_F_NESTED, func() {
 		for _, a := range addrs {
 			if !isElement(set, a) {

@@ -37,8 +37,12 @@ type VIP struct {
 
 	fenceTime atomic.Int64 // see SetFenceTimeout
 
+	placements atomic.Pointer[[]placement] // replaced only by addressLoop
+	forwarder  forwarder
+	reach      reach
+
 	// These wake the loops; each buffers one signal.
-	wakeFence, wakeAddresses wait.Signal
+	wakeFence, wakeAddresses, wakeUpkeep wait.Signal
 
 	// Owned by fenceLoop.
 	fence          *fence
@@ -120,18 +124,24 @@ func New(cfg Config) (*VIP, error) {
 	if err != nil {
 		return nil, err
 	}
+	links, have, err := readKernel()
+	if err != nil {
+		return nil, err
+	}
 	claims := addressClaims{}
 	if err := claims.add(addressesOf(targets)); err != nil {
 		return nil, err
 	}
 	v := &VIP{
 		cfg: cfg, claims: claims, log: cfg.logger(),
-		wakeFence: wait.NewSignal(), wakeAddresses: wait.NewSignal(),
+		wakeFence: wait.NewSignal(), wakeAddresses: wait.NewSignal(), wakeUpkeep: wait.NewSignal(),
 		sockets: map[string]*linkSocket{}, flapHistory: map[string]*flapHistory{}, additions: map[netip.Addr]addition{}, rejected: map[netip.Addr]rejectedAddress{}, scopes: map[netip.Addr]uint8{}, subnetRoutes: map[subnet]netip.Addr{},
 		changed: make(chan struct{}),
 	}
 	v.fenceTime.Store(int64(cfg.FenceTimeout))
 	v.set.Store(newAddressSet(cfg.Addresses, targets))
+	v.placements.Store(new(placementsOf(v.set.Load(), links, have)))
+	v.forwarder.placements, v.reach.replied = v.placed, map[hopKey]time.Time{}
 	v.loopState.noAddress, v.loopState.covered = true, v.set.Load().addrs
 	v.state = State{Clear: true}
 	command := cfg.Guard
@@ -217,10 +227,13 @@ func (v *VIP) Run(ctx context.Context) error {
 	defer endAddresses()
 	defer endGuard()
 
+	v.forwarder.open(v.table)
+	defer v.forwarder.close()
 	var guard, addresses, watch sync.WaitGroup
 	v.fenceStep() // close the fence before any address can be added
 	guard.Go(func() { v.guard.run(guarding) })
 	watch.Go(func() { v.watchKernel(watching) })
+	watch.Go(func() { v.upkeepLoop(watching) })
 	addresses.Go(func() { err = v.addressLoop(addressing) })
 
 	v.fenceLoop(ctx)

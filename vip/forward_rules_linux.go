@@ -1,0 +1,280 @@
+package vip
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"pen/internal/base/inet"
+)
+
+// The forwarding table, with one draining node and a settlement, for IPv4:
+//
+//	chain from_eth0 { hook ingress; for our MAC, TTL above 1: goto classify }
+//	chain classify {
+//		in flows4_1 or ports4_1, or an ICMP error about such a flow: goto chain_1
+//		a later fragment in noted4_1: goto chain_1
+//		in ports4_2: goto chain_2
+//	}
+//	chain chain_1 { a fragment: add to noted4_1; set TTL 1 and the node's MAC; fwd }
+//	chain chain_2 { in flows4_2: accept; SYN: add to noted4_2; SYN or in noted4_2: accept; goto chain_1 }
+
+const (
+	classifyChain = "classify"
+	// ingressPriority lets the operator's own ingress chains drop packets first.
+	ingressPriority = 500
+	// fragmentTimeout is how long the later fragments of a datagram follow the first.
+	fragmentTimeout = 2 * time.Second
+)
+
+// An ipFamily is what the rules need to know of IPv4 or IPv6.
+type ipFamily struct {
+	version                         int
+	etherType                       uint16
+	address                         keyField
+	headerSize                      uint32
+	protocolAt, hopsAt, sourceAt    uint32
+	icmp                            byte
+	firstICMPError, lastICMPError   byte
+	fragmentID                      keyField
+	loadFragmentID                  func(to uint32) expr.Any
+	hasMoreFragments, laterFragment []expr.Any
+	setOneHop                       []expr.Any
+}
+
+var (
+	protocolField = keyField{1, 12} // inet_proto
+	portField     = keyField{2, 13} // inet_service
+
+	ipFamilies = []ipFamily{{
+		version: 4, etherType: unix.ETH_P_IP, address: keyField{4, 7}, headerSize: 20, protocolAt: 9, hopsAt: 8, sourceAt: 12,
+		icmp: unix.IPPROTO_ICMP, firstICMPError: 3, lastICMPError: 3, // the others would change nothing in a socket
+		fragmentID:       portField,
+		loadFragmentID:   func(to uint32) expr.Any { return load(to, expr.PayloadBaseNetworkHeader, 4, 2) },
+		hasMoreFragments: matchMasked(expr.PayloadBaseNetworkHeader, 6, []byte{0x20, 0}, expr.CmpOpNeq, []byte{0, 0}),
+		laterFragment:    matchMasked(expr.PayloadBaseNetworkHeader, 6, []byte{0x1f, 0xff}, expr.CmpOpNeq, []byte{0, 0}),
+		setOneHop: []expr.Any{ // with the protocol, since the checksum is updated in words
+			load(register, expr.PayloadBaseNetworkHeader, 8, 2),
+			&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 2, Mask: []byte{0, 0xff}, Xor: []byte{1, 0}},
+			&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: register, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 2, CsumType: expr.CsumTypeInet, CsumOffset: 10},
+		},
+	}, {
+		version: 6, etherType: unix.ETH_P_IPV6, address: keyField{16, 8}, headerSize: 40, protocolAt: 6, hopsAt: 7, sourceAt: 8,
+		icmp: unix.IPPROTO_ICMPV6, firstICMPError: 1, lastICMPError: 4,
+		// Loading the identification matches only packets that have a fragment header.
+		fragmentID: keyField{4, 19},
+		loadFragmentID: func(to uint32) expr.Any {
+			return &expr.Exthdr{DestRegister: to, Op: expr.ExthdrOpIpv6, Type: unix.IPPROTO_FRAGMENT, Offset: 4, Len: 4}
+		},
+		setOneHop: setBytes(expr.Payload{Base: expr.PayloadBaseNetworkHeader, Offset: 7}, []byte{1}),
+	}}
+)
+
+func load(to uint32, base expr.PayloadBase, offset, size uint32) expr.Any {
+	return &expr.Payload{DestRegister: to, Base: base, Offset: offset, Len: size}
+}
+
+func matchMeta(key expr.MetaKey, value []byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: key, Register: register}, &expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: value}}
+}
+
+func (f ipFamily) match() []expr.Any {
+	return matchMeta(expr.MetaKeyPROTOCOL, binary.BigEndian.AppendUint16(nil, f.etherType))
+}
+
+// A flow's key is its protocol, local address and port, and remote address and port. That of a
+// whole port is the first three.
+const flowFields, portFields = 5, 3
+
+func (f ipFamily) flowKey() []keyField {
+	return []keyField{protocolField, f.address, portField, f.address, portField}
+}
+
+func appendFlowKey(b []byte, f inet.Flow) []byte {
+	protocol := byte(unix.IPPROTO_TCP)
+	if f.UDP {
+		protocol = unix.IPPROTO_UDP
+	}
+	b, _ = f.Local.Addr().AppendBinary(append(b, protocol, 0, 0, 0))
+	b = append(binary.BigEndian.AppendUint16(b, f.Local.Port()), 0, 0)
+	if f.Remote.IsValid() {
+		b, _ = f.Remote.Addr().AppendBinary(b)
+		b = append(binary.BigEndian.AppendUint16(b, f.Remote.Port()), 0, 0)
+	}
+	return b
+}
+
+// keyRegisters returns the register of each field of a key.
+func keyRegisters(key []keyField) (registers []uint32) {
+	next := uint32(unix.NFT_REG32_00)
+	for _, f := range key {
+		registers = append(registers, next)
+		next += f.padded() / 4
+	}
+	return registers
+}
+
+// loadFlow loads the first fields of the key of an arriving packet's flow.
+func (f ipFamily) loadFlow(fields int) []expr.Any {
+	network, transport := expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
+	r, size := keyRegisters(f.flowKey()), f.address.size
+	return slices.Concat(f.match(), []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r[0]},
+		load(r[1], network, f.sourceAt+size, size), load(r[2], transport, 2, 2),
+		load(r[3], network, f.sourceAt, size), load(r[4], transport, 0, 2),
+	}[:fields])
+}
+
+// loadQuotedFlow is loadFlow for the packet that an ICMP error quotes. The draining node has sent
+// it, so it has no options or extension headers.
+func (f ipFamily) loadQuotedFlow(fields int) []expr.Any {
+	const quoteAt, transport = 8, expr.PayloadBaseTransportHeader
+	r, size := keyRegisters(f.flowKey()), f.address.size
+	return slices.Concat(f.match(), matchProtocol(f.icmp), []expr.Any{
+		load(register, transport, 0, 1),
+		&expr.Range{Op: expr.CmpOpEq, Register: register, FromData: []byte{f.firstICMPError}, ToData: []byte{f.lastICMPError}},
+	}, []expr.Any{
+		load(r[0], transport, quoteAt+f.protocolAt, 1),
+		load(r[1], transport, quoteAt+f.sourceAt, size), load(r[2], transport, quoteAt+f.headerSize, 2),
+		load(r[3], transport, quoteAt+f.sourceAt+size, size), load(r[4], transport, quoteAt+f.headerSize+2, 2),
+	}[:fields])
+}
+
+func (f ipFamily) datagramKey() []keyField { return []keyField{f.address, f.address, f.fragmentID} }
+
+// loadDatagram loads the key that the fragments of a datagram share, if the packet meets condition.
+func (f ipFamily) loadDatagram(condition []expr.Any) []expr.Any {
+	r, size := keyRegisters(f.datagramKey()), f.address.size
+	return slices.Concat(f.match(), condition, []expr.Any{
+		load(r[0], expr.PayloadBaseNetworkHeader, f.sourceAt, size), load(r[1], expr.PayloadBaseNetworkHeader, f.sourceAt+size, size),
+		f.loadFragmentID(r[2]),
+	})
+}
+
+func keyIn(set string) []expr.Any {
+	return []expr.Any{&expr.Lookup{SourceRegister: unix.NFT_REG32_00, SetName: set}}
+}
+
+func addKeyTo(set string) []expr.Any {
+	return []expr.Any{&expr.Dynset{SrcRegKey: unix.NFT_REG32_00, SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE}}
+}
+
+func goTo(chain string) []expr.Any {
+	return []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}}
+}
+
+// A ruleGroup numbers the chain and the sets of one draining node, or of one settlement.
+type ruleGroup int
+
+func (g ruleGroup) chain() string            { return fmt.Sprintf("chain_%d", g) }
+func (g ruleGroup) flows(version int) string { return fmt.Sprintf("flows%d_%d", version, g) }
+func (g ruleGroup) ports(version int) string { return fmt.Sprintf("ports%d_%d", version, g) }
+func (g ruleGroup) noted(version int) string { return fmt.Sprintf("noted%d_%d", version, g) }
+
+// setFor returns the set that a flow belongs in.
+func (g ruleGroup) setFor(f inet.Flow) string {
+	version := 4 + 2*b2i(f.Local.Addr().Is6())
+	if f.Remote.IsValid() {
+		return g.flows(version)
+	}
+	return g.ports(version)
+}
+
+// addForwardingTable queues the table with its hooks, and an empty classifyChain.
+func (t ownedTable) addForwardingTable(placements []placement) {
+	t.create()
+	t.addChain(classifyChain)
+	for _, p := range interfacesOf(placements) {
+		chain := fmt.Sprint("from_", p.index)
+		t.addIngressChain(chain, p.name, ingressPriority)
+		for _, f := range ipFamilies {
+			t.addRule(chain, matchMeta(expr.MetaKeyPKTTYPE, []byte{unix.PACKET_HOST}), f.match(), []expr.Any{
+				load(register, expr.PayloadBaseNetworkHeader, f.hopsAt, 1),
+				&expr.Cmp{Op: expr.CmpOpGt, Register: register, Data: []byte{1}},
+			}, goTo(classifyChain))
+		}
+	}
+}
+
+func (t ownedTable) addGroup(g ruleGroup, noted func(ipFamily) setKind) {
+	t.addChain(g.chain())
+	for _, f := range ipFamilies {
+		t.addSet(g.flows(f.version), setKind{key: f.flowKey()})
+		t.addSet(g.ports(f.version), setKind{key: f.flowKey()[:portFields]})
+		t.addSet(g.noted(f.version), noted(f))
+	}
+}
+
+// deleteGroup deletes a group to which no other rule refers.
+func (t ownedTable) deleteGroup(g ruleGroup) {
+	t.deleteChain(g.chain())
+	for _, f := range ipFamilies {
+		t.deleteSet(g.flows(f.version))
+		t.deleteSet(g.ports(f.version))
+		t.deleteSet(g.noted(f.version))
+	}
+}
+
+// addNode queues the group of a draining node, with empty sets.
+func (t ownedTable) addNode(n *drainingNode, placements []placement) {
+	t.addGroup(n.group, func(f ipFamily) setKind {
+		return setKind{key: f.datagramKey(), dynamic: true, timeout: fragmentTimeout}
+	})
+	t.addNodeRules(n, placements)
+}
+
+// addNodeRules queues the rules that send a packet to the node. It leaves by the interface on which
+// it came, so that the node's reverse path filter sees what it saw as the holder.
+func (t ownedTable) addNodeRules(n *drainingNode, placements []placement) {
+	chain := n.group.chain()
+	for _, f := range ipFamilies {
+		t.addRule(chain, f.loadDatagram(f.hasMoreFragments), addKeyTo(n.group.noted(f.version)))
+	}
+	for _, hop := range hopsTo(n.to, placements) {
+		for _, f := range ipFamilies {
+			t.addForwardRule(chain, hop.from.index,
+				matchMeta(expr.MetaKeyIIF, binary.NativeEndian.AppendUint32(nil, uint32(hop.from.index))), f.match(), f.setOneHop,
+				setBytes(expr.Payload{Base: expr.PayloadBaseLLHeader, Offset: 0}, hop.to.MAC),
+				setBytes(expr.Payload{Base: expr.PayloadBaseLLHeader, Offset: 6}, hop.from.mac[:]))
+		}
+	}
+}
+
+// addSettlement queues the group of a settlement, with empty sets.
+func (t ownedTable) addSettlement(s *settlement) {
+	t.addGroup(s.group, func(f ipFamily) setKind { return setKind{key: f.flowKey(), dynamic: true} })
+	const flagsAt, syn, ack = 13, 0x02, 0x10
+	isSYN := slices.Concat(matchProtocol(unix.IPPROTO_TCP), matchMasked(expr.PayloadBaseTransportHeader, flagsAt, []byte{syn | ack}, expr.CmpOpEq, []byte{syn}))
+	chain, accept := s.group.chain(), []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
+	for _, f := range ipFamilies {
+		t.addRule(chain, f.loadFlow(flowFields), keyIn(s.group.flows(f.version)), accept)
+		t.addRule(chain, isSYN, f.loadFlow(flowFields), addKeyTo(s.group.noted(f.version)))
+		t.addRule(chain, f.loadFlow(flowFields), keyIn(s.group.noted(f.version)), accept)
+	}
+	t.addRule(chain, isSYN, accept) // the set is full
+	t.addRule(chain, goTo(s.node.group.chain()))
+}
+
+// setClassification replaces the rules of classifyChain. s may be nil.
+func (t ownedTable) setClassification(nodes []*drainingNode, s *settlement) {
+	t.flushChain(classifyChain)
+	for _, n := range nodes {
+		g, to := n.group, goTo(n.group.chain())
+		for _, f := range ipFamilies {
+			t.addRule(classifyChain, f.loadFlow(flowFields), keyIn(g.flows(f.version)), to)
+			t.addRule(classifyChain, f.loadFlow(portFields), keyIn(g.ports(f.version)), to)
+			t.addRule(classifyChain, f.loadQuotedFlow(flowFields), keyIn(g.flows(f.version)), to)
+			t.addRule(classifyChain, f.loadQuotedFlow(portFields), keyIn(g.ports(f.version)), to)
+			t.addRule(classifyChain, f.loadDatagram(f.laterFragment), keyIn(g.noted(f.version)), to)
+		}
+	}
+	if s != nil {
+		for _, f := range ipFamilies {
+			t.addRule(classifyChain, f.loadFlow(portFields), keyIn(s.group.ports(f.version)), goTo(s.group.chain()))
+		}
+	}
+}
