@@ -121,6 +121,9 @@ func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *f
 	if old != nil && (old.Idle != sv.Idle || old.Protocol != sv.Protocol || old.Timeout != sv.Timeout) {
 		p.engine.resetTimers(f)
 	}
+	if old != nil && sv.Survive && !old.Survive {
+		p.engine.nominateAll(f)
+	}
 	return f
 }
 

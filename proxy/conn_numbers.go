@@ -63,6 +63,17 @@ func (c *connNumbers) acquire() (int, bool) {
 	return n, true
 }
 
+// acquireAnyway is acquire for a connection that exists already. It adds numbers if none is free.
+func (c *connNumbers) acquireAnyway() int {
+	for {
+		if n, ok := c.acquire(); ok {
+			return n
+		}
+		all, _, _ := c.usage()
+		c.grow(all + all/8 + 1)
+	}
+}
+
 // release gives number n back, which was taken.
 func (c *connNumbers) release(n int) {
 	c.mu.Lock()

@@ -25,6 +25,7 @@ type engineShare struct {
 	sources     sources
 	hooks       atomic.Pointer[Hooks] // never nil
 	dump        atomic.Uint32         // a Dump
+	survival    survivalTable
 	challenges  challenges
 	netMeter    requestMeter // of the goroutine engine
 
@@ -41,6 +42,7 @@ func newEngineShare(opts *Options) *engineShare {
 	share.netMeter.share = share
 	share.challenges.askOthers = opts.FindChallenge
 	share.draining, share.beginDrain = context.WithCancel(context.Background())
+	share.survival.init(opts.Survival, &share.sharedPorts)
 	share.hooks.Store(&Hooks{})
 	share.sources.current.Store(&sourceTable{virtual: opts.Virtual})
 	share.localPorts.Current(time.Now()) // reads the port range now, before any chroot

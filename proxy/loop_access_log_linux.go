@@ -6,7 +6,7 @@ import (
 )
 
 // accessInfos holds the access log data of a loop's connections, indexed like the slab. Nothing is
-// allocated unless an OnClose hook is set.
+// allocated unless an OnClose hook is set, or a service has `survive`.
 type accessInfos struct {
 	parts []*[chunkSize]accessInfo
 }
@@ -25,18 +25,21 @@ func (a *accessInfos) at(index int32) *accessInfo {
 
 // openAccessInfo starts the access info of a connection, if an OnClose hook is set.
 func (l *loop) openAccessInfo(c *conn, port uint16) {
-	if l.onClose == nil {
-		return
+	if l.onClose != nil {
+		*l.accessInfos.slot(c.index) = accessInfo{start: l.now, port: port, protocol: c.frontend.settings.Load().Protocol}
 	}
-	a := &l.accessInfos
-	for int(c.index/chunkSize) >= len(a.parts) {
+}
+
+// slot returns the place for the access info of the connection at index, in use or not.
+func (a *accessInfos) slot(index int32) *accessInfo {
+	for int(index/chunkSize) >= len(a.parts) {
 		a.parts = append(a.parts, nil)
 	}
-	part := &a.parts[c.index/chunkSize]
+	part := &a.parts[index/chunkSize]
 	if *part == nil {
 		*part = new([chunkSize]accessInfo)
 	}
-	(*part)[c.index%chunkSize] = accessInfo{start: l.now, port: port, protocol: c.frontend.settings.Load().Protocol}
+	return &(*part)[index%chunkSize]
 }
 
 // noteFirstByte notes the server's first byte.

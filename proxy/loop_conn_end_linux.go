@@ -65,6 +65,9 @@ func (l *loop) closeWhenFlushed(c *conn) {
 	}
 	if c.phase != phaseClosing {
 		c.phase, c.lastActive = phaseClosing, l.tick
+		if c.half[clientSide].is(isCandidate) {
+			l.dropCandidate(c)
+		}
 	}
 	waits := c.half[serverSide].streamEnd() == streamFinished && !l.sendCloseNotify(c)
 	for side := range c.half {
@@ -121,6 +124,12 @@ func (l *loop) close(c *conn) {
 	if c.half[clientSide].is(speaksHTTP) {
 		l.endTraces(c)
 	}
+	switch {
+	case c.half[clientSide].is(isCandidate):
+		l.dropCandidate(c)
+	case c.phase == phasePromoted:
+		l.closePromoted(c)
+	}
 	l.countTraffic(c)
 	if a := l.accessInfos.at(c.index); a != nil {
 		l.reportClosed(c, a)
@@ -171,6 +180,10 @@ func (l *loop) close(c *conn) {
 		files = filesPerFlow
 		l.engine.flowCount.Add(-1)
 	}
+	hadSockets := c.phase != phasePromoted
+	if !hadSockets {
+		files = 0
+	}
 	l.engine.debugConn("closed", f, int(c.number), c.client, slog.Attr{})
 	if !stream {
 		f.connNumbers.release(int(c.number))
@@ -178,7 +191,9 @@ func (l *loop) close(c *conn) {
 		l.engine.releaseFiles(files)
 	}
 	l.conns.recycle(c)
-	l.engine.connClosed()
+	if hadSockets {
+		l.engine.connClosed()
+	}
 	l.requestAccept(f)
 }
 

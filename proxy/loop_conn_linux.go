@@ -55,7 +55,11 @@ const (
 	phaseClosing    // one side failed; its buffered data is still delivered
 	phaseLastAnswer // pen sends its own HTTP response, see sendLastAnswer
 	phaseFlow       // UDP: has only a socket to the server, see flow
+	phasePromoted   // has no sockets: the kernel relays it, see promotedConn
 )
+
+// isOpen reports whether c is a TCP connection whose data is relayed, here or by the kernel.
+func (c *conn) isOpen() bool { return c.phase == phaseOpen || c.phase == phasePromoted }
 
 // flags hold the state of a half.
 type flags uint32
@@ -83,6 +87,8 @@ const (
 	isStream                          // client: a stream of an HTTP/2 client, without a descriptor
 	speaksHTTP2                       // server: see serverConn
 	heldBack                          // client: buffered requests may not be forwarded yet
+	isCandidate                       // client: see candidate
+	countsBytes                       // client: a candidate that checkBytes may bring forward
 )
 
 // The top two flag bits of the client's half hold the mark of the clientCounts table that counts

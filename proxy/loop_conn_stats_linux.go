@@ -34,19 +34,29 @@ type loopConn struct {
 }
 
 func (c *loopConn) stats() ConnStats {
+	c.refresh()
 	st := c.conn.stats()
 	st.Quiet = time.Duration(c.loop.tick-min(c.lastActive, c.loop.tick)) * tickLength
 	return st
 }
 
-func (c *loopConn) countTraffic() { c.loop.countTraffic(c.conn) }
+func (c *loopConn) countTraffic() {
+	c.refresh()
+	c.loop.countTraffic(c.conn)
+}
+
+func (c *loopConn) refresh() {
+	if c.phase == phasePromoted {
+		c.loop.refreshPromoted(c.conn)
+	}
+}
 
 // stats returns the statistics of c.
 func (c *conn) stats() ConnStats {
 	st := ConnStats{
 		Slot: int(c.number), DownFD: int(c.half[clientSide].fd), UpFD: int(c.half[serverSide].fd),
 		PendingDown: c.half[serverSide].pending.size(), PendingUp: c.half[clientSide].pending.size(),
-		Client: -1, Server: state.None, State: StateConnecting, client: c.client,
+		Client: -1, Server: state.None, State: StateConnecting, Promoted: c.phase == phasePromoted, client: c.client,
 	}
 	if c.server != nil {
 		st.Server = c.server.Index()

@@ -132,6 +132,9 @@ func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, source ne
 			// send, this would stall a server that speaks first.
 			setFlag(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, false)
 		}
+		if settings.Survive && !c.half[clientSide].is(speaksHTTP) {
+			limitSegments(fd, c.half[clientSide].fd)
+		}
 		if settings.Keepalive {
 			setFlag(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, true)
 		}
@@ -175,6 +178,9 @@ func (l *loop) open(c *conn) {
 	}
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.connected = a.elapsed(l.now)
+	}
+	if f.settings.Load().Survive {
+		l.nominate(c)
 	}
 	l.requestAccept(f)
 	l.wheel.remove(&l.conns, c)

@@ -18,6 +18,7 @@ func (e *engine) enterDraining() bool {
 	for _, ln := range *e.listeners.Load() {
 		ln.applyStandby(e)
 	}
+	e.onAllLoops((*loop).leavePromoted)
 	return true
 }
 
@@ -30,6 +31,9 @@ func (e *engine) census() []connUse {
 func (l *loop) census() []connUse {
 	all := make([]connUse, 0, l.conns.used)
 	l.conns.all(func(c *conn) {
+		if c.phase == phasePromoted {
+			return // the next holder counts it
+		}
 		use := connUse{frontend: c.frontend, server: c.server, stream: c.half[clientSide].is(isStream)}
 		if c.countedIn() != 0 {
 			use.client = c.client

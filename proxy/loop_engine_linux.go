@@ -38,6 +38,7 @@ type engine struct {
 	emptied     wait.Signal  // signalled when the last connection ends
 	zones       zones
 	flowBuffers flowBuffers
+	unprotected unprotected
 
 	mu     sync.Mutex // guards what follows, and changes of listeners
 	lastID int32
@@ -45,6 +46,7 @@ type engine struct {
 
 func newEngine(p *Proxy) *engine {
 	e := &engine{engineShare: newEngineShare(&p.opts), origin: time.Now(), drainTimeout: backlogDrainTimeout, emptied: wait.NewSignal(), serving: make(chan struct{})}
+	e.unprotected.inherited = wait.NewSignal()
 	e.goroutines = newGoroutineEngine(e)
 	e.netEvictor.liveness.withFD = withRawFD
 	e.standby.Store(p.opts.Standby)

@@ -96,8 +96,9 @@ func (l *loop) evictUnresponsive(f *frontend, n int) {
 	for _, t := range gone {
 		l.evict(l.conns.at(t.index))
 	}
+	n -= len(gone)
 	for range maxEvictionScan {
-		if len(gone) == n || l.liveness.isFull() {
+		if n == 0 || l.liveness.isFull() {
 			return
 		}
 		c := l.conns.at(l.evictionCursor)
@@ -107,10 +108,15 @@ func (l *loop) evictUnresponsive(f *frontend, n int) {
 			return
 		}
 		l.evictionCursor++
-		if c.phase != phaseOpen || c.half[clientSide].is(isStream) || f != nil && c.frontend != f || !c.client.IsValid() || c.lastActive+ticks(c.frontend.backend.Silence()) > l.tick {
+		if !c.isOpen() || c.half[clientSide].is(isStream) || f != nil && c.frontend != f || !c.client.IsValid() || c.lastActive+ticks(c.frontend.backend.Silence()) > l.tick {
 			continue
 		}
-		if t := (connRef{c.index, c.half[clientSide].gen}); l.liveness.shouldProbe(t, time.Duration(l.tick-c.lastActive)*tickLength, l.now) {
+		if c.phase == phasePromoted {
+			if l.isEvictablePromoted(c) {
+				l.evict(c)
+				n--
+			}
+		} else if t := (connRef{c.index, c.half[clientSide].gen}); l.liveness.shouldProbe(t, time.Duration(l.tick-c.lastActive)*tickLength, l.now) {
 			l.liveness.probe(t, l.now)
 		}
 	}
@@ -119,7 +125,7 @@ func (l *loop) evictUnresponsive(f *frontend, n int) {
 // withClientFD calls f with the client's descriptor, for livenessCheck. It reports whether the
 // connection is still open.
 func (l *loop) withClientFD(t connRef, f func(fd int)) bool {
-	there := l.isStillOpen(t)
+	there := l.isStillOpen(t) && l.conns.at(t.index).phase == phaseOpen
 	if there {
 		f(int(l.conns.at(t.index).half[clientSide].fd))
 	}

@@ -42,6 +42,7 @@ type loop struct {
 	idleServers      serverPool[*serverConn]
 	sweptAt          time.Time
 	flows            flows
+	promotions       promotions
 	pendingEvictions int      // datagrams waiting for an eviction in another loop
 	packets          *packets // nil until the first datagram
 	memInfo          memoryInfo
@@ -104,6 +105,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
 	l.hellos, l.secure = map[int32]awaitedHello{}, map[int32]*loopTLS{}
 	l.sessions, l.serverConns = map[int32]*loopSession{}, map[int32]*serverConn{}
+	l.promotions.candidates, l.promotions.promoted = map[int32]*candidate{}, map[int32]*promotedConn{}
 	l.idleServers.files, l.idleServers.close = &e.fileBudget, l.closeIdle
 	l.liveness.withFD = l.withClientFD
 	l.meter = requestMeter{share: e.engineShare, turnTime: &l.now}
@@ -164,6 +166,7 @@ func (l *loop) run() (err error) {
 
 // flushAll closes all connections, and allows exitFlushTimeout for delivering buffered data.
 func (l *loop) flushAll() {
+	l.leavePromoted()
 	l.conns.all(func(c *conn) { l.flushAndClose(c, ShutDown) })
 	for until := l.now.Add(exitFlushTimeout); l.conns.used > 0 && l.now.Before(until); {
 		if l.runOnce() != nil {
@@ -184,6 +187,9 @@ func (l *loop) runOnce() error {
 	}
 	l.resumeReady()
 	l.wheel.advance(&l.conns, l.tick, l.onTimer)
+	if len(l.promotions.soon) > 0 {
+		l.stepPromotions()
+	}
 	if len(l.backoffs) > 0 {
 		l.endBackoffs()
 	}
@@ -245,6 +251,11 @@ func (l *loop) waitTimeout() time.Duration {
 	}
 	if !l.idleServers.isEmpty() && (wait < 0 || wait > poolSweepEvery) {
 		wait = poolSweepEvery
+	}
+	if len(l.promotions.soon) > 0 {
+		if left := max(l.promotions.soonDue-l.sinceOrigin(), 0); wait < 0 || left < wait {
+			wait = left
+		}
 	}
 	for _, b := range l.backoffs {
 		if left := max(b.until.Sub(l.now), time.Millisecond); wait < 0 || left < wait {

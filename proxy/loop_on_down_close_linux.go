@@ -26,14 +26,22 @@ func endProbeFD(fd int, asked time.Duration, keepalive bool) (unanswered bool) {
 }
 
 func (c *loopConn) probeServer(v *backend.Server) {
-	if c.server == v && c.phase == phaseOpen && v.Path() == "" {
+	switch {
+	case c.server != v || v.Path() != "":
+	case c.phase == phaseOpen:
 		probeServerFD(int(c.half[serverSide].fd))
+	case c.phase == phasePromoted:
+		c.loop.askPromoted(c.conn, serverSide)
 	}
 }
 
 // endProbeOrClose stops the probes on a connection to v. If they went unanswered and v is gone, it
 // closes the connection. It reports whether it did.
 func (c *loopConn) endProbeOrClose(v *backend.Server, asked time.Duration, gone bool) bool {
+	if c.server == v && c.phase == phasePromoted && gone && c.loop.promotedPeerIsGone(c.conn, serverSide) {
+		c.loop.closeWithCause(c.conn, ServerUnreachable)
+		return true
+	}
 	if c.server != v || c.phase != phaseOpen || v.Path() != "" ||
 		!endProbeFD(int(c.half[serverSide].fd), asked, c.frontend.settings.Load().Keepalive) || !gone {
 		return false

@@ -61,6 +61,11 @@ func callLoops[T any](e *engine, f func(*loop) T) []T {
 // awaitLoops is callLoops for results that must be complete.
 func awaitLoops[T any](e *engine, f func(*loop) T) []T { return callLoopsUntil(e, nil, f) }
 
+// onAllLoops runs f in every loop, and waits for them.
+func (e *engine) onAllLoops(f func(*loop)) {
+	awaitLoops(e, func(l *loop) struct{} { f(l); return struct{}{} })
+}
+
 func callLoopsUntil[T any](e *engine, late <-chan time.Time, f func(*loop) T) []T {
 	loops := e.runningLoops()
 	answers := make(chan T, len(loops))

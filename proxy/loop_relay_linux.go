@@ -18,6 +18,9 @@ func (l *loop) relay(c *conn) {
 	if c.half[clientSide].flags&(writeFailed|readable) == writeFailed|readable {
 		more = l.pump(c, clientSide) || more // drain a client that can no longer be written to
 	}
+	if c.half[clientSide].is(countsBytes) {
+		l.checkBytes(c)
+	}
 	l.endTurn(c, more)
 }
 

@@ -12,7 +12,7 @@ import (
 func (c *conn) silenceDeadline() tick {
 	d := &c.half[clientSide]
 	switch {
-	case c.phase == phaseOpen && (d.flags&(written|responseOverdue) == 0 || d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed)):
+	case c.isOpen() && (d.flags&(written|responseOverdue) == 0 || d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed)):
 		return c.lastActive + ticks(c.frontend.backend.Silence())
 	case c.awaitsAnswer():
 		return c.lastActive + ticks(c.frontend.backend.AnswerTimeout(c.server))
@@ -24,7 +24,7 @@ func (c *conn) silenceDeadline() tick {
 // not been reported to RecordResponseTimeout yet.
 func (c *conn) awaitsAnswer() bool {
 	d := &c.half[clientSide]
-	return (c.phase == phaseOpen || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.SpeaksFirst())
+	return (c.isOpen() || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.SpeaksFirst())
 }
 
 // onSilence handles a connection that has been idle for too long. It records an overdue response
@@ -37,7 +37,7 @@ func (l *loop) onSilence(c *conn) {
 		d.flags |= waitNoted
 		c.frontend.backend.RecordResponseTimeout(c.server, c.client, l.stateTime-state.Time(l.quietFor(c).Milliseconds()), l.stateTime)
 	}
-	if c.phase != phaseOpen {
+	if !c.isOpen() {
 		return
 	}
 	if d.flags&(written|responseOverdue) == 0 {
@@ -46,7 +46,9 @@ func (l *loop) onSilence(c *conn) {
 	}
 	if d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed) {
 		d.flags |= idleHalfClosed
-		setFDKeepalive(int(d.fd), halfClosedKeepalive)
+		if c.phase == phaseOpen { // for a promoted connection see keepalive
+			setFDKeepalive(int(d.fd), halfClosedKeepalive)
+		}
 		l.halfClosedQueue.add(connRef{c.index, d.gen}, l.isStillOpen)
 	}
 }
@@ -71,8 +73,8 @@ func (l *loop) onServerData(c *conn) {
 	}
 }
 
-// isStillOpen reports whether t still refers to the same connection, and that is in phaseOpen.
+// isStillOpen reports whether t still refers to the same connection, and that is open.
 func (l *loop) isStillOpen(t connRef) bool {
 	c := l.conns.at(t.index)
-	return c.phase == phaseOpen && c.half[clientSide].gen == t.gen
+	return c.isOpen() && c.half[clientSide].gen == t.gen
 }

@@ -58,6 +58,9 @@ func (e *engine) enterStandby() {
 // isStandby reports whether the engine stands by.
 func (e *engine) isStandby() bool { return e.standby.Load() }
 
+// isServing reports whether the mode is Serving.
+func (e *engine) isServing() bool { return !e.standby.Load() && !e.movedAway.Load() }
+
 // applyStandby makes ln serve, drain or stand by, as the engine does. open publishes a listener before it
 // calls this, so a concurrent change of role cannot miss it.
 func (ln *listener) applyStandby(e *engine) {
@@ -173,8 +176,10 @@ func (l *loop) resetNewClients(ln *listener, f *frontend) {
 	ln.resume(l.engine)
 }
 
-// resetAll resets all connections of the loop, and the backlogs of its draining listeners.
+// resetAll resets all connections of the loop but the promoted ones, and
+// the backlogs of its draining listeners.
 func (l *loop) resetAll() {
+	l.leavePromoted()
 	for _, dl := range l.drainingListeners {
 		dl.ln.resetBacklog(&l.addr, maxBacklog)
 	}

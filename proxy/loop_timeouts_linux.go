@@ -48,8 +48,13 @@ func (l *loop) deadline(c *conn) tick {
 		return l.sessionDeadline(c)
 	case phaseNoSlot:
 		return l.tick + 1
+	case phasePromoted:
+		return l.promotedDeadline(c)
 	}
 	t := c.deadline()
+	if c.half[clientSide].is(isCandidate) {
+		return earlier(t, l.candidateDeadline(c))
+	}
 	if c.half[clientSide].is(speaksHTTP) {
 		h := l.http.at(c.index)
 		if h.responseDue != 0 && c.phase == phaseOpen && (t == 0 || h.responseDue < t) {
@@ -74,6 +79,12 @@ func (l *loop) onTimer(c *conn) {
 	case phaseNoSlot:
 		l.retryAdmission(c)
 		return
+	case phasePromoted:
+		l.onPromotedTimer(c)
+		return
+	}
+	if c.half[clientSide].is(isCandidate) {
+		l.onCandidateTimer(c)
 	}
 	if t := c.silenceDeadline(); t != 0 && t <= l.tick {
 		l.onSilence(c)

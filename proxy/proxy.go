@@ -93,6 +93,10 @@ type Options struct {
 	// ones are made.
 	Inherited Sockets
 
+	// Survival connects the services that have `survive` to the other nodes. nil means that there are
+	// none.
+	Survival *Survival
+
 	// Paused starts the proxy paused, see Proxy.Pause.
 	Paused bool
 
@@ -156,6 +160,7 @@ type frontend struct {
 
 	idlers      idlers
 	connNumbers connNumbers
+	survival    survivalCounts
 
 	handshakes      slowClients
 	rejected        [rejections]atomic.Uint64 // clients turned away before server selection
@@ -251,6 +256,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.background.Go(func() { p.health.Run(base) })
 	p.background.Go(func() { p.runReconnectSweep(base) })
 	p.background.Go(func() { p.engine.sources.refresh(base) })
+	p.background.Go(func() { p.engine.runSurvival(base, func() map[string]*frontend { return *p.frontends.Load() }) })
 	err := p.engine.run(ctx)
 	p.closeListeners()
 	stop() // the services now flush their last changes to the state

@@ -41,8 +41,9 @@ type ConnStats struct {
 	Client      int // slot in the client table; -1: none
 	Server      int // index of the server
 
-	Idler bool          // kept open for no client
-	Quiet time.Duration // since bytes have moved on it, or it began
+	Idler    bool          // kept open for no client
+	Promoted bool          // joined in the kernel, and without descriptors
+	Quiet    time.Duration // since bytes have moved on it, or it began
 
 	client netip.Addr
 }

@@ -1,0 +1,88 @@
+package proxy
+
+import (
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/proxy/kernelpath"
+	"pen/state"
+)
+
+// inherit takes over the mirrored records.
+func (e *engine) inherit(services map[string]*frontend) {
+	loops := e.runningLoops()
+	if len(loops) == 0 || e.survival.peers == nil {
+		return
+	}
+	promoted, others := e.survival.takeMirrored()
+	e.survival.paused.Store(false)
+	if len(promoted) > 0 {
+		e.survival.path.Load().Inherit()
+	}
+	var lost []inet.Flow
+	shares := make([][]*promotedEntry, len(loops))
+	for i, entry := range promoted {
+		if services[entry.service] != nil {
+			shares[i%len(loops)] = append(shares[i%len(loops)], entry)
+		} else { // its service has been removed, so no limit or timeout could apply to it
+			e.survival.ended(entry, time.Time{})
+			lost = append(lost, entry.flows()...)
+		}
+	}
+	e.onAllLoops(func(l *loop) {
+		share := shares[l.index]
+		spread := ticks(max(readEvery/2, time.Duration(len(share))*readGap))
+		for i, entry := range share {
+			l.adoptPromoted(services[entry.service], entry, l.tick+ticks(readEvery/2)+tick(i)%spread)
+		}
+	})
+	for _, r := range others[kindUnprotected] {
+		if flow, err := inet.ParseFlow(r.Key[1:]); err == nil {
+			lost = append(lost, flow)
+		}
+	}
+	e.unprotected.inherit(&e.survival, lost)
+}
+
+// adoptPromoted gives a promoted connection from another node its place in the loop. It is counted
+// even beyond the limits, since it exists. Its state is first read at firstRead.
+func (l *loop) adoptPromoted(f *frontend, entry *promotedEntry, firstRead tick) {
+	f.conns.Add(1)
+	c := l.newConn(f, -1, entry.client.Addr(), f.connNumbers.acquireAnyway(), nil)
+	c.server = f.backend.AdoptAt(entry.server, entry.joined.Flow(kernelpath.Server).Remote)
+	c.selection = f.backend.Reselect(c.client, entry.client.Port(), l.stateTime)
+	c.lastActive = l.tick
+	c.half[clientSide].flags |= written // the server's first byte is not this node's to wait for
+	if counts := f.countedClients(c.client); counts != nil {
+		counts.count(c.client)
+		c.setCounted(counts)
+	}
+	*l.accessInfos.slot(c.index) = accessInfo{
+		start: l.now.Add(min(entry.began.Sub(l.now), 0)), connected: entry.connected, firstByte: entry.firstByte,
+		received: entry.received, sent: entry.sent, protocol: state.TCP, port: entry.client.Port(),
+	}
+	p := l.beginPromoted(c, entry)
+	p.read, p.unchecked = firstRead, true
+	l.resetTimer(c)
+	l.engine.survival.adopted(entry, carrier{int32(l.index), c.index})
+	f.survival.inherited.Add(1)
+}
+
+// leavePromoted leaves the loop's promoted connections to the next holder, without a reset.
+func (l *loop) leavePromoted() {
+	l.abortPromotions()
+	for index, p := range l.promotions.promoted {
+		p.left = p.ended == causeUnset
+		l.closeWithCause(l.conns.at(index), p.ended)
+	}
+}
+
+// resetPromoted ends all promoted connections, and promotes no others.
+func (e *engine) resetPromoted() {
+	e.pausePromotion(true)
+	e.onAllLoops(func(l *loop) {
+		for index := range l.promotions.promoted {
+			l.closeWithCause(l.conns.at(index), ShutDown)
+		}
+	})
+}

@@ -1,0 +1,305 @@
+package proxy
+
+import (
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pen/internal/base/inet"
+	"pen/proxy/kernelpath"
+	"pen/state"
+)
+
+// A connection is promoted once it is promoteAge old or has moved promoteBytes. Most connections
+// end before either. The second rule catches a download before its socket buffers have grown, since
+// those must be flushed first.
+const (
+	promoteAge   = time.Second
+	promoteBytes = 256 << 10
+)
+
+// promoteStepsPerTurn bounds how long promotions keep a loop from its other work. A step takes up
+// to 0.2 ms, and a thousand connections may come of age in one tick.
+const promoteStepsPerTurn = 8
+
+// candidate is the additional state of an open connection that has the flag isCandidate.
+type candidate struct {
+	attempt *kernelpath.Promotion // nil: none is under way
+	due     time.Duration         // of the next step, since engine.origin; 0: refused for good
+	source  inet.Flow             // the server's side
+	reason  string                // why it is not promoted
+	listed  bool                  // it is in promotions.soon, and not waiting for the wheel
+}
+
+// promotions are a loop's candidates and promoted connections, by slab index.
+type promotions struct {
+	candidates map[int32]*candidate
+	promoted   map[int32]*promotedConn
+
+	// The wheel's ticks are too long for the steps of a promotion, during which a sender may be
+	// stopped. So candidates that are due within a tick wait here.
+	soon, soonSpare []connRef
+	soonDue         time.Duration // the earliest of them
+}
+
+// nominate makes an open connection a candidate for promotion, if its bytes are relayed unparsed.
+// The caller sets its timer.
+func (l *loop) nominate(c *conn) {
+	d := &c.half[clientSide]
+	if d.is(isCandidate|speaksHTTP|speaksTLS|isStream) || httpSettings(c.frontend.settings.Load()) != nil {
+		return
+	}
+	d.flags |= isCandidate | countsBytes
+	if l.accessInfos.at(c.index) == nil { // the node on which it ends may have an access log
+		*l.accessInfos.slot(c.index) = accessInfo{start: l.now, protocol: state.TCP, port: l.peerOf(d.fd).Port()}
+	}
+	// The port is held from now on: at the promotion, another loop might just have chosen it.
+	source := inet.Flow{Local: l.localOf(c.half[serverSide].fd), Remote: plainAddrPort(c.server.Addr())}
+	l.engine.sharedPorts.Hold(source)
+	l.promotions.candidates[c.index] = &candidate{due: l.sinceOrigin() + promoteAge, source: source, reason: reasonYoung}
+}
+
+// nominateAll nominates the open connections of a service that has got `survive`.
+func (e *engine) nominateAll(f *frontend) {
+	for _, l := range e.runningLoops() {
+		l.post(func(l *loop) {
+			l.eachConn(f, func(c *conn) {
+				if c.phase == phaseOpen {
+					l.nominate(c)
+					l.resetTimer(c)
+				}
+			})
+		})
+	}
+}
+
+// resetTimer schedules c for its next deadline, if it has one.
+func (l *loop) resetTimer(c *conn) {
+	if t := l.deadline(c); t != 0 {
+		l.wheel.add(&l.conns, c, t)
+	}
+}
+
+// dropCandidate undoes nominate. It must precede closing the sockets.
+func (l *loop) dropCandidate(c *conn) {
+	k := l.promotions.candidates[c.index]
+	k.abort()
+	l.engine.sharedPorts.Release(k.source)
+	delete(l.promotions.candidates, c.index)
+	c.half[clientSide].flags &^= isCandidate | countsBytes
+}
+
+func (k *candidate) abort() {
+	if k.attempt != nil {
+		k.attempt.Abort()
+		k.attempt = nil
+	}
+}
+
+// candidateDeadline returns when onCandidateTimer is due; 0: never.
+func (l *loop) candidateDeadline(c *conn) tick {
+	k := l.promotions.candidates[c.index]
+	if k.due == 0 || k.listed {
+		return 0
+	}
+	return tick(k.due/tickLength) + 1
+}
+
+func (l *loop) onCandidateTimer(c *conn) {
+	if t := l.candidateDeadline(c); t != 0 && t <= l.tick {
+		l.stepSoon(c, l.promotions.candidates[c.index])
+	}
+}
+
+// checkBytes brings the promotion of c forward if it has moved promoteBytes.
+func (l *loop) checkBytes(c *conn) {
+	a := l.accessInfos.at(c.index)
+	if a.received+a.sent+c.half[clientSide].read+c.half[serverSide].read >= promoteBytes {
+		c.half[clientSide].flags &^= countsBytes
+		k := l.promotions.candidates[c.index]
+		k.due = l.sinceOrigin()
+		l.stepSoon(c, k)
+	}
+}
+
+// stepSoon lists a candidate for a step at k.due.
+func (l *loop) stepSoon(c *conn, k *candidate) {
+	p := &l.promotions
+	if len(p.soon) == 0 || k.due < p.soonDue {
+		p.soonDue = k.due
+	}
+	if !k.listed {
+		k.listed = true
+		p.soon = append(p.soon, connRef{c.index, c.half[clientSide].gen})
+	}
+}
+
+// stepPromotions takes the steps that are due. Those beyond promoteStepsPerTurn stay first in the
+// list.
+func (l *loop) stepPromotions() {
+	p, now := &l.promotions, l.sinceOrigin()
+	if now < p.soonDue {
+		return
+	}
+	soon := p.soon
+	p.soon, p.soonSpare = p.soonSpare[:0], soon
+	due := make([]*conn, 0, promoteStepsPerTurn)
+	for _, ref := range soon {
+		c := l.conns.at(ref.index)
+		if d := &c.half[clientSide]; d.gen != ref.gen || !d.is(isCandidate) {
+			continue
+		}
+		k := p.candidates[c.index]
+		if k.listed = false; k.due <= now && len(due) < promoteStepsPerTurn {
+			due = append(due, c)
+		} else {
+			l.stepSoon(c, k)
+		}
+	}
+	for _, c := range due {
+		if c.half[clientSide].is(isCandidate) { // it may be listed twice, if it was nominated twice
+			l.stepPromotion(c)
+		}
+	}
+}
+
+// stepPromotion takes the next step of a candidate's promotion, and schedules the one after it.
+func (l *loop) stepPromotion(c *conn) {
+	d, u := &c.half[clientSide], &c.half[serverSide]
+	if !c.frontend.settings.Load().Survive {
+		l.dropCandidate(c)
+		return
+	}
+	d.flags &^= countsBytes
+	k := l.promotions.candidates[c.index]
+	reason, retry := l.promotionObstacle(c, k)
+	if reason != "" {
+		k.abort()
+	} else {
+		if k.attempt == nil {
+			k.attempt = l.engine.survival.path.Load().Promote(int(d.fd), int(u.fd))
+		}
+		outcome := k.attempt.Step(l.now, [2]int{d.pending.size(), u.pending.size()})
+		if outcome.Joined != nil {
+			l.promote(c, outcome.Joined)
+			return
+		}
+		reason, retry = outcome.Reason.String(), outcome.Retry
+	}
+	k.reason, k.due = reason, l.sinceOrigin()+retry
+	switch {
+	case retry == 0:
+		k.abort()
+		k.due = 0
+		c.frontend.survival.refuse(reason)
+		l.engine.debugConn("not promoted", c.frontend, int(c.number), c.client, slog.String("reason", reason))
+	case retry < tickLength:
+		l.stepSoon(c, k)
+	default:
+		l.resetTimer(c)
+	}
+}
+
+// promotionObstacle returns why c cannot be promoted, as far as the loop knows, and when to ask
+// again; 0: never.
+func (l *loop) promotionObstacle(c *conn, k *candidate) (reason string, retry time.Duration) {
+	s := &l.engine.survival
+	switch {
+	case c.phase != phaseOpen || (c.half[clientSide].flags|c.half[serverSide].flags)&(peerEnded|readEnded|writeFailed) != 0:
+		return kernelpath.HalfClosed.String(), 0
+	case !l.engine.sources.isVirtual(k.source.Local.Addr()):
+		return kernelpath.NotVirtual.String(), 0
+	case s.path.Load() == nil:
+		return reasonNoKernelPath, 10 * promoteAge
+	case l.dump != DumpOff || l.onRequest != nil:
+		return reasonObserved, promoteAge
+	case s.paused.Load() || !l.engine.isServing():
+		return reasonMoving, promoteAge
+	}
+	return "", 0
+}
+
+// promote closes the sockets of a connection that the kernel has joined, and publishes it.
+func (l *loop) promote(c *conn, joined *kernelpath.Joined) {
+	l.countTraffic(c)
+	a := l.accessInfos.at(c.index)
+	entry := l.engine.survival.carry(&promotedRecord{
+		joined: *joined, service: c.frontend.name, server: c.server.Index(), client: netip.AddrPortFrom(c.client, a.port),
+		began: a.start, connected: a.connected, firstByte: a.firstByte, received: a.received, sent: a.sent,
+	}, carrier{int32(l.index), c.index})
+	l.dropCandidate(c)
+	l.closeHalf(&c.half[clientSide])
+	l.closeHalf(&c.half[serverSide])
+	l.engine.releaseFiles(FilesPerConn)
+	l.engine.connClosed()
+	l.beginPromoted(c, entry)
+	l.resetTimer(c)
+	c.frontend.survival.promoted.Add(1)
+	l.engine.debugConn("promoted", c.frontend, int(c.number), c.client, slog.Attr{})
+}
+
+// limitSegments makes the server send no larger segments than the client takes. After a promotion
+// nobody could split them.
+func limitSegments(server, client int32) {
+	if size := kernelpath.SegmentSize(int(client)); size > 0 {
+		_ = unix.SetsockoptInt(int(server), unix.IPPROTO_TCP, unix.TCP_MAXSEG, size) // or the promotion is refused
+	}
+}
+
+// pausePromotion stops or resumes promotion. It returns when every loop has noticed.
+func (e *engine) pausePromotion(paused bool) {
+	e.survival.paused.Store(paused)
+	if paused && e.survival.peers != nil {
+		e.onAllLoops((*loop).abortPromotions)
+		e.unprotected.withdrawAll(&e.survival)
+	}
+}
+
+// abortPromotions undoes the promotions under way, so that no sender stays stopped.
+func (l *loop) abortPromotions() {
+	for _, k := range l.promotions.candidates {
+		k.abort()
+	}
+}
+
+// countProtection counts the connections of f by the reason why they would not outlive this node;
+// "": they would.
+func (e *engine) countProtection(f *frontend) map[string]int {
+	all := map[string]int{}
+	for _, some := range callLoops(e, func(l *loop) map[string]int {
+		here := map[string]int{}
+		l.eachConn(f, func(c *conn) {
+			if !c.half[clientSide].is(isStream) {
+				here[l.protection(c)]++
+			}
+		})
+		return here
+	}) {
+		for reason, n := range some {
+			all[reason] += n
+		}
+	}
+	for _, c := range e.goroutines.connsOf(f) {
+		if !c.idler && !c.isStream {
+			all[reasonTLS]++
+		}
+	}
+	return all
+}
+
+// protection returns why c would not outlive this node; "": it would.
+func (l *loop) protection(c *conn) string {
+	switch d := &c.half[clientSide]; {
+	case c.phase == phasePromoted:
+		return ""
+	case d.is(isCandidate):
+		return l.promotions.candidates[c.index].reason
+	case d.is(speaksTLS):
+		return reasonTLS
+	case d.is(speaksHTTP) || httpSettings(c.frontend.settings.Load()) != nil:
+		return reasonHTTP
+	}
+	return reasonYoung
+}

@@ -1,0 +1,228 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/internal/base/wait"
+	"pen/proxy/kernelpath"
+	"pen/state"
+)
+
+// A promoted connection keeps its slot, and counts against its server and its client, but has no
+// descriptors. The loop reads its state from the kernel path: when that reports a FIN or a reset,
+// when a timeout is due, and every few seconds. The flags and counters of its halves are updated
+// from that, so the rest of the loop can treat it as open.
+
+const (
+	// Each promoted connection is read every readEvery, or less often if the loop would otherwise
+	// read more than one every readGap. That bounds the cost at about 1 % of a CPU.
+	readEvery = 2 * time.Second
+	readGap   = 200 * time.Microsecond
+
+	// maxReadAtOnce is the most promoted connections that a loop reads for a report. With more, the
+	// report shows what was last read.
+	maxReadAtOnce = 2048
+)
+
+// promotedConn is the additional state of a conn in phasePromoted.
+type promotedConn struct {
+	entry *promotedEntry
+	peers [2]promotedPeer
+	read  tick      // when the next periodic read is due
+	total [2]uint64 // see kernelpath.Status
+	ended Cause     // how its peers have ended it; causeUnset: they have not
+
+	unchecked bool // inherited, and it may have ended during the takeover
+	left      bool // to the next holder
+}
+
+// beginPromoted puts c into phasePromoted. The caller sets its timer.
+func (l *loop) beginPromoted(c *conn, entry *promotedEntry) *promotedConn {
+	p := &promotedConn{entry: entry}
+	p.peers[clientSide].heard, p.peers[serverSide].heard = l.tick, l.tick
+	l.promotions.promoted[c.index] = p
+	c.phase, p.read = phasePromoted, l.tick+l.readInterval()
+	return p
+}
+
+func (l *loop) readInterval() tick {
+	return ticks(max(readEvery, time.Duration(len(l.promotions.promoted))*readGap))
+}
+
+// promotedDeadline returns when onPromotedTimer is due.
+func (l *loop) promotedDeadline(c *conn) tick {
+	p := l.promotions.promoted[c.index]
+	if p.ended != causeUnset {
+		return l.tick
+	}
+	t := earlier(p.read, c.deadline())
+	for side := range p.peers {
+		t = earlier(t, p.peers[side].nextProbe(c.keepalive(side)))
+	}
+	return t
+}
+
+// earlier returns the earlier of two deadlines, of which 0 is never.
+func earlier(a, b tick) tick {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}
+
+// onPromotedTimer reads the state of c and acts on it.
+func (l *loop) onPromotedTimer(c *conn) {
+	p, settings := l.promotions.promoted[c.index], c.frontend.settings.Load()
+	l.readPromoted(c, p, l.engine.survival.path.Load().Check)
+	p.read = l.tick + l.readInterval()
+	if t := c.silenceDeadline(); t != 0 && t <= l.tick {
+		l.onSilence(c)
+	}
+	why := p.ended
+	if idle := c.idleDeadline(settings); why == causeUnset && idle != 0 && idle <= l.tick {
+		why = Idle
+	}
+	if why == causeUnset && c.closesFast(settings) && l.quietFor(c) >= readEvery {
+		why = c.cause() // the wait keeps the reset from overtaking data
+	}
+	if why == causeUnset {
+		why = l.probePeers(c, p)
+	}
+	if why != causeUnset {
+		l.closeWithCause(c, why)
+		return
+	}
+	l.resetTimer(c)
+}
+
+// closesFast reports whether tcp_fastclose ends c, because a side has sent EOF.
+func (c *conn) closesFast(settings *state.Settings) bool {
+	return c.half[clientSide].is(readEnded) && settings.Fastclose&state.FastcloseDown != 0 ||
+		c.half[serverSide].is(readEnded) && settings.Fastclose&state.FastcloseUp != 0
+}
+
+// refreshPromoted brings c up to date for a report, unless the loop has too many such connections.
+func (l *loop) refreshPromoted(c *conn) {
+	if len(l.promotions.promoted) > maxReadAtOnce {
+		return
+	}
+	p := l.promotions.promoted[c.index]
+	if l.readPromoted(c, p, l.engine.survival.path.Load().Read); p.ended != causeUnset {
+		l.resetTimer(c)
+	}
+}
+
+// readPromoted updates c from the kernel path.
+func (l *loop) readPromoted(c *conn, p *promotedConn, read func(*kernelpath.Joined) (kernelpath.Status, error)) {
+	st, err := read(&p.entry.joined)
+	if errors.Is(err, kernelpath.ErrUnknown) && p.ended == causeUnset {
+		p.ended = c.cause() // the client has reused its port
+	}
+	if err != nil {
+		return
+	}
+	before := c.lastActive
+	for side := range c.half {
+		h := &c.half[side]
+		if counted := &p.entry.counted[side]; st.Bytes[side] > *counted {
+			h.read += st.Bytes[side] - *counted
+			h.flags |= spoke
+			*counted = st.Bytes[side]
+		}
+		p.peers[side].hear(l.tickBefore(st.Silent[side]))
+	}
+	c.lastActive = max(c.lastActive, l.tickBefore(st.Idle))
+	if d := &c.half[clientSide]; c.half[serverSide].is(spoke) && !d.is(written) {
+		d.flags |= written
+		l.noteFirstByte(c)
+		l.onServerData(c)
+		c.frontend.backend.RecordFirstByte(c.server, time.Duration(c.lastActive-before)*tickLength, d.is(spoke), l.stateTime)
+	}
+	p.total = st.Total
+	c.noteEnds(&st)
+	if p.ended == causeUnset && st.End != kernelpath.Open {
+		p.ended = c.cause()
+	}
+}
+
+// tickBefore returns the tick of d ago.
+func (l *loop) tickBefore(d time.Duration) tick {
+	return l.tick - tick(min(max(d, 0)/tickLength, time.Duration(l.tick-1)))
+}
+
+// noteEnds sets the flags that relaying would have set for the FINs and the reset in st.
+func (c *conn) noteEnds(st *kernelpath.Status) {
+	for side := range c.half {
+		if st.Fin[side] {
+			c.half[side].flags |= peerEnded | readEnded
+		}
+	}
+	if st.Fin[serverSide] && st.FirstFin == kernelpath.Server {
+		c.half[serverSide].flags |= endForwarded
+	}
+	switch st.End {
+	case kernelpath.ResetByClient:
+		c.half[clientSide].flags |= readFailed
+	case kernelpath.ResetByServer:
+		c.half[serverSide].flags |= readFailed
+	}
+}
+
+// closePromoted is the part of close that is particular to a promoted connection. Its peers get a
+// reset, unless they have ended it themselves or the next holder carries it on.
+func (l *loop) closePromoted(c *conn) {
+	s, p := &l.engine.survival, l.promotions.promoted[c.index]
+	if p.left {
+		l.refreshPromoted(c)
+		*l.accessInfos.slot(c.index) = accessInfo{} // the node on which it ends logs it
+		s.letGo(p.entry)
+	} else {
+		path := s.path.Load()
+		if l.readPromoted(c, p, path.Read); p.ended == causeUnset {
+			_ = path.Reset(&p.entry.joined) // otherwise the stack resets their next packets
+		}
+		l.countTraffic(c)
+		a := l.accessInfos.at(c.index)
+		a.received = max(a.received, p.entry.received+p.total[clientSide])
+		a.sent = max(a.sent, p.entry.sent+p.total[serverSide])
+		s.ended(p.entry, l.now)
+	}
+	delete(l.promotions.promoted, c.index)
+	c.half[clientSide].gen++ // it has no descriptor whose close would do that
+}
+
+// runSurvival does the background work of `survive` once there is a kernel path, until ctx ends.
+func (e *engine) runSurvival(ctx context.Context, services func() map[string]*frontend) {
+	select {
+	case <-e.survival.hasPath:
+	case <-ctx.Done():
+		return
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		if err := e.survival.path.Load().Ended(ctx, e.onPromotedEnd); err != nil {
+			e.log.Warn("the ends of promoted connections will be noticed late", "err", err)
+		}
+	})
+	wg.Go(func() { e.runUnprotected(ctx, services) })
+	for wait.Sleep(ctx, kernelpath.Linger/2) {
+		e.survival.removeLingering(time.Now())
+	}
+}
+
+// onPromotedEnd has a loop read the connection for which the kernel path has seen a FIN or a reset.
+func (e *engine) onPromotedEnd(client inet.Flow) {
+	at, ok := e.survival.carrierOf(client)
+	if loops := e.runningLoops(); ok && int(at.loop) < len(loops) {
+		loops[at.loop].post(func(l *loop) {
+			if c := l.conns.at(at.index); c.phase == phasePromoted { // reading another one does no harm
+				l.onPromotedTimer(c)
+			}
+		})
+	}
+}

@@ -1,0 +1,114 @@
+package proxy
+
+import (
+	"net"
+
+	"pen/proxy/kernelpath"
+)
+
+// A promoted connection has no socket, and so no keepalive. The loop sends the probes itself, at
+// the times at which the kernel would.
+
+// promotedPeer is what is known of the liveness of one side of a promoted connection.
+type promotedPeer struct {
+	heard  tick // its last packet
+	probed tick // the last probe
+	asked  tick // see ask; 0: never
+	lost   int  // keepalive probes since heard
+}
+
+// hearingSlack allows for the rounding of times to ticks. A packet just before a probe shows as
+// much as one after it.
+const hearingSlack = 2
+
+func (p *promotedPeer) hear(at tick) {
+	if p.heard = max(p.heard, at); p.heard+hearingSlack >= p.probed {
+		p.lost = 0
+	}
+}
+
+// ask has the peer probed at once and then every second, until it answers or probeTimeout is over.
+func (p *promotedPeer) ask(now tick) { p.asked = now }
+
+// owesAnswer reports whether nothing was heard since ask.
+func (p *promotedPeer) owesAnswer() bool { return p.heard+hearingSlack < p.asked }
+
+// isGone reports whether the probes of ask went unanswered.
+func (p *promotedPeer) isGone(now tick) bool {
+	return p.owesAnswer() && now >= p.asked+ticks(probeTimeout)
+}
+
+// nextProbe returns when the next probe is due; 0: never. keepalive may be nil.
+func (p *promotedPeer) nextProbe(keepalive *net.KeepAliveConfig) tick {
+	switch next := max(p.asked, p.probed+ticks(probeKeepalive.Interval)); {
+	case p.owesAnswer() && !p.isGone(next):
+		return next
+	case keepalive == nil:
+		return 0
+	case p.lost > 0:
+		return p.probed + ticks(keepalive.Interval)
+	}
+	return p.heard + ticks(keepalive.Idle)
+}
+
+// keepalive returns the keepalive settings of one side of a promoted connection; nil: none. After
+// any FIN the client is probed sooner: the other FIN may have passed an earlier holder.
+func (c *conn) keepalive(side int) *net.KeepAliveConfig {
+	switch {
+	case side == serverSide && !c.frontend.settings.Load().Keepalive:
+		return nil
+	case side == clientSide && (c.half[clientSide].flags|c.half[serverSide].flags)&readEnded != 0:
+		return &halfClosedKeepalive
+	}
+	return &defaultKeepalive
+}
+
+// probePeers sends the probes that are due. If a peer has missed too many, it returns the cause
+// with which c ends.
+func (l *loop) probePeers(c *conn, p *promotedConn) Cause {
+	if p.unchecked {
+		p.unchecked = false
+		p.peers[clientSide].ask(l.tick) // its answer reaches the server, so this tests both
+	}
+	for side, gone := range [2]Cause{clientSide: ClientReset, serverSide: ServerReset} {
+		peer, keepalive := &p.peers[side], c.keepalive(side)
+		if t := peer.nextProbe(keepalive); t == 0 || t > l.tick {
+			continue
+		}
+		asking := peer.owesAnswer() && !peer.isGone(l.tick)
+		if !asking && keepalive != nil && peer.lost >= keepalive.Count {
+			return gone
+		}
+		err := l.engine.survival.path.Load().Probe(&p.entry.joined, kernelpath.Side(side))
+		if peer.probed = l.tick; !asking && (err == nil || peer.lost == 0) {
+			peer.lost++
+		}
+	}
+	return causeUnset
+}
+
+// askPromoted starts probing one side of a promoted connection, see promotedPeer.ask.
+func (l *loop) askPromoted(c *conn, side int) {
+	l.promotions.promoted[c.index].peers[side].ask(l.tick)
+	l.resetTimer(c)
+}
+
+// promotedPeerIsGone reports whether the probes of askPromoted went unanswered.
+func (l *loop) promotedPeerIsGone(c *conn, side int) bool {
+	p := l.promotions.promoted[c.index]
+	if !p.peers[side].isGone(l.tick) {
+		return false
+	}
+	l.readPromoted(c, p, l.engine.survival.path.Load().Read)
+	return p.peers[side].isGone(l.tick)
+}
+
+// isEvictablePromoted reports whether the client of an idle promoted connection has not answered
+// recent probes. If there were none, it starts them.
+func (l *loop) isEvictablePromoted(c *conn) bool {
+	if asked := l.promotions.promoted[c.index].peers[clientSide].asked; asked != 0 && l.tick < asked+ticks(reprobeAfter) {
+		return l.promotedPeerIsGone(c, clientSide)
+	}
+	l.askPromoted(c, clientSide)
+	return false
+}

@@ -1,0 +1,208 @@
+package proxy
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/internal/base/wait"
+)
+
+// A connection that is not promoted dies with its node, and an idle peer would not find out until
+// its own timeout. So the sockets of long-lived connections are published too, if their service has
+// `survive`. The next holder provokes a packet from each peer, which its kernel then resets. A sweep
+// finds these connections, so that short ones cost nothing.
+
+const (
+	// unprotectedSweep is the interval of the sweep. A connection that two sweeps see is published.
+	unprotectedSweep = 2 * time.Second
+
+	// The next holder sends challengeBatch packets every challengeEvery, 5,000 a second. All go out
+	// challengeRounds times, because the first may precede the announcement or get lost.
+	challengeBatch  = 100
+	challengeEvery  = 20 * time.Millisecond
+	challengeRounds = 3
+)
+
+// unprotected keeps track of the connections that would be lost with this node, and of those that
+// were lost with its predecessor.
+type unprotected struct {
+	inherited wait.Signal
+
+	mu        sync.Mutex          // guards the rest
+	published map[any]*socketPair // by loopConnID or *netConn; nil: one sweep has seen it
+	lost      []inet.Flow
+}
+
+// socketPair is the client's and the server's side of a connection. Either may be zero.
+type socketPair [2]inet.Flow
+
+type loopConnID struct {
+	loop int
+	connRef
+}
+
+// runUnprotected publishes and challenges, until ctx ends.
+func (e *engine) runUnprotected(ctx context.Context, services func() map[string]*frontend) {
+	sweep := time.NewTicker(unprotectedSweep)
+	defer sweep.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-e.unprotected.inherited:
+			e.challengeLost(ctx)
+		case <-sweep.C:
+			e.sweepUnprotected(services())
+		}
+	}
+}
+
+// sweepUnprotected brings the published sockets up to date.
+func (e *engine) sweepUnprotected(services map[string]*frontend) {
+	u := &e.unprotected
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	var now map[any]*socketPair
+	if e.isServing() && !e.survival.paused.Load() {
+		now = e.listUnprotected(services, u.published)
+	}
+	u.replace(&e.survival, now)
+}
+
+// listUnprotected returns what is to be published, given what is.
+func (e *engine) listUnprotected(services map[string]*frontend, before map[any]*socketPair) map[any]*socketPair {
+	surviving := slices.DeleteFunc(slices.Collect(maps.Values(services)), func(f *frontend) bool { return !f.settings.Load().Survive })
+	if len(surviving) == 0 {
+		return nil
+	}
+	var mu sync.Mutex
+	now := map[any]*socketPair{}
+	note := func(id any, sockets func() socketPair) {
+		pair, seen := before[id]
+		if seen && pair == nil {
+			pair = e.onVirtual(sockets())
+		}
+		mu.Lock()
+		now[id] = pair
+		mu.Unlock()
+	}
+	e.onAllLoops(func(l *loop) {
+		l.conns.all(func(c *conn) {
+			if d := &c.half[clientSide]; d.fd >= 0 && c.frontend.settings.Load().Survive {
+				note(loopConnID{l.index, connRef{c.index, d.gen}}, func() socketPair { return l.socketsOf(c) })
+			}
+		})
+	})
+	for _, f := range surviving {
+		for _, c := range e.goroutines.connsOf(f) {
+			if !c.idler && !c.isStream {
+				note(c, c.sockets)
+			}
+		}
+	}
+	return now
+}
+
+// socketsOf returns the sockets of c. The server's side of an HTTP connection is left out: it
+// changes, and servers close idle ones themselves.
+func (l *loop) socketsOf(c *conn) (pair socketPair) {
+	for side := range c.half {
+		if fd := c.half[side].fd; fd >= 0 && (side == clientSide || !c.half[clientSide].is(speaksHTTP)) {
+			pair[side] = inet.Flow{Local: l.localOf(fd), Remote: l.peerOf(fd)}
+		}
+	}
+	return pair
+}
+
+// sockets is socketsOf for the goroutine engine.
+func (c *netConn) sockets() (pair socketPair) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for side, conn := range [2]net.Conn{c.raw, c.rawSide(serverSide)} {
+		if conn != nil && (side == clientSide || c.leaveIdleServer == nil) {
+			pair[side] = inet.Flow{Local: plainAddrPort(addrPortOf(conn.LocalAddr())), Remote: plainAddrPort(addrPortOf(conn.RemoteAddr()))}
+		}
+	}
+	return pair
+}
+
+// onVirtual returns those of the sockets that are connected, and on a virtual address.
+func (e *engine) onVirtual(pair socketPair) *socketPair {
+	for side, flow := range pair {
+		if !flow.Remote.IsValid() || !e.sources.isVirtual(flow.Local.Addr()) {
+			pair[side] = inet.Flow{}
+		}
+	}
+	return &pair
+}
+
+// replace withdraws and publishes the differences. The caller holds mu.
+func (u *unprotected) replace(s *survivalTable, now map[any]*socketPair) {
+	for id, pair := range u.published {
+		if pair != now[id] {
+			pair.eachKey(s.withdraw)
+		}
+	}
+	for id, pair := range now {
+		if pair != u.published[id] {
+			pair.eachKey(func(key string) { s.publish(key, nil) })
+		}
+	}
+	u.published = now
+}
+
+func (pair *socketPair) eachKey(do func(key string)) {
+	for side := 0; pair != nil && side < len(pair); side++ {
+		if pair[side].Local.IsValid() {
+			do(recordKey(kindUnprotected, pair[side]))
+		}
+	}
+}
+
+// withdrawAll is for a planned move, after which this node drains or resets its connections itself.
+func (u *unprotected) withdrawAll(s *survivalTable) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.replace(s, nil)
+}
+
+// inherit begins a term, in which nothing is published yet, with the sockets that were lost.
+func (u *unprotected) inherit(s *survivalTable, lost []inet.Flow) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.replace(s, nil)
+	u.lost = lost
+	u.inherited.Send()
+}
+
+// challengeLost makes the peers of the lost sockets send a packet. That does a living connection no
+// harm.
+func (e *engine) challengeLost(ctx context.Context) {
+	e.unprotected.mu.Lock()
+	lost := e.unprotected.lost
+	e.unprotected.lost = nil
+	e.unprotected.mu.Unlock()
+	if len(lost) == 0 {
+		return
+	}
+	e.log.Info("resetting connections that were lost with the previous holder", "sockets", len(lost))
+	for round := range challengeRounds {
+		// Linux answers at most one such packet per connection in half a second.
+		if !wait.Sleep(ctx, time.Duration(round)*time.Second) {
+			return
+		}
+		for batch := range slices.Chunk(lost, challengeBatch) {
+			if !wait.Sleep(ctx, challengeEvery) {
+				return
+			}
+			for _, flow := range batch {
+				_ = e.survival.path.Load().Challenge(flow) // its peer's own timeout remains
+			}
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package proxy
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"pen/proxy/kernelpath"
+)
+
+// Why a connection would not outlive this node, beside the kernel path's reasons.
+const (
+	reasonYoung        = "young"          // not yet promoted, or not yet connected
+	reasonTLS          = "tls"            // this node has its TLS state
+	reasonHTTP         = "http"           // this node parses its requests
+	reasonObserved     = "observed"       // its data is dumped or logged
+	reasonNoKernelPath = "no_kernel_path" // this node has not loaded the program
+	reasonMoving       = "moving"         // the addresses are moving, or have moved
+)
+
+// UnprotectedReasons returns all reasons that SurvivalStats can have. They are in snake_case.
+func UnprotectedReasons() []string {
+	all := []string{reasonYoung, reasonTLS, reasonHTTP, reasonObserved, reasonNoKernelPath, reasonMoving}
+	for r := kernelpath.Backlog; r < kernelpath.NumReasons; r++ {
+		all = append(all, r.String())
+	}
+	return all
+}
+
+// SurvivalStats say which connections of a service would outlive this node. Reasons without a count
+// are left out.
+type SurvivalStats struct {
+	Protected   int            // connections and flows that another node can take over now
+	Unprotected map[string]int // the others, by reason; none without `survive`
+
+	Promoted  uint64            // connections that this node has promoted
+	Inherited uint64            // connections and flows that it has taken over
+	Refused   map[string]uint64 // connections whose promotion was given up, by reason
+}
+
+// survivalCounts are the counters of one service.
+type survivalCounts struct {
+	promoted, inherited atomic.Uint64
+
+	mu      sync.Mutex // guards refused
+	refused map[string]uint64
+}
+
+func (c *survivalCounts) refuse(reason string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.refused == nil {
+		c.refused = map[string]uint64{}
+	}
+	c.refused[reason]++
+}
+
+// SurvivalStats returns them for a service. It looks at each connection, unless the service has
+// never had `survive`.
+func (p *Proxy) SurvivalStats(service string) SurvivalStats {
+	f := p.frontend(service)
+	if f == nil {
+		return SurvivalStats{}
+	}
+	st := SurvivalStats{Promoted: f.survival.promoted.Load(), Inherited: f.survival.inherited.Load(), Unprotected: map[string]int{}}
+	f.survival.mu.Lock()
+	st.Refused = maps.Clone(f.survival.refused)
+	f.survival.mu.Unlock()
+	survive := f.settings.Load().Survive
+	if !survive && st.Promoted+st.Inherited == 0 {
+		return st
+	}
+	for reason, n := range p.engine.countProtection(f) {
+		switch {
+		case reason == "":
+			st.Protected = n
+		case survive:
+			st.Unprotected[reason] = n
+		}
+	}
+	return st
+}
