@@ -101,8 +101,11 @@ func connectionTable(w io.Writer, reply object, _ time.Time) bool {
 		if c["node"] != nil { // a draining one
 			number += " on " + text(c["node"])
 		}
-		fmt.Fprintf(t, "%s\t%v\t%v\t%v\t%s\t%s\t%s\n", number, c["service"], c["client"], c["server"],
-			strings.ReplaceAll(text(c["state"]), "_", " "), span(c["quiet"]), pendingText(c))
+		state := strings.ReplaceAll(text(c["state"]), "_", " ")
+		if c["promoted"] != nil {
+			state += ", promoted"
+		}
+		fmt.Fprintf(t, "%s\t%v\t%v\t%v\t%s\t%s\t%s\n", number, c["service"], c["client"], c["server"], state, span(c["quiet"]), pendingText(c))
 	}
 	_ = t.Flush() // into memory
 	if more := count(reply["more"]); more > 0 {

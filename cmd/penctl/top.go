@@ -166,6 +166,9 @@ func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 	for i := range n.Services {
 		s := &n.Services[i]
 		fmt.Fprintf(w, "\n%s  %s  %s: %d of %d connections%s, %d known clients\n", s.Name, cmp.Or(s.Listen, "-"), s.Text, s.Connections, s.Limit, newClients(n, before, s), s.Clients)
+		if s.Survival != nil {
+			fmt.Fprintf(w, "  %v\n", s.Survival)
+		}
 		columns := "FIRST BYTE"
 		if s.Requests != nil {
 			rate, errors, took := requestFigures(s.Requests)

@@ -160,10 +160,13 @@ func (h *Handler) writeSpeed(w *bufio.Writer, s *state.Service, server int) {
 	}
 }
 
-// waitText says how long a connection has been idle, and how many bytes wait for a side that is not
-// reading.
+// waitText says how long a connection has been idle, whether the kernel carries it, and how many
+// bytes wait for a side that is not reading.
 func waitText(c *proxy.ConnStats) string {
 	text := fmt.Sprintf(" quiet %d", int64(c.Quiet/time.Second))
+	if c.Promoted {
+		text += " promoted yes"
+	}
 	if c.PendingDown > 0 {
 		text += fmt.Sprintf(" client_owed %d", c.PendingDown)
 	}

@@ -41,6 +41,7 @@ func (h *Handler) ownLoad() nodeLoad {
 	for _, s := range h.State.View().Services {
 		l.Reset += h.Proxy.Stats(s.Name).Reset
 	}
+	l.Surviving = h.ownSurvival().Protected
 	return l
 }
 

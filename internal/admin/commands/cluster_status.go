@@ -11,16 +11,18 @@ import (
 	"pen/vip"
 )
 
-func (h *Handler) clusterJSON(_ context.Context, r request) error {
+func (h *Handler) clusterJSON(ctx context.Context, r request) error {
 	e := json.NewEncoder(r.w)
 	e.SetIndent("", "  ")
-	return e.Encode(h.statusAndFile())
+	return e.Encode(h.fullStatus(ctx))
 }
 
-func (h *Handler) statusAndFile() *clusterStatus {
+// fullStatus is clusterStatus with the parts that take time.
+func (h *Handler) fullStatus(ctx context.Context) *clusterStatus {
 	s := h.clusterStatus()
 	s.DiffersFromFile = s.KnowsSettings && h.differsFromFile()
 	s.UpgradeWaits = h.selfStatus().UpgradeWaits
+	s.Survival = h.holderSurvival(ctx, s)
 	return s
 }
 
@@ -36,6 +38,8 @@ type clusterStatus struct {
 	DiffersFromFile bool            `json:"settings_differ"` // from this node's file, see diff
 	UpgradeWaits    string          `json:"upgrade_waits,omitempty"`
 	Fallback        *FallbackStatus `json:"fallback,omitempty"` // nil: fallback is not configured
+
+	Survival *clusterSurvival `json:"survival,omitempty"` // nil: see holderSurvival
 
 	onePasses bool // `track_expect one`
 

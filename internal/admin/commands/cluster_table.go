@@ -13,8 +13,8 @@ import (
 )
 
 // clusterTable answers `cluster`.
-func (h *Handler) clusterTable(_ context.Context, r request) error {
-	return h.statusAndFile().writeText(r.w)
+func (h *Handler) clusterTable(ctx context.Context, r request) error {
+	return h.fullStatus(ctx).writeText(r.w)
 }
 
 // writeText writes the status for people. Information that is not recent is marked with its age.
@@ -23,6 +23,9 @@ func (s *clusterStatus) writeText(w io.Writer) error {
 	fmt.Fprintf(w, "%s\n", s.holderText())
 	fmt.Fprintf(w, "%s\n", s.movesText())
 	fmt.Fprintf(w, "%s\n", s.replicationText())
+	if s.Survival != nil {
+		fmt.Fprintln(w, s.Survival)
+	}
 	fmt.Fprintf(w, "%s\n", s.level())
 	if why := s.moveObstacle(); why != "" {
 		fmt.Fprintf(w, "a planned move would reset connections: %s\n", why)

@@ -82,6 +82,9 @@ func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 		m.Counter("datagrams_dropped", s.DroppedDatagrams+s.Overruns, "Datagrams that could not be forwarded, or arrived while a receive buffer was full.")
 		m.Counter("receive_buffer_errors", s.Overruns, "Datagrams that the kernel dropped because a receive buffer was full.")
 	}
+	if v.Survive {
+		h.survivalMetrics(v.Name, m)
+	}
 	h.directMetrics(v.Name, m)
 	m.Counter("accept_pauses", s.AcceptPauses, "Times that accepting was paused for lack of file descriptors or memory.")
 	m.Gauge("clients", table.Len(), "Remembered clients.")

@@ -128,6 +128,7 @@ func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 		Connections: figures.Used, Limit: figures.Limit, Waiting: figures.Waiting, Queued: figures.Queued, QueuePlaces: s.Queue.Places,
 		Clients: s.Clients().Len(), Accepted: figures.Accepted, Refused: map[string]uint64{}, Servers: []facts.Server{},
 	}
+	f.Survival = h.serviceSurvival(s)
 	f.Certificates = h.certificateFacts(h.State.View(), s)
 	for why, n := range figures.Refused {
 		if n > 0 {

@@ -116,6 +116,8 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 		return h.answerForwarded(ctx, line, forDraining)
 	case what == askLoad:
 		return json.Marshal(h.ownLoad())
+	case what == askSurvival:
+		return json.Marshal(h.ownSurvival())
 	case what == askEndDrain:
 		return h.endDrain(ctx)
 	case what == askEvents:

@@ -19,6 +19,7 @@ type SelfStatus struct {
 	KeepReason   string                // why this node keeps the address although it does not reach everything
 	UpgradeWaits string                // what an upgrade waits for; empty: none was requested
 	Drain        DrainStatus           // read after the role, since a drain begins before the term has ended
+	Survival     SurvivalStatus
 }
 
 // standsBy reports whether this node's clients are another node's.
@@ -29,6 +30,12 @@ type DrainStatus struct {
 	Draining bool
 	Left     int    // connections, while it drains
 	Kept     uint64 // connections at the start of all its drains
+}
+
+// SurvivalStatus is about the table of the connections that outlive their node.
+type SurvivalStatus struct {
+	Unavailable string       // why this node has no kernel path although it needs one
+	Copies      []cluster.ID // the nodes that have this node's whole table; only on the holder
 }
 
 // FallbackStatus is what a node of a two-node cluster has decided to do without its peer.

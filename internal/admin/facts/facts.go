@@ -81,6 +81,7 @@ type Service struct {
 
 	Certificates []Certificate `json:"certificates,omitempty"` // of acme
 	Requests     *Requests     `json:"requests,omitempty"`     // nil: it gets no HTTP requests
+	Survival     *Survival     `json:"survival,omitempty"`     // nil: without survive
 
 	Level         Level `json:"level"`                    // of its worst problem
 	ChecksIgnored bool  `json:"checks_ignored,omitempty"` // all servers fail their checks, and get clients anyway

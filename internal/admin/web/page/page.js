@@ -235,6 +235,10 @@ function showService(e, s, n) {
     figures.unshift(["requests per second", rate(growth(e, "requests", http.total, n) ?? http.per_second)], ["errors in 1 min", errorShare(http)], ["response time", responseTime(http)]);
   }
   e.classList.toggle("http", Boolean(http));
+  if (s.survival) {
+    const lost = Object.entries(s.survival.unprotected).map(([why, n]) => `${count(n)} ${why.replaceAll("_", " ")}`);
+    figures.push(["would survive a failure", count(s.survival.protected)], ["would not survive", lost.join(", ") || "0"]);
+  }
   if (s.waiting) figures.push(["waiting to be accepted", count(s.waiting)]);
   if (s.queue) figures.push(["queued", `${count(s.queued)} of ${count(s.queue)}`]);
   const refused = Object.entries(s.refused).map(([why, times]) => `${count(times)} ${why.replaceAll("_", " ")}`);
