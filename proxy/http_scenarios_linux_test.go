@@ -89,6 +89,8 @@ var httpScenarios = []httpScenario{
 	{name: "a request without a response is counted", run: countsRequestsWithoutResponse},
 	{name: "a late response is logged for its server", run: logsLateResponse},
 
+	{name: "a draining node finishes requests, and has the client reconnect", run: reconnectsOnDrain},
+
 	// Server connections.
 	{name: "requests in a row use one server connection", run: func(s *httpRig) {
 		first := s.peer()
