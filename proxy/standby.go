@@ -48,5 +48,8 @@ func (p *Proxy) SetMode(m Mode) {
 	p.health.Update()
 }
 
+// IsServing reports whether the mode is Serving.
+func (p *Proxy) IsServing() bool { return p.serving() }
+
 // serving reports whether the mode is Serving.
 func (p *Proxy) serving() bool { return !p.engine.isStandby() && !p.engine.movedAway.Load() }

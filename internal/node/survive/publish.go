@@ -1,0 +1,122 @@
+package survive
+
+import (
+	"context"
+	"time"
+
+	"pen/cluster"
+)
+
+// BeginTerm makes this node carry the connections that it has mirrored. Call it before the data
+// plane serves.
+func (k *Keeper) BeginTerm(term uint64) {
+	k.switching.Lock()
+	defer k.switching.Unlock()
+	k.stepDownIfOver()
+	k.inTerm.Store(true)
+	k.mu.Lock()
+	continues := k.holding
+	k.holding, k.header.term, k.mirror = true, term, mirror{}
+	k.report()
+	k.mu.Unlock()
+	if !continues {
+		k.cfg.Table.Close() // drops whatever was published after the last term
+		// The table opens only afterwards. Otherwise a part of it would replace the standbys' copies.
+		k.cfg.Traffic.Inherit()
+	}
+	k.cfg.Traffic.PausePromotion(false)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.putHeader(header{term, k.promotes()})
+	k.wake.Send()
+}
+
+// EndTerm says that the term is over. It does not block.
+func (k *Keeper) EndTerm() {
+	k.inTerm.Store(false)
+	k.wake.Send()
+}
+
+// stepDownIfOver closes the table once the data plane has let go of the connections. The end of a
+// term is not enough: a node that regains its lease at once keeps them. The caller holds switching.
+func (k *Keeper) stepDownIfOver() {
+	if k.inTerm.Load() || k.cfg.Traffic.IsServing() {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.holding {
+		k.cfg.Table.Close()
+		// The data plane keeps the records as its mirror, until the next holder's table arrives.
+		k.holding, k.open, k.mirror = false, false, mirror{filled: true, interrupted: time.Now()}
+	}
+}
+
+func (k *Keeper) promotes() bool { return k.needs.Kernel && k.cfg.Kernel.Err() == nil }
+
+// publishHeader updates the header. The holder of a pair gets a new term without a break when its
+// quorum returns. The caller holds mu.
+func (k *Keeper) publishHeader(l cluster.Lease) {
+	h := header{k.header.term, k.promotes()}
+	if l.Valid && k.inTerm.Load() {
+		h.term = max(h.term, l.Term)
+	}
+	if h != k.header || !k.open {
+		k.putHeader(h)
+	}
+}
+
+// putHeader opens the table if it is of use. It then stays open for the term, so that the standbys
+// also learn of the last connection's end after `survive` was turned off. The caller holds mu.
+func (k *Keeper) putHeader(h header) {
+	k.header = h
+	if k.open = k.open || k.needs.Table || k.cfg.Table.Len() > 0; k.open {
+		k.cfg.Table.Put(headerKey, h.encode())
+		k.cfg.Table.Open()
+	}
+}
+
+// confirmTime is how long a transfer waits for the successor to confirm the table. An eligible
+// successor lacks only the last few records.
+const confirmTime = 500 * time.Millisecond
+
+// BeforeTransfer stops promoting, and waits until the successor has every record. A connection
+// promoted after that would be neither inherited nor drained.
+func (k *Keeper) BeforeTransfer(ctx context.Context, successor cluster.ID) {
+	if !k.isOpen() {
+		return
+	}
+	k.cfg.Traffic.PausePromotion(true)
+	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+	defer cancel()
+	if err := k.cfg.Table.Confirm(ctx, successor); err != nil {
+		k.cfg.Log.Warn("the successor has not confirmed the table of connections", "member", successor, "err", err)
+	}
+}
+
+// TransferFailed resumes promoting, in the same term.
+func (k *Keeper) TransferFailed() {
+	if k.isOpen() {
+		k.cfg.Traffic.PausePromotion(false)
+	}
+}
+
+// BeforeStop resets the promoted connections if no other node has their records. Their clients would
+// otherwise wait for their own timeouts. Call it while this node still has its lease.
+func (k *Keeper) BeforeStop() {
+	if !k.isOpen() {
+		return
+	}
+	for _, s := range k.cfg.Table.Peers() {
+		if s.Complete {
+			return
+		}
+	}
+	k.cfg.Traffic.ResetPromoted()
+}
+
+func (k *Keeper) isOpen() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.open
+}
