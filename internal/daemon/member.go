@@ -17,6 +17,7 @@ import (
 	"pen/internal/admin/commands"
 	"pen/internal/base/wait"
 	"pen/internal/config"
+	"pen/internal/node/drain"
 	"pen/internal/node/holder"
 	"pen/internal/node/notify"
 	"pen/internal/node/reach"
@@ -51,6 +52,7 @@ type member struct {
 
 	records  *records.Exchange
 	owner    *holder.Owner
+	drains   *drain.Drainer
 	anycast  holder.Announcer // nil without `anycast`
 	tracking tracking
 	notify   *notify.Program // nil without `notify`
@@ -88,8 +90,10 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	d.certificates = d.newCertificateManager(m.ordersCertificates, m.keys...)
 	d.build(o, m.mayForward, m.recordsObservations)
 	m.proxy, m.direct = d.proxy, d.direct
+	m.drains = m.newDrainer(announcer, d.managementPorts)
 	m.owner = m.newOwner(announcer)
 	d.commands.SetMember(m.node, m.selfStatus, m.owner.Impairment("doctor"), m.takeAddresses)
+	d.commands.SetAbortDrain(m.drains.End)
 	if m.exec != nil {
 		d.commands.SetAnnounceErrors(func() []error { return m.exec.Status().Errors })
 	}
@@ -132,6 +136,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local), Log: d.log,
 		AnswerQuery:    func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
 		BeforeTransfer: func(ctx context.Context, successor cluster.ID) { m.beforeTransfer(ctx, successor, d.commands) },
+		AfterTransfer:  m.afterTransfer,
 		Network:        d.clusterNetwork,
 		Unreplicated:   func() state.Command { return d.proxy.UnreplicatedAffinity() },
 	}
@@ -147,8 +152,16 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 }
 
 // beforeTransfer gives the successor what it needs to take the addresses over.
-func (m *member) beforeTransfer(ctx context.Context, _ cluster.ID, h *commands.Handler) {
+func (m *member) beforeTransfer(ctx context.Context, successor cluster.ID, h *commands.Handler) {
 	h.Flush(ctx)
+	m.drains.Prepare(ctx, successor)
+}
+
+// afterTransfer undoes beforeTransfer if this node still leads.
+func (m *member) afterTransfer() {
+	if leader, _ := m.node.Leader(); leader == m.node.ID() {
+		m.drains.CallOff()
+	}
 }
 
 // answerQuery answers another node, see cluster.Node.Query.
@@ -218,6 +231,7 @@ func (m *member) run(ctx context.Context) error {
 	defer leave()
 	group.Go(func() error { return m.node.Run(clusterCtx) })
 	group.Go(func() error { m.records.Run(clusterCtx); return nil })
+	group.Go(func() error { m.drains.Run(clusterCtx); return nil })
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
 	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })

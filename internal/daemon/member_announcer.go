@@ -46,9 +46,10 @@ func checkAnnounceProgram(file string) error {
 }
 
 // addressState returns the state of the addresses in the kernel. With `announce exec` they are held
-// once the provider has moved them, also if the kernel has none.
+// once the provider has moved them, also if the kernel has none. A draining node does not hold them.
 func (m *member) addressState() vip.State {
 	s := m.owner.Fence().KernelState()
+	s.Held = s.Held && !m.drains.Status().Draining
 	if m.exec != nil {
 		s.Held, s.Since = m.exec.State().Held, m.owner.Role().Since
 	}

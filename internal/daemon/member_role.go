@@ -19,7 +19,7 @@ func (m *member) newOwner(announcer holder.Announcer) *holder.Owner {
 			return holder.Settings{HeartbeatTimeout: l.Timing(), Fallback: l.Fallback(), NoFallback: l.QuorumLoss == "hold" || !l.Announce.ByARP()}
 		},
 		Now:          func() state.Time { return m.file.clock.At(time.Now()) },
-		UseDiskState: m.useDiskState, OnRole: m.roleChanged, OnMembers: m.notifyAfterSplit,
+		UseDiskState: m.useDiskState, OnRole: m.roleChanged, OnMembers: m.notifyAfterSplit, Drain: m.drains,
 	}
 	if announcer != nil {
 		c.Announcer, c.Addresses = announcer, vipConfig(m.local.Load(), m.log).Addresses
@@ -82,6 +82,8 @@ func (m *member) selfStatus() commands.SelfStatus {
 		Readiness: s.Readiness, Address: m.addressState(), VIP: m.owner.HasAddresses(), Witness: m.self.Witness,
 		Status: s.Published, Lease: m.node.Lease(), Anycast: s.Anycast, KeepReason: s.KeepReason, UpgradeWaits: m.upgrader.waitReason(),
 	}
+	drain := m.drains.Status()
+	h.Drain = commands.DrainStatus{Draining: drain.Draining, Left: drain.Left, Kept: drain.Kept}
 	if f := s.Fallback; f != nil {
 		h.Fallback = &commands.FallbackStatus{Holder: s.Role.Fallback, Act: f.Act.String(), Why: f.Why, Count: f.Count, ClaimedBy: f.ClaimedBy}
 	}

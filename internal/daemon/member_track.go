@@ -94,8 +94,11 @@ func (m *member) verdictChanged() {
 	m.tracking.reporting.Lock()
 	defer m.tracking.reporting.Unlock()
 	why := ""
-	if s := m.tracking.Status(); s.Serve && s.Err != nil && !errors.Is(s.Err, track.ErrPending) {
-		why = s.Err.Error()
+	if err := m.trackFailure(); err != nil {
+		m.drains.Abort(err)
+		if m.tracking.Status().Serve {
+			why = err.Error()
+		}
 	}
 	m.owner.Impairment("track")(why)
 	m.owner.Recheck()

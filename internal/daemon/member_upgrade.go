@@ -13,8 +13,8 @@ import (
 )
 
 // A cluster member is upgraded by a restart: two processes must never share a vote, and the other
-// nodes serve meanwhile. It requests a restart permit, transfers the addresses, and restarts.
-// Without a permit it keeps running, logs why, and retries.
+// nodes serve meanwhile. It requests a restart permit, transfers the addresses, drains, and
+// restarts. Without a permit, and while it drains, it keeps running, logs why, and retries.
 
 func (m *member) upgrade(ctx context.Context, by string) (string, error) {
 	return m.upgrader.upgrade(ctx, by)
@@ -89,20 +89,51 @@ func (u *upgrader) upgrade(ctx context.Context, by string) (string, error) {
 
 // tryRestart stops this process for a restart, or returns what prevents that.
 func (u *upgrader) tryRestart(ctx context.Context) error {
-	if err := u.member.node.RequestRestartPermit(ctx); err != nil {
+	if err := u.requestPermit(ctx); err != nil {
 		return err
 	}
 	if u.member.owner.Role().Holds() {
-		// If nobody takes the addresses, this node goes on serving.
-		if err := u.member.node.Transfer(ctx, ""); err != nil {
+		if err := u.moveAway(ctx); err != nil {
 			return err
 		}
-		u.member.owner.AwaitHandover(ctx)
 	}
 	u.restarting.Store(true)
 	u.end()
 	return nil
 }
+
+var errDrainsFirst = errors.New("this node drains its connections first")
+
+// requestPermit asks for a restart permit, unless this node drains and could not use it.
+func (u *upgrader) requestPermit(ctx context.Context) error {
+	if u.member.drains.Status().Draining {
+		return errDrainsFirst
+	}
+	return u.member.node.RequestRestartPermit(ctx)
+}
+
+// briefDrain is how long an upgrade waits for a drain before it lets its permit expire.
+const briefDrain = time.Second
+
+// moveAway transfers the addresses, and returns nil if no connection is left. If nobody takes the
+// addresses, this node goes on serving.
+func (u *upgrader) moveAway(ctx context.Context) error {
+	if err := u.member.node.Transfer(ctx, ""); err != nil {
+		return err
+	}
+	u.member.owner.AwaitHandover(ctx)
+	brief, cancel := context.WithTimeout(ctx, briefDrain)
+	defer cancel()
+	if u.member.drains.Wait(brief); !u.member.drains.Status().Draining {
+		return nil
+	}
+	// Otherwise preemption or the new holder's own upgrade could bring the addresses back, and the
+	// drain would never end.
+	u.standBack("it restarts for an upgrade")
+	return errDrainsFirst
+}
+
+func (u *upgrader) standBack(why string) { u.member.owner.StandBackFor("upgrade")(why) }
 
 // run retries a waiting upgrade until it succeeds.
 func (u *upgrader) run(ctx context.Context) {
@@ -134,11 +165,12 @@ func (u *upgrader) run(ctx context.Context) {
 // a check passes, since holding one would block the other nodes.
 func (u *upgrader) retryRestart(ctx context.Context, wasRefused bool) (refused bool, err error) {
 	if !wasRefused {
-		if err := u.member.node.RequestRestartPermit(ctx); err != nil {
+		if err := u.requestPermit(ctx); err != nil {
 			return false, err
 		}
 	}
 	if err := u.checkProgram(ctx); err != nil {
+		u.standBack("")
 		return true, err
 	}
 	return false, u.tryRestart(ctx) // with a fresh permit: a check can outlast one

@@ -6,6 +6,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"pen/state"
 )
 
 // logStop lets a reader of the log tell an orderly end from a crash.
@@ -19,22 +21,36 @@ func (d *daemon) logStop(ctx context.Context) {
 
 // drain lets connections finish for as long as drain_timeout allows.
 func (d *daemon) drain(ctx context.Context) {
-	patience := time.Duration(d.state.View().Global.DrainTimeout) * time.Second
+	patience := drainTimeout(d.state.View())
 	if patience <= 0 {
 		return
 	}
 	d.log.Info("draining", "at_most", patience)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	// A second signal ends the drain at once.
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := untilSecondSignal(ctx)
 	defer stop()
 	d.proxy.Drain(ctx)
 }
 
+// drainTimeout returns how long a process that stops may go on serving its connections.
+func drainTimeout(v *state.View) time.Duration {
+	return time.Duration(v.Global.DrainTimeout) * time.Second
+}
+
+// untilSecondSignal returns a context that ends when a stopping process is told to stop again.
+func untilSecondSignal(ctx context.Context) (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+}
+
 // shutdown gives up the addresses, if this node holds them, before anything else stops. It
-// transfers them to another node if one can take them.
+// transfers them to another node if one can take them, and drains for as long as drain_timeout
+// allows.
 func (m *member) shutdown(ctx context.Context) {
 	m.stop()
+	m.drains.Shorten(drainTimeout(m.node.View()))
+	impatient, stop := untilSecondSignal(ctx)
+	defer stop()
+	defer context.AfterFunc(impatient, func() { m.drains.Shorten(0) })()
 	m.owner.Resign(ctx)
 }

@@ -10,7 +10,7 @@ import (
 // The sources of impairments that the Owner has itself.
 const (
 	sourceReach     = "reach"
-	sourceStandBack = "stand back" // also the prefix of the other sources that are no fault
+	sourceStandBack = "stand back" // the prefix of the sources that are no fault
 )
 
 // Impairments keeps the reasons why this node should leave the addresses to another, one for each

@@ -60,16 +60,12 @@ func (o *Owner) SettingsKnown() {
 // addresses to another that can hold as many; "" clears its reason.
 func (o *Owner) Impairment(source string) func(why string) { return o.impairments.Source(source) }
 
-// StandBack leaves the addresses to other nodes, as an impairment does, for a reason that is no
-// fault; "" ends that.
-func (o *Owner) StandBack(why string) { o.impairments.Source(sourceStandBack)(why) }
-
-// StandBackFor returns a StandBack of its own for the named source.
+// StandBackFor is Impairment for a reason that is no fault.
 func (o *Owner) StandBackFor(source string) func(why string) {
 	return o.impairments.Source(sourceStandBack + " for " + source)
 }
 
-// onlyStandsBack reports whether this node would be eligible but for StandBack.
+// onlyStandsBack reports whether this node would be eligible but for StandBackFor.
 func (o *Owner) onlyStandsBack(r Readiness) bool {
 	if r.Impaired == "" || o.impairments.hasFault() {
 		return false

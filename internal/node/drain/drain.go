@@ -1,0 +1,118 @@
+// Package drain keeps a holder's connections across a planned move. The former holder goes on
+// serving them, and the new one forwards their packets to it and grants it the right to send.
+// Drainer is the first side and contains the second, since every node plays both in turn.
+//
+// cluster/DESIGN.md has the order of the steps, and why only one node answers meanwhile.
+package drain
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/inet"
+	"pen/internal/node/holder"
+	"pen/proxy"
+	"pen/vip"
+)
+
+// Config is what a Drainer works with. Only Kernel may be nil.
+type Config struct {
+	Self    cluster.ID
+	Kernel  Kernel // nil: the addresses are not on a segment that the nodes share
+	Traffic Traffic
+	Table   Table
+	Report  Report
+	// Call sends a request to another node's Drainer.Answer.
+	Call func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error)
+	// Leader returns the node that leads, or the zero ID.
+	Leader func() cluster.ID
+	// Members returns the status of all members.
+	Members func() []cluster.MemberStatus
+	// Role returns this node's role.
+	Role func() holder.Role
+	// Unfit returns why this node's connections should be reset rather than kept.
+	Unfit func() error
+	// Limit returns how long a drain may last; 0: there is none.
+	Limit            func() time.Duration
+	HeartbeatTimeout func() time.Duration
+	// ManagementPorts returns the TCP ports whose connections do not keep a drain going.
+	ManagementPorts func() []uint16
+	Log             *slog.Logger
+}
+
+// Kernel is what a Drainer needs of vip.VIP.
+type Kernel interface {
+	Allowed() (packets, answers bool)
+	Sockets() ([]vip.Socket, error)
+	Endpoints() ([]vip.Endpoint, error)
+	CanForwardTo(ctx context.Context, to []vip.Endpoint) error
+	Forward(node string, to []vip.Endpoint, add, remove []inet.Flow) error
+	StopForwarding(node string) error
+	Settle(node string, listening []vip.Port, own []inet.Flow) error
+	EndSettling() error
+}
+
+// Traffic is what a Drainer needs of proxy.Proxy.
+type Traffic interface {
+	SetMode(proxy.Mode)
+	BeginMove()
+	EndMove()
+	ConnsLeft() int
+	Flows() []inet.Flow
+	ListeningPorts() []inet.Flow
+	Usage() []byte
+	SetForeign(node string, usage []byte) error
+	AvoidFlows(node string, add, remove []inet.Flow)
+}
+
+// Table is what a Drainer needs of records.Table.
+type Table interface {
+	Open()
+	Close()
+	Put(key string, value []byte) bool
+	Delete(key string)
+	Confirm(ctx context.Context, peer cluster.ID) error
+}
+
+// Report is what a Drainer tells the other nodes through cluster.Self.
+type Report interface {
+	SetDraining(left int)
+	SetMoveObstacle(why string)
+}
+
+// Status is what a Drainer shows to operators.
+type Status struct {
+	Draining  bool
+	Left      int       // connections, while it drains
+	Until     time.Time // when the drain ends at the latest
+	Forwarded int       // connections and flows of other nodes whose packets this node forwards
+	LastKept  int       // connections at the start of the last drain
+	Kept      uint64    // connections at the start of all drains
+	Cut       uint64    // connections that the end of a drain has reset
+}
+
+const (
+	// stepTimeout bounds each of the two exchanges with the successor, before and after the move.
+	stepTimeout = time.Second
+	// moveTimeout is how long both nodes stay prepared for a move that does not happen.
+	moveTimeout = 5 * time.Second
+)
+
+// grantTime is how long a grant lasts, from the moment at which it was asked for.
+func (c *Config) grantTime() time.Duration { return c.HeartbeatTimeout() / 2 }
+
+// patience is how long a drain outlasts the silence of either node. Its connections only stall
+// meanwhile, so a busy machine does not cost them.
+func (c *Config) patience() time.Duration { return max(time.Second, 4*c.HeartbeatTimeout()) }
+
+// name returns the name of a node, for messages.
+func (c *Config) name(id cluster.ID) string {
+	for _, m := range c.Members() {
+		if m.ID == id && m.Name != "" {
+			return m.Name
+		}
+	}
+	return id.String()
+}

@@ -1,0 +1,322 @@
+package drain
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/wait"
+	"pen/internal/node/records"
+	"pen/proxy"
+)
+
+// Why a drain ends before its last connection.
+var (
+	errTimeUp  = errors.New("its time is up")
+	errAskedTo = errors.New("asked to")
+)
+
+// A Drainer keeps this node's connections when the addresses move to another. It is a holder.Drain,
+// and safe for concurrent use.
+type Drainer struct {
+	cfg       *Config
+	forwarder *forwarder
+	obstacles obstacles
+	wake      wait.Signal    // the drain may have to end
+	finished  wait.Broadcast // it has
+
+	steps     sync.Mutex // held through each step of a drain; guards what follows
+	list      list
+	successor cluster.ID  // of the move that is prepared; zero: none is
+	expiry    *time.Timer // calls that move off
+	grants    grants      // of the drain in progress
+
+	mu     sync.Mutex // guards what follows; never held while waiting
+	status Status
+	limit  *time.Duration // see Shorten; nil: Config.Limit applies
+	abort  error          // see Abort; nil: the drain may go on
+}
+
+// New returns a Drainer. It starts nothing.
+func New(c Config) *Drainer {
+	d := &Drainer{
+		cfg: &c, forwarder: newForwarder(&c), obstacles: obstacles{Config: &c}, list: list{Config: &c},
+		wake: wait.NewSignal(),
+	}
+	d.expiry = time.AfterFunc(moveTimeout, d.CallOff)
+	d.expiry.Stop()
+	return d
+}
+
+// Receiver returns what receives the tables of the other nodes.
+func (d *Drainer) Receiver() records.Receiver { return d.forwarder }
+
+// Run does the background work until ctx ends.
+func (d *Drainer) Run(ctx context.Context) {
+	var parts sync.WaitGroup
+	parts.Go(func() { d.forwarder.run(ctx) })
+	d.obstacles.run(ctx)
+	parts.Wait()
+}
+
+// Prepare is called before this node's lease ends for a transfer. It has the successor forward the
+// packets of this node's connections, and of the nodes that still drain. If that fails, the move
+// resets them.
+func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
+	if d.cfg.Kernel == nil || !d.cfg.Role().Holds() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	d.steps.Lock()
+	defer d.steps.Unlock()
+	d.expiry.Stop()
+	m := move{Others: d.forwarder.awaitSettled(ctx)}
+	var err error
+	if d.timeLimit() > 0 {
+		if err = d.publish(ctx, successor); err == nil {
+			m.Drains, m.Listening = true, d.list.listening
+		}
+	}
+	if m.Drains || len(m.Others) > 0 {
+		_, refused := d.cfg.ask(ctx, successor, request{Expect: &m})
+		err = cmp.Or(err, refused)
+	}
+	if err != nil {
+		d.cfg.Log.Warn("the move will reset this node's connections", "to", d.cfg.name(successor), "why", err)
+	}
+	if err != nil || !m.Drains {
+		d.unprepare()
+		return
+	}
+	d.successor = successor
+	d.expiry.Reset(moveTimeout)
+	// Before the node stops holding, so that it never looks ready to be switched off in between.
+	d.cfg.Report.SetDraining(d.cfg.Traffic.ConnsLeft())
+}
+
+// publish sends the first list.
+func (d *Drainer) publish(ctx context.Context, successor cluster.ID) error {
+	d.update(func() { d.abort = nil })
+	if err := d.cfg.Unfit(); err != nil {
+		return err
+	}
+	if err := d.list.open(); err != nil {
+		return err
+	}
+	if _, err := d.list.refresh(); err != nil {
+		return err
+	}
+	return d.cfg.Table.Confirm(ctx, successor)
+}
+
+// CallOff undoes Prepare after a transfer has failed. It does not wait for another step, which
+// replaces or uses the preparation anyway.
+func (d *Drainer) CallOff() {
+	if !d.steps.TryLock() {
+		return
+	}
+	defer d.steps.Unlock()
+	if !d.successor.IsZero() {
+		d.unprepare()
+	}
+}
+
+func (d *Drainer) unprepare() {
+	d.successor = cluster.ID{}
+	d.list.close()
+	d.cfg.Report.SetDraining(-1)
+}
+
+// Begin implements holder.Drain. It stops accepting clients and sends the final list.
+func (d *Drainer) Begin(ctx context.Context) bool {
+	d.steps.Lock()
+	defer d.steps.Unlock()
+	d.update(func() { d.status.LastKept = 0 })
+	if d.successor.IsZero() {
+		return false
+	}
+	left, err := d.begin(ctx)
+	if err != nil {
+		d.cfg.Log.Warn("the connections can not be kept", "why", err)
+	}
+	if err != nil || left == 0 {
+		d.unprepare()
+		return false
+	}
+	d.successor = cluster.ID{}
+	limit := d.timeLimit()
+	d.update(func() {
+		s := &d.status
+		s.Draining, s.Left, s.Until, s.LastKept, s.Kept = true, left, time.Now().Add(limit), left, s.Kept+uint64(left)
+	})
+	d.cfg.Report.SetDraining(left)
+	d.cfg.Log.Info("draining", "connections", left, "at_most", limit)
+	return true
+}
+
+func (d *Drainer) begin(ctx context.Context) (left int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	d.cfg.Traffic.SetMode(proxy.Draining)
+	if left, err = d.list.refresh(); err != nil || left == 0 {
+		return 0, err
+	}
+	if err := d.cfg.Table.Confirm(ctx, d.successor); err != nil {
+		return 0, fmt.Errorf("%s: %w", d.cfg.name(d.successor), err)
+	}
+	d.grants = grants{Config: d.cfg, holder: d.successor}
+	if err := d.grants.renew(ctx, stepTimeout); err != nil {
+		return 0, fmt.Errorf("%s: %w", d.cfg.name(d.successor), err)
+	}
+	return left, nil
+}
+
+// Serve implements holder.Drain. Grants are renewed until the last reset has been sent.
+func (d *Drainer) Serve(ctx context.Context, allow func(until time.Time)) {
+	d.steps.Lock()
+	defer d.steps.Unlock()
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	renewing.Go(func() { d.grants.run(ctx, allow, d.Abort) })
+	why := d.follow(ctx)
+	switch left := d.Status().Left; {
+	case ctx.Err() != nil:
+		return
+	case why != nil:
+		d.update(func() { d.status.Cut += uint64(left) })
+		d.cfg.Log.Warn("the drain ends early: its connections are reset", "connections", left, "why", why)
+	default:
+		d.cfg.Log.Info("the drain has ended with its last connection")
+	}
+	d.cfg.Traffic.SetMode(proxy.Standby)
+}
+
+const (
+	// refreshEvery is the shortest interval between two lists. A client that uses the port of a closed
+	// connection again before the next one has to repeat its SYN.
+	refreshEvery = 200 * time.Millisecond
+	// refreshShare limits listing to one part in so many of a CPU.
+	refreshShare = 20
+)
+
+// follow keeps the list current. It returns nil when no connection is left, or why the drain must
+// end before.
+func (d *Drainer) follow(ctx context.Context) error {
+	for pause := refreshEvery; ; {
+		until, why := d.deadline()
+		if why != nil {
+			return why
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-d.wake:
+			continue
+		case <-time.After(min(pause, time.Until(until))):
+		}
+		began := time.Now()
+		left, err := d.list.refresh()
+		if err != nil || left == 0 {
+			return err
+		}
+		pause = max(refreshEvery, refreshShare*time.Since(began))
+		d.update(func() { d.status.Left = left })
+		d.cfg.Report.SetDraining(left)
+	}
+}
+
+// deadline returns when the drain ends at the latest, and why if that is now.
+func (d *Drainer) deadline() (time.Time, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.abort == nil && !time.Now().Before(d.status.Until) {
+		return d.status.Until, errTimeUp
+	}
+	return d.status.Until, d.abort
+}
+
+// Finish implements holder.Drain.
+func (d *Drainer) Finish(resumed bool) {
+	d.steps.Lock()
+	defer d.steps.Unlock()
+	if resumed {
+		d.cfg.Log.Info("the drain ends: this node holds the addresses again")
+	}
+	d.unprepare()
+	d.update(func() { d.status.Draining, d.status.Left, d.status.Until = false, 0, time.Time{} })
+	d.finished.Send()
+}
+
+// Wait implements holder.Drain.
+func (d *Drainer) Wait(ctx context.Context) {
+	for {
+		finished := d.finished.Next()
+		if !d.Status().Draining {
+			return
+		}
+		select {
+		case <-finished:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// End ends a drain at an operator's request, see Abort.
+func (d *Drainer) End() { d.Abort(errAskedTo) }
+
+// Abort ends the drain that is in progress or about to begin, and resets its connections. It does
+// not wait.
+func (d *Drainer) Abort(why error) {
+	d.update(func() { d.abort = cmp.Or(d.abort, why) })
+	d.wake.Send()
+}
+
+// Shorten is for a node that stops: a drain in progress ends within limit, and later ones last no
+// longer.
+func (d *Drainer) Shorten(limit time.Duration) {
+	d.update(func() {
+		d.limit = &limit
+		if end := time.Now().Add(limit); end.Before(d.status.Until) {
+			d.status.Until = end
+		}
+	})
+	d.wake.Send()
+}
+
+// timeLimit returns how long a drain that begins now may last.
+func (d *Drainer) timeLimit() time.Duration {
+	limit := d.cfg.Limit()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.limit != nil {
+		return min(limit, *d.limit)
+	}
+	return limit
+}
+
+// Status returns the current status.
+func (d *Drainer) Status() Status {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.status
+	s.Forwarded = int(d.forwarder.flows.Load())
+	return s
+}
+
+// Obstacle returns why a planned move away from this node would reset its connections. It is empty
+// if there is no such reason, or this node is not the holder.
+func (d *Drainer) Obstacle() string { return d.obstacles.current() }
+
+func (d *Drainer) update(change func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	change()
+}

@@ -1,0 +1,402 @@
+package drain
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/inet"
+	"pen/internal/node/holder"
+	"pen/internal/node/records"
+	"pen/proxy"
+	"pen/vip"
+)
+
+const beat = 200 * time.Millisecond
+
+var address = netip.MustParseAddr("192.0.2.10")
+
+// client returns the flow of a client's port to a local port.
+func client(from, to uint16) inet.Flow {
+	return inet.Flow{Local: netip.AddrPortFrom(address, to), Remote: netip.AddrPortFrom(netip.MustParseAddr("198.51.100.7"), from)}
+}
+
+func listener(port uint16) vip.Socket {
+	return vip.Socket{Flow: inet.Flow{Local: netip.AddrPortFrom(address, port)}}
+}
+
+// A world is nodes whose tables arrive at once, and whose requests take delay.
+type world struct {
+	mu     sync.Mutex
+	nodes  []*node
+	holder *node
+	delay  time.Duration
+}
+
+// A node stands for the kernel, the proxy and the table of its Drainer.
+type node struct {
+	*Drainer
+	w  *world
+	id cluster.ID
+
+	// Guarded by the world's mu:
+	sockets   []vip.Socket
+	forwarded map[string]map[inet.Flow]bool
+	settling  string
+	mode      proxy.Mode
+	allowed   time.Time
+	cutOff    bool
+}
+
+func newWorld(t testing.TB) *world {
+	w := &world{}
+	for i := range byte(3) {
+		n := &node{w: w, id: cluster.ID{i + 1}, forwarded: map[string]map[inet.Flow]bool{}, sockets: []vip.Socket{listener(80)}}
+		n.Drainer = New(Config{
+			Self: n.id, Kernel: n, Traffic: n, Table: n, Report: n, Call: n.call, Role: n.role, Log: slog.New(slog.DiscardHandler),
+			Leader:  func() cluster.ID { return locked(w, func() cluster.ID { return w.holder.id }) },
+			Members: func() []cluster.MemberStatus { return nil }, Unfit: func() error { return nil },
+			Limit: func() time.Duration { return time.Hour }, HeartbeatTimeout: func() time.Duration { return beat },
+			ManagementPorts: func() []uint16 { return []uint16{9100} },
+		})
+		w.nodes = append(w.nodes, n)
+		go n.Run(t.Context())
+	}
+	w.holder = w.nodes[0]
+	return w
+}
+
+func locked[T any](w *world, f func() T) T {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return f()
+}
+
+func (w *world) do(f func()) { locked(w, func() bool { f(); return true }) }
+
+func (n *node) role() (r holder.Role) {
+	if locked(n.w, func() bool { return n.w.holder == n }) {
+		r.State = holder.Holding
+	}
+	return r
+}
+
+func (n *node) call(ctx context.Context, peer cluster.ID, q []byte) ([]byte, error) {
+	to := n.w.nodes[peer[0]-1]
+	if locked(n.w, func() bool { return n.cutOff || to.cutOff }) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	b, err := to.Answer(n.id, q)
+	time.Sleep(locked(n.w, func() time.Duration { return n.w.delay }))
+	return b, err
+}
+
+func (n *node) tell(f func(records.Receiver)) {
+	for _, o := range n.w.nodes {
+		if o != n {
+			f(o.Receiver())
+		}
+	}
+}
+
+func (n *node) Open()  { n.tell(func(r records.Receiver) { r.Replace(n.id, nil) }) }
+func (n *node) Close() { n.tell(func(r records.Receiver) { r.Ended(n.id, true) }) }
+
+func (n *node) Put(key string, value []byte) bool {
+	n.tell(func(r records.Receiver) { r.Apply(n.id, []records.Record{{Key: key, Value: value}}, nil) })
+	return true
+}
+
+func (n *node) Delete(key string) {
+	n.tell(func(r records.Receiver) { r.Apply(n.id, nil, []string{key}) })
+}
+
+func (n *node) Sockets() ([]vip.Socket, error) {
+	return locked(n.w, func() []vip.Socket { return slices.Clone(n.sockets) }), nil
+}
+
+func (n *node) Forward(to string, _ []vip.Endpoint, add, remove []inet.Flow) error {
+	n.w.do(func() {
+		if n.forwarded[to] == nil {
+			n.forwarded[to] = map[inet.Flow]bool{}
+		}
+		for _, f := range add {
+			n.forwarded[to][f] = true
+		}
+		for _, f := range remove {
+			delete(n.forwarded[to], f)
+		}
+	})
+	return nil
+}
+
+func (n *node) StopForwarding(to string) error {
+	n.w.do(func() { delete(n.forwarded, to) })
+	return nil
+}
+
+func (n *node) Settle(to string, _ []vip.Port, _ []inet.Flow) error {
+	n.w.do(func() { n.settling = to })
+	return nil
+}
+
+func (n *node) EndSettling() error                               { return n.Settle("", nil, nil) }
+func (n *node) SetMode(m proxy.Mode)                             { n.w.do(func() { n.mode = m }) }
+func (*node) Confirm(context.Context, cluster.ID) error          { return nil }
+func (*node) Allowed() (packets, answers bool)                   { return true, true }
+func (*node) Endpoints() ([]vip.Endpoint, error)                 { return []vip.Endpoint{{}}, nil }
+func (*node) CanForwardTo(context.Context, []vip.Endpoint) error { return nil }
+func (*node) BeginMove()                                         {}
+func (*node) EndMove()                                           {}
+func (*node) ConnsLeft() int                                     { return 0 }
+func (*node) Flows() []inet.Flow                                 { return nil }
+func (*node) ListeningPorts() []inet.Flow                        { return []inet.Flow{listener(80).Flow} }
+func (*node) Usage() []byte                                      { return nil }
+func (*node) SetForeign(string, []byte) error                    { return nil }
+func (*node) AvoidFlows(string, []inet.Flow, []inet.Flow)        {}
+func (*node) SetDraining(int)                                    {}
+func (*node) SetMoveObstacle(string)                             {}
+
+func (n *node) accept(f inet.Flow) {
+	n.w.do(func() { n.sockets = append(n.sockets, vip.Socket{Flow: f}) })
+}
+
+// forwardsTo returns the flows that n forwards to the other node, by the client's port.
+func (n *node) forwardsTo(o *node) (ports []uint16) {
+	synctest.Wait()
+	n.w.do(func() {
+		for f := range maps.Keys(n.forwarded[o.id.String()]) {
+			ports = append(ports, f.Remote.Port())
+		}
+	})
+	slices.Sort(ports)
+	return ports
+}
+
+// move does what a holder does in a transfer. meanwhile runs between the two lists.
+func (w *world) move(t *testing.T, from, to *node, meanwhile func()) {
+	t.Helper()
+	from.Prepare(t.Context(), to.id)
+	meanwhile()
+	w.do(func() { w.holder = to })
+	if !from.Begin(t.Context()) {
+		t.Fatal("no drain begins")
+	}
+	go func() {
+		from.Serve(t.Context(), func(until time.Time) { w.do(func() { from.allowed = until }) })
+		from.Finish(false)
+	}()
+}
+
+// draining runs a test in which node a has one connection, and drains behind b.
+func draining(t *testing.T, test func(t *testing.T, w *world, a, b, c *node)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		a.accept(client(1, 80))
+		w.move(t, a, b, func() {})
+		time.Sleep(time.Second)
+		test(t, w, a, b, c)
+	})
+}
+
+func (n *node) wasReset(t *testing.T) {
+	t.Helper()
+	synctest.Wait()
+	if s, mode := n.Status(), locked(n.w, func() proxy.Mode { return n.mode }); s.Draining || s.Cut != 1 || mode != proxy.Standby {
+		t.Errorf("status %+v in mode %d, want one connection cut and a standby", s, mode)
+	}
+}
+
+func TestConnectionThatOpensDuringTheMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[0], w.nodes[1]
+		settling := func() string { synctest.Wait(); return locked(w, func() string { return b.settling }) }
+		a.accept(client(1, 80))
+		w.move(t, a, b, func() {
+			a.accept(client(2, 80))
+			if got := b.forwardsTo(a); !slices.Equal(got, []uint16{1}) || settling() != a.id.String() {
+				t.Errorf("before the move %v is forwarded, settling for %q", got, settling())
+			}
+		})
+		if got := b.forwardsTo(a); !slices.Equal(got, []uint16{1, 2}) || settling() != "" {
+			t.Errorf("after the move %v is forwarded, settling for %q", got, settling())
+		}
+	})
+}
+
+func TestDrainEndsWithTheLastConnection(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, _ *node) {
+		w.do(func() { a.sockets = a.sockets[:1] })
+		time.Sleep(refreshEvery + sweepEvery)
+		if s := a.Status(); s.Draining || s.Kept != 1 || s.Cut != 0 || b.forwardsTo(a) != nil {
+			t.Errorf("status %+v, and %v is forwarded", s, b.forwardsTo(a))
+		}
+	})
+}
+
+func TestGrantCountsFromTheRequest(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, _, _ *node) {
+		const delay = beat / 4
+		w.do(func() { w.delay = delay })
+		time.Sleep(beat)
+		var most time.Duration
+		for range 1000 {
+			time.Sleep(time.Millisecond)
+			synctest.Wait()
+			most = max(most, time.Until(locked(w, func() time.Time { return a.allowed })))
+		}
+		if want := beat/2 - delay; most != want {
+			t.Errorf("the node may send for up to %v, want %v", most, want)
+		}
+	})
+}
+
+func TestDrainOutlastsAShortSilenceOnly(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, _ *node) {
+		w.do(func() { a.cutOff = true })
+		time.Sleep(beat / 2)
+		if left := time.Until(locked(w, func() time.Time { return a.allowed })); left > 0 {
+			t.Errorf("the node may send for another %v", left)
+		}
+		time.Sleep(2 * beat)
+		w.do(func() { a.cutOff = false })
+		time.Sleep(time.Minute)
+		if !a.Status().Draining || len(b.forwardsTo(a)) != 1 {
+			t.Fatal("a short silence has ended the drain")
+		}
+		w.do(func() { a.cutOff = true })
+		time.Sleep(a.cfg.patience() + 2*beat)
+		a.wasReset(t)
+		if got := b.forwardsTo(a); got != nil {
+			t.Errorf("%v is still forwarded", got)
+		}
+	})
+}
+
+func TestSecondMoveKeepsTheDrain(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, c *node) {
+		b.accept(client(2, 80))
+		w.move(t, b, c, func() {})
+		time.Sleep(time.Minute)
+		if !a.Status().Draining || !slices.Equal(c.forwardsTo(a), []uint16{1}) || !slices.Equal(c.forwardsTo(b), []uint16{2}) {
+			t.Errorf("the third node forwards %v and %v", c.forwardsTo(a), c.forwardsTo(b))
+		}
+		if got := b.forwardsTo(a); got != nil {
+			t.Errorf("the former holder still forwards %v", got)
+		}
+	})
+}
+
+// A node that stops without a drain of its own still passes on those of others.
+func TestMoveWithoutADrainKeepsAnEarlierOne(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, c *node) {
+		b.accept(client(2, 80))
+		b.Shorten(0)
+		b.Prepare(t.Context(), c.id)
+		w.do(func() { w.holder = c })
+		if b.Begin(t.Context()) {
+			t.Error("a drain begins without time for it")
+		}
+		time.Sleep(time.Minute)
+		if !a.Status().Draining || len(c.forwardsTo(a)) != 1 || c.forwardsTo(b) != nil {
+			t.Errorf("the third node forwards %v and %v", c.forwardsTo(a), c.forwardsTo(b))
+		}
+	})
+}
+
+func TestDrainEndsAfterAFailover(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, c *node) {
+		w.do(func() { b.cutOff, w.holder = true, c })
+		time.Sleep(beat / 4)
+		a.wasReset(t)
+		if !time.Now().Before(locked(w, func() time.Time { return a.allowed })) {
+			t.Error("the resets were sent without a grant")
+		}
+	})
+}
+
+func TestDrainEndsInTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		event func(*node)
+		left  time.Duration
+	}{
+		"limit":   {func(*node) {}, time.Hour - time.Second},
+		"stop":    {func(n *node) { n.Shorten(30 * time.Second) }, 30 * time.Second},
+		"command": {(*node).End, 0},
+		"fault":   {func(n *node) { n.Abort(errors.New("a check fails")) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			draining(t, func(t *testing.T, _ *world, a, _, _ *node) {
+				began := time.Now()
+				c.event(a)
+				a.Wait(t.Context())
+				if got := time.Since(began); got != c.left {
+					t.Errorf("the drain ends after %v, want %v", got, c.left)
+				}
+				a.wasReset(t)
+			})
+		})
+	}
+}
+
+func TestMoveThatDoesNotHappen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[0], w.nodes[1]
+		a.accept(client(1, 80))
+		a.Prepare(t.Context(), b.id)
+		time.Sleep(moveTimeout + sweepEvery)
+		if got := b.forwardsTo(a); got != nil || a.Begin(t.Context()) {
+			t.Errorf("the preparation stands, and %v is forwarded", got)
+		}
+	})
+}
+
+func TestWhatKeepsADrainGoing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newWorld(t).nodes[0]
+		a.sockets = []vip.Socket{
+			listener(80), listener(22), listener(9100),
+			{Flow: client(1, 80)},                   // the proxy's client
+			{Flow: client(2, 22)},                   // another program's
+			{Flow: client(80, 40001), Unsent: true}, // closed towards a server, with data on the way
+			{Flow: client(80, 40000)},               // the server side of the first
+			{Flow: client(3, 9100)},                 // a client of the metrics
+		}
+		a.list.open()
+		if left, err := a.list.refresh(); left != 3 || err != nil || len(a.list.published) != 5 {
+			t.Errorf("%d connections count and %d are listed (%v), want 3 and 5", left, len(a.list.published), err)
+		}
+	})
+}
+
+func FuzzPeerInput(f *testing.F) {
+	f.Add([]byte(`{"expect":{"drains":true,"others":["03000000000000000000000000000000"]}}`), prefixFlow+client(1, 80).Key(), []byte{})
+	f.Add([]byte(`{"check":[{}]}`), keyEndpoints, []byte(`[{}]`))
+	f.Fuzz(func(t *testing.T, request []byte, key string, value []byte) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			a, b := w.nodes[0], w.nodes[1]
+			a.Open()
+			b.Answer(a.id, request)
+			a.Put(key, value)
+			b.Answer(a.id, request)
+			a.Close()
+			time.Sleep(sweepEvery)
+			if b.forwardsTo(a) != nil || b.Status().Forwarded != 0 {
+				t.Errorf("after the list has ended, %v is forwarded, %d by the status", b.forwardsTo(a), b.Status().Forwarded)
+			}
+		})
+	})
+}

@@ -1,0 +1,73 @@
+package drain
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"pen/cluster"
+	"pen/internal/base/wait"
+)
+
+var (
+	errNotForwarded = errors.New("the holder does not forward this node's packets")
+	errNoGrant      = errors.New("no holder answers")
+)
+
+// grants obtains a draining node's right to send. A grant counts from the moment at which it was
+// asked for, so a reply that is late or was stuck in a frozen process gives nothing.
+type grants struct {
+	*Config
+	holder cluster.ID // gave the last one
+	until  time.Time  // when that ends
+}
+
+// run renews the grant until ctx ends, and passes each to allow. It calls lost when the drain can
+// not go on.
+func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func(why error)) {
+	allow(g.until)
+	answered := time.Now()
+	for {
+		switch err := g.renew(ctx, g.HeartbeatTimeout()); {
+		case ctx.Err() != nil:
+			return
+		case err == nil:
+			answered = time.Now()
+			allow(g.until)
+		case errors.Is(err, errNotForwarded):
+			allow(g.until)
+			lost(err)
+		case time.Since(answered) > g.patience():
+			lost(errNoGrant)
+		}
+		if !wait.Sleep(ctx, g.grantTime()/4) {
+			return
+		}
+	}
+}
+
+// renew asks for a grant, and waits for each node's reply for at most timeout. During a further
+// move the new leader does not hold the addresses yet, and the last holder still does.
+func (g *grants) renew(ctx context.Context, timeout time.Duration) error {
+	if leader := g.Leader(); !leader.IsZero() && leader != g.Self && leader != g.holder {
+		if err := g.askFor(ctx, leader, timeout); err == nil || errors.Is(err, errNotForwarded) {
+			return err
+		}
+	}
+	return g.askFor(ctx, g.holder, timeout)
+}
+
+func (g *grants) askFor(ctx context.Context, holder cluster.ID, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	asked := time.Now()
+	r, err := g.ask(ctx, holder, request{})
+	if err != nil {
+		return err
+	}
+	g.holder, g.until = holder, asked.Add(g.grantTime())
+	if !r.Forwards {
+		return errNotForwarded
+	}
+	return nil
+}
