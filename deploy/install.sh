@@ -30,7 +30,8 @@ for page in README.md CHANGELOG.md SECURITY.md DESIGN.md CONTRIBUTING.md docs/*.
 done
 for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
 for file in deploy/routing/*.conf; do put 644 "$file" "share/doc/pen/examples/routing/${file##*/}"; done
-# Not under doc, which some systems leave out: pen runs these.
+# Not under doc, which some systems leave out: systemd reads the first, and pen runs the others.
+put 644 deploy/survive.conf share/pen/survive.conf
 for program in hetzner aws; do
 	put 755 "deploy/cloud/$program" "share/pen/cloud/$program"
 	put 644 "deploy/cloud/$program.env" "share/pen/cloud/$program.env"

@@ -37,7 +37,9 @@ func (v *VIP) fenceLoop(ctx context.Context) {
 // fenceStep brings the guard and the fence in line with Desired, and returns the time until the
 // next step.
 func (v *VIP) fenceStep() time.Duration {
+	now := bootTime()
 	w, left := v.currentDesired()
+	v.fenceKernelPath(now, left)
 	v.covers = v.possibleAddresses()
 	// The guard goes first, so that it knows about everything the kernel is told.
 	v.orderGuard(w, left)

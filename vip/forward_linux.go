@@ -1,12 +1,14 @@
 package vip
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -70,6 +72,28 @@ func (v *VIP) EndSettling() error {
 		return fmt.Errorf("stop forwarding new connections to a draining node: %w", err)
 	}
 	return nil
+}
+
+// forwardLoop keeps the forwarding table in step with the addresses' interfaces, until ctx ends. That
+// can take long, and so is not left to the loops of the fence and the addresses.
+func (v *VIP) forwardLoop(ctx context.Context) {
+	var failures logLimiter
+	var again <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-v.wakeForwarder:
+		case <-again:
+		}
+		again = nil
+		if err := v.forwarder.keepUp(); err != nil {
+			again = time.After(idleInterval)
+			if times, ok := failures.allow(time.Now()); ok {
+				v.log.Error("connections are not forwarded to draining nodes", "err", err, "times", times)
+			}
+		}
+	}
 }
 
 // A forwarder keeps the forwarding table, which exists only while a node drains. Its fields are what

@@ -6,9 +6,9 @@ import (
 )
 
 // RemoveLeftovers cleans up after a process that was killed together with its guard: it removes the
-// routes and addresses, then the cluster's tables and any other of pen's that drop these addresses. It leaves
-// alone the addresses of a running process, which may be another cluster's. It returns the number
-// of addresses removed.
+// routes and addresses, then the cluster's tables and filters, and any other of pen's that drop these
+// addresses. It leaves alone the addresses of a running process, which may be another cluster's. It
+// returns the number of addresses removed.
 //
 // It is not needed for safety: the fence has closed by then, and the addresses expire. But a closed
 // fence also blocks any other program that is to use the address on this machine.
@@ -31,7 +31,7 @@ func RemoveLeftovers(cfg Config) (int, error) {
 	}
 	defer claim.release()
 	_, err = removeStaleTables(claim.name, addrs)
-	return gone, errors.Join(err, newFence(claim.name, nil, 0).remove())
+	return gone, errors.Join(err, removeFilters(claim.name), newFence(claim.name, nil, 0).remove())
 }
 
 // removeStaleTables removes the tables that killed processes have left under another name than
@@ -48,7 +48,7 @@ func removeStaleTables(own string, addrs []netip.Addr) (removed []string, err er
 		// The table may be all that silences its other addresses.
 		_, failed := removeOwnAddresses(t.addrs)
 		if failed == nil {
-			failed = newFence(t.name, nil, 0).remove()
+			failed = errors.Join(removeFilters(t.name), newFence(t.name, nil, 0).remove())
 		}
 		claim.release()
 		if err = errors.Join(err, failed); failed == nil {

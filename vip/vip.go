@@ -115,12 +115,16 @@ type State struct {
 	Problems []AddressProblem
 	// Fences are the safeguards in effect now, in addition to the address lifetime.
 	Fences Fences
+	// KernelPath: the filters of SetKernelPath are attached to every interface involved.
+	// KernelPathErr says why they are not, once that has been tried.
+	KernelPath    bool
+	KernelPathErr string
 	// Readded counts addresses that were added again after another program removed them.
 	Readded uint64
 	// Lapsed counts how often the fence expired before its renewal although the lease was still
 	// valid: short outages of a busy node.
 	Lapsed uint64
-	// Repaired counts how often others had changed the nftables tables.
+	// Repaired counts how often others had changed the nftables tables, or the filters of the kernel path.
 	Repaired uint64
 	// GuardEnds counts guards that ended, or were found stuck, and were replaced.
 	GuardEnds uint64

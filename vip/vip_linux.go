@@ -40,9 +40,11 @@ type VIP struct {
 	placements atomic.Pointer[[]placement] // replaced only by addressLoop
 	forwarder  forwarder
 	reach      reach
+	kernelPath atomic.Pointer[KernelPath]
+	untracking untracking
 
 	// These wake the loops; each buffers one signal.
-	wakeFence, wakeAddresses, wakeUpkeep wait.Signal
+	wakeFence, wakeAddresses, wakeForwarder, wakeFilters wait.Signal
 
 	// Owned by fenceLoop.
 	fence          *fence
@@ -50,6 +52,7 @@ type VIP struct {
 	retry          time.Time    // when to retry creating the fence
 	deadline       int64        // the guard's deadline
 	releaseMessage releaseMessage
+	fencedPath     *KernelPath // the one that got the last deadline
 	repairLog      logLimiter
 	open           bool // the lease was valid at the last step
 	answered       bool // and allowed answering
@@ -134,8 +137,9 @@ func New(cfg Config) (*VIP, error) {
 	}
 	v := &VIP{
 		cfg: cfg, claims: claims, log: cfg.logger(),
-		wakeFence: wait.NewSignal(), wakeAddresses: wait.NewSignal(), wakeUpkeep: wait.NewSignal(),
-		sockets: map[string]*linkSocket{}, flapHistory: map[string]*flapHistory{}, additions: map[netip.Addr]addition{}, rejected: map[netip.Addr]rejectedAddress{}, scopes: map[netip.Addr]uint8{}, subnetRoutes: map[subnet]netip.Addr{},
+		wakeFence: wait.NewSignal(), wakeAddresses: wait.NewSignal(), wakeForwarder: wait.NewSignal(), wakeFilters: wait.NewSignal(),
+		untracking: untracking{wake: wait.NewSignal()},
+		sockets:    map[string]*linkSocket{}, flapHistory: map[string]*flapHistory{}, additions: map[netip.Addr]addition{}, rejected: map[netip.Addr]rejectedAddress{}, scopes: map[netip.Addr]uint8{}, subnetRoutes: map[subnet]netip.Addr{},
 		changed: make(chan struct{}),
 	}
 	v.fenceTime.Store(int64(cfg.FenceTimeout))
@@ -217,8 +221,11 @@ func (v *VIP) Run(ctx context.Context) error {
 		v.log.Info("another cluster of this name uses this machine; using a separate nftables table", "table", v.table)
 	}
 	v.removeStaleTables(v.set.Load().addrs)
-	// Stop in the reverse order of starting: the fence closes before the addresses are removed, and
-	// the guard outlasts both.
+	if err := removeFilters(v.table); err != nil {
+		v.log.Warn("cannot remove the tc filters that an earlier process may have left", "err", err)
+	}
+	// Stop in the reverse order of starting: the fence closes before the addresses are removed, the
+	// filters stay until they are, and the guard outlasts all.
 	late := context.WithoutCancel(ctx)
 	guarding, endGuard := context.WithCancel(late)
 	addressing, endAddresses := context.WithCancel(late)
@@ -233,7 +240,9 @@ func (v *VIP) Run(ctx context.Context) error {
 	v.fenceStep() // close the fence before any address can be added
 	guard.Go(func() { v.guard.run(guarding) })
 	watch.Go(func() { v.watchKernel(watching) })
-	watch.Go(func() { v.upkeepLoop(watching) })
+	watch.Go(func() { v.forwardLoop(watching) })
+	watch.Go(func() { v.filterLoop(watching) })
+	watch.Go(func() { v.untrackLoop(watching) })
 	addresses.Go(func() { err = v.addressLoop(addressing) })
 
 	v.fenceLoop(ctx)
@@ -296,8 +305,7 @@ func (v *VIP) update(change func(*loopState, *State)) {
 	s.Held = held
 	s.Fences = Fences{NFT: f.fenced, Guard: v.guard.isReady()}
 	if visibleOf(s) != before {
-		close(v.changed)
-		v.changed = make(chan struct{})
+		v.signalChange()
 	}
 	if s.Clear && !wasClear {
 		// Tell the guard at once that there is nothing left to remove.
@@ -306,7 +314,14 @@ func (v *VIP) update(change func(*loopState, *State)) {
 	v.mu.Unlock()
 }
 
+// signalChange wakes those who wait on Changed. It is called with mu held.
+func (v *VIP) signalChange() {
+	close(v.changed)
+	v.changed = make(chan struct{})
+}
+
 type visibleState struct {
+	kernelPath                      bool
 	term                            uint64
 	held, answering, clear, carrier bool
 	fences                          Fences
@@ -320,7 +335,7 @@ func visibleOf(s *State) visibleState {
 	for _, c := range s.Conflicts {
 		w.conflicts += c.Count
 	}
-	w.err = errorText(s.Err)
+	w.kernelPath, w.err = s.KernelPath, errorText(s.Err)+"\n"+s.KernelPathErr
 	for _, o := range s.Problems {
 		w.err += "\n" + o.Why
 	}

@@ -1,0 +1,23 @@
+package vip
+
+// A KernelPath is a pair of eBPF programs that carry connections past the kernel's stack, and so past
+// the fence.
+type KernelPath struct {
+	// Ingress and Egress are the descriptors of the programs, which must stay open until Run has
+	// ended. They run as direct-action filters, and return TC_ACT_UNSPEC for the packets of others.
+	Ingress, Egress int
+	// SetDeadline is told until when packets may pass, in nanoseconds of CLOCK_BOOTTIME, at each renewal
+	// of the fence; 0 if they may not. It must not block.
+	SetDeadline func(bootNanos int64)
+}
+
+// An InterfaceReport is what matters to a KernelPath about the interface of a virtual address.
+type InterfaceReport struct {
+	Name string
+	// Attached: both filters of this cluster are present.
+	Attached bool
+	// ForeignIngress: it has an ingress qdisc, which takes the place of the clsact qdisc.
+	ForeignIngress bool
+	// LRO: the network card merges packets in a way that cannot be undone for forwarding them.
+	LRO bool
+}

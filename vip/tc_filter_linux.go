@@ -1,0 +1,192 @@
+package vip
+
+import (
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Our filters have the name of the fence's tables, which one process on the machine has claimed.
+
+// A filterHook is one direction of an interface's clsact qdisc.
+type filterHook struct {
+	index  int
+	parent uint32
+}
+
+// hooksOf returns the ingress and the egress hook.
+func hooksOf(index int) [2]filterHook {
+	return [2]filterHook{{index, netlink.HANDLE_MIN_INGRESS}, {index, netlink.HANDLE_MIN_EGRESS}}
+}
+
+func device(index int) netlink.Link {
+	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
+}
+
+// list returns no filters if the interface or its qdisc is missing.
+func (h filterHook) list() ([]netlink.Filter, error) {
+	all, err := dumpParsed(func() ([]netlink.Filter, error) { return netlink.FilterList(device(h.index), h.parent) })
+	if err != nil {
+		return nil, fmt.Errorf("list tc filters: %w", err)
+	}
+	return all, nil
+}
+
+func findFilter(all []netlink.Filter, name string) *netlink.BpfFilter {
+	for _, f := range all {
+		if f, ok := f.(*netlink.BpfFilter); ok && f.Name == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// attach adds or replaces our filter among those present, and returns the id of its program.
+func (h filterHook) attach(name string, program int, present []netlink.Filter) (id int, err error) {
+	if err := ensureClsact(h.index); err != nil {
+		return 0, err
+	}
+	handle := fnv.New32a()
+	handle.Write([]byte(name))
+	at := netlink.FilterAttrs{LinkIndex: h.index, Parent: h.parent, Handle: handle.Sum32() | 1, Protocol: unix.ETH_P_ALL, Priority: 1}
+	// Ours goes first, because another filter may end the search. Only those of one kind can share a
+	// priority.
+	for slices.ContainsFunc(present, func(f netlink.Filter) bool {
+		return f.Attrs().Priority == at.Priority && (f.Type() != "bpf" || f.Attrs().Protocol != at.Protocol)
+	}) {
+		at.Priority++
+	}
+	if old := findFilter(present, name); old != nil {
+		at = old.FilterAttrs
+	}
+	if err := netlink.FilterReplace(&netlink.BpfFilter{FilterAttrs: at, Fd: program, Name: name, DirectAction: true}); err != nil {
+		return 0, fmt.Errorf("attach a tc filter (kernel module cls_bpf): %w", err)
+	}
+	if present, err = h.list(); err != nil {
+		return 0, err
+	}
+	f := findFilter(present, name)
+	if f == nil {
+		return 0, errors.New("attach a tc filter: another program removes it at this moment")
+	}
+	return f.Id, nil
+}
+
+func (h filterHook) remove(name string) error {
+	all, err := h.list()
+	if f := findFilter(all, name); f != nil {
+		f.Fd = -1
+		if err := netlink.FilterDel(f); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENODEV) {
+			return fmt.Errorf("delete the tc filter %s: %w", name, err)
+		}
+	}
+	return err
+}
+
+// ingressQdiscs returns the kind of the ingress qdisc of each interface that has one, by index.
+func ingressQdiscs() (map[int]string, error) {
+	all, err := dumpParsed(func() ([]netlink.Qdisc, error) { return netlink.QdiscList(nil) })
+	if err != nil {
+		return nil, fmt.Errorf("list qdiscs: %w", err)
+	}
+	kinds := map[int]string{}
+	for _, q := range all {
+		if q.Attrs().Parent == netlink.HANDLE_CLSACT {
+			kinds[q.Attrs().LinkIndex] = q.Type()
+		}
+	}
+	return kinds, nil
+}
+
+const clsact = "clsact"
+
+// ensureClsact adds the qdisc if it is missing. It is never removed, since others may have come to
+// use it. An ingress qdisc in its place would accept the egress filter, and run it at ingress.
+func ensureClsact(index int) error {
+	err := netlink.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}})
+	if err == nil {
+		return nil
+	}
+	kinds, listErr := ingressQdiscs()
+	switch kinds[index] {
+	case clsact:
+		return nil
+	case "":
+		return errors.Join(fmt.Errorf("add a clsact qdisc (kernel module sch_ingress): %w", err), listErr)
+	}
+	return errors.New("it has an ingress qdisc; replace that with a clsact qdisc, which takes the same filters")
+}
+
+// removeFilters removes the filters of that name from all interfaces.
+func removeFilters(name string) error {
+	kinds, err := ingressQdiscs()
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		return nil // a kernel without traffic control
+	}
+	for index, kind := range kinds {
+		if kind != clsact {
+			continue
+		}
+		for _, hook := range hooksOf(index) {
+			err = errors.Join(err, hook.remove(name))
+		}
+	}
+	return err
+}
+
+// InspectKernelPath reports on the interfaces of the addresses. It changes nothing, and needs no
+// privileges.
+func InspectKernelPath(cfg Config) ([]InterfaceReport, error) {
+	links, have, err := readKernel()
+	if err != nil {
+		return nil, err
+	}
+	kinds, err := ingressQdiscs()
+	if err != nil {
+		return nil, err
+	}
+	targets, _ := resolveWithoutARP(cfg.Addresses, links, have) // Check reports the missing interfaces
+	isOurs := func(f netlink.Filter) bool {
+		bpf, ok := f.(*netlink.BpfFilter)
+		return ok && strings.Split(bpf.Name, ".")[0] == tableName(cfg.Name)
+	}
+	var reports []InterfaceReport
+	for _, on := range interfacesOf(placementsOf(newAddressSet(cfg.Addresses, targets), links, have)) {
+		kind := kinds[on.index]
+		r := InterfaceReport{Name: on.name, Attached: kind == clsact, ForeignIngress: kind != "" && kind != clsact, LRO: hasLRO(on.name)}
+		for _, hook := range hooksOf(on.index) {
+			all, err := hook.list()
+			if err != nil {
+				return nil, err
+			}
+			r.Attached = r.Attached && slices.ContainsFunc(all, isOurs)
+		}
+		reports = append(reports, r)
+	}
+	return reports, nil
+}
+
+// hasLRO reports whether large receive offload is on; false if that cannot be read.
+func hasLRO(name string) bool {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	const flagLRO = 1 << 15 // ETH_FLAG_LRO
+	value := &struct{ command, flags uint32 }{command: unix.ETHTOOL_GFLAGS}
+	request := struct { // struct ifreq
+		name [unix.IFNAMSIZ]byte
+		data unsafe.Pointer
+		_    [24]byte
+	}{data: unsafe.Pointer(value)}
+	copy(request.name[:unix.IFNAMSIZ-1], name)
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
+	return errno == 0 && value.flags&flagLRO != 0
+}
