@@ -88,7 +88,6 @@ type Status struct {
 	Left      int       // connections, while it drains
 	Until     time.Time // when the drain ends at the latest
 	Forwarded int       // connections and flows of other nodes whose packets this node forwards
-	LastKept  int       // connections at the start of the last drain
 	Kept      uint64    // connections at the start of all drains
 	Cut       uint64    // connections that the end of a drain has reset
 }

@@ -136,7 +136,6 @@ func (d *Drainer) unprepare() {
 func (d *Drainer) Begin(ctx context.Context) bool {
 	d.steps.Lock()
 	defer d.steps.Unlock()
-	d.update(func() { d.status.LastKept = 0 })
 	if d.successor.IsZero() {
 		return false
 	}
@@ -152,7 +151,7 @@ func (d *Drainer) Begin(ctx context.Context) bool {
 	limit := d.timeLimit()
 	d.update(func() {
 		s := &d.status
-		s.Draining, s.Left, s.Until, s.LastKept, s.Kept = true, left, time.Now().Add(limit), left, s.Kept+uint64(left)
+		s.Draining, s.Left, s.Until, s.Kept = true, left, time.Now().Add(limit), s.Kept+uint64(left)
 	})
 	d.cfg.Report.SetDraining(left)
 	d.cfg.Log.Info("draining", "connections", left, "at_most", limit)
@@ -310,10 +309,6 @@ func (d *Drainer) Status() Status {
 	s.Forwarded = int(d.forwarder.flows.Load())
 	return s
 }
-
-// Obstacle returns why a planned move away from this node would reset its connections. It is empty
-// if there is no such reason, or this node is not the holder.
-func (d *Drainer) Obstacle() string { return d.obstacles.current() }
 
 func (d *Drainer) update(change func()) {
 	d.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"pen/cluster"
@@ -15,7 +14,6 @@ import (
 // obstacles finds out beforehand whether a move away from the holder would keep its connections.
 type obstacles struct {
 	*Config
-	why atomic.Pointer[string]
 }
 
 const (
@@ -23,13 +21,6 @@ const (
 	recheckEvery = time.Minute      // while they stay the same
 	retryEvery   = 10 * time.Second // the same, after an obstacle was found
 )
-
-func (o *obstacles) current() string {
-	if why := o.why.Load(); why != nil && o.Role().Holds() {
-		return *why
-	}
-	return ""
-}
 
 // run checks the possible successors whenever they change, until ctx ends.
 func (o *obstacles) run(ctx context.Context) {
@@ -48,7 +39,6 @@ func (o *obstacles) run(ctx context.Context) {
 		if checked, due = key.String(), time.Now().Add(recheckEvery); why != "" {
 			due = time.Now().Add(retryEvery)
 		}
-		o.why.Store(&why)
 		o.Report.SetMoveObstacle(why)
 	}
 }
