@@ -194,6 +194,10 @@ func (s *stage) round(ctx context.Context, set *streams.Set) (r round, trouble, 
 	}
 	r.New, r.HTTP1, r.HTTP2 = count("new connections", arrivals), count("HTTP/1", http1), count("HTTP/2", http2)
 	r.Long = count("open connections", check(ctx, set))
+	// Connections that were reset have not waited for the takeover.
+	if _, err := ready(ctx, s.lab, s.programs); err != nil {
+		return r, trouble, err
+	}
 	to := time.Now()
 
 	if err := s.repair(ctx, holder, set, r.Long.broken() == 0); err != nil {

@@ -126,10 +126,13 @@ func moveTables(rows []row) string {
 	var connections, requests strings.Builder
 	for _, r := range rows {
 		if r.requests > 0 {
+			took := "" // a peer's time is that of this program's script
+			if r.Contender == ours {
+				took = r.spread(func(x round) time.Duration { return x.Took })
+			}
 			fmt.Fprintf(&requests, "| %s | %s | %d | %s | %s | %s | %s |\n", r.name, r.Contender, len(r.Rounds),
 				r.share(func(x round) outcome { return x.HTTP1 }), r.share(func(x round) outcome { return x.HTTP2 }),
-				r.spread(func(x round) time.Duration { return max(x.HTTP1.Longest, x.HTTP2.Longest) }),
-				r.spread(func(x round) time.Duration { return x.Took }))
+				r.spread(func(x round) time.Duration { return max(x.HTTP1.Longest, x.HTTP2.Longest) }), took)
 			continue
 		}
 		moved := r.spread(moveTime)
