@@ -106,6 +106,13 @@ func (r *results) measureConnections(ctx context.Context, o options, progress io
 			measuredAny = true
 		}
 	}
+	if o.survive > 0 && o.faults.MatchString(tableCase) && o.contenders.MatchString(ours) {
+		t, err := measureTables(ctx, []int{1000, 10_000, 100_000}, min(o.survive, 5), progress)
+		if err != nil {
+			return err
+		}
+		r.Tables, measuredAny = t, true
+	}
 	if !measuredAny {
 		return errors.New("there is nothing to measure: look at -run and -contenders")
 	}

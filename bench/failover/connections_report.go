@@ -47,9 +47,12 @@ func (r *results) connectionParts() (all []part) {
 		goals := goalTable(rows, moveGoals)
 		all = append(all, part{movesSection, heading("-moves", rows) + moveTables(rows) + soundness(rows) + goals, goals})
 	}
+	var text, goals string
 	if rows := r.rows(surviveScenarios()); len(rows) > 0 {
-		goals := goalTable(rows, surviveGoals)
-		all = append(all, part{surviveSection, heading("-survive", rows) + surviveTable(rows) + soundness(rows) + goals, goals})
+		text, goals = heading("-survive", rows)+surviveTable(rows)+soundness(rows), goalTable(rows, surviveGoals)
+	}
+	if text += r.Tables.String(); text != "" {
+		all = append(all, part{surviveSection, text + goals, goals})
 	}
 	return all
 }

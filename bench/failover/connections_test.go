@@ -124,3 +124,16 @@ func TestConnectionsReport(t *testing.T) {
 		t.Errorf("the document has goals:\n%s", written)
 	}
 }
+
+// The made-up records must stay ones that the data plane installs.
+func TestTables(t *testing.T) {
+	rig.Long(t)
+	rig.NeedRoot(t)
+	got, err := measureTables(t.Context(), []int{2000}, 2, t.Output())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := got[0]; len(r.Took) != 2 || r.Kernel <= 0 || !strings.Contains(got.String(), "\n| 2000 | ") {
+		t.Errorf("got %+v:\n%v", r, got)
+	}
+}

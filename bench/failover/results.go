@@ -22,6 +22,7 @@ type results struct {
 	New     *newcomers          `json:"newcomers,omitempty"`
 	Tracked tracked             `json:"tracked,omitempty"`
 	Cases   []caseResult        `json:"cases,omitempty"` // of -moves and -survive
+	Tables  tables              `json:"tables,omitempty"`
 
 	// Of this run.
 	bin        string
