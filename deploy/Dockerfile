@@ -13,7 +13,7 @@ ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o /image/ ./cmd/pen ./cmd/penctl
 # An engine gives capabilities to nobody but root. These come with the program instead, and
 # only as far as the container has them: without any, pen serves as a node alone.
-RUN setcap cap_net_admin,cap_net_raw,cap_net_bind_service+p /image/pen
+RUN setcap cap_net_admin,cap_net_raw,cap_net_bind_service,cap_bpf,cap_perfmon+p /image/pen
 # For `ssl_servers verify`.
 RUN install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt
 RUN mkdir -p /home/run/pen /home/var/lib/pen

@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 
 // A line is an order to a node.
 type line struct {
-	Do       string // config, check, addresses, want, conn, listen, drain, announce, reserve, free, quit
+	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, reserve, free, quit
 	Vips     []string
 	Name     string
 	Lease    time.Duration
@@ -164,6 +164,10 @@ func node() int {
 		case "drain":
 			answer, err := l.Drain.carryOut(ctx, v)
 			say(word{Drain: answer, Err: errorText(err)})
+		case "kernel path":
+			say(word{Text: "kernel path", Err: errorText(useKernelPath(v))})
+		case "untrack":
+			v.Untrack(l.Drain.Remove...)
 		case "announce":
 			v.Announce()
 		case "quit":

@@ -139,7 +139,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		if d.serveRemainingConns(parts, stopOnTakeover) {
 			break
 		}
-		if d.restarting.Load() && !d.droppedPrivileges() {
+		if d.restarting.Load() && d.canExec() {
 			d.sdNotifier.SetPhase(systemd.PhaseReloading, "restarting with the new program")
 		} else {
 			d.logStop(ctx)

@@ -27,12 +27,15 @@ func (d *daemon) droppedPrivileges() bool {
 	return local.Chroot != "" || local.User != "" && d.startedAsRoot && os.Geteuid() != 0
 }
 
+// canExec reports whether a program that this process executes would have all that a start needs.
+func (d *daemon) canExec() bool { return !d.droppedPrivileges() && !privileges.DroppedBPF() }
+
 // canRestart returns an error if this process can not be restarted with the new program.
 func (d *daemon) canRestart() error {
 	switch {
 	case d.file.line.Local.File == "-":
 		return errors.New("the settings came from standard input, which can not be read again: restart pen")
-	case d.droppedPrivileges() && d.sdNotifier == nil:
+	case !d.canExec() && d.sdNotifier == nil:
 		return errors.New("this process has given up the rights that a start needs: move the address with `cluster transfer`, then restart pen as root")
 	}
 	return nil
@@ -83,7 +86,7 @@ func (d *daemon) checkSettingsWithProgram(ctx context.Context) error {
 // becomeNewProgram execs the new program. The process id stays, so a supervisor sees no exit. It
 // returns only on an error.
 func (d *daemon) becomeNewProgram() error {
-	if d.droppedPrivileges() {
+	if !d.canExec() {
 		return errRestartByManager
 	}
 	env := append(os.Environ(), d.sdNotifier.Env()...)

@@ -168,6 +168,7 @@ func (c *cage) filter() error {
 
 var capabilityNumbers = map[string]uintptr{
 	"NET_ADMIN": unix.CAP_NET_ADMIN, "NET_RAW": unix.CAP_NET_RAW, "NET_BIND_SERVICE": unix.CAP_NET_BIND_SERVICE, "SETGID": unix.CAP_SETGID,
+	"BPF": unix.CAP_BPF, "PERFMON": unix.CAP_PERFMON,
 }
 
 func capabilities(t testing.TB, names []string) (all []uintptr) {

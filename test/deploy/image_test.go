@@ -102,13 +102,13 @@ func (m *machine) image() string {
 func giveCapabilities(t testing.TB, program string) {
 	t.Helper()
 	words := strings.ToUpper(first(t, `(?m)^RUN setcap (\S+)\+p /image/pen$`, file(t, "Dockerfile")))
-	var permitted uint32
+	var permitted uint64
 	for _, k := range capabilities(t, strings.Split(words, ",")) {
 		permitted |= 1 << k
 	}
 	const revision2 = 0x02000000 // struct vfs_cap_data
 	var b []byte
-	for _, word := range []uint32{revision2, permitted, 0, 0, 0} {
+	for _, word := range []uint32{revision2, uint32(permitted), 0, uint32(permitted >> 32), 0} {
 		b = binary.LittleEndian.AppendUint32(b, word)
 	}
 	must(t, unix.Setxattr(program, "security.capability", b, 0))

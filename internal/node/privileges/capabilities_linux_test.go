@@ -137,6 +137,12 @@ func playCapabilities(nobody *User, role, rest string) error {
 		if err := nobody.Become(); err != nil {
 			return err
 		}
+	case "bpf":
+		fmt.Println("missing", MissingForSurvive())
+		if err := DropBPF(); err != nil {
+			return err
+		}
+		fmt.Println("missing", MissingForSurvive(), "dropped", DroppedBPF())
 	case "disinherit":
 		if err := ClearInheritable(); err != nil {
 			return err
@@ -234,6 +240,8 @@ func TestKeepsWhatIsNeededAndDropsTheRest(t *testing.T) {
 	four := sets(unix.CAP_NET_BIND_SERVICE, unix.CAP_NET_ADMIN, unix.CAP_CHOWN, unix.CAP_SETUID)
 	const no, closed = "program . . . .\n", "back to root: operation not permitted\n"
 	guard := "guard " + strings.Join([]string{admin, admin, admin, admin}, " ") + "\n"
+	const bpf = "[{CAP_BPF survive} {CAP_PERFMON survive}]"
+	onlyAdmin := strings.TrimPrefix(guard, "guard ") + strings.Replace(guard, "guard", "program", 1) + guard + closed
 	as := func(caps ...uintptr) *syscall.SysProcAttr {
 		return &syscall.SysProcAttr{
 			Credential:  &syscall.Credential{Uid: uint32(nobody.UID), Gid: uint32(nobody.GID)},
@@ -251,6 +259,8 @@ func TestKeepsWhatIsNeededAndDropsTheRest(t *testing.T) {
 		{"a service manager's", "keep", as(unix.CAP_NET_ADMIN, unix.CAP_NET_BIND_SERVICE, unix.CAP_CHOWN, unix.CAP_SETUID), "low port open\n. " + two + " " + two + " .\n" + no + guard + closed},
 		{"a service manager's, not needed", "drop", as(unix.CAP_NET_ADMIN, unix.CAP_SETUID), ". . . .\n" + no + "guard not permitted\n" + closed},
 		{"a service manager's, nobody asked", "disinherit", as(unix.CAP_NET_ADMIN, unix.CAP_NET_BIND_SERVICE, unix.CAP_CHOWN, unix.CAP_SETUID), ". " + four + " " + four + " .\n" + no + guard + "back to root: <nil>\n"},
+		{"for loading the kernel path", "bpf", as(unix.CAP_NET_ADMIN, unix.CAP_BPF, unix.CAP_PERFMON), "missing []\nmissing " + bpf + " dropped true\n" + onlyAdmin},
+		{"not for loading the kernel path", "bpf", as(unix.CAP_NET_ADMIN), "missing " + bpf + "\nmissing " + bpf + " dropped false\n" + onlyAdmin},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if out, err := capable(t, c.role, c.attr); out != c.want || err != nil {
