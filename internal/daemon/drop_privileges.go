@@ -37,6 +37,10 @@ func (d *daemon) dropPrivileges(local *config.Local, who *privileges.User, v *st
 		return err
 	}
 	d.loadACMERoots(local, v)
+	d.hooks.beforeDrop(v)
+	if err := privileges.DropBPF(); err != nil {
+		return err
+	}
 	if local.Chroot != "" {
 		if err := privileges.Chroot(local.Chroot); err != nil {
 			return err

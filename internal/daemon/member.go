@@ -23,6 +23,7 @@ import (
 	"pen/internal/node/reach"
 	"pen/internal/node/records"
 	"pen/internal/node/self"
+	"pen/internal/node/survive"
 	"pen/proxy"
 	"pen/proxy/direct"
 	"pen/state"
@@ -58,6 +59,9 @@ type member struct {
 	notify   *notify.Program // nil without `notify`
 	exec     *holder.Exec    // nil without `announce exec`
 
+	survival   *survive.Keeper
+	kernelPath *survive.KernelPath
+
 	holds context.Context    // for work that must not outlast this node's service
 	stop  context.CancelFunc // ends holds
 
@@ -83,15 +87,19 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	}
 	d.setNode(m, m, m.node)
 	d.authorSuffix = m.authorSuffix()
-	d.hooks = hooks{afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts, configured: m.configured, reloading: m.prepareTracking, reloaded: m.applyReloadedFile}
+	d.hooks = hooks{
+		beforeDrop: m.loadKernelPath, afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts,
+		configured: m.configured, reloading: m.prepareTracking, reloaded: m.applyReloadedFile,
+	}
 	d.logs.SetNode(self.Name())
 	o := d.proxyOptions(plan)
-	o.OtherNodeServes, o.FindChallenge = m.sharesClients, m.findChallenge
+	o.OtherNodeServes, o.FindChallenge, o.Survival = m.sharesClients, m.findChallenge, m.survivalOptions(announcer)
 	d.certificates = d.newCertificateManager(m.ordersCertificates, m.keys...)
 	d.build(o, m.mayForward, m.recordsObservations)
 	m.proxy, m.direct = d.proxy, d.direct
 	m.drains = m.newDrainer(announcer, d.managementPorts)
 	m.owner = m.newOwner(announcer)
+	m.openSurvival()
 	d.commands.SetMember(m.node, m.selfStatus, m.owner.Impairment("doctor"), m.takeAddresses)
 	d.commands.SetAbortDrain(m.drains.End)
 	if m.exec != nil {
@@ -154,6 +162,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 // beforeTransfer gives the successor what it needs to take the addresses over.
 func (m *member) beforeTransfer(ctx context.Context, successor cluster.ID, h *commands.Handler) {
 	h.Flush(ctx)
+	m.survival.BeforeTransfer(ctx, successor) // first, so that no connection is promoted off the drain's list
 	m.drains.Prepare(ctx, successor)
 }
 
@@ -161,6 +170,9 @@ func (m *member) beforeTransfer(ctx context.Context, successor cluster.ID, h *co
 func (m *member) afterTransfer() {
 	if leader, _ := m.node.Leader(); leader == m.node.ID() {
 		m.drains.CallOff()
+	}
+	if m.owner.Role().Holds() && !m.node.Lease().Transferring { // otherwise the next term resumes it
+		m.survival.TransferFailed()
 	}
 }
 
@@ -232,6 +244,7 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { return m.node.Run(clusterCtx) })
 	group.Go(func() error { m.records.Run(clusterCtx); return nil })
 	group.Go(func() error { m.drains.Run(clusterCtx); return nil })
+	group.Go(func() error { m.runSurvival(clusterCtx); return nil })
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
 	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })

@@ -42,6 +42,7 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 		words = slices.DeleteFunc(words, func(w string) bool { return w == "vip" })
 	}
 	m.applyTracking()
+	notes = append(notes, m.kernelPathNotes()...)
 	m.planMu.Lock()
 	m.plan = plan
 	m.node.SetDigest(digest(plan.View, &plan.Local))

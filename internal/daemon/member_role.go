@@ -20,6 +20,7 @@ func (m *member) newOwner(announcer holder.Announcer) *holder.Owner {
 		},
 		Now:          func() state.Time { return m.file.clock.At(time.Now()) },
 		UseDiskState: m.useDiskState, OnRole: m.roleChanged, OnMembers: m.notifyAfterSplit, Drain: m.drains,
+		BeforeServe: func(term uint64) { m.survival.BeginTerm(term) },
 	}
 	if announcer != nil {
 		c.Announcer, c.Addresses = announcer, vipConfig(m.local.Load(), m.log).Addresses
@@ -42,6 +43,9 @@ func (m *member) sharesClients() bool {
 // roleChanged passes each transition of this node's role to systemd and `notify`. Metrics and
 // commands read the role when they are asked.
 func (m *member) roleChanged(before, now holder.Role) {
+	if before.InTerm() && !now.InTerm() {
+		m.survival.EndTerm()
+	}
 	m.updateSystemd()
 	if m.notify != nil && now.Fallback == before.Fallback {
 		m.notify.Follow(now.String(), now.Term, now.Reason)
@@ -60,6 +64,7 @@ func (m *member) notifyAfterSplit(members []cluster.MemberStatus) {
 
 // configured records whether the data plane has taken the settings.
 func (m *member) configured(err error) {
+	m.survival.SetNeeds(m.survivalNeeds(m.node.View())) // first, or this node is eligible without the table
 	m.configureErr.Store(&err)
 	m.owner.Recheck() // or a leader that is ready would be replaced as ineligible
 }
@@ -82,6 +87,7 @@ func (m *member) selfStatus() commands.SelfStatus {
 		Readiness: s.Readiness, Address: m.addressState(), VIP: m.owner.HasAddresses(), Witness: m.self.Witness,
 		Status: s.Published, Lease: m.node.Lease(), Anycast: s.Anycast, KeepReason: s.KeepReason, UpgradeWaits: m.upgrader.waitReason(),
 	}
+	h.Survival = m.survivalStatus()
 	drain := m.drains.Status()
 	h.Drain = commands.DrainStatus{Draining: drain.Draining, Left: drain.Left, Kept: drain.Kept}
 	if f := s.Fallback; f != nil {

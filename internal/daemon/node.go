@@ -43,6 +43,8 @@ type committer interface {
 
 // hooks are the steps that a member adds to the daemon's work.
 type hooks struct {
+	// beforeDrop does what needs the privileges of the start, for the settings of the file.
+	beforeDrop func(*state.View)
 	// afterDrop returns a check to run after chroot and the change of user.
 	afterDrop func(*config.Local) (check func() error, err error)
 	// catchUp tries to bring the changes made on other nodes into the view; that needs a quorum.
@@ -60,6 +62,7 @@ type hooks struct {
 
 // noHooks do nothing.
 var noHooks = hooks{
+	beforeDrop: func(*state.View) {},
 	afterDrop:  func(*config.Local) (func() error, error) { return func() error { return nil }, nil },
 	catchUp:    func(context.Context) {},
 	dropPorts:  func([]vip.Port) {},

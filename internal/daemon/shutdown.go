@@ -52,5 +52,6 @@ func (m *member) shutdown(ctx context.Context) {
 	impatient, stop := untilSecondSignal(ctx)
 	defer stop()
 	defer context.AfterFunc(impatient, func() { m.drains.Shorten(0) })()
+	m.survival.BeforeStop()
 	m.owner.Resign(ctx)
 }

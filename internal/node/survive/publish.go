@@ -104,15 +104,9 @@ func (k *Keeper) TransferFailed() {
 // BeforeStop resets the promoted connections if no other node has their records. Their clients would
 // otherwise wait for their own timeouts. Call it while this node still has its lease.
 func (k *Keeper) BeforeStop() {
-	if !k.isOpen() {
-		return
+	if k.isOpen() && len(k.copies()) == 0 {
+		k.cfg.Traffic.ResetPromoted()
 	}
-	for _, s := range k.cfg.Table.Peers() {
-		if s.Complete {
-			return
-		}
-	}
-	k.cfg.Traffic.ResetPromoted()
 }
 
 func (k *Keeper) isOpen() bool {

@@ -166,32 +166,40 @@ func (k *Keeper) otherHolds() bool {
 
 // Status is what a Keeper shows to operators.
 type Status struct {
-	Wanted      bool   // a service has `survive`
-	Unavailable string // why the kernel path does not work here; empty: it does, or is not needed
-	Holder      bool   // the table is this node's own
-	Records     int    // in this node's table, its own or the mirrored one
-	Complete    bool   // this node could carry on all of the holder's connections
-	Lacks       string // why not
-	Dropped     uint64 // records that did not fit into the table
-	// Standbys has the state of their copies, on the holder.
-	Standbys map[cluster.ID]records.PeerStatus
+	Wanted      bool         // a service has `survive`
+	Unavailable string       // why the kernel path does not work here; empty: it does, or is not needed
+	Records     int          // in this node's table, its own or the mirrored one
+	Complete    bool         // this node could carry on all of the holder's connections
+	Dropped     uint64       // records that did not fit into the table
+	Copies      []cluster.ID // the nodes that have this node's whole table; only on the holder
 }
 
 // Status returns the current status.
 func (k *Keeper) Status() Status {
 	k.mu.Lock()
-	s, open := Status{Wanted: k.needs.Table, Holder: k.holding, Dropped: k.cfg.Table.Dropped()}, k.open
-	if err := k.cfg.Kernel.Err(); err != nil && k.needs.Kernel {
-		s.Unavailable = err.Error()
-	}
-	s.Lacks, _ = k.verdict()
+	lacks, _ := k.verdict()
+	needs, holding := k.needs, k.holding
 	k.mu.Unlock()
-	s.Complete = s.Lacks == ""
-	switch {
-	case open:
-		s.Records, s.Standbys = max(k.cfg.Table.Len()-1, 0), k.cfg.Table.Peers() // without the header
-	case !s.Holder:
+	s := Status{Wanted: needs.Table, Complete: lacks == "", Dropped: k.cfg.Table.Dropped(), Copies: k.copies()}
+	if needs.Kernel {
+		if err := k.cfg.Kernel.Err(); err != nil {
+			s.Unavailable = err.Error()
+		}
+	}
+	if holding {
+		s.Records = max(k.cfg.Table.Len()-1, 0) // without the header
+	} else {
 		s.Records = k.cfg.Traffic.Mirrored()
 	}
 	return s
+}
+
+// copies returns the nodes that have this node's whole table.
+func (k *Keeper) copies() (all []cluster.ID) {
+	for id, s := range k.cfg.Table.Peers() {
+		if s.Complete {
+			all = append(all, id)
+		}
+	}
+	return all
 }
