@@ -34,6 +34,7 @@ func (m *member) counters(t metrics.Sink) {
 	t.Counter("drain_kept", drains.Kept, "Connections that this node went on serving after planned moves.")
 	t.Counter("drain_cut", drains.Cut, "Connections that were reset because a drain of this node ended before them.")
 	t.Gauge("drain_forwarded", drains.Forwarded, "Connections, UDP flows and reserved ports whose packets this node forwards to draining nodes.")
+	m.survivalCounters(t)
 	if s := m.tracking.Status(); s.Tracks > 0 {
 		t.Gauge("track_up", s.Err == nil, "Whether this node passes all its tracked checks.")
 		t.Counter("track_falls", s.Falls, "Times that a tracked check went down.")
