@@ -19,14 +19,12 @@ func (e *engine) inherit(services map[string]*frontend) {
 	if len(promoted) > 0 {
 		e.survival.path.Load().Inherit()
 	}
-	var lost []inet.Flow
 	shares := make([][]*promotedEntry, len(loops))
 	for i, entry := range promoted {
 		if services[entry.service] != nil {
 			shares[i%len(loops)] = append(shares[i%len(loops)], entry)
 		} else { // its service has been removed, so no limit or timeout could apply to it
-			e.survival.ended(entry, time.Time{})
-			lost = append(lost, entry.flows()...)
+			e.survival.ended(entry, time.Now(), true)
 		}
 	}
 	e.onAllLoops(func(l *loop) {
@@ -36,6 +34,7 @@ func (e *engine) inherit(services map[string]*frontend) {
 			l.adoptPromoted(services[entry.service], entry, l.tick+ticks(readEvery/2)+tick(i)%spread)
 		}
 	})
+	var lost []inet.Flow
 	for _, r := range others[kindUnprotected] {
 		if flow, err := inet.ParseFlow(r.Key[1:]); err == nil {
 			lost = append(lost, flow)

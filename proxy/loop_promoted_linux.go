@@ -183,13 +183,13 @@ func (l *loop) closePromoted(c *conn) {
 	} else {
 		path := s.path.Load()
 		if l.readPromoted(c, p, path.Read); p.ended == causeUnset {
-			_ = path.Reset(&p.entry.joined) // otherwise the stack resets their next packets
+			_ = path.Reset(&p.entry.joined) // see repeatResets
 		}
 		l.countTraffic(c)
 		a := l.accessInfos.at(c.index)
 		a.received = max(a.received, p.entry.received+p.total[clientSide])
 		a.sent = max(a.sent, p.entry.sent+p.total[serverSide])
-		s.ended(p.entry, l.now)
+		s.ended(p.entry, l.now, p.ended == causeUnset)
 	}
 	delete(l.promotions.promoted, c.index)
 	c.half[clientSide].gen++ // it has no descriptor whose close would do that
@@ -210,7 +210,8 @@ func (e *engine) runSurvival(ctx context.Context, services func() map[string]*fr
 		}
 	})
 	wg.Go(func() { e.runUnprotected(ctx, services) })
-	for wait.Sleep(ctx, kernelpath.Linger/2) {
+	for wait.Sleep(ctx, kernelpath.Linger/3) {
+		e.survival.repeatResets()
 		e.survival.removeLingering(time.Now())
 	}
 }

@@ -28,7 +28,7 @@ import (
 
 // survivalLab has clients and servers on another machine, and the nodes of a cluster on this one.
 // The nodes share the virtual address and its interface, but only the holder's programs are
-// attached. Each has its own port, which no packet of a promoted connection reaches.
+// attached. Each listens on a port of its own.
 type survivalLab struct {
 	t      *testing.T
 	far    *machine
@@ -42,6 +42,7 @@ func inSurvivalLab(t *testing.T, serve func(duplex), test func(*survivalLab)) {
 	if !inOwnNetwork(t) {
 		return
 	}
+	checkLeaks(t)
 	lab := &survivalLab{t: t, far: newMachine(t)}
 	ip(t, "addr add "+survivalVIP.String()+"/32 dev cable")
 	lab.far.in(func() {
@@ -73,7 +74,7 @@ func (lab *survivalLab) node() *survivor {
 	must(t, err)
 	t.Cleanup(func() { path.Close() })
 	n := &survivor{lab: lab, path: path, table: map[string][]byte{}}
-	n.testProxy = newUnstartedProxy(t, Options{Loops: 2, Standby: true, Virtual: []netip.Addr{survivalVIP}, Survival: &Survival{
+	n.testProxy = newUnstartedProxy(t, Options{Loops: 2, Standby: true, silence: time.Second, Virtual: []netip.Addr{survivalVIP}, Survival: &Survival{
 		Publish:     func(key string, value []byte) { n.locked(func() { n.table[key] = value }) },
 		Withdraw:    func(key string) { n.locked(func() { delete(n.table, key) }) },
 		ForgetFlows: func(flows []inet.Flow) { n.locked(func() { n.forgotten = append(n.forgotten, flows...) }) },
@@ -137,6 +138,7 @@ func (n *survivor) handTo(next *survivor) *survivor {
 	must(n.t, next.MirrorAll(n.records(kindPromoted, kindUnprotected)))
 	n.path.SetDeadline(0)
 	n.SetMode(Standby)
+	n.listen(loopback) // a standby's listener would drop what the holder's kernel resets
 	n.locked(func() { clear(n.table) })
 	next.hold()
 	return next
@@ -232,15 +234,19 @@ func onBothNodes(t *testing.T, serve func(duplex), test func(t *testing.T, n *su
 func TestPromotedConnectionIsListedCountedAndLogged(t *testing.T) {
 	t.Parallel()
 	onBothNodes(t, echo, func(t *testing.T, n *survivor, c duplex) {
-		before := n.Servers("")[0]
+		counted := uint64(1 << 20)
+		if n.SurvivalStats("").Promoted > 0 {
+			counted += promoteBytes/2 + 1000
+		}
 		echoBytes(t, c, 1<<20)
 		if conns := n.Connections(""); len(conns) != 1 || !conns[0].Promoted || conns[0].State != StateConnected || conns[0].Server != 0 ||
 			conns[0].ClientAddr().String() != machineAddress || conns[0].DownFD != -1 {
 			t.Errorf("connections = %+v, want a promoted one", conns)
 		}
-		if v := n.Servers("")[0]; v.Conns != 1 || v.Sent-before.Sent != 1<<20 || v.Received-before.Received != 1<<20 {
-			t.Errorf("server = %+v after %+v, want 1 connection and 1 MiB more each way", v, before)
-		}
+		eventually(t, "the server's counters have what passed this node", func() bool {
+			v := n.Servers("")[0]
+			return v.Conns == 1 && v.Sent == counted && v.Received == counted
+		})
 		if st := n.SurvivalStats(""); st.Protected != 1 || len(st.Unprotected) > 0 || st.Promoted+st.Inherited != 1 || n.ConnsLeft() != 0 {
 			t.Errorf("statistics = %+v, %d left", st, n.ConnsLeft())
 		}
@@ -444,6 +450,84 @@ func TestInheritingBeyondTheConfiguration(t *testing.T) {
 		if st := heir.Stats(""); st.Used != 3 || !st.Full || heir.Servers("")[0].Conns != 0 {
 			t.Errorf("got %+v, and %+v", st, heir.Servers(""))
 		}
+	})
+}
+
+func TestHeirResetsTheConnectionsOfARemovedService(t *testing.T) {
+	inSurvivalLab(t, echo, func(lab *survivalLab) {
+		first, heir := lab.holder(), lab.node()
+		c := first.promoted()
+		must(t, heir.Configure(&state.View{}))
+		first.handTo(heir)
+		awaitReset(t, c)
+		eventually(t, "it has left the kernel", func() bool { return heir.path.Len() == 0 })
+	})
+}
+
+func TestMirrorRefusesMalformedRecordsAndKeepsTheRest(t *testing.T) {
+	inSurvivalLab(t, echo, func(lab *survivalLab) {
+		n, record := lab.node(), samplePromotedRecord(t)
+		good := SurvivalRecord{record.key(), record.encode()}
+		for _, bad := range []SurvivalRecord{{good.Key + "x", good.Value}, {good.Key + "x", good.Value[:9]}} {
+			if err := n.MirrorAll([]SurvivalRecord{bad, good, {Key: "\xffa later kind"}}); err == nil || n.Mirrored() != 1 || n.path.Len() != 1 {
+				t.Errorf("got %v, %d mirrored, %d in the kernel; want an error and one record", err, n.Mirrored(), n.path.Len())
+			}
+		}
+		if err := n.Mirror(nil, []string{good.Key}); err != nil || n.Mirrored() != 0 || n.path.Len() != 0 {
+			t.Errorf("after the deletion: %v, %d mirrored, %d in the kernel", err, n.Mirrored(), n.path.Len())
+		}
+	})
+}
+
+func TestEvictionOfPromotedConnections(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for probes")
+	}
+	inSurvivalLab(t, echo, func(lab *survivalLab) {
+		n := lab.holder()
+		const vanishing = "10.99.0.3"
+		var gone net.Conn
+		lab.far.in(func() {
+			ip(t, "addr add "+vanishing+"/24 dev far")
+			var err error
+			if gone, err = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(vanishing)}}).Dial("tcp", n.Address("")); err != nil {
+				t.Error(err)
+			}
+		})
+		defer gone.Close()
+		echoBytes(t, gone, promoteBytes)
+		eventually(t, "a promotion", func() bool { return n.SurvivalStats("").Protected == 1 })
+		alive := n.promoted()
+		n.leave(2)
+		n.set(state.OptRoundRobin, state.Bool(true))
+		lab.far.in(func() { ip(t, "addr del "+vanishing+"/24 dev far") })
+		exchange(t, n.client(), "waits for a slot")
+		exchange(t, alive, "idle, but there")
+		n.locked(func() {
+			if len(n.logged) != 1 || n.logged[0].Cause != Evicted || n.logged[0].Client.Addr().String() != vanishing {
+				t.Errorf("access log = %+v, want the eviction of %s", n.logged, vanishing)
+			}
+		})
+	})
+}
+
+func TestClientWithSmallSegmentsIsPromoted(t *testing.T) {
+	inSurvivalLab(t, echo, func(lab *survivalLab) {
+		n := lab.holder()
+		var c net.Conn
+		lab.far.in(func() {
+			var err error
+			c, err = (&net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
+				return raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, 1200) })
+			}}).Dial("tcp", n.Address(""))
+			if err != nil {
+				t.Error(err)
+			}
+		})
+		defer c.Close()
+		echoBytes(t, c, promoteBytes)
+		eventually(t, "a promotion", func() bool { return n.SurvivalStats("").Protected == 1 })
+		echoBytes(t, c, 1<<20)
 	})
 }
 

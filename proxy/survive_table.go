@@ -44,6 +44,7 @@ type promotedEntry struct {
 	state    promotedState
 	disowned bool      // carried here, but the holder's table does not have it
 	endedAt  time.Time // in entryLingering
+	aborted  bool      // likewise: this node has reset it
 	carrier  carrier   // in entryCarried
 }
 
@@ -309,16 +310,28 @@ func (s *survivalTable) letGo(e *promotedEntry) {
 }
 
 // ended withdraws a carried connection. It stays in the kernel for kernelpath.Linger.
-func (s *survivalTable) ended(e *promotedEntry, now time.Time) {
+func (s *survivalTable) ended(e *promotedEntry, now time.Time, aborted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e.isRemoved() {
 		return // its key is a newer connection's
 	}
 	s.setState(e, entryLingering)
-	e.endedAt = now
+	e.endedAt, e.aborted = now, aborted
 	s.lingering = append(s.lingering, e)
 	s.withdraw(e.key()) // under mu, so that it cannot overtake the record of a newer connection
+}
+
+// repeatResets resets the lingering connections again that this node has ended. An idle peer would
+// otherwise hang if a packet is lost, or if the numbers of an inherited connection were out of date
+// and the peer did not correct them: Linux does that only twice a second.
+func (s *survivalTable) repeatResets() {
+	s.mu.Lock()
+	aborted := slices.DeleteFunc(slices.Clone(s.lingering), func(e *promotedEntry) bool { return !e.aborted })
+	s.mu.Unlock()
+	for _, e := range aborted {
+		_ = s.path.Load().Reset(&e.joined) // afterwards the stack resets their next packets
+	}
 }
 
 // removeLingering removes the connections that ended long enough before now.
