@@ -31,6 +31,12 @@ func (p *Path) Probe(j *Joined, s Side) error {
 func (p *Path) probe(j *Joined, entries *[2]entry, to Side) error {
 	seg := p.segmentTo(j, entries, to)
 	seg.seq--
+	// Linux ignores a keepalive with an outdated timestamp, and answers one without.
+	if echoed := entries[to].Tsecr; !p.current(&entries[to]) {
+		seg.timestamps = false
+	} else if int32(echoed-seg.tsval) > 0 {
+		seg.tsval = echoed
+	}
 	return p.inject(seg)
 }
 

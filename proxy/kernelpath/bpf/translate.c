@@ -381,6 +381,14 @@ INLINE int forward_tcp(struct __sk_buff *skb, struct packet *p)
 			return DROP;
 		to = &p->key, ifindex = skb->ifindex;
 		out.seq = in.ack, out.ack = 0, out.flags = RST, out.window = 0;
+	} else if (other && in.flags & SYN) {
+		// A SYN must open nothing. As a keepalive it makes the other peer answer, and whichever
+		// of the two has lost the connection then resets it.
+		if (payload || in.flags & RST)
+			return DROP;
+		out.seq = bpf_htonl(other->ack - 1), out.ack = bpf_htonl(e->ack + e->ack_offset);
+		out.flags = ACK, out.window = rescale(e, e->window);
+		__builtin_memset(out.options, OPTION_NOP, sizeof out.options);
 	} else {
 		if (length == 32 && in.options[0] == bpf_htonl(0x0101080a) && !(e->traits & STRIP_TIMESTAMPS)) {
 			e->tsval = bpf_ntohl(in.options[1]), e->tsecr = bpf_ntohl(in.options[2]);
@@ -395,14 +403,7 @@ INLINE int forward_tcp(struct __sk_buff *skb, struct packet *p)
 		out.ack = in.flags & ACK ? add(in.ack, e->ack_offset) : 0;
 		out.flags = in.flags & ~ECN_FLAGS;
 		out.window = rescale(e, (__u32)bpf_ntohs(in.window) << (e->scale_in & 15));
-		if (other && in.flags & SYN) {
-			// A SYN must open nothing. As a keepalive it makes the other peer answer, and
-			// whichever of the two has lost the connection then resets it.
-			if (payload || in.flags & RST)
-				return DROP;
-			out.seq = bpf_htonl(other->ack - 1), out.ack = bpf_htonl(e->ack + e->ack_offset);
-			out.flags = ACK, out.window = rescale(e, e->window);
-		} else if (other && in.flags & RST) {
+		if (other && in.flags & RST) {
 			note_reset(&p->key, e, other, bpf_ntohl(in.seq));
 		} else {
 			note(e, &in, payload, now, c->since);

@@ -1,0 +1,219 @@
+package kernelpath
+
+import (
+	"errors"
+	"io"
+	"net/netip"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A connection is promoted in the middle of transfers in both directions, inherited in the middle of
+// others, and closed.
+func TestUnlikePeers(t *testing.T) {
+	off := func(option string, m *machine) { m.sysctl("ipv4/tcp_"+option, "0") }
+	lossy := func(l *lab) {
+		if _, err := os.Stat("/sys/module/sch_netem"); err == nil {
+			l.router.run("tc", "qdisc add dev far root netem delay 2ms 1ms loss 1%", "qdisc add dev front root netem loss 1%")
+			return
+		}
+		l.router.run("nft add table inet lossy; add chain inet lossy forward { type filter hook forward priority 0; numgen random mod 50 0 drop; }")
+	}
+	for name, prepare := range map[string]func(l *lab){
+		"alike":                     func(*lab) {},
+		"client without timestamps": func(l *lab) { off("timestamps", l.client) },
+		"server without timestamps": func(l *lab) { off("timestamps", l.server) },
+		"client without scaling":    func(l *lab) { off("window_scaling", l.client) },
+		"server without scaling":    func(l *lab) { off("window_scaling", l.server) },
+		"client with a tiny buffer": func(l *lab) { l.dialer.Control = socketOption(unix.SOL_SOCKET, unix.SO_RCVBUF, 4096) },
+		"client with MTU 1280":      func(l *lab) { l.client.run("ip link set eth0 mtu 1280"); l.router.run("ip link set far mtu 1280") },
+		"client with ECN":           func(l *lab) { l.client.sysctl("ipv4/tcp_ecn", "1") },
+		"server with a TTL of 1": func(l *lab) {
+			l.server.sysctl("ipv4/ip_default_ttl", "1")
+			l.server.sysctl("ipv6/conf/eth0/hop_limit", "1")
+		},
+		"loss":              lossy,
+		"loss without SACK": func(l *lab) { lossy(l); off("sack", l.server) },
+		"checksums in software": func(l *lab) {
+			// The client computes its own. The server's are partial, and completed by the node.
+			l.client.run("ethtool -K eth0 tx off rx off")
+			l.node.run("ethtool -K front tx off")
+			l.server.run("ethtool -K eth0 rx off")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachFamily(t, func(t *testing.T, l *lab) {
+				const first, second = 1 << 20, 256 << 10
+				prepare(l)
+				c := l.connect()
+				// Bytes that only one side has, like a PROXY header.
+				_, err := unix.Write(c.fds[Server], []byte("header"))
+				must(t, err)
+				_, err = io.ReadFull(c.peers[Server], make([]byte, 6))
+				must(t, err)
+
+				up, down := c.send(Client, first), c.send(Server, first)
+				c.relay(func() bool { return c.read[Client]+c.read[Server] > 64<<10 })
+				j := c.promote()
+				must(t, errors.Join(<-up, <-down))
+				carried := [2]uint64{first - c.read[Client], first - c.read[Server]}
+				l.await(j, "every byte is counted once", func(s Status) bool { return s.Bytes == carried })
+
+				up, down = c.send(Client, second), c.send(Server, second)
+				l.takeOver(j)
+				must(t, errors.Join(<-up, <-down))
+
+				must(t, c.peers[Server].CloseWrite())
+				l.await(j, "half closed", func(s Status) bool { return s.Fin == [2]bool{Server: true} && s.End == Open })
+				must(t, errors.Join(<-c.send(Client, 1), c.peers[Client].Close()))
+				status := l.await(j, "the end", func(s Status) bool { return s.End != Open })
+				if want := [2]uint64{carried[Client] + second + 1, carried[Server] + second}; status.End != Closed || status.FirstFin != Server || status.Total != want {
+					t.Errorf("got %+v, want it closed by the server after %d bytes", status, want)
+				}
+			})
+		})
+	}
+}
+
+func TestPathShrinks(t *testing.T) {
+	eachFamily(t, func(t *testing.T, l *lab) {
+		c := l.connect()
+		j := c.promote()
+		c.exchange(512 << 10)
+		l.takeOver(j)
+		l.router.run("ip link set far mtu 1300")
+		must(t, <-c.send(Server, 256<<10))
+	})
+}
+
+func TestRefusedConnectionIsUnharmed(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		prepare func(l *lab)
+		want    Reason
+	}{
+		"mixed families": {func(l *lab) { l.ipv6[Client] = true }, MixedFamilies},
+		"own address": {func(l *lab) {
+			l.path.SetInterfaces(map[netip.Addr]int{virtual(false, Client): l.node.ifindex("front")})
+		}, NotVirtual},
+		"no filter":    {func(l *lab) { l.node.run("tc qdisc del dev back clsact") }, OtherRoute},
+		"local client": {func(l *lab) { l.client = l.node; l.skipSegmentSize = true; l.node.run("ip link set lo mtu 1500") }, OtherRoute},
+		"other interface": {func(l *lab) {
+			front := l.node.ifindex("front")
+			l.path.SetInterfaces(map[netip.Addr]int{virtual(false, Client): front, virtual(false, Server): front})
+		}, OtherRoute},
+		"server with small segments": {func(l *lab) { l.server.run("ip link set eth0 mtu 1400") }, SegmentTooLarge},
+		"server that was not told":   {func(l *lab) { l.client.run("ip link set eth0 mtu 1400"); l.skipSegmentSize = true }, SegmentTooLarge},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, false)
+			test.prepare(l)
+			c := l.connect()
+			if out := c.finish(c.promotion()); out != (Outcome{Reason: test.want}) || l.path.Len() != 0 {
+				t.Fatalf("got %+v with %d connections in the table, want %s", out, l.path.Len(), test.want)
+			}
+			c.exchangeRelayed(128 << 10)
+		})
+	}
+}
+
+func TestHalfClosedConnectionIsRefused(t *testing.T) {
+	c := newLab(t, false).connect()
+	must(t, c.peers[Client].CloseWrite())
+	eventually(t, "the FIN arrives", func() bool { return (&socket{fd: c.fds[Client]}).info().State != tcpEstablished })
+	if out := c.finish(c.promotion()); out != (Outcome{Reason: HalfClosed}) {
+		t.Fatalf("got %+v", out)
+	}
+}
+
+func TestPromotionWaitsForLeaseAndRoom(t *testing.T) {
+	l := newLab(t, false)
+	var last *Joined
+	for range l.path.capacity {
+		last = l.connect().promote()
+	}
+	c, now := l.connect(), time.Now()
+	m := c.promotion()
+	expect := func(want Outcome) {
+		t.Helper()
+		if got := c.step(m, now); got != want {
+			t.Fatalf("got %+v, want %+v", got, want)
+		}
+		now = now.Add(want.Retry)
+	}
+	expect(Outcome{Reason: TableFull, Retry: time.Second})
+	l.path.Remove(last)
+	l.path.SetDeadline(0)
+	expect(Outcome{Reason: NoLease, Retry: 2 * time.Second})
+	renew(l.path)
+	if out := c.step(m, now); out.Joined == nil {
+		t.Fatalf("got %+v", out)
+	}
+}
+
+// The client does not read, so the backlog stays, and the server is stopped in vain.
+func TestAttemptIsUndone(t *testing.T) {
+	t.Parallel()
+	for name, undo := range map[string]func(*testing.T, *relayed, *Promotion){
+		"by Abort": func(_ *testing.T, _ *relayed, m *Promotion) { m.Abort() },
+		"without progress": func(t *testing.T, c *relayed, m *Promotion) {
+			var out Outcome
+			now := time.Now()
+			c.relay(func() bool { now = now.Add(2 * patience); out = c.step(m, now); return out.Retry > maxPoll })
+			if want := (Outcome{Reason: Backlog, Retry: minBackoff}); out != want {
+				t.Fatalf("got %+v, want %+v", out, want)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, false)
+			l.dialer.Control = socketOption(unix.SOL_SOCKET, unix.SO_RCVBUF, 8192)
+			c := l.connect()
+			const size = 64 << 10
+			go io.Copy(c.peers[Server], stream(Server, size))
+			c.relay(func() bool { return c.read[Server] > size/2 })
+			m := c.promotion()
+			if out := c.step(m, time.Now()); out.Reason != Backlog {
+				t.Fatalf("got %+v", out)
+			}
+			server := &socket{fd: duplicate(t, c.peers[Server])}
+			defer unix.Close(server.fd)
+			_, err := unix.Write(c.fds[Server], []byte{0}) // carries the window
+			must(t, err)
+			c.relay(func() bool { return server.info().Snd_wnd == 0 })
+
+			undo(t, c, m)
+			c.relay(func() bool { return server.info().Snd_wnd > 0 })
+			if reuse := (&socket{fd: c.fds[Client]}).get(unix.SOL_SOCKET, unix.SO_REUSEADDR); l.path.Len() != 0 || reuse != 1 {
+				t.Errorf("%d connections in the table, and SO_REUSEADDR is %d", l.path.Len(), reuse)
+			}
+			done := make(chan error, 1)
+			go func() { done <- c.receive(Server, size) }()
+			c.relay(func() bool { return len(done) > 0 })
+			must(t, <-done)
+			c.promote()
+			must(t, <-c.send(Server, size))
+		})
+	}
+}
+
+// Packets that arrive during the switch are neither lost nor delivered twice.
+func TestPromotionRacesWithSmallWrites(t *testing.T) {
+	l := newLab(t, false)
+	for range 20 {
+		const size = 3000
+		c := l.connect()
+		done := make(chan error, 2)
+		for _, s := range sides {
+			go io.CopyBuffer(struct{ io.Writer }{c.peers[s]}, stream(s, size), make([]byte, 3))
+			go func() { done <- c.receive(s, size) }()
+		}
+		c.relay(func() bool { return c.read[Client] > 0 })
+		j := c.promote()
+		must(t, errors.Join(<-done, <-done))
+		l.path.Remove(j)
+	}
+}
