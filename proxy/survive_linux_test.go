@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"io"
 	"maps"
@@ -22,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/internal/base/inet"
+	"pen/proxy/internal/certs/certtest"
 	"pen/proxy/kernelpath"
 	"pen/state"
 )
@@ -47,7 +49,7 @@ func inSurvivalLab(t *testing.T, serve func(duplex), test func(*survivalLab)) {
 	ip(t, "addr add "+survivalVIP.String()+"/32 dev cable")
 	lab.far.in(func() {
 		ip(t, "link set lo up")
-		lab.server = startServer(t, machineAddress+":0", serve)
+		lab.server = startServer(t, machineAddress+":0", func(c duplex) { serve(withoutKeepalive(c)) })
 	})
 	test(lab)
 }
@@ -147,6 +149,12 @@ func (n *survivor) handTo(next *survivor) *survivor {
 // client connects from the other machine.
 func (n *survivor) client() (c duplex) {
 	n.lab.far.in(func() { c = dial(n.t, n.Address("")) })
+	return withoutKeepalive(c)
+}
+
+// withoutKeepalive keeps a peer's own probes from making up for the node's.
+func withoutKeepalive(c duplex) duplex {
+	c.(*net.TCPConn).SetKeepAlive(false)
 	return c
 }
 
@@ -221,6 +229,7 @@ func onBothNodes(t *testing.T, serve func(duplex), test func(t *testing.T, n *su
 			inSurvivalLab(t, serve, func(lab *survivalLab) {
 				n := lab.holder()
 				c := n.promoted()
+				time.Sleep(10 * time.Millisecond) // so that the timestamps in the record are out of date too
 				echoBytes(t, c, 1000)
 				if name == "heir" {
 					n = n.handTo(lab.node())
@@ -366,31 +375,29 @@ func TestTrafficKeepsAPromotedConnectionFromIdling(t *testing.T) {
 }
 
 // The client vanishes, and so does the server: they are on one machine.
-func TestProbesFindThatAPromotedPeerIsGone(t *testing.T) {
+func TestHeirProbesPeersUntilTheyAreGone(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for probes")
 	}
 	t.Parallel()
-	for why, prepare := range map[Cause]func(*survivor){
-		ClientReset: func(n *survivor) {
-			n.engine.onAllLoops(func(l *loop) {
-				if l.index == 0 {
+	for _, why := range []Cause{ClientReset, ServerUnreachable} {
+		t.Run(why.String(), func(t *testing.T) {
+			inSurvivalLab(t, echo, func(lab *survivalLab) {
+				if why == ClientReset {
 					defaultKeepalive = net.KeepAliveConfig{Idle: time.Second, Interval: time.Second, Count: 3}
 				}
-			})
-		},
-		ServerUnreachable: func(n *survivor) {
-			n.server(1, startServer(n.t, survivalVIP.String()+":0", echo), nil)
-			n.checked("tcp", state.Set{Option: state.OptHealthTimeout, Value: state.Int(200)})
-		},
-	} {
-		t.Run(why.String(), func(t *testing.T) {
-			t.Parallel()
-			onBothNodes(t, echo, func(t *testing.T, n *survivor, c duplex) {
-				prepare(n)
-				time.Sleep(6 * time.Second)
-				exchange(t, c, "probes that are answered do no harm")
-				n.lab.far.in(func() { ip(t, "link set far down") })
+				n := lab.holder()
+				c := n.promoted()
+				time.Sleep(10 * time.Millisecond)
+				echoBytes(t, c, 1000)
+				if n = n.handTo(lab.node()); why == ServerUnreachable {
+					n.server(1, startServer(t, survivalVIP.String()+":0", echo), nil)
+					n.checked("tcp", state.Set{Option: state.OptHealthTimeout, Value: state.Int(200)})
+				} else {
+					time.Sleep(6 * time.Second)
+					exchange(t, c, "probes that are answered do no harm")
+				}
+				lab.far.in(func() { ip(t, "link set far down") })
 				n.ended(why)
 			})
 		})
@@ -466,7 +473,7 @@ func TestHeirResetsTheConnectionsOfARemovedService(t *testing.T) {
 
 func TestMirrorRefusesMalformedRecordsAndKeepsTheRest(t *testing.T) {
 	inSurvivalLab(t, echo, func(lab *survivalLab) {
-		n, record := lab.node(), samplePromotedRecord(t)
+		n, record := lab.node(), samplePromotedRecord(t, 0)
 		good := SurvivalRecord{record.key(), record.encode()}
 		for _, bad := range []SurvivalRecord{{good.Key + "x", good.Value}, {good.Key + "x", good.Value[:9]}} {
 			if err := n.MirrorAll([]SurvivalRecord{bad, good, {Key: "\xffa later kind"}}); err == nil || n.Mirrored() != 1 || n.path.Len() != 1 {
@@ -634,4 +641,89 @@ func TestIdlePeersOfALostConnectionAreReset(t *testing.T) {
 			t.Errorf("the server got %v, want a reset", err)
 		}
 	})
+}
+
+func TestPromotionBehindAProxyAndARoute(t *testing.T) {
+	root := certtest.NewAuthority(t, "root", nil)
+	cfg := &tls.Config{Certificates: []tls.Certificate{root.Issue("a.test").Pair()}}
+	inSurvivalLab(t, func(c duplex) { echoTLS(tls.Server(c, cfg)) }, func(lab *survivalLab) {
+		first, heir := lab.node(), lab.node()
+		for _, n := range []*survivor{first, heir} {
+			n.route("a.test", "a", lab.server)
+			n.apply(append(trust(machineAddress), state.Set{Service: "a", Option: state.OptSurvive, Value: state.Bool(true)})...)
+		}
+		first.hold()
+		raw := first.client()
+		io.WriteString(raw, "PROXY TCP4 192.0.2.7 192.0.2.1 4711 443\r\n")
+		c := tls.Client(raw, &tls.Config{RootCAs: root.Pool(), ServerName: "a.test"})
+		echoBytes(t, c, promoteBytes)
+		eventually(t, "a promotion", func() bool { return first.SurvivalStats("a").Protected == 1 })
+		first.handTo(heir).holds("a", 1)
+		echoBytes(t, c, promoteBytes)
+		raw.Close()
+		heir.holds("a", 0)
+		if r := heir.ended(ClientClosed); r.Service != "a" || r.Client.String() != "192.0.2.7:4711" {
+			t.Errorf("record = %+v, want the service of the route and the client of the header", r)
+		}
+	})
+}
+
+func TestPromotedConnectionWaitsForTheServersFirstByte(t *testing.T) {
+	speak := make(chan struct{})
+	inSurvivalLab(t, func(c duplex) { <-speak; echo(c) }, func(lab *survivalLab) {
+		n := lab.holder()
+		c := n.client()
+		eventually(t, "promoted, and unanswered", func() bool { return n.SurvivalStats("").Protected == 1 && n.Stats("").Unanswered == 1 })
+		close(speak)
+		exchange(t, c, "hello")
+		eventually(t, "answered", func() bool { return n.Stats("").Unanswered == 0 })
+	})
+}
+
+func TestSurviveIsTurnedOnForOpenConnections(t *testing.T) {
+	inSurvivalLab(t, echo, func(lab *survivalLab) {
+		n := lab.holder()
+		n.set(state.OptSurvive, state.Bool(false))
+		c := n.client()
+		exchange(t, c, "from the node's own address")
+		n.set(state.OptSurvive, state.Bool(true))
+		echoBytes(t, c, promoteBytes)
+		eventually(t, "a refusal", func() bool { return n.SurvivalStats("").Refused["not_virtual"] == 1 })
+		if got := n.SurvivalStats("").Unprotected; !maps.Equal(got, map[string]int{"not_virtual": 1}) {
+			t.Errorf("unprotected = %v", got)
+		}
+	})
+}
+
+// BenchmarkInherit measures what a takeover of 100,000 connections does before it serves.
+func BenchmarkInherit(b *testing.B) {
+	const conns = 100_000
+	path, err := kernelpath.Load(conns) // never attached
+	if err != nil {
+		b.Skip("needs the kernel path: ", err)
+	}
+	b.Cleanup(func() { path.Close() })
+	s := newTestProxy(b, Options{Loops: 2, Standby: true, Survival: &Survival{
+		Publish: func(string, []byte) {}, Withdraw: func(string) {}, ForgetFlows: func([]inet.Flow) {},
+	}}, "[2001:db8::9]:5432")
+	s.SetKernelPath(path)
+	<-s.Serving()
+	records := make([]SurvivalRecord, conns)
+	for i := range records {
+		r := samplePromotedRecord(b, i)
+		r.service, r.server = state.DefaultService, 0
+		records[i] = SurvivalRecord{r.key(), r.encode()}
+	}
+	began := time.Now()
+	must(b, s.MirrorAll(records))
+	mirror := time.Since(began)
+	for b.Loop() {
+		s.Inherit()
+		b.StopTimer()
+		began = time.Now()
+		s.SetMode(Standby)
+		b.ReportMetric(float64(time.Since(began).Milliseconds()), "ms/leave")
+		b.StartTimer()
+	}
+	b.ReportMetric(float64(mirror.Milliseconds()), "ms/mirror")
 }

@@ -10,10 +10,12 @@ import (
 	"pen/state"
 )
 
-func samplePromotedRecord(t testing.TB) promotedRecord {
+// samplePromotedRecord returns a record with flows of its own for each n.
+func samplePromotedRecord(t testing.TB, n int) promotedRecord {
 	b := []byte{1}
 	for _, remote := range []string{"[2001:db8::7]:40000", "[2001:db8::9]:5432"} {
-		key := inet.Flow{Local: netip.MustParseAddrPort("[2001:db8::1]:443"), Remote: netip.MustParseAddrPort(remote)}.Key()
+		local := netip.AddrPortFrom(netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 15: byte(n >> 15)}), uint16(1+n&0x7fff))
+		key := inet.Flow{Local: local, Remote: netip.MustParseAddrPort(remote)}.Key()
 		b = append(append(append(b, byte(len(key))), key...), make([]byte, 23)...)
 	}
 	joined, _, err := kernelpath.ParseJoined(b)
@@ -27,7 +29,7 @@ func samplePromotedRecord(t testing.TB) promotedRecord {
 }
 
 func TestPromotedRecordEncoding(t *testing.T) {
-	named, unnamed := samplePromotedRecord(t), samplePromotedRecord(t)
+	named, unnamed := samplePromotedRecord(t, 0), samplePromotedRecord(t, 0)
 	unnamed.client = netip.AddrPort{} // a PROXY header without an address
 	for _, want := range []promotedRecord{named, unnamed} {
 		b := want.encode()
@@ -43,7 +45,7 @@ func TestPromotedRecordEncoding(t *testing.T) {
 }
 
 func FuzzPromotedRecord(f *testing.F) {
-	sample := samplePromotedRecord(f)
+	sample := samplePromotedRecord(f, 0)
 	f.Add(sample.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, err := parsePromotedRecord(b); err == nil {
