@@ -1,0 +1,197 @@
+//go:build linux
+
+package cluster
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+
+	"pen/test/lab"
+	"pen/test/rig"
+	"pen/test/streams"
+)
+
+// The virtual addresses on the servers' network, and the first server's IPv6 address.
+const (
+	backVIP  = "10.0.1.10"
+	backVIP6 = "fd00:0:0:b::10"
+	server6  = "fd00:0:0:b::1"
+)
+
+// surviving returns the lines of a service with `survive` that passes a port on to the first server.
+func surviving(name string, port int, more ...string) []string {
+	lines := append([]string{"service " + name}, more...)
+	return append(lines, "survive", fmt.Sprint("listen ", port), fmt.Sprint("server 0 address 10.0.1.1 port ", port))
+}
+
+// prepareSurvival builds a lab with a virtual address towards the servers, and a server of streams.
+// The heartbeat timeout is long, so that a busy machine adds no failures of its own.
+func prepareSurvival(t *testing.T, nodes int, lines ...string) *suite {
+	t.Helper()
+	s := prepareOf(t, lab.Config{Nodes: nodes}, append([]string{"timing vm", "vip " + backVIP + "/24"}, lines...)...)
+	server, err := streams.InLab(s.Lab)
+	must(t, err)
+	t.Cleanup(server.Close)
+	return s
+}
+
+// beginSurvival starts a cluster whose service "long" has `survive`. The lines come before it.
+func beginSurvival(t *testing.T, nodes int, lines ...string) *suite {
+	t.Helper()
+	s := prepareSurvival(t, nodes, append(lines, surviving("long", streams.PlainPort)...)...)
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	return s
+}
+
+// awaitRecords waits until each of the nodes has a whole table of n records.
+func (s *suite) awaitRecords(t *testing.T, n int, nodes ...*lab.Node) {
+	t.Helper()
+	for _, node := range nodes {
+		var text string
+		if !rig.Eventually(2*rig.Patience, func() bool {
+			text, _ = s.Ask(t.Context(), node, "counters")
+			return strings.Contains(text, fmt.Sprintf("survive_records %d\n", n)) && strings.Contains(text, "survive_ready true\n")
+		}) {
+			t.Fatalf("%s does not have %d records:\n%s\n%s", node.Name, n, text, s.ask(t, node, "cluster"))
+		}
+	}
+}
+
+// A departure makes the holder leave the addresses to another node, and returns what brings it back.
+type departure struct {
+	name string
+	do   func(t *testing.T, s *suite, holder *lab.Node) (mend func())
+}
+
+var (
+	byPowerCut = departure{"power cut", func(t *testing.T, s *suite, n *lab.Node) func() {
+		must(t, n.PowerOff())
+		return func() {
+			s.Pen(n).Wait(rig.Patience)
+			must(t, n.PowerOn())
+			must(t, s.Start(n))
+		}
+	}}
+	byKill   = bySignal("kill", syscall.SIGKILL)
+	byStop   = bySignal("stop", syscall.SIGTERM)
+	byFreeze = departure{"freeze", func(_ *testing.T, _ *suite, n *lab.Node) func() {
+		n.Signal(syscall.SIGSTOP)
+		return func() { n.Signal(syscall.SIGCONT) }
+	}}
+	byTransfer = departure{"transfer", func(t *testing.T, s *suite, n *lab.Node) func() {
+		s.ask(t, n, "cluster", "transfer")
+		return func() {}
+	}}
+)
+
+func bySignal(name string, signal syscall.Signal) departure {
+	return departure{name, func(t *testing.T, s *suite, n *lab.Node) func() {
+		s.Pen(n).Signal(signal)
+		return func() {
+			s.Pen(n).Wait(rig.Patience)
+			must(t, s.Start(n))
+		}
+	}}
+}
+
+// outlive makes the holder depart once every node has n records. It calls check when another node
+// serves, and again when the old holder is back.
+func (s *suite) outlive(t *testing.T, d departure, n int, check func() error) {
+	t.Helper()
+	s.awaitRecords(t, n, s.Nodes...)
+	old := s.holder(t)
+	mend := d.do(t, s, old)
+	if !rig.Eventually(3*rig.Patience, func() bool { return s.holder(t) != old }) {
+		t.Fatalf("%s: %s still serves", d.name, old.Name)
+	}
+	if err := check(); err != nil {
+		t.Fatalf("%s: %v", d.name, err)
+	}
+	mend()
+	s.well(t)
+	if err := check(); err != nil {
+		t.Fatalf("%s, when %s was back: %v", d.name, old.Name, err)
+	}
+}
+
+// streamsOutlive checks that the same connections last through all the departures.
+func (s *suite) streamsOutlive(t *testing.T, to netip.Addr, departures ...departure) {
+	t.Helper()
+	set, n := s.openStreams(to)
+	for _, d := range departures {
+		s.outlive(t, d, n, func() error { return s.check(set).Err() })
+	}
+	set.Close()
+	s.awaitRecords(t, 0, s.Nodes...)
+}
+
+func TestConnectionsOutliveTheirHolder(t *testing.T) {
+	departures := []departure{byKill, byTransfer}
+	if !testing.Short() {
+		departures = append(departures, byPowerCut, byFreeze, byStop)
+	}
+	beginSurvival(t, 3).streamsOutlive(t, lab.VIP, departures...)
+}
+
+func TestConnectionsOutliveTheHolderOfAPair(t *testing.T) {
+	rig.Slow(t)
+	beginSurvival(t, 2, "gateway 10.0.0.100").streamsOutlive(t, lab.VIP, byPowerCut, byKill, byTransfer)
+}
+
+func TestIPv6ConnectionsOutliveTheirHolder(t *testing.T) {
+	rig.Slow(t)
+	s := prepareSurvival(t, 3, fmt.Sprintf("vip %s/64", lab.VIP6), "vip "+backVIP6+"/64",
+		"service long", "survive", fmt.Sprint("listen ", streams.PlainPort), fmt.Sprintf("server 0 address %s port %d", server6, streams.PlainPort))
+	must(t, s.Dual())
+	const enable = "cd /proc/sys/net/ipv6/conf; echo 0 >%[1]s/accept_dad; echo 0 >lo/disable_ipv6; echo 0 >%[1]s/disable_ipv6; ip addr add %[2]s/64 dev %[1]s nodad"
+	for i, n := range s.Nodes {
+		s.on(t, n, fmt.Sprintf(enable, "eth1", fmt.Sprint("fd00:0:0:b::", 11+i)))
+	}
+	_, err := s.RunServers(t.Context(), "sh", "-c", fmt.Sprintf(enable, "eth0", server6))
+	must(t, err)
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	s.streamsOutlive(t, lab.VIP6, byKill, byFreeze, byTransfer)
+}
+
+// A node that has restarted, and has not reached the holder since, must not win against the one
+// that has the table.
+func TestNodeWithoutTheTableDoesNotTakeOver(t *testing.T) {
+	rig.Slow(t)
+	s := beginSurvival(t, 3)
+	set, n := s.openStreams(lab.VIP)
+	s.awaitRecords(t, n, s.Nodes...)
+	holder := s.holder(t)
+	restarted, complete := s.others(holder)[0], s.others(holder)[1]
+	mend := byKill.do(t, s, restarted)
+	must(t, s.CutPort(one(holder), one(restarted)))
+	mend()
+	s.awaitStatus(t, restarted, rig.Patience, "2 of 3 alive")
+	must(t, holder.PowerOff())
+	if got := s.holder(t); got != complete {
+		t.Errorf("%s took over, want %s", got.Name, complete.Name)
+	}
+	must(t, s.check(set).Err())
+	s.awaitRecords(t, n, restarted)
+}
+
+// With nobody to inherit them, the clients of a node that stops learn it at once.
+func TestLastNodeResetsItsPromotedConnections(t *testing.T) {
+	rig.Slow(t)
+	s := beginSurvival(t, 2, "gateway 10.0.0.100")
+	set, n := s.openStreams(lab.VIP)
+	s.awaitRecords(t, n, s.Nodes...)
+	holder := s.holder(t)
+	s.Pen(s.others(holder)[0]).Signal(syscall.SIGKILL)
+	s.awaitStatus(t, holder, fallbackLimit, "HOLDER(fallback)")
+	must(t, s.check(set).Err())
+	s.Pen(holder).Signal(syscall.SIGTERM)
+	s.Pen(holder).Wait(rig.Patience)
+	if r := s.check(set); r.Count(streams.Reset) != n {
+		t.Errorf("want all %d connections reset: %v", n, r.Err())
+	}
+}
