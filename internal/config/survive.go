@@ -93,3 +93,9 @@ func CheckSurviveSources(s *state.Service, l *Local, towards func(virtual []neti
 
 // SurviveSourceAdvice is the remedy for an error of CheckSurviveSources.
 const SurviveSourceAdvice = "add a vip in the subnet through which the nodes reach the servers; a server on a node itself cannot be used"
+
+// SurviveDropInAdvice returns the commands that give the systemd unit the capabilities for `survive`.
+func SurviveDropInAdvice(l *Local) string {
+	return fmt.Sprintf("mkdir -p %s && ln -s /usr/share/pen/survive.conf %[1]s && systemctl daemon-reload && systemctl restart %s",
+		"/etc/systemd/system/"+l.Instance.Unit()+".service.d/", l.Instance.Unit())
+}

@@ -22,7 +22,7 @@ func Check(ctx context.Context, line *config.CommandLine) config.Report {
 	needs := c.Needs
 	// A running process does not ask for this: it may have dropped the capability, and has its ports.
 	c.Needs = func(l *config.Local, v *state.View) []config.Problem {
-		return append(needs(l, v), lowPortWarnings(ctx, l, v)...)
+		return slices.Concat(needs(l, v), lowPortWarnings(ctx, l, v), surviveCapabilityWarnings(l, v))
 	}
 	return c.Check(ctx, line)
 }

@@ -2,8 +2,15 @@ package daemon
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 
 	"pen/internal/config"
+	"pen/internal/node/privileges"
+	"pen/internal/node/self"
 	"pen/proxy"
 	"pen/state"
 )
@@ -14,4 +21,54 @@ func checkSurvive(s *state.Service, l *config.Local) (all []error) {
 		all = append(all, fmt.Errorf("%w, so connections to there end with their node: %s", err, config.SurviveSourceAdvice))
 	}
 	return all
+}
+
+// surviveCapabilityWarnings warns if the kernel path could not be loaded: by the user who runs the
+// check, or, if that is root, by the systemd unit.
+func surviveCapabilityWarnings(l *config.Local, v *state.View) []config.Problem {
+	at := slices.IndexFunc(v.Services, func(s *state.Service) bool {
+		return s.Survive && s.Protocol == state.TCP && config.SurviveObstacle(s, l) == ""
+	})
+	if at < 0 || self.Witness(l) {
+		return nil
+	}
+	_, noServiceUser := privileges.Lookup(serviceUser)
+	var who string
+	switch {
+	case unitGrantsBPF(unitDirs, l.Instance.Unit()):
+		return nil
+	case len(privileges.MissingForSurvive()) > 0:
+		who = "this user"
+	case noServiceUser == nil && l.User == "" && os.Geteuid() == 0:
+		who = "the service"
+	default:
+		return nil
+	}
+	err := fmt.Errorf("survive: %s lacks CAP_BPF and CAP_PERFMON, so TCP connections would end with their node; for the service: %s", who, config.SurviveDropInAdvice(l))
+	return []config.Problem{{Service: v.Services[at].Name, Keyword: "survive", Err: err, Warning: true}}
+}
+
+// unitDirs are where systemd looks for units and their drop-ins.
+var unitDirs = []string{"/etc/systemd/system", "/run/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system"}
+
+var grantsBPF = regexp.MustCompile(`(?m)^\s*AmbientCapabilities\s*=[^~\n]*\bCAP_BPF\b`)
+
+// unitGrantsBPF reports whether a file of the unit, or of its template, gives it CAP_BPF.
+func unitGrantsBPF(dirs []string, unit string) bool {
+	names := []string{unit}
+	if template, _, ok := strings.Cut(unit, "@"); ok {
+		names = append(names, template+"@")
+	}
+	for _, dir := range dirs {
+		for _, name := range names {
+			file := filepath.Join(dir, name+".service")
+			dropIns, _ := filepath.Glob(file + ".d/*.conf") // the pattern is valid
+			for _, file := range append(dropIns, file) {
+				if text, err := os.ReadFile(file); err == nil && grantsBPF.Match(text) {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }

@@ -125,6 +125,7 @@ func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair
 	h.takeAddresses = takeAddresses
 	h.kind, h.node, h.selfStatus = memberNode{h}, node, status
 	h.doctor.Cluster, h.doctor.SetImpaired = node, impair
+	h.doctor.KernelPathErr = func() string { return status().Survival.Unavailable }
 }
 
 // SetAbortDrain sets the function that makes this node's drain end soon. Call it before Run.

@@ -37,6 +37,8 @@ type Config struct {
 	PasswordErrors func() []error
 	// AnnounceErrors says which runs of the program of `announce exec` have failed. It may be nil.
 	AnnounceErrors func() []error
+	// KernelPathErr says why the kernel path of `survive` does not work, or "". It may be nil.
+	KernelPathErr func() string
 
 	// SetImpaired is told by Watch why this node should leave the virtual addresses to another, or
 	// "" when the reason is gone. It may be nil.
@@ -78,6 +80,7 @@ var machineChecks = []check{
 	{name: "nonlocal bind", run: needsNonlocalBind},
 	{name: "udp source", run: wildcardUDP},
 	{name: "announce", run: announceFails},
+	{name: "survive", run: cannotSurvive},
 	{name: "certificates", run: expiringCertificates},
 }
 

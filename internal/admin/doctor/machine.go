@@ -22,6 +22,7 @@ type machine struct {
 
 	passwordErrors func() []error // see Config.PasswordErrors
 	announceErrors func() []error // see Config.AnnounceErrors
+	kernelPathErr  string         // see Config.KernelPathErr
 }
 
 func newMachine(l *config.Local, v *state.View) *machine {

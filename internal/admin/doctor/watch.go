@@ -55,6 +55,9 @@ func (d *Doctor) Findings() (all []Finding) {
 func (d *Doctor) runCheck(c check) ([]Finding, error) {
 	m := newMachine(d.Local(), d.View())
 	m.passwordErrors, m.announceErrors = d.PasswordErrors, d.AnnounceErrors
+	if d.KernelPathErr != nil {
+		m.kernelPathErr = d.KernelPathErr()
+	}
 	found, err := c.run(m)
 	for i := range found {
 		found[i].Check = c.name

@@ -167,7 +167,7 @@ func (k *Keeper) otherHolds() bool {
 // Status is what a Keeper shows to operators.
 type Status struct {
 	Wanted      bool         // a service has `survive`
-	Unavailable string       // why the kernel path does not work here; empty: it does, or is not needed
+	Unavailable string       // why the kernel path does not work here; empty: it does, is starting, or is not needed
 	Records     int          // in this node's table, its own or the mirrored one
 	Complete    bool         // this node could carry on all of the holder's connections
 	Dropped     uint64       // records that did not fit into the table
@@ -182,7 +182,7 @@ func (k *Keeper) Status() Status {
 	k.mu.Unlock()
 	s := Status{Wanted: needs.Table, Complete: lacks == "", Dropped: k.cfg.Table.Dropped(), Copies: k.copies()}
 	if needs.Kernel {
-		if err := k.cfg.Kernel.Err(); err != nil {
+		if err := k.cfg.Kernel.Err(); err != nil && !errors.Is(err, ErrStarting) {
 			s.Unavailable = err.Error()
 		}
 	}
