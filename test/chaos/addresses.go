@@ -86,8 +86,8 @@ func (p *play) missAddress(s strike, n int) (func() error, error) {
 // a second, and the address of a node that was killed with its guard lives for ten.
 const extrasTime = 15 * time.Second
 
-// extrasServed waits until each extra of p.Config is on the holder alone and serves a client, and
-// no node has any other.
+// extrasServed waits until each extra of p.Config is on the holder and serves a client, and no
+// node has any other. Besides the holder only a draining node may have them.
 func (p *play) extrasServed() (err error) {
 	for end := time.Now().Add(extrasTime); time.Now().Before(end); time.Sleep(50 * ms) {
 		if err = p.checkExtras(); err == nil {
@@ -102,6 +102,7 @@ func (p *play) checkExtras() error {
 	if owner < 0 {
 		return errors.New("nobody holds the addresses")
 	}
+	all := p.statuses()
 	for n, node := range p.Nodes {
 		has, err := node.Run(context.Background(), "ip", "-brief", "addr")
 		if err != nil {
@@ -110,6 +111,7 @@ func (p *play) checkExtras() error {
 		for _, a := range extras {
 			want := n == owner && hasAddress(p.Config, a)
 			switch got := strings.Contains(has, " "+a.Addr().String()+"/"); {
+			case got && !want && hasAddress(p.Config, a) && all[n].draining():
 			case got && !want:
 				return fmt.Errorf("%s has %v, and is not the holder or has removed it from its file", node.Name, a.Addr())
 			case want && !got:

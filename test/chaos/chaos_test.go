@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
 // The faults of the short form.
-const few, fewSeed = 20, 629203
+const few, fewSeed = 20, 1908105
 
 // The short form: a few faults, always the same ones. The machine is busy with
 // other tests, so the address may be away for longer; what must never be is never
@@ -49,7 +50,30 @@ func TestFewFaults(t *testing.T) {
 			t.Errorf("the report does not have %q:\n%s", want, got)
 		}
 	}
+	if !regexp.MustCompile(`\| [1-9]\d* in rounds of planned moves or harmless faults, [1-9]\d* promoted`).Match(got) {
+		t.Errorf("no connection had to outlast a round:\n%s", got)
+	}
 	t.Log(said.String())
+}
+
+// Each fault that strikes during a drain, at the old holder and at its successor in turn.
+func TestFaultsInADrain(t *testing.T) {
+	rig.Long(t)
+	rig.NeedRoot(t)
+	e := episode{number: 1}
+	for i := range kinds {
+		if k := &kinds[i]; k.name == "moved twice" || strings.HasSuffix(k.name, " in a drain") {
+			n := len(e.rounds) + 1
+			e.rounds = append(e.rounds, round{strikes: []strike{{number: n, kind: k, role: holder, lasts: k.most / 3, draw: uint64(n)<<12 | uint64(n)}}})
+		}
+	}
+	o, counted := options{bin: rig.Bin(t), logs: t.ArtifactDir(), limit: 2 * time.Second}, newTally()
+	if err := o.episode(t.Context(), e, counted, t.Logf); err != nil {
+		t.Fatal(err)
+	}
+	if c := counted.connections; len(counted.violations) > 0 || c.kept+c.void == 0 || c.survived+c.void == 0 || counted.packets == 0 {
+		t.Errorf("got %d violations, %d packets and %+v; want none, and connections that were kept", len(counted.violations), counted.packets, c)
+	}
 }
 
 func TestReportNeedsItsPlace(t *testing.T) {

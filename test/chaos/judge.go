@@ -55,6 +55,8 @@ type verdict struct {
 	stalls   []lab.Stall     // of the observers
 	owners   map[string]bool // who answered for the address
 	missed   []string        // requests that had to be answered
+
+	packets, voidPackets int // from the address
 }
 
 // look judges all that was seen since the last one.
@@ -211,15 +213,20 @@ func (v *verdict) moved() bool {
 	if len(v.owners) < 2 {
 		return false
 	}
-	sum, most := time.Duration(0), time.Duration(0)
-	for _, s := range v.stalls {
-		sum, most = sum+s.By, max(most, s.By)
-	}
-	if sum > heartbeat || most > heartbeat/4 {
+	if v.disturbed() {
 		v.void++
 		return false
 	}
 	return true
+}
+
+// disturbed reports whether the machine stood still for so long that a lease may have ended.
+func (v *verdict) disturbed() bool {
+	sum, most := time.Duration(0), time.Duration(0)
+	for _, s := range v.stalls {
+		sum, most = sum+s.By, max(most, s.By)
+	}
+	return sum > heartbeat || most > heartbeat/4
 }
 
 // gap is the longest span without an answer to any client.

@@ -32,6 +32,9 @@ type kind struct {
 	readdresses bool          // nodes have other addresses in their files in its round
 	stays       when          // the address does not move
 	served      when          // clients are answered whose servers can be reached
+	keeps       when          // no connection breaks
+	loses       bool          // promoted connections may break, although nothing else happens
+	sudden      bool          // it is no reason for a transfer
 	// do begins it; what it returns ends it.
 	do func(p *play, s strike, n int) (undo func() error, err error)
 }
@@ -64,44 +67,40 @@ func (k *kind) in(c lineup) bool {
 const ms = time.Millisecond
 
 var kinds = []kind{
-	{name: "killed", weight: 10, least: 20 * ms, most: 900 * ms, aimed: true, do: func(p *play, _ strike, n int) (func() error, error) {
-		return p.end(n, func() { p.Pen(p.Nodes[n]).Signal(syscall.SIGKILL) })
-	}},
-	{name: "killed with its guard", weight: 8, least: 20 * ms, most: 900 * ms, aimed: true, do: func(p *play, _ strike, n int) (func() error, error) {
+	{name: "killed", weight: 10, least: 20 * ms, most: 900 * ms, aimed: true, sudden: true, do: (*play).kill},
+	{name: "killed with its guard", weight: 8, least: 20 * ms, most: 900 * ms, aimed: true, sudden: true, do: func(p *play, _ strike, n int) (func() error, error) {
 		return p.end(n, func() { p.Nodes[n].Signal(syscall.SIGKILL) })
 	}},
 	{name: "guard killed", weight: 4, atHolder: true, first: true, aimed: true, do: (*play).killGuard},
-	{name: "frozen", weight: 8, least: 60 * ms, most: 1500 * ms, aimed: true, do: func(p *play, _ strike, n int) (func() error, error) {
+	{name: "frozen", weight: 8, least: 60 * ms, most: 1500 * ms, aimed: true, sudden: true, do: func(p *play, _ strike, n int) (func() error, error) {
 		pen := p.Pen(p.Nodes[n])
 		return p.freeze(n, pen.Signal)
 	}},
-	{name: "frozen with its guard", weight: 8, least: 60 * ms, most: 1500 * ms, aimed: true, do: func(p *play, _ strike, n int) (func() error, error) {
-		return p.freeze(n, p.Nodes[n].Signal)
-	}},
+	{name: "frozen with its guard", weight: 8, least: 60 * ms, most: 1500 * ms, aimed: true, sudden: true, do: (*play).freezeNode},
 	{name: "stopped", weight: 8, least: 20 * ms, most: 600 * ms, aimed: true, do: (*play).stop},
 	{name: "power lost", weight: 6, least: 50 * ms, most: 1000 * ms, aimed: true, do: (*play).power},
 	{name: "data wiped", weight: 6, least: 20 * ms, most: 500 * ms, aimed: true, first: true, majority: true, do: (*play).wipe},
-	{name: "all killed", weight: 3, least: 20 * ms, most: 400 * ms, alone: true, do: (*play).killAll},
+	{name: "all killed", weight: 3, least: 20 * ms, most: 400 * ms, alone: true, loses: true, do: (*play).killAll},
 	{name: "rolling restart", weight: 2, alone: true, do: (*play).roll},
-	{name: "formed anew", weight: 3, least: 300 * ms, most: 1500 * ms, alone: true, majority: true, anew: true, do: (*play).formAnew},
+	{name: "formed anew", weight: 3, least: 300 * ms, most: 1500 * ms, alone: true, majority: true, anew: true, loses: true, do: (*play).formAnew},
 	{name: "link down", weight: 6, least: 100 * ms, most: 1200 * ms, aimed: true, do: (*play).unplug},
 	{name: "link flapping", weight: 4, least: 200 * ms, most: 800 * ms, aimed: true, do: (*play).flap},
-	{name: "alone", weight: 8, least: 100 * ms, most: 1500 * ms, aimed: true, do: func(p *play, s strike, n int) (func() error, error) {
+	{name: "alone", weight: 8, least: 100 * ms, most: 1500 * ms, aimed: true, sudden: true, do: func(p *play, s strike, n int) (func() error, error) {
 		return p.part(s, both(p.side(n), withClients(p.but(n))))
 	}},
-	{name: "alone with the clients", weight: 5, least: 100 * ms, most: 1500 * ms, aimed: true, do: func(p *play, s strike, n int) (func() error, error) {
+	{name: "alone with the clients", weight: 5, least: 100 * ms, most: 1500 * ms, aimed: true, sudden: true, do: func(p *play, s strike, n int) (func() error, error) {
 		return p.part(s, both(withClients(p.side(n)), p.but(n)))
 	}},
 	{name: "apart from one", weight: 6, least: 100 * ms, most: 1500 * ms, aimed: true, do: func(p *play, s strike, n int) (func() error, error) {
 		return p.part(s, both(p.side(n), p.side((n+1)%len(p.Nodes))))
 	}},
-	{name: "all apart", weight: 4, least: 100 * ms, most: 1200 * ms, first: true, do: func(p *play, s strike, _ int) (func() error, error) {
+	{name: "all apart", weight: 4, least: 100 * ms, most: 1200 * ms, first: true, sudden: true, do: func(p *play, s strike, _ int) (func() error, error) {
 		return p.part(s, p.shattered())
 	}},
 	{name: "can not hear the others", weight: 5, least: 100 * ms, most: 1500 * ms, aimed: true, do: func(p *play, s strike, n int) (func() error, error) {
 		return p.part(s, []lab.Cut{{From: p.but(n), To: p.side(n)}})
 	}},
-	{name: "can not send to the others", weight: 5, least: 100 * ms, most: 1500 * ms, aimed: true, do: func(p *play, s strike, n int) (func() error, error) {
+	{name: "can not send to the others", weight: 5, least: 100 * ms, most: 1500 * ms, aimed: true, sudden: true, do: func(p *play, s strike, n int) (func() error, error) {
 		return p.part(s, []lab.Cut{{From: p.side(n), To: p.but(n)}})
 	}},
 	{name: "can not hear anybody", weight: 5, least: 100 * ms, most: 1500 * ms, aimed: true, do: func(p *play, s strike, n int) (func() error, error) {
@@ -113,16 +112,16 @@ var kinds = []kind{
 	{name: "can not hear one", weight: 5, least: 100 * ms, most: 1500 * ms, aimed: true, do: func(p *play, s strike, n int) (func() error, error) {
 		return p.part(s, []lab.Cut{{From: p.side((n + 1) % len(p.Nodes)), To: p.side(n)}})
 	}},
-	{name: "transfer", weight: 6, do: (*play).transfer},
-	{name: "drained", weight: 4, least: 50 * ms, most: 800 * ms, aimed: true, first: true, full: true, majority: true, do: (*play).drain},
+	{name: "transfer", weight: 6, keeps: always, do: (*play).transfer},
+	{name: "drained", weight: 4, least: 50 * ms, most: 800 * ms, aimed: true, first: true, full: true, majority: true, keeps: always, do: (*play).drain},
 	{name: "address deleted by hand", weight: 4, atHolder: true, first: true, aimed: true, stays: always, do: (*play).deleteAddress},
-	{name: "addresses of others", weight: 6, least: 200 * ms, most: 1000 * ms, aimed: true, stays: always, served: always, do: (*play).crowd},
+	{name: "addresses of others", weight: 6, least: 200 * ms, most: 1000 * ms, aimed: true, stays: always, served: always, keeps: always, do: (*play).crowd},
 	{name: "packet filter flushed", weight: 3, atHolder: true, alone: true, aimed: true, do: (*play).flushFilter},
 	{name: "disk stalled", weight: 4, least: 50 * ms, most: 1500 * ms, aimed: true, do: (*play).stall},
 	{name: "disk full", weight: 5, least: 50 * ms, most: 1000 * ms, aimed: true, first: true, do: (*play).fill},
-	{name: "all frozen", weight: 2, least: 50 * ms, most: 1500 * ms, alone: true, do: (*play).freezeAll},
-	{name: "garbage on the cluster port", weight: 3, aimed: true, stays: always, served: always, do: (*play).garbage},
-	{name: "file read again", weight: 2, do: (*play).reload},
+	{name: "all frozen", weight: 2, least: 50 * ms, most: 1500 * ms, alone: true, sudden: true, do: (*play).freezeAll},
+	{name: "garbage on the cluster port", weight: 3, aimed: true, stays: always, served: always, keeps: always, do: (*play).garbage},
+	{name: "file read again", weight: 2, keeps: always, do: (*play).reload},
 	{name: "disk stalled for long", weight: 3, least: 4000 * ms, most: 6000 * ms, aimed: true, first: true, do: (*play).stall},
 	{name: "disk read-only", weight: 3, least: 100 * ms, most: 4000 * ms, aimed: true, first: true, do: (*play).spoil},
 	{name: "interface renamed", weight: 3, least: 50 * ms, most: 1500 * ms, aimed: true, alone: true, do: (*play).rename},
@@ -130,17 +129,17 @@ var kinds = []kind{
 	{name: "off the list and on it", weight: 3, least: 50 * ms, most: 1500 * ms, aimed: true, alone: true, full: true, majority: true, do: (*play).unlist},
 	{name: "removed", weight: 3, least: 50 * ms, most: 1500 * ms, aimed: true, alone: true, full: true, majority: true, do: (*play).remove},
 	{name: "recovered without the others", weight: 4, least: 50 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, full: true, majority: true, do: (*play).recover},
-	{name: "clock set", weight: 3, least: 50 * ms, most: 1500 * ms, aimed: true, majority: true, stays: always, served: always, do: (*play).setClock},
-	{name: "claimed by a stranger", weight: 4, majority: true, stays: always, do: func(p *play, _ strike, _ int) (func() error, error) {
+	{name: "clock set", weight: 3, least: 50 * ms, most: 1500 * ms, aimed: true, majority: true, stays: always, served: always, keeps: always, do: (*play).setClock},
+	{name: "claimed by a stranger", weight: 4, majority: true, stays: always, keeps: always, do: func(p *play, _ strike, _ int) (func() error, error) {
 		return nil, p.Claim()
 	}},
-	{name: "server hung", weight: 6, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, do: (*play).hang},
+	{name: "server hung", weight: 6, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, keeps: always, do: (*play).hang},
 	{name: "timing changed", weight: 4, least: 200 * ms, most: 1500 * ms, first: true, retimes: true, do: (*play).retime},
-	{name: "server frozen", weight: 4, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, do: (*play).freezeServer},
-	{name: "server hung for long", weight: 1, alone: true, stays: always, served: always, do: (*play).hangLong},
-	{name: "server frozen for long", weight: 2, alone: true, stays: always, served: always, do: (*play).freezeServerLong},
+	{name: "server frozen", weight: 4, least: 200 * ms, most: 1500 * ms, first: true, stays: always, served: always, keeps: always, do: (*play).freezeServer},
+	{name: "server hung for long", weight: 1, alone: true, stays: always, served: always, keeps: always, do: (*play).hangLong},
+	{name: "server frozen for long", weight: 2, alone: true, stays: always, served: always, keeps: always, do: (*play).freezeServerLong},
 	{name: "name lost", weight: 8, least: 20 * ms, most: 500 * ms, aimed: true, first: true, stays: standby, served: standby, do: (*play).loseName},
-	{name: "name lost, all killed", weight: 3, alone: true, do: (*play).loseNameOfAll},
+	{name: "name lost, all killed", weight: 3, alone: true, loses: true, do: (*play).loseNameOfAll},
 	{name: "cut off from the servers", weight: 8, least: 100 * ms, most: 1500 * ms, aimed: true, stays: standby, served: standby, do: (*play).cutOff},
 	{name: "holder without servers", weight: 3, atHolder: true, aimed: true, alone: true, served: always, do: (*play).isolate},
 	{name: "addresses changed", weight: 10, first: true, readdresses: true, do: (*play).readdress},
@@ -152,13 +151,18 @@ var kinds = []kind{
 	{name: "all checks down", weight: 8, least: 1300 * ms, most: 2200 * ms, do: (*play).failCheck},
 	{name: "all checks flapping", weight: 8, least: 400 * ms, most: 1800 * ms, do: (*play).flapCheck},
 	{name: "switchover", weight: 8, least: 1000 * ms, most: 3000 * ms, first: true, do: (*play).switchOver},
-	{name: "killed for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, do: func(p *play, _ strike, n int) (func() error, error) {
+	{name: "moved twice", weight: 10, atHolder: true, aimed: true, alone: true, keeps: always, do: (*play).moveTwice},
+	{name: "killed in a drain", weight: 6, least: 20 * ms, most: 900 * ms, atHolder: true, aimed: true, alone: true, do: inDrain((*play).kill)},
+	{name: "power lost in a drain", weight: 4, least: 50 * ms, most: 1000 * ms, atHolder: true, aimed: true, alone: true, do: inDrain((*play).power)},
+	{name: "frozen in a drain", weight: 6, least: 60 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, do: inDrain((*play).freezeNode)},
+	{name: "cut in a drain", weight: 6, least: 100 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, do: (*play).cutInDrain},
+	{name: "packet filter flushed in a drain", weight: 4, atHolder: true, aimed: true, alone: true, do: inDrain((*play).flushFence)},
+	{name: "filters deleted", weight: 4, aimed: true, alone: true, stays: always, loses: true, do: (*play).deleteFilters},
+	{name: "killed for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, sudden: true, do: func(p *play, _ strike, n int) (func() error, error) {
 		return p.end(n, func() { p.Nodes[n].Signal(syscall.SIGKILL) })
 	}},
 	{name: "power lost for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, do: (*play).power},
-	{name: "frozen for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, do: func(p *play, _ strike, n int) (func() error, error) {
-		return p.freeze(n, p.Nodes[n].Signal)
-	}},
+	{name: "frozen for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, sudden: true, do: (*play).freezeNode},
 	{name: "link down for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, do: (*play).unplug},
 	{name: "survivor drained", weight: 12, least: 200 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, pair: true, do: (*play).drainSurvivor},
 	{name: "cluster port cut off", weight: 20, least: 2000 * ms, most: 3000 * ms, alone: true, pair: true, do: (*play).mute},
@@ -203,7 +207,7 @@ func (p *play) start(nodes ...int) error {
 		return nil
 	}, func() {
 		for _, n := range nodes {
-			p.world.nodes[n].running = true
+			p.world.nodes[n].running, p.world.nodes[n].started = true, p.world.began
 			p.world.nodes[n].life++
 		}
 	})

@@ -159,7 +159,7 @@ func (o options) rounds(ctx context.Context, e episode, t *tally, say func(strin
 	}
 	defer func() {
 		err = errors.Join(err, p.leave())
-		t.add(p.writer.counts)
+		t.add(p.writer.counts, p.connections.counts)
 	}()
 	for i, r := range e.rounds {
 		if ctx.Err() != nil {

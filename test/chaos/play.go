@@ -40,6 +40,11 @@ type play struct {
 	tally   *tally
 	say     func(format string, args ...any)
 
+	connections *connections
+	drains      []drainWatch // by node
+	sent        *lab.Senders
+	senders     senderJudge
+
 	cutting sync.Mutex // guards cuts, and the network's
 	cuts    map[int][]lab.Cut
 }
@@ -49,7 +54,7 @@ const registers = "service regs\nlisten 81\nserver 0 address 10.0.1.1 port 81\n"
 	"service more\nlisten 82\nserver 0 address 10.0.1.1 port 81\n"
 
 // gateway is the clients' router. Two nodes ask it whether they are on the network.
-const gateway = "10.0.0.100"
+const gateway, gateway6 = "10.0.0.100", "fd00:0:0:a::100"
 
 // begin builds the network and waits until the cluster serves all clients.
 func begin(bin string, limit time.Duration, e episode, t *tally, say func(string, ...any)) (p *play, err error) {
@@ -75,6 +80,12 @@ func (p *play) leave() error {
 	if p.six != nil {
 		p.six.end()
 	}
+	if p.connections != nil {
+		p.connections.close()
+	}
+	if p.sent != nil {
+		p.sent.Close()
+	}
 	if p.names != nil {
 		p.names.Close()
 	}
@@ -87,7 +98,7 @@ func (p *play) leave() error {
 // prepare makes the nodes a cluster. Without the hash only the replicated table
 // tells where a client belongs.
 func (p *play) prepare(bin string, limit time.Duration) (err error) {
-	lines := []string{"no hash", "timing lan", trackLines, strings.TrimSuffix(registers, "\n")}
+	lines := []string{"no hash", "timing lan", trackLines, registers + services(p.episode.dual())}
 	if p.episode.lineup == pair {
 		lines = append(lines, "gateway "+gateway)
 	}
@@ -121,11 +132,21 @@ func (p *play) prepare(bin string, limit time.Duration) (err error) {
 	if err := p.serveTracked(); err != nil {
 		return err
 	}
+	if p.connections, err = newConnections(p.Lab, p.episode.dual(), p.say); err != nil {
+		return err
+	}
 	if err := p.Start(p.Nodes...); err != nil {
 		return err
 	}
 	if p.watch, err = p.Watch(clients); err != nil {
 		return err
+	}
+	if p.sent, err = p.Senders(); err != nil {
+		return err
+	}
+	p.drains, p.senders.held = make([]drainWatch, len(p.Nodes)), make([]time.Time, len(p.Nodes))
+	for _, n := range p.Nodes {
+		p.senders.names = append(p.senders.names, n.Name)
 	}
 	p.judge = &judge{limit: limit, since: time.Now(), pair: p.episode.lineup == pair}
 	if p.episode.dual() {
@@ -134,7 +155,7 @@ func (p *play) prepare(bin string, limit time.Duration) (err error) {
 		}
 	}
 	p.writer = newWriter(p)
-	if err := p.awaitSteady(); err != nil {
+	if err := errors.Join(p.awaitSteady(), p.awaitPromotion()); err != nil {
 		return err
 	}
 	p.writer.start()
@@ -178,7 +199,7 @@ func (p *play) playRound(r round) (wrong []string) {
 	if retimes {
 		defer p.allowSlowTiming()()
 	}
-	from := time.Now()
+	from, promised := time.Now(), p.promise(r)
 	wrong = p.strikeAll(r)
 	if r.strikes[0].kind.readdresses {
 		if err := p.reloadAll(p.all()); err != nil {
@@ -206,9 +227,12 @@ func (p *play) playRound(r round) (wrong []string) {
 			wrong = append(wrong, err.Error())
 		}
 	}
+	judgeConnections := p.endRound()
 	wrong = append(wrong, p.equal()...)
 	wrong = append(wrong, p.writer.close()...)
-	p.look(r, from, healed, well, &wrong)
+	v := p.look(r, from, healed, well, &wrong)
+	promised.void = v.disturbed()
+	wrong = append(wrong, judgeConnections(promised)...)
 	p.writer.start()
 	return wrong
 }
@@ -217,7 +241,7 @@ func (p *play) playRound(r round) (wrong []string) {
 const notWell = "the episode ends here"
 
 // look judges what was seen since the last look.
-func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
+func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) verdict {
 	to := time.Now()
 	s := p.watch.Sight(p.judge.since, to)
 	duties := p.world.duties(p.judge.since, to)
@@ -231,7 +255,8 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
 	if r.strikes[0].kind.retimes {
 		p.judge.bound = trackBound + slowHeartbeat
 	}
-	v := p.judge.look(s, duties, p.world.excuses(), to)
+	excuses := p.world.excuses()
+	v := p.judge.look(s, duties, excuses, to)
 	if r.promises(p.episode.lineup, func(k *kind) when { return k.stays }) && v.moved() {
 		*wrong = append(*wrong, fmt.Sprintf("the address was with %s, and nothing was a reason to move it; the nodes say %q",
 			strings.Join(slices.Sorted(maps.Keys(v.owners)), " and "), p.statuses()[0].LastMove.Reason))
@@ -244,10 +269,12 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) {
 	}
 	if p.six != nil {
 		p.six.judge.illnesses, p.six.judge.bound = p.judge.illnesses, p.judge.bound
-		*wrong = append(*wrong, p.six.look(p.Lab, duties, to, &v)...)
+		*wrong = append(*wrong, p.six.look(p.Lab, duties, excuses, to, &v)...)
 	}
+	*wrong = append(*wrong, p.lookAtSenders(r, to, &v)...)
 	p.tally.round(r, v, from, healed, well)
 	p.say("         %s", v.summary(from, healed, well))
+	return v
 }
 
 // strikeAll begins and ends the faults, each at its time.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pen/test/lab"
+	"pen/test/streams"
 )
 
 // A node does not reach the servers, and the others do.
@@ -26,10 +27,11 @@ func (p *play) cutOff(s strike, n int) (func() error, error) {
 }
 
 func (p *play) separate(f lab.BackFault, n int) (join func() error, err error) {
+	unblock, err := p.BlockPort(p.Nodes[n], streams.PlainPort) // the servers on the front network
 	return func() error {
 		defer p.world.note(func() { p.world.nodes[n].whole = time.Now() })
-		return p.Nodes[n].BackUp(f)
-	}, p.Nodes[n].BackDown(f)
+		return errors.Join(unblock(), p.Nodes[n].BackUp(f))
+	}, errors.Join(err, p.Nodes[n].BackDown(f))
 }
 
 // stillCutOff names a node whose network to the servers was healed a moment ago and which does not
@@ -95,7 +97,7 @@ func (p *play) gives(n int) (to int, err error) {
 	var s status
 	for end := time.Now().Add(giveTime); time.Now().Before(end); time.Sleep(20 * ms) {
 		s, to = p.statuses()[n], p.owner()
-		if s.err == nil && to >= 0 && to != n && strings.HasPrefix(s.LastMove.Reason, "transfer: reaches no server of service default") {
+		if s.err == nil && to >= 0 && to != n && strings.HasPrefix(s.LastMove.Reason, "transfer: reaches no server of service ") {
 			return to, nil
 		}
 	}

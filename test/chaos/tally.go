@@ -10,21 +10,23 @@ import (
 
 // tally is what is counted over all episodes.
 type tally struct {
-	mu         sync.Mutex // guards the rest
-	faults     int
-	rounds     int
-	clusters   [pair + 1]int // rounds
-	overlapped int           // rounds with more than one fault
-	kinds      map[string]*kindTally
-	healing    []time.Duration // from the last healing until the cluster was well
-	worst      []time.Duration // without a holder where one was due, per round
-	void       int
-	duties     int
-	visits     int
-	stall      time.Duration // the longest of an observer
-	stalls     int
-	writes     writes
-	violations []string
+	mu                   sync.Mutex // guards the rest
+	faults               int
+	rounds               int
+	clusters             [pair + 1]int // rounds
+	overlapped           int           // rounds with more than one fault
+	kinds                map[string]*kindTally
+	healing              []time.Duration // from the last healing until the cluster was well
+	worst                []time.Duration // without a holder where one was due, per round
+	void                 int
+	duties               int
+	visits               int
+	stall                time.Duration // the longest of an observer
+	stalls               int
+	writes               writes
+	connections          connectionCounts
+	packets, voidPackets int
+	violations           []string
 }
 
 // kindTally is about the rounds with faults of a kind.
@@ -57,6 +59,8 @@ func (t *tally) round(r round, v verdict, from, healed, to time.Time) {
 	t.healing = append(t.healing, to.Sub(healed))
 	t.worst = append(t.worst, v.worst.length())
 	t.void += v.void
+	t.packets += v.packets
+	t.voidPackets += v.voidPackets
 	t.duties += v.duties
 	t.visits += len(v.answered)
 	t.stalls += len(v.stalls)
@@ -65,8 +69,8 @@ func (t *tally) round(r round, v verdict, from, healed, to time.Time) {
 	}
 }
 
-// add takes over what a writer has counted.
-func (t *tally) add(w writes) {
+// add takes over what was counted on one cluster.
+func (t *tally) add(w writes, c connectionCounts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.writes.done += w.done
@@ -74,6 +78,15 @@ func (t *tally) add(w writes) {
 	t.writes.unknown += w.unknown
 	t.writes.reads += w.reads
 	t.writes.local += w.local
+	t.connections.opened += c.opened
+	t.connections.unopened += c.unopened
+	t.connections.promoted += c.promoted
+	t.connections.bytes += c.bytes
+	t.connections.kept += c.kept
+	t.connections.survived += c.survived
+	t.connections.broken += c.broken
+	t.connections.hung += c.hung
+	t.connections.void += c.void
 }
 
 // quantile of durations; 0: there are none.

@@ -50,6 +50,7 @@ type member struct {
 	Eligible bool   `json:"eligible"`
 	Why      string `json:"why"`
 	Holding  bool   `json:"holding"`
+	Draining bool   `json:"draining"`
 	Self     bool   `json:"self"`
 }
 
@@ -60,7 +61,7 @@ func (m member) damped() bool { return !m.Eligible && strings.HasPrefix(m.Why, "
 // impaired reports whether it has given the address away since it reached no server. It looks
 // from time to time whether it does.
 func (m member) impaired() bool {
-	return !m.Eligible && strings.HasPrefix(m.Why, "reaches no server of service default")
+	return !m.Eligible && strings.HasPrefix(m.Why, "reaches no server of service ")
 }
 
 // unfit reports whether the node that says this can not have the address, though it is as

@@ -17,6 +17,7 @@ type world struct {
 	phases    []phase
 	outages   []*outage
 	illnesses []*illness
+	contacts  []contact
 
 	pair   bool
 	muted  bool // two nodes do not hear each other on the cluster's port, and in ARP they do
@@ -44,7 +45,8 @@ type machine struct {
 	sure bool
 	life int // how often its program was started or its data taken away
 	// whole is since when it can reach the servers.
-	whole time.Time
+	whole   time.Time
+	started time.Time // when its program last was
 }
 
 // way is a direction between two nodes, or a node and the clients.
@@ -108,6 +110,7 @@ func (w *world) note(f func()) {
 // mark begins a phase. It is called with mu held.
 func (w *world) mark() {
 	p := phase{since: time.Now()}
+	w.markContact(p.since)
 	if w.pair {
 		w.markPair(p.since)
 	}
