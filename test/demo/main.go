@@ -2,7 +2,8 @@
 
 // Demo shows a cluster at work on one machine: three nodes with one address, a
 // client and three web servers in network namespaces, and a node that is killed
-// before your eyes. Then it removes everything; with KEEP=1 the cluster runs on until Ctrl-C.
+// before your eyes, while one of its connections goes on. Then it removes everything; with KEEP=1
+// the cluster runs on until Ctrl-C.
 //
 //	make demo
 //	make demo KEEP=1
@@ -23,6 +24,7 @@ import (
 	"time"
 
 	"pen/test/lab"
+	"pen/test/streams"
 )
 
 func main() {
@@ -68,7 +70,12 @@ func show(ctx context.Context, out io.Writer, bin string, keep bool) (err error)
 		}
 		err = errors.Join(err, closing)
 	}()
-	c, err := l.NewCluster(bin)
+	server, err := streams.InLab(l)
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	c, err := l.NewCluster(bin, surviveLines(l))
 	if err != nil {
 		return err
 	}
@@ -197,6 +204,11 @@ func (d demo) kill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	long, err := d.connect(ctx, holder)
+	if err != nil {
+		return err
+	}
+	defer long.Close()
 	w, err := d.Watch(clients)
 	if err != nil {
 		return err
@@ -214,6 +226,9 @@ func (d demo) kill(ctx context.Context) error {
 	}
 	d.say("\nFor %d ms nobody was answered. Of %d clients %d kept their server.", r.Gap.Milliseconds(), r.Clients, r.Clients-r.Moved)
 	d.say("At no moment did two nodes answer for the address: %v seen.", r.Overlap)
+	if err := d.report(ctx, long); err != nil {
+		return err
+	}
 	return d.visit(ctx)
 }
 

@@ -95,7 +95,7 @@ func TestEndsByItself(t *testing.T) {
 	for _, want := range []string{
 		"vip 10.0.0.10/24", "answers for 10.0.0.10", "NODE", "is killed now",
 		"At no moment did two nodes answer for the address: 0s seen.",
-		"is started again", "Everything is removed.",
+		"The long connection has outlived pen", "is started again", "Everything is removed.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in:\n%s", want, text)
