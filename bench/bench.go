@@ -160,6 +160,12 @@ func (b *bench) tasks() []task {
 		}
 		tasks = append(tasks, t)
 	}
+	for _, c := range wiredCases {
+		tasks = append(tasks, task{
+			Name: c.Name, Proxies: wiredProxies,
+			Measure: func(ctx context.Context, p contestant) (sample, error) { return b.measureWired(ctx, c, &p) },
+		})
+	}
 	for _, conns := range idleSizes {
 		tasks = append(tasks, task{
 			Name: idleCase(conns), Proxies: everybody,

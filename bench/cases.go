@@ -6,6 +6,7 @@ import "strconv"
 const (
 	ours      = "pen"
 	reusing   = "pen, http_reuse"
+	surviving = "pen, survive"
 	baseline  = "pen, baseline"
 	original  = "original pen"
 	haproxy   = "haproxy"
@@ -79,6 +80,16 @@ var loadCases = []loadCase{
 	{"h2up", files, sendH2, 8, 1},
 	{"h2grpc", calls, callsH2, 16, 8},
 }
+
+// wiredCases are put to a proxy behind an interface, whose softirq time counts too.
+var wiredCases = []loadCase{
+	{"wirepp64", echo, roundTrip, 64, 1},
+	{"wiredown8", source, receive, 8, 1},
+	{"wireup8", sink, send, 8, 1},
+}
+
+// wiredProxies are those that are asked.
+var wiredProxies = []string{ours, surviving, haproxy, spliced}
 
 // idleSizes are how many connections are held. Twenty thousand files, a common
 // limit, are two for each of nine thousand connections and some to spare.

@@ -18,6 +18,7 @@ const roleVariable = "PEN_BENCH_ROLE"
 const (
 	roleBackend = "backend"
 	roleLoad    = "load"
+	roleMeter   = "meter"
 )
 
 // runRole is the whole of a child: one job from in, one answer to out, and the
@@ -42,6 +43,12 @@ func runRole(role string, in io.Reader, out io.Writer) error {
 		}
 		go endWith(in, cancel)
 		return serveLoad(ctx, job, encoder)
+	case roleMeter:
+		var job meterJob
+		if err := decoder.Decode(&job); err != nil {
+			return fmt.Errorf("read the job: %w", err)
+		}
+		return encoder.Encode(meter(job))
 	}
 	return fmt.Errorf("%s=%s: no such role", roleVariable, role)
 }

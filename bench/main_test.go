@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/bench/internal/cli"
+	"pen/test/rig"
 )
 
 // TestMain lets this test binary be its own children, as the program is.
@@ -18,7 +19,7 @@ func TestMain(m *testing.M) {
 	if isChild, err := child(); isChild {
 		cli.Exit("bench", err)
 	}
-	os.Exit(m.Run())
+	os.Exit(rig.Main(m))
 }
 
 func TestOptions(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 // place is where a proxy listens, and what for.
 type place struct {
 	Dir     string // its own, for configuration
+	Program string // the proxy's path
 	Listen  netip.AddrPort
 	Servers []netip.AddrPort
 	Conns   int // connections it must be able to hold
@@ -48,6 +49,7 @@ func proxies(program, otherBuild string) []proxy {
 	all := []proxy{
 		{ours, "defaults", "", program, penArguments},
 		{reusing, "the same with http_reuse", "", program, reuseArguments},
+		{surviving, "a cluster of one node, with survive", "", program, surviveArguments},
 	}
 	if otherBuild != "" {
 		all = append(all, proxy{baseline, "defaults", "", otherBuild, penArguments})

@@ -26,7 +26,7 @@ func (r reported) String() string {
 	var b strings.Builder
 	for _, section := range []func() string{
 		r.preface, r.goals, r.ratioTable, r.reuseTable, r.cpuTable, r.rateTable, r.latencyTable,
-		r.idleTable, r.knownTable, r.startTable, r.remarks,
+		r.wiredTable, r.idleTable, r.knownTable, r.startTable, r.remarks,
 	} {
 		if text := section(); text != "" {
 			b.WriteString(text + "\n")

@@ -29,6 +29,8 @@ func fabricated() reported {
 		r.add(round, key{"connrate", haproxy}, sample{cpuEach: 100 * noise, rate: 10_000, p50: 6000, p99: 9500})
 		r.add(round, key{"down8", ours}, sample{cpuEach: 0.45 * noise, rate: 2.2})
 		r.add(round, key{"down8", haproxy}, sample{cpuEach: 0.9 * noise, rate: 1.1})
+		r.add(round, key{"wirepp64", surviving}, sample{cpuEach: 3 * noise, rate: 90_000})
+		r.add(round, key{"wirepp64", haproxy}, sample{cpuEach: 12 * noise, rate: 70_000})
 		r.add(round, key{"idle9000", ours}, sample{startRSS: 12, eachRSS: 0.11, eachFile: 2})
 		r.add(round, key{"known1000", ours}, sample{cpuEach: 80})
 		r.add(round, key{"known1000000", ours}, sample{cpuEach: 84})
@@ -40,7 +42,7 @@ func fabricated() reported {
 	return reported{
 		Command: "go run ./bench", Date: time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC), Machine: "a machine",
 		Rounds: 2, Time: time.Second, Private: true, Cases: loadCases, results: &r,
-		Proxies: [][3]string{{ours, "v1", "defaults"}, {haproxy, "2.6", "tcp mode"}, {nginx, "1.22", "stream"}},
+		Proxies: [][3]string{{ours, "v1", "defaults"}, {surviving, "v1", "survive"}, {haproxy, "2.6", "tcp mode"}, {nginx, "1.22", "stream"}},
 	}
 }
 
@@ -56,6 +58,8 @@ func TestReport(t *testing.T) {
 		"| start to first answer, ms | <= 30 | 10 (10 to 11) | yes |\n",
 		"| proxy | connrate, us | down8, s/GB |\n| --- | ---: | ---: |\n| pen | 120.0 | 0.68 |\n",
 		"| nginx | - | 0.50 |\n",
+		"| wirepp64 | haproxy | 18 us | 70000/s | 0.25 (0.25 to 0.25) |\n",
+		"with softirqs against haproxy | <= 0.30 | 0.25 (0.25 to 0.25) | yes |\n",
 		"| pen | 5000 / 9000 |\n",
 		"| pen | 9000 | 12.0 | 0.11 | 2.00 |\n",
 		"| pen | 1000000 | 84.0 | 1.05 (1.05 to 1.05) |\n",

@@ -62,6 +62,13 @@ var reuseGoals = []goal{
 	{"http_reuse: request of HTTP/2, 1,000 connections, CPU time against haproxy", "h2many", cpuEach, key{"", haproxy}, 1.00, "%.2f"},
 }
 
+// surviveGoals are those of promoted connections.
+var surviveGoals = []goal{
+	{"survive: 64 B round trip, CPU time with softirqs against haproxy", "wirepp64", cpuEach, key{"", haproxy}, 0.30, "%.2f"},
+	{"survive: bulk down, CPU time with softirqs against haproxy with splice", "wiredown8", cpuEach, key{"", spliced}, 0.30, "%.2f"},
+	{"survive: bulk up, CPU time with softirqs against haproxy with splice", "wireup8", cpuEach, key{"", spliced}, 0.30, "%.2f"},
+}
+
 // values are what the rounds gave a proxy for the goal.
 func (g goal) values(r *results, proxy string) []float64 {
 	mine, against := key{g.Case, proxy}, g.Against
@@ -93,7 +100,28 @@ func (r reported) goals() string {
 	for _, g := range reuseGoals {
 		add(g, reusing)
 	}
+	for _, g := range surviveGoals {
+		add(g, surviving)
+	}
 	return titled("Goals", t.text(), "")
+}
+
+func (r reported) wiredTable() string {
+	t := newTable("case", "proxy", "CPU time", "rate", "CPU time of pen with survive, as a part of it")
+	for _, c := range wiredCases {
+		cpuUnit, rateUnit := " us", "/s"
+		if c.bulk() {
+			cpuUnit, rateUnit = " s/GB", " GB/s"
+		}
+		for _, name := range r.names(c.Name) {
+			k, part := key{c.Name, name}, "-"
+			if name != surviving {
+				part = spread(r.against(key{c.Name, surviving}, k, cpuEach), "%.2f")
+			}
+			t.add(c.Name, name, number(r.median(k, cpuEach), "%.3g")+cpuUnit, figure(r.median(k, rate))+rateUnit, part)
+		}
+	}
+	return titled("Promoted connections", t.text(), "All that the proxy's core does is counted, softirqs too.")
 }
 
 func (r reported) idleTable() string {

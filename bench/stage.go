@@ -43,12 +43,13 @@ func (s *setup) warm() time.Duration { return min(s.time/4, 500*time.Millisecond
 // stage is a proxy at work in a cell, with its backend.
 type stage struct {
 	*setup
-	cell    *cell
-	ctx     context.Context
-	dir     string
-	backend *helper
-	proxy   *process // nil: clients talk to the backend
-	target  netip.AddrPort
+	cell      *cell
+	proxyCell *cell // nil: the proxy is in cell, too
+	ctx       context.Context
+	dir       string
+	backend   *helper
+	proxy     *process // nil: clients talk to the backend
+	target    netip.AddrPort
 	// First is how long it took from the start of the proxy to the first answer.
 	First time.Duration
 	// spent is the CPU time of the load generator that ran last.
@@ -62,6 +63,7 @@ type request struct {
 	secure  bool // the proxy ends TLS
 	http2   bool // and offers HTTP/2
 	site    bool // see place.Site
+	wired   bool // the proxy is behind an interface
 	conns   int
 	clients int    // 0: the proxy's default
 	data    string // directory of ours with clients to know; empty: none
@@ -78,7 +80,11 @@ func (s *setup) set(ctx context.Context, r request) (*stage, error) {
 		return nil, err
 	}
 	st := &stage{setup: s, cell: cell, ctx: ctx, target: serverAddrs[0]}
-	if st.dir, err = os.MkdirTemp(s.dir, "stage-"); err == nil {
+	st.dir, err = os.MkdirTemp(s.dir, "stage-")
+	if err == nil && r.wired {
+		err = st.wire(r.proxy.Name == surviving)
+	}
+	if err == nil {
 		err = cell.do(func() error { return st.fill(r) })
 	}
 	if err != nil {
@@ -90,7 +96,11 @@ func (s *setup) set(ctx context.Context, r request) (*stage, error) {
 
 func (st *stage) fill(r request) error {
 	var err error
-	job := backendJob{Mode: r.mode, Listen: serverAddrs}
+	listen, servers := listenAddr, serverAddrs
+	if r.wired {
+		listen, servers = wiredListen, wiredServers
+	}
+	job := backendJob{Mode: r.mode, Listen: servers}
 	if st.backend, err = startHelper(st.ctx, st.loadCPU, roleBackend, job); err != nil {
 		return err
 	}
@@ -105,7 +115,7 @@ func (st *stage) fill(r request) error {
 		return nil
 	}
 	p := place{
-		Dir: st.dir, Listen: listenAddr, Servers: serverAddrs, Conns: r.conns, Clients: r.clients, Data: r.data,
+		Dir: st.dir, Program: r.proxy.Path, Listen: listen, Servers: servers, Conns: r.conns, Clients: r.clients, Data: r.data,
 		UDP: r.mode == packet, HTTP: r.mode.http(), HTTP2: r.http2, GRPC: r.mode == calls, Site: r.site,
 	}
 	if r.secure {
@@ -118,9 +128,9 @@ func (st *stage) fill(r request) error {
 	if err != nil {
 		return err
 	}
-	st.target = listenAddr
+	st.target = listen
 	started := time.Now()
-	if st.proxy, err = startProcess(st.ctx, st.proxyCPU, append([]string{r.proxy.Path}, args...)); err != nil {
+	if err := st.startProxy(append([]string{r.proxy.Path}, args...)); err != nil {
 		return err
 	}
 	if err := st.await(r); err != nil {
@@ -128,6 +138,18 @@ func (st *stage) fill(r request) error {
 	}
 	st.First = time.Since(started)
 	return nil
+}
+
+// startProxy is called on the thread of st.cell.
+func (st *stage) startProxy(argv []string) error {
+	start := func() (err error) {
+		st.proxy, err = startProcess(st.ctx, st.proxyCPU, argv)
+		return err
+	}
+	if st.proxyCell != nil {
+		return st.proxyCell.do(start)
+	}
+	return start()
 }
 
 // await tries the proxy until it answers.
@@ -156,6 +178,9 @@ func (st *stage) strike() {
 	}
 	if st.backend != nil {
 		st.backend.stop()
+	}
+	if st.proxyCell != nil {
+		st.proxyCell.close()
 	}
 	st.cell.close()
 	if st.dir != "" {
