@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -145,6 +147,38 @@ func reconnectsOnDrain(s *httpRig) {
 		conn.Close()
 	}
 	eventually(s.t, "no connections", func() bool { return s.ConnsLeft() == 0 && own.conns.Load() == 0 })
+}
+
+// losesNoRequestOnDrain is the scenario of HTTP/1 clients that post all the time, and obey
+// "Connection: close", while the address moves back and forth.
+func losesNoRequestOnDrain(s *httpRig) {
+	if s.protocol.http2 {
+		return // this client would not replace its connection
+	}
+	var closes atomic.Int32
+	atOnce(3, func() {
+		client := &plainClient{dial: s.connect}
+		for i := range 30 {
+			s.SetMode([]Mode{Serving, Draining}[i%3/2])
+			request, _ := http.NewRequestWithContext(s.requests, "POST", s.scheme()+"://localhost/echo", strings.NewReader("order"))
+			r, err := client.RoundTrip(request)
+			if err != nil {
+				s.t.Errorf("request %d: %v", i, err)
+				return
+			}
+			if body, err := io.ReadAll(r.Body); string(body) != "order" || err != nil {
+				s.t.Errorf("request %d: got %q, %v", i, body, err)
+			}
+			if r.Close {
+				closes.Add(1)
+				conn, _ := client.conn(s.requests)
+				conn.Close()
+			}
+		}
+	})
+	if closes.Load() == 0 {
+		s.t.Error("no client was asked to reconnect")
+	}
 }
 
 func TestDrainingClosesOnlyIdleHTTPConnections(t *testing.T) {

@@ -24,6 +24,9 @@ type FlowRecord struct {
 	Address  string     `json:"address"` // of the server, to verify that the index means the same one
 	Visitor  netip.Addr `json:"visitor"`
 	Answered bool       `json:"answered,omitempty"`
+	TwoWay   bool       `json:"two_way,omitempty"`
+	Proxied  bool       `json:"proxied,omitempty"` // the client was named in a PROXY header
+	Header   []byte     `json:"header,omitempty"`  // the PROXY header for the server
 }
 
 // handoverName is the name of a listener in Sockets.

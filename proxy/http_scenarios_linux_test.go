@@ -90,6 +90,7 @@ var httpScenarios = []httpScenario{
 	{name: "a late response is logged for its server", run: logsLateResponse},
 
 	{name: "a draining node finishes requests, and has the client reconnect", run: reconnectsOnDrain},
+	{name: "a draining node loses no request", heavy: true, run: losesNoRequestOnDrain},
 
 	// Server connections.
 	{name: "requests in a row use one server connection", run: func(s *httpRig) {

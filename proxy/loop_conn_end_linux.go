@@ -129,6 +129,8 @@ func (l *loop) close(c *conn) {
 		l.dropCandidate(c)
 	case c.phase == phasePromoted:
 		l.closePromoted(c)
+	case l.isPublished(c):
+		l.closePublishedFlow(c)
 	}
 	l.countTraffic(c)
 	if a := l.accessInfos.at(c.index); a != nil {

@@ -31,7 +31,7 @@ func (e *engine) census() []connUse {
 func (l *loop) census() []connUse {
 	all := make([]connUse, 0, l.conns.used)
 	l.conns.all(func(c *conn) {
-		if c.phase == phasePromoted {
+		if c.phase == phasePromoted || l.isPublished(c) {
 			return // the next holder counts it
 		}
 		use := connUse{frontend: c.frontend, server: c.server, stream: c.half[clientSide].is(isStream)}
@@ -74,7 +74,8 @@ func (l *loop) askToReconnect(c *conn) {
 	}
 }
 
-// udpFlows returns the sides of UDP flows whose datagrams arrive at the holder of the addresses.
+// udpFlows returns the sides of UDP flows whose datagrams arrive at the holder of the addresses,
+// except those of flows that the next holder inherits.
 func (e *engine) udpFlows() []inet.Flow {
 	if e.flowCount.Load() == 0 {
 		return nil
@@ -82,11 +83,13 @@ func (e *engine) udpFlows() []inet.Flow {
 	return slices.Concat(awaitLoops(e, func(l *loop) (all []inet.Flow) {
 		for _, index := range l.flows.table {
 			c := l.conns.at(index)
+			if l.isPublished(c) {
+				continue
+			}
 			if client := l.flows.at(index).clientSide(); e.sources.isVirtual(client.Local.Addr()) {
 				all = append(all, client)
 			}
-			server := l.serverSideOf(c)
-			if from := server.Local.Addr(); e.sources.isVirtual(from) || from == c.client && c.frontend.settings.Load().Transparent {
+			if server := l.serverSideOf(c); l.repliesGoToHolder(c, server.Local.Addr()) {
 				all = append(all, server)
 			}
 		}

@@ -38,6 +38,7 @@ type engine struct {
 	emptied     wait.Signal  // signalled when the last connection ends
 	zones       zones
 	flowBuffers flowBuffers
+	flowOffers  flowOffers
 	unprotected unprotected
 
 	mu     sync.Mutex // guards what follows, and changes of listeners

@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/backend"
 )
 
 // Sockets returns the sockets of all listeners. The proxy still owns them: the caller must
@@ -137,7 +139,26 @@ func (l *loop) recordFlow(c *conn) FlowRecord {
 		Client: fl.key.client, Local: fl.key.local, Scope: fl.key.scope, Port: fl.key.port,
 		Sender: slices.Clone(unsafe.Slice((*byte)(unsafe.Pointer(&fl.name)), fl.size)),
 		Server: c.server.Index(), Address: c.server.String(), Visitor: c.client, Answered: fl.answered,
+		TwoWay: fl.twoWay, Proxied: fl.key.listener != fl.listener.id, Header: fl.header,
 	}
+}
+
+// keyAt returns the key of the flow at this process's listener.
+func (r *FlowRecord) keyAt(ln *listener) flowKey {
+	key := flowKey{client: r.Client, local: r.Local, scope: r.Scope, listener: ln.id, port: r.Port}
+	if r.Proxied {
+		key.listener = ^ln.id // see viaProxy
+	}
+	return key
+}
+
+// listenersByName returns the listeners by their handoverName.
+func (e *engine) listenersByName() map[string]*listener {
+	all := map[string]*listener{}
+	for _, ln := range *e.listeners.Load() {
+		all[ln.handoverName()] = ln
+	}
+	return all
 }
 
 // AdoptFlows takes over the flows of another process. Call it while Run runs and before any client
@@ -147,17 +168,17 @@ func (p *Proxy) AdoptFlows(flows []FlowRecord, sockets []int) error {
 	if len(flows) != len(sockets) {
 		return fmt.Errorf("%d flows with %d sockets", len(flows), len(sockets))
 	}
-	listeners := map[string]*listener{}
-	for _, ln := range *p.engine.listeners.Load() {
-		listeners[ln.handoverName()] = ln
-	}
+	listeners := p.engine.listenersByName()
 	all := p.engine.runningLoops()
 	if len(all) == 0 {
 		return errors.New("the loops do not run")
 	}
 	callLoops(p.engine, func(l *loop) struct{} {
 		for i := range flows {
-			if flows[i].Loop%len(all) == l.index && !l.adoptFlow(&flows[i], listeners[flows[i].Listener], int32(sockets[i])) {
+			if flows[i].Loop%len(all) != l.index {
+				continue
+			}
+			if _, took := l.adoptFlow(&flows[i], listeners[flows[i].Listener], int32(sockets[i])); !took {
 				closeFD(int32(sockets[i]))
 			}
 		}
@@ -166,30 +187,44 @@ func (p *Proxy) AdoptFlows(flows []FlowRecord, sockets []int) error {
 	return nil
 }
 
-// adoptFlow is openFlow for a flow that already has a server and a socket. It reports whether it
-// took ownership of fd.
-func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
+// adoptFlow is openFlow for a flow that already has a server and a socket. It returns the flow or
+// nil, and whether it took ownership of fd.
+func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) (_ *conn, took bool) {
 	if ln == nil || ln.frontend.Load() == nil || len(r.Sender) > int(unsafe.Sizeof(unix.RawSockaddrInet6{})) {
-		return false
+		return nil, false
 	}
 	f := ln.frontend.Load()
 	v := f.backend.Server(r.Server)
 	if v == nil || v.String() != r.Address || !f.tryAcquire() {
-		return false
+		return nil, false
 	}
 	if !l.reserveFlowResources() {
 		f.releaseConnSlot()
-		return false
+		return nil, false
 	}
+	return l.placeFlow(r, ln, f, v, fd), true
+}
+
+// placeFlow is the part of adoptFlow after a slot, a descriptor and a port are reserved. If it
+// returns nil, it has released those and closed fd.
+func (l *loop) placeFlow(r *FlowRecord, ln *listener, f *frontend, v *backend.Server, fd int32) *conn {
 	f.backend.Adopt(v)
 	l.engine.conns.Add(1)
 	c := l.conns.alloc()
-	number, _ := f.connNumbers.acquire()
+	number := f.connNumbers.acquireAnyway()
 	c.frontend, c.number, c.client, c.server = f, int32(number), r.Visitor, v
 	c.phase, c.lastActive = phaseFlow, l.tick
 	c.half[clientSide].fd, c.half[serverSide].fd = -1, fd
-	fl := l.flows.add(c.index, f, flowKey{client: r.Client, local: r.Local, scope: r.Scope, listener: ln.id, port: r.Port})
-	fl.listener, fl.size, fl.answered = ln, uint32(len(r.Sender)), r.Answered
+	fl := l.flows.add(c.index, f, r.keyAt(ln))
+	fl.listener, fl.size, fl.answered, fl.header = ln, uint32(len(r.Sender)), r.Answered, r.Header
+	if r.TwoWay {
+		l.flows.touch(c.index)
+	}
+	if r.Answered {
+		fl.replied = true
+		c.half[clientSide].flags |= written
+	}
+	l.enlargeBuffer(fl, fd, false)
 	copy(unsafe.Slice((*byte)(unsafe.Pointer(&fl.name)), len(r.Sender)), r.Sender)
 	l.openAccessInfo(c, uint16(r.Port))
 	if counts := f.countedClients(c.client); counts != nil {
@@ -199,10 +234,10 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) bool {
 	c.selection = f.backend.Reselect(c.client, uint16(r.Port), l.stateTime)
 	if l.watchFlow(c) != 0 {
 		l.close(c)
-		return true // close has closed fd
+		return nil
 	}
 	l.wheel.add(&l.conns, c, c.deadline())
-	return true
+	return c
 }
 
 // WaitIdle returns when no connection is left, or ctx has ended.

@@ -35,6 +35,7 @@ func (e *engine) inherit(services map[string]*frontend) {
 		}
 	})
 	var lost []inet.Flow
+	e.inheritFlows(others[kindFlow])
 	for _, r := range others[kindUnprotected] {
 		if flow, err := inet.ParseFlow(r.Key[1:]); err == nil {
 			lost = append(lost, flow)
@@ -67,8 +68,10 @@ func (l *loop) adoptPromoted(f *frontend, entry *promotedEntry, firstRead tick) 
 	f.survival.inherited.Add(1)
 }
 
-// leavePromoted leaves the loop's promoted connections to the next holder, without a reset.
+// leavePromoted leaves the loop's promoted connections and published flows to the next holder,
+// without a reset.
 func (l *loop) leavePromoted() {
+	l.leaveFlows()
 	l.abortPromotions()
 	for index, p := range l.promotions.promoted {
 		p.left = p.ended == causeUnset

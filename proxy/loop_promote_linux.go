@@ -294,6 +294,8 @@ func (l *loop) protection(c *conn) string {
 	switch d := &c.half[clientSide]; {
 	case c.phase == phasePromoted:
 		return ""
+	case c.phase == phaseFlow && l.flows.at(c.index).survival != nil:
+		return l.flows.at(c.index).survival.reason
 	case d.is(isCandidate):
 		return l.promotions.candidates[c.index].reason
 	case d.is(speaksTLS):

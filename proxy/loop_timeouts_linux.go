@@ -50,6 +50,8 @@ func (l *loop) deadline(c *conn) tick {
 		return l.tick + 1
 	case phasePromoted:
 		return l.promotedDeadline(c)
+	case phaseFlow:
+		return earlier(c.deadline(), l.flowDue(c))
 	}
 	t := c.deadline()
 	if c.half[clientSide].is(isCandidate) {
@@ -82,6 +84,8 @@ func (l *loop) onTimer(c *conn) {
 	case phasePromoted:
 		l.onPromotedTimer(c)
 		return
+	case phaseFlow:
+		l.onFlowTimer(c)
 	}
 	if c.half[clientSide].is(isCandidate) {
 		l.onCandidateTimer(c)

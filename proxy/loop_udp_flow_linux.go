@@ -121,12 +121,10 @@ func (l *loop) newFlowSocket(c *conn, v *backend.Server) (fd int32, err errno) {
 // newFlowSocketFrom is newFlowSocket from a given address and port, see bindLocal.
 func (l *loop) newFlowSocketFrom(c *conn, v *backend.Server, source netip.Addr, port uint16) (int32, errno) {
 	family := l.setAddr(v.Addr())
-	n, err := retrySyscall(unix.SYS_SOCKET, uintptr(family), unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0, 0, 0)
+	fd, err := newUDPSocket(family)
 	if err != 0 {
 		return -1, err
 	}
-	fd := int32(n)
-	enableICMPErrors(fd, family)
 	if err := l.bindLocal(fd, family, c, v, source, port); err != 0 {
 		closeFD(fd)
 		return -1, err
@@ -141,6 +139,16 @@ func (l *loop) newFlowSocketFrom(c *conn, v *backend.Server, source netip.Addr, 
 		return -1, unix.ECONNREFUSED
 	}
 	return fd, 0
+}
+
+// newUDPSocket returns a socket for the server's side of a flow.
+func newUDPSocket(family int) (int32, errno) {
+	n, err := retrySyscall(unix.SYS_SOCKET, uintptr(family), unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0, 0, 0)
+	if err != 0 {
+		return -1, err
+	}
+	enableICMPErrors(int32(n), family)
+	return int32(n), 0
 }
 
 // forward sends a datagram to the flow's server. It returns false if the server is unreachable:
@@ -225,6 +233,9 @@ func (l *loop) relayReplies(c *conn) {
 	_, dropped := p.reply(ln.udpSockets[l.index], n, &fl.name, fl.size, p.setSource(fl.key.local, ln.domain))
 	c.frontend.droppedDatagrams.Add(uint64(dropped))
 	c.lastActive = l.tick
+	if fl.survival == nil {
+		l.considerFlow(c)
+	}
 }
 
 // packetBuffers returns the loop's datagram buffers, allocating them on first use.

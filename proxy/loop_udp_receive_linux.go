@@ -125,7 +125,11 @@ func (l *loop) handleDatagram(ln *listener, f *frontend, p *packets, i int, prox
 		}
 	}
 	moved := false
-	if index, ok := l.flows.find(&key); ok {
+	index, known := l.flows.find(&key)
+	if !known {
+		index, known = l.claimFlow(ln, f, &key)
+	}
+	if known {
 		c := l.conns.at(index)
 		if c.frontend == f && f.backend.MayStay(c.server, l.stateTime) {
 			l.flows.touch(index)

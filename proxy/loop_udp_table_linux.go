@@ -24,6 +24,7 @@ type flow struct {
 	listener    *listener
 	source      netip.AddrPort // of the socket to the server; invalid: not asked for yet
 	header      []byte         // PROXY header for each datagram to the server; nil: none
+	survival    *flowSurvival  // nil: no reply has come while the service had `survive`
 	service     *serviceFlows
 	client      *clientFlows
 	links       [2]flowLinks

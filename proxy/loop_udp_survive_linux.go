@@ -1,0 +1,313 @@
+package proxy
+
+import (
+	"encoding/json"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pen/internal/base/inet"
+	"pen/proxy/kernelpath"
+)
+
+// A UDP flow has no state but its addresses and ports, so it survives without the kernel path: the
+// next holder opens a socket with the same source port, and neither peer notices.
+
+// publishFlowAfter is how long after its first reply a flow is published.
+const publishFlowAfter = time.Second
+
+// survivingFlow is the value of a record of kindFlow. Its key has the server's side, which unlike
+// the client's is unique behind a proxy too.
+type survivingFlow struct {
+	FlowRecord
+	Began time.Time `json:"began,omitzero"` // for the access log
+}
+
+// flowSurvival is the state of a flow of a service with `survive`.
+type flowSurvival struct {
+	due    tick           // when it is to be published; 0: it is, or never will be
+	reason string         // why it is not published; "": it is
+	record SurvivalRecord // while it is published
+	offer  *flowOffer     // if it is inherited, and has not changed loops since
+	left   bool           // another node or loop goes on with it
+}
+
+// isPublished reports whether c is a flow that the next holder inherits.
+func (l *loop) isPublished(c *conn) bool {
+	if c.phase != phaseFlow {
+		return false
+	}
+	s := l.flows.at(c.index).survival
+	return s != nil && s.reason == ""
+}
+
+// considerFlow is called for a reply on a flow that has no flowSurvival.
+func (l *loop) considerFlow(c *conn) {
+	if c.frontend.settings.Load().Survive && l.engine.survival.peers != nil {
+		l.flows.at(c.index).survival = &flowSurvival{due: l.tick + ticks(publishFlowAfter), reason: reasonYoung}
+		l.wheel.add(&l.conns, c, l.deadline(c))
+	}
+}
+
+// flowDue returns when onFlowTimer has something to do; 0: never.
+func (l *loop) flowDue(c *conn) tick {
+	if s := l.flows.at(c.index).survival; s != nil {
+		return s.due
+	}
+	return 0
+}
+
+// onFlowTimer publishes a flow whose time has come.
+func (l *loop) onFlowTimer(c *conn) {
+	if due := l.flowDue(c); due == 0 || due > l.tick {
+		return
+	}
+	e, fl := l.engine, l.flows.at(c.index)
+	s, source := fl.survival, l.serverSideOf(c).Local.Addr()
+	switch s.due = 0; {
+	case !c.frontend.settings.Load().Survive:
+		fl.survival = nil
+	case !e.sources.isVirtual(fl.clientSide().Local.Addr()) || fl.name.Scope_id != 0 && fl.name.Family == unix.AF_INET6 ||
+		!l.repliesGoToHolder(c, source):
+		s.reason = kernelpath.NotVirtual.String()
+		c.frontend.survival.refuse(s.reason)
+	case e.survival.paused.Load() || !e.isServing():
+		s.due, s.reason = l.tick+ticks(publishFlowAfter), reasonMoving
+	default:
+		r := survivingFlow{FlowRecord: l.recordFlow(c)}
+		if a := l.accessInfos.at(c.index); a != nil {
+			r.Began = a.start
+		}
+		value, _ := json.Marshal(r) // these types cannot fail
+		l.publishFlow(c, SurvivalRecord{recordKey(kindFlow, l.serverSideOf(c)), value})
+		c.frontend.survival.promoted.Add(1)
+	}
+}
+
+// repliesGoToHolder reports whether a server's replies to the source address of c arrive at
+// whichever node holds the addresses.
+func (l *loop) repliesGoToHolder(c *conn, source netip.Addr) bool {
+	return l.engine.sources.isVirtual(source) || source == c.client && c.frontend.settings.Load().Transparent
+}
+
+// publishFlow also holds the flow's port, so that BeginMove does not reserve it.
+func (l *loop) publishFlow(c *conn, r SurvivalRecord) {
+	l.flows.at(c.index).survival = &flowSurvival{record: r}
+	l.engine.sharedPorts.Hold(l.serverSideOf(c))
+	l.engine.survival.publish(r.Key, r.Value)
+}
+
+// closePublishedFlow is the part of close for a flow that isPublished.
+func (l *loop) closePublishedFlow(c *conn) {
+	e, fl := l.engine, l.flows.at(c.index)
+	s := fl.survival
+	if s.offer != nil && !e.flowOffers.withdraw(fl.key, s.offer) {
+		epollDel(l.epoll, c.half[serverSide].fd) // the close would not, since the socket stays open
+		s.left = true
+	}
+	if a := l.accessInfos.at(c.index); a != nil && s.left {
+		*a = accessInfo{}
+	}
+	if !s.left {
+		e.survival.withdraw(s.record.Key)
+	}
+	e.sharedPorts.Release(l.serverSideOf(c))
+}
+
+// leaveFlows leaves the loop's published flows to the next holder.
+func (l *loop) leaveFlows() {
+	for _, index := range l.flows.table {
+		if c := l.conns.at(index); l.isPublished(c) {
+			s := l.flows.at(index).survival
+			s.left = true
+			l.engine.survival.leave(s.record.Key, s.record.Value)
+			l.close(c)
+		}
+	}
+}
+
+// inheritFlows opens the flows of another node. One that exceeds a limit here, or whose server or
+// port is no longer there, is left out: its client gets a new flow with the next datagram.
+func (e *engine) inheritFlows(records []SurvivalRecord) {
+	if len(records) == 0 {
+		return
+	}
+	listeners, loops := e.listenersByName(), len(e.runningLoops())
+	e.onAllLoops(func(l *loop) {
+		for i := l.index; i < len(records); i += loops {
+			l.inheritFlow(records[i], listeners)
+		}
+	})
+}
+
+// parseSurvivingFlow returns the server's side of a flow, and the rest.
+func parseSurvivingFlow(record SurvivalRecord) (server inet.Flow, r survivingFlow, ok bool) {
+	server, err := inet.ParseFlow(record.Key[1:])
+	ok = err == nil && server.UDP && server.Remote.IsValid() && json.Unmarshal(record.Value, &r) == nil
+	return server, r, ok
+}
+
+func (l *loop) inheritFlow(record SurvivalRecord, listeners map[string]*listener) {
+	server, r, ok := parseSurvivingFlow(record)
+	ln := listeners[r.Listener]
+	if !ok || ln == nil || !ln.udp {
+		return
+	}
+	key := r.keyAt(ln)
+	if _, known := l.flows.find(&key); known {
+		return
+	}
+	fd, err := l.reopenFlowSocket(server)
+	if err != 0 {
+		return
+	}
+	c, took := l.adoptFlow(&r.FlowRecord, ln, fd)
+	if !took {
+		closeFD(fd)
+	}
+	if c == nil {
+		return
+	}
+	offer := &flowOffer{loop: l, index: c.index, fd: fd, flow: r, record: record}
+	l.continueFlow(c, offer)
+	if l.engine.flowOffers.add(key, offer) {
+		l.flows.at(c.index).survival.offer = offer
+	}
+	c.frontend.survival.inherited.Add(1)
+}
+
+// continueFlow sets up a flow that was published by another node or loop.
+func (l *loop) continueFlow(c *conn, from *flowOffer) {
+	if a := l.accessInfos.at(c.index); a != nil && !from.flow.Began.IsZero() {
+		a.start = l.now.Add(min(from.flow.Began.Sub(l.now), 0))
+	}
+	l.publishFlow(c, from.record)
+}
+
+// reopenFlowSocket returns a socket with the addresses and ports of a flow. This machine need not
+// have the local address yet; IPv4 connects from such an address only a transparent socket.
+func (l *loop) reopenFlowSocket(f inet.Flow) (int32, errno) {
+	family := addressFamily(f.Local)
+	fd, err := newUDPSocket(family)
+	if err != 0 {
+		return -1, err
+	}
+	level, option := transparentOption(family)
+	setFlag(fd, level, option, true) // without the privilege, bind or connect may still succeed
+	setFlag(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, true)
+	if err = l.bindTo(fd, family, f.Local); err == 0 {
+		l.setAddr(f.Remote)
+		err = connect(fd, &l.addr)
+	}
+	if err != 0 {
+		closeFD(fd)
+		return -1, err
+	}
+	return fd, 0
+}
+
+// flowOffers are the inherited flows that may be in the wrong loop. Which loop gets a client's
+// datagrams depends on a hash that differs between machines, and shows only with the first of them.
+// Until then any loop can pass on what the server sends.
+type flowOffers struct {
+	count atomic.Int64
+
+	mu  sync.Mutex
+	all map[flowKey]*flowOffer
+}
+
+// flowOffer is an inherited flow as another loop needs it.
+type flowOffer struct {
+	loop   *loop
+	index  int32 // in that loop's slab
+	fd     int32 // open while the offer is in flowOffers
+	flow   survivingFlow
+	record SurvivalRecord
+}
+
+// closeOriginal ends the flow in the loop that has offered it, unless it has ended already.
+func (o *flowOffer) closeOriginal(l *loop) {
+	if c := l.conns.at(o.index); l.isPublished(c) && l.flows.at(o.index).survival.offer == o {
+		l.close(c)
+	}
+}
+
+// add reports false if the client has such a flow already.
+func (o *flowOffers) add(key flowKey, offer *flowOffer) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.all[key] != nil {
+		return false
+	}
+	if o.all == nil {
+		o.all = map[flowKey]*flowOffer{}
+	}
+	o.all[key] = offer
+	o.count.Add(1)
+	return true
+}
+
+// withdraw reports false if another loop has taken the offer.
+func (o *flowOffers) withdraw(key flowKey, offer *flowOffer) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.all[key] != offer {
+		return false
+	}
+	o.remove(key)
+	return true
+}
+
+// take returns the offer for key with a descriptor of its own for the socket, or nil.
+func (o *flowOffers) take(key flowKey) (_ *flowOffer, fd int32) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	offer := o.all[key]
+	if offer == nil {
+		return nil, -1
+	}
+	dup, err := unix.FcntlInt(uintptr(offer.fd), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, -1
+	}
+	o.remove(key)
+	return offer, int32(dup)
+}
+
+func (o *flowOffers) remove(key flowKey) {
+	if delete(o.all, key); o.count.Add(-1) == 0 {
+		o.all = nil // maps do not shrink
+	}
+}
+
+// claimFlow moves the inherited flow with that key into this loop, if another has it. For a moment
+// both have it, so that no datagram waits or is lost; that may exceed a limit.
+func (l *loop) claimFlow(ln *listener, f *frontend, key *flowKey) (index int32, ok bool) {
+	e := l.engine
+	if e.flowOffers.count.Load() == 0 {
+		return noConn, false
+	}
+	offer, fd := e.flowOffers.take(*key)
+	if offer == nil {
+		return noConn, false
+	}
+	defer offer.loop.post(offer.closeOriginal)
+	var c *conn
+	if v := f.backend.ServerAt(offer.flow.Server, offer.flow.Address); v != nil {
+		f.conns.Add(1)
+		e.flowCount.Add(1)
+		e.forceFiles(filesPerFlow)
+		c = l.placeFlow(&offer.flow.FlowRecord, ln, f, v, fd)
+	} else {
+		closeFD(fd)
+	}
+	if c == nil {
+		e.survival.withdraw(offer.record.Key)
+		return noConn, false
+	}
+	l.continueFlow(c, offer)
+	return c.index, true
+}
