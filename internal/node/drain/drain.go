@@ -93,7 +93,7 @@ type Status struct {
 }
 
 const (
-	// stepTimeout bounds each of the two exchanges with the successor, before and after the move.
+	// stepTimeout bounds the preparation of a move, and a check of a successor.
 	stepTimeout = time.Second
 	// moveTimeout is how long both nodes stay prepared for a move that does not happen.
 	moveTimeout = 5 * time.Second

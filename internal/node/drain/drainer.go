@@ -159,7 +159,7 @@ func (d *Drainer) Begin(ctx context.Context) bool {
 }
 
 func (d *Drainer) begin(ctx context.Context) (left int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.patience())
 	defer cancel()
 	d.cfg.Traffic.SetMode(proxy.Draining)
 	if left, err = d.list.refresh(); err != nil || left == 0 {
@@ -169,7 +169,7 @@ func (d *Drainer) begin(ctx context.Context) (left int, err error) {
 		return 0, fmt.Errorf("%s: %w", d.cfg.name(d.successor), err)
 	}
 	d.grants = grants{Config: d.cfg, holder: d.successor}
-	if err := d.grants.renew(ctx, stepTimeout); err != nil {
+	if err := d.grants.first(ctx); err != nil {
 		return 0, fmt.Errorf("%s: %w", d.cfg.name(d.successor), err)
 	}
 	return left, nil

@@ -14,6 +14,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/base/inet"
+	"pen/internal/base/wait"
 	"pen/internal/node/holder"
 	"pen/internal/node/records"
 	"pen/proxy"
@@ -64,7 +65,7 @@ func newWorld(t testing.TB) *world {
 			Self: n.id, Kernel: n, Traffic: n, Table: n, Report: n, Call: n.call, Role: n.role, Log: slog.New(slog.DiscardHandler),
 			Leader:  func() cluster.ID { return locked(w, func() cluster.ID { return w.holder.id }) },
 			Members: func() []cluster.MemberStatus { return nil }, Unfit: func() error { return nil },
-			Limit: func() time.Duration { return time.Hour }, HeartbeatTimeout: func() time.Duration { return beat },
+			Limit: func() time.Duration { return 2 * time.Minute }, HeartbeatTimeout: func() time.Duration { return beat },
 			ManagementPorts: func() []uint16 { return []uint16{9100} },
 		})
 		w.nodes = append(w.nodes, n)
@@ -96,7 +97,7 @@ func (n *node) call(ctx context.Context, peer cluster.ID, q []byte) ([]byte, err
 		return nil, ctx.Err()
 	}
 	b, err := to.Answer(n.id, q)
-	time.Sleep(locked(n.w, func() time.Duration { return n.w.delay }))
+	wait.Sleep(ctx, locked(n.w, func() time.Duration { return n.w.delay }))
 	return b, err
 }
 
@@ -284,6 +285,18 @@ func TestDrainOutlastsAShortSilenceOnly(t *testing.T) {
 	})
 }
 
+func TestDrainBeginsAfterAShortSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[0], w.nodes[1]
+		a.accept(client(1, 80))
+		w.move(t, a, b, func() {
+			w.do(func() { b.cutOff = true })
+			time.AfterFunc(2*beat, func() { w.do(func() { b.cutOff = false }) })
+		})
+	})
+}
+
 func TestSecondMoveKeepsTheDrain(t *testing.T) {
 	draining(t, func(t *testing.T, w *world, a, b, c *node) {
 		b.accept(client(2, 80))
@@ -331,7 +344,7 @@ func TestDrainEndsInTime(t *testing.T) {
 		event func(*node)
 		left  time.Duration
 	}{
-		"limit":   {func(*node) {}, time.Hour - time.Second},
+		"limit":   {func(*node) {}, 2*time.Minute - time.Second},
 		"stop":    {func(n *node) { n.Shorten(30 * time.Second) }, 30 * time.Second},
 		"command": {(*node).End, 0},
 		"fault":   {func(n *node) { n.Abort(errors.New("a check fails")) }, 0},

@@ -22,13 +22,26 @@ type grants struct {
 	until  time.Time  // when that ends
 }
 
+// first asks until there is a grant or ctx ends. A busy successor may lose its new lease for a moment.
+func (g *grants) first(ctx context.Context) error {
+	for {
+		err := g.renew(ctx)
+		if err == nil || errors.Is(err, errNotForwarded) || !g.pause(ctx) {
+			return err
+		}
+	}
+}
+
+// pause waits until the next request is due, and reports whether ctx has lasted.
+func (g *grants) pause(ctx context.Context) bool { return wait.Sleep(ctx, g.grantTime()/4) }
+
 // run renews the grant until ctx ends, and passes each to allow. It calls lost when the drain can
 // not go on.
 func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func(why error)) {
 	allow(g.until)
 	answered := time.Now()
 	for {
-		switch err := g.renew(ctx, g.HeartbeatTimeout()); {
+		switch err := g.renew(ctx); {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
@@ -40,25 +53,25 @@ func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func
 		case time.Since(answered) > g.patience():
 			lost(errNoGrant)
 		}
-		if !wait.Sleep(ctx, g.grantTime()/4) {
+		if !g.pause(ctx) {
 			return
 		}
 	}
 }
 
-// renew asks for a grant, and waits for each node's reply for at most timeout. During a further
-// move the new leader does not hold the addresses yet, and the last holder still does.
-func (g *grants) renew(ctx context.Context, timeout time.Duration) error {
+// renew asks for a grant. During a further move the new leader does not hold the addresses yet, and
+// the last holder still does.
+func (g *grants) renew(ctx context.Context) error {
 	if leader := g.Leader(); !leader.IsZero() && leader != g.Self && leader != g.holder {
-		if err := g.askFor(ctx, leader, timeout); err == nil || errors.Is(err, errNotForwarded) {
+		if err := g.askFor(ctx, leader); err == nil || errors.Is(err, errNotForwarded) {
 			return err
 		}
 	}
-	return g.askFor(ctx, g.holder, timeout)
+	return g.askFor(ctx, g.holder)
 }
 
-func (g *grants) askFor(ctx context.Context, holder cluster.ID, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (g *grants) askFor(ctx context.Context, holder cluster.ID) error {
+	ctx, cancel := context.WithTimeout(ctx, g.HeartbeatTimeout())
 	defer cancel()
 	asked := time.Now()
 	r, err := g.ask(ctx, holder, request{})
