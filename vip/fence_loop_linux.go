@@ -43,9 +43,16 @@ func (v *VIP) fenceStep() time.Duration {
 	v.covers = v.possibleAddresses()
 	// The guard goes first, so that it knows about everything the kernel is told.
 	v.orderGuard(w, left)
+	silent := w.Hold && !w.Answer && !v.cfg.NoARP
+	if !silent {
+		v.gag.remove()
+	}
 	if v.ensureFence(left, w.Answer) {
 		v.fence.lease = v.fenceTimeout()
 		v.setFence(w, left)
+	}
+	if silent && v.fence != nil {
+		v.gag.put(v.table, v.covers, v.placed())
 	}
 	v.update(func(f *loopState, s *State) { s.Term, f.covered = w.Term, v.covers })
 	v.continueChange()

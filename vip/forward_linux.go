@@ -204,10 +204,11 @@ func (n *drainingNode) update(add, remove []inet.Flow) (added, removed []inet.Fl
 			gone[f] = struct{}{}
 		}
 	}
+	added = make([]inet.Flow, 0, len(add))
 	for _, f := range add {
 		delete(gone, f)
-		if _, has := n.flows[f]; !has {
-			n.flows[f] = struct{}{}
+		before := len(n.flows)
+		if n.flows[f] = struct{}{}; len(n.flows) > before {
 			added = append(added, f)
 		}
 	}
@@ -351,18 +352,16 @@ func (t ownedTable) addGroups(placements []placement, nodes []*drainingNode, s *
 // changeFlows adds (NFT_MSG_NEWSETELEM) flows to the sets of a group, or deletes them, in short
 // transactions.
 func (t ownedTable) changeFlows(kind int, g ruleGroup, flows []inet.Flow) error {
-	type shape struct{ six, hasRemote bool }
-	bySet := map[shape][]inet.Flow{}
-	for _, f := range flows {
-		s := shape{f.Local.Addr().Is6(), f.Remote.IsValid()}
-		bySet[s] = append(bySet[s], f)
-	}
-	for _, all := range bySet {
-		for some := range slices.Chunk(all, elementsPerTransaction) {
-			key := func(b []byte, i int) []byte { return appendFlowKey(b, some[i]) }
-			if err := t.transact(func() { t.changeElements(kind, g.setFor(some[0]), len(some), key) }); err != nil {
-				return err
+	for some := range slices.Chunk(flows, elementsPerTransaction) {
+		err := t.transact(func() {
+			for _, set := range g.listSets() {
+				if slices.ContainsFunc(some, set.holds) {
+					t.changeElements(kind, set.name, set.keysOf(some))
+				}
 			}
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -396,7 +395,7 @@ func (f *forwarder) keepUp() error {
 func (f *forwarder) open(table string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.table.name = table
+	f.table.name, f.table.family = table, unix.NFPROTO_NETDEV
 }
 
 // close ends all forwarding for good.

@@ -135,6 +135,30 @@ func TestDrainingNodeAsksWithoutTheVirtualAddress(t *testing.T) {
 	}
 }
 
+// The process is stopped, so that it cannot repair the fence.
+func TestDrainingNodeStaysSilentAfterAFlush(t *testing.T) {
+	l, a, b := twoNodes(t)
+	all := a.serve().connectAll(drainAddrs)
+	b.forwardTo(a)
+	a.moveTo(b, 2, drainAddrs...)
+	a.signal(syscall.SIGSTOP)
+	a.run("nft", "flush ruleset")
+	heard := l.listen(drainAddrs...)
+	for i, addr := range drainAddrs {
+		a.forgetNeighbours()
+		all[i].mustWork(t)
+		heard.answersAfter(t, b, addr, time.Now().Add(10*time.Millisecond))
+		if claims := slices.Concat(heard.claims(a, addr, false), heard.claims(a, addr, true)); len(claims) > 0 {
+			t.Errorf("the draining node claims %v:\n%x", addr, claims[0].Frame)
+		}
+	}
+	a.signal(syscall.SIGCONT)
+	b.moveTo(a, 3, drainAddrs...)
+	for _, addr := range drainAddrs {
+		heard.answersAfter(t, a, addr, time.Now())
+	}
+}
+
 func TestSecondMoveAndMoveBack(t *testing.T) {
 	l, a, b := twoNodes(t)
 	c := l.host(13)

@@ -3,6 +3,7 @@ package vip
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -175,13 +176,33 @@ func (g ruleGroup) flows(version int) string { return fmt.Sprintf("flows%d_%d", 
 func (g ruleGroup) ports(version int) string { return fmt.Sprintf("ports%d_%d", version, g) }
 func (g ruleGroup) noted(version int) string { return fmt.Sprintf("noted%d_%d", version, g) }
 
-// setFor returns the set that a flow belongs in.
-func (g ruleGroup) setFor(f inet.Flow) string {
-	version := 4 + 2*b2i(f.Local.Addr().Is6())
-	if f.Remote.IsValid() {
-		return g.flows(version)
+// A listSet is a set of flows, or of whole ports, of one family.
+type listSet struct {
+	name           string
+	six, hasRemote bool
+}
+
+func (g ruleGroup) listSets() []listSet {
+	return []listSet{{g.flows(4), false, true}, {g.ports(4), false, false}, {g.flows(6), true, true}, {g.ports(6), true, false}}
+}
+
+func (s listSet) holds(f inet.Flow) bool {
+	return f.Local.Addr().Is6() == s.six && f.Remote.IsValid() == s.hasRemote
+}
+
+// keysOf yields the keys of those flows that belong in the set, each valid until the next.
+func (s listSet) keysOf(flows []inet.Flow) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		var key []byte
+		for _, f := range flows {
+			if !s.holds(f) {
+				continue
+			}
+			if key = appendFlowKey(key[:0], f); !yield(key) {
+				return
+			}
+		}
 	}
-	return g.ports(version)
 }
 
 // addForwardingTable queues the table with its hooks, and an empty classifyChain.
@@ -190,7 +211,7 @@ func (t ownedTable) addForwardingTable(placements []placement) {
 	t.addChain(classifyChain)
 	for _, p := range interfacesOf(placements) {
 		chain := fmt.Sprint("from_", p.index)
-		t.addIngressChain(chain, p.name, ingressPriority)
+		t.addBaseChain(chain, unix.NF_NETDEV_INGRESS, ingressPriority, p.name)
 		for _, f := range ipFamilies {
 			t.addRule(chain, matchMeta(expr.MetaKeyPKTTYPE, []byte{unix.PACKET_HOST}), f.match(), []expr.Any{
 				load(register, expr.PayloadBaseNetworkHeader, f.hopsAt, 1),

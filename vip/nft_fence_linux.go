@@ -32,7 +32,7 @@ type fence struct {
 	lease      time.Duration
 	tick       time.Duration // of the kernel's clock
 	dropPorts  []Port        // see DropPorts
-	placements []placement   // see addRequestRules
+	placements []placement   // see requestRules
 	localOnly  bool          // the kernel lacks what addForwardingRules needs
 
 	conn  *nftables.Conn

@@ -5,9 +5,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
-
-	"pen/internal/host/neigh"
 )
 
 // addTables queues the tables, sets, chains and rules. AddSet errors are ignored: it rejects only
@@ -24,7 +21,6 @@ func (f *fence) addTables(c *nftables.Conn) {
 		_ = c.AddSet(s, nil)
 	}
 	raw := nftables.ChainPriorityRaw
-	const arpOut = 1 // NF_ARP_OUT
 	answers := c.AddChain(&nftables.Chain{Name: "answers", Table: f.arp, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookRef(arpOut), Priority: nftables.ChainPriorityFilter})
 	in := c.AddChain(&nftables.Chain{Name: "in", Table: f.inet, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: raw})
 	out := c.AddChain(&nftables.Chain{Name: "out", Table: f.inet, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: raw})
@@ -33,33 +29,29 @@ func (f *fence) addTables(c *nftables.Conn) {
 		f.addForwardingRules(c)
 	}
 	f.addPortRules(c, in)
-	f.addRequestRules(c, answers, out)
-	network, transport := expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
-	for _, a := range f.addrs {
-		if a.Is4() {
-			f.addDropRule(c, answers, f.answer4, matchBytes(network, arpSender, a.AsSlice()))
-			f.addDropRule(c, in, f.pass4, matchDestination(a))
-			f.addDropRule(c, out, f.pass4, matchSource(a))
-			continue
+	for _, r := range neighbourRules(f.addrs, f.placements) {
+		if r.six {
+			f.addRule(c, out, f.answer6, r.match, r.action)
+		} else {
+			f.addRule(c, answers, f.answer4, r.match, r.action)
 		}
-		// Advertisements name the address as their target, and a solicitation tells
-		// its sender's link layer address too.
-		const targetAt = 8
-		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Advertisement}), matchBytes(transport, targetAt, a.AsSlice()))
-		f.addDropRule(c, out, f.answer6, matchProtocol(unix.IPPROTO_ICMPV6), matchBytes(transport, 0, []byte{neigh.Solicitation}), matchSource(a))
-		f.addDropRule(c, in, f.pass6, matchDestination(a))
-		f.addDropRule(c, out, f.pass6, matchSource(a))
+	}
+	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
+	for _, a := range f.addrs {
+		pass := f.pass4
+		if a.Is6() {
+			pass = f.pass6
+		}
+		f.addRule(c, in, pass, matchDestination(a), drop)
+		f.addRule(c, out, pass, matchSource(a), drop)
 	}
 }
 
-// addDropRule adds the rule: drop what matches all, unless the last thing compared is
-// an element of the set.
-func (f *fence) addDropRule(c *nftables.Conn, chain *nftables.Chain, unless *nftables.Set, matches ...[]expr.Any) {
-	exprs := slices.Concat(matches...)
-	exprs = append(exprs,
-		&expr.Lookup{SourceRegister: register, SetName: unless.Name, SetID: unless.ID, Invert: true},
-		&expr.Verdict{Kind: expr.VerdictDrop})
-	c.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: exprs})
+// addRule adds the rule: apply action to what matches, unless the last thing compared is an element
+// of the set.
+func (f *fence) addRule(c *nftables.Conn, chain *nftables.Chain, unless *nftables.Set, match, action []expr.Any) {
+	closed := []expr.Any{&expr.Lookup{SourceRegister: register, SetName: unless.Name, SetID: unless.ID, Invert: true}}
+	c.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: slices.Concat(match, closed, action)})
 	f.ruleCount++
 }
 

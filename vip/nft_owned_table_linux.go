@@ -2,23 +2,25 @@ package vip
 
 import (
 	"encoding/binary"
+	"iter"
 	"time"
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
 
-// An ownedTable is an nftables table of the netdev family with the owner flag (Linux 5.13): only its
-// socket can change it, `nft flush ruleset` skips it, and it ends with the socket. The nftables
-// package knows neither that flag nor the fwd statement, so the messages are written here. Its
-// methods queue messages, and are called within the socket's transact.
+// An ownedTable is an nftables table with the owner flag (Linux 5.13): only its socket can change it,
+// `nft flush ruleset` skips it, and it ends with the socket. The nftables package knows neither that
+// flag nor the fwd statement, so the messages are written here. Its methods queue messages, and are
+// called within the socket's transact.
 type ownedTable struct {
 	*nftSocket
-	name string
+	name   string
+	family byte
 }
 
 func (t ownedTable) request(kind int, flags uint16, attributes func()) {
-	t.message(unix.NFNL_SUBSYS_NFTABLES<<8|kind, flags, unix.NFPROTO_NETDEV, 0, func() {
+	t.message(unix.NFNL_SUBSYS_NFTABLES<<8|kind, flags, t.family, 0, func() {
 		t.text(unix.NFTA_TABLE_NAME, t.name) // the first attribute of every kind of message
 		attributes()
 	})
@@ -50,15 +52,17 @@ func (t ownedTable) addChain(name string) {
 	t.request(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, func() { t.text(unix.NFTA_CHAIN_NAME, name) })
 }
 
-// addIngressChain adds a chain that sees every packet that arrives on the interface.
-func (t ownedTable) addIngressChain(name, device string, priority uint32) {
+// addBaseChain adds a chain at a hook, which in the netdev family is that of a device.
+func (t ownedTable) addBaseChain(name string, hook, priority uint32, device string) {
 	t.request(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, func() {
 		t.text(unix.NFTA_CHAIN_NAME, name)
 		t.text(unix.NFTA_CHAIN_TYPE, "filter")
 		t.nested(unix.NFTA_CHAIN_HOOK, func() {
-			t.number(unix.NFTA_HOOK_HOOKNUM, unix.NF_NETDEV_INGRESS)
+			t.number(unix.NFTA_HOOK_HOOKNUM, hook)
 			t.number(unix.NFTA_HOOK_PRIORITY, priority)
-			t.text(unix.NFTA_HOOK_DEV, device)
+			if device != "" {
+				t.text(unix.NFTA_HOOK_DEV, device)
+			}
 		})
 	})
 }
@@ -95,7 +99,7 @@ func (t ownedTable) addRuleWith(chain string, parts [][]expr.Any, last func()) {
 		t.nested(unix.NFTA_RULE_EXPRESSIONS, func() {
 			for _, part := range parts {
 				for _, e := range part {
-					b, err := expr.Marshal(unix.NFPROTO_NETDEV, e)
+					b, err := expr.Marshal(t.family, e)
 					if err != nil {
 						panic("our own rule: " + err.Error())
 					}
@@ -148,16 +152,15 @@ func (t ownedTable) deleteSet(name string) {
 	t.request(unix.NFT_MSG_DELSET, 0, func() { t.text(unix.NFTA_SET_NAME, name) })
 }
 
-// changeElements adds (NFT_MSG_NEWSETELEM) or deletes n elements, whose keys appendKey supplies. They
-// must fit an attribute of 64 KiB.
-func (t ownedTable) changeElements(kind int, set string, n int, appendKey func(b []byte, i int) []byte) {
+// changeElements adds (NFT_MSG_NEWSETELEM) or deletes elements. They must fit 64 KiB.
+func (t ownedTable) changeElements(kind int, set string, keys iter.Seq[[]byte]) {
 	t.request(kind, 0, func() {
 		t.text(unix.NFTA_SET_ELEM_LIST_SET, set)
 		t.nested(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() {
-			for i := range n {
+			for key := range keys {
 				t.nested(unix.NFTA_LIST_ELEM, func() {
 					t.nested(unix.NFTA_SET_ELEM_KEY, func() {
-						t.attribute(unix.NFTA_DATA_VALUE, func() { t.b = appendKey(t.b, i) })
+						t.attribute(unix.NFTA_DATA_VALUE, func() { t.b = append(t.b, key...) })
 					})
 				})
 			}

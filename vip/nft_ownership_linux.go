@@ -134,7 +134,7 @@ func listFenceTables() (all []fenceTable) {
 	return all
 }
 
-// droppedBy returns the address of a rule that addDropRule has made for a pass set.
+// droppedBy returns the address of a rule that addRule has made for a pass set.
 func (f *fence) droppedBy(r *nftables.Rule) (netip.Addr, bool) {
 	if len(r.Exprs) < 3 {
 		return netip.Addr{}, false

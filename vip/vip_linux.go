@@ -48,6 +48,7 @@ type VIP struct {
 
 	// Owned by fenceLoop.
 	fence          *fence
+	gag            gag
 	covers         []netip.Addr // the addresses that may be in the kernel, now or next
 	retry          time.Time    // when to retry creating the fence
 	deadline       int64        // the guard's deadline
@@ -258,6 +259,7 @@ func (v *VIP) Run(ctx context.Context) error {
 }
 
 func (v *VIP) endFence() error {
+	v.gag.disconnect()
 	if v.fence == nil {
 		return nil
 	}

@@ -1,0 +1,80 @@
+package vip
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// A gag keeps a draining node from answering for its addresses even if another program deletes the
+// fence. It is a pair of owned tables with the neighbourRules. The zero value has no tables.
+type gag struct {
+	socket *nftSocket // stays open, see forwarder.connect
+	// unsupported: the kernel has rejected the tables. It is not asked again, since each rejection
+	// holds up the fence.
+	unsupported bool
+
+	name       string // of the tables; empty: there are none
+	addrs      []netip.Addr
+	placements []placement
+}
+
+func (g *gag) tables() (arp, ip6 ownedTable) {
+	return ownedTable{g.socket, g.name, unix.NFPROTO_ARP}, ownedTable{g.socket, g.name, unix.NFPROTO_IPV6}
+}
+
+// put creates or updates the tables, beside the fence of that name. If that fails, the fence alone
+// stops the answers.
+func (g *gag) put(fence string, addrs []netip.Addr, placements []placement) {
+	if g.unsupported || g.name != "" && slices.Equal(addrs, g.addrs) && slices.Equal(placements, g.placements) {
+		return
+	}
+	if g.socket == nil {
+		var err error
+		if g.socket, err = openNFTSocket(); err != nil {
+			return
+		}
+	}
+	g.name, g.addrs, g.placements = fence+".draining", addrs, placements
+	const chain = "answers"
+	arp, ip6 := g.tables()
+	err := g.socket.transact(func() {
+		arp.create()
+		arp.addBaseChain(chain, arpOut, 0, "")
+		ip6.create()
+		if slices.ContainsFunc(addrs, netip.Addr.Is6) {
+			ip6.addBaseChain(chain, unix.NF_INET_LOCAL_OUT, 0, "")
+		}
+		for _, r := range neighbourRules(addrs, placements) {
+			if r.six {
+				ip6.addRule(chain, r.match, r.action)
+			} else {
+				arp.addRule(chain, r.match, r.action)
+			}
+		}
+	})
+	if err != nil {
+		g.unsupported = true
+		g.disconnect()
+	}
+}
+
+// remove cannot fail: at worst the tables end with their socket.
+func (g *gag) remove() {
+	if g.name == "" {
+		return
+	}
+	arp, ip6 := g.tables()
+	if g.socket.transact(func() { arp.delete(); ip6.delete() }) != nil {
+		g.disconnect()
+	}
+	g.name = ""
+}
+
+func (g *gag) disconnect() {
+	if g.socket != nil {
+		g.socket.close()
+	}
+	g.socket, g.name = nil, ""
+}
