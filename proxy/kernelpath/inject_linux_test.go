@@ -183,3 +183,16 @@ func TestChallengeResetsOnlyALostConnection(t *testing.T) {
 		kept.exchangeRelayed(1000)
 	})
 }
+
+func TestCloseAcrossATakeover(t *testing.T) {
+	c := newLab(t, false).connect()
+	j := c.promote()
+	must(t, c.peers[Server].CloseWrite())
+	c.await(j, "half closed", func(s Status) bool { return s.Fin[Server] })
+	c.takeOver(j)
+	must(t, c.peers[Client].Close())
+	eventually(t, "the FIN is acknowledged", func() bool { s, _ := c.path.Read(j); return s.Fin[Client] })
+	if status := c.awaitEnd(j, Closed); status.FirstFin != Server {
+		t.Errorf("got %+v", status)
+	}
+}

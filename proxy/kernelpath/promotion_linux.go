@@ -213,7 +213,7 @@ func (m *Promotion) join() (*Joined, Reason) {
 		return nil, Failed
 	case !m.path.leased(m.path.now()):
 		return nil, NoLease
-	case backlog != [2]int{}:
+	case backlog != [2]int{} || m.ends[Client].readable() || m.ends[Server].readable():
 		if reason := cmp.Or(m.enter(Client, stateNarrow), m.enter(Server, stateNarrow)); reason != 0 {
 			return nil, reason
 		}

@@ -30,7 +30,11 @@ func TestUnlikePeers(t *testing.T) {
 		"server without scaling":    func(l *lab) { off("window_scaling", l.server) },
 		"client with a tiny buffer": func(l *lab) { l.dialer.Control = socketOption(unix.SOL_SOCKET, unix.SO_RCVBUF, 4096) },
 		"client with MTU 1280":      func(l *lab) { l.client.run("ip link set eth0 mtu 1280"); l.router.run("ip link set far mtu 1280") },
-		"client with ECN":           func(l *lab) { l.client.sysctl("ipv4/tcp_ecn", "1") },
+		"server with MTU 1400": func(l *lab) {
+			l.server.run("ip link set eth0 mtu 1400")
+			l.node.run("ip", "route change default via 10.9.0.1 advmss 1360", "route change default via fd00:9::1 advmss 1340")
+		},
+		"client with ECN": func(l *lab) { l.client.sysctl("ipv4/tcp_ecn", "1") },
 		"server with a TTL of 1": func(l *lab) {
 			l.server.sysctl("ipv4/ip_default_ttl", "1")
 			l.server.sysctl("ipv6/conf/eth0/hop_limit", "1")
@@ -216,4 +220,23 @@ func TestPromotionRacesWithSmallWrites(t *testing.T) {
 		must(t, errors.Join(<-done, <-done))
 		l.path.Remove(j)
 	}
+}
+
+func TestBytesBehindAnUrgentOneAreNotLost(t *testing.T) {
+	c := newLab(t, false).connect()
+	client := &socket{fd: duplicate(t, c.peers[Client])}
+	defer unix.Close(client.fd)
+	must(t, unix.Send(client.fd, []byte("!"), unix.MSG_OOB))
+	_, err := io.Copy(c.peers[Client], stream(Client, 100))
+	must(t, err)
+	eventually(t, "all is acknowledged", func() bool { return client.queued(unix.SIOCOUTQ) == 0 })
+	m := c.promotion()
+	if out := c.step(m, time.Now()); out.Reason != Backlog {
+		t.Fatalf("got %+v", out)
+	}
+	if out := c.finish(m); out.Joined == nil {
+		t.Fatalf("got %+v", out)
+	}
+	c.closeSockets()
+	must(t, c.receive(Client, 100))
 }

@@ -69,6 +69,12 @@ func (s *socket) queued(queue uint) int {
 	return int(n)
 }
 
+// readable reports whether a read would return data. SIOCINQ counts only up to an urgent byte.
+func (s *socket) readable() bool {
+	n, _, _ := unix.Recvfrom(s.fd, make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
+	return n > 0
+}
+
 func (s *socket) info() *unix.TCPInfo {
 	info, err := unix.GetsockoptTCPInfo(s.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 	if s.check(err); err != nil {

@@ -89,6 +89,10 @@ func (p *Path) status(j *Joined, entries *[2]entry) (status Status) {
 	switch {
 	case client.End == endClosed || server.End == endClosed:
 		status.End = Closed
+	case closedSecond(client, server):
+		status.End, status.Fin, status.FirstFin = Closed, [2]bool{true, true}, Server
+	case closedSecond(server, client):
+		status.End, status.Fin, status.FirstFin = Closed, [2]bool{true, true}, Client
 	case client.End == endReset:
 		status.End = ResetByClient
 	case server.End == endReset:
@@ -97,4 +101,10 @@ func (p *Path) status(j *Joined, entries *[2]entry) (status Status) {
 		status.End = Aborted
 	}
 	return status
+}
+
+// closedSecond reports whether e's peer has finished a connection that the other had half-closed on an
+// earlier node. All that this node has seen of it is one FIN, and the reset that answered a probe.
+func closedSecond(e, other *entry) bool {
+	return e.End == endReset && e.Traits&traitInherited != 0 && e.finAcknowledged(other) && other.Payload == 0
 }
