@@ -14,6 +14,9 @@ const (
 	// The pause after a failure doubles between these.
 	retryFirst = 20 * time.Millisecond
 	retryMax   = time.Second
+	// redialMax is the longest pause while the peer cannot be reached. A node that has restarted cannot
+	// take over until it has the table, and a connect costs little.
+	redialMax = 200 * time.Millisecond
 	// applyTime is how long a receiver may take for each record, beyond silenceLimit.
 	applyTime = 100 * time.Microsecond
 )
@@ -28,10 +31,11 @@ type feed struct {
 	urgent  wait.Signal // somebody waits; it also cuts a pause short
 
 	// Owned by run.
-	stream   *stream // nil: not connected
-	unwatch  func() bool
-	closings uint64 // the table's, when the stream's first update was taken
-	used     bool   // an update was sent on the stream
+	stream      *stream // nil: not connected
+	unwatch     func() bool
+	closings    uint64 // the table's, when the stream's first update was taken
+	unreachable bool   // the last dial has failed
+	used        bool   // an update was sent on the stream
 
 	// Guarded by the table's mutex.
 	changes         map[string]struct{} // keys to send; nil: the whole table
@@ -54,6 +58,9 @@ func (f *feed) run(ctx context.Context) {
 		case !goesOn:
 			return
 		case err != nil:
+			if f.unreachable {
+				pause = min(pause, redialMax)
+			}
 			f.pause(ctx, pause)
 			pause = min(2*pause, retryMax)
 			continue
@@ -129,7 +136,7 @@ func (f *feed) attempt(ctx context.Context) (goesOn bool, err error) {
 // on a stream that the peer takes for the newer one.
 func (f *feed) connect(ctx context.Context) error {
 	c, err := f.table.cluster.DialRecords(ctx, f.peer)
-	if err != nil {
+	if f.unreachable = err != nil; f.unreachable {
 		return err
 	}
 	f.stream = newStream(c)

@@ -29,6 +29,7 @@ type network struct {
 	errs   map[cluster.ID]error // what RecordPeers says of a node
 	conns  []net.Conn
 	dialed int
+	down   bool // dials fail, although the nodes count as alive
 }
 
 type node struct {
@@ -61,6 +62,9 @@ func (n *node) DialRecords(_ context.Context, to cluster.ID) (net.Conn, error) {
 	defer n.net.mu.Unlock()
 	if err := n.net.errs[to]; err != nil {
 		return nil, err
+	}
+	if n.net.down {
+		return nil, net.ErrClosed
 	}
 	ours, theirs := net.Pipe()
 	n.net.conns, n.net.dialed = append(n.net.conns, ours), n.net.dialed+1
@@ -243,6 +247,22 @@ func TestBrokenStreamStartsOver(t *testing.T) {
 		table.Put("one", nil)
 		time.Sleep(time.Second)
 		b.wantCalls(t, "ended false", "replace +1 -0")
+	})
+}
+
+func TestRestartedPeerGetsTheTableSoon(t *testing.T) {
+	withPair(t, func(t *testing.T, w *network, a, b *node) {
+		setDown := func(down bool) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.down = down
+		}
+		setDown(true)
+		a.Table(Draining).Open()
+		time.Sleep(1300 * time.Millisecond)
+		setDown(false)
+		time.Sleep(redialMax)
+		b.wantCalls(t, "replace +0 -0")
 	})
 }
 
