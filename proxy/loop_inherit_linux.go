@@ -8,40 +8,56 @@ import (
 	"pen/state"
 )
 
+// maxAwaitedAdoptions is the most connections for which a takeover waits until the loops have
+// counted them, at 3 µs each. The kernel relays them meanwhile, and no loop accepts a client before
+// it has counted its share.
+const maxAwaitedAdoptions = 4096
+
 // inherit takes over the mirrored records.
 func (e *engine) inherit(services map[string]*frontend) {
-	loops := e.runningLoops()
-	if len(loops) == 0 || e.survival.peers == nil {
+	loops := len(e.runningLoops())
+	if loops == 0 || e.survival.peers == nil {
 		return
 	}
 	promoted, others := e.survival.takeMirrored()
 	e.survival.paused.Store(false)
-	if len(promoted) > 0 {
-		e.survival.path.Load().Inherit()
-	}
-	shares := make([][]*promotedEntry, len(loops))
-	for i, entry := range promoted {
-		if services[entry.service] != nil {
-			shares[i%len(loops)] = append(shares[i%len(loops)], entry)
-		} else { // its service has been removed, so no limit or timeout could apply to it
-			e.survival.ended(entry, time.Now(), true)
-		}
-	}
-	e.onAllLoops(func(l *loop) {
-		share := shares[l.index]
-		spread := ticks(max(readEvery/2, time.Duration(len(share))*readGap))
-		for i, entry := range share {
-			l.adoptPromoted(services[entry.service], entry, l.tick+ticks(readEvery/2)+tick(i)%spread)
-		}
-	})
-	var lost []inet.Flow
 	e.inheritFlows(others[kindFlow])
+	var lost []inet.Flow
 	for _, r := range others[kindUnprotected] {
 		if flow, err := inet.ParseFlow(r.Key[1:]); err == nil {
 			lost = append(lost, flow)
 		}
 	}
 	e.unprotected.inherit(&e.survival, lost)
+	if len(promoted) > 0 {
+		e.inheritPromoted(promoted, services, loops) // last, since it may keep the loops busy
+	}
+}
+
+// inheritPromoted publishes the connections, and shares them out among the loops.
+func (e *engine) inheritPromoted(promoted []*promotedEntry, services map[string]*frontend, loops int) {
+	e.survival.path.Load().Inherit()
+	shares := make([][]*promotedEntry, loops)
+	for i, entry := range promoted {
+		if services[entry.service] != nil {
+			e.survival.publish(entry.Key, entry.Value)
+			shares[i%loops] = append(shares[i%loops], entry)
+		} else { // its service has been removed, so no limit or timeout could apply to it
+			e.survival.ended(entry, time.Now(), true)
+		}
+	}
+	var late <-chan time.Time
+	if len(promoted) > maxAwaitedAdoptions {
+		late = time.After(0)
+	}
+	callLoopsUntil(e, late, func(l *loop) struct{} {
+		share := shares[l.index]
+		spread := ticks(max(readEvery/2, time.Duration(len(share))*readGap))
+		for i, entry := range share {
+			l.adoptPromoted(services[entry.service], entry, l.tick+ticks(readEvery/2)+tick(i)%spread)
+		}
+		return struct{}{}
+	})
 }
 
 // adoptPromoted gives a promoted connection from another node its place in the loop. It is counted

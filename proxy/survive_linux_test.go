@@ -365,6 +365,9 @@ func TestPromotedConnectionCountsTowardsLimits(t *testing.T) {
 }
 
 func TestTrafficKeepsAPromotedConnectionFromIdling(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	onBothNodes(t, echo, func(t *testing.T, n *survivor, c duplex) {
 		n.set(state.OptIdle, state.Int(2))
@@ -461,6 +464,9 @@ func TestInheritingBeyondTheConfiguration(t *testing.T) {
 }
 
 func TestHeirResetsTheConnectionsOfARemovedService(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	inSurvivalLab(t, echo, func(lab *survivalLab) {
 		first, heir := lab.holder(), lab.node()
 		c := first.promoted()
@@ -669,6 +675,9 @@ func TestPromotionBehindAProxyAndARoute(t *testing.T) {
 }
 
 func TestPromotedConnectionWaitsForTheServersFirstByte(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	speak := make(chan struct{})
 	inSurvivalLab(t, func(c duplex) { <-speak; echo(c) }, func(lab *survivalLab) {
 		n := lab.holder()
@@ -720,6 +729,7 @@ func BenchmarkInherit(b *testing.B) {
 	for b.Loop() {
 		s.Inherit()
 		b.StopTimer()
+		s.holds("", conns)
 		began = time.Now()
 		s.SetMode(Standby)
 		b.ReportMetric(float64(time.Since(began).Milliseconds()), "ms/leave")

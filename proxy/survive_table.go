@@ -35,7 +35,7 @@ type survivalTable struct {
 // promotedEntry is a promoted connection that is installed in this node's kernel.
 type promotedEntry struct {
 	promotedRecord
-	value []byte // encoded
+	SurvivalRecord // the same, encoded
 
 	// Used by the loop that carries it.
 	counted [2]uint64 // of kernelpath.Status.Bytes, what the counters have
@@ -171,9 +171,9 @@ func (s *survivalTable) mirrorPut(records []SurvivalRecord) (err error) {
 			continue
 		case old == nil:
 		case old.state == entryCarried:
-			old.disowned = !bytes.Equal(old.value, r.Value)
+			old.disowned = !bytes.Equal(old.Value, r.Value)
 			continue
-		case old.state == entryMirrored && bytes.Equal(old.value, r.Value):
+		case old.state == entryMirrored && bytes.Equal(old.Value, r.Value):
 			continue
 		default:
 			s.remove(old)
@@ -186,8 +186,8 @@ func (s *survivalTable) mirrorPut(records []SurvivalRecord) (err error) {
 			err = bad
 			continue
 		}
-		e := &promotedEntry{promotedRecord: record, value: r.Value}
-		s.insert(r.Key, e)
+		e := &promotedEntry{promotedRecord: record, SurvivalRecord: r}
+		s.insert(e)
 		added = append(added, e)
 	}
 	if added = slices.DeleteFunc(added, (*promotedEntry).isRemoved); len(added) == 0 {
@@ -211,8 +211,8 @@ func joinedOf(entries []*promotedEntry) []*kernelpath.Joined {
 }
 
 // insert adds an entry whose key is free, and takes its source port. The caller holds mu.
-func (s *survivalTable) insert(key string, e *promotedEntry) {
-	s.promoted[key] = e
+func (s *survivalTable) insert(e *promotedEntry) {
+	s.promoted[e.Key] = e
 	s.ports.Hold(e.joined.Flow(kernelpath.Server))
 	if e.state == entryMirrored {
 		s.nMirrored++
@@ -239,7 +239,7 @@ func (s *survivalTable) remove(entries ...*promotedEntry) {
 	for _, e := range entries {
 		if !e.isRemoved() {
 			s.setState(e, entryRemoved)
-			delete(s.promoted, e.key())
+			delete(s.promoted, e.Key)
 			s.ports.Release(e.joined.Flow(kernelpath.Server))
 		}
 	}
@@ -247,14 +247,14 @@ func (s *survivalTable) remove(entries ...*promotedEntry) {
 
 // carry adds a connection that this node has just promoted, and publishes it.
 func (s *survivalTable) carry(r *promotedRecord, at carrier) *promotedEntry {
-	key, e := r.key(), &promotedEntry{promotedRecord: *r, value: r.encode(), state: entryCarried, carrier: at}
+	e := &promotedEntry{promotedRecord: *r, SurvivalRecord: SurvivalRecord{r.key(), r.encode()}, state: entryCarried, carrier: at}
 	s.mu.Lock()
-	if old := s.promoted[key]; old != nil {
+	if old := s.promoted[e.Key]; old != nil {
 		s.remove(old) // the client has reused its port; a loop that has old finds it gone
 	}
-	s.insert(key, e)
+	s.insert(e)
 	s.mu.Unlock()
-	s.publish(key, e.value)
+	s.publish(e.Key, e.Value)
 	s.peers.ForgetFlows(e.flows())
 	return e
 }
@@ -278,12 +278,11 @@ func (s *survivalTable) takeMirrored() (promoted []*promotedEntry, others map[re
 	return promoted, others
 }
 
-// adopted notes where a connection from takeMirrored is, and publishes it.
+// adopted notes where a connection from takeMirrored is.
 func (s *survivalTable) adopted(e *promotedEntry, at carrier) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	e.carrier = at
-	s.mu.Unlock()
-	s.publish(e.key(), e.value)
 }
 
 // carrierOf returns where the connection of a client's flow is, if a loop has it.
@@ -319,7 +318,7 @@ func (s *survivalTable) ended(e *promotedEntry, now time.Time, aborted bool) {
 	s.setState(e, entryLingering)
 	e.endedAt, e.aborted = now, aborted
 	s.lingering = append(s.lingering, e)
-	s.withdraw(e.key()) // under mu, so that it cannot overtake the record of a newer connection
+	s.withdraw(e.Key) // under mu, so that it cannot overtake the record of a newer connection
 }
 
 // repeatResets resets the lingering connections again that this node has ended. An idle peer would
