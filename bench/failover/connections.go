@@ -260,8 +260,8 @@ func (s *stage) startVisitors() (stop func() (arrivals, http1, http2 streams.Rep
 func (s *stage) repair(ctx context.Context, n *lab.Node, set *streams.Set, intact bool) error {
 	if !s.survive {
 		set.Drop(s.size())
-	} else if set.Drop(s.size() / 10); intact {
-		// They come of age while the node starts.
+	} else if set.Drop(s.size() / 10); intact && s.nodes != 2 {
+		// They come of age while the node starts. The survivor of a pair has no standby to protect them.
 		early, cancel := context.WithTimeout(ctx, setupTime)
 		defer cancel()
 		if err := set.Reopen(early); err != nil {
@@ -269,7 +269,7 @@ func (s *stage) repair(ctx context.Context, n *lab.Node, set *streams.Set, intac
 		}
 	}
 	if s.undo != nil {
-		if err := s.undo(n); err != nil {
+		if err := s.undo(s, n); err != nil {
 			return err
 		}
 	}

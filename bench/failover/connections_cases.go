@@ -30,7 +30,7 @@ type scenario struct {
 	requests int // clients of each HTTP version, beside load
 
 	do   func(ctx context.Context, s *stage, holder *lab.Node) error
-	undo func(*lab.Node) error // before the node's programs are started again; may be nil
+	undo func(*stage, *lab.Node) error // before the node's programs are started again; may be nil
 }
 
 // service is a port of the virtual address.
@@ -148,12 +148,10 @@ func moves(times int) func(context.Context, *stage, *lab.Node) error {
 	}
 }
 
-// awaitExit waits until a node that drains has no processes left.
-func awaitExit(n *lab.Node) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	if err := wait.Until(ctx, 20*time.Millisecond, func() bool { return len(n.Pids()) == 0 }); err != nil {
-		return fmt.Errorf("%s does not exit after its last connection: %w", n.Name, err)
+// awaitExit waits for a node that drains after SIGTERM, and has no connection left.
+func awaitExit(s *stage, n *lab.Node) error {
+	if _, ended := s.programs.proxy(n).Wait(20 * time.Second); !ended {
+		return fmt.Errorf("%s does not exit after its last connection", n.Name)
 	}
 	return nil
 }
@@ -179,12 +177,13 @@ func surviveScenarios() (all []scenario) {
 				continue
 			}
 			c := network
-			c.name, c.survive, c.undo = f.Name+network.name, true, f.undo
+			c.name, c.survive = f.Name+network.name, true
 			if c.what == "" {
 				c.what = f.What
 			}
 			c.services, c.load = []service{plainService, opaqueService}, load
 			c.do = func(_ context.Context, s *stage, n *lab.Node) error { return f.do(s.programs, n) }
+			c.undo = func(_ *stage, n *lab.Node) error { return f.undo(n) }
 			all = append(all, c)
 		}
 	}

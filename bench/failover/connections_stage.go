@@ -142,7 +142,7 @@ func onStage(ctx context.Context, c scenario, k contender, f func(*stage) error)
 			err = f(s)
 		}
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil {
 		err = fmt.Errorf("%w\n%s", err, s.logs())
 	}
 	return err
