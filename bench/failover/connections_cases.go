@@ -18,7 +18,7 @@ import (
 type scenario struct {
 	name, what string
 	survive    bool // it belongs to -survive, and its services have that keyword
-	minor      bool // it gets a quarter of the rounds
+	oneIn      int  // of the rounds that were asked for it gets one in so many; 0: all
 	penOnly    bool
 
 	nodes    int           // 0: 3
@@ -45,13 +45,13 @@ type service struct {
 func (s service) addr() string { return netip.AddrPortFrom(lab.VIP, uint16(s.port)).String() }
 
 var (
-	plainService  = service{name: "plain", port: 7000, to: streams.PlainPort, connMax: 3000}
-	tlsService    = service{name: "tls", port: 7001, to: streams.PlainPort, connMax: 1000, tls: true}
-	webService    = service{name: "web", port: 7002, to: streams.WebPort, connMax: 1000, parse: true}
-	httpsService  = service{name: "https", port: 7003, to: streams.WebPort, connMax: 1000, tls: true, parse: true}
-	opaqueService = service{name: "opaque", port: 7004, to: streams.TLSPort, connMax: 1000}
+	plainService  = service{name: "plain", port: 800, to: streams.PlainPort, connMax: 3000}
+	tlsService    = service{name: "tls", port: 801, to: streams.PlainPort, connMax: 1000, tls: true}
+	webService    = service{name: "web", port: 802, to: streams.WebPort, connMax: 1000, parse: true}
+	httpsService  = service{name: "https", port: 803, to: streams.WebPort, connMax: 1000, tls: true, parse: true}
+	opaqueService = service{name: "opaque", port: 804, to: streams.TLSPort, connMax: 1000}
 	// crowdService is as large as a limit of 20,000 open files allows.
-	crowdService = service{name: "crowd", port: 7000, to: streams.PlainPort, connMax: 9400}
+	crowdService = service{name: "crowd", port: 800, to: streams.PlainPort, connMax: 9400}
 )
 
 // size is the number of long connections.
@@ -65,13 +65,11 @@ func (c scenario) size() (n int) {
 // rounds is how many a contender gets when so many were asked for. A peer loses every connection
 // in every round, which a few show.
 func (c scenario) rounds(asked int, pen bool) int {
-	switch {
-	case !pen:
-		return (asked + 9) / 10
-	case c.minor:
-		return (asked + 3) / 4
+	oneIn := max(c.oneIn, 1)
+	if !pen {
+		oneIn = 10
 	}
-	return asked
+	return (asked + oneIn - 1) / oneIn
 }
 
 func moveScenarios() []scenario {
@@ -93,26 +91,26 @@ func moveScenarios() []scenario {
 	none, one, three, stop, many := base, base, base, base, base
 
 	none.name, none.what = "no move", "nothing: the stalls of the load alone"
-	none.minor, none.penOnly, none.do = true, true, moves(0)
+	none.oneIn, none.penOnly, none.do = 4, true, moves(0)
 
 	one.name, one.what = "move", "`cluster transfer`; SIGTERM to keepalived, while haproxy goes on"
 	one.do = moves(1)
 
 	three.name, three.what = "three moves", "`cluster transfer` three times, 300 ms apart"
-	three.minor, three.penOnly, three.do = true, true, moves(3)
+	three.oneIn, three.penOnly, three.do = 4, true, moves(3)
 
 	stop.name, stop.what = "stop", "SIGTERM, with `drain_timeout 30`"
-	stop.minor, stop.penOnly = true, true
+	stop.oneIn, stop.penOnly = 4, true
 	stop.do = func(_ context.Context, s *stage, n *lab.Node) error { return s.programs.retire(n) }
 	stop.undo = awaitExit
 
 	many.name, many.what = "move, 9,000", "a move with 9,000 plain connections, 50 of them busy"
-	many.minor, many.do = true, moves(1)
+	many.oneIn, many.do = 4, moves(1)
 	many.services, many.load = []service{crowdService}, crowdLoad()
 
 	upgrade := scenario{
 		name: "upgrade", what: "`upgrade` on all three nodes at once; on one node after the other, a seamless reload of haproxy and a restart of keepalived",
-		minor: true, services: []service{httpsService}, requests: 16,
+		oneIn: 10, services: []service{httpsService}, requests: 16,
 		do: func(ctx context.Context, s *stage, _ *lab.Node) error { return s.programs.upgrade(ctx) },
 	}
 	return []scenario{none, one, three, stop, many, upgrade}
@@ -170,7 +168,7 @@ func surviveScenarios() (all []scenario) {
 		{},
 		{name: ", loss", what: "the links of clients and servers lose 0.5 % of the frames, each way", loss: 5},
 		{name: ", delay", what: "the clients are 10 ms away, each way", delay: 10 * time.Millisecond},
-		{name: ", pair", what: "two nodes", nodes: 2, minor: true},
+		{name: ", pair", what: "two nodes", nodes: 2, oneIn: 4},
 	} {
 		for _, f := range faults() {
 			if !slices.Contains(plainFaults, f.Name) {
