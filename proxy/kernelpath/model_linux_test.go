@@ -294,6 +294,12 @@ func TestWhatIsBelieved(t *testing.T) {
 		"retransmission": {
 			[]packet{data, data, {Server, flagACK, 0, 100, 0}}, Status{Bytes: [2]uint64{100, 0}, Total: [2]uint64{100, 0}},
 		},
+		"reordered acknowledgements": {
+			[]packet{data, {Server, flagACK, 0, 100, 0}, {Server, flagACK, 0, 50, 0}}, Status{Bytes: [2]uint64{100, 0}, Total: [2]uint64{100, 0}},
+		},
+		"forged acknowledgement": {
+			[]packet{data, {Server, flagACK, 0, 1 << 20, 0}, {Server, flagACK, 0, 50, 0}}, Status{Bytes: [2]uint64{50, 0}, Total: [2]uint64{50, 0}},
+		},
 		"SYN": {[]packet{{Client, flagSYN, 5000, 0, 0}}, Status{}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -64,7 +64,12 @@ func TestUnlikePeers(t *testing.T) {
 				j := c.promote()
 				must(t, errors.Join(<-up, <-down))
 				carried := [2]uint64{first - c.read[Client], first - c.read[Server]}
-				l.await(j, "every byte is counted once", func(s Status) bool { return s.Bytes == carried })
+				l.await(j, "every byte is counted once", func(s Status) bool {
+					if s.Idle > time.Second { // the last acknowledgement was overtaken by much
+						must(t, errors.Join(l.path.Probe(j, Client), l.path.Probe(j, Server)))
+					}
+					return s.Bytes == carried
+				})
 
 				up, down = c.send(Client, second), c.send(Server, second)
 				l.takeOver(j)

@@ -278,6 +278,15 @@ INLINE void report(struct key *key, struct entry *e)
 	bpf_ringbuf_output(&pen_ended, e->traits & CLIENT ? key : &e->other, sizeof *key, 0);
 }
 
+// overtaken reports whether an acknowledgement is older than the one noted, and that one is credible.
+INLINE int overtaken(struct entry *e, __u32 ack)
+{
+	if ((__s32)(ack - (__u32)e->ack) >= 0)
+		return 0;
+	struct entry *other = bpf_map_lookup_elem(&pen_peers, &e->other);
+	return other && near((__u32)e->ack + e->ack_offset, other->next_seq, SLACK);
+}
+
 // note records what a peer has sent.
 INLINE void note(struct entry *e, const struct tcp *t, __u32 payload, __u64 now, __u64 since)
 {
@@ -288,10 +297,12 @@ INLINE void note(struct entry *e, const struct tcp *t, __u32 payload, __u64 now,
 			e->payload_at = now;
 	}
 	e->next_seq = next_seq;
-	// The first packet here may follow gigabytes that other nodes have carried.
-	__u32 back = e->heard_at > since ? 1u << 31 : 1u << 24;
-	__u64 ack = e->ack;
-	e->ack = ack + (__u32)(bpf_ntohl(t->ack) - (__u32)ack + back) - back;
+	__u32 ack = bpf_ntohl(t->ack);
+	__u64 last = e->ack;
+	if (e->heard_at <= since) // other nodes may have carried gigabytes: only a short step is one back
+		e->ack = last + (__u32)(ack - (__u32)last + (1 << 24)) - (1 << 24);
+	else if (!overtaken(e, ack))
+		e->ack = last + (__s32)(ack - (__u32)last);
 	e->window = (__u32)bpf_ntohs(t->window) << (e->scale_in & 15);
 	e->last_flags = t->flags;
 	e->heard_at = now;
