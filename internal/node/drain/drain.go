@@ -93,11 +93,23 @@ type Status struct {
 }
 
 const (
-	// stepTimeout bounds the preparation of a move, and a check of a successor.
+	// stepTimeout bounds a check of a successor, and the preparation of a move without connections.
 	stepTimeout = time.Second
+	// flowTime is what each connection adds to that: ten times what it takes on a quiet machine.
+	flowTime = 150 * time.Microsecond
 	// moveTimeout is how long both nodes stay prepared for a move that does not happen.
 	moveTimeout = 5 * time.Second
 )
+
+// prepareTime is how long the preparation of a move with so many connections may take. The holder
+// serves meanwhile. If ctx has a deadline, time is left for the move itself.
+func prepareTime(ctx context.Context, connections int) time.Duration {
+	most := moveTimeout - stepTimeout
+	if end, ok := ctx.Deadline(); ok {
+		most = min(most, time.Until(end)-stepTimeout/2)
+	}
+	return max(stepTimeout, min(most, stepTimeout+time.Duration(connections)*flowTime))
+}
 
 // grantTime is how long a grant lasts, from the moment at which it was asked for.
 func (c *Config) grantTime() time.Duration { return c.HeartbeatTimeout() / 2 }

@@ -70,7 +70,7 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
 	if d.cfg.Kernel == nil || !d.cfg.Role().Holds() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, prepareTime(ctx, d.cfg.Traffic.ConnsLeft()+int(d.forwarder.flows.Load())))
 	defer cancel()
 	d.steps.Lock()
 	defer d.steps.Unlock()

@@ -50,6 +50,7 @@ type node struct {
 
 	// Guarded by the world's mu:
 	sockets   []vip.Socket
+	conns     int // as the proxy counts them
 	forwarded map[string]map[inet.Flow]bool
 	settling  string
 	mode      proxy.Mode
@@ -97,7 +98,9 @@ func (n *node) call(ctx context.Context, peer cluster.ID, q []byte) ([]byte, err
 		return nil, ctx.Err()
 	}
 	b, err := to.Answer(n.id, q)
-	wait.Sleep(ctx, locked(n.w, func() time.Duration { return n.w.delay }))
+	if !wait.Sleep(ctx, locked(n.w, func() time.Duration { return n.w.delay })) {
+		return nil, ctx.Err()
+	}
 	return b, err
 }
 
@@ -158,7 +161,7 @@ func (*node) Endpoints() ([]vip.Endpoint, error)                 { return []vip.
 func (*node) CanForwardTo(context.Context, []vip.Endpoint) error { return nil }
 func (*node) BeginMove()                                         {}
 func (*node) EndMove()                                           {}
-func (*node) ConnsLeft() int                                     { return 0 }
+func (n *node) ConnsLeft() int                                   { return locked(n.w, func() int { return n.conns }) }
 func (*node) Flows() []inet.Flow                                 { return nil }
 func (*node) ListeningPorts() []inet.Flow                        { return []inet.Flow{listener(80).Flow} }
 func (*node) Usage() []byte                                      { return nil }
@@ -374,6 +377,33 @@ func TestMoveThatDoesNotHappen(t *testing.T) {
 			t.Errorf("the preparation stands, and %v is forwarded", got)
 		}
 	})
+}
+
+func TestManyConnectionsGetMoreTimeForTheirList(t *testing.T) {
+	const installing = 1400 * time.Millisecond
+	for _, c := range []struct {
+		conns          int
+		deadline, took time.Duration
+		kept           bool
+	}{
+		{1, time.Minute, stepTimeout + flowTime, false},
+		{100_000, time.Minute, installing, true},
+		{100_000, 1800 * time.Millisecond, 1300 * time.Millisecond, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			a, b := w.nodes[0], w.nodes[1]
+			a.accept(client(1, 80))
+			w.do(func() { a.conns, w.delay = c.conns, installing })
+			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
+			defer cancel()
+			began := time.Now()
+			a.Prepare(ctx, b.id)
+			if took, kept := time.Since(began), a.successor == b.id; took != c.took || kept != c.kept {
+				t.Errorf("%+v: took %v, kept %t", c, took, kept)
+			}
+		})
+	}
 }
 
 func TestWhatKeepsADrainGoing(t *testing.T) {
