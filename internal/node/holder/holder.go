@@ -60,6 +60,7 @@ type Holder struct {
 	OnEvent func(e Event, term uint64)
 
 	released uint64 // the last term whose release was announced
+	kept     uint64 // the term whose connections were kept for a regained lease; zero: none
 }
 
 // Run goes from term to term until ctx ends. The last term has then been undone.
@@ -84,6 +85,10 @@ func (v *Holder) awaitTerm(ctx context.Context, silent func(AnnouncerState) bool
 		l := v.Lease()
 		if l.Valid && l.CaughtUp && v.Eligible() {
 			return l.Term, true
+		}
+		if v.kept != 0 && v.NewLeader(v.kept) { // it has passed the regained lease on
+			v.kept = 0
+			v.Traffic.SetMode(proxy.Standby)
 		}
 		// A leader without the addresses has nothing to stop, so its transfer need not wait for the
 		// lease to expire.
@@ -116,6 +121,7 @@ const (
 // runTerm is one term of holding the addresses. It returns the term in which that ended, and
 // whether a drain has begun.
 func (v *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains bool) {
+	v.kept = 0
 	if v.BeforeServe != nil {
 		v.BeforeServe(term)
 	}
@@ -206,9 +212,11 @@ func (v *Holder) leaseLost(ctx context.Context, term uint64) {
 	v.removeAddrs(term)
 	v.Log.Warn("lease lost", "term", term)
 	v.waitFor(ctx, v.HeartbeatTimeout(), func() bool { return v.hasLease() || v.NewLeader(term) })
-	if !v.hasLease() {
-		v.resetConns(term)
+	if v.hasLease() {
+		v.kept = term
+		return
 	}
+	v.resetConns(term)
 }
 
 // transfer hands the addresses to a successor. This node first stops answering ARP and neighbour
@@ -226,6 +234,7 @@ func (v *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
 		return false
 	}
 	if v.hasLease() {
+		v.kept = term
 		return false // the transfer failed; connections are unaffected
 	}
 	time.Sleep(v.Address.Delays().Announce)

@@ -372,3 +372,21 @@ func TestHolderGoesOnWhenTheKernelDoesNot(t *testing.T) {
 		}
 	})
 }
+
+func TestHolderThatPassesARegainedLeaseOnStopsServing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		v := w.holder()
+		v.Eligible = func() bool { return w.Lease().Term == 3 }
+		got := play(t, w, v, func() {
+			w.set(stands(3))
+			time.Sleep(beat)
+			w.set(stands(4))
+			time.Sleep(beat)
+			w.lead(5)
+			w.set(cluster.Lease{})
+			time.Sleep(beat)
+		})
+		expect(t, got, "serve", "holder 3", "want hold true answer true", "want hold false answer false", "standby 3", "standby, clear true")
+	})
+}
