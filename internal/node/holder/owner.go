@@ -64,7 +64,7 @@ func NewOwner(c Config) *Owner {
 	o.holder = Holder{
 		Leases: o.fallback, Address: o.announcer, Traffic: c.Traffic, Log: c.Log,
 		HeartbeatTimeout: func() time.Duration { return c.Settings().HeartbeatTimeout },
-		Eligible:         func() bool { return o.canHold() && !o.isDrained() },
+		Eligible:         func() bool { return (c.Hesitates == nil || !c.Hesitates()) && o.canHold() && !o.isDrained() },
 		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
 		BeforeServe: o.beforeServe, OnEvent: o.roles.Handle, Mandatory: c.Mandatory, Drain: c.Drain,
 	}

@@ -11,8 +11,8 @@ import (
 	"pen/vip"
 )
 
-// Config is what an Owner works with. Only Announcer, Addresses, Conditions, Mandatory, Drain
-// and BeforeServe may be left out.
+// Config is what an Owner works with. Only Announcer, Addresses, Conditions, Mandatory, Drain,
+// BeforeServe and Hesitates may be left out.
 type Config struct {
 	Cluster Cluster
 	Traffic Traffic
@@ -33,6 +33,9 @@ type Config struct {
 	Drain Drain
 	// BeforeServe is called when a term begins. No client is served until it returns.
 	BeforeServe func(term uint64)
+	// Hesitates is asked first whenever this node has the right to begin a term. It may impair the
+	// node, and reports whether to wait a moment for a better holder to turn up.
+	Hesitates func() bool
 
 	// Settings returns the settings that a reload can change.
 	Settings func() Settings

@@ -15,14 +15,24 @@ const headerKey = ""
 type header struct {
 	term   uint64 // in which its holder has the addresses
 	kernel bool   // its holder promotes connections, which only a node with the kernel path can inherit
+	alone  bool   // its holder took the addresses in fallback, and so after the one that was elected in the term
 }
 
+// The bits of a header's flags.
+const (
+	flagKernel = 1 << iota
+	flagAlone
+)
+
 func (h header) encode() []byte {
-	b := binary.BigEndian.AppendUint64(nil, h.term)
+	var flags byte
 	if h.kernel {
-		return append(b, 1)
+		flags |= flagKernel
 	}
-	return append(b, 0)
+	if h.alone {
+		flags |= flagAlone
+	}
+	return append(binary.BigEndian.AppendUint64(nil, h.term), flags)
 }
 
 var errHeader = errors.New("the table of connections has no valid header")
@@ -38,7 +48,7 @@ func splitHeader(all []records.Record) (h *header, rest []proxy.SurvivalRecord, 
 		case len(r.Value) < 9:
 			return nil, nil, errHeader
 		default:
-			h = &header{term: binary.BigEndian.Uint64(r.Value), kernel: r.Value[8] != 0}
+			h = &header{term: binary.BigEndian.Uint64(r.Value), kernel: r.Value[8]&flagKernel != 0, alone: r.Value[8]&flagAlone != 0}
 		}
 	}
 	return h, rest, nil

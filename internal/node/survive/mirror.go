@@ -55,7 +55,11 @@ func (m *mirror) observe(otherHolds bool, now time.Time) {
 // fault. The caller holds mu.
 func (k *Keeper) verdict() (why string, fault bool) {
 	switch m := k.mirror; {
-	case !k.needs.Table || k.holding:
+	case !k.needs.Table:
+		return "", false
+	case k.history.superseded && (k.holding || m.filled):
+		return "another node has a newer table of connections", false
+	case k.holding:
 		return "", false
 	case m.err != nil:
 		return "it cannot take the table of connections: " + m.err.Error(), true
@@ -115,7 +119,7 @@ func (k *Keeper) admit(from cluster.ID, h header) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch {
-	case h.term < k.header.term && (leader != from.String() || term != h.term):
+	case h.term < k.header.term && (leader != from.String() || term != h.term), h.term == k.header.term && k.header.alone && !h.alone:
 		return fmt.Errorf("%w, of term %d", errSuperseded, k.header.term)
 	case k.holding:
 		return errHolding
@@ -150,16 +154,21 @@ func (k *Keeper) applied(from cluster.ID, h *header, err error) error {
 	if h != nil {
 		k.header = *h
 	}
-	k.mirror = mirror{source: from, filled: err == nil, err: err}
+	k.mirror, k.history = mirror{source: from, filled: err == nil, err: err}, history{}
 	k.report()
 	return err
 }
 
 // Ended implements records.Receiver.
-func (k *Keeper) Ended(from cluster.ID, _ bool) {
+func (k *Keeper) Ended(from cluster.ID, closed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.mirror.source == from {
-		k.mirror.source, k.mirror.interrupted = cluster.ID{}, time.Now()
+	if k.mirror.source != from {
+		return
+	}
+	now := time.Now()
+	k.mirror.source, k.mirror.interrupted, k.history.current = cluster.ID{}, now, now
+	if !closed {
+		k.history.current = now.Add(-staleTime) // the stream may have been silent for that long
 	}
 }

@@ -14,9 +14,10 @@ func (k *Keeper) BeginTerm(term uint64) {
 	defer k.switching.Unlock()
 	k.stepDownIfOver()
 	k.inTerm.Store(true)
+	elected := k.cfg.Cluster.Lease().Valid
 	k.mu.Lock()
 	continues := k.holding
-	k.holding, k.header.term, k.mirror = true, term, mirror{}
+	k.holding, k.mirror, k.history = true, mirror{}, history{current: time.Now()}
 	k.report()
 	k.mu.Unlock()
 	if !continues {
@@ -27,7 +28,7 @@ func (k *Keeper) BeginTerm(term uint64) {
 	k.cfg.Traffic.PausePromotion(false)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.putHeader(header{term, k.promotes()})
+	k.putHeader(header{term: term, kernel: k.promotes(), alone: !elected})
 	k.wake.Send()
 }
 
@@ -57,9 +58,10 @@ func (k *Keeper) promotes() bool { return k.needs.Kernel && k.cfg.Kernel.Err() =
 // publishHeader updates the header. The holder of a pair gets a new term without a break when its
 // quorum returns. The caller holds mu.
 func (k *Keeper) publishHeader(l cluster.Lease) {
-	h := header{k.header.term, k.promotes()}
+	h := k.header
+	h.kernel = k.promotes()
 	if l.Valid && k.inTerm.Load() {
-		h.term = max(h.term, l.Term)
+		h.term, h.alone, k.history.current = l.Term, false, time.Now()
 	}
 	if h != k.header || !k.open {
 		k.putHeader(h)

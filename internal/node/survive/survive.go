@@ -96,6 +96,7 @@ type Keeper struct {
 	holding bool   // the data plane carries the connections: the table is this node's own
 	open    bool   // it is being sent
 	mirror  mirror
+	history history
 }
 
 // New returns a Keeper. It starts nothing.

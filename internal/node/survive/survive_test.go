@@ -40,6 +40,8 @@ type world struct {
 	calls     []string // of the data plane and the table
 	waits     string
 	fault     string
+
+	fallbackEnded time.Time // on the other node
 }
 
 func inWorld(t *testing.T, f func(w *world)) {
@@ -82,7 +84,10 @@ func (c fakeCluster) Leader() (id string, term uint64) {
 }
 
 func (c fakeCluster) Status() cluster.NodeStatus {
-	return cluster.NodeStatus{Members: []cluster.MemberStatus{{Holding: get(c.w, func() bool { return c.w.held })}}}
+	other := get(c.w, func() cluster.MemberStatus {
+		return cluster.MemberStatus{Alive: true, Holding: c.w.held, FallbackEnded: c.w.fallbackEnded}
+	})
+	return cluster.NodeStatus{Members: []cluster.MemberStatus{other}}
 }
 
 type fakeKernel struct{ w *world }
@@ -168,7 +173,7 @@ func tableOf(h header, keys ...string) []records.Record {
 
 func (w *world) receive(from cluster.ID, term uint64, keys ...string) {
 	w.t.Helper()
-	if err := w.Replace(from, tableOf(header{term, true}, keys...)); err != nil {
+	if err := w.Replace(from, tableOf(header{term: term, kernel: true}, keys...)); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -253,7 +258,7 @@ func TestStaleHolderChangesNothing(t *testing.T) {
 		if err := w.Apply(idA, nil, []string{"new"}); !errors.Is(err, errSuperseded) {
 			t.Errorf("a change: got %v, want %v", err, errSuperseded)
 		}
-		if err := w.Replace(idA, tableOf(header{5, true}, "old")); !errors.Is(err, errSuperseded) {
+		if err := w.Replace(idA, tableOf(header{term: 5, kernel: true}, "old")); !errors.Is(err, errSuperseded) {
 			t.Errorf("a table: got %v, want %v", err, errSuperseded)
 		}
 		w.wantMirror("new")
@@ -274,12 +279,12 @@ func TestDataPlaneThatCannotTakeTheTableImpairs(t *testing.T) {
 		w.do(func() { w.mirrorErr, w.kernelErr = nil, errors.New("no CAP_BPF") })
 		w.receive(idA, 1, "one")
 		w.wantVerdict(0, "", "promoted connections would be lost: no CAP_BPF")
-		w.Apply(idA, tableOf(header{1, false}), nil)
+		w.Apply(idA, tableOf(header{term: 1, kernel: false}), nil)
 		w.wantVerdict(0, "", "")
 		if s := w.Status(); s.Unavailable != "no CAP_BPF" || !s.Complete || s.Records != 1 {
 			t.Errorf("got %+v, want a complete table of one record, and the reason", s)
 		}
-		if err := w.Apply(idA, tableOf(header{1, true}), nil); !errors.Is(err, errNeedsWhole) {
+		if err := w.Apply(idA, tableOf(header{term: 1, kernel: true}), nil); !errors.Is(err, errNeedsWhole) {
 			t.Errorf("when the holder begins to promote: got %v, want %v", err, errNeedsWhole)
 		}
 	})
@@ -297,7 +302,7 @@ func TestTableOpensWholeAndOutlastsARegainedLease(t *testing.T) {
 		w.wantCalls("pause false")
 		w.do(func() { w.lease = cluster.Lease{Valid: true, Term: 4} })
 		time.Sleep(time.Second)
-		if got := get(w, func() []byte { return w.table[headerKey] }); !slices.Equal(got, header{4, true}.encode()) || w.Status().Records != 2 {
+		if got := get(w, func() []byte { return w.table[headerKey] }); !slices.Equal(got, header{term: 4, kernel: true}.encode()) || w.Status().Records != 2 {
 			t.Errorf("got header %v and %+v, want term 4 and two records", got, w.Status())
 		}
 	})
@@ -308,7 +313,7 @@ func TestSuccessorsTableWaitsForTheStepDown(t *testing.T) {
 		w.hold(1)
 		w.BeforeTransfer(context.Background(), idB)
 		w.wantCalls("pause false", "open with 0", "pause true", "confirm")
-		if err := w.Replace(idB, tableOf(header{2, true}, "one")); !errors.Is(err, errHolding) {
+		if err := w.Replace(idB, tableOf(header{term: 2, kernel: true}, "one")); !errors.Is(err, errHolding) {
 			t.Errorf("got %v, want %v", err, errHolding)
 		}
 		w.wantMirror()
@@ -343,5 +348,49 @@ func TestNothingIsSentWithoutSurvive(t *testing.T) {
 		w.wantCalls("pause false")
 		w.SetNeeds(Needs{Table: true})
 		w.wantCalls("open with 0")
+	})
+}
+
+func TestReturningNodeOfAPairLeavesTheAddressesToTheNewerTable(t *testing.T) {
+	inWorld(t, func(w *world) {
+		elect := func(term uint64) { w.do(func() { w.lease = cluster.Lease{Valid: term > 0, Term: term} }) }
+		w.do(func() { w.fallbackEnded = time.Now() })
+		elect(1)
+		w.hold(1)
+		time.Sleep(time.Minute)
+		w.EndTerm()
+		elect(2)
+		if w.Hesitates() {
+			t.Error("hesitates after a short stall")
+		}
+		w.hold(2)
+
+		elect(0)
+		w.EndTerm()
+		time.Sleep(time.Minute)
+		w.do(func() { w.fallbackEnded = time.Now() })
+		elect(3)
+		if !w.Hesitates() {
+			t.Error("does not hesitate, although the other node has held the addresses")
+		}
+		w.wantVerdict(hesitateTime, "another node has a newer table", "")
+		if w.Hesitates() {
+			t.Error("still hesitates: nobody would hold the addresses")
+		}
+		w.hold(3)
+		w.wantVerdict(0, "", "")
+	})
+}
+
+func TestTableOfFallbackOutranksTheElectedHoldersOfTheSameTerm(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.do(func() { w.leader, w.term = idA, 5 })
+		w.hold(5)
+		w.do(func() { w.mode = proxy.Standby })
+		w.EndTerm()
+		if err := w.Replace(idA, tableOf(header{term: 5}, "old")); !errors.Is(err, errSuperseded) {
+			t.Errorf("got %v, want %v", err, errSuperseded)
+		}
+		w.receive(idA, 6, "new")
 	})
 }
