@@ -3,11 +3,16 @@
 package cluster
 
 import (
+	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"pen/test/lab"
 	"pen/test/rig"
@@ -193,5 +198,77 @@ func TestLastNodeResetsItsPromotedConnections(t *testing.T) {
 	s.Pen(holder).Wait(rig.Patience)
 	if r := s.check(set); r.Count(streams.Reset) != n {
 		t.Errorf("want all %d connections reset: %v", n, r.Err())
+	}
+}
+
+// The successor inherits the promoted connections, and the old holder drains the others. The
+// transfers fall at different ages of the connections, so some are promoted just before.
+func TestTransfersKeepConnectionsOfAnyAge(t *testing.T) {
+	rig.Slow(t)
+	s := beginSurvival(t, 3)
+	var sets []*streams.Set
+	for range 4 {
+		for range 5 {
+			sets = append(sets, s.open(streams.Spec{Kind: streams.Exchange, Count: 2, Addr: fmt.Sprint(lab.VIP, ":", streams.PlainPort), Every: 50 * time.Millisecond}))
+			time.Sleep(250 * time.Millisecond)
+		}
+		s.moveTo(s.others(s.holder(t))[0])
+		s.intact("after a transfer", sets...)
+	}
+}
+
+// A connection whose TLS pen terminates cannot survive. Its client sends nothing, and so would never
+// find out.
+func TestIdleClientOfALostConnectionIsReset(t *testing.T) {
+	rig.Slow(t)
+	certificate := rig.WriteFile(t, t.TempDir(), "site.pem", rig.Certificate(t))
+	s := beginSurvival(t, 3, surviving("secure", streams.WebPort, "ssl_certificate "+certificate)...)
+	raw, err := s.Dial(t.Context(), "tcp", fmt.Sprint(lab.VIP, ":", streams.WebPort))
+	must(t, err)
+	defer raw.Close()
+	c := tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
+	must(t, c.Handshake())
+	holder := s.holder(t)
+	if !rig.Eventually(3*rig.Patience, func() bool { return !strings.Contains(s.ask(t, holder, "counters"), "survive_records 0\n") }) {
+		t.Fatal("the connection is not published")
+	}
+	s.awaitStatus(t, holder, rig.Patience, "could take them over")
+	must(t, holder.PowerOff())
+	c.SetReadDeadline(time.Now().Add(rig.Patience))
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("got %v, want a reset", err)
+	}
+}
+
+// The holder appends to its log when the other node no longer hears it, and so wins the election on
+// its return. Only the other node knows the connections that were made meanwhile.
+func TestReturningHolderOfAPairTakesNoConnectionAway(t *testing.T) {
+	rig.Slow(t)
+	s := beginSurvival(t, 2, "gateway 10.0.0.100")
+	for _, d := range []departure{byFreeze, byPowerCut} {
+		old := s.holder(t)
+		ctx, stop := context.WithCancel(t.Context())
+		var changing sync.WaitGroup
+		changing.Go(func() {
+			for i := 0; ctx.Err() == nil; i++ {
+				s.Ask(ctx, old, "blacklist", fmt.Sprint(10+i%2))
+			}
+		})
+		must(t, s.CutPort(one(old), one(s.others(old)[0])))
+		time.Sleep(100 * time.Millisecond)
+		stop()
+		changing.Wait()
+		mend := d.do(t, s, old)
+		holder := s.holder(t)
+		set, n := s.openStreams(lab.VIP)
+		s.awaitRecords(t, n, holder)
+		mend()
+		s.awaitStatus(t, old, rig.Patience, "1 of 2 alive") // by then it has closed the connection with the last entry
+		must(t, s.Heal())
+		s.awaitStatus(t, holder, 3*rig.Patience, "HOLDER(quorum)")
+		s.well(t)
+		s.intact("after the "+d.name, set)
+		t.Logf("%s: %s had to give way: %v", d.name, holder.Name, strings.Contains(s.Pen(holder).Log(), "knows more"))
+		set.Close()
 	}
 }
