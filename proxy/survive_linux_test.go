@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink" //nolint:depguard // attaches the programs in place of vip, which proxy does not know
 	"golang.org/x/sys/unix"
 
 	"pen/internal/base/inet"
