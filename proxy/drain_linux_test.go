@@ -142,6 +142,7 @@ func reconnectsOnDrain(s *httpRig) {
 			s.t.Fatal(err)
 		}
 		s.want(fmt.Sprint(all(s.t, r.Body), " ", r.Close), "order true")
+		r.Body.Close()
 		conn, _ := s.client.(*plainClient).conn(s.requests)
 		s.want(all(s.t, conn), "")
 		conn.Close()
@@ -160,7 +161,7 @@ func losesNoRequestOnDrain(s *httpRig) {
 		client := &plainClient{dial: s.connect}
 		for i := range 30 {
 			s.SetMode([]Mode{Serving, Draining}[i%3/2])
-			request, _ := http.NewRequestWithContext(s.requests, "POST", s.scheme()+"://localhost/echo", strings.NewReader("order"))
+			request, _ := http.NewRequestWithContext(s.requests, http.MethodPost, s.scheme()+"://localhost/echo", strings.NewReader("order"))
 			r, err := client.RoundTrip(request)
 			if err != nil {
 				s.t.Errorf("request %d: %v", i, err)
@@ -169,7 +170,7 @@ func losesNoRequestOnDrain(s *httpRig) {
 			if body, err := io.ReadAll(r.Body); string(body) != "order" || err != nil {
 				s.t.Errorf("request %d: got %q, %v", i, body, err)
 			}
-			if r.Close {
+			if r.Body.Close(); r.Close {
 				closes.Add(1)
 				conn, _ := client.conn(s.requests)
 				conn.Close()

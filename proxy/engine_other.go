@@ -23,3 +23,11 @@ func (e *netEngine) goroutineEngine() *netEngine { return e }
 
 // udpFlows returns none, since there are no virtual addresses.
 func (e *netEngine) udpFlows() []inet.Flow { return nil }
+
+// enterDraining resets new clients from now on, and reports whether it does: a standby stays one.
+func (e *netEngine) enterDraining() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.movedAway.Store(!e.standby)
+	return !e.standby
+}

@@ -61,8 +61,8 @@ func (e *engine) isStandby() bool { return e.standby.Load() }
 // isServing reports whether the mode is Serving.
 func (e *engine) isServing() bool { return !e.standby.Load() && !e.movedAway.Load() }
 
-// applyStandby makes ln serve, drain or stand by, as the engine does. open publishes a listener before it
-// calls this, so a concurrent change of role cannot miss it.
+// applyStandby makes ln serve, drain or stand by, as the engine does. open publishes a listener
+// before it calls this, so a concurrent change of role cannot miss it.
 func (ln *listener) applyStandby(e *engine) {
 	ln.mu.Lock()
 	standby := e.standby.Load()

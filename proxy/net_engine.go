@@ -137,14 +137,6 @@ func (e *netEngine) activate() {
 	e.movedAway.Store(false)
 }
 
-// enterDraining resets new clients from now on, and reports whether it does: a standby stays one.
-func (e *netEngine) enterDraining() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.movedAway.Store(!e.standby)
-	return !e.standby
-}
-
 // enterStandby resets every connection, and every new client from now on. It returns when no
 // connection is left.
 func (e *netEngine) enterStandby() {
