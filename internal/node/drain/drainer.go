@@ -203,6 +203,9 @@ const (
 	refreshEvery = 200 * time.Millisecond
 	// refreshShare limits listing to one part in so many of a CPU.
 	refreshShare = 20
+	// refreshLatest is the longest interval. A slow listing may have waited for the CPU rather than
+	// used it, and the holder's limits count closed connections until the next one.
+	refreshLatest = 2 * time.Second
 )
 
 // follow keeps the list current. It returns nil when no connection is left, or why the drain must
@@ -225,7 +228,7 @@ func (d *Drainer) follow(ctx context.Context) error {
 		if err != nil || left == 0 {
 			return err
 		}
-		pause = max(refreshEvery, refreshShare*time.Since(began))
+		pause = min(max(refreshEvery, refreshShare*time.Since(began)), refreshLatest)
 		d.update(func() { d.status.Left = left })
 		d.cfg.Report.SetDraining(left)
 	}

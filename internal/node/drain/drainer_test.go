@@ -50,7 +50,8 @@ type node struct {
 
 	// Guarded by the world's mu:
 	sockets   []vip.Socket
-	conns     int // as the proxy counts them
+	listTime  time.Duration // that Sockets takes
+	conns     int           // as the proxy counts them
 	forwarded map[string]map[inet.Flow]bool
 	settling  string
 	mode      proxy.Mode
@@ -125,7 +126,9 @@ func (n *node) Delete(key string) {
 }
 
 func (n *node) Sockets() ([]vip.Socket, error) {
-	return locked(n.w, func() []vip.Socket { return slices.Clone(n.sockets) }), nil
+	sockets := locked(n.w, func() []vip.Socket { return slices.Clone(n.sockets) })
+	time.Sleep(locked(n.w, func() time.Duration { return n.listTime }))
+	return sockets, nil
 }
 
 func (n *node) Forward(to string, _ []vip.Endpoint, add, remove []inet.Flow) error {
@@ -245,6 +248,19 @@ func TestDrainEndsWithTheLastConnection(t *testing.T) {
 		time.Sleep(refreshEvery + sweepEvery)
 		if s := a.Status(); s.Draining || s.Kept != 1 || s.Cut != 0 || b.forwardsTo(a) != nil {
 			t.Errorf("status %+v, and %v is forwarded", s, b.forwardsTo(a))
+		}
+	})
+}
+
+func TestSlowListingDoesNotDelayTheEnd(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, _, _ *node) {
+		const slow = time.Second
+		w.do(func() { a.listTime = slow })
+		time.Sleep(refreshEvery + slow/2)
+		w.do(func() { a.sockets, a.listTime = a.sockets[:1], 0 })
+		time.Sleep(slow + refreshLatest)
+		if s := a.Status(); s.Draining {
+			t.Errorf("status %+v", s)
 		}
 	})
 }
