@@ -24,7 +24,10 @@ func keepers(bin string, c scenario) (all []contender) {
 	for _, k := range contenders(bin) {
 		switch k.Name {
 		case ours:
-			k.recovery = 0 // it tells when it is ready
+			// A cluster tells when it is ready. A thawed node of a pair says so before it has noticed anything.
+			if c.nodes != 2 {
+				k.recovery = 0
+			}
 			k.build = func(l *lab.Lab) (programs, error) { return newPens(l, bin, false, c.penConfig(l)...) }
 		case "keepalived 0.1s + haproxy":
 			k.build = c.newPair
