@@ -156,7 +156,7 @@ var kinds = []kind{
 	{name: "power lost in a drain", weight: 4, least: 50 * ms, most: 1000 * ms, atHolder: true, aimed: true, alone: true, do: inDrain((*play).power)},
 	{name: "frozen in a drain", weight: 6, least: 60 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, do: inDrain((*play).freezeNode)},
 	{name: "cut in a drain", weight: 6, least: 100 * ms, most: 1500 * ms, atHolder: true, aimed: true, alone: true, do: (*play).cutInDrain},
-	{name: "packet filter flushed in a drain", weight: 4, atHolder: true, aimed: true, alone: true, do: inDrain((*play).flushFence)},
+	{name: "packet filter flushed in a drain", weight: 4, atHolder: true, aimed: true, alone: true, do: inDrain((*play).flushFilter)},
 	{name: "filters deleted", weight: 4, aimed: true, alone: true, full: true, stays: always, loses: true, do: (*play).deleteFilters},
 	{name: "killed for long", weight: 20, least: 2000 * ms, most: 3000 * ms, aimed: true, alone: true, pair: true, sudden: true, do: func(p *play, _ strike, n int) (func() error, error) {
 		return p.end(n, func() { p.Nodes[n].Signal(syscall.SIGKILL) })

@@ -95,17 +95,6 @@ func (p *play) cutInDrain(s strike, n int) (func() error, error) {
 	return inDrain(func(p *play, s strike, _ int) (func() error, error) { return p.part(s, cuts) })(p, s, n)
 }
 
-// flushFence flushes the packet filter of a node that may be draining. Such a node has the address,
-// so it answers for it until the fence is repaired.
-func (p *play) flushFence(s strike, n int) (func() error, error) {
-	began := time.Now()
-	undo, err := p.flushFilter(s, n)
-	p.world.note(func() {
-		p.world.doubt = append(p.world.doubt, span{began.Add(-answerDelay), time.Now().Add(heartbeat)})
-	})
-	return undo, err
-}
-
 // repairTime is how long a node may take to attach its filters again.
 const repairTime = 5 * time.Second
 

@@ -255,8 +255,7 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) verd
 	if r.strikes[0].kind.retimes {
 		p.judge.bound = trackBound + slowHeartbeat
 	}
-	excuses := p.world.excuses()
-	v := p.judge.look(s, duties, excuses, to)
+	v := p.judge.look(s, duties, p.world.excuses(), to)
 	if r.promises(p.episode.lineup, func(k *kind) when { return k.stays }) && v.moved() {
 		*wrong = append(*wrong, fmt.Sprintf("the address was with %s, and nothing was a reason to move it; the nodes say %q",
 			strings.Join(slices.Sorted(maps.Keys(v.owners)), " and "), p.statuses()[0].LastMove.Reason))
@@ -269,7 +268,7 @@ func (p *play) look(r round, from, healed, well time.Time, wrong *[]string) verd
 	}
 	if p.six != nil {
 		p.six.judge.illnesses, p.six.judge.bound = p.judge.illnesses, p.judge.bound
-		*wrong = append(*wrong, p.six.look(p.Lab, duties, excuses, to, &v)...)
+		*wrong = append(*wrong, p.six.look(p.Lab, duties, to, &v)...)
 	}
 	*wrong = append(*wrong, p.lookAtSenders(r, to, &v)...)
 	p.tally.round(r, v, from, healed, well)

@@ -30,9 +30,9 @@ func (s *six) begin(l *lab.Lab) (err error) {
 
 // look judges all that was seen since the last one, and looks on. What it counts is
 // counted in v.
-func (s *six) look(l *lab.Lab, duties []duty, excuses []span, to time.Time, v *verdict) (wrong []string) {
+func (s *six) look(l *lab.Lab, duties []duty, to time.Time, v *verdict) (wrong []string) {
 	d, err := s.end(), s.begin(l)
-	mine := s.judge.look(lab.Sight{Answers: d.Answers, Stalls: d.Stalls, Err: errors.Join(d.Err, err)}, since(d.Began, duties), excuses, to)
+	mine := s.judge.look(lab.Sight{Answers: d.Answers, Stalls: d.Stalls, Err: errors.Join(d.Err, err)}, since(d.Began, duties), nil, to)
 	for _, a := range d.Advertisements {
 		if !a.Override {
 			mine.wrong = append(mine.wrong, "an advertisement of "+a.Node+" without Override at "+clock(a.At))
