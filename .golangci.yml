@@ -84,7 +84,7 @@ linters:
           files: ["!**/vip/*.go"]
           deny: [{pkg: github.com/vishvananda/netlink, desc: netlink lives in vip only}, {pkg: github.com/mdlayher/packet, desc: raw sockets live in vip only}]
         ebpf:
-          files: ["!**/proxy/kernelpath/*.go"]
+          files: ["!**/proxy/kernelpath/*.go", "!**/vip/*_test.go"]
           deny: [{pkg: github.com/cilium/ebpf, desc: eBPF lives in proxy/kernelpath only}]
         firewall:
           files: ["!**/vip/*.go", "!**/internal/admin/doctor/firewall_verdict_linux.go"]

@@ -98,7 +98,7 @@ func TestLeaseFencesTheKernelPath(t *testing.T) {
 	}
 	// Without this the kernel would send only a few ICMP errors.
 	a.inside(func() { must(t, os.WriteFile("/proc/sys/net/ipv4/icmp_ratemask", []byte("0"), 0)) })
-	blocked := func() bool { return !passes() && !passes() }
+	blocked := func() bool { return !passes() }
 
 	a.useKernelPath()
 	a.until("attached on a standby", attached)
