@@ -118,6 +118,11 @@ func (c *Config) grantTime() time.Duration { return c.HeartbeatTimeout() / 2 }
 // meanwhile, so a busy machine does not cost them.
 func (c *Config) patience() time.Duration { return max(time.Second, 4*c.HeartbeatTimeout()) }
 
+// finalListTime is patience for the first grant, before which so many flows are listed again.
+func (c *Config) finalListTime(flows int) time.Duration {
+	return c.patience() + min(time.Duration(flows)*flowTime, moveTimeout)
+}
+
 // name returns the name of a node, for messages.
 func (c *Config) name(id cluster.ID) string {
 	for _, m := range c.Members() {

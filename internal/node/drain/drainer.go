@@ -159,7 +159,7 @@ func (d *Drainer) Begin(ctx context.Context) bool {
 }
 
 func (d *Drainer) begin(ctx context.Context) (left int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.patience())
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.finalListTime(len(d.list.published)))
 	defer cancel()
 	d.cfg.Traffic.SetMode(proxy.Draining)
 	if left, err = d.list.refresh(); err != nil || left == 0 {

@@ -252,6 +252,24 @@ func TestDrainEndsWithTheLastConnection(t *testing.T) {
 	})
 }
 
+func TestLongFinalListIsWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const connections = 5000
+		w := newWorld(t)
+		a, b := w.nodes[0], w.nodes[1]
+		for port := range uint16(connections) {
+			a.accept(client(1+port, 80))
+		}
+		w.move(t, a, b, func() { w.do(func() { a.listTime = a.cfg.patience() + 3*sweepEvery }) })
+		w.do(func() { a.listTime = 0 })
+		if got := len(b.forwardsTo(a)); got != connections {
+			t.Errorf("%d connections are forwarded, want %d", got, connections)
+		}
+		a.End()
+		a.Wait(t.Context())
+	})
+}
+
 func TestSlowListingDoesNotDelayTheEnd(t *testing.T) {
 	draining(t, func(t *testing.T, w *world, a, _, _ *node) {
 		const slow = time.Second

@@ -330,7 +330,7 @@ func (f *forwarder) sweep(now time.Time) bool {
 			switch a := f.askerAt(id, now, role.Holds()); {
 			case l.ended || now.After(f.keepUntil):
 				f.uninstall(id, l, nil)
-			case now.Sub(a.heard) > f.patience():
+			case a.granted && now.Sub(a.heard) > f.patience(), now.Sub(a.heard) > f.finalListTime(len(l.flows)):
 				f.uninstall(id, l, errSilent)
 			case a.granted && f.settling == id:
 				f.endSettling()
