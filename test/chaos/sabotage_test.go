@@ -39,7 +39,7 @@ func TestSabotageIsNoticed(t *testing.T) {
 		{"a holder ignores its check", ignoredCheck, []string{"longer than the bound of ", "IPv6: pen"}},
 		{"a new cluster in place of the old", otherCluster, []string{"are not linearizable:", "came to web"}},
 	} {
-		k := kind{name: c.name, do: c.do}
+		k := kind{name: c.name, loses: true, do: c.do}
 		wrong := strings.Join(p.round(round{strikes: []strike{{number: 1, kind: &k, lasts: 1200 * ms}}}), "\n")
 		for _, want := range c.want {
 			if !strings.Contains(wrong, want) {
