@@ -46,7 +46,8 @@ func (p *Proxy) MirrorAll(all []SurvivalRecord) error {
 	return s.mirror(all, s.keysOutside(all))
 }
 
-// Mirrored returns how many connections and flows this node could inherit.
+// Mirrored returns how many records this node could inherit, including those of the sockets that it
+// would only reset.
 func (p *Proxy) Mirrored() int { return p.engine.survival.mirrored() }
 
 // Inherit takes over the mirrored connections, and has published them when it returns. Call it

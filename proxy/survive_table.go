@@ -98,7 +98,7 @@ func (s *survivalTable) mirrored() int {
 	defer s.mu.Unlock()
 	n := s.nMirrored
 	for key := range s.others {
-		if kindOf(key) == kindFlow {
+		if kind := kindOf(key); kind == kindFlow || kind == kindUnprotected {
 			n++
 		}
 	}

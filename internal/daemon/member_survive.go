@@ -91,7 +91,7 @@ func (m *member) survivalStatus() commands.SurvivalStatus {
 // survivalCounters reports on this node's table, if a service has `survive`.
 func (m *member) survivalCounters(t metrics.Sink) {
 	if s := m.survival.Status(); s.Wanted {
-		t.Gauge("survive_records", s.Records, "Connections and UDP flows in this node's table: its own, or its copy of the holder's.")
+		t.Gauge("survive_records", s.Records, "Records in this node's table of connections: its own, or its copy of the holder's.")
 		t.Gauge("survive_ready", s.Complete && s.Unavailable == "", "Whether this node has the whole table, and the kernel path if that is needed.")
 		t.Counter("survive_records_dropped", s.Dropped, "Records that were not sent to the standbys because the table was full.")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"pen/internal/base/inet"
 	"pen/internal/base/ticks"
+	"pen/internal/base/wait"
 	"pen/internal/node/privileges"
 	"pen/proxy/kernelpath"
 	"pen/vip"
@@ -44,6 +45,7 @@ type KernelPath struct {
 	loadErr     error
 	late        atomic.Bool // the privileges have been dropped
 	started     atomic.Bool
+	onStart     wait.Broadcast
 
 	mu         sync.Mutex // guards interfaces
 	interfaces map[netip.Addr]int
@@ -77,6 +79,7 @@ func (k *KernelPath) loadPrograms() {
 // Start implements Kernel.
 func (k *KernelPath) Start() {
 	k.start.Do(func() {
+		defer k.onStart.Send()
 		defer k.started.Store(true)
 		if k.load.Do(k.loadPrograms); k.loadErr != nil {
 			k.Log.Warn("TCP connections will not survive this node", "err", k.loadErr)
@@ -121,7 +124,7 @@ func (k *KernelPath) Untrack(flows []inet.Flow) {
 // Run tells the programs of new addresses and replaced interfaces, until ctx ends.
 func (k *KernelPath) Run(ctx context.Context) {
 	for k.Addresses != nil && ctx.Err() == nil {
-		changed := k.Addresses.Changed()
+		changed, started := k.Addresses.Changed(), k.onStart.Next()
 		var again <-chan time.Time
 		if k.started.Load() && k.path != nil {
 			k.followInterfaces()
@@ -129,6 +132,7 @@ func (k *KernelPath) Run(ctx context.Context) {
 		}
 		select {
 		case <-changed:
+		case <-started:
 		case <-again:
 		case <-ctx.Done():
 		}

@@ -133,6 +133,7 @@ type fakeTraffic struct{ w *world }
 func (f fakeTraffic) IsServing() bool {
 	return get(f.w, func() bool { return f.w.mode == proxy.Serving })
 }
+
 func (f fakeTraffic) Mirrored() int          { return get(f.w, func() int { return len(f.w.mirrored) }) }
 func (f fakeTraffic) PausePromotion(on bool) { f.w.note(fmt.Sprint("pause ", on)) }
 func (f fakeTraffic) ResetPromoted()         { f.w.note("reset") }
