@@ -282,11 +282,12 @@ func (f *forwarder) reclassify(unused ...ruleGroup) error {
 	})
 }
 
-// apply brings a change of the fields to the kernel: by change if the table was up to date before,
-// and otherwise, or if that fails, by rebuilding it.
+// apply brings a change of the fields to the kernel: by change if the table exists, and otherwise, or
+// if that fails, by rebuilding it. That is the last resort, since this node's kernel resets the
+// connections whose packets arrive meanwhile.
 func (f *forwarder) apply(change func(ownedTable) error) error {
-	if f.isCurrent() && len(f.nodes) > 0 {
-		if change(f.table) == nil {
+	if f.exists && len(f.nodes) > 0 {
+		if change(f.table) == nil && f.followPlacements() == nil {
 			return nil
 		}
 		f.disconnect()
@@ -298,10 +299,21 @@ func (f *forwarder) apply(change func(ownedTable) error) error {
 	return err
 }
 
-// isCurrent reports whether the table exists, and hooks into the interfaces as they are now.
-func (f *forwarder) isCurrent() bool {
-	return f.exists && slices.EqualFunc(f.builtFor, f.placements(), func(a, b placement) bool {
+// followPlacements adapts the table to the addresses and interfaces as they are now, in one transaction.
+func (f *forwarder) followPlacements() error {
+	before, now := f.builtFor, f.placements()
+	if slices.EqualFunc(before, now, func(a, b placement) bool {
 		return a.addr == b.addr && a.index == b.index && a.name == b.name && a.mac == b.mac
+	}) {
+		return nil
+	}
+	f.builtFor = now
+	return f.table.transact(func() {
+		f.table.moveHooks(before, now)
+		for _, n := range f.nodes {
+			f.table.flushChain(n.group.chain())
+			f.table.addNodeRules(n, now)
+		}
 	})
 }
 
@@ -384,7 +396,7 @@ func (f *forwarder) disconnect() {
 	f.table.nftSocket, f.exists = nil, false
 }
 
-// keepUp rebuilds the table if an interface has changed, or if an error has removed it.
+// keepUp adapts the table if an interface has changed, and rebuilds it if an error has removed it.
 func (f *forwarder) keepUp() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

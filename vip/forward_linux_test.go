@@ -346,7 +346,7 @@ func TestForwardingOnTwoInterfaces(t *testing.T) {
 		chains, err := b.nft().ListChainsOfTableFamily(nftables.TableFamilyNetdev)
 		return err == nil && slices.ContainsFunc(chains, func(c *nftables.Chain) bool { return c.Name == fmt.Sprint("from_", b.link("eth1").Attrs().Index) })
 	})
-	b.call(drainOrder{Call: "Forward", Node: a.name(), To: a.endpoints()}) // returns after the rebuild
+	b.call(drainOrder{Call: "Forward", Node: a.name(), To: a.endpoints()}) // returns after the change
 	eventually(t, "the lab knows the new interface", func() bool { return l.learned(addrs[1], b) })
 	mustAllWork(t, all)
 
@@ -357,6 +357,27 @@ func TestForwardingOnTwoInterfaces(t *testing.T) {
 	got := b.ask(line{Do: "drain", Drain: drainOrder{Call: "CanForwardTo", To: a.endpoints()}}).Err
 	if want := fmt.Sprintf("no shared segment: 10.7.0.11 (%v) does not reply on eth1", a.link("eth1").Attrs().HardwareAddr); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// A table that is built anew lets packets through for a moment. It also forgets which connections
+// this node has accepted during a settlement, which shows that without a race.
+func TestForwardingGoesOnWhileTheAddressesChange(t *testing.T) {
+	l, a, b := twoNodes(t)
+	l.addSegment(a, b)
+	kept, next := a.serve().connectAll(drainAddrs), b.serve()
+	b.forwardTo(a)
+	b.call(drainOrder{Call: "Settle", Node: a.name(), Ports: []Port{{Addr: drainAddrs[0], Port: servicePort}}})
+	a.moveTo(b, 2, drainAddrs...)
+	fresh := next.connectAll(drainAddrs[:1])
+	for _, more := range [][]string{{"10.7.0.100/24 dev eth1"}, nil} {
+		if w := b.ask(line{Do: "addresses", Vips: slices.Concat(more, drainVIPs)}); w.Err != "" {
+			t.Fatal(w.Err)
+		}
+		eventually(t, "a hook on each interface with an address", func() bool {
+			return strings.Count(b.run("nft", "list ruleset netdev"), "hook ingress") == 1+len(more)
+		})
+		mustAllWork(t, kept, fresh)
 	}
 }
 

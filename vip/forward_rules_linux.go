@@ -209,11 +209,28 @@ func (s listSet) keysOf(flows []inet.Flow) iter.Seq[[]byte] {
 func (t ownedTable) addForwardingTable(placements []placement) {
 	t.create()
 	t.addChain(classifyChain)
-	for _, p := range interfacesOf(placements) {
-		chain := fmt.Sprint("from_", p.index)
-		t.addBaseChain(chain, unix.NF_NETDEV_INGRESS, ingressPriority, p.name)
+	t.moveHooks(nil, placements)
+}
+
+// moveHooks queues the change from the hooks of some placements to those of others. An interface that
+// both have keeps its hook.
+func (t ownedTable) moveHooks(from, to []placement) {
+	chainOf := func(p placement) string { return fmt.Sprint("from_", p.index) }
+	lacks := func(all []placement, p placement) bool {
+		return !slices.ContainsFunc(all, func(o placement) bool { return o.index == p.index && o.name == p.name })
+	}
+	for _, p := range interfacesOf(from) {
+		if lacks(to, p) {
+			t.deleteChain(chainOf(p))
+		}
+	}
+	for _, p := range interfacesOf(to) {
+		if !lacks(from, p) {
+			continue
+		}
+		t.addBaseChain(chainOf(p), unix.NF_NETDEV_INGRESS, ingressPriority, p.name)
 		for _, f := range ipFamilies {
-			t.addRule(chain, matchMeta(expr.MetaKeyPKTTYPE, []byte{unix.PACKET_HOST}), f.match(), []expr.Any{
+			t.addRule(chainOf(p), matchMeta(expr.MetaKeyPKTTYPE, []byte{unix.PACKET_HOST}), f.match(), []expr.Any{
 				load(register, expr.PayloadBaseNetworkHeader, f.hopsAt, 1),
 				&expr.Cmp{Op: expr.CmpOpGt, Register: register, Data: []byte{1}},
 			}, goTo(classifyChain))
