@@ -186,7 +186,9 @@ func (l *loop) stepPromotion(c *conn) {
 			l.promote(c, outcome.Joined)
 			return
 		}
-		reason, retry = outcome.Reason.String(), outcome.Retry
+		if reason, retry = outcome.Reason.String(), outcome.Retry; outcome.Reason == 0 {
+			reason = reasonYoung
+		}
 	}
 	k.reason, k.due = reason, l.sinceOrigin()+retry
 	switch {

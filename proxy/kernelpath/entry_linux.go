@@ -49,6 +49,7 @@ const (
 	stateForward
 	stateAborted
 	stateRetired
+	stateListen
 )
 
 const (

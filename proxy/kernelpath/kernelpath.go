@@ -82,7 +82,7 @@ const (
 	HalfClosed                        // a peer has closed its direction, or reset the connection
 	MixedFamilies                     // IPv4 on one side, IPv6 on the other
 	NotVirtual                        // a local address is not among those of Path.SetInterfaces
-	OtherRoute                        // packets to a peer do not leave through the interface of the local address
+	OtherRoute                        // a peer's packets bypass the programs, or do not leave through the local address's interface
 	SegmentTooLarge                   // one peer may send larger segments than the other takes
 	Failed                            // the kernel has refused a system call
 
@@ -103,7 +103,7 @@ type Outcome struct {
 	// Joined is set when the kernel carries the connection. The caller closes both sockets, which
 	// sends nothing, and must not use them otherwise.
 	Joined *Joined
-	// Reason says why Joined is nil.
+	// Reason says why Joined is nil. It is 0 while the first attempt waits to hear the peers.
 	Reason Reason
 	// Retry is when the next step is due; an earlier one does no harm. If it is 0, the promotion is
 	// over.

@@ -19,9 +19,12 @@ const (
 	maxDoublings = 6
 	// Steps follow each other within these bounds while a backlog is flushed.
 	minPoll, maxPoll = time.Millisecond, 50 * time.Millisecond
-	// maxUnseen is how often the egress program may miss a socket's probe before the connection is
-	// refused. A probe is also missed while it waits for a neighbour entry.
+	// maxUnseen is how often the programs may miss a socket's probe, or the answer, before the
+	// connection is refused. A probe is also missed while it waits for a neighbour entry.
 	maxUnseen = 3
+	// A peer is probed when it has been silent for firstProbe, and then every probeGap: Linux answers
+	// only two probes a second. After listenTime its packets are taken to bypass the programs.
+	firstProbe, probeGap, listenTime = 5 * time.Millisecond, 600 * time.Millisecond, 2 * time.Second
 )
 
 // A Promotion moves one relayed connection into the kernel. It is not safe for concurrent use.
@@ -37,6 +40,7 @@ type Promotion struct {
 
 	began, progress time.Time // of this attempt; when the backlog last changed
 	backlog         int       // of the senders that are stopped
+	nextProbe       time.Time // for a peer that has not been heard
 }
 
 // An end is the socket towards one side.
@@ -44,6 +48,7 @@ type end struct {
 	socket
 	flow  inet.Flow
 	state uint8 // of its entry; 0: it has none
+	heard bool  // the ingress program has seen a packet of this side
 	asked bool  // the other side was asked to acknowledge the last of this side's bytes
 }
 
@@ -64,6 +69,18 @@ func (m *Promotion) Step(now time.Time, buffered [2]int) Outcome {
 	case m.began.IsZero():
 		if reason := m.obstacle(); reason != 0 {
 			return m.giveUp(now, reason)
+		}
+		m.began, m.progress, m.nextProbe = now, now, now
+		if m.backlogs(buffered) != [2]int{} { // both will speak anyway, and flush needs its own probe answered
+			m.nextProbe = now.Add(firstProbe)
+		}
+	}
+	if !m.heard() {
+		if reason := m.listen(now); reason != 0 {
+			return m.giveUp(now, reason)
+		}
+		if !m.heard() {
+			return Outcome{Reason: m.last.Reason, Retry: min(max(now.Sub(m.began)/2, minPoll), maxPoll)}
 		}
 		m.began, m.progress = now, now
 	}
@@ -142,6 +159,43 @@ func (m *Promotion) obstacle() Reason {
 		return NoLease
 	case m.path.Len() >= m.path.capacity:
 		return TableFull
+	}
+	return 0
+}
+
+func (m *Promotion) heard() bool { return m.ends[Client].heard && m.ends[Server].heard }
+
+// listen notes which peers the ingress program has seen a packet of, and probes the others. Packets
+// that arrive on another interface reach the sockets, but could not be forwarded.
+func (m *Promotion) listen(now time.Time) Reason {
+	probe := !now.Before(m.nextProbe)
+	if probe {
+		m.nextProbe = now.Add(probeGap)
+	}
+	for _, s := range sides {
+		e := &m.ends[s]
+		switch {
+		case e.heard:
+			continue
+		case e.info().State != tcpEstablished:
+			return HalfClosed
+		case e.state == 0:
+			if reason := m.enter(s, stateListen); reason != 0 {
+				return reason
+			}
+		}
+		if probe && m.lastSent(s).Ifindex == 0 {
+			e.probe()
+		}
+		if e.heard = m.lastSent(s).Ifindex != 0; e.heard {
+			m.leave(s)
+		}
+	}
+	switch {
+	case m.failed():
+		return Failed
+	case !m.heard() && now.Sub(m.began) > listenTime:
+		return OtherRoute
 	}
 	return 0
 }
@@ -253,7 +307,7 @@ func (m *Promotion) describe(s Side, p *peer) Reason {
 	return 0
 }
 
-// enter gives the socket towards s an entry that narrows or holds it.
+// enter gives the socket towards s an entry in one of the states of a promotion.
 func (m *Promotion) enter(s Side, state uint8) Reason {
 	p, e := m.path, &m.ends[s]
 	p.mu.Lock()
@@ -268,7 +322,16 @@ func (m *Promotion) enter(s Side, state uint8) Reason {
 	return 0
 }
 
-// lastSent returns what the egress program has last seen of the socket towards s.
+// leave removes the entry of the socket towards s.
+func (m *Promotion) leave(s Side) {
+	e := &m.ends[s]
+	m.path.mu.Lock()
+	defer m.path.mu.Unlock()
+	m.path.erase(keyOf(e.flow))
+	e.state, e.asked = 0, false
+}
+
+// lastSent returns what the programs have noted in the entry of the socket towards s.
 func (m *Promotion) lastSent(s Side) (sent entry) {
 	m.path.mu.RLock()
 	defer m.path.mu.RUnlock()
@@ -294,15 +357,15 @@ func (m *Promotion) forward(j *Joined) (entries [2]entry, err error) {
 // reopen removes the entry of the socket towards s, and shows the peer the socket's real window.
 func (m *Promotion) reopen(s Side) {
 	e := &m.ends[s]
+	if e.state == stateListen {
+		m.leave(s)
+	}
 	if e.state == 0 {
 		return
 	}
 	_, written := e.numbers()
 	sent, unsent, info := m.lastSent(s), e.queued(unix.SIOCOUTQNSD), e.info()
-	m.path.mu.Lock()
-	m.path.erase(keyOf(e.flow))
-	m.path.mu.Unlock()
-	e.state, e.asked = 0, false
+	m.leave(s)
 	if e.err != nil || sent.Ifindex == 0 {
 		return
 	}

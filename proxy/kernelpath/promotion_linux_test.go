@@ -2,6 +2,7 @@ package kernelpath
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/netip"
 	"os"
@@ -98,6 +99,15 @@ func TestPathShrinks(t *testing.T) {
 	})
 }
 
+// detour makes m send to an address of the node through an interface without the programs.
+func (l *lab) detour(m *machine, to string) {
+	l.node.sysctl("ipv4/conf/all/rp_filter", "0")
+	l.node.sysctl("ipv4/conf/default/rp_filter", "0")
+	l.node.run("ip", fmt.Sprint("link add side type veth peer name side netns ", m.tid), "address add 10.6.0.11/24 dev side", "link set side up")
+	m.sysctl("ipv4/conf/all/rp_filter", "2")
+	m.run("ip", "address add 10.6.0.1/24 dev side", "link set side up", "route add "+to+" via 10.6.0.11")
+}
+
 func TestRefusedConnectionIsUnharmed(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -114,8 +124,10 @@ func TestRefusedConnectionIsUnharmed(t *testing.T) {
 			front := l.node.ifindex("front")
 			l.path.SetInterfaces(map[netip.Addr]int{virtual(false, Client): front, virtual(false, Server): front})
 		}, OtherRoute},
-		"server with small segments": {func(l *lab) { l.server.run("ip link set eth0 mtu 1400") }, SegmentTooLarge},
-		"server that was not told":   {func(l *lab) { l.client.run("ip link set eth0 mtu 1400"); l.skipSegmentSize = true }, SegmentTooLarge},
+		"client that arrives on another interface": {func(l *lab) { l.detour(l.router, "10.9.0.100") }, OtherRoute},
+		"server that arrives on another interface": {func(l *lab) { l.detour(l.server, "10.7.0.100") }, OtherRoute},
+		"server with small segments":               {func(l *lab) { l.server.run("ip link set eth0 mtu 1400") }, SegmentTooLarge},
+		"server that was not told":                 {func(l *lab) { l.client.run("ip link set eth0 mtu 1400"); l.skipSegmentSize = true }, SegmentTooLarge},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, false)
@@ -158,7 +170,7 @@ func TestPromotionWaitsForLeaseAndRoom(t *testing.T) {
 	l.path.SetDeadline(0)
 	expect(Outcome{Reason: NoLease, Retry: 2 * time.Second})
 	renew(l.path)
-	if out := c.step(m, now); out.Joined == nil {
+	if out := c.finish(m); out.Joined == nil {
 		t.Fatalf("got %+v", out)
 	}
 }
@@ -185,9 +197,7 @@ func TestAttemptIsUndone(t *testing.T) {
 			go io.Copy(c.peers[Server], stream(Server, size))
 			c.relay(func() bool { return c.read[Server] > size/2 })
 			m := c.promotion()
-			if out := c.step(m, time.Now()); out.Reason != Backlog {
-				t.Fatalf("got %+v", out)
-			}
+			c.relay(func() bool { return c.step(m, time.Now()).Reason == Backlog })
 			server := &socket{fd: duplicate(t, c.peers[Server])}
 			defer unix.Close(server.fd)
 			_, err := unix.Write(c.fds[Server], []byte{0}) // carries the window
@@ -236,7 +246,9 @@ func TestBytesBehindAnUrgentOneAreNotLost(t *testing.T) {
 	must(t, err)
 	eventually(t, "all is acknowledged", func() bool { return client.queued(unix.SIOCOUTQ) == 0 })
 	m := c.promotion()
-	if out := c.step(m, time.Now()); out.Reason != Backlog {
+	var out Outcome
+	eventually(t, "the peers are heard", func() bool { out = c.step(m, time.Now()); return m.heard() })
+	if out.Reason != Backlog {
 		t.Fatalf("got %+v", out)
 	}
 	if out := c.finish(m); out.Joined == nil {

@@ -26,7 +26,7 @@ enum { LINKS = 1020 };
 #define INJECTED 0x70656e00
 #define OURS 0x7065
 
-enum state { NARROW = 1, HOLD, FORWARD, ABORTED, RETIRED };
+enum state { NARROW = 1, HOLD, FORWARD, ABORTED, RETIRED, LISTEN };
 enum trait { CLIENT = 1, STRIP_TIMESTAMPS = 2, STRIP_SACK = 4, INHERITED = 8 };
 enum end { CLOSED = 1, RESET };
 
@@ -48,7 +48,8 @@ struct entry {
 	__u8 last_flags;
 
 	// What the peer has last sent, in its own numbers and unverified. In NARROW and HOLD: what the
-	// local socket has last sent, and through which interface.
+	// local socket has last sent, and through which interface. In LISTEN: only the interface on
+	// which the peer was heard.
 	__u64 ack; // extended to 64 bits
 	__u32 next_seq, window, tsval, tsecr;
 	__u32 fin_seq; // the number that acknowledges its FIN
@@ -355,6 +356,8 @@ INLINE int forward_tcp(struct __sk_buff *skb, struct packet *p)
 		return NEXT;
 	p->key.source_port = in.source_port, p->key.destination_port = in.destination_port;
 	struct entry *e = bpf_map_lookup_elem(&pen_peers, &p->key);
+	if (e && e->state == LISTEN)
+		e->ifindex = skb->ifindex;
 	if (!e || (e->state != FORWARD && e->state != ABORTED))
 		return NEXT;
 
@@ -547,7 +550,7 @@ int pen_egress(struct __sk_buff *skb)
 	copy_address(key.source, p.key.destination);
 	copy_address(key.destination, p.key.source);
 	struct entry *e = bpf_map_lookup_elem(&pen_peers, &key);
-	if (!e || e->state == RETIRED)
+	if (!e || e->state == RETIRED || e->state == LISTEN)
 		return NEXT;
 	if (e->state != NARROW && e->state != HOLD)
 		return DROP; // a reset in answer to a packet that got past the ingress program
