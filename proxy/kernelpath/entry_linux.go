@@ -35,12 +35,13 @@ type entry struct {
 type control struct {
 	deadline atomic.Int64
 	since    atomic.Int64
+	priority uint32
 	ifindex  [maxLinks]atomic.Uint32
 }
 
 const (
-	maxLinks         = 1020
-	injectedPriority = 0x70656e00
+	maxLinks         = 1019
+	injectedPriority = 0x70 << 24
 )
 
 const (

@@ -161,12 +161,12 @@ func checksum(parts ...[]byte) uint16 {
 
 // openInjector opens a packet socket that receives nothing. The egress program knows its packets by
 // their priority, checks the lease, and finds the next hop.
-func openInjector() (*os.File, error) {
+func openInjector(priority uint32) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, injectedPriority); err != nil {
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)); err != nil {
 		unix.Close(fd)
 		return nil, err
 	}

@@ -51,6 +51,25 @@ func TestResetReachesBothPeers(t *testing.T) {
 	})
 }
 
+// The filter of a second instance comes first, and that instance has no lease.
+func TestResetPassesAnotherInstance(t *testing.T) {
+	l := newLab(t, false)
+	c := l.connect()
+	j := c.promote()
+	front, back := l.node.ifindex("front"), l.node.ifindex("back")
+	other := load(l.node, 8, front, back)
+	other.SetDeadline(0)
+	_, first := other.Programs()
+	_, second := l.path.Programs()
+	for _, link := range []int{front, back} {
+		l.node.attach(link, egressHook, 1, first)
+		l.node.attach(link, egressHook, 2, second)
+	}
+	must(t, l.path.Reset(j))
+	c.awaitReset(Client)
+	c.awaitReset(Server)
+}
+
 func TestResetDuringATransfer(t *testing.T) {
 	eachHolder(t, func(t *testing.T, c *relayed, j *Joined) {
 		sent := make(chan error)

@@ -115,9 +115,11 @@ func (m *machine) ifindex(name string) (index int) {
 	return index
 }
 
-// attach makes a program the clsact filter of an interface, in place of any other.
-func (m *machine) attach(ifindex int, parent uint32, program int) {
-	const bpfFD, bpfFlags, directAction, priority = 6, 8, 1, 1 // linux/pkt_cls.h
+const ingressHook, egressHook = 0xfffffff2, 0xfffffff3
+
+// attach makes a program a clsact filter of an interface, in place of any other with that priority.
+func (m *machine) attach(ifindex int, parent, priority uint32, program int) {
+	const bpfFD, bpfFlags, directAction = 6, 8, 1 // linux/pkt_cls.h
 	ne := binary.NativeEndian
 	words := func(v ...uint32) []byte { b, _ := binary.Append(nil, ne, v); return b }
 	attribute := func(kind uint16, value []byte) []byte {
@@ -217,7 +219,6 @@ func renew(p *Path) { p.SetDeadline(p.now() + p.clockOffset + time.Hour) }
 
 // takeOver replaces the node's programs by new ones, which know only the records of the connections.
 func (l *lab) takeOver(connections ...*Joined) {
-	const ingressHook, egressHook = 0xfffffff2, 0xfffffff3
 	links := []int{l.node.ifindex("front"), l.node.ifindex("back")}
 	l.path = load(l.node, 8, links[0], links[1])
 	for _, j := range connections {
@@ -226,8 +227,8 @@ func (l *lab) takeOver(connections ...*Joined) {
 	}
 	ingress, egress := l.path.Programs()
 	for _, link := range links {
-		l.node.attach(link, egressHook, egress)
-		l.node.attach(link, ingressHook, ingress)
+		l.node.attach(link, egressHook, 1, egress)
+		l.node.attach(link, ingressHook, 1, ingress)
 	}
 }
 

@@ -75,7 +75,13 @@ func (p *Path) load() error {
 	if p.ended, err = ringbuf.NewReader(p.objects.Ended); err != nil {
 		return fmt.Errorf("map the events of the eBPF programs: %w", err)
 	}
-	if p.injector, err = openInjector(); err != nil {
+	info, err := p.objects.Control.Info()
+	if err != nil {
+		return fmt.Errorf("identify the eBPF programs: %w", err)
+	}
+	id, _ := info.ID() // unique on this machine; every kernel that loads the programs has it
+	p.control.priority = injectedPriority | uint32(id)&(1<<24-1)
+	if p.injector, err = openInjector(p.control.priority); err != nil {
 		return fmt.Errorf("open a packet socket, which needs CAP_NET_RAW: %w", err)
 	}
 	return nil

@@ -17,13 +17,13 @@ enum { L3 = 14, ETH_IPV4 = 0x0800, ETH_IPV6 = 0x86dd, ICMP = 1, TCP = 6, ICMPV6 
 enum { FIN = 1, SYN = 2, RST = 4, ACK = 16, ECN_FLAGS = 0xc0, CONGESTED = 3 };
 enum { OPTION_END = 0, OPTION_NOP = 1, OPTION_SACK = 5, OPTION_TIMESTAMPS = 8 };
 enum { HOP_LIMIT = 64, MIN_MTU_IPV4 = 576, MIN_MTU_IPV6 = 1280 };
-enum { LINKS = 1020 };
+enum { LINKS = 1019 };
 
 // SLACK widens a window for numbers that may be one packet out of date.
 #define SLACK 65536
-// INJECTED is the priority of packets that pen has built, and OURS the tc_index of packets that
-// these programs have sent.
-#define INJECTED 0x70656e00
+// INJECTED is the top byte of the priority of packets that some pen has built, and OURS the tc_index
+// of packets that these programs have sent.
+#define INJECTED 0x70
 #define OURS 0x7065
 
 enum state { NARROW = 1, HOLD, FORWARD, ABORTED, RETIRED, LISTEN };
@@ -61,6 +61,7 @@ struct entry {
 struct control {
 	__u64 deadline; // of the lease, in CLOCK_BOOTTIME
 	__u64 since;    // before this, another node may have carried the connections
+	__u32 priority; // of the packets that this instance builds; others may share the interface
 	__u32 ifindex[LINKS];
 };
 
@@ -165,11 +166,16 @@ INLINE int parse(struct __sk_buff *skb, struct packet *p)
 	return p->l4 <= skb->len && p->l4_length <= skb->len - p->l4;
 }
 
+INLINE struct control *control(void)
+{
+	__u32 zero = 0;
+	return bpf_map_lookup_elem(&pen_control, &zero);
+}
+
 // leased returns the control block while the lease lasts.
 INLINE struct control *leased(__u64 now)
 {
-	__u32 zero = 0;
-	struct control *c = bpf_map_lookup_elem(&pen_control, &zero);
+	struct control *c = control();
 	return c && now < c->deadline ? c : 0;
 }
 
@@ -537,7 +543,10 @@ int pen_egress(struct __sk_buff *skb)
 {
 	if (skb->tc_index == OURS)
 		return NEXT;
-	if (skb->priority == INJECTED) {
+	if (skb->priority >> 24 == INJECTED) {
+		struct control *c = control();
+		if (!c || skb->priority != c->priority)
+			return NEXT;
 		skb->priority = 0;
 		return leased(bpf_ktime_get_boot_ns()) ? redirect(skb, skb->ifindex) : DROP;
 	}
