@@ -89,6 +89,9 @@ func (l *loop) onPromotedTimer(c *conn) {
 	if why == causeUnset && c.closesFast(settings) && l.quietFor(c) >= readEvery {
 		why = c.cause() // the wait keeps the reset from overtaking data
 	}
+	if why == causeUnset && !l.engine.hasAddressesOf(&p.entry.joined) {
+		why = ListenerClosed
+	}
 	if why == causeUnset {
 		why = l.probePeers(c, p)
 	}
@@ -97,6 +100,12 @@ func (l *loop) onPromotedTimer(c *conn) {
 		return
 	}
 	l.resetTimer(c)
+}
+
+// hasAddressesOf reports whether both local addresses of a connection are still virtual ones. If
+// not, nothing passes, and no probe could find that out.
+func (e *engine) hasAddressesOf(j *kernelpath.Joined) bool {
+	return e.sources.isVirtual(j.Flow(kernelpath.Client).Local.Addr()) && e.sources.isVirtual(j.Flow(kernelpath.Server).Local.Addr())
 }
 
 // closesFast reports whether tcp_fastclose ends c, because a side has sent EOF.
@@ -161,6 +170,7 @@ func (c *conn) noteEnds(st *kernelpath.Status) {
 			c.half[side].flags |= peerEnded | readEnded
 		}
 	}
+	c.half[serverSide].flags &^= endForwarded // an heir learns late of a FIN that it has not seen
 	if st.Fin[serverSide] && st.FirstFin == kernelpath.Server {
 		c.half[serverSide].flags |= endForwarded
 	}

@@ -197,8 +197,12 @@ func TestChallengeResetsOnlyALostConnection(t *testing.T) {
 		flows := []inet.Flow{flow(lost), flow(kept)}
 		must(t, unix.SetsockoptInt(lost.fds[Client], unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
 		lost.closeSockets()
-		must(t, errors.Join(l.path.Challenge(flows[0]), l.path.Challenge(flows[1])))
-		lost.awaitReset(Client)
+		eventually(t, "the reset", func() bool { // a command that another test starts may hold the socket for a moment
+			must(t, errors.Join(l.path.Challenge(flows[0]), l.path.Challenge(flows[1])))
+			must(t, lost.peers[Client].SetReadDeadline(time.Now().Add(probeGap)))
+			_, err := lost.peers[Client].Read(make([]byte, 1))
+			return errors.Is(err, unix.ECONNRESET)
+		})
 		kept.exchangeRelayed(1000)
 	})
 }
@@ -211,7 +215,7 @@ func TestCloseAcrossATakeover(t *testing.T) {
 	c.takeOver(j)
 	must(t, c.peers[Client].Close())
 	eventually(t, "the FIN is acknowledged", func() bool { s, _ := c.path.Read(j); return s.Fin[Client] })
-	if status := c.awaitEnd(j, Closed); status.FirstFin != Server {
+	if status := c.awaitEnd(j, Closed); status.FirstFin != Server || status.Total != [2]uint64{} {
 		t.Errorf("got %+v", status)
 	}
 }

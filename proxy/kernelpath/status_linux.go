@@ -78,10 +78,6 @@ func (p *Path) status(j *Joined, entries *[2]entry) (status Status) {
 		e, other := &entries[s], &entries[s.other()]
 		status.Silent[s] = since(max(e.HeardAt, e.PayloadAt))
 		status.Fin[s] = e.finAcknowledged(other)
-		acknowledged := int64(other.Ack) - int64(j.peers[s.other()].ack) - int64(bit(status.Fin[s], 1))
-		status.Total[s] = uint64(max(acknowledged, 0))
-		// A peer can acknowledge what it likes, so no more is counted than has passed.
-		status.Bytes[s] = min(status.Total[s], e.Payload)
 	}
 	if status.Fin[Server] && (!status.Fin[Client] || server.FinAt < client.FinAt) {
 		status.FirstFin = Server
@@ -99,6 +95,13 @@ func (p *Path) status(j *Joined, entries *[2]entry) (status Status) {
 		status.End = ResetByServer
 	case server.State == stateAborted:
 		status.End = Aborted
+	}
+	for _, s := range sides {
+		e, other := &entries[s], &entries[s.other()]
+		acknowledged := int64(other.Ack) - int64(j.peers[s.other()].ack) - int64(bit(status.Fin[s], 1))
+		status.Total[s] = uint64(max(acknowledged, 0))
+		// A peer can acknowledge what it likes, so no more is counted than has passed.
+		status.Bytes[s] = min(status.Total[s], e.Payload)
 	}
 	return status
 }
