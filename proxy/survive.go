@@ -50,6 +50,9 @@ func (p *Proxy) MirrorAll(all []SurvivalRecord) error {
 // would only reset.
 func (p *Proxy) Mirrored() int { return p.engine.survival.mirrored() }
 
+// HasPromoted reports whether this node carries or mirrors a promoted connection.
+func (p *Proxy) HasPromoted() bool { return p.engine.survival.hasPromoted() }
+
 // Inherit takes over the mirrored connections, and has published them when it returns. Call it
 // while Run runs, before SetMode(Serving). When the proxy stops serving, the connections
 // become mirrored records again: they are neither reset nor withdrawn.

@@ -105,6 +105,12 @@ func (s *survivalTable) mirrored() int {
 	return n
 }
 
+func (s *survivalTable) hasPromoted() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.promoted) > 0
+}
+
 // keysOutside returns the keys of the table that are not among records.
 func (s *survivalTable) keysOutside(records []SurvivalRecord) (keys []string) {
 	keep := make(map[string]bool, len(records))

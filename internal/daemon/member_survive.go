@@ -88,9 +88,9 @@ func (m *member) survivalStatus() commands.SurvivalStatus {
 	return commands.SurvivalStatus{Unavailable: s.Unavailable, Copies: s.Copies}
 }
 
-// survivalCounters reports on this node's table, if a service has `survive`.
+// survivalCounters reports on this node's table, if it is in use.
 func (m *member) survivalCounters(t metrics.Sink) {
-	if s := m.survival.Status(); s.Wanted {
+	if s := m.survival.Status(); s.Wanted || s.Records > 0 {
 		t.Gauge("survive_records", s.Records, "Records in this node's table of connections: its own, or its copy of the holder's.")
 		t.Gauge("survive_ready", s.Complete && s.Unavailable == "", "Whether this node has the whole table, and the kernel path if that is needed.")
 		t.Counter("survive_records_dropped", s.Dropped, "Records that were not sent to the standbys because the table was full.")

@@ -53,7 +53,10 @@ func (k *Keeper) stepDownIfOver() {
 	}
 }
 
-func (k *Keeper) promotes() bool { return k.needs.Kernel && k.cfg.Kernel.Err() == nil }
+// promotes reports whether an heir needs the kernel path. Promoted connections outlast `survive`.
+func (k *Keeper) promotes() bool {
+	return (k.needs.Kernel || k.cfg.Traffic.HasPromoted()) && k.cfg.Kernel.Err() == nil
+}
 
 // publishHeader updates the header. The holder of a pair gets a new term without a break when its
 // quorum returns. The caller holds mu.

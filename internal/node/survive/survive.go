@@ -26,6 +26,7 @@ type Traffic interface {
 	Mirror(put []proxy.SurvivalRecord, deleted []string) error
 	MirrorAll(all []proxy.SurvivalRecord) error
 	Mirrored() int
+	HasPromoted() bool
 	Inherit()
 	PausePromotion(bool)
 	ResetPromoted()

@@ -135,6 +135,7 @@ func (f fakeTraffic) IsServing() bool {
 }
 
 func (f fakeTraffic) Mirrored() int          { return get(f.w, func() int { return len(f.w.mirrored) }) }
+func (f fakeTraffic) HasPromoted() bool      { return false }
 func (f fakeTraffic) PausePromotion(on bool) { f.w.note(fmt.Sprint("pause ", on)) }
 func (f fakeTraffic) ResetPromoted()         { f.w.note("reset") }
 
