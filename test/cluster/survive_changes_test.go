@@ -102,7 +102,9 @@ func (s *manual) accessLines(e ends) (all []string) {
 		text, _ := os.ReadFile(filepath.Join(n.Dir, "access.log"))
 		all = slices.AppendSeq(all, strings.Lines(string(text)))
 	}
-	return slices.DeleteFunc(all, func(line string) bool { return !strings.Contains(line, fmt.Sprint("client=", e.client.LocalAddr(), " ")) })
+	return slices.DeleteFunc(all, func(line string) bool {
+		return !strings.Contains(line, fmt.Sprint("client=", e.client.LocalAddr(), " "))
+	})
 }
 
 // Connections are promoted on one node, half-closed there or not, and end on another.
