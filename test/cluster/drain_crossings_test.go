@@ -55,6 +55,20 @@ func TestDrainAcrossReloadsOfTheAddresses(t *testing.T) {
 	}
 }
 
+// The second command comes while the addresses are on their way, often to the node that it drains.
+func TestDrainOfTwoNodesAtOnce(t *testing.T) {
+	rig.Slow(t)
+	s := streaming(t, 3)
+	a := s.holder(t)
+	b, c := s.others(a)[0], s.others(a)[1]
+	set, count := s.openStreams(lab.VIP)
+	s.ask(t, a, "cluster", "drain", a.Name)
+	s.ask(t, a, "cluster", "drain", b.Name)
+	s.awaitLog(c, "taking the addresses")
+	s.awaitDrain(a, count)
+	s.intact("after both moves", set)
+}
+
 func TestDrainInAChroot(t *testing.T) {
 	rig.Slow(t)
 	s := prepareSurvival(t, 2, passing("long", drainPort)...)

@@ -67,11 +67,15 @@ func (d *Drainer) Run(ctx context.Context) {
 // packets of this node's connections, and of the nodes that still drain. If that fails, the move
 // resets them.
 func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
-	if d.cfg.Kernel == nil || !d.cfg.Role().Holds() {
+	if d.cfg.Kernel == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTime(ctx, d.cfg.Traffic.ConnsLeft()+int(d.forwarder.flows.Load())))
 	defer cancel()
+	if !d.awaitOwnTerm(ctx) {
+		d.passOn(ctx, successor)
+		return
+	}
 	d.steps.Lock()
 	defer d.steps.Unlock()
 	d.expiry.Stop()
@@ -79,17 +83,17 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
 	var err error
 	if d.timeLimit() > 0 {
 		if err = d.publish(ctx, successor); err == nil {
-			m.Drains, m.Listening = true, d.list.listening
+			m.From, m.Listening = d.cfg.Self, d.list.listening
 		}
 	}
-	if m.Drains || len(m.Others) > 0 {
+	if !m.From.IsZero() || len(m.Others) > 0 {
 		_, refused := d.cfg.ask(ctx, successor, request{Expect: &m})
 		err = cmp.Or(err, refused)
 	}
 	if err != nil {
 		d.cfg.Log.Warn("the move will reset this node's connections", "to", d.cfg.name(successor), "why", err)
 	}
-	if err != nil || !m.Drains {
+	if err != nil || m.From.IsZero() {
 		d.unprepare()
 		return
 	}
@@ -97,6 +101,30 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
 	d.expiry.Reset(moveTimeout)
 	// Before the node stops holding, so that it never looks ready to be switched off in between.
 	d.cfg.Report.SetDraining(d.cfg.Traffic.ConnsLeft())
+}
+
+// awaitOwnTerm reports whether this node holds the addresses. If they are on their way here, it
+// gives the term a moment to begin: one that began after Prepare would lose its clients.
+func (d *Drainer) awaitOwnTerm(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.grantTime()/2)
+	defer cancel()
+	_ = wait.Until(ctx, time.Millisecond, func() bool { return d.cfg.Role().Holds() || d.forwarder.expected().From.IsZero() })
+	return d.cfg.Role().Holds()
+}
+
+// passOn is Prepare for a leader that has not taken the addresses, as when it was drained while they
+// were on their way. The successor must expect what this node did.
+func (d *Drainer) passOn(ctx context.Context, successor cluster.ID) {
+	m := d.forwarder.expected()
+	if d.Status().Draining {
+		m.Others = append(m.Others, d.cfg.Self)
+	}
+	if len(m.Others) == 0 {
+		return
+	}
+	if _, err := d.cfg.ask(ctx, successor, request{Expect: &m}); err != nil {
+		d.cfg.Log.Warn("the move will reset the last holder's connections", "to", d.cfg.name(successor), "why", err)
+	}
 }
 
 // publish sends the first list.
@@ -164,6 +192,9 @@ func (d *Drainer) begin(ctx context.Context) (left int, err error) {
 	d.cfg.Traffic.SetMode(proxy.Draining)
 	if left, err = d.list.refresh(); err != nil || left == 0 {
 		return 0, err
+	}
+	if leader := d.cfg.Leader(); !leader.IsZero() && leader != d.cfg.Self {
+		d.successor = leader // the first one may have passed the move on
 	}
 	if err := d.cfg.Table.Confirm(ctx, d.successor); err != nil {
 		return 0, fmt.Errorf("%s: %w", d.cfg.name(d.successor), err)

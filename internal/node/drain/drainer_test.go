@@ -242,6 +242,28 @@ func TestConnectionThatOpensDuringTheMove(t *testing.T) {
 	})
 }
 
+func TestMoveThatTheSuccessorPassesOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		settling := func() string { synctest.Wait(); return locked(w, func() string { return c.settling }) }
+		a.accept(client(1, 80))
+		a.Prepare(t.Context(), b.id)
+		b.Prepare(t.Context(), c.id)
+		if got := c.forwardsTo(a); !slices.Equal(got, []uint16{1}) || settling() != a.id.String() {
+			t.Errorf("before the move %v is forwarded, settling for %q", got, settling())
+		}
+		a.accept(client(2, 80))
+		w.do(func() { w.holder = c })
+		if !a.Begin(t.Context()) {
+			t.Fatal("no drain begins")
+		}
+		if got := c.forwardsTo(a); !slices.Equal(got, []uint16{1, 2}) || settling() != "" {
+			t.Errorf("after the move %v is forwarded, settling for %q", got, settling())
+		}
+	})
+}
+
 func TestDrainEndsWithTheLastConnection(t *testing.T) {
 	draining(t, func(t *testing.T, w *world, a, b, _ *node) {
 		w.do(func() { a.sockets = a.sockets[:1] })
@@ -459,7 +481,7 @@ func TestWhatKeepsADrainGoing(t *testing.T) {
 }
 
 func FuzzPeerInput(f *testing.F) {
-	f.Add([]byte(`{"expect":{"drains":true,"others":["03000000000000000000000000000000"]}}`), prefixFlow+client(1, 80).Key(), []byte{})
+	f.Add([]byte(`{"expect":{"from":"01000000000000000000000000000000","others":["03000000000000000000000000000000"]}}`), prefixFlow+client(1, 80).Key(), []byte{})
 	f.Add([]byte(`{"check":[{}]}`), keyEndpoints, []byte(`[{}]`))
 	f.Fuzz(func(t *testing.T, request []byte, key string, value []byte) {
 		synctest.Test(t, func(t *testing.T) {

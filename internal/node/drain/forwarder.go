@@ -31,6 +31,7 @@ type forwarder struct {
 	mu        sync.Mutex // guards what follows; held while the kernel is changed
 	lists     map[cluster.ID]*foreignList
 	settling  cluster.ID // whose list is not final yet; zero: all are
+	listening []vip.Port // of that node
 	keepUntil time.Time  // until when the rules stay although this node is not the holder
 
 	// A grant never waits for the kernel, so the nodes that are forwarded to have their own lock.
@@ -163,9 +164,8 @@ func (f *forwarder) check(to []vip.Endpoint) error {
 	return f.Kernel.CanForwardTo(ctx, to)
 }
 
-// expect prepares the kernel for a move from that node to this one. The error is about the sender's
-// own connections.
-func (f *forwarder) expect(from cluster.ID, m move) error {
+// expect prepares the kernel for a move to this node. The error is about the connections of m.From.
+func (f *forwarder) expect(m move) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.keepUntil = time.Now().Add(moveTimeout)
@@ -178,7 +178,8 @@ func (f *forwarder) expect(from cluster.ID, m move) error {
 			f.Log.Warn("the connections of a draining node can not be kept", "member", f.name(id), "why", err)
 		}
 	}
-	if !m.Drains {
+	from := m.From
+	if from.IsZero() || from == f.Self {
 		return nil
 	}
 	if err := f.install(from); err != nil {
@@ -227,7 +228,7 @@ func (f *forwarder) settle(from cluster.ID, listening []vip.Port) error {
 			own = append(own, s.Flow)
 		}
 	}
-	f.settling = from
+	f.settling, f.listening = from, listening
 	return f.Kernel.Settle(from.String(), listening, own)
 }
 
@@ -280,17 +281,24 @@ func (f *forwarder) grant(to cluster.ID) (forwards bool, err error) {
 	return forwards, nil
 }
 
-// awaitSettled returns the nodes whose packets are forwarded, once all their lists are final or ctx
-// has ended.
-func (f *forwarder) awaitSettled(ctx context.Context) (nodes []cluster.ID) {
-	_ = wait.Until(ctx, time.Millisecond, func() bool {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		return f.settling.IsZero()
-	})
+// expected returns the move that would give another node what this one forwards now.
+func (f *forwarder) expected() move {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.askersMu.Lock()
 	defer f.askersMu.Unlock()
-	return slices.Collect(maps.Keys(f.askers))
+	m := move{Others: slices.Collect(maps.Keys(f.askers))}
+	if !f.settling.IsZero() {
+		m.From, m.Listening = f.settling, f.listening
+	}
+	return m
+}
+
+// awaitSettled returns the nodes whose packets are forwarded, once all their lists are final or ctx
+// has ended.
+func (f *forwarder) awaitSettled(ctx context.Context) []cluster.ID {
+	_ = wait.Until(ctx, time.Millisecond, func() bool { return f.expected().From.IsZero() })
+	return f.expected().Others
 }
 
 const sweepEvery = 100 * time.Millisecond

@@ -27,8 +27,9 @@ type request struct {
 
 // A move names the nodes whose connections a successor must forward.
 type move struct {
-	// Drains says that the sender is one of them. Clients can still connect to it at Listening.
-	Drains    bool         `json:"drains,omitempty"`
+	// From is the one that the addresses leave, if it drains: the sender, or a node whose move the
+	// sender passes on. Clients can still connect to it at Listening.
+	From      cluster.ID   `json:"from,omitzero"`
 	Listening []vip.Port   `json:"listening,omitempty"`
 	Others    []cluster.ID `json:"others,omitempty"` // they drain since an earlier move
 }
@@ -67,7 +68,7 @@ func (d *Drainer) Answer(from cluster.ID, b []byte) ([]byte, error) {
 	var err error
 	switch {
 	case q.Expect != nil:
-		err = d.forwarder.expect(from, *q.Expect)
+		err = d.forwarder.expect(*q.Expect)
 	case q.Check != nil:
 		err = d.forwarder.check(q.Check)
 	default:
