@@ -45,6 +45,9 @@ func (p *Proxy) SetMode(m Mode) {
 			p.wakeIdlers()
 		}
 	}
+	for _, f := range *p.frontends.Load() {
+		f.backend.SetDraining(m == Draining)
+	}
 	p.health.Update()
 }
 

@@ -89,6 +89,7 @@ type failureReporter struct {
 	clock    *state.Clock
 	wake     wait.Signal
 	failures atomic.Uint64 // proposals that failed, each of which is tried again
+	draining atomic.Bool   // see Service.SetDraining
 
 	reporting wait.Mutex // held while proposing
 	failing   bool       // the last proposal has failed; guarded by reporting
@@ -101,9 +102,13 @@ func newFailureReporter(log *slog.Logger, propose propose, service string) *fail
 	return &failureReporter{service: service, log: log, propose: propose, wake: wait.NewSignal(), reporting: wait.NewMutex()}
 }
 
+// SetDraining says whether another node serves the new clients. This one then keeps its failures to
+// itself, and changes no client's server: it may be the only node that has lost the servers.
+func (s *Service) SetDraining(on bool) { s.reporter.draining.Store(on) }
+
 // queue schedules v's status for replication. It never blocks.
 func (fr *failureReporter) queue(v *Server) {
-	if v.sync.queued.Swap(true) {
+	if fr.draining.Load() || v.sync.queued.Swap(true) {
 		return
 	}
 	fr.mu.Lock()

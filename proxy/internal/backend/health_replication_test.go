@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
@@ -210,6 +211,24 @@ func (w *reporterWorld) refreshSettings() {
 	sv.Blacklist = 0
 	cfg.Service = &sv
 	w.config.Store(&cfg)
+}
+
+func TestADrainingNodeMovesNoClientAndMarksNoServer(t *testing.T) {
+	withReporter(t, func(w *reporterWorld) {
+		client := netip.MustParseAddr("10.0.0.1")
+		remembered := func() int { return int(w.Select(client, 0, present()).remembered) }
+		w.connect(client.String())
+		own := remembered()
+		w.SetDraining(true)
+		w.down[own] = true
+		if tried := w.connect(client.String()); !strings.Contains(tried, " ") {
+			t.Fatalf("the client has tried %q, want its own server and another", tried)
+		}
+		time.Sleep(2 * time.Second)
+		if got := remembered(); got != own || w.mark(own) != 0 {
+			t.Errorf("the client has server %d, want %d, whose replicated mark is %d", got, own, w.mark(own))
+		}
+	})
 }
 
 // The state's time never runs backwards; ours may.

@@ -55,6 +55,9 @@ func (s *Service) assign(sel *Selection, v *Server, client netip.Addr, now state
 	}
 	s.current.Store(int32(v.index))
 	if int(sel.remembered) != v.index && !sel.idler && sel.clientSlot != byCookie {
+		if sel.remembered != state.None && s.reporter.draining.Load() {
+			return
+		}
 		sel.remembered = int16(v.index)
 		s.affinity.SetServer(inet.Canonical(client), v.index, s.config.Load().choiceReason(sel, v.index), now)
 	}
