@@ -19,6 +19,7 @@ type Readiness struct {
 	Problems  []vip.AddressProblem // one for each of them that this node can not hold
 	Disk      error                // see cluster.Self.DiskFault
 	Impaired  string               // see Impairments
+	Overdue   bool                 // it is Leaving, and could take the addresses back from a failed successor
 }
 
 // maxApplyLag is how many commands an eligible node may be behind. It can catch up on that many in
@@ -31,7 +32,7 @@ func (r Readiness) notReadyReason() string {
 	switch {
 	case r.Role.Stopping:
 		return "stopping"
-	case r.Role.State == Leaving:
+	case r.Role.State == Leaving && !r.Overdue:
 		return "ending its last term"
 	case !r.Role.KnowsSettings():
 		return "it does not know the settings yet"

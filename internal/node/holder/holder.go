@@ -10,6 +10,7 @@ package holder
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"pen/cluster"
@@ -58,6 +59,12 @@ type Holder struct {
 	Drain Drain
 	// OnEvent is called when a term begins, is ending, and has ended.
 	OnEvent func(e Event, term uint64)
+	// OnOverdue is called when overdue is set; may be nil.
+	OnOverdue func()
+
+	// overdue says that a transfer has had no new holder for a heartbeat timeout. The successor may
+	// have failed, and this node may be the only other one that can hold the addresses.
+	overdue atomic.Bool
 
 	released uint64 // the last term whose release was announced
 	kept     uint64 // the term whose connections were kept for a regained lease; zero: none
@@ -139,6 +146,7 @@ func (v *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains 
 		v.withdraw(term)
 	}
 	v.OnEvent(TermEnded, term)
+	v.overdue.Store(false)
 	return term, drains
 }
 
@@ -228,7 +236,16 @@ func (v *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
 	v.release(term)
 	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
 	// has the addresses.
-	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool { return v.hasLease() || v.SuccessorHolds(term) || v.barred() })
+	released := time.Now()
+	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool {
+		if time.Since(released) >= v.HeartbeatTimeout() && !v.overdue.Swap(true) && v.OnOverdue != nil {
+			v.OnOverdue()
+		}
+		return v.hasLease() || v.SuccessorHolds(term) || v.barred()
+	})
+	if !v.hasLease() {
+		v.overdue.Store(false)
+	}
 	if v.barred() {
 		v.withdraw(term)
 		return false

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/cluster"
 	"pen/vip"
 )
 
@@ -56,5 +57,15 @@ func (o *Owner) Unfit() error {
 	if why := o.impairments.reason(sourceReach); why != "" {
 		return errors.New(why)
 	}
+	if why := o.yielding.Load(); why != nil {
+		return errors.New(*why)
+	}
 	return nil
+}
+
+// yield transfers the addresses to a node that reaches what this one does not.
+func (o *Owner) yield(ctx context.Context, to cluster.ID, why string) error {
+	o.yielding.Store(&why)
+	defer o.yielding.Store(nil)
+	return o.transfers.ToBetterHolder(ctx, to, why)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/cluster"
@@ -39,6 +40,8 @@ type Owner struct {
 	endTerms   context.CancelFunc
 	termsEnded chan struct{} // closed when the last term has been undone
 
+	yielding atomic.Pointer[string] // see yield; nil: it is not in progress
+
 	reporting sync.Mutex // held from evaluating the readiness to reporting it, so that the newest wins
 }
 
@@ -67,6 +70,7 @@ func NewOwner(c Config) *Owner {
 		Eligible:         func() bool { return (c.Hesitates == nil || !c.Hesitates()) && o.canHold() && !o.isDrained() },
 		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
 		BeforeServe: o.beforeServe, OnEvent: o.roles.Handle, Mandatory: c.Mandatory, Drain: c.Drain,
+		OnOverdue: o.Recheck,
 	}
 	return o
 }
@@ -97,7 +101,7 @@ func (o *Owner) newMonitor() *reach.Monitor {
 		QueryPeer: func(ctx context.Context, node cluster.ID) ([]byte, error) {
 			return o.node.Query(ctx, node.String(), reach.Query)
 		},
-		MoveCooldownEnd: o.transfers.MoveCooldownEnd, Transfer: o.transfers.ToBetterHolder,
+		MoveCooldownEnd: o.transfers.MoveCooldownEnd, Transfer: o.yield,
 		SetImpaired: o.impairments.Source(sourceReach), Log: o.cfg.Log,
 	}
 }

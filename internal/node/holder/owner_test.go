@@ -176,6 +176,44 @@ func TestOwnerHoldsAndResigns(t *testing.T) {
 	})
 }
 
+// Beside a witness, nobody else could take over from a successor that fails at once.
+func TestOwnerOffersItselfWhenItsSuccessorIsOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, kernel{w})
+		defer end()
+		w.set(stands(3))
+		settle()
+		w.set(cluster.Lease{Term: 3, Transferring: true})
+		time.Sleep(beat / 2)
+		s.wantCapacity(t, cluster.Capacity{}, "ending its last term")
+		time.Sleep(beat)
+		s.wantCapacity(t, cluster.Capacity{All: true, Addresses: 1}, "")
+		w.set(stands(6))
+		time.Sleep(beat / 4)
+		if r := o.Role(); !r.Holds() || r.Term != 6 || strings.Contains(w.lines(), "standby") {
+			t.Errorf("role %+v after:\n%s\nwant term 6 with the connections", r, w.lines())
+		}
+	})
+}
+
+// askedTransfers reports what the Owner says of itself during a transfer to a better holder.
+type askedTransfers struct {
+	transfers
+	unfit func() error
+}
+
+func (a askedTransfers) ToBetterHolder(context.Context, cluster.ID, string) error { return a.unfit() }
+
+func TestOwnerThatReachesLessDoesNotDrain(t *testing.T) {
+	o := &Owner{announcer: inert{}, impairments: NewImpairments(func(string) {})}
+	o.transfers = askedTransfers{unfit: o.Unfit}
+	const why = "reaches no server"
+	if err := o.yield(t.Context(), cluster.ID{}, why); err == nil || err.Error() != why || o.Unfit() != nil {
+		t.Errorf("unfit during the transfer: %v, want %q; afterwards: %v", err, why, o.Unfit())
+	}
+}
+
 func TestOwnerWaitsForItsConditions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
