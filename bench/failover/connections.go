@@ -194,23 +194,22 @@ func (s *stage) round(ctx context.Context, set *streams.Set) (r round, trouble, 
 	corrupted := s.server.Corrupted()
 
 	stopVisitors := s.startVisitors()
-	from, err := s.befall(ctx, holder, &r)
+	from, err := s.befall(ctx, holder, set, &r)
 	arrivals, http1, http2 := stopVisitors()
 	if err != nil {
 		return r, nil, err
 	}
 	r.New, r.HTTP1, r.HTTP2 = count("new connections", arrivals), count("HTTP/1", http1), count("HTTP/2", http2)
-	r.Long = count("open connections", check(ctx, set))
-	// Connections that were reset have not waited for the takeover.
+	// The gap is taken before the check, which wakes all idle connections at once.
 	if _, err := ready(ctx, s.lab, s.programs); err != nil {
 		return r, trouble, err
 	}
 	to := time.Now()
+	r.Long = count("open connections", check(ctx, set))
 
 	if err := s.repair(ctx, holder, set, r.Long.broken() == 0); err != nil {
 		return r, trouble, err
 	}
-	// This check also makes the next round's stalls begin here.
 	if r.Return = count("at the return", check(ctx, set)); r.Return.broken() > 0 {
 		err = s.reopen(ctx, set)
 	}
@@ -225,11 +224,12 @@ func (s *stage) round(ctx context.Context, set *streams.Set) (r round, trouble, 
 }
 
 // befall lets the event happen anywhere between two heartbeats, and returns when it began.
-func (s *stage) befall(ctx context.Context, holder *lab.Node, r *round) (from time.Time, err error) {
+func (s *stage) befall(ctx context.Context, holder *lab.Node, set *streams.Set, r *round) (from time.Time, err error) {
 	const heartbeat, aftermath = 100 * time.Millisecond, 500 * time.Millisecond
-	if !wait.Sleep(ctx, heartbeat+rand.N(heartbeat)) {
+	if !wait.Sleep(ctx, 2*heartbeat+rand.N(heartbeat)) {
 		return from, ctx.Err()
 	}
+	set.ForgetStalls() // those that the last check has caused
 	from = time.Now()
 	if err := s.do(ctx, s, holder); err != nil {
 		return from, err

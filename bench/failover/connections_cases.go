@@ -105,7 +105,7 @@ func moveScenarios() []scenario {
 	stop.undo = awaitExit
 
 	many.name, many.what = "move, 9,000", "a move with 9,000 plain connections, 50 of them busy"
-	many.oneIn, many.do = 4, moves(1)
+	many.oneIn, many.penOnly, many.do = 4, true, moves(1)
 	many.services, many.load = []service{crowdService}, crowdLoad()
 
 	upgrade := scenario{

@@ -106,6 +106,15 @@ func (s *Set) collect(ctx context.Context, which []int, r *Report) {
 	}
 }
 
+// ForgetStalls makes the next Check report only the stalls that end from now on.
+func (s *Set) ForgetStalls() {
+	for _, c := range s.streams {
+		if c != nil {
+			c.stall.Store(0)
+		}
+	}
+}
+
 // Drop closes n streams, chosen at random, for Reopen to replace.
 func (s *Set) Drop(n int) {
 	for _, i := range rand.Perm(len(s.streams))[:n] {
