@@ -44,9 +44,10 @@ type Drainer struct {
 // New returns a Drainer. It starts nothing.
 func New(c Config) *Drainer {
 	d := &Drainer{
-		cfg: &c, forwarder: newForwarder(&c), obstacles: obstacles{Config: &c}, list: list{Config: &c},
+		cfg: &c, obstacles: obstacles{Config: &c}, list: list{Config: &c},
 		wake: wait.NewSignal(),
 	}
+	d.forwarder = newForwarder(&c, func() bool { return d.Status().Draining })
 	d.expiry = time.AfterFunc(moveTimeout, d.CallOff)
 	d.expiry.Stop()
 	return d

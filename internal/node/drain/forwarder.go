@@ -25,8 +25,9 @@ import (
 // that would delay the takeover.
 type forwarder struct {
 	*Config
-	wake  wait.Signal  // triggers a sweep
-	flows atomic.Int64 // in the kernel
+	drains func() bool  // reports whether this node drains itself
+	wake   wait.Signal  // triggers a sweep
+	flows  atomic.Int64 // in the kernel
 
 	mu        sync.Mutex // guards what follows; held while the kernel is changed
 	lists     map[cluster.ID]*foreignList
@@ -54,8 +55,8 @@ type asker struct {
 	granted bool      // it has asked for a grant, so its list is final
 }
 
-func newForwarder(c *Config) *forwarder {
-	return &forwarder{Config: c, wake: wait.NewSignal(), lists: map[cluster.ID]*foreignList{}, askers: map[cluster.ID]asker{}}
+func newForwarder(c *Config, drains func() bool) *forwarder {
+	return &forwarder{Config: c, drains: drains, wake: wait.NewSignal(), lists: map[cluster.ID]*foreignList{}, askers: map[cluster.ID]asker{}}
 }
 
 // Replace implements records.Receiver.
@@ -216,20 +217,28 @@ func (f *forwarder) install(id cluster.ID) error {
 }
 
 // settle has the kernel also forward the connections that the old holder accepts during the move.
-// This node may have connections of its own, from a drain.
 func (f *forwarder) settle(from cluster.ID, listening []vip.Port) error {
-	sockets, err := f.Kernel.Sockets()
+	own, err := f.ownFlows()
 	if err != nil {
 		return fmt.Errorf("list the connections: %w", err)
 	}
-	var own []inet.Flow
+	f.settling, f.listening = from, listening
+	return f.Kernel.Settle(from.String(), listening, own)
+}
+
+// ownFlows returns the connections that this node still has from its last term. An ordinary standby
+// has none, and is spared the walk through the kernel's table.
+func (f *forwarder) ownFlows() (own []inet.Flow, err error) {
+	if !f.Role().InTerm() && !f.drains() { // in this order, since a drain begins before the term ends
+		return nil, nil
+	}
+	sockets, err := f.Kernel.Sockets()
 	for _, s := range sockets {
 		if s.Remote.IsValid() {
 			own = append(own, s.Flow)
 		}
 	}
-	f.settling, f.listening = from, listening
-	return f.Kernel.Settle(from.String(), listening, own)
+	return own, err
 }
 
 func (f *forwarder) endSettling() {
