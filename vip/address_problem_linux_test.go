@@ -108,6 +108,10 @@ func TestRefusedAddressIsTriedInSilence(t *testing.T) {
 			log: slog.New(slog.DiscardHandler), rejected: map[netip.Addr]rejectedAddress{}, loopState: loopState{fenced: true},
 		}
 		v.set.Store(newAddressSet(nil, []target{{Addr: vip4, Link: "eth0"}}))
+		vanished := replaceAddress(linkAddr{vip4, link{Name: "eth0", Index: 1000}}, netip.Addr{}, "", time.Second)
+		if v.recordAddResult(vip4, vanished) == nil || len(v.rejected) != 0 {
+			t.Errorf("after the interface has vanished: %v, rejected %+v", vanished, v.rejected)
+		}
 		_ = v.recordAddResult(vip4, errors.New("no"))
 		if v.retryRejected(links); len(v.rejected) != 1 {
 			t.Error("asked at once")

@@ -1,9 +1,12 @@
 package vip
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // A rejectedAddress records that the kernel refused to add an address. It stays in effect on a
@@ -24,6 +27,9 @@ const (
 
 // recordAddResult records whether the kernel accepted an address, and returns err.
 func (v *VIP) recordAddResult(addr netip.Addr, err error) error {
+	if _, known := v.rejected[addr]; !known && errors.Is(err, unix.ENODEV) {
+		return err // the interface has just gone, and the list of links shows when it is back
+	}
 	if err != nil {
 		v.rejected[addr] = rejectedAddress{err.Error(), time.Now().Add(rejectedRetry)}
 		return err
