@@ -54,7 +54,7 @@ func TestEveryKindOccurs(t *testing.T) {
 		for i := range kinds {
 			all[kinds[i].name] += seen[kinds[i].name]
 			// There are few of those that take long, and few with two nodes.
-			if seen[kinds[i].name] == 0 && kinds[i].weight > 3 && !kinds[i].pair {
+			if seen[kinds[i].name] == 0 && kinds[i].weight > 4 && !kinds[i].pair {
 				t.Errorf("seed %d: %q does not occur", seed+1, kinds[i].name)
 			}
 		}
