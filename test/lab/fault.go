@@ -59,9 +59,15 @@ func (n *Node) PowerOff() error {
 }
 
 // PowerOn puts a node back into the network whose power was off. What it has
-// remembered in the kernel is gone: addresses that nobody configured, the packet filter, and
-// the filters of traffic control.
+// remembered in the kernel is gone: addresses that nobody configured, the packet filter, the
+// filters of traffic control, and the sockets of its killed processes.
 func (n *Node) PowerOn() error {
+	// They would repeat their FIN before a new fence stands.
+	if err := n.cell.do(func() error {
+		return feed("", "ss", "--kill", "--tcp", "--numeric", "state", "fin-wait-1", "state", "closing", "state", "last-ack")
+	}); err != nil {
+		return err
+	}
 	if err := n.cell.do(func() error { return feed("flush ruleset", "nft", "-f", "-") }); err != nil {
 		return err
 	}
