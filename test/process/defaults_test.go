@@ -25,8 +25,11 @@ func TestManualHasTheDefaults(t *testing.T) {
 	d := serve(t, "{listen}", "{a}")
 	for _, row := range rows {
 		word, value := row[1], row[2]
-		if value == "on" {
+		switch value {
+		case "on":
 			value = ""
+		case "off":
+			word, value = "no "+word, ""
 		}
 		if got := d.ask(strings.TrimSpace(word + " " + value)); strings.HasPrefix(got, "error") || value != "" && value != "auto" && got != "" && !strings.Contains(got, value) {
 			t.Errorf("%s %s: %s", word, value, got)
