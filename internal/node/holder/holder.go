@@ -145,6 +145,9 @@ func (v *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains 
 	case endBarred:
 		v.withdraw(term)
 	}
+	if v.Drain != nil && !drains {
+		v.Drain.CallOff()
+	}
 	v.OnEvent(TermEnded, term)
 	v.overdue.Store(false)
 	return term, drains

@@ -22,6 +22,8 @@ type Drain interface {
 	// Finish is called last. resumed says that this node holds the addresses again, and so keeps the
 	// connections.
 	Finish(resumed bool)
+	// CallOff is called when a term ends without a drain, for which a move may have been prepared.
+	CallOff()
 	// Wait returns when no drain is in progress, or ctx ends.
 	Wait(ctx context.Context)
 }

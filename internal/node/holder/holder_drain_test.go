@@ -1,0 +1,74 @@
+package holder
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pen/cluster"
+)
+
+// notedDrain writes down how a holder uses it. It has one grant, and lasts a second.
+type notedDrain struct{ *world }
+
+func (d notedDrain) note(format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.did(format, args...)
+}
+
+func (d notedDrain) Begin(context.Context) bool { d.note("drain"); return true }
+func (d notedDrain) Finish(resumed bool)        { d.note("finish, resumed %t", resumed) }
+func (d notedDrain) CallOff()                   { d.note("call off") }
+func (notedDrain) Wait(context.Context)         {}
+
+func (notedDrain) Serve(ctx context.Context, allow func(time.Time)) {
+	allow(time.Now().Add(time.Second))
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Second):
+	}
+}
+
+func TestHolderWithADrain(t *testing.T) {
+	transfer := func(w *world) {
+		w.set(cluster.Lease{Term: 3, Transferring: true})
+		w.lead(4)
+		time.Sleep(beat)
+	}
+	for name, c := range map[string]struct {
+		event func(*world)
+		want  []string
+	}{
+		"transfer": {transfer, []string{
+			"drain", "standby 3", "want hold true answer false",
+			"leaving 3", "standby, clear false", "want hold false answer false", "finish, resumed false",
+		}},
+		"move back": {
+			func(w *world) { transfer(w); w.set(stands(5)) },
+			[]string{"want hold true answer false", "finish, resumed true", "serve", "holder 5"},
+		},
+		// A holder that is frozen in a transfer wakes up without a lease, but prepared for the move.
+		"lease lost": {
+			func(w *world) { w.set(cluster.Lease{}); w.lead(4) },
+			[]string{"standby, clear true", "call off", "standby 3"},
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			v := w.holder()
+			v.Drain = notedDrain{w}
+			got := play(t, w, v, func() {
+				w.set(stands(3))
+				time.Sleep(beat)
+				c.event(w)
+				time.Sleep(2 * time.Second)
+			})
+			if want := strings.Join(c.want, "\n"); !strings.Contains(got, want) {
+				t.Errorf("%s: got:\n%s\n\nwant in it:\n%s", name, got, want)
+			}
+		})
+	}
+}
