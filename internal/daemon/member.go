@@ -168,11 +168,8 @@ func (m *member) beforeTransfer(ctx context.Context, successor cluster.ID, h *co
 
 // afterTransfer undoes beforeTransfer if this node still leads, or has lost its term meanwhile.
 func (m *member) afterTransfer() {
-	leads := m.leader() == nodeID(m.node.ID())
-	if leads || !m.owner.Role().InTerm() {
+	if leader, _ := m.node.Leader(); leader == m.node.ID() || !m.owner.Role().InTerm() {
 		m.drains.CallOff()
-	}
-	if leads {
 	}
 	if m.owner.Role().Holds() && !m.node.Lease().Transferring { // otherwise the next term resumes it
 		m.survival.TransferFailed()
