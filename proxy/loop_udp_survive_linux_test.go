@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -118,6 +119,7 @@ func TestFlowsSurviveTheirNode(t *testing.T) {
 					callers = append(callers, newCaller(t, on(vip, "53")))
 				}
 			})
+			server.awaitRouteTo(t, vip)
 			node := newFlowNode(t, vip, 2, tt.server, tt.ops...)
 			node.SetMode(Serving)
 			var replies []string
@@ -147,6 +149,7 @@ func TestFlowsSurviveTheirNode(t *testing.T) {
 				node.Inherit()
 				node.SetMode(Serving)
 				ip(t, "addr add "+tt.vip+tt.bits+" dev cable"+tt.flags)
+				server.awaitRouteTo(t, vip)
 				for i, c := range callers {
 					source, _, _ := strings.Cut(replies[i], " ")
 					if from := netip.MustParseAddrPort(source); i%2 == 0 && from.Addr() == vip {
@@ -229,5 +232,21 @@ func FuzzParseSurvivingFlow(f *testing.F) {
 		if server, _, ok := parseSurvivingFlow(SurvivalRecord{key, value}); ok && (recordKey(kindFlow, server) != key || !server.UDP) {
 			t.Errorf("%q is read as %v", key, server)
 		}
+	})
+}
+
+// awaitRouteTo waits until the server's datagrams reach a new address of this machine. The kernel
+// sets an IPv6 address up in the background, even without duplicate address detection.
+func (s flowServer) awaitRouteTo(t *testing.T, addr netip.Addr) {
+	t.Helper()
+	c, err := net.ListenUDP("udp", nil)
+	must(t, err)
+	defer c.Close()
+	to := netip.AddrPortFrom(addr, c.LocalAddr().(*net.UDPAddr).AddrPort().Port())
+	eventually(t, "a datagram at "+addr.String(), func() bool {
+		s.WriteToUDPAddrPort([]byte("?"), to)
+		c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+		_, err := c.Read(make([]byte, 1))
+		return err == nil
 	})
 }
