@@ -140,9 +140,8 @@ func (h *host) hasMAC(mac net.HardwareAddr) bool {
 // run runs a program in the node's namespace.
 func (h *host) run(program string, args ...string) (text string) {
 	h.t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		h.t.Skip("needs " + program)
-	}
+	_, err := exec.LookPath(program)
+	need(h.t, err == nil, program)
 	h.inside(func() {
 		b, err := exec.Command(program, args...).CombinedOutput()
 		if text = string(b); err != nil {

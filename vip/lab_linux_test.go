@@ -286,14 +286,21 @@ var (
 	here6 = netip.MustParsePrefix("fd00:9::1/64")
 )
 
+// need skips the test if the machine lacks something. With PEN_CI set it fails instead.
+func need(t testing.TB, ok bool, what string) {
+	t.Helper()
+	switch {
+	case ok:
+	case os.Getenv("PEN_CI") != "":
+		t.Fatal("needs " + what)
+	default:
+		t.Skip("needs " + what)
+	}
+}
+
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	if os.Geteuid() != 0 || len(heldCapabilities(unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN)) < 2 {
-		if os.Getenv("PEN_CI") != "" {
-			t.Fatal("needs root for network namespaces")
-		}
-		t.Skip("needs root for network namespaces")
-	}
+	need(t, os.Geteuid() == 0 && len(heldCapabilities(unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN)) == 2, "root for network namespaces")
 	t.Parallel()
 	l := &lab{t: t}
 	inThread(func() {

@@ -63,7 +63,8 @@ func (h *host) wantTables(want ...string) {
 	for _, t := range tables {
 		got = append(got, t.Name)
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	// A listing that overlaps the replacement of a table has both the old one and the new one.
+	if got = slices.Compact(slices.Sorted(slices.Values(got))); !slices.Equal(got, want) {
 		h.t.Errorf("tables %q, want %q", got, want)
 	}
 }
