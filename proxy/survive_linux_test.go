@@ -378,33 +378,66 @@ func TestTrafficKeepsAPromotedConnectionFromIdling(t *testing.T) {
 }
 
 // The client vanishes, and so does the server: they are on one machine.
-func TestHeirProbesPeersUntilTheyAreGone(t *testing.T) {
+func TestPeersAreProbedUntilTheyAreGone(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for probes")
 	}
 	t.Parallel()
 	for _, why := range []Cause{ClientReset, ServerUnreachable} {
-		t.Run(why.String(), func(t *testing.T) {
-			inSurvivalLab(t, echo, func(lab *survivalLab) {
-				if why == ClientReset {
-					defaultKeepalive = net.KeepAliveConfig{Idle: time.Second, Interval: time.Second, Count: 3}
-				}
-				n := lab.holder()
-				c := n.promoted()
-				time.Sleep(10 * time.Millisecond)
-				echoBytes(t, c, 1000)
-				if n = n.handTo(lab.node()); why == ServerUnreachable {
-					n.server(1, startServer(t, survivalVIP.String()+":0", echo), nil)
-					n.checked("tcp", state.Set{Option: state.OptHealthTimeout, Value: state.Int(200)})
-				} else {
-					time.Sleep(6 * time.Second)
-					exchange(t, c, "probes that are answered do no harm")
-				}
-				lab.far.in(func() { ip(t, "link set far down") })
-				n.ended(why)
+		for _, node := range []string{"promoter", "heir"} {
+			t.Run(why.String()+"_"+node, func(t *testing.T) {
+				inSurvivalLab(t, echo, func(lab *survivalLab) {
+					if why == ClientReset {
+						defaultKeepalive = net.KeepAliveConfig{Idle: time.Second, Interval: time.Second, Count: 3}
+					}
+					n := lab.holder()
+					c := n.promoted()
+					time.Sleep(10 * time.Millisecond)
+					echoBytes(t, c, 1000)
+					if node == "heir" {
+						n = n.handTo(lab.node())
+					}
+					if why == ServerUnreachable {
+						n.server(1, startServer(t, survivalVIP.String()+":0", echo), nil)
+						n.checked("tcp", state.Set{Option: state.OptHealthTimeout, Value: state.Int(200)})
+					} else {
+						time.Sleep(6 * time.Second)
+						exchange(t, c, "probes that are answered do no harm")
+					}
+					lab.far.in(func() { ip(t, "link set far down") })
+					n.ended(why)
+				})
 			})
-		})
+		}
 	}
+}
+
+// No socket has that port, so the kernel would hand it out.
+func TestSourcePortOfAPromotedConnectionIsNotUsedAgain(t *testing.T) {
+	t.Parallel()
+	ports := make(chan int, 8)
+	serve := func(c duplex) {
+		if from := c.RemoteAddr().(*net.TCPAddr); from.IP.Equal(survivalVIP.AsSlice()) {
+			ports <- from.Port
+		}
+		echo(c)
+	}
+	onBothNodes(t, serve, func(t *testing.T, n *survivor, c duplex) {
+		held := <-ports
+		fewPorts(t, strconv.Itoa(held)+" "+strconv.Itoa(held+1))
+		n.engine.localPorts.Current(time.Now().Add(time.Hour)) // reads the range again
+		for range 4 { // each choice between the two is a new one
+			other := n.client()
+			exchange(t, other, "from the other port")
+			if got := <-ports; got != held+1 {
+				t.Fatalf("source port %d, want %d", got, held+1)
+			}
+			other.(*net.TCPConn).SetLinger(0)
+			other.Close()
+			n.holds("", 1)
+		}
+		exchange(t, c, "undisturbed")
+	})
 }
 
 func TestHeirFindsAConnectionThatEndedDuringTheTakeover(t *testing.T) {
