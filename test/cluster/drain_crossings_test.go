@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -72,11 +71,7 @@ func TestDrainOfTwoNodesAtOnce(t *testing.T) {
 func TestDrainInAChroot(t *testing.T) {
 	rig.Slow(t)
 	s := prepareSurvival(t, 2, passing("long", drainPort)...)
-	must(t, os.Chmod(s.Dir, 0o755))
-	for _, n := range s.Nodes {
-		s.startThrough(t, n, `mkdir -p jail/proc jail$PWD; chown -R nobody .
-exec unshare -m sh -c 'mount --bind /proc jail/proc && mount --bind . jail$PWD && exec "$@"' - $pen -f -u nobody -j $PWD/jail "$@"`)
-	}
+	s.startInChroots(t)
 	s.keptByAMove()
 }
 

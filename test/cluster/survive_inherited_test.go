@@ -28,9 +28,8 @@ func TestInheritedConnectionsObeyCommandsAndLeaveNoConntrackEntry(t *testing.T) 
 			var table string
 			if !rig.Eventually(rig.Patience, func() bool {
 				var err error
-				if table, err = n.Run(t.Context(), "cat", "/proc/net/nf_conntrack"); err != nil {
-					t.Skip("needs the kernel's list of conntrack entries: ", err)
-				}
+				table, err = n.Run(t.Context(), "cat", "/proc/net/nf_conntrack")
+				rig.Need(t, err == nil, "the kernel's list of conntrack entries")
 				return table != "" && !tracksPromoted(table) // it has the cluster's own connections
 			}) {
 				t.Fatalf("%s, %s still tracks promoted connections:\n%s", when, n.Name, table)

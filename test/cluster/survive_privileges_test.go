@@ -23,6 +23,25 @@ func (s *suite) startThrough(t *testing.T, n *lab.Node, script string) {
 	s.Install(n, dir)
 }
 
+// startInChroots makes every node change its root directory and its user from now on.
+func (s *suite) startInChroots(t *testing.T) {
+	t.Helper()
+	must(t, os.Chmod(s.Dir, 0o755))
+	for _, n := range s.Nodes {
+		s.startThrough(t, n, `mkdir -p jail/proc jail$PWD; chown -R nobody .
+exec unshare -m sh -c 'mount --bind /proc jail/proc && mount --bind . jail$PWD && exec "$@"' - $pen -f -u nobody -j $PWD/jail "$@"`)
+	}
+}
+
+func TestSurviveInAChroot(t *testing.T) {
+	rig.Slow(t)
+	s := prepareSurvival(t, 3, surviving("long", streams.PlainPort)...)
+	s.startInChroots(t)
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	s.streamsOutlive(t, lab.VIP, byKill, byTransfer)
+}
+
 // The three ways to run pen: as root, as another user after a start as root, and as the unit with its
 // drop-in does. Only the second needs a restart for `survive`.
 func TestSurviveIsTurnedOnByAReload(t *testing.T) {
