@@ -57,11 +57,12 @@ func serve(addr string) {
 }
 
 // clients come one after the other until TERM, and report whether some were served, how many could
-// not connect and how many lost their connection. One more stays connected all the time, and asks
+// not connect and how many lost their connection. One more stays connected until HUP, and asks
 // whenever another has come. Their process is told in /run/clients.
 func clients(addr string) {
-	stop := make(chan os.Signal, 1)
+	stop, leave := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
+	signal.Notify(leave, syscall.SIGHUP)
 	loyal, err := net.Dial("tcp", addr)
 	if err != nil {
 		fmt.Println(err)
@@ -73,6 +74,9 @@ func clients(addr string) {
 		case <-stop:
 			fmt.Printf("served %v, refused %d, cut %d\n", served > 0, refused, cut)
 			return
+		case <-leave:
+			loyal.Close()
+			loyal, leave = nil, nil
 		case <-tick.C:
 		}
 		if c, err := net.DialTimeout("tcp", addr, 10*time.Second); err != nil {
@@ -85,7 +89,7 @@ func clients(addr string) {
 			}
 			c.Close()
 		}
-		if cut == 0 && ask(loyal) != nil {
+		if loyal != nil && cut == 0 && ask(loyal) != nil {
 			cut++
 		}
 		if served == 1 {

@@ -125,10 +125,19 @@ func TestManual(t *testing.T) {
 	hub.types("until [ -s /run/clients ]; do sleep 0.01; done")
 	hub.types("ln -sfn /mnt/packages/new /root/bin/packages")
 	w.types(hub, "cd /root\n"+install, "!old program runs on")
+	w.step("until the holder waits for its last client: "+table, func() {
+		if !rig.Eventually(3*time.Minute, func() bool {
+			out, _ = nodes[0].try(table)
+			return strings.Contains(out, "draining, 1 connection left") && strings.Contains(out, "it restarts for an upgrade")
+		}) {
+			t.Fatalf("no node drains:\n%s", out)
+		}
+	})
+	hub.types("kill -HUP $(cat /run/clients)")
 	w.step("until all are upgraded: "+table, ready("v1.0.0-7-g0a1b2c3"))
 	hub.types("kill $(cat /run/clients)")
 	clients.Wait(rig.Patience)
-	if got, want := clients.Stdout(), "served true, refused 0, "; !strings.HasPrefix(got, want) {
+	if got, want := clients.Stdout(), "served true, refused 0, cut 0\n"; got != want {
 		t.Errorf("clients during the upgrade: got %q, want %q", got, want)
 	}
 	if len(w.blocks) > 0 {
