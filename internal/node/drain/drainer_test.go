@@ -370,6 +370,22 @@ func TestSecondMoveKeepsTheDrain(t *testing.T) {
 	})
 }
 
+func TestSecondMoveToANodeThatHasJustStarted(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, c *node) {
+		c.Receiver().Ended(a.id, false)
+		time.Sleep(sweepEvery)
+		time.AfterFunc(stepTimeout/4, func() {
+			c.Receiver().Replace(a.id, []records.Record{{Key: prefixFlow + client(1, 80).Key()}})
+		})
+		b.accept(client(2, 80))
+		w.move(t, b, c, func() {})
+		time.Sleep(time.Minute)
+		if !a.Status().Draining || !slices.Equal(c.forwardsTo(a), []uint16{1}) {
+			t.Errorf("status %+v, and the third node forwards %v", a.Status(), c.forwardsTo(a))
+		}
+	})
+}
+
 // A node that stops without a drain of its own still passes on those of others.
 func TestMoveWithoutADrainKeepsAnEarlierOne(t *testing.T) {
 	draining(t, func(t *testing.T, w *world, a, b, c *node) {

@@ -165,8 +165,20 @@ func (f *forwarder) check(to []vip.Endpoint) error {
 	return f.Kernel.CanForwardTo(ctx, to)
 }
 
+// awaitLists gives the lists of these nodes time to arrive: this node may have just started.
+func (f *forwarder) awaitLists(of []cluster.ID) {
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout/2)
+	defer cancel()
+	_ = wait.Until(ctx, time.Millisecond, func() bool { // install reports what is still missing
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return !slices.ContainsFunc(of, func(id cluster.ID) bool { return id != f.Self && f.lists[id] == nil })
+	})
+}
+
 // expect prepares the kernel for a move to this node. The error is about the connections of m.From.
 func (f *forwarder) expect(m move) error {
+	f.awaitLists(m.Others)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.keepUntil = time.Now().Add(moveTimeout)
