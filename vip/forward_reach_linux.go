@@ -35,7 +35,7 @@ func (v *VIP) Endpoints() ([]Endpoint, error) {
 		return nil, errors.New("there is no nftables fence")
 	}
 	if !v.reach.listsSockets.Load() {
-		if err := dumpSockets(unix.AF_INET, 1<<unix.BPF_TCP_LISTEN, func([]byte) {}); err != nil {
+		if err := dumpSockets(1<<unix.BPF_TCP_LISTEN, func([]byte) {}); err != nil {
 			return nil, err
 		}
 		v.reach.listsSockets.Store(true)

@@ -22,24 +22,22 @@ import (
 func (v *VIP) Sockets() ([]Socket, error) {
 	l := socketList{addrs: v.set.Load().addrs, uid: uint32(os.Geteuid()), listeners: map[netip.AddrPort]bool{}}
 	const live = (1<<(unix.BPF_TCP_CLOSING+1) - 1) &^ (1<<unix.BPF_TCP_TIME_WAIT | 1<<unix.BPF_TCP_CLOSE)
-	// An IPv4 connection may belong to an IPv6 socket.
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		if err := dumpSockets(family, live, l.add); err != nil {
-			return nil, err
-		}
+	if err := dumpSockets(live, l.add); err != nil {
+		return nil, err
 	}
 	return l.all, nil
 }
 
 // dumpSockets calls each with the struct inet_diag_msg of every TCP socket in one of the states.
-func dumpSockets(family byte, states uint32, each func(message []byte)) error {
-	const sizeofRequest = 56 // struct inet_diag_req_v2
+// Most of the time goes into the kernel's walk through its table. TCPDIAG_GETSOCK lists IPv4 and IPv6
+// in one walk, whereas its successor SOCK_DIAG_BY_FAMILY needs one for each.
+func dumpSockets(states uint32, each func(message []byte)) error {
+	const tcpDiagGetSock, sizeofRequest, statesAt = 18, 60, 52 // struct inet_diag_req
 	body := make([]byte, sizeofRequest)
-	body[0], body[1] = family, unix.IPPROTO_TCP
-	binary.NativeEndian.PutUint32(body[4:], states)
-	req := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
+	binary.NativeEndian.PutUint32(body[statesAt:], states)
+	req := nl.NewNetlinkRequest(tcpDiagGetSock, unix.NLM_F_DUMP)
 	req.AddRawData(body)
-	err := req.ExecuteIter(unix.NETLINK_SOCK_DIAG, nl.SOCK_DIAG_BY_FAMILY, func(m []byte) bool { each(m); return true })
+	err := req.ExecuteIter(unix.NETLINK_SOCK_DIAG, tcpDiagGetSock, func(m []byte) bool { each(m); return true })
 	if err != nil {
 		return fmt.Errorf("list TCP sockets (kernel module tcp_diag): %w", err)
 	}
