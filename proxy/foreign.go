@@ -233,12 +233,19 @@ func (p *Proxy) addForeign(to foreignCounter, n int) {
 // AvoidFlows changes the flows that another node serves. No connection from a virtual address takes
 // their ports. Adding or removing a flow twice does no harm.
 func (p *Proxy) AvoidFlows(node string, add, remove []inet.Flow) {
+	listening := map[inet.Flow]bool{}
+	for _, f := range p.ListeningPorts() {
+		listening[f] = true
+	}
 	p.foreign.mu.Lock()
 	defer p.foreign.mu.Unlock()
 	if p.foreign.flows == nil {
 		p.foreign.flows = map[foreignFlow]bool{}
 	}
 	for _, f := range add {
+		if listening[inet.Flow{Local: f.Local, UDP: f.UDP}] {
+			continue // a client's, like most; the listener keeps its port from being taken
+		}
 		if key := (foreignFlow{node, f}); !p.foreign.flows[key] {
 			p.foreign.flows[key] = true
 			p.engine.sharedPorts.Hold(f)
