@@ -426,7 +426,7 @@ func TestSourcePortOfAPromotedConnectionIsNotUsedAgain(t *testing.T) {
 		held := <-ports
 		fewPorts(t, strconv.Itoa(held)+" "+strconv.Itoa(held+1))
 		n.engine.localPorts.Current(time.Now().Add(time.Hour)) // reads the range again
-		for range 4 { // each choice between the two is a new one
+		for range 4 {                                          // each choice between the two is a new one
 			other := n.client()
 			exchange(t, other, "from the other port")
 			if got := <-ports; got != held+1 {
