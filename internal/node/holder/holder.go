@@ -62,7 +62,7 @@ type Holder struct {
 	// OnOverdue is called when overdue is set; may be nil.
 	OnOverdue func()
 
-	// overdue says that a transfer has had no new holder for a heartbeat timeout. The successor may
+	// overdue says that a transfer has not ended within a heartbeat timeout. The successor may
 	// have failed, and this node may be the only other one that can hold the addresses.
 	overdue atomic.Bool
 
@@ -209,11 +209,13 @@ func (v *Holder) waitVIP(done func(AnnouncerState) bool) {
 // hasLease reports whether this node has the lease again.
 func (v *Holder) hasLease() bool { l := v.Lease(); return l.Valid }
 
+func (v *Holder) pollInterval() time.Duration { return v.HeartbeatTimeout() / 40 }
+
 // waitFor polls done until it is true, the time most has passed, or ctx ends.
 func (v *Holder) waitFor(ctx context.Context, most time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	_ = wait.Until(ctx, v.HeartbeatTimeout()/40, done) // callers look at the state themselves
+	_ = wait.Until(ctx, v.pollInterval(), done) // callers look at the state themselves
 }
 
 // leaseLost handles an unplanned loss of the lease. It removes the addresses at once, but resets
@@ -237,30 +239,29 @@ func (v *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
 	v.OnEvent(TermEnding, term)
 	v.stopAnswering(term)
 	v.release(term)
-	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
-	// has the addresses.
 	released := time.Now()
-	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool {
+	regained := func() bool {
 		if time.Since(released) >= v.HeartbeatTimeout() && !v.overdue.Swap(true) && v.OnOverdue != nil {
 			v.OnOverdue()
 		}
-		return v.hasLease() || v.SuccessorHolds(term) || v.barred()
+		return v.hasLease()
+	}
+	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
+	// has the addresses.
+	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool {
+		return regained() || v.SuccessorHolds(term) || v.barred()
 	})
-	if !v.hasLease() {
-		v.overdue.Store(false)
+	if !v.hasLease() && !v.barred() {
+		time.Sleep(v.Address.Delays().Announce)
+		if v.beginDrain(ctx, regained) {
+			return true
+		}
 	}
-	if v.barred() {
-		v.withdraw(term)
-		return false
-	}
-	if v.hasLease() {
+	if v.hasLease() && !v.barred() {
 		v.kept = term
 		return false // the transfer failed; connections are unaffected
 	}
-	time.Sleep(v.Address.Delays().Announce)
-	if v.Drain != nil && v.Drain.Begin(ctx) {
-		return true
-	}
+	v.overdue.Store(false)
 	v.withdraw(term)
 	return false
 }

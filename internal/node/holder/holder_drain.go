@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/base/wait"
 	"pen/vip"
 )
 
@@ -26,6 +27,23 @@ type Drain interface {
 	CallOff()
 	// Wait returns when no drain is in progress, or ctx ends.
 	Wait(ctx context.Context)
+}
+
+// beginDrain reports whether a drain has begun. That needs the successor, which may have failed just
+// after it took the addresses, so it gives up when this node has regained the lease.
+func (v *Holder) beginDrain(ctx context.Context, regained func() bool) bool {
+	if v.Drain == nil {
+		return false
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	watching.Go(func() {
+		defer giveUp()
+		_ = wait.Until(ctx, v.pollInterval(), regained) // it fails only when ctx has ended
+	})
+	return v.Drain.Begin(ctx)
 }
 
 // drain lets packets pass, without answering for the addresses, until the drain that followed the

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/base/wait"
 )
 
 // notedDrain writes down how a holder uses it. It has one grant, and lasts a second.
@@ -71,4 +72,35 @@ func TestHolderWithADrain(t *testing.T) {
 			}
 		})
 	}
+}
+
+// unansweredDrain waits for a successor that has failed.
+type unansweredDrain struct{ notedDrain }
+
+func (unansweredDrain) Begin(ctx context.Context) bool {
+	wait.Sleep(ctx, 10*beat)
+	return false
+}
+
+func TestSuccessorThatFailsBeforeTheDrainBegins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		v := w.holder()
+		v.Drain = unansweredDrain{notedDrain{w}}
+		play(t, w, v, func() {
+			w.set(stands(3))
+			time.Sleep(beat)
+			w.set(cluster.Lease{Term: 3, Transferring: true})
+			w.lead(4)
+			time.Sleep(3 * beat / 2)
+			if !v.overdue.Load() {
+				t.Error("the node does not offer itself")
+			}
+			w.set(stands(5))
+			time.Sleep(beat / 4)
+			if got := w.lines(); !strings.Contains(got, "holder 5") || strings.Contains(got, "standby, clear") {
+				t.Errorf("got:\n%s\n\nwant term 5 with the connections", got)
+			}
+		})
+	})
 }

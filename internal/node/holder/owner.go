@@ -40,7 +40,8 @@ type Owner struct {
 	endTerms   context.CancelFunc
 	termsEnded chan struct{} // closed when the last term has been undone
 
-	yielding atomic.Pointer[string] // see yield; nil: it is not in progress
+	yielding  atomic.Pointer[string] // see yield; nil: it is not in progress
+	resigning atomic.Bool            // Resign has been called
 
 	reporting sync.Mutex // held from evaluating the readiness to reporting it, so that the newest wins
 }
@@ -142,6 +143,7 @@ const exitTransferTimeout = 2 * time.Second
 // they are gone, after a drain if there is one, so that closing the listeners afterwards refuses no
 // client.
 func (o *Owner) Resign(ctx context.Context) {
+	o.resigning.Store(true)
 	if o.HasAddresses() && o.node.Lease().Valid {
 		asking, cancel := context.WithTimeout(ctx, exitTransferTimeout)
 		defer cancel()

@@ -98,7 +98,7 @@ func (o *Owner) reportReadiness() Readiness {
 func (o *Owner) readiness() Readiness {
 	r := Readiness{
 		Role: o.Role(), Behind: o.node.ApplyLag(), Disk: o.self.DiskFault(), Impaired: o.self.Impaired(),
-		Problems: slices.Clip(o.announcer.State().Problems), Overdue: o.holder.overdue.Load(),
+		Problems: slices.Clip(o.announcer.State().Problems), Overdue: o.holder.overdue.Load() && !o.resigning.Load(),
 	}
 	var lacking []netip.Addr
 	r.Addresses, lacking = o.addresses.count()

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +20,7 @@ import (
 // surroundings are the cluster and the data plane of an Owner. The lease is the world's.
 type surroundings struct {
 	*world
+	successorFails bool // see TransferBeforeExit
 
 	// Guarded by world.mu.
 	unmet     [2]error // the results of the conditions
@@ -51,11 +53,13 @@ func (s *surroundings) Impaired() (why string) {
 	return why
 }
 
-// TransferBeforeExit has another node take over 10 ms later.
+// TransferBeforeExit has another node take over 10 ms later, unless successorFails.
 func (s *surroundings) TransferBeforeExit(context.Context) error {
 	term := s.Lease().Term
 	s.set(cluster.Lease{Term: term, Transferring: true})
-	time.AfterFunc(10*time.Millisecond, func() { s.lead(term + 1) })
+	if !s.successorFails {
+		time.AfterFunc(10*time.Millisecond, func() { s.lead(term + 1) })
+	}
 	return nil
 }
 
@@ -194,6 +198,23 @@ func TestOwnerOffersItselfWhenItsSuccessorIsOverdue(t *testing.T) {
 		if r := o.Role(); !r.Holds() || r.Term != 6 || strings.Contains(w.lines(), "standby") {
 			t.Errorf("role %+v after:\n%s\nwant term 6 with the connections", r, w.lines())
 		}
+	})
+}
+
+// A node that is about to exit would drop the addresses again, and its connections with them.
+func TestResigningOwnerDoesNotOfferItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, kernel{w})
+		defer end()
+		s.successorFails = true
+		w.set(stands(3))
+		settle()
+		var resigning sync.WaitGroup
+		defer resigning.Wait()
+		resigning.Go(func() { o.Resign(t.Context()) })
+		time.Sleep(3 * beat / 2)
+		s.wantCapacity(t, cluster.Capacity{}, "ending its last term")
 	})
 }
 
