@@ -84,7 +84,8 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
 	var err error
 	if d.timeLimit() > 0 {
 		if err = d.publish(ctx, successor); err == nil {
-			m.From, m.Listening = d.cfg.Self, d.list.listening
+			// Another drain may have ended meanwhile, and the successor would wait for its list.
+			m = move{From: d.cfg.Self, Listening: d.list.listening, Others: d.forwarder.expected().Others}
 		}
 	}
 	if !m.From.IsZero() || len(m.Others) > 0 {
@@ -169,7 +170,7 @@ func (d *Drainer) Begin(ctx context.Context) bool {
 		return false
 	}
 	left, err := d.begin(ctx)
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		d.cfg.Log.Warn("the connections can not be kept", "why", err)
 	}
 	if err != nil || left == 0 {
