@@ -104,7 +104,33 @@ func newFailureReporter(log *slog.Logger, propose propose, service string) *fail
 
 // SetDraining says whether another node serves the new clients. This one then keeps its failures to
 // itself, and changes no client's server: it may be the only node that has lost the servers.
-func (s *Service) SetDraining(on bool) { s.reporter.draining.Store(on) }
+// It forgets those failures when the drain ends, or the next view would have them replicated.
+func (s *Service) SetDraining(on bool) {
+	if cfg := s.config.Load(); !on && cfg != nil && s.reporter.draining.Load() {
+		for i := range cfg.slots {
+			cfg.slots[i].server.forgetOwnFailures()
+		}
+		for _, slot := range []*serverSlot{cfg.emergency, cfg.abuse} {
+			if slot != nil {
+				slot.server.forgetOwnFailures()
+			}
+		}
+	}
+	s.reporter.draining.Store(on)
+}
+
+// forgetOwnFailures drops the mark and the silence that only this node has.
+func (v *Server) forgetOwnFailures() {
+	n := &v.sync
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if state.Time(v.failedAt.Load()) != n.stateFailedAt {
+		v.setFailedAt(n.stateFailedAt)
+	}
+	if n.stateSilent == 0 && v.silent.Swap(nil) != nil {
+		v.transitions.changedExternally.Store(true)
+	}
+}
 
 // queue schedules v's status for replication. It never blocks.
 func (fr *failureReporter) queue(v *Server) {

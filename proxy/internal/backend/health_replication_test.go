@@ -228,6 +228,15 @@ func TestADrainingNodeMovesNoClientAndMarksNoServer(t *testing.T) {
 		if got := remembered(); got != own || w.mark(own) != 0 {
 			t.Errorf("the client has server %d, want %d, whose replicated mark is %d", got, own, w.mark(own))
 		}
+		v := w.Server(own)
+		v.silent.Store(&state.Down{Since: present()})
+		w.SetDraining(false)
+		if c, differs := w.reporter.command(v); differs {
+			t.Errorf("after the drain, the next view would have %+v proposed", c.Ops)
+		}
+		if v.silent.Load() != nil {
+			t.Error("after the drain, the server is still silent")
+		}
 	})
 }
 
