@@ -203,13 +203,15 @@ func TestDrainEndsEarly(t *testing.T) {
 			s.moveTo(b)
 			s.awaitLog(a, "draining")
 			c.event(s, a, b)
+			// A drained node can still win the election. It then hands over as in a planned move.
+			handedOver := func() bool { return strings.Contains(s.Pen(a).Log(), "transferring the address reason=drained") }
 			if !rig.Eventually(rig.Patience, func() bool {
 				out, _ := a.Run(t.Context(), "ip", "-o", "addr", "show", "to", lab.VIP.String())
-				return out == ""
+				return out == "" || handedOver()
 			}) {
 				t.Fatal("the address stays on the draining node")
 			}
-			if r := s.check(set); r.Count(streams.Reset) != 3 {
+			if r := s.check(set); r.Count(streams.Reset) != 3 && (r.Intact != 3 || !handedOver()) {
 				t.Errorf("%d connections are intact, want all 3 reset: %v", r.Intact, r.Err())
 			}
 		})

@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -221,7 +220,7 @@ func (s *suite) alone(t testing.TB, file string) {
 		defer cancel()
 		return n.Run(ctx, append([]string{rig.Penctl(t), ctl}, words...)...)
 	}
-	if !rig.Eventually(rig.Patience, func() bool { _, err := os.Stat(ctl); return !errors.Is(err, os.ErrNotExist) }) {
+	if !rig.Eventually(rig.Patience, func() bool { return rig.Listens(ctl) }) {
 		t.Fatal(p.Log())
 	}
 	got, err := ask("cluster", "restore", file)

@@ -33,7 +33,7 @@ func (s *segment) pen(name string, lines ...string) *node {
 	n := &node{segment: s, name: name, control: filepath.Join(s.dir, name+".control")}
 	file := rig.WriteFile(s.t, s.dir, name+".conf", strings.Join(lines, "\n")+"\n")
 	n.process = s.start(name, nil, rig.Pen(s.t), "-f", "-u", "root", "-C", n.control, "-F", file)
-	if !rig.Eventually(rig.Patience, func() bool { _, err := os.Stat(n.control); return err == nil || n.process.Exited() }) || n.process.Exited() {
+	if !rig.Eventually(rig.Patience, func() bool { return rig.Listens(n.control) || n.process.Exited() }) || n.process.Exited() {
 		s.t.Fatalf("pen does not start: %s", n.process.Stderr())
 	}
 	return n

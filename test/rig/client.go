@@ -128,3 +128,12 @@ func Send(addr, request string) (string, error) {
 
 // Ask sends one command to a control port and returns the reply.
 func Ask(addr, command string) (string, error) { return Send(addr, command+"\n") }
+
+// Listens reports whether the Unix socket at path takes connections. Its file exists a moment before.
+func Listens(path string) bool {
+	c, err := net.Dial("unix", path)
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
