@@ -243,11 +243,11 @@ func onBothNodes(t *testing.T, serve func(duplex), test func(t *testing.T, n *su
 func TestPromotedConnectionIsListedCountedAndLogged(t *testing.T) {
 	t.Parallel()
 	onBothNodes(t, echo, func(t *testing.T, n *survivor, c duplex) {
-		counted := uint64(1 << 20)
+		counted := uint64(500) // one segment, as an heir would count the retransmissions of a burst
 		if n.SurvivalStats("").Promoted > 0 {
 			counted += promoteBytes/2 + 1000
 		}
-		echoBytes(t, c, 1<<20)
+		echoBytes(t, c, 500)
 		if conns := n.Connections(""); len(conns) != 1 || !conns[0].Promoted || conns[0].State != StateConnected || conns[0].Server != 0 ||
 			conns[0].ClientAddr().String() != machineAddress || conns[0].DownFD != -1 {
 			t.Errorf("connections = %+v, want a promoted one", conns)
@@ -259,11 +259,12 @@ func TestPromotedConnectionIsListedCountedAndLogged(t *testing.T) {
 		if st := n.SurvivalStats(""); st.Protected != 1 || len(st.Unprotected) > 0 || st.Promoted+st.Inherited != 1 || n.ConnsLeft() != 0 {
 			t.Errorf("statistics = %+v, %d left", st, n.ConnsLeft())
 		}
+		echoBytes(t, c, 1<<20)
 		c.CloseWrite()
 		if rest := all(t, c); rest != "" {
 			t.Errorf("got %q after the end", rest)
 		}
-		const want = promoteBytes/2 + 1000 + 1<<20
+		const want = promoteBytes/2 + 1000 + 500 + 1<<20
 		if r := n.ended(ClientClosed); r.Received != want || r.Sent != want || r.Client.String() != c.LocalAddr().String() ||
 			r.Backend.String() != n.lab.server || r.Connect == 0 || r.First == 0 {
 			t.Errorf("record = %+v, want %d bytes each way", r, want)

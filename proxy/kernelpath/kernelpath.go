@@ -56,7 +56,8 @@ const (
 
 // Status is what the kernel knows of a joined connection.
 type Status struct {
-	// Bytes were sent by a side and acknowledged by the other, through this node.
+	// Bytes were sent by a side and acknowledged by the other, through this node. For an inherited
+	// connection they include retransmissions, as far as Total allows.
 	Bytes [2]uint64
 	// Total is Bytes and what earlier nodes have carried since the promotion. Their part is known
 	// from sequence numbers, and therefore only modulo 4 GiB.
