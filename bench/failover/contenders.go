@@ -267,13 +267,7 @@ func (p pens) restless(ctx context.Context) error {
 	return nil
 }
 
-func runs(p *lab.Process) bool {
-	if p == nil {
-		return false
-	}
-	_, ended := p.Wait(0)
-	return !ended
-}
+func runs(p *lab.Process) bool { return p != nil && !p.Ended() }
 
 // pair is keepalived with haproxy on all nodes.
 type pair struct {

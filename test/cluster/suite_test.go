@@ -138,7 +138,7 @@ func (s *suite) well(t testing.TB) {
 func (s *suite) restart(t testing.TB) {
 	t.Helper()
 	for _, n := range s.Nodes {
-		if _, ended := s.Pen(n).Wait(0); ended {
+		if s.Pen(n).Ended() {
 			must(t, s.Start(n))
 		}
 	}

@@ -165,7 +165,7 @@ func (d demo) meet(ctx context.Context) error {
 func (d demo) table(ctx context.Context) error {
 	var err error
 	for _, n := range d.Nodes {
-		if _, ended := d.Pen(n).Wait(0); ended {
+		if d.Pen(n).Ended() {
 			continue
 		}
 		var text string
@@ -235,7 +235,7 @@ func (d demo) kill(ctx context.Context) error {
 // back starts the killed node again.
 func (d demo) back(ctx context.Context) error {
 	for _, n := range d.Nodes {
-		if _, ended := d.Pen(n).Wait(0); ended {
+		if d.Pen(n).Ended() {
 			d.say("\n%s is started again, and stands by.", n.Name)
 			if err := d.Start(n); err != nil {
 				return err

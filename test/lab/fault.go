@@ -14,7 +14,18 @@ import (
 func (n *Node) Pids() []int { return n.cell.pids() }
 
 // Signal sends a signal to all processes on the node, at one moment.
-func (n *Node) Signal(s syscall.Signal) { signalAll(n.Pids(), s) }
+func (n *Node) Signal(s syscall.Signal) { n.signal(n.Pids(), s) }
+
+func (n *Node) signal(pids []int, s syscall.Signal) {
+	signalAll(pids, s)
+	n.lab.mu.Lock()
+	defer n.lab.mu.Unlock()
+	for _, p := range n.lab.processes {
+		if p.node == n {
+			p.signalled(s)
+		}
+	}
+}
 
 // LinkDown pulls the cable out of the node's front interface, which notices.
 func (n *Node) LinkDown() error { return n.lab.sw.do(func() error { return setUp(n.port(), false) }) }
@@ -54,7 +65,7 @@ func (n *Node) PowerOff() error {
 		}
 		return nil
 	})
-	signalAll(pids, syscall.SIGKILL)
+	n.signal(pids, syscall.SIGKILL)
 	return err
 }
 

@@ -161,6 +161,25 @@ func TestOverlapOfOneQuestionIsSeen(t *testing.T) {
 	}
 }
 
+func TestKilledProcessHasEndedAtOnce(t *testing.T) {
+	n := newLab(t, 1).Nodes[0]
+	for how, kill := range map[string]func(*Process){
+		"alone":         func(p *Process) { p.Signal(syscall.SIGKILL) },
+		"with its node": func(*Process) { n.Signal(syscall.SIGKILL) },
+	} {
+		p, err := n.Start("sleep", "600")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p.Ended() {
+			t.Errorf("%s: it has ended before it was killed", how)
+		}
+		if kill(p); !p.Ended() {
+			t.Errorf("%s: it has not ended", how)
+		}
+	}
+}
+
 func TestStray(t *testing.T) {
 	l := newLab(t, 2)
 	claim(t, l.Nodes[0], 0)

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,6 +26,8 @@ const guardName = "pen-guard"
 type Process struct {
 	Pid int
 
+	node   *Node
+	killed atomic.Bool
 	log    *os.File
 	done   chan struct{}
 	status int
@@ -45,7 +48,7 @@ func (n *Node) Start(argv ...string) (*Process, error) {
 		log.Close()
 		return nil, fmt.Errorf("start %s on %s: %w", argv[0], n.Name, err)
 	}
-	p := &Process{Pid: cmd.Process.Pid, log: log, done: make(chan struct{})}
+	p := &Process{Pid: cmd.Process.Pid, node: n, log: log, done: make(chan struct{})}
 	go p.wait(cmd)
 	n.lab.keep(p)
 	return p, nil
@@ -63,7 +66,27 @@ func (p *Process) wait(cmd *exec.Cmd) {
 }
 
 // Signal sends a signal to this process and to no other.
-func (p *Process) Signal(s syscall.Signal) { _ = syscall.Kill(p.Pid, s) }
+func (p *Process) Signal(s syscall.Signal) {
+	_ = syscall.Kill(p.Pid, s)
+	p.signalled(s)
+}
+
+func (p *Process) signalled(s syscall.Signal) {
+	if s == syscall.SIGKILL {
+		p.killed.Store(true)
+	}
+}
+
+// Ended reports whether the process has ended. It waits for one that was
+// killed, because a takeover can be over before the kernel has removed it.
+func (p *Process) Ended() bool {
+	var patience time.Duration
+	if p.killed.Load() {
+		patience = 30 * time.Second
+	}
+	_, ended := p.Wait(patience)
+	return ended
+}
 
 // Wait returns the exit status (-1: killed), or false if the process is still
 // there after d.
