@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -416,10 +417,16 @@ func (c *relayed) exchangeRelayed(n int64) {
 	must(c.t, errors.Join(<-up, <-down))
 }
 
-// vanish makes a peer forget the connection without a word, as a reboot does.
+// vanish makes a peer forget the connection without a word, as a reboot does. Closing is not
+// enough: a command that another test starts may hold the socket, and its port, for a moment.
 func (c *relayed) vanish(s Side) {
 	fd := detach(c.t, c.peers[s])
-	must(c.t, errors.Join(unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 1), unix.Close(fd)))
+	defer unix.Close(fd)
+	must(c.t, unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
+	nowhere := unix.RawSockaddr{Family: unix.AF_UNSPEC}
+	if _, _, errno := unix.Syscall(unix.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&nowhere)), unsafe.Sizeof(nowhere)); errno != 0 {
+		c.t.Fatalf("disconnect: %v", errno)
+	}
 }
 
 // await checks the connection until its status is as wanted.
