@@ -195,9 +195,8 @@ func TestChallengeResetsOnlyALostConnection(t *testing.T) {
 		lost, kept := l.connect(), l.connect()
 		flow := func(c *relayed) inet.Flow { return (&socket{fd: c.fds[Client]}).flow() }
 		flows := []inet.Flow{flow(lost), flow(kept)}
-		must(t, unix.SetsockoptInt(lost.fds[Client], unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
-		lost.closeSockets()
-		eventually(t, "the reset", func() bool { // a command that another test starts may hold the socket for a moment
+		disconnectSilently(t, lost.fds[Client])
+		eventually(t, "the reset", func() bool { // repeated, as by the holder: a peer need not answer every challenge
 			must(t, errors.Join(l.path.Challenge(flows[0]), l.path.Challenge(flows[1])))
 			must(t, lost.peers[Client].SetReadDeadline(time.Now().Add(probeGap)))
 			_, err := lost.peers[Client].Read(make([]byte, 1))

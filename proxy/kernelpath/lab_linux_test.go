@@ -417,15 +417,21 @@ func (c *relayed) exchangeRelayed(n int64) {
 	must(c.t, errors.Join(<-up, <-down))
 }
 
-// vanish makes a peer forget the connection without a word, as a reboot does. Closing is not
-// enough: a command that another test starts may hold the socket, and its port, for a moment.
+// vanish makes a peer forget the connection without a word, as a reboot does.
 func (c *relayed) vanish(s Side) {
 	fd := detach(c.t, c.peers[s])
 	defer unix.Close(fd)
-	must(c.t, unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
+	disconnectSilently(c.t, fd)
+}
+
+// disconnectSilently ends a socket's connection and sends nothing. Closing is not enough:
+// a command that another test starts may hold the socket, and its port, for a moment.
+func disconnectSilently(t testing.TB, fd int) {
+	t.Helper()
+	must(t, unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
 	nowhere := unix.RawSockaddr{Family: unix.AF_UNSPEC}
 	if _, _, errno := unix.Syscall(unix.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&nowhere)), unsafe.Sizeof(nowhere)); errno != 0 {
-		c.t.Fatalf("disconnect: %v", errno)
+		t.Fatalf("disconnect: %v", errno)
 	}
 }
 
