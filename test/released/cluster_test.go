@@ -77,8 +77,11 @@ func clusterOutput(t *testing.T, bin string) map[string]string {
 	got := map[string]string{}
 	until("no notify", func() bool {
 		text, _ := os.ReadFile(filepath.Join(holder.Dir, "notified"))
-		got["notify"] = masked(string(text))
-		return strings.HasSuffix(got["notify"], "standby shop ~\n") && strings.Contains(got["notify"], "holder")
+		calls := masked(string(text))
+		// What comes before the node's last turn as holder is up to the elections.
+		last := strings.LastIndex(calls, "holder")
+		got["notify"] = calls[max(last, 0):]
+		return last >= 0 && strings.HasSuffix(calls, "standby shop ~\n")
 	})
 	var all any
 	if err := json.Unmarshal([]byte(ask("cluster", "json")), &all); err != nil {
