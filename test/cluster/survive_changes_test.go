@@ -17,6 +17,8 @@ import (
 
 	"pen/test/lab"
 	"pen/test/rig"
+
+	"golang.org/x/sys/unix"
 )
 
 // A manual cluster has a service with `survive` whose clients and server are played by the test.
@@ -85,6 +87,18 @@ func awaitReadError(t *testing.T, c *net.TCPConn, want error) {
 	}
 }
 
+// lastAck returns when c last received an acknowledgement.
+func lastAck(t *testing.T, c *net.TCPConn) time.Time {
+	t.Helper()
+	raw, err := c.SyscallConn()
+	must(t, err)
+	now := time.Now()
+	var info *unix.TCPInfo
+	must(t, raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }))
+	must(t, err)
+	return now.Add(-time.Duration(info.Last_ack_recv) * time.Millisecond)
+}
+
 // reloadWith replaces text in the first configuration, and reloads it on all nodes.
 func (s *manual) reloadWith(oldNew ...string) {
 	s.t.Helper()
@@ -147,7 +161,17 @@ func TestHeirLogsHowConnectionsEnd(t *testing.T) {
 			c.before(c.ends)
 		}
 	}
+	// Delayed acknowledgements have passed by then, and the heir's probes come later.
+	quiet := time.Now().Add(500 * time.Millisecond)
 	s.outlive(t, byKill, len(cases), func() error { return nil })
+	for _, c := range cases {
+		// A reset tells the heir nothing of the bytes before the takeover. The answers to its probes do.
+		// The heir may have heard a half-closed connection acknowledge its FIN, and then probes only one end.
+		probed := func() bool { return lastAck(t, c.client).After(quiet) && lastAck(t, c.server).After(quiet) }
+		if c.before == nil && !rig.Eventually(2*rig.Patience, probed) {
+			t.Fatalf("the heir has not probed %s", c.client.LocalAddr())
+		}
+	}
 	for _, c := range cases {
 		c.after(c.ends)
 	}
