@@ -26,6 +26,7 @@ type meddling struct {
 	gap     time.Duration // without an answer; 0: 300 ms
 	without time.Duration // without the address in any kernel; 0: 0
 	moves   bool          // it may go to another node
+	detours int           // holders that it may have between the first and the last
 	calm    bool          // hardly more than one announcement a second
 	counts  string        // a number of `cluster json` that must grow
 	shown   string        // a part of a line under the table
@@ -147,7 +148,8 @@ var meddlings = []meddling{
 	},
 	{
 		// A switch that is ill: without a rule the address would be somewhere else each
-		// time. Now it rests until a carrier has stood for two seconds.
+		// time. Now it rests until a carrier has stood for two seconds. The first loss of each
+		// of the three nodes is free, so each may still take it once.
 		name: "all carriers flapping in turn", do: func(t testing.TB, s *suite, _ *lab.Node) {
 			for i := range pick(12, 60) {
 				n := s.Nodes[i%len(s.Nodes)]
@@ -156,7 +158,8 @@ var meddlings = []meddling{
 				must(t, n.LinkUp())
 			}
 		},
-		gap: pick(6*time.Second, 12*time.Second), without: pick(6*time.Second, 12*time.Second), moves: true, counts: "carrier_losses", shown: "carrier lost",
+		gap: pick(6*time.Second, 12*time.Second), without: pick(6*time.Second, 12*time.Second), moves: true, detours: 3,
+		counts: "carrier_losses", shown: "carrier lost",
 	},
 	{
 		name: "all nodes frozen", do: func(_ testing.TB, s *suite, _ *lab.Node) {
@@ -240,7 +243,7 @@ func (m meddling) judge(t testing.TB, r lab.Report, length time.Duration, holder
 	switch {
 	case !m.moves && !held && !slices.Equal(r.Owners, []string{holder.Name}):
 		t.Errorf("%v answered for the address, want %s all the time", r.Owners, holder.Name)
-	case m.moves && len(r.Owners) > 2:
+	case m.moves && len(r.Owners) > 2+m.detours:
 		t.Errorf("the address went from node to node: %v", r.Owners)
 	}
 	if n, most := len(r.Announcements), 5+int(length.Seconds()); m.calm && !held && (n == 0 || n > most) {
