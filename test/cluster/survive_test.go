@@ -37,6 +37,12 @@ func surviving(name string, port int, more ...string) []string {
 func prepareSurvival(t *testing.T, nodes int, lines ...string) *suite {
 	t.Helper()
 	s := prepareOf(t, lab.Config{Nodes: nodes}, append([]string{"timing vm", "vip " + backVIP + "/24"}, lines...)...)
+	// Linux drops outgoing frames while it adds this qdisc. If pen added it, the first ARP request for
+	// a server could be among them, and the holder would rightly give up the address.
+	for _, n := range s.Nodes {
+		_, err := n.Run(t.Context(), "sh", "-c", "tc qdisc add dev eth0 clsact && tc qdisc add dev eth1 clsact")
+		must(t, err)
+	}
 	server, err := streams.InLab(s.Lab)
 	must(t, err)
 	t.Cleanup(server.Close)
