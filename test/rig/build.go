@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"pen/test/tier"
 )
 
 // Where Debian keeps the original. Its files are never looked for on PATH: ours
@@ -121,23 +123,16 @@ func ParallelUnlessLong(t *testing.T) {
 	t.Parallel()
 }
 
-// Need skips the test if something that this machine may lack is missing. With
-// PEN_CI=1 nothing may be missing, and it fails.
+// Need is [tier.Need].
 func Need(t testing.TB, ok bool, what string) {
 	t.Helper()
-	switch {
-	case ok:
-	case os.Getenv("PEN_CI") == "1":
-		t.Fatalf("needs %s, and PEN_CI allows no skip", what)
-	default:
-		t.Skipf("needs %s", what)
-	}
+	tier.Need(t, ok, what)
 }
 
-// NeedRoot skips the test without the rights of root.
+// NeedRoot is [tier.NeedRoot].
 func NeedRoot(t testing.TB) {
 	t.Helper()
-	Need(t, os.Geteuid() == 0, "root")
+	tier.NeedRoot(t)
 }
 
 // NeedOriginal skips the test where the original pen is not installed.
