@@ -17,7 +17,10 @@ import "fmt"
 // TLS to servers, ALPN and responses without a server. A late visit no longer overrides a client's
 // newer server, and changes of named access lists enter the audit log.
 //
-// Level 4 adds health checks that log in, `health redis primary` and `on_down reset`.
+// Level 4 adds health checks that log in, `health redis primary`, `on_down reset`, cookies, header
+// rules, routes that strip, certificates by ACME, discovery, `leastconn`, `survive` and drains.
+//
+// Level 5 has what is stored from 1.3.0 on.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all

@@ -22,11 +22,10 @@ import (
 var (
 	// needsForce is the survivor's reply to any change of a shared setting; the suite then forces it.
 	needsForce = refusal{survivor, "no quorum (fallback)", "cluster force COMMAND"}
-	newLevel   = refusals{{mixed, "state level 4 is needed", "see the word cluster"}}
+	newLevel   = refusals{{mixed, "state level 5 is needed", "see the word cluster"}}
 	notAlone   = refusal{single, "stands alone", "cluster_key and peers"}
 	alone      = refusal{survivor, "needs a quorum", "start the other node, or see cluster recover"}
 	inCluster  = refusals{{single, "only in a cluster", "cluster NAME"}}
-	tracks     = slices.Concat(inCluster, newLevel)
 )
 
 const (
@@ -41,7 +40,7 @@ var keywordRows = []keywordRow{
 	// Selection.
 	{add: "roundrobin", change: "no roundrobin"},
 	{add: "weight", change: "no weight"},
-	{add: "leastconn", change: "no leastconn", except: newLevel},
+	{add: "leastconn", change: "no leastconn"},
 	{add: "prio", change: "no prio"},
 	{add: "stubborn", change: "no stubborn"},
 	{add: "hash compat", change: "hash machine"},
@@ -59,13 +58,13 @@ var keywordRows = []keywordRow{
 	{add: "emergency 127.0.0.1:2", change: "emergency 127.0.0.1:3"},
 	{add: "abuse 127.0.0.1:2", change: "abuse 127.0.0.1:3"},
 	{add: "resolve 70", change: "resolve 80"},
-	{add: "discover localhost port 2 slots 4-5 family ipv4", change: "discover localhost port 3 slots 5-6 family ipv4", except: newLevel},
+	{add: "discover localhost port 2 slots 4-5 family ipv4", change: "discover localhost port 3 slots 5-6 family ipv4"},
 	{add: "listen 127.0.0.2:$PORT1", change: "listen 127.0.0.2:$PORT2"},
 	{add: "protocol udp", change: "protocol tcp"},
 
 	// Health.
 	{add: "health tcp", change: "health http /up"},
-	{add: "health redis primary", change: "health tcp", except: newLevel},
+	{add: "health redis primary", change: "health tcp"},
 	{add: "health_interval 7", change: "health_interval 8", with: withChecks},
 	{add: "health_timeout 0.5", change: "health_timeout 0.7", with: withChecks},
 	{add: "health_fall 7", change: "health_fall 8", with: withChecks},
@@ -73,10 +72,10 @@ var keywordRows = []keywordRow{
 	{add: "health_port 2", change: "health_port 3", with: withChecks},
 	{add: "health_host a.test", change: "health_host b.test", with: "health http /up"},
 	{add: "health_all_down refuse", change: "health_all_down serve", with: withChecks},
-	{add: "health_user ann", change: "health_user bob", with: "health postgres", except: newLevel},
-	{add: "health_password_file $DIR/a.txt", change: "health_password_file $DIR/b.txt", with: "health redis", fileOnly: true, except: newLevel},
+	{add: "health_user ann", change: "health_user bob", with: "health postgres"},
+	{add: "health_password_file $DIR/a.txt", change: "health_password_file $DIR/b.txt", with: "health redis", fileOnly: true},
 	{add: "on_down keep", change: "on_down close"},
-	{add: "on_down reset", change: "on_down close", with: withChecks, except: newLevel},
+	{add: "on_down reset", change: "on_down close", with: withChecks},
 
 	// Connections.
 	{add: "conn_max 700", change: "conn_max 600"},
@@ -86,8 +85,8 @@ var keywordRows = []keywordRow{
 	{add: "idle_timeout 7", change: "idle_timeout 8"},
 	{add: "idlers 1", change: "idlers 2"},
 	{add: "drain_timeout 7", change: "drain_timeout 8"},
-	{add: "transfer_drain 7", change: "transfer_drain 0", except: newLevel},
-	{add: "survive", change: "no survive", except: newLevel},
+	{add: "transfer_drain 7", change: "transfer_drain 0"},
+	{add: "survive", change: "no survive"},
 	{add: "tcp_fastclose up", change: "tcp_fastclose both"},
 	{add: "no tcp_nodelay", change: "tcp_nodelay"},
 	{add: "keepalive", change: "no keepalive"},
@@ -114,14 +113,14 @@ var keywordRows = []keywordRow{
 	// HTTP.
 	{add: "http", change: "no http"},
 	{add: "http_forwarded append", change: "http_forwarded keep", with: "http"},
-	{add: "http_reuse", change: "no http_reuse", with: "http", except: newLevel},
-	{add: "http_log", change: "no http_log", with: "http", except: newLevel},
-	{add: "redirect to https://a.test", change: "redirect to https://b.test 301", with: "http", except: newLevel},
-	{add: "respond 404", change: "respond 410", with: "http", except: newLevel},
-	{add: "cookie a", change: "cookie b", with: "http", except: newLevel},
-	{add: "header request set A b c", change: "header response add A d", with: "http", except: newLevel},
-	{add: "route a.test/a a strip", change: "route b.test/b b strip", with: "http / " + withOthers, except: newLevel},
-	{add: "response_timeout 7", change: "response_timeout 0.5", with: "http", except: newLevel},
+	{add: "http_reuse", change: "no http_reuse", with: "http"},
+	{add: "http_log", change: "no http_log", with: "http"},
+	{add: "redirect to https://a.test", change: "redirect to https://b.test 301", with: "http"},
+	{add: "respond 404", change: "respond 410", with: "http"},
+	{add: "cookie a", change: "cookie b", with: "http"},
+	{add: "header request set A b c", change: "header response add A d", with: "http"},
+	{add: "route a.test/a a strip", change: "route b.test/b b strip", with: "http / " + withOthers},
+	{add: "response_timeout 7", change: "response_timeout 0.5", with: "http"},
 	{add: "redirect https", change: "redirect https 8443", with: "http"},
 	{add: "error_page 503 $DIR/a.txt", change: "error_page 503 $DIR/b.txt", with: "http", fileOnly: true},
 	{add: "acme_dir $DIR/a", change: "acme_dir $DIR/b", with: "http", fileOnly: true},
@@ -137,10 +136,10 @@ var keywordRows = []keywordRow{
 	{add: "ssl_alpn http/1.1", change: "ssl_alpn h2", with: withTLS},
 	{add: "ssl_ciphers ECDHE-ECDSA-AES128-GCM-SHA256", change: "ssl_ciphers ECDHE-ECDSA-AES256-GCM-SHA384", with: withTLS},
 	{add: "ssl_option no_tlsv1.2", change: "ssl_option no_tlsv1.3", with: withTLS},
-	{add: "acme a.test", change: "acme b.test c.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir", except: newLevel},
-	{add: "acme_account a@a.test", change: "acme_account b@a.test", except: newLevel},
-	{add: "acme_server https://127.0.0.1:1/a", change: "acme_server https://127.0.0.1:1/b", except: newLevel},
-	{add: "acme_ca_file $DIR/a.pem", change: "acme_ca_file $DIR/b.pem", except: newLevel},
+	{add: "acme a.test", change: "acme b.test c.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir"},
+	{add: "acme_account a@a.test", change: "acme_account b@a.test"},
+	{add: "acme_server https://127.0.0.1:1/a", change: "acme_server https://127.0.0.1:1/b"},
+	{add: "acme_ca_file $DIR/a.pem", change: "acme_ca_file $DIR/b.pem"},
 	{add: "ssl_servers insecure", change: "ssl_servers off"},
 	{add: "ssl_servers_ca_file $DIR/a.pem", change: "ssl_servers_ca_file $DIR/b.pem", with: "ssl_servers insecure"},
 	{add: "ssl_servers_name a.test", change: "ssl_servers_name b.test", with: "ssl_servers insecure"},
@@ -163,16 +162,16 @@ var keywordRows = []keywordRow{
 	// The cluster. A further address needs an interface, see test/cluster.
 	{add: "peers $SELF:prio=1 $REST", change: "peers $SELF:prio=2 $REST", except: inCluster},
 	{add: "preempt 7", change: "preempt 8", except: inCluster},
-	{add: withTrack, change: withTrack + " again", except: tracks},
-	{add: "track_interval 7", change: "track_interval 8", with: withTrack, except: tracks},
-	{add: "track_timeout 7", change: "track_timeout 8", with: withTrack, except: tracks},
-	{add: "track_rise 7", change: "track_rise 8", with: withTrack, except: tracks},
-	{add: "track_fall 7", change: "track_fall 8", with: withTrack, except: tracks},
-	{add: "track_all_down serve", change: "track_all_down release", with: withTrack, except: tracks},
-	{add: "track_expect one", change: "track_expect all", with: withTrack, except: tracks},
-	{add: "track_host a.test", change: "track_host b.test", with: withTrack, except: tracks},
-	{add: "track_user ann", change: "track_user bob", with: withTrack, except: tracks},
-	{add: "track_password_file $DIR/a.txt", change: "track_password_file $DIR/b.txt", with: withTrack, except: tracks},
+	{add: withTrack, change: withTrack + " again", except: inCluster},
+	{add: "track_interval 7", change: "track_interval 8", with: withTrack, except: inCluster},
+	{add: "track_timeout 7", change: "track_timeout 8", with: withTrack, except: inCluster},
+	{add: "track_rise 7", change: "track_rise 8", with: withTrack, except: inCluster},
+	{add: "track_fall 7", change: "track_fall 8", with: withTrack, except: inCluster},
+	{add: "track_all_down serve", change: "track_all_down release", with: withTrack, except: inCluster},
+	{add: "track_expect one", change: "track_expect all", with: withTrack, except: inCluster},
+	{add: "track_host a.test", change: "track_host b.test", with: withTrack, except: inCluster},
+	{add: "track_user ann", change: "track_user bob", with: withTrack, except: inCluster},
+	{add: "track_password_file $DIR/a.txt", change: "track_password_file $DIR/b.txt", with: withTrack, except: inCluster},
 	{add: "announce route 112", with: "quorum_loss hold", except: append(refusals{{anyMember, "neighbours in that subnet", "write it as /32"}}, inCluster...)}, // test/cluster has a router
 	{add: "anycast 198.51.100.12", except: append(refusals{{anyMember, "anycast needs", "announce route TABLE"}}, inCluster...)},
 	{add: "timing vm", change: "timing wan", except: inCluster},
@@ -191,7 +190,7 @@ var commandRows = []commandRow{
 	{before: "acl 3 permit 10.0.0.0/8", do: "no acl 3", ask: "diff", want: "no difference", forced: true},
 	{
 		before: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / acme a.test", do: "certificates renew a.test",
-		ask: "certificates", want: "a.test service default state missing", except: refusals{{mixed, "no service that listens has acme", "`certificates` lists"}},
+		ask: "certificates", want: "a.test service default state missing",
 	},
 	{do: "close 0", want: "Forcibly closing connection 0"},
 	{do: "connections close client 127.0.0.9", want: "closed 0"},
@@ -209,7 +208,7 @@ var commandRows = []commandRow{
 	{before: "cluster drain $SELF", do: "cluster undrain $SELF", check: drained(false), except: refusals{notAlone}},
 	{do: "cluster drain $SELF check", want: "cannot be switched off yet: it holds the addresses", except: refusals{notAlone}},
 	{do: "cluster close $SELF", except: refusals{notAlone, {anyMember, "is not draining", "cluster transfer"}}}, // test/cluster has connections for a drain
-	{do: "cluster level", want: "state level 4", except: refusals{notAlone, {mixed, "knows up to 3", "until all nodes know"}}},
+	{do: "cluster level", want: "state level 5", except: refusals{notAlone, {mixed, "knows up to 4", "until all nodes know"}}},
 	{do: "cluster takeover", want: "holds the address already", except: refusals{notAlone, {quorum | mixed, "there is a quorum", "cluster transfer"}}},
 	// The previous release would need a real address as a successor: see the rolling upgrade of test/cluster.
 	{do: "cluster transfer", check: holds(false), notHere: mixed, except: refusals{notAlone, alone}},
@@ -265,9 +264,6 @@ var jobRows = []jobRow{
 		w.await("the name to be followed", func() bool { return w.nodes[0].state.View().Service("").Servers[1].IP != stale.To })
 	}},
 	{"discovery", "", func(w *world, _ *rig.Backend) {
-		if w.situation == mixed {
-			return // its keyword is refused
-		}
 		w.writeFile("discover localhost port $SERVER slots 4-5 family ipv4")
 		w.works("reload")
 		w.sees("servers", w.expand("4 addr 127.0.0.1 port $SERVER "))

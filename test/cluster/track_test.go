@@ -75,7 +75,7 @@ func TestAddressFollowsTheTrackedProgram(t *testing.T) {
 	a, b, c := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	must(t, s.Start(s.Nodes...))
 	const reason = `pass: exit status 1: "not ready"`
-	s.awaitStatus(t, a, rig.Patience, "3 of 3 alive", "state level 4", reason)
+	s.awaitStatus(t, a, rig.Patience, "3 of 3 alive", fmt.Sprint("state level ", rig.NewestLevel), reason)
 	s.awaitOwners(0, nil)
 
 	for _, n := range []*lab.Node{a, b, c, a} { // far more often than the cooldown of other moves allows
