@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/internal/base/inet"
+	"pen/test/tier"
 )
 
 // A drainOrder makes a node call a method of the drain.
@@ -141,7 +142,7 @@ func (h *host) hasMAC(mac net.HardwareAddr) bool {
 func (h *host) run(program string, args ...string) (text string) {
 	h.t.Helper()
 	_, err := exec.LookPath(program)
-	need(h.t, err == nil, program)
+	tier.Need(h.t, err == nil, program)
 	h.inside(func() {
 		b, err := exec.Command(program, args...).CombinedOutput()
 		if text = string(b); err != nil {

@@ -32,6 +32,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"pen/test/tier"
 )
 
 // The tests of the kernel have a network segment of their own: a bridge in a
@@ -286,21 +288,9 @@ var (
 	here6 = netip.MustParsePrefix("fd00:9::1/64")
 )
 
-// need skips the test if the machine lacks something. With PEN_CI set it fails instead.
-func need(t testing.TB, ok bool, what string) {
-	t.Helper()
-	switch {
-	case ok:
-	case os.Getenv("PEN_CI") != "":
-		t.Fatal("needs " + what)
-	default:
-		t.Skip("needs " + what)
-	}
-}
-
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	need(t, os.Geteuid() == 0 && len(heldCapabilities(unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN)) == 2, "root for network namespaces")
+	tier.Need(t, os.Geteuid() == 0 && len(heldCapabilities(unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN)) == 2, "root for network namespaces")
 	t.Parallel()
 	l := &lab{t: t}
 	inThread(func() {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"pen/test/tier"
 )
 
 // within runs f in a network namespace.
@@ -36,9 +38,7 @@ func shell(t *testing.T, ns netns.NsHandle, script string) {
 func (h *host) container() (ns netns.NsHandle) {
 	t := h.t
 	for _, tool := range []string{"ip", "nft"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
+		tier.NeedProgram(t, tool)
 	}
 	inThread(func() {
 		must(t, unix.Unshare(unix.CLONE_NEWNET))

@@ -18,6 +18,7 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/test/rig"
+	"pen/test/tier"
 )
 
 // The original's programs, looked up before testscript puts ours before them.
@@ -190,6 +191,7 @@ func FuzzStructure(f *testing.F) {
 
 // Debian's pen is asked by ours, and gives the same as to its own penctl.
 func TestTheOriginalIsAsked(t *testing.T) {
+	tier.NotQuick(t, "needs the original pen")
 	if err := errors.Join(noPen, noPenctl); err != nil {
 		t.Skipf("the original is not here: %v", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 func TestRowsAreWhole(t *testing.T) {
@@ -101,7 +102,7 @@ func TestManual(t *testing.T) {
 		}
 	}
 	groff, err := exec.LookPath("groff")
-	if err != nil {
+	if err != nil || tier.Quick(t) {
 		return // the form is all that is left to check
 	}
 	cmd := exec.CommandContext(t.Context(), groff, "-man", "-Tascii", "-ww")

@@ -15,6 +15,7 @@ import (
 
 	"pen/state"
 	"pen/test/rig"
+	"pen/test/tier"
 )
 
 // original is a running pen as Debian ships it.
@@ -28,10 +29,7 @@ type original struct {
 // installed.
 func startOriginal(t *testing.T, args ...string) *original {
 	t.Helper()
-	path, err := exec.LookPath("/usr/bin/pen")
-	if err != nil {
-		t.Skip("the original pen is not installed")
-	}
+	path := tier.NeedProgram(t, "/usr/bin/pen")
 	o := &original{t: t, control: rig.ReservedAddr(t), listen: rig.ReservedAddr(t)}
 	all := []string{"-f", "-C", o.control}
 	if os.Geteuid() == 0 {
@@ -254,6 +252,7 @@ acl 1 permit 10.0.0.0 8`, "\n") {
 }
 
 func TestWhatTheOriginalWritesIsWrittenAlike(t *testing.T) {
+	tier.NeedRoot(t) // for -u root
 	file := filepath.Join(t.TempDir(), "original.conf")
 	options := []string{"-c", "3000", "-e", "127.0.0.1:99", "-B", "127.0.0.1:98:1", "-x", "600", "-w", "/run/pen.html"}
 	servers := []string{"127.0.0.1:9:1:2:3:4", "[::1]:80", "/run/x", "127.0.0.1"}

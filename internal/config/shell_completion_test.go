@@ -7,16 +7,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"pen/test/tier"
 )
 
 // shell runs a script in a shell and returns what it prints. The file of the
 // completion script is its first argument.
 func shell(t *testing.T, name, script string) string {
 	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		t.Skip(name + " is not installed")
-	}
+	path := tier.NeedProgram(t, name)
 	text, err := Complete(name)
 	if err != nil {
 		t.Fatal(err)

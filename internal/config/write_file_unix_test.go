@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 func TestSaveKeepsLinksAndRefusesWhatIsNoFile(t *testing.T) {
@@ -44,9 +45,7 @@ func TestSaveKeepsLinksAndRefusesWhatIsNoFile(t *testing.T) {
 }
 
 func TestSaveDoesNotFollowAnothersLinkInAnOpenDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to make another's link")
-	}
+	tier.NeedRoot(t)
 	dir := t.TempDir()
 	os.Chmod(dir, 0o1777)
 	target, link := filepath.Join(t.TempDir(), "precious"), filepath.Join(dir, "pen.conf")

@@ -12,6 +12,7 @@ import (
 	"pen/internal/config"
 	"pen/internal/node/privileges"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // checkedHere is the report on a file, without what needs a name server.
@@ -41,20 +42,20 @@ func TestCheckLooksAtTheMachine(t *testing.T) {
 	}
 	const open = "control_acl 1\nacl 1 permit 127.0.0.1\n"
 	for text, want := range map[string]string{
-		"user nosuchuser":                            "error: user nosuchuser: no such user",
-		"chroot /nonexist":                           "error: chroot: stat /nonexist: no such file or directory",
-		"chroot " + plain:                            "error: chroot: open " + plain + ": not a directory",
-		"pid_file /nonexist/x.pid":                   "error: pid_file: open /nonexist/x.pid: no such file or directory",
-		"pid_file /run/nonexist/x.pid":               "warning: pid_file: open /run/nonexist/x.pid: no such file or directory",
-		"web_stats /nonexist/x.html":                 "error: web_stats: open /nonexist/x.html: no such file or directory",
-		"data_dir /proc/x":                           "error: data_dir: /proc/x can not be made: /proc has no files but the kernel's",
-		"data_dir " + plain:                          "error: data_dir: open " + plain + ": not a directory",
-		"data_dir " + dir + "/a/b":                   "",
-		"control /nonexist/ctl":                      "error: control: open /nonexist/ctl: no such file or directory",
-		"control " + dir + "/ctl":                    "",
-		open + "control 192.0.2.1:7000":              "error: control: this machine does not have the address 192.0.2.1",
-		open + "metrics 192.0.2.1:9100":              "error: metrics: this machine does not have the address 192.0.2.1",
-		open + "metrics *:9100\ncontrol 127.0.0.2:7": "",
+		"user nosuchuser":                               "error: user nosuchuser: no such user",
+		"chroot /nonexist":                              "error: chroot: stat /nonexist: no such file or directory",
+		"chroot " + plain:                               "error: chroot: open " + plain + ": not a directory",
+		"pid_file /nonexist/x.pid":                      "error: pid_file: open /nonexist/x.pid: no such file or directory",
+		"pid_file /run/nonexist/x.pid":                  "warning: pid_file: open /run/nonexist/x.pid: no such file or directory",
+		"web_stats /nonexist/x.html":                    "error: web_stats: open /nonexist/x.html: no such file or directory",
+		"data_dir /proc/x":                              "error: data_dir: /proc/x can not be made: /proc has no files but the kernel's",
+		"data_dir " + plain:                             "error: data_dir: open " + plain + ": not a directory",
+		"data_dir " + dir + "/a/b":                      "",
+		"control /nonexist/ctl":                         "error: control: open /nonexist/ctl: no such file or directory",
+		"control " + dir + "/ctl":                       "",
+		open + "control 192.0.2.1:7000":                 "error: control: this machine does not have the address 192.0.2.1",
+		open + "metrics 192.0.2.1:9100":                 "error: metrics: this machine does not have the address 192.0.2.1",
+		open + "metrics *:9100\ncontrol 127.0.0.2:7000": "",
 		"service web\nserver 0 address 127.0.0.2 port 80\nlisten 192.0.2.1:80":  "error: service web: listen: this machine does not have the address 192.0.2.1",
 		"service web\nserver 0 address 127.0.0.2 port 80\nlisten /nonexist/web": "error: service web: listen: open /nonexist/web: no such file or directory",
 	} {
@@ -87,9 +88,7 @@ func TestCheckNamesWhoHasThePort(t *testing.T) {
 
 // Root may read everything. What counts is what the user may whom the process becomes.
 func TestCheckLooksWithTheEyesOfTheUser(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can see what others may")
-	}
+	tier.NeedRoot(t)
 	dir := t.TempDir()
 	for at := dir; at != "/tmp" && at != "/"; at = filepath.Dir(at) {
 		if err := os.Chmod(at, 0o755); err != nil {

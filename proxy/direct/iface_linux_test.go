@@ -7,10 +7,13 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"pen/test/tier"
 )
 
 // An interface may vanish between the moment it is looked up and the moment its socket is bound.
 func TestFailedBindIsTriedAgainAndDoesNotBlockClose(t *testing.T) {
+	tier.NotQuick(t, "needs CAP_NET_RAW")
 	l, err := openIface(&net.Interface{Name: "gone0", Index: math.MaxInt32}, nil)
 	if errors.Is(err, ErrCapability) {
 		t.Skip("packet sockets need CAP_NET_RAW")

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"pen/test/tier"
 )
 
 // debianKernel is where .ci/peers unpacks Debian's kernel package.
@@ -25,10 +27,10 @@ func TestDebianKernel(t *testing.T) {
 	}
 	for _, program := range []string{"qemu-system-x86_64", "busybox", "cpio", "ip", "tc"} {
 		_, err := exec.LookPath(program)
-		need(t, err == nil, program)
+		tier.Need(t, err == nil, program)
 	}
 	_, err := os.Stat(debianKernel)
-	need(t, err == nil, "Debian's kernel in "+debianKernel)
+	tier.Need(t, err == nil, "Debian's kernel in "+debianKernel)
 
 	// This binary may have been linked with the race detector's C library.
 	dir := t.TempDir()

@@ -20,20 +20,12 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"pen/test/tier"
 )
 
 // longWait bounds every wait. It is never reached in a test that passes.
 const longWait = 60 * time.Second
-
-// need skips the test if the machine lacks something. With PEN_CI=1 it fails instead.
-func need(t testing.TB, ok bool, what string) {
-	t.Helper()
-	if !ok && os.Getenv("PEN_CI") == "1" {
-		t.Fatalf("needs %s, and PEN_CI allows no skip", what)
-	} else if !ok {
-		t.Skipf("needs %s", what)
-	}
-}
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -70,7 +62,7 @@ func newMachine(t testing.TB) *machine {
 		}
 	}()
 	t.Cleanup(func() { close(m.calls) })
-	need(t, <-started == nil, "root, for network namespaces")
+	tier.Need(t, <-started == nil, "root, for network namespaces")
 	return m
 }
 
@@ -86,7 +78,7 @@ func (m *machine) run(command string, batch ...string) {
 	m.t.Helper()
 	words := strings.Fields(command)
 	_, err := exec.LookPath(words[0])
-	need(m.t, err == nil, words[0])
+	tier.Need(m.t, err == nil, words[0])
 	if len(batch) > 0 {
 		words = append(words, "-batch", "-")
 	}

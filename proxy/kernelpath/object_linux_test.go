@@ -11,16 +11,18 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/btf"
+
+	"pen/test/tier"
 )
 
 func TestObjectMatchesItsSource(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"clang-14", "llvm-strip-14"} {
 		_, err := exec.LookPath(program)
-		need(t, err == nil, program)
+		tier.Need(t, err == nil, program)
 	}
 	_, err := os.Stat("/usr/include/bpf/bpf_helpers.h")
-	need(t, err == nil, "libbpf-dev")
+	tier.Need(t, err == nil, "libbpf-dev")
 	_, err = os.ReadFile("bpf/translate.c") // so that a change of it invalidates the cached result
 	must(t, err)
 

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"pen/test/tier"
 )
 
 // echo answers with the line and who asked.
@@ -454,10 +456,7 @@ func TestHalfLinesBesideWholeOnes(t *testing.T) {
 }
 
 func TestDebiansPenctlIsServed(t *testing.T) {
-	penctl, err := exec.LookPath("penctl")
-	if err != nil {
-		t.Skip("no penctl of the original here")
-	}
+	penctl := tier.NeedProgram(t, "/usr/bin/penctl") // the original's
 	path := t.TempDir() + "/ctl"
 	for _, addr := range []string{start(t, "0", Options{}).Addr(), start(t, path, Options{}).Addr()} {
 		out, err := exec.Command(penctl, addr, "server", "0", "max", "3").CombinedOutput()

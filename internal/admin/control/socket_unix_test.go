@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"pen/test/tier"
 )
 
 func listen(path string) (*Server, error) {
@@ -185,9 +187,7 @@ func TestLongSocketPath(t *testing.T) {
 }
 
 func TestSocketIsHandedOver(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("only root can give a file away")
-	}
+	tier.NeedRoot(t)
 	s := start(t, filepath.Join(t.TempDir(), "ctl"), Options{})
 	if err := s.Chown(12345, 54321); err != nil {
 		t.Fatal(err)

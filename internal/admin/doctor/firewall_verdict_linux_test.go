@@ -8,14 +8,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/test/tier"
 	"pen/vip"
 )
 
 // A wrong verdict moves the address, so whatever lets some client in must count as open.
 func TestFirewallVerdicts(t *testing.T) {
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs nft")
-	}
+	tier.NeedProgram(t, "nft")
 	runtime.LockOSThread() // never unlocked, so the thread and its namespace end with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Skipf("needs a network namespace: %v", err)

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pen/test/tier"
 )
 
 // safeBuffer is a log that is read while it is written.
@@ -218,6 +220,7 @@ func TestNotifyProgramThatTalksTooMuch(t *testing.T) {
 // TestNotifyProgramIsExpendable: pen's own safety from the kernel's need for memory is not
 // for what it starts.
 func TestNotifyProgramIsExpendable(t *testing.T) {
+	tier.NeedRoot(t)
 	const file = "/proc/self/oom_score_adj"
 	before, err := os.ReadFile(file)
 	if err != nil {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"pen/test/tier"
 )
 
 // childEnv makes a test play the process that changes its rights.
@@ -104,9 +106,7 @@ func idsOfThreads(jailed bool) string {
 // privileged runs the child and returns its output.
 func privileged(t *testing.T, user, dir string) (string, error) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can become another user")
-	}
+	tier.NeedRoot(t)
 	exe, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

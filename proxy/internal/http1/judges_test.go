@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // judge is a server that reads what goes on, and has a program behind it that tells what came of
@@ -46,6 +47,7 @@ func judges(t *testing.T) []judge {
 
 	all := []judge{{"net/http", at("http")}}
 	start := func(name, config string, args ...string) {
+		tier.NotQuick(t, "needs "+name)
 		program, err := exec.LookPath(name)
 		if err != nil {
 			if program, err = exec.LookPath("/usr/sbin/" + name); err != nil {
