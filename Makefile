@@ -7,7 +7,7 @@ FUZZTIME ?= 10s
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-long race simulations trials lint vet peers fuzz bench bench-failover bench-connections bench-checks chaos clean
+.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-failover bench-connections bench-checks chaos clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -30,21 +30,28 @@ demo: build ## a cluster of three nodes, whose holder is killed before your eyes
 try: build ## one node at work: three servers, six clients, one failure
 	go run ./test/try
 
-test: peers ## every package, in some minutes; what takes long is left to test-long
-	.ci/with-programs .ci/short
+test: ## the first tier: needs only Go, runs as any user, installs nothing
+	PEN_TIER=quick EXCEPT='^pen/(test|bench)(/|$$)' .ci/short
 
-test-long: peers lint race simulations trials ## all that must hold before a change is merged
+test-root: peers ## the second tier: also what needs root or other programs; not the packages that match EXCEPT
+	PEN_TIER=root EXCEPT='$(EXCEPT)' .ci/with-programs .ci/short
+
+test-long: export PEN_TIER = long
+test-long: peers lint race simulations portable trials ## the third tier: all that must hold before a change is merged
 
 # The packages whose tests have leases or timeouts in real time run one at a time.
 REAL_TIME = ^pen/(bench/failover|cluster|vip|proxy$$|proxy/direct|internal/daemon|internal/health)
-RERUN_LISTED = .ci/with-programs .ci/rerun-listed -timeout 30m
+RERUN_LISTED = .ci/with-programs .ci/rerun-listed -vet=off -timeout 30m
 
 race: ## the packages of the program in full, under the race detector (needs a C compiler); only tests in .ci/reruns run again
 	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '^pen/test/|$(REAL_TIME)')" $(RERUN_LISTED) -race -parallel 4
 	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -E '$(REAL_TIME)')" $(RERUN_LISTED) -race -p 1 -parallel 4
 
 simulations: ## what skips under the race detector, in full: clusters in virtual time, a million clients
-	go test -p 1 -parallel 8 ./cluster ./cluster/internal/transport ./state
+	go test -vet=off -p 1 -parallel 8 ./cluster ./cluster/internal/transport ./state
+
+portable: ## the proxy on the sockets that other systems use
+	go test -short -tags portable -vet=off -parallel 8 ./proxy
 
 trials: ## the tests of whole programs in full, rerun as in race; the programs are those that are shipped
 	PACKAGES=./test/... $(RERUN_LISTED) -p 1
