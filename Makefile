@@ -7,7 +7,7 @@ FUZZTIME ?= 10s
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-failover bench-connections bench-checks chaos clean
+.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -74,6 +74,9 @@ fuzz: ## every fuzz test for FUZZTIME
 
 bench: build peers ## beside haproxy, the original pen and nginx; rewrites docs/benchmarks.md
 	go run ./bench -pen bin/pen -markdown docs/benchmarks.md
+
+bench-busy: build peers ## crowds, slow readers and TLS to the servers, beside haproxy (root); rewrites its part of docs/benchmarks.md
+	go run ./bench -busy -pen bin/pen -markdown docs/benchmarks.md
 
 bench-failover: build peers ## beside keepalived + haproxy, in network namespaces (root); rewrites its part of docs/benchmarks.md
 	go run ./bench/failover -bin bin -markdown docs/benchmarks.md

@@ -57,7 +57,7 @@ func newBench(o options, log io.Writer) (*bench, error) {
 
 // invite lets a proxy take part if it was asked for and is there.
 func (b *bench) invite(p proxy) {
-	if !b.proxies.MatchString(p.Name) {
+	if !b.proxies.MatchString(p.Name) || b.busy && !slices.Contains(busyProxies, p.Name) {
 		return
 	}
 	path, err := p.find()
@@ -94,7 +94,7 @@ func (b *bench) run(ctx context.Context) error {
 					return context.Cause(ctx)
 				}
 			}
-			if t.Direct != nil {
+			if t.Direct != nil && b.proxies.MatchString(direct) {
 				b.ask(ctx, round, key{t.Name, direct}, t.Direct)
 			}
 		}
@@ -148,6 +148,9 @@ func (b *bench) progress(round int, k key, what any) {
 
 // tasks are all questions that there are.
 func (b *bench) tasks() []task {
+	if b.busy {
+		return b.busyTasks()
+	}
 	everybody := []string{ours, baseline, original, haproxy, spliced, nginx}
 	var tasks []task
 	for _, c := range loadCases {
@@ -191,7 +194,7 @@ func (b *bench) tasks() []task {
 func (b *bench) report(e environment) reported {
 	r := reported{
 		Command: e.Command, Date: e.Date, Machine: e.Machine, Private: e.Private,
-		Rounds: b.rounds, Time: b.options.time, Cases: loadCases, results: &b.results,
+		Rounds: b.rounds, Time: b.options.time, Busy: b.busy, Cases: loadCases, results: &b.results,
 	}
 	for _, c := range b.contestants {
 		r.Proxies = append(r.Proxies, [3]string{c.Name, c.Version, c.How})

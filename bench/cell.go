@@ -96,11 +96,22 @@ func loopbackUp() error {
 // proxies and servers are not given to connections: who tries a port where nobody
 // listens yet would some time get it himself, meet himself there, and keep the proxy out.
 func tune() error {
-	for name, value := range map[string]string{
+	return setNet(map[string]string{
 		"ipv4/ip_local_port_range":     "2048 65535",
 		"ipv4/ip_local_reserved_ports": fmt.Sprintf("%d,%d", listenAddr.Port(), serverAddrs[0].Port()),
 		"ipv4/tcp_no_metrics_save":     "1",
-	} {
+	})
+}
+
+// narrowSockets bounds the buffers of sockets at 64 KiB. The kernel would otherwise take megabytes
+// for each reader that stops, before the proxy has to keep anything.
+func narrowSockets() error {
+	return setNet(map[string]string{"ipv4/tcp_rmem": "4096 65536 65536", "ipv4/tcp_wmem": "4096 16384 65536"})
+}
+
+// setNet changes settings of this thread's network namespace.
+func setNet(settings map[string]string) error {
+	for name, value := range settings {
 		// The kernel looks at the namespace of the thread that opens the file.
 		if err := os.WriteFile("/proc/sys/net/"+name, []byte(value), 0); err != nil {
 			return fmt.Errorf("set %s: %w", name, err)

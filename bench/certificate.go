@@ -1,9 +1,11 @@
 package main
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -12,10 +14,18 @@ import (
 	"time"
 )
 
+// newKey makes a key for ECDSA with P-256, which is what is common today, or for RSA 2048.
+func newKey(useRSA bool) (crypto.Signer, error) {
+	if useRSA {
+		return rsa.GenerateKey(rand.Reader, 2048)
+	}
+	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+}
+
 // writeCertificate writes a certificate that signs itself, with its key, into one
-// file, as every proxy takes it: ECDSA with P-256, which is what is common today.
-func writeCertificate(file string) error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+// file, as every proxy takes it.
+func writeCertificate(file string, useRSA bool) error {
+	key, err := newKey(useRSA)
 	if err != nil {
 		return err
 	}

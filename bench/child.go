@@ -77,9 +77,9 @@ type server interface {
 }
 
 func newServer(job backendJob) (server, error) {
-	if job.Mode == files || job.Mode == calls {
+	if job.Mode == files || job.Mode == calls || job.Certificate != "" {
 		debug.SetGCPercent(400) // these take memory all the time
-		return newStreamBackend(job.Mode, job.Listen)
+		return newStreamBackend(job)
 	}
 	return newBackend(job)
 }

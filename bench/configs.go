@@ -38,8 +38,16 @@ func haproxyConfig(kind haproxyKind, p place) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("global")
-	line("  nbthread 1")
+	if p.TwoCores {
+		line("  nbthread 2")
+	} else {
+		line("  nbthread 1")
+	}
 	line("  maxconn %d", p.Conns)
+	if p.Conns == mostConns { // with less room than roomFactor, too, it shall keep its server connections
+		line("  tune.pool-low-fd-ratio 90")
+		line("  tune.pool-high-fd-ratio 95")
+	}
 	switch kind {
 	case haproxySplice:
 		line("  maxpipes 128")
@@ -86,7 +94,8 @@ func haproxyConfig(kind haproxyKind, p place) string {
 		line("  balance source")
 	}
 	for i, s := range p.Servers {
-		line("  server s%d %s%s%s", i+1, s, when(p.GRPC, " proto h2"), when(p.Site, fmt.Sprintf(" cookie s%d", i+1)))
+		line("  server s%d %s%s%s%s", i+1, s, when(p.GRPC, " proto h2"),
+			when(p.SecureServers, " ssl verify none"), when(p.Site, fmt.Sprintf(" cookie s%d", i+1)))
 	}
 	return b.String()
 }

@@ -5,11 +5,11 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"strconv"
 	"sync"
 
@@ -29,10 +29,18 @@ type streamBackend struct {
 }
 
 // newStreamBackend listens; nothing is accepted before run.
-func newStreamBackend(mode backendMode, addrs []netip.AddrPort) (*streamBackend, error) {
-	b := &streamBackend{mode: mode}
-	for _, addr := range addrs {
-		ln, err := net.Listen("tcp", addr.String())
+func newStreamBackend(job backendJob) (*streamBackend, error) {
+	b, listen := &streamBackend{mode: job.Mode}, net.Listen
+	if job.Certificate != "" {
+		cert, err := tls.LoadX509KeyPair(job.Certificate, job.Certificate)
+		if err != nil {
+			return nil, err
+		}
+		config := &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13}
+		listen = func(network, addr string) (net.Listener, error) { return tls.Listen(network, addr, config) }
+	}
+	for _, addr := range job.Listen {
+		ln, err := listen("tcp", addr.String())
 		if err != nil {
 			b.close()
 			return nil, err
@@ -70,7 +78,28 @@ func (b *streamBackend) serve(ln net.Listener) error {
 		if err != nil {
 			return err
 		}
-		go serveCalls(conn)
+		switch b.mode {
+		case pages:
+			go servePages(conn, pageAnswer)
+		case documents:
+			go servePages(conn, documentAnswer)
+		default:
+			go serveCalls(conn)
+		}
+	}
+}
+
+// servePages is backend.page for a connection with TLS.
+func servePages(conn net.Conn, answer []byte) {
+	defer conn.Close()
+	for buffer := make([]byte, 4096); ; {
+		n, err := conn.Read(buffer)
+		if err != nil {
+			return
+		}
+		if bytes.HasSuffix(buffer[:n], []byte("\r\n\r\n")) {
+			conn.Write(answer)
+		}
 	}
 }
 

@@ -31,7 +31,7 @@ func newExchange(mode loadMode) exchange {
 			"user-agent", "bench/1.0", "accept", "text/html,*/*", "x-forwarded-for", "192.0.2.1"), fields(more...)...)
 	}
 	switch mode {
-	case receiveH2:
+	case receiveH2, stallH2:
 		return exchange{head: head("GET", "/file"), answer: content(fileSize)}
 	case sendH2:
 		return exchange{head: head("POST", "/file", "content-length", strconv.Itoa(fileSize)), body: content(fileSize)}

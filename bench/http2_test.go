@@ -33,7 +33,7 @@ func serveBehind(t *testing.T, mode backendMode) string {
 	if mode == documents {
 		return serveHere(t, mode).String()
 	}
-	b, err := newStreamBackend(mode, []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:0")})
+	b, err := newStreamBackend(backendJob{Mode: mode, Listen: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:0")}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,12 +4,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 )
 
 // restTime is how long memory is given to come to rest before it is measured.
 const restTime = 300 * time.Millisecond
+
+// fillTime is how long a proxy is given to fill its buffers for readers that have stopped.
+const fillTime = time.Second
 
 // idle measures what a proxy takes for connections that do nothing. What it
 // takes once and for all, with the first few connections, is not counted: a
@@ -19,6 +21,10 @@ func (s *setup) idle(ctx context.Context, conns int, p *contestant, held loadMod
 	r := request{proxy: p, mode: echo, secure: held.secure(), conns: conns + 100}
 	if held.http2() {
 		r.mode, r.http2, r.conns = documents, true, roomFactor*conns
+	}
+	rest := restTime
+	if held == stallTLS {
+		r.mode, r.narrow, rest = source, true, fillTime
 	}
 	st, err := s.set(ctx, r)
 	if err != nil {
@@ -31,6 +37,8 @@ func (s *setup) idle(ctx context.Context, conns int, p *contestant, held loadMod
 	switch held {
 	case holdTLS:
 		warm.Mode = connectsTLS
+	case stallTLS:
+		warm.Mode, warm.Conns = receiveTLS, 8
 	case holdH2:
 		warm.Mode, warm.Streams = requestsH2, 1
 	}
@@ -45,14 +53,10 @@ func (s *setup) idle(ctx context.Context, conns int, p *contestant, held loadMod
 	clients.Mode, clients.Conns, clients.Time = held, conns, 30*time.Second
 	var after usage
 	err = st.begin(clients, func(h *helper) error {
-		var done outcome
-		if err := h.read(&done); err != nil {
+		if _, err := h.outcome(); err != nil {
 			return err
 		}
-		if done.Error != "" {
-			return errors.New(done.Error)
-		}
-		time.Sleep(restTime)
+		time.Sleep(rest)
 		after, err = usageOf(st.pids())
 		return err
 	})

@@ -60,7 +60,12 @@ func (l *secureLoad) close() {
 
 // run measures once. Connections to hold stay open until close.
 func (l *secureLoad) run(ctx context.Context) (outcome, error) {
-	if l.job.Mode.holds() {
+	switch {
+	case l.job.Mode == crowdTLS:
+		return l.crowd(ctx)
+	case l.job.Mode == stallH2:
+		return l.stallHTTP2(ctx)
+	case l.job.Mode.holds():
 		return l.hold(ctx)
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -227,6 +232,8 @@ func (l *secureLoad) hold(ctx context.Context) (outcome, error) {
 		l.mu.Unlock()
 		if l.job.Mode.http2() {
 			_, err = l.askHTTP2(c)
+		} else if l.job.Mode == stallTLS {
+			_, err = c.Read(make([]byte, 1))
 		} else if err = l.ask(c); err == nil {
 			l.ops.Add(1)
 		}

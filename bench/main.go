@@ -8,6 +8,7 @@
 //	go run ./bench -run 'connrate|pp64'             some cases only
 //	go run ./bench -rounds 1 -time 300ms            quick, to see that it works
 //	go run ./bench -baseline old/pen                has a change made pen slower?
+//	go run ./bench -busy                            other cases: crowds, slow readers, TLS to the servers
 //	go run ./bench -markdown docs/benchmarks.md     rewrite the measured part of a document
 //
 // A proxy that is not installed is left out, and the result says so.
@@ -41,6 +42,7 @@ type options struct {
 	cases    *regexp.Regexp
 	proxies  *regexp.Regexp
 	markdown string
+	busy     bool
 }
 
 func parseOptions(args []string, stderr io.Writer) (options, error) {
@@ -54,6 +56,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.baseline, "baseline", "", "another build of pen to measure beside it, such as the last release")
 	flags.StringVar(&cases, "run", "", "only the cases whose names match the regular expression")
 	flags.StringVar(&proxies, "proxies", "", "only the proxies whose names match the regular expression")
+	flags.BoolVar(&o.busy, "busy", false, "the cases of overload and of TLS to the servers, instead of the others")
 	flags.StringVar(&o.markdown, "markdown", "", "the document whose measured part is rewritten")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
@@ -77,8 +80,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	section := measured
+	if o.busy {
+		section = measuredBusy
+	}
 	if o.markdown != "" {
-		if err := measured.Check(o.markdown); err != nil {
+		if err := section.Check(o.markdown); err != nil {
 			return err
 		}
 	}
@@ -99,7 +106,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if o.markdown != "" {
 		// Goals are for those who change pen: the document has the figures alone.
 		goals := report.goals()
-		if err := measured.Rewrite(o.markdown, strings.Replace(text, goals, "", 1)); err != nil {
+		if err := section.Rewrite(o.markdown, strings.Replace(text, goals, "", 1)); err != nil {
 			return err
 		}
 		text = goals

@@ -12,6 +12,12 @@ var measured = markdown.Section{
 	End:   "<!-- end: measured -->",
 }
 
+// measuredBusy is the same with -busy.
+var measuredBusy = markdown.Section{
+	Begin: "<!-- begin: measured by go run ./bench -busy -->",
+	End:   "<!-- end: measured by go run ./bench -busy -->",
+}
+
 // table is a Markdown table. Its columns hold figures, but for the first, unless
 // it is all words.
 type table struct {

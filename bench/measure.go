@@ -23,21 +23,37 @@ const defaultConns = 500
 // four times as much haproxy keeps no idle connection to a server, and makes one for each request.
 const roomFactor = 6
 
+// mostConns is the largest table that twenty thousand files, a common limit, allow.
+const mostConns = 9000
+
 // measure sets a stage for the case and loads it once. Without a proxy the
 // clients talk to the backend.
 func (s *setup) measure(ctx context.Context, c loadCase, p *contestant) (sample, error) {
-	st, err := s.set(ctx, request{
-		proxy: p, mode: c.Backend, secure: c.Load.secure(), http2: c.Load.http2(), site: c.Load == sessions,
-		conns: max(defaultConns, roomFactor*c.Conns*c.Streams),
-	})
+	return s.measureOn(ctx, c.request(p), c.job(s))
+}
+
+// measureOn sets a stage and loads it once.
+func (s *setup) measureOn(ctx context.Context, r request, job loadJob) (sample, error) {
+	st, err := s.set(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	defer st.strike()
-	return st.measure(loadJob{
+	return st.measure(job)
+}
+
+func (c loadCase) request(p *contestant) request {
+	return request{
+		proxy: p, mode: c.Backend, secure: c.Load.secure(), http2: c.Load.http2(), site: c.Load == sessions,
+		conns: min(max(defaultConns, roomFactor*c.Conns*c.Streams), mostConns),
+	}
+}
+
+func (c loadCase) job(s *setup) loadJob {
+	return loadJob{
 		Mode: c.Load, Conns: c.Conns, Streams: c.Streams, FirstClient: firstClient, Clients: ordinaryClients,
 		Warm: s.warm(), Time: s.time,
-	})
+	}
 }
 
 // measure loads the stage once and works out the figures.

@@ -20,15 +20,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is a child with its children, pinned to one CPU.
+// process is a child with its children, pinned to its CPUs.
 type process struct {
 	cmd  *exec.Cmd
 	logs *os.File // what it wrote to standard output and error
 }
 
-// startProcess runs a program on one CPU. It must be called in a cell, which
+// startProcess runs a program on those CPUs. It must be called in a cell, which
 // the process belongs to from then on.
-func startProcess(ctx context.Context, cpu int, argv []string) (*process, error) {
+func startProcess(ctx context.Context, argv []string, cpus ...int) (*process, error) {
 	logs, err := os.CreateTemp("", "pen-bench-log-")
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func startProcess(ctx context.Context, cpu int, argv []string) (*process, error)
 	_ = os.Remove(logs.Name()) // the open file is enough
 	cmd := command(ctx, argv)
 	cmd.Stdout, cmd.Stderr = logs, logs
-	if err := startOn(cpu, cmd); err != nil {
+	if err := startOn(cmd, cpus...); err != nil {
 		logs.Close()
 		return nil, fmt.Errorf("start %s: %w", argv[0], err)
 	}
@@ -53,16 +53,18 @@ func command(ctx context.Context, argv []string) *exec.Cmd {
 	return cmd
 }
 
-// startOn starts cmd with this thread moved to that CPU for the moment: a child
-// inherits the affinity, and so sees one CPU from its first instruction.
-func startOn(cpu int, cmd *exec.Cmd) error {
+// startOn starts cmd with this thread moved to those CPUs for the moment: a child
+// inherits the affinity, and so sees only them from its first instruction.
+func startOn(cmd *exec.Cmd, cpus ...int) error {
 	var before, wanted unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &before); err != nil {
 		return err
 	}
-	wanted.Set(cpu)
+	for _, cpu := range cpus {
+		wanted.Set(cpu)
+	}
 	if err := unix.SchedSetaffinity(0, &wanted); err != nil {
-		return fmt.Errorf("pin to CPU %d: %w", cpu, err)
+		return fmt.Errorf("pin to CPUs %v: %w", cpus, err)
 	}
 	err := cmd.Start()
 	return errors.Join(err, unix.SchedSetaffinity(0, &before))
@@ -141,7 +143,7 @@ func startHelper(ctx context.Context, cpu int, role string, job any) (*helper, e
 	if err != nil {
 		return nil, err
 	}
-	if err := startOn(cpu, cmd); err != nil {
+	if err := startOn(cmd, cpu); err != nil {
 		return nil, fmt.Errorf("start the %s: %w", role, err)
 	}
 	h := &helper{cmd: cmd, in: in, answer: json.NewDecoder(out), role: role}
@@ -158,6 +160,14 @@ func (h *helper) read(answer any) error {
 		return fmt.Errorf("answer of the %s: %w", h.role, err)
 	}
 	return nil
+}
+
+// outcome waits for the answer of a load generator.
+func (h *helper) outcome() (done outcome, err error) {
+	if err = h.read(&done); err == nil && done.Error != "" {
+		err = errors.New(done.Error)
+	}
+	return done, err
 }
 
 // stop ends the child and returns the CPU time it has used.

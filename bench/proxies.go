@@ -29,7 +29,9 @@ type place struct {
 	Site    bool // a cookie, four header rules, and a line in a file for each request
 	// Certificate is the file of the certificate and its key with which TLS of the
 	// clients is ended; empty: it is none of the proxy's business.
-	Certificate string
+	Certificate   string
+	SecureServers bool // the servers talk TLS; their certificate is not verified
+	TwoCores      bool // the proxy has two cores, and so two threads
 }
 
 // proxy is one of the programs that are compared.
@@ -115,6 +117,9 @@ func penArguments(p place) ([]string, error) {
 	}
 	if p.Certificate != "" {
 		args = append(args, "-E", p.Certificate, "-K", p.Certificate)
+	}
+	if p.SecureServers {
+		args = append(args, "--ssl-servers", "insecure")
 	}
 	if p.Clients > 0 {
 		args = append(args, "-c", strconv.Itoa(p.Clients))

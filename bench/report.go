@@ -16,6 +16,7 @@ type reported struct {
 	Rounds  int
 	Time    time.Duration
 	Private bool        // every sample had a network namespace of its own
+	Busy    bool        // the cases are those of -busy
 	Proxies [][3]string // name, version, configuration
 	Cases   []loadCase
 	*results
@@ -24,10 +25,14 @@ type reported struct {
 // String is the measured part of the document, in Markdown.
 func (r reported) String() string {
 	var b strings.Builder
-	for _, section := range []func() string{
+	sections := []func() string{
 		r.preface, r.goals, r.ratioTable, r.reuseTable, r.cpuTable, r.rateTable, r.latencyTable,
 		r.wiredTable, r.idleTable, r.knownTable, r.startTable, r.remarks,
-	} {
+	}
+	if r.Busy {
+		sections = []func() string{r.preface, r.busyTable, r.remarks}
+	}
+	for _, section := range sections {
 		if text := section(); text != "" {
 			b.WriteString(text + "\n")
 		}
@@ -112,7 +117,21 @@ func (r reported) ratioTable() string {
 		return spread(r.against(key{c, ours}, key{c, proxy}, cpuEach), "%.2f")
 	})
 	return titled("CPU time of pen, as a part of what the other needs", text,
-		"Below 1 pen is cheaper. Median of the rounds, and the range.")
+		"Below 1 pen is cheaper. Median of the rounds, and the range."+r.againstBaseline())
+}
+
+// againstBaseline sums up the load cases that both builds of pen have done.
+func (r reported) againstBaseline() string {
+	var medians []float64
+	for _, c := range r.Cases {
+		if rounds := r.against(key{c.Name, ours}, key{c.Name, baseline}, cpuEach); len(rounds) > 0 {
+			medians = append(medians, median(rounds))
+		}
+	}
+	if len(medians) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" Against the baseline, the geometric mean of %s is %.2f.", count(len(medians), "case"), geometricMean(medians))
 }
 
 func (r reported) reuseTable() string {

@@ -136,3 +136,12 @@ func TestGoalsOfDatagrams(t *testing.T) {
 		}
 	}
 }
+
+func TestGeometricMeanAgainstTheBaseline(t *testing.T) {
+	r := fabricated()
+	r.add(0, key{"connrate", baseline}, sample{cpuEach: 40}) // pen needs twice as much
+	r.add(0, key{"down8", baseline}, sample{cpuEach: 3.6})   // and an eighth
+	if text, want := r.String(), "the geometric mean of 2 cases is 0.50."; !strings.Contains(text, want) {
+		t.Errorf("got\n%s\nwant %q in it", text, want)
+	}
+}

@@ -13,16 +13,23 @@ type metric string
 
 // The figures.
 const (
-	cpuEach  metric = "cpu"     // CPU time of the proxy: us for an operation, s for a GB
-	rate     metric = "rate"    // operations, or GB, in a second
-	p50      metric = "p50"     // us
-	p99      metric = "p99"     // us
-	busy     metric = "busy"    // part of the proxy's core that it used
-	foreign  metric = "foreign" // part of both cores that others used
-	startRSS metric = "rss"     // MiB, before the connections
-	eachRSS  metric = "each"    // KiB for a connection
-	eachFile metric = "files"   // descriptors for a connection
-	first    metric = "first"   // ms from start to first answer
+	cpuEach  metric = "cpu"      // CPU time of the proxy: us for an operation, s for a GB
+	rate     metric = "rate"     // operations, or GB, in a second
+	p50      metric = "p50"      // us
+	p99      metric = "p99"      // us
+	busy     metric = "busy"     // part of the proxy's core that it used
+	foreign  metric = "foreign"  // part of both cores that others used
+	startRSS metric = "rss"      // MiB, before the connections
+	eachRSS  metric = "each"     // KiB for a connection
+	eachFile metric = "files"    // descriptors for a connection
+	first    metric = "first"    // ms from start to first answer
+	served   metric = "served"   // clients of a crowd
+	took     metric = "took"     // s until all of them were, or gave up
+	retained metric = "retained" // part of its best that a proxy does under overload
+	atPeak   metric = "peak"     // clients with which the rate is highest
+	share    metric = "share"    // per cent of the connections that the larger loop has
+	alive    metric = "alive"    // 1, or 0 if the proxy was killed
+	heldRSS  metric = "held"     // MiB, with the connections
 )
 
 // sample is what one measurement of one proxy gave.

@@ -45,7 +45,7 @@ func serveHere(t *testing.T, mode backendMode) netip.AddrPort {
 func serveTLSHere(t *testing.T, mode backendMode) netip.AddrPort {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "bench.pem")
-	if err := writeCertificate(file); err != nil {
+	if err := writeCertificate(file, false); err != nil {
 		t.Fatal(err)
 	}
 	cert, err := tls.LoadX509KeyPair(file, file)

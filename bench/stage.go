@@ -58,15 +58,20 @@ type stage struct {
 
 // request says what stage to set.
 type request struct {
-	proxy   *contestant // nil: none
-	mode    backendMode
-	secure  bool // the proxy ends TLS
-	http2   bool // and offers HTTP/2
-	site    bool // see place.Site
-	wired   bool // the proxy is behind an interface
-	conns   int
-	clients int    // 0: the proxy's default
-	data    string // directory of ours with clients to know; empty: none
+	proxy    *contestant // nil: none
+	mode     backendMode
+	secure   bool        // the proxy ends TLS
+	http2    bool        // and offers HTTP/2
+	site     bool        // see place.Site
+	wired    bool        // the proxy is behind an interface
+	both     bool        // it talks TLS to the servers, too
+	rsa      bool        // its key is RSA 2048
+	twoCores bool        // it has the load's core, too
+	narrow   bool        // sockets have small buffers
+	group    memoryGroup // limits its memory; empty: none
+	conns    int
+	clients  int    // 0: the proxy's default
+	data     string // directory of ours with clients to know; empty: none
 }
 
 // errProxyEnded means that a proxy ended before it answered.
@@ -100,7 +105,21 @@ func (st *stage) fill(r request) error {
 	if r.wired {
 		listen, servers = wiredListen, wiredServers
 	}
-	job := backendJob{Mode: r.mode, Listen: servers}
+	if r.narrow && st.cell.private {
+		if err := narrowSockets(); err != nil {
+			return err
+		}
+	}
+	job, certificate := backendJob{Mode: r.mode, Listen: servers}, ""
+	if r.secure {
+		certificate = filepath.Join(st.dir, "bench.pem")
+		if err := writeCertificate(certificate, r.rsa); err != nil {
+			return err
+		}
+	}
+	if r.both {
+		job.Certificate = certificate
+	}
 	if st.backend, err = startHelper(st.ctx, st.loadCPU, roleBackend, job); err != nil {
 		return err
 	}
@@ -117,12 +136,7 @@ func (st *stage) fill(r request) error {
 	p := place{
 		Dir: st.dir, Program: r.proxy.Path, Listen: listen, Servers: servers, Conns: r.conns, Clients: r.clients, Data: r.data,
 		UDP: r.mode == packet, HTTP: r.mode.http(), HTTP2: r.http2, GRPC: r.mode == calls, Site: r.site,
-	}
-	if r.secure {
-		p.Certificate = filepath.Join(st.dir, "bench.pem")
-		if err := writeCertificate(p.Certificate); err != nil {
-			return err
-		}
+		Certificate: certificate, SecureServers: r.both, TwoCores: r.twoCores,
 	}
 	args, err := r.proxy.Arguments(p)
 	if err != nil {
@@ -130,7 +144,7 @@ func (st *stage) fill(r request) error {
 	}
 	st.target = listen
 	started := time.Now()
-	if err := st.startProxy(append([]string{r.proxy.Path}, args...)); err != nil {
+	if err := st.startProxy(r, append([]string{r.proxy.Path}, args...)); err != nil {
 		return err
 	}
 	if err := st.await(r); err != nil {
@@ -141,9 +155,16 @@ func (st *stage) fill(r request) error {
 }
 
 // startProxy is called on the thread of st.cell.
-func (st *stage) startProxy(argv []string) error {
+func (st *stage) startProxy(r request, argv []string) error {
+	cpus := []int{st.proxyCPU}
+	if r.twoCores {
+		cpus = append(cpus, st.loadCPU)
+	}
+	if r.group != "" {
+		argv = r.group.around(argv)
+	}
 	start := func() (err error) {
-		st.proxy, err = startProcess(st.ctx, st.proxyCPU, argv)
+		st.proxy, err = startProcess(st.ctx, argv, cpus...)
 		return err
 	}
 	if st.proxyCell != nil {
@@ -198,29 +219,27 @@ func (st *stage) pids() []int {
 
 // run has one job done by the load generator.
 func (st *stage) run(job loadJob) (done outcome, err error) {
-	err = st.begin(job, func(h *helper) error {
-		if err := h.read(&done); err != nil {
-			return err
-		}
-		if done.Error != "" {
-			return errors.New(done.Error)
-		}
-		return nil
+	err = st.begin(job, func(h *helper) (err error) {
+		done, err = h.outcome()
+		return err
 	})
 	return done, err
 }
 
 // begin starts the load generator with a job and ends it when f returns.
 func (st *stage) begin(job loadJob, f func(*helper) error) error {
+	return st.cell.do(func() error { return st.generate(job, f) })
+}
+
+// generate is begin on the thread of the cell.
+func (st *stage) generate(job loadJob, f func(*helper) error) error {
 	job.Target, job.Watch = st.target, st.pids()
 	ctx, cancel := context.WithTimeout(st.ctx, job.Warm+job.Time+30*time.Second)
 	defer cancel()
-	return st.cell.do(func() error {
-		h, err := startHelper(ctx, st.loadCPU, roleLoad, job)
-		if err != nil {
-			return err
-		}
-		defer func() { st.spent = h.stop() }()
-		return f(h)
-	})
+	h, err := startHelper(ctx, st.loadCPU, roleLoad, job)
+	if err != nil {
+		return err
+	}
+	defer func() { st.spent = h.stop() }()
+	return f(h)
 }

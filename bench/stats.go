@@ -20,6 +20,15 @@ func median(values []float64) float64 {
 	return (sorted[middle-1] + sorted[middle]) / 2
 }
 
+// geometricMean is the mean of ratios: twice as much and half as much make 1.
+func geometricMean(values []float64) float64 {
+	sum := 0.0
+	for _, v := range values {
+		sum += math.Log(v)
+	}
+	return math.Exp(sum / float64(len(values)))
+}
+
 // ratios divides a by b round by round. A round that lacks either, which a NaN
 // says, is left out: values of different rounds are never compared.
 func ratios(a, b []float64) []float64 {

@@ -31,6 +31,8 @@ func (m backendMode) http() bool { return m == pages || m == documents || m == f
 type backendJob struct {
 	Mode   backendMode
 	Listen []netip.AddrPort
+	// Certificate is the file with which servers of pages or documents talk TLS; empty: they do not.
+	Certificate string
 }
 
 // ready is the backend's answer.
@@ -55,27 +57,31 @@ const (
 	holdTLS     loadMode = "holdTLS"     // as hold
 	requestsTLS loadMode = "requestsTLS" // as requests
 	visitsTLS   loadMode = "visitsTLS"   // as connectsTLS, with a request of HTTP
+	crowdTLS    loadMode = "crowdTLS"    // all at once, each until it has one response of HTTP
+	stallTLS    loadMode = "stallTLS"    // as holdTLS, but reads only the first byte of all that comes
 
 	requestsH2 loadMode = "requestsH2" // as requestsTLS, by HTTP/2
 	receiveH2  loadMode = "receiveH2"  // downloads a file over and over
 	sendH2     loadMode = "sendH2"     // uploads a file over and over
 	callsH2    loadMode = "callsH2"    // unary calls of gRPC
 	holdH2     loadMode = "holdH2"     // as hold, with a request of HTTP/2
+	stallH2    loadMode = "stallH2"    // as holdH2, but asks for a file and does not read it
 )
 
 // http2 reports whether the clients speak HTTP/2.
 func (m loadMode) http2() bool {
-	return m == requestsH2 || m == receiveH2 || m == sendH2 || m == callsH2 || m == holdH2
+	return m == requestsH2 || m == receiveH2 || m == sendH2 || m == callsH2 || m == holdH2 || m == stallH2
 }
 
 // secure reports whether the clients talk TLS, which the proxy ends.
 func (m loadMode) secure() bool {
-	return m == connectsTLS || m == receiveTLS || m == holdTLS || m == requestsTLS || m == visitsTLS || m.http2()
+	return m == connectsTLS || m == receiveTLS || m == holdTLS || m == requestsTLS || m == visitsTLS ||
+		m == crowdTLS || m == stallTLS || m.http2()
 }
 
 // http reports whether the clients speak HTTP/1.1.
 func (m loadMode) http() bool {
-	return m == requests || m == sessions || m == visits || m == requestsTLS || m == visitsTLS
+	return m == requests || m == sessions || m == visits || m == requestsTLS || m == visitsTLS || m == crowdTLS
 }
 
 // bulk reports whether bytes count, not operations.
@@ -84,7 +90,9 @@ func (m loadMode) bulk() bool {
 }
 
 // holds reports whether connections are kept open when all is done.
-func (m loadMode) holds() bool { return m == hold || m == holdTLS || m == holdH2 }
+func (m loadMode) holds() bool {
+	return m == hold || m == holdTLS || m == holdH2 || m == stallTLS || m == stallH2
+}
 
 // loadJob is what the parent tells the load generator.
 type loadJob struct {
