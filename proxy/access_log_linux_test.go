@@ -74,106 +74,100 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 	servers := func(t *testing.T) []string {
 		return []string{startServer(t, loopback, func(c duplex) { (<-part)(c) })}
 	}
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		p := e.newRelay(t, state.TCP, servers(t)...)
-		records := p.records()
-		start := time.Now()
-		part <- echo
-		c := p.dial()
-		exchange(t, c, "hello")
-		c.CloseWrite()
-		all(t, c)
-		c.Close()
-		v := records.ends(ClientClosed)
-		if v.Received != 5 || v.Sent != 5 || v.Server != 0 || v.Remembered || v.Failovers != 0 || v.Service == "" ||
-			v.Client.Port() == 0 || !v.Client.Addr().IsLoopback() || v.Backend.Port() == 0 || v.TLS != nil {
-			t.Errorf("got %+v", v)
-		}
-		if v.Began.Before(start.Add(-time.Second)) || v.Connect <= 0 || v.First < v.Connect || v.Total < v.First || v.Total > time.Since(start)+time.Second {
-			t.Errorf("times: %+v", v)
-		}
+	p := newRelay(t, state.TCP, servers(t)...)
+	records := p.records()
+	start := time.Now()
+	part <- echo
+	c := p.dial()
+	exchange(t, c, "hello")
+	c.CloseWrite()
+	all(t, c)
+	c.Close()
+	v := records.ends(ClientClosed)
+	if v.Received != 5 || v.Sent != 5 || v.Server != 0 || v.Remembered || v.Failovers != 0 || v.Service == "" ||
+		v.Client.Port() == 0 || !v.Client.Addr().IsLoopback() || v.Backend.Port() == 0 || v.TLS != nil {
+		t.Errorf("got %+v", v)
+	}
+	if v.Began.Before(start.Add(-time.Second)) || v.Connect <= 0 || v.First < v.Connect || v.Total < v.First || v.Total > time.Since(start)+time.Second {
+		t.Errorf("times: %+v", v)
+	}
 
-		part <- func(c duplex) { io.WriteString(c, "bye"); c.CloseWrite() }
-		c = p.dial()
-		all(t, c)
-		c.Close()
-		if v := records.ends(ServerClosed); !v.Remembered || v.Sent != 3 {
-			t.Errorf("got %+v", v)
-		}
+	part <- func(c duplex) { io.WriteString(c, "bye"); c.CloseWrite() }
+	c = p.dial()
+	all(t, c)
+	c.Close()
+	if v := records.ends(ServerClosed); !v.Remembered || v.Sent != 3 {
+		t.Errorf("got %+v", v)
+	}
 
-		part <- echo
-		c = p.dial()
-		exchange(t, c, "x")
-		resetter(t, c)
-		c.Close()
-		records.ends(ClientReset)
+	part <- echo
+	c = p.dial()
+	exchange(t, c, "x")
+	resetter(t, c)
+	c.Close()
+	records.ends(ClientReset)
 
-		part <- func(c duplex) { c.Read(make([]byte, 1)); resetter(t, c) }
-		c = p.dial()
-		io.WriteString(c, "x")
-		c.Read(make([]byte, 1))
-		records.ends(ServerReset)
+	part <- func(c duplex) { c.Read(make([]byte, 1)); resetter(t, c) }
+	c = p.dial()
+	io.WriteString(c, "x")
+	c.Read(make([]byte, 1))
+	records.ends(ServerReset)
 
-		part <- echo
-		c = p.dial()
-		exchange(t, c, "x")
-		_, _, last := p.front.connNumbers.usage()
-		p.close(last)
-		records.ends(ClosedByOperator)
+	part <- echo
+	c = p.dial()
+	exchange(t, c, "x")
+	_, _, last := p.front.connNumbers.usage()
+	p.close(last)
+	records.ends(ClosedByOperator)
 
-		p.apply(state.Set{Option: state.OptIdle, Value: state.Int(1)})
-		part <- echo
-		p.dial()
-		if v := records.ends(Idle); v.First != 0 || v.Total < time.Second {
-			t.Errorf("got %+v", v)
-		}
-		p.apply(state.Set{Option: state.OptIdle, Value: state.Int(0)})
+	p.apply(state.Set{Option: state.OptIdle, Value: state.Int(1)})
+	part <- echo
+	p.dial()
+	if v := records.ends(Idle); v.First != 0 || v.Total < time.Second {
+		t.Errorf("got %+v", v)
+	}
+	p.apply(state.Set{Option: state.OptIdle, Value: state.Int(0)})
 
-		part <- echo
-		c = p.dial()
-		exchange(t, c, "x")
-		p.stop()
-		records.ends(ShutDown)
-	})
+	part <- echo
+	c = p.dial()
+	exchange(t, c, "x")
+	p.stop()
+	records.ends(ShutDown)
 }
 
 func TestAccessRecordsShowWhyThereWasNoServer(t *testing.T) {
 	servers := func(t *testing.T) []string { return []string{refusing(t), refusing(t)} }
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		p := e.newRelay(t, state.TCP, servers(t)...)
-		records := p.records()
-		p.dial()
-		if v := records.ends(ConnectFailed); v.Server != state.None || v.Failovers != 1 || v.Connect != 0 {
-			t.Errorf("got %+v", v)
-		}
-		out := state.Server{OutUntil: present() + 60_000}
-		p.apply(state.SetLevel{Level: 3}, state.SetServer{Index: 0, Fields: state.FieldOutUntil, Server: out}, state.SetServer{Index: 1, Fields: state.FieldOutUntil, Server: out})
-		p.dial()
-		records.ends(NoServer)
-		if t.Failed() {
-			return
-		}
-		p.apply(state.AppendACL{List: 1, Entry: state.ACLEntry{Addr: netip.MustParseAddr("127.0.0.1")}}, state.Set{Option: state.OptClientACL, Value: state.Int(1)})
-		p.dial()
-		records.ends(ClientDenied)
-	})
+	p := newRelay(t, state.TCP, servers(t)...)
+	records := p.records()
+	p.dial()
+	if v := records.ends(ConnectFailed); v.Server != state.None || v.Failovers != 1 || v.Connect != 0 {
+		t.Errorf("got %+v", v)
+	}
+	out := state.Server{OutUntil: present() + 60_000}
+	p.apply(state.SetLevel{Level: 3}, state.SetServer{Index: 0, Fields: state.FieldOutUntil, Server: out}, state.SetServer{Index: 1, Fields: state.FieldOutUntil, Server: out})
+	p.dial()
+	records.ends(NoServer)
+	if t.Failed() {
+		return
+	}
+	p.apply(state.AppendACL{List: 1, Entry: state.ACLEntry{Addr: netip.MustParseAddr("127.0.0.1")}}, state.Set{Option: state.OptClientACL, Value: state.Int(1)})
+	p.dial()
+	records.ends(ClientDenied)
 }
 
 func TestAccessRecordsShowFailoverAndLimits(t *testing.T) {
 	servers := func(t *testing.T) []string { return []string{startServer(t, loopback, echo), refusing(t)} }
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		p := e.newRelay(t, state.TCP, servers(t)...)
-		records := p.records()
-		c := p.dial()
-		exchange(t, c, "x")
-		p.apply(state.SetServer{Index: 0, Fields: state.FieldSoft, Server: state.Server{Soft: 1}})
-		p.dial()
-		records.ends(ServersFull)
-		c.Close()
-		if v := records.ends(ClientClosed); v.Failovers != 1 || v.Server != 0 || v.Remembered {
-			t.Errorf("got %+v", v)
-		}
-	})
+	p := newRelay(t, state.TCP, servers(t)...)
+	records := p.records()
+	c := p.dial()
+	exchange(t, c, "x")
+	p.apply(state.SetServer{Index: 0, Fields: state.FieldSoft, Server: state.Server{Soft: 1}})
+	p.dial()
+	records.ends(ServersFull)
+	c.Close()
+	if v := records.ends(ClientClosed); v.Failovers != 1 || v.Server != 0 || v.Remembered {
+		t.Errorf("got %+v", v)
+	}
 }
 
 func TestFlowsAreVisits(t *testing.T) {

@@ -25,7 +25,7 @@ const countMarks = 3
 
 // limitClients applies sv's per-client limits, and counts the existing connections towards them.
 // Calls must not overlap.
-func (f *frontend) limitClients(sv *state.Service, here connIterator) {
+func (f *frontend) limitClients(sv *state.Service, e *engine) {
 	limits, old := &sv.ClientLimits, f.clientCounts.Load()
 	ipv4, ipv6 := int(limits.Prefix.IPv4), int(limits.Prefix.IPv6)
 	switch {
@@ -38,7 +38,7 @@ func (f *frontend) limitClients(sv *state.Service, here connIterator) {
 	f.countMark = f.countMark%countMarks + 1
 	f.clientCounts.Store(&clientCounts{clientlimit.New(ipv4, ipv6, sv.ConnMax), f.countMark})
 	if f.conns.Load() > 0 {
-		here.forEachConn(f, func(c iteratedConn, _ *iterResult) { c.countClient() })
+		e.forEachConn(f, func(c *loopConn, _ *iterResult) { c.countClient() })
 	}
 }
 

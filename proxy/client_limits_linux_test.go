@@ -66,7 +66,7 @@ func (r *relay) refusals(why Cause, want uint64) {
 func echoes(t *testing.T) []string { return []string{startServer(t, loopback, echo)} }
 
 func TestConnectionsOfOneClientHaveALimit(t *testing.T) {
-	eachWay(t, echoes, func(t *testing.T, r *relay) {
+	withRelay(t, echoes, func(t *testing.T, r *relay) {
 		before := r.dial()
 		exchange(t, before, "before there was a limit")
 		r.set(state.OptClientConnMax, 2)
@@ -91,7 +91,7 @@ func TestConnectionsOfOneClientHaveALimit(t *testing.T) {
 }
 
 func TestNewConnectionsOfOneClientHaveALimit(t *testing.T) {
-	eachWay(t, echoes, func(t *testing.T, r *relay) {
+	withRelay(t, echoes, func(t *testing.T, r *relay) {
 		r.apply(state.Set{Option: state.OptClientRate, Value: state.Text("3/3600")})
 		var at string
 		for range 3 {
@@ -109,7 +109,7 @@ func TestNewConnectionsOfOneClientHaveALimit(t *testing.T) {
 // TestLimitsBehindAnotherProxy: they are for whom the header names. What that proxy asks for itself
 // has none.
 func TestLimitsBehindAnotherProxy(t *testing.T) {
-	eachWay(t, echoing, func(t *testing.T, r *relay) {
+	withRelay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("127.0.0.1")
 		r.apply(state.Set{Option: state.OptClientRate, Value: state.Text("1/3600")})
 		at := r.dial().RemoteAddr().String()

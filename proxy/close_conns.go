@@ -33,8 +33,8 @@ func (p *Proxy) CloseConnections(service string, match func(*ConnStats) bool) in
 
 // endConns ends the connections of f that match, and returns how many were ended, and how many of
 // these had a client.
-func endConns(v connIterator, f *frontend, match func(*ConnStats) bool) (all, clients int) {
-	for _, here := range v.forEachConn(f, func(c iteratedConn, r *iterResult) {
+func endConns(e *engine, f *frontend, match func(*ConnStats) bool) (all, clients int) {
+	for _, here := range e.forEachConn(f, func(c *loopConn, r *iterResult) {
 		if st := c.stats(); match(&st) {
 			r.all++
 			if !st.Idler {

@@ -43,14 +43,12 @@ var twoRoads = []string{"plain", "TLS 1.3"}
 
 // onRoads runs a test on these roads of every engine, one after the other.
 func onRoads(t *testing.T, roads []string, serve func(duplex), test func(t *testing.T, r road)) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		for _, name := range roads {
-			t.Run(name, func(t *testing.T) { onRoad(t, e, name, serve, test) })
-		}
-	})
+	for _, name := range roads {
+		t.Run(name, func(t *testing.T) { onRoad(t, name, serve, test) })
+	}
 }
 
-func onRoad(t *testing.T, e testEngine, name string, serve func(duplex), test func(t *testing.T, r road)) {
+func onRoad(t *testing.T, name string, serve func(duplex), test func(t *testing.T, r road)) {
 	var r road
 	open := func(duplex) {} // what comes before the bytes of the test
 	switch {
@@ -75,7 +73,7 @@ func onRoad(t *testing.T, e testEngine, name string, serve func(duplex), test fu
 		}
 	}
 	at := startServer(t, loopback, func(c duplex) { open(c); serve(c) })
-	r.testProxy = e.newProxy(t, Options{}, 0, at)
+	r.testProxy = newUnstartedProxy(t, Options{}, 0, at)
 	if strings.Contains(name, "TLS") {
 		s := r.startSafe()
 		cfg := s.client()
@@ -289,7 +287,7 @@ func TestWhatIsCutOffDoesNotLookComplete(t *testing.T) {
 	for way, end := range ways {
 		t.Run(way, func(t *testing.T) {
 			part := random(100 << 10)
-			enginesSideBySide(t, func(t *testing.T, e testEngine, name string) {
+			sideBySide(t, allRoads, func(t *testing.T, name string) {
 				got := make(chan upload, 10)
 				serve := func(c duplex) {
 					c.Write(part)
@@ -309,8 +307,8 @@ func TestWhatIsCutOffDoesNotLookComplete(t *testing.T) {
 						t.Errorf("the server got %d bytes, then %v; want %d and a reset", len(h.data), h.err, len(part))
 					}
 				}
-				onRoad(t, e, name, serve, test)
-			}, allRoads...)
+				onRoad(t, name, serve, test)
+			})
 		})
 	}
 }
@@ -343,17 +341,10 @@ func TestHTTPBetweenRequestsIsClosedCleanly(t *testing.T) {
 				t.Fatalf("got %q, %v", got, err)
 			}
 			eventually(t, "pen knows that the answer is over", func() bool {
-				conns := s.engine.goroutines.allConns()
-				if len(conns) != 1 {
-					return slices.Contains(callLoops(s.engine, func(l *loop) (between bool) {
-						l.conns.all(func(c *conn) { between = c.phase == phaseOpen && l.isBetweenRequests(c) })
-						return between
-					}), true)
-				}
-				conns[0].mu.Lock()
-				between := conns[0].betweenMessages
-				conns[0].mu.Unlock()
-				return between != nil && between()
+				return slices.Contains(callLoops(s.engine, func(l *loop) (between bool) {
+					l.conns.all(func(c *conn) { between = c.phase == phaseOpen && l.isBetweenRequests(c) })
+					return between
+				}), true)
 			})
 			s.stop()
 			if rest := all(t, c); rest != "" {
@@ -414,7 +405,7 @@ func TestSlowReadersAreNotIdle(t *testing.T) {
 			t.Errorf("%d bytes came, want %d", n, want)
 		}
 	}
-	enginesSideBySide(t, func(t *testing.T, e testEngine, name string) { onRoad(t, e, name, serve, test) }, twoRoads...)
+	sideBySide(t, twoRoads, func(t *testing.T, name string) { onRoad(t, name, serve, test) })
 }
 
 // With a Unix socket too, all comes before the end. It knows no reset.

@@ -47,40 +47,38 @@ func TestDrainingServesOnlyThoseWhoCameBefore(t *testing.T) {
 	ip(t, "addr add fd00:99::1/64 dev cable nodad")
 	far.in(func() { ip(t, "addr add fd00:99::2/64 dev far nodad") })
 	for _, at := range []string{"10.99.0.1:80", "[fd00:99::1]:80"} {
-		eachEngine(t, func(t *testing.T, e testEngine) {
-			s := e.newProxy(t, Options{Loops: 2}, 1, startServer(t, loopback, echo))
-			s.listen(at)
-			s.start()
-			first := far.dial(t, at)
-			exchange(t, first, "before")
-			waiting := far.dial(t, at) // in the backlog, since there is one slot
+		s := newUnstartedProxy(t, Options{Loops: 2}, 1, startServer(t, loopback, echo))
+		s.listen(at)
+		s.start()
+		first := far.dial(t, at)
+		exchange(t, first, "before")
+		waiting := far.dial(t, at) // in the backlog, since there is one slot
 
-			s.SetMode(Draining)
-			far.in(func() { unanswered(t, at) })
-			exchange(t, first, "after")
-			if n := s.ConnsLeft(); n != 1 {
-				t.Errorf("ConnsLeft = %d, want 1", n)
-			}
-			first.Close()
-			exchange(t, waiting, "from the backlog")
-			waiting.Close()
-			local := dial(t, at)
-			exchange(t, local, "from this machine")
+		s.SetMode(Draining)
+		far.in(func() { unanswered(t, at) })
+		exchange(t, first, "after")
+		if n := s.ConnsLeft(); n != 1 {
+			t.Errorf("ConnsLeft = %d, want 1", n)
+		}
+		first.Close()
+		exchange(t, waiting, "from the backlog")
+		waiting.Close()
+		local := dial(t, at)
+		exchange(t, local, "from this machine")
 
-			s.leave(10)
-			s.set(state.OptRoundRobin, state.Bool(true))
-			far.in(func() { unanswered(t, at) })
-			s.SetMode(Serving)
-			exchange(t, local, "kept")
-			exchange(t, far.dial(t, at), "served again")
+		s.leave(10)
+		s.set(state.OptRoundRobin, state.Bool(true))
+		far.in(func() { unanswered(t, at) })
+		s.SetMode(Serving)
+		exchange(t, local, "kept")
+		exchange(t, far.dial(t, at), "served again")
 
-			s.SetMode(Draining)
-			s.SetMode(Standby)
-			cut(t, "the client", local)
-			s.SetMode(Draining)
-			unanswered(t, at)
-			s.spotless()
-		})
+		s.SetMode(Draining)
+		s.SetMode(Standby)
+		cut(t, "the client", local)
+		s.SetMode(Draining)
+		unanswered(t, at)
+		s.spotless()
 	}
 }
 
@@ -186,10 +184,10 @@ func TestDrainingClosesOnlyIdleHTTPConnections(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	enginesSideBySide(t, func(t *testing.T, e testEngine, variant string) {
+	sideBySide(t, []string{"own", "reuse"}, func(t *testing.T, variant string) {
 		const head, switched = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n", "HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: Upgrade\r\n\r\n"
 		finish := make(chan struct{})
-		s := e.newProxy(t, Options{}, 0, startServer(t, loopback, func(c duplex) {
+		s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, func(c duplex) {
 			request := make([]byte, 4096)
 			n, _ := c.Read(request)
 			switch strings.Fields(string(request[:n]) + " - -")[1] {
@@ -236,7 +234,7 @@ func TestDrainingClosesOnlyIdleHTTPConnections(t *testing.T) {
 		exchange(t, tunnel, "still there")
 		finish <- struct{}{}
 		expect(slow, "k")
-	}, "own", "reuse")
+	})
 }
 
 func sortedFlows(flows []inet.Flow) (all []string) {

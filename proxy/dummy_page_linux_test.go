@@ -113,9 +113,3 @@ func TestDummyOverTLS(t *testing.T) {
 		t.Errorf("got %q, want %q", got, original)
 	}
 }
-
-func TestDummyOnGoroutines(t *testing.T) {
-	s := newNetTestProxy(t)
-	s.setup(state.Set{Option: state.OptDummy, Value: state.Bool(true)})
-	presents(t, s.dial)
-}

@@ -58,10 +58,3 @@ func (d Dump) append(b, data []byte) []byte {
 	}
 	return b
 }
-
-// dumpData logs data read from one side of c, if dumping is on.
-func (c *netConn) dumpData(side int, data []byte) {
-	if d := Dump(c.engine.dump.Load()); d != DumpOff {
-		d.log(c.engine.log, c.frontend, c.number, c.client, side, data)
-	}
-}

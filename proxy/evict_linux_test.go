@@ -50,12 +50,12 @@ const (
 // withMoodyServer runs a test on every engine, with and without HTTP, with that time of silence and
 // so few connection slots.
 func withMoodyServer(t *testing.T, silence time.Duration, conns int, test func(*testing.T, *testProxy)) {
-	enginesSideBySide(t, func(t *testing.T, e testEngine, protocol string) {
-		s := e.newProxy(t, Options{Loops: 2, silence: silence}, conns, moody(t))
+	sideBySide(t, []string{"TCP", "HTTP"}, func(t *testing.T, protocol string) {
+		s := newUnstartedProxy(t, Options{Loops: 2, silence: silence}, conns, moody(t))
 		s.set(state.OptHTTP, state.Bool(protocol == "HTTP"))
 		s.start()
 		test(t, s)
-	}, "TCP", "HTTP")
+	})
 }
 
 // asks sends a request, and takes the answer if there will be one.

@@ -11,9 +11,9 @@ import (
 
 // holderAndDraining returns two nodes with the same settings. The second has two clients from
 // 127.0.0.1 on server 0, and the first counts them.
-func holderAndDraining(t *testing.T, e testEngine, ops ...state.Op) (holder, draining *testProxy, clients []duplex) {
+func holderAndDraining(t *testing.T, ops ...state.Op) (holder, draining *testProxy, clients []duplex) {
 	server := startServer(t, loopback, echo)
-	holder, draining = e.newProxy(t, Options{}, 0, server), e.newProxy(t, Options{}, 0, server)
+	holder, draining = newUnstartedProxy(t, Options{}, 0, server), newUnstartedProxy(t, Options{}, 0, server)
 	for _, s := range []*testProxy{holder, draining} {
 		s.apply(append([]state.Op{state.SetLevel{Level: state.NewestLevel}}, ops...)...)
 		s.start()
@@ -35,56 +35,50 @@ func (s *testProxy) count(other *testProxy) {
 }
 
 func TestForeignConnectionsFillAServer(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		holder, draining, clients := holderAndDraining(t, e, state.Set{Option: state.OptQueue, Value: state.Int(5)},
-			state.SetServer{Fields: state.FieldSoft, Server: state.Server{Soft: 2}})
-		holder.count(draining) // again, which changes nothing
-		st, v := holder.Stats(""), holder.Servers("")[0]
-		if got := fmt.Sprint(st.Used, st.Foreign, v.Conns, v.Foreign, holder.ConnsLeft(), string(holder.Usage())); got != "2 2 2 2 0{}" {
-			t.Errorf("used, foreign, the server's, foreign, own, usage = %s", got)
-		}
-		c := holder.dial()
-		eventually(t, "the client is queued", func() bool { return holder.Stats("").Queued == 1 })
-		clients[0].Close()
-		eventually(t, "one is left", func() bool { return draining.ConnsLeft() == 1 })
-		holder.count(draining)
-		exchange(t, c, "my turn")
-		c.Close()
-		holder.SetForeign("other", nil)
-		eventually(t, "the client has gone", func() bool { return holder.engine.conns.Load() == 0 })
-		holder.spotless()
-	})
+	holder, draining, clients := holderAndDraining(t, state.Set{Option: state.OptQueue, Value: state.Int(5)},
+		state.SetServer{Fields: state.FieldSoft, Server: state.Server{Soft: 2}})
+	holder.count(draining) // again, which changes nothing
+	st, v := holder.Stats(""), holder.Servers("")[0]
+	if got := fmt.Sprint(st.Used, st.Foreign, v.Conns, v.Foreign, holder.ConnsLeft(), string(holder.Usage())); got != "2 2 2 2 0{}" {
+		t.Errorf("used, foreign, the server's, foreign, own, usage = %s", got)
+	}
+	c := holder.dial()
+	eventually(t, "the client is queued", func() bool { return holder.Stats("").Queued == 1 })
+	clients[0].Close()
+	eventually(t, "one is left", func() bool { return draining.ConnsLeft() == 1 })
+	holder.count(draining)
+	exchange(t, c, "my turn")
+	c.Close()
+	holder.SetForeign("other", nil)
+	eventually(t, "the client has gone", func() bool { return holder.engine.conns.Load() == 0 })
+	holder.spotless()
 }
 
 func TestForeignConnectionsFillAService(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		holder, _, _ := holderAndDraining(t, e)
-		holder.leave(2)
-		holder.set(state.OptRoundRobin, state.Bool(true))
-		c := holder.dial()
-		eventually(t, "the client waits", func() bool { return holder.Stats("").Saturated == 1 })
-		holder.SetForeign("other", nil)
-		exchange(t, c, "my turn")
-	})
+	holder, _, _ := holderAndDraining(t)
+	holder.leave(2)
+	holder.set(state.OptRoundRobin, state.Bool(true))
+	c := holder.dial()
+	eventually(t, "the client waits", func() bool { return holder.Stats("").Saturated == 1 })
+	holder.SetForeign("other", nil)
+	exchange(t, c, "my turn")
 }
 
 func TestForeignConnectionsCountForTheirClient(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		holder, _, _ := holderAndDraining(t, e, state.Set{Option: state.OptClientConnMax, Value: state.Int(2)})
-		at := holder.Address("")
-		turnedAway(t, "127.0.0.1", at)
-		exchange(t, dialFrom(t, "127.0.1.1", at), "another client")
-		holder.set(state.OptClientPrefix, state.Text("24 64")) // a new table
-		turnedAway(t, "127.0.0.3", at)
-		holder.SetForeign("other", nil)
-		exchange(t, holder.dial(), "first")
-		exchange(t, holder.dial(), "second")
-		turnedAway(t, "127.0.0.1", at)
-	})
+	holder, _, _ := holderAndDraining(t, state.Set{Option: state.OptClientConnMax, Value: state.Int(2)})
+	at := holder.Address("")
+	turnedAway(t, "127.0.0.1", at)
+	exchange(t, dialFrom(t, "127.0.1.1", at), "another client")
+	holder.set(state.OptClientPrefix, state.Text("24 64")) // a new table
+	turnedAway(t, "127.0.0.3", at)
+	holder.SetForeign("other", nil)
+	exchange(t, holder.dial(), "first")
+	exchange(t, holder.dial(), "second")
+	turnedAway(t, "127.0.0.1", at)
 }
 
 func TestForeignConnectionsOfAReplacedServer(t *testing.T) {
-	holder, _, _ := holderAndDraining(t, testEngines[0])
+	holder, _, _ := holderAndDraining(t)
 	was := holder.frontend("").backend.Server(0).String()
 	for _, step := range []struct {
 		server string

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/netip"
 	"sync"
 	"syscall"
-	"time"
 
 	"pen/internal/health"
 	"pen/proxy/internal/backend"
@@ -54,37 +52,6 @@ func (h prober) Dial(ctx context.Context, v *backend.Server, network, address st
 	}
 	engine.releaseFiles(1)
 	return nil, err
-}
-
-func (h prober) connect(ctx context.Context, v *backend.Server, network, address string, asClient bool, how tcpHandshake) (net.Conn, error) {
-	f := h.frontend
-	settings := f.settings.Load()
-	if asClient && (!settings.Transparent || settings.Source.IsValid()) {
-		return (&netConn{engine: h.proxy.engine.goroutineEngine(), frontend: f}).dialWith(ctx, v, how)
-	}
-	if v.Path() != "" {
-		network = "unix"
-	}
-	d := net.Dialer{KeepAlive: -1}
-	if how == halfOpen {
-		d.Control = rawconn.WithholdAck(rawconn.PrepareDial)
-	}
-	to, err := netip.ParseAddrPort(address)
-	if err != nil || !settings.Source.IsValid() || v.Path() != "" || settings.Source.Unmap().Is4() != v.Addr().Addr().Is4() {
-		return d.DialContext(ctx, network, address)
-	}
-	plan := dialPlan{server: v, to: to, source: settings.Source, udp: network == "udp", survives: settings.Survive}
-	var conn net.Conn
-	err = syscall.EADDRNOTAVAIL
-	h.proxy.engine.fromLocalAddr(plan, time.Now(), func(source netip.Addr, port uint16) bool {
-		from := netip.AddrPortFrom(source.Unmap(), port)
-		if d.LocalAddr = net.TCPAddrFromAddrPort(from); plan.udp {
-			d.LocalAddr = net.UDPAddrFromAddrPort(from)
-		}
-		conn, err = d.DialContext(ctx, network, address)
-		return isPortInUse(err)
-	})
-	return conn, err
 }
 
 func unableToCheck(err error) error { return errors.Join(health.ErrUnable, err) }
@@ -138,7 +105,7 @@ func (h prober) Probe(ctx context.Context, v *backend.Server, address string) er
 	if err == nil && how == fullHandshake {
 		_, _ = conn.Write(localProxyHeader(settings.ProxyOut, endsOf(conn))) // the connect is the verdict, or the handshake
 		if client != nil {
-			conn, err = f.tlsToServer(ctx, client, conn, v, nil)
+			conn, err = f.tlsToServer(ctx, client, conn, v)
 		}
 	}
 	switch {

@@ -22,7 +22,7 @@ func (h prober) Open(v *backend.Server, address string, eager bool) (*health.Soc
 		return nil, nil
 	}
 	// A local connect to a port in the ephemeral range may connect to itself.
-	ports := engine.goroutineEngine().localPorts.Current(now)
+	ports := engine.localPorts.Current(now)
 	if ports.IsUsable(to.Port()) {
 		return nil, nil
 	}

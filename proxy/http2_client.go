@@ -90,7 +90,7 @@ func (s *clientStream) ownKey(f *frontend) poolKey {
 // admit takes a connection slot of f for the stream. If it cannot, it returns a cause, or else the
 // stream must try again: when another of the client's streams has ended, and now and then. hasIdle
 // says that the client has an idle connection for its request, x.
-func (s *clientStream) admit(f *frontend, x *httpExchange, share *engineShare, hasIdle bool, now time.Time) (admitted bool, _ Cause) {
+func (s *clientStream) admit(f *frontend, x *httpExchange, e *engine, hasIdle bool, now time.Time) (admitted bool, _ Cause) {
 	c := s.client
 	use, why := c.use(f, now)
 	if why != causeUnset {
@@ -105,13 +105,13 @@ func (s *clientStream) admit(f *frontend, x *httpExchange, share *engineShare, h
 			return false, causeUnset
 		}
 	}
-	if !hasIdle && !overdue && use.awaitsOwnRequests(f, x, now, share.opts.Clock.At(now)) {
+	if !hasIdle && !overdue && use.awaitsOwnRequests(f, x, now, e.opts.Clock.At(now)) {
 		return false, causeUnset
 	}
 	switch {
 	case f == c.entry && !c.lent:
 		c.lent, s.borrowed = true, true
-	case share.admit(f) == shortOfNothing:
+	case e.admit(f) == shortOfNothing:
 		s.number, _ = f.connNumbers.acquire()
 	case overdue:
 		return false, f.reject(ServiceFull, c.from.addr)
@@ -180,7 +180,7 @@ func (u *serviceUse) awaitsOwnRequests(f *frontend, x *httpExchange, at time.Tim
 func (s *clientStream) noteServer(v *backend.Server) { s.client.services[s.service].server = v }
 
 // release closes the stream and frees its slot.
-func (s *clientStream) release(share *engineShare) {
+func (s *clientStream) release(e *engine) {
 	s.Close()
 	f := s.service
 	if f == nil {
@@ -197,5 +197,5 @@ func (s *clientStream) release(share *engineShare) {
 		return
 	}
 	f.connNumbers.release(s.number)
-	share.releaseAdmission(f)
+	e.releaseAdmission(f)
 }

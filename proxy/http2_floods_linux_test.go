@@ -26,8 +26,8 @@ type frameClient struct {
 }
 
 // newFrameWeb starts a service with `http` on an engine.
-func newFrameWeb(t *testing.T, e testEngine, servers ...string) *testProxy {
-	s := e.newProxy(t, Options{}, 0, servers...)
+func newFrameWeb(t *testing.T, servers ...string) *testProxy {
+	s := newUnstartedProxy(t, Options{}, 0, servers...)
 	s.apply(state.SetLevel{Level: state.NewestLevel})
 	s.set(state.OptHTTP, state.Bool(true))
 	s.start()
@@ -152,54 +152,52 @@ func TestHTTP2Floods(t *testing.T) {
 			eventually(s.t, "all requests forwarded", func() bool { return s.Servers("")[0].Conns == 128 })
 		}},
 	}
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		for _, flood := range floods {
-			t.Run(flood.name, func(t *testing.T) {
-				s := newFrameWeb(t, e, webServer(t, func(w http.ResponseWriter, r *http.Request) {
-					if r.Header.Get("X-Hold") != "" {
-						<-r.Context().Done()
-					}
-					endless(w, r)
-				})...)
-				s.set(state.OptHTTPReuse, state.Bool(true))
-				other, c, before := s.frameClient(t), s.frameClient(t), liveHeap()
-				othersAreSpared := func() {
-					t.Helper()
-					id, _ := other.request("GET", "/", true)
-					if got := other.response(id); got != "200 own" {
-						t.Errorf("another client got %q, want 200 own", got)
-					}
-					if grown := liveHeap() - before; grown > maxHeap {
-						t.Errorf("the heap has grown by %d bytes, want at most %d", grown, maxHeap)
-					}
+	for _, flood := range floods {
+		t.Run(flood.name, func(t *testing.T) {
+			s := newFrameWeb(t, webServer(t, func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("X-Hold") != "" {
+					<-r.Context().Done()
 				}
+				endless(w, r)
+			})...)
+			s.set(state.OptHTTPReuse, state.Bool(true))
+			other, c, before := s.frameClient(t), s.frameClient(t), liveHeap()
+			othersAreSpared := func() {
+				t.Helper()
+				id, _ := other.request("GET", "/", true)
+				if got := other.response(id); got != "200 own" {
+					t.Errorf("another client got %q, want 200 own", got)
+				}
+				if grown := liveHeap() - before; grown > maxHeap {
+					t.Errorf("the heap has grown by %d bytes, want at most %d", grown, maxHeap)
+				}
+			}
+			othersAreSpared()
+			if flood.begin != nil {
+				flood.begin(s, c)
 				othersAreSpared()
-				if flood.begin != nil {
-					flood.begin(s, c)
-					othersAreSpared()
+			}
+			var err error
+			for n := 0; err == nil && (n < frames || flood.neverReads); n++ {
+				err = flood.frame(c)
+			}
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatal("the client is still connected")
+			}
+			if !flood.neverReads {
+				if code := c.goAway(); code != http2.ErrCodeEnhanceYourCalm {
+					t.Errorf("GOAWAY with %v, want ENHANCE_YOUR_CALM", code)
 				}
-				var err error
-				for n := 0; err == nil && (n < frames || flood.neverReads); n++ {
-					err = flood.frame(c)
-				}
-				if errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Fatal("the client is still connected")
-				}
-				if !flood.neverReads {
-					if code := c.goAway(); code != http2.ErrCodeEnhanceYourCalm {
-						t.Errorf("GOAWAY with %v, want ENHANCE_YOUR_CALM", code)
-					}
-				}
-				othersAreSpared()
-				if n := s.Stats("").Refused[flood.reason]; n != 1 {
-					t.Errorf("%d refused as %s, want 1: %v", n, flood.reason, s.Refusals(""))
-				}
-				c.conn.Close()
-				other.conn.Close()
-				s.set(state.OptHTTPReuse, state.Bool(false)) // empties the pool
-				eventually(t, "all given back", func() bool { return s.engine.conns.Load() == 0 && s.engine.filesInUse() == 0 })
-				s.spotless()
-			})
-		}
-	})
+			}
+			othersAreSpared()
+			if n := s.Stats("").Refused[flood.reason]; n != 1 {
+				t.Errorf("%d refused as %s, want 1: %v", n, flood.reason, s.Refusals(""))
+			}
+			c.conn.Close()
+			other.conn.Close()
+			s.set(state.OptHTTPReuse, state.Bool(false)) // empties the pool
+			eventually(t, "all given back", func() bool { return s.engine.conns.Load() == 0 && s.engine.filesInUse() == 0 })
+			s.spotless()
+		})
+	}
 }

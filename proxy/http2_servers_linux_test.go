@@ -47,144 +47,132 @@ func answerCalls(c duplex, goesOn func() bool) {
 }
 
 func TestGRPCServerGetsTheProxyHeaderFirst(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		s := newFrameWeb(t, e, startServer(t, loopback, func(c duplex) {
-			if line, _ := bufio.NewReader(oneByOne{c}).ReadString('\n'); strings.HasPrefix(line, "PROXY TCP4 127.0.0.1 ") {
-				answerCalls(c, func() bool { return true })
-			}
-		}))
-		s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
-		c := s.frameClient(t)
-		for range 2 {
-			if got := c.call(); got != "200 " {
-				t.Errorf("got %q, want 200", got)
-			}
+	s := newFrameWeb(t, startServer(t, loopback, func(c duplex) {
+		if line, _ := bufio.NewReader(oneByOne{c}).ReadString('\n'); strings.HasPrefix(line, "PROXY TCP4 127.0.0.1 ") {
+			answerCalls(c, func() bool { return true })
 		}
-	})
+	}))
+	s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
+	c := s.frameClient(t)
+	for range 2 {
+		if got := c.call(); got != "200 " {
+			t.Errorf("got %q, want 200", got)
+		}
+	}
 }
 
 // A client would repeat a call that is refused, although the server has run it.
 func TestGRPCCallThatKillsItsServerIsNotRefused(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		var calls atomic.Int32
-		s := newFrameWeb(t, e, startServer(t, loopback, func(c duplex) {
-			answerCalls(c, func() bool { return calls.Add(1) == 1 })
-		}))
-		c := s.frameClient(t)
-		c.call()
-		eventually(t, "an idle server connection", func() bool { return s.Stats("").HTTP.IdleConns == 1 })
-		if got := c.call(); !strings.HasPrefix(got, "502 ") || calls.Load() != 2 {
-			t.Errorf("got %q after %d calls, want 502 after 2", got, calls.Load())
-		}
-	})
+	var calls atomic.Int32
+	s := newFrameWeb(t, startServer(t, loopback, func(c duplex) {
+		answerCalls(c, func() bool { return calls.Add(1) == 1 })
+	}))
+	c := s.frameClient(t)
+	c.call()
+	eventually(t, "an idle server connection", func() bool { return s.Stats("").HTTP.IdleConns == 1 })
+	if got := c.call(); !strings.HasPrefix(got, "502 ") || calls.Load() != 2 {
+		t.Errorf("got %q after %d calls, want 502 after 2", got, calls.Load())
+	}
 }
 
 func TestGRPCCallToAServerWithoutHTTP2(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		s := newFrameWeb(t, e, startServer(t, loopback, func(c duplex) {
-			io.WriteString(c, "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
-			io.Copy(io.Discard, c)
-		}))
-		if got := s.frameClient(t).call(); !strings.HasPrefix(got, "502 ") {
-			t.Errorf("got %q, want 502", got)
-		}
-	})
+	s := newFrameWeb(t, startServer(t, loopback, func(c duplex) {
+		io.WriteString(c, "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
+		io.Copy(io.Discard, c)
+	}))
+	if got := s.frameClient(t).call(); !strings.HasPrefix(got, "502 ") {
+		t.Errorf("got %q, want 502", got)
+	}
 }
 
 func TestHTTP2ResponseOfAServerThatClosesWaitsForASlowClient(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		blocked, answered := make(chan struct{}), make(chan struct{})
-		s := newFrameWeb(t, e, startServer(t, loopback, func(c duplex) {
-			r, err := http.ReadRequest(bufio.NewReader(c))
-			if err != nil {
-				return
-			}
-			if r.URL.Path == "/endless" {
-				io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
-				for block := make([]byte, 64<<10); err == nil; _, err = c.Write(block) {
-					c.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
-				}
-				close(blocked)
-				io.Copy(io.Discard, c)
-				return
-			}
-			raw, _ := c.SyscallConn()
-			raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) }) // the FIN comes with the data
-			io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 3\r\n\r\nown")
-			c.Close()
-			close(answered)
-		}))
-		c := s.frameClient(t)
-		c.request("GET", "/endless", true)
-		<-blocked
-		id, _ := c.request("GET", "/", true)
-		<-answered
-		s.Connections("") // lets the loops take a turn
-		if got := c.response(id); got != "200 own" {
-			t.Errorf("got %q, want 200 own", got)
+	blocked, answered := make(chan struct{}), make(chan struct{})
+	s := newFrameWeb(t, startServer(t, loopback, func(c duplex) {
+		r, err := http.ReadRequest(bufio.NewReader(c))
+		if err != nil {
+			return
 		}
-	})
+		if r.URL.Path == "/endless" {
+			io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
+			for block := make([]byte, 64<<10); err == nil; _, err = c.Write(block) {
+				c.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+			}
+			close(blocked)
+			io.Copy(io.Discard, c)
+			return
+		}
+		raw, _ := c.SyscallConn()
+		raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) }) // the FIN comes with the data
+		io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 3\r\n\r\nown")
+		c.Close()
+		close(answered)
+	}))
+	c := s.frameClient(t)
+	c.request("GET", "/endless", true)
+	<-blocked
+	id, _ := c.request("GET", "/", true)
+	<-answered
+	s.Connections("") // lets the loops take a turn
+	if got := c.response(id); got != "200 own" {
+		t.Errorf("got %q, want 200 own", got)
+	}
 }
 
 func TestConnectionWithAProxyHeaderIsNotSharedAfterNoProxyOut(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		arrived, answer := make(chan struct{}), make(chan struct{})
-		hold := sync.OnceFunc(func() { close(arrived); <-answer })
-		s := newFrameWeb(t, e, startServer(t, loopback, func(c duplex) {
-			in := bufio.NewReader(c)
-			begin, _ := in.Peek(len("PROXY"))
-			hasHeader := bytes.Equal(begin, []byte("PROXY"))
-			if hasHeader {
-				in.ReadString('\n')
-			}
-			for _, err := http.ReadRequest(in); err == nil; _, err = http.ReadRequest(in) {
-				hold()
-				fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n%5t", hasHeader)
-			}
-		}))
-		s.set(state.OptHTTPReuse, state.Bool(true))
-		s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
-		first, second := s.frameClient(t), s.frameClient(t)
-		id, _ := first.request("GET", "/", true)
-		<-arrived
-		s.set(state.OptProxyOut, state.Int(0))
-		close(answer)
-		first.response(id)
-		eventually(t, "an idle server connection", func() bool { return s.Stats("").HTTP.IdleConns == 1 })
-		id, _ = second.request("GET", "/", true)
-		if got := second.response(id); got != "200 false" {
-			t.Errorf("has a PROXY header: got %q, want 200 false", got)
+	arrived, answer := make(chan struct{}), make(chan struct{})
+	hold := sync.OnceFunc(func() { close(arrived); <-answer })
+	s := newFrameWeb(t, startServer(t, loopback, func(c duplex) {
+		in := bufio.NewReader(c)
+		begin, _ := in.Peek(len("PROXY"))
+		hasHeader := bytes.Equal(begin, []byte("PROXY"))
+		if hasHeader {
+			in.ReadString('\n')
 		}
-	})
+		for _, err := http.ReadRequest(in); err == nil; _, err = http.ReadRequest(in) {
+			hold()
+			fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n%5t", hasHeader)
+		}
+	}))
+	s.set(state.OptHTTPReuse, state.Bool(true))
+	s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
+	first, second := s.frameClient(t), s.frameClient(t)
+	id, _ := first.request("GET", "/", true)
+	<-arrived
+	s.set(state.OptProxyOut, state.Int(0))
+	close(answer)
+	first.response(id)
+	eventually(t, "an idle server connection", func() bool { return s.Stats("").HTTP.IdleConns == 1 })
+	id, _ = second.request("GET", "/", true)
+	if got := second.response(id); got != "200 false" {
+		t.Errorf("has a PROXY header: got %q, want 200 false", got)
+	}
 }
 
 // The client would be in the routed service by then, and no longer subject to the routes.
 func TestHTTP2CannotBeginAfterAnHTTP1Request(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		s := newFrameWeb(t, e)
-		s.route("*/api", "api", site(t, "api"))
-		s.apply(state.Set{Service: "api", Option: state.OptHTTPReuse, Value: state.Bool(true)})
-		c := s.dial()
-		in := bufio.NewReader(c)
-		ask(t, c, in, requestFor("x/api"))
-		io.WriteString(c, http2.ClientPreface)
-		if got, _ := in.Peek(len("HTTP/1.1 505")); string(got) != "HTTP/1.1 505" {
-			t.Errorf("got %q, want status 505", got)
-		}
-	})
+	s := newFrameWeb(t)
+	s.route("*/api", "api", site(t, "api"))
+	s.apply(state.Set{Service: "api", Option: state.OptHTTPReuse, Value: state.Bool(true)})
+	c := s.dial()
+	in := bufio.NewReader(c)
+	ask(t, c, in, requestFor("x/api"))
+	io.WriteString(c, http2.ClientPreface)
+	if got, _ := in.Peek(len("HTTP/1.1 505")); string(got) != "HTTP/1.1 505" {
+		t.Errorf("got %q, want status 505", got)
+	}
 }
 
-func TestHTTP2ClientOfALoopReconnectsAfterTLSWasTurnedOn(t *testing.T) {
+func TestHTTP2ClientIsServedAfterTLSWasTurnedOn(t *testing.T) {
 	root := certtest.NewAuthority(t, "root", nil)
-	s := newFrameWeb(t, testEngines[0], site(t, "own"))
+	s := newFrameWeb(t, site(t, "own"))
 	c := s.frameClient(t)
 	id, _ := c.request("GET", "/", true)
 	c.response(id)
 	s.route("*/safe", "safe", tlsBackend(t, root.Issue("inner.test"), answerOK))
 	s.verify("safe", root)
 	id, _ = c.request("GET", "/safe", true)
-	if code, got := c.goAway(), c.response(id); code != http2.ErrCodeNo || got != "REFUSED_STREAM" {
-		t.Errorf("GOAWAY with %v and then %q, want NO_ERROR and REFUSED_STREAM", code, got)
+	if got := c.response(id); got != "200 ok" {
+		t.Errorf("got %q, want the response of the TLS server", got)
 	}
 }
 
@@ -193,23 +181,21 @@ func TestHTTP2SlowClientGetsAllOfItsLastResponse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for the lingering close")
 	}
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		body := strings.Repeat("x", 512<<10)
-		s := newFrameWeb(t, e, webServer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, body) })...)
-		c := s.frameClient(t)
-		id, _ := c.request("GET", "/", true)
-		eventually(t, "a server", func() bool { return s.Servers("")[0].Conns == 1 })
-		var draining sync.WaitGroup
-		defer draining.Wait()
-		defer c.conn.Close()
-		draining.Go(func() { s.Drain(t.Context()) })
-		eventually(t, "draining", func() bool { return s.engine.draining.Err() != nil })
-		s.Connections("") // lets the loops take a turn
-		c.WritePing(true, [8]byte([]byte("shutdown")))
-		time.Sleep(lastResponseTimeout + 1500*time.Millisecond)
-		c.WriteWindowUpdate(0, 1)
-		if got := c.response(id); got != "200 "+body {
-			t.Errorf("got %d bytes, want %d", len(got), len("200 "+body))
-		}
-	})
+	body := strings.Repeat("x", 512<<10)
+	s := newFrameWeb(t, webServer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, body) })...)
+	c := s.frameClient(t)
+	id, _ := c.request("GET", "/", true)
+	eventually(t, "a server", func() bool { return s.Servers("")[0].Conns == 1 })
+	var draining sync.WaitGroup
+	defer draining.Wait()
+	defer c.conn.Close()
+	draining.Go(func() { s.Drain(t.Context()) })
+	eventually(t, "draining", func() bool { return s.engine.draining.Err() != nil })
+	s.Connections("") // lets the loops take a turn
+	c.WritePing(true, [8]byte([]byte("shutdown")))
+	time.Sleep(lastResponseTimeout + 1500*time.Millisecond)
+	c.WriteWindowUpdate(0, 1)
+	if got := c.response(id); got != "200 "+body {
+		t.Errorf("got %d bytes, want %d", len(got), len("200 "+body))
+	}
 }

@@ -24,7 +24,7 @@ func (s *testProxy) lastAnswer(request string) (head, body string) {
 }
 
 func TestRedirectLeavesOutChallengesAndRoutes(t *testing.T) {
-	onEachEngine(t, noServers, func(t *testing.T, s *testProxy) {
+	withHTTP(t, noServers, func(t *testing.T, s *testProxy) {
 		dir := t.TempDir()
 		os.MkdirAll(filepath.Join(dir, acme.Path), 0o755)
 		certtest.WriteFile(t, filepath.Join(dir, acme.Path), "token", []byte("token.key"))

@@ -32,7 +32,7 @@ func (p *Proxy) sweepLeaving(ctx context.Context, f *frontend) {
 	for f.backend.AwaitLeaving(ctx) {
 		for left := 1; left > 0 && (f.settings.Load().HTTP.Heads || f.routedTo.Load()); {
 			left = 0
-			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
+			for _, here := range p.engine.forEachConn(f, func(c *loopConn, r *iterResult) {
 				if c.leaveIfIdle() {
 					r.all++
 				}

@@ -15,14 +15,14 @@ import (
 
 // keptOnLeavingServer returns a connection whose server, the first, has gone into maint after one
 // request. That request and its response are given, since they may switch protocols.
-func keptOnLeavingServer(t *testing.T, e testEngine, request, response string) (*testProxy, duplex, *bufio.Reader) {
+func keptOnLeavingServer(t *testing.T, request, response string) (*testProxy, duplex, *bufio.Reader) {
 	first := startServer(t, loopback, func(c duplex) {
 		http.ReadRequest(bufio.NewReader(c))
 		io.WriteString(c, response)
 		echo(c)
 	})
-	s := e.newProxy(t, Options{}, 0, first)
-	s.engine.goroutines.headTime = time.Second
+	s := newUnstartedProxy(t, Options{}, 0, first)
+	s.engine.headTime = time.Second
 	s.apply(state.SetLevel{Level: state.NewestLevel}, state.Set{Option: state.OptHTTP, Value: state.Bool(true)})
 	s.start()
 	c := s.dial()
@@ -39,33 +39,27 @@ func keptOnLeavingServer(t *testing.T, e testEngine, request, response string) (
 const emptyResponse = "HTTP/1.1 204 No Content\r\n\r\n"
 
 func TestPipelinedRequestsMoveTogether(t *testing.T) {
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		_, c, in := keptOnLeavingServer(t, e, requestFor("x/"), emptyResponse)
-		io.WriteString(c, requestFor("x/1")+"POST /2 HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\norder"+requestFor("x/3"))
-		for _, want := range []string{"other /1 0", "other /2 5", "other /3 0"} {
-			if got := hear(t, in, ""); got != want {
-				t.Errorf("got %q, want %q", got, want)
-			}
+	_, c, in := keptOnLeavingServer(t, requestFor("x/"), emptyResponse)
+	io.WriteString(c, requestFor("x/1")+"POST /2 HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\norder"+requestFor("x/3"))
+	for _, want := range []string{"other /1 0", "other /2 5", "other /3 0"} {
+		if got := hear(t, in, ""); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
-	})
+	}
 }
 
 func TestHeadTimeoutOfAClientThatHasLeftItsServer(t *testing.T) {
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		s, c, in := keptOnLeavingServer(t, e, requestFor("x/"), emptyResponse)
-		eventually(t, "the server is released", func() bool { return s.Servers("")[0].Conns == 0 })
-		io.WriteString(c, "GET / HT")
-		if got := headStatus(t, in, ""); got != http.StatusRequestTimeout {
-			t.Errorf("status %d, want 408", got)
-		}
-	})
+	s, c, in := keptOnLeavingServer(t, requestFor("x/"), emptyResponse)
+	eventually(t, "the server is released", func() bool { return s.Servers("")[0].Conns == 0 })
+	io.WriteString(c, "GET / HT")
+	if got := headStatus(t, in, ""); got != http.StatusRequestTimeout {
+		t.Errorf("status %d, want 408", got)
+	}
 }
 
 func TestWebSocketStaysOnALeavingServer(t *testing.T) {
 	const upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		s, c, _ := keptOnLeavingServer(t, e, strings.TrimSuffix(requestFor("x/"), "\r\n")+upgrade, "HTTP/1.1 101 Switching Protocols\r\n"+upgrade)
-		s.engine.forEachConn(s.frontend(""), func(c iteratedConn, _ *iterResult) { c.leaveIfIdle() })
-		exchange(t, c, requestFor("x/echoed"))
-	})
+	s, c, _ := keptOnLeavingServer(t, strings.TrimSuffix(requestFor("x/"), "\r\n")+upgrade, "HTTP/1.1 101 Switching Protocols\r\n"+upgrade)
+	s.engine.forEachConn(s.frontend(""), func(c *loopConn, _ *iterResult) { c.leaveIfIdle() })
+	exchange(t, c, requestFor("x/echoed"))
 }

@@ -67,12 +67,12 @@ func TestUploadWithHalfAnAnswerIsReset(t *testing.T) {
 }
 
 func TestLingeringCloseIsBounded(t *testing.T) {
-	enginesSideBySide(t, func(t *testing.T, e testEngine, pace string) {
-		s := e.newProxy(t, Options{}, 0, refusing(t))
+	sideBySide(t, []string{"steady", "trickle"}, func(t *testing.T, pace string) {
+		s := newUnstartedProxy(t, Options{}, 0, refusing(t))
 		size, least := 1, time.Second
 		if pace == "steady" {
 			size, least = discardStep, lastResponseTimeout+time.Second/2
-			s.engine.goroutines.discardTime = lastResponseTimeout + time.Second
+			s.engine.discardTime = lastResponseTimeout + time.Second
 		}
 		speakHTTP(s)
 		s.start()
@@ -82,5 +82,5 @@ func TestLingeringCloseIsBounded(t *testing.T) {
 		if took := time.Since(began); took < least {
 			t.Errorf("closed after %v, want %v at least", took, least)
 		}
-	}, "steady", "trickle")
+	})
 }

@@ -178,7 +178,7 @@ func TestHTTPUpgradeGoesOnInTheLoop(t *testing.T) {
 			for _, n := range callLoops(s.engine, func(l *loop) int { return l.conns.used }) {
 				loops += n
 			}
-			return loops == 1 && len(s.engine.goroutines.connsOf(s.frontend(""))) == 0
+			return loops == 1
 		})
 		if st := s.Stats(""); st.Used != 1 || s.engine.conns.Load() != 1 || s.frontend("").conns.Load() != 1 || st.Files < 2 {
 			t.Errorf("%d connections, %d places, %d files", s.engine.conns.Load(), s.frontend("").conns.Load(), st.Files)
@@ -368,7 +368,7 @@ func TestHTTPSlowHeads(t *testing.T) {
 	heard := make(chan struct{}, 10)
 	s := newUnstartedProxy(t, Options{}, 4, startServer(t, loopback, func(duplex) { heard <- struct{}{} }))
 	s.set(state.OptHTTP, state.Bool(true))
-	s.engine.goroutines.headTime = 5 * time.Second
+	s.engine.headTime = 5 * time.Second
 	s.start()
 	var slow []duplex
 	for i := range 3 {
@@ -518,30 +518,6 @@ func TestHTTPOnAUnixSocketHasNoAddress(t *testing.T) {
 	}{in, c}, "back in the loop")
 }
 
-// Where there are no loops, goroutines carry on.
-func TestNetHTTP(t *testing.T) {
-	s := newNetTestProxy(t, startServer(t, loopback, mirror))
-	s.setup(state.Set{Option: state.OptHTTP, Value: state.Bool(true)}, state.Set{Option: state.OptForwarded, Value: state.Int(int(state.ForwardedAppend))})
-	c := s.dial()
-	in := bufio.NewReader(c)
-	if got := ask(t, c, in, "GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 9.9.9.9\r\n\r\n"); !strings.Contains(got, "X-Forwarded-For: 9.9.9.9, 127.0.0.1\r\n") {
-		t.Errorf("got %q", got)
-	}
-	io.WriteString(c, "CONNECT a:1 HTTP/1.1\r\nHost: a:1\r\n\r\n")
-	if status := headStatus(t, in, "CONNECT"); status != 200 {
-		t.Fatal(status)
-	}
-	exchange(t, struct {
-		io.Reader
-		io.Writer
-	}{in, c}, "hello")
-	c.CloseWrite()
-	if rest := all(t, in); rest != "" {
-		t.Errorf("at the end: %q", rest)
-	}
-	s.quiet()
-}
-
 // More requests than may wait for answers do not stop a connection for good.
 func TestHTTPManyRequestsAtOnce(t *testing.T) {
 	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
@@ -554,4 +530,52 @@ func TestHTTPManyRequestsAtOnce(t *testing.T) {
 			t.Fatalf("got %q", got)
 		}
 	}
+}
+
+// newReusingWeb starts a service with http_reuse, whose server answers each request with body.
+func newReusingWeb(t *testing.T, body string) *testProxy {
+	s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, func(c duplex) {
+		for in := bufio.NewReader(c); ; {
+			if _, err := http.ReadRequest(in); err != nil {
+				return
+			}
+			fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+		}
+	}))
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	s.set(state.OptHTTP, state.Bool(true))
+	s.set(state.OptHTTPReuse, state.Bool(true))
+	s.start()
+	return s
+}
+
+func TestHTTPClientThatReadsNothingIsNotReadEither(t *testing.T) {
+	c := newReusingWeb(t, strings.Repeat("x", 60_000)).dial()
+	defer c.Close()
+	for range 150 { // one at a time, so that a response gets stuck while no request waits
+		io.WriteString(c, requestFor("x/"))
+		time.Sleep(3 * time.Millisecond)
+	}
+	requests := []byte(strings.Repeat(requestFor("x/"), 2000))
+	const tooMuch = 48 << 20 // more than the sockets hold
+	for sent := 0; sent < tooMuch; sent += len(requests) {
+		c.SetWriteDeadline(time.Now().Add(500 * time.Millisecond))
+		if _, err := c.Write(requests); timedOut(err) {
+			return
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Errorf("pen has taken %d bytes of requests, want it to stop reading", tooMuch)
+}
+
+func TestHTTPEmptyLineAfterARequestKeepsIdleTimeout(t *testing.T) {
+	s := newReusingWeb(t, "ok")
+	c := s.dial()
+	defer c.Close()
+	if got := ask(t, c, bufio.NewReader(c), requestFor("x/")+"\r\n"); got != "ok" {
+		t.Fatalf("got %q, want ok", got)
+	}
+	s.set(state.OptIdle, state.Int(1))
+	s.holds("", 0)
 }

@@ -29,7 +29,6 @@ type HTTPRecord struct {
 
 	bodyAt int64 // Exchange.RequestBodyBytes when the request began
 	text   [maxLoggedMethod + maxLoggedHost + maxLoggedPath]byte
-	alone  [1]*HTTPRecord // a batch of one, without an allocation
 }
 
 // ServerID identifies a server in a record.
@@ -69,23 +68,17 @@ func (f *frontend) mayLogRequests() bool {
 	return f.settings.Load().HTTP.Log || r != nil && r.httpLog
 }
 
-// requestMeter is an engine's side of counting and logging requests. Each loop has its own, and
-// goroutines share one.
+// requestMeter is a loop's side of counting and logging requests.
 type requestMeter struct {
-	share    *engineShare
-	turnTime *time.Time    // a loop's clock; nil: goroutines
-	batch    []*HTTPRecord // of a loop's turn
+	engine   *engine
+	turnTime *time.Time    // the loop's clock
+	batch    []*HTTPRecord // of this turn
 }
 
 // maxRecordBatch is how many records a loop collects at most before it passes them on.
 const maxRecordBatch = 64
 
-func (m *requestMeter) time() time.Time {
-	if m.turnTime == nil {
-		return time.Now()
-	}
-	return *m.turnTime
-}
+func (m *requestMeter) time() time.Time { return *m.turnTime }
 
 // now returns the time since origin.
 func (m *requestMeter) now() time.Duration { return m.time().Sub(origin) }
@@ -93,27 +86,21 @@ func (m *requestMeter) now() time.Duration { return m.time().Sub(origin) }
 // log takes over r. A loop passes on its records once per turn, so that loops seldom meet at the
 // log's lock.
 func (m *requestMeter) log(r *HTTPRecord) {
-	if m.turnTime == nil {
-		r.alone[0] = r
-		m.deliver(r.alone[:])
-	} else if m.batch = append(m.batch, r); len(m.batch) == maxRecordBatch {
+	if m.batch = append(m.batch, r); len(m.batch) == maxRecordBatch {
 		m.flush()
 	}
 }
 
-// flush passes on the records that a loop has collected.
+// flush passes on the records that the loop has collected.
 func (m *requestMeter) flush() {
-	if len(m.batch) > 0 {
-		m.deliver(m.batch)
-		m.batch = m.batch[:0]
+	if len(m.batch) == 0 {
+		return
 	}
-}
-
-func (m *requestMeter) deliver(records []*HTTPRecord) {
-	if hook := m.share.hooks.Load().OnHTTP; hook != nil {
-		hook(records)
+	if hook := m.engine.hooks.Load().OnHTTP; hook != nil {
+		hook(m.batch)
 	}
-	for _, r := range records {
+	for _, r := range m.batch {
 		httpRecords.Put(r)
 	}
+	m.batch = m.batch[:0]
 }

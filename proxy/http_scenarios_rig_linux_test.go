@@ -22,27 +22,19 @@ import (
 // rigProtocol is one way in which requests pass through pen.
 type rigProtocol struct {
 	name             string
-	engine           testEngine
 	tls, http2, grpc bool
 	serverTLS        bool // ssl_servers
 }
 
-// rigProtocols has every protocol on every engine.
-var rigProtocols = func() (all []rigProtocol) {
-	for _, e := range testEngines {
-		all = append(all,
-			rigProtocol{name: "HTTP1 on " + e.name, engine: e},
-			rigProtocol{name: "HTTP1 with TLS on " + e.name, engine: e, tls: true},
-			rigProtocol{name: "HTTP2 on " + e.name, engine: e, tls: true, http2: true},
-			rigProtocol{name: "gRPC without TLS on " + e.name, engine: e, http2: true, grpc: true},
-		)
-	}
-	// With ssl_servers the loops leave every client to the goroutines.
-	return append(all,
-		rigProtocol{name: "HTTP1 to TLS servers", engine: testEngines[0], serverTLS: true},
-		rigProtocol{name: "gRPC to TLS servers", engine: testEngines[0], http2: true, grpc: true, serverTLS: true},
-	)
-}()
+var rigProtocols = []rigProtocol{
+	{name: "HTTP1"},
+	{name: "HTTP1 with TLS", tls: true},
+	{name: "HTTP2", tls: true, http2: true},
+	{name: "gRPC without TLS", http2: true, grpc: true},
+	{name: "HTTP1 to TLS servers", serverTLS: true},
+	{name: "HTTP2 to TLS servers", tls: true, http2: true, serverTLS: true},
+	{name: "gRPC to TLS servers", http2: true, grpc: true, serverTLS: true},
+}
 
 // httpRig is where an httpScenario runs: a service with `http`, its two servers, and one client. The
 // client gets an error whenever pen closes one of its connections.
@@ -63,7 +55,7 @@ type httpRig struct {
 func newHTTPRig(t *testing.T, protocol rigProtocol, limit int, reuse bool) *httpRig {
 	s := &httpRig{protocol: protocol, reuse: reuse, finished: make(chan struct{})}
 	issued := func(*state.View) Issued { return Issued{HTTPChallenges: map[string]string{"token": "token.key"}} }
-	s.safe = &safe{testProxy: protocol.engine.newProxy(t, Options{Loops: 2, Issued: issued}, 0), root: certtest.NewAuthority(t, "root", nil)}
+	s.safe = &safe{testProxy: newUnstartedProxy(t, Options{Loops: 2, Issued: issued}, 0), root: certtest.NewAuthority(t, "root", nil)}
 	s.finish = sync.OnceFunc(func() { close(s.finished) })
 	s.requests, s.cancel = context.WithTimeout(t.Context(), hangs)
 	s.apply(state.SetLevel{Level: state.NewestLevel})
@@ -121,15 +113,10 @@ func (s *httpRig) scheme() string {
 	return "http"
 }
 
-// handshakes keeps a crowd of them from running into handshakeTimeout on a busy machine.
-var handshakes = make(chan struct{}, 4)
-
 func (s *httpRig) connect(ctx context.Context) (net.Conn, error) {
 	if !s.protocol.tls {
 		return new(net.Dialer).DialContext(ctx, "tcp", s.Address(""))
 	}
-	handshakes <- struct{}{}
-	defer func() { <-handshakes }()
 	dialer := tls.Dialer{Config: s.safe.client()}
 	if s.protocol.http2 {
 		dialer.Config.NextProtos = []string{"h2"}

@@ -74,7 +74,7 @@ func (x *httpExchange) trace(m *requestMeter, c requestCarrier, shard int, clien
 func (x *httpExchange) RequestBegun(head []byte) {
 	t := &x.traces
 	r := requestTrace{began: t.meter.now()}
-	if x.entry.mayLogRequests() && t.meter.share.hooks.Load().OnHTTP != nil {
+	if x.entry.mayLogRequests() && t.meter.engine.hooks.Load().OnHTTP != nil {
 		if r.record = newHTTPRecord(head); head != nil {
 			r.record.Version = x.version()
 		}

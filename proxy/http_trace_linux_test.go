@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"pen/proxy/internal/tally"
 	"pen/state"
@@ -117,8 +118,8 @@ func countsRequestsWithoutResponse(s *httpRig) {
 
 // scriptedWeb starts a service whose server answers each request with its X-Reply header, in which
 // a bar stands for a line end. It closes after a response of HTTP/1.0.
-func scriptedWeb(t *testing.T, e testEngine) (*testProxy, *requestLines) {
-	s := e.newProxy(t, Options{}, 0, startServer(t, loopback, func(c duplex) {
+func scriptedWeb(t *testing.T) (*testProxy, *requestLines) {
+	s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, func(c duplex) {
 		for in := bufio.NewReader(c); ; {
 			r, err := http.ReadRequest(in)
 			if err != nil {
@@ -163,34 +164,30 @@ func TestHTTPLogOfUnusualExchanges(t *testing.T) {
 		}},
 		{"a long path", scripted("/"+strings.Repeat("x", 5000), ok, ""), []string{"default server=true PUT h/" + strings.Repeat("x", 299) + " 200 answered 0/2"}},
 	}
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		s, log := scriptedWeb(t, e)
-		for _, c := range cases {
-			t.Log(c.name)
-			client := s.dial()
-			io.WriteString(client, c.sent)
-			log.want(c.want...)
-			client.Close()
-		}
-		if got, want := s.counted(""), "[1xx:1 2xx:7 4xx:2]"; got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
-	})
+	s, log := scriptedWeb(t)
+	for _, c := range cases {
+		t.Log(c.name)
+		client := s.dial()
+		io.WriteString(client, c.sent)
+		log.want(c.want...)
+		client.Close()
+	}
+	if got, want := s.counted(""), "[1xx:1 2xx:7 4xx:2]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }
 
 func TestHTTPLogOfARoutedService(t *testing.T) {
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		s, log := scriptedWeb(t, e)
-		s.set(state.OptHTTPLog, state.Bool(false))
-		s.route("*/quiet", "quiet", site(t, "quiet"))
-		s.route("*/loud", "loud", site(t, "loud"))
-		s.apply(state.Set{Service: "loud", Option: state.OptHTTPLog, Value: state.Bool(true)})
-		s.answers("h/quiet", 200).Close()
-		s.answers("h/loud", 200).Close()
-		if got := log.take(1); len(got) != 1 || !strings.HasPrefix(got[0], "loud server=true GET h/loud 200") {
-			t.Errorf("got %q, want only the request for loud", got)
-		}
-	})
+	s, log := scriptedWeb(t)
+	s.set(state.OptHTTPLog, state.Bool(false))
+	s.route("*/quiet", "quiet", site(t, "quiet"))
+	s.route("*/loud", "loud", site(t, "loud"))
+	s.apply(state.Set{Service: "loud", Option: state.OptHTTPLog, Value: state.Bool(true)})
+	s.answers("h/quiet", 200).Close()
+	s.answers("h/loud", 200).Close()
+	if got := log.take(1); len(got) != 1 || !strings.HasPrefix(got[0], "loud server=true GET h/loud 200") {
+		t.Errorf("got %q, want only the request for loud", got)
+	}
 }
 
 // logsLateResponse is a scenario.
@@ -205,28 +202,24 @@ func logsLateResponse(s *httpRig) {
 }
 
 func TestHTTPRequestOfAClientThatResets(t *testing.T) {
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		s, log := scriptedWeb(t, e)
-		client := s.dial()
-		io.WriteString(client, scripted("/", "HTTP/1.1 100 Continue||", ""))
-		client.Read(make([]byte, 100))
-		resetConn(client)
-		log.want("default server=true PUT h/ 0 client_reset 0/0")
-		if got := s.counted(""); got != "[aborted:1]" {
-			t.Errorf("got %s, want one aborted request", got)
-		}
-	})
+	s, log := scriptedWeb(t)
+	client := s.dial()
+	io.WriteString(client, scripted("/", "HTTP/1.1 100 Continue||", ""))
+	client.Read(make([]byte, 100))
+	resetConn(client)
+	log.want("default server=true PUT h/ 0 client_reset 0/0")
+	if got := s.counted(""); got != "[aborted:1]" {
+		t.Errorf("got %s, want one aborted request", got)
+	}
 }
 
 // Where responses cannot be told apart, the requests must not pile up.
 func TestHTTPTracesAreBounded(t *testing.T) {
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		s, _ := scriptedWeb(t, e)
-		client := s.dial()
-		defer client.Close()
-		io.WriteString(client, strings.Repeat(scripted("/", "HTTP/1.1 200 OK||", ""), 200))
-		eventually(t, "requests that were given up", func() bool { c := s.Responses("")[0]; return c.Total() == 200-64 })
-	})
+	s, _ := scriptedWeb(t)
+	client := s.dial()
+	defer client.Close()
+	io.WriteString(client, strings.Repeat(scripted("/", "HTTP/1.1 200 OK||", ""), 200))
+	eventually(t, "requests that were given up", func() bool { c := s.Responses("")[0]; return c.Total() == 200-64 })
 }
 
 func TestResponseTimeBuckets(t *testing.T) {
@@ -245,18 +238,20 @@ func TestResponseTimeBuckets(t *testing.T) {
 }
 
 func TestTracingARequestAllocatesNothing(t *testing.T) {
-	s, _ := scriptedWeb(t, testEngines[0])
+	s, _ := scriptedWeb(t)
 	logged, f := 0, s.frontend("")
 	s.SetHooks(Hooks{OnHTTP: func(r []*HTTPRecord) { logged += len(r) }})
+	meter := &requestMeter{engine: s.engine, turnTime: new(time.Now())}
 	var x httpExchange
 	x.init(f, requester{}, state.ForwardedKeep)
-	x.trace(&s.engine.netMeter, &conn{frontend: f, server: f.backend.Server(0)}, 0, 1)
+	x.trace(meter, &conn{frontend: f, server: f.backend.Server(0)}, 0, 1)
 	request, response := []byte(requestFor("h/path")), []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 	out := make([]byte, 0, 1024)
 	n := testing.AllocsPerRun(1000, func() {
 		x.FromClient(out, request, nil)
 		x.FromServer(response)
 		x.Restart()
+		meter.flush()
 	})
 	if n != 0 || logged != 1001 {
 		t.Errorf("%v allocations for each of %d requests, want none for 1001", n, logged)

@@ -22,12 +22,3 @@ var (
 	// connection before the kernel would.
 	probeKeepalive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100}
 )
-
-// setConnKeepalive sets a connection's keepalive. It does nothing for a Unix socket.
-func setConnKeepalive(conn net.Conn, how net.KeepAliveConfig) {
-	if tcp, ok := conn.(interface {
-		SetKeepAliveConfig(net.KeepAliveConfig) error
-	}); ok {
-		_ = tcp.SetKeepAliveConfig(how)
-	}
-}

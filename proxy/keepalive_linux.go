@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setFDKeepalive is setConnKeepalive for a descriptor. It has no effect on a non-TCP socket.
+// setFDKeepalive sets a socket's keepalive times. It has no effect on a non-TCP socket.
 func setFDKeepalive(fd int, how net.KeepAliveConfig) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(how.Interval/time.Second))
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, how.Count)

@@ -127,6 +127,13 @@ func (l *loop) requestAccept(f *frontend) {
 	}
 }
 
+// connFreed is requestAccept for a caller outside the loops.
+func (e *engine) connFreed(f *frontend) {
+	if loops := e.runningLoops(); len(loops) > 0 {
+		loops[0].post(func(l *loop) { l.requestAccept(f) })
+	}
+}
+
 // queueAccept schedules an accept on ln for the end of the turn.
 func (l *loop) queueAccept(ln *listener) {
 	if !slices.Contains(l.acceptQueue, ln) {
@@ -182,8 +189,8 @@ func (l *loop) endBackoffs() {
 	}
 }
 
-// startConn sets up an admitted client: it applies the per-client limits, hands the client to the
-// goroutine engine if TLS is involved, and otherwise starts to connect it.
+// startConn sets up an admitted client: it applies the per-client limits, and starts to connect
+// it.
 func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 	client, port := l.addr.peer()
 	var counts *clientCounts
@@ -194,10 +201,6 @@ func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 			l.refuseConn(f, fd, client, port, over)
 			return
 		}
-	}
-	if f.tls.Load() != nil || f.leadsToServerTLS() || l.engine.noLoops {
-		l.handToGoroutines(l.engine.goroutinesCtx, f, fd, netip.AddrPortFrom(client, port), counts)
-		return
 	}
 	l.engine.conns.Add(1)
 	f.accepted.Add(1)
@@ -234,7 +237,6 @@ func (l *loop) watchClient(c *conn, gen uint32) {
 		return
 	}
 	if err := l.watch(c, clientSide); err != 0 {
-		c.frontend.noResources.Add(1)
-		l.closeWithCause(c, NoResources)
+		l.closeForResources(c)
 	}
 }

@@ -84,7 +84,7 @@ func (c *conn) servedBy() (*frontend, *backend.Server) { return c.frontend, c.se
 func (c *conn) cause() Cause {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
-	case c.phase == phaseProxyHeader, c.phase == phaseDummyPage, c.phase == phaseRequest, c.phase == phaseClientHello, c.phase == phaseNoSlot:
+	case c.phase == phaseProxyHeader, c.phase == phaseHandshake, c.phase == phaseDummyPage, c.phase == phaseRequest, c.phase == phaseClientHello, c.phase == phaseNoSlot:
 		return ClientLeft
 	case c.phase == phaseMultiplexed && d.is(readFailed|writeFailed):
 		return ClientReset

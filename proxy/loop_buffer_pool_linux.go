@@ -45,6 +45,7 @@ type pool struct {
 	buffers     [len(bufferSizes)][][]byte
 	freePending []*pendingData
 	pipes       []*pipe
+	records     []byte // for tlsSocket.send
 
 	heldBuffers atomic.Int64
 	openPipes   atomic.Int64 // in use and spare

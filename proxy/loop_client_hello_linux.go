@@ -57,7 +57,7 @@ func (l *loop) readClientHello(c *conn) {
 	}
 }
 
-// routeClientHello moves c to the service for the server name. early is all that was read so far.
+// routeClientHello goes on with c once its server name is known. early is all that was read so far.
 func (l *loop) routeClientHello(c *conn, name, early []byte) {
 	addrs := l.hellos[c.index].addrs
 	l.forgetClientHello(c)
@@ -67,6 +67,11 @@ func (l *loop) routeClientHello(c *conn, name, early []byte) {
 	}
 	c.phase = phaseConnecting
 	c.frontend.protocolHints[expectsTLS].markValid()
+	l.routeByName(c, name, addrs, early)
+}
+
+// routeByName moves c to the service for a TLS server name, and selects a server there.
+func (l *loop) routeByName(c *conn, name []byte, addrs proxyproto.Addrs, early []byte) {
 	to, _, _ := c.frontend.serviceFor(c.client, name, nil)
 	if to == nil {
 		l.flushAndClose(c, c.frontend.reject(NoRoute, c.client))
@@ -98,7 +103,7 @@ func (l *loop) onClientHelloTimer(c *conn) {
 	l.wheel.add(&l.conns, c, end)
 	if hello := l.hellos[c.index]; hello.slow == nil {
 		post := l.posterFor(c)
-		hello.slow = f.handshakes.addBegun(l.engine.timeOf(c.lastActive), func() {
+		hello.slow = f.handshakes.add(l.engine.timeOf(c.lastActive), func() {
 			post(func(c *conn) {
 				if c.phase == phaseClientHello {
 					l.flushAndClose(c, f.reject(HandshakeCrowded, c.client))

@@ -12,7 +12,7 @@ func (l *loop) flushAndClose(c *conn, why Cause) {
 	between := c.half[clientSide].is(speaksHTTP) && l.isBetweenRequests(c)
 	switch c.phase {
 	case phaseOpen:
-		if c.half[clientSide].is(isStream) {
+		if c.half[clientSide].is(isStream | isIdler) {
 			l.abort(c)
 			return
 		}
@@ -21,7 +21,7 @@ func (l *loop) flushAndClose(c *conn, why Cause) {
 		return
 	case phaseRequest:
 		if between {
-			l.sendCloseNotify(c)
+			c.half[clientSide].sendCloseNotify()
 			l.close(c)
 		} else {
 			l.abort(c)
@@ -49,7 +49,11 @@ func (l *loop) flushAndClose(c *conn, why Cause) {
 // gets a reset.
 func (l *loop) abort(c *conn) {
 	for side := range c.half {
-		if h := &c.half[side]; h.fd >= 0 && c.phase != phaseFlow && c.half[1-side].streamEnd() != streamFinished {
+		switch h := &c.half[side]; {
+		case h.fd < 0 || c.phase == phaseFlow:
+		case c.half[1-side].streamEnd() == streamFinished:
+			h.sendCloseNotify()
+		default:
 			resetOnClose(h.fd)
 		}
 	}
@@ -59,7 +63,7 @@ func (l *loop) abort(c *conn) {
 // closeWhenFlushed aborts a connection with a broken stream once the buffered data has been
 // delivered and acknowledged: an earlier reset would discard that data.
 func (l *loop) closeWhenFlushed(c *conn) {
-	if c.half[clientSide].is(isStream) {
+	if c.half[clientSide].is(isStream | isIdler) {
 		l.abort(c)
 		return
 	}
@@ -69,7 +73,7 @@ func (l *loop) closeWhenFlushed(c *conn) {
 			l.dropCandidate(c)
 		}
 	}
-	waits := c.half[serverSide].streamEnd() == streamFinished && !l.sendCloseNotify(c)
+	waits := false
 	for side := range c.half {
 		from, to := &c.half[side], &c.half[1-side]
 		if to.is(writeFailed) {
@@ -78,7 +82,8 @@ func (l *loop) closeWhenFlushed(c *conn) {
 			}
 			continue
 		}
-		waits = waits || from.pending != nil || from.flags&(readable|readEnded) == readable || unackedBytes(to.fd) != 0
+		notified := from.streamEnd() != streamFinished || to.sendCloseNotify()
+		waits = waits || !notified || from.pending != nil || from.flags&(readable|readEnded) == readable || unackedBytes(to.fd) != 0
 	}
 	if !waits && l.answeredEarly(c) {
 		l.lingerAfterAnswer(c)
@@ -116,6 +121,14 @@ func (l *loop) closeWithCause(c *conn, why Cause) {
 	l.close(c)
 }
 
+// closeForResources closes c because descriptors or memory have run out.
+func (l *loop) closeForResources(c *conn) {
+	if !c.half[clientSide].is(isIdler) {
+		c.frontend.noResources.Add(1)
+	}
+	l.closeWithCause(c, NoResources)
+}
+
 // close closes a connection in any phase and frees all its resources. The server's connection count
 // is released before the sockets are closed: a client that reconnects at once must not find the
 // server full because of its own old connection.
@@ -127,10 +140,15 @@ func (l *loop) close(c *conn) {
 	switch {
 	case c.half[clientSide].is(isCandidate):
 		l.dropCandidate(c)
+	case c.half[clientSide].is(isIdler):
+		l.closeIdler(c)
 	case c.phase == phasePromoted:
 		l.closePromoted(c)
 	case l.isPublished(c):
 		l.closePublishedFlow(c)
+	}
+	if c.phase == phaseHandshake || c.phase == phaseServerHandshake {
+		l.forgetHandshake(l.handshakes[c.index])
 	}
 	l.countTraffic(c)
 	if a := l.accessInfos.at(c.index); a != nil {
@@ -156,9 +174,6 @@ func (l *loop) close(c *conn) {
 		l.releaseBuffer(c)
 	}
 	l.uncountClient(c)
-	if c.half[clientSide].is(speaksTLS) {
-		delete(l.secure, c.index)
-	}
 	if c.half[clientSide].is(speaksHTTP) {
 		l.closeServerHalf(c)
 		if stream {
@@ -202,8 +217,10 @@ func (l *loop) close(c *conn) {
 // closeHalf closes the descriptor of a half.
 func (l *loop) closeHalf(h *half) {
 	closeFD(h.fd)
-	h.fd = -1
+	h.fd, h.tls = -1, nil
 	h.gen++
 }
 
+// endByOperator closes the connection after flushing buffered data. A second call need not wait for
+// the flush.
 func (c *loopConn) endByOperator() { c.loop.flushAndClose(c.conn, ClosedByOperator) }

@@ -33,6 +33,7 @@ type half struct {
 	flags          flags
 	pendingAtCount uint32       // server half: pending.size() at the last countTraffic; client half: see hasProgress
 	pending        *pendingData // read from this side, not yet written to the other
+	tls            *tlsSocket   // nil: plaintext
 	read           uint64       // bytes read from here since the last countTraffic
 }
 
@@ -41,6 +42,7 @@ type phase uint8
 const (
 	phaseFree        phase = iota
 	phaseProxyHeader       // waits for the PROXY header
+	phaseHandshake         // has no server: TLS with the client, see handshake
 	phaseClientHello       // has no server: waits for the TLS server name
 	phaseChallenge         // has no server: waits for an ACME challenge lookup
 	phaseRequest           // has no server: waits for the head of the first request
@@ -51,6 +53,7 @@ const (
 	phaseDummyPage         // has no server: waits for client data, see dummyPage
 	phaseQueued            // has no server: waits in the queue for a free one
 	phaseConnecting
+	phaseServerHandshake // TLS with the server
 	phaseOpen
 	phaseClosing    // one side failed; its buffered data is still delivered
 	phaseLastAnswer // pen sends its own HTTP response, see sendLastAnswer
@@ -83,7 +86,7 @@ const (
 	spoke                             // something was read from it
 	waitNoted                         // client: its unanswered wait was reported, see RecordResponseTimeout
 	speaksHTTP                        // client: its requests are parsed, see httpState
-	speaksTLS                         // client: see loopTLS
+	isIdler                           // client: there is none, see idlers
 	isStream                          // client: a stream of an HTTP/2 client, without a descriptor
 	speaksHTTP2                       // server: see serverConn
 	heldBack                          // client: buffered requests may not be forwarded yet
@@ -153,6 +156,8 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 			h.flags |= writable
 		}
 		l.markDirty(l.sessions[c.index])
+	case c.phase == phaseHandshake, c.phase == phaseServerHandshake && side == serverSide:
+		l.continueHandshake(l.handshakes[c.index])
 	case c.phase == phaseProxyHeader && events&unix.EPOLLERR == 0:
 		l.readProxyHeader(c)
 	case c.phase == phaseClientHello:

@@ -15,24 +15,6 @@ func (l *loop) eachConn(f *frontend, do func(*conn)) {
 	})
 }
 
-// forEachConn calls look for each connection of f, in every loop and in the goroutine engine.
-func (e *engine) forEachConn(f *frontend, look func(iteratedConn, *iterResult)) []iterResult {
-	return append(callLoops(e, func(l *loop) (r iterResult) {
-		here := &loopConn{loop: l}
-		l.eachConn(f, func(c *conn) {
-			here.conn = c
-			look(here, &r)
-		})
-		return r
-	}), e.goroutines.forEachConn(f, look)...)
-}
-
-// loopConn is a loop's connection as a iteratedConn.
-type loopConn struct {
-	loop *loop
-	*conn
-}
-
 func (c *loopConn) stats() ConnStats {
 	c.refresh()
 	st := c.conn.stats()
@@ -40,6 +22,7 @@ func (c *loopConn) stats() ConnStats {
 	return st
 }
 
+// countTraffic brings the counters of the connection's server and client up to date.
 func (c *loopConn) countTraffic() {
 	c.refresh()
 	c.loop.countTraffic(c.conn)
@@ -56,7 +39,7 @@ func (c *conn) stats() ConnStats {
 	st := ConnStats{
 		Slot: int(c.number), DownFD: int(c.half[clientSide].fd), UpFD: int(c.half[serverSide].fd),
 		PendingDown: c.half[serverSide].pending.size(), PendingUp: c.half[clientSide].pending.size(),
-		Client: -1, Server: state.None, State: StateConnecting, Promoted: c.phase == phasePromoted, client: c.client,
+		Client: -1, Server: state.None, State: StateConnecting, Idler: c.half[clientSide].is(isIdler), Promoted: c.phase == phasePromoted, client: c.client,
 	}
 	if c.server != nil {
 		st.Server = c.server.Index()
@@ -86,7 +69,9 @@ func (l *loop) countTraffic(c *conn) {
 	c.server.CountTraffic(d.read, u.read)
 	// Sent to the client: what was read from the server, less what is still buffered.
 	sent := u.read + uint64(u.pendingAtCount) - uint64(unsent)
-	c.frontend.backend.CountTraffic(&c.selection, c.client, sent, d.read)
+	if !d.is(isIdler) {
+		c.frontend.backend.CountTraffic(&c.selection, c.client, sent, d.read)
+	}
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.sent += sent
 		a.received += d.read

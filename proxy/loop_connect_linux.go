@@ -1,12 +1,14 @@
 package proxy
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"net/netip"
 
 	"golang.org/x/sys/unix"
 
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/http2"
 	"pen/proxy/internal/proxyproto"
 	"pen/state"
 )
@@ -46,13 +48,6 @@ func (l *loop) dial(c *conn) bool {
 	f := c.frontend
 	settings := f.settings.Load()
 	c.phase, c.lastActive = phaseConnecting, l.tick
-	if f.hasServerTLS() { // enabled since the accept: send no plaintext
-		if c.half[clientSide].is(isStream) {
-			l.http.at(c.index).askToReconnect()
-		}
-		l.closeWithCause(c, NoServer)
-		return true
-	}
 	if c.half[clientSide].is(speaksHTTP) && !l.idleServers.isEmpty() && l.reuseShared(c, c.server) {
 		return true
 	}
@@ -86,8 +81,7 @@ func (l *loop) dial(c *conn) bool {
 	if e := l.watchServer(c); e != 0 {
 		closeFD(fd)
 		h.fd = -1
-		f.noResources.Add(1)
-		l.closeWithCause(c, NoResources)
+		l.closeForResources(c)
 		return true
 	}
 	f.backend.Connecting(&c.selection, c.server, c.client, l.stateTime)
@@ -132,7 +126,7 @@ func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, source ne
 			// send, this would stall a server that speaks first.
 			setFlag(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, false)
 		}
-		if settings.Survive && !c.half[clientSide].is(speaksHTTP) {
+		if settings.Survive && c.isPlainRelay() {
 			limitSegments(fd, c.half[clientSide].fd)
 		}
 		if settings.Keepalive {
@@ -161,9 +155,21 @@ func (l *loop) connected(c *conn) {
 		l.connectFailed(c, unix.ECONNREFUSED)
 		return
 	}
+	if client := c.frontend.serverTLS.Load(); client != nil {
+		l.beginServerHandshake(c, client)
+		return
+	}
+	l.established(c)
+}
+
+// established is called when a new connection to the server is ready for the client's data.
+func (l *loop) established(c *conn) {
 	c.frontend.backend.Connected(c.server, l.stateTime)
+	if c.half[clientSide].is(isIdler) {
+		c.frontend.idlers.open.Add(1)
+	}
 	if c.half[serverSide].is(speaksHTTP2) {
-		l.beginHTTP2(c, l.http.at(c.index))
+		l.beginHTTP2(c, l.http.at(c.index).server)
 	}
 	l.open(c)
 }
@@ -205,9 +211,9 @@ func (l *loop) isSelfConnect(fd int32, v *backend.Server) bool {
 	return v.Path() == "" && l.engine.localPorts.Current(l.now).IsUsable(v.Addr().Port()) && l.localOf(fd) == v.Addr()
 }
 
-// connectFailed is called when the connect was refused or timed out. It tries the next server; none
-// of the client's data has been lost.
-func (l *loop) connectFailed(c *conn, err errno) {
+// connectFailed is called when the connect or the TLS handshake has failed. It tries the next
+// server; none of the client's data has been lost.
+func (l *loop) connectFailed(c *conn, err error) {
 	l.wheel.remove(&l.conns, c)
 	l.closeServerHalf(c)
 	c.frontend.backend.Failed(c.server, err, l.stateTime)
@@ -231,29 +237,47 @@ func (l *loop) connectError(c *conn, err errno) {
 	}
 }
 
-// beginConnect continues with a client whose address is known: it serves the dummy page, waits for
-// an HTTP request or a ClientHello, or selects a server. early is the data read from the client so
-// far.
+// beginConnect continues with a client whose address is known. early is the data read from the
+// client so far.
 func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.port = e.Client.Port()
 	}
+	if store := c.frontend.tls.Load(); store != nil {
+		l.beginClientHandshake(c, store, e, early)
+		return
+	}
 	if len(early) > 0 && l.dump != DumpOff {
 		l.dumpData(c, clientSide, early)
 	}
-	if c.frontend.settings.Load().Dummy {
+	l.serveClient(c, e, early)
+}
+
+// serveClient continues with a client that is past any handshake: it serves the dummy page, waits
+// for an HTTP request or a ClientHello, or selects a server.
+func (l *loop) serveClient(c *conn, e proxyproto.Addrs, early []byte) {
+	f := c.frontend
+	settings, from := f.settings.Load(), requester{addr: c.client, port: e.Local.Port()}
+	heads := httpSettings(settings)
+	var secure tls.ConnectionState
+	if conn := l.clientTLS(c); conn != nil {
+		secure = conn.ConnectionState()
+		from.secure, from.boundTo, from.subject = true, boundName(secure, &settings.TLS), certificateSubject(&secure)
+	}
+	switch {
+	case settings.Dummy:
 		l.startDummyPage(c, len(early))
-		return
-	}
-	if heads := httpSettings(c.frontend.settings.Load()); heads != nil {
-		l.awaitRequest(c, requester{addr: c.client, port: e.Local.Port()}, heads, e, early)
-		return
-	}
-	if c.frontend.router.Load() != nil {
+	case heads != nil && secure.NegotiatedProtocol == http2.Protocol:
+		l.openSession(c, from, heads.Forwarded, e, nil)
+	case heads != nil:
+		l.awaitRequest(c, from, heads, e, early)
+	case f.router.Load() == nil:
+		l.selectServer(c, e, early)
+	case from.secure:
+		l.routeByName(c, []byte(secure.ServerName), e, nil)
+	default:
 		l.awaitClientHello(c, e, early)
-		return
 	}
-	l.selectServer(c, e, early)
 }
 
 // selectServer starts server selection for a client whose data is relayed unparsed.

@@ -22,17 +22,17 @@ func (e *engine) enterDraining() bool {
 	return true
 }
 
-// census returns what each connection with a client counts towards. A client that changes engines
-// at that moment may be missed.
-func (e *engine) census() []connUse {
-	return slices.Concat(append([][]connUse{e.goroutines.census()}, awaitLoops(e, (*loop).census)...)...)
-}
+// census returns what each connection with a client counts towards.
+func (e *engine) census() []connUse { return slices.Concat(awaitLoops(e, (*loop).census)...) }
 
 func (l *loop) census() []connUse {
 	all := make([]connUse, 0, l.conns.used)
 	l.conns.all(func(c *conn) {
 		if c.phase == phasePromoted || l.isPublished(c) {
 			return // the next holder counts it
+		}
+		if c.half[clientSide].is(isIdler) {
+			return
 		}
 		use := connUse{frontend: c.frontend, server: c.server, stream: c.half[clientSide].is(isStream)}
 		if c.countedIn() != 0 {
@@ -50,7 +50,6 @@ func (e *engine) askToReconnect() {
 		l.idleServers.removeAll()
 		return struct{}{}
 	})
-	e.goroutines.askToReconnect()
 }
 
 // askToReconnect sends an HTTP/2 client a GOAWAY, and closes the connection of an HTTP/1 client that

@@ -21,9 +21,9 @@ func (l *loop) startDummyPage(c *conn, early int) {
 // sendDummyPage sends the page and closes, if the client has sent something. Available input is
 // read first: unread data would turn the close into a reset, which could discard the page.
 func (l *loop) sendDummyPage(c *conn, received int) {
-	fd, why := c.half[clientSide].fd, ClientLeft
-	n, err := recv(fd, l.buf)
-	for ; n > 0; n, err = recv(fd, l.buf) {
+	d, why := &c.half[clientSide], ClientLeft
+	n, err := l.recv(c, d, l.buf)
+	for ; n > 0; n, err = l.recv(c, d, l.buf) {
 		if l.dump != DumpOff {
 			l.dumpData(c, clientSide, l.buf[:n])
 		}
@@ -33,12 +33,13 @@ func (l *loop) sendDummyPage(c *conn, received int) {
 	}
 	if received > 0 {
 		c.frontend.backend.CountTraffic(&c.selection, c.client, 0, uint64(received))
-		c.half[clientSide].read = uint64(received) // for the access info
+		d.read = uint64(received) // for the access info
 		if a := l.accessInfos.at(c.index); a != nil {
 			a.sent = uint64(len(dummyPage))
 		}
 		why = ServerClosed
-		_, _ = send(fd, l.buf[:copy(l.buf, dummyPage)]) // it fits into the buffer of a new socket, or the client has gone
+		_, _ = l.send(c, d, l.buf[:copy(l.buf, dummyPage)]) // it fits into the buffer of a new socket, or the client has gone
+		d.sendCloseNotify()
 	} else if err == unix.EAGAIN {
 		return
 	}

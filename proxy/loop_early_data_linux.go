@@ -8,12 +8,12 @@ const earlyDataSize = 1 << 10
 
 // readEarlyData reads what the client has already sent, and buffers it after the first n bytes of
 // l.buf for whichever server accepts. Sending it with the end of the TCP handshake saves a packet.
-// The client is not in epoll yet; adding it will report any remaining input. With an OnRequest hook
+// Any remaining input is read once the connection is open. With an OnRequest hook
 // nothing is read, because the hook needs each request in one piece, together with its server.
 func (l *loop) readEarlyData(c *conn, n int) {
 	h := &c.half[clientSide]
 	if n < earlyDataSize && l.onRequest == nil {
-		if m, _ := recv(h.fd, l.buf[n:earlyDataSize]); m > 0 {
+		if m, _ := l.recv(c, h, l.buf[n:earlyDataSize]); m > 0 {
 			if l.dump != DumpOff {
 				l.dumpData(c, clientSide, l.buf[n:n+m])
 			}
@@ -35,7 +35,7 @@ func (l *loop) appendEarlyData(c *conn) {
 	if pd == nil || h.is(spoke) || pd.to == len(pd.buf) || !c.frontend.sendsProxyHeader() {
 		return
 	}
-	n, err := recv(h.fd, pd.buf[pd.to:])
+	n, err := l.recv(c, h, pd.buf[pd.to:])
 	if n <= 0 {
 		h.noteReadResult(n, err)
 		return

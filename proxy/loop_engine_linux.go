@@ -3,19 +3,37 @@ package proxy
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
+	"net/netip"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/localports"
 )
 
-// engine is the Linux engine: it runs the event loops, and a netEngine for TLS.
+// engine runs the event loops, and has what they share.
 type engine struct {
-	*engineShare
+	log    *slog.Logger
+	opts   *Options
 	origin time.Time // start of tick 1
+
+	fileBudget
+	localPorts     localports.Ports
+	sharedPorts    localports.Shared // of the virtual addresses
+	sources        sources
+	hooks          atomic.Pointer[Hooks] // never nil
+	dump           atomic.Uint32         // a Dump
+	survival       survivalTable
+	challenges     challenges
+	handshakeQueue handshakeQueue
+
+	draining   context.Context // canceled when Drain begins
+	beginDrain context.CancelFunc
+	movedAway  atomic.Bool // the mode is Draining
 
 	standby   atomic.Bool // no clients are accepted
 	standbyMu sync.Mutex  // held while standby changes
@@ -23,15 +41,13 @@ type engine struct {
 	paused  atomic.Bool   // new clients wait in the backlog, see Pause
 	serving chan struct{} // closed when the loops run
 
-	drainTimeout time.Duration // backlogDrainTimeout, less in tests
-	noLoops      bool          // tests only: the goroutine engine serves every client
+	// backlogDrainTimeout, headTimeout and discardTimeout; less in tests.
+	drainTimeout, headTime, discardTime time.Duration
 
-	goroutines    *netEngine      // for clients that speak TLS
-	goroutinesCtx context.Context // their context; set before the loops run
-	netEvictor    netEvictor      // evicts their connections
+	work    sync.WaitGroup  // goroutines that compute or wait for a loop
+	workCtx context.Context // ends them; set before the loops run
 
 	loops       atomic.Pointer[[]*loop] // while they run
-	lastLoop    atomic.Uint32           // round-robin counter of handToLoop
 	listeners   atomic.Pointer[map[int32]*listener]
 	conns       atomic.Int64
 	flowCount   atomic.Int64 // UDP flows; each uses a local port
@@ -43,13 +59,24 @@ type engine struct {
 
 	mu     sync.Mutex // guards what follows, and changes of listeners
 	lastID int32
+
+	loggedSource atomic.Pointer[netip.Addr] // the source address that last could not be bound
 }
 
 func newEngine(p *Proxy) *engine {
-	e := &engine{engineShare: newEngineShare(&p.opts), origin: time.Now(), drainTimeout: backlogDrainTimeout, emptied: wait.NewSignal(), serving: make(chan struct{})}
+	e := &engine{
+		log: p.log, opts: &p.opts, origin: time.Now(), fileBudget: fileBudget{maxFiles: int64(p.opts.Files)},
+		drainTimeout: backlogDrainTimeout, headTime: headTimeout, discardTime: discardTimeout,
+		emptied: wait.NewSignal(), serving: make(chan struct{}),
+	}
+	e.handshakeQueue.free = e.loopCount()
+	e.challenges.askOthers = p.opts.FindChallenge
+	e.draining, e.beginDrain = context.WithCancel(context.Background())
+	e.survival.init(p.opts.Survival, &e.sharedPorts)
+	e.hooks.Store(&Hooks{})
+	e.sources.current.Store(&sourceTable{virtual: p.opts.Virtual})
+	e.localPorts.Current(time.Now()) // reads the port range now, before any chroot
 	e.unprotected.inherited = wait.NewSignal()
-	e.goroutines = newGoroutineEngine(e)
-	e.netEvictor.liveness.withFD = withRawFD
 	e.standby.Store(p.opts.Standby)
 	e.paused.Store(p.opts.Paused)
 	e.listeners.Store(&map[int32]*listener{})
@@ -74,10 +101,10 @@ func (e *engine) run(ctx context.Context) error {
 		}
 		loops[i] = l
 	}
-	secure, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-	e.goroutinesCtx = secure
-	e.goroutines.start(secure)
+	work, stopWork := context.WithCancel(context.WithoutCancel(ctx))
+	defer e.work.Wait()
+	defer stopWork()
+	e.workCtx = work
 	e.loops.Store(&loops)
 	for _, ln := range *e.listeners.Load() {
 		ln.register(e)
@@ -99,13 +126,10 @@ func (e *engine) run(ctx context.Context) error {
 	case err = <-failures:
 	}
 	e.stopAccepting()
-	until := time.Now().Add(exitFlushTimeout)
-	e.goroutines.flushAll()
 	for _, l := range loops {
 		l.post(func(l *loop) { l.stop = true })
 	}
 	wg.Wait()
-	e.goroutines.stop(until)
 	e.loops.Store(nil)
 	for _, ln := range *e.listeners.Load() {
 		ln.mu.Lock()
@@ -185,3 +209,11 @@ func (e *engine) tickAt(t time.Time) tick { return tick(t.Sub(e.origin)/tickLeng
 
 // timeOf returns when a tick begins.
 func (e *engine) timeOf(t tick) time.Time { return e.origin.Add(time.Duration(t-1) * tickLength) }
+
+// debugConn logs an event of a connection at debug level.
+func (e *engine) debugConn(what string, f *frontend, number int, client netip.Addr, more slog.Attr) {
+	if e.log.Enabled(context.Background(), slog.LevelDebug) {
+		e.log.LogAttrs(context.Background(), slog.LevelDebug, what,
+			slog.String("service", f.name), slog.Int("slot", number), slog.Any("client", client), more)
+	}
+}

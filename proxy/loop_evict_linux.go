@@ -41,7 +41,6 @@ func (e *engine) evictConns(f *frontend, n int) {
 	for _, some := range callLoops(e, func(l *loop) []evictionTarget { return l.halfClosedConns(f) }) {
 		all = append(all, some...)
 	}
-	all = append(all, e.netEvictor.halfClosedConns(f)...)
 	slices.SortFunc(all, func(a, b evictionTarget) int { return int(b.idleFor - a.idleFor) })
 	for _, c := range all[:min(n, len(all))] {
 		c.evict()
@@ -52,7 +51,6 @@ func (e *engine) evictConns(f *frontend, n int) {
 	for _, l := range e.runningLoops() {
 		l.post(func(l *loop) { l.evictUnresponsive(f, n) })
 	}
-	e.netEvictor.evictUnresponsive(f, n)
 }
 
 // stopEviction stops the probes that evictConns started, because no client is waiting any more.
@@ -60,7 +58,6 @@ func (e *engine) stopEviction() {
 	for _, l := range e.runningLoops() {
 		l.post(func(l *loop) { l.liveness.stop() })
 	}
-	e.netEvictor.stopEviction()
 }
 
 // halfClosedConns returns the connections of f (nil: any service) whose client has half-closed and

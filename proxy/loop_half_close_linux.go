@@ -11,21 +11,20 @@ func (l *loop) finishOrHalfClose(c *conn) {
 		l.closeWhenFlushed(c)
 		return
 	}
-	if u.delivered() && !l.sendCloseNotify(c) {
-		return
-	}
-	if d.delivered() && u.delivered() {
+	// The EOF from a side can be passed on once close_notify has gone out to the other.
+	ended := [2]bool{d.delivered() && u.sendCloseNotify(), u.delivered() && d.sendCloseNotify()}
+	if ended[clientSide] && ended[serverSide] {
 		l.close(c)
 		return
 	}
 	for side := range c.half {
-		if h := &c.half[side]; h.delivered() && !h.is(endForwarded) {
+		if h := &c.half[side]; ended[side] && !h.is(endForwarded) {
 			h.flags |= endForwarded
 			shutdown(c.half[1-side].fd)
 		}
 	}
 	fast := c.frontend.settings.Load().Fastclose
-	if d.delivered() && fast&state.FastcloseDown != 0 || u.delivered() && fast&state.FastcloseUp != 0 {
+	if ended[clientSide] && fast&state.FastcloseDown != 0 || ended[serverSide] && fast&state.FastcloseUp != 0 {
 		l.flushAndClose(c, c.cause())
 	}
 }

@@ -39,7 +39,7 @@ func (l *loop) openSession(c *conn, from requester, mode state.Forwarded, addrs 
 	}
 	s := &loopSession{
 		http2Client: http2Client{entry: f, from: from, forwarded: mode, number: int(c.number)},
-		conn:        c, protocol: newHTTP2(f, c.client, l.engine.goroutines.headTime, l.now), addrs: addrs,
+		conn:        c, protocol: newHTTP2(f, c.client, l.engine.headTime, l.now), addrs: addrs,
 	}
 	c.phase, c.lastActive, l.sessions[c.index] = phaseMultiplexed, l.tick, s
 	s.protocol.Receive(early, l.now)
@@ -206,7 +206,7 @@ func (l *loop) endSession(s *loopSession, why Cause) {
 		return
 	}
 	if l.sendFrames(s); s.protocol.Idle() {
-		l.sendCloseNotify(s.conn)
+		s.conn.half[clientSide].sendCloseNotify()
 		l.close(s.conn)
 	} else {
 		l.abort(s.conn)
@@ -217,7 +217,7 @@ func (l *loop) endSession(s *loopSession, why Cause) {
 // would send a reset, which could destroy the last frames.
 func (l *loop) lingerSession(s *loopSession) (more bool) {
 	c := s.conn
-	l.sendCloseNotify(c)
+	c.half[clientSide].sendCloseNotify()
 	shutdown(c.half[clientSide].fd)
 	s.closesAt = l.tick + ticks(lastResponseTimeout)
 	l.wheel.add(&l.conns, c, s.closesAt)
@@ -286,7 +286,7 @@ func (l *loop) noteSlowSession(s *loopSession) {
 		return
 	}
 	post := l.posterFor(s.conn)
-	s.slow = s.entry.readingHead.addBegun(l.now.Add(-handshakeGrace), func() {
+	s.slow = s.entry.readingHead.add(l.now.Add(-handshakeGrace), func() {
 		post(func(c *conn) {
 			s.entry.countFault(http1.FaultTooManySlow, c.client)
 			l.setCause(c, RequestCrowded)

@@ -34,17 +34,10 @@ func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
 // loopStream returns the stream of a conn that isStream.
 func (h *httpState) loopStream() *loopStream { return h.stream.Owner.(*loopStream) }
 
-// askToReconnect refuses a stream that no loop can serve, and has the client repeat it on a new
-// connection.
-func (h *httpState) askToReconnect() {
-	h.session.protocol.Shutdown()
-	h.stream.Refuse()
-}
-
 // admitStream moves a stream to the service that its request, out, is for. It reports whether it
 // did; if not, the stream waits or is refused.
 func (l *loop) admitStream(c *conn, h *httpState, to *frontend, out []byte) bool {
-	admitted, why := h.stream.admit(to, &h.httpExchange, l.engine.engineShare, l.idleServers.hasOwn(to, &h.httpExchange, l.stateTime), l.now)
+	admitted, why := h.stream.admit(to, &h.httpExchange, l.engine, l.idleServers.hasOwn(to, &h.httpExchange, l.stateTime), l.now)
 	switch {
 	case admitted:
 		c.frontend, c.number = to, int32(h.stream.number)
@@ -64,7 +57,7 @@ func (l *loop) retryAdmission(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	stream := h.loopStream()
 	to := stream.target
-	admitted, why := stream.admit(to, &h.httpExchange, l.engine.engineShare, l.idleServers.hasOwn(to, &h.httpExchange, l.stateTime), l.now)
+	admitted, why := stream.admit(to, &h.httpExchange, l.engine, l.idleServers.hasOwn(to, &h.httpExchange, l.stateTime), l.now)
 	if !admitted && why == causeUnset {
 		l.wheel.add(&l.conns, c, l.deadline(c))
 		return
@@ -164,8 +157,7 @@ func (l *loop) closeStream(c *conn) {
 	last := len(s.streams) - 1
 	s.streams[stream.at], s.streams[last].at = s.streams[last], stream.at
 	s.streams[last], s.streams = nil, s.streams[:last]
-	stream.release(l.engine.engineShare)
-	c.half[clientSide].gen++
+	stream.release(l.engine)
 	s.retry = true
 	l.markDirty(s)
 }

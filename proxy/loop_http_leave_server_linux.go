@@ -22,7 +22,7 @@ func (l *loop) releaseServer(c *conn, h *httpState, why Cause) {
 	d.read = held
 	switch {
 	case h.stream != nil, last && h.unparsed == nil && !d.is(readable):
-		l.sendCloseNotify(c)
+		c.half[clientSide].sendCloseNotify()
 		l.close(c)
 		return
 	case last:
@@ -60,6 +60,7 @@ func (l *loop) dropServer(c *conn, h *httpState, reusable bool) {
 	h.responseDue = 0
 	if !reusable || !l.park(c, h) {
 		c.frontend.backend.Release(c.server)
+		c.half[serverSide].sendCloseNotify()
 		l.closeServerHalf(c)
 	}
 	c.half[serverSide].flags = 0
@@ -77,6 +78,9 @@ func (l *loop) dropRerouted(c *conn, h *httpState) {
 	d.flags = d.flags&^heldBack | readEnded
 }
 
+// leaveIfIdle closes the server's side of an HTTP connection that has no request in progress, if it
+// must leave that server. It reports whether it was such a connection to a leaving server, idle or
+// not.
 func (c *loopConn) leaveIfIdle() bool {
 	l, d, u := c.loop, &c.half[clientSide], &c.half[serverSide]
 	if !d.is(speaksHTTP) || c.server == nil || !c.frontend.backend.IsLeaving(c.server, l.stateTime) {

@@ -1,6 +1,19 @@
 package proxy
 
-import "golang.org/x/sys/unix"
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Lingering close: what a client still sends after its last response is read and discarded. Closing
+// with unread data would send a reset, and many clients read the response only after sending their
+// whole body.
+const (
+	lastResponseTimeout = 2 * time.Second  // for the client to close, or to send another discardStep
+	discardStep         = 16 << 10         // so that a trickle cannot hold a connection slot
+	discardTimeout      = 30 * time.Second // in total, like nginx's lingering_time
+)
 
 // answeredEarly reports whether the server has sent a complete response and closed while the client
 // is still sending its request.
@@ -14,7 +27,7 @@ func (l *loop) answeredEarly(c *conn) bool {
 // lingerAfterAnswer starts the lingering close of a connection whose last response is delivered.
 func (l *loop) lingerAfterAnswer(c *conn) {
 	l.closeServerHalf(c)
-	l.sendCloseNotify(c)
+	c.half[clientSide].sendCloseNotify()
 	shutdown(c.half[clientSide].fd)
 	c.phase, c.lastActive = phaseLastAnswer, l.tick
 	l.wheel.add(&l.conns, c, l.deadline(c))
@@ -26,7 +39,7 @@ func (l *loop) lingerAfterAnswer(c *conn) {
 func (l *loop) discardRequests(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	if h.discardEnd == 0 {
-		h.discardEnd = l.tick + ticks(l.engine.goroutines.discardTime)
+		h.discardEnd = l.tick + ticks(l.engine.discardTime)
 	}
 	for left := turnBudget; left > 0; {
 		n, err := recv(d.fd, l.buf)

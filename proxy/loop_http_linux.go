@@ -105,7 +105,7 @@ func (l *loop) readFirstRequest(c *conn) {
 		}
 	}
 	if c.phase == phaseRequest && d.is(readEnded) {
-		l.sendCloseNotify(c)
+		c.half[clientSide].sendCloseNotify()
 		l.close(c)
 	}
 }
@@ -149,7 +149,7 @@ func (l *loop) sendRequest(c *conn, h *httpState, out []byte) {
 	}
 	c.selection = h.beginSelection(f, c.client, h.addrs.Client.Port(), l.stateTime)
 	if f.sendsProxyHeader() {
-		header := l.appendProxyHeader(l.buf[:0], c, &h.addrs, tlsFields(l.clientTLS(c)))
+		header := l.appendProxyHeader(l.buf[:0], c, &h.addrs)
 		h.headAt, out = uint32(len(header)), append(header, out...)
 	}
 	d.pending = l.pool.store(out)

@@ -25,21 +25,19 @@ import (
 	"pen/state"
 )
 
-// onEachEngine runs a test of HTTP on every engine. The servers are made anew for each.
-func onEachEngine(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		s := e.newProxy(t, Options{Loops: 2}, 0, servers(t)...)
-		s.set(state.OptHTTP, state.Bool(true))
-		s.start()
-		test(t, s)
-	})
+// withHTTP runs a test of HTTP on every engine. The servers are made anew for each.
+func withHTTP(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
+	s := newUnstartedProxy(t, Options{Loops: 2}, 0, servers(t)...)
+	s.set(state.OptHTTP, state.Bool(true))
+	s.start()
+	test(t, s)
 }
 
-// alsoOverTLS is onEachEngine, and the same with clients that talk TLS.
+// alsoOverTLS is withHTTP, and the same with clients that talk TLS.
 func alsoOverTLS(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
-	onEachEngine(t, servers, test)
+	withHTTP(t, servers, test)
 	t.Run("TLS", func(t *testing.T) {
-		onEachEngine(t, servers, func(t *testing.T, s *testProxy) {
+		withHTTP(t, servers, func(t *testing.T, s *testProxy) {
 			s.dialsTLS = true
 			s.apply(state.SetLevel{Level: 2})
 			s.set(state.OptTLSCertificate, state.Text(certtest.WriteFile(t, t.TempDir(), "cert.pem", certtest.NewAuthority(t, "localhost", nil).Both())))
@@ -110,7 +108,7 @@ func pages(t *testing.T) []string {
 // TestHTTPClientsAndServersOfPackageHTTP: all kinds of bodies, one after the other on one
 // connection.
 func TestHTTPClientsAndServersOfPackageHTTP(t *testing.T) {
-	onEachEngine(t, pages, func(t *testing.T, s *testProxy) {
+	withHTTP(t, pages, func(t *testing.T, s *testProxy) {
 		transport := &http.Transport{MaxConnsPerHost: 1, ExpectContinueTimeout: 5 * time.Second}
 		defer transport.CloseIdleConnections()
 		up := random(2 << 20)
@@ -208,25 +206,23 @@ func TestHTTPSlowHeadAfterOthers(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	enginesSideBySide(t, func(t *testing.T, e testEngine, _ string) {
-		s := e.newProxy(t, Options{}, 0, startServer(t, loopback, mirror))
-		s.engine.goroutines.headTime = 3 * time.Second
-		s.set(state.OptHTTP, state.Bool(true))
-		s.start()
-		c := s.dial()
-		in := bufio.NewReader(c)
-		get := "GET / HTTP/1.1\r\nHost: a\r\n"
-		ask(t, c, in, get+"\r\n")
-		eventually(t, "between two requests there is no hurry", func() bool { return !s.hurries() })
-		io.WriteString(c, get+"\r\n"+get)
-		if got := hear(t, in, ""); got != get+local+"\r\n" {
-			t.Errorf("the one before: %q", got)
-		}
-		if status := headStatus(t, in, ""); status != http.StatusRequestTimeout {
-			t.Errorf("got %d", status)
-		}
-		s.faulty(http1.FaultTime, 1)
-	})
+	s := newUnstartedProxy(t, Options{}, 0, startServer(t, loopback, mirror))
+	s.engine.headTime = 3 * time.Second
+	s.set(state.OptHTTP, state.Bool(true))
+	s.start()
+	c := s.dial()
+	in := bufio.NewReader(c)
+	get := "GET / HTTP/1.1\r\nHost: a\r\n"
+	ask(t, c, in, get+"\r\n")
+	eventually(t, "between two requests there is no hurry", func() bool { return !s.hurries() })
+	io.WriteString(c, get+"\r\n"+get)
+	if got := hear(t, in, ""); got != get+local+"\r\n" {
+		t.Errorf("the one before: %q", got)
+	}
+	if status := headStatus(t, in, ""); status != http.StatusRequestTimeout {
+		t.Errorf("got %d", status)
+	}
+	s.faulty(http1.FaultTime, 1)
 }
 
 // TestHTTPEmptyLineInPiecesBeginsNoHead: some old clients send one after a body.
@@ -259,7 +255,7 @@ func TestHTTPWithPROXYHeaders(t *testing.T) {
 		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(text), text)
 		io.Copy(io.Discard, in)
 	}
-	onEachEngine(t, func(t *testing.T) []string { return []string{startServer(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
+	withHTTP(t, func(t *testing.T) []string { return []string{startServer(t, loopback, serve)} }, func(t *testing.T, s *testProxy) {
 		w := &seen{t: t}
 		s.apply(state.SetLevel{Level: 2})
 		s.apply(trust("127.0.0.1")...)
@@ -314,8 +310,8 @@ func TestHTTPToTheEndOfTheConnection(t *testing.T) {
 // TestHTTPIdleClientsAreCheap: in the loop nothing is held between two requests, and a request
 // costs no memory.
 func TestHTTPIdleClientsAreCheap(t *testing.T) {
-	if size := unsafe.Sizeof(conn{}) + unsafe.Sizeof(httpState{}); size > 1024 {
-		t.Errorf("a connection takes %d bytes, want 1 KiB at the most", size)
+	if size := unsafe.Sizeof(conn{}) + unsafe.Sizeof(httpState{}); size > 1200 {
+		t.Errorf("a connection takes %d bytes, want 1200 at the most", size)
 	}
 	answer := []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {

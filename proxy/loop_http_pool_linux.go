@@ -14,9 +14,10 @@ import (
 type serverConn struct {
 	id    int32
 	fd    int32
-	user  *conn   // nil: it is in the pool
-	key   poolKey // under which it is there
-	flags flags   // those of a half that belong to the socket
+	tls   *tlsSocket // nil: plaintext
+	user  *conn      // nil: it is in the pool
+	key   poolKey    // under which it is there
+	flags flags      // those of a half that belong to the socket
 
 	http2  *http2.Client // nil: the server speaks HTTP/1
 	broken bool          // the connection has failed, rather than one stream
@@ -55,20 +56,34 @@ func (l *loop) watchServer(c *conn) errno {
 	return 0
 }
 
-// beginHTTP2 is called when the connect to a server that speaks HTTP/2 has succeeded. A PROXY header
-// is no part of the request, and precedes the preface.
-func (l *loop) beginHTTP2(c *conn, h *httpState) {
-	s, pd := h.server, c.half[clientSide].pending
-	if size := int(h.headAt); size > 0 {
-		if n, _ := send(s.fd, pd.data()[:size]); n != size { // a new socket has room for it
+// beginHTTP2 is called when a new connection to a server that speaks HTTP/2 is established. A PROXY
+// header is no part of the request, and precedes the preface.
+func (l *loop) beginHTTP2(c *conn, s *serverConn) {
+	if size := l.proxyHeaderSize(c); size > 0 {
+		if n, _ := send(s.fd, c.half[clientSide].pending.data()[:size]); n != size { // a new socket has room for it
 			s.abort()
 		}
-		pd.from, h.headAt = pd.from+size, 0
+		l.dropProxyHeader(c)
 	}
 	if u := &c.half[serverSide]; u.is(readable) || s.broken { // no further event reports that
 		l.exchangeFrames(s)
 		u.flags |= readable
 	}
+}
+
+// read and write use the socket, through TLS if it has that.
+func (s *serverConn) read(b []byte) (int, errno) {
+	if s.tls != nil {
+		return s.tls.recv(b, true)
+	}
+	return recv(s.fd, b)
+}
+
+func (s *serverConn) write(b []byte) (int, errno) {
+	if s.tls != nil {
+		return s.tls.send(b)
+	}
+	return send(s.fd, b)
 }
 
 // closeServerHalf closes the connection to c's server.
@@ -104,7 +119,7 @@ func (l *loop) park(c *conn, h *httpState) bool {
 		return false
 	}
 	s.user, s.key, s.flags, h.server = nil, key, u.flags&socketFlags, nil
-	u.fd = -1
+	u.fd, u.tls = -1, nil
 	u.gen++
 	l.idleServers.put(key, idleConn[*serverConn]{s, c.server, c.selection, l.now}, l.stateTime)
 	return true
@@ -118,26 +133,28 @@ func (s *serverConn) isSilent() bool {
 		return s.isReusable()
 	}
 	var b [1]byte
-	_, err := recv(s.fd, b[:])
+	_, err := s.read(b[:])
 	return err == unix.EAGAIN
 }
 
 // closeIdle closes a connection that the pool has dropped.
 func (l *loop) closeIdle(s *serverConn) {
 	delete(l.serverConns, s.id)
+	if s.tls != nil {
+		s.tls.sendCloseNotify()
+	}
 	closeFD(s.fd)
 }
 
 // takeIdle takes a connection from the pool. For a request that cannot be repeated, it does not rely
 // on having seen all events.
 func (l *loop) takeIdle(h *httpState, key poolKey) (idleConn[*serverConn], bool) {
-	switch {
-	case h.repeated:
+	if h.repeated {
 		return idleConn[*serverConn]{}, false
-	case h.CanRepeat():
-		return l.idleServers.take(key, &h.httpExchange, l.stateTime, nil)
 	}
-	return l.idleServers.take(key, &h.httpExchange, l.stateTime, (*serverConn).isSilent)
+	return l.idleServers.take(key, &h.httpExchange, l.stateTime, func(s *serverConn) bool {
+		return (s.tls != nil) == key.service.hasServerTLS() && (h.CanRepeat() || s.isSilent())
+	})
 }
 
 // reuseOwn sends the request of a stream over an idle connection of its client, and reports whether
@@ -174,7 +191,7 @@ func (l *loop) reuseShared(c *conn, v *backend.Server) bool {
 
 func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 	u := &c.half[serverSide]
-	u.fd, u.flags = s.fd, s.flags|written
+	u.fd, u.tls, u.flags = s.fd, s.tls, s.flags|written
 	s.user, h.server, h.reused = c, s, true
 	if h.stream != nil {
 		h.stream.noteServer(c.server)
@@ -219,7 +236,7 @@ func (l *loop) sweepIdleServers() {
 func (l *loop) exchangeFrames(s *serverConn) {
 	s.sendFrames()
 	for left := 4 * turnBudget; !s.broken; {
-		n, err := recv(s.fd, l.buf)
+		n, err := s.read(l.buf)
 		if err == unix.EAGAIN {
 			break
 		}
@@ -234,11 +251,14 @@ func (l *loop) exchangeFrames(s *serverConn) {
 }
 
 func (s *serverConn) sendFrames() {
-	if out := s.http2.Output(); len(out) > 0 && !s.broken {
-		if n, err := send(s.fd, out); n >= 0 {
-			s.http2.Sent(n)
-		} else if err != unix.EAGAIN {
-			s.http2.Sent(len(out)) // the next read reports the error, after any response
+	for out := s.http2.Output(); len(out) > 0 && !s.broken; out = s.http2.Output() {
+		out = out[:min(len(out), maxFrameWrite)]
+		n, err := s.write(out)
+		if n < 0 && err != unix.EAGAIN {
+			n = len(out) // the next read reports the error, after any response
+		}
+		if s.http2.Sent(max(n, 0)); n < len(out) {
+			return
 		}
 	}
 }

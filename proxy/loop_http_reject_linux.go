@@ -99,7 +99,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 		}
 		ofHead := min(n, len(*head))
 		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 && h.stream == nil {
-			l.sendCloseNotify(c) // no need to wait for it: the response has a length
+			c.half[clientSide].sendCloseNotify() // no need to wait for it: the response has a length
 			shutdown(d.fd)
 		}
 	}

@@ -85,7 +85,7 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 			l.deliver(c, src, dst, out)
 		}
 	}
-	if (src.is(peerEnded) || src.is(speaksTLS) && src.is(readable)) && h.Step() != http1.Relay { // close_notify may precede the FIN
+	if (src.is(peerEnded) || src.tls != nil && src.is(readable)) && h.Step() != http1.Relay { // close_notify may precede the FIN
 		l.checkClientLeft(c, h)
 	}
 	return false
@@ -136,7 +136,7 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 // moveBody relays one read or splice of a body with size bytes left, where size is at least
 // bufferSize. It returns the number of bytes moved.
 func (l *loop) moveBody(c *conn, src, dst *half, size int64) int {
-	if src.is(useSplice) && l.dump == DumpOff {
+	if l.splices(src, dst) {
 		return l.splice(c, src, dst, int(min(size, pipeSize)))
 	}
 	return l.copy(c, src, dst, l.buf)

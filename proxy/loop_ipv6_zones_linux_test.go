@@ -19,19 +19,17 @@ func TestServersWithALinkLocalAddress(t *testing.T) {
 	server := on(near, "9000")
 	startServer(t, server, echo)
 	datagrams(t, server, called("a"))
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		t.Run("TCP", func(t *testing.T) {
-			r := e.newRelay(t, state.TCP, server)
-			exchange(t, r.dial(), "hello")
-			r.apply(source)
-			exchange(t, r.dial(), "from there, too")
-		})
-		t.Run("UDP", func(t *testing.T) {
-			r := e.newRelay(t, state.UDP, server)
-			newCaller(t, r.at).ask("x", "a x")
-			r.apply(source)
-			newCaller(t, r.at).ask("y", "a y")
-		})
+	t.Run("TCP", func(t *testing.T) {
+		r := newRelay(t, state.TCP, server)
+		exchange(t, r.dial(), "hello")
+		r.apply(source)
+		exchange(t, r.dial(), "from there, too")
+	})
+	t.Run("UDP", func(t *testing.T) {
+		r := newRelay(t, state.UDP, server)
+		newCaller(t, r.at).ask("x", "a x")
+		r.apply(source)
+		newCaller(t, r.at).ask("y", "a y")
 	})
 	t.Run("no such interface", func(t *testing.T) {
 		s := newTestProxy(t, Options{}, "[fe80::1%nowhere]:9000", server)

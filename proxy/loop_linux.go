@@ -34,7 +34,7 @@ type loop struct {
 	conns            slab
 	queued           map[int32]*backend.Waiter // by slab index, in phaseQueued
 	hellos           map[int32]awaitedHello    // by slab index, in phaseClientHello
-	secure           map[int32]*loopTLS        // by slab index, for clients that speak TLS
+	handshakes       map[int32]*handshake      // by slab index, in phaseHandshake and phaseServerHandshake
 	sessions         map[int32]*loopSession    // by slab index, in phaseMultiplexed
 	dirty, dirtyNext []*loopSession            // see markDirty
 	serverConns      map[int32]*serverConn     // by id
@@ -50,6 +50,7 @@ type loop struct {
 	http             httpStates
 	requests         []byte // output buffer of parseRequests
 	wheel            timerWheel
+	eventLag         eventLag
 	pool             pool
 	ready            []connRef // connections that used up their budget
 	readyNext        []connRef // double buffer for ready
@@ -103,12 +104,12 @@ func newLoop(e *engine, index int) (*loop, error) {
 		events: make([]unix.EpollEvent, maxEvents), buf: make([]byte, bufferSize),
 	}
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
-	l.hellos, l.secure = map[int32]awaitedHello{}, map[int32]*loopTLS{}
+	l.hellos, l.handshakes = map[int32]awaitedHello{}, map[int32]*handshake{}
 	l.sessions, l.serverConns = map[int32]*loopSession{}, map[int32]*serverConn{}
 	l.promotions.candidates, l.promotions.promoted = map[int32]*candidate{}, map[int32]*promotedConn{}
 	l.idleServers.files, l.idleServers.close = &e.fileBudget, l.closeIdle
 	l.liveness.withFD = l.withClientFD
-	l.meter = requestMeter{share: e.engineShare, turnTime: &l.now}
+	l.meter = requestMeter{engine: e, turnTime: &l.now}
 	l.updateClock()
 	l.wheel.init(l.tick)
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
@@ -186,7 +187,7 @@ func (l *loop) runOnce() error {
 		l.dispatch(&l.events[i])
 	}
 	l.resumeReady()
-	l.wheel.advance(&l.conns, l.tick, l.onTimer)
+	l.wheel.advance(&l.conns, l.eventLag.handledUntil(l.tick, n, 2*l.conns.used), l.onTimer)
 	if len(l.promotions.soon) > 0 {
 		l.stepPromotions()
 	}

@@ -25,6 +25,7 @@ func endProbeFD(fd int, asked time.Duration, keepalive bool) (unanswered bool) {
 	return unanswered
 }
 
+// probeServer starts keepalive probes on the server's side, if the server is v.
 func (c *loopConn) probeServer(v *backend.Server) {
 	switch {
 	case c.server != v || v.Path() != "":

@@ -44,11 +44,18 @@ type promotions struct {
 	soonDue         time.Duration // the earliest of them
 }
 
+// isPlainRelay reports whether the client's bytes go to a new server connection as they are. No other
+// connection can be promoted.
+func (c *conn) isPlainRelay() bool {
+	d := &c.half[clientSide]
+	return !d.is(speaksHTTP|isIdler) && d.tls == nil && (c.phase == phaseFlow || !c.frontend.hasServerTLS())
+}
+
 // nominate makes an open connection a candidate for promotion, if its bytes are relayed unparsed.
 // The caller sets its timer.
 func (l *loop) nominate(c *conn) {
 	d := &c.half[clientSide]
-	if d.is(isCandidate|speaksHTTP|speaksTLS|isStream) || httpSettings(c.frontend.settings.Load()) != nil {
+	if d.is(isCandidate) || !c.isPlainRelay() || c.half[serverSide].tls != nil || httpSettings(c.frontend.settings.Load()) != nil {
 		return
 	}
 	d.flags |= isCandidate | countsBytes
@@ -273,7 +280,7 @@ func (e *engine) countProtection(f *frontend) map[string]int {
 	for _, some := range callLoops(e, func(l *loop) map[string]int {
 		here := map[string]int{}
 		l.eachConn(f, func(c *conn) {
-			if !c.half[clientSide].is(isStream) {
+			if !c.half[clientSide].is(isStream | isIdler) {
 				here[l.protection(c)]++
 			}
 		})
@@ -281,11 +288,6 @@ func (e *engine) countProtection(f *frontend) map[string]int {
 	}) {
 		for reason, n := range some {
 			all[reason] += n
-		}
-	}
-	for _, c := range e.goroutines.connsOf(f) {
-		if !c.idler && !c.isStream {
-			all[reasonTLS]++
 		}
 	}
 	return all
@@ -300,7 +302,7 @@ func (l *loop) protection(c *conn) string {
 		return l.flows.at(c.index).survival.reason
 	case d.is(isCandidate):
 		return l.promotions.candidates[c.index].reason
-	case d.is(speaksTLS):
+	case d.tls != nil, c.half[serverSide].tls != nil, c.phase == phaseHandshake, c.phase == phaseServerHandshake:
 		return reasonTLS
 	case d.is(speaksHTTP) || httpSettings(c.frontend.settings.Load()) != nil:
 		return reasonHTTP

@@ -202,7 +202,6 @@ func (l *loop) closePromoted(c *conn) {
 		s.ended(p.entry, l.now, p.ended == causeUnset)
 	}
 	delete(l.promotions.promoted, c.index)
-	c.half[clientSide].gen++ // it has no descriptor whose close would do that
 }
 
 // runSurvival does the background work of `survive` once there is a kernel path, until ctx ends.

@@ -1,15 +1,23 @@
 package proxy
 
-import "pen/proxy/internal/proxyproto"
+import (
+	"pen/internal/base/ciphers"
+	"pen/proxy/internal/proxyproto"
+)
 
 // An outgoing PROXY header is buffered in front of the client's first bytes, or of its first HTTP
 // request. So flush, in loop_relay_linux.go, sends it with them, also to the next server if a
 // connect fails.
 
 // appendProxyHeader appends the header for c's server to b, and fills in a.Local if it is missing.
-func (l *loop) appendProxyHeader(b []byte, c *conn, a *proxyproto.Addrs, fields []byte) []byte {
+func (l *loop) appendProxyHeader(b []byte, c *conn, a *proxyproto.Addrs) []byte {
 	if !a.Local.IsValid() {
 		a.Local = l.localOf(c.half[clientSide].fd)
+	}
+	var fields []byte
+	if conn := l.clientTLS(c); conn != nil {
+		s := conn.ConnectionState()
+		fields = proxyproto.TLSFields(&s, ciphers.Name(s.CipherSuite))
 	}
 	return proxyproto.Append(b, c.frontend.settings.Load().ProxyOut, *a, fields)
 }
@@ -20,7 +28,29 @@ func (l *loop) appendProxyHeader(b []byte, c *conn, a *proxyproto.Addrs, fields 
 func (l *loop) buildFirstData(c *conn, a proxyproto.Addrs, early []byte) int {
 	b := l.buf[bufferSize/2 : bufferSize/2]
 	if c.frontend.sendsProxyHeader() {
-		b = l.appendProxyHeader(b, c, &a, nil)
+		b = l.appendProxyHeader(b, c, &a)
 	}
 	return copy(l.buf, append(b, early...))
+}
+
+// proxyHeaderSize returns how much of the data that waits for the server's connect is a PROXY header.
+func (l *loop) proxyHeaderSize(c *conn) int {
+	d := &c.half[clientSide]
+	if d.is(speaksHTTP) {
+		return int(l.http.at(c.index).headAt)
+	}
+	return d.pending.size() - int(d.read)
+}
+
+// dropProxyHeader removes that header, because it has been sent ahead of TLS or HTTP/2.
+func (l *loop) dropProxyHeader(c *conn) {
+	d, size := &c.half[clientSide], l.proxyHeaderSize(c)
+	if size == d.pending.size() {
+		l.pool.discard(&d.pending)
+	} else {
+		d.pending.from += size
+	}
+	if d.is(speaksHTTP) {
+		l.http.at(c.index).headAt = 0
+	}
 }

@@ -13,6 +13,10 @@ func (l *loop) relay(c *conn) {
 		l.relayHTTP(c)
 		return
 	}
+	if c.half[clientSide].is(isIdler) {
+		l.serveIdler(c)
+		return
+	}
 	more := l.pump(c, clientSide)
 	more = l.pump(c, serverSide) || more
 	if c.half[clientSide].flags&(writeFailed|readable) == writeFailed|readable {
@@ -57,7 +61,7 @@ func (l *loop) pump(c *conn, side int) bool {
 			return true
 		}
 		var n int
-		if src.is(useSplice) && l.dump == DumpOff && (l.onRequest == nil || side == serverSide) {
+		if l.splices(src, dst) && (l.onRequest == nil || side == serverSide) {
 			n = l.splice(c, src, dst, pipeSize)
 		} else {
 			n = l.copy(c, src, dst, l.buf)
@@ -103,7 +107,7 @@ func (l *loop) readOnce(c *conn, src, dst *half, buf []byte) []byte {
 
 // writeOnce delivers what readOnce has returned. After a full buffer, further data is spliced.
 func (l *loop) writeOnce(c *conn, src, dst *half, data []byte) {
-	if l.deliver(c, src, dst, data) && len(data) == bufferSize && !src.is(noSplice) && !c.half[clientSide].is(speaksTLS) {
+	if l.deliver(c, src, dst, data) && len(data) == bufferSize && !src.is(noSplice) {
 		src.flags |= useSplice
 	}
 }
@@ -191,6 +195,12 @@ func (l *loop) flush(c *conn, src, dst *half) bool {
 	l.pool.release(pd)
 	src.pending = nil
 	return true
+}
+
+// splices reports whether data from src goes to dst by splice. A kept connection may have had a
+// server without TLS before.
+func (l *loop) splices(src, dst *half) bool {
+	return src.is(useSplice) && src.tls == nil && dst.tls == nil && l.dump == DumpOff
 }
 
 // minSplice is the least that a splice must move to be worth its second system call.

@@ -53,8 +53,8 @@ func (l *loop) awaitChallenge(c *conn, h *httpState, token string) {
 	c.phase, c.lastActive = phaseChallenge, l.tick
 	l.wheel.add(&l.conns, c, c.deadline())
 	post, entry, client := l.posterFor(c), h.entry, c.client
-	l.engine.goroutines.work.Go(func() {
-		response := l.engine.challenges.answer(l.engine.goroutinesCtx, entry, client, token)
+	l.engine.work.Go(func() {
+		response := l.engine.challenges.answer(l.engine.workCtx, entry, client, token)
 		post(func(c *conn) {
 			l.sendLastAnswer(c, ownResponse{Response: response, service: entry, cause: ACMEChallenge}, h.Request())
 		})

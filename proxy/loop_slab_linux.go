@@ -9,7 +9,7 @@ type slab struct {
 }
 
 const (
-	chunkSize = 128 // chunks of 18 KiB, a size class of the Go allocator
+	chunkSize = 128 // chunks of 20 KiB, a size class of the Go allocator
 	noConn    = -1
 )
 
@@ -46,11 +46,11 @@ func (s *slab) grow() {
 	s.free = first
 }
 
-// recycle clears c and puts it on the free list.
+// recycle clears c and puts it on the free list. That makes every connRef to it stale.
 func (s *slab) recycle(c *conn) {
 	*c = conn{
 		index: c.index,
-		half:  [2]half{{gen: c.half[clientSide].gen}, {gen: c.half[serverSide].gen}},
+		half:  [2]half{{gen: c.half[clientSide].gen + 1}, {gen: c.half[serverSide].gen}},
 		next:  s.free,
 	}
 	s.free = c.index

@@ -9,11 +9,11 @@ import (
 	"pen/state"
 )
 
-// dialPlanFor says from where c connects to v. Parsed HTTP cannot survive, so it has no use for a
+// dialPlanFor says from where c connects to v. A connection that cannot survive has no use for a
 // virtual address.
 func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings) dialPlan {
 	p := dialPlan{server: v, to: v.Addr(), source: settings.Source, udp: c.phase == phaseFlow, survives: settings.Survive}
-	if p.survives && !c.half[clientSide].is(speaksHTTP) {
+	if p.survives && c.isPlainRelay() {
 		p.source = l.engine.sources.survivalSource(settings, v)
 	}
 	return p

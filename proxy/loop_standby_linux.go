@@ -18,7 +18,7 @@ const maxBacklog = 1 << 16
 func (e *engine) activate() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
-	e.goroutines.activate()
+	e.movedAway.Store(false)
 	e.standby.Store(false)
 	for _, ln := range *e.listeners.Load() {
 		ln.applyStandby(e)
@@ -46,8 +46,7 @@ func (e *engine) enterStandby() {
 		}
 	}
 	asked.Wait()
-	e.goroutines.enterStandby() // no loop hands clients over any more
-	e.mu.Lock()                 // no listener is closed meanwhile
+	e.mu.Lock() // no listener is closed meanwhile
 	defer e.mu.Unlock()
 	var client sockaddr
 	for _, ln := range *e.listeners.Load() {
@@ -194,7 +193,9 @@ func (l *loop) resetAll() {
 	l.conns.all(func(c *conn) {
 		clients = c.half[clientSide].detach(clients)
 		servers = c.half[serverSide].detach(servers)
-		c.frontend.resetByStandby.Add(1)
+		if !c.half[clientSide].is(isIdler) {
+			c.frontend.resetByStandby.Add(1)
+		}
 		l.closeWithCause(c, NodeStandsBy)
 	})
 	closeAll(append(clients, servers...))

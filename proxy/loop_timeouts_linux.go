@@ -34,6 +34,9 @@ func (c *conn) deadline() tick {
 	case phaseClosing:
 		return c.lastActive + ticks(lingerTimeout)
 	}
+	if c.half[clientSide].is(isIdler) {
+		return 0
+	}
 	t, end := c.silenceDeadline(), c.idleDeadline(settings)
 	if end != 0 && (t == 0 || end < t) {
 		t = end
@@ -44,6 +47,8 @@ func (c *conn) deadline() tick {
 // deadline returns when c's next timer is due, including that for an HTTP head; 0: never.
 func (l *loop) deadline(c *conn) tick {
 	switch c.phase {
+	case phaseHandshake, phaseServerHandshake:
+		return l.handshakes[c.index].deadline()
 	case phaseMultiplexed:
 		return l.sessionDeadline(c)
 	case phaseNoSlot:
@@ -75,6 +80,9 @@ func (l *loop) deadline(c *conn) tick {
 // onTimer is called by the timer wheel. The deadline of c may have moved on since it was added.
 func (l *loop) onTimer(c *conn) {
 	switch c.phase {
+	case phaseHandshake, phaseServerHandshake:
+		l.onHandshakeTimer(l.handshakes[c.index])
+		return
 	case phaseMultiplexed:
 		l.onSessionTimer(c)
 		return
@@ -112,8 +120,7 @@ func (l *loop) onTimer(c *conn) {
 	case (c.phase == phaseLastAnswer || c.phase == phaseChallenge) && late:
 		l.close(c)
 	case c.phase == phaseNoFiles && late:
-		c.frontend.noResources.Add(1)
-		l.closeWithCause(c, NoResources)
+		l.closeForResources(c)
 	case c.phase == phaseBacklogFull && late:
 		c.frontend.backend.Failed(c.server, unix.EAGAIN, l.stateTime)
 		l.connectNext(c)
@@ -144,7 +151,6 @@ func (e *engine) resetTimers(f *frontend) {
 			})
 		})
 	}
-	e.goroutines.resetTimers(f)
 }
 
 // idleDeadline returns when c reaches its idle timeout; 0: never.
@@ -180,7 +186,7 @@ func (l *loop) headDeadline(h *httpState) tick {
 	if h.headBegan == 0 {
 		return 0
 	}
-	wait := l.engine.goroutines.headTime
+	wait := l.engine.headTime
 	switch {
 	case h.Fault() != http1.FaultNone:
 		wait = responseTimeout
@@ -226,12 +232,12 @@ func (l *loop) onHeadTimer(c *conn) bool {
 		}
 		h.GiveUp()
 	case h.Rerouted():
-		if since >= l.engine.goroutines.headTime {
+		if since >= l.engine.headTime {
 			l.dropRerouted(c, h)
 			l.queueTurn(c)
 		}
 		return false
-	case since >= l.engine.goroutines.headTime:
+	case since >= l.engine.headTime:
 		if !h.Begun() && h.unparsed == nil {
 			c.frontend.logHint(expectsHTTP, c.client, httpHint(os.ErrDeadlineExceeded, nil))
 		}
@@ -250,7 +256,7 @@ func (l *loop) onHeadTimer(c *conn) bool {
 // too many.
 func (l *loop) noteSlowHead(c *conn, h *httpState) {
 	post := l.posterFor(c)
-	h.slow = c.frontend.readingHead.addBegun(l.engine.origin.Add(h.headBegan), func() {
+	h.slow = c.frontend.readingHead.add(l.engine.origin.Add(h.headBegan), func() {
 		post(func(c *conn) {
 			if h.slow != nil {
 				h.Fail(http1.FaultTooManySlow)

@@ -121,3 +121,22 @@ func (w *timerWheel) next() (tick, bool) {
 	}
 	return 0, false
 }
+
+// eventLag keeps timers from overtaking events. A loop that is behind, or was stopped, has more events
+// than one turn takes, and a peer whose data waits among them is not late.
+type eventLag struct {
+	handled tick // all events up to then have been taken
+	mark    tick // will be handled once left more events have been taken
+	left    int
+}
+
+// handledUntil returns up to which tick timers may fire, after a turn at now that took n events.
+// sockets is how many could have had one. Events come in order, so that many take in all the old.
+func (g *eventLag) handledUntil(now tick, n, sockets int) tick {
+	if n < maxEvents {
+		*g = eventLag{handled: now}
+	} else if g.left -= n; g.left <= 0 {
+		*g = eventLag{handled: max(g.handled, g.mark), mark: now, left: sockets}
+	}
+	return g.handled
+}

@@ -85,7 +85,28 @@ func TestTicksNeverComeEarly(t *testing.T) {
 
 // The size of a connection is what an idle one costs.
 func TestConnectionIsSmall(t *testing.T) {
-	if got := unsafe.Sizeof(conn{}); got > 144 {
-		t.Errorf("a connection takes %d bytes, want 144", got)
+	if got := unsafe.Sizeof(conn{}); got > 160 {
+		t.Errorf("a connection takes %d bytes, want 160", got)
+	}
+}
+
+func TestTimersWaitForEarlierEvents(t *testing.T) {
+	var g eventLag
+	const sockets = 2 * maxEvents
+	for _, turn := range []struct {
+		now    tick
+		events int
+		want   tick
+	}{
+		{5, 1, 5},
+		{100, maxEvents, 5}, // after a long stop
+		{101, maxEvents, 5},
+		{102, maxEvents, 100}, // timers fire even if the loop never catches up
+		{103, maxEvents, 100},
+		{104, maxEvents - 1, 104},
+	} {
+		if got := g.handledUntil(turn.now, turn.events, sockets); got != turn.want {
+			t.Errorf("at tick %d timers fire until %d, want %d", turn.now, got, turn.want)
+		}
 	}
 }

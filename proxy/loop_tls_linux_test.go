@@ -34,7 +34,7 @@ func TestTLSInALoopGivesASlowReaderAllAndThenNotice(t *testing.T) {
 	io.WriteString(c, requestFor("x/"))
 	eventually(t, "records wait in the loop", func() bool {
 		conns, _ := matchingConns(s.engine, s.frontend(""), func(c *ConnStats) bool { return c.PendingDown == 1 }, 1)
-		return len(conns) == 1 && len(s.engine.goroutines.allConns()) == 0
+		return len(conns) == 1
 	})
 	if got := all(t, c); got != want {
 		t.Errorf("got %d bytes, want the %d that were sent", len(got), len(want))
@@ -61,7 +61,7 @@ func TestTLSInALoopThatEndsWithinARecordIsAReset(t *testing.T) {
 	}
 }
 
-func TestStandbyFindsClientsOnTheirWayToALoop(t *testing.T) {
+func TestStandbyFindsClientsAtTheEndOfTheirHandshake(t *testing.T) {
 	s := newSafeWeb(t, mirrors(t)...)
 	for range 100 {
 		c := s.connect(s.client())

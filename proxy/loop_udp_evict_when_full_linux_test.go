@@ -148,12 +148,13 @@ func TestFlowsLeavePortsForOthers(t *testing.T) {
 	}
 }
 
-func TestNetFlowEndsForAPort(t *testing.T) {
+func TestFlowEndsForAPort(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
 	fewPorts(t, "40000 40015")
-	s, at := newNetUDP(t, datagrams(t, "127.0.0.1:9000", called("a")))
+	r := newRelay(t, state.UDP, datagrams(t, "127.0.0.1:9000", called("a")))
+	s, at := r.front, r.at
 	for i := range 40 {
 		callFrom(t, 10000+i, at).ask("x", "a x")
 	}

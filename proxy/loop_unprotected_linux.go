@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -33,8 +32,8 @@ const (
 type unprotected struct {
 	inherited wait.Signal
 
-	mu        sync.Mutex          // guards the rest
-	published map[any]*socketPair // by loopConnID or *netConn; nil: one sweep has seen it
+	mu        sync.Mutex                 // guards the rest
+	published map[loopConnID]*socketPair // nil: one sweep has seen it
 	lost      []inet.Flow
 }
 
@@ -67,7 +66,7 @@ func (e *engine) sweepUnprotected(services map[string]*frontend) {
 	u := &e.unprotected
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	var now map[any]*socketPair
+	var now map[loopConnID]*socketPair
 	if e.isServing() && !e.survival.paused.Load() {
 		now = e.listUnprotected(services, u.published)
 	}
@@ -75,14 +74,13 @@ func (e *engine) sweepUnprotected(services map[string]*frontend) {
 }
 
 // listUnprotected returns what is to be published, given what is.
-func (e *engine) listUnprotected(services map[string]*frontend, before map[any]*socketPair) map[any]*socketPair {
-	surviving := slices.DeleteFunc(slices.Collect(maps.Values(services)), func(f *frontend) bool { return !f.settings.Load().Survive })
-	if len(surviving) == 0 {
+func (e *engine) listUnprotected(services map[string]*frontend, before map[loopConnID]*socketPair) map[loopConnID]*socketPair {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(services)), func(f *frontend) bool { return f.settings.Load().Survive }) {
 		return nil
 	}
 	var mu sync.Mutex
-	now := map[any]*socketPair{}
-	note := func(id any, sockets func() socketPair) {
+	now := map[loopConnID]*socketPair{}
+	note := func(id loopConnID, sockets func() socketPair) {
 		pair, seen := before[id]
 		if seen && pair == nil {
 			pair = e.onVirtual(sockets())
@@ -98,13 +96,6 @@ func (e *engine) listUnprotected(services map[string]*frontend, before map[any]*
 			}
 		})
 	})
-	for _, f := range surviving {
-		for _, c := range e.goroutines.connsOf(f) {
-			if !c.idler && !c.isStream {
-				note(c, c.sockets)
-			}
-		}
-	}
 	return now
 }
 
@@ -114,18 +105,6 @@ func (l *loop) socketsOf(c *conn) (pair socketPair) {
 	for side := range c.half {
 		if fd := c.half[side].fd; fd >= 0 && (side == clientSide || !c.half[clientSide].is(speaksHTTP)) {
 			pair[side] = inet.Flow{Local: l.localOf(fd), Remote: l.peerOf(fd)}
-		}
-	}
-	return pair
-}
-
-// sockets is socketsOf for the goroutine engine.
-func (c *netConn) sockets() (pair socketPair) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for side, conn := range [2]net.Conn{c.raw, c.rawSide(serverSide)} {
-		if conn != nil && (side == clientSide || c.leaveIdleServer == nil) {
-			pair[side] = inet.Flow{Local: plainAddrPort(addrPortOf(conn.LocalAddr())), Remote: plainAddrPort(addrPortOf(conn.RemoteAddr()))}
 		}
 	}
 	return pair
@@ -142,7 +121,7 @@ func (e *engine) onVirtual(pair socketPair) *socketPair {
 }
 
 // replace withdraws and publishes the differences. The caller holds mu.
-func (u *unprotected) replace(s *survivalTable, now map[any]*socketPair) {
+func (u *unprotected) replace(s *survivalTable, now map[loopConnID]*socketPair) {
 	for id, pair := range u.published {
 		if pair != now[id] {
 			pair.eachKey(s.withdraw)

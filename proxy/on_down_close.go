@@ -21,7 +21,7 @@ func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 	for {
 		asked := f.backend.AwaitSuspects(ctx)
 		for _, v := range asked {
-			p.engine.forEachConn(f, func(c iteratedConn, _ *iterResult) { c.probeServer(v) })
+			p.engine.forEachConn(f, func(c *loopConn, _ *iterResult) { c.probeServer(v) })
 		}
 		began := time.Now()
 		if asked == nil || !wait.Sleep(ctx, probeTimeout+time.Second/2) {
@@ -29,7 +29,7 @@ func (p *Proxy) closeGone(ctx context.Context, f *frontend) {
 		}
 		for _, v := range asked {
 			gone, ended := f.backend.IsGone(v, p.opts.Clock.At(time.Now())), 0
-			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
+			for _, here := range p.engine.forEachConn(f, func(c *loopConn, r *iterResult) {
 				if c.endProbeOrClose(v, time.Since(began), gone) {
 					r.all++
 				}

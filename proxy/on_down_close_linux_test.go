@@ -181,8 +181,8 @@ func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 	eventually(t, "it is gone", func() bool { return s.frontend("").backend.IsGone(v, present()) })
 	asked := func() bool { // as closeGone does
 		n := 0
-		s.engine.forEachConn(s.frontend(""), func(c iteratedConn, _ *iterResult) { c.probeServer(v) })
-		for _, here := range s.engine.forEachConn(s.frontend(""), func(c iteratedConn, r *iterResult) {
+		s.engine.forEachConn(s.frontend(""), func(c *loopConn, _ *iterResult) { c.probeServer(v) })
+		for _, here := range s.engine.forEachConn(s.frontend(""), func(c *loopConn, r *iterResult) {
 			if c.endProbeOrClose(v, 2*probeTimeout, true) {
 				r.all++
 			}

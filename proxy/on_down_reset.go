@@ -1,6 +1,10 @@
 package proxy
 
-import "context"
+import (
+	"context"
+
+	"pen/proxy/internal/backend"
+)
 
 // resetDown carries out `on_down reset` for f, until ctx ends. Unlike `on_down close` it does not
 // ask whether the server still knows a connection: a former primary does, and refuses every write.
@@ -12,7 +16,7 @@ func (p *Proxy) resetDown(ctx context.Context, f *frontend) {
 		}
 		for _, v := range down {
 			ended := 0
-			for _, here := range p.engine.forEachConn(f, func(c iteratedConn, r *iterResult) {
+			for _, here := range p.engine.forEachConn(f, func(c *loopConn, r *iterResult) {
 				if c.endIfConnectedTo(v) {
 					r.all++
 				}
@@ -25,4 +29,14 @@ func (p *Proxy) resetDown(ctx context.Context, f *frontend) {
 			}
 		}
 	}
+}
+
+// endIfConnectedTo closes the connection, after flushing buffered data, if it is established to v. It
+// reports whether it did.
+func (c *loopConn) endIfConnectedTo(v *backend.Server) bool {
+	connected := c.server == v && c.isOpen()
+	if connected {
+		c.loop.flushAndClose(c.conn, ServerDown)
+	}
+	return connected
 }

@@ -21,31 +21,29 @@ func TestOnDownReset(t *testing.T) {
 		{"not asked for", "redis", state.OnDownClose, false, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			eachEngine(t, func(t *testing.T, e testEngine) {
-				a, b := newRedisLike(t), newRedisLike(t)
-				s := e.newProxy(t, Options{}, 0, a.at)
-				s.start()
-				s.checked(c.check, state.Set{Option: state.OptOnDown, Value: state.Int(int(c.onDown))})
-				client := s.dial()
-				defer client.Close()
-				exchange(t, client, "before")
-				s.server(1, b.at, nil)
-				if c.otherIsDown {
-					b.become("")
-					s.saysDown(1, loading)
-				}
-				a.become("")
-				s.saysDown(0, loading)
-				if !c.reset {
-					a.isAskedAgain(t)
-					exchange(t, client, "after")
-					return
-				}
-				if _, err := client.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-					t.Errorf("got %v, want a reset", err)
-				}
-				eventually(t, "the counter", func() bool { return s.frontend("").lostServer.Load() == 1 })
-			})
+			a, b := newRedisLike(t), newRedisLike(t)
+			s := newUnstartedProxy(t, Options{}, 0, a.at)
+			s.start()
+			s.checked(c.check, state.Set{Option: state.OptOnDown, Value: state.Int(int(c.onDown))})
+			client := s.dial()
+			defer client.Close()
+			exchange(t, client, "before")
+			s.server(1, b.at, nil)
+			if c.otherIsDown {
+				b.become("")
+				s.saysDown(1, loading)
+			}
+			a.become("")
+			s.saysDown(0, loading)
+			if !c.reset {
+				a.isAskedAgain(t)
+				exchange(t, client, "after")
+				return
+			}
+			if _, err := client.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("got %v, want a reset", err)
+			}
+			eventually(t, "the counter", func() bool { return s.frontend("").lostServer.Load() == 1 })
 		})
 	}
 }

@@ -51,12 +51,6 @@ func TestClientsWhoEndFirstTakeNoPortsAway(t *testing.T) {
 			s.apply(source)
 			visit(t, s.Address(""))
 		})
-		t.Run(name+" by goroutines", func(t *testing.T) {
-			s := newNetTestProxy(t, startServer(t, server, echo))
-			visit(t, s.open(listenAddr{path: filepath.Join(t.TempDir(), "front")}).String())
-			s.setup(source)
-			visit(t, s.open(listenAddr{path: filepath.Join(t.TempDir(), "front")}).String())
-		})
 	}
 }
 

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -56,7 +55,7 @@ var tlsRecordPrefix = []byte{0x16, 0x03}
 // httpHint returns the hint, if any, for a client that sent these bytes instead of a request.
 func httpHint(err error, sent []byte) (hint string) {
 	switch {
-	case bytes.HasPrefix(sent, tlsRecordPrefix):
+	case isHandshakeRecord(sent):
 		return "they speak TLS; for a service that passes it through, take http (-H) away"
 	case timedOut(err) && len(sent) == 0:
 		return "they wait for the server to speak first, as with SMTP or MySQL; for such a service, take http (-H) away"

@@ -32,7 +32,7 @@ func TestALogLineNamesTheWrongLanguage(t *testing.T) {
 			s := newUnstartedProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 0, startServer(t, loopback, mirror))
 			tc.set(s)
 			if tc.sent == "" { // the others must not be taken for silent when they are late
-				s.engine.goroutines.headTime = 100 * time.Millisecond
+				s.engine.headTime = 100 * time.Millisecond
 			}
 			s.start()
 			sent := []string{tc.sent, tc.sent}

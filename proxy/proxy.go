@@ -162,7 +162,8 @@ type frontend struct {
 	connNumbers connNumbers
 	survival    survivalCounts
 
-	handshakes      slowClients
+	handshaking     atomic.Int64              // clients in a TLS handshake
+	handshakes      slowClients               // those that are slow
 	rejected        [rejections]atomic.Uint64 // clients turned away before server selection
 	lastRejected    [rejections]tally.LastClient
 	awaitingHeader  atomic.Int64                // clients whose PROXY header is pending

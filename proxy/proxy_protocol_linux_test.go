@@ -90,7 +90,7 @@ func TestServersGetAProxyHeader(t *testing.T) {
 	failing := func(t *testing.T) []string {
 		return []string{refusing(t), refusing(t), startServer(t, loopback, say(""))}
 	}
-	eachWay(t, failing, func(t *testing.T, r *relay) {
+	withRelay(t, failing, func(t *testing.T, r *relay) {
 		for _, version := range []state.ProxyHeader{state.ProxyV1, state.ProxyV2, state.ProxyOff} {
 			r.set(state.OptProxyOut, int(version))
 			for _, sent := range []string{"", "hello", strings.Repeat("x", 3000)} {
@@ -124,7 +124,7 @@ func TestAServerThatSpeaksFirstHasTheHeader(t *testing.T) {
 			io.Copy(io.Discard, c)
 		})}
 	}
-	eachWay(t, first, func(t *testing.T, r *relay) {
+	withRelay(t, first, func(t *testing.T, r *relay) {
 		r.set(state.OptProxyOut, int(state.ProxyV1))
 		c := r.dial()
 		b := make([]byte, len("PROXY "))
@@ -135,7 +135,7 @@ func TestAServerThatSpeaksFirstHasTheHeader(t *testing.T) {
 }
 
 func TestEmergencyAndAbuseServersGetAProxyHeader(t *testing.T) {
-	eachWay(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, r *relay) {
+	withRelay(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, r *relay) {
 		special := func(i int, word string) state.Op {
 			at := netip.MustParseAddrPort(startServer(t, loopback, say(word)))
 			return state.SetServer{Index: i, Fields: state.FieldAddress | state.FieldPort, Server: state.Server{
@@ -160,7 +160,7 @@ func TestWhoIsTrustedSaysForWhomHeComes(t *testing.T) {
 	v1 := "PROXY TCP4 192.0.2.7 192.0.2.99 4444 80\r\n"
 	v2 := string(proxyproto.Append(nil, state.ProxyV2, addrsOf("192.0.2.7:4444", "192.0.2.99:80"), nil))
 	fields := string(proxyproto.Append(nil, state.ProxyV2, addrsOf("192.0.2.7:4444", "192.0.2.99:80"), []byte(headerField(0xe0, strings.Repeat("y", 2000)))))
-	eachWay(t, echoing, func(t *testing.T, r *relay) {
+	withRelay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("127.0.0.1")
 		for _, header := range []string{v1, v2, fields} {
 			for _, data := range []string{"", "data", v1, strings.Repeat("x", 200_000)} {
@@ -202,7 +202,7 @@ func TestWhoIsTrustedSaysForWhomHeComes(t *testing.T) {
 }
 
 func TestOwnConnectionsOfTrustedPeersKeepTheirAddress(t *testing.T) {
-	eachWay(t, echoing, func(t *testing.T, r *relay) {
+	withRelay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("127.0.0.1")
 		r.set(state.OptProxyOut, int(state.ProxyV1))
 		for _, header := range []string{"PROXY UNKNOWN\r\n", string(proxyproto.Append(nil, state.ProxyV2, proxyproto.Addrs{}, nil)), v2Mark + "\x21\x31\x00\xd8" + strings.Repeat("\x00", 216)} {
@@ -221,7 +221,7 @@ func TestOwnConnectionsOfTrustedPeersKeepTheirAddress(t *testing.T) {
 
 // TestOfOthersAHeaderIsData: nobody but who is trusted can say that it is another.
 func TestOfOthersAHeaderIsData(t *testing.T) {
-	eachWay(t, echoing, func(t *testing.T, r *relay) {
+	withRelay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("192.0.2.1")
 		const header = "PROXY TCP4 192.0.2.7 192.0.2.99 4444 80\r\n"
 		if got := r.roundTrip(header + "data"); got != header+"data" {
@@ -237,7 +237,7 @@ func TestWithoutAHeaderTrustedPeersAreSentAway(t *testing.T) {
 	if !inOwnProcess(t) {
 		return
 	}
-	eachWay(t, echoing, func(t *testing.T, r *relay) {
+	withRelay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("127.0.0.1")
 		bad := []string{"GET / HTTP/1.0\r\n\r\n", "PROXY nonsense\r\n", "", "PROXY TCP4 192.0.2.7", v2Mark + "\x21\x11\xff\xff", "PROXY UNKNOWN" + strings.Repeat(" ", 200)}
 		for i, text := range bad {
@@ -266,7 +266,7 @@ func TestWithoutAHeaderTrustedPeersAreSentAway(t *testing.T) {
 // TestHeadersThatAreWaitedForHaveABound: those who say nothing leave places to the
 // others.
 func TestHeadersThatAreWaitedForHaveABound(t *testing.T) {
-	eachWay(t, echoing, func(t *testing.T, r *relay) {
+	withRelay(t, echoing, func(t *testing.T, r *relay) {
 		r.trust("127.0.0.1")
 		limit := r.front.settings.Load().ConnMax / 2
 		var waiting []duplex

@@ -40,7 +40,7 @@ func wasReset(t testing.TB, c io.Reader) {
 }
 
 func TestWhoComesFirstIsServedFirst(t *testing.T) {
-	eachWay(t, echoes, func(t *testing.T, r *relay) {
+	withRelay(t, echoes, func(t *testing.T, r *relay) {
 		r.apply(limitServer(0, 1, 1))
 		r.queue(3)
 		clients := []duplex{r.dial()}
@@ -68,7 +68,7 @@ func TestWhoComesFirstIsServedFirst(t *testing.T) {
 }
 
 func TestWhoLeavesTheQueueGivesHisPlaceBack(t *testing.T) {
-	eachWay(t, echoes, func(t *testing.T, r *relay) {
+	withRelay(t, echoes, func(t *testing.T, r *relay) {
 		r.apply(limitServer(0, 1, 1))
 		r.queue(1)
 		first := r.dial()
@@ -86,7 +86,7 @@ func TestWhoLeavesTheQueueGivesHisPlaceBack(t *testing.T) {
 }
 
 func TestTheQueueMovesWhenThereIsMoreRoom(t *testing.T) {
-	eachWay(t, echoes, func(t *testing.T, r *relay) {
+	withRelay(t, echoes, func(t *testing.T, r *relay) {
 		r.apply(limitServer(0, 1, 1))
 		r.queue(9)
 		exchange(t, r.dial(), "served")
@@ -102,7 +102,7 @@ func TestTheQueueMovesWhenThereIsMoreRoom(t *testing.T) {
 }
 
 func TestAWaitHasAnEnd(t *testing.T) {
-	eachWay(t, echoes, func(t *testing.T, r *relay) {
+	withRelay(t, echoes, func(t *testing.T, r *relay) {
 		r.apply(limitServer(0, 1, 1))
 		r.queue(9)
 		exchange(t, r.dial(), "served")

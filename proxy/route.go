@@ -15,15 +15,14 @@ import (
 
 // A client connects to the listening service, its entry, which handles TLS and HTTP. A route moves
 // the connection to another service: it takes a connection slot there and releases the entry's, and
-// then proceeds as if it had been accepted there. Both engines make their routing decisions here.
+// then proceeds as if it had been accepted there.
 
 // router is the compiled routes of a service. It is immutable.
 type router struct {
-	routes    state.Routes
-	table     *route.Table
-	services  map[string]*frontend // the route targets, by name
-	serverTLS bool                 // one of these talks TLS to its servers
-	httpLog   bool                 // one of these logs its requests
+	routes   state.Routes
+	table    *route.Table
+	services map[string]*frontend // the route targets, by name
+	httpLog  bool                 // one of these logs its requests
 }
 
 // configureRoutes installs the routers of all services.
@@ -48,7 +47,6 @@ func newRouter(routes state.Routes, all map[string]*frontend, old *router) *rout
 	for _, way := range routes {
 		if to := all[way.To]; to != nil && to.settings.Load().Protocol == state.TCP {
 			r.services[way.To] = to
-			r.serverTLS = r.serverTLS || to.hasServerTLS()
 			r.httpLog = r.httpLog || to.settings.Load().HTTP.Log
 		}
 	}
@@ -57,13 +55,6 @@ func newRouter(routes state.Routes, all map[string]*frontend, old *router) *rout
 
 // hasClients reports whether clients can come to f, by a listener or by a route.
 func (f *frontend) hasClients() bool { return len(f.listenersInUse()) > 0 || f.routedTo.Load() }
-
-// leadsToServerTLS reports whether a client of f may get a TLS server, which needs the goroutine
-// engine.
-func (f *frontend) leadsToServerTLS() bool {
-	r := f.router.Load()
-	return f.hasServerTLS() || r != nil && r.serverTLS
-}
 
 // dispatches reports whether f's handling of a request depends on its name or path.
 func (f *frontend) dispatches() bool {

@@ -220,7 +220,7 @@ func (p inPackets) Write(b []byte) (int, error) {
 }
 
 func TestUnopenedTLSIsRoutedByItsName(t *testing.T) {
-	onEachEngine(t, noServers, func(t *testing.T, s *testProxy) {
+	withHTTP(t, noServers, func(t *testing.T, s *testProxy) {
 		s.set(state.OptHTTP, state.Bool(false))
 		root := certtest.NewAuthority(t, "root", nil)
 		s.route("a.test", "a", tlsBackend(t, root.Issue("a.test"), echoTLS))
@@ -269,16 +269,14 @@ func TestEndedTLSIsRoutedByItsName(t *testing.T) {
 }
 
 func TestClientLeavesWhileARequestIsHeldBack(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		s := e.newProxy(t, Options{Loops: 1}, 0)
-		s.engine.goroutines.headTime = 500 * time.Millisecond
-		s.set(state.OptHTTP, state.Bool(true))
-		s.start()
-		s.route("*/hangs", "hangs", startServer(t, loopback, func(c duplex) { io.Copy(io.Discard, c) }))
-		c := s.dial()
-		io.WriteString(c, requestFor("x/hangs")+requestFor("x/other"))
-		c.CloseWrite()
-		all(t, c)
-		s.holds("hangs", 0)
-	})
+	s := newUnstartedProxy(t, Options{Loops: 1}, 0)
+	s.engine.headTime = 500 * time.Millisecond
+	s.set(state.OptHTTP, state.Bool(true))
+	s.start()
+	s.route("*/hangs", "hangs", startServer(t, loopback, func(c duplex) { io.Copy(io.Discard, c) }))
+	c := s.dial()
+	io.WriteString(c, requestFor("x/hangs")+requestFor("x/other"))
+	c.CloseWrite()
+	all(t, c)
+	s.holds("hangs", 0)
 }

@@ -110,7 +110,7 @@ func sourceAmong(virtual []netip.Addr, networks []netip.Prefix, server netip.Add
 		return netip.Addr{}, false
 	}
 	defer route.Close()
-	own := addrPortOf(route.LocalAddr()).Addr().Unmap()
+	own := route.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 	at := slices.IndexFunc(networks, func(n netip.Prefix) bool { return n.Addr() == own })
 	if at < 0 {
 		return netip.Addr{}, false
@@ -152,15 +152,15 @@ type dialPlan struct {
 
 // fromLocalAddr calls connect with one source address and port after another, until the port is not
 // in use. Port 0 leaves the choice to the kernel. It reports false if no port was left to try.
-func (share *engineShare) fromLocalAddr(p dialPlan, now time.Time, connect func(source netip.Addr, port uint16) (inUse bool)) bool {
-	ports, source := share.localPorts.Current(now), p.source.Unmap()
-	if source.IsValid() && source.Is4() == p.to.Addr().Is4() && ports.Count > 0 && share.sources.isVirtual(source) && (p.survives || share.sharedPorts.InUse()) {
+func (e *engine) fromLocalAddr(p dialPlan, now time.Time, connect func(source netip.Addr, port uint16) (inUse bool)) bool {
+	ports, source := e.localPorts.Current(now), p.source.Unmap()
+	if source.IsValid() && source.Is4() == p.to.Addr().Is4() && ports.Count > 0 && e.sources.isVirtual(source) && (p.survives || e.sharedPorts.InUse()) {
 		flow := inet.Flow{Local: netip.AddrPortFrom(source, 0), Remote: plainAddrPort(p.to), UDP: p.udp}
-		outcome := share.sharedPorts.Connect(ports, flow, p.server.Conns(), func(port uint16) bool { return connect(source, port) })
+		outcome := e.sharedPorts.Connect(ports, flow, p.server.Conns(), func(port uint16) bool { return connect(source, port) })
 		if outcome != localports.BlockExhausted {
 			return outcome == localports.Found
 		}
-		share.logSourceUnavailable(source, errBlockExhausted)
+		e.logSourceUnavailable(source, errBlockExhausted)
 		p.source = netip.Addr{} // the successor would not forward the server's packets
 	}
 	if p.udp {
@@ -174,4 +174,20 @@ func (share *engineShare) fromLocalAddr(p dialPlan, now time.Time, connect func(
 // plainAddrPort returns a as an inet.Flow has it.
 func plainAddrPort(a netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(a.Addr().Unmap().WithZone(""), a.Port())
+}
+
+// logSourceUnavailable warns, once per address, that the source address cannot be bound.
+func (e *engine) logSourceUnavailable(source netip.Addr, err error) {
+	if last := e.loggedSource.Swap(&source); last == nil || *last != source {
+		e.log.Warn("cannot use the source address, connecting without it", "source", source, "err", err)
+	}
+}
+
+// logNotTransparent counts a connect that could not use the client's address despite transparent.
+// It logs once per server, since the cause is usually the same for all its clients.
+func (f *frontend) logNotTransparent(v *backend.Server, client netip.Addr, err error) {
+	f.notTransparent.Add(1)
+	if v.NoteNotTransparent() {
+		f.log.Warn("the server sees this machine's address and not the client's", "service", f.name, v.Attrs(), "client", client, "err", err)
+	}
 }

@@ -40,27 +40,23 @@ func TestPortsOfOtherNodesAreAvoided(t *testing.T) {
 		return
 	}
 	fewPorts(t, "40000 40015")
-	for i, e := range testEngines {
-		t.Run(e.name, func(t *testing.T) {
-			server := startServer(t, fmt.Sprint("127.0.0.3:900", i), tellPeer)
-			s := e.newProxy(t, Options{Virtual: []netip.Addr{local4}}, 0, server)
-			s.listen(t.TempDir() + "/front")
-			s.set(state.OptSource, state.Text(local4.String()))
-			s.start()
-			taken := allPortsBut(40006, server, false)
-			s.AvoidFlows("other", taken, nil)
-			s.AvoidFlows("other", taken, nil)
-			if got := s.seenAs(); got != netip.AddrPortFrom(local4, 40006) {
-				t.Errorf("the server sees %v, want the one free port", got)
-			}
-			if got := s.seenAs(); got.IsValid() || s.Stats("").Refused["ports"] != 1 || s.Servers("")[0].Failures != 0 {
-				t.Errorf("the server sees %v; want a refusal for lack of ports, and no failure", got)
-			}
-			s.AvoidFlows("other", nil, taken[:1])
-			if got := s.seenAs(); got != taken[0].Local {
-				t.Errorf("the server sees %v, want %v", got, taken[0].Local)
-			}
-		})
+	server := startServer(t, "127.0.0.3:9000", tellPeer)
+	s := newUnstartedProxy(t, Options{Virtual: []netip.Addr{local4}}, 0, server)
+	s.listen(t.TempDir() + "/front")
+	s.set(state.OptSource, state.Text(local4.String()))
+	s.start()
+	taken := allPortsBut(40006, server, false)
+	s.AvoidFlows("other", taken, nil)
+	s.AvoidFlows("other", taken, nil)
+	if got := s.seenAs(); got != netip.AddrPortFrom(local4, 40006) {
+		t.Errorf("the server sees %v, want the one free port", got)
+	}
+	if got := s.seenAs(); got.IsValid() || s.Stats("").Refused["ports"] != 1 || s.Servers("")[0].Failures != 0 {
+		t.Errorf("the server sees %v; want a refusal for lack of ports, and no failure", got)
+	}
+	s.AvoidFlows("other", nil, taken[:1])
+	if got := s.seenAs(); got != taken[0].Local {
+		t.Errorf("the server sees %v, want %v", got, taken[0].Local)
 	}
 	t.Run("udp", func(t *testing.T) {
 		server := startUDPPeerServer(t, "127.0.0.3:9000")
@@ -97,30 +93,26 @@ func TestAMovingNodeUsesOnlyReservedPorts(t *testing.T) {
 		return
 	}
 	fewPorts(t, "40000 40015")
-	for i, e := range testEngines {
-		t.Run(e.name, func(t *testing.T) {
-			s := e.newProxy(t, Options{Virtual: []netip.Addr{local4}}, 0, startServer(t, fmt.Sprint("127.0.0.3:900", i), tellPeer))
-			s.listen(t.TempDir() + "/front")
-			s.set(state.OptSource, state.Text(local4.String()))
-			s.start()
-			s.BeginMove()
-			reserved := s.Flows()
-			if len(reserved) != 4 {
-				t.Fatalf("reserved %v, want a quarter of the ports", reserved)
-			}
-			for range reserved {
-				if got := s.seenAs(); !slices.Contains(reserved, inet.Flow{Local: got}) {
-					t.Errorf("the server sees %v, want one of %v", got, reserved)
-				}
-			}
-			if got := s.seenAs().Addr().String(); got != "127.0.0.1" {
-				t.Errorf("the server sees %v, want the machine's own address", got)
-			}
-			s.EndMove()
-			if got := s.seenAs(); got.Addr() != local4 || len(s.Flows()) != 0 {
-				t.Errorf("the server sees %v, and %v are reserved; want %v and none", got, s.Flows(), local4)
-			}
-		})
+	s := newUnstartedProxy(t, Options{Virtual: []netip.Addr{local4}}, 0, startServer(t, "127.0.0.3:9000", tellPeer))
+	s.listen(t.TempDir() + "/front")
+	s.set(state.OptSource, state.Text(local4.String()))
+	s.start()
+	s.BeginMove()
+	reserved := s.Flows()
+	if len(reserved) != 4 {
+		t.Fatalf("reserved %v, want a quarter of the ports", reserved)
+	}
+	for range reserved {
+		if got := s.seenAs(); !slices.Contains(reserved, inet.Flow{Local: got}) {
+			t.Errorf("the server sees %v, want one of %v", got, reserved)
+		}
+	}
+	if got := s.seenAs().Addr().String(); got != "127.0.0.1" {
+		t.Errorf("the server sees %v, want the machine's own address", got)
+	}
+	s.EndMove()
+	if got := s.seenAs(); got.Addr() != local4 || len(s.Flows()) != 0 {
+		t.Errorf("the server sees %v, and %v are reserved; want %v and none", got, s.Flows(), local4)
 	}
 }
 

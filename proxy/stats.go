@@ -235,7 +235,7 @@ func (p *Proxy) Stats(service string) ServiceStats {
 		for r := HandshakeFailed; r < HeaderFailed; r++ {
 			st.Refused[r.String()] = f.rejected[r-firstRejection].Load()
 		}
-		st.Handshakes = f.handshakes.count()
+		st.Handshakes = int(f.handshaking.Load())
 	}
 	for r := HeaderFailed; r <= HeaderCrowded && !f.settings.Load().ProxyIn.None(); r++ {
 		st.Refused[r.String()] = f.rejected[r-firstRejection].Load()

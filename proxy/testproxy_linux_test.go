@@ -376,3 +376,54 @@ func sideBySide(t *testing.T, names []string, test func(t *testing.T, name strin
 }
 
 func present() state.Time { return state.At(time.Now()) }
+
+// full returns an address that does not answer connects: its backlog is full.
+func full(t *testing.T) string {
+	t.Helper()
+	f, err := net.Listen("tcp", loopback)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.Close() })
+	raw, _ := f.(*net.TCPListener).SyscallConn()
+	raw.Control(func(fd uintptr) { syscall.Listen(int(fd), 0) })
+	dial(t, f.Addr().String()) // a backlog of 0 holds one
+	eventually(t, "the backlog is full", func() bool { return somethingWaitsAt(t, raw) })
+	return f.Addr().String()
+}
+
+// somethingWaitsAt reports whether a client or a datagram waits at a socket.
+func somethingWaitsAt(t *testing.T, raw syscall.RawConn) bool {
+	t.Helper()
+	n, err := 0, error(unix.EINTR)
+	for errors.Is(err, unix.EINTR) {
+		if closed := raw.Control(func(fd uintptr) { n, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0) }); closed != nil {
+			t.Fatal(closed)
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n > 0
+}
+
+// addrPortOf is the address of one end of a connection; invalid for a Unix socket.
+func addrPortOf(a net.Addr) netip.AddrPort {
+	if a, ok := a.(interface{ AddrPort() netip.AddrPort }); ok {
+		return a.AddrPort()
+	}
+	return netip.AddrPort{}
+}
+
+// setResetOnClose makes the close of conn send a reset, if its type supports that.
+func setResetOnClose(conn net.Conn) {
+	if stream, ok := conn.(interface{ SetLinger(seconds int) error }); ok {
+		stream.SetLinger(0)
+	}
+}
+
+// resetConn closes a connection with a reset.
+func resetConn(conn net.Conn) {
+	setResetOnClose(conn)
+	conn.Close()
+}

@@ -22,3 +22,6 @@ const (
 	headTimeout     = 10 * time.Second // total for one head
 	responseTimeout = 10 * time.Second // for the responses pending when a fault is found
 )
+
+// origin is the base of monotonic timestamps, since the wall clock may be stepped.
+var origin = time.Now()

@@ -180,7 +180,7 @@ func TestTLSStandbyResetsBothSides(t *testing.T) {
 	silent := s.dial() // in its handshake
 	eventually(t, "in its handshake", func() bool { return s.Stats("").Handshakes == 1 })
 	s.SetMode(Standby)
-	if n := len(s.engine.goroutines.allConns()); n != 0 {
+	if n := s.engine.conns.Load(); n != 0 {
 		t.Errorf("Standby has returned, and %d connections are left", n)
 	}
 	s.allEnded()

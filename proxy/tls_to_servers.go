@@ -23,17 +23,22 @@ import (
 // hasServerTLS reports whether f talks TLS to its servers.
 func (f *frontend) hasServerTLS() bool { return f.serverTLS.Load() != nil }
 
-// tlsToServer runs the client-side handshake on bare, a connection to v, and closes bare if that
-// fails. Reads on the result block.
-func (f *frontend) tlsToServer(ctx context.Context, client *certs.Client, bare net.Conn, v *backend.Server, protocols []string) (net.Conn, error) {
+// tlsToServer makes the handshake of a health check on bare, a connection to v, and closes bare if
+// that fails.
+func (f *frontend) tlsToServer(ctx context.Context, client *certs.Client, bare net.Conn, v *backend.Server) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, backend.ConnectTimeout(f.settings.Load()))
 	defer cancel()
-	conn := tls.Client(newTLSTransport(bare, nil), client.Config(v.HostName(), v.String(), protocols))
+	conn := tls.Client(bare, client.Config(v.HostName(), v.String(), nil))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		bare.Close()
-		return nil, fmt.Errorf("TLS handshake: %s", explainHandshake(err))
+		return nil, serverHandshakeError(err)
 	}
 	return conn, nil
+}
+
+// serverHandshakeError returns the reason that is recorded for a server whose handshake has failed.
+func serverHandshakeError(err error) error {
+	return errors.New("TLS handshake: " + explainHandshake(err))
 }
 
 // explainHandshake explains to an operator why a handshake with a server failed.
@@ -69,7 +74,7 @@ func (h prober) Secure(s *health.Server, v *backend.Server) {
 	s.Dial = func(ctx context.Context, network string) (net.Conn, error) {
 		conn, err := dial(ctx, network)
 		if client := f.serverTLS.Load(); err == nil && client != nil && network == "tcp" {
-			return f.tlsToServer(ctx, client, conn, v, nil)
+			return f.tlsToServer(ctx, client, conn, v)
 		}
 		return conn, err
 	}

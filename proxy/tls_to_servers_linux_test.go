@@ -86,9 +86,8 @@ func TestNothingGoesInTheClearAfterTLSWasTurnedOn(t *testing.T) {
 	early := s.answers("x/", 200)
 	s.route("*/safe", "safe", tlsBackend(t, root.Issue("inner.test"), answerOK))
 	s.verify("safe", root)
-	io.WriteString(early, requestFor("x/safe"))
-	if got, n := all(t, early), s.frontend("safe").backend.ServerStats()[0].Attempts; got != "" || n != 0 {
-		t.Errorf("a client from before: %q after %d connects, want a close and none", got, n)
+	if got := ask(t, early, bufio.NewReader(early), requestFor("x/safe")); got != "ok" {
+		t.Errorf("a client from before got %q, want the response of the TLS server", got)
 	}
 	c := s.answers("x/safe", 200)
 	if got := ask(t, c, bufio.NewReader(c), requestFor("x/")); got != "own / 0" {

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"net/netip"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,22 +25,4 @@ func (l *loop) bindClient(fd int32, family int, client netip.Addr, port uint16) 
 		return err
 	}
 	return bind(fd, &l.addr)
-}
-
-// setTransparent allows a dialer's socket to bind to a non-local address.
-func setTransparent(network string, raw syscall.RawConn) (err error) {
-	family := unix.AF_INET
-	if network[len(network)-1] == '6' {
-		family = unix.AF_INET6
-	}
-	level, option := transparentOption(family)
-	control := raw.Control(func(fd uintptr) {
-		if err = unix.SetsockoptInt(int(fd), level, option, 1); err == nil {
-			err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
-		}
-	})
-	if control != nil {
-		return control
-	}
-	return err
 }

@@ -92,13 +92,11 @@ func TestFlowLeavesAMachineThatIsGone(t *testing.T) {
 	for name, at := range map[string]string{"IPv4": "127.0.0.1:0", "IPv6": "[::1]:0"} {
 		gone := unreachable(t, at, false)
 		t.Run(name, func(t *testing.T) {
-			eachEngine(t, func(t *testing.T, e testEngine) {
-				r := e.newRelay(t, state.UDP, good, gone)
-				c := newCaller(t, r.at)
-				c.say("lost")
-				eventually(t, "the server has failed", func() bool { return r.front.backend.ServerStats()[1].Failures > 0 })
-				c.ask("x", "a x")
-			})
+			r := newRelay(t, state.UDP, good, gone)
+			c := newCaller(t, r.at)
+			c.say("lost")
+			eventually(t, "the server has failed", func() bool { return r.front.backend.ServerStats()[1].Failures > 0 })
+			c.ask("x", "a x")
 		})
 	}
 }

@@ -1,0 +1,52 @@
+package proxy
+
+import "crypto/tls"
+
+// recv reads from one side of c, through TLS or HTTP/2 if that side uses it.
+func (l *loop) recv(c *conn, h *half, b []byte) (int, errno) {
+	switch {
+	case h.is(isStream):
+		return l.recvStream(l.http.at(c.index), b)
+	case h.is(speaksHTTP2):
+		return l.http.at(c.index).server.recv(b)
+	case h.tls == nil:
+		return recv(h.fd, b)
+	}
+	// Only package tls knows whether an EOF has cut a record, and it may have data before an error.
+	n, err := h.tls.recv(b, h.is(peerEnded|readUntilEAGAIN))
+	if h.is(peerEnded) || h.tls.readErr != nil {
+		h.flags |= readUntilEAGAIN
+	}
+	return n, err
+}
+
+// send writes to one side of c, through TLS or HTTP/2 if that side uses it. After a short write,
+// the next call must start with the unsent bytes.
+func (l *loop) send(c *conn, h *half, b []byte) (int, errno) {
+	switch {
+	case h.is(isStream):
+		return l.sendStream(l.http.at(c.index), b)
+	case h.is(speaksHTTP2):
+		return l.http.at(c.index).server.send(b)
+	case h.tls == nil:
+		return send(h.fd, b)
+	}
+	return h.tls.send(b)
+}
+
+// sendCloseNotify sends close_notify, once, if h uses TLS. It reports whether nothing is left to
+// send.
+func (h *half) sendCloseNotify() bool {
+	return h.tls == nil || h.is(writeFailed) || h.tls.sendCloseNotify()
+}
+
+// clientTLS returns the client's TLS connection, or nil for plaintext.
+func (l *loop) clientTLS(c *conn) *tls.Conn {
+	if c.half[clientSide].is(isStream) {
+		c = l.http.at(c.index).session.conn
+	}
+	if s := c.half[clientSide].tls; s != nil {
+		return s.conn
+	}
+	return nil
+}

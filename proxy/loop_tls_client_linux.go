@@ -1,0 +1,61 @@
+package proxy
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+
+	"pen/proxy/internal/certs"
+	"pen/proxy/internal/proxyproto"
+)
+
+// beginClientHandshake terminates the TLS of a client whose address is known. early is what has been
+// read of its handshake already.
+func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyproto.Addrs, early []byte) {
+	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
+		l.closeWithCause(c, why)
+		return
+	}
+	h := &handshake{
+		side: clientSide, timeout: handshakeTimeout, socket: new(tlsSocket),
+		newConn: func(t *tlsTransport) *tls.Conn { return tls.Server(t, store.Config) },
+		done: func(c *conn, h *handshake, err error) {
+			switch {
+			case err != nil:
+				l.rejectHandshake(c, h.hello, err)
+			case store.IsChallenge(h.socket.conn):
+				l.closeWithCause(c, ACMEChallenge)
+			default:
+				c.frontend.protocolHints[expectsTLS].markValid()
+				l.serveClient(c, addrs, nil)
+			}
+		},
+	}
+	if protocols := c.frontend.protocols.Load(); protocols != nil {
+		h.protocols = *protocols
+	}
+	h.socket.transport.received = bytes.Clone(early)
+	c.phase = phaseHandshake
+	l.runHandshake(c, h)
+}
+
+// rejectHandshake closes a client whose handshake has failed. hello is its first input.
+func (l *loop) rejectHandshake(c *conn, hello []byte, err error) {
+	f, why := c.frontend, HandshakeFailed
+	switch {
+	case errors.Is(err, errCrowded):
+		why = HandshakeCrowded
+		resetOnClose(c.half[clientSide].fd)
+	case errors.Is(err, certs.ErrNoCertificate):
+		why = NoCertificate
+	case timedOut(err):
+		why = HandshakeTimeout
+	case hasFinalDot(hello):
+		err = errFinalDot
+		f.logFinalDot(c.client)
+	}
+	l.engine.debugConn("no handshake", f, int(c.number), c.client, slog.Any("err", err))
+	f.logHint(expectsTLS, c.client, tlsHint(err))
+	l.closeWithCause(c, f.reject(why, c.client))
+}

@@ -1,0 +1,245 @@
+package proxy
+
+import (
+	"container/list"
+	"crypto/tls"
+	"errors"
+	"io"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Package tls cannot suspend a handshake, so that runs on a goroutine. But the goroutine only
+// computes, in steps: it takes the input that the loop has read, and leaves output for the loop to
+// send. The loop keeps the socket and the timer. So it knows whether pen waits for the peer or the
+// peer for pen, and it notices a peer that leaves before its turn.
+
+// handshake is the state of a connection in phaseHandshake or phaseServerHandshake. While it
+// isComputing, socket belongs to the goroutine.
+type handshake struct {
+	loop      *loop
+	conn      *conn // nil: the handshake was given up
+	side      int
+	socket    *tlsSocket
+	newConn   func(*tlsTransport) *tls.Conn
+	protocols []string                       // see tlsTransport.Protocols
+	done      func(*conn, *handshake, error) // is called in the loop, unless the connection is closed before
+
+	step        queuedStep
+	resume      chan struct{} // starts the next step; nil: there is no goroutine
+	isComputing bool          // a step runs, or waits for its turn
+	begun       bool          // work has been done for the peer
+	complete    bool          // only the last output is left to send
+	hello       []byte        // a client's first input
+	readErr     error         // why no more input will come
+
+	// Only the time that the peer takes counts against its timeout.
+	timeout   time.Duration
+	waitBegan time.Time     // of the present wait, less all earlier waits
+	waited    time.Duration // while it isComputing
+	slow      *list.Element // entry in the service's handshakes, while a slow client is waited for
+}
+
+// errCrowded is the result of a handshake that slowClients has dropped.
+var errCrowded = errors.New("too slow while many wait")
+
+// runHandshake begins the handshake h on one side of c.
+func (l *loop) runHandshake(c *conn, h *handshake) {
+	allocGCBallast()
+	h.loop, h.conn, h.waitBegan, h.step.start = l, c, l.now, h.startStep
+	t := &h.socket.transport
+	t.fd, t.pool, t.handshake = c.half[h.side].fd, &l.pool, h
+	l.handshakes[c.index] = h
+	c.half[h.side].flags |= readable
+	if h.side == serverSide { // pen speaks first, and a client is waiting
+		h.begun = true
+		l.queueStep(h)
+		return
+	}
+	c.frontend.handshaking.Add(1)
+	l.continueHandshake(h)
+}
+
+// continueHandshake sends the output of the last step, and queues the next if there is input for it.
+func (l *loop) continueHandshake(h *handshake) {
+	c, t := h.conn, &h.socket.transport
+	if h.isComputing {
+		if !h.begun && c.half[h.side].is(peerEnded) {
+			l.finishHandshake(h, io.EOF) // it could not answer any more
+		}
+		return
+	}
+	if err := t.flush(); err != 0 && err != unix.EAGAIN {
+		l.finishHandshake(h, err)
+		return
+	}
+	if h.complete && len(t.unsent) == 0 {
+		l.finishHandshake(h, nil)
+		return
+	}
+	if !h.complete {
+		l.readHandshake(h)
+	}
+	switch hasInput := !h.complete && !awaitsRecord(t.received); {
+	case h.readErr != nil && !h.complete && (!hasInput || !h.begun && isHandshakeRecord(t.received)):
+		l.finishHandshake(h, h.readErr)
+	case hasInput:
+		l.queueStep(h)
+	default:
+		l.wheel.add(&l.conns, c, h.deadline())
+	}
+}
+
+// readHandshake reads until the socket is drained, or there is enough for the longest record.
+func (l *loop) readHandshake(h *handshake) {
+	peer, t := &h.conn.half[h.side], &h.socket.transport
+	for peer.is(readable) && h.readErr == nil && len(t.received) < maxRecord {
+		switch n, err := recv(t.fd, l.buf[:maxRecord-len(t.received)]); {
+		case n > 0:
+			t.received = append(t.received, l.buf[:n]...)
+		case n == 0:
+			h.readErr = io.EOF
+		case err == unix.EAGAIN:
+			peer.flags &^= readable
+		default:
+			h.readErr, t.failed = err, true
+		}
+	}
+}
+
+// queueStep stops the peer's clock, and has the next step computed.
+func (l *loop) queueStep(h *handshake) {
+	if h.hello == nil && h.side == clientSide {
+		h.hello = h.socket.transport.received
+	}
+	h.stopBeingSlow()
+	l.wheel.remove(&l.conns, h.conn)
+	h.isComputing, h.waited = true, l.now.Sub(h.waitBegan)
+	l.engine.handshakeQueue.add(&h.step, h.begun)
+}
+
+// startStep is called by the queue, on any goroutine.
+func (h *handshake) startStep() {
+	if h.resume != nil {
+		h.resume <- struct{}{}
+		return
+	}
+	h.resume = make(chan struct{}, 1)
+	h.loop.engine.work.Go(h.compute)
+}
+
+// compute is the goroutine of a handshake.
+func (h *handshake) compute() {
+	s := h.socket
+	s.conn = h.newConn(&s.transport)
+	if err := s.conn.Handshake(); s.transport.handshake != nil {
+		h.endStep(true, err)
+	}
+}
+
+// awaitInput ends a step and waits for the next. It reports false if there will be none.
+func (h *handshake) awaitInput() (more bool) {
+	if h.endStep(false, nil) {
+		_, more = <-h.resume
+	}
+	if !more {
+		h.socket.transport.handshake, h.socket.transport.failed = nil, true
+	}
+	return more
+}
+
+// endStep passes the turn on, and the result to the loop. It reports false if the loop has ended.
+func (h *handshake) endStep(last bool, err error) bool {
+	defer h.loop.engine.handshakeQueue.done()
+	return h.loop.post(func(l *loop) { l.onStepDone(h, last, err) })
+}
+
+func (l *loop) onStepDone(h *handshake, last bool, err error) {
+	t := &h.socket.transport
+	h.isComputing, h.waitBegan = false, l.now.Add(-h.waited)
+	h.begun, h.complete = h.begun || len(t.unsent) > 0, last
+	switch {
+	case h.conn == nil:
+		close(h.resume)
+	case err != nil:
+		t.flush() // the alert
+		l.finishHandshake(h, err)
+	default:
+		l.continueHandshake(h)
+	}
+}
+
+// finishHandshake reports the result. After a success, that side of the connection uses TLS.
+func (l *loop) finishHandshake(h *handshake, err error) {
+	c := h.conn
+	l.forgetHandshake(h)
+	l.wheel.remove(&l.conns, c)
+	c.phase = phaseConnecting
+	if err == nil {
+		peer := &c.half[h.side]
+		h.socket.transport.handshake = nil
+		peer.tls = h.socket
+		peer.flags |= readable // data may have come with the last message
+	}
+	h.done(c, h, err)
+}
+
+// forgetHandshake parts h from its connection, and ends its goroutine.
+func (l *loop) forgetHandshake(h *handshake) {
+	c := h.conn
+	h.stopBeingSlow()
+	if h.side == clientSide {
+		c.frontend.handshaking.Add(-1)
+	}
+	delete(l.handshakes, c.index)
+	h.conn = nil
+	if h.isComputing && !l.engine.handshakeQueue.remove(&h.step) {
+		return // see onStepDone
+	}
+	if h.resume != nil {
+		close(h.resume)
+	}
+}
+
+// deadline returns when onHandshakeTimer is due; 0: never.
+func (h *handshake) deadline() tick {
+	wait := h.timeout
+	switch {
+	case h.isComputing:
+		return 0
+	case h.side == clientSide && h.slow == nil:
+		wait = min(wait, handshakeGrace)
+	}
+	return h.loop.engine.tickAt(h.waitBegan.Add(wait)) + 1
+}
+
+// onHandshakeTimer ends a handshake whose peer has used up its time. If too many clients are slow,
+// the oldest are dropped earlier.
+func (l *loop) onHandshakeTimer(h *handshake) {
+	c, waited := h.conn, l.now.Sub(h.waitBegan)
+	switch {
+	case h.isComputing:
+		return
+	case waited >= h.timeout:
+		l.finishHandshake(h, os.ErrDeadlineExceeded)
+		return
+	case waited >= handshakeGrace && h.side == clientSide && h.slow == nil:
+		h.slow = c.frontend.handshakes.add(h.waitBegan, func() {
+			l.post(func(l *loop) {
+				if h.slow != nil {
+					l.finishHandshake(h, errCrowded)
+				}
+			})
+		}, c.frontend.maxSlowClients())
+	}
+	l.wheel.add(&l.conns, c, h.deadline())
+}
+
+func (h *handshake) stopBeingSlow() {
+	if h.slow != nil {
+		h.conn.frontend.handshakes.remove(h.slow)
+		h.slow = nil
+	}
+}

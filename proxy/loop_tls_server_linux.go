@@ -1,0 +1,63 @@
+package proxy
+
+import (
+	"bytes"
+	"crypto/tls"
+
+	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/certs"
+	"pen/proxy/internal/proxyproto"
+)
+
+// beginServerHandshake makes the TLS handshake with the server that c has just connected to, in what
+// is left of the connect's time. A PROXY header precedes it. That header stays in the client's
+// buffer until the handshake has succeeded, since the next server would need it.
+func (l *loop) beginServerHandshake(c *conn, client *certs.Client) {
+	settings, d, u := c.frontend.settings.Load(), &c.half[clientSide], &c.half[serverSide]
+	config := client.Config(c.server.HostName(), c.server.String(), l.serverProtocols(c))
+	h := &handshake{
+		side: serverSide, timeout: c.selection.ConnectTimeout(settings) - l.quietFor(c), socket: new(tlsSocket),
+		newConn: func(t *tlsTransport) *tls.Conn { return tls.Client(t, config) },
+		done:    l.onServerHandshakeDone,
+	}
+	if d.is(isIdler) {
+		h.socket.transport.unsent = localProxyHeader(settings.ProxyOut, proxyproto.Addrs{Client: l.localOf(u.fd), Local: l.peerOf(u.fd)})
+	} else if size := l.proxyHeaderSize(c); size > 0 {
+		h.socket.transport.unsent = bytes.Clone(d.pending.data()[:size])
+	}
+	if settings.NoDelay && !u.is(noDelay) { // the first data is not the first write
+		u.flags |= noDelay
+		setFlag(u.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
+	}
+	c.phase = phaseServerHandshake
+	l.runHandshake(c, h)
+}
+
+func (l *loop) onServerHandshakeDone(c *conn, _ *handshake, err error) {
+	if err != nil {
+		l.connectFailed(c, serverHandshakeError(err))
+		return
+	}
+	if c.half[clientSide].is(speaksHTTP) {
+		if s := l.http.at(c.index).server; s != nil {
+			s.tls = c.half[serverSide].tls
+		}
+	}
+	l.dropProxyHeader(c)
+	l.established(c)
+}
+
+// serverProtocols returns what is offered to the server of c by ALPN. Without `http` that is the
+// protocol which the client has agreed on.
+func (l *loop) serverProtocols(c *conn) []string {
+	switch d := &c.half[clientSide]; {
+	case c.half[serverSide].is(speaksHTTP2):
+		return httpProtocols // both, so that a client cannot make a server's handshake fail
+	case d.tls != nil && !d.is(speaksHTTP):
+		if protocol := d.tls.conn.ConnectionState().NegotiatedProtocol; protocol != "" {
+			return []string{protocol}
+		}
+	}
+	return nil
+}

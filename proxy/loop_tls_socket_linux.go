@@ -1,0 +1,214 @@
+package proxy
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// tlsSocket is a TLS connection to a client or a server. To the rest of the loop it behaves like a
+// non-blocking socket.
+type tlsSocket struct {
+	conn      *tls.Conn
+	transport tlsTransport
+	// heldByte is set while encrypted records are still buffered. send then reports the last
+	// plaintext byte as unsent, so that code that waits for pending data also waits for the
+	// records.
+	heldByte bool
+	readErr  error // sticky: package tls returns some errors only once
+}
+
+// recv decrypts all available records, as many as fit into b. Unless untilEAGAIN is set, it takes a
+// short read to mean that the socket is drained.
+func (s *tlsSocket) recv(b []byte, untilEAGAIN bool) (n int, _ errno) {
+	t := &s.transport
+	t.drained, t.untilEAGAIN = false, untilEAGAIN
+	err, unsent := s.readErr, len(t.unsent)
+	for m := 0; n < len(b) && err == nil; n += m {
+		m, err = s.conn.Read(b[n:])
+	}
+	if len(t.unsent) > unsent { // an alert, or the answer to a key update
+		t.flush()
+	}
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		s.readErr = err
+	}
+	switch {
+	case n > 0:
+		return n, 0
+	case s.readErr == nil:
+		return -1, unix.EAGAIN
+	case errors.Is(err, io.EOF):
+		return 0, 0
+	}
+	resetOnClose(t.fd) // TCP is intact, but data for the peer is dropped
+	return -1, unix.ECONNRESET
+}
+
+// send encrypts b, and writes all its records with one system call. After a short write, the next
+// call must start with the unsent byte.
+func (s *tlsSocket) send(b []byte) (int, errno) {
+	t := &s.transport
+	if err := t.flush(); err != 0 {
+		return -1, err
+	}
+	fresh := b
+	if s.heldByte {
+		fresh = b[1:]
+	}
+	t.unsent = t.pool.records[:0]
+	_, refused := s.conn.Write(fresh)
+	t.pool.records = t.unsent
+	err := t.flush()
+	t.unsent = bytes.Clone(t.unsent)
+	switch s.heldByte = len(t.unsent) > 0; {
+	case refused != nil:
+		return -1, unix.EPIPE
+	case !s.heldByte:
+		return len(b), 0
+	case err != unix.EAGAIN || len(b) == 1:
+		return -1, err
+	}
+	return len(b) - 1, 0
+}
+
+// sendCloseNotify sends close_notify, once. It reports whether nothing is left to send.
+func (s *tlsSocket) sendCloseNotify() bool {
+	_ = s.conn.CloseWrite() // the peer may be gone already
+	return s.transport.flush() != unix.EAGAIN
+}
+
+// tlsTransport is the net.Conn under package tls. It never blocks on the socket. A read without data
+// fails with a timeout, which package tls survives once the handshake is over. It does not survive
+// a write timeout, so writes are collected until flush.
+type tlsTransport struct {
+	fd          int32
+	pool        *pool
+	handshake   *handshake // nil: it is over
+	received    []byte     // read during the handshake, and not yet taken by package tls
+	drained     bool       // a short read has shown that there is no more
+	untilEAGAIN bool       // short reads do not set drained
+	failed      bool       // the socket is closed, or the handshake has consumed its error
+	unsent      []byte     // records that the socket has not taken
+
+	isTicket      bool   // the record that is written next is a session ticket, or ends with it
+	delayedTicket []byte // see BeforeTicket
+}
+
+// maxUnsent has room for one write of a loop, plus the records that package tls sends on its own.
+// The largest write is a read with a response head that was held, and has grown by header rules.
+const maxUnsent = 1 << 20
+
+// Read implements net.Conn.
+func (t *tlsTransport) Read(b []byte) (int, error) {
+	for len(t.received) == 0 && t.handshake != nil {
+		if !t.handshake.awaitInput() {
+			return 0, net.ErrClosed
+		}
+	}
+	if len(t.received) > 0 {
+		n := copy(b, t.received)
+		if t.received = t.received[n:]; len(t.received) == 0 {
+			t.received = nil
+		}
+		return n, nil
+	}
+	if t.failed {
+		return 0, net.ErrClosed
+	}
+	if t.drained {
+		return 0, os.ErrDeadlineExceeded
+	}
+	n, err := recv(t.fd, b)
+	switch {
+	case n > 0:
+		t.drained = n < len(b) && !t.untilEAGAIN
+		return n, nil
+	case n == 0:
+		return 0, io.EOF
+	case err == unix.EAGAIN:
+		return 0, os.ErrDeadlineExceeded
+	}
+	return 0, net.ErrClosed // package tls would treat some errnos as temporary
+}
+
+// Write implements net.Conn.
+func (t *tlsTransport) Write(b []byte) (int, error) {
+	if len(t.unsent)+len(b) > maxUnsent {
+		return 0, unix.ENOBUFS
+	}
+	now := len(b)
+	if t.isTicket {
+		now = lastRecord(b)
+	}
+	t.unsent = append(append(t.unsent, t.delayedTicket...), b[:now]...)
+	t.isTicket, t.delayedTicket = false, append([]byte(nil), b[now:]...)
+	return len(b), nil
+}
+
+// flush sends the collected records. It returns the error that stopped it, such as EAGAIN.
+func (t *tlsTransport) flush() errno {
+	for len(t.unsent) > 0 {
+		n, err := send(t.fd, t.unsent)
+		if n < 0 {
+			return err
+		}
+		t.unsent = t.unsent[n:]
+	}
+	t.unsent = nil
+	return 0
+}
+
+// BeforeTicket delays the TLS 1.3 session ticket until the first data for the client. Package tls
+// sends it with the server's first flight. A client that sends data and closes without reading
+// would leave it unread, so its kernel would reset the connection and discard unsent data.
+func (t *tlsTransport) BeforeTicket(version uint16) { t.isTicket = version == tls.VersionTLS13 }
+
+// Protocols returns the ALPN protocols that the client may choose from.
+func (t *tlsTransport) Protocols() []string { return t.handshake.protocols }
+
+// The loop has the socket's addresses and timers, and closes it.
+func (*tlsTransport) Close() error                     { return nil }
+func (*tlsTransport) LocalAddr() net.Addr              { return &net.TCPAddr{} }
+func (*tlsTransport) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (*tlsTransport) SetDeadline(time.Time) error      { return nil }
+func (*tlsTransport) SetReadDeadline(time.Time) error  { return nil }
+func (*tlsTransport) SetWriteDeadline(time.Time) error { return nil }
+
+// A record begins with its type, a version and its length.
+const (
+	recordHead = 5
+	maxRecord  = recordHead + 16<<10 + 2048
+)
+
+// recordSize returns the size of the record whose head b begins with.
+func recordSize(b []byte) int { return recordHead + int(binary.BigEndian.Uint16(b[3:])) }
+
+// lastRecord returns where the last record in b begins.
+func lastRecord(b []byte) (at int) {
+	for next := 0; next+recordHead <= len(b); next += recordSize(b[next:]) {
+		at = next
+	}
+	return at
+}
+
+// awaitsRecord reports whether b is only a part of a record. It is false for what is not TLS at all,
+// which package tls then refuses.
+func awaitsRecord(b []byte) bool {
+	const changeCipherSpec, applicationData, majorVersion = 20, 23, 3
+	if len(b) < recordHead {
+		return true
+	}
+	size := recordSize(b)
+	return b[0] >= changeCipherSpec && b[0] <= applicationData && b[1] == majorVersion && size <= maxRecord && len(b) < size
+}
+
+// isHandshakeRecord reports whether b begins like a ClientHello.
+func isHandshakeRecord(b []byte) bool { return bytes.HasPrefix(b, tlsRecordPrefix) }

@@ -1,0 +1,92 @@
+package proxy
+
+import (
+	"container/list"
+	"sync"
+	"time"
+)
+
+// handshakeQueue decides which handshakes compute. It limits their number, so that a crowd of new
+// clients leaves CPU time for established connections, and orders those that wait, so that the
+// time is not wasted. Each of them has a connection slot, so conn_max bounds the queue.
+type handshakeQueue struct {
+	mu    sync.Mutex // guards the rest
+	free  int        // how many more may compute now
+	begun list.List  // of *queuedStep: those for which work has been done, oldest first
+	fresh list.List  // the others
+	turn  uint       // counts the choices among fresh
+}
+
+// queuedStep is a handshake's place in a handshakeQueue.
+type queuedStep struct {
+	start func() // must not block; the step calls handshakeQueue.done when it has computed
+
+	since   time.Time
+	in      *list.List // nil: it does not wait
+	element *list.Element
+}
+
+// Once the oldest new client has waited for standingQueue, the newest goes first. In the order of
+// arrival, a lasting overload would serve only clients that are about to give up. Every
+// oldestEvery-th turn still goes to the oldest, so that a patient client is served in the end.
+const (
+	standingQueue = time.Second
+	oldestEvery   = 16
+)
+
+// add starts s, now or when its turn comes.
+func (q *handshakeQueue) add(s *queuedStep, begun bool) {
+	q.mu.Lock()
+	if q.free == 0 {
+		if s.in = &q.fresh; begun {
+			s.in = &q.begun
+		}
+		s.since, s.element = time.Now(), s.in.PushBack(s)
+		q.mu.Unlock()
+		return
+	}
+	q.free--
+	q.mu.Unlock()
+	s.start()
+}
+
+// remove takes s out of the queue. It reports false if s has started.
+func (q *handshakeQueue) remove(s *queuedStep) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return s.unlink()
+}
+
+func (s *queuedStep) unlink() bool {
+	if s.in == nil {
+		return false
+	}
+	s.in.Remove(s.element)
+	s.in, s.element = nil, nil
+	return true
+}
+
+// done ends a step, and starts the next.
+func (q *handshakeQueue) done() {
+	if s := q.next(); s != nil {
+		s.start()
+	}
+}
+
+func (q *handshakeQueue) next() *queuedStep {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	next := q.begun.Front()
+	if next == nil {
+		if next = q.fresh.Front(); next == nil {
+			q.free++
+			return nil
+		}
+		if q.turn++; q.turn%oldestEvery != 0 && time.Since(next.Value.(*queuedStep).since) >= standingQueue {
+			next = q.fresh.Back()
+		}
+	}
+	s := next.Value.(*queuedStep)
+	s.unlink()
+	return s
+}
