@@ -14,9 +14,9 @@ import (
 )
 
 // ownDisks gives every node a file system of its own, and starts them.
-func ownDisks(t *testing.T) *suite {
+func ownDisks(t *testing.T, more ...string) *suite {
 	t.Helper()
-	s := prepare(t, "no hash")
+	s := prepare(t, append([]string{"no hash"}, more...)...)
 	for _, n := range s.Nodes {
 		must(t, n.Disk())
 	}
@@ -73,6 +73,11 @@ func TestDiskStalls(t *testing.T) {
 // newcomers are clients that come for the first time.
 const newcomers = 12
 
+// longLease is for tests of clients that only the holder knows. They reach the next holder with the
+// release message, and a holder whose lease lapses sends none. Beside other labs, a process can wait
+// for a processor for longer than the default lease.
+const longLease = "timing wan"
+
 // place has newcomers served, and returns who was sent where through that node.
 func (s *suite) place(t *testing.T, through *lab.Node) map[int]string {
 	t.Helper()
@@ -100,7 +105,7 @@ func (s *suite) keepTheirServers(t *testing.T, placed map[int]string) {
 // TestStopWhileTheDiskIsReadOnly: the holder is ended before it has found out about its disk. It
 // can not transfer the leadership, and lets the address go; its last clients keep their servers.
 func TestStopWhileTheDiskIsReadOnly(t *testing.T) {
-	s := ownDisks(t)
+	s := ownDisks(t, longLease)
 	old := s.holder(t)
 	must(t, old.ReadOnly())
 	placed := s.place(t, old)
@@ -116,7 +121,7 @@ func TestStopWhileTheDiskIsReadOnly(t *testing.T) {
 // takes no write any more. Clients that come now for the first time keep their servers on
 // the next holder, though nothing of them can be committed.
 func TestDiskReadOnly(t *testing.T) {
-	s := ownDisks(t)
+	s := ownDisks(t, longLease)
 	old := s.holder(t)
 	began := time.Now()
 	must(t, old.ReadOnly())
