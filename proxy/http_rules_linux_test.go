@@ -119,6 +119,13 @@ var ruleScenarios = []httpScenario{
 		s.want(s.do("GET", "/head/app", nil), "200 /head/app [127.0.0.1]")
 		s.want(s.do("POST", "/app", strings.NewReader("order")), "200 app")
 		s.want(s.do("GET", "/app/../head", nil)[:3], "400")
+		s.want(s.do("GET", "/app/../app/x", nil)[:3], "400")
+		s.want(s.do("GET", "/x%2fy/../head", nil)[:3], "400")
+		for target, want := range map[string]Cause{"/x#/../head": BadRequest, "/app/#/../../app": BadRequest, "/app/x#y?/../..": causeUnset} {
+			if got := s.front.dispatch(requester{}, []byte("GET "+target+" HTTP/1.1\r\nHost: a\r\n\r\n")).cause; got != want {
+				s.t.Errorf("%s: cause %v, want %v", target, got, want)
+			}
+		}
 	}},
 	{name: "respond needs no server", run: func(s *httpRig) {
 		s.own()

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"pen/proxy/internal/acme"
@@ -122,7 +123,7 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 	}
 	to, strip, ambiguous := f.serviceFor(from.addr, target.Host, target.Path)
 	switch {
-	case ambiguous:
+	case ambiguous, f.fragmentMisleads(from.addr, &target, to, strip):
 		return uncertainTarget
 	case to == nil:
 		return destination{cause: NoRoute, response: noRoute}
@@ -141,6 +142,17 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 		return to.fixedAnswer(f, settings, &target, strip)
 	}
 	return destination{service: to, strip: strip}
+}
+
+// fragmentMisleads reports whether a request that goes to service to would not if its fragment were
+// read as part of its path. Clients send no fragment, so many servers do not look for one.
+func (f *frontend) fragmentMisleads(client netip.Addr, target *http1.Target, to *frontend, strip int) bool {
+	fragment, _, _ := bytes.Cut(target.Query, []byte("?"))
+	if len(fragment) == 0 {
+		return false
+	}
+	other, otherStrip, ambiguous := f.serviceFor(client, target.Host, slices.Concat(target.Path, fragment))
+	return ambiguous || other != to || otherStrip != strip
 }
 
 var uncertainTarget = destination{cause: BadRequest, response: http1.FaultTarget.ErrorResponse()}

@@ -1,12 +1,10 @@
 // Package route finds the service for the name and the path that a client asks for. A look-up does
-// not grow with the number of names, and allocates only for a path with "%", "//" or "/." in it.
+// not grow with the number of names, and allocates only for a path that has several readings.
 package route
 
 import (
 	"bytes"
 	"cmp"
-	"encoding/hex"
-	"path"
 	"slices"
 	"strings"
 
@@ -17,6 +15,7 @@ import (
 type Table struct {
 	exact    map[string]prefixes
 	wildcard map[string]prefixes // by what follows the *: ".example.com", or nothing
+	hasPaths bool
 }
 
 // prefixes are the routes of one name, the longest path first.
@@ -40,6 +39,7 @@ func New(routes state.Routes) *Table {
 	slices.SortFunc(patterns, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	for _, pattern := range patterns {
 		name, below := state.SplitPattern(pattern)
+		t.hasPaths = t.hasPaths || below != ""
 		names := t.exact
 		if rest, ok := strings.CutPrefix(name, "*"); ok {
 			name, names = rest, t.wildcard
@@ -56,17 +56,25 @@ func New(routes state.Routes) *Table {
 // Find returns the match for a host name and a path without its query.
 // The name itself counts first, then the longest wildcard, then "*"; of each the longest path.
 //
-// Servers differ in how they treat percent-encoding, dot segments and double slashes. The path is
-// ambiguous if that would change the match.
+// The path is ambiguous if one of its readings has another match, or leaves the prefix that the match
+// strips.
 func (t *Table) Find(host, urlPath []byte) (m Match, ambiguous bool) {
 	var room [state.MaxHostName]byte
-	host = canonicalHost(room[:0], host)
-	m = t.find(host, urlPath)
-	if bytes.IndexByte(urlPath, '%') < 0 && !bytes.Contains(urlPath, []byte("//")) && !bytes.Contains(urlPath, []byte("/.")) {
+	name := canonicalHost(room[:0], host)
+	m = t.find(name, urlPath)
+	if !t.hasPaths || hasOneReading(urlPath) {
 		return m, false
 	}
-	decoded := unescape(urlPath)
-	return m, m != t.find(host, decoded) || m != t.find(host, []byte(path.Clean(string(decoded))))
+	return m, !allReadings(string(urlPath), func(reading string) bool {
+		if t.find(name, []byte(reading)) != m {
+			return false
+		}
+		if m.Strip == 0 {
+			return true
+		}
+		_, climbs := resolveDots(reading[m.Strip:])
+		return !climbs
+	})
 }
 
 func (t *Table) find(host, urlPath []byte) Match {
@@ -105,21 +113,6 @@ func canonicalHost(out, host []byte) []byte {
 			c += 'a' - 'A'
 		}
 		out = append(out, c)
-	}
-	return out
-}
-
-// unescape decodes percent-encoding. Unlike package url it keeps an invalid escape and continues.
-func unescape(b []byte) []byte {
-	out := make([]byte, 0, len(b))
-	for len(b) > 0 {
-		if b[0] == '%' && len(b) >= 3 {
-			if longer, err := hex.AppendDecode(out, b[1:3]); err == nil {
-				out, b = longer, b[3:]
-				continue
-			}
-		}
-		out, b = append(out, b[0]), b[1:]
 	}
 	return out
 }

@@ -1,6 +1,8 @@
 package route
 
 import (
+	"net/url"
+	"path"
 	"strings"
 	"testing"
 
@@ -31,11 +33,55 @@ func TestPrecedence(t *testing.T) {
 }
 
 func TestPathsWithTwoReadings(t *testing.T) {
-	for path := range strings.FieldsSeq("//api /./api /x/../api /api/../x /%61pi /api%2Fx /api/%2e%2E/x /%zz/../%61pi /%61pi/../x") {
+	for path := range strings.FieldsSeq("//api /./api /x/../api /api/../x /%61pi /api%2Fx /api/%2e%2E/x /%zz/../%61pi /%61pi/../x " +
+		`/x%2fy/../api /x%2fy/%2e%2e/api /x\..\api /x%5c..%5capi /x\y/../api /api\x /x//../../api /api/x//../.. /x%2fy/../z/..%2fapi ` +
+		`/%2561pi //host/api /\host/api /api/%2e%2e/%61pi`) {
 		if got, ambiguous := table.Find([]byte("a.test"), []byte(path)); !ambiguous {
 			t.Errorf("%s takes %v, want it to be ambiguous", path, got)
 		}
 	}
+}
+
+func TestStripNeverClimbs(t *testing.T) {
+	table := New(state.Routes{"*/a": {To: "app", Strip: true}})
+	for path, want := range map[string]bool{
+		"/a/../a/x": true, "/a/%2e%2e/a": true, `/a/..\a`: true, "/a/x/..%2f../a": true, "/a//../a": true, "/a/x%2fy/../../a": true,
+		"/a/x/../y": false, "/a/..x/.y": false, "/a/x%2fy//z": false, "/b/../c": false,
+	} {
+		if _, ambiguous := table.Find(nil, []byte(path)); ambiguous != want {
+			t.Errorf("%s: ambiguous is %v, want %v", path, ambiguous, want)
+		}
+	}
+}
+
+func TestReadingsAreBounded(t *testing.T) {
+	for path, want := range map[string]bool{
+		"/api/fetch/https%3A%2F%2Fb%2Etest%2Fa%2520b%5Cc": false, "/api//" + strings.Repeat("a%20", 16000): false,
+		"/api/%" + strings.Repeat("25", 100): true, "/api/%2525252525" + strings.Repeat("a", 60000): true,
+	} {
+		if _, ambiguous := table.Find([]byte("a.test"), []byte(path)); ambiguous != want {
+			t.Errorf("%.60s: ambiguous is %v, want %v", path, ambiguous, want)
+		}
+	}
+}
+
+// A path that is let through has the same route for the standard library.
+func FuzzReadings(f *testing.F) {
+	f.Add("api/x/../%2e/a%2fb")
+	f.Add("x%2fy/../api")
+	f.Fuzz(func(t *testing.T, text string) {
+		host := []byte("a.test")
+		want, ambiguous := table.Find(host, []byte("/"+text))
+		u, err := url.ParseRequestURI("/" + text)
+		if ambiguous || err != nil || strings.Contains(text, "?") {
+			return
+		}
+		for _, reading := range []string{u.Path, path.Clean(u.Path), path.Clean("/" + text), path.Clean(strings.ReplaceAll(u.Path, `\`, "/"))} {
+			if got := table.find(host, []byte(reading)); got != want {
+				t.Errorf("%q takes %v, but as %q it takes %v", "/"+text, want, reading, got)
+			}
+		}
+	})
 }
 
 func TestFindAllocatesNothing(t *testing.T) {

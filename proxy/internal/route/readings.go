@@ -1,0 +1,118 @@
+package route
+
+import (
+	"encoding/hex"
+	"slices"
+	"strings"
+)
+
+// Servers differ in what they do to a path before they use it, and in which order. A framework may
+// then do some of it again. So a reading of a path is the result of any sequence of these steps. None
+// makes a path longer.
+var steps = [...]func(string) string{
+	unescape,
+	func(p string) string { return strings.ReplaceAll(strings.ReplaceAll(p, "%2e", "."), "%2E", ".") }, // as browsers and Node do
+	func(p string) string { return strings.ReplaceAll(p, `\`, "/") },
+	func(p string) string { p, _ = resolveDots(p); return p },
+	mergeSlashes,
+	dropAuthority,
+}
+
+// Bounds on the work for one path. Paths that nobody has crafted have fewer than ten readings.
+const (
+	maxReadings     = 64
+	maxReadingBytes = 32 << 10 // of all readings together, beyond four times the path
+)
+
+// allReadings reports whether every reading of a path is acceptable. It is false if there are too
+// many to try.
+func allReadings(path string, acceptable func(string) bool) bool {
+	found, room := append(make([]string, 0, 8), path), maxReadingBytes+3*len(path)
+	for i := 0; i < len(found); i++ {
+		if !acceptable(found[i]) {
+			return false
+		}
+		for _, step := range steps {
+			if next := step(found[i]); !slices.Contains(found, next) {
+				found, room = append(found, next), room-len(next)
+			}
+		}
+		if len(found) > maxReadings || room < 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// hasOneReading reports whether it is plain to see that no step changes the path.
+func hasOneReading(path []byte) bool {
+	var last byte
+	for _, c := range path {
+		if c == '%' || c == '\\' || last == '/' && (c == '/' || c == '.') {
+			return false
+		}
+		last = c
+	}
+	return true
+}
+
+// unescape decodes percent-encoding. Unlike package url it keeps an invalid escape and continues.
+func unescape(p string) string {
+	if !strings.Contains(p, "%") {
+		return p
+	}
+	b := []byte(p)
+	out := b[:0]
+	for len(b) > 0 {
+		var c [1]byte
+		if b[0] == '%' && len(b) >= 3 {
+			if _, err := hex.Decode(c[:], b[1:3]); err == nil {
+				out, b = append(out, c[0]), b[3:]
+				continue
+			}
+		}
+		out, b = append(out, b[0]), b[1:]
+	}
+	return string(out)
+}
+
+// resolveDots removes dot segments as in RFC 3986, 5.2.4, where an empty segment counts. climbs says
+// that one of them led above the root.
+func resolveDots(p string) (resolved string, climbs bool) {
+	if !strings.HasPrefix(p, "/") || !strings.Contains(p, "/.") {
+		return p, false
+	}
+	var kept []string
+	for segment := range strings.SplitSeq(p[1:], "/") {
+		switch {
+		case segment == ".":
+		case segment != "..":
+			kept = append(kept, segment)
+		case len(kept) == 0:
+			climbs = true
+		default:
+			kept = kept[:len(kept)-1]
+		}
+	}
+	if strings.HasSuffix(p, "/.") || strings.HasSuffix(p, "/..") {
+		kept = append(kept, "")
+	}
+	return "/" + strings.Join(kept, "/"), climbs
+}
+
+func mergeSlashes(p string) string {
+	for strings.Contains(p, "//") {
+		p = strings.ReplaceAll(p, "//", "/")
+	}
+	return p
+}
+
+// dropAuthority reads //a/b as the path /b on host a, as a server does that resolves the path
+// against a base URL.
+func dropAuthority(p string) string {
+	if !strings.HasPrefix(p, "//") {
+		return p
+	}
+	_, rest, _ := strings.Cut(strings.TrimLeft(p, "/"), "/")
+	return "/" + rest
+}
