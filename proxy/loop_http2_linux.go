@@ -73,9 +73,18 @@ func (l *loop) serveSessions() {
 	l.dirty, l.dirtyNext = l.dirtyNext[:0], dirty
 	for i, s := range dirty {
 		more := !s.closed && l.serveSession(s)
+		l.hastenTick(s)
 		if s.isDirty, dirty[i] = false, nil; more {
 			l.markDirty(s)
 		}
+	}
+}
+
+// hastenTick brings the protocol's next tick forward if its streams need that.
+func (l *loop) hastenTick(s *loopSession) {
+	if soon := l.tick + ticks(http2.QuickTick); s.protocol.NeedsQuickTick() && !s.closed && soon < s.nextTick {
+		s.nextTick = soon
+		l.wheel.add(&l.conns, s.conn, l.deadline(s.conn))
 	}
 }
 
@@ -239,16 +248,21 @@ func (l *loop) sessionDeadline(c *conn) tick {
 	if s.closesAt != 0 {
 		return s.closesAt
 	}
-	if idle := c.idleDeadline(c.frontend.settings.Load()); idle != 0 {
-		return min(idle, s.nextTick)
+	return earlier(s.idleDeadline(), s.nextTick)
+}
+
+// idleDeadline is 0 while requests are in progress and the client reads: each has its own timeouts.
+func (s *loopSession) idleDeadline() tick {
+	if !s.protocol.Idle() && len(s.protocol.Output()) == 0 {
+		return 0
 	}
-	return s.nextTick
+	return s.conn.idleDeadline(s.entry.settings.Load())
 }
 
 // onSessionTimer is onTimer for an HTTP/2 client.
 func (l *loop) onSessionTimer(c *conn) {
 	s := l.sessions[c.index]
-	idle := c.idleDeadline(c.frontend.settings.Load())
+	idle := s.idleDeadline()
 	switch {
 	case s.closesAt > l.tick:
 	case s.closesAt != 0 && l.isStillReading(s):

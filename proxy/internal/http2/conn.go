@@ -36,6 +36,8 @@ type Conn struct {
 	block    headerBlock
 	budgets  budgets
 
+	admission admission
+
 	// Sending.
 	out           *[]byte // from outputs; nil while there is no output
 	frames        uint64  // how many the streams have sent
@@ -53,8 +55,10 @@ type Conn struct {
 	served  int                // how many of ready were returned
 	blocked []*Stream          // those that wait for a window, or for room in out
 
-	stage stage
-	timer timer
+	stage  stage
+	timer  timer
+	origin time.Time
+	now    time.Duration // since origin, as of the latest Receive or Tick
 }
 
 // stage says how far the shutdown of a connection has come.
@@ -79,7 +83,7 @@ func NewServer(timeouts Timeouts, now time.Time, onFault func(Fault)) *Conn {
 func newConn(now time.Time) *Conn {
 	c := &Conn{
 		streams: map[uint32]*Stream{}, window: defaultWindow, initialWindow: defaultWindow, spare: spareWindow,
-		finalID: maxStreamID, budgets: fullBudgets(now), timer: timer{since: now},
+		finalID: maxStreamID, budgets: fullBudgets(), origin: now,
 	}
 	c.decoder = hpack.NewDecoder(defaultTableSize, c.onField)
 	c.decoder.SetMaxStringLength(maxHeaderList)
@@ -157,7 +161,7 @@ func (c *Conn) NextReady() (next *Stream) {
 func (c *Conn) Ready() int { return len(c.ready) - c.served }
 
 func (c *Conn) markReady(s *Stream) {
-	if !s.isReady && !s.closed && !c.isClient {
+	if !s.isReady && !s.closed && !s.isDelayed && !c.isClient {
 		s.isReady, c.ready = true, append(c.ready, s)
 	}
 }

@@ -224,7 +224,6 @@ func TestTimeouts(t *testing.T) {
 		}, timeouts.Head, "GOAWAY 1 NO_ERROR", []Fault{FaultTime}},
 		"idle":              {func(p *peer) { p.open(1, true, get).Close() }, timeouts.Idle, "GOAWAY 1 NO_ERROR", nil},
 		"PING is not acked": {func(p *peer) { p.open(1, true, get).Close(); p.conn.Shutdown() }, time.Second, "GOAWAY 1 NO_ERROR", nil},
-		"shut window":       {func(p *peer) { p.respond(p.open(1, true, get), endless+"x") }, timeouts.Stall, "GOAWAY 1 ENHANCE_YOUR_CALM", []Fault{FaultStalled}},
 		"slow server":       {func(p *peer) { p.open(1, true, get) }, 0, "", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -243,27 +242,93 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
-// TestRequestMayEndAfterItsResponse: curl 7.88 reports a failure if a reset follows the response.
-func TestRequestMayEndAfterItsResponse(t *testing.T) {
-	tick := func(p *peer) { p.conn.Tick(time.Time{}) }
+// wait lets time pass, and calls Tick as often as it may ask for.
+func (p *peer) wait(d time.Duration) {
+	p.flush()
+	for end := p.now.Add(d); p.now.Before(end); p.now = p.now.Add(QuickTick) {
+		p.conn.Tick(p.now)
+	}
+}
+
+func TestStalledStreamIsResetAlone(t *testing.T) {
 	for name, c := range map[string]struct {
-		then func(*peer)
-		want string
+		window uint32
+		busy   bool // another stream sends all the time
+	}{"its own window": {10, false}, "beside a busy stream": {10, true}, "the connection's window": {maxWindow, false}} {
+		t.Run(name, func(t *testing.T) {
+			p := dial(t, window(c.window))
+			a, b, quiet, busy := p.open(1, true, get), p.open(3, true, get), p.open(5, true, get), p.open(7, true, get)
+			p.respond(busy, endless)
+			for _, s := range []*Stream{a, b} {
+				for p.respond(s, endless); p.respond(s, large) > 0; {
+					p.frames()
+				}
+			}
+			for range timeouts.Stall / time.Second {
+				if c.busy {
+					p.must(p.WriteWindowUpdate(7, 1))
+					equal(t, p.respond(busy, "x"), 1)
+				}
+				p.frames()
+				p.wait(time.Second)
+			}
+			equal(t, a.Failed() || b.Failed(), false)
+			p.wait(time.Second)
+			got := p.frames()
+			slices.Sort(got)
+			equal(t, fmt.Sprint(got, p.faults), "[RST 1 CANCEL RST 3 CANCEL] [http2_stalled http2_stalled]")
+			p.wait(2 * timeouts.Stall)
+			p.respond(quiet, noContent)
+			p.expect("HEADERS 5 :status=204; END 5")
+		})
+	}
+}
+
+func TestSlowReaderIsNotStalled(t *testing.T) {
+	p := dial(t, window(1))
+	s := p.open(1, true, get)
+	p.respond(s, endless)
+	for range 10 {
+		equal(t, p.respond(s, "xx"), 1)
+		p.frames()
+		p.wait(timeouts.Stall - time.Second)
+		p.must(p.WriteWindowUpdate(1, 1))
+		p.flush()
+	}
+}
+
+// TestRequestMayEndAfterItsResponse: curl 7.88 loses the response if a reset follows it closely, and
+// hangs if no frame follows the end of its request.
+func TestRequestMayEndAfterItsResponse(t *testing.T) {
+	full := strings.Repeat("x", defaultWindow)
+	for name, c := range map[string]struct {
+		then      func(*peer)
+		want      string
+		confirmed int
 	}{
-		"the rest":      {func(p *peer) { p.data(1, true, "rest") }, ""},
-		"a trailer":     {func(p *peer) { p.headers(1, true, "sum=1") }, ""},
-		"nothing":       {func(p *peer) { tick(p); tick(p) }, "RST 1 NO_ERROR"},
-		"a full window": {func(p *peer) { p.data(1, false, strings.Repeat("x", defaultWindow)) }, "RST 1 NO_ERROR"},
+		"the rest":  {func(p *peer) { p.data(1, true, "rest") }, "", 4},
+		"a trailer": {func(p *peer) { p.headers(1, true, "sum=1") }, "", 0},
+		"nothing":   {func(p *peer) { p.wait(lingerTime); p.expect(""); p.wait(QuickTick) }, "RST 1 NO_ERROR", 0},
+		"a full window": {func(p *peer) {
+			p.data(1, false, full)
+			p.expect("")
+			equal(p.t, p.granted[1] >= defaultWindow/2, true)
+			p.wait(2 * lingerTime)
+		}, "RST 1 NO_ERROR", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := dial(t)
-			s := p.open(1, false, post)
+			s := p.open(1, false, post+"|content-length=20000000")
 			p.respond(s, "HTTP/1.1 204 \r\n\r\n")
 			s.Close()
 			p.expect("HEADERS 1 :status=204; END 1")
+			equal(t, p.conn.NeedsQuickTick(), true)
+			p.granted[0] = 0
 			c.then(p)
 			p.expect(c.want)
-			equal(t, p.conn.Idle(), true)
+			equal(t, p.granted[0], c.confirmed)
+			p.wait(QuickTick)
+			equal(t, p.conn.Idle() && !p.conn.NeedsQuickTick(), true)
 		})
 	}
 }

@@ -218,7 +218,9 @@ func (c *Conn) accept(b *headerBlock) {
 	default:
 		c.timer.progress = true
 		c.budgets.reward()
-		c.newStream(b.stream).receiveRequest(b)
+		s := c.newStream(b.stream)
+		c.admit(s, b)
+		s.receiveRequest(b)
 		return
 	}
 	c.spend(&c.budgets.resets)

@@ -1,7 +1,6 @@
 package http2
 
 import (
-	"slices"
 	"time"
 
 	"pen/proxy/internal/http1"
@@ -34,18 +33,19 @@ const (
 // Fault is why a request or a connection is refused.
 type Fault uint8
 
-// The faults. The first three refuse one request, and the others end the connection.
+// The faults. The first five concern one request, and the others end the connection.
 const (
 	FaultMalformed    Fault = iota // fields or lengths that RFC 9113, 8.1.1 forbids
 	FaultStreams                   // more than MaxStreams
 	FaultTunnel                    // CONNECT
+	FaultStalled                   // a response waits for a window that is not opened
+	FaultDelayed                   // the client has given up on a request that earlier cancellations held back
 	FaultProtocol                  // an invalid frame
-	FaultResets                    // too many streams were reset before their response
+	FaultResets                    // too many streams were refused, or cancelled at once
 	FaultContinuation              // a header block in too many frames
 	FaultHeaderSize                // a header block that decodes to too much
 	FaultControlRate               // too many SETTINGS and PING frames
 	FaultEmptyFrames               // too many frames that move no data
-	FaultStalled                   // a response waits for a window that is not opened
 	FaultTime                      // the preface or a head took too long
 	Faults                         // how many there are
 )
@@ -56,7 +56,7 @@ func (f Fault) String() string {
 		FaultMalformed: "http2_malformed", FaultStreams: "http2_streams", FaultTunnel: "http2_connect",
 		FaultProtocol: "http2_protocol", FaultResets: "http2_resets", FaultContinuation: "http2_continuation",
 		FaultHeaderSize: "http2_header_size", FaultControlRate: "http2_control_rate", FaultEmptyFrames: "http2_empty_frames",
-		FaultStalled: "http2_stalled", FaultTime: "http2_timeout",
+		FaultStalled: "http2_stalled", FaultDelayed: "http2_delayed", FaultTime: "http2_timeout",
 	}[f]
 }
 
@@ -70,8 +70,10 @@ type budget struct {
 func (b *budget) refill(n int32) { b.left = min(b.left+n, b.burst) }
 
 type budgets struct {
-	resets, control, empty budget
-	refilled               time.Time
+	resets         budget // streams that the client has made this end reset
+	cancels, hasty budget // see cancel.go
+	control, empty budget
+	refilled       time.Duration
 
 	// These are earned, and are used up before empty. They can be far above its burst, because a
 	// whole window may be on its way.
@@ -88,24 +90,32 @@ const (
 // its application, down to 256 bytes, for both the stream and the connection.
 func (b *budgets) expectUpdates(n int) { b.updates = min(b.updates+2*(1+n/256), maxUpdates) }
 
-func fullBudgets(now time.Time) budgets {
+func fullBudgets() budgets {
 	return budgets{
-		resets:   budget{4 * MaxStreams, 4 * MaxStreams, 100, FaultResets}, // a browser cancels all streams when it leaves a page
-		control:  budget{100, 100, 10, FaultControlRate},
-		empty:    budget{1000, 1000, 100, FaultEmptyFrames},
-		refilled: now,
+		resets:  budget{4 * MaxStreams, 4 * MaxStreams, 100, FaultResets},
+		cancels: budget{left: 4 * MaxStreams, burst: 4 * MaxStreams, perSecond: 100}, // a browser cancels all streams when it leaves a page
+		hasty:   budget{4096, 4096, 1000, FaultResets},                               // a client that pen kept waiting looks hasty too
+		control: budget{100, 100, 10, FaultControlRate},
+		empty:   budget{1000, 1000, 100, FaultEmptyFrames},
 	}
 }
 
-func (b *budgets) advance(now time.Time) {
-	seconds := now.Sub(b.refilled) / time.Second
-	if seconds <= 0 {
+// refillEvery is short enough for delayed streams to start at an even rate.
+const refillEvery = 100 * time.Millisecond
+
+// advance sets the time, and refills the budgets.
+func (c *Conn) advance(now time.Time) {
+	c.now = now.Sub(c.origin)
+	b := &c.budgets
+	steps := (c.now - b.refilled) / refillEvery
+	if steps <= 0 {
 		return
 	}
-	b.refilled = b.refilled.Add(seconds * time.Second)
-	for _, one := range [...]*budget{&b.resets, &b.control, &b.empty} {
-		one.refill(int32(min(seconds, 60)) * one.perSecond)
+	b.refilled += steps * refillEvery
+	for _, one := range [...]*budget{&b.resets, &b.cancels, &b.hasty, &b.control, &b.empty} {
+		one.refill(int32(min(steps, 600)) * one.perSecond / int32(time.Second/refillEvery))
 	}
+	c.admitDelayed()
 }
 
 // reward notes a frame that has moved a message forward.
@@ -115,11 +125,13 @@ func (b *budgets) reward() {
 }
 
 // spend takes a token, and ends the connection if there is none. A server is trusted.
-func (c *Conn) spend(b *budget) {
+func (c *Conn) spend(b *budget) { c.spendMany(b, 1) }
+
+func (c *Conn) spendMany(b *budget, n int32) {
 	if c.isClient {
 		return
 	}
-	if b.left--; b.left < 0 {
+	if b.left -= n; b.left < 0 {
 		c.fail(b.fault, codeCalm)
 	}
 }
@@ -128,7 +140,7 @@ func (c *Conn) spend(b *budget) {
 type Timeouts struct {
 	Head  time.Duration // for the first request, and for the rest of a header block
 	Idle  time.Duration // between requests
-	Stall time.Duration // for a window, while nothing else is sent
+	Stall time.Duration // for a window; only the streams that wait for it are reset
 }
 
 // wait is what a connection waits for.
@@ -137,7 +149,7 @@ type wait uint8
 const (
 	waitsForHead wait = iota
 	waitsForRequest
-	waitsForWindow
+	waitsForWindow // that of the connection
 	waitsForServers
 )
 
@@ -145,35 +157,77 @@ const (
 type timer struct {
 	Timeouts
 	wait     wait
-	since    time.Time // the first Tick that has seen this wait and no later progress
+	since    time.Duration // the first Tick that has seen this wait and no later progress
 	progress bool
+	lingers  bool // a stream may be lingering
 }
+
+// lingerTime is how long a client may take to end a request whose response is complete.
+const lingerTime = time.Second
 
 // Tick enforces the Timeouts, and returns when to call it again. A timeout may strike that much
 // later than it is due, never earlier.
 func (c *Conn) Tick(now time.Time) (next time.Duration) {
-	for _, s := range c.streams {
-		if s.overdue {
-			s.Reset(codeNone)
-		}
-		s.overdue = s.closed
-	}
+	c.advance(now)
 	t := &c.timer
-	if w := c.waitsFor(); w != t.wait || t.progress {
-		t.wait, t.since, t.progress = w, now, false
+	t.lingers = false
+	for _, s := range c.streams {
+		s.tick()
 	}
-	switch waited := now.Sub(t.since); {
+	if w := c.waitsFor(); w != t.wait || t.progress {
+		t.wait, t.since, t.progress = w, c.now, false
+	}
+	switch waited := c.now - t.since; {
 	case t.wait == waitsForHead && waited >= t.Head:
 		c.fail(FaultTime, codeNone)
 	case t.wait == waitsForWindow && waited >= t.Stall:
-		c.fail(FaultStalled, codeCalm)
+		for len(c.blocked) > 0 {
+			c.blocked[0].resetStalled()
+		}
 	case t.wait == waitsForRequest && waited >= t.Idle, c.stage == warned && t.wait == waitsForRequest && waited > 0:
 		c.StopAccepting()
 	}
-	if t.wait == waitsForRequest && c.stage == running {
+	switch {
+	case c.NeedsQuickTick():
+		return QuickTick
+	case t.wait == waitsForRequest && c.stage == running:
 		return min(t.Head, t.Idle)
 	}
 	return min(t.Head, t.Stall) / 10
+}
+
+// QuickTick is the shortest time that Tick returns.
+const QuickTick = refillEvery
+
+// NeedsQuickTick reports whether Tick is to be called within QuickTick, whatever it has returned
+// before. Receive and Stream.Close can make that so.
+func (c *Conn) NeedsQuickTick() bool { return c.timer.lingers || len(c.admission.delayed) > 0 }
+
+// tick ends a stream that has waited too long for the end of its request, or for its own window.
+// While the output is full, the client may not have had the data that it is to confirm.
+func (s *Stream) tick() {
+	c := s.conn
+	waits := s.closed || s.isBlocked && s.out.window <= 0 && s.out.decoder.InBody() && c.outputRoom() > 0
+	if !s.waits {
+		s.since = c.now
+	}
+	switch s.waits = waits; {
+	case !waits:
+	case !s.closed && c.now-s.since >= c.timer.Stall:
+		s.resetStalled()
+	case s.closed && c.now-s.since >= lingerTime:
+		s.Reset(codeNone)
+	case s.closed:
+		c.timer.lingers = true
+	}
+}
+
+// resetStalled gives the other streams their time anew: the client may now drop what it holds of this
+// one, and open the connection's window.
+func (s *Stream) resetStalled() {
+	s.conn.report(FaultStalled)
+	s.Reset(codeCancel)
+	s.conn.timer.progress = true
 }
 
 func (c *Conn) waitsFor() wait {
@@ -182,7 +236,7 @@ func (c *Conn) waitsFor() wait {
 		return waitsForHead
 	case c.Idle():
 		return waitsForRequest
-	case c.out == nil && slices.ContainsFunc(c.blocked, func(s *Stream) bool { return s.err == nil && s.sendWindow() <= 0 }):
+	case c.out == nil && c.window <= 0 && len(c.blocked) > 0:
 		return waitsForWindow
 	}
 	return waitsForServers

@@ -1,6 +1,7 @@
 package http2
 
 import (
+	"fmt"
 	"runtime"
 	"slices"
 	"strings"
@@ -40,9 +41,77 @@ func (p *peer) closeFailed() {
 	}
 }
 
+// offer sends a request, which the caller sees unless it is delayed.
+func (p *peer) offer(id uint32, end bool, fields string) {
+	p.headers(id, end, fields)
+	p.closeFailed()
+}
+
+// Fifty callers with a deadline of 100 ms call a slow method, for a minute.
+func TestCancelledCallsOnlySlowDownTheirLike(t *testing.T) {
+	p := dial(t)
+	watch, id, forwarded := p.open(1, false, grpc+"|x=watch"), uint32(3), 0
+	serve := func() {
+		p.flush()
+		for s := p.conn.NextReady(); s != nil; s = p.conn.NextReady() {
+			if s.Failed() {
+				s.Close()
+			} else {
+				forwarded++
+			}
+		}
+	}
+	for range 600 {
+		first := id
+		for ; id < first+100; id += 2 {
+			p.headers(id, true, get+"slow")
+		}
+		serve()
+		fast := p.open(id, true, get+"fast") // at once
+		p.respond(fast, noContent)
+		fast.Close()
+		p.wait(100 * time.Millisecond)
+		for ; first < id; first += 2 {
+			p.cancel(first)
+		}
+		serve()
+		p.frames()
+		id += 2
+	}
+	if most := 512 + 60*100 + 600; forwarded > most || forwarded < 60*100 {
+		t.Errorf("%d calls were forwarded, want from 6000 to %d", forwarded, most)
+	}
+	equal(t, fmt.Sprint(slices.Compact(slices.Clone(p.faults)), len(p.faults)), fmt.Sprint("[http2_delayed] ", 600*50-forwarded))
+	p.respond(watch, noContent)
+	p.expect("HEADERS 1 :status=204; END 1")
+}
+
+// The client varies its path, and has used all tokens. Its further requests start by time alone.
+func TestDelayedRequestsStartInOrder(t *testing.T) {
+	p, id := dial(t), uint32(1)
+	for ; id < 2*512; id += 2 {
+		p.open(id, true, fmt.Sprint(get, id))
+		p.cancel(id)
+		p.closeFailed()
+	}
+	for i := range uint32(30) {
+		p.headers(id+2*i, true, get)
+	}
+	p.wait(QuickTick)
+	for range 3 {
+		equal(t, p.conn.NextReady() == nil && p.conn.NeedsQuickTick(), true)
+		p.wait(QuickTick)
+		for range 10 {
+			equal(t, p.conn.NextReady().id, id)
+			id += 2
+		}
+	}
+	equal(t, p.conn.NeedsQuickTick() || p.faults != nil, false)
+}
+
 // Each flood has stream 1, with a response that waits for its window, and never reads.
 func TestFloodsEndTheConnection(t *testing.T) {
-	const resets, control, empty, maxHeap = 520, 105, 1010, 1 << 20
+	const resets, hasty, control, empty, maxHeap = 520, 4100, 105, 1010, 1 << 20
 	bomb := get + strings.Repeat("|x="+strings.Repeat("a", 4000), 100)
 	fragment := func(p *peer, id uint32, b string) {
 		if id == 3 {
@@ -56,16 +125,21 @@ func TestFloodsEndTheConnection(t *testing.T) {
 		rounds int
 		round  func(p *peer, id uint32)
 	}{
-		"rapid reset":     {FaultResets, resets, func(p *peer, id uint32) { p.headers(id, true, get); p.cancel(id) }},
-		"reset once seen": {FaultResets, resets, func(p *peer, id uint32) { p.open(id, true, get); p.cancel(id) }},
+		"rapid reset": {FaultResets, hasty, func(p *peer, id uint32) { p.headers(id, true, get); p.cancel(id) }},
+		"large heads": {FaultResets, hasty / 10, func(p *peer, id uint32) {
+			p.offer(id, true, get+strings.Repeat("|x="+strings.Repeat("a", 4000), 15))
+			p.now = p.now.Add(hastyTime / 10)
+			p.cancel(id)
+		}},
+		"reset once seen": {FaultResets, hasty, func(p *peer, id uint32) { p.offer(id, true, get); p.cancel(id) }},
 		"reset by overflow": {FaultResets, resets, func(p *peer, id uint32) {
-			p.open(id, true, get)
+			p.offer(id, true, get)
 			p.must(p.WriteWindowUpdate(id, maxWindow))
 			p.must(p.WriteWindowUpdate(id, 1))
 		}},
-		"reset by late DATA": {FaultResets, resets, func(p *peer, id uint32) { p.open(id, true, get); p.data(id, false, "x") }},
-		"reset by a length":  {FaultResets, resets, func(p *peer, id uint32) { p.open(id, false, post+"|content-length=0"); p.data(id, false, "x") }},
-		"reset by a trailer": {FaultResets, resets, func(p *peer, id uint32) { p.open(id, false, post); p.headers(id, false, "x=y") }},
+		"reset by late DATA": {FaultResets, resets, func(p *peer, id uint32) { p.offer(id, true, get); p.data(id, false, "x") }},
+		"reset by a length":  {FaultResets, resets, func(p *peer, id uint32) { p.offer(id, false, post+"|content-length=0"); p.data(id, false, "x") }},
+		"reset by a trailer": {FaultResets, resets, func(p *peer, id uint32) { p.offer(id, false, post); p.headers(id, false, "x=y") }},
 		"malformed":          {FaultResets, resets, func(p *peer, id uint32) { p.headers(id, true, "x=y") }},
 		"too many streams":   {FaultResets, resets + MaxStreams, func(p *peer, id uint32) { p.headers(id, true, get) }},
 		"empty CONTINUATION": {FaultContinuation, maxContinuations, func(p *peer, id uint32) { fragment(p, id, "") }},

@@ -127,7 +127,7 @@ func (s *Stream) sendTrailer(fields []byte) {
 // sent is called after each frame of the message.
 func (s *Stream) sent(end, useful bool) {
 	s.conn.frames++
-	s.out.lastFrame = s.conn.frames
+	s.out.lastFrame, s.waits = s.conn.frames, false
 	if s.conn.timer.progress = true; useful {
 		s.conn.budgets.reward()
 	}

@@ -9,7 +9,7 @@ import (
 
 // Receive consumes bytes from the peer, in pieces of any size.
 func (c *Conn) Receive(in []byte, now time.Time) {
-	c.budgets.advance(now)
+	c.advance(now)
 	if n := min(len(c.preface), len(in)); n > 0 {
 		if string(in[:n]) != c.preface[:n] {
 			c.fail(FaultProtocol, codeProtocol)
@@ -128,11 +128,13 @@ func (c *Conn) onData(f frame) Code {
 		return codeProtocol
 	}
 	if c.received += len(f.payload); c.received >= connWindow/2 {
-		c.sendNumbers(frameWindowUpdate, 0, uint32(c.received))
-		c.received = 0
+		c.confirmData()
 	}
 	end := f.flags&flagEndStream != 0
 	s := c.streams[f.stream]
+	if end && s != nil && s.out.ended && !c.isClient {
+		c.confirmData() // curl 7.88 notices that it has closed a stream only when another frame arrives
+	}
 	switch {
 	case s == nil && c.isIgnored(f.stream):
 		if len(data) > 0 && len(f.payload) <= c.budgets.lateData {
@@ -161,6 +163,14 @@ func (c *Conn) onData(f frame) Code {
 	return codeNone
 }
 
+// confirmData gives the peer back what it has used of the connection's window.
+func (c *Conn) confirmData() {
+	if c.received > 0 {
+		c.sendNumbers(frameWindowUpdate, 0, uint32(c.received))
+		c.received = 0
+	}
+}
+
 // isIgnored reports whether the peer may have sent frames on a closed stream before it could know
 // that this end has closed it.
 func (c *Conn) isIgnored(id uint32) bool { return c.isClient || slices.Contains(c.resets, id) }
@@ -182,8 +192,10 @@ func (c *Conn) onReset(f frame) {
 		c.spend(&c.budgets.empty)
 		return
 	}
-	if s.cutOff(Code(binary.BigEndian.Uint32(f.payload))); !s.out.begun {
-		c.spend(&c.budgets.resets)
+	if code := Code(binary.BigEndian.Uint32(f.payload)); c.isClient {
+		s.cutOff(code)
+	} else {
+		s.cancel(code)
 	}
 }
 

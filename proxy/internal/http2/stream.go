@@ -3,6 +3,7 @@ package http2
 import (
 	"errors"
 	"slices"
+	"time"
 )
 
 // Stream is one request and its response. At the server's end, Read returns the request as HTTP/1.1
@@ -21,9 +22,19 @@ type Stream struct {
 	code      Code  // of that reset
 	seen      bool  // the caller knows the stream
 	closed    bool  // by the caller
-	overdue   bool  // a Tick has seen it linger
+	isDelayed bool  // it is in conn.admission.delayed
 	isReady   bool  // it is in conn.ready
 	isBlocked bool  // it is in conn.blocked
+
+	// See cancel.go.
+	hasToken   bool
+	wasDelayed bool
+	path       uint32 // its hash
+	cost       int32  // of its cancellation
+	arrived    time.Duration
+
+	waits bool          // a Tick has seen it wait for the client, and it has sent nothing since
+	since time.Duration // the first such Tick
 }
 
 var (
@@ -73,14 +84,21 @@ func (s *Stream) Close() {
 	if s.closed {
 		return
 	}
-	s.closed = true
-	switch in := &s.in; {
+	s.closed, s.waits = true, false
+	switch {
 	case s.conn.isClient:
 		s.Reset(codeCancel)
 	case !s.out.ended:
 		s.Reset(codeInternal)
-	case s.isGRPC || in.window == 0 || in.left > int64(in.window):
+	case s.isGRPC:
 		s.Reset(codeNone) // the client may stop sending (RFC 9113, 8.1)
+	case s.conn.streams[s.id] == s:
+		s.conn.timer.lingers = true
+		s.linger(0, false)
+	}
+	if s.hasToken {
+		s.conn.budgets.cancels.refill(1)
+		s.conn.admitDelayed()
 	}
 	s.conn.held--
 	s.conn.spare += s.in.size - defaultWindow
@@ -88,19 +106,21 @@ func (s *Stream) Close() {
 }
 
 // linger discards a frame of a closed stream, whose response was complete before its request. Some
-// clients take a reset for an error even then, so the request may end within the present window.
+// clients lose the response if a reset follows closely, so they get lingerTime to end the request.
 func (s *Stream) linger(size int, end bool) {
 	if s.in.window -= size; end {
 		s.retire()
-	} else if s.in.window <= 0 {
-		s.Reset(codeNone)
+	} else if s.in.window < defaultWindow/2 { // even an empty frame may wait for a window
+		s.conn.sendNumbers(frameWindowUpdate, s.id, uint32(defaultWindow-s.in.window))
+		s.in.window = defaultWindow
 	}
 }
 
-// reject resets the stream because of an error of the peer. That is charged like a reset by the
-// peer, which could otherwise have us cancel its requests for it.
+// reject resets the stream because of an error of the peer. That is charged, or the peer could have
+// us cancel its requests for it.
 func (s *Stream) reject(code Code) {
 	s.conn.report(FaultMalformed)
+	s.forfeit()
 	s.Reset(code)
 	s.conn.spend(&s.conn.budgets.resets)
 }
@@ -127,6 +147,8 @@ func (s *Stream) cutOff(code Code) {
 func (s *Stream) retireIfEnded() {
 	if s.in.ended && s.out.ended {
 		s.conn.budgets.resets.refill(1)
+		s.conn.budgets.cancels.refill(1)
+		s.conn.budgets.hasty.refill(1)
 		s.retire()
 	}
 }
@@ -135,7 +157,17 @@ func (s *Stream) retire() {
 	c := s.conn
 	delete(c.streams, s.id)
 	if s.isBlocked {
-		s.isBlocked, c.blocked = false, slices.DeleteFunc(c.blocked, func(b *Stream) bool { return b == s })
+		s.isBlocked, c.blocked = false, without(c.blocked, s)
+	}
+	if s.isDelayed {
+		s.isDelayed, c.admission.delayed = false, without(c.admission.delayed, s)
 	}
 	c.markReady(s)
+}
+
+func without(all []*Stream, s *Stream) []*Stream {
+	if i := slices.Index(all, s); i >= 0 {
+		return slices.Delete(all, i, i+1)
+	}
+	return all
 }

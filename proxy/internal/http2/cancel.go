@@ -1,0 +1,99 @@
+package http2
+
+import (
+	"hash/maphash"
+	"slices"
+	"time"
+)
+
+// A request that is cancelled before its response has cost a server's work, and often a connection
+// to it. Correct clients do that all day, when calls to a slow method reach their deadline. So it
+// only slows down the client's new requests: each needs a token before the caller sees it, and gives
+// that back unless it is cancelled.
+
+const (
+	// Requests for a path that was cancelled lately leave this many tokens to the others, so that one
+	// slow method does not delay all.
+	reservedTokens = MaxStreams
+
+	// A request that is cancelled sooner than this has had no time to be answered. MaxStreams bounds
+	// the rate of the others, and a budget must bound these.
+	hastyTime = 10 * time.Millisecond
+	// hastyHead is how many bytes of a cancelled head cost as much as a hasty request.
+	hastyHead = 4 << 10
+)
+
+// admission decides when the caller learns of a new stream.
+type admission struct {
+	delayed   []*Stream // oldest first
+	cancelled [8]uint32 // hashes of the latest paths
+}
+
+var pathSeed = maphash.MakeSeed()
+
+// admit lets a new stream pass, or delays it.
+func (c *Conn) admit(s *Stream, b *headerBlock) {
+	s.arrived, s.cost = c.now, int32(b.size/hastyHead)
+	s.path = uint32(maphash.String(pathSeed, b.pseudo[pseudoPath])) | 1
+	if c.admitDelayed(); !c.takeToken(s) {
+		s.isDelayed, s.wasDelayed, c.admission.delayed = true, true, append(c.admission.delayed, s)
+	}
+}
+
+func (c *Conn) takeToken(s *Stream) bool {
+	b := &c.budgets.cancels
+	if b.left <= 0 || b.left <= reservedTokens && slices.Contains(c.admission.cancelled[:], s.path) {
+		return false
+	}
+	b.left--
+	s.hasToken = true
+	return true
+}
+
+// admitDelayed lets the streams pass for which there are tokens now.
+func (c *Conn) admitDelayed() {
+	if len(c.admission.delayed) == 0 || c.budgets.cancels.left <= 0 {
+		return
+	}
+	c.admission.delayed = slices.DeleteFunc(c.admission.delayed, func(s *Stream) bool {
+		if c.takeToken(s) {
+			s.isDelayed = false
+			c.markReady(s)
+		}
+		return !s.isDelayed
+	})
+}
+
+// forfeit notes that the client has ended a stream. Its token is lost if the caller has worked in
+// vain.
+func (s *Stream) forfeit() {
+	if !s.seen || s.out.begun {
+		return
+	}
+	s.hasToken = false
+	if paths := s.conn.admission.cancelled[:]; !slices.Contains(paths, s.path) {
+		copy(paths[1:], paths)
+		paths[0] = s.path
+	}
+}
+
+// cancel handles the client's reset of an open stream.
+func (s *Stream) cancel(code Code) {
+	c := s.conn
+	if s.wasDelayed && !s.seen {
+		c.report(FaultDelayed)
+	}
+	s.forfeit()
+	s.fail(code)
+	if !s.seen { // one read may bring thousands, which must not count as held
+		s.Close()
+		c.ready = without(c.ready, s)
+	}
+	if s.out.begun {
+		return
+	}
+	if c.now-s.arrived < hastyTime {
+		s.cost++
+	}
+	c.spendMany(&c.budgets.hasty, s.cost)
+}
