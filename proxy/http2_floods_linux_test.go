@@ -125,54 +125,50 @@ func liveHeap() int {
 
 // The server holds the cancelled requests and the first one. The last needs the loop's timer to start.
 func TestHTTP2CancelledRequestsEndNoOther(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		finish := make(chan struct{})
-		s := newFrameWeb(t, e, webServer(t, func(w http.ResponseWriter, r *http.Request) {
-			switch {
-			case r.URL.Path == "/first":
-				<-finish
-			case r.Header.Get("X-Hold") != "":
-				<-r.Context().Done()
-			}
-			io.WriteString(w, "own")
-		})...)
-		c := s.frameClient(t)
-		first, _ := c.request("GET", "/first", true)
-		for range 12 {
-			from := c.nextID
-			for range 100 {
-				c.request("GET", "/", true, "x-hold", "1")
-			}
-			id, _ := c.request("CONNECT", "/", true) // its response shows that pen has read the others
-			c.response(id)
-			for ; from < id; from += 2 {
-				c.WriteRSTStream(from, http2.ErrCodeCancel)
-			}
+	finish := make(chan struct{})
+	s := newFrameWeb(t, webServer(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/first":
+			<-finish
+		case r.Header.Get("X-Hold") != "":
+			<-r.Context().Done()
 		}
-		last, _ := c.request("GET", "/", true)
-		got := c.response(last)
-		close(finish)
-		if got += ", " + c.response(first); got != "200 own, 200 own" || s.Stats("").Refused["http2_resets"] != 0 {
-			t.Errorf("got %q and %v, want 200 own twice", got, s.Refusals(""))
+		io.WriteString(w, "own")
+	})...)
+	c := s.frameClient(t)
+	first, _ := c.request("GET", "/first", true)
+	for range 12 {
+		from := c.nextID
+		for range 100 {
+			c.request("GET", "/", true, "x-hold", "1")
 		}
-	})
+		id, _ := c.request("CONNECT", "/", true) // its response shows that pen has read the others
+		c.response(id)
+		for ; from < id; from += 2 {
+			c.WriteRSTStream(from, http2.ErrCodeCancel)
+		}
+	}
+	last, _ := c.request("GET", "/", true)
+	got := c.response(last)
+	close(finish)
+	if got += ", " + c.response(first); got != "200 own, 200 own" || s.Stats("").Refused["http2_resets"] != 0 {
+		t.Errorf("got %q and %v, want 200 own twice", got, s.Refusals(""))
+	}
 }
 
 // The connection's idle_timeout begins before that of its request, and must not end the request.
 func TestHTTP2IdleTimeoutLeavesRequestsTheirOwn(t *testing.T) {
-	eachEngine(t, func(t *testing.T, e testEngine) {
-		s := newFrameWeb(t, e, webServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })...)
-		s.set(state.OptIdle, state.Int(1))
-		s.set(state.OptResponseTimeout, state.Int(1000))
-		c := s.frameClient(t)
-		id, _ := c.request("GET", "/", true)
-		if got := c.response(id); !strings.HasPrefix(got, "504 ") {
-			t.Errorf("got %q, want 504", got)
-		}
-		if code := c.goAway(); code != http2.ErrCodeNo {
-			t.Errorf("GOAWAY with %v, want NO_ERROR", code)
-		}
-	})
+	s := newFrameWeb(t, webServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })...)
+	s.set(state.OptIdle, state.Int(1))
+	s.set(state.OptResponseTimeout, state.Int(1000))
+	c := s.frameClient(t)
+	id, _ := c.request("GET", "/", true)
+	if got := c.response(id); !strings.HasPrefix(got, "504 ") {
+		t.Errorf("got %q, want 504", got)
+	}
+	if code := c.goAway(); code != http2.ErrCodeNo {
+		t.Errorf("GOAWAY with %v, want NO_ERROR", code)
+	}
 }
 
 func TestHTTP2Floods(t *testing.T) {

@@ -121,9 +121,15 @@ var ruleScenarios = []httpScenario{
 		s.want(s.do("GET", "/app/../head", nil)[:3], "400")
 		s.want(s.do("GET", "/app/../app/x", nil)[:3], "400")
 		s.want(s.do("GET", "/x%2fy/../head", nil)[:3], "400")
-		for target, want := range map[string]Cause{"/x#/../head": BadRequest, "/app/#/../../app": BadRequest, "/app/x#y?/../..": causeUnset} {
-			if got := s.front.dispatch(requester{}, []byte("GET "+target+" HTTP/1.1\r\nHost: a\r\n\r\n")).cause; got != want {
-				s.t.Errorf("%s: cause %v, want %v", target, got, want)
+		if !s.protocol.http2 { // net/http sends no fragment
+			for target, want := range map[string]string{"/x#/../head": "400", "/app/#/../../app": "400", "/app/x#y?/../..": "200"} {
+				conn, err := s.connect(s.requests)
+				if err != nil {
+					s.t.Fatal(err)
+				}
+				io.WriteString(conn, "GET "+target+" HTTP/1.1\r\nHost: a\r\n\r\n")
+				s.want(fmt.Sprint(headStatus(s.t, bufio.NewReader(conn), "GET")), want)
+				conn.Close()
 			}
 		}
 	}},
