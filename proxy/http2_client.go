@@ -173,6 +173,9 @@ func (u *serviceUse) awaitsOwnRequests(f *frontend, x *httpExchange, at time.Tim
 	if sticks && f.backend.IsFull(own) && at.Sub(u.began) < stallTime {
 		return true
 	}
+	if x.plan.cookies == nil { // the hard limit applies there, wherever the latest request has gone
+		own = f.backend.RememberedServer(x.from.addr, now)
+	}
 	return settings.Queue.Places == 0 && f.backend.AllFull(own, x.from.addr, now)
 }
 

@@ -38,6 +38,12 @@ var ruleScenarios = []httpScenario{
 		s.want(fmt.Sprint(h["Cache-Control"]), "[max-age=60 private]")
 		s.want(fmt.Sprint(s.header("/", "Cookie", "route="+c.Value)["Cache-Control"]), "[max-age=60]")
 	}},
+	{name: "the cookie has its attributes", run: func(s *httpRig) {
+		s.text(state.OptCookie, "route")
+		s.text(state.OptCookieAttributes, "SameSite=None Domain=a.test Path=/a Max-Age=60")
+		_, attributes, _ := strings.Cut(s.header("/").Get("Set-Cookie"), "; ")
+		s.want(attributes, "Path=/a; Domain=a.test; Max-Age=60; HttpOnly; SameSite=None; Secure")
+	}},
 	{name: "drain keeps the clients with its cookie, and only those", run: func(s *httpRig) {
 		cookies := s.cookies()
 		s.setState(s.sites[0], state.Drain)
@@ -69,13 +75,27 @@ var ruleScenarios = []httpScenario{
 			}
 		})
 	}},
-	{name: "a client with a cookie waits in the queue", run: func(s *httpRig) {
+	{name: "a burst of streams waits for its own requests under roundrobin", run: func(s *httpRig) {
+		if !s.protocol.http2 {
+			return
+		}
+		for _, v := range s.sites {
+			s.apply(state.SetServer{Index: v.index, Fields: state.FieldSoft | state.FieldHard, Server: state.Server{Soft: 1, Hard: 2}})
+		}
+		s.set(state.OptRoundRobin, state.Bool(true))
+		s.want(s.do("GET", "/", nil)[:3], "200")
+		for range 3 {
+			atOnce(30, func() { s.want(s.do("GET", "/", nil)[:3], "200") })
+		}
+	}},
+	{name: "a client with a cookie waits in the queue for its own server", run: func(s *httpRig) {
 		cookies := s.cookies()
 		s.setState(s.sites[0], state.Maint) // frees the slots of kept connections
 		s.awaitUnused(s.sites[0])
 		s.setState(s.sites[0], state.Ready)
 		s.client = s.newClient()
 		stream := s.fill()
+		s.setState(s.sites[1], state.Ready) // free, but without the session
 		s.client = s.newClient()
 		got := make(chan string)
 		go func() { got <- s.visit(cookies[0]) }()
@@ -118,9 +138,10 @@ var ruleScenarios = []httpScenario{
 		s.want(s.do("GET", "/app/head/a%2fb//c?/app", nil), "200 /head/a%2fb//c?/app [127.0.0.1]")
 		s.want(s.do("GET", "/head/app", nil), "200 /head/app [127.0.0.1]")
 		s.want(s.do("POST", "/app", strings.NewReader("order")), "200 app")
-		s.want(s.do("GET", "/app/../head", nil)[:3], "400")
-		s.want(s.do("GET", "/app/../app/x", nil)[:3], "400")
-		s.want(s.do("GET", "/x%2fy/../head", nil)[:3], "400")
+		for _, target := range []string{"/app/../head", "/app/../app/x", "/x%2fy/../head"} {
+			s.want(s.do("GET", target, nil)[:3], "400")
+			s.client = s.newClient()
+		}
 		if !s.protocol.http2 { // net/http sends no fragment
 			for target, want := range map[string]string{"/x#/../head": "400", "/app/#/../../app": "400", "/app/x#y?/../..": "200"} {
 				conn, err := s.connect(s.requests)

@@ -115,6 +115,8 @@ const (
 
 	OptTransferDrain Option = 86
 	OptSurvive       Option = 87
+
+	OptCookieAttributes Option = 88
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -269,6 +271,8 @@ var options = [...]option{
 
 	OptTransferDrain: row(4, anyEngine, globalOption(transferDrainOption())),
 	OptSurvive:       row(4, proxied, boolOption("survive", func(t optionTarget) *bool { return &t.Survive })),
+
+	OptCookieAttributes: row(5, streams, parsedOption("cookie_attributes", ParseCookieAttributes, func(t optionTarget) *CookieAttributes { return &t.HTTP.CookieAttributes })),
 }
 
 // Options returns all options, in the order of their numbers.

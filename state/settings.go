@@ -171,6 +171,9 @@ type HTTP struct {
 	Respond         Status // of the response to every request
 	RedirectTo      Redirect
 	ResponseTimeout int // from the end of a request to the end of its response's head, in milliseconds; 0: no limit
+
+	// From level 5 on.
+	CookieAttributes CookieAttributes
 }
 
 // Forwarded says what happens to the X-Forwarded-For and X-Forwarded-Proto that a client sends.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,6 +51,10 @@ var ruleKeywords = []Keyword{
 	withDetails(parsedKeyword(state.OptCookie, true, "keep each browser on its server with a cookie, instead of by its address",
 		state.CheckCookieName, Arg{Name: "NAME", Type: TypeText}),
 		"requests without a valid cookie go to the servers in turn, or by weight or prio; hash and follow do not apply"),
+	withDetails(parsedKeyword(state.OptCookieAttributes, true, "set SameSite, Domain, Path, Max-Age or Secure of that cookie",
+		func(text string) error { _, err := state.ParseCookieAttributes(text); return err }, Arg{Name: "LIST", Type: TypeWords}),
+		"LIST is written as in Set-Cookie, for example SameSite=None Domain=example.com Max-Age=86400",
+		"the defaults are SameSite=Lax, Path=/ and, with TLS, Secure; SameSite=unset leaves that attribute out"),
 	withDetails(parsedKeyword(state.OptRespond, true, "answer every request with this status, without a server",
 		func(text string) error { _, err := state.ParseStatus(text); return err }, Arg{Name: "STATUS", Type: TypeText}),
 		"with 503 the body is the error_page, if there is one"),
@@ -108,6 +113,9 @@ func (c *checks) rules(s *state.Service) {
 	if unparsed {
 		c.noEffect(s, "http", state.OptCookie, state.OptResponseTimeout)
 	}
+	if s.HTTP.Cookie == "" {
+		c.noEffect(s, "cookie", state.OptCookieAttributes)
+	}
 	for _, rule := range s.Headers {
 		at := position{s.Name, "header " + rule.Header(), 0}
 		switch inside := strings.Trim(rule.Value, `"`); {
@@ -140,19 +148,22 @@ func (c *checks) getsRequests(s *state.Service) bool {
 // sharedCookies warns about two services under one host name that would overwrite each other's
 // cookie.
 func (c *checks) sharedCookies(entry *state.Service) {
-	owners := map[[2]string]string{} // by host name and cookie name
+	owners := map[[3]string]string{} // by what tells cookies apart
+	identity := func(h *state.HTTP, host string) [3]string {
+		return [3]string{cmp.Or(h.CookieAttributes.Domain, host), cmp.Or(h.CookieAttributes.Path, "/"), h.Cookie}
+	}
 	for _, pattern := range entry.Routes.Patterns() {
 		to := c.View.Service(entry.Routes[pattern].To)
 		if to == nil || to.HTTP.Cookie == "" {
 			continue
 		}
 		host, _ := state.SplitPattern(pattern)
-		key := [2]string{host, to.HTTP.Cookie}
-		if _, whole := entry.Routes[host]; !whole && len(entry.Servers) > 0 && entry.HTTP.Cookie == to.HTTP.Cookie {
+		key := identity(&to.HTTP, host)
+		if _, whole := entry.Routes[host]; !whole && len(entry.Servers) > 0 && identity(&entry.HTTP, host) == key {
 			owners[key] = entry.Name // it gets the other paths
 		}
 		if other := owners[key]; other != "" && other != to.Name {
-			c.warnf(position{to.Name, "cookie", 0}, "service %s also sets the cookie %s for %s: use another name, or browsers lose their server", other, to.HTTP.Cookie, host)
+			c.warnf(position{to.Name, "cookie", 0}, "service %s also sets the cookie %s for %s: use another name, or browsers lose their server", other, to.HTTP.Cookie, key[0])
 		}
 		owners[key] = to.Name
 	}

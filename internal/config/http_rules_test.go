@@ -16,6 +16,7 @@ service a
 listen 80
 http
 cookie route
+cookie_attributes path=/app; SameSite=None
 response_timeout 2.5
 header request set X-Real-IP $client
 header response add Link </a>;  title="a#b" # a comment
@@ -34,7 +35,7 @@ respond 410
 	equal(t, "rules", headerLines(a), []string{"header request set X-Real-IP $client", `header response add Link </a>;  title="a#b"`, "header response remove server"})
 	equal(t, "routes", routeLines(a), []string{"route */app b strip"})
 	equal(t, "settings", []state.HTTP{a.HTTP, first.View.Service("b").HTTP, first.View.Service("c").HTTP}, []state.HTTP{
-		{Heads: true, Cookie: "route", ResponseTimeout: 2500},
+		{Heads: true, Cookie: "route", CookieAttributes: state.CookieAttributes{SameSite: "None", Path: "/app"}, ResponseTimeout: 2500},
 		{RedirectTo: state.Redirect{URL: "https://b.test", WithPath: true, Status: 308}},
 		{RedirectPort: 443, Respond: 410},
 	})
@@ -59,6 +60,7 @@ func TestMistakesInRules(t *testing.T) {
 		"header request set X-A b #c":         "starts a comment",
 		"header request":                      "without a value",
 		"cookie a=b":                          "no cookie name",
+		"cookie_attributes SameSite=No":       "SameSite is Lax, Strict, None or unset",
 		"respond 101":                         "no status from 200 to 599",
 		"redirect to":                         "write to URL",
 		"redirect to example.com":             "neither a URL",
@@ -79,16 +81,18 @@ func TestMistakesInRules(t *testing.T) {
 func TestCheckOfRules(t *testing.T) {
 	const server = "server 0 address 10.0.0.2 port 80\n"
 	for text, want := range map[string]string{
-		"http\nrespond 200\n":                                                       "",
-		"http\nroute * gone\nservice gone\nredirect to /\n":                         "",
-		"respond 200\n":                                                             "2 error: respond needs http",
-		"route * gone\nservice gone\nredirect to /\n":                               "4 error: service gone: redirect needs http",
-		"http\nrespond 200\nredirect to /\n":                                        "3 error: respond and redirect to both",
-		"header request remove A\n" + server:                                        "2 error: header needs http",
-		"cookie a\n" + server:                                                       "2 warning: cookie has no effect without http",
-		"http\nheader response set A \"max-age=1\"\n" + server:                      "3 warning: header A: the quotes are sent",
-		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\n":    "8 warning: service shop: service default also sets the cookie a",
-		"http\ncookie a\nroute a.test shop\n" + server + shopService + "cookie a\n": "",
+		"http\nrespond 200\n":                                                    "",
+		"http\nroute * gone\nservice gone\nredirect to /\n":                      "",
+		"respond 200\n":                                                          "2 error: respond needs http",
+		"route * gone\nservice gone\nredirect to /\n":                            "4 error: service gone: redirect needs http",
+		"http\nrespond 200\nredirect to /\n":                                     "3 error: respond and redirect to both",
+		"header request remove A\n" + server:                                     "2 error: header needs http",
+		"cookie a\n" + server:                                                    "2 warning: cookie has no effect without http",
+		"http\nheader response set A \"max-age=1\"\n" + server:                   "3 warning: header A: the quotes are sent",
+		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\n": "8 warning: service shop: service default also sets the cookie a",
+		"http\ncookie_attributes Secure\n" + server:                              "3 warning: cookie_attributes has no effect without cookie",
+		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\ncookie_attributes Path=/a\n": "",
+		"http\ncookie a\nroute a.test shop\n" + server + shopService + "cookie a\n":                         "",
 	} {
 		statements := read(t, "listen 8080\n"+text)
 		got := ""

@@ -17,7 +17,7 @@ var extensionOptions = []state.Option{
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
 	state.OptDirectLink, state.OptTarpit,
 	state.OptForwarded, state.OptHTTPReuse, state.OptHTTPLog, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
-	state.OptCookie, state.OptRespond, state.OptResponseTimeout,
+	state.OptCookie, state.OptCookieAttributes, state.OptRespond, state.OptResponseTimeout,
 	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
 	state.OptHealthHost, state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthAllDown,
 	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,

@@ -118,6 +118,7 @@ var keywordRows = []keywordRow{
 	{add: "redirect to https://a.test", change: "redirect to https://b.test 301", with: "http"},
 	{add: "respond 404", change: "respond 410", with: "http"},
 	{add: "cookie a", change: "cookie b", with: "http"},
+	{add: "cookie_attributes SameSite=None Path=/a", change: "cookie_attributes Max-Age=60", with: "http / cookie a", except: newLevel},
 	{add: "header request set A b c", change: "header response add A d", with: "http"},
 	{add: "route a.test/a a strip", change: "route b.test/b b strip", with: "http / " + withOthers},
 	{add: "response_timeout 7", change: "response_timeout 0.5", with: "http"},

@@ -1,8 +1,12 @@
 package importer
 
 import (
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
+
+	"pen/state"
 )
 
 // readsRequests reports whether the requests from the frontend p to back can be parsed. Behind a
@@ -75,13 +79,55 @@ func (h *haproxy) cookie(s *service, p, back *proxy) bool {
 		name += "-server"
 		h.notes.add(needless, from.at, "cookie", "pen leaves the application's cookie alone, and sets one of its own beside it")
 	}
-	for _, option := range []string{"domain", "maxidle", "maxlife", "attr", "postonly", "preserve"} {
+	for _, option := range []string{"maxidle", "postonly", "preserve"} {
 		if has(option) {
-			h.notes.add(missing, from.at, "cookie "+option, "pen sets its cookie for one host name until the browser closes, with HttpOnly and SameSite=Lax, and has no options for it")
+			h.notes.add(missing, from.at, "cookie "+option, "pen sets its cookie whenever a browser gets another server, and has no such option")
 		}
 	}
 	h.notes.add(needless, from.at, "cookie", "the cookie has other values, so each browser gets a new server once")
 	s.readRequests()
 	s.say(from.at, "cookie", name)
+	s.say(from.at, append([]string{"cookie_attributes"}, h.cookieAttributes(from)...)...)
 	return true
+}
+
+// cookieAttributes returns the attributes that a `cookie` line gives its cookie. Of two with the same
+// name the last counts, as in a browser.
+func (h *haproxy) cookieAttributes(from *statement) []string {
+	byName := map[string]string{"samesite": "SameSite=" + state.SameSiteUnset}
+	add := func(option, text string) {
+		for attribute := range strings.SplitSeq(text, ";") {
+			name, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(attribute)), "=")
+			if name == "" || name == "httponly" { // pen always sets that
+				continue
+			}
+			if parsed, err := state.ParseCookieAttributes(strings.Join(strings.Fields(attribute), "%20")); err != nil {
+				h.notes.add(missing, from.at, "cookie "+option, err.Error())
+			} else {
+				byName[name] = parsed.String()
+			}
+		}
+	}
+	for i := 2; i < len(from.words); i++ {
+		switch option, value := from.arg(i), from.arg(i+1); option {
+		case "secure":
+			add(option, "Secure")
+			continue
+		case "domain":
+			add(option, "Domain="+value)
+		case "attr":
+			add(option, value)
+		case "maxlife":
+			if _, err := strconv.Atoi(value); err == nil {
+				value += "s" // unlike other times
+			}
+			seconds, _ := parseDuration(value) // add reports 0
+			add(option, "Max-Age="+strconv.Itoa(seconds))
+			h.notes.add(needless, from.at, "cookie maxlife", "with Max-Age the browser ends the cookie, and keeps it across its own restarts")
+		default:
+			continue
+		}
+		i++
+	}
+	return slices.Sorted(maps.Values(byName))
 }

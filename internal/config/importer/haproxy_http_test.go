@@ -26,7 +26,9 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 
 		{"cookie", "cookie SRV insert indirect nocache; server b 10.0.0.2:80 cookie b", []string{"cookie SRV\n", "\nhttp\n", "!roundrobin", "!warning"}},
 		{"cookie of the application", "cookie JSESSIONID prefix", []string{"cookie JSESSIONID-server\n", "!warning"}},
-		{"cookie for a domain", "cookie SRV insert domain .a.org", []string{"cookie SRV\n", "warning: cookie domain"}},
+		{"cookie for a domain", "cookie SRV insert domain .a.org", []string{"cookie SRV\ncookie_attributes Domain=a.org SameSite=unset\n", "!warning"}},
+		{"cookie attributes", "cookie SRV insert httponly secure attr SameSite=None maxlife 8h", []string{"cookie_attributes Max-Age=28800 SameSite=None Secure\n", "!warning"}},
+		{"unknown cookie attribute", "cookie SRV insert attr Partitioned maxlife 60", []string{"cookie_attributes Max-Age=60 SameSite=unset\n", "warning: cookie attr"}},
 		{"cookie on two ports", "cookie SRV insert; bind :81", []string{"warning: cookie: several services"}},
 		{"cookie and address", "cookie SRV insert; balance source", []string{"cookie SRV\n", "!hash", "warning: cookie"}},
 

@@ -19,6 +19,9 @@ import (
 // freed server connection goes to the first queued client that may use it. The goroutine that frees
 // it also reassigns it, so that newcomers cannot overtake queued clients.
 //
+// A request with a cookie waits for its own server even if others are free, since its session is
+// there. If the queue is full, or after queue_timeout, it takes another.
+//
 // A queued client counts towards the service's conn_max, but towards no server's limit.
 
 // clientQueue is the queue of one service.
@@ -84,12 +87,16 @@ func (s *Service) Next(sel *Selection, client netip.Addr, now state.Time) (v *Se
 	return v, false
 }
 
-// nextRegularServer is NextNow without the emergency server and without pickAmongFailed.
+// nextRegularServer is NextNow for a client that can wait: without the emergency server and without
+// pickAmongFailed.
 func (s *Service) nextRegularServer(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) (*Server, bool) {
 	hangFilter := s.hangFilterAt(cfg, sel, client, now)
 	for sel.advance(cfg) && sel.index >= 0 {
 		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {
 			return s.attempt(cfg, sel, slot.server, now), true
+		}
+		if cfg.waitsForCookieServer(sel, client, now, hangFilter) {
+			break
 		}
 	}
 	return nil, false
@@ -154,7 +161,7 @@ func (s *Service) serveQueue(limit int) {
 	for e := q.clients.Front(); e != nil && room.any() && s.pending.Load() < int64(cfg.PendingMax); {
 		w := e.Value.(*Waiter)
 		e = e.Next()
-		if !room.admits(w.selection.remembered) {
+		if !room.admits(w.selection.remembered) || cfg.isCookieServerFull(&w.selection, w.client, now) {
 			continue
 		}
 		sel := s.newSelection(w.client, w.port, int(w.selection.remembered), int(w.selection.clientSlot), now, false)

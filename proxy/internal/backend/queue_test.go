@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"pen/state"
 )
@@ -45,4 +46,56 @@ func TestWhomAPlaceIsFor(t *testing.T) {
 	if got, want := strings.Join(order, ", "), "10.0.0.1 B, 10.0.0.9 A, 10.0.0.2 A"; got != want {
 		t.Errorf("stubborn: got %s, want %s", got, want)
 	}
+}
+
+func TestCookieWaitsForItsServer(t *testing.T) {
+	w := newWorld(t, 2)
+	w.limits(0, 1, 1)
+	w.set(state.OptQueue, state.Int(2*maxQueueScan))
+	addr := netip.MustParseAddr("10.0.0.1")
+	var got []string
+	var request func(sel Selection)
+	request = func(sel Selection) {
+		v, mustWait := w.Next(&sel, addr, w.now)
+		switch {
+		case !mustWait:
+			got = append(got, serverName(v.index))
+			w.Connected(v, w.now)
+		case !w.Enqueue(&Waiter{Resume: func(sel Selection, v *Server) bool {
+			if v == nil {
+				v, _ = w.NextNow(&sel, addr, w.now)
+			}
+			got = append(got, serverName(v.index))
+			w.attemptDone(v)
+			return true
+		}}, &sel, addr, 0):
+			request(sel)
+		}
+	}
+	send := func(named, n int) {
+		for range n {
+			request(w.SelectByCookie(addr, named, w.now))
+		}
+	}
+	expect := func(when, want string) {
+		t.Helper()
+		if all := strings.Join(got, ""); all != want {
+			t.Fatalf("%s: got %q, want %q", when, all, want)
+		}
+		got = nil
+	}
+	send(0, 2*maxQueueScan)
+	expect("its server is full", "A")
+	send(1, 1)
+	send(state.None, 2)
+	expect("others pass", "BBB")
+	send(0, 2)
+	expect("the queue is full", "B")
+	w.Release(w.Server(0))
+	expect("its server has room", "A")
+	w.expireQueue(time.Now().Add(time.Hour))
+	expect("after queue_timeout", strings.Repeat("B", 2*maxQueueScan-1))
+	send(0, 1)
+	w.server(0, func(s *state.Server) { s.State = state.Maint }, state.FieldState)
+	expect("its server is taken out", "B")
 }

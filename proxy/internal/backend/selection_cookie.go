@@ -46,6 +46,23 @@ func (cfg *serviceConfig) takesBack(i int, client netip.Addr, now state.Time) bo
 	return cfg.usable(i) && !cfg.isSkippedBy(&sel, cfg.slots[i].server, now) && cfg.acls.Permits(cfg.slots[i].acl, client)
 }
 
+// waitsForCookieServer reports whether the server that a selection has just failed to reserve is that
+// of its cookie, and was only full.
+func (cfg *serviceConfig) waitsForCookieServer(sel *Selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
+	return sel.clientSlot == byCookie && sel.index == sel.remembered && sel.sawFull &&
+		cfg.takesBack(int(sel.index), client, now) && hangFilter.accepts(cfg.slots[sel.index].server)
+}
+
+// isCookieServerFull reports whether a queued request has to go on waiting for its cookie's server.
+func (cfg *serviceConfig) isCookieServerFull(sel *Selection, client netip.Addr, now state.Time) bool {
+	named := int(sel.remembered)
+	if sel.clientSlot != byCookie || !cfg.usable(named) {
+		return false
+	}
+	own, slot := Selection{index: sel.remembered, remembered: sel.remembered}, &cfg.slots[named]
+	return slot.server.conns.Load() >= own.connLimit(slot) && cfg.takesBack(named, client, now)
+}
+
 // CookieServer returns the server that a client's cookie names, or nil if that is not available.
 func (s *Service) CookieServer(named int, client netip.Addr, now state.Time) *Server {
 	if cfg := s.config.Load(); cfg.takesBack(named, inet.Canonical(client), now) {

@@ -72,6 +72,11 @@ func (s *Service) IsFull(v *Server) bool {
 	return slot != nil && slot.server == v && v.conns.Load() >= sel.connLimit(slot)
 }
 
+// RememberedServer returns the client's server in the affinity table, or nil.
+func (s *Service) RememberedServer(client netip.Addr, now state.Time) *Server {
+	return s.Server(s.affinity.ServerOf(inet.Canonical(client), now))
+}
+
 // AllFull reports whether all eligible servers are at their connection limit, for a client with
 // affinity to own, which may be nil.
 func (s *Service) AllFull(own *Server, client netip.Addr, now state.Time) (full bool) {

@@ -8,6 +8,7 @@ package cookie
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"strconv"
@@ -21,6 +22,7 @@ type Table struct {
 	prefix  string         // "NAME="
 	servers map[string]int // by value
 	fields  []string       // for each server the value of Set-Cookie, ending with secure
+	secure  bool           // also without TLS
 }
 
 const secure = "; Secure"
@@ -31,6 +33,8 @@ func New(sv *state.Service) *Table {
 		return nil
 	}
 	t := &Table{prefix: sv.HTTP.Cookie + "=", servers: map[string]int{}, fields: make([]string, len(sv.Servers))}
+	a := &sv.HTTP.CookieAttributes
+	t.secure = a.Secure || a.SameSite == "None" // browsers refuse None without it
 	for i := range sv.Servers {
 		if !sv.Servers[i].Usable() {
 			continue
@@ -41,9 +45,23 @@ func New(sv *state.Service) *Table {
 			value = digest(sv.Name, name)
 			t.servers[value] = i
 		}
-		t.fields[i] = t.prefix + value + "; Path=/; HttpOnly; SameSite=Lax" + secure
+		t.fields[i] = t.prefix + value + attributes(a) + secure
 	}
 	return t
+}
+
+func attributes(a *state.CookieAttributes) string {
+	text := "; Path=" + cmp.Or(a.Path, "/")
+	if a.Domain != "" {
+		text += "; Domain=" + a.Domain
+	}
+	if a.MaxAge != 0 {
+		text += "; Max-Age=" + strconv.Itoa(a.MaxAge)
+	}
+	if text += "; HttpOnly"; a.SameSite != state.SameSiteUnset {
+		text += "; SameSite=" + cmp.Or(a.SameSite, "Lax")
+	}
+	return text
 }
 
 func digest(service, server string) string {
@@ -73,7 +91,7 @@ func (t *Table) Field(server int, overTLS bool) string {
 		return ""
 	}
 	field := t.fields[server]
-	if overTLS {
+	if overTLS || t.secure {
 		return field
 	}
 	return field[:len(field)-len(secure)]

@@ -65,6 +65,20 @@ func TestServerOfARequest(t *testing.T) {
 	}
 }
 
+func TestAttributes(t *testing.T) {
+	for a, want := range map[state.CookieAttributes]string{
+		{SameSite: "None"}: "; Path=/; HttpOnly; SameSite=None; Secure",
+		{SameSite: state.SameSiteUnset, Secure: true}: "; Path=/; HttpOnly; Secure",
+		{Domain: "a.test", Path: "/a", MaxAge: 60}:    "; Path=/a; Domain=a.test; Max-Age=60; HttpOnly; SameSite=Lax",
+	} {
+		sv := shop("")
+		sv.HTTP.CookieAttributes = a
+		if got := New(sv).Field(0, false); got != "route=af2976102821257b"+want {
+			t.Errorf("%v: got %q, want the same value and %q", a, got, want)
+		}
+	}
+}
+
 func FuzzServer(f *testing.F) {
 	table := New(shop("a", "b"))
 	f.Add("Cookie: a=b; " + pair(table, 1))
