@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sys/unix"
+	"pen/proxy/internal/sock"
 )
 
 // Chown gives the open listeners to another user. Call it before the process
@@ -20,7 +20,7 @@ func (p *Proxy) Chown(uid, gid int) error {
 			continue
 		}
 		for _, fd := range ln.sockets() {
-			if err := unix.Fchown(int(fd), uid, gid); err != nil {
+			if err := sock.Chown(fd, uid, gid); err != nil {
 				errs = append(errs, fmt.Errorf("give listener %s to user %d: %w", ln, uid, err))
 			}
 		}

@@ -66,7 +66,11 @@ func silent(t testing.TB) string {
 	if err := unix.Listen(fd, 0); err != nil {
 		t.Fatal(err)
 	}
-	at := localAddress(fd)
+	name, err := unix.Getsockname(fd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(name.(*unix.SockaddrInet4).Port))
 	for range 3 {
 		if c, err := net.DialTimeout("tcp", at.String(), 50*time.Millisecond); err == nil {
 			t.Cleanup(func() { c.Close() })

@@ -34,13 +34,3 @@ func isResourceError(err error) bool {
 func isPortInUse(err error) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL)
 }
-
-// serverUnreachable reports whether an error on a flow's socket comes from an ICMP message about
-// the server. Other errors concern one datagram, or this machine.
-func serverUnreachable(err error) bool {
-	switch no, _ := errors.AsType[syscall.Errno](err); no {
-	case syscall.ECONNREFUSED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.EHOSTDOWN, syscall.ENOPROTOOPT, syscall.EACCES:
-		return true
-	}
-	return false
-}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"pen/proxy/internal/sock"
 )
 
 // reprobeAfter is how long a client that has answered is not probed again.
@@ -13,7 +15,7 @@ const reprobeAfter = 30 * time.Second
 // clients wait for a connection slot.
 type livenessCheck[C comparable] struct {
 	// withFD calls f with the client's descriptor. It returns false if the connection has ended.
-	withFD func(c C, f func(fd int)) bool
+	withFD func(c C, f func(fd sock.FD)) bool
 
 	probing    []probedConn[C]
 	lastProbed map[C]time.Time // when each client was last probed, or answered
@@ -37,7 +39,7 @@ func (l *livenessCheck[C]) isFull() bool { return len(l.probing) >= maxEvictionS
 
 // probe starts probing c.
 func (l *livenessCheck[C]) probe(c C, now time.Time) {
-	if !l.withFD(c, func(fd int) { setFDKeepalive(fd, probeKeepalive) }) {
+	if !l.withFD(c, func(fd sock.FD) { sock.SetKeepalive(fd, probeKeepalive) }) {
 		return
 	}
 	l.probing = append(l.probing, probedConn[C]{c, now})
@@ -52,10 +54,10 @@ func (l *livenessCheck[C]) probe(c C, now time.Time) {
 func (l *livenessCheck[C]) unresponsiveConns(n int, of func(C) bool, now time.Time) (gone []C) {
 	l.probing = slices.DeleteFunc(l.probing, func(a probedConn[C]) bool {
 		done := true
-		l.withFD(a.conn, func(fd int) {
+		l.withFD(a.conn, func(fd sock.FD) {
 			switch keepaliveResult(fd, now.Sub(a.at)) {
 			case probeAnswered:
-				setFDKeepalive(fd, defaultKeepalive)
+				sock.SetKeepalive(fd, defaultKeepalive)
 				l.lastProbed[a.conn] = now
 			case probeUnanswered:
 				if done = len(gone) < n && of(a.conn); done {
@@ -79,7 +81,7 @@ func (l *livenessCheck[C]) forgetOld(now time.Time) {
 // connections every second.
 func (l *livenessCheck[C]) stop() {
 	for _, a := range l.probing {
-		l.withFD(a.conn, func(fd int) { setFDKeepalive(fd, defaultKeepalive) })
+		l.withFD(a.conn, func(fd sock.FD) { sock.SetKeepalive(fd, defaultKeepalive) })
 	}
 	l.probing, l.lastProbed = nil, nil
 }

@@ -80,7 +80,7 @@ func TestAnyUnanswered(t *testing.T) {
 	if s.get(); s.AnyConnectStalled() {
 		t.Error("a server that answers lets nobody wait")
 	}
-	s.server(0, full(t), nil)
+	s.server(0, silent(t), nil)
 	c := s.dial()
 	defer c.Close()
 	eventually(t, "a client that waits", s.AnyConnectStalled)

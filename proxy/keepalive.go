@@ -3,6 +3,8 @@ package proxy
 import (
 	"net"
 	"time"
+
+	"pen/proxy/internal/sock"
 )
 
 // TCP keepalive settings for client connections. The kernel's default would send the first probe
@@ -17,8 +19,39 @@ var (
 	// client has closed fully, its kernel answers with a reset at most a minute after the close. A
 	// client that still waits for its response acknowledges, and survives a five-minute outage.
 	halfClosedKeepalive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 15 * time.Second, Count: 20}
-
-	// probeKeepalive probes at once and then every second, see livenessCheck. The check ends the
-	// connection before the kernel would.
-	probeKeepalive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100}
 )
+
+// probeKeepalive probes at once and then every second. Where keepaliveResult can tell the outcome, pen
+// ends the connection before the kernel would; elsewhere that is left to the kernel.
+var probeKeepalive = func() net.KeepAliveConfig {
+	how := net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100}
+	if !sock.Native {
+		how.Count = minLostProbes + 1
+	}
+	return how
+}()
+
+// probeResult is the outcome of keepalive probing.
+type probeResult uint8
+
+const (
+	probePending probeResult = iota
+	probeAnswered
+	probeUnanswered
+)
+
+// minLostProbes is how many packets must go unanswered, so that a single loss does not decide.
+const minLostProbes = 2
+
+// keepaliveResult returns whether the peer has acknowledged anything since probing began, asked
+// ago. With unacknowledged data, retransmissions serve as the probes. A peer that merely does not
+// read still answers zero-window probes.
+func keepaliveResult(fd sock.FD, asked time.Duration) probeResult {
+	switch silent, lost := sock.Silence(fd); {
+	case silent < asked:
+		return probeAnswered
+	case asked >= probeTimeout && lost >= minLostProbes:
+		return probeUnanswered
+	}
+	return probePending
+}

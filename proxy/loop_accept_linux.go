@@ -3,11 +3,11 @@ package proxy
 import (
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 // Bounds of the pause in accepting when the system is out of descriptors or memory. The pause
@@ -36,7 +36,7 @@ func (l *loop) accept(ln *listener) {
 	if f == nil || ln.retired.Load() {
 		return
 	}
-	if l.engine.standby.Load() || ln.path != "" && l.engine.movedAway.Load() {
+	if l.engine.standby.Load() || !ln.canFilter() && l.engine.movedAway.Load() {
 		l.resetNewClients(ln, f)
 		return
 	}
@@ -50,23 +50,23 @@ func (l *loop) accept(ln *listener) {
 		if !l.reserveOrSuspend(ln, f) {
 			return
 		}
-		fd, err := accept(ln.fd, &l.addr)
+		fd, client, err := sock.Accept(ln.fd)
 		if err == 0 {
 			ln.pause.Store(0)
 			f.noteAccept(ln)
-			l.startConn(ln, f, fd)
+			l.startConn(ln, f, fd, client)
 			continue
 		}
 		l.engine.releaseAdmission(f)
 		switch err {
-		case unix.EAGAIN:
+		case syscall.EAGAIN:
 			ln.resume(l.engine)
 			l.requestAccept(f) // our reservation may have blocked another listener
 			return
-		case unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM:
+		case syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM:
 			l.backOff(ln, f, err)
 			return
-		case unix.EBADF, unix.EINVAL, unix.ENOTSOCK:
+		case syscall.EBADF, syscall.EINVAL, syscall.ENOTSOCK:
 			l.engine.log.Error("accepting clients", "listener", ln.String(), "err", err)
 			ln.suspend(l.engine)
 			return
@@ -80,19 +80,19 @@ func (l *loop) accept(ln *listener) {
 // limits allow. It reports whether clients are still waiting.
 func (l *loop) acceptRemaining(ln *listener, f *frontend) bool {
 	if l.engine.standby.Load() {
-		ln.resetBacklog(&l.addr, maxBacklog)
+		ln.resetBacklog(maxBacklog)
 		return false
 	}
 	for l.engine.admit(f) == shortOfNothing {
-		fd, err := accept(ln.fd, &l.addr)
+		fd, client, err := sock.Accept(ln.fd)
 		if err != 0 {
 			l.engine.releaseAdmission(f)
 			l.requestAccept(f) // our reservation may have blocked the new listener
 			return false
 		}
-		l.startConn(ln, f, fd)
+		l.startConn(ln, f, fd, client)
 	}
-	return ln.hasBacklog()
+	return sock.Waiting(ln.fd) > 0
 }
 
 // reserveOrSuspend reserves capacity for the next client and reports whether it succeeded. If not,
@@ -109,7 +109,7 @@ func (l *loop) reserveOrSuspend(ln *listener, f *frontend) bool {
 		return true
 	case shortOfFiles:
 		// Another service may free descriptors, and it does not resume this listener.
-		l.backOff(ln, f, unix.EMFILE)
+		l.backOff(ln, f, syscall.EMFILE)
 	}
 	return false
 }
@@ -158,7 +158,7 @@ type acceptBackoff struct {
 
 // backOff suspends a listener for a while. A resource has run out that others share, so no event
 // announces that it is available again.
-func (l *loop) backOff(ln *listener, f *frontend, err errno) {
+func (l *loop) backOff(ln *listener, f *frontend, err sock.Errno) {
 	ln.suspend(l.engine)
 	for i := range l.backoffs {
 		if l.backoffs[i].ln == ln {
@@ -191,8 +191,8 @@ func (l *loop) endBackoffs() {
 
 // startConn sets up an admitted client: it applies the per-client limits, and starts to connect
 // it.
-func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
-	client, port := l.addr.peer()
+func (l *loop) startConn(ln *listener, f *frontend, fd sock.FD, from netip.AddrPort) {
+	client, port := from.Addr(), from.Port()
 	var counts *clientCounts
 	proxied := f.expectsProxyHeader(client)
 	if !proxied {
@@ -214,13 +214,13 @@ func (l *loop) startConn(ln *listener, f *frontend, fd int32) {
 	if proxied {
 		l.awaitProxyHeader(c)
 	} else {
-		l.beginConnect(c, proxyproto.Addrs{Client: netip.AddrPortFrom(client, port)}, nil)
+		l.beginConnect(c, proxyproto.Addrs{Client: from}, nil)
 	}
 	l.watchClient(c, gen)
 }
 
 // newConn allocates the connection of an admitted client.
-func (l *loop) newConn(f *frontend, fd int32, client netip.Addr, number int, counts *clientCounts) *conn {
+func (l *loop) newConn(f *frontend, fd sock.FD, client netip.Addr, number int, counts *clientCounts) *conn {
 	c := l.conns.alloc()
 	c.frontend, c.number, c.client = f, int32(number), client
 	c.phase = phaseConnecting

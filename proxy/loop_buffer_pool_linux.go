@@ -3,7 +3,7 @@ package proxy
 import (
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
+	"pen/proxy/internal/sock"
 )
 
 // pendingData is data read from one side and not yet written to the other: in a buffer, or in a
@@ -24,7 +24,7 @@ func (pd *pendingData) size() int {
 }
 
 // pipe is a pipe for splice. It is empty while in the pool.
-type pipe struct{ r, w int32 }
+type pipe struct{ r, w sock.FD }
 
 // Sizes and limits of a loop's pool.
 const (
@@ -129,16 +129,14 @@ func (l *loop) getPipe() *pipe {
 	if p.openPipes.Load() >= pipesMax || !l.engine.reserveFiles(2) {
 		return nil
 	}
-	var fds [2]int
-	if err := unix.Pipe2(fds[:], unix.O_NONBLOCK|unix.O_CLOEXEC); err != nil {
+	r, w, ok := sock.NewPipe(pipeSize)
+	if !ok {
 		l.engine.releaseFiles(2)
 		return nil
 	}
-	// Fails beyond the user's limit on pipe memory; the default size works too.
-	_, _ = unix.FcntlInt(uintptr(fds[1]), unix.F_SETPIPE_SZ, pipeSize)
 	p.openPipes.Add(1)
 	p.usedPipes.Add(1)
-	return &pipe{r: int32(fds[0]), w: int32(fds[1])}
+	return &pipe{r, w}
 }
 
 // putPipe takes back a pipe. One that is not empty can not be used again.
@@ -153,8 +151,8 @@ func (l *loop) putPipe(pi *pipe, empty bool) {
 }
 
 func (l *loop) closePipe(pi *pipe) {
-	closeFD(pi.r)
-	closeFD(pi.w)
+	sock.Close(pi.r)
+	sock.Close(pi.w)
 	l.pool.openPipes.Add(-1)
 	l.engine.releaseFiles(2)
 }

@@ -2,11 +2,11 @@ package proxy
 
 import (
 	"container/list"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/clienthello"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 // With TLS passthrough and routes, the ClientHello is buffered until its server name (SNI) is
@@ -42,9 +42,9 @@ func (l *loop) readClientHello(c *conn) {
 			l.routeClientHello(c, name, l.buf[:n])
 			return
 		}
-		m, err := recv(h.fd, l.buf[n:clienthello.MaxSize])
+		m, err := sock.Recv(h.fd, l.buf[n:clienthello.MaxSize])
 		switch {
-		case m < 0 && err == unix.EAGAIN:
+		case m < 0 && err == syscall.EAGAIN:
 			l.keepPartialHeader(c, n)
 			return
 		case m <= 0:

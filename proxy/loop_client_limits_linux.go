@@ -4,19 +4,20 @@ import (
 	"net/netip"
 
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/sock"
 )
 
 // refuseConn resets a just accepted client that is over its limit, before anything is allocated for
 // it.
-func (l *loop) refuseConn(f *frontend, fd int32, client netip.Addr, port uint16, why Cause) {
+func (l *loop) refuseConn(f *frontend, fd sock.FD, client netip.Addr, port uint16, why Cause) {
 	f.accepted.Add(1)
 	if l.onClose != nil {
 		a := accessInfo{start: l.now, port: port, protocol: f.settings.Load().Protocol, cause: why}
 		a.fillRecord(&l.recordBuf, f, client, nil, &backend.Selection{}, l.now)
 		l.onClose(&l.recordBuf)
 	}
-	resetOnClose(fd)
-	closeFD(fd)
+	sock.ResetOnClose(fd)
+	sock.Close(fd)
 	l.engine.releaseAdmission(f)
 }
 
@@ -25,7 +26,7 @@ func (l *loop) refuseConn(f *frontend, fd int32, client netip.Addr, port uint16,
 func (l *loop) admitNamedClient(c *conn) bool {
 	counts, why := c.frontend.admitClient(c.client, l.now)
 	if why != causeUnset {
-		resetOnClose(c.half[clientSide].fd)
+		sock.ResetOnClose(c.half[clientSide].fd)
 		l.closeWithCause(c, why)
 		return false
 	}

@@ -1,6 +1,10 @@
 package proxy
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"pen/proxy/internal/sock"
+)
 
 // flushAndClose closes a connection on pen's initiative. It stops reading from both peers, and
 // first delivers the data that is already buffered.
@@ -54,7 +58,7 @@ func (l *loop) abort(c *conn) {
 		case c.half[1-side].streamEnd() == streamFinished:
 			h.sendCloseNotify()
 		default:
-			resetOnClose(h.fd)
+			sock.ResetOnClose(h.fd)
 		}
 	}
 	l.close(c)
@@ -83,7 +87,7 @@ func (l *loop) closeWhenFlushed(c *conn) {
 			continue
 		}
 		notified := from.streamEnd() != streamFinished || to.sendCloseNotify()
-		waits = waits || !notified || from.pending != nil || from.flags&(readable|readEnded) == readable || unackedBytes(to.fd) != 0
+		waits = waits || !notified || from.pending != nil || from.flags&(readable|readEnded) == readable || !sock.Delivered(to.fd)
 	}
 	if !waits && l.answeredEarly(c) {
 		l.lingerAfterAnswer(c)
@@ -99,7 +103,7 @@ func (l *loop) closeWhenFlushed(c *conn) {
 // hasProgress reports whether the number of unacknowledged bytes in c's sockets has changed since
 // the last call. That counts as activity.
 func (l *loop) hasProgress(c *conn) bool {
-	left := uint32(unackedBytes(c.half[clientSide].fd) + unackedBytes(c.half[serverSide].fd))
+	left := uint32(sock.Unacked(c.half[clientSide].fd) + sock.Unacked(c.half[serverSide].fd))
 	last := &c.half[clientSide].pendingAtCount
 	if *last == left {
 		return false
@@ -216,7 +220,7 @@ func (l *loop) close(c *conn) {
 
 // closeHalf closes the descriptor of a half.
 func (l *loop) closeHalf(h *half) {
-	closeFD(h.fd)
+	sock.Close(h.fd)
 	h.fd, h.tls = -1, nil
 	h.gen++
 }

@@ -3,9 +3,8 @@ package proxy
 import (
 	"net/netip"
 
-	"golang.org/x/sys/unix"
-
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/sock"
 )
 
 // conn is the state of one client connection. An idle connection needs no other memory.
@@ -28,8 +27,8 @@ type conn struct {
 // half is one side of a connection: its socket, and the stream from it to the other side. Variables
 // call the client's half d (downstream) and the server's half u (upstream).
 type half struct {
-	fd             int32  // -1: none
-	gen            uint32 // generation: changes with fd, to detect stale events
+	fd             sock.FD // -1: none
+	gen            uint32  // generation: changes with fd, to detect stale events
 	flags          flags
 	pendingAtCount uint32       // server half: pending.size() at the last countTraffic; client half: see hasProgress
 	pending        *pendingData // read from this side, not yet written to the other
@@ -104,34 +103,34 @@ const (
 // is reports whether any of the flags f is set.
 func (h *half) is(f flags) bool { return h.flags&f != 0 }
 
-// connEvents are the epoll events of a connection's socket. They are registered once.
-const connEvents = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLPRI | unix.EPOLLET
+// token returns what the events of one side of c carry.
+func (c *conn) token(side int) sock.Token {
+	return sock.Token{Owner: c.index<<1 | int32(side), ID: int32(c.half[side].gen)}
+}
 
-// watch adds one side of a connection to epoll.
-func (l *loop) watch(c *conn, side int) errno {
-	h := &c.half[side]
-	l.event = unix.EpollEvent{Events: connEvents, Fd: c.index<<1 | int32(side), Pad: int32(h.gen)}
-	return epollAdd(l.epoll, h.fd, &l.event)
+// watch adds one side of a connection to the poller.
+func (l *loop) watch(c *conn, side int) sock.Errno {
+	return l.poller.Add(c.half[side].fd, sock.Changes, c.token(side))
 }
 
 // handleEvent deals with what epoll reports of one side of a connection.
-func (l *loop) handleEvent(c *conn, side int, events uint32) {
+func (l *loop) handleEvent(c *conn, side int, events sock.Events) {
 	if c.phase == phaseFlow {
 		l.relayReplies(c)
 		return
 	}
 	h := &c.half[side]
-	if events&(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR|unix.EPOLLPRI) != 0 {
+	if events&(sock.Readable|sock.PeerEnded|sock.HungUp|sock.Failed|sock.Urgent) != 0 {
 		h.flags |= readable
-		if events&(unix.EPOLLRDHUP|unix.EPOLLHUP) != 0 {
+		if events&(sock.PeerEnded|sock.HungUp) != 0 {
 			h.flags |= peerEnded
 		}
-		if events&(unix.EPOLLERR|unix.EPOLLPRI) != 0 {
+		if events&(sock.Failed|sock.Urgent) != 0 {
 			// A socket error is returned only after the last byte, and a read stops at urgent data
 			// even if more follows.
 			h.flags |= readUntilEAGAIN
 		}
-		if events&unix.EPOLLPRI != 0 {
+		if events&sock.Urgent != 0 {
 			h.flags |= hasUrgentData
 		}
 	}
@@ -139,26 +138,26 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 	case c.phase == phaseLastAnswer:
 		l.continueLastAnswer(c)
 	case c.phase >= phaseOpen:
-		if events&unix.EPOLLOUT != 0 {
+		if events&sock.Writable != 0 {
 			h.flags |= writable
 		}
-		if events&(unix.EPOLLERR|unix.EPOLLHUP) != 0 && h.is(readEnded) {
+		if events&(sock.Failed|sock.HungUp) != 0 && h.is(readEnded) {
 			l.peerGone(c, side)
 		}
-		if events&unix.EPOLLRDHUP != 0 && side == clientSide && c.phase == phaseOpen {
+		if events&sock.PeerEnded != 0 && side == clientSide && c.phase == phaseOpen {
 			if t := l.deadline(c); t != 0 {
 				l.wheel.add(&l.conns, c, t) // the server may be silent, see onSilence
 			}
 		}
 		l.relay(c)
 	case c.phase == phaseMultiplexed:
-		if events&unix.EPOLLOUT != 0 {
+		if events&sock.Writable != 0 {
 			h.flags |= writable
 		}
 		l.markDirty(l.sessions[c.index])
 	case c.phase == phaseHandshake, c.phase == phaseServerHandshake && side == serverSide:
 		l.continueHandshake(l.handshakes[c.index])
-	case c.phase == phaseProxyHeader && events&unix.EPOLLERR == 0:
+	case c.phase == phaseProxyHeader && events&sock.Failed == 0:
 		l.readProxyHeader(c)
 	case c.phase == phaseClientHello:
 		l.readClientHello(c)
@@ -167,16 +166,16 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 	case c.phase == phaseDummyPage:
 		l.sendDummyPage(c, 0)
 	case c.phase == phaseQueued:
-		if events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
+		if events&(sock.PeerEnded|sock.HungUp|sock.Failed) != 0 {
 			l.abandonQueue(c)
 		}
 	case side == clientSide:
-		if events&unix.EPOLLERR != 0 && h.read == 0 && !hasInput(h.fd) {
+		if events&sock.Failed != 0 && h.read == 0 && !sock.HasInput(h.fd) {
 			l.close(c) // the client left before it had a server, and sent nothing
 		}
-	case events&(unix.EPOLLERR|unix.EPOLLHUP) != 0:
-		l.connectError(c, socketError(h.fd))
-	case events&unix.EPOLLOUT != 0:
+	case events&(sock.Failed|sock.HungUp) != 0:
+		l.connectError(c, sock.Error(h.fd))
+	case events&sock.Writable != 0:
 		l.connected(c)
 	}
 }
@@ -184,23 +183,7 @@ func (l *loop) handleEvent(c *conn, side int, events uint32) {
 // peerGone handles an error or hang-up on a side that has already sent EOF: it can no longer be
 // written to. A hang-up caused by our own shutdown is no failure.
 func (l *loop) peerGone(c *conn, side int) {
-	if h := &c.half[side]; !c.half[1-side].is(endForwarded) || socketError(h.fd) != 0 {
+	if h := &c.half[side]; !c.half[1-side].is(endForwarded) || sock.Error(h.fd) != 0 {
 		h.flags |= readFailed | writeFailed
 	}
-}
-
-// peerOf returns the address of a client.
-func (l *loop) peerOf(fd int32) netip.AddrPort {
-	if getpeername(fd, &l.addr) != 0 {
-		return netip.AddrPort{}
-	}
-	return netip.AddrPortFrom(l.addr.peer())
-}
-
-// localOf returns the local address of a socket; for a client, the one that it has connected to.
-func (l *loop) localOf(fd int32) netip.AddrPort {
-	if getsockname(fd, &l.addr) != 0 {
-		return netip.AddrPort{}
-	}
-	return netip.AddrPortFrom(l.addr.peer())
 }

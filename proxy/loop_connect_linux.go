@@ -1,15 +1,17 @@
 package proxy
 
 import (
+	"cmp"
 	"crypto/tls"
 	"log/slog"
 	"net/netip"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http2"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
+	"pen/proxy/kernelpath"
 	"pen/state"
 )
 
@@ -31,7 +33,7 @@ func (l *loop) connectNext(c *conn) {
 					return
 				}
 			} else if h.read > 0 || c.selection.RefusedByQueue() {
-				resetOnClose(h.fd) // what the client sent is lost
+				sock.ResetOnClose(h.fd) // what the client sent is lost
 			}
 			l.close(c)
 			return
@@ -52,26 +54,8 @@ func (l *loop) dial(c *conn) bool {
 		return true
 	}
 	fd, err := l.openServerSocket(c, settings)
-	switch err {
-	case 0, unix.EINPROGRESS:
-	case unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM:
-		c.phase = phaseNoFiles
-		l.wheel.add(&l.conns, c, l.tick+1)
-		return true
-	case unix.EAGAIN:
-		if c.server.Path() == "" { // no free local port, see connect(2)
-			f.backend.NoLocalPort(&c.selection, c.server, err)
-			return false
-		}
-		c.phase = phaseBacklogFull
-		l.wheel.add(&l.conns, c, l.tick+1)
-		return true
-	case unix.EADDRNOTAVAIL, unix.EADDRINUSE:
-		f.backend.NoLocalPort(&c.selection, c.server, err)
-		return false
-	default:
-		f.backend.Failed(c.server, err, l.stateTime)
-		return false
+	if fd < 0 {
+		return l.awaitOrGiveUp(c, err)
 	}
 	h := &c.half[serverSide]
 	h.fd, h.flags = fd, 0
@@ -79,7 +63,7 @@ func (l *loop) dial(c *conn) bool {
 		h.flags = readUntilEAGAIN | noDelay
 	}
 	if e := l.watchServer(c); e != 0 {
-		closeFD(fd)
+		sock.Close(fd)
 		h.fd = -1
 		l.closeForResources(c)
 		return true
@@ -93,66 +77,52 @@ func (l *loop) dial(c *conn) bool {
 	return true
 }
 
-// openServerSocket makes a socket and connects it to the server of c. With a result other than
-// success or EINPROGRESS there is no socket.
-func (l *loop) openServerSocket(c *conn, settings *state.Settings) (fd int32, err errno) {
-	v := c.server
-	if v.Path() != "" {
-		return l.openServerSocketFrom(c, settings, netip.Addr{}, 0)
+// awaitOrGiveUp deals with the error of a connect, whether that came at once or as an event. If it is
+// worth waiting to try the same server again, c does so. Otherwise the failure is recorded, and the
+// result is false.
+func (l *loop) awaitOrGiveUp(c *conn, err sock.Errno) (waits bool) {
+	switch {
+	case isResourceError(err):
+		c.phase = phaseNoFiles
+	case err == syscall.EAGAIN && c.server.Path() != "":
+		c.phase = phaseBacklogFull
+	case err == syscall.EAGAIN || isPortInUse(err):
+		c.frontend.backend.NoLocalPort(&c.selection, c.server, err)
+		return false
+	default:
+		c.frontend.backend.Failed(c.server, err, l.stateTime)
+		return false
 	}
-	fd, err = -1, unix.EADDRNOTAVAIL
-	l.engine.fromLocalAddr(l.dialPlanFor(c, v, settings), l.now, func(source netip.Addr, port uint16) bool {
-		fd, err = l.openServerSocketFrom(c, settings, source, port)
-		return err == unix.EADDRNOTAVAIL || err == unix.EADDRINUSE
-	})
-	return fd, err
+	l.wheel.add(&l.conns, c, l.tick+1)
+	return true
 }
 
-// openServerSocketFrom is openServerSocket from a given address and port, see bindLocal. If
-// client data is already buffered, it is sent along with the end of the TCP handshake.
-func (l *loop) openServerSocketFrom(c *conn, settings *state.Settings, source netip.Addr, port uint16) (int32, errno) {
-	v, eager := c.server, c.half[clientSide].pending != nil
-	family := unix.AF_UNIX
-	if v.Path() == "" {
-		family = addressFamily(v.Addr())
+// openServerSocket makes a socket and connects it to the server of c. With a result other than
+// success or EINPROGRESS there is no socket. If client data is already buffered, it is sent along with
+// the end of the TCP handshake.
+func (l *loop) openServerSocket(c *conn, settings *state.Settings) (fd sock.FD, err sock.Errno) {
+	v, d := c.server, &c.half[clientSide]
+	dial := sock.Dial{To: v.Addr(), Path: v.Path(), Eager: d.pending != nil, Keepalive: settings.Keepalive}
+	if dial.Path != "" {
+		fd, err, _ = dial.Connect()
+		return fd, err
 	}
-	fd, err := newSocket(family)
-	if err != 0 {
-		return -1, err
+	if settings.Survive && c.isPlainRelay() { // after a promotion nobody could split larger segments
+		dial.MaxSegment = kernelpath.SegmentSize(int(d.fd))
 	}
-	if family != unix.AF_UNIX {
-		if eager {
-			// Delay the handshake's final ACK so that it carries the first data. Without data to
-			// send, this would stall a server that speaks first.
-			setFlag(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, false)
-		}
-		if settings.Survive && c.isPlainRelay() {
-			limitSegments(fd, c.half[clientSide].fd)
-		}
-		if settings.Keepalive {
-			setFlag(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, true)
-		}
-		setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true) // see localports.Rotation; also blocks no listener's bind
-		if err := l.bindLocal(fd, family, c, v, source, port); err != 0 {
-			closeFD(fd)
-			return -1, err
-		}
-		l.setAddr(v.Addr())
-	} else if !l.addr.setPath(v.Path()) {
-		closeFD(fd)
-		return -1, unix.ENAMETOOLONG
-	}
-	if err = connect(fd, &l.addr); err != 0 && err != unix.EINPROGRESS {
-		closeFD(fd)
-	}
+	fd, err = -1, syscall.EADDRNOTAVAIL
+	l.engine.fromLocalAddr(l.dialPlanFor(c, v, settings), l.now, func(source netip.Addr, port uint16) bool {
+		fd, err = l.connectFrom(c, v, dial, source, port)
+		return err == syscall.EADDRNOTAVAIL || err == syscall.EADDRINUSE
+	})
 	return fd, err
 }
 
 // connected is called when the connect has succeeded.
 func (l *loop) connected(c *conn) {
 	if l.isSelfConnect(c.half[serverSide].fd, c.server) {
-		resetOnClose(c.half[serverSide].fd) // no TIME_WAIT on the server's own port
-		l.connectFailed(c, unix.ECONNREFUSED)
+		sock.ResetOnClose(c.half[serverSide].fd) // no TIME_WAIT on the server's own port
+		l.connectFailed(c, syscall.ECONNREFUSED)
 		return
 	}
 	if client := c.frontend.serverTLS.Load(); client != nil {
@@ -207,8 +177,8 @@ func (l *loop) open(c *conn) {
 
 // isSelfConnect reports whether the socket is connected to itself. That happens when a server on
 // this machine is not listening and the source port happens to be the server's port.
-func (l *loop) isSelfConnect(fd int32, v *backend.Server) bool {
-	return v.Path() == "" && l.engine.localPorts.Current(l.now).IsUsable(v.Addr().Port()) && l.localOf(fd) == v.Addr()
+func (l *loop) isSelfConnect(fd sock.FD, v *backend.Server) bool {
+	return v.Path() == "" && l.engine.localPorts.Current(l.now).IsUsable(v.Addr().Port()) && sock.LocalAddr(fd) == v.Addr()
 }
 
 // connectFailed is called when the connect or the TLS handshake has failed. It tries the next
@@ -225,15 +195,16 @@ func (l *loop) connectFailed(c *conn, err error) {
 
 // connectError handles a socket error during a connect. A reset is not a failed connect: the server
 // accepted the connection and then closed it.
-func (l *loop) connectError(c *conn, err errno) {
-	switch err {
-	case unix.ECONNRESET, unix.EPIPE:
+func (l *loop) connectError(c *conn, err sock.Errno) {
+	if err == syscall.ECONNRESET || err == syscall.EPIPE {
 		c.half[serverSide].flags |= writeFailed
 		l.connected(c)
-	case 0:
-		l.connectFailed(c, unix.ECONNREFUSED)
-	default:
-		l.connectFailed(c, err)
+		return
+	}
+	l.wheel.remove(&l.conns, c)
+	l.closeServerHalf(c)
+	if !l.awaitOrGiveUp(c, cmp.Or(err, syscall.ECONNREFUSED)) {
+		l.connectNext(c)
 	}
 }
 

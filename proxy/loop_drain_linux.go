@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pen/internal/base/inet"
+	"pen/proxy/internal/sock"
 )
 
 // enterDraining stops taking new clients, and reports whether it did: a standby stays one.
@@ -68,7 +69,7 @@ func (l *loop) askToReconnect(c *conn) {
 		return
 	}
 	kept := c.phase == phaseOpen || c.phase == phaseRequest && l.http.at(c.index).restarted
-	if kept && l.isBetweenRequests(c) && c.isFlushed() && !l.hasProgress(c) && unackedBytes(d.fd) == 0 {
+	if kept && l.isBetweenRequests(c) && c.isFlushed() && !l.hasProgress(c) && sock.Unacked(d.fd) == 0 {
 		l.flushAndClose(c, Idle)
 	}
 }
@@ -107,7 +108,7 @@ func (fl *flow) clientSide() inet.Flow {
 
 // sender returns where the client's datagrams come from. Behind a proxy, that is not in the key.
 func (fl *flow) sender() netip.AddrPort {
-	addr, port, _ := senderOf(&fl.name)
+	addr, port, _ := fl.peer.Addr()
 	return netip.AddrPortFrom(netip.AddrFrom16(addr), port)
 }
 
@@ -115,7 +116,7 @@ func (fl *flow) sender() netip.AddrPort {
 func (l *loop) serverSideOf(c *conn) inet.Flow {
 	fl := l.flows.at(c.index)
 	if !fl.source.IsValid() {
-		fl.source = plainAddrPort(l.localOf(c.half[serverSide].fd))
+		fl.source = plainAddrPort(sock.LocalAddr(c.half[serverSide].fd))
 	}
 	return inet.Flow{Local: fl.source, Remote: plainAddrPort(c.server.Addr()), UDP: true}
 }

@@ -1,6 +1,6 @@
 package proxy
 
-import "golang.org/x/sys/unix"
+import "syscall"
 
 // startDummyPage sets up a client that gets the dummy page as soon as it sends something. early is
 // the number of bytes already read from it.
@@ -40,7 +40,7 @@ func (l *loop) sendDummyPage(c *conn, received int) {
 		why = ServerClosed
 		_, _ = l.send(c, d, l.buf[:copy(l.buf, dummyPage)]) // it fits into the buffer of a new socket, or the client has gone
 		d.sendCloseNotify()
-	} else if err == unix.EAGAIN {
+	} else if err == syscall.EAGAIN {
 		return
 	}
 	l.closeWithCause(c, why)

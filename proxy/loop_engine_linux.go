@@ -13,6 +13,7 @@ import (
 
 	"pen/internal/base/wait"
 	"pen/proxy/internal/localports"
+	"pen/proxy/internal/sock"
 )
 
 // engine runs the event loops, and has what they share.
@@ -52,7 +53,6 @@ type engine struct {
 	conns       atomic.Int64
 	flowCount   atomic.Int64 // UDP flows; each uses a local port
 	emptied     wait.Signal  // signalled when the last connection ends
-	zones       zones
 	flowBuffers flowBuffers
 	flowOffers  flowOffers
 	unprotected unprotected
@@ -139,6 +139,7 @@ func (e *engine) run(ctx context.Context) error {
 	for _, l := range loops {
 		l.free()
 	}
+	sock.AwaitClosed(exitFlushTimeout)
 	for len(failures) > 0 {
 		err = errors.Join(err, <-failures)
 	}
@@ -154,7 +155,7 @@ func (e *engine) stopAccepting() {
 	for _, ln := range *e.listeners.Load() {
 		ln.mu.Lock()
 		ln.unregister(e)
-		_ = ln.dropInKernel(dropAll) // on failure new clients are reset shortly
+		_ = ln.dropInKernel(sock.DropAll) // on failure new clients are reset shortly
 		ln.mu.Unlock()
 	}
 }

@@ -3,6 +3,8 @@ package proxy
 import (
 	"slices"
 	"time"
+
+	"pen/proxy/internal/sock"
 )
 
 // waitingClients returns how many clients wait at the listeners of f.
@@ -14,7 +16,7 @@ func (e *engine) waitingClients(f *frontend) (n int) {
 		}
 		for _, ln := range f.listenersInUse() {
 			if !ln.udp {
-				n += acceptQueueLen(int(ln.fd))
+				n += sock.Waiting(ln.fd)
 			}
 		}
 		return n
@@ -121,10 +123,10 @@ func (l *loop) evictUnresponsive(f *frontend, n int) {
 
 // withClientFD calls f with the client's descriptor, for livenessCheck. It reports whether the
 // connection is still open.
-func (l *loop) withClientFD(t connRef, f func(fd int)) bool {
+func (l *loop) withClientFD(t connRef, f func(fd sock.FD)) bool {
 	there := l.isStillOpen(t) && l.conns.at(t.index).phase == phaseOpen
 	if there {
-		f(int(l.conns.at(t.index).half[clientSide].fd))
+		f(l.conns.at(t.index).half[clientSide].fd)
 	}
 	return there
 }
@@ -133,7 +135,7 @@ func (l *loop) withClientFD(t connRef, f func(fd int)) bool {
 func (l *loop) evict(c *conn) {
 	c.frontend.evicted.Add(1)
 	for _, h := range c.half {
-		resetOnClose(h.fd)
+		sock.ResetOnClose(h.fd)
 	}
 	l.closeWithCause(c, Evicted)
 }

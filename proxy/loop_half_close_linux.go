@@ -1,6 +1,9 @@
 package proxy
 
-import "pen/state"
+import (
+	"pen/proxy/internal/sock"
+	"pen/state"
+)
 
 // finishOrHalfClose is called when at least one direction of c has ended. It closes c if both are
 // done or one has failed. Otherwise it forwards the EOF as a half-close, and then closes c if
@@ -20,7 +23,7 @@ func (l *loop) finishOrHalfClose(c *conn) {
 	for side := range c.half {
 		if h := &c.half[side]; ended[side] && !h.is(endForwarded) {
 			h.flags |= endForwarded
-			shutdown(c.half[1-side].fd)
+			sock.Shutdown(c.half[1-side].fd)
 		}
 	}
 	fast := c.frontend.settings.Load().Fastclose

@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"slices"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
 
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/sock"
 )
 
 // Sockets returns the sockets of all listeners. The proxy still owns them: the caller must
@@ -27,33 +23,25 @@ func (p *Proxy) Sockets() Sockets {
 	return all
 }
 
-// inherit sets the listener up with the sockets that the previous process passed on. It reports
-// whether there were any.
-func (ln *listener) inherit(from Sockets) (bool, error) {
+// inherit gives the listener the sockets that the previous process passed on. It reports whether
+// there were any.
+func (ln *listener) inherit(from Sockets) bool {
 	name := ln.handoverName()
 	fds := from[name]
 	if len(fds) == 0 {
-		return false, nil
+		return false
 	}
 	delete(from, name)
-	ln.fd = int32(fds[0])
-	if ln.path != "" {
-		ln.name = ln.path
-		ln.file, _ = os.Lstat(ln.path)
-		return true, nil
-	}
-	ln.name = localAddress(fds[0]).String()
-	if !ln.udp {
+	ln.fd = sock.FD(fds[0])
+	switch {
+	case ln.udp:
+		for _, fd := range fds {
+			ln.udpSockets = append(ln.udpSockets, sock.FD(fd))
+		}
+	case ln.path == "":
 		ln.backlog, ln.noDelay = 0, !ln.noDelay // makes attachListener set both again
-		return true, nil
 	}
-	ln.domain = addressFamily(ln.addr)
-	ln.anyAddr = ln.addr.Addr().IsUnspecified()
-	ln.floodStates = make([]floodState, len(fds))
-	for _, fd := range fds {
-		ln.udpSockets = append(ln.udpSockets, int32(fd))
-	}
-	return true, nil
+	return true
 }
 
 // CloseInherited closes the sockets of Options.Inherited that no service wants any more.
@@ -62,7 +50,7 @@ func (p *Proxy) CloseInherited() {
 	defer p.mu.Unlock()
 	for name, fds := range p.opts.Inherited {
 		for _, fd := range fds {
-			closeFD(int32(fd))
+			sock.Close(sock.FD(fd))
 		}
 		delete(p.opts.Inherited, name)
 	}
@@ -89,7 +77,7 @@ func (p *Proxy) Pause() (flows []FlowRecord, sockets []int) {
 	for _, some := range callLoops(e, func(l *loop) (all part) {
 		l.conns.all(func(c *conn) {
 			if fd := c.half[serverSide].fd; c.phase == phaseFlow && c.server != nil && fd >= 0 {
-				epollDel(l.epoll, fd)
+				l.poller.Remove(fd)
 				all.flows, all.sockets = append(all.flows, l.recordFlow(c)), append(all.sockets, int(fd))
 			}
 		})
@@ -137,7 +125,7 @@ func (l *loop) recordFlow(c *conn) FlowRecord {
 	return FlowRecord{
 		Listener: fl.listener.handoverName(), Loop: l.index,
 		Client: fl.key.client, Local: fl.key.local, Scope: fl.key.scope, Port: fl.key.port,
-		Sender: slices.Clone(unsafe.Slice((*byte)(unsafe.Pointer(&fl.name)), fl.size)),
+		Sender: fl.peer.Bytes(),
 		Server: c.server.Index(), Address: c.server.String(), Visitor: c.client, Answered: fl.answered,
 		TwoWay: fl.twoWay, Proxied: fl.key.listener != fl.listener.id, Header: fl.header,
 	}
@@ -178,8 +166,8 @@ func (p *Proxy) AdoptFlows(flows []FlowRecord, sockets []int) error {
 			if flows[i].Loop%len(all) != l.index {
 				continue
 			}
-			if _, took := l.adoptFlow(&flows[i], listeners[flows[i].Listener], int32(sockets[i])); !took {
-				closeFD(int32(sockets[i]))
+			if _, took := l.adoptFlow(&flows[i], listeners[flows[i].Listener], sock.FD(sockets[i])); !took {
+				sock.Close(sock.FD(sockets[i]))
 			}
 		}
 		return struct{}{}
@@ -189,8 +177,8 @@ func (p *Proxy) AdoptFlows(flows []FlowRecord, sockets []int) error {
 
 // adoptFlow is openFlow for a flow that already has a server and a socket. It returns the flow or
 // nil, and whether it took ownership of fd.
-func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) (_ *conn, took bool) {
-	if ln == nil || ln.frontend.Load() == nil || len(r.Sender) > int(unsafe.Sizeof(unix.RawSockaddrInet6{})) {
+func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd sock.FD) (_ *conn, took bool) {
+	if _, ok := sock.ParsePeer(r.Sender); !ok || ln == nil || ln.frontend.Load() == nil {
 		return nil, false
 	}
 	f := ln.frontend.Load()
@@ -207,7 +195,7 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd int32) (_ *conn, took b
 
 // placeFlow is the part of adoptFlow after a slot, a descriptor and a port are reserved. If it
 // returns nil, it has released those and closed fd.
-func (l *loop) placeFlow(r *FlowRecord, ln *listener, f *frontend, v *backend.Server, fd int32) *conn {
+func (l *loop) placeFlow(r *FlowRecord, ln *listener, f *frontend, v *backend.Server, fd sock.FD) *conn {
 	f.backend.Adopt(v)
 	l.engine.conns.Add(1)
 	c := l.conns.alloc()
@@ -216,7 +204,7 @@ func (l *loop) placeFlow(r *FlowRecord, ln *listener, f *frontend, v *backend.Se
 	c.phase, c.lastActive = phaseFlow, l.tick
 	c.half[clientSide].fd, c.half[serverSide].fd = -1, fd
 	fl := l.flows.add(c.index, f, r.keyAt(ln))
-	fl.listener, fl.size, fl.answered, fl.header = ln, uint32(len(r.Sender)), r.Answered, r.Header
+	fl.listener, fl.answered, fl.header = ln, r.Answered, r.Header
 	if r.TwoWay {
 		l.flows.touch(c.index)
 	}
@@ -225,7 +213,7 @@ func (l *loop) placeFlow(r *FlowRecord, ln *listener, f *frontend, v *backend.Se
 		c.half[clientSide].flags |= written
 	}
 	l.enlargeBuffer(fl, fd, false)
-	copy(unsafe.Slice((*byte)(unsafe.Pointer(&fl.name)), len(r.Sender)), r.Sender)
+	fl.peer, _ = sock.ParsePeer(r.Sender) // adoptFlow has checked it
 	l.openAccessInfo(c, uint16(r.Port))
 	if counts := f.countedClients(c.client); counts != nil {
 		counts.count(c.client)

@@ -3,12 +3,12 @@ package proxy
 import (
 	"container/list"
 	"slices"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/http1"
 	"pen/proxy/internal/http2"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -35,7 +35,7 @@ type loopSession struct {
 func (l *loop) openSession(c *conn, from requester, mode state.Forwarded, addrs proxyproto.Addrs, early []byte) {
 	f, d := c.frontend, &c.half[clientSide]
 	if !addrs.Local.IsValid() {
-		addrs.Local = l.localOf(d.fd)
+		addrs.Local = sock.LocalAddr(d.fd)
 	}
 	s := &loopSession{
 		http2Client: http2Client{entry: f, from: from, forwarded: mode, number: int(c.number)},
@@ -146,7 +146,7 @@ func (l *loop) sendFrames(s *loopSession) {
 	for out := s.protocol.Output(); len(out) > 0 && d.flags&(writable|writeFailed) == writable; out = s.protocol.Output() {
 		out = out[:min(len(out), maxFrameWrite)]
 		n, err := l.send(c, d, out)
-		if n < 0 && err != unix.EAGAIN {
+		if n < 0 && err != syscall.EAGAIN {
 			d.flags |= writeFailed
 			return
 		}
@@ -175,7 +175,7 @@ func (l *loop) serveStreams(s *loopSession) (served bool) {
 		case ready.Failed():
 			l.abortStream(stream.conn)
 		default:
-			l.handleEvent(stream.conn, clientSide, unix.EPOLLIN|unix.EPOLLOUT)
+			l.handleEvent(stream.conn, clientSide, sock.Readable|sock.Writable)
 		}
 	}
 	for ; s.retry && len(s.waiting) > 0; served = true {
@@ -227,7 +227,7 @@ func (l *loop) endSession(s *loopSession, why Cause) {
 func (l *loop) lingerSession(s *loopSession) (more bool) {
 	c := s.conn
 	c.half[clientSide].sendCloseNotify()
-	shutdown(c.half[clientSide].fd)
+	sock.Shutdown(c.half[clientSide].fd)
 	s.closesAt = l.tick + ticks(lastResponseTimeout)
 	l.wheel.add(&l.conns, c, s.closesAt)
 	c.half[clientSide].flags |= readable
@@ -235,8 +235,8 @@ func (l *loop) lingerSession(s *loopSession) (more bool) {
 }
 
 func (l *loop) discardFrames(s *loopSession) (more bool) {
-	n, err := recv(s.conn.half[clientSide].fd, l.buf)
-	if n <= 0 && err != unix.EAGAIN {
+	n, err := sock.Recv(s.conn.half[clientSide].fd, l.buf)
+	if n <= 0 && err != syscall.EAGAIN {
 		l.close(s.conn)
 	}
 	return n > 0
@@ -288,7 +288,7 @@ func (l *loop) onSessionTimer(c *conn) {
 // of its responses. After a close, its next WINDOW_UPDATE would cause a reset that discards them.
 func (l *loop) isStillReading(s *loopSession) bool {
 	c := s.conn
-	if s.protocol.Broken() || unackedBytes(c.half[clientSide].fd) == 0 && len(s.protocol.Output()) == 0 {
+	if s.protocol.Broken() || sock.Unacked(c.half[clientSide].fd) == 0 && len(s.protocol.Output()) == 0 {
 		return false
 	}
 	return l.hasProgress(c) || l.tick < c.lastActive+ticks(windowTimeout)

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"io"
 	"slices"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/http2"
+	"pen/proxy/internal/sock"
 )
 
 // loopStream is a stream in a loop.
@@ -81,32 +81,32 @@ func (s *loopSession) stopWaiting(stream *loopStream) {
 }
 
 // recvStream and sendStream make a stream look like a socket.
-func (l *loop) recvStream(h *httpState, b []byte) (int, errno) {
+func (l *loop) recvStream(h *httpState, b []byte) (int, sock.Errno) {
 	l.markDirty(h.session)
 	return streamResult(h.stream.Read(b))
 }
 
-func (l *loop) sendStream(h *httpState, b []byte) (int, errno) {
+func (l *loop) sendStream(h *httpState, b []byte) (int, sock.Errno) {
 	n, err := h.stream.Write(b)
 	if l.markDirty(h.session); len(h.session.protocol.Output()) >= bufferSize/2 {
 		l.sendFrames(h.session) // in bulk there is nothing to gain by waiting
 	}
 	if err != nil && !errors.Is(err, http2.ErrWouldBlock) && !errors.Is(err, http2.ErrReset) {
 		h.loopStream().badResponse = err
-		return -1, unix.EPROTO
+		return -1, syscall.EPROTO
 	}
 	return streamResult(n, err)
 }
 
 // streamResult turns the result of a stream's Read or Write into that of a system call.
-func streamResult(n int, err error) (int, errno) {
+func streamResult(n int, err error) (int, sock.Errno) {
 	switch {
 	case n > 0 || err == nil || errors.Is(err, io.EOF):
 		return n, 0
 	case errors.Is(err, http2.ErrWouldBlock):
-		return -1, unix.EAGAIN
+		return -1, syscall.EAGAIN
 	}
-	return -1, unix.ECONNRESET
+	return -1, syscall.ECONNRESET
 }
 
 // endStreamTurn is endTurn for a stream. A stream is never half-closed, and never lingers: it ends

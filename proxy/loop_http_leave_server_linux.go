@@ -3,6 +3,7 @@ package proxy
 import (
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/sock"
 )
 
 // isFlushed reports whether nothing is buffered in either direction, and neither side has failed.
@@ -112,7 +113,7 @@ func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 			return true
 		}
 	}
-	how := serverClose{reset: u.is(readFailed), unacked: u.is(writeFailed) || unackedBytes(u.fd) > 0, after: l.quietFor(c)}
+	how := serverClose{reset: u.is(readFailed), unacked: u.is(writeFailed) || sock.Unacked(u.fd) > 0, after: l.quietFor(c)}
 	switch h.serverLost(h.repeat != nil && !d.is(readEnded), how) {
 	case repeatRequest:
 		out := append(l.requests[:0], h.repeat.data()...)

@@ -1,9 +1,10 @@
 package proxy
 
 import (
+	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"pen/proxy/internal/sock"
 )
 
 // Lingering close: what a client still sends after its last response is read and discarded. Closing
@@ -28,7 +29,7 @@ func (l *loop) answeredEarly(c *conn) bool {
 func (l *loop) lingerAfterAnswer(c *conn) {
 	l.closeServerHalf(c)
 	c.half[clientSide].sendCloseNotify()
-	shutdown(c.half[clientSide].fd)
+	sock.Shutdown(c.half[clientSide].fd)
 	c.phase, c.lastActive = phaseLastAnswer, l.tick
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	l.discardRequests(c)
@@ -42,8 +43,8 @@ func (l *loop) discardRequests(c *conn) {
 		h.discardEnd = l.tick + ticks(l.engine.discardTime)
 	}
 	for left := turnBudget; left > 0; {
-		n, err := recv(d.fd, l.buf)
-		if n < 0 && err == unix.EAGAIN {
+		n, err := sock.Recv(d.fd, l.buf)
+		if n < 0 && err == syscall.EAGAIN {
 			return
 		}
 		if n <= 0 || l.tick >= h.discardEnd {

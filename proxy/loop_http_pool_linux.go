@@ -2,18 +2,18 @@ package proxy
 
 import (
 	"errors"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http2"
+	"pen/proxy/internal/sock"
 )
 
 // serverConn is a server connection that may serve several clients in turn. Its epoll events carry
 // its own id, so passing it on takes no system call.
 type serverConn struct {
 	id    int32
-	fd    int32
+	fd    sock.FD
 	tls   *tlsSocket // nil: plaintext
 	user  *conn      // nil: it is in the pool
 	key   poolKey    // under which it is there
@@ -26,7 +26,7 @@ type serverConn struct {
 const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2
 
 // watchServer adds the socket of a new connection to c's server to epoll.
-func (l *loop) watchServer(c *conn) errno {
+func (l *loop) watchServer(c *conn) sock.Errno {
 	u := &c.half[serverSide]
 	if !c.half[clientSide].is(speaksHTTP) {
 		return l.watch(c, serverSide)
@@ -42,8 +42,7 @@ func (l *loop) watchServer(c *conn) errno {
 		l.lastServerID++
 	}
 	s := &serverConn{id: l.lastServerID, fd: u.fd, user: c}
-	l.event = unix.EpollEvent{Events: connEvents, Fd: serverConnEvent, Pad: s.id}
-	if err := epollAdd(l.epoll, s.fd, &l.event); err != 0 {
+	if err := l.poller.Add(s.fd, sock.Changes, sock.Token{Owner: serverConnEvent, ID: s.id}); err != 0 {
 		return err
 	}
 	l.serverConns[s.id], h.server = s, s
@@ -51,7 +50,7 @@ func (l *loop) watchServer(c *conn) errno {
 		s.http2 = http2.NewClient(false)
 		s.http2.Next()
 		u.flags |= speaksHTTP2 | readUntilEAGAIN | noDelay
-		setFlag(s.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
+		sock.SetNoDelay(s.fd, true)
 	}
 	return 0
 }
@@ -60,7 +59,7 @@ func (l *loop) watchServer(c *conn) errno {
 // header is no part of the request, and precedes the preface.
 func (l *loop) beginHTTP2(c *conn, s *serverConn) {
 	if size := l.proxyHeaderSize(c); size > 0 {
-		if n, _ := send(s.fd, c.half[clientSide].pending.data()[:size]); n != size { // a new socket has room for it
+		if n, _ := sock.Send(s.fd, c.half[clientSide].pending.data()[:size]); n != size { // a new socket has room for it
 			s.abort()
 		}
 		l.dropProxyHeader(c)
@@ -72,18 +71,18 @@ func (l *loop) beginHTTP2(c *conn, s *serverConn) {
 }
 
 // read and write use the socket, through TLS if it has that.
-func (s *serverConn) read(b []byte) (int, errno) {
+func (s *serverConn) read(b []byte) (int, sock.Errno) {
 	if s.tls != nil {
 		return s.tls.recv(b, true)
 	}
-	return recv(s.fd, b)
+	return sock.Recv(s.fd, b)
 }
 
-func (s *serverConn) write(b []byte) (int, errno) {
+func (s *serverConn) write(b []byte) (int, sock.Errno) {
 	if s.tls != nil {
 		return s.tls.send(b)
 	}
-	return send(s.fd, b)
+	return sock.Send(s.fd, b)
 }
 
 // closeServerHalf closes the connection to c's server.
@@ -104,8 +103,7 @@ func (l *loop) adoptServerConn(c *conn, h *httpState) {
 	delete(l.serverConns, h.server.id)
 	h.server = nil
 	u := &c.half[serverSide]
-	l.event = unix.EpollEvent{Events: connEvents, Fd: c.index<<1 | serverSide, Pad: int32(u.gen)}
-	if unix.EpollCtl(int(l.epoll), unix.EPOLL_CTL_MOD, int(u.fd), &l.event) != nil {
+	if l.poller.Modify(u.fd, c.token(serverSide)) != 0 {
 		u.flags |= readEnded | readFailed | writeFailed
 	}
 }
@@ -134,7 +132,7 @@ func (s *serverConn) isSilent() bool {
 	}
 	var b [1]byte
 	_, err := s.read(b[:])
-	return err == unix.EAGAIN
+	return err == syscall.EAGAIN
 }
 
 // closeIdle closes a connection that the pool has dropped.
@@ -143,7 +141,7 @@ func (l *loop) closeIdle(s *serverConn) {
 	if s.tls != nil {
 		s.tls.sendCloseNotify()
 	}
-	closeFD(s.fd)
+	sock.Close(s.fd)
 }
 
 // takeIdle takes a connection from the pool. For a request that cannot be repeated, it does not rely
@@ -209,16 +207,16 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 }
 
 // handleServerConnEvent deals with what epoll reports of a serverConn.
-func (l *loop) handleServerConnEvent(s *serverConn, events uint32) {
+func (l *loop) handleServerConnEvent(s *serverConn, events sock.Events) {
 	c := s.user
 	if s.http2 != nil && (c == nil || c.phase >= phaseOpen) {
 		l.exchangeFrames(s)
-		events = unix.EPOLLIN | unix.EPOLLOUT // of the stream
+		events = sock.Readable | sock.Writable // of the stream
 	}
 	switch {
 	case c != nil:
 		l.handleEvent(c, serverSide, events)
-	case events != unix.EPOLLOUT && !s.isSilent():
+	case events != sock.Writable && !s.isSilent():
 		l.idleServers.remove(s.key, s)
 	}
 }
@@ -237,7 +235,7 @@ func (l *loop) exchangeFrames(s *serverConn) {
 	s.sendFrames()
 	for left := 4 * turnBudget; !s.broken; {
 		n, err := s.read(l.buf)
-		if err == unix.EAGAIN {
+		if err == syscall.EAGAIN {
 			break
 		}
 		if left -= n; n <= 0 || left < 0 || !s.http2.WantsInput() {
@@ -254,7 +252,7 @@ func (s *serverConn) sendFrames() {
 	for out := s.http2.Output(); len(out) > 0 && !s.broken; out = s.http2.Output() {
 		out = out[:min(len(out), maxFrameWrite)]
 		n, err := s.write(out)
-		if n < 0 && err != unix.EAGAIN {
+		if n < 0 && err != syscall.EAGAIN {
 			n = len(out) // the next read reports the error, after any response
 		}
 		if s.http2.Sent(max(n, 0)); n < len(out) {
@@ -270,13 +268,13 @@ func (s *serverConn) abort() {
 }
 
 // recv and send make the current stream look like a socket.
-func (s *serverConn) recv(b []byte) (int, errno) {
+func (s *serverConn) recv(b []byte) (int, sock.Errno) {
 	n, err := s.http2.Read(b)
 	s.sendFrames()
 	return streamResult(n, err)
 }
 
-func (s *serverConn) send(b []byte) (int, errno) {
+func (s *serverConn) send(b []byte) (int, sock.Errno) {
 	for n := 0; ; {
 		m, err := s.http2.Write(b[n:])
 		if err != nil && !errors.Is(err, http2.ErrWouldBlock) && !errors.Is(err, http2.ErrReset) {

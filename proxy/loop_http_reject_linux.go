@@ -2,10 +2,10 @@ package proxy
 
 import (
 	"log/slog"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/sock"
 )
 
 // isBetweenRequests reports whether the HTTP connection c can be closed cleanly: no request or
@@ -64,7 +64,7 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 	response.report(c.client, c.server, l.now)
 	l.countTraffic(c)
 	if u.fd >= 0 && h.InRequest() {
-		resetOnClose(u.fd)
+		sock.ResetOnClose(u.fd)
 	}
 	l.closeServerHalf(c)
 	if d.pending != nil {
@@ -85,7 +85,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 		n += copy(l.buf[n:], *body)
 		n, err := l.send(c, d, l.buf[:n])
 		if n < 0 {
-			if err != unix.EAGAIN {
+			if err != syscall.EAGAIN {
 				l.close(c)
 			}
 			return
@@ -100,7 +100,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 		ofHead := min(n, len(*head))
 		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 && h.stream == nil {
 			c.half[clientSide].sendCloseNotify() // no need to wait for it: the response has a length
-			shutdown(d.fd)
+			sock.Shutdown(d.fd)
 		}
 	}
 	if h.stream != nil {

@@ -1,6 +1,9 @@
 package proxy
 
-import "pen/proxy/internal/http1"
+import (
+	"pen/proxy/internal/http1"
+	"pen/proxy/internal/sock"
+)
 
 // relayHTTP is relay for a connection that is parsed as HTTP.
 func (l *loop) relayHTTP(c *conn) {
@@ -95,7 +98,7 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 // server can be told.
 func (l *loop) checkClientLeft(c *conn, h *httpState) {
 	d := &c.half[clientSide]
-	if socketError(d.fd) != 0 { // a read would return it only after the unread data
+	if sock.Error(d.fd) != 0 { // a read would return it only after the unread data
 		d.flags |= readEnded | readFailed | writeFailed
 	}
 	for h.unparsed == nil && d.flags&(readable|readEnded) == readable {

@@ -1,5 +1,7 @@
 package proxy
 
+import "pen/proxy/internal/sock"
+
 // timeResponse starts or stops the timer of response_timeout, after a turn of c. It runs while pen
 // waits for the server alone: the request is complete, or the server takes no more of it.
 func (l *loop) timeResponse(c *conn, h *httpState) {
@@ -26,7 +28,7 @@ func (l *loop) onResponseTimer(c *conn) bool {
 		return false
 	}
 	if c.half[clientSide].pending != nil {
-		resetOnClose(c.half[serverSide].fd) // its request is truncated
+		sock.ResetOnClose(c.half[serverSide].fd) // its request is truncated
 	}
 	l.answerForServer(c, h, ownResponse{gatewayTimeout, c.frontend, ResponseTimeout, nil})
 	return true

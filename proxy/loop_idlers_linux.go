@@ -3,8 +3,7 @@ package proxy
 import (
 	"net/netip"
 	"slices"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
 // An idler is a conn whose client has no descriptor, and has ended without sending anything. The
@@ -84,7 +83,7 @@ func (l *loop) serveIdler(c *conn) {
 			l.dumpData(c, serverSide, l.buf[:n])
 		}
 		l.queueTurn(c)
-	case err != unix.EAGAIN:
+	case err != syscall.EAGAIN:
 		l.abort(c)
 	}
 }

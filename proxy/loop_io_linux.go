@@ -1,16 +1,20 @@
 package proxy
 
-import "crypto/tls"
+import (
+	"crypto/tls"
+
+	"pen/proxy/internal/sock"
+)
 
 // recv reads from one side of c, through TLS or HTTP/2 if that side uses it.
-func (l *loop) recv(c *conn, h *half, b []byte) (int, errno) {
+func (l *loop) recv(c *conn, h *half, b []byte) (int, sock.Errno) {
 	switch {
 	case h.is(isStream):
 		return l.recvStream(l.http.at(c.index), b)
 	case h.is(speaksHTTP2):
 		return l.http.at(c.index).server.recv(b)
 	case h.tls == nil:
-		return recv(h.fd, b)
+		return sock.Recv(h.fd, b)
 	}
 	// Only package tls knows whether an EOF has cut a record, and it may have data before an error.
 	n, err := h.tls.recv(b, h.is(peerEnded|readUntilEAGAIN))
@@ -22,14 +26,14 @@ func (l *loop) recv(c *conn, h *half, b []byte) (int, errno) {
 
 // send writes to one side of c, through TLS or HTTP/2 if that side uses it. After a short write,
 // the next call must start with the unsent bytes.
-func (l *loop) send(c *conn, h *half, b []byte) (int, errno) {
+func (l *loop) send(c *conn, h *half, b []byte) (int, sock.Errno) {
 	switch {
 	case h.is(isStream):
 		return l.sendStream(l.http.at(c.index), b)
 	case h.is(speaksHTTP2):
 		return l.http.at(c.index).server.send(b)
 	case h.tls == nil:
-		return send(h.fd, b)
+		return sock.Send(h.fd, b)
 	}
 	return h.tls.send(b)
 }

@@ -2,28 +2,22 @@ package proxy
 
 import (
 	"fmt"
-	"runtime"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
-// loop is one event loop: a thread with its own epoll set. A connection stays in the loop that
+// loop is one event loop: a thread with its own poller. A connection stays in the loop that
 // accepted it, so it needs no lock. Only the loop's thread uses the fields, except those guarded by
 // mu. A turn is one iteration of the loop, see runOnce.
 type loop struct {
 	engine *engine
 	index  int // among the loops; also selects its socket of a UDP listener
-	epoll  int32
-	wakeup int32 // an eventfd
-
-	events []unix.EpollEvent
-	event  unix.EpollEvent // for registering
-	addr   sockaddr
+	poller *sock.Poller
+	events []sock.Event
 	buf    []byte
 
 	now       time.Time  // when this turn began
@@ -43,9 +37,8 @@ type loop struct {
 	sweptAt          time.Time
 	flows            flows
 	promotions       promotions
-	pendingEvictions int      // datagrams waiting for an eviction in another loop
-	packets          *packets // nil until the first datagram
-	memInfo          memoryInfo
+	pendingEvictions int           // datagrams waiting for an eviction in another loop
+	packets          *sock.Packets // nil until the first datagram
 	accessInfos      accessInfos
 	http             httpStates
 	requests         []byte // output buffer of parseRequests
@@ -93,15 +86,17 @@ const (
 	serverConnEvent = -3
 )
 
-const (
-	maxEvents  = 256                  // taken at once
-	rawWaitMax = 3 * time.Millisecond // longest wait that bypasses the Go scheduler, see wait
-)
+// maxEvents is how many events a turn takes.
+const maxEvents = 256
 
 func newLoop(e *engine, index int) (*loop, error) {
+	poller, err := sock.NewPoller(sock.Token{Owner: wakeupEvent})
+	if err != nil {
+		return nil, fmt.Errorf("make an event loop: %w", err)
+	}
 	l := &loop{
-		engine: e, index: index, epoll: -1, wakeup: -1, done: make(chan struct{}),
-		events: make([]unix.EpollEvent, maxEvents), buf: make([]byte, bufferSize),
+		engine: e, index: index, poller: poller, done: make(chan struct{}),
+		events: make([]sock.Event, maxEvents), buf: make([]byte, bufferSize),
 	}
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
 	l.hellos, l.handshakes = map[int32]awaitedHello{}, map[int32]*handshake{}
@@ -112,32 +107,12 @@ func newLoop(e *engine, index int) (*loop, error) {
 	l.meter = requestMeter{engine: e, turnTime: &l.now}
 	l.updateClock()
 	l.wheel.init(l.tick)
-	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
-	if err != nil {
-		return nil, fmt.Errorf("make an event loop: %w", err)
-	}
-	l.epoll = int32(epoll)
-	wakeup, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
-	if err != nil {
-		l.free()
-		return nil, fmt.Errorf("make an event loop: %w", err)
-	}
-	l.wakeup = int32(wakeup)
-	l.event = unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: wakeupEvent}
-	if err := epollAdd(l.epoll, l.wakeup, &l.event); err != 0 {
-		l.free()
-		return nil, fmt.Errorf("make an event loop: %w", err)
-	}
 	return l, nil
 }
 
 // free closes the loop's own descriptors.
 func (l *loop) free() {
-	for _, fd := range []int32{l.epoll, l.wakeup} {
-		if fd >= 0 {
-			closeFD(fd)
-		}
-	}
+	l.poller.Close()
 	for _, pi := range l.pool.pipes {
 		l.closePipe(pi)
 	}
@@ -147,8 +122,7 @@ func (l *loop) free() {
 // run runs the loop until l.stop is set, which happens after accepting has stopped. It closes all
 // connections before it returns.
 func (l *loop) run() (err error) {
-	runtime.LockOSThread() // and never unlocked: the thread ends with the loop
-	requestShortSlice()
+	sock.DedicateThread()
 	defer close(l.done)
 	for !l.stop && err == nil {
 		err = l.runOnce()
@@ -178,13 +152,13 @@ func (l *loop) flushAll() {
 
 // runOnce is one turn: it waits for events, and handles them, the timers and the accepts.
 func (l *loop) runOnce() error {
-	n, err := l.wait()
+	n, err := l.poller.Wait(l.events, l.waitTimeout())
 	if err != 0 {
 		return fmt.Errorf("wait for events: %w", err)
 	}
 	l.updateClock()
 	for i := range l.events[:n] {
-		l.dispatch(&l.events[i])
+		l.dispatch(l.events[i].Token(), l.events[i].Events())
 	}
 	l.resumeReady()
 	l.wheel.advance(&l.conns, l.eventLag.handledUntil(l.tick, n, 2*l.conns.used), l.onTimer)
@@ -208,24 +182,6 @@ func (l *loop) runOnce() error {
 	}
 	l.meter.flush()
 	return nil
-}
-
-// wait waits for events. Most waits of a busy loop are short, and those bypass the Go scheduler: it
-// would hand the thread's P to another thread and back, and sysmon would keep waking up.
-func (l *loop) wait() (int, errno) {
-	wait := l.waitTimeout()
-	short := rawWaitMax
-	if wait >= 0 {
-		short = min(short, wait)
-	}
-	n, err := epollWaitRaw(l.epoll, l.events, short)
-	if n != 0 || err != 0 || wait == short {
-		return n, err
-	}
-	if wait > 0 {
-		wait -= short
-	}
-	return epollWait(l.epoll, l.events, wait)
 }
 
 // updateClock caches the time, the hooks and the dump mode for this turn.
@@ -268,29 +224,27 @@ func (l *loop) waitTimeout() time.Duration {
 
 // dispatch passes an event to its handler. It ignores events with an old generation: their
 // descriptor has been closed, possibly by an earlier event of the same batch.
-func (l *loop) dispatch(ev *unix.EpollEvent) {
-	switch ev.Fd {
+func (l *loop) dispatch(token sock.Token, events sock.Events) {
+	switch token.Owner {
 	case wakeupEvent:
-		var count [8]byte
-		_, _ = unix.Read(int(l.wakeup), count[:])
 		l.runPosted()
 		return
 	case serverConnEvent:
-		if s := l.serverConns[ev.Pad]; s != nil {
-			l.handleServerConnEvent(s, ev.Events)
+		if s := l.serverConns[token.ID]; s != nil {
+			l.handleServerConnEvent(s, events)
 		}
 		return
 	case listenerEvent:
 		// Accept last: the client's previous connection may close in this same turn and free the
 		// capacity for its new one.
-		if ln := l.engine.listener(ev.Pad); ln != nil {
+		if ln := l.engine.listener(token.ID); ln != nil {
 			l.queueAccept(ln)
 		}
 		return
 	}
-	side := int(ev.Fd & 1)
-	if c := l.conns.at(ev.Fd >> 1); c != nil && c.phase != phaseFree && c.half[side].gen == uint32(ev.Pad) {
-		l.handleEvent(c, side, ev.Events)
+	side := int(token.Owner & 1)
+	if c := l.conns.at(token.Owner >> 1); c != nil && c.phase != phaseFree && c.half[side].gen == uint32(token.ID) {
+		l.handleEvent(c, side, events)
 	}
 }
 
@@ -304,21 +258,4 @@ func (l *loop) resumeReady() {
 			l.relay(c)
 		}
 	}
-}
-
-// loopSlice is the time slice that a loop's thread requests from the kernel. A thread with a short
-// slice runs soon after it wakes up, ahead of this process's other threads, which would keep the
-// CPU for 3 ms. Its CPU share stays the same. (sched_setattr(2) for SCHED_OTHER, Linux 6.12 and
-// later; 0.1 ms is the minimum.)
-const loopSlice = 100 * time.Microsecond
-
-// requestShortSlice requests loopSlice for the calling thread. It has no effect on an older kernel,
-// or where it is not permitted.
-func requestShortSlice() {
-	attr, err := unix.SchedGetAttr(0, 0)
-	if err != nil || attr.Policy != unix.SCHED_NORMAL && attr.Policy != unix.SCHED_BATCH {
-		return
-	}
-	attr.Runtime = uint64(loopSlice)
-	_ = unix.SchedSetAttr(0, attr, 0)
 }

@@ -2,8 +2,6 @@ package proxy
 
 import (
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // How long a retired listener stays open for the clients in its backlog, and how often it tries to
@@ -60,14 +58,7 @@ func (l *loop) closeDraining(done func(drainingListener) bool) {
 // closeDrainingOn closes the retired listeners on a port that is about to be bound again.
 func (e *engine) closeDrainingOn(port uint16) {
 	callLoops(e, func(l *loop) struct{} {
-		l.closeDraining(func(dl drainingListener) bool { return dl.ln.path == "" && localAddress(int(dl.ln.fd)).Port() == port })
+		l.closeDraining(func(dl drainingListener) bool { return dl.ln.path == "" && dl.ln.bound.Port() == port })
 		return struct{}{}
 	})
-}
-
-// hasBacklog reports whether clients wait at the listener.
-func (ln *listener) hasBacklog() bool {
-	fds := []unix.PollFd{{Fd: ln.fd, Events: unix.POLLIN}}
-	n, _ := unix.Poll(fds, 0)
-	return n > 0
 }

@@ -6,10 +6,10 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/internal/base/unixsocket"
+	"pen/proxy/internal/sock"
 	"pen/proxy/internal/tally"
 	"pen/state"
 )
@@ -17,17 +17,14 @@ import (
 // listener is a listening socket and the service that it feeds.
 type listener struct {
 	listenAddr
-	fd    int32
+	fd    sock.FD
 	id    int32 // identifies it in epoll events
 	name  string
 	bound netip.AddrPort // with the port that the kernel may have chosen
 	file  os.FileInfo    // identifies the file of a Unix socket, see unlink
 
-	virtual bool // a virtual address: may be on another node
-
-	udpSockets  []int32       // UDP: one socket per loop; fd is the first
+	udpSockets  []sock.FD     // UDP: one socket per loop; fd is the first
 	floodStates []floodState  // UDP: one per loop
-	domain      int           // UDP: address family
 	anyAddr     bool          // UDP: bound to the wildcard address
 	filtered    atomic.Uint32 // how often the drop filter has been removed
 
@@ -40,7 +37,7 @@ type listener struct {
 
 	mu         sync.Mutex // guards which epoll sets it is in
 	registered bool
-	dropping   dropFilter
+	dropping   sock.Filter
 	backlog    int
 	noDelay    bool
 }
@@ -52,26 +49,23 @@ func (ln *listener) String() string { return ln.name }
 // process, one of which may overlap with it, see bind.
 func (e *engine) open(at listenAddr, settings *state.Settings, others map[listenAddr]*listener) (*listener, error) {
 	ln := &listener{listenAddr: at, fd: -1, backlog: settings.Backlog, noDelay: settings.NoDelay}
-	ln.virtual = at.path == "" && e.opts.isVirtual(at.addr.Addr())
-	filter := e.filterFor(ln)
-	bind := ln.bind
-	if at.udp {
-		bind = func(overlapping []*listener, filter dropFilter) error {
-			return ln.bindUDP(e.loopCount(), overlapping, filter)
-		}
+	var err error
+	if !ln.inherit(e.opts.Inherited) {
+		err = ln.bind(e, nil)
 	}
-	inherited, err := ln.inherit(e.opts.Inherited)
-	if !inherited {
-		err = bind(nil, filter)
-	}
-	if errors.Is(err, unix.EADDRINUSE) && at.path == "" {
+	if errors.Is(err, syscall.EADDRINUSE) && at.path == "" {
 		e.closeDrainingOn(at.addr.Port())
-		err = bind(overlappingListeners(at, others), filter)
+		err = ln.bind(e, overlappingListeners(at, others))
 	}
 	if err != nil {
 		return nil, err
 	}
-	ln.bound = localAddress(int(ln.fd))
+	ln.bound, ln.anyAddr = sock.LocalAddr(ln.fd), at.addr.Addr().IsUnspecified()
+	ln.floodStates = make([]floodState, len(ln.udpSockets))
+	if ln.name = ln.bound.String(); at.path != "" {
+		ln.name = at.path
+		ln.file, _ = os.Lstat(at.path)
+	}
 	e.forceFiles(int64(len(ln.sockets()) - 1)) // the first comes out of the reserve
 	e.mu.Lock()
 	e.lastID++
@@ -82,83 +76,52 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 	return ln, nil
 }
 
-// bind creates the socket and listens. overlapping are our own listeners that may conflict with it,
-// as 0.0.0.0:80 does with 10.0.0.1:80. They share the port by SO_REUSEPORT only for the moment of
-// the bind, so that no other process can take it. On a standby the drop filter is attached before
-// listen, so no client is ever answered.
-func (ln *listener) bind(overlapping []*listener, filter dropFilter) (err error) {
-	domain := unix.AF_UNIX
-	if ln.path == "" {
-		domain = addressFamily(ln.addr)
-	} else if err = unixsocket.RemoveStale(ln.path); err != nil {
-		return err
+// bind creates the sockets and listens. A virtual address is bound before this machine has it,
+// because a failover leaves no time for a bind. A standby has its filter from the start, so no client
+// is ever answered.
+func (ln *listener) bind(e *engine, overlapping []sock.FD) error {
+	how := sock.Listen{
+		Addr: ln.addr, Path: ln.path, Absent: ln.path == "" && e.opts.isVirtual(ln.addr.Addr()), Overlapping: overlapping,
+		Filter: e.filterFor(ln), Backlog: ln.backlog, NoDelay: ln.noDelay, Keepalive: defaultKeepalive,
 	}
-	fd, err := unix.Socket(domain, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			unix.Close(fd)
-		}
-	}()
-	ln.fd = int32(fd)
-	if domain == unix.AF_UNIX {
-		return ln.bindPath(fd)
-	}
-	setFlag(ln.fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true)
-	// Accepted sockets inherit these options, which saves system calls.
-	setFlag(ln.fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, true)
-	setFDKeepalive(fd, defaultKeepalive)
-	setFlag(ln.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, ln.noDelay)
-	if err = ln.prepareBind(fd, domain); err != nil {
-		return err
-	}
-	defer sharePort(ln.fd, overlapping)()
-	if err = unix.Bind(fd, socketAddress(ln.addr)); err != nil {
-		return err
-	}
-	ln.dropping = dropNone
-	_ = ln.dropInKernel(filter) // applyStandby retries, and logs a failure
-	if err = unix.Listen(fd, ln.backlog); err != nil {
-		return err
-	}
-	ln.name = localAddress(fd).String()
-	return nil
-}
-
-// prepareBind sets IPV6_V6ONLY, and FREEBIND for a virtual address. That address is bound before
-// this machine has it, because a failover leaves no time for a bind.
-func (ln *listener) prepareBind(fd, domain int) error {
-	if domain == unix.AF_INET6 {
-		only := 1
-		if ln.addr.Addr().IsUnspecified() || ln.addr.Addr().Is4In6() {
-			only = 0
-		}
-		if err := unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, only); err != nil {
+	if ln.path != "" {
+		if err := unixsocket.RemoveStale(ln.path); err != nil {
 			return err
 		}
 	}
-	switch {
-	case !ln.virtual:
-		return nil
-	case domain == unix.AF_INET:
-		return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1)
+	var err sock.Errno
+	if !ln.udp {
+		ln.fd, err = how.Stream()
+	} else if ln.udpSockets, err = how.Datagram(e.loopCount()); err == 0 {
+		ln.fd = ln.udpSockets[0]
 	}
-	return unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_FREEBIND, 1)
-}
-
-func (ln *listener) bindPath(fd int) error {
-	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: ln.path}); err != nil {
+	if err != 0 {
 		return err
 	}
-	ln.name = ln.path
-	ln.file, _ = os.Lstat(ln.path)
-	if err := unix.Listen(fd, ln.backlog); err != nil {
-		ln.unlink()
-		return err
+	if ln.canFilter() && how.Filter != sock.DropNone {
+		ln.dropping = filterUnchecked
 	}
 	return nil
+}
+
+// filterUnchecked stands for the filter that a new listener has asked for, so that applyStandby sets
+// the right one in any case, and logs a failure.
+const filterUnchecked = ^sock.Filter(0)
+
+// sockets returns the descriptors of the listener.
+func (ln *listener) sockets() []sock.FD {
+	if ln.udp {
+		return ln.udpSockets
+	}
+	return []sock.FD{ln.fd}
+}
+
+// socket returns the descriptor that a loop watches.
+func (ln *listener) socket(l *loop) sock.FD {
+	if ln.udp {
+		return ln.udpSockets[l.index]
+	}
+	return ln.fd
 }
 
 // unlink removes the file of a Unix socket, if it still is the file that the
@@ -173,57 +136,14 @@ func (ln *listener) unlink() {
 	ln.file = nil // the inode number may be reused
 }
 
-// overlappingListeners returns the listeners of ours on the same port.
-func overlappingListeners(at listenAddr, all map[listenAddr]*listener) (overlapping []*listener) {
+// overlappingListeners returns the sockets of our listeners on the same port.
+func overlappingListeners(at listenAddr, all map[listenAddr]*listener) (overlapping []sock.FD) {
 	for other, ln := range all {
 		if other.path == "" && other.udp == at.udp && other.addr.Port() == at.addr.Port() {
-			overlapping = append(overlapping, ln)
+			overlapping = append(overlapping, ln.fd)
 		}
 	}
 	return overlapping
-}
-
-// sharePort lets fd have the port of overlapping listeners until the function that it returns
-// is called.
-func sharePort(fd int32, overlapping []*listener) (stop func()) {
-	settings := func(on bool) {
-		for _, r := range overlapping {
-			setFlag(r.fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, on)
-		}
-		if len(overlapping) > 0 {
-			setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, on)
-		}
-	}
-	settings(true)
-	return func() { settings(false) }
-}
-
-func addressFamily(ap netip.AddrPort) int {
-	if ap.Addr().Is4() {
-		return unix.AF_INET
-	}
-	return unix.AF_INET6
-}
-
-func socketAddress(ap netip.AddrPort) unix.Sockaddr {
-	if ap.Addr().Is4() {
-		return &unix.SockaddrInet4{Port: int(ap.Port()), Addr: ap.Addr().As4()}
-	}
-	return &unix.SockaddrInet6{Port: int(ap.Port()), Addr: ap.Addr().As16(), ZoneId: zoneID(ap.Addr().Zone())}
-}
-
-func localAddress(fd int) netip.AddrPort {
-	sa, err := unix.Getsockname(fd)
-	if err != nil {
-		return netip.AddrPort{}
-	}
-	switch sa := sa.(type) {
-	case *unix.SockaddrInet4:
-		return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))
-	case *unix.SockaddrInet6:
-		return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr), uint16(sa.Port))
-	}
-	return netip.AddrPort{}
 }
 
 // attachListener sends the clients of ln to f from now on, and applies f's listener settings.
@@ -232,13 +152,13 @@ func (e *engine) attachListener(ln *listener, f *frontend) {
 	ln.mu.Lock()
 	if ln.backlog != settings.Backlog && !ln.udp {
 		ln.backlog = settings.Backlog
-		if err := unix.Listen(int(ln.fd), settings.Backlog); err != nil {
+		if err := sock.SetBacklog(ln.fd, settings.Backlog); err != 0 {
 			e.log.Warn("changing the backlog", "listener", ln.name, "err", err)
 		}
 	}
 	if ln.noDelay != settings.NoDelay && ln.path == "" && !ln.udp {
 		ln.noDelay = settings.NoDelay
-		setFlag(ln.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, settings.NoDelay)
+		sock.SetNoDelay(ln.fd, settings.NoDelay)
 	}
 	ln.mu.Unlock()
 	ln.frontend.Store(f)
@@ -254,13 +174,12 @@ func (ln *listener) register(e *engine) {
 	if e.paused.Load() || ln.registered || ln.suspended.Load() || ln.retired.Load() || ln.frontend.Load() == nil || len(loops) == 0 {
 		return
 	}
-	if e.standby.Load() && ln.dropping == dropAll {
+	if e.standby.Load() && ln.dropping == sock.DropAll {
 		return
 	}
 	ln.registered = true
 	for _, l := range loops {
-		ev := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLEXCLUSIVE, Fd: listenerEvent, Pad: ln.id}
-		if err := epollAdd(l.epoll, ln.socket(l), &ev); err != 0 {
+		if err := l.poller.Add(ln.socket(l), sock.SharedInput, sock.Token{Owner: listenerEvent, ID: ln.id}); err != 0 {
 			e.log.Error("watch listener", "listener", ln.name, "err", err)
 		}
 	}
@@ -280,7 +199,7 @@ func (ln *listener) unregister(e *engine) {
 	}
 	ln.registered = false
 	for _, l := range e.runningLoops() {
-		epollDel(l.epoll, ln.socket(l))
+		l.poller.Remove(ln.socket(l))
 	}
 }
 
@@ -300,7 +219,8 @@ func (e *engine) retire(ln *listener) {
 	ln.unregister(e)
 	shared := ln.shared
 	if !shared {
-		_ = ln.dropInKernel(dropAll) // or a connect between the last accept and the close is reset
+		_ = ln.dropInKernel(sock.DropAll) // or a connect between the last accept and the close is reset
+		sock.StopListening(ln.fd)
 	}
 	ln.mu.Unlock()
 	e.mu.Lock()
@@ -336,7 +256,7 @@ func (e *engine) retire(ln *listener) {
 func (ln *listener) close(e *engine) {
 	ln.unlink()
 	for _, fd := range ln.sockets() {
-		closeFD(fd)
+		sock.Close(fd)
 	}
 	e.releaseFiles(int64(len(ln.sockets()) - 1))
 }

@@ -3,25 +3,16 @@ package proxy
 import (
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/sock"
 )
 
-// probeServerFD starts keepalive probes, to find out whether the server's kernel still knows the
-// connection.
-func probeServerFD(fd int) {
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
-	setFDKeepalive(fd, probeKeepalive)
-}
-
 // endProbeFD restores the keepalive settings, and reports whether the probes went unanswered.
-func endProbeFD(fd int, asked time.Duration, keepalive bool) (unanswered bool) {
+func endProbeFD(fd sock.FD, asked time.Duration, keepalive bool) (unanswered bool) {
 	unanswered = keepaliveResult(fd, asked) == probeUnanswered
-	setFDKeepalive(fd, defaultKeepalive)
-	if !keepalive {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0)
-	}
+	how := defaultKeepalive
+	how.Enable = keepalive
+	sock.SetKeepalive(fd, how)
 	return unanswered
 }
 
@@ -30,7 +21,7 @@ func (c *loopConn) probeServer(v *backend.Server) {
 	switch {
 	case c.server != v || v.Path() != "":
 	case c.phase == phaseOpen:
-		probeServerFD(int(c.half[serverSide].fd))
+		sock.SetKeepalive(c.half[serverSide].fd, probeKeepalive)
 	case c.phase == phasePromoted:
 		c.loop.askPromoted(c.conn, serverSide)
 	}
@@ -44,7 +35,7 @@ func (c *loopConn) endProbeOrClose(v *backend.Server, asked time.Duration, gone 
 		return true
 	}
 	if c.server != v || c.phase != phaseOpen || v.Path() != "" ||
-		!endProbeFD(int(c.half[serverSide].fd), asked, c.frontend.settings.Load().Keepalive) || !gone {
+		!endProbeFD(c.half[serverSide].fd, asked, c.frontend.settings.Load().Keepalive) || !gone {
 		return false
 	}
 	c.half[serverSide].flags |= readEnded | readFailed | writeFailed

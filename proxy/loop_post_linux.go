@@ -2,8 +2,6 @@ package proxy
 
 import (
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // post queues f to run on the loop's thread. It reports whether f will run: not if the loop has
@@ -16,8 +14,7 @@ func (l *loop) post(f func(*loop)) bool {
 	}
 	l.posted = append(l.posted, f)
 	if len(l.posted) == 1 {
-		one := [8]byte{0: 1, 7: 1} // nonzero in either byte order
-		_, _ = unix.Write(int(l.wakeup), one[:])
+		l.poller.Wake()
 	}
 	return true
 }

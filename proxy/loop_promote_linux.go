@@ -5,9 +5,8 @@ import (
 	"net/netip"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pen/internal/base/inet"
+	"pen/proxy/internal/sock"
 	"pen/proxy/kernelpath"
 	"pen/state"
 )
@@ -60,10 +59,10 @@ func (l *loop) nominate(c *conn) {
 	}
 	d.flags |= isCandidate | countsBytes
 	if l.accessInfos.at(c.index) == nil { // the node on which it ends may have an access log
-		*l.accessInfos.slot(c.index) = accessInfo{start: l.now, protocol: state.TCP, port: l.peerOf(d.fd).Port()}
+		*l.accessInfos.slot(c.index) = accessInfo{start: l.now, protocol: state.TCP, port: sock.PeerAddr(d.fd).Port()}
 	}
 	// The port is held from now on: at the promotion, another loop might just have chosen it.
-	source := inet.Flow{Local: l.localOf(c.half[serverSide].fd), Remote: plainAddrPort(c.server.Addr())}
+	source := inet.Flow{Local: sock.LocalAddr(c.half[serverSide].fd), Remote: plainAddrPort(c.server.Addr())}
 	l.engine.sharedPorts.Hold(source)
 	l.promotions.candidates[c.index] = &candidate{due: l.sinceOrigin() + promoteAge, source: source, reason: reasonYoung}
 }
@@ -247,14 +246,6 @@ func (l *loop) promote(c *conn, joined *kernelpath.Joined) {
 	l.resetTimer(c)
 	c.frontend.survival.promoted.Add(1)
 	l.engine.debugConn("promoted", c.frontend, int(c.number), c.client, slog.Attr{})
-}
-
-// limitSegments makes the server send no larger segments than the client takes. After a promotion
-// nobody could split them.
-func limitSegments(server, client int32) {
-	if size := kernelpath.SegmentSize(int(client)); size > 0 {
-		_ = unix.SetsockoptInt(int(server), unix.IPPROTO_TCP, unix.TCP_MAXSEG, size) // or the promotion is refused
-	}
 }
 
 // pausePromotion stops or resumes promotion. It returns when every loop has noticed.

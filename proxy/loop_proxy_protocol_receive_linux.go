@@ -1,9 +1,10 @@
 package proxy
 
 import (
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 // An incoming PROXY header is read before a server is selected; usually it has already arrived when
@@ -33,8 +34,8 @@ func (l *loop) readProxyHeader(c *conn) {
 		n = copy(l.buf, h.pending.buf[h.pending.from:h.pending.to])
 	}
 	for {
-		m, err := recv(h.fd, l.buf[n:proxyHeaderBuf])
-		if m < 0 && err == unix.EAGAIN {
+		m, err := sock.Recv(h.fd, l.buf[n:proxyHeaderBuf])
+		if m < 0 && err == syscall.EAGAIN {
 			h.flags &^= readable
 			break
 		}
@@ -90,7 +91,7 @@ func (l *loop) proxyHeaderDone(c *conn, a proxyproto.Addrs, early []byte) {
 	l.wheel.remove(&l.conns, c)
 	named := a.Known()
 	if !named {
-		a = proxyproto.Addrs{Client: l.peerOf(h.fd)}
+		a = proxyproto.Addrs{Client: sock.PeerAddr(h.fd)}
 	}
 	c.phase, c.client = phaseConnecting, a.Client.Addr()
 	if named && !l.admitNamedClient(c) {

@@ -3,6 +3,7 @@ package proxy
 import (
 	"pen/internal/base/ciphers"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 // An outgoing PROXY header is buffered in front of the client's first bytes, or of its first HTTP
@@ -12,7 +13,7 @@ import (
 // appendProxyHeader appends the header for c's server to b, and fills in a.Local if it is missing.
 func (l *loop) appendProxyHeader(b []byte, c *conn, a *proxyproto.Addrs) []byte {
 	if !a.Local.IsValid() {
-		a.Local = l.localOf(c.half[clientSide].fd)
+		a.Local = sock.LocalAddr(c.half[clientSide].fd)
 	}
 	var fields []byte
 	if conn := l.clientTLS(c); conn != nil {

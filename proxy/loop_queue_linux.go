@@ -1,6 +1,9 @@
 package proxy
 
-import "pen/proxy/internal/backend"
+import (
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/sock"
+)
 
 // enqueue queues a client until a server has capacity. It returns false if the queue is full.
 func (l *loop) enqueue(c *conn) bool {
@@ -26,7 +29,7 @@ func (l *loop) enqueue(c *conn) bool {
 	}
 	c.phase = phaseQueued
 	l.queued[index] = w
-	port := l.peerOf(h.fd).Port()
+	port := sock.PeerAddr(h.fd).Port()
 	if h.is(isStream) {
 		port = l.http.at(index).addrs.Client.Port()
 	}
@@ -54,7 +57,7 @@ func (l *loop) resumeQueued(c *conn, sel backend.Selection, v *backend.Server) {
 // abandonQueue resets a queued client that has sent EOF. A half-close cannot be told from a full
 // close, and most such clients are gone.
 func (l *loop) abandonQueue(c *conn) {
-	resetOnClose(c.half[clientSide].fd)
+	sock.ResetOnClose(c.half[clientSide].fd)
 	l.closeWithCause(c, ClientLeft)
 }
 

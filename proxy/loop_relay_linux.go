@@ -1,6 +1,10 @@
 package proxy
 
-import "golang.org/x/sys/unix"
+import (
+	"syscall"
+
+	"pen/proxy/internal/sock"
+)
 
 // turnBudget is how many bytes one direction of a connection may move before other connections get
 // their turn.
@@ -119,14 +123,14 @@ func (l *loop) deliver(c *conn, src, dst *half, data []byte) bool {
 		// TCP_NODELAY is set only for the second write: Nagle never delays the first, and many
 		// connections make no other.
 		dst.flags |= noDelay
-		setFlag(dst.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
+		sock.SetNoDelay(dst.fd, true)
 	}
 	dst.flags |= written
 	m, err := l.send(c, dst, data)
 	switch {
 	case m == len(data):
 		return true
-	case m < 0 && err != unix.EAGAIN:
+	case m < 0 && err != syscall.EAGAIN:
 		dst.flags |= writeFailed | readable | readUntilEAGAIN // it may have sent data before closing
 		return false
 	}
@@ -148,12 +152,12 @@ func (h *half) shortRead() {
 }
 
 // noteReadResult updates the flags after a read without data: EOF, EAGAIN or an error.
-func (h *half) noteReadResult(n int, err errno) {
+func (h *half) noteReadResult(n int, err sock.Errno) {
 	switch {
 	case n == 0:
 		h.flags |= readEnded
 		h.flags &^= readable
-	case err == unix.EAGAIN:
+	case err == syscall.EAGAIN:
 		h.flags &^= readable
 	default:
 		h.flags |= readEnded | readFailed | writeFailed
@@ -169,9 +173,9 @@ func (l *loop) flush(c *conn, src, dst *half) bool {
 			break
 		}
 		var n int
-		var err errno
+		var err sock.Errno
 		if pd.pipe != nil {
-			n, err = splice(pd.pipe.r, dst.fd, pd.to-pd.from)
+			n, err = sock.Splice(pd.pipe.r, dst.fd, pd.to-pd.from)
 		} else {
 			n, err = l.send(c, dst, pd.buf[pd.from:pd.to])
 		}
@@ -180,7 +184,7 @@ func (l *loop) flush(c *conn, src, dst *half) bool {
 			pd.from += n
 			c.lastActive = l.tick
 			dst.flags |= written
-		case err == unix.EAGAIN:
+		case err == syscall.EAGAIN:
 			dst.flags &^= writable
 		default:
 			dst.flags |= writeFailed | readable | readUntilEAGAIN
@@ -214,11 +218,11 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 		src.flags &^= useSplice
 		return l.copy(c, src, dst, l.buf[:min(limit, len(l.buf))])
 	}
-	n, err := splice(src.fd, pi.w, limit)
+	n, err := sock.Splice(src.fd, pi.w, limit)
 	if n <= 0 {
 		l.putPipe(pi, true)
 		switch {
-		case err == unix.EINVAL:
+		case err == syscall.EINVAL:
 			src.flags &^= useSplice
 			src.flags |= noSplice
 			return 0

@@ -3,6 +3,7 @@ package proxy
 import (
 	"time"
 
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -47,7 +48,7 @@ func (l *loop) onSilence(c *conn) {
 	if d.flags&(peerEnded|readEnded) != 0 && !d.is(idleHalfClosed) {
 		d.flags |= idleHalfClosed
 		if c.phase == phaseOpen { // for a promoted connection see keepalive
-			setFDKeepalive(int(d.fd), halfClosedKeepalive)
+			sock.SetKeepalive(d.fd, halfClosedKeepalive)
 		}
 		l.halfClosedQueue.add(connRef{c.index, d.gen}, l.isStillOpen)
 	}

@@ -2,10 +2,10 @@ package proxy
 
 import (
 	"net/netip"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -19,53 +19,25 @@ func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings)
 	return p
 }
 
-// bindLocal binds a server-side socket of c to the source address or, with transparent, to the
-// client's address. If that address is unavailable, it is logged and left out. With port 0 the
-// choice is left to connect, so the port need only be unused towards this server. The only error is
-// that of binding a given port.
-func (l *loop) bindLocal(fd int32, family int, c *conn, v *backend.Server, source netip.Addr, port uint16) errno {
-	if settings := c.frontend.settings.Load(); source.IsValid() || settings.Transparent && !settings.Source.IsValid() {
-		setFlag(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, true)
-		err := l.bindAddress(fd, family, c, source, port)
-		switch {
-		case err == 0, err == unix.EADDRINUSE && port != 0:
-			return err
-		case source.IsValid():
-			l.engine.logSourceUnavailable(source, err)
-		default:
-			c.frontend.logNotTransparent(v, c.client, err)
-		}
+// connectFrom connects c to v from the source address or, with transparent, from the client's. If
+// that address is unavailable, it is logged and left out. The client's port is never used: it may
+// already be in use with the same server, directly or through another service.
+func (l *loop) connectFrom(c *conn, v *backend.Server, dial sock.Dial, source netip.Addr, port uint16) (sock.FD, sock.Errno) {
+	settings := c.frontend.settings.Load()
+	dial.From = netip.AddrPortFrom(source, port)
+	if !source.IsValid() && settings.Transparent && !settings.Source.IsValid() {
+		dial.From, dial.Transparent = netip.AddrPortFrom(c.client, port), true
 	}
-	if port == 0 {
-		return 0
+	fd, err, atBind := dial.Connect()
+	switch {
+	case !atBind, err == syscall.EADDRINUSE && port != 0, !source.IsValid() && !dial.Transparent:
+		return fd, err
+	case dial.Transparent:
+		c.frontend.logNotTransparent(v, c.client, err)
+	default:
+		l.engine.logSourceUnavailable(source, err)
 	}
-	anywhere := netip.IPv4Unspecified()
-	if family == unix.AF_INET6 {
-		anywhere = netip.IPv6Unspecified()
-	}
-	return l.bindTo(fd, family, netip.AddrPortFrom(anywhere, port))
-}
-
-func (l *loop) bindAddress(fd int32, family int, c *conn, source netip.Addr, port uint16) errno {
-	if source.IsValid() {
-		return l.bindTo(fd, family, netip.AddrPortFrom(source, port))
-	}
-	return l.bindClient(fd, family, c.client, port)
-}
-
-// bindTo binds a socket of the given address family.
-func (l *loop) bindTo(fd int32, family int, to netip.AddrPort) errno {
-	if l.setAddr(to) != family {
-		return unix.EAFNOSUPPORT
-	}
-	return bind(fd, &l.addr)
-}
-
-// setAddr stores ap in l.addr, with its IPv6 zone resolved, and returns the address family.
-func (l *loop) setAddr(ap netip.AddrPort) int {
-	family := l.addr.setAddr(ap)
-	if zone := ap.Addr().Zone(); zone != "" {
-		l.addr.setScope(l.engine.zones.index(zone, l.now))
-	}
-	return family
+	dial.From, dial.Transparent = netip.AddrPortFrom(netip.Addr{}, port), false
+	fd, err, _ = dial.Connect()
+	return fd, err
 }

@@ -1,14 +1,12 @@
 package proxy
 
 import (
-	"cmp"
-	"errors"
-	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
-	"golang.org/x/sys/unix"
+	"pen/proxy/internal/sock"
 )
 
 // maxBacklog is more than a backlog ever holds.
@@ -48,9 +46,8 @@ func (e *engine) enterStandby() {
 	asked.Wait()
 	e.mu.Lock() // no listener is closed meanwhile
 	defer e.mu.Unlock()
-	var client sockaddr
 	for _, ln := range *e.listeners.Load() {
-		ln.resetBacklog(&client, maxBacklog)
+		ln.resetBacklog(maxBacklog)
 	}
 }
 
@@ -65,7 +62,7 @@ func (e *engine) isServing() bool { return !e.standby.Load() && !e.movedAway.Loa
 func (ln *listener) applyStandby(e *engine) {
 	ln.mu.Lock()
 	standby := e.standby.Load()
-	var err errno
+	var err sock.Errno
 	if !ln.retired.Load() {
 		if standby {
 			ln.unregister(e)
@@ -80,73 +77,44 @@ func (ln *listener) applyStandby(e *engine) {
 	ln.register(e)
 }
 
-// dropFilter says which packets to a listener the kernel drops.
-type dropFilter uint8
-
-const (
-	dropNone dropFilter = iota
-	dropSYN             // only those that begin a connection, unless they come from this machine
-	dropAll
-)
-
-// dropPrograms are the filters' programs. That of a TCP socket sees a packet from its TCP header on.
-var dropPrograms = [...][]unix.SockFilter{
-	dropAll: {{Code: unix.BPF_RET | unix.BPF_K}},
-	dropSYN: {
-		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: 13},    // the flags
-		{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: 0x12}, // SYN and ACK
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: 0x02, Jf: 3},
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: 1<<32 - 0x1000 + 28}, // SKF_AD_OFF + SKF_AD_HATYPE
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.ARPHRD_LOOPBACK, Jt: 1},
-		{Code: unix.BPF_RET | unix.BPF_K},
-		{Code: unix.BPF_RET | unix.BPF_K, K: math.MaxUint32},
-	},
-}
-
 // filterFor returns the filter that ln needs in the engine's mode. A draining node opens a flow
 // for any datagram that reaches it: its sender may have had one until a moment ago.
-func (e *engine) filterFor(ln *listener) dropFilter {
+func (e *engine) filterFor(ln *listener) sock.Filter {
 	switch {
 	case e.standby.Load():
-		return dropAll
+		return sock.DropAll
 	case e.movedAway.Load() && !ln.udp:
-		return dropSYN
+		return sock.DropSYN
 	}
-	return dropNone
+	return sock.DropNone
 }
+
+// canFilter reports whether the kernel can drop packets for ln. If not, clients that must not be
+// served are accepted and reset.
+func (ln *listener) canFilter() bool { return sock.Native && ln.path == "" }
 
 // dropInKernel attaches, replaces or removes the socket filter of the listener. An
 // unanswered client retransmits a second later and reaches the new listener or another node.
 // Without the filter it would be reset, or hang in the backlog of a standby. The caller holds mu
 // once the listener is published.
-func (ln *listener) dropInKernel(filter dropFilter) errno {
-	if ln.path != "" || ln.dropping == filter {
+func (ln *listener) dropInKernel(filter sock.Filter) sock.Errno {
+	if !ln.canFilter() || ln.dropping == filter {
 		return 0
 	}
 	for _, fd := range ln.sockets() {
-		if err := setDropFilter(int(fd), filter); err != nil && (filter != dropNone || !errors.Is(err, unix.ENOENT)) {
-			no, _ := errors.AsType[errno](err) // setsockopt fails with an errno
-			return cmp.Or(no, unix.EINVAL)
+		if err := sock.SetFilter(fd, filter); err != 0 {
+			return err
 		}
 	}
 	ln.dropping = filter
-	if filter == dropNone {
+	if filter == sock.DropNone {
 		ln.filtered.Add(1)
 	}
 	return 0
 }
 
-// setDropFilter attaches, replaces or removes the filter of a socket.
-func setDropFilter(fd int, filter dropFilter) error {
-	if program := dropPrograms[filter]; program != nil {
-		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
-	}
-	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0)
-}
-
-// resetBacklog resets up to limit clients in the backlog; for UDP it discards datagrams. client is
-// scratch space for accept.
-func (ln *listener) resetBacklog(client *sockaddr, limit int) {
+// resetBacklog resets up to limit clients in the backlog; for UDP it discards datagrams.
+func (ln *listener) resetBacklog(limit int) {
 	if ln.udp {
 		for _, fd := range ln.udpSockets {
 			discard(fd, limit)
@@ -155,23 +123,23 @@ func (ln *listener) resetBacklog(client *sockaddr, limit int) {
 	}
 	f := ln.frontend.Load()
 	for range limit {
-		fd, err := accept(ln.fd, client)
+		fd, _, err := sock.Accept(ln.fd)
 		switch err {
 		case 0:
-			resetOnClose(fd)
-			closeFD(fd)
+			sock.ResetOnClose(fd)
+			sock.Close(fd)
 			if f != nil {
 				f.resetByStandby.Add(1)
 			}
-		case unix.EAGAIN, unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM, unix.EBADF, unix.EINVAL, unix.ENOTSOCK:
+		case syscall.EAGAIN, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EBADF, syscall.EINVAL, syscall.ENOTSOCK:
 			return
 		}
 	}
 }
 
-// resetNewClients is accept on a node that stands by, or at a Unix socket of one that drains.
+// resetNewClients is accept on a node that stands by, or that drains and has no filter.
 func (l *loop) resetNewClients(ln *listener, f *frontend) {
-	ln.resetBacklog(&l.addr, f.settings.Load().AcceptMax)
+	ln.resetBacklog(f.settings.Load().AcceptMax)
 	ln.resume(l.engine)
 }
 
@@ -180,7 +148,7 @@ func (l *loop) resetNewClients(ln *listener, f *frontend) {
 func (l *loop) resetAll() {
 	l.leavePromoted()
 	for _, dl := range l.drainingListeners {
-		dl.ln.resetBacklog(&l.addr, maxBacklog)
+		dl.ln.resetBacklog(maxBacklog)
 	}
 	l.closeDraining(func(drainingListener) bool { return true })
 	for _, s := range l.sessions { // first, so that their streams end with them
@@ -189,7 +157,7 @@ func (l *loop) resetAll() {
 		l.abort(s.conn)
 	}
 	l.idleServers.removeAll()
-	var clients, servers []int32
+	var clients, servers []sock.FD
 	l.conns.all(func(c *conn) {
 		clients = c.half[clientSide].detach(clients)
 		servers = c.half[serverSide].detach(servers)
@@ -202,11 +170,11 @@ func (l *loop) resetAll() {
 }
 
 // detach takes the descriptor from h, sets it to reset on close, and appends it to fds.
-func (h *half) detach(fds []int32) []int32 {
+func (h *half) detach(fds []sock.FD) []sock.FD {
 	if h.fd < 0 {
 		return fds
 	}
-	resetOnClose(h.fd) // now, in case the process exits before the close
+	sock.ResetOnClose(h.fd) // now, in case the process exits before the close
 	fds = append(fds, h.fd)
 	h.fd = -1
 	h.gen++
@@ -215,7 +183,7 @@ func (h *half) detach(fds []int32) []int32 {
 
 // closeAll closes descriptors roughly in order. A close takes some ten microseconds, and one loop
 // may have all the clients, so the work is spread over all CPUs.
-func closeAll(fds []int32) {
+func closeAll(fds []sock.FD) {
 	const batch = 64
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -227,7 +195,7 @@ func closeAll(fds []int32) {
 					return
 				}
 				for _, fd := range fds[from:min(from+batch, len(fds))] {
-					closeFD(fd)
+					sock.Close(fd)
 				}
 			}
 		})

@@ -2,9 +2,8 @@ package proxy
 
 import (
 	"os"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
@@ -112,7 +111,7 @@ func (l *loop) onTimer(c *conn) {
 	case c.phase == phaseOpen, c.phase == phaseFlow:
 		l.expireIfIdle(c, t)
 	case c.phase == phaseConnecting && late:
-		l.connectFailed(c, unix.ETIMEDOUT)
+		l.connectFailed(c, syscall.ETIMEDOUT)
 	case c.phase == phaseProxyHeader && late:
 		l.reject(c, HeaderTimeout, os.ErrDeadlineExceeded)
 	case c.phase == phaseClientHello && late:
@@ -122,7 +121,7 @@ func (l *loop) onTimer(c *conn) {
 	case c.phase == phaseNoFiles && late:
 		l.closeForResources(c)
 	case c.phase == phaseBacklogFull && late:
-		c.frontend.backend.Failed(c.server, unix.EAGAIN, l.stateTime)
+		c.frontend.backend.Failed(c.server, syscall.EAGAIN, l.stateTime)
 		l.connectNext(c)
 	case c.phase == phaseNoFiles, c.phase == phaseBacklogFull:
 		begun := c.lastActive

@@ -8,6 +8,7 @@ import (
 
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 // beginClientHandshake terminates the TLS of a client whose address is known. early is what has been
@@ -46,7 +47,7 @@ func (l *loop) rejectHandshake(c *conn, hello []byte, err error) {
 	switch {
 	case errors.Is(err, errCrowded):
 		why = HandshakeCrowded
-		resetOnClose(c.half[clientSide].fd)
+		sock.ResetOnClose(c.half[clientSide].fd)
 	case errors.Is(err, certs.ErrNoCertificate):
 		why = NoCertificate
 	case timedOut(err):

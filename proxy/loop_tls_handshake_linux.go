@@ -6,9 +6,10 @@ import (
 	"errors"
 	"io"
 	"os"
+	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"pen/proxy/internal/sock"
 )
 
 // Package tls cannot suspend a handshake, so that runs on a goroutine. But the goroutine only
@@ -71,7 +72,7 @@ func (l *loop) continueHandshake(h *handshake) {
 		}
 		return
 	}
-	if err := t.flush(); err != 0 && err != unix.EAGAIN {
+	if err := t.flush(); err != 0 && err != syscall.EAGAIN {
 		l.finishHandshake(h, err)
 		return
 	}
@@ -96,12 +97,12 @@ func (l *loop) continueHandshake(h *handshake) {
 func (l *loop) readHandshake(h *handshake) {
 	peer, t := &h.conn.half[h.side], &h.socket.transport
 	for peer.is(readable) && h.readErr == nil && len(t.received) < maxRecord {
-		switch n, err := recv(t.fd, l.buf[:maxRecord-len(t.received)]); {
+		switch n, err := sock.Recv(t.fd, l.buf[:maxRecord-len(t.received)]); {
 		case n > 0:
 			t.received = append(t.received, l.buf[:n]...)
 		case n == 0:
 			h.readErr = io.EOF
-		case err == unix.EAGAIN:
+		case err == syscall.EAGAIN:
 			peer.flags &^= readable
 		default:
 			h.readErr, t.failed = err, true

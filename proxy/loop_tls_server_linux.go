@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"crypto/tls"
 
-	"golang.org/x/sys/unix"
-
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 // beginServerHandshake makes the TLS handshake with the server that c has just connected to, in what
@@ -22,13 +21,13 @@ func (l *loop) beginServerHandshake(c *conn, client *certs.Client) {
 		done:    l.onServerHandshakeDone,
 	}
 	if d.is(isIdler) {
-		h.socket.transport.unsent = localProxyHeader(settings.ProxyOut, proxyproto.Addrs{Client: l.localOf(u.fd), Local: l.peerOf(u.fd)})
+		h.socket.transport.unsent = localProxyHeader(settings.ProxyOut, proxyproto.Addrs{Client: sock.LocalAddr(u.fd), Local: sock.PeerAddr(u.fd)})
 	} else if size := l.proxyHeaderSize(c); size > 0 {
 		h.socket.transport.unsent = bytes.Clone(d.pending.data()[:size])
 	}
 	if settings.NoDelay && !u.is(noDelay) { // the first data is not the first write
 		u.flags |= noDelay
-		setFlag(u.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, true)
+		sock.SetNoDelay(u.fd, true)
 	}
 	c.phase = phaseServerHandshake
 	l.runHandshake(c, h)

@@ -8,9 +8,10 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"pen/proxy/internal/sock"
 )
 
 // tlsSocket is a TLS connection to a client or a server. To the rest of the loop it behaves like a
@@ -27,7 +28,7 @@ type tlsSocket struct {
 
 // recv decrypts all available records, as many as fit into b. Unless untilEAGAIN is set, it takes a
 // short read to mean that the socket is drained.
-func (s *tlsSocket) recv(b []byte, untilEAGAIN bool) (n int, _ errno) {
+func (s *tlsSocket) recv(b []byte, untilEAGAIN bool) (n int, _ sock.Errno) {
 	t := &s.transport
 	t.drained, t.untilEAGAIN = false, untilEAGAIN
 	err, unsent := s.readErr, len(t.unsent)
@@ -44,17 +45,17 @@ func (s *tlsSocket) recv(b []byte, untilEAGAIN bool) (n int, _ errno) {
 	case n > 0:
 		return n, 0
 	case s.readErr == nil:
-		return -1, unix.EAGAIN
+		return -1, syscall.EAGAIN
 	case errors.Is(err, io.EOF):
 		return 0, 0
 	}
-	resetOnClose(t.fd) // TCP is intact, but data for the peer is dropped
-	return -1, unix.ECONNRESET
+	sock.ResetOnClose(t.fd) // TCP is intact, but data for the peer is dropped
+	return -1, syscall.ECONNRESET
 }
 
 // send encrypts b, and writes all its records with one system call. After a short write, the next
 // call must start with the unsent byte.
-func (s *tlsSocket) send(b []byte) (int, errno) {
+func (s *tlsSocket) send(b []byte) (int, sock.Errno) {
 	t := &s.transport
 	if err := t.flush(); err != 0 {
 		return -1, err
@@ -70,10 +71,10 @@ func (s *tlsSocket) send(b []byte) (int, errno) {
 	t.unsent = bytes.Clone(t.unsent)
 	switch s.heldByte = len(t.unsent) > 0; {
 	case refused != nil:
-		return -1, unix.EPIPE
+		return -1, syscall.EPIPE
 	case !s.heldByte:
 		return len(b), 0
-	case err != unix.EAGAIN || len(b) == 1:
+	case err != syscall.EAGAIN || len(b) == 1:
 		return -1, err
 	}
 	return len(b) - 1, 0
@@ -82,14 +83,14 @@ func (s *tlsSocket) send(b []byte) (int, errno) {
 // sendCloseNotify sends close_notify, once. It reports whether nothing is left to send.
 func (s *tlsSocket) sendCloseNotify() bool {
 	_ = s.conn.CloseWrite() // the peer may be gone already
-	return s.transport.flush() != unix.EAGAIN
+	return s.transport.flush() != syscall.EAGAIN
 }
 
 // tlsTransport is the net.Conn under package tls. It never blocks on the socket. A read without data
 // fails with a timeout, which package tls survives once the handshake is over. It does not survive
 // a write timeout, so writes are collected until flush.
 type tlsTransport struct {
-	fd          int32
+	fd          sock.FD
 	pool        *pool
 	handshake   *handshake // nil: it is over
 	received    []byte     // read during the handshake, and not yet taken by package tls
@@ -126,14 +127,14 @@ func (t *tlsTransport) Read(b []byte) (int, error) {
 	if t.drained {
 		return 0, os.ErrDeadlineExceeded
 	}
-	n, err := recv(t.fd, b)
+	n, err := sock.Recv(t.fd, b)
 	switch {
 	case n > 0:
 		t.drained = n < len(b) && !t.untilEAGAIN
 		return n, nil
 	case n == 0:
 		return 0, io.EOF
-	case err == unix.EAGAIN:
+	case err == syscall.EAGAIN:
 		return 0, os.ErrDeadlineExceeded
 	}
 	return 0, net.ErrClosed // package tls would treat some errnos as temporary
@@ -142,7 +143,7 @@ func (t *tlsTransport) Read(b []byte) (int, error) {
 // Write implements net.Conn.
 func (t *tlsTransport) Write(b []byte) (int, error) {
 	if len(t.unsent)+len(b) > maxUnsent {
-		return 0, unix.ENOBUFS
+		return 0, syscall.ENOBUFS
 	}
 	now := len(b)
 	if t.isTicket {
@@ -154,9 +155,9 @@ func (t *tlsTransport) Write(b []byte) (int, error) {
 }
 
 // flush sends the collected records. It returns the error that stopped it, such as EAGAIN.
-func (t *tlsTransport) flush() errno {
+func (t *tlsTransport) flush() sock.Errno {
 	for len(t.unsent) > 0 {
-		n, err := send(t.fd, t.unsent)
+		n, err := sock.Send(t.fd, t.unsent)
 		if n < 0 {
 			return err
 		}

@@ -86,7 +86,7 @@ func TestEvictionWhenNoLoopHasASurplus(t *testing.T) {
 			asking.post(func(l *loop) {
 				index, _ := l.flows.oldest(&l.conns, noConn)
 				fl := l.flows.at(index)
-				req := flowRequest{listener: fl.listener, frontend: s.frontend(""), key: fl.key, sockaddr: fl.name, sockaddrLen: fl.size}
+				req := flowRequest{listener: fl.listener, frontend: s.frontend(""), key: fl.key, peer: fl.peer}
 				req.key.client[15]++ // another client
 				l.requestEviction(&evictionRequest{flowRequest: req, data: []byte("x"), share: conns, owed: c.owed})
 			})

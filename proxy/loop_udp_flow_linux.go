@@ -3,12 +3,12 @@ package proxy
 import (
 	"log/slog"
 	"net/netip"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/localports"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -17,13 +17,12 @@ import (
 
 // flowRequest describes a client that needs a new flow.
 type flowRequest struct {
-	listener    *listener
-	frontend    *frontend
-	key         flowKey
-	sockaddr    unix.RawSockaddrInet6 // the sender, in the kernel's format
-	sockaddrLen uint32                // length of sockaddr
-	hadFlow     bool                  // its previous flow was just closed
-	named       proxyproto.Addrs      // from the PROXY header, if any
+	listener *listener
+	frontend *frontend
+	key      flowKey
+	peer     sock.Peer
+	hadFlow  bool             // its previous flow was just closed
+	named    proxyproto.Addrs // from the PROXY header, if any
 }
 
 // openFlow creates a flow for an admitted client, connects a socket to a server, and forwards the
@@ -38,7 +37,7 @@ func (l *loop) openFlow(n *flowRequest, data []byte) {
 	c.half[clientSide].fd, c.half[serverSide].fd = -1, -1
 	c.half[clientSide].flags |= spoke
 	fl := l.flows.add(c.index, f, n.key)
-	fl.listener, fl.name, fl.size = n.listener, n.sockaddr, n.sockaddrLen
+	fl.listener, fl.peer = n.listener, n.peer
 	if settings := f.settings.Load(); settings.ProxyOut != state.ProxyOff {
 		fl.header = datagramHeader(settings, l.addrsOf(n))
 	}
@@ -72,17 +71,17 @@ func (l *loop) connectFlow(c *conn) bool {
 			return false
 		}
 		fd, err := l.newFlowSocket(c, v)
-		for tries := 0; err == unix.EAGAIN && tries < localports.MaxTries && l.evictForPort(c); tries++ {
+		for tries := 0; err == syscall.EAGAIN && tries < localports.MaxTries && l.evictForPort(c); tries++ {
 			fd, err = l.newFlowSocket(c, v)
 		}
 		switch err {
 		case 0:
-		case unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM:
+		case syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM:
 			f.backend.Cancel(v)
 			f.noResources.Add(1)
 			l.setCause(c, NoResources)
 			return false
-		case unix.EAGAIN, unix.EADDRNOTAVAIL:
+		case syscall.EAGAIN, syscall.EADDRNOTAVAIL:
 			f.backend.NoLocalPort(&c.selection, v, err)
 			continue
 		default:
@@ -93,8 +92,7 @@ func (l *loop) connectFlow(c *conn) bool {
 		f.backend.FlowPlaced(v)
 		c.server, c.half[serverSide].fd = v, fd
 		l.enlargeBuffer(l.flows.at(c.index), fd, false)
-		l.event = unix.EpollEvent{Events: unix.EPOLLIN, Fd: c.index<<1 | serverSide, Pad: int32(c.half[serverSide].gen)}
-		if epollAdd(l.epoll, fd, &l.event) != 0 {
+		if l.watchFlow(c) != 0 {
 			f.noResources.Add(1)
 			l.setCause(c, NoResources)
 			return false
@@ -104,51 +102,22 @@ func (l *loop) connectFlow(c *conn) bool {
 }
 
 // newFlowSocket returns a UDP socket for c that is connected to v.
-func (l *loop) newFlowSocket(c *conn, v *backend.Server) (fd int32, err errno) {
+func (l *loop) newFlowSocket(c *conn, v *backend.Server) (fd sock.FD, err sock.Errno) {
 	if v.Path() != "" {
-		return -1, unix.EPROTONOSUPPORT
+		return -1, syscall.EPROTONOSUPPORT
 	}
 	found := l.engine.fromLocalAddr(l.dialPlanFor(c, v, c.frontend.settings.Load()), l.now, func(source netip.Addr, port uint16) bool {
-		fd, err = l.newFlowSocketFrom(c, v, source, port)
-		return err == unix.EADDRINUSE
+		fd, err = l.connectFrom(c, v, sock.Dial{To: v.Addr(), UDP: true}, source, port)
+		return err == syscall.EADDRINUSE
 	})
 	if !found {
-		return -1, unix.EAGAIN // as connect says when no port is free
+		return -1, syscall.EAGAIN // as connect says when no port is free
+	}
+	if err == 0 && l.isSelfConnect(fd, v) {
+		sock.Close(fd)
+		return -1, syscall.ECONNREFUSED
 	}
 	return fd, err
-}
-
-// newFlowSocketFrom is newFlowSocket from a given address and port, see bindLocal.
-func (l *loop) newFlowSocketFrom(c *conn, v *backend.Server, source netip.Addr, port uint16) (int32, errno) {
-	family := l.setAddr(v.Addr())
-	fd, err := newUDPSocket(family)
-	if err != 0 {
-		return -1, err
-	}
-	if err := l.bindLocal(fd, family, c, v, source, port); err != 0 {
-		closeFD(fd)
-		return -1, err
-	}
-	l.setAddr(v.Addr())
-	if err := connect(fd, &l.addr); err != 0 {
-		closeFD(fd)
-		return -1, err
-	}
-	if l.isSelfConnect(fd, v) {
-		closeFD(fd)
-		return -1, unix.ECONNREFUSED
-	}
-	return fd, 0
-}
-
-// newUDPSocket returns a socket for the server's side of a flow.
-func newUDPSocket(family int) (int32, errno) {
-	n, err := retrySyscall(unix.SYS_SOCKET, uintptr(family), unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0, 0, 0)
-	if err != 0 {
-		return -1, err
-	}
-	enableICMPErrors(int32(n), family)
-	return int32(n), 0
 }
 
 // forward sends a datagram to the flow's server. It returns false if the server is unreachable:
@@ -157,11 +126,11 @@ func (l *loop) forward(c *conn, data []byte) bool {
 	if l.dump != DumpOff {
 		l.dumpData(c, clientSide, data)
 	}
-	var err errno
+	var err sock.Errno
 	if header := l.flows.at(c.index).header; header == nil {
-		_, err = send(c.half[serverSide].fd, data)
+		_, err = sock.Send(c.half[serverSide].fd, data)
 	} else {
-		err = l.packetBuffers().sendWithHeader(header, data, c.half[serverSide].fd)
+		err = l.packetBuffers().SendWithHeader(c.half[serverSide].fd, header, data)
 	}
 	switch {
 	case err == 0:
@@ -169,7 +138,7 @@ func (l *loop) forward(c *conn, data []byte) bool {
 		if l.onRequest != nil {
 			l.reportRequest(c, data)
 		}
-	case serverUnreachable(err):
+	case sock.Unreachable(err):
 		l.flowFailed(c, err)
 		return false
 	default:
@@ -185,12 +154,12 @@ const maxSingleReads = 16
 
 // receive reads replies from the server: in batches while they arrive together, otherwise one at a
 // time.
-func (fl *flow) receive(p *packets, fd int32) (int, errno) {
+func (fl *flow) receive(p *sock.Packets, fd sock.FD) (int, sock.Errno) {
 	if fl.singleReads < maxSingleReads {
 		fl.singleReads++
-		return 1, p.receiveOne(fd)
+		return 1, p.ReceiveOne(fd)
 	}
-	n, err := p.receive(fd, false)
+	n, err := p.Receive(fd, false)
 	if n <= 1 {
 		fl.singleReads = 0
 	}
@@ -202,8 +171,8 @@ func (l *loop) relayReplies(c *conn) {
 	p, fl := l.packetBuffers(), l.flows.at(c.index)
 	n, err := fl.receive(p, c.half[serverSide].fd)
 	if err != 0 {
-		if !serverUnreachable(err) {
-			err = drainErrorQueue(c.half[serverSide].fd)
+		if !sock.Unreachable(err) {
+			err = sock.DrainErrors(c.half[serverSide].fd)
 		}
 		if err != 0 {
 			l.flowFailed(c, err)
@@ -223,14 +192,13 @@ func (l *loop) relayReplies(c *conn) {
 		l.onFirstByte(c)
 		c.half[clientSide].flags |= written
 	}
-	ln := fl.listener
 	for i := range n {
 		if l.dump != DumpOff {
-			l.dumpData(c, serverSide, p.data(i))
+			l.dumpData(c, serverSide, p.Data(i))
 		}
-		c.half[serverSide].read += uint64(p.in[i].n)
+		c.half[serverSide].read += uint64(len(p.Data(i)))
 	}
-	_, dropped := p.reply(ln.udpSockets[l.index], n, &fl.name, fl.size, p.setSource(fl.key.local, ln.domain))
+	dropped := p.Reply(fl.listener.socket(l), n, &fl.peer, fl.key.local)
 	c.frontend.droppedDatagrams.Add(uint64(dropped))
 	c.lastActive = l.tick
 	if fl.survival == nil {
@@ -239,15 +207,15 @@ func (l *loop) relayReplies(c *conn) {
 }
 
 // packetBuffers returns the loop's datagram buffers, allocating them on first use.
-func (l *loop) packetBuffers() *packets {
+func (l *loop) packetBuffers() *sock.Packets {
 	if l.packets == nil {
-		l.packets = newPackets()
+		l.packets = sock.NewPackets()
 	}
 	return l.packets
 }
 
 // flowFailed closes a flow whose server is unreachable, and counts that as a failed connect.
-func (l *loop) flowFailed(c *conn, err errno) {
+func (l *loop) flowFailed(c *conn, err sock.Errno) {
 	c.frontend.backend.FlowFailed(c.server, err, l.stateTime)
 	l.closeWithCause(c, ServerUnreachable)
 }
@@ -262,7 +230,6 @@ func (l *loop) endFlows(ln *listener) {
 }
 
 // watchFlow adds the flow's server socket to epoll.
-func (l *loop) watchFlow(c *conn) errno {
-	l.event = unix.EpollEvent{Events: unix.EPOLLIN, Fd: c.index<<1 | serverSide, Pad: int32(c.half[serverSide].gen)}
-	return epollAdd(l.epoll, c.half[serverSide].fd, &l.event)
+func (l *loop) watchFlow(c *conn) sock.Errno {
+	return l.poller.Add(c.half[serverSide].fd, sock.Input, c.token(serverSide))
 }

@@ -5,6 +5,7 @@ import (
 
 	"pen/proxy/internal/balance"
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 // addrsOf returns the client-side source and destination addresses of a new flow.
@@ -12,7 +13,7 @@ func (l *loop) addrsOf(n *flowRequest) proxyproto.Addrs {
 	if n.named.Known() {
 		return n.named
 	}
-	local := l.localOf(n.listener.udpSockets[l.index])
+	local := sock.LocalAddr(n.listener.udpSockets[l.index])
 	if n.key.local != ([16]byte{}) {
 		local = netip.AddrPortFrom(netip.AddrFrom16(n.key.local), local.Port())
 	}

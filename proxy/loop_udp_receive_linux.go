@@ -2,11 +2,11 @@ package proxy
 
 import (
 	"net/netip"
+	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pen/proxy/internal/proxyproto"
+	"pen/proxy/internal/sock"
 )
 
 const (
@@ -51,14 +51,14 @@ func (l *loop) receive(ln *listener) {
 	if f == nil || ln.retired.Load() {
 		return
 	}
-	sock := ln.udpSockets[l.index]
+	fd := ln.udpSockets[l.index]
 	if l.engine.standby.Load() {
-		discard(sock, maxReceive)
+		discard(fd, maxReceive)
 		return
 	}
 	p, flood := l.packetBuffers(), &ln.floodStates[l.index]
 	if n := ln.filtered.Load(); n != flood.filtered {
-		flood.filtered, flood.overruns = n, l.overruns(sock) // drops by the standby filter are not overruns
+		flood.filtered, flood.overruns = n, sock.Overruns(fd) // drops by the standby filter are not overruns
 	}
 	proxyIn := !f.settings.Load().ProxyIn.None()
 	flooded, limit := l.now.Before(flood.until), maxNewFlows
@@ -66,7 +66,7 @@ func (l *loop) receive(ln *listener) {
 		limit = maxNewFlowsFlood
 	}
 	for got, fresh := 0, 0; got < maxReceive && (flooded || fresh < limit); {
-		n, err := p.receive(sock, true)
+		n, err := p.Receive(fd, true)
 		if err != 0 {
 			flood.since = time.Time{}
 			return
@@ -80,10 +80,10 @@ func (l *loop) receive(ln *listener) {
 				flood.until = l.now.Add(floodCooldown)
 			}
 		}
-		if got == 0 && n == batchSize {
-			l.countOverruns(f, sock, &flood.overruns)
+		if got == 0 && n == sock.BatchSize {
+			l.countOverruns(f, fd, &flood.overruns)
 		}
-		if got += n; n < batchSize {
+		if got += n; n < sock.BatchSize {
 			flood.since = time.Time{}
 			return
 		}
@@ -105,16 +105,17 @@ const (
 // handleDatagram forwards datagram i of the batch, opening a flow if necessary. A flow whose server
 // is blacklisted, removed or unreachable is replaced by a new one. proxyIn says that some senders
 // send PROXY headers; mayOpen, that a new client may get a flow.
-func (l *loop) handleDatagram(ln *listener, f *frontend, p *packets, i int, proxyIn, mayOpen bool) datagramResult {
-	client, port, scope := p.sender(i)
+func (l *loop) handleDatagram(ln *listener, f *frontend, p *sock.Packets, i int, proxyIn, mayOpen bool) datagramResult {
+	peer := p.Sender(i)
+	client, port, scope := peer.Addr()
 	if port == 0 {
 		return existingFlow // port 0 cannot be replied to
 	}
 	key := flowKey{client: client, scope: scope, listener: ln.id, port: uint32(port)}
 	if ln.anyAddr {
-		key.local = p.local(i)
+		key.local = p.Local(i)
 	}
-	data, named := p.data(i), proxyproto.Addrs{}
+	data, named := p.Data(i), proxyproto.Addrs{}
 	if sender := netip.AddrFrom16(client); proxyIn && f.trustsProxyHeader(sender) {
 		var ok bool
 		if named, data, ok = f.readDatagramHeader(sender, data); !ok {
@@ -152,15 +153,15 @@ func (l *loop) handleDatagram(ln *listener, f *frontend, p *packets, i int, prox
 			counts.uncount(addr) // openFlow counts it again
 		}
 	}
-	l.admitFlow(&flowRequest{ln, f, key, p.names[i], p.in[i].head.Namelen, moved, named}, data)
+	l.admitFlow(&flowRequest{ln, f, key, peer, moved, named}, data)
 	return newFlow
 }
 
 // discard drops up to limit datagrams that wait at a socket.
-func discard(fd int32, limit int) {
+func discard(fd sock.FD, limit int) {
 	var none [1]byte
 	for range limit {
-		if _, err := recv(fd, none[:]); err == unix.EAGAIN || err == unix.EBADF || err == unix.ENOTSOCK {
+		if _, err := sock.Recv(fd, none[:]); err == syscall.EAGAIN || err == syscall.EBADF || err == syscall.ENOTSOCK {
 			return
 		}
 	}

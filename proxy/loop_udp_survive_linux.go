@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pen/internal/base/inet"
+	"pen/proxy/internal/sock"
 	"pen/proxy/kernelpath"
 )
 
@@ -67,11 +66,11 @@ func (l *loop) onFlowTimer(c *conn) {
 	}
 	e, fl := l.engine, l.flows.at(c.index)
 	s, source := fl.survival, l.serverSideOf(c).Local.Addr()
+	_, _, scope := fl.peer.Addr()
 	switch s.due = 0; {
 	case !c.frontend.settings.Load().Survive:
 		fl.survival = nil
-	case !e.sources.isVirtual(fl.clientSide().Local.Addr()) || fl.name.Scope_id != 0 && fl.name.Family == unix.AF_INET6 ||
-		!l.repliesGoToHolder(c, source):
+	case !e.sources.isVirtual(fl.clientSide().Local.Addr()) || scope != 0 || !l.repliesGoToHolder(c, source):
 		s.reason = kernelpath.NotVirtual.String()
 		c.frontend.survival.refuse(s.reason)
 	case e.survival.paused.Load() || !e.isServing():
@@ -105,7 +104,7 @@ func (l *loop) closePublishedFlow(c *conn) {
 	e, fl := l.engine, l.flows.at(c.index)
 	s := fl.survival
 	if s.offer != nil && !e.flowOffers.withdraw(fl.key, s.offer) {
-		epollDel(l.epoll, c.half[serverSide].fd) // the close would not, since the socket stays open
+		l.poller.Remove(c.half[serverSide].fd) // the close would not, since the socket stays open
 		s.left = true
 	}
 	if a := l.accessInfos.at(c.index); a != nil && s.left {
@@ -160,13 +159,13 @@ func (l *loop) inheritFlow(record SurvivalRecord, listeners map[string]*listener
 	if _, known := l.flows.find(&key); known {
 		return
 	}
-	fd, err := l.reopenFlowSocket(server)
+	fd, err, _ := (&sock.Dial{To: server.Remote, UDP: true, From: server.Local, Absent: true}).Connect()
 	if err != 0 {
 		return
 	}
 	c, took := l.adoptFlow(&r.FlowRecord, ln, fd)
 	if !took {
-		closeFD(fd)
+		sock.Close(fd)
 	}
 	if c == nil {
 		return
@@ -187,28 +186,6 @@ func (l *loop) continueFlow(c *conn, from *flowOffer) {
 	l.publishFlow(c, from.record)
 }
 
-// reopenFlowSocket returns a socket with the addresses and ports of a flow. This machine need not
-// have the local address yet; IPv4 connects from such an address only a transparent socket.
-func (l *loop) reopenFlowSocket(f inet.Flow) (int32, errno) {
-	family := addressFamily(f.Local)
-	fd, err := newUDPSocket(family)
-	if err != 0 {
-		return -1, err
-	}
-	level, option := transparentOption(family)
-	setFlag(fd, level, option, true) // without the privilege, bind or connect may still succeed
-	setFlag(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, true)
-	if err = l.bindTo(fd, family, f.Local); err == 0 {
-		l.setAddr(f.Remote)
-		err = connect(fd, &l.addr)
-	}
-	if err != 0 {
-		closeFD(fd)
-		return -1, err
-	}
-	return fd, 0
-}
-
 // flowOffers are the inherited flows that may be in the wrong loop. Which loop gets a client's
 // datagrams depends on a hash that differs between machines, and shows only with the first of them.
 // Until then any loop can pass on what the server sends.
@@ -222,8 +199,8 @@ type flowOffers struct {
 // flowOffer is an inherited flow as another loop needs it.
 type flowOffer struct {
 	loop   *loop
-	index  int32 // in that loop's slab
-	fd     int32 // open while the offer is in flowOffers
+	index  int32   // in that loop's slab
+	fd     sock.FD // open while the offer is in flowOffers
 	flow   survivingFlow
 	record SurvivalRecord
 }
@@ -262,19 +239,19 @@ func (o *flowOffers) withdraw(key flowKey, offer *flowOffer) bool {
 }
 
 // take returns the offer for key with a descriptor of its own for the socket, or nil.
-func (o *flowOffers) take(key flowKey) (_ *flowOffer, fd int32) {
+func (o *flowOffers) take(key flowKey) (_ *flowOffer, fd sock.FD) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	offer := o.all[key]
 	if offer == nil {
 		return nil, -1
 	}
-	dup, err := unix.FcntlInt(uintptr(offer.fd), unix.F_DUPFD_CLOEXEC, 0)
-	if err != nil {
+	fd, err := sock.Dup(offer.fd)
+	if err != 0 {
 		return nil, -1
 	}
 	o.remove(key)
-	return offer, int32(dup)
+	return offer, fd
 }
 
 func (o *flowOffers) remove(key flowKey) {
@@ -302,7 +279,7 @@ func (l *loop) claimFlow(ln *listener, f *frontend, key *flowKey) (index int32, 
 		e.forceFiles(filesPerFlow)
 		c = l.placeFlow(&offer.flow.FlowRecord, ln, f, v, fd)
 	} else {
-		closeFD(fd)
+		sock.Close(fd)
 	}
 	if c == nil {
 		e.survival.withdraw(offer.record.Key)

@@ -3,7 +3,7 @@ package proxy
 import (
 	"net/netip"
 
-	"golang.org/x/sys/unix"
+	"pen/proxy/internal/sock"
 )
 
 // flowKey identifies a flow by source and destination. One loop receives all datagrams of a flow,
@@ -19,8 +19,7 @@ type flowKey struct {
 // flow is the additional state of a conn in phaseFlow.
 type flow struct {
 	key         flowKey
-	name        unix.RawSockaddrInet6 // the sender, in the kernel's format
-	size        uint32                // length of name
+	peer        sock.Peer // the sender
 	listener    *listener
 	source      netip.AddrPort // of the socket to the server; invalid: not asked for yet
 	header      []byte         // PROXY header for each datagram to the server; nil: none

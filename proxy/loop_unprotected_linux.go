@@ -9,6 +9,7 @@ import (
 
 	"pen/internal/base/inet"
 	"pen/internal/base/wait"
+	"pen/proxy/internal/sock"
 )
 
 // A connection that is not promoted dies with its node, and an idle peer would not find out until
@@ -104,7 +105,7 @@ func (e *engine) listUnprotected(services map[string]*frontend, before map[loopC
 func (l *loop) socketsOf(c *conn) (pair socketPair) {
 	for side := range c.half {
 		if fd := c.half[side].fd; fd >= 0 && (side == clientSide || !c.half[clientSide].is(speaksHTTP)) {
-			pair[side] = inet.Flow{Local: l.localOf(fd), Remote: l.peerOf(fd)}
+			pair[side] = inet.Flow{Local: sock.LocalAddr(fd), Remote: sock.PeerAddr(fd)}
 		}
 	}
 	return pair

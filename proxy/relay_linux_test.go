@@ -15,6 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -255,7 +258,7 @@ func unsentOf(t testing.TB, c duplex) (n int) {
 		t.Error(err)
 		return 0
 	}
-	raw.Control(func(fd uintptr) { n = unackedBytes(int32(fd)) })
+	raw.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.TIOCOUTQ) })
 	return n
 }
 
@@ -497,9 +500,7 @@ func TestOldEventsAreKnownAsSuch(t *testing.T) {
 			t.Errorf("place %d: phase %d, generations %d and %d: not taken anew", seen.place, n.phase, n.half[0].gen, n.half[1].gen)
 		}
 		for side, gen := range seen.gen {
-			ev := l.event
-			ev.Events, ev.Fd, ev.Pad = 0x18 /* ERR, HUP */, seen.place<<1|int32(side), int32(gen)
-			l.dispatch(&ev)
+			l.dispatch(sock.Token{Owner: seen.place<<1 | int32(side), ID: int32(gen)}, sock.Failed|sock.HungUp)
 		}
 	})
 	exchange(t, next, "still there")

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"pen/proxy/internal/certs/certtest"
-	"pen/proxy/internal/rawconn"
 	"pen/state"
 )
 
@@ -214,7 +213,7 @@ func (p inPackets) Write(b []byte) (int, error) {
 		if _, err := p.Conn.Write(piece); err != nil {
 			return 0, err
 		}
-		eventually(p.t, "acknowledged", func() bool { return rawconn.Unacked(p.Conn) == 0 })
+		eventually(p.t, "acknowledged", func() bool { return unsentOf(p.t, p.Conn.(duplex)) == 0 })
 	}
 	return len(b), nil
 }

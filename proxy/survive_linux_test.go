@@ -671,7 +671,7 @@ func TestIdlePeersOfALostConnectionAreReset(t *testing.T) {
 		first.engine.onAllLoops(func(l *loop) { // the power fails: closing sends nothing
 			l.conns.all(func(c *conn) {
 				for _, h := range c.half {
-					setFlag(h.fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, true)
+					unix.SetsockoptInt(int(h.fd), unix.IPPROTO_TCP, unix.TCP_REPAIR, 1)
 				}
 			})
 		})

@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -377,36 +378,6 @@ func sideBySide(t *testing.T, names []string, test func(t *testing.T, name strin
 
 func present() state.Time { return state.At(time.Now()) }
 
-// full returns an address that does not answer connects: its backlog is full.
-func full(t *testing.T) string {
-	t.Helper()
-	f, err := net.Listen("tcp", loopback)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { f.Close() })
-	raw, _ := f.(*net.TCPListener).SyscallConn()
-	raw.Control(func(fd uintptr) { syscall.Listen(int(fd), 0) })
-	dial(t, f.Addr().String()) // a backlog of 0 holds one
-	eventually(t, "the backlog is full", func() bool { return somethingWaitsAt(t, raw) })
-	return f.Addr().String()
-}
-
-// somethingWaitsAt reports whether a client or a datagram waits at a socket.
-func somethingWaitsAt(t *testing.T, raw syscall.RawConn) bool {
-	t.Helper()
-	n, err := 0, error(unix.EINTR)
-	for errors.Is(err, unix.EINTR) {
-		if closed := raw.Control(func(fd uintptr) { n, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0) }); closed != nil {
-			t.Fatal(closed)
-		}
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n > 0
-}
-
 // addrPortOf is the address of one end of a connection; invalid for a Unix socket.
 func addrPortOf(a net.Addr) netip.AddrPort {
 	if a, ok := a.(interface{ AddrPort() netip.AddrPort }); ok {
@@ -426,4 +397,19 @@ func setResetOnClose(conn net.Conn) {
 func resetConn(conn net.Conn) {
 	setResetOnClose(conn)
 	conn.Close()
+}
+
+// needNativeSockets skips a test of what the portable sockets cannot do.
+func needNativeSockets(t testing.TB) {
+	t.Helper()
+	if !sock.Native {
+		t.Skip("needs the kernel's own sockets")
+	}
+}
+
+func socketAddress(ap netip.AddrPort) unix.Sockaddr {
+	if ap.Addr().Is4() {
+		return &unix.SockaddrInet4{Port: int(ap.Port()), Addr: ap.Addr().As4()}
+	}
+	return &unix.SockaddrInet6{Port: int(ap.Port()), Addr: ap.Addr().As16()}
 }

@@ -35,7 +35,10 @@ func forger(ctx context.Context, t testing.TB, to netip.AddrPort, rate int, on *
 	dst := &unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: to.Addr().As4()}
 	packets := make([][20 + 8 + 12]byte, forgery)
 	parts := make([]unix.Iovec, forgery)
-	batch := make([]message, forgery)
+	batch := make([]struct {
+		head unix.Msghdr
+		n    uint32
+	}, forgery)
 	for i := range batch {
 		p := packets[i][:]
 		p[0], p[8], p[9] = 0x45, 64, unix.IPPROTO_UDP // the kernel fills in the rest
@@ -53,8 +56,8 @@ func forger(ctx context.Context, t testing.TB, to netip.AddrPort, rate int, on *
 			binary.BigEndian.PutUint32(packets[i][12:], 127<<24|1<<20|rand.Uint32N(1<<20))
 			binary.BigEndian.PutUint16(packets[i][20:], uint16(1024+rand.IntN(60000)))
 		}
-		n, _ := retrySyscall(unix.SYS_SENDMMSG, uintptr(fd), uintptr(unsafe.Pointer(&batch[0])), forgery, 0, 0, 0)
-		sent.Add(int64(max(n, 0)))
+		n, _, _ := unix.Syscall6(unix.SYS_SENDMMSG, uintptr(fd), uintptr(unsafe.Pointer(&batch[0])), forgery, 0, 0, 0)
+		sent.Add(int64(max(int(n), 0)))
 	}
 	sent = new(atomic.Int64)
 	var wg sync.WaitGroup

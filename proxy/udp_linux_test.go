@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -396,4 +397,50 @@ func TestSecondUDPListenerIsRefused(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	other.Drain(t.Context())
+}
+
+// Who answers with one datagram has it taken by the cheaper call, and who sends a
+// stream has it taken by the batch.
+func TestFlowReceivesAsManyAsComeTogether(t *testing.T) {
+	needNativeSockets(t)
+	fds, err := (&sock.Listen{Addr: netip.MustParseAddrPort(loopback)}).Datagram(1)
+	if err != 0 {
+		t.Fatal(err)
+	}
+	fd := fds[0]
+	defer sock.Close(fd)
+	from := newCaller(t, sock.LocalAddr(fd).String())
+	sendMany := func(n int) {
+		for i := range n {
+			from.say(string(rune(i)))
+		}
+	}
+	p, fl := sock.NewPackets(), &flow{}
+	receive := func() int {
+		t.Helper()
+		n, err := fl.receive(p, fd)
+		if err != 0 {
+			t.Fatal(err)
+		}
+		return n
+	}
+	sendMany(maxSingleReads + sock.BatchSize)
+	for i := range maxSingleReads {
+		if n := receive(); n != 1 || p.Data(0)[0] != byte(i) {
+			t.Fatalf("%d: got %d datagrams, the first %v, want one, %d", i, n, p.Data(0), i)
+		}
+	}
+	if n := receive(); n != sock.BatchSize {
+		t.Errorf("a stream: got %d datagrams, want %d", n, sock.BatchSize)
+	}
+	sendMany(2)
+	if n := receive(); n != 2 {
+		t.Errorf("a stream goes on: got %d datagrams, want 2", n)
+	}
+	sendMany(1)
+	receive()
+	sendMany(2)
+	if n := receive(); n != 1 {
+		t.Errorf("after one that came alone: got %d datagrams, want 1", n)
+	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/sock"
 	"pen/state"
 )
 
@@ -135,22 +136,19 @@ func TestErrorQueueTellsWhatAReadHasMissed(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
-	for family, at := range map[int]string{unix.AF_INET: "127.0.0.1:0", unix.AF_INET6: "[::1]:0"} {
-		for tooLong, want := range map[bool]errno{false: unix.EHOSTUNREACH, true: 0} {
-			fd, err := unix.Socket(family, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-			if err != nil {
+	needNativeSockets(t)
+	for _, at := range []string{"127.0.0.1:0", "[::1]:0"} {
+		for tooLong, want := range map[bool]sock.Errno{false: unix.EHOSTUNREACH, true: 0} {
+			fd, err, _ := (&sock.Dial{To: netip.MustParseAddrPort(unreachable(t, at, tooLong)), UDP: true}).Connect()
+			if err != 0 {
 				t.Fatal(err)
 			}
-			defer unix.Close(fd)
-			enableICMPErrors(int32(fd), family)
-			if err := unix.Sendto(fd, []byte("x"), 0, socketAddress(netip.MustParseAddrPort(unreachable(t, at, tooLong)))); err != nil {
+			defer sock.Close(fd)
+			if _, err := sock.Send(fd, []byte("x")); err != 0 {
 				t.Fatal(err)
 			}
-			eventually(t, "the pending error is taken", func() bool {
-				pending, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
-				return pending != 0
-			})
-			if got := drainErrorQueue(int32(fd)); got != want {
+			eventually(t, "the pending error is taken", func() bool { return sock.Error(fd) != 0 })
+			if got := sock.DrainErrors(fd); got != want {
 				t.Errorf("%s, too long %v: got %d, want %d", at, tooLong, got, want)
 			}
 		}

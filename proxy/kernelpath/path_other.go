@@ -61,3 +61,18 @@ func (*Path) Challenge(inet.Flow) error { return errors.ErrUnsupported }
 
 // Ended returns errors.ErrUnsupported.
 func (*Path) Ended(context.Context, func(inet.Flow)) error { return errors.ErrUnsupported }
+
+// A Promotion exists only on Linux.
+type Promotion struct{}
+
+// Promote returns nil: without a Path, nobody calls it.
+func (*Path) Promote(_, _ int) *Promotion { return nil }
+
+// Step does nothing.
+func (*Promotion) Step(time.Time, [2]int) Outcome { return Outcome{} }
+
+// Abort does nothing.
+func (*Promotion) Abort() {}
+
+// SegmentSize returns 0.
+func SegmentSize(int) int { return 0 }

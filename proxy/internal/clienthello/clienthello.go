@@ -2,11 +2,6 @@
 // RFC 6066, 3), without taking part in the handshake. Validating the rest is left to the server.
 package clienthello
 
-import (
-	"io"
-	"slices"
-)
-
 // MaxSize is how many bytes are looked at. A hello with post-quantum keys has a tenth of that.
 const MaxSize = 20 << 10
 
@@ -45,21 +40,6 @@ func ServerName(b []byte) (name []byte, done bool) {
 		}
 		if hello := rest.vector(3); hello != nil {
 			return nameIn(hello), true
-		}
-	}
-}
-
-// Read reads from a client until its name is known. It returns all that it has read, too.
-func Read(r io.Reader) (name, read []byte, err error) {
-	for {
-		read = slices.Grow(read, 2<<10)
-		n, err := r.Read(read[len(read):cap(read)])
-		read = read[:len(read)+n]
-		if name, done := ServerName(read); done {
-			return name, read, nil
-		}
-		if err != nil {
-			return nil, read, err
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
-	"io"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -239,26 +238,6 @@ func Append(b []byte, version state.ProxyHeader, a Addrs, fields []byte) []byte 
 		return appendV2(b, a, fields)
 	}
 	return b
-}
-
-// Read reads the header of a connection, and maybe some of what follows it.
-func Read(from io.Reader) (a Addrs, rest []byte, err error) {
-	b := make([]byte, 0, usualSize)
-	for {
-		if len(b) == cap(b) {
-			b = append(make([]byte, 0, MaxSize+usualSize), b...)
-		}
-		n, err := from.Read(b[len(b):cap(b)])
-		b = b[:len(b)+n]
-		if a, size, bad := Parse(b); bad != nil {
-			return a, nil, bad
-		} else if size > 0 {
-			return a, b[size:], nil
-		}
-		if err != nil {
-			return a, nil, err
-		}
-	}
 }
 
 // usualSize is as much as most headers need, with what follows.

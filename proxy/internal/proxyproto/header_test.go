@@ -7,13 +7,9 @@ import (
 	"crypto/x509/pkix"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/iotest"
-
-	"pen/state"
 )
 
 func endsOf(client, local string) Addrs {
@@ -147,30 +143,6 @@ func TestHeadersAreWritten(t *testing.T) {
 	longest := endsOf("[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535", "[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535")
 	if n := len(appendV1(nil, longest)); n > maxV1 {
 		t.Errorf("a line of %d bytes is longer than %d", n, maxV1)
-	}
-}
-
-// A header that comes in pieces is read to its end, and what follows it is kept.
-func TestRead(t *testing.T) {
-	v4 := endsOf("10.0.0.1:4444", "10.0.0.99:80")
-	for _, version := range []state.ProxyHeader{state.ProxyV1, state.ProxyV2} {
-		text := string(Append(nil, version, v4, nil))
-		a, rest, err := Read(iotest.OneByteReader(strings.NewReader(text + "data")))
-		if a != v4 || len(rest) > 0 || err != nil {
-			t.Errorf("byte by byte: got %v, %q and %v", a, rest, err)
-		}
-		if a, rest, err = Read(strings.NewReader(text + "data")); a != v4 || string(rest) != "data" || err != nil {
-			t.Errorf("at once: got %v, %q and %v", a, rest, err)
-		}
-		if _, _, err = Read(strings.NewReader(text[:20])); !errors.Is(err, io.EOF) {
-			t.Errorf("cut off: got %v", err)
-		}
-	}
-	if _, _, err := Read(strings.NewReader("GET / HTTP/1.1")); !errors.Is(err, ErrMissing) {
-		t.Errorf("no header: got %v", err)
-	}
-	if b := Append([]byte("x"), state.ProxyOff, v4, nil); string(b) != "x" {
-		t.Errorf("off: got %q", b)
 	}
 }
 

@@ -1,4 +1,3 @@
-// Package rawconn asks the kernel what package net does not tell about a connection: how much of
-// what was written is unacknowledged, and whether the peer has ended. It also reads without
-// blocking, and prepares sockets for dialling. Outside Linux most of that is not known.
+// Package rawconn sets the socket options of health checks that package net does not offer. Outside
+// Linux it does nothing.
 package rawconn

@@ -1,0 +1,100 @@
+//go:build !portable
+
+package sock
+
+import (
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
+
+// Connect makes a socket and connects it. With EINPROGRESS the result comes as an event; with any other
+// error there is no socket, and atBind says whether From was the cause. EAGAIN means that a Unix
+// socket's backlog is full, or else that no local port is free.
+func (d *Dial) Connect() (fd FD, err Errno, atBind bool) {
+	var to address
+	family := unix.AF_UNIX
+	if d.Path == "" {
+		family = to.set(d.To)
+	} else if !to.setPath(d.Path) {
+		return -1, unix.ENAMETOOLONG, false
+	}
+	if fd, err = newSocket(family, d.UDP); err != 0 {
+		return -1, err, false
+	}
+	if family != unix.AF_UNIX {
+		d.setOptions(fd, family)
+		err = d.bind(fd, family)
+	}
+	if atBind = err != 0; !atBind {
+		err = to.pass(unix.SYS_CONNECT, fd)
+	}
+	if err != 0 && err != unix.EINPROGRESS {
+		Close(fd)
+		fd = -1
+	}
+	return fd, err, atBind
+}
+
+func newSocket(family int, udp bool) (FD, Errno) {
+	kind := uintptr(unix.SOCK_STREAM)
+	if udp {
+		kind = unix.SOCK_DGRAM
+	}
+	fd, err := retry(unix.SYS_SOCKET, uintptr(family), kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0, 0, 0)
+	return FD(fd), err
+}
+
+// setIPFlag turns on an option that has a name for each address family.
+func setIPFlag(fd FD, family, ipv4, ipv6 int) Errno {
+	if family == unix.AF_INET {
+		return setFlag(fd, unix.IPPROTO_IP, ipv4, true)
+	}
+	return setFlag(fd, unix.IPPROTO_IPV6, ipv6, true)
+}
+
+func (d *Dial) setOptions(fd FD, family int) {
+	if d.UDP { // otherwise it reports closed ports, but not unreachable hosts or networks
+		setIPFlag(fd, family, unix.IP_RECVERR, unix.IPV6_RECVERR)
+		return
+	}
+	if d.Eager { // without data to send, this would stall a server that speaks first
+		setFlag(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, false)
+	}
+	if d.MaxSegment > 0 {
+		setOption(fd, unix.IPPROTO_TCP, unix.TCP_MAXSEG, d.MaxSegment)
+	}
+	if d.Keepalive {
+		setFlag(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, true)
+	}
+	setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true) // see localports.Rotation; also blocks no listener's bind
+}
+
+// bind binds fd to From. Without a port the choice is left to connect, so that the port need only be
+// unused towards this peer.
+func (d *Dial) bind(fd FD, family int) Errno {
+	var from address
+	switch addr := d.From.Addr(); {
+	case addr.IsValid() && from.set(d.From) == family:
+		setFlag(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, true)
+	case addr.IsValid() || d.Transparent:
+		return unix.EAFNOSUPPORT
+	case d.From.Port() == 0:
+		return 0
+	case family == unix.AF_INET:
+		from.set(netip.AddrPortFrom(netip.IPv4Unspecified(), d.From.Port()))
+	default:
+		from.set(netip.AddrPortFrom(netip.IPv6Unspecified(), d.From.Port()))
+	}
+	if d.Absent {
+		setFlag(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, true)
+	}
+	// IPv4 connects from an absent address only a transparent socket. Without the privilege, the
+	// address may still be there.
+	if d.Transparent || d.Absent {
+		if err := setIPFlag(fd, family, unix.IP_TRANSPARENT, unix.IPV6_TRANSPARENT); err != 0 && d.Transparent {
+			return err
+		}
+	}
+	return from.pass(unix.SYS_BIND, fd)
+}

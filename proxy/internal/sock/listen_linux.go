@@ -1,0 +1,173 @@
+//go:build !portable
+
+package sock
+
+import (
+	"math"
+	"net/netip"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Stream opens a TCP or Unix listener. It shares its port with Overlapping only for the moment of the
+// bind, so that no other process can take it.
+func (l *Listen) Stream() (FD, Errno) {
+	var at address
+	family := unix.AF_UNIX
+	if l.Path == "" {
+		family = l.address(&at)
+	} else if !at.setPath(l.Path) {
+		return -1, unix.EINVAL
+	}
+	fd, err := newSocket(family, false)
+	if err != 0 {
+		return -1, err
+	}
+	if family != unix.AF_UNIX {
+		setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, true)
+		SetKeepalive(fd, l.Keepalive)
+		SetNoDelay(fd, l.NoDelay)
+		err = l.prepare(fd, family)
+	}
+	if len(l.Overlapping) > 0 {
+		sharing := append([]FD{fd}, l.Overlapping...)
+		sharePort(sharing, true)
+		defer sharePort(sharing, false)
+	}
+	if err == 0 {
+		err = at.pass(unix.SYS_BIND, fd)
+	}
+	if err == 0 {
+		err = SetBacklog(fd, l.Backlog)
+	}
+	if err != 0 {
+		Close(fd)
+		return -1, err
+	}
+	return fd, 0
+}
+
+// Datagram opens n sockets that share a UDP port. All datagrams from one port of a client arrive at
+// the same socket. The first is bound exclusively unless there are Overlapping ones, so that the bind
+// fails if another process has the port.
+func (l *Listen) Datagram(n int) (all []FD, err Errno) {
+	next := *l
+	for len(all) < n {
+		var fd FD
+		if fd, err = next.datagram(len(all) > 0 || len(l.Overlapping) > 0); err != 0 {
+			for _, fd := range all {
+				Close(fd)
+			}
+			return nil, err
+		}
+		all = append(all, fd)
+		next.Addr = netip.AddrPortFrom(l.Addr.Addr(), LocalAddr(fd).Port()) // it may be the kernel's choice
+	}
+	return all, 0
+}
+
+func (l *Listen) datagram(shared bool) (FD, Errno) {
+	var at address
+	family := l.address(&at)
+	fd, err := newSocket(family, true)
+	if err != 0 {
+		return -1, err
+	}
+	SetReceiveBuffer(fd, listenerBuffer)
+	sharePort([]FD{fd}, shared)
+	if err = l.prepare(fd, family); err == 0 && l.Addr.Addr().IsUnspecified() { // see Packets.Local
+		err = setIPFlag(fd, family, unix.IP_PKTINFO, unix.IPV6_RECVPKTINFO)
+	}
+	if err == 0 {
+		err = at.pass(unix.SYS_BIND, fd)
+	}
+	if err != 0 {
+		Close(fd)
+		return -1, err
+	}
+	sharePort([]FD{fd}, true)
+	return fd, 0
+}
+
+func (l *Listen) address(a *address) (family int) {
+	if l.Addr.Addr().Is4() {
+		return a.set(l.Addr)
+	}
+	return a.set6(l.Addr)
+}
+
+// prepare sets the options that TCP and UDP need before the bind.
+func (l *Listen) prepare(fd FD, family int) (err Errno) {
+	if family == unix.AF_INET6 {
+		err = setFlag(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, !l.dualStack())
+	}
+	if err == 0 && l.Absent {
+		err = setIPFlag(fd, family, unix.IP_FREEBIND, unix.IPV6_FREEBIND)
+	}
+	if l.Filter != DropNone {
+		SetFilter(fd, l.Filter) // the caller sets it again, and sees any error then
+	}
+	return err
+}
+
+func sharePort(fds []FD, on bool) {
+	for _, fd := range fds {
+		setFlag(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, on)
+	}
+}
+
+// SetBacklog sets how many clients may wait at a listener.
+func SetBacklog(fd FD, n int) Errno {
+	_, err := retry(unix.SYS_LISTEN, uintptr(fd), uintptr(n), 0, 0, 0, 0)
+	return err
+}
+
+// Accept takes the next client of a listener. Its address is as for PeerAddr.
+func Accept(fd FD) (FD, netip.AddrPort, Errno) {
+	n, client, err := ask(unix.SYS_ACCEPT4, fd, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
+	return FD(n), client, err
+}
+
+// Waiting returns how many clients wait to be accepted; for a Unix socket at most 1.
+func Waiting(fd FD) int {
+	if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+		return int(info.Unacked)
+	}
+	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+	return max(n, 0)
+}
+
+// StopListening takes no further clients at a listener that is about to be closed. Those that wait can
+// still be accepted. The kernel's sockets need only the filter DropAll for that.
+func StopListening(FD) {}
+
+// Chown gives a socket to another user.
+func Chown(fd FD, uid, gid int) error { return unix.Fchown(int(fd), uid, gid) }
+
+// filterPrograms are the filters' programs. That of a TCP socket sees a packet from its TCP header on.
+var filterPrograms = [...][]unix.SockFilter{
+	DropAll: {{Code: unix.BPF_RET | unix.BPF_K}},
+	DropSYN: {
+		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: 13},    // the flags
+		{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: 0x12}, // SYN and ACK
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: 0x02, Jf: 3},
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: 1<<32 - 0x1000 + 28}, // SKF_AD_OFF + SKF_AD_HATYPE
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.ARPHRD_LOOPBACK, Jt: 1},
+		{Code: unix.BPF_RET | unix.BPF_K},
+		{Code: unix.BPF_RET | unix.BPF_K, K: math.MaxUint32},
+	},
+}
+
+// SetFilter attaches, replaces or removes the filter of a TCP or UDP listener.
+func SetFilter(fd FD, filter Filter) Errno {
+	if code := filterPrograms[filter]; code != nil {
+		program := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
+		_, err := retry(unix.SYS_SETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, uintptr(unsafe.Pointer(&program)), unsafe.Sizeof(program), 0)
+		return err
+	}
+	if err := setOption(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0); err != unix.ENOENT {
+		return err
+	}
+	return 0
+}

@@ -1,0 +1,254 @@
+//go:build !portable
+
+package sock
+
+import (
+	"bytes"
+	"encoding/binary"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// message is struct mmsghdr.
+type message struct {
+	head unix.Msghdr
+	n    uint32 // bytes
+}
+
+// controlMessage is room for one control message that names a local address.
+type controlMessage [5]uint64
+
+// Packets holds a loop's buffers for recvmmsg and sendmmsg. Received data is valid until the next
+// receive.
+type Packets struct {
+	in    [BatchSize]message
+	out   [BatchSize]message
+	iovs  [BatchSize]unix.Iovec // whole buffers
+	parts [BatchSize]unix.Iovec // their filled parts, for sending
+	names [BatchSize]unix.RawSockaddrInet6
+	extra [BatchSize]controlMessage
+	from  controlMessage // source address of replies
+
+	headerMsg  unix.Msghdr // see SendWithHeader
+	headerIovs [2]unix.Iovec
+
+	bufs  []byte
+	named bool // in is set up to receive addresses
+	used  int  // leading entries of in that need resetting
+}
+
+// NewPackets allocates the buffers.
+func NewPackets() *Packets {
+	p := &Packets{bufs: make([]byte, BatchSize*datagramSize), used: BatchSize}
+	for i := range BatchSize {
+		buf := &p.bufs[i*datagramSize]
+		p.iovs[i].Base, p.parts[i].Base = buf, buf
+		p.iovs[i].SetLen(datagramSize)
+		p.in[i].head.Iov, p.out[i].head.Iov = &p.iovs[i], &p.parts[i]
+		p.in[i].head.SetIovlen(1)
+		p.out[i].head.SetIovlen(1)
+	}
+	return p
+}
+
+// Receive reads a batch of datagrams, with their addresses if named. Only the message headers that
+// the kernel has written to are reset.
+func (p *Packets) Receive(fd FD, named bool) (int, Errno) {
+	if p.named != named {
+		p.named, p.used = named, BatchSize
+	}
+	for i := range p.in[:p.used] {
+		h := &p.in[i].head
+		h.Name, h.Namelen, h.Control = nil, 0, nil
+		h.SetControllen(0)
+		if named {
+			h.Name, h.Namelen = (*byte)(unsafe.Pointer(&p.names[i])), unix.SizeofSockaddrInet6
+			h.Control = (*byte)(unsafe.Pointer(&p.extra[i]))
+			h.SetControllen(int(unsafe.Sizeof(p.extra[i])))
+		}
+	}
+	n, err := retry(unix.SYS_RECVMMSG, uintptr(fd), uintptr(unsafe.Pointer(&p.in[0])), BatchSize, unix.MSG_DONTWAIT, 0, 0)
+	p.used = min(max(n, 0)+1, BatchSize) // the kernel may have written to the next header too
+	return n, err
+}
+
+// ReceiveOne reads one datagram. That is cheaper if there is rarely a second one, because recvmmsg
+// always attempts one read more than it returns.
+func (p *Packets) ReceiveOne(fd FD) Errno {
+	n, err := Recv(fd, p.bufs[:datagramSize])
+	if err == 0 {
+		p.in[0].n = uint32(n)
+	}
+	return err
+}
+
+// Data returns datagram i of those received.
+func (p *Packets) Data(i int) []byte {
+	return p.bufs[i*datagramSize:][:p.in[i].n]
+}
+
+// Reply sends the first n received datagrams to a client, and returns how many it had to drop. They
+// come from the address local, unless that is zero.
+func (p *Packets) Reply(fd FD, n int, to *Peer, local [16]byte) (dropped int) {
+	extra := p.setSource(local, to.raw.Family)
+	if b := p.Data(0); n == 1 && extra == 0 {
+		if _, err := retry(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)),
+			unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, uintptr(unsafe.Pointer(&to.raw)), uintptr(to.size)); err != 0 {
+			return 1
+		}
+		return 0
+	}
+	for i := range n {
+		h := &p.out[i].head
+		p.parts[i].SetLen(int(p.in[i].n))
+		h.Name, h.Namelen = (*byte)(unsafe.Pointer(&to.raw)), to.size
+		h.Control = nil
+		if extra > 0 {
+			h.Control = (*byte)(unsafe.Pointer(&p.from))
+		}
+		h.SetControllen(extra)
+	}
+	for at := 0; at < n; {
+		sent, err := retry(unix.SYS_SENDMMSG, uintptr(fd), uintptr(unsafe.Pointer(&p.out[at])), uintptr(n-at), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, 0, 0)
+		if err != 0 {
+			dropped, at = dropped+1, at+1
+			continue
+		}
+		at += sent
+	}
+	return dropped
+}
+
+// SendWithHeader sends header and data as one datagram on a connected socket.
+func (p *Packets) SendWithHeader(fd FD, header, data []byte) Errno {
+	for i, part := range [][]byte{header, data} {
+		p.headerIovs[i].Base = unsafe.SliceData(part)
+		p.headerIovs[i].SetLen(len(part))
+	}
+	p.headerMsg.Iov = &p.headerIovs[0]
+	p.headerMsg.SetIovlen(len(p.headerIovs))
+	_, err := retry(unix.SYS_SENDMSG, uintptr(fd), uintptr(unsafe.Pointer(&p.headerMsg)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, 0, 0, 0)
+	p.headerIovs[1].Base = nil
+	return err
+}
+
+// DrainErrors empties a socket's error queue; epoll keeps reporting the socket until then. It
+// returns an error in it that says that the server is unreachable, or 0. A read need not have seen
+// that one: the kernel queues an error and wakes epoll before it sets the socket's pending error,
+// and emptying the queue clears that again.
+func DrainErrors(fd FD) (unreachable Errno) {
+	var none [1]byte
+	var control [128]byte // struct sock_extended_err, which begins with the errno, and an address
+	for {
+		_, n, _, _, err := unix.Recvmsg(int(fd), none[:], control[:], unix.MSG_ERRQUEUE|unix.MSG_DONTWAIT)
+		if err != nil {
+			return unreachable
+		}
+		if n >= unix.CmsgLen(4) {
+			if queued := Errno(binary.NativeEndian.Uint32(control[unix.CmsgLen(0):])); Unreachable(queued) {
+				unreachable = queued
+			}
+		}
+	}
+}
+
+// Local returns the destination address of datagram i in IPv6 form, or zero if the kernel did not
+// supply it.
+func (p *Packets) Local(i int) (addr [16]byte) {
+	h := &p.in[i].head
+	c := (*unix.Cmsghdr)(unsafe.Pointer(&p.extra[i]))
+	if int(h.Controllen) < unix.SizeofCmsghdr {
+		return addr
+	}
+	data := unsafe.Add(unsafe.Pointer(c), unix.CmsgLen(0))
+	switch {
+	case c.Level == unix.IPPROTO_IP && c.Type == unix.IP_PKTINFO:
+		return mapped((*unix.Inet4Pktinfo)(data).Spec_dst)
+	case c.Level == unix.IPPROTO_IPV6 && c.Type == unix.IPV6_PKTINFO:
+		return (*unix.Inet6Pktinfo)(data).Addr
+	}
+	return addr
+}
+
+// setSource prepares the control message that sets the source address of replies, and returns its
+// length; 0 if local is zero.
+func (p *Packets) setSource(local [16]byte, family uint16) int {
+	if local == ([16]byte{}) {
+		return 0
+	}
+	p.from = controlMessage{}
+	c := (*unix.Cmsghdr)(unsafe.Pointer(&p.from))
+	data := unsafe.Add(unsafe.Pointer(c), unix.CmsgLen(0))
+	if family == unix.AF_INET {
+		c.Level, c.Type = unix.IPPROTO_IP, unix.IP_PKTINFO
+		c.SetLen(unix.CmsgLen(unix.SizeofInet4Pktinfo))
+		(*unix.Inet4Pktinfo)(data).Spec_dst = [4]byte(local[12:])
+		return unix.CmsgSpace(unix.SizeofInet4Pktinfo)
+	}
+	c.Level, c.Type = unix.IPPROTO_IPV6, unix.IPV6_PKTINFO
+	c.SetLen(unix.CmsgLen(unix.SizeofInet6Pktinfo))
+	(*unix.Inet6Pktinfo)(data).Addr = local
+	return unix.CmsgSpace(unix.SizeofInet6Pktinfo)
+}
+
+// mapped returns the IPv4-mapped IPv6 form of a.
+func mapped(a [4]byte) (b [16]byte) {
+	b[10], b[11] = 0xff, 0xff
+	copy(b[12:], a[:])
+	return b
+}
+
+// Sender returns where datagram i came from.
+func (p *Packets) Sender(i int) Peer { return Peer{p.names[i], p.in[i].head.Namelen} }
+
+// Peer is the sender of a datagram, in the kernel's format.
+type Peer struct {
+	raw  unix.RawSockaddrInet6 // or that of IPv4
+	size uint32
+}
+
+// Addr returns the address in IPv6 form, the port, and the scope of a link-local address.
+func (p *Peer) Addr() (addr [16]byte, port uint16, scope uint32) {
+	if p.raw.Family == unix.AF_INET {
+		sa := (*unix.RawSockaddrInet4)(unsafe.Pointer(&p.raw))
+		return mapped(sa.Addr), networkPort(sa.Port), 0
+	}
+	return p.raw.Addr, networkPort(p.raw.Port), p.raw.Scope_id
+}
+
+// Bytes returns the sockaddr, for ParsePeer in another process or on another node.
+func (p *Peer) Bytes() []byte { return bytes.Clone(p.bytes()) }
+
+// ParsePeer is the reverse of Bytes. It reports false if b is too long.
+func ParsePeer(b []byte) (p Peer, ok bool) {
+	p.size = uint32(min(len(b), unix.SizeofSockaddrInet6))
+	return p, copy(p.bytes(), b) == len(b)
+}
+
+func (p *Peer) bytes() []byte { return unsafe.Slice((*byte)(unsafe.Pointer(&p.raw)), p.size) }
+
+// Overruns returns how many datagrams the kernel has dropped at a socket since it was made, because
+// its buffer was full.
+func Overruns(fd FD) uint32 {
+	const drops = 8 // SK_MEMINFO_DROPS of linux/sock_diag.h
+	var info [drops + 1]uint32
+	size := uint32(unsafe.Sizeof(info))
+	_, _, _ = syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_MEMINFO, uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
+	return info[drops]
+}
+
+// ReceiveBuffer returns how much memory the datagrams that wait at a socket may take.
+func ReceiveBuffer(fd FD) int {
+	size, _ := socketOption(fd, unix.SO_RCVBUF)
+	return size
+}
+
+// SetReceiveBuffer asks for a buffer of that size, which Linux doubles for its own overhead. Without
+// the privilege, net.core.rmem_max limits it.
+func SetReceiveBuffer(fd FD, size int) {
+	if setOption(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size) != 0 {
+		setOption(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, size)
+	}
+}

@@ -1,0 +1,126 @@
+//go:build !portable
+
+package sock
+
+import (
+	"runtime"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Poller is an epoll set. One goroutine calls Wait; the other methods are safe for concurrent use.
+type Poller struct{ epoll, wakeup FD }
+
+// Event is what Wait reports of one socket.
+type Event struct{ raw unix.EpollEvent }
+
+// Token returns what the socket was added with.
+func (e *Event) Token() Token { return Token{e.raw.Fd, e.raw.Pad} }
+
+// Events returns what has happened.
+func (e *Event) Events() Events { return Events(e.raw.Events) }
+
+var epollEvents = [...]uint32{
+	Changes:     unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLPRI | unix.EPOLLET,
+	Input:       unix.EPOLLIN,
+	SharedInput: unix.EPOLLIN | unix.EPOLLEXCLUSIVE,
+}
+
+// NewPoller returns a Poller that reports Wake with the token woken. The caller closes it.
+func NewPoller(woken Token) (*Poller, error) {
+	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	wakeup, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
+	p := &Poller{FD(epoll), FD(wakeup)}
+	if err == nil { // edge-triggered, each write is an event, so the counter is never read
+		err = unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, wakeup, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: woken.Owner, Pad: woken.ID})
+	}
+	if err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// Close frees the Poller.
+func (p *Poller) Close() {
+	Close(p.epoll)
+	Close(p.wakeup)
+}
+
+// Add watches fd until it is removed or closed. What already holds for it is reported too.
+func (p *Poller) Add(fd FD, how Watch, t Token) Errno {
+	return p.control(unix.EPOLL_CTL_ADD, fd, how, t)
+}
+
+// Modify gives another token to a socket that is watched for Changes.
+func (p *Poller) Modify(fd FD, t Token) Errno { return p.control(unix.EPOLL_CTL_MOD, fd, Changes, t) }
+
+// Remove stops watching fd.
+func (p *Poller) Remove(fd FD) { p.control(unix.EPOLL_CTL_DEL, fd, Input, Token{}) }
+
+func (p *Poller) control(op uintptr, fd FD, how Watch, t Token) Errno {
+	event := unix.EpollEvent{Events: epollEvents[how], Fd: t.Owner, Pad: t.ID}
+	_, _, err := syscall.RawSyscall6(unix.SYS_EPOLL_CTL, uintptr(p.epoll), op, uintptr(fd), uintptr(unsafe.Pointer(&event)), 0, 0)
+	return err
+}
+
+// Wake makes Wait report an event.
+func (p *Poller) Wake() {
+	one := uint64(1)
+	_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, uintptr(p.wakeup), uintptr(unsafe.Pointer(&one)), unsafe.Sizeof(one))
+}
+
+// rawWaitMax is the longest wait that bypasses the Go scheduler.
+const rawWaitMax = 3 * time.Millisecond
+
+// Wait fills events, oldest first, and returns their number. It waits for one at most timeout
+// (negative: indefinitely), and may return early.
+//
+// Most waits of a busy loop are short, and those bypass the Go scheduler: it would hand the thread's
+// P to another thread and back, and sysmon would keep waking up. That does not hold the runtime up,
+// because the preemption signal ends the wait.
+func (p *Poller) Wait(events []Event, timeout time.Duration) (int, Errno) {
+	short := rawWaitMax
+	if timeout >= 0 {
+		short = min(short, timeout)
+	}
+	n, _, err := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), milliseconds(short), 0, 0)
+	if (n == 0 || err == unix.EINTR) && timeout != short {
+		n, _, err = syscall.Syscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), milliseconds(timeout-short), 0, 0)
+	}
+	if err == unix.EINTR {
+		return 0, 0
+	}
+	return int(n), err
+}
+
+// milliseconds rounds up, so that a wait never ends early.
+func milliseconds(wait time.Duration) uintptr {
+	if wait < 0 {
+		return ^uintptr(0)
+	}
+	return uintptr((wait + time.Millisecond - 1) / time.Millisecond)
+}
+
+// timeSlice is what a loop's thread requests from the kernel. A thread with a short slice runs soon
+// after it wakes up, ahead of this process's other threads, which would keep the CPU for 3 ms. Its CPU
+// share stays the same. (sched_setattr(2) for SCHED_OTHER, Linux 6.12 and later; 0.1 ms is the
+// minimum.)
+const timeSlice = 100 * time.Microsecond
+
+// DedicateThread gives the goroutine that will call Wait a thread of its own, which ends with it.
+func DedicateThread() {
+	runtime.LockOSThread()
+	attr, err := unix.SchedGetAttr(0, 0)
+	if err != nil || attr.Policy != unix.SCHED_NORMAL && attr.Policy != unix.SCHED_BATCH {
+		return
+	}
+	attr.Runtime = uint64(timeSlice)
+	_ = unix.SchedSetAttr(0, attr, 0) // an older kernel ignores it
+}

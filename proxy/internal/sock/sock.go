@@ -1,0 +1,115 @@
+// Package sock is all that the event loops need from the operating system: sockets that never block,
+// and a Poller that says when they are ready.
+//
+// On Linux the functions are thin system calls, and allocate nothing. Elsewhere, and on Linux with the
+// build tag "portable", they imitate those calls on top of package net, with goroutines and a bounded
+// buffer for each direction. The files ending in _linux.go state the contracts; the portable ones say
+// where they fall short.
+//
+// Errors are Linux's error numbers on every system, and 0 is success. A function that returns a count
+// or a descriptor returns -1 with an error. Any function may be given the descriptor -1.
+package sock
+
+import (
+	"net"
+	"net/netip"
+	"syscall"
+)
+
+// FD is a socket, or an end of a pipe. It is a descriptor of the system only if Native is true.
+type FD int32
+
+// Errno is the result of a call.
+type Errno = syscall.Errno
+
+// Events say what has happened on a socket. The values are those of epoll.
+type Events uint32
+
+// The events.
+const (
+	Readable  Events = 0x1
+	Urgent    Events = 0x2 // there is urgent data
+	Writable  Events = 0x4
+	Failed    Events = 0x8    // see Error
+	HungUp    Events = 0x10   // both directions have ended
+	PeerEnded Events = 0x2000 // the peer has sent EOF
+)
+
+// Token says whose an event is. The caller chooses its meaning.
+type Token struct{ Owner, ID int32 }
+
+// Watch is how a Poller reports a socket.
+type Watch uint8
+
+// The ways to watch.
+const (
+	Changes     Watch = iota // all events, each when it happens (edge-triggered)
+	Input                    // Readable and Failed, as long as they hold (level-triggered)
+	SharedInput              // Input, to only one of the pollers that watch the socket
+)
+
+// Dial describes a connection to make.
+type Dial struct {
+	To   netip.AddrPort
+	Path string // of a Unix socket, instead of To; no other field applies
+	UDP  bool
+
+	From        netip.AddrPort // the system chooses what is missing
+	Transparent bool           // From is another machine's address
+	Absent      bool           // From may come to this machine only later
+
+	Eager      bool // data is ready, and is to carry the last ACK of the TCP handshake
+	Keepalive  bool // with the system's times
+	MaxSegment int  // the largest TCP segment that the peer may send; 0: any
+}
+
+// Listen describes a listener to open.
+type Listen struct {
+	Addr   netip.AddrPort // only the IPv6 wildcard address takes clients of both families
+	Path   string         // of a Unix socket, instead of Addr; the caller removes the file
+	Absent bool           // Addr may come to this machine only later
+	Filter Filter         // is in force before the first packet can arrive
+
+	// Overlapping are open listeners whose address may conflict with Addr, as 0.0.0.0:80 does with
+	// 10.0.0.1:80.
+	Overlapping []FD
+
+	// For TCP. Accepted sockets inherit the last two.
+	Backlog   int
+	NoDelay   bool
+	Keepalive net.KeepAliveConfig
+}
+
+// dualStack reports whether an IPv6 listener takes IPv4 clients too.
+func (l *Listen) dualStack() bool { return l.Addr.Addr().IsUnspecified() || l.Addr.Addr().Is4In6() }
+
+// Filter says which packets to a listener the kernel drops.
+type Filter uint8
+
+// The filters.
+const (
+	DropNone Filter = iota
+	DropSYN         // only those that begin a connection, unless they come from this machine
+	DropAll
+)
+
+// BatchSize is the most datagrams that Packets holds.
+const BatchSize = 32
+
+const (
+	datagramSize = 64 << 10 // more than a datagram can have
+
+	// listenerBuffer is the receive buffer of a UDP listener. It holds some 5000 small datagrams, or
+	// 25 ms of a flood.
+	listenerBuffer = 4 << 20
+)
+
+// Unreachable reports whether an error on a connected UDP socket comes from an ICMP message about the
+// peer. Other errors concern one datagram, or this machine.
+func Unreachable(err Errno) bool {
+	switch err {
+	case syscall.ECONNREFUSED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.EHOSTDOWN, syscall.ENOPROTOOPT, syscall.EACCES:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,150 @@
+//go:build !portable
+
+package sock
+
+import (
+	"net"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Native says that these are the kernel's own sockets. Only those have filters, splice and a
+// descriptor that other code can use.
+const Native = true
+
+// All descriptors are non-blocking, so the calls are raw: notifying the Go scheduler of each would
+// cost more than it gains. Calls that cannot be interrupted use syscall.RawSyscall6 directly, which
+// leaves their arguments on the stack.
+
+// retry repeats a system call that the runtime's preemption signal has interrupted. The directive
+// moves whatever the arguments point to onto the heap.
+//
+//go:uintptrescapes
+func retry(trap, a, b, c, d, e, f uintptr) (int, Errno) {
+	for {
+		n, _, err := syscall.RawSyscall6(trap, a, b, c, d, e, f)
+		if err == 0 {
+			return int(n), 0
+		}
+		if err != unix.EINTR {
+			return -1, err
+		}
+	}
+}
+
+// Recv reads from a socket. It returns 0 at the end of the stream, and EAGAIN if there is nothing yet.
+func Recv(fd FD, b []byte) (int, Errno) {
+	return retry(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
+}
+
+// HasInput reports whether there is something to read.
+func HasInput(fd FD) bool {
+	var b [1]byte
+	n, _ := retry(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(&b)), 1, unix.MSG_PEEK, 0, 0)
+	return n > 0
+}
+
+// Send writes as much of b as the socket takes. It returns EAGAIN if that is nothing.
+func Send(fd FD, b []byte) (int, Errno) {
+	return retry(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MSG_NOSIGNAL, 0, 0)
+}
+
+// NewPipe returns the ends of a pipe for Splice, which holds size bytes if the system allows that.
+func NewPipe(size int) (r, w FD, ok bool) {
+	var fds [2]int
+	if unix.Pipe2(fds[:], unix.O_NONBLOCK|unix.O_CLOEXEC) != nil {
+		return -1, -1, false
+	}
+	_, _ = unix.FcntlInt(uintptr(fds[1]), unix.F_SETPIPE_SZ, size) // the default size works too
+	return FD(fds[0]), FD(fds[1]), true
+}
+
+// Splice moves up to n bytes between a pipe and a socket within the kernel. It returns EINVAL if the
+// socket does not allow that.
+func Splice(from, to FD, n int) (int, Errno) {
+	return retry(unix.SYS_SPLICE, uintptr(from), 0, uintptr(to), 0, uintptr(n), unix.SPLICE_F_NONBLOCK|unix.SPLICE_F_MOVE)
+}
+
+// Shutdown sends EOF after the data that was written.
+func Shutdown(fd FD) { _, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, uintptr(fd), unix.SHUT_WR, 0) }
+
+// Close closes fd. Data that was written is still delivered, unless ResetOnClose was called.
+func Close(fd FD) { _, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, uintptr(fd), 0, 0) }
+
+// AwaitClosed waits at most so long until the process may exit without losing the data of closed
+// sockets. The kernel delivers that anyway.
+func AwaitClosed(time.Duration) {}
+
+// ResetOnClose makes the close of fd a reset.
+func ResetOnClose(fd FD) {
+	discard := unix.Linger{Onoff: 1}
+	_, _, _ = syscall.RawSyscall6(unix.SYS_SETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_LINGER, uintptr(unsafe.Pointer(&discard)), unsafe.Sizeof(discard), 0)
+}
+
+// Dup returns another descriptor for a socket.
+func Dup(fd FD) (FD, Errno) {
+	n, err := retry(unix.SYS_FCNTL, uintptr(fd), unix.F_DUPFD_CLOEXEC, 0, 0, 0, 0)
+	return FD(n), err
+}
+
+func setOption(fd FD, level, option, value int) Errno {
+	v := int32(value)
+	_, _, err := syscall.RawSyscall6(unix.SYS_SETSOCKOPT, uintptr(fd), uintptr(level), uintptr(option), uintptr(unsafe.Pointer(&v)), 4, 0)
+	return err
+}
+
+func setFlag(fd FD, level, option int, on bool) Errno {
+	if on {
+		return setOption(fd, level, option, 1)
+	}
+	return setOption(fd, level, option, 0)
+}
+
+func socketOption(fd FD, option int) (int, Errno) {
+	v, size := int32(0), uint32(4)
+	_, _, err := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, uintptr(option), uintptr(unsafe.Pointer(&v)), uintptr(unsafe.Pointer(&size)), 0)
+	return int(v), err
+}
+
+// SetNoDelay turns Nagle's algorithm off or on: for a listener, in the sockets that it accepts.
+func SetNoDelay(fd FD, on bool) { setFlag(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, on) }
+
+// SetKeepalive sets the keepalive of a TCP socket, and restarts its timer.
+func SetKeepalive(fd FD, how net.KeepAliveConfig) {
+	setFlag(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, how.Enable)
+	setOption(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(how.Interval/time.Second))
+	setOption(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, how.Count)
+	setOption(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(how.Idle/time.Second)) // last: this one restarts it
+}
+
+// Silence returns how long ago the peer last acknowledged anything, and how many probes or
+// retransmissions it has left unanswered. Both are 0 if that is not known.
+func Silence(fd FD) (since time.Duration, lost int) {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0, 0
+	}
+	return time.Duration(info.Last_ack_recv) * time.Millisecond, int(info.Probes) + int(info.Retransmits)
+}
+
+// Error returns and clears the socket's pending error.
+func Error(fd FD) Errno {
+	v, err := socketOption(fd, unix.SO_ERROR)
+	if err != 0 {
+		return err
+	}
+	return Errno(v)
+}
+
+// Unacked returns how many of the bytes written the peer is known not to have acknowledged.
+func Unacked(fd FD) int {
+	var v int32
+	_, _, _ = syscall.RawSyscall(unix.SYS_IOCTL, uintptr(fd), unix.TIOCOUTQ, uintptr(unsafe.Pointer(&v)))
+	return int(v)
+}
+
+// Delivered reports whether a reset can no longer overtake the data that was written.
+func Delivered(fd FD) bool { return Unacked(fd) == 0 }
