@@ -6,10 +6,10 @@ import (
 )
 
 // With `survive`, the connections of a service outlive this node. A TCP connection is promoted: the
-// kernel joins its two sides, and its sockets are closed (loop_promote_linux.go). It keeps its place
-// in a loop, so that limits, timeouts and commands still apply (loop_promoted_linux.go). Its record
+// kernel joins its two sides, and its sockets are closed (loop_promote.go). It keeps its place
+// in a loop, so that limits, timeouts and commands still apply (loop_promoted.go). Its record
 // is published; the other nodes mirror it (survive_table.go), and the next holder inherits it
-// (loop_inherit_linux.go).
+// (loop_inherit.go).
 
 // Survival connects a Proxy to the other nodes. The event loops call its functions, which
 // must be safe for concurrent use and must not block. None may be nil.

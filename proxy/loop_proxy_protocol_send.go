@@ -7,7 +7,7 @@ import (
 )
 
 // An outgoing PROXY header is buffered in front of the client's first bytes, or of its first HTTP
-// request. So flush, in loop_relay_linux.go, sends it with them, also to the next server if a
+// request. So flush, in loop_relay.go, sends it with them, also to the next server if a
 // connect fails.
 
 // appendProxyHeader appends the header for c's server to b, and fills in a.Local if it is missing.

@@ -12,8 +12,8 @@ import (
 	"pen/state"
 )
 
-// A datagram finds its flow in loop_udp_receive_linux.go. Flows expire like connections, in
-// loop_timeouts_linux.go.
+// A datagram finds its flow in loop_udp_receive.go. Flows expire like connections, in
+// loop_timeouts.go.
 
 // flowRequest describes a client that needs a new flow.
 type flowRequest struct {

@@ -11,7 +11,7 @@ import (
 const turnBudget = 512 << 10
 
 // relay moves data in both directions as far as possible, and then handles EOF and errors. For
-// half-close and tcp_fastclose see loop_half_close_linux.go.
+// half-close and tcp_fastclose see loop_half_close.go.
 func (l *loop) relay(c *conn) {
 	if c.half[clientSide].is(speaksHTTP) {
 		l.relayHTTP(c)
