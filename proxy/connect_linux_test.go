@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // What a client has sent before there is a server goes to the server that
@@ -140,9 +141,7 @@ func TestUnixSocketsOnBothSides(t *testing.T) {
 func TestNoLocalPortsLeft(t *testing.T) {
 	const child = "PEN_TEST_FEW_PORTS"
 	if os.Getenv(child) == "" {
-		if os.Getuid() != 0 {
-			t.Skip("needs root for a network of its own")
-		}
+		tier.NeedRoot(t) // for a network of its own
 		cmd := exec.Command(os.Args[0], "-test.run=^TestNoLocalPortsLeft$", "-test.v")
 		cmd.Env = append(os.Environ(), child+"=1")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}

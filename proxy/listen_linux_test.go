@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // netDialer dials where a failure is no failure of the test.
@@ -144,9 +145,7 @@ func TestOverlappingAddresses(t *testing.T) {
 func TestOverlappingAddressesAsAnotherUser(t *testing.T) {
 	const child, nobody = "PEN_TEST_ANOTHER_USER", 65534
 	if os.Getenv(child) == "" {
-		if os.Getuid() != 0 {
-			t.Skip("needs root, to be another user")
-		}
+		tier.NeedRoot(t) // to be another user
 		cmd := exec.Command(os.Args[0], "-test.run=^TestOverlappingAddressesAsAnotherUser$", "-test.v")
 		cmd.Env = append(os.Environ(), child+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/test/tier"
 )
 
 // busy keeps the only loop from its work until the function that it returns is called.
@@ -20,6 +22,7 @@ func (s *testProxy) busy() (release func()) {
 // buffered gives a socket a receive buffer that holds all that comes in a test.
 func buffered(t *testing.T, c syscall.Conn) {
 	t.Helper()
+	tier.NeedRoot(t)
 	raw, err := c.SyscallConn()
 	if err != nil {
 		t.Fatal(err)

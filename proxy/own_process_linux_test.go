@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"pen/test/tier"
 )
 
 // inOwnProcess is t.Parallel for a test that mostly waits. Leaks and processor time are
@@ -36,6 +38,9 @@ func inChild(t *testing.T, namespaces uintptr) bool {
 	const child = "PEN_TEST_CHILD"
 	if os.Getenv(child) == t.Name() {
 		return true
+	}
+	if namespaces != 0 {
+		tier.NeedRoot(t)
 	}
 	t.Parallel()
 	cmd := exec.Command(os.Args[0], "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$",

@@ -18,6 +18,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"pen/test/tier"
 )
 
 // forgery is how many datagrams a forger sends with one call.
@@ -27,6 +29,7 @@ const forgery = 64
 // those processors.
 func forger(ctx context.Context, t testing.TB, to netip.AddrPort, rate int, on *unix.CPUSet) (sent *atomic.Int64) {
 	t.Helper()
+	tier.NotQuick(t, "needs a raw socket")
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 	if err != nil {
 		t.Skipf("a raw socket: %v; run it as root", err)
