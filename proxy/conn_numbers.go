@@ -2,65 +2,109 @@ package proxy
 
 import (
 	"math/bits"
+	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // connNumbers allocates connection numbers, 0 to max-1. A new connection gets the most recently
 // allocated number if that is free again, otherwise the next free one above it, wrapping around.
 // That is the order of the original pen.
 //
-// It is safe for concurrent use. The zero value has no numbers; see grow.
+// It is safe for concurrent use, and only grow takes a lock. The zero value has no numbers.
 type connNumbers struct {
-	mu   sync.Mutex // guards the rest
-	max  int
-	used int
-	last int
-	busy []uint64 // a bit for each number, set when it is taken
-	full []uint64 // a bit for each word of busy, set when no bit of it is clear
+	growing sync.Mutex
+	all     atomic.Pointer[numberSet]
+	used    atomic.Int64 // counted before a bit is set, and until it is clear again
+	last    atomic.Int64
+}
+
+// numberSet is replaced when it grows. Its blocks pass on to the next.
+type numberSet struct {
+	max    int
+	blocks []*numberBlock
+}
+
+type numberBlock struct {
+	busy [64]atomic.Uint64 // a bit for each number, set when it is taken
+	full atomic.Uint64     // a bit for each word of busy that need not be searched
+}
+
+const blockNumbers = 64 * 64
+
+var noNumbers numberSet
+
+func (c *connNumbers) numbers() *numberSet {
+	if all := c.all.Load(); all != nil {
+		return all
+	}
+	return &noNumbers
 }
 
 // grow raises the count of numbers to max. It never shrinks.
 func (c *connNumbers) grow(max int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if max <= c.max {
+	c.growing.Lock()
+	defer c.growing.Unlock()
+	old := c.numbers()
+	if max <= old.max {
 		return
 	}
-	words := (max + 63) / 64
-	busy := make([]uint64, words)
-	copy(busy, c.busy)
-	if c.max%64 != 0 { // numbers beyond the old end were kept as taken
-		busy[c.max/64] &= 1<<(c.max%64) - 1
+	blocks := slices.Clone(old.blocks)
+	for len(blocks)*blockNumbers < max {
+		blocks = append(blocks, &numberBlock{})
 	}
-	if max%64 != 0 {
-		busy[words-1] |= ^uint64(0) << (max % 64)
-	}
-	c.busy, c.max = busy, max
-	c.full = make([]uint64, (words+63)/64)
-	for w := range c.full { // words that do not exist are full
-		c.full[w] = ^uint64(0)
-	}
-	for w := range busy {
-		c.updateFull(w)
-	}
+	c.all.Store(&numberSet{max, blocks})
 }
 
 // acquire allocates a number. It returns false if all are in use.
 func (c *connNumbers) acquire() (int, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.used >= c.max {
-		return 0, false
+	for {
+		used := c.used.Load()
+		if used >= int64(c.numbers().max) {
+			return 0, false
+		}
+		if c.used.CompareAndSwap(used, used+1) {
+			break
+		}
 	}
-	n, ok := c.free(c.last)
-	if !ok {
-		n, _ = c.free(0)
+	// One is free for this caller, but others may take and release numbers during a search, and a
+	// word is marked as full for a moment too long.
+	last := int(c.last.Load())
+	for from, round := last, 0; ; from, round = 0, round+1 {
+		if n, ok := c.numbers().take(from, round < 2); ok {
+			if n != last {
+				c.last.Store(int64(n))
+			}
+			return n, true
+		}
 	}
-	c.busy[n/64] |= 1 << (n % 64)
-	c.updateFull(n / 64)
-	c.used++
-	c.last = n
-	return n, true
+}
+
+// take takes the first free number from n on.
+func (s *numberSet) take(n int, skipFull bool) (int, bool) {
+	for n < s.max {
+		block, w := s.blocks[n/blockNumbers], n/64%64
+		if skip := bits.TrailingZeros64(^(block.full.Load() >> w)); skip > 0 && skipFull {
+			n = (n/64 + skip) * 64
+			continue
+		}
+		word := &block.busy[w]
+		old := word.Load()
+		if n += bits.TrailingZeros64(^(old >> (n % 64))); n/64%64 != w || n >= s.max {
+			continue
+		}
+		taken := old | 1<<(n%64)
+		if !word.CompareAndSwap(old, taken) {
+			continue
+		}
+		if ^taken == 0 {
+			if block.full.Or(1 << w); ^word.Load() != 0 { // a release has come between
+				block.full.And(^(1 << w))
+			}
+		}
+		return n, true
+	}
+	return 0, false
 }
 
 // acquireAnyway is acquire for a connection that exists already. It adds numbers if none is free.
@@ -69,50 +113,22 @@ func (c *connNumbers) acquireAnyway() int {
 		if n, ok := c.acquire(); ok {
 			return n
 		}
-		all, _, _ := c.usage()
+		all := c.numbers().max
 		c.grow(all + all/8 + 1)
 	}
 }
 
 // release gives number n back, which was taken.
 func (c *connNumbers) release(n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.busy[n/64] &^= 1 << (n % 64)
-	c.updateFull(n / 64)
-	c.used--
+	block, w := c.numbers().blocks[n/blockNumbers], n/64%64
+	if old := block.busy[w].And(^(1 << (n % 64))); ^old == 0 {
+		block.full.And(^(1 << w))
+	}
+	c.used.Add(-1)
 }
 
 // usage returns how many numbers there are, how many of them are taken, and
 // which was taken last.
 func (c *connNumbers) usage() (max, used, last int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.max, c.used, c.last
-}
-
-// free finds the first free number from n on.
-func (c *connNumbers) free(n int) (int, bool) {
-	w := n / 64
-	if rest := ^c.busy[w] &^ (1<<(n%64) - 1); rest != 0 {
-		return w*64 + bits.TrailingZeros64(rest), true
-	}
-	w++
-	below := uint64(1)<<(w%64) - 1 // words already looked at
-	for f := w / 64; f < len(c.full); f++ {
-		if rest := ^c.full[f] &^ below; rest != 0 {
-			w = f*64 + bits.TrailingZeros64(rest)
-			return w*64 + bits.TrailingZeros64(^c.busy[w]), true
-		}
-		below = 0
-	}
-	return 0, false
-}
-
-func (c *connNumbers) updateFull(w int) {
-	if ^c.busy[w] == 0 {
-		c.full[w/64] |= 1 << (w % 64)
-	} else {
-		c.full[w/64] &^= 1 << (w % 64)
-	}
+	return c.numbers().max, int(c.used.Load()), int(c.last.Load())
 }

@@ -91,8 +91,13 @@ func TestSlotsAnswerLikeAWalk(t *testing.T) {
 
 func TestSlotsAreNeverTakenTwice(t *testing.T) {
 	var c connNumbers
-	c.grow(100)
-	var held [100]sync.Mutex
+	c.grow(130)
+	for range 125 { // so that words become full, and numbers scarce
+		c.acquire()
+	}
+	c.release(3)
+	c.release(70)
+	var held [130]sync.Mutex
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -109,7 +114,22 @@ func TestSlotsAreNeverTakenTwice(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if _, used, _ := c.usage(); used != 0 {
-		t.Errorf("%d slots are left in use", used)
+	if _, used, _ := c.usage(); used != 123 {
+		t.Errorf("%d slots are in use, want 123", used)
+	}
+}
+
+func TestTheOnlyFreeSlotIsFound(t *testing.T) {
+	const size = 3*blockNumbers + 7
+	var c connNumbers
+	c.grow(size)
+	for range size {
+		c.acquire()
+	}
+	for _, want := range []int{0, size - 1, blockNumbers, blockNumbers - 1, 63, 64, 2*blockNumbers + 100} {
+		c.release(want)
+		if got, ok := c.acquire(); got != want || !ok {
+			t.Errorf("got %d %v, want %d", got, ok, want)
+		}
 	}
 }

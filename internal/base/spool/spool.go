@@ -9,6 +9,8 @@ package spool
 
 import (
 	"bytes"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +32,8 @@ const (
 
 	// keepBuffer is the largest buffer that is reused.
 	keepBuffer = 1 << 20
+
+	lanes = 16
 )
 
 // Target is where lines go. Only SetDeadline may be called concurrently.
@@ -59,10 +63,26 @@ type Spool struct {
 	done    chan struct{}
 	once    sync.Once
 
-	mu     sync.Mutex // guards the rest
-	lines  []byte
-	closed bool
+	queued atomic.Int64 // bytes in all lanes; changed under the lock of one
+	closed bool         // changed under the locks of all
+	lanes  [lanes]lane
 }
+
+// lane has some of the queued lines. Put takes any lane, so that its callers do not wait for each
+// other, and queued gives each piece its place.
+type lane struct {
+	_  [64]byte   // keeps the lanes in different cache lines
+	mu sync.Mutex // guards what follows
+	laneContent
+}
+
+type laneContent struct {
+	text   []byte
+	pieces []piece
+}
+
+// piece is a part of a lane's text, and where it goes in the output.
+type piece struct{ at, size int32 }
 
 // New returns a spool that owns the target. onError is called once when writing starts to fail, and
 // with nil when it succeeds again. Put may be called at once; lines are written when Run runs.
@@ -76,24 +96,49 @@ func New(to Target, counts *Counts, onError func(error)) *Spool {
 // Put queues newline-terminated lines, and drops and counts those that do not fit. It never blocks.
 // It returns false if the spool is closed; the caller may then try its successor, if any.
 func (s *Spool) Put(lines []byte) bool {
-	s.mu.Lock()
+	l := s.lockLane()
+	defer l.mu.Unlock()
 	if s.closed {
-		s.mu.Unlock()
 		return false
 	}
-	first := len(s.lines) == 0
+	if len(lines) <= MaxLine && s.add(l, lines) {
+		return true
+	}
 	for line := range bytes.Lines(lines) {
-		if len(s.lines)+len(line) > MaxBuffered || len(line) > MaxLine {
+		if len(line) > MaxLine || !s.add(l, line) {
 			s.counts.Lost.Add(1)
-		} else {
-			s.lines = append(s.lines, line...)
 		}
 	}
-	s.mu.Unlock()
-	if first {
-		s.wakeup.Send()
-	}
 	return true
+}
+
+// lockLane returns a lane, locked. It waits only if all are busy.
+func (s *Spool) lockLane() *lane {
+	first := rand.IntN(len(s.lanes))
+	for i := range s.lanes {
+		if l := &s.lanes[(first+i)%len(s.lanes)]; l.mu.TryLock() {
+			return l
+		}
+	}
+	s.lanes[first].mu.Lock()
+	return &s.lanes[first]
+}
+
+// add queues text in l if it fits, and reports whether it does.
+func (s *Spool) add(l *lane, text []byte) bool {
+	for {
+		at := s.queued.Load()
+		if at+int64(len(text)) > MaxBuffered {
+			return false
+		}
+		if s.queued.CompareAndSwap(at, at+int64(len(text))) {
+			l.text, l.pieces = append(l.text, text...), append(l.pieces, piece{int32(at), int32(len(text))})
+			if at == 0 {
+				s.wakeup.Send()
+			}
+			return true
+		}
+	}
 }
 
 // Run writes queued lines until Close, then flushes the rest and closes the target. It first waits
@@ -111,6 +156,7 @@ func (s *Spool) Run(before *Spool, patience time.Duration) {
 		late.Stop()
 	}
 	var lines []byte
+	var taken [lanes]laneContent
 	var broken, over bool
 	for !over {
 		select {
@@ -118,7 +164,9 @@ func (s *Spool) Run(before *Spool, patience time.Duration) {
 			s.pause()
 		case <-s.closing:
 		}
-		lines, over = s.swap(lines)
+		var size int
+		size, over = s.swap(&taken)
+		lines = merge(lines, size, taken[:])
 		if len(lines) == 0 {
 			continue
 		}
@@ -144,18 +192,39 @@ func (s *Spool) pause() {
 	}
 }
 
-// swap returns the queued lines and reuses before as the new queue. After Close, once the queue is
-// empty, it marks the spool closed.
-func (s *Spool) swap(before []byte) (lines []byte, over bool) {
-	if cap(before) > keepBuffer {
-		before = nil
-	}
+// swap exchanges the lanes' content with taken, which is empty, and returns its size. After Close,
+// once the queue is empty, it marks the spool closed.
+func (s *Spool) swap(taken *[lanes]laneContent) (size int, over bool) {
 	ending := wait.IsClosed(s.closing)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	lines, s.lines = s.lines, before[:0]
-	s.closed = ending && len(lines) == 0
-	return lines, s.closed
+	for i := range s.lanes {
+		s.lanes[i].mu.Lock()
+	}
+	size = int(s.queued.Swap(0))
+	s.closed = ending && size == 0
+	for i := range s.lanes {
+		l := &s.lanes[i]
+		l.laneContent, taken[i] = taken[i], l.laneContent
+		l.mu.Unlock()
+	}
+	return size, ending && size == 0
+}
+
+// merge returns the lines of all lanes in the order of Put, and empties them. It reuses buf.
+func merge(buf []byte, size int, all []laneContent) []byte {
+	if cap(buf) > keepBuffer {
+		buf = nil
+	}
+	buf = slices.Grow(buf[:0], size)[:size]
+	for i, l := range all {
+		rest := l.text
+		for _, p := range l.pieces {
+			rest = rest[copy(buf[p.at:], rest[:p.size]):]
+		}
+		if all[i] = (laneContent{l.text[:0], l.pieces[:0]}); cap(l.text) > keepBuffer/len(all) {
+			all[i] = laneContent{}
+		}
+	}
+	return buf
 }
 
 // Close tells the spool to flush, until end if writes can be interrupted, and to close its target.

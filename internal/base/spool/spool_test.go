@@ -67,6 +67,30 @@ func TestLinesAreWrittenInOrderUntilTheLast(t *testing.T) {
 }
 
 // Whoever puts lines while one spool follows another loses none of them.
+// The callers take turns under a lock of their own, so their order is known.
+func TestLinesOfSeveralCallersStayInOrder(t *testing.T) {
+	var got, want bytes.Buffer
+	s := New(Stream(&got), new(Counts), ignore)
+	go s.Run(nil, 0)
+	var turn sync.Mutex
+	var putters sync.WaitGroup
+	for caller := range 4 {
+		putters.Go(func() {
+			for i := range 5000 {
+				line := fmt.Appendln(nil, caller, i)
+				turn.Lock()
+				want.Write(line)
+				s.Put(line)
+				turn.Unlock()
+			}
+		})
+	}
+	putters.Wait()
+	if finish(t, s); !bytes.Equal(got.Bytes(), want.Bytes()) {
+		t.Errorf("got %d bytes, want the %d that were put, in their order", got.Len(), want.Len())
+	}
+}
+
 func TestASuccessorLosesNothing(t *testing.T) {
 	dir := t.TempDir()
 	counts := new(Counts)

@@ -509,8 +509,12 @@ func TestTheOverlayGivesItsMemoryBackAfterACrowd(t *testing.T) {
 			at.SetServer(clientN(i), 1, ByTurn, present())
 		}
 		running(t, at, func(func()) { time.Sleep(2 * time.Second) })
-		if size(at) != 0 || len(at.entries)*entryChunk > 4*batchMax {
-			t.Errorf("%d clients, room for %d entries, want none", size(at), len(at.entries)*entryChunk)
+		room := 0
+		for i := range at.overlay.shards {
+			room += cap(at.overlay.shards[i].entries)
+		}
+		if size(at) != 0 || room > 4*batchMax {
+			t.Errorf("%d clients, room for %d entries, want none", size(at), room)
 		}
 		at.SetServer(clientN(1), 2, ByTurn, present())
 		if got := at.ServerOf(clientN(1), present()); got != 2 {

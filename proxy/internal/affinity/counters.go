@@ -29,12 +29,16 @@ func (c *clientCounters) add(d clientCounters) {
 // counters are local to this node. A slot can pass to another client without notice, so each set
 // carries its client's fingerprint and counts as empty for any other client. The table grows with
 // the slots in use, by 40 bytes per client.
-type clientCounterTable struct {
+type clientCounterTable [shards]counterShard
+
+// counterShard has the slots with one remainder. Its lock may be taken under that of an overlay's shard.
+type counterShard struct {
+	_      cacheLine
 	mu     sync.Mutex // guards chunks and what is in them
 	chunks []*[counterChunk]slotCounters
 }
 
-const counterChunk = 1024
+const counterChunk = 32
 
 type slotCounters struct {
 	owner uint64 // fingerprint of the client; 0: nobody
@@ -47,9 +51,11 @@ func fingerprint(client netip.Addr) uint64 { return balance.HashAddr(client) | 1
 // add adds d to the counters of the client in slot. If fresh, the client is new in the slot and its
 // counters start at zero.
 func (cc *clientCounterTable) add(slot int, owner uint64, d clientCounters, fresh bool) {
-	cc.mu.Lock()
-	defer cc.mu.Unlock()
-	o := cc.at(slot)
+	s, o := cc.lock(slot)
+	defer s.mu.Unlock()
+	if o == nil {
+		o = s.allocate(slot / shards)
+	}
 	if o.owner != owner || fresh {
 		*o = slotCounters{owner: owner}
 	}
@@ -58,34 +64,44 @@ func (cc *clientCounterTable) add(slot int, owner uint64, d clientCounters, fres
 
 // addIf adds d if the slot's counters are the client's. It reports whether they are.
 func (cc *clientCounterTable) addIf(slot int, owner uint64, d clientCounters) bool {
-	cc.mu.Lock()
-	defer cc.mu.Unlock()
-	c := slot / counterChunk
-	if slot < 0 || c >= len(cc.chunks) || cc.chunks[c] == nil || cc.chunks[c][slot%counterChunk].owner != owner {
+	if slot < 0 {
 		return false
 	}
-	cc.chunks[c][slot%counterChunk].add(d)
+	s, o := cc.lock(slot)
+	defer s.mu.Unlock()
+	if o == nil || o.owner != owner {
+		return false
+	}
+	o.add(d)
 	return true
 }
 
 // get returns the counters of the client that has the slot.
 func (cc *clientCounterTable) get(slot int, owner uint64) clientCounters {
-	cc.mu.Lock()
-	defer cc.mu.Unlock()
-	c := slot / counterChunk
-	if c >= len(cc.chunks) || cc.chunks[c] == nil || cc.chunks[c][slot%counterChunk].owner != owner {
+	s, o := cc.lock(slot)
+	defer s.mu.Unlock()
+	if o == nil || o.owner != owner {
 		return clientCounters{}
 	}
-	return cc.chunks[c][slot%counterChunk].clientCounters
+	return o.clientCounters
 }
 
-func (cc *clientCounterTable) at(slot int) *slotCounters {
-	c := slot / counterChunk
-	if c >= len(cc.chunks) {
-		cc.chunks = slices.Grow(cc.chunks, c+1-len(cc.chunks))[:c+1]
+// lock returns a slot's shard, locked, and its counters, or nil.
+func (cc *clientCounterTable) lock(slot int) (*counterShard, *slotCounters) {
+	s, i := &cc[slot%shards], slot/shards
+	s.mu.Lock()
+	if c := i / counterChunk; c < len(s.chunks) && s.chunks[c] != nil {
+		return s, &s.chunks[c][i%counterChunk]
 	}
-	if cc.chunks[c] == nil {
-		cc.chunks[c] = new([counterChunk]slotCounters)
+	return s, nil
+}
+
+// allocate makes the chunk with the shard's i-th slot.
+func (s *counterShard) allocate(i int) *slotCounters {
+	c := i / counterChunk
+	if c >= len(s.chunks) {
+		s.chunks = slices.Grow(s.chunks, c+1-len(s.chunks))[:c+1]
 	}
-	return &cc.chunks[c][slot%counterChunk]
+	s.chunks[c] = new([counterChunk]slotCounters)
+	return &s.chunks[c][i%counterChunk]
 }

@@ -66,13 +66,14 @@ func (c Client) with(t clientCounters) Client {
 // Find returns the figures of one client, and whether it is known.
 func (at *Table) Find(client netip.Addr, now state.Time) (c Client, known bool) {
 	c = Client{Slot: -1, Client: client, Server: state.None}
-	at.mu.Lock()
-	i, recent := at.index[client]
 	var n overlayEntry
+	s := at.overlay.lock(fingerprint(client))
+	found := s.find(client)
+	recent := found != nil
 	if recent {
-		n = *at.entry(i)
+		n = *found
 	}
-	at.mu.Unlock()
+	s.mu.Unlock()
 	var t clientCounters
 	e, there := at.lookup(client, now)
 	if there {

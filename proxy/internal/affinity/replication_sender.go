@@ -3,6 +3,7 @@ package affinity
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -143,10 +144,7 @@ func (at *Table) logOverflow() {
 // Flush saves the clients that are in the overlay now. It does not wait for those that arrive
 // meanwhile.
 func (at *Table) Flush(ctx context.Context) error {
-	at.mu.Lock()
-	left := len(at.index)
-	at.mu.Unlock()
-	for left > 0 {
+	for left := int(at.overlay.size.Load()); left > 0; {
 		n, err := at.flushBatch(ctx)
 		if n == 0 || err != nil {
 			return err
@@ -159,23 +157,20 @@ func (at *Table) Flush(ctx context.Context) error {
 // collect builds the next batch from the least recently seen clients, in that order. If the new
 // clients among them first arrived in a different order, they are also listed up front in order of
 // arrival, because slots are assigned in that order, as in the original.
-func (at *Table) collect(now state.Time) (batch []int32, visits []state.Visit) {
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	size := min(len(at.index), batchMax)
-	batch, visits = make([]int32, 0, size), make([]state.Visit, 0, size)
+func (at *Table) collect(now state.Time) (batch []visit, visits []state.Visit) {
+	oldest, size := at.overlay.end(false, batchMax, func(n *overlayEntry) { n.inBatch, n.changed = true, false })
+	batch, visits = oldest[:size], make([]state.Visit, 0, size)
+	at.requeue(oldest[size:])
 	var fresh []newClient
-	for i := at.head; i >= 0 && len(batch) < size; i = at.entry(i).next {
-		n := at.entry(i)
-		n.inBatch, n.changed = true, false
-		v := state.Visit{Client: n.client, Server: n.server, Ago: uint32(max(0, now/1000-n.used/1000))}
-		if n.serverKnown {
+	for i := range batch {
+		v := batch[i].at(now)
+		if batch[i].serverKnown {
 			v.Server = state.KeepServer
 		}
-		if n.fresh {
-			fresh = append(fresh, newClient{n.firstSerial, v})
+		if batch[i].fresh {
+			fresh = append(fresh, newClient{batch[i].firstSerial, v})
 		}
-		batch, visits = append(batch, i), append(visits, v)
+		visits = append(visits, v)
 	}
 	bySerial := func(a, b newClient) int { return cmp.Compare(a.serial, b.serial) }
 	if !slices.IsSortedFunc(fresh, bySerial) {
@@ -196,33 +191,32 @@ type newClient struct {
 }
 
 // requeue returns the clients of a failed batch to the pending ones.
-func (at *Table) requeue(batch []int32) {
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	for _, i := range batch {
-		n := at.entry(i)
+func (at *Table) requeue(batch []visit) {
+	for i := range batch {
+		s := at.overlay.lock(fingerprint(batch[i].client))
+		n := s.find(batch[i].client)
 		n.inBatch, n.changed = false, true
+		s.mu.Unlock()
 	}
 }
 
 // commit finishes a batch that was applied: entries that have not changed since leave the overlay,
-// and their counters move to the slots. It works in chunks so that the data plane never waits long
-// for mu.
-func (at *Table) commit(batch []int32) {
+// and their counters move to the slots.
+func (at *Table) commit(batch []visit) {
 	table, now := at.table.Load(), at.Clock.At(time.Now())
-	for piece := range slices.Chunk(batch, 64) {
-		at.mu.Lock()
-		for _, i := range piece {
-			at.commitOne(i, table, now)
-		}
-		at.mu.Unlock()
+	for i := range batch {
+		at.commitOne(batch[i].client, table, now)
 	}
 }
 
-func (at *Table) commitOne(i int32, table *state.Table, now state.Time) {
-	n := at.entry(i)
-	if e, ok := table.Lookup(n.client); ok {
-		at.counters.add(e.Slot, fingerprint(n.client), n.counters, n.fresh)
+func (at *Table) commitOne(client netip.Addr, table *state.Table, now state.Time) {
+	owner := fingerprint(client)
+	e, ok := table.Lookup(client)
+	s := at.overlay.lock(owner)
+	defer s.mu.Unlock()
+	n := s.find(client)
+	if ok {
+		at.counters.add(e.Slot, owner, n.counters, n.fresh)
 		n.counters, n.fresh = clientCounters{}, false
 	}
 	n.inBatch = false
@@ -230,5 +224,6 @@ func (at *Table) commitOne(i int32, table *state.Table, now state.Time) {
 		n.changedAt = now
 		return
 	}
-	at.remove(i)
+	s.remove(n)
+	at.overlay.size.Add(-1)
 }

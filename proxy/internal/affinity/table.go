@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -55,41 +54,14 @@ type Table struct {
 	failures atomic.Uint64 // proposals that failed, each of which is tried again
 	refused  atomic.Uint64 // clients of batches that the state refused
 
-	mu        sync.Mutex                  // guards the rest; held briefly
-	index     map[netip.Addr]int32        // numbers of entries
-	entries   []*[entryChunk]overlayEntry // in chunks, so that growing copies no entry
-	allocated int32                       // entries that were ever in use
-	spare     []int32                     // free list
-	head      int32                       // LRU list of the entries in use: the oldest
-	tail      int32                       // the latest
-	uses      uint64
-}
-
-const entryChunk = 512
-
-// overlayEntry is a client in the overlay.
-type overlayEntry struct {
-	client      netip.Addr
-	used        state.Time     // last use
-	serial      uint64         // sequence number of the last use; orders equal times
-	firstSerial uint64         // serial of a fresh client's first use
-	changedAt   state.Time     // when it was first changed after the table had it
-	server      int            // the client's server, as far as this node knows
-	counters    clientCounters // counts not yet moved to a slot
-	next        int32          // towards the tail; -1: none
-	prev        int32
-	inUse       bool
-	serverKnown bool // the table knows the server already
-	fresh       bool // the table does not have the client
-	inBatch     bool // in the batch that is being proposed
-	changed     bool // modified since that batch was built
+	overlay overlay
 }
 
 // New returns the table of a service. It starts nothing, see Run.
 func New(log *slog.Logger, propose func(context.Context, state.Command) (state.Result, error), sv *state.Service) *Table {
 	at := &Table{
 		service: sv.Name, id: sv.ID, log: log, propose: propose, limit: overlayMax,
-		wake: wait.NewSignal(), flushing: wait.NewMutex(), index: map[netip.Addr]int32{}, head: -1, tail: -1,
+		wake: wait.NewSignal(), flushing: wait.NewMutex(),
 	}
 	at.Configure(sv)
 	return at
@@ -114,71 +86,46 @@ func recent(used, now state.Time) bool { return used-useResolution < now && now 
 // Record notes a visit of the client and counts the connection. It returns the client's remembered
 // server, or state.None, and its slot in the table, or -1.
 func (at *Table) Record(client netip.Addr, now state.Time) (server, slot int) {
-	one := clientCounters{connects: 1}
-	at.mu.Lock()
-	if i, ok := at.index[client]; ok {
-		defer at.mu.Unlock()
-		return at.reuse(i, now, one), -1
+	one, owner := clientCounters{connects: 1}, fingerprint(client)
+	s := at.overlay.lock(owner)
+	defer s.mu.Unlock()
+	if n := s.find(client); n != nil {
+		return at.reuse(s, n, now, one), -1
 	}
-	at.mu.Unlock()
-
 	e, ok := at.lookup(client, now)
-	server, slot = state.None, -1
-	if ok {
-		server, slot = e.Server, e.Slot
-		at.counters.add(slot, fingerprint(client), one, false)
-		one = clientCounters{}
-		if recent(e.Used, now) {
-			return server, slot
-		}
+	if !ok {
+		at.add(s, overlayEntry{client: client, used: now, server: state.None, counters: one, fresh: true}, now)
+		return state.None, -1
 	}
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	if i, there := at.index[client]; there { // another loop was quicker
-		return at.reuse(i, now, one), slot
+	at.counters.add(e.Slot, owner, one, false)
+	if !recent(e.Used, now) {
+		at.add(s, overlayEntry{client: client, used: now, server: e.Server, serverKnown: true}, now)
 	}
-	at.add(overlayEntry{client: client, used: now, server: server, counters: one, serverKnown: ok, fresh: !ok}, now)
-	return server, slot
+	return e.Server, e.Slot
 }
 
 // SetServer records that the client has the server from now on, for that reason.
 func (at *Table) SetServer(client netip.Addr, server int, why Reason, now state.Time) {
 	got := choiceAt(why, now)
-	at.mu.Lock()
-	if i, ok := at.index[client]; ok {
-		at.updateServer(i, server, now)
-		at.entry(i).counters.got = got
-		at.mu.Unlock()
-		return
+	s := at.overlay.lock(fingerprint(client))
+	defer s.mu.Unlock()
+	if n := s.find(client); n != nil {
+		at.updateServer(s, n, server, now)
+		n.counters.got = got
+	} else if e, ok := at.lookup(client, now); !ok || e.Server != server || !recent(e.Used, now) {
+		at.add(s, overlayEntry{client: client, used: now, server: server, counters: clientCounters{got: got}, fresh: !ok}, now)
 	}
-	at.mu.Unlock()
-
-	e, ok := at.lookup(client, now)
-	if ok && e.Server == server && recent(e.Used, now) {
-		return
-	}
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	if i, there := at.index[client]; there {
-		at.updateServer(i, server, now)
-		at.entry(i).counters.got = got
-		return
-	}
-	at.add(overlayEntry{client: client, used: now, server: server, counters: clientCounters{got: got}, fresh: !ok}, now)
 }
 
 // ServerOf returns the client's remembered server, or state.None.
 func (at *Table) ServerOf(client netip.Addr, now state.Time) int {
-	at.mu.Lock()
-	if i, ok := at.index[client]; ok {
-		defer at.mu.Unlock()
-		if n := at.entry(i); !expired(n.used, now, int(at.tracking.Load())) {
+	s := at.overlay.lock(fingerprint(client))
+	defer s.mu.Unlock()
+	if n := s.find(client); n != nil {
+		if !expired(n.used, now, int(at.tracking.Load())) {
 			return n.server
 		}
-		return state.None
-	}
-	at.mu.Unlock()
-	if e, ok := at.lookup(client, now); ok {
+	} else if e, ok := at.lookup(client, now); ok {
 		return e.Server
 	}
 	return state.None
@@ -192,14 +139,11 @@ func (at *Table) CountTraffic(client netip.Addr, slot int, sent, received uint64
 	if at.counters.addIf(slot, owner, d) {
 		return
 	}
-	at.mu.Lock()
-	if i, ok := at.index[client]; ok && at.entry(i).fresh {
-		at.entry(i).counters.add(d)
-		at.mu.Unlock()
-		return
-	}
-	at.mu.Unlock()
-	if e, ok := at.table.Load().Lookup(client); ok {
+	s := at.overlay.lock(owner)
+	defer s.mu.Unlock()
+	if n := s.find(client); n != nil && n.fresh {
+		n.counters.add(d)
+	} else if e, ok := at.table.Load().Lookup(client); ok {
 		at.counters.add(e.Slot, owner, d, false)
 	}
 }
@@ -216,7 +160,7 @@ func (at *Table) Slot(client netip.Addr) int {
 // oldest change.
 func (at *Table) Pending(now state.Time) (size int, age time.Duration) {
 	oldest := now
-	at.each(func(n *overlayEntry) {
+	at.overlay.each(func(n *overlayEntry) {
 		size++
 		oldest = min(oldest, n.changedAt)
 	})
@@ -226,27 +170,12 @@ func (at *Table) Pending(now state.Time) (size int, age time.Duration) {
 // snapshot returns the overlay, and its clients by last use.
 func (at *Table) snapshot() (map[netip.Addr]overlayEntry, []netip.Addr) {
 	all := map[netip.Addr]overlayEntry{}
-	at.each(func(n *overlayEntry) { all[n.client] = *n })
+	at.overlay.each(func(n *overlayEntry) { all[n.client] = *n })
 	order := slices.Collect(maps.Keys(all))
 	slices.SortFunc(order, func(a, b netip.Addr) int {
 		return cmp.Or(cmp.Compare(all[a].used, all[b].used), cmp.Compare(all[a].serial, all[b].serial))
 	})
 	return all, order
-}
-
-// each calls f for every client in the overlay. It releases mu between chunks, so a client that
-// moves meanwhile may be missed or seen twice.
-func (at *Table) each(f func(*overlayEntry)) {
-	for i, more := int32(0), true; more; {
-		at.mu.Lock()
-		for end := min(i+entryChunk, at.allocated); i < end; i++ {
-			if n := at.entry(i); n.inUse {
-				f(n)
-			}
-		}
-		more = i < at.allocated
-		at.mu.Unlock()
-	}
 }
 
 // lookup queries the replicated table. Expiry is checked against now, because the table's own time
@@ -256,110 +185,52 @@ func (at *Table) lookup(client netip.Addr, now state.Time) (state.Entry, bool) {
 	return e, ok && !expired(e.Used, now, int(at.tracking.Load()))
 }
 
-// entry returns an entry by its number. The caller holds mu, as for all below.
-func (at *Table) entry(i int32) *overlayEntry { return &at.entries[i/entryChunk][i%entryChunk] }
-
-// reuse notes another use of entry i.
-func (at *Table) reuse(i int32, now state.Time, d clientCounters) (server int) {
-	n := at.entry(i)
+// reuse notes another use of entry n of shard s. The caller holds its lock, as for all below.
+func (at *Table) reuse(s *shard, n *overlayEntry, now state.Time, d clientCounters) (server int) {
 	if expired(n.used, now, int(at.tracking.Load())) {
 		n.server, n.serverKnown, n.fresh, n.counters = state.None, false, true, clientCounters{connects: 1}
-		at.touch(i, now)
+		at.touch(s, n, now)
 		n.firstSerial = n.serial
 		return n.server
 	}
 	n.counters.add(d)
 	if !n.inBatch || !recent(n.used, now) {
-		at.touch(i, now)
+		at.touch(s, n, now)
 	}
 	return n.server
 }
 
-// updateServer gives entry i a server.
-func (at *Table) updateServer(i int32, server int, now state.Time) {
-	n := at.entry(i)
+// updateServer gives entry n a server.
+func (at *Table) updateServer(s *shard, n *overlayEntry, server int, now state.Time) {
 	if n.server == server && n.inBatch && recent(n.used, now) {
 		return
 	}
 	n.serverKnown = n.serverKnown && n.server == server
 	n.server = server
-	at.touch(i, now)
+	at.touch(s, n, now)
 }
 
-// touch makes entry i the most recently used.
-func (at *Table) touch(i int32, now state.Time) {
-	n := at.entry(i)
-	at.uses++
+// touch makes entry n the most recently used.
+func (at *Table) touch(s *shard, n *overlayEntry, now state.Time) {
 	if now > n.used || !recent(n.used, now) {
 		n.used = now
 	}
-	n.serial = at.uses
-	n.changed = true
-	if at.tail != i {
-		at.unlink(i)
-		at.link(i)
-	}
+	n.serial, n.changed = at.overlay.uses.Add(1), true
+	s.link(s.unlink(n))
 	at.wake.Send()
 }
 
 // add makes an entry, unless the overlay is full.
-func (at *Table) add(n overlayEntry, now state.Time) {
-	if len(at.index) >= at.limit {
+func (at *Table) add(s *shard, n overlayEntry, now state.Time) {
+	if at.overlay.size.Add(1) > int64(at.limit) {
+		at.overlay.size.Add(-1)
 		at.overflow.Add(1)
 		return
 	}
-	at.uses++
-	n.changedAt, n.serial, n.firstSerial, n.changed, n.inUse = now, at.uses, at.uses, true, true
-	i := at.allocated
-	if k := len(at.spare); k > 0 {
-		i, at.spare = at.spare[k-1], at.spare[:k-1]
-	} else {
-		if i%entryChunk == 0 {
-			at.entries = append(at.entries, new([entryChunk]overlayEntry))
-		}
-		at.allocated++
-	}
-	*at.entry(i) = n
-	at.index[n.client] = i
-	at.link(i)
+	serial := at.overlay.uses.Add(1)
+	n.changedAt, n.serial, n.firstSerial, n.changed = now, serial, serial, true
+	s.insert(n)
 	at.wake.Send()
-}
-
-// remove frees entry i. When the overlay empties after a burst, it releases all its memory.
-func (at *Table) remove(i int32) {
-	at.unlink(i)
-	delete(at.index, at.entry(i).client)
-	*at.entry(i) = overlayEntry{}
-	at.spare = append(at.spare, i)
-	if len(at.index) == 0 && at.allocated > 4*batchMax {
-		at.entries, at.allocated, at.spare, at.index = nil, 0, nil, map[netip.Addr]int32{}
-	}
-}
-
-// link makes entry i the tail of the list.
-func (at *Table) link(i int32) {
-	n := at.entry(i)
-	n.prev, n.next = at.tail, -1
-	if at.tail >= 0 {
-		at.entry(at.tail).next = i
-	} else {
-		at.head = i
-	}
-	at.tail = i
-}
-
-func (at *Table) unlink(i int32) {
-	n := at.entry(i)
-	if n.prev >= 0 {
-		at.entry(n.prev).next = n.next
-	} else {
-		at.head = n.next
-	}
-	if n.next >= 0 {
-		at.entry(n.next).prev = n.prev
-	} else {
-		at.tail = n.prev
-	}
 }
 
 // FailureCounts returns how many visits of clients will not be remembered, and how many proposals

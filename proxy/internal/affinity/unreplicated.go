@@ -11,15 +11,13 @@ import (
 // It examines only the newest entries of the overlay, up to most, because those clients return
 // first. left is the number of entries not examined.
 func (at *Table) Unreplicated(now state.Time, most int) (visits []state.Visit, left int) {
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	for i, looked := at.tail, 0; i >= 0 && looked < most; i, looked = at.entry(i).prev, looked+1 {
-		if n := at.entry(i); !n.serverKnown && n.server != state.None {
-			visits = append(visits, state.Visit{Client: n.client, Server: n.server, Ago: uint32(max(0, now/1000-n.used/1000))})
+	newest, looked := at.overlay.end(true, max(most, 0), func(*overlayEntry) {})
+	for _, v := range slices.Backward(newest[:looked]) {
+		if !v.serverKnown && v.server != state.None {
+			visits = append(visits, v.at(now))
 		}
 	}
-	slices.Reverse(visits)
-	return visits, max(0, len(at.index)-most)
+	return visits, max(0, int(at.overlay.size.Load())-looked)
 }
 
 // Adopt takes over what Unreplicated returned at sentAt on the node that served the clients before.
@@ -39,13 +37,12 @@ func (at *Table) Adopt(visits []state.Visit, sentAt, now state.Time) {
 
 func (at *Table) adopt(client netip.Addr, server int, used, now state.Time) {
 	e, ok := at.lookup(client, now)
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	i, there := at.index[client]
-	switch {
-	case there && at.entry(i).used <= used:
-		at.updateServer(i, server, used)
-	case !there && (!ok || e.Used/1000 <= used/1000):
-		at.add(overlayEntry{client: client, used: used, server: server, fresh: !ok}, now)
+	s := at.overlay.lock(fingerprint(client))
+	defer s.mu.Unlock()
+	switch n := s.find(client); {
+	case n != nil && n.used <= used:
+		at.updateServer(s, n, server, used)
+	case n == nil && (!ok || e.Used/1000 <= used/1000):
+		at.add(s, overlayEntry{client: client, used: used, server: server, fresh: !ok}, now)
 	}
 }

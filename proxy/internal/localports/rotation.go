@@ -1,7 +1,7 @@
 package localports
 
 import (
-	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,11 +13,12 @@ import (
 // a free one. With half the ports in TIME_WAIT that takes milliseconds, and soon none is left. But
 // a socket explicitly bound to such a port may connect, because TCP timestamps tell the new
 // connection from the old (RFC 6191). So the ports are used round robin.
+//
+// It takes no lock. Its counts may miss a connect when they are reset.
 type Rotation struct {
-	mu                     sync.Mutex
-	minute                 int64 // of which connects are counted
-	thisMinute, lastMinute int   // connects in it, and in the one before
-	next                   int
+	minute                 atomic.Int64 // of which connects are counted
+	thisMinute, lastMinute atomic.Int64 // connects in it, and in the one before
+	next                   atomic.Int64
 }
 
 const (
@@ -44,17 +45,15 @@ func (p *Rotation) Connect(r *Range, at time.Time, established int64, try func(p
 // needsRotation counts a connect, and reports whether the system would be slow to find a port for
 // it.
 func (p *Rotation) needsRotation(r *Range, at time.Time, established int64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if minute := at.Unix() / 60; minute > p.minute {
-		if p.lastMinute = 0; minute == p.minute+1 {
-			p.lastMinute = p.thisMinute
+	if minute, old := at.Unix()/60, p.minute.Load(); minute > old && p.minute.CompareAndSwap(old, minute) {
+		last := p.thisMinute.Swap(0)
+		if minute > old+1 {
+			last = 0
 		}
-		p.thisMinute, p.minute = 0, minute
+		p.lastMinute.Store(last)
 	}
-	p.thisMinute++
-	few := len(r.rotation) / portRotationShare
-	return p.thisMinute > 0 && (p.thisMinute+p.lastMinute > few || established > int64(few))
+	connects, few := p.thisMinute.Add(1), int64(len(r.rotation)/portRotationShare)
+	return connects > 0 && (connects+p.lastMinute.Load() > few || established > few)
 }
 
 // rotate tries the next ports of the rotation, and reports whether one was free. If not, the kernel
@@ -65,20 +64,23 @@ func (p *Rotation) rotate(r *Range, established int64, try func(port uint16) (ta
 			return true
 		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.thisMinute, p.lastMinute = -len(r.rotation)/portRotationShare, 0
+	p.thisMinute.Store(-int64(len(r.rotation) / portRotationShare))
+	p.lastMinute.Store(0)
 	return false
 }
 
 // nextPort returns the next port. The cycle has more ports than there are connections, so the port
 // is usually free.
 func (p *Rotation) nextPort(r *Range, established int64) uint16 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.next++
-	if p.next >= min(len(r.rotation), len(r.rotation)/portRotationShare+2*int(established)) {
-		p.next = 0
+	size := int64(len(r.rotation))
+	for cycle := min(size, size/portRotationShare+2*established); ; {
+		old := p.next.Load()
+		next := old + 1
+		if next >= cycle {
+			next = 0
+		}
+		if p.next.CompareAndSwap(old, next) {
+			return r.rotation[next]
+		}
 	}
-	return r.rotation[p.next]
 }

@@ -1,10 +1,12 @@
 package localports
 
 import (
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"pen/internal/base/inet"
 )
@@ -13,13 +15,27 @@ import (
 // not know of connections that have no socket here, because another node still serves them or they
 // were joined in the kernel. The zero value is ready, and safe for concurrent use.
 type Shared struct {
-	mu    sync.Mutex
+	shards [64]heldPorts // by local port, so that loops seldom meet
+	flows  atomic.Int64  // that are held
+	next   atomic.Int64
+
+	restricting sync.Mutex // held while blocks is replaced
+	// blocks are the only ports that may be used, by local address with port 0. nil: any port.
+	blocks atomic.Pointer[map[inet.Flow][]uint16]
+}
+
+type heldPorts struct {
+	mu    sync.Mutex        // guards the rest
 	held  map[inet.Flow]int // by how many holders
 	ports map[inet.Flow]int // entries of held, by local port
-	next  int
+	_     [40]byte          // fills the cache line
+}
 
-	// blocks are the only ports that may be used, by local address with port 0. nil: any port.
-	blocks map[inet.Flow][]uint16
+// lock returns the shard of f's local port, locked. A rotation has only every second port.
+func (s *Shared) lock(f inet.Flow) *heldPorts {
+	h := &s.shards[int(f.Local.Port()/2)%len(s.shards)]
+	h.mu.Lock()
+	return h
 }
 
 const (
@@ -41,25 +57,27 @@ func withPort(f inet.Flow, port uint16) inet.Flow {
 
 // Hold keeps Connect from using the addresses and ports of f, until as many calls of Release.
 func (s *Shared) Hold(f inet.Flow) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.held == nil {
-		s.held, s.ports = map[inet.Flow]int{}, map[inet.Flow]int{}
+	h := s.lock(f)
+	defer h.mu.Unlock()
+	if h.held == nil {
+		h.held, h.ports = map[inet.Flow]int{}, map[inet.Flow]int{}
 	}
-	if s.held[f]++; s.held[f] == 1 {
-		s.ports[wholePort(f)]++
+	if h.held[f]++; h.held[f] == 1 {
+		h.ports[wholePort(f)]++
+		s.flows.Add(1)
 	}
 }
 
 // Release undoes Hold. It ignores a flow that is not held.
 func (s *Shared) Release(f inet.Flow) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.held[f] > 0 && decrement(s.held, f) {
-		decrement(s.ports, wholePort(f))
+	h := s.lock(f)
+	defer h.mu.Unlock()
+	if h.held[f] > 0 && decrement(h.held, f) {
+		decrement(h.ports, wholePort(f))
+		s.flows.Add(-1)
 	}
-	if len(s.held) == 0 {
-		s.held, s.ports = nil, nil // maps do not shrink
+	if len(h.held) == 0 {
+		h.held, h.ports = nil, nil // maps do not shrink
 	}
 }
 
@@ -76,49 +94,47 @@ func decrement(counts map[inet.Flow]int, key inet.Flow) bool {
 // the local addresses and protocols that get a block, with port 0 and without Remote. The
 // ports in except are left out.
 func (s *Shared) Restrict(r *Range, from []inet.Flow, except []uint16) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.blocks == nil {
-		s.blocks = map[inet.Flow][]uint16{}
+	s.restricting.Lock()
+	defer s.restricting.Unlock()
+	blocks := map[inet.Flow][]uint16{}
+	if old := s.blocks.Load(); old != nil {
+		blocks = maps.Clone(*old)
 	}
 	for _, f := range from {
 		// From the end, where Connect seldom gets, so that few ports are in use or in TIME_WAIT.
 		for _, port := range slices.Backward(r.all) {
-			if len(s.blocks[f]) >= min(BlockSize, len(r.all)/4) {
+			if len(blocks[f]) >= min(BlockSize, len(r.all)/4) {
 				break
 			}
-			if s.ports[withPort(f, port)] == 0 && !slices.Contains(except, port) && !slices.Contains(s.blocks[f], port) {
-				s.blocks[f] = append(s.blocks[f], port)
+			if !s.isHeld(withPort(f, port), true) && !slices.Contains(except, port) && !slices.Contains(blocks[f], port) {
+				blocks[f] = append(blocks[f], port)
 			}
 		}
 	}
+	s.blocks.Store(&blocks)
 }
 
 // Unrestrict undoes Restrict.
 func (s *Shared) Unrestrict() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.blocks = nil
+	s.restricting.Lock()
+	defer s.restricting.Unlock()
+	s.blocks.Store(nil)
 }
 
 // Reserved returns the ports of Restrict, as flows without Remote.
 func (s *Shared) Reserved() (all []inet.Flow) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for f, block := range s.blocks {
-		for _, port := range block {
-			all = append(all, withPort(f, port))
+	if blocks := s.blocks.Load(); blocks != nil {
+		for f, block := range *blocks {
+			for _, port := range block {
+				all = append(all, withPort(f, port))
+			}
 		}
 	}
 	return all
 }
 
 // InUse reports whether any port is held or reserved. If not, the kernel may choose.
-func (s *Shared) InUse() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.held) > 0 || s.blocks != nil
-}
+func (s *Shared) InUse() bool { return s.flows.Load() > 0 || s.blocks.Load() != nil }
 
 // An Outcome is how Shared.Connect has ended.
 type Outcome uint8
@@ -147,29 +163,43 @@ func (s *Shared) Connect(r *Range, f inet.Flow, established int64, try func(port
 // pick returns the next port that is not held, or 0. Sockets occupy long runs of ports, so after
 // one that was taken it jumps.
 func (s *Shared) pick(r *Range, f inet.Flow, established int, jump bool) (port uint16, otherwise Outcome) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	ports, otherwise := r.all, Exhausted
-	switch {
-	case s.blocks != nil:
-		ports, otherwise = s.blocks[wholePort(f)], BlockExhausted
-	case max(len(s.held), established) < len(r.rotation)/2 && !f.UDP:
+	switch blocks := s.blocks.Load(); {
+	case blocks != nil:
+		ports, otherwise = (*blocks)[wholePort(f)], BlockExhausted
+	case max(int(s.flows.Load()), established) < len(r.rotation)/2 && !f.UDP:
 		ports = r.rotation // leaves every second port to other programs
 	}
-	if jump && len(ports) > 0 {
-		s.next = rand.IntN(len(ports))
-	}
-	for range ports {
-		s.next = (s.next + 1) % len(ports)
-		if f = withPort(f, ports[s.next]); !s.isHeld(f) && f.Local != f.Remote {
-			return ports[s.next], otherwise
+	for {
+		old := s.next.Load()
+		at := int(old)
+		if jump && len(ports) > 0 {
+			at = rand.IntN(len(ports))
+		}
+		if at = s.firstFree(ports, at, f); at < 0 {
+			return 0, otherwise
+		}
+		if s.next.CompareAndSwap(old, int64(at)) { // otherwise another loop may have the same port
+			return ports[at], otherwise
 		}
 	}
-	return 0, otherwise
 }
 
-// isHeld reports whether f may not be used. A UDP socket has its port to itself.
-func (s *Shared) isHeld(f inet.Flow) bool {
-	port := wholePort(f)
-	return s.ports[port] > 0 && (f.UDP || s.held[port] > 0 || s.held[f] > 0)
+// firstFree returns the index of the first port after that at which f may be used, or -1.
+func (s *Shared) firstFree(ports []uint16, at int, f inet.Flow) int {
+	for range ports {
+		at = (at + 1) % len(ports)
+		// A UDP socket has its port to itself.
+		if f = withPort(f, ports[at]); !s.isHeld(f, f.UDP) && f.Local != f.Remote {
+			return at
+		}
+	}
+	return -1
+}
+
+// isHeld reports whether f may not be used, or with anyPeer, whether its local port is held at all.
+func (s *Shared) isHeld(f inet.Flow, anyPeer bool) bool {
+	h, port := s.lock(f), wholePort(f)
+	defer h.mu.Unlock()
+	return h.ports[port] > 0 && (anyPeer || h.held[port] > 0 || h.held[f] > 0)
 }

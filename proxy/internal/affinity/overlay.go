@@ -1,0 +1,178 @@
+package affinity
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"pen/state"
+)
+
+// shards is how many parts the overlay and the counters have, each with its own lock, so that loops
+// with different clients seldom meet.
+const shards = 64
+
+// cacheLine keeps apart what different processors write.
+type cacheLine [64]byte
+
+// overlay has this node's decisions that the table may lack. Serial numbers order the entries of all
+// shards.
+type overlay struct {
+	_      cacheLine
+	size   atomic.Int64 // entries in use
+	uses   atomic.Uint64
+	shards [shards]shard
+}
+
+// shard has the entries of some clients. Its methods need mu, which is held briefly.
+type shard struct {
+	_       cacheLine
+	mu      sync.Mutex
+	index   map[netip.Addr]int32 // numbers of entries
+	entries []overlayEntry       // the first is no client, and closes the ring of those in use
+	spare   []int32              // free list
+}
+
+// overlayEntry is a client in the overlay.
+type overlayEntry struct {
+	client      netip.Addr
+	used        state.Time     // last use
+	serial      uint64         // sequence number of the last use; orders equal times
+	firstSerial uint64         // serial of a fresh client's first use
+	changedAt   state.Time     // when it was first changed after the table had it
+	server      int            // the client's server, as far as this node knows
+	counters    clientCounters // counts not yet moved to a slot
+	next, prev  int32          // used later, and earlier
+	serverKnown bool           // the table knows the server already
+	fresh       bool           // the table does not have the client
+	inBatch     bool           // in the batch that is being proposed
+	changed     bool           // modified since that batch was built
+}
+
+// lock returns the shard of the client with that fingerprint, locked.
+func (o *overlay) lock(owner uint64) *shard {
+	s := &o.shards[owner>>32%shards]
+	s.mu.Lock()
+	return s
+}
+
+// find returns the client's entry, which is valid while the lock is held, or nil.
+func (s *shard) find(client netip.Addr) *overlayEntry {
+	if i, ok := s.index[client]; ok {
+		return &s.entries[i]
+	}
+	return nil
+}
+
+// insert adds n as the most recently used entry.
+func (s *shard) insert(n overlayEntry) {
+	if s.index == nil {
+		s.index, s.entries = map[netip.Addr]int32{}, make([]overlayEntry, 1, 2)
+	}
+	i := int32(len(s.entries))
+	if k := len(s.spare); k > 0 {
+		i, s.spare = s.spare[k-1], s.spare[:k-1]
+		s.entries[i] = n
+	} else {
+		s.entries = append(s.entries, n)
+	}
+	s.index[n.client] = i
+	s.link(i)
+}
+
+// keptEntries is for how many entries an empty shard keeps its memory.
+const keptEntries = 4 * batchMax / shards
+
+func (s *shard) remove(n *overlayEntry) {
+	s.spare = append(s.spare, s.unlink(n))
+	delete(s.index, n.client)
+	if *n = (overlayEntry{}); len(s.index) == 0 && len(s.entries) > keptEntries {
+		s.index, s.entries, s.spare = nil, nil, nil
+	}
+}
+
+// link makes entry i the most recently used.
+func (s *shard) link(i int32) {
+	n, ring := &s.entries[i], &s.entries[0]
+	n.prev, n.next = ring.prev, 0
+	s.entries[ring.prev].next = i
+	ring.prev = i
+}
+
+// unlink takes n out of the ring, and returns its number.
+func (s *shard) unlink(n *overlayEntry) int32 {
+	i := s.entries[n.prev].next
+	s.entries[n.prev].next, s.entries[n.next].prev = n.next, n.prev
+	return i
+}
+
+// walk calls f for the shard's entries in order of use, or the reverse, until it returns false.
+func (s *shard) walk(newestFirst bool, f func(*overlayEntry) bool) {
+	for i := int32(0); len(s.entries) > 0; {
+		if n := &s.entries[i]; newestFirst {
+			i = n.prev
+		} else {
+			i = n.next
+		}
+		if i == 0 || !f(&s.entries[i]) {
+			return
+		}
+	}
+}
+
+// each calls f for every entry. It locks one shard at a time.
+func (o *overlay) each(f func(*overlayEntry)) {
+	for i := range o.shards {
+		s := &o.shards[i]
+		s.mu.Lock()
+		s.walk(false, func(n *overlayEntry) bool { f(n); return true })
+		s.mu.Unlock()
+	}
+}
+
+// end returns copies of the oldest or the newest entries, beginning at that end, and how many of them
+// lack none between them. That is at most limit, and fewer only if there are no more, or the clients
+// are spread very unevenly. mark is called for each entry that is copied. Clients that arrive
+// meanwhile are left out, or they might precede earlier ones in a shard that was read already.
+func (o *overlay) end(newest bool, limit int, mark func(*overlayEntry)) (copies []visit, whole int) {
+	began, size := o.uses.Load(), max(int(o.size.Load()), 1)
+	copies = make([]visit, 0, min(size, 2*limit))
+	for i := range o.shards {
+		s := &o.shards[i]
+		s.mu.Lock()
+		share := 2*int64(limit)*int64(len(s.index))/int64(size) + 16
+		s.walk(newest, func(n *overlayEntry) bool {
+			if n.firstSerial <= began {
+				share--
+				mark(n)
+				copies = append(copies, visit{n.client, n.used, n.serial, n.firstSerial, n.server, n.serverKnown, n.fresh, share == 0})
+			}
+			return share > 0
+		})
+		s.mu.Unlock()
+	}
+	slices.SortFunc(copies, func(a, b visit) int { return cmp.Compare(a.serial, b.serial) })
+	if newest {
+		slices.Reverse(copies)
+	}
+	if cut := slices.IndexFunc(copies, func(v visit) bool { return v.endsShare }); cut >= 0 {
+		limit = min(limit, cut+1)
+	}
+	return copies, min(limit, len(copies))
+}
+
+// visit is what is replicated of an overlayEntry.
+type visit struct {
+	client              netip.Addr
+	used                state.Time
+	serial, firstSerial uint64
+	server              int
+	serverKnown, fresh  bool
+	endsShare           bool // its shard may have further entries, which were not copied
+}
+
+func (v *visit) at(now state.Time) state.Visit {
+	return state.Visit{Client: v.client, Server: v.server, Ago: uint32(max(0, now/1000-v.used/1000))}
+}
