@@ -121,6 +121,7 @@ func (s *Service) Enqueue(w *Waiter, sel *Selection, client netip.Addr, port uin
 	q.length.Add(1)
 	q.mu.Unlock()
 	q.begun.Send()
+	s.waiting.Send()
 	s.serveQueue(maxQueueScan) // a server may have become free just before the client was queued
 	return true
 }

@@ -76,9 +76,15 @@ func (s *Service) Connected(v *Server, now state.Time) {
 func (s *Service) Failed(v *Server, reason error, now state.Time) {
 	s.attemptDone(v)
 	v.release()
+	s.Blame(v, reason, now)
+	s.serveQueue(maxQueueScan)
+}
+
+// Blame counts a failed connect to v, and blacklists it. Call it directly for a request on an idle
+// connection that v has never acknowledged; its reservation lasts until Release.
+func (s *Service) Blame(v *Server, reason error, now state.Time) {
 	v.failures.Add(1)
 	s.blacklist(v, reason, now)
-	s.serveQueue(maxQueueScan)
 }
 
 // Cancel ends an attempt without blaming v: the client has gone, or this node lacks a

@@ -34,6 +34,20 @@ func (s *Service) MustLeave(v *Server, client netip.Addr, now state.Time) bool {
 	return other != state.None || cfg.isForbidden(v) || cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now)
 }
 
+// HasWaiting reports whether clients wait in the queue. Kept connections then make room for them.
+func (s *Service) HasWaiting() bool { return s.queue.length.Load() > 0 }
+
+// AwaitWaiting waits until a client has been queued. It returns false when ctx has ended. Only one
+// goroutine may call it.
+func (s *Service) AwaitWaiting(ctx context.Context) bool {
+	select {
+	case <-s.waiting:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // AwaitLeaving waits until Configure has found a leaving server that has connections. It returns
 // false when ctx has ended. Only one goroutine may call it.
 func (s *Service) AwaitLeaving(ctx context.Context) bool {

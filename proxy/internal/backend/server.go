@@ -40,6 +40,7 @@ type Server struct {
 	failedTries   atomic.Int32 // connects by checks and the retrier that have failed in a row
 	lastAccept    atomic.Int64 // state.Time of the last success, or of the first attempt under way if that is later
 	hangingSeenAt atomic.Int64 // when it was last found to hang, see findHanging
+	idle          idleConns
 	silence
 	sent, received     atomic.Uint64
 	attempts, failures atomic.Uint64

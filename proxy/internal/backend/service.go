@@ -74,6 +74,7 @@ type Service struct {
 	gone           wait.Signal   // a server may be gone, see AwaitSuspects
 	toReset        wait.Signal   // see AwaitResets
 	leaving        wait.Signal   // a leaving server has connections, see AwaitLeaving
+	waiting        wait.Signal   // a client was queued, see AwaitWaiting
 	anyHanging     atomic.Bool   // a server hangs, see hangFilterFor
 	silenceMu      sync.Mutex    // held while a server is marked as silent, so that not too many are
 	silence        time.Duration // silenceTimeout, less in tests
@@ -126,7 +127,7 @@ func New(sv *state.Service, o Options) *Service {
 	if o.Monitor != nil {
 		s.retrier, s.transitionHook = o.Monitor.retrier, &o.Monitor.transitionHook
 	}
-	s.queue.begun = wait.NewSignal()
+	s.queue.begun, s.waiting = wait.NewSignal(), wait.NewSignal()
 	s.affinity = affinity.New(s.log, o.Propose, sv)
 	s.reporter = newFailureReporter(s.log, o.Propose, sv.Name)
 	s.affinity.Clock, s.reporter.clock = o.Clock, o.Clock

@@ -1,0 +1,55 @@
+package backend
+
+import (
+	"math"
+	"sync/atomic"
+)
+
+// A shared idle connection has no reservation, so that a request can reserve its server and then
+// take it. But it occupies the server like any other. So a new connection may be opened only while
+// reservations and idle connections together are within the limit.
+
+// idleConns counts the shared idle connections to a server. Both numbers only grow: that lets
+// exceeds read them and the reservations one after another without missing a connection.
+type idleConns struct {
+	added, removed atomic.Int64
+	holder         atomic.Int32
+}
+
+// AddIdle counts a shared idle connection to v. Call it before the Release of the request that has
+// used it. holder says who keeps the connection.
+func (v *Server) AddIdle(holder int) {
+	v.idle.holder.Store(int32(holder))
+	v.idle.added.Add(1)
+}
+
+// RemoveIdle undoes AddIdle, after the connection was closed or given to a request that has a
+// reservation.
+func (v *Server) RemoveIdle() { v.idle.removed.Add(1) }
+
+// IdleHolder returns the holder of the latest AddIdle, who is the most likely to have a connection.
+func (v *Server) IdleHolder() int { return int(v.idle.holder.Load()) }
+
+// exceeds reports whether v has idle connections, and more than limit with its reservations. While
+// connections change hands it may count one twice.
+func (v *Server) exceeds(limit int64) bool {
+	removed := v.idle.removed.Load()
+	reserved := v.conns.Load()
+	idle := v.idle.added.Load() - removed
+	return idle > 0 && reserved+idle > limit
+}
+
+// IsCrowded reports whether idle connections leave no room for a new one to v, which sel has
+// reserved. The caller must then take or close one of them instead.
+func (s *Service) IsCrowded(sel *Selection, v *Server) bool {
+	slot := s.config.Load().slot(v.index)
+	return slot != nil && slot.soft > 0 && v.exceeds(sel.connLimit(slot))
+}
+
+// HardLimit returns how many connections v may have at most.
+func (s *Service) HardLimit(v *Server) int {
+	if slot := s.config.Load().slot(v.index); slot != nil && slot.soft > 0 {
+		return max(slot.soft, slot.hard)
+	}
+	return math.MaxInt
+}
