@@ -272,14 +272,15 @@ func TestHTTP2AnswerBeforeTheEndOfAnUpload(t *testing.T) {
 	}
 }
 
-// newLimitedWeb has a server with a max, of which clients of HTTP/1 have taken some places.
+// newLimitedWeb has a server with a max, of which clients of HTTP/1 have taken some places. Their
+// login keeps them from giving way.
 func newLimitedWeb(t *testing.T, limit, taken int) *safe {
 	s := newSafeWeb(t, site(t, "own"))
 	s.apply(state.SetServer{Fields: state.FieldSoft, Server: state.Server{Soft: limit}})
 	for range taken {
 		c := s.connect(s.client())
 		t.Cleanup(func() { c.Close() })
-		ask(t, c, bufio.NewReader(c), requestFor("localhost/"))
+		ask(t, c, bufio.NewReader(c), "GET / HTTP/1.1\r\nHost: localhost\r\nAuthorization: NTLM TlRMTVNTUAAB\r\n\r\n")
 	}
 	return s
 }

@@ -141,7 +141,7 @@ func TestConnectionWithAProxyHeaderIsNotSharedAfterNoProxyOut(t *testing.T) {
 	s.set(state.OptProxyOut, state.Int(0))
 	close(answer)
 	first.response(id)
-	eventually(t, "an idle server connection", func() bool { return s.Stats("").HTTP.IdleConns == 1 })
+	eventually(t, "the connection is given up", func() bool { return s.Servers("")[0].Conns == 0 })
 	id, _ = second.request("GET", "/", true)
 	if got := second.response(id); got != "200 false" {
 		t.Errorf("has a PROXY header: got %q, want 200 false", got)

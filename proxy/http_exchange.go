@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"net/http"
-	"time"
 
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
@@ -34,6 +33,7 @@ type httpExchange struct {
 	stream *clientStream // nil: an HTTP/1 client
 	reused bool          // the server's connection comes from a pool
 	shared bool          // its service shared connections when the request was prepared
+	epoch  uint32        // that service's dialEpoch then
 	traces requestTraces
 }
 
@@ -55,6 +55,7 @@ func (x *httpExchange) mustLeave(f *frontend, v *backend.Server, now state.Time)
 
 // prepare returns the first output of the Exchange as a server of f gets it.
 func (x *httpExchange) prepare(f *frontend, out []byte) []byte {
+	x.epoch = f.dialEpoch.Load() // before any setting is read
 	if x.reused, x.shared = false, f.sharesServers(); x.stream != nil || x.shared {
 		return x.Borrow(out)
 	}
@@ -103,36 +104,19 @@ const (
 // mayRepeat reports whether serverLost may return repeatRequest, so that the request must be kept.
 func (x *httpExchange) mayRepeat() bool { return x.reused && !x.Answered() && x.CanRepeat() }
 
-// serverClose is how a server has ended its connection.
-type serverClose struct {
-	reset   bool
-	unacked bool          // it has not acknowledged all of the request
-	after   time.Duration // since the last traffic
-}
-
-// crossingTime is more than a round trip to a server takes.
-const crossingTime = 250 * time.Millisecond
-
-// missedRequest reports whether the server has closed without reading the request: before that
-// arrived, or while it lay unread, for which the kernel sends a reset.
-func (c serverClose) missedRequest() bool {
-	if c.reset {
-		return c.after < crossingTime
-	}
-	return c.unacked
-}
-
-// serverLost decides about a request whose server has closed the connection. kept says that the
-// engine still has the request.
-func (x *httpExchange) serverLost(kept bool, how serverClose) recovery {
+// serverLost decides about a request whose server has closed the connection, or has sent leftovers.
+// kept says that the engine still has the request, and missed that the server cannot have read it.
+func (x *httpExchange) serverLost(kept, missed bool) recovery {
 	switch crossed := x.reused && !x.Answered(); { // the request may have crossed the close of an idle connection
 	case crossed && kept:
 		return repeatRequest
+	case x.SentLeftovers():
+		return sendBadGateway
 	case x.stream == nil || !x.stream.CanRespond():
 		return passEndOn
 	case x.stream.IsGRPC(): // its server names the calls that it has missed, by GOAWAY
 		return sendBadGateway
-	case crossed && how.missedRequest():
+	case crossed && missed:
 		return refuseStream
 	case crossed:
 		return passEndOn
@@ -143,7 +127,9 @@ func (x *httpExchange) serverLost(kept bool, how serverClose) recovery {
 var (
 	badGateway = http1.TextResponse(http.StatusBadGateway, "the server sent no valid response")
 
-	errNoResponse = errors.New("the server closed the connection without a response")
+	errNoResponse     = errors.New("the server closed the connection without a response")
+	errLeftovers      = errors.New("the server sent surplus bytes after an earlier response")
+	errUnacknowledged = errors.New("the server's machine did not acknowledge a request")
 )
 
 // beginsHTTP2 reports whether a client that was refused at its first bytes, in, speaks HTTP/2 by

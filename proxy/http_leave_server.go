@@ -19,6 +19,8 @@ const (
 	// serverlessIdle is how long a client may stay idle after that, without idle_timeout: no server's
 	// keep-alive timeout will end its connection.
 	serverlessIdle = 75 * time.Second
+	// closeDelay is the time within which a server closes a connection that it does not keep.
+	closeDelay = time.Second
 )
 
 // serverlessTimeout is idleTimeout for a kept connection that has left its server.
@@ -40,6 +42,21 @@ func (p *Proxy) sweepLeaving(ctx context.Context, f *frontend) {
 				left += here.all
 			}
 			if !wait.Sleep(ctx, leaveSweepEvery) {
+				return
+			}
+		}
+	}
+}
+
+// sweepForQueue takes idle HTTP connections away from f's servers while clients are queued, until ctx
+// ends. Those that become idle meanwhile give way by themselves, so a slow sweep can be rare.
+func (p *Proxy) sweepForQueue(ctx context.Context, f *frontend) {
+	const shortestPause, pausePerSweep = 20 * time.Millisecond, 50
+	for f.backend.AwaitWaiting(ctx) {
+		for f.backend.HasWaiting() && (f.settings.Load().HTTP.Heads || f.routedTo.Load()) {
+			began := time.Now()
+			p.engine.forEachConn(f, func(c *loopConn, _ *iterResult) { c.giveWay() })
+			if !wait.Sleep(ctx, min(shortestPause+pausePerSweep*time.Since(began), leaveSweepEvery)) {
 				return
 			}
 		}

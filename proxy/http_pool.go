@@ -1,10 +1,12 @@
 package proxy
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/certs"
 	"pen/state"
 )
 
@@ -14,9 +16,10 @@ const serverIdleTime = 4 * time.Second
 
 // poolKey names idle server connections that can stand in for each other.
 //
-// Those without an owner are shared by all clients of the service. They do not count against their
-// server, which is selected for each request. Those of an owner, an HTTP/2 client, are like the kept
-// connection of an HTTP/1 client: they go on counting, and the next request needs no selection.
+// Those without an owner are shared by all clients of the service. They have no reservation of their
+// server, which is selected for each request; see makeRoom. Those of an owner, an HTTP/2 client, are
+// like the kept connection of an HTTP/1 client: they keep their reservation, and the next request
+// needs no selection.
 type poolKey struct {
 	service *frontend
 	server  *backend.Server // nil with an owner
@@ -25,106 +28,162 @@ type poolKey struct {
 }
 
 // idleConn is a connection in a pool.
-type idleConn[C comparable] struct {
-	conn      C
+type idleConn struct {
+	conn      *serverConn
 	server    *backend.Server
 	selection backend.Selection // that chose the server
 	since     time.Time
 }
 
-// serverPool holds an engine's idle server connections, of type C. Each takes a descriptor of the
-// budget, and a service has at most conn_max. The engine guards the pool if it needs to.
-type serverPool[C comparable] struct {
+// serverPool holds a loop's idle server connections. Each takes a descriptor of the budget, and a
+// service has at most conn_max.
+type serverPool struct {
+	loop  int // its index
 	files *fileBudget
-	close func(C)
-	idle  map[poolKey][]idleConn[C] // oldest first
+	close func(*serverConn)
+	idle  map[poolKey][]idleConn // oldest first
+}
+
+// dialSettings are all that decides how a service connects to a server.
+type dialSettings struct {
+	source                          netip.Addr
+	header                          state.ProxyHeader
+	tls                             *certs.Client // a new one after each reload, since the CAs may differ
+	transparent, keepalive, noDelay bool
+}
+
+// retireServerConns begins a new epoch if f connects in another way than before. Call it after the
+// settings have taken effect, and with the proxy's lock held.
+func (f *frontend) retireServerConns(s *state.Settings) {
+	if now := (dialSettings{s.Source, s.ProxyOut, f.serverTLS.Load(), s.Transparent, s.Keepalive, s.NoDelay}); now != f.dialing {
+		f.dialing = now
+		f.dialEpoch.Add(1)
+	}
 }
 
 // put adds the connection of a request that has ended, or closes it. It takes over the request's
 // reservation of the server.
-func (p *serverPool[C]) put(key poolKey, c idleConn[C], now state.Time) {
+func (p *serverPool) put(key poolKey, c idleConn, now state.Time) {
 	f := key.service
-	if key.owner == nil {
-		f.backend.Release(c.server)
-	}
 	full := f.idleServerConns.Add(1) > int64(f.settings.Load().ConnMax)
 	p.files.forceFiles(1)
-	if full || p.files.filesLeft() < FilesPerConn || key.unwanted(c.server, now) {
+	if key.owner == nil {
+		c.server.AddIdle(p.loop)
+		defer f.backend.Release(c.server)
+	}
+	if full || p.files.filesLeft() < FilesPerConn || key.unwanted(&c, now) {
 		p.drop(key, c)
 		return
 	}
+	p.add(key, c)
+}
+
+// add inserts a connection that is counted already.
+func (p *serverPool) add(key poolKey, c idleConn) {
 	if p.idle == nil {
-		p.idle = map[poolKey][]idleConn[C]{}
+		p.idle = map[poolKey][]idleConn{}
 	}
-	p.idle[key] = append(p.idle[key], c)
+	c.conn.key, p.idle[key] = key, append(p.idle[key], c)
 }
 
-// unwanted reports whether no request will ask for a connection to v under this key.
-func (key poolKey) unwanted(v *backend.Server, now state.Time) bool {
-	if key.owner != nil {
-		return key.service.backend.MustLeave(v, key.owner.from.addr, now)
-	}
-	return key.service.backend.IsLeaving(v, now) || !key.service.sharesServers()
+// isRetired reports whether c was made under other settings than the present ones, or under a higher
+// limit.
+func (key poolKey) isRetired(c *idleConn) bool {
+	return c.conn.epoch != key.service.dialEpoch.Load() || c.conn.limit > key.service.backend.HardLimit(c.server)
 }
 
-// take removes the connection for x's request that was used last, so that surplus ones expire.
-// usable may be nil. With an owner, the caller takes over the reservation of the server.
-func (p *serverPool[C]) take(key poolKey, x *httpExchange, now state.Time, usable func(C) bool) (idleConn[C], bool) {
+// unwanted reports whether no request is to get c under this key.
+func (key poolKey) unwanted(c *idleConn, now state.Time) bool {
+	switch b := key.service.backend; {
+	case key.isRetired(c):
+		return true
+	case key.owner != nil:
+		return b.MustLeave(c.server, key.owner.from.addr, now) || b.HasWaiting() && !c.conn.login
+	default:
+		return b.IsLeaving(c.server, now) || !key.service.sharesServers()
+	}
+}
+
+// take removes the connection for x's request that was used last, so that surplus ones expire. With
+// an owner, the caller takes over the reservation of the server.
+func (p *serverPool) take(key poolKey, x *httpExchange, now state.Time) (idleConn, bool) {
 	for i, c := range slices.Backward(p.idle[key]) {
 		if key.owner != nil && !x.suits(key.service, c.server, now) {
 			continue
 		}
 		p.idle[key] = slices.Delete(p.idle[key], i, i+1)
-		if key.owner != nil && key.unwanted(c.server, now) || usable != nil && !usable(c.conn) {
+		// A request that cannot be repeated does not rely on the loop having seen all events.
+		if key.isRetired(&c) || key.owner != nil && key.unwanted(&c, now) || !x.CanRepeat() && !c.conn.isSilent() {
 			p.drop(key, c)
 			continue
 		}
-		p.uncount(key)
+		p.uncount(key, c)
 		key.service.reusedServerConns.Add(1)
 		return c, true
 	}
-	return idleConn[C]{}, false
+	return idleConn{}, false
+}
+
+// takeOldest removes the oldest connection under one of the keys. It stays counted.
+func (p *serverPool) takeOldest(keys ...poolKey) (poolKey, idleConn, bool) {
+	for _, key := range keys {
+		if all := p.idle[key]; len(all) > 0 {
+			c := all[0]
+			all[0], p.idle[key] = idleConn{}, all[1:]
+			return key, c, true
+		}
+	}
+	return poolKey{}, idleConn{}, false
+}
+
+// closeOldest closes the oldest connection under one of the keys, and reports whether there was any.
+func (p *serverPool) closeOldest(keys ...poolKey) bool {
+	key, c, ok := p.takeOldest(keys...)
+	if ok {
+		p.drop(key, c)
+	}
+	return ok
 }
 
 // hasOwn reports whether the client of stream x has an idle connection that x may use at f.
-func (p *serverPool[C]) hasOwn(f *frontend, x *httpExchange, now state.Time) bool {
-	return slices.ContainsFunc(p.idle[x.stream.ownKey(f)], func(c idleConn[C]) bool { return x.suits(f, c.server, now) })
+func (p *serverPool) hasOwn(f *frontend, x *httpExchange, now state.Time) bool {
+	return slices.ContainsFunc(p.idle[x.stream.ownKey(f)], func(c idleConn) bool { return x.suits(f, c.server, now) })
 }
 
 // remove closes one connection, if it is in the pool.
-func (p *serverPool[C]) remove(key poolKey, conn C) {
-	p.dropIf(key, func(c *idleConn[C]) bool { return c.conn == conn })
+func (p *serverPool) remove(key poolKey, conn *serverConn) {
+	p.dropIf(key, func(c *idleConn) bool { return c.conn == conn })
 }
 
 // removeOwn closes the connections of an HTTP/2 client that has gone.
-func (p *serverPool[C]) removeOwn(owner *http2Client) {
+func (p *serverPool) removeOwn(owner *http2Client) {
 	for f := range owner.services {
 		for _, grpc := range [...]bool{false, true} {
-			p.dropIf(poolKey{service: f, owner: owner, grpc: grpc}, func(*idleConn[C]) bool { return true })
+			p.dropIf(poolKey{service: f, owner: owner, grpc: grpc}, func(*idleConn) bool { return true })
 		}
 	}
 }
 
 // removeAll closes all connections.
-func (p *serverPool[C]) removeAll() {
+func (p *serverPool) removeAll() {
 	for key := range p.idle {
-		p.dropIf(key, func(*idleConn[C]) bool { return true })
+		p.dropIf(key, func(*idleConn) bool { return true })
 	}
 }
 
 // poolSweepEvery is how often sweep is called, unless the pool isEmpty.
 const poolSweepEvery = 100 * time.Millisecond
 
-// sweep closes the connections that have expired, or whose server is down or leaving.
-func (p *serverPool[C]) sweep(at time.Time, now state.Time) {
+// sweep closes the connections that have expired or are unwanted.
+func (p *serverPool) sweep(at time.Time, now state.Time) {
 	for key := range p.idle {
-		p.dropIf(key, func(c *idleConn[C]) bool { return at.Sub(c.since) >= serverIdleTime || key.unwanted(c.server, now) })
+		p.dropIf(key, func(c *idleConn) bool { return at.Sub(c.since) >= serverIdleTime || key.unwanted(c, now) })
 	}
 }
 
-func (p *serverPool[C]) isEmpty() bool { return len(p.idle) == 0 }
+func (p *serverPool) isEmpty() bool { return len(p.idle) == 0 }
 
-func (p *serverPool[C]) dropIf(key poolKey, unwanted func(*idleConn[C]) bool) {
+func (p *serverPool) dropIf(key poolKey, unwanted func(*idleConn) bool) {
 	all, ok := p.idle[key]
 	if !ok {
 		return
@@ -143,15 +202,19 @@ func (p *serverPool[C]) dropIf(key poolKey, unwanted func(*idleConn[C]) bool) {
 	}
 }
 
-func (p *serverPool[C]) drop(key poolKey, c idleConn[C]) {
+// drop closes a connection before it frees its place, so that the server never sees one too many.
+func (p *serverPool) drop(key poolKey, c idleConn) {
+	p.close(c.conn)
+	p.uncount(key, c)
 	if key.owner != nil {
 		key.service.backend.Release(c.server)
 	}
-	p.close(c.conn)
-	p.uncount(key)
 }
 
-func (p *serverPool[C]) uncount(key poolKey) {
+func (p *serverPool) uncount(key poolKey, c idleConn) {
+	if key.owner == nil {
+		c.server.RemoveIdle()
+	}
 	key.service.idleServerConns.Add(-1)
 	p.files.releaseFiles(1)
 }

@@ -99,9 +99,8 @@ func (x *httpExchange) suits(f *frontend, v *backend.Server, now state.Time) boo
 // valid until data or *scratch changes. With reconnect an HTTP/1 client is asked to do so.
 func (x *httpExchange) fromServer(scratch *[]byte, data []byte, v *backend.Server, reconnect bool) []byte {
 	x.AskToClose(reconnect && x.stream == nil)
-	if !x.EditsResponse() {
-		x.FromServer(data)
-		return data
+	if data = x.Screen(data); !x.EditsResponse() {
+		return x.FromServer(data)
 	}
 	field := ""
 	if p := &x.plan; p.cookies != nil && p.named != v.Index() {

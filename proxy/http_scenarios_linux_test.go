@@ -135,7 +135,7 @@ var httpScenarios = []httpScenario{
 		}
 	}},
 	{name: "a POST is left to the client when a kept connection closes", run: losesPOST("/crash")},
-	{name: "a POST is not refused when its server resets later", run: losesPOST("/crash/late")},
+	{name: "a POST is not refused when its server resets after reading it", run: losesPOST("/crash/reset")},
 
 	// Many requests of one client.
 	{name: "uploads at the same time", heavy: true, run: func(s *httpRig) {
@@ -347,7 +347,7 @@ var rigCells = []struct {
 }{{100, false}, {0, true}, {0, false}, {100, true}}
 
 func TestHTTPScenarios(t *testing.T) {
-	for _, scenario := range slices.Concat(httpScenarios, ruleScenarios) {
+	for _, scenario := range slices.Concat(httpScenarios, ruleScenarios, poolScenarios) {
 		t.Run(scenario.name, func(t *testing.T) {
 			checkLeaks(t)
 			var cells sync.WaitGroup // at once, since they mostly wait

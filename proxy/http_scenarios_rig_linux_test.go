@@ -13,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
@@ -137,10 +136,11 @@ func (s *httpRig) end() {
 type rigSite struct {
 	name, address string
 	index         int
-	sick          atomic.Bool  // it fails its checks
-	held          atomic.Int32 // requests that wait for httpRig.finish
-	conns         atomic.Int32 // open connections
-	crashes       atomic.Int32 // requests for /crash, of which the first gets no response
+	sick          atomic.Bool                 // it fails its checks
+	held          atomic.Int32                // requests that wait for httpRig.finish
+	conns         atomic.Int32                // open connections
+	crashes       atomic.Int32                // requests for /crash, of which the first gets no response
+	latest        atomic.Pointer[net.TCPConn] // of the latest request
 }
 
 func (s *httpRig) newSite(name string) *rigSite {
@@ -182,6 +182,11 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 		case <-r.Context().Done():
 		}
 	}
+	conn := r.Context().Value(socketKey{}).(net.Conn)
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn = secure.NetConn()
+	}
+	v.latest.Store(conn.(*net.TCPConn))
 	path, later := strings.CutPrefix(r.URL.Path, "/later")
 	if later {
 		hold()
@@ -203,13 +208,10 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 	case "challenge":
 		w.Header().Set("WWW-Authenticate", "Basic realm=x, Negotiate")
 		io.WriteString(w, r.RemoteAddr)
+	case "raw":
+		serveRaw(w, rest)
 	case "crash":
-		conn := r.Context().Value(socketKey{}).(net.Conn)
-		if secure, ok := conn.(*tls.Conn); ok {
-			conn = secure.NetConn()
-		}
-		if rest == "late" {
-			time.Sleep(3 * crossingTime)
+		if rest == "reset" {
 			setResetOnClose(conn)
 		}
 		if v.crashes.Add(1) == 1 {

@@ -33,7 +33,7 @@ type loop struct {
 	dirty, dirtyNext []*loopSession            // see markDirty
 	serverConns      map[int32]*serverConn     // by id
 	lastServerID     int32
-	idleServers      serverPool[*serverConn]
+	idleServers      serverPool
 	sweptAt          time.Time
 	flows            flows
 	promotions       promotions
@@ -102,7 +102,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 	l.hellos, l.handshakes = map[int32]awaitedHello{}, map[int32]*handshake{}
 	l.sessions, l.serverConns = map[int32]*loopSession{}, map[int32]*serverConn{}
 	l.promotions.candidates, l.promotions.promoted = map[int32]*candidate{}, map[int32]*promotedConn{}
-	l.idleServers.files, l.idleServers.close = &e.fileBudget, l.closeIdle
+	l.idleServers = serverPool{loop: index, files: &e.fileBudget, close: l.closeIdle}
 	l.liveness.withFD = l.withClientFD
 	l.meter = requestMeter{engine: e, turnTime: &l.now}
 	l.updateClock()

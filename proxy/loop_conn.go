@@ -47,7 +47,7 @@ const (
 	phaseRequest           // has no server: waits for the head of the first request
 	phaseMultiplexed       // has no server: an HTTP/2 client, see loopSession
 	phaseNoSlot            // has no server: a stream that waits for a connection slot
-	phaseNoFiles           // waits for a descriptor to connect with
+	phaseNoFiles           // waits for a descriptor to connect with, or for another loop, see makeRoom
 	phaseBacklogFull       // waits for room in the backlog of a server on a Unix socket
 	phaseDummyPage         // has no server: waits for client data, see dummyPage
 	phaseQueued            // has no server: waits in the queue for a free one

@@ -53,6 +53,9 @@ func (l *loop) dial(c *conn) bool {
 	if c.half[clientSide].is(speaksHTTP) && !l.idleServers.isEmpty() && l.reuseShared(c, c.server) {
 		return true
 	}
+	if !l.makeRoom(c) {
+		return true
+	}
 	fd, err := l.openServerSocket(c, settings)
 	if fd < 0 {
 		return l.awaitOrGiveUp(c, err)
@@ -75,6 +78,16 @@ func (l *loop) dial(c *conn) bool {
 	}
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	return true
+}
+
+// redial is dial for a connection in phaseNoFiles or phaseBacklogFull. Its timeout goes on.
+func (l *loop) redial(c *conn) {
+	begun := c.lastActive
+	if !l.dial(c) {
+		l.connectNext(c)
+	} else if c.phase == phaseNoFiles || c.phase == phaseBacklogFull {
+		c.lastActive = begun
+	}
 }
 
 // awaitOrGiveUp deals with the error of a connect, whether that came at once or as an event. If it is

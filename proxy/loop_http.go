@@ -27,10 +27,12 @@ type httpState struct {
 	discarded   uint32    // bytes of the current discardStep
 	discardEnd  tick      // end of the lingering close; 0: it has not begun
 	responseDue tick      // see timeResponse; 0: its timer does not run
+	ackDue      tick      // see onAckTimer; 0: its timer does not run
+	handed      int       // bytes for the server since it was attached, sent or pending
 	forwarded   uint32    // of the client's bytes when that timer started, modulo 2^32
 	rejected    bool      // the fault is counted
 	repeated    bool      // the request is sent for the second time
-	restarted   bool      // an earlier request was served, see releaseServer
+	restarted   bool      // the client's connection has had an earlier request
 }
 
 // httpStates holds the HTTP state of a loop's connections, indexed like the slab.

@@ -29,6 +29,8 @@ type loopSession struct {
 	isDirty  bool          // it is in loop.dirty
 	closesAt tick          // end of the lingering close; 0: it has not begun
 	closed   bool
+
+	hadStream bool // see needsNewConn
 }
 
 // openSession begins to speak HTTP/2 with the client of c. early is what has been read already.

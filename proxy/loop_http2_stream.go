@@ -28,6 +28,7 @@ func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
 	ready.Owner, s.streams = stream, append(s.streams, stream)
 	h := l.openHTTP(c, s.from, s.forwarded, s.addrs)
 	h.stream, h.session = &stream.clientStream, s
+	h.restarted, s.hadStream = s.hadStream, true
 	l.readFirstRequest(c)
 }
 

@@ -3,7 +3,6 @@ package proxy
 import (
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
-	"pen/proxy/internal/sock"
 )
 
 // isFlushed reports whether nothing is buffered in either direction, and neither side has failed.
@@ -58,11 +57,11 @@ func (l *loop) leaveServer(c *conn, h *httpState, why Cause) {
 func (l *loop) dropServer(c *conn, h *httpState, reusable bool) {
 	l.onServerData(c)
 	l.pool.discard(&h.repeat)
-	h.responseDue = 0
+	h.responseDue, h.ackDue = 0, 0
 	if !reusable || !l.park(c, h) {
-		c.frontend.backend.Release(c.server)
 		c.half[serverSide].sendCloseNotify()
 		l.closeServerHalf(c)
+		c.frontend.backend.Release(c.server)
 	}
 	c.half[serverSide].flags = 0
 	c.half[clientSide].flags &^= written | waitNoted | endForwarded
@@ -83,23 +82,42 @@ func (l *loop) dropRerouted(c *conn, h *httpState) {
 // must leave that server. It reports whether it was such a connection to a leaving server, idle or
 // not.
 func (c *loopConn) leaveIfIdle() bool {
-	l, d, u := c.loop, &c.half[clientSide], &c.half[serverSide]
-	if !d.is(speaksHTTP) || c.server == nil || !c.frontend.backend.IsLeaving(c.server, l.stateTime) {
+	l := c.loop
+	if !c.half[clientSide].is(speaksHTTP) || c.server == nil || !c.frontend.backend.IsLeaving(c.server, l.stateTime) {
 		return false
 	}
-	h := l.http.at(c.index)
-	idle := c.phase == phaseOpen && h.ServerIdle() && h.Step() == http1.Relay && h.unparsed == nil && c.isFlushed() && !d.is(readEnded) && !u.is(readEnded)
-	if idle && h.mustLeave(c.frontend, c.server, l.stateTime) {
+	if h := l.http.at(c.index); c.keepsIdleServer(h) && h.mustLeave(c.frontend, c.server, l.stateTime) {
 		l.releaseServer(c.conn, h, Rerouted)
 	}
 	return true
+}
+
+// keepsIdleServer reports whether c has a server, and is between two requests.
+func (c *conn) keepsIdleServer(h *httpState) bool {
+	return c.phase == phaseOpen && h.ServerIdle() && h.Step() == http1.Relay && h.unparsed == nil && c.isFlushed() &&
+		!c.half[clientSide].is(readEnded) && !c.half[serverSide].is(readEnded)
+}
+
+// mustGiveWay reports whether c is to release its idle server because other clients wait for one. If
+// the server may be about to close, as after HTTP/1.0, the client has to see that first.
+func (l *loop) mustGiveWay(c *conn, h *httpState) bool {
+	return c.frontend.backend.HasWaiting() && c.keepsIdleServer(h) && !h.HasLogin() && (h.Reusable() || l.quietFor(c) >= closeDelay)
+}
+
+// giveWay releases the server of a connection that mustGiveWay.
+func (c *loopConn) giveWay() {
+	if l := c.loop; c.half[clientSide].flags&(speaksHTTP|isStream) == speaksHTTP {
+		if h := l.http.at(c.index); l.mustGiveWay(c.conn, h) {
+			l.releaseServer(c.conn, h, Answered)
+		}
+	}
 }
 
 // recoverRequest handles the end of the server's connection, and reports whether c has nothing more
 // to do with that server.
 func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 	d, u := &c.half[clientSide], &c.half[serverSide]
-	if h.stream == nil && h.repeat == nil || c.phase != phaseOpen || d.flags&(readFailed|writeFailed) != 0 {
+	if h.stream == nil && h.repeat == nil && !h.SentLeftovers() || c.phase != phaseOpen || d.flags&(readFailed|writeFailed) != 0 {
 		return false
 	}
 	if u.pending != nil { // the response may be whole, and only wait for room in the client's output
@@ -113,21 +131,22 @@ func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 			return true
 		}
 	}
-	how := serverClose{reset: u.is(readFailed), unacked: u.is(writeFailed) || sock.Unacked(u.fd) > 0, after: l.quietFor(c)}
-	switch h.serverLost(h.repeat != nil && !d.is(readEnded), how) {
+	// A reset says nothing about the request: it acknowledges nothing, and may follow the processing.
+	unacknowledged := h.reused && l.isUnacknowledged(c, h)
+	missed := unacknowledged && (!u.is(readFailed) || l.sentToServer(c, h) == 0)
+	abandoned := d.is(readEnded) && !unacknowledged && !h.SentLeftovers() // the server may have closed because the client did
+	switch h.serverLost(h.repeat != nil && !abandoned, missed) {
 	case repeatRequest:
-		out := append(l.requests[:0], h.repeat.data()...)
-		l.pool.discard(&d.pending)
-		l.countTraffic(c)
-		l.dropServer(c, h, false)
-		h.reused, h.repeated, c.phase = false, true, phaseConnecting
-		c.frontend.repeatedRequests.Add(1)
-		l.sendRequest(c, h, out)
+		l.repeatRequest(c, h)
 	case refuseStream:
 		h.stream.Refuse()
 		l.closeWithCause(c, ServerClosed)
 	case sendBadGateway:
-		l.sendBadGateway(c, h, errNoResponse)
+		why := errNoResponse
+		if h.SentLeftovers() {
+			why = errLeftovers
+		}
+		l.sendBadGateway(c, h, why)
 	default:
 		if h.stream != nil && u.is(readFailed) {
 			l.abort(c)
@@ -138,7 +157,19 @@ func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 	return true
 }
 
-// sendBadGateway answers a stream whose server has sent nothing that can be passed on.
+// repeatRequest selects a server again, and sends the kept request on a new connection.
+func (l *loop) repeatRequest(c *conn, h *httpState) {
+	out := append(l.requests[:0], h.repeat.data()...)
+	l.pool.discard(&c.half[clientSide].pending)
+	l.countTraffic(c)
+	l.dropServer(c, h, false)
+	h.ForgetServer()
+	h.reused, h.repeated, c.phase = false, true, phaseConnecting
+	c.frontend.repeatedRequests.Add(1)
+	l.sendRequest(c, h, out)
+}
+
+// sendBadGateway answers a request whose server has sent nothing that can be passed on.
 func (l *loop) sendBadGateway(c *conn, h *httpState, why error) {
 	l.answerForServer(c, h, ownResponse{badGateway, c.frontend, BadResponse, why})
 }

@@ -18,9 +18,13 @@ type serverConn struct {
 	user  *conn      // nil: it is in the pool
 	key   poolKey    // under which it is there
 	flags flags      // those of a half that belong to the socket
+	epoch uint32     // see frontend.dialEpoch
+	limit int        // its server's hard limit when it was made
+	login bool       // it has carried NTLM or Negotiate
 
 	http2  *http2.Client // nil: the server speaks HTTP/1
 	broken bool          // the connection has failed, rather than one stream
+	sent   int           // bytes of frames since the current request began
 }
 
 const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2
@@ -38,14 +42,11 @@ func (l *loop) watchServer(c *conn) sock.Errno {
 	} else if !h.Borrows() {
 		return l.watch(c, serverSide)
 	}
-	for l.lastServerID++; l.serverConns[l.lastServerID] != nil; { // after a wrap
-		l.lastServerID++
-	}
-	s := &serverConn{id: l.lastServerID, fd: u.fd, user: c}
-	if err := l.poller.Add(s.fd, sock.Changes, sock.Token{Owner: serverConnEvent, ID: s.id}); err != 0 {
+	s := &serverConn{fd: u.fd, user: c, epoch: h.epoch, limit: c.frontend.backend.HardLimit(c.server)}
+	if err := l.watchServerConn(s); err != 0 {
 		return err
 	}
-	l.serverConns[s.id], h.server = s, s
+	h.server = s
 	if h.stream != nil && h.stream.IsGRPC() {
 		s.http2 = http2.NewClient(false)
 		s.http2.Next()
@@ -53,6 +54,19 @@ func (l *loop) watchServer(c *conn) sock.Errno {
 		sock.SetNoDelay(s.fd, true)
 	}
 	return 0
+}
+
+// watchServerConn gives s an id in this loop, and watches it.
+func (l *loop) watchServerConn(s *serverConn) sock.Errno {
+	for l.lastServerID++; l.serverConns[l.lastServerID] != nil; { // after a wrap
+		l.lastServerID++
+	}
+	s.id = l.lastServerID
+	err := l.poller.Add(s.fd, sock.Changes, sock.Token{Owner: serverConnEvent, ID: s.id})
+	if err == 0 {
+		l.serverConns[s.id] = s
+	}
+	return err
 }
 
 // beginHTTP2 is called when a new connection to a server that speaks HTTP/2 is established. A PROXY
@@ -116,10 +130,14 @@ func (l *loop) park(c *conn, h *httpState) bool {
 	if s == nil || !pooled || !h.Reusable() || u.is(peerEnded|readEnded|readable) || c.half[clientSide].is(endForwarded) || !s.isReusable() {
 		return false
 	}
-	s.user, s.key, s.flags, h.server = nil, key, u.flags&socketFlags, nil
+	// HTTP/2 frames a body that was not read, and a login has to go on where it began.
+	if s.login = s.login || h.HasLogin(); h.MayHaveLeftBody() && s.http2 == nil && !s.login {
+		return false
+	}
+	s.user, s.flags, h.server = nil, u.flags&socketFlags, nil
 	u.fd, u.tls = -1, nil
 	u.gen++
-	l.idleServers.put(key, idleConn[*serverConn]{s, c.server, c.selection, l.now}, l.stateTime)
+	l.idleServers.put(key, idleConn{s, c.server, c.selection, l.now}, l.stateTime)
 	return true
 }
 
@@ -144,15 +162,19 @@ func (l *loop) closeIdle(s *serverConn) {
 	sock.Close(s.fd)
 }
 
-// takeIdle takes a connection from the pool. For a request that cannot be repeated, it does not rely
-// on having seen all events.
-func (l *loop) takeIdle(h *httpState, key poolKey) (idleConn[*serverConn], bool) {
-	if h.repeated {
-		return idleConn[*serverConn]{}, false
+// needsNewConn reports whether the request must not risk crossing the close of an idle connection.
+// Clients repeat a request only on a connection that they have used before. A gRPC server names the
+// calls that it has missed.
+func (h *httpState) needsNewConn() bool {
+	return h.repeated || !h.restarted && !h.CanRepeat() && (h.stream == nil || !h.stream.IsGRPC())
+}
+
+// takeIdle takes a connection from the pool, if the request may use one.
+func (l *loop) takeIdle(h *httpState, key poolKey) (idleConn, bool) {
+	if h.needsNewConn() {
+		return idleConn{}, false
 	}
-	return l.idleServers.take(key, &h.httpExchange, l.stateTime, func(s *serverConn) bool {
-		return (s.tls != nil) == key.service.hasServerTLS() && (h.CanRepeat() || s.isSilent())
-	})
+	return l.idleServers.take(key, &h.httpExchange, l.stateTime)
 }
 
 // reuseOwn sends the request of a stream over an idle connection of its client, and reports whether
@@ -199,9 +221,16 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 	}
 	if s.http2 != nil {
 		s.http2.Next()
+	} else {
+		h.Inherit()
 	}
+	request := c.half[clientSide].pending.data()
 	if h.mayRepeat() {
-		h.repeat = l.pool.store(c.half[clientSide].pending.data())
+		h.repeat = l.pool.store(request)
+	}
+	h.handed, s.sent = len(request), 0
+	if c.server.Path() == "" {
+		h.ackDue = l.tick + ticks(backend.ConnectTimeout(c.frontend.settings.Load()))
 	}
 	l.open(c)
 }
@@ -252,7 +281,7 @@ func (s *serverConn) sendFrames() {
 	for out := s.http2.Output(); len(out) > 0 && !s.broken; out = s.http2.Output() {
 		out = out[:min(len(out), maxFrameWrite)]
 		n, err := s.write(out)
-		if n < 0 && err != syscall.EAGAIN {
+		if s.sent += max(n, 0); n < 0 && err != syscall.EAGAIN {
 			n = len(out) // the next read reports the error, after any response
 		}
 		if s.http2.Sent(max(n, 0)); n < len(out) {

@@ -16,7 +16,13 @@ func (l *loop) relayHTTP(c *conn) {
 	more := l.pumpRequests(c, h)
 	waits := h.Step() != http1.Relay
 	more = l.pumpResponses(c, h) || more
-	if u.is(readEnded) {
+	switch {
+	case !u.is(readEnded):
+	case h.stream == nil && h.Borrows() && h.Step() == http1.Release: // the client is done with that connection
+		if u.flags &^= readFailed | writeFailed; d.pending != nil {
+			l.dropPending(d)
+		}
+	default:
 		if l.recoverRequest(c, h) {
 			return
 		}
@@ -41,7 +47,7 @@ func (l *loop) relayHTTP(c *conn) {
 		l.endStreamTurn(c, h, more)
 	case step == http1.Release && c.phase == phaseOpen && c.isFlushed() && h.Rerouted():
 		l.releaseServer(c, h, Rerouted)
-	case step == http1.Release && c.phase == phaseOpen && c.isFlushed():
+	case step == http1.Release && c.phase == phaseOpen && c.isFlushed(), l.mustGiveWay(c, h):
 		l.releaseServer(c, h, Answered)
 	default:
 		if h.Rerouted() && (!h.Tracked() || c.phase != phaseOpen) {
@@ -78,6 +84,7 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 		case size >= bufferSize:
 			n := l.moveBody(c, src, dst, size)
 			h.RequestBodyPassed(int64(n))
+			h.handed += n
 			left -= n
 			continue
 		default:
@@ -85,6 +92,7 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 		}
 		left -= len(in)
 		if out := l.parseRequests(c, h, in); len(out) > 0 {
+			h.handed += len(out)
 			l.deliver(c, src, dst, out)
 		}
 	}
@@ -125,11 +133,15 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 			left -= n
 		} else if data := l.readOnce(c, src, dst, l.buf); len(data) > 0 {
 			left -= len(data)
-			l.pool.discard(&h.repeat)
 			if data = h.fromServer(&l.requests, data, c.server, l.engine.movedAway.Load()); len(data) > 0 {
 				l.writeOnce(c, src, dst, data)
 			} else {
 				dst.flags |= written // the next read does not bring the first byte
+			}
+			if h.Answered() {
+				l.pool.discard(&h.repeat)
+			} else if h.SentLeftovers() {
+				src.flags |= readEnded | readFailed
 			}
 		}
 	}

@@ -27,6 +27,10 @@ func (l *loop) onResponseTimer(c *conn) bool {
 	if h.responseDue = 0; c.phase != phaseOpen {
 		return false
 	}
+	if h.ackDue != 0 && l.isUnacknowledged(c, h) { // it may still turn out to be a failed connect
+		h.responseDue = l.tick + 1
+		return false
+	}
 	if c.half[clientSide].pending != nil {
 		sock.ResetOnClose(c.half[serverSide].fd) // its request is truncated
 	}

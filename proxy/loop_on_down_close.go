@@ -38,6 +38,12 @@ func (c *loopConn) endProbeOrClose(v *backend.Server, asked time.Duration, gone 
 		!endProbeFD(c.half[serverSide].fd, asked, c.frontend.settings.Load().Keepalive) || !gone {
 		return false
 	}
+	if c.half[clientSide].is(speaksHTTP) {
+		if h := c.loop.http.at(c.index); h.reused && !h.Answered() {
+			c.loop.leaveDeadServer(c.conn, h)
+			return true
+		}
+	}
 	c.half[serverSide].flags |= readEnded | readFailed | writeFailed
 	c.loop.setCause(c.conn, ServerUnreachable)
 	c.loop.closeWhenFlushed(c.conn)

@@ -63,8 +63,8 @@ func (l *loop) deadline(c *conn) tick {
 	}
 	if c.half[clientSide].is(speaksHTTP) {
 		h := l.http.at(c.index)
-		if h.responseDue != 0 && c.phase == phaseOpen && (t == 0 || h.responseDue < t) {
-			t = h.responseDue
+		if c.phase == phaseOpen {
+			t = earlier(t, earlier(h.responseDue, h.ackDue))
 		}
 		switch head := l.headDeadline(h); {
 		case head != 0 && (t == 0 || head < t):
@@ -100,7 +100,7 @@ func (l *loop) onTimer(c *conn) {
 	if t := c.silenceDeadline(); t != 0 && t <= l.tick {
 		l.onSilence(c)
 	}
-	if c.half[clientSide].is(speaksHTTP) && (l.onResponseTimer(c) || l.onHeadTimer(c)) {
+	if c.half[clientSide].is(speaksHTTP) && (l.onAckTimer(c) || l.onResponseTimer(c) || l.onHeadTimer(c)) {
 		return
 	}
 	t := l.deadline(c)
@@ -124,12 +124,7 @@ func (l *loop) onTimer(c *conn) {
 		c.frontend.backend.Failed(c.server, syscall.EAGAIN, l.stateTime)
 		l.connectNext(c)
 	case c.phase == phaseNoFiles, c.phase == phaseBacklogFull:
-		begun := c.lastActive
-		if !l.dial(c) {
-			l.connectNext(c)
-		} else if c.phase == phaseNoFiles || c.phase == phaseBacklogFull {
-			c.lastActive = begun
-		}
+		l.redial(c)
 	case c.phase == phaseClosing:
 		l.relay(c)
 	case late:

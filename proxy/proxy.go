@@ -177,6 +177,8 @@ type frontend struct {
 	protocolHints   [protocolCount]protocolHints
 	finalDotLog     tally.LogLimiter
 
+	dialing           dialSettings  // guarded by the proxy's lock
+	dialEpoch         atomic.Uint32 // counts the changes of dialing
 	idleServerConns   atomic.Int64  // in the pools of all engines
 	reusedServerConns atomic.Uint64 // requests that got one of those
 	repeatedRequests  atomic.Uint64 // of which the server had closed the connection
@@ -279,6 +281,7 @@ func (p *Proxy) startBackground(f *frontend) {
 	p.background.Go(func() { p.closeGone(ctx, f) })
 	p.background.Go(func() { p.resetDown(ctx, f) })
 	p.background.Go(func() { p.sweepLeaving(ctx, f) })
+	p.background.Go(func() { p.sweepForQueue(ctx, f) })
 }
 
 // Drain stops accepting clients and returns when no connection is left or ctx has ended.

@@ -138,7 +138,7 @@ func TestAWaitWithHTTPEndsWithAnAnswer(t *testing.T) {
 	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
 	s.apply(limitServer(0, 1, 1), state.Set{Option: state.OptQueue, Value: state.Int(1)}, state.Set{Option: state.OptQueueTimeout, Value: state.Int(100)})
 	first := s.dial()
-	io.WriteString(first, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+	io.WriteString(first, "GET / HTTP/1.1\r\nHost: a\r\nAuthorization: NTLM a\r\n\r\n") // so it keeps its server
 	if _, err := io.ReadFull(first, make([]byte, 10)); err != nil {
 		t.Fatal(err)
 	}

@@ -124,6 +124,7 @@ func (s *serviceFiles) configure(f *frontend, settings *state.Settings) (err err
 		}
 	}
 	f.serverTLS.Store(client)
+	f.retireServerConns(settings)
 	return err
 }
 

@@ -27,9 +27,6 @@ func (h *haproxy) requestSettings(s *service, p, back *proxy) {
 	if from := back.get("http-reuse"); p.sharesConnections(back) {
 		s.readRequests()
 		s.say(from.at, "http_reuse")
-		if from.arg(1) == "safe" {
-			h.notes.add(needless, from.at, "http-reuse safe", "with `http_reuse` a client's first request may use an idle connection too")
-		}
 	}
 	seconds, from := h.duration(back, "timeout server")
 	if seconds == 0 {

@@ -203,7 +203,7 @@ func (h *haproxy) balance(to *setup, s *service, p, back *proxy, servers []backe
 			back.limited = append(back.limited, b.at)
 		}
 	}
-	h.queue(s, p, back, servers)
+	h.queue(s, back, servers)
 	h.choice(s, back, servers, to.clustered(), h.cookie(s, p, back))
 	h.proxyHeaders(s, servers)
 	h.tlsToServers(s, servers)

@@ -59,7 +59,7 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 }
 
 // queue lets clients wait while all servers are full. That of haproxy is bounded by maxconn alone.
-func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
+func (h *haproxy) queue(s *service, back *proxy, servers []backendServer) {
 	i := slices.IndexFunc(servers, func(b backendServer) bool { return b.max > 0 })
 	if i < 0 {
 		return
@@ -67,9 +67,6 @@ func (h *haproxy) queue(s *service, p, back *proxy, servers []backendServer) {
 	s.say(servers[i].at, "queue", strconv.Itoa(state.MaxQueue))
 	s.limitQueue()
 	h.notes.add(needless, servers[i].at, "maxconn of servers", "`queue` says how many clients may wait while all are full")
-	if p.http() && back.http() && !p.sharesConnections(back) {
-		h.notes.add(missing, servers[i].at, "maxconn of servers", "`max` counts connections, also idle ones, where haproxy counts requests: raise it, or add `http_reuse`")
-	}
 	for _, name := range []string{"timeout queue", "timeout connect"} {
 		if seconds, from := h.duration(back, name); seconds > 0 {
 			s.say(from.at, "queue_timeout", strconv.Itoa(seconds))

@@ -131,37 +131,32 @@ func (e *Edits) checkTrailer(fields []byte) Fault {
 
 // EditsResponse reports whether the server's bytes must go to EditResponses instead of FromServer.
 func (x *Exchange) EditsResponse() bool {
-	return x.requests.edits.response || x.heldHead != nil || x.asksToClose && !x.lastOne
+	return x.requests.edits.response || x.heldHead != nil || (x.asksToClose || x.lastOne) && !x.saidClose
 }
 
 // AskToClose says whether the client is to end its connection. The next response after which nothing
 // is due then gets "Connection: close", and IsLast becomes true.
 func (x *Exchange) AskToClose(ask bool) { x.asksToClose = ask }
 
-// closesAfter reports whether the response with this head, which has just been parsed, may be the
-// last. A step of a login that needs the same connection may not.
+// closesAfter reports whether the response with this head, which has just been parsed, is the last.
+// If the client is only asked to close, a step of a login that needs the same connection is not.
 func (x *Exchange) closesAfter(head []byte) bool {
 	line, _ := cutLine(head)
 	status := statusOf(trimLineEnd(line))
-	return status >= 200 && endsHead(head) && !x.queue.switched && (!x.HasLogin() || status != 401 && status != 407)
+	return status >= 200 && endsHead(head) && !x.queue.switched && (x.lastOne || !x.HasLogin() || status != 401 && status != 407)
 }
 
-// withClose edits the response head at out[begin:] so that it ends the connection. The field comes
-// first, since some clients read only one of that name.
-func withClose(out []byte, begin int) []byte {
-	line, fields := cutLine(bytes.Clone(out[begin:]))
-	out = append(out[:begin+len(line)], "Connection: close\r\n"...)
-	dropped := false
-	for line := range bytes.Lines(fields) {
-		if line[0] != ' ' && line[0] != '\t' { // else it continues the field before
-			name, value, _ := bytes.Cut(trimLineEnd(line), []byte(":"))
-			dropped = equalFold(name, "Keep-Alive") || equalFold(name, "Connection") && (listsClose(value) || bytes.Contains(bytes.ToLower(value), []byte("keep-alive")))
-		}
-		if !dropped {
-			out = append(out, line...)
+// isAboutPersistence reports whether a field says if, or how long, the connection is kept.
+func isAboutPersistence(name, value []byte) bool {
+	if !equalFold(name, "Connection") {
+		return equalFold(name, "Keep-Alive")
+	}
+	for option := range bytes.SplitSeq(value, []byte(",")) {
+		if option = trimBlanks(option); equalFold(option, "close") || equalFold(option, "keep-alive") {
+			return true
 		}
 	}
-	return out
+	return false
 }
 
 // ResponseTimeout returns the Timeout of the request whose response head is due, or 0.
@@ -184,8 +179,13 @@ func (x *Exchange) EditResponses(scratch *[]byte, b []byte, cookie string) []byt
 			at += n
 			continue
 		}
+		if p.atSurplus() {
+			x.FromServer(b[at:])
+			b = b[:at]
+			break
+		}
 		begin, whole := at, p.BetweenResponses() || x.heldHead != nil // else it began before there were edits
-		last := x.asksToClose && len(x.queue.pending) == 1 && !x.incomplete && x.fault == FaultNone
+		last := x.lastOne || x.asksToClose && len(x.queue.pending) == 1 && !x.incomplete && x.fault == FaultNone
 		for more := true; more && at < len(b); more = p.inHead() {
 			line, _ := cutLine(b[at:])
 			x.FromServer(line)
@@ -200,11 +200,10 @@ func (x *Exchange) EditResponses(scratch *[]byte, b []byte, cookie string) []byt
 			head = append(x.heldHead, head...)
 		}
 		if x.heldHead = head; !p.inHead() {
-			from := len(out)
-			out, x.heldHead = x.editResponse(out, head, &x.requests.edits, cookie), nil
-			if last && x.closesAfter(head) {
-				out, x.lastOne = withClose(out, from), true
+			if last = last && x.closesAfter(head); last {
+				x.lastOne, x.saidClose = true, true
 			}
+			out, x.heldHead = x.editResponse(out, head, &x.requests.edits, cookie, last), nil
 		}
 	}
 	if copied == 0 {
@@ -223,20 +222,24 @@ func endsHead(b []byte) bool {
 func (p *ResponseParser) inHead() bool { return p.stage == inHead && p.size > 0 }
 
 // editResponse appends a response's head with its edits. An interim response stays as it is, and so
-// does what the parser has given up on.
-func (x *Exchange) editResponse(out, head []byte, e *Edits, cookie string) []byte {
+// does what the parser has given up on. With last it ends the connection; that field comes first,
+// since some clients read only one of its name.
+func (x *Exchange) editResponse(out, head []byte, e *Edits, cookie string, last bool) []byte {
 	line, fields := cutLine(head)
 	status := statusOf(trimLineEnd(line))
 	if status < 200 && status != 101 || !endsHead(head) {
 		return append(out, head...)
 	}
-	out = append(out, line...)
+	if out = append(out, line...); last {
+		out = append(out, "Connection: close\r\n"...)
+	}
 	rules, dropped := e.chain(true), false
 	for line, fields = cutLine(fields); len(fields) > 0; line, fields = cutLine(fields) {
 		if line[0] != ' ' && line[0] != '\t' { // else it continues the field before
-			name := trimBlanks(line[:max(bytes.IndexByte(line, ':'), 0)])
+			colon := bytes.IndexByte(line, ':')
+			name := trimBlanks(line[:max(colon, 0)])
 			_, dropped = rules.find(name)
-			dropped = dropped || cookie != "" && overridesCacheControl(name)
+			dropped = dropped || cookie != "" && overridesCacheControl(name) || last && isAboutPersistence(name, trimLineEnd(line[colon+1:]))
 		}
 		if !dropped {
 			out = append(out, line...)
@@ -264,5 +267,5 @@ func (x *Exchange) EditOwn(head string, unrouted *Edits) string {
 	if e == nil || e.chain(true).isEmpty() {
 		return head
 	}
-	return string(x.editResponse(nil, []byte(head), e, ""))
+	return string(x.editResponse(nil, []byte(head), e, "", false))
 }

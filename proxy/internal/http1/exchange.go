@@ -13,6 +13,7 @@ type Exchange struct {
 	firstHead uint32 // length of the first head for this server
 	fault     Fault
 	heldHead  []byte // the incomplete head of a response, see EditResponses
+	screen    screen
 
 	begun       bool // this server has a request
 	several     bool // and a further one
@@ -25,6 +26,9 @@ type Exchange struct {
 	borrowed    bool // the server's connection is for this request only, see Borrow
 	lastOne     bool // the client's connection ends after this request, and the server was not told
 	asksToClose bool // see AskToClose
+	saidClose   bool // a response has told the client of lastOne
+	early       bool // a response has begun before its request was complete
+	surplus     bool // a borrowed connection has sent bytes after its response
 }
 
 // Step is what the caller of an Exchange has to do next.
@@ -123,10 +127,14 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 	}
 }
 
-// FromServer is called with the server's bytes before they are written to the client.
-func (x *Exchange) FromServer(b []byte) {
-	x.answered = x.answered || len(b) > 0
-	x.responses.Parse(b)
+// FromServer is called with the server's bytes, and returns those that the client gets: all, but
+// for what follows the response on a borrowed connection.
+func (x *Exchange) FromServer(b []byte) []byte {
+	p := &x.responses
+	x.answered, p.dropsSurplus = x.answered || len(b) > 0, x.borrowed && !x.several
+	p.Parse(b)
+	x.early, x.surplus = x.early || x.incomplete && p.final, x.surplus || p.surplus > 0
+	return b[:len(b)-p.surplus]
 }
 
 // RequestBodyLeft returns how many bytes from the client may be forwarded without FromClient.
@@ -230,13 +238,18 @@ func withoutClose(out []byte, head int) ([]byte, bool) {
 }
 
 // Reusable reports whether the server's connection can take another request now.
-func (x *Exchange) Reusable() bool { return x.ServerIdle() && !x.closes && !x.responses.closes }
+func (x *Exchange) Reusable() bool {
+	return x.ServerIdle() && !x.closes && !x.responses.closes && !x.surplus
+}
 
-// Borrows reports whether the server's connection will be free for others after this request. That
-// ends when the server closes it, or when it becomes the client's own by a login.
+// MayHaveLeftBody reports whether the server may have answered without reading the request's body.
+// It would take that body for the beginning of the next request.
+func (x *Exchange) MayHaveLeftBody() bool { return x.responses.refused || x.early }
+
+// Borrows reports whether the client gives the server's connection up after this request. That ends
+// when the server announces a close, or when the connection becomes the client's own by a login.
 func (x *Exchange) Borrows() bool {
-	stray := len(x.queue.pending) == 0 && !x.queue.switched && !x.responses.BetweenResponses() // bytes after the response
-	return x.borrowed && x.Tracked() && !x.responses.closes && !x.HasLogin() && !stray
+	return x.borrowed && x.Tracked() && !x.responses.closes && (!x.HasLogin() || x.surplus)
 }
 
 // HasLogin reports whether any request or response of this server belongs to an authentication that

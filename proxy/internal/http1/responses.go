@@ -27,6 +27,11 @@ type ResponseParser struct {
 	head    responseHead
 	closes  bool // a response has announced the end of the connection, or is not HTTP/1.1
 	login   bool // see isConnectionLogin
+	final   bool // the head of a final response has been read
+	refused bool // a request with a body got a redirect or an error
+
+	dropsSurplus bool // bytes that answer no request are not consumed
+	surplus      int  // their number in the latest call of Parse
 
 	observer Observer // may be nil
 	passed   int64    // bytes of the latest body
@@ -59,12 +64,16 @@ type responseHead struct {
 // Parse consumes bytes from the server. It reports whether the connection switches to another
 // protocol within them.
 func (p *ResponseParser) Parse(b []byte) bool {
-	for len(b) > 0 && p.stage != untilClose {
+	for p.surplus = 0; len(b) > 0 && p.stage != untilClose; {
 		if p.stage == inBody || p.stage == inChunk {
 			n := min(p.left, int64(len(b)))
 			b = b[n:]
 			p.BodyPassed(n)
 			continue
+		}
+		if p.atSurplus() {
+			p.surplus = len(b)
+			return false
 		}
 		line, rest, whole := bytes.Cut(b, []byte("\n"))
 		if p.size += len(b) - len(rest); p.size > MaxHeadSize {
@@ -86,6 +95,15 @@ func (p *ResponseParser) Parse(b []byte) bool {
 	}
 	p.passed += int64(len(b)) // of a body that ends with the connection
 	return false
+}
+
+// atSurplus reports whether the next byte would be dropped, because no request awaits it.
+func (p *ResponseParser) atSurplus() bool {
+	if !p.dropsSurplus || !p.BetweenResponses() {
+		return false
+	}
+	_, asked := p.Pending.Oldest()
+	return !asked
 }
 
 // BodyLeft returns how many bytes may be forwarded without calling Parse.
@@ -231,7 +249,8 @@ func (p *ResponseParser) endOfHead() (switched bool) {
 	p.closes, p.login = p.closes || h.closes || h.encoded && h.length != noLength, p.login || h.login
 	r, asked := p.Pending.Oldest()
 	if asked && (h.status >= 200 || h.status == 101) {
-		p.passed = 0
+		p.passed, p.final = 0, true
+		p.refused = p.refused || h.status >= 300 && (r.length > 0 || r.chunked)
 		p.observed().ResponseBegun(h.status)
 	}
 	switch {

@@ -1,0 +1,44 @@
+package http1
+
+import "bytes"
+
+// screen holds back the first bytes from a connection that has served other clients. Unless they
+// are a status line, they are left over from an earlier response.
+type screen struct {
+	held   [len("HTTP/1.1 200\r\n")]byte // enough to tell
+	size   uint8
+	active bool
+	failed bool
+}
+
+// Inherit notes that the server's connection has carried the requests of others.
+func (x *Exchange) Inherit() { x.screen = screen{active: true} }
+
+// Screen is called with the server's bytes before FromServer or EditResponses, and returns those to
+// go on with. After Inherit it returns nothing until they are known to begin with a status line.
+func (x *Exchange) Screen(b []byte) []byte {
+	s := &x.screen
+	if !s.active {
+		return b
+	}
+	before := int(s.size)
+	s.size += uint8(copy(s.held[before:], b))
+	line, _, whole := bytes.Cut(s.held[:s.size], []byte("\n"))
+	if !whole && int(s.size) < len(s.held) {
+		return nil
+	}
+	if s.failed = statusOf(bytes.TrimSuffix(line, []byte("\r"))) == 0; s.failed {
+		return nil
+	}
+	if s.active = false; before == 0 {
+		return b
+	}
+	return append(s.held[:before:before], b...)
+}
+
+// SentLeftovers reports whether an inherited connection has begun with something other than a status
+// line. The caller must close it.
+func (x *Exchange) SentLeftovers() bool { return x.screen.failed }
+
+// ForgetServer undoes Inherit, so that an unanswered request can be sent on another connection.
+func (x *Exchange) ForgetServer() { x.screen = screen{} }

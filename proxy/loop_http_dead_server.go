@@ -1,0 +1,52 @@
+package proxy
+
+import "pen/proxy/internal/sock"
+
+// While a pool has connections to a machine that has died, no connect to it fails. So a request on
+// such a connection takes the place of the connect: it must be acknowledged within `timeout`.
+
+// sentToServer returns how many bytes of a request have been written to a connection from the pool.
+func (l *loop) sentToServer(c *conn, h *httpState) int {
+	if h.server != nil && h.server.http2 != nil {
+		return h.server.sent
+	}
+	return h.handed - c.half[clientSide].pending.size()
+}
+
+// isUnacknowledged reports whether the server's kernel has acknowledged nothing of a request on a
+// connection from the pool. A server that has merely stopped reading has acknowledged a part.
+func (l *loop) isUnacknowledged(c *conn, h *httpState) bool {
+	if !sock.Native { // Unacked may include bytes that have arrived
+		return false
+	}
+	u := &c.half[serverSide]
+	outstanding := sock.Unacked(u.fd)
+	if u.tls != nil {
+		outstanding += len(u.tls.transport.unsent)
+	}
+	return !h.Answered() && outstanding >= l.sentToServer(c, h)
+}
+
+// onAckTimer treats an unacknowledged request as a failed connect, and reports whether it did.
+func (l *loop) onAckTimer(c *conn) bool {
+	h := l.http.at(c.index)
+	if h.ackDue == 0 || h.ackDue > l.tick {
+		return false
+	}
+	if h.ackDue = 0; c.phase != phaseOpen || !l.isUnacknowledged(c, h) {
+		return false
+	}
+	c.frontend.backend.Blame(c.server, errUnacknowledged, l.stateTime)
+	l.leaveDeadServer(c, h)
+	return true
+}
+
+// leaveDeadServer repeats or fails an unanswered request on a connection from the pool.
+func (l *loop) leaveDeadServer(c *conn, h *httpState) {
+	sock.ResetOnClose(c.half[serverSide].fd) // or the kernel would deliver it when the machine is back
+	if h.repeat != nil {
+		l.repeatRequest(c, h)
+	} else {
+		l.answerForServer(c, h, ownResponse{badGateway, c.frontend, ServerUnreachable, errUnacknowledged})
+	}
+}
