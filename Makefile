@@ -7,7 +7,7 @@ FUZZTIME ?= 10s
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos clean
+.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos soak clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -91,6 +91,10 @@ FAULTS ?= 1000
 SEED ?= 0
 chaos: ## FAULTS random faults drawn from SEED (0: any), in network namespaces (root); rewrites its part of test/chaos/README.md
 	go run ./test/chaos -faults $(FAULTS) -seed $(SEED) -markdown test/chaos/README.md
+
+SEEDS ?= 200
+soak: ## HTTP through servers that misbehave: SEEDS seeds from SEED on (0: any), about a second each
+	go test -vet=off -count=1 -timeout 0 -v ./test/soak -seed $(SEED) -seeds $(SEEDS)
 
 clean:
 	rm -rf bin
