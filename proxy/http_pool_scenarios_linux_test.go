@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/proxy/internal/sock"
 	"pen/state"
 	"pen/test/tier"
 )
@@ -161,9 +160,7 @@ var poolScenarios = []httpScenario{
 // sendToDeaf sends a request over the idle connection to v, whose packets no longer arrive there. It
 // calls then when the request has taken that connection.
 func (s *httpRig) sendToDeaf(v *rigSite, method string, body io.Reader, then func()) (got string) {
-	if !sock.Native {
-		s.t.Skip("only Linux's own sockets show what is acknowledged")
-	}
+	needNativeSockets(s.t)
 	s.awaitIdle()
 	raw, err := v.latest.Load().SyscallConn()
 	if err != nil {
