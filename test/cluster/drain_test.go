@@ -334,10 +334,37 @@ func TestDrainOfDatagrams(t *testing.T) {
 	matches(t, "the new holder's counters", s.ask(t, b, "service", "dns", "counters"), "(?m)^accepted 0$")
 }
 
-// Beside an older node the move resets connections, and `cluster` says so beforehand.
+// Connections outlast a move to a node of the last release, and a move away from it.
+func TestDrainBesideTheLastRelease(t *testing.T) {
+	rig.Slow(t)
+	old := rig.LastRelease.Bin(t)
+	s := prepare(t, "timing vm")
+	a, b := s.Nodes[0], s.Nodes[1]
+	s.Install(b, old)
+	server, err := streams.InLab(s.Lab)
+	must(t, err)
+	t.Cleanup(server.Close)
+	s.writeFiles("service streams", fmt.Sprintf("listen %d", drainPort), fmt.Sprintf("server 0 address %s port %d", s.Servers[0].Addr, streams.PlainPort))
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	s.moveTo(a)
+	ours, n := s.openStreams(lab.VIP)
+	s.moveTo(b)
+	s.awaitDrain(a, n)
+	s.intact("after the move to the last release", ours)
+	theirs, n := s.openStreams(lab.VIP)
+	s.moveTo(a)
+	s.awaitDrain(b, n)
+	s.intact("after the move back", ours, theirs)
+}
+
+// Beside a node from before 1.2.0 the move resets connections, and `cluster` says so beforehand.
 func TestNoDrainTowardsAnOlderNode(t *testing.T) {
 	rig.Slow(t)
 	rig.EachRelease(t, func(t *testing.T, r rig.Release) {
+		if r.Level >= rig.Release120.Level {
+			return
+		}
 		old := r.Bin(t)
 		s := prepare(t, "timing vm")
 		a, b := s.Nodes[0], s.Nodes[1]

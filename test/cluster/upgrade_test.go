@@ -53,8 +53,10 @@ func TestRollingUpgrade(t *testing.T) {
 		return left[0]
 	}
 	rig.EachRelease(t, func(t *testing.T, r rig.Release) {
-		t.Run("holder last", func(t *testing.T) { upgrade(t, r, holderLast) })
 		t.Run("holder first", func(t *testing.T) { upgrade(t, r, holderFirst) })
+		if r == rig.LastRelease { // each run is long, and runs alone
+			t.Run("holder last", func(t *testing.T) { upgrade(t, r, holderLast) })
+		}
 	})
 }
 
@@ -108,8 +110,8 @@ func upgrade(t *testing.T, release rig.Release, next func(s *suite, left []*lab.
 	s.exchange(t, n, old)
 	s.exchange(t, n, now)
 	s.until(t, "state level "+oldLevel+", and "+newLevel+" in 24 h, or now with `cluster level`")
-	if got, err := s.Ask(t.Context(), n, "on_down", "reset"); !strings.Contains(got+errText(err), "say `cluster level` first") {
-		t.Errorf("what needs the newer level: %q, %v", got, err)
+	if got, err := s.Ask(t.Context(), n, "on_down", "reset"); strings.Contains(got+errText(err), "say `cluster level` first") != (release.Level < 4) {
+		t.Errorf("a setting of level 4 at level %d: %q, %v", release.Level, got, err)
 	}
 	s.ask(t, n, "cluster", "level")
 	s.level(t, rig.NewestLevel)
@@ -273,8 +275,8 @@ func TestUpgradeToAnOlderLevelIsRefused(t *testing.T) {
 	for _, r := range rig.Releases {
 		install(r.Bin(t))
 		got, err := s.Ask(t.Context(), n, "upgrade")
-		want := fmt.Sprintf("is version %s, which knows state levels up to %d, and the state is at level %d", r.Version, r.Level, rig.NewestLevel)
-		if err == nil || !strings.Contains(got+errText(err), want) {
+		want := fmt.Sprintf(", which knows state levels up to %d, and the state is at level %d", r.Level, rig.NewestLevel)
+		if got += errText(err); err == nil || !strings.Contains(got, "is version "+r.Version) || !strings.Contains(got, want) {
 			t.Errorf("got %q, %v, want an error with %q", got, err, want)
 		}
 	}

@@ -148,6 +148,21 @@ connections
 config
 diff
 reopen
+leastconn
+mode
+no leastconn
+transfer_drain 7
+transfer_drain
+service shop
+service shop http
+service shop cookie pin
+service shop cookie
+service shop header request set X-Shop yes
+service shop header
+service shop response_timeout 0.5
+service shop response_timeout
+no service shop
+certificates
 close 77
 reload
 exit

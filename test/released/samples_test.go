@@ -43,6 +43,8 @@ var (
 		{name: "pair-level-2", by: rig.Release100, nodes: 2, level: 2},
 		{name: "alone-level-3", by: rig.Release110, nodes: 1, level: 3},
 		{name: "pair-level-3", by: rig.Release110, nodes: 2, level: 3},
+		{name: "alone-level-4", by: rig.Release120, nodes: 1, level: 4},
+		{name: "pair-level-4", by: rig.Release120, nodes: 2, level: 4},
 	}
 	early = map[rig.Release][]rig.Edit{
 		rig.Release100: {
@@ -53,6 +55,12 @@ var (
 		},
 		rig.Release110: {
 			{File: "internal/standalone/store.go", Old: "minLogSize     = 16 << 20", New: "minLogSize = 1"},
+			{File: "cluster/raft_config.go", Old: "rc.TrailingLogs = trailingEntries", New: "rc.TrailingLogs = 2"},
+			{File: "cluster/raft_config.go", Old: "rc.SnapshotThreshold = snapshotEntries", New: "rc.SnapshotThreshold = 4"},
+			{File: "cluster/raft_config.go", Old: "rc.SnapshotInterval = snapshotInterval", New: "rc.SnapshotInterval = time.Second"},
+		},
+		rig.Release120: {
+			{File: "state/standalone/store.go", Old: "minLogSize     = 16 << 20", New: "minLogSize = 1"},
 			{File: "cluster/raft_config.go", Old: "rc.TrailingLogs = trailingEntries", New: "rc.TrailingLogs = 2"},
 			{File: "cluster/raft_config.go", Old: "rc.SnapshotThreshold = snapshotEntries", New: "rc.SnapshotThreshold = 4"},
 			{File: "cluster/raft_config.go", Old: "rc.SnapshotInterval = snapshotInterval", New: "rc.SnapshotInterval = time.Second"},
@@ -72,6 +80,17 @@ var level3 = []string{
 	"service api redirect https 8443", "service web http", "service api route www.example.org/shop web",
 }
 
+// level4 is the same for state level 4. The CA does not exist, so the certificate's entry has a failed order.
+var level4 = []string{
+	"transfer_drain 70", "acme_account a@example.org", "acme_server https://127.0.0.1:1/directory",
+	"service shop", "service shop http", "service shop http_reuse", "service shop http_log", "service shop leastconn", "service shop cookie pin",
+	"service shop response_timeout 2.5", "service shop header request set X-Shop yes", "service shop header response add Via pen",
+	"service shop route www.example.org/api api strip", "service shop discover localhost port 81 slots 4-5 family ipv4",
+	"service shop listen 8443", "service shop acme www.example.org",
+	"service gone", "service gone http", "service gone respond 410", "service moved", "service moved http", "service moved redirect to https://example.org 301",
+	"service cache", "service cache health redis primary", "service cache health_user ann", "service cache on_down reset", "service cache survive",
+}
+
 // TestSamplesOpen starts ours on what the released version has written, once and long
 // ago: settings, marks, known clients and changes that were forced are all there.
 func TestSamplesOpen(t *testing.T) {
@@ -88,10 +107,14 @@ func TestSamplesOpen(t *testing.T) {
 	}
 }
 
-// TestWhatIsWrittenNowOpens is the same with what the released version writes today.
+// TestWhatIsWrittenNowOpens is the same with what the last release writes today. The earlier ones
+// are left to their samples, since each would need a build of its own.
 func TestWhatIsWrittenNowOpens(t *testing.T) {
 	rig.Long(t)
 	for _, s := range samples {
+		if s.by != rig.LastRelease {
+			continue
+		}
 		t.Run(s.name, func(t *testing.T) {
 			rig.NeedRoot(t)
 			path := filepath.Join(t.TempDir(), "sample")
@@ -212,6 +235,12 @@ func (s sample) write(t *testing.T, path string) {
 			p.ask(holder, strings.Fields(line)...)
 		}
 	}
+	if s.level > 3 {
+		for _, line := range level4 {
+			p.ask(holder, strings.Fields(line)...)
+		}
+		p.until(holder, "4 addr 127.0.0.1 port 81 ", "service", "shop", "servers")
+	}
 	time.Sleep(3 * time.Second) // a snapshot is taken, and clients' visits are written
 	p.ask(holder, "blacklist", "77")
 	p.ask(holder, "cluster", "backup", filepath.Join(holder.Dir, "data", "backup"), "clients")
@@ -318,6 +347,10 @@ func (s sample) same(p *place, said map[string]string, holder *lab.Node) {
 	}
 	if now := p.ask(holder, "service", "web", "servers"); !strings.Contains(now, " state out ") {
 		p.t.Errorf("the server that was left alone: %s", now)
+	}
+	if s.level > 3 {
+		p.until(holder, "4 addr 127.0.0.1 port 81 ", "service", "shop", "servers")
+		p.until(holder, "www.example.org service shop", "certificates")
 	}
 	for _, list := range s.accessLists() {
 		if now := p.ask(holder, "acl", list); !strings.Contains(now, "permit 10.0.0.0") {

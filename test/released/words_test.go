@@ -24,7 +24,7 @@ var flags = map[string]string{
 }
 
 // elsewhere are options that do something else than to configure; most are in TestExitStatus.
-var elsewhere = []string{"--WORD", "--no-WORD", "--check", "--completion", "--genkey", "--release", "--help", "--version", "-i", "--init", "--import", "--takeover"}
+var elsewhere = []string{"--WORD", "--no-WORD", "--check", "--completion", "--genkey", "--release", "--help", "--version", "-i", "--init", "--import", "--takeover", "--instance", "--output"}
 
 // words has an example of each word of help that stands in files.
 var words = map[string]string{
@@ -49,6 +49,14 @@ var words = map[string]string{
 	"queue_timeout": "7", "redirect": "https 8443", "route": "www.example.org web", "slow_start": "7", "ssl_alpn": "h2,http/1.1",
 	"ssl_servers": "insecure", "ssl_servers_ca_file": "{dir}/cert.pem", "ssl_servers_name": "www.example.org", "web": "{host}:9200",
 	"web_certificate": "{dir}/cert.pem",
+
+	// From 1.2.0 on.
+	"acme": "www.example.org", "acme_account": "a@example.org", "acme_ca_file": "{dir}/cert.pem", "acme_server": "https://127.0.0.1:1/directory",
+	"announce": "arp", "anycast": "198.51.100.12", "cookie": "pin", "discover": "localhost port 80 slots 4-5", "header": "request set X-Shop yes",
+	"health_password_file": "{dir}/password", "health_user": "ann", "http_log": "", "http_reuse": "", "leastconn": "", "respond": "404",
+	"response_timeout": "0.5", "survive": "", "track": "exec /bin/true", "track_all_down": "serve", "track_expect": "one", "track_fall": "7",
+	"track_host": "www.example.org", "track_interval": "0.5", "track_password_file": "{dir}/password", "track_rise": "7", "track_timeout": "0.5",
+	"track_user": "ann", "transfer_drain": "7",
 }
 
 // needs are the options without which a word is an error.
@@ -56,17 +64,23 @@ var needs = map[string][]string{
 	"follow":   {"-O", "service web dummy"},
 	"route":    {"--http", "-O", "service web http", "-O", "service web server 0 address 127.0.0.1 port 80"},
 	"redirect": {"--http"},
+	"respond":  {"--http"},
+	"acme":     {"--acme-account", "a@example.org", "--data-dir", "{dir}/data"},
+	"anycast":  {"--announce", "route 112", "--quorum-loss", "hold"},
 }
 
 // fileOnly are the words that are no long option.
 var fileOnly = []string{"defaults"}
 
 // named are those of which one has to be named to be taken away.
-var named = map[string]string{"acl": "1", "server": "0", "service": "web", "route": "www.example.org"}
+var named = map[string]string{"acl": "1", "server": "0", "service": "web", "route": "www.example.org", "discover": "localhost", "header": "request X-Shop"}
 
 // clustered are those that only a cluster has, and what makes one.
 var (
-	clustered = []string{"cluster", "cluster_key", "gateway", "notify", "peers", "preempt", "quorum_loss", "self", "timing", "vip"}
+	clustered = []string{
+		"cluster", "cluster_key", "gateway", "notify", "peers", "preempt", "quorum_loss", "self", "timing", "vip", "announce", "anycast",
+		"track", "track_all_down", "track_expect", "track_fall", "track_host", "track_interval", "track_password_file", "track_rise", "track_timeout", "track_user",
+	}
 	inCluster = []string{"--cluster", "shop", "--cluster-key", "{dir}/cluster.key", "--peers", "10.0.0.11"}
 )
 
@@ -74,6 +88,7 @@ var (
 var asked = []string{
 	"close", "connection", "counters", "exit", "help", "mode", "pid", "recent", "reload", "servers", "services", "socket", "status", "write",
 	"client", "config", "connections", "diff", "doctor", "events", "facts", "reopen", "revert", "upgrade",
+	"certificates",
 }
 
 // TestEveryWordIsAccepted gives each flag and word of the released version to both: in

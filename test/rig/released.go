@@ -47,8 +47,14 @@ func EachRelease(t *testing.T, f func(t *testing.T, r Release)) {
 	}
 }
 
-// Name is what the release calls itself in --version and in a cluster: its commit.
-func (r Release) Name() string { return r.Commit[:7] }
+// Name is what the release calls itself in --version and in a cluster: its commit, which from 1.2.0
+// on follows its number.
+func (r Release) Name() string {
+	if r.Level < Release120.Level {
+		return r.Commit[:7]
+	}
+	return r.Version + "+" + r.Commit[:7]
+}
 
 // Edit is a text in a file of a release, and what stands there instead.
 type Edit struct{ File, Old, New string }
@@ -78,7 +84,7 @@ func (r Release) Bin(t testing.TB) string {
 func (r Release) VariantBin(t testing.TB, v Variant) string {
 	t.Helper()
 	if out, err := exec.Command("git", "cat-file", "-e", r.Commit+"^{commit}").CombinedOutput(); err != nil {
-		t.Skipf("needs release %s, commit %s, in the history of this checkout (git fetch --unshallow): %v: %s", r.Version, r.Name(), err, out)
+		t.Skipf("needs release %s, commit %s, in the history of this checkout (git fetch --unshallow): %v: %s", r.Version, r.Commit[:7], err, out)
 	}
 	key := fmt.Sprintf("%s-%.8x", r.Version, sha256.Sum256(fmt.Append(nil, r.Commit, v, runtime.Version(), runtime.GOARCH)))
 	releaseBins.Lock()
