@@ -16,9 +16,13 @@ type Network = transport.Network
 // Refusal records the refused connections of one address for one reason.
 type Refusal = transport.Refusal
 
+// RefusedError is the error of a connection that one of two nodes has refused.
+type RefusedError = transport.RefusedError
+
 // The reasons for a Refusal that callers treat specially.
 const (
 	WrongKey       = transport.WrongKey
+	BadPacket      = transport.BadPacket
 	OtherFormation = transport.OtherFormation
 	Itself         = transport.Itself
 	TooSlow        = transport.TooSlow

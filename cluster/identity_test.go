@@ -78,7 +78,7 @@ func TestWipedVoter(t *testing.T) {
 // TestReplacedIsForgotten: gossip remembers who was at the address of a member
 // before its disk was wiped. The status does not: nothing is to be done about it.
 func TestReplacedIsForgotten(t *testing.T) {
-	members := []MemberStatus{{ID: ident.ID{1}, Role: "voter", Addr: memnet.Addr(1)}, {ID: ident.ID{2}, Role: roleAbsent, Addr: memnet.Addr(2)}}
+	members := []MemberStatus{{ID: ident.ID{1}, Role: "voter", Addr: memnet.Addr(1)}, {ID: ident.ID{2}, Role: RoleAbsent, Addr: memnet.Addr(2)}}
 	for _, c := range []struct {
 		name  string
 		state transport.MemberState

@@ -27,7 +27,7 @@ func (s NodeStatus) Find(node string) (MemberStatus, error) {
 		}
 	}
 	// Prefer a current member to the old identity of a wiped node.
-	if now := slices.DeleteFunc(slices.Clone(found), func(m MemberStatus) bool { return m.Role == roleAbsent }); len(now) == 1 {
+	if now := slices.DeleteFunc(slices.Clone(found), func(m MemberStatus) bool { return m.Role == RoleAbsent }); len(now) == 1 {
 		found = now
 	}
 	switch {

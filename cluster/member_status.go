@@ -18,7 +18,7 @@ type MemberStatus struct {
 	ID       ident.ID       `json:"id"`
 	Name     string         `json:"name"`
 	Addr     netip.AddrPort `json:"addr"`
-	Role     string         `json:"role"` // voter, witness, learner, absent
+	Role     string         `json:"role"` // RoleVoter and so on
 	Leader   bool           `json:"leader"`
 	Self     bool           `json:"self"`
 	Alive    bool           `json:"alive"`
@@ -63,10 +63,10 @@ type MemberStatus struct {
 
 // The values of MemberStatus.Role.
 const (
-	roleVoter   = "voter"
-	roleWitness = "witness"
-	roleLearner = "learner"
-	roleAbsent  = "absent" // listed or known, but not a member
+	RoleVoter   = "voter"
+	RoleWitness = "witness"
+	RoleLearner = "learner"
+	RoleAbsent  = "absent" // listed or known, but not a member
 )
 
 // memberTable builds NodeStatus.Members.
@@ -106,7 +106,7 @@ func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
 		p = t.peers.get(string(s.ID))
 	}
 	m := MemberStatus{
-		ID: id, Name: cmp.Or(p.hello.Name, g.Name), Addr: p.hello.Addr, Role: roleVoter, Leader: t.status.Leader == string(s.ID), Self: id == t.status.Self,
+		ID: id, Name: cmp.Or(p.hello.Name, g.Name), Addr: p.hello.Addr, Role: RoleVoter, Leader: t.status.Leader == string(s.ID), Self: id == t.status.Self,
 		Alive: p.alive(), Heard: p.at, Priority: int(p.hello.Priority), Applied: p.Applied, Lag: max(t.status.Last, p.Applied) - p.Applied,
 		Drained: t.view.Drained(string(s.ID)), Version: g.Meta.Version, StateVersion: p.hello.StateVersion, Digest: g.Meta.Digest, Heartbeat: p.hello.Heartbeat,
 	}
@@ -115,9 +115,9 @@ func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
 	}
 	switch {
 	case s.Suffrage != raft.Voter:
-		m.Role = roleLearner
+		m.Role = RoleLearner
 	case p.hello.Witness:
-		m.Role = roleWitness
+		m.Role = RoleWitness
 	}
 	m.setHolding(p)
 	m.Eligible, m.Why = t.peers.eligibility(m, p)
@@ -144,7 +144,7 @@ func (m *MemberStatus) setHolding(p peer) {
 // absent describes a node that is not a member.
 func (t memberTable) absent(g transport.Member) MemberStatus {
 	m := MemberStatus{
-		ID: g.ID, Name: g.Name, Addr: g.Addr, Role: roleAbsent, Self: g.Self, Alive: g.State == transport.Alive, Why: "not part of the cluster",
+		ID: g.ID, Name: g.Name, Addr: g.Addr, Role: RoleAbsent, Self: g.Self, Alive: g.State == transport.Alive, Why: "not part of the cluster",
 		Priority: int(g.Priority), Heartbeat: g.Heartbeat, StateVersion: g.StateVersion, Version: g.Meta.Version, Digest: g.Meta.Digest,
 	}
 	if by := t.peers.get(g.ID.String()).RemovedBy; by != "" {
@@ -162,6 +162,6 @@ func isMember(servers []raft.Server, id ident.ID) bool {
 // g's disk was wiped, and its id will not return.
 func isReplaced(g transport.Member, members []MemberStatus) bool {
 	return g.State != transport.Alive && slices.ContainsFunc(members, func(m MemberStatus) bool {
-		return m.Role != roleAbsent && m.ID != g.ID && m.Addr == g.Addr
+		return m.Role != RoleAbsent && m.ID != g.ID && m.Addr == g.Addr
 	})
 }

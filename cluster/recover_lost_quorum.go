@@ -64,12 +64,12 @@ func checkRecoverable(s NodeStatus, stale, confirm string) error {
 		switch {
 		case m.Self:
 			self = m
-		case m.Role != roleAbsent:
+		case m.Role != RoleAbsent:
 			lost = append(lost, m.label())
 		}
 	}
 	switch {
-	case self.Role == roleAbsent || self.ID.IsZero():
+	case self.Role == RoleAbsent || self.ID.IsZero():
 		return errors.New("this node is not a member of the cluster; recover on one that is")
 	case stale != "":
 		return errors.New(stale)
@@ -77,7 +77,7 @@ func checkRecoverable(s NodeStatus, stale, confirm string) error {
 		return fmt.Errorf("there is a quorum, %d of %d alive: nothing is lost; a single node is taken out with remove", s.LiveVoters, s.Voters)
 	}
 	for _, m := range s.Members {
-		if !m.Self && m.Alive && m.Role != roleAbsent && m.Applied > s.Last {
+		if !m.Self && m.Alive && m.Role != RoleAbsent && m.Applied > s.Last {
 			return fmt.Errorf("%s knows more (entry %d) than this node (entry %d): recover there; if that one is to be lost, stop it first", m.label(), m.Applied, s.Last)
 		}
 	}

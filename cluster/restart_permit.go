@@ -62,9 +62,9 @@ func restartObstacle(s NodeStatus, who ident.ID) string {
 		case m.ID == who:
 		case !m.Alive:
 			why = "is not heard of"
-		case m.Role == roleAbsent || m.Role == roleLearner:
+		case m.Role == RoleAbsent || m.Role == RoleLearner:
 			why = "is not a voter yet"
-		case m.Role != roleWitness && !m.Eligible && !m.Drained && m.Why != noVIP && m.Why != Anycasts:
+		case m.Role != RoleWitness && !m.Eligible && !m.Drained && m.Why != noVIP && m.Why != Anycasts:
 			why = "is not ready: " + cmp.Or(m.Why, "unknown")
 		}
 		if why != "" {

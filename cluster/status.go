@@ -50,7 +50,7 @@ func (s NodeStatus) IsAlone() bool { return s.Voters == 2 && !s.Quorum && s.NotM
 // both still have fallback enabled.
 func (s NodeStatus) LacksThirdVoter() (lacks, protected bool) {
 	return s.Voters == 2 && s.Listed > 2 && s.NotMemberReason == "", !slices.ContainsFunc(s.Members, func(m MemberStatus) bool {
-		return (m.Role == roleVoter || m.Role == roleWitness) && m.Alive && !m.FallbackEnabled
+		return (m.Role == RoleVoter || m.Role == RoleWitness) && m.Alive && !m.FallbackEnabled
 	})
 }
 
@@ -78,7 +78,7 @@ func (n *Node) Status() NodeStatus {
 	s.NotMemberReason = n.notMemberReason(s.Self, servers)
 	s.Members = memberTable{status: s, self: n.ownRecord(), peers: n.peers, view: view}.rows(servers, n.gossip.Members())
 	for _, m := range s.Members {
-		if m.Role == roleVoter || m.Role == roleWitness {
+		if m.Role == RoleVoter || m.Role == RoleWitness {
 			s.Voters++
 			if m.Alive {
 				s.LiveVoters++

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/config"
 	"pen/vip"
 )
@@ -113,7 +114,7 @@ func (m *member) nodesWithoutVIPs(ctx context.Context, want string) (missing []s
 	var asking sync.WaitGroup
 	var mu sync.Mutex
 	for _, other := range m.node.Status().Members {
-		if other.Self || !other.Alive || other.Role == "witness" {
+		if other.Self || !other.Alive || other.Role == cluster.RoleWitness {
 			continue
 		}
 		asking.Go(func() {

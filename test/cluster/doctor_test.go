@@ -94,7 +94,7 @@ func TestDoctorFindsWhatIsWrongWithFiles(t *testing.T) {
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
 	for _, want := range []string{
-		`pen3: its configuration file differs from that of pen1\n(.*\n)  mend: penctl cluster diff pen3`,
+		`pen3: has a configuration file that differs from that of pen1\n(.*\n)  mend: penctl cluster diff pen3`,
 		`pen1, pen2, pen3: vip 10.0.0.20/20 does not fit the subnet of eth0, which is 10.0.0.0/24\n`,
 		`pen1, pen2, pen3: server 7 of the service \(fd00::7\) is an IPv6 address, but IPv6 is disabled on all\n`,
 		`pen1, pen2, pen3: the certificate in ` + cert + ` expires in 23 hours\n`,
@@ -119,7 +119,7 @@ func TestDoctorFindsWhatIsWrongWithFiles(t *testing.T) {
 		t.Fatal("pen does not end")
 	}
 	must(t, s.Start(s.Nodes[2]))
-	s.doctorFinds(t, "a key", `pen3: its cluster key differs from that of pen1\n(.*\n)  mend: scp cluster.key root@10.0.0.13:cluster.key`)
+	s.doctorFinds(t, "a key", `pen3: is refused: wrong key, which differs from that of pen1\n(.*\n)  mend: scp cluster.key root@10.0.0.13:cluster.key`)
 }
 
 func exists(name string) bool {

@@ -13,7 +13,7 @@ func announces(m *cluster.MemberStatus) bool { return m.Alive && m.Why == cluste
 // announcing returns how many nodes announce the anycast addresses, and how many are meant to.
 func (s *clusterStatus) announcing() (some, of int) {
 	for i := range s.Members {
-		if m := &s.Members[i]; m.Role != "witness" {
+		if m := &s.Members[i]; m.Role != cluster.RoleWitness {
 			of++
 			if announces(m) {
 				some++
@@ -39,7 +39,7 @@ func (s *clusterStatus) anycastProblems() (all []facts.Problem) {
 		})
 	}
 	for i := range s.Members {
-		if m := &s.Members[i]; m.Alive && !announces(m) && !m.Drained && m.Role != "witness" && m.Role != "absent" {
+		if m := &s.Members[i]; m.Alive && !announces(m) && !m.Drained && m.Role != cluster.RoleWitness && m.Role != cluster.RoleAbsent {
 			all = append(all, facts.Problem{
 				Kind: facts.NodeIneligible, Node: s.nameOf(m), Text: "node " + s.nameOf(m) + " does not announce the anycast address: " + m.Why,
 				Why: "the other nodes get its clients",

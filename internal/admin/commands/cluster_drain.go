@@ -88,7 +88,7 @@ func (s *clusterStatus) stillNeeded(m *cluster.MemberStatus, load nodeLoad, hasH
 
 // needsVote reports whether the holder would lose the addresses without m's vote.
 func (s *clusterStatus) needsVote(m *cluster.MemberStatus) bool {
-	votes := m.Alive && (m.Role == "voter" || m.Role == "witness")
+	votes := m.Alive && (m.Role == cluster.RoleVoter || m.Role == cluster.RoleWitness)
 	fallsBack := s.Voters == 2 && slices.ContainsFunc(s.Members, func(o cluster.MemberStatus) bool { return o.Holding && o.FallbackEnabled })
 	return votes && 2*(s.LiveVoters-1) <= s.Voters && !fallsBack
 }

@@ -1,39 +1,62 @@
 package commands
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+
+	"pen/internal/admin/facts"
+)
 
 // pairWarnings says what a cluster of two voters needs from the operator.
-func (s *clusterStatus) pairWarnings() (lines []string) {
+func (s *clusterStatus) pairWarnings() (all []warning) {
 	if s.Address == nil {
 		return nil
 	}
 	if lacks, protected := s.LacksThirdVoter(); lacks {
-		lines = append(lines, ThirdVoterText(s.Listed, protected))
+		all = append(all, missingVoter(s.Listed, protected))
 	}
-	self := s.self()
-	if !s.IsAlone() || self.Holding || self.Fallback {
-		return lines
+	if self := s.self(); !s.IsAlone() || self.Holding || self.Fallback {
+		return all
 	}
 	if f := s.Fallback; f != nil && f.ClaimedBy != "" {
-		lines = append(lines, fmt.Sprintf("address: %s answers for it: the other node, or a switch that answers ARP in its name", f.ClaimedBy))
+		all = append(all, warningf("address: %s answers for it: the other node, or a switch that answers ARP in its name", f.ClaimedBy))
 	}
-	switch {
-	case self.Drained:
-		lines = append(lines, fmt.Sprintf("address: this node is drained and does not take it; `cluster undrain %s` works without the other node", s.nameOf(self)))
-	case self.Capacity > 0 || !s.KnowsSettings:
-		lines = append(lines, "address: not held here; if you are sure that the other node is off, `cluster takeover` gives it to this node")
-	}
-	return lines
+	return append(all, s.idleSurvivor())
 }
 
-// ThirdVoterText warns that only two of the listed peers vote. protected says that they still have
+// missingVoter warns that only two of the listed peers vote. protected says that they still have
 // fallback.
-func ThirdVoterText(listed int, protected bool) string {
-	risk := "if one of them fails, no node holds the address until `cluster takeover`"
-	if protected {
-		risk = "they keep fallback only until one of them restarts"
+func missingVoter(listed int, protected bool) warning {
+	p := facts.Problem{
+		Kind: facts.ClusterWarning, Check: "voters", Text: fmt.Sprintf("only 2 of %d peers vote", listed),
+		Why: "if one of them fails, no node holds the address until `cluster takeover`",
+		Fix: "start the missing node, or remove it from peers",
 	}
-	return fmt.Sprintf("only 2 of %d peers vote: %s; start the missing node, or remove it from peers", listed, risk)
+	if protected {
+		p.Why = "they keep fallback only until one of them restarts"
+	}
+	return warning{Problem: p, line: p.Text + ": " + p.Why + "; " + p.Fix}
+}
+
+// ThirdVoterText is the line of `cluster` for a pair whose third peer does not vote. protected says
+// that the two still have fallback.
+func ThirdVoterText(listed int, protected bool) string { return missingVoter(listed, protected).line }
+
+// idleSurvivor warns that this node is alone, and does not take the addresses.
+func (s *clusterStatus) idleSurvivor() warning {
+	self := s.self()
+	state, fix := "not held here", "if you are sure that the other node is off, `cluster takeover` gives it to this node"
+	switch {
+	case self.Drained:
+		state, fix = "this node is drained and does not take it", fmt.Sprintf("`cluster undrain %s` works without the other node", s.nameOf(self))
+	case self.Capacity == 0 && s.KnowsSettings:
+		state, fix = "this node cannot hold it: "+cmp.Or(self.Why, "unknown"), "fix that first"
+	}
+	p := facts.Problem{
+		Kind: facts.ClusterWarning, Check: "survivor", Text: "address: " + state,
+		Why: "the other node is not heard; if it is off, no client is served", Fix: fix,
+	}
+	return warning{Problem: p, line: p.Text + "; " + p.Fix}
 }
 
 // explainAlone adds the way out to the error of a command that needs the other node of a pair.

@@ -41,7 +41,9 @@ type clusterStatus struct {
 
 	Survival *clusterSurvival `json:"survival,omitempty"` // nil: see holderSurvival
 
-	onePasses bool // `track_expect one`
+	onePasses bool   // `track_expect one`
+	keyFile   string // of `cluster_key`
+	unit      string // of systemd
 
 	Anycast *holder.AnycastStatus `json:"anycast,omitempty"` // on this node; nil: it has no such address
 	anycast bool                  // the cluster has such addresses
@@ -76,7 +78,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 	if self.VIP {
 		s.Address = h.vipStatus(&self)
 	}
-	s.onePasses = h.Local().Tracking.ExpectOne
+	s.onePasses, s.keyFile, s.unit = h.Local().Tracking.ExpectOne, h.Local().ClusterKey, h.Local().Instance.Unit()
 	s.self().Fallback = self.Role.Fallback
 	s.dropStaleHolders()
 	return s

@@ -150,7 +150,7 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 		return "silent"
 	case !m.Alive:
 		return "silent for " + s.span(m.Heard)
-	case m.Role == "absent":
+	case m.Role == cluster.RoleAbsent:
 		return "not in the cluster"
 	case m.Draining:
 		return facts.DrainingText(m.ConnectionsLeft)
@@ -160,7 +160,7 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 		return "serving"
 	case m.Leader:
 		return "leader"
-	case s.anycast && m.Role != "witness":
+	case s.anycast && m.Role != cluster.RoleWitness:
 		return "withdrawn"
 	}
 	return "standby"
@@ -177,11 +177,11 @@ func eligibleText(m *cluster.MemberStatus) string {
 }
 
 func (s *clusterStatus) fileOf(m *cluster.MemberStatus) string {
-	switch own := s.self().Digest; {
-	case m.Digest == 0 || own == 0:
-		return "unknown"
-	case m.Digest != own:
+	switch {
+	case s.fileDiffers(m):
 		return "DIFFERS"
+	case m.Digest == 0 || s.self().Digest == 0:
+		return "unknown"
 	case s.DiffersFromFile:
 		return "same, settings differ"
 	}

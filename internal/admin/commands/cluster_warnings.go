@@ -3,15 +3,33 @@ package commands
 import (
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/facts"
 )
 
+// A warning is a problem that only this node knows of, with its line below the table of `cluster`.
+type warning struct {
+	facts.Problem
+	line string
+	past bool // only the line remains: a link that flapped last month must not hide a new problem
+}
+
+// warningf returns a warning that has no more to say than its line.
+func warningf(format string, args ...any) warning {
+	line := fmt.Sprintf(format, args...)
+	return warning{Problem: facts.Problem{Kind: facts.ClusterWarning, Text: line}, line: line}
+}
+
 func (s *clusterStatus) writeWarnings(w io.Writer) error {
-	lines := s.warnings()
+	var lines []string
+	for _, x := range s.warnings() {
+		lines = append(lines, x.line)
+	}
 	if len(lines) == 0 {
 		return nil
 	}
@@ -19,42 +37,58 @@ func (s *clusterStatus) writeWarnings(w io.Writer) error {
 	return err
 }
 
-// warnings returns the lines below the table.
-func (s *clusterStatus) warnings() (lines []string) {
-	if v := s.Address; v != nil {
-		if v.Err != "" {
-			lines = append(lines, "address: "+v.Err)
-		}
-		if v.KeepReason != "" {
-			lines = append(lines, "address: it stays here: "+v.KeepReason)
-		}
-		inKernel := v.Held && len(v.Addresses) > 0 // an address that a provider translates has no fence
-		if inKernel && !v.Fences.NFT {
-			lines = append(lines, "address: no kernel lease: nf_tables is missing")
-		}
-		if inKernel && !v.Fences.Guard {
-			lines = append(lines, "address: the guard does not answer")
-		}
-		lines = append(lines, v.interferenceText()...)
-		for _, c := range v.Conflicts {
-			lines = append(lines, fmt.Sprintf("address: %s was claimed by %s on %s, %d times, last %s", c.Addr, c.MAC, c.Link, c.Count, s.ago(c.Last)))
-		}
+func (s *clusterStatus) warnings() (all []warning) {
+	if s.Address != nil {
+		all = s.addressWarnings()
 	}
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Heartbeat != 0 && s.self().Heartbeat != m.Heartbeat {
-			lines = append(lines, fmt.Sprintf("%s has another timing: %s instead of %s; the smallest counts", s.nameOf(m), m.Heartbeat, s.self().Heartbeat))
+			all = append(all, warningf("%s has another timing: %s instead of %s; the smallest counts", s.nameOf(m), m.Heartbeat, s.self().Heartbeat))
 		}
 	}
-	lines = append(lines, s.pairWarnings()...)
+	all = append(all, s.pairWarnings()...)
 	if s.Forced > 0 {
-		lines = append(lines, fmt.Sprintf("forced changes that the cluster has not agreed on yet: %d", s.Forced))
+		all = append(all, warning{
+			line: fmt.Sprintf("forced changes that the cluster has not agreed on yet: %d", s.Forced),
+			Problem: facts.Problem{
+				Kind: facts.ForcedChanges, Text: fmt.Sprintf("changes that wait for a quorum: %d", s.Forced),
+				Why: "the other node does not know them yet", Fix: "bring the other node back",
+			},
+		})
 	}
-	return append(lines, s.refusedText()...)
+	return append(all, s.refusalWarnings()...)
 }
 
-// interferenceText says how often something else has interfered with the address, its rules, the
-// guard or the link.
-func (v *vipStatus) interferenceText() (lines []string) {
+func (s *clusterStatus) addressWarnings() (all []warning) {
+	v := s.Address
+	if v.Err != "" {
+		all = append(all, warningf("address: %s", v.Err))
+	}
+	if v.KeepReason != "" {
+		all = append(all, warning{
+			line:    "address: it stays here: " + v.KeepReason,
+			Problem: facts.Problem{Kind: facts.AddressKept, Text: "keeps the address although it " + v.KeepReason},
+		})
+	}
+	inKernel := v.Held && len(v.Addresses) > 0 // an address that a provider translates has no fence
+	if inKernel && !v.Fences.NFT {
+		all = append(all, warningf("address: no kernel lease: nf_tables is missing"))
+	}
+	if inKernel && !v.Fences.Guard {
+		all = append(all, warningf("address: the guard does not answer"))
+	}
+	all = append(all, v.interference()...)
+	for _, c := range v.Conflicts {
+		w := warningf("address: %s was claimed by %s on %s, %d times, last %s", c.Addr, c.MAC, c.Link, c.Count, s.ago(c.Last))
+		w.past = s.Now.Sub(c.Last) > incidentTime
+		all = append(all, w)
+	}
+	return all
+}
+
+// interference says how often something else has interfered with the address, its rules, the guard
+// or the link.
+func (v *vipStatus) interference() (all []warning) {
 	for _, m := range []struct {
 		times uint64
 		text  string
@@ -65,25 +99,53 @@ func (v *vipStatus) interferenceText() (lines []string) {
 		{v.Losses, "carrier lost"},
 	} {
 		if m.times > 0 {
-			lines = append(lines, fmt.Sprintf("address: %s, %d times since this node started", m.text, m.times))
+			all = append(all, warning{line: fmt.Sprintf("address: %s, %d times since this node started", m.text, m.times), past: true})
 		}
 	}
-	return lines
+	return all
 }
 
-// refusedText lists refused peer connections that need the operator's attention. The others appear
-// only in the JSON.
-func (s *clusterStatus) refusedText() (lines []string) {
+// refusalWarnings lists refused peer connections that need the operator's attention. The others
+// appear only in the JSON.
+func (s *clusterStatus) refusalWarnings() (all []warning) {
 	for _, r := range s.Refused {
+		if s.resolved(r) {
+			continue
+		}
+		w := warningf("refused %v (last %s)", r, s.ago(r.Last))
+		w.past = s.Now.Sub(r.Last) > incidentTime
 		switch r.Reason {
 		case cluster.Closed, cluster.Itself, cluster.TooMany, cluster.Busy, cluster.TooSlow:
 			continue
+		case cluster.WrongKey:
+			w.Problem = s.wrongKey(r.Peer)
+		case cluster.BadPacket: // a node with a wrong key encrypts its packets with that, too
+			w.past = w.past || slices.ContainsFunc(s.Refused, func(o cluster.Refusal) bool {
+				return o.Peer == r.Peer && o.Reason == cluster.WrongKey && s.Now.Sub(o.Last) <= incidentTime
+			})
 		}
-		if !s.resolved(r) {
-			lines = append(lines, fmt.Sprintf("refused %v (last %s)", r, s.ago(r.Last)))
+		all = append(all, w)
+	}
+	return all
+}
+
+// keyCheck is the name under which `doctor` lists a wrong cluster key.
+const keyCheck = "key"
+
+// wrongKey is the problem of a peer that was refused for its cluster key.
+func (s *clusterStatus) wrongKey(peer netip.Addr) facts.Problem {
+	name := peer.String()
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Addr.Addr() == peer {
+			name = s.nameOf(m)
 		}
 	}
-	return lines
+	return facts.Problem{
+		Kind: facts.ClusterWarning, Check: keyCheck, Node: name,
+		Text: fmt.Sprintf("node %s is refused: wrong key, which differs from that of %s", name, s.name(s.Self.String())),
+		Why:  "it cannot join the cluster or take the addresses",
+		Fix:  fmt.Sprintf("scp %s root@%s:%[1]s, then systemctl restart %[3]s there", s.keyFile, peer, s.unit),
+	}
 }
 
 // resolvedAfter is how long after its last occurrence a refusal may count as resolved. A refused
@@ -94,7 +156,7 @@ const resolvedAfter = 10 * time.Second
 // following the refusal's advice would harm it.
 func (s *clusterStatus) resolved(r cluster.Refusal) bool {
 	return s.Now.Sub(r.Last) > resolvedAfter && s.NotMemberReason == "" && slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool {
-		return m.Addr.Addr() == r.Peer && m.Alive && m.Role != "absent"
+		return m.Addr.Addr() == r.Peer && m.Alive && m.Role != cluster.RoleAbsent
 	})
 }
 

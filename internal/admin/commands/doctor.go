@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"pen/internal/admin/doctor"
 	"pen/internal/admin/facts"
 )
 
@@ -13,7 +12,10 @@ import (
 // and the findings of the probes that are too costly to run unasked.
 func (h *Handler) examine(ctx context.Context, r request) error {
 	report := h.doctor.Examine(ctx)
-	report.Findings = withProblems(report.Findings, h.factsWithAllProblems(ctx).Problems)
+	n := h.factsWithAllProblems(ctx)
+	if report.Findings = withProblems(report.Findings, n.Problems); n.Cluster != nil {
+		report.Checks += 4 // file, key, voters and survivor, which the list has
+	}
 	if r.arg(0) != "" { // json
 		return report.WriteJSON(r.w)
 	}
@@ -22,13 +24,12 @@ func (h *Handler) examine(ctx context.Context, r request) error {
 }
 
 // withProblems adds the problems that are not among the findings, and puts the severe ones first.
-func withProblems(found []doctor.Finding, problems []facts.Problem) []doctor.Finding {
-	var severe, other []doctor.Finding
+func withProblems(found []facts.Problem, problems []facts.Problem) []facts.Problem {
+	var severe, other []facts.Problem
 	for _, p := range problems {
-		i := slices.IndexFunc(found, func(f doctor.Finding) bool {
-			return facts.CheckKind(f.Check) == p.Kind && f.Node == p.Node && f.Service == p.Service
-		})
-		f := doctor.Finding{Check: string(p.Kind), Node: p.Node, Service: p.Service, What: facts.Problem{Service: p.Service, Text: p.Detail()}.String(), Why: p.Why, Mend: p.Fix}
+		i := slices.IndexFunc(found, func(f facts.Problem) bool { return f.Kind == p.Kind && f.Node == p.Node && f.Service == p.Service })
+		f := p
+		f.Text = facts.Problem{Service: p.Service, Text: p.Detail()}.String()
 		if i >= 0 {
 			f, found = found[i], slices.Concat(found[:i], found[i+1:])
 		}
@@ -42,6 +43,6 @@ func withProblems(found []doctor.Finding, problems []facts.Problem) []doctor.Fin
 		found[i].Severe = false // only the list knows which node serves
 	}
 	other = append(found, other...)
-	slices.SortStableFunc(other, func(a, b doctor.Finding) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(other, func(a, b facts.Problem) int { return cmp.Compare(a.Node, b.Node) })
 	return append(severe, other...)
 }

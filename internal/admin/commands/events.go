@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/admin/facts"
 	"pen/internal/base/textfmt"
 	"pen/state"
@@ -133,7 +134,7 @@ func (h *Handler) refusalsOfOthers(ctx context.Context, s *clusterStatus) (all [
 	var wait sync.WaitGroup
 	for i := range s.Members {
 		m := &s.Members[i]
-		if m.Self || m.Role == "absent" || m.Role == "witness" {
+		if m.Self || m.Role == cluster.RoleAbsent || m.Role == cluster.RoleWitness {
 			continue
 		}
 		if !m.Alive {

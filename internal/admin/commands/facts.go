@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/admin/facts"
 	"pen/internal/admin/history"
 	"pen/internal/config"
@@ -47,6 +48,10 @@ func (h *Handler) factsWithAllProblems(ctx context.Context) *facts.Node {
 	return n
 }
 
+// emergencyTextOf120 is how a holder of 1.2.0 or earlier, which lacks the key, says EmergencyOnly.
+// Without it a standby would report an outage during an upgrade.
+const emergencyTextOf120 = "served only by the emergency server"
+
 // useHolderFigures replaces the services of n with the holder's, if that is another node.
 func (h *Handler) useHolderFigures(ctx context.Context, n *facts.Node, s *clusterStatus) {
 	if s.Holder == "" || s.Holder == s.Self.String() || h.selfStatus().Role.Holds() {
@@ -58,6 +63,11 @@ func (h *Handler) useHolderFigures(ctx context.Context, n *facts.Node, s *cluste
 	if err := h.queryJSON(ctx, s.Holder, askFacts, &holder); err != nil { // an older program, or it has just died
 		h.Log.Debug("the holder does not tell its figures", "member", s.name(s.Holder), "err", err)
 		return
+	}
+	for i := range holder.Services {
+		if f := &holder.Services[i]; f.Text == emergencyTextOf120 {
+			f.EmergencyOnly = true
+		}
 	}
 	n.Services, n.FiguresOf = holder.Services, s.name(s.Holder)
 }
@@ -111,7 +121,7 @@ func (s *clusterStatus) facts(l *config.Local) *facts.Cluster {
 			}
 		}
 		c.Members = append(c.Members, facts.Member{
-			Name: s.nameOf(m), Address: m.Addr.Addr().String(), Self: m.Self, Alive: m.Alive, Holder: holds, Witness: m.Role == "witness",
+			Name: s.nameOf(m), Address: m.Addr.Addr().String(), Self: m.Self, Alive: m.Alive, Holder: holds, Witness: m.Role == cluster.RoleWitness,
 			State: s.stateOf(m), Eligible: eligibleText(m), Version: m.Version, Draining: m.Draining, ConnectionsLeft: m.ConnectionsLeft,
 		})
 	}
@@ -155,7 +165,8 @@ func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 		return h.history.Idle(history.Key{Service: s.Name, Server: server}) > staleAfter
 	})
 	emergency, _ := h.specialStats(s.Name)
-	f.Text = servedText(&f, s.Emergency != nil && !emergency.Skipped)
+	f.EmergencyOnly = f.Usable == 0 && !f.ChecksIgnored && s.Emergency != nil && !emergency.Skipped
+	f.Text = servedText(&f)
 	return f
 }
 

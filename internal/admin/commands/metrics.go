@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/admin/metrics"
 	"pen/internal/base/durable"
 	"pen/internal/health"
@@ -186,8 +187,8 @@ func (s *clusterStatus) memberMetrics(add func(metrics.Kind, string, string, flo
 		add(metrics.Gauge, "member_drained", "Whether an operator has drained the member, so that it does not take the address.", metrics.Bool(m.Drained), labels...)
 		add(metrics.Gauge, "member_draining", "Whether the member still serves connections after a planned move of the address.", metrics.Bool(m.Draining), labels...)
 		add(metrics.Gauge, "member_connections_left", "Connections that the member still serves while it is draining.", float64(m.ConnectionsLeft), labels...)
-		add(metrics.Gauge, "member_file_differs", "Whether the member's configuration file has other shared settings than this node's.", metrics.Bool(s.fileOf(m) == "DIFFERS"), labels...)
-		if m.Role != "absent" {
+		add(metrics.Gauge, "member_file_differs", "Whether the member's configuration file has other shared settings than this node's.", metrics.Bool(s.fileDiffers(m)), labels...)
+		if m.Role != cluster.RoleAbsent {
 			add(metrics.Gauge, "member_lag_entries", "Raft log entries that the member has not applied, as seen from this node.", float64(m.Lag), labels...)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"pen/cluster"
 	"pen/internal/admin/doctor"
 	"pen/internal/config"
 )
@@ -56,7 +57,7 @@ func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, sile
 	var asking sync.WaitGroup
 	for i := range s.Members {
 		o := &s.Members[i]
-		if o.Self || !o.Alive || o.Role == "witness" {
+		if o.Self || !o.Alive || o.Role == cluster.RoleWitness {
 			continue
 		}
 		asking.Go(func() {

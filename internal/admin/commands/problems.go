@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"pen/cluster"
 	"pen/internal/admin/facts"
 	"pen/internal/admin/metrics"
 	"pen/internal/base/durable"
@@ -35,7 +36,11 @@ func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
 	}
 	serverless := slices.ContainsFunc(n.Services, func(s facts.Service) bool { return s.Usable == 0 && !s.Serverless })
 	for _, p := range ofNodes {
-		if p.Kind != facts.AddressKept || !serverless { // else it repeats the service's problem
+		switch {
+		case p.Kind == facts.AddressKept && serverless: // it repeats the service's problem
+		case p.Check == keyCheck && slices.ContainsFunc(all, func(o facts.Problem) bool { return o.Check == keyCheck && o.Node == p.Node }):
+			// Each node that has refused the peer reports it.
+		default:
 			all = append(all, p)
 		}
 	}
@@ -80,10 +85,9 @@ func shorten(all []facts.Problem) []facts.Problem {
 func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 	serves := !h.selfStatus().standsBy()
 	for _, f := range h.doctor.Findings() {
-		if f.Advice {
-			continue
+		if f.Severe = f.Severe && serves; !f.Advice {
+			all = append(all, f)
 		}
-		all = append(all, facts.Problem{Kind: facts.CheckKind(f.Check), Severe: f.Severe && serves, Service: f.Service, Text: f.What, Why: f.Why, Fix: f.Mend})
 	}
 	if h.Discoverer != nil {
 		all = append(all, discoveryProblems(h.Discoverer.Troubles())...)
@@ -99,7 +103,7 @@ func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 	if c != nil {
 		all = append(all, c.ownProblems()...)
 		for i := range all {
-			all[i].Node = c.name(c.Self.String())
+			all[i].Node = cmp.Or(all[i].Node, c.name(c.Self.String()))
 		}
 	}
 	return all
@@ -114,7 +118,7 @@ func askOthers[T any](ctx context.Context, h *Handler, c *clusterStatus, what st
 	var asking sync.WaitGroup
 	for i := range c.Members {
 		m := &c.Members[i]
-		if m.Self || !m.Alive || m.Role == "absent" {
+		if m.Self || !m.Alive || m.Role == cluster.RoleAbsent {
 			continue
 		}
 		asking.Go(func() {

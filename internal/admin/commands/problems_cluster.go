@@ -9,7 +9,6 @@ import (
 	"pen/cluster"
 	"pen/internal/admin/facts"
 	"pen/internal/config"
-	"pen/vip"
 )
 
 const (
@@ -97,12 +96,12 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 			text = "has not responded for " + facts.Span(int64(s.Now.Sub(m.Heard)/time.Second))
 		}
 		add(facts.NodeDown, text, lessRedundancy, fmt.Sprintf("on %s: systemctl status pen; if the node is gone for good: penctl cluster remove %[1]s", name))
-	case m.Role == "absent":
+	case m.Role == cluster.RoleAbsent:
 		add(facts.NodeDown, "has not joined the cluster", lessRedundancy, fmt.Sprintf("penctl cluster on %s shows what it waits for", name))
-	case virtual && !m.Eligible && !m.Drained && m.Role != "witness" && !s.failsAsExpected(m):
+	case virtual && !m.Eligible && !m.Drained && m.Role != cluster.RoleWitness && !s.failsAsExpected(m):
 		add(facts.NodeIneligible, "is not eligible to hold the address: "+m.Why, "a failover to this node would not serve all clients", "")
 	}
-	if s.fileOf(m) == "DIFFERS" {
+	if s.fileDiffers(m) {
 		add(facts.FileDiffers, "has a configuration file that differs from that of "+s.name(s.Self.String()), "the next reload on either node changes the settings of all",
 			fmt.Sprintf("penctl cluster diff %s shows what differs; copy the right file to all nodes, then penctl reload on each", name))
 	}
@@ -113,6 +112,12 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 	return all
 }
 
+// fileDiffers reports whether m's file is known to have other shared settings than this node's.
+func (s *clusterStatus) fileDiffers(m *cluster.MemberStatus) bool {
+	own := s.self().Digest
+	return m.Digest != own && m.Digest != 0 && own != 0
+}
+
 // failsAsExpected reports whether m fails a tracked check that only the holder is meant to pass.
 func (s *clusterStatus) failsAsExpected(m *cluster.MemberStatus) bool {
 	return s.onePasses && strings.HasPrefix(m.Why, config.TrackReason) &&
@@ -121,32 +126,10 @@ func (s *clusterStatus) failsAsExpected(m *cluster.MemberStatus) bool {
 
 // ownProblems returns the problems of the cluster that only this node knows of.
 func (s *clusterStatus) ownProblems() (all []facts.Problem) {
-	if s.Forced > 0 {
-		all = append(all, facts.Problem{
-			Kind: facts.ForcedChanges, Text: fmt.Sprintf("changes that wait for a quorum: %d", s.Forced),
-			Why: "the other node does not know them yet", Fix: "bring the other node back",
-		})
-	}
-	if s.Address != nil && s.Address.KeepReason != "" {
-		all = append(all, facts.Problem{Kind: facts.AddressKept, Text: "keeps the address although it " + s.Address.KeepReason})
-	}
-	for _, line := range s.otherWarnings() {
-		all = append(all, facts.Problem{Kind: facts.ClusterWarning, Text: line})
+	for _, w := range s.warnings() {
+		if !w.past {
+			all = append(all, w.Problem)
+		}
 	}
 	return all
-}
-
-// otherWarnings returns the warnings of `cluster` that have no kind of their own, without those
-// about the past: a link that flapped last month must not hide a new problem.
-func (s *clusterStatus) otherWarnings() []string {
-	now := *s
-	now.Forced = 0
-	now.Refused = slices.DeleteFunc(slices.Clone(s.Refused), func(r cluster.Refusal) bool { return s.Now.Sub(r.Last) > incidentTime })
-	if s.Address != nil {
-		v := *s.Address
-		v.KeepReason, v.Readded, v.Repaired, v.GuardEnds, v.Losses = "", 0, 0, 0, 0
-		v.Conflicts = slices.DeleteFunc(slices.Clone(v.Conflicts), func(c vip.Conflict) bool { return s.Now.Sub(c.Last) > incidentTime })
-		now.Address = &v
-	}
-	return now.warnings()
 }

@@ -11,13 +11,10 @@ import (
 	"pen/internal/admin/replies"
 )
 
-const (
-	notServed      = "not served: "
-	emergencyAlone = "served only by the emergency server"
-)
+const notServed = "not served: "
 
-// servedText says how a service is served. emergency says that its emergency server gets clients.
-func servedText(f *facts.Service, emergency bool) string {
+// servedText says how a service is served.
+func servedText(f *facts.Service) string {
 	all, replicas := len(f.Servers), 0
 	for i := range f.Servers {
 		if f.Servers[i].Condition.Replica {
@@ -29,8 +26,8 @@ func servedText(f *facts.Service, emergency bool) string {
 		return "its server fails its health checks; clients are sent to it anyway"
 	case f.Usable == 0 && f.ChecksIgnored:
 		return "all servers fail their health checks; clients are sent to them anyway"
-	case f.Usable == 0 && emergency:
-		return emergencyAlone
+	case f.EmergencyOnly:
+		return "served only by the emergency server"
 	case all == 0 && !f.Serverless:
 		return "has no server"
 	case f.Usable == 0 && replicas > 0:
@@ -90,7 +87,7 @@ func noServerProblem(s *facts.Service) facts.Problem {
 	case s.ChecksIgnored:
 		p.Kind, p.Severe = facts.ChecksIgnored, !slices.ContainsFunc(s.Servers, acceptsConnections)
 		p.Why, p.Fix = "pen cannot tell working servers from broken ones", "check the health setting, and what all servers depend on"
-	case s.Text == emergencyAlone:
+	case s.EmergencyOnly:
 		p.Kind, p.Severe = facts.EmergencyOnly, false
 	}
 	return p

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pen/internal/admin/doctor"
 	"pen/internal/admin/facts"
 	"pen/internal/admin/metrics"
 	"pen/vip"
@@ -32,7 +31,7 @@ func serviceOf(conditions ...facts.Condition) facts.Service {
 			s.Usable++
 		}
 	}
-	s.Text = servedText(&s, false)
+	s.Text = servedText(&s)
 	return s
 }
 
@@ -72,8 +71,8 @@ func TestProblemsOfAService(t *testing.T) {
 			want: []string{"critical no_server web: not served: none of 2 servers is available", refused},
 		},
 		{
-			name: "emergency", service: serviceOf(isRefused), emergency: true, text: "warning " + emergencyAlone,
-			want: []string{"warning emergency_only web: " + emergencyAlone, refused},
+			name: "emergency", service: serviceOf(isRefused), emergency: true, text: "warning served only by the emergency server",
+			want: []string{"warning emergency_only web: served only by the emergency server", refused},
 		},
 		{name: "primary and replica", service: serviceOf(isUp, replica), text: "ok served"},
 		{
@@ -108,7 +107,8 @@ func TestProblemsOfAService(t *testing.T) {
 		if tt.change != nil {
 			tt.change(&tt.service)
 		}
-		tt.service.Text = servedText(&tt.service, tt.emergency)
+		tt.service.EmergencyOnly = tt.emergency
+		tt.service.Text = servedText(&tt.service)
 		n := &facts.Node{Services: []facts.Service{tt.service}}
 		setProblems(n, nil, nil)
 		if diff := cmp.Diff(tt.want, listed(n.Problems)); diff != "" {
@@ -200,13 +200,13 @@ func TestOnlyThePageCutsTheListShort(t *testing.T) {
 
 func TestDoctorListsEachProblemOnce(t *testing.T) {
 	got := withProblems(
-		[]doctor.Finding{{Check: "clock", Node: "pen1", What: "late"}, {Check: "open files", Node: "pen2", What: "few", Severe: true}},
+		[]facts.Problem{{Check: "clock", Node: "pen1", Text: "late"}, {Kind: "open_files", Check: "open files", Node: "pen2", Text: "few", Severe: true}},
 		[]facts.Problem{{Kind: facts.NoServer, Severe: true, Service: "db", Text: "none"}, {Kind: "open_files", Node: "pen2", Text: "few"}},
 	)
-	want := []doctor.Finding{
-		{Check: "no_server", Service: "db", What: "db: none", Severe: true},
-		{Check: "clock", Node: "pen1", What: "late"},
-		{Check: "open files", Node: "pen2", What: "few"},
+	want := []facts.Problem{
+		{Kind: facts.NoServer, Service: "db", Text: "db: none", Severe: true},
+		{Check: "clock", Node: "pen1", Text: "late"},
+		{Kind: "open_files", Check: "open files", Node: "pen2", Text: "few"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

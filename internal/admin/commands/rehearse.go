@@ -30,9 +30,9 @@ func planRehearsal(s *clusterStatus, wish string) (r rehearsal, err error) {
 	for i := range s.Members {
 		m := &s.Members[i]
 		switch {
-		case m.Role == "witness" && m.Alive:
+		case m.Role == cluster.RoleWitness && m.Alive:
 			third = m
-		case m.Role == "witness":
+		case m.Role == cluster.RoleWitness:
 			return r, fmt.Errorf("%s is not heard of, and should be before anything is tried", s.nameOf(m))
 		case !m.Eligible:
 			return r, fmt.Errorf("%s could not take the address: %s", s.nameOf(m), cmp.Or(m.Why, "unknown"))

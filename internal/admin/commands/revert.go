@@ -62,7 +62,7 @@ func (h *Handler) agreeOnFile(ctx context.Context, mine *state.View) (silent []s
 	var others []*cluster.MemberStatus
 	for i := range s.Members {
 		switch o := &s.Members[i]; {
-		case o.Self || o.Role == "absent":
+		case o.Self || o.Role == cluster.RoleAbsent:
 		case !o.Alive:
 			silent = append(silent, s.nameOf(o))
 		default:

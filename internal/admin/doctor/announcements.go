@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/facts"
 	"pen/vip"
 )
 
@@ -98,7 +99,7 @@ func (d *Doctor) tryAnnouncements(ctx context.Context) (r Report) {
 	var all []*trial
 	s := d.status()
 	for i := range s.Members {
-		if m := &s.Members[i]; m.Alive && m.Role != "witness" && m.Role != "absent" {
+		if m := &s.Members[i]; m.Alive && m.Role != cluster.RoleWitness && m.Role != cluster.RoleAbsent {
 			all = append(all, &trial{name: label(m), ask: d.queryFunc(m)})
 		}
 	}
@@ -150,7 +151,7 @@ func (d *Doctor) queryFunc(m *cluster.MemberStatus) func(context.Context, string
 }
 
 // compare reports the other node that received the fewest of t's announcements, if any were lost.
-func (t *trial) compare(all []*trial) []Finding {
+func (t *trial) compare(all []*trial) []facts.Problem {
 	worst, by, sent := -1, "", 0
 	for _, a := range t.sent {
 		for _, o := range all {
@@ -165,9 +166,9 @@ func (t *trial) compare(all []*trial) []Finding {
 	if worst < 0 {
 		return nil
 	}
-	return []Finding{{
-		What: fmt.Sprintf("%s hears %d of %d announcements of this node (gratuitous ARP)", by, worst, sent),
+	return []facts.Problem{{
+		Text: fmt.Sprintf("%s hears %d of %d announcements of this node (gratuitous ARP)", by, worst, sent),
 		Why:  "when the addresses move here, clients keep sending to the previous holder until their ARP entries expire",
-		Mend: "on the switch: no limit below 15 packets a second for ARP at this port (dynamic ARP inspection, storm control, port security); in a cloud: let the address move",
+		Fix:  "on the switch: no limit below 15 packets a second for ARP at this port (dynamic ARP inspection, storm control, port security); in a cloud: let the address move",
 	}}
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"pen/internal/admin/facts"
 	"pen/internal/config"
 	"pen/internal/node/self"
 	"pen/state"
@@ -29,7 +30,7 @@ func (m *machine) servesOthers() bool {
 }
 
 // needsNonlocalBind finds a program that may be unable to start on a node without the address.
-func needsNonlocalBind(m *machine) (all []Finding, err error) {
+func needsNonlocalBind(m *machine) (all []facts.Problem, err error) {
 	if !m.servesOthers() {
 		return nil, nil
 	}
@@ -47,15 +48,15 @@ func needsNonlocalBind(m *machine) (all []Finding, err error) {
 		if allowed, err := m.number("sys/net/" + family + "/ip_nonlocal_bind"); err != nil || allowed != 0 {
 			continue
 		}
-		f := Finding{
+		f := facts.Problem{
 			Advice: true,
 			Why:    "a program that binds the virtual address can not start on a standby, unless it uses IP_FREEBIND or waits for the address",
-			Mend:   fmt.Sprintf("on all nodes: sysctl -w net.%s.ip_nonlocal_bind=1, and in /etc/sysctl.d", family),
+			Fix:    fmt.Sprintf("on all nodes: sysctl -w net.%s.ip_nonlocal_bind=1, and in /etc/sysctl.d", family),
 		}
 		if i := slices.IndexFunc(sockets, func(s netip.AddrPort) bool { return s.Addr() == a && !m.isOwnPort(s.Port()) }); i >= 0 {
-			f.What = fmt.Sprintf("a program is bound to %s, and ip_nonlocal_bind is off", sockets[i])
+			f.Text = fmt.Sprintf("a program is bound to %s, and ip_nonlocal_bind is off", sockets[i])
 		} else if port := m.closedTrackedPort(sockets); port != 0 {
-			f.What = fmt.Sprintf("nothing listens on the tracked port %d, and ip_nonlocal_bind is off for %s", port, a)
+			f.Text = fmt.Sprintf("nothing listens on the tracked port %d, and ip_nonlocal_bind is off for %s", port, a)
 		} else {
 			continue
 		}
@@ -79,7 +80,7 @@ func (m *machine) closedTrackedPort(sockets []netip.AddrPort) uint16 {
 var linkLocalPorts = []uint16{67, 68, 546, 547, 5353, 5355}
 
 // wildcardUDP finds UDP servers that may reply from the node's own address.
-func wildcardUDP(m *machine) ([]Finding, error) {
+func wildcardUDP(m *machine) ([]facts.Problem, error) {
 	if !m.servesOthers() {
 		return nil, nil
 	}
@@ -103,11 +104,11 @@ func wildcardUDP(m *machine) ([]Finding, error) {
 		return nil, err
 	}
 	slices.Sort(ports)
-	return []Finding{{
+	return []facts.Problem{{
 		Advice: true,
-		What:   "a program listens on all addresses at UDP port " + strings.ReplaceAll(strings.Trim(fmt.Sprint(slices.Compact(ports)), "[]"), " ", ", "),
+		Text:   "a program listens on all addresses at UDP port " + strings.ReplaceAll(strings.Trim(fmt.Sprint(slices.Compact(ports)), "[]"), " ", ", "),
 		Why:    "unless it uses IP_PKTINFO, as dnsmasq does, it replies from the node's own address, and clients of the virtual address discard the reply",
-		Mend:   "if such clients get no reply, bind the program to the virtual address, and set ip_nonlocal_bind=1 on all nodes",
+		Fix:    "if such clients get no reply, bind the program to the virtual address, and set ip_nonlocal_bind=1 on all nodes",
 	}}, err
 }
 

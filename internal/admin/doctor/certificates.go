@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"pen/internal/admin/facts"
 )
 
 // renewalTime is how long before expiry a certificate should have been renewed: 14 days, or a third
@@ -19,7 +21,7 @@ func renewalTime(c *x509.Certificate) time.Duration {
 }
 
 // expiringCertificates finds certificates that have expired or expire soon.
-func expiringCertificates(m *machine) (all []Finding, err error) {
+func expiringCertificates(m *machine) (all []facts.Problem, err error) {
 	var files []string
 	if m.local.Web != "" && m.local.WebCert != "" {
 		files = append(files, m.local.WebCert)
@@ -44,10 +46,10 @@ func expiringCertificates(m *machine) (all []Finding, err error) {
 			continue
 		}
 		if left := time.Until(cert.NotAfter); left < renewalTime(cert) {
-			all = append(all, Finding{
-				What: fmt.Sprintf("the certificate in %s %s", name, endText(left)),
+			all = append(all, facts.Problem{
+				Text: fmt.Sprintf("the certificate in %s %s", name, endText(left)),
 				Why:  "browsers refuse a service whose certificate has expired",
-				Mend: "renew it (certbot renew), then penctl reload",
+				Fix:  "renew it (certbot renew), then penctl reload",
 			})
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/facts"
 )
 
 // The queries between nodes. An older version answers them with an error.
@@ -43,7 +44,7 @@ const largeAnswer = 32 << 10
 func (d *Doctor) Answer(ctx context.Context, question string) ([]byte, error) {
 	switch question {
 	case askExamine:
-		return json.Marshal(d.examineNode(ctx))
+		return json.Marshal(d.examineNode(ctx).asJSON())
 	case askImpairmentsNow:
 		if err := d.recheck(); err != nil {
 			return nil, err
@@ -102,7 +103,7 @@ func (d *Doctor) examineNode(ctx context.Context) Report {
 func (d *Doctor) others() (all []*cluster.MemberStatus) {
 	s := d.status()
 	for i := range s.Members {
-		if m := &s.Members[i]; !m.Self && !m.ID.IsZero() && m.Role != "absent" {
+		if m := &s.Members[i]; !m.Self && !m.ID.IsZero() && m.Role != cluster.RoleAbsent {
 			all = append(all, m)
 		}
 	}
@@ -154,7 +155,7 @@ func selfOf(s *cluster.NodeStatus) *cluster.MemberStatus {
 const probeTimeout = time.Second
 
 // probePath tests TCP, UDP and large replies between this node and another.
-func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found []Finding, err error) {
+func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found []facts.Problem, err error) {
 	ask := func(what string) error {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
@@ -169,32 +170,35 @@ func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found 
 	if self := selfOf(&s); self != nil {
 		from = self.Addr.Addr().String()
 	}
+	var refused *cluster.RefusedError
 	switch err := ask(askHello); {
+	case errors.As(err, &refused) && refused.Reason == cluster.WrongKey:
+		return nil, nil // the path works, and the list of problems has the key
 	case errors.Is(err, cluster.ErrOldNode), err != nil && strings.Contains(err.Error(), "is not understood"):
 		return nil, errors.New("it runs an older version, which can not be asked")
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return []Finding{{
-			What: fmt.Sprintf("nothing listens on %s port %d", label(m), m.Addr.Port()),
-			Why:  "that node can neither vote nor take the addresses", Mend: fmt.Sprintf("on %s: systemctl start %s; journalctl -u %[2]s shows why it stopped", label(m), d.Local().Instance.Unit()),
+		return []facts.Problem{{
+			Text: fmt.Sprintf("nothing listens on %s port %d", label(m), m.Addr.Port()),
+			Why:  "that node can neither vote nor take the addresses", Fix: fmt.Sprintf("on %s: systemctl start %s; journalctl -u %[2]s shows why it stopped", label(m), d.Local().Instance.Unit()),
 		}}, nil
 	case err != nil:
-		return []Finding{{
-			What: fmt.Sprintf("%s is not reached at tcp port %d: %v", label(m), m.Addr.Port(), err),
+		return []facts.Problem{{
+			Text: fmt.Sprintf("%s is not reached at tcp port %d: %v", label(m), m.Addr.Port(), err),
 			Why:  "neither of the two nodes can lead the other, so a failover may find no successor",
-			Mend: fmt.Sprintf("if %s is off or its pen hangs (try penctl pid there), restart it; else ", label(m)) + fmt.Sprintf(allow, from, "tcp"),
+			Fix:  fmt.Sprintf("if %s is off or its pen hangs (try penctl pid there), restart it; else ", label(m)) + fmt.Sprintf(allow, from, "tcp"),
 		}}, nil
 	}
 	if err := d.Cluster.PingPacket(m.ID.String()); err != nil {
-		found = append(found, Finding{
-			What: fmt.Sprintf("%s does not answer at udp port %d", label(m), m.Addr.Port()),
-			Why:  "the cluster status lags, and a node that stops cannot announce it", Mend: fmt.Sprintf(allow, from, "udp"),
+		found = append(found, facts.Problem{
+			Text: fmt.Sprintf("%s does not answer at udp port %d", label(m), m.Addr.Port()),
+			Why:  "the cluster status lags, and a node that stops cannot announce it", Fix: fmt.Sprintf(allow, from, "udp"),
 		})
 	}
 	if err := ask(askLarge); err != nil {
-		found = append(found, Finding{
-			What: fmt.Sprintf("large packets from %s get lost on their way here", label(m)),
+		found = append(found, facts.Problem{
+			Text: fmt.Sprintf("large packets from %s get lost on their way here", label(m)),
 			Why:  "a node that was down cannot catch up, and large pages hang: the MTU of an interface is greater than what the network lets through",
-			Mend: fmt.Sprintf("on both: ip link set dev INTERFACE mtu 1500, and in the network configuration (ping -M do -s 1472 %s tests the path)", m.Addr.Addr()),
+			Fix:  fmt.Sprintf("on both: ip link set dev INTERFACE mtu 1500, and in the network configuration (ping -M do -s 1472 %s tests the path)", m.Addr.Addr()),
 		})
 	}
 	return found, nil
@@ -235,7 +239,7 @@ func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hell
 	b, err = d.Cluster.Query(ctx, m.ID.String(), askExamine)
 	var report Report
 	if err == nil {
-		err = json.Unmarshal(b, &report)
+		report, err = parseReport(b)
 	}
 	if err != nil {
 		r.Unknown = append(r.Unknown, fmt.Sprintf("%s: %v", label(m), err))
@@ -250,7 +254,7 @@ func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hell
 const clockTolerance = time.Second
 
 // clockSkew reports clock skew between this node and another.
-func clockSkew(self string, asked time.Time, took time.Duration, theirs time.Time) []Finding {
+func clockSkew(self string, asked time.Time, took time.Duration, theirs time.Time) []facts.Problem {
 	ahead, word := theirs.Sub(asked.Round(0).Add(took/2)), "ahead of"
 	if ahead < 0 {
 		ahead, word = -ahead, "behind"
@@ -258,68 +262,34 @@ func clockSkew(self string, asked time.Time, took time.Duration, theirs time.Tim
 	if ahead <= clockTolerance+took/2 {
 		return nil
 	}
-	return []Finding{{
-		What: fmt.Sprintf("its clock is %v %s that of %s", ahead.Round(time.Second), word, self),
+	return []facts.Problem{{
+		Text: fmt.Sprintf("its clock is %v %s that of %s", ahead.Round(time.Second), word, self),
 		Why:  "the logs of the nodes cannot be compared, and certificates may appear expired or not yet valid",
-		Mend: "timedatectl set-ntp true, on both; timedatectl shows which of them is wrong",
+		Fix:  "timedatectl set-ntp true, on both; timedatectl shows which of them is wrong",
 	}}
 }
 
-func mtuMismatch(self string, own, theirs map[string]int) (all []Finding) {
+func mtuMismatch(self string, own, theirs map[string]int) (all []facts.Problem) {
 	for addr, mtu := range theirs {
 		if own[addr] == 0 || own[addr] == mtu {
 			continue
 		}
-		all = append(all, Finding{
-			What: fmt.Sprintf("the interface of %s has MTU %d, and on %s %d", addr, mtu, self, own[addr]),
+		all = append(all, facts.Problem{
+			Text: fmt.Sprintf("the interface of %s has MTU %d, and on %s %d", addr, mtu, self, own[addr]),
 			Why:  "connections that work through one node may hang through the other",
-			Mend: fmt.Sprintf("ip link set dev INTERFACE mtu %d where that is greater, and in the network configuration", min(mtu, own[addr])),
+			Fix:  fmt.Sprintf("ip link set dev INTERFACE mtu %d where that is greater, and in the network configuration", min(mtu, own[addr])),
 		})
 	}
 	return all
 }
 
-// refusalMaxAge is how long a rejected handshake still counts as a current problem.
-const refusalMaxAge = 2 * time.Minute
-
-// compareNodes finds nodes with a different cluster key or configuration file, and a holder that
-// could not drain, using only local knowledge.
-func (d *Doctor) compareNodes() (r Report) {
+// moveObstacles notes a holder that could not drain.
+func (d *Doctor) moveObstacles() (r Report) {
 	s := d.status()
-	r.Checks = 2
-	var own uint64
-	if self := selfOf(&s); self != nil {
-		own = self.Digest
-	}
 	for i := range s.Members {
-		m := &s.Members[i]
-		if m.Holding && m.MoveObstacle != "" {
+		if m := &s.Members[i]; m.Holding && m.MoveObstacle != "" {
 			r.Notes = append(r.Notes, fmt.Sprintf("a planned move away from %s would reset its connections: %s", label(m), m.MoveObstacle))
 		}
-		if m.Self || !m.Alive || m.Digest == 0 || own == 0 || m.Digest == own {
-			continue
-		}
-		r.add(label(m), "file", []Finding{{
-			What: fmt.Sprintf("its configuration file differs from that of %s", d.nodeName()),
-			Why:  "the next node that reads its file again changes the settings of all",
-			Mend: fmt.Sprintf("penctl cluster diff %s shows what differs; copy the right file to all nodes, then penctl reload on each", label(m)),
-		}}, nil)
-	}
-	for _, refused := range s.Refused {
-		if refused.Reason != cluster.WrongKey || time.Since(refused.Last) > refusalMaxAge {
-			continue
-		}
-		name := refused.Peer.String()
-		for i := range s.Members {
-			if s.Members[i].Addr.Addr() == refused.Peer {
-				name = label(&s.Members[i])
-			}
-		}
-		r.add(name, "key", []Finding{{
-			What: fmt.Sprintf("its cluster key differs from that of %s", d.nodeName()),
-			Why:  "it cannot join the cluster or take the addresses",
-			Mend: fmt.Sprintf("scp %s root@%s:%[1]s, then systemctl restart %[3]s there", d.Local().ClusterKey, refused.Peer, d.Local().Instance.Unit()),
-		}}, nil)
 	}
 	return r
 }

@@ -22,8 +22,8 @@ func TestAMoveObstacleIsANoteAndNoProblem(t *testing.T) {
 		{Name: "pen2", Alive: true, Self: true, MoveObstacle: "from its time as the holder"},
 	}}}})
 	var got strings.Builder
-	d.compareNodes().Write(&got)
-	want := "note: a planned move away from pen1 would reset its connections: pen2: no shared segment\nnothing to mend: 2 checks\n"
+	d.moveObstacles().Write(&got)
+	want := "note: a planned move away from pen1 would reset its connections: pen2: no shared segment\nnothing to mend: 0 checks\n"
 	if got.String() != want {
 		t.Errorf("got %q, want %q", got.String(), want)
 	}

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+
+	"pen/internal/admin/facts"
 )
 
 // fullConntrack finds that the conntrack table is nearly full.
-func fullConntrack(m *machine) ([]Finding, error) {
+func fullConntrack(m *machine) ([]facts.Problem, error) {
 	count, err := m.number("sys/net/netfilter/nf_conntrack_count")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // nothing is tracked
@@ -16,9 +18,9 @@ func fullConntrack(m *machine) ([]Finding, error) {
 	if err := errors.Join(err, errMost); err != nil || !isNearLimit(count, most) {
 		return nil, err
 	}
-	return []Finding{{
-		What: fmt.Sprintf("the kernel tracks %d connections of at most %d (conntrack)", count, most),
+	return []facts.Problem{{
+		Text: fmt.Sprintf("the kernel tracks %d connections of at most %d (conntrack)", count, most),
 		Why:  "when the table is full, packets of new clients are silently dropped",
-		Mend: fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 4*most),
+		Fix:  fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 4*most),
 	}}, nil
 }

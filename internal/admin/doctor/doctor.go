@@ -5,7 +5,9 @@
 // another network namespace. Each node checks itself, and the node that was asked merges the
 // reports. The checks that need no other node also run periodically, see Doctor.Watch.
 //
-// A check is one function. It returns its findings, or an error if it could not run.
+// A check is one function. It returns the problems that it finds, or an error if it could not run.
+// Severe means there: clients are not served whenever this node is the one that serves them. What
+// the cluster's status alone shows is not checked here, but in the list of package commands.
 package doctor
 
 import (
@@ -15,6 +17,7 @@ import (
 	"sync"
 
 	"pen/cluster"
+	"pen/internal/admin/facts"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -59,7 +62,7 @@ func New(c Config) *Doctor { return &Doctor{Config: c, checks: machineChecks} }
 // check is one thing that can be wrong on a machine.
 type check struct {
 	name    string
-	run     func(*machine) ([]Finding, error)
+	run     func(*machine) ([]facts.Problem, error)
 	impairs bool // its findings may have an Impairment
 }
 
@@ -92,14 +95,13 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 		return r
 	}
 	var all sync.WaitGroup
-	var own, shared, heard Report
+	var own, heard Report
 	all.Go(func() { own = d.examineNode(ctx) })
-	all.Go(func() { shared = d.compareNodes() })
 	all.Go(func() { heard = d.tryAnnouncements(ctx) })
 	theirs := d.askOthers(ctx)
 	all.Wait()
 	r := own
-	for _, o := range slices.Concat(theirs, []Report{shared, heard, d.examinePair()}) {
+	for _, o := range slices.Concat(theirs, []Report{d.moveObstacles(), heard}) {
 		r.Nodes = append(r.Nodes, o.Nodes...)
 		r.Checks += o.Checks
 		r.Findings = append(r.Findings, o.Findings...)
@@ -107,7 +109,7 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 		r.Notes = append(r.Notes, o.Notes...)
 	}
 	slices.Sort(r.Nodes)
-	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(r.Findings, func(a, b facts.Problem) int { return cmp.Compare(a.Node, b.Node) })
 	return r
 }
 

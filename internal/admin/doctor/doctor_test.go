@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/internal/admin/facts"
 	"pen/vip"
 )
 
@@ -29,10 +30,10 @@ func kernel(t *testing.T, files map[string]string) *machine {
 	return &machine{proc: dir}
 }
 
-func what(all []Finding) string {
+func what(all []facts.Problem) string {
 	var lines []string
 	for _, f := range all {
-		lines = append(lines, f.What+" > "+f.Mend)
+		lines = append(lines, f.Text+" > "+f.Fix)
 	}
 	return strings.Join(lines, "\n")
 }
@@ -117,7 +118,7 @@ func TestReportSaysThatNothingIsWrong(t *testing.T) {
 	}{
 		{Report{Nodes: []string{""}, Checks: 13}, "nothing to mend: 13 checks\n"},
 		{
-			Report{Nodes: []string{"pen1", "pen2"}, Checks: 2, Findings: []Finding{{Node: "pen2", What: "a", Why: "b", Mend: "c"}}, Unknown: []string{"pen1 x: y"}},
+			Report{Nodes: []string{"pen1", "pen2"}, Checks: 2, Findings: []facts.Problem{{Node: "pen2", Text: "a", Why: "b", Fix: "c"}}, Unknown: []string{"pen1 x: y"}},
 			"pen2: a\n  why:  b\n  mend: c\nnot looked at: pen1 x: y\n1 thing to mend: 2 checks on pen1, pen2\n",
 		},
 	} {

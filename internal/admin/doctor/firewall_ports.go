@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/admin/facts"
 	"pen/internal/config"
 	"pen/internal/node/self"
 	"pen/state"
@@ -21,7 +22,7 @@ type listener struct {
 }
 
 // firewallDrops finds local firewall rules that block a service or the cluster port.
-func firewallDrops(m *machine) (all []Finding, err error) {
+func firewallDrops(m *machine) (all []facts.Problem, err error) {
 	listeners, err := m.listeners()
 	if err != nil || len(listeners) == 0 {
 		return nil, err
@@ -35,19 +36,19 @@ func firewallDrops(m *machine) (all []Finding, err error) {
 
 // firewallFindings describes the listeners that are dropped. chains has the chain that drops each,
 // with its table, as nft writes it.
-func firewallFindings(listeners []listener, chains map[listener]string) (all []Finding) {
+func firewallFindings(listeners []listener, chains map[listener]string) (all []facts.Problem) {
 	for l, chain := range chains {
 		protocol := "tcp"
 		if l.UDP {
 			protocol = "udp"
 		}
 		port := fmt.Sprintf("%s port %d of %s", protocol, l.Port.Port, l.Addr)
-		f := Finding{
+		f := facts.Problem{
 			IPv6:    l.Addr.Is6(),
 			Service: l.service,
-			What:    fmt.Sprintf("the firewall drops traffic to %s (chain %s)", port, chain),
+			Text:    fmt.Sprintf("the firewall drops traffic to %s (chain %s)", port, chain),
 			Why:     "clients of that port get no response from this node",
-			Mend:    fmt.Sprintf("nft insert rule %s %s dport %d accept, and add the rule to your firewall's configuration", chain, protocol, l.Port.Port),
+			Fix:     fmt.Sprintf("nft insert rule %s %s dport %d accept, and add the rule to your firewall's configuration", chain, protocol, l.Port.Port),
 		}
 		switch {
 		case l.service == "":
@@ -60,14 +61,14 @@ func firewallFindings(listeners []listener, chains map[listener]string) (all []F
 		}
 		all = append(all, f)
 	}
-	slices.SortFunc(all, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
+	slices.SortFunc(all, func(a, b facts.Problem) int { return strings.Compare(a.Text, b.Text) })
 	return all
 }
 
 // FirewallDrops reports whether the last check found a service closed to clients of that address
 // family.
 func (d *Doctor) FirewallDrops(service string, client netip.Addr) bool {
-	return slices.ContainsFunc(d.Findings(), func(f Finding) bool {
+	return slices.ContainsFunc(d.Findings(), func(f facts.Problem) bool {
 		return f.Check == "firewall" && f.Severe && f.Service == service && f.IPv6 == client.Unmap().Is6()
 	})
 }

@@ -10,12 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/admin/facts"
 	"pen/vip"
 )
 
 // keepalivedRuns finds a keepalived running beside pen. One that is known to be in another network
 // namespace is harmless and ignored.
-func keepalivedRuns(m *machine) ([]Finding, error) {
+func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 	if len(m.local.VIPs) == 0 {
 		return nil, nil
 	}
@@ -33,17 +34,17 @@ func keepalivedRuns(m *machine) ([]Finding, error) {
 		if its, err := os.Readlink(dir + "/ns/net"); err == nil && its != own {
 			continue
 		}
-		return []Finding{{
-			What: "keepalived runs on this machine, too (process " + filepath.Base(dir) + ")",
+		return []facts.Problem{{
+			Text: "keepalived runs on this machine, too (process " + filepath.Base(dir) + ")",
 			Why:  "it may take the addresses that pen holds, or send clients elsewhere",
-			Mend: "systemctl disable --now keepalived",
+			Fix:  "systemctl disable --now keepalived",
 		}}, nil
 	}
 	return nil, nil
 }
 
 // ipvsTakesClients finds IPVS services on pen's ports, left by keepalived or ipvsadm.
-func ipvsTakesClients(m *machine) ([]Finding, error) {
+func ipvsTakesClients(m *machine) ([]facts.Problem, error) {
 	text, err := m.read("net/ip_vs")
 	if err != nil {
 		return nil, nil //nolint:nilerr // this kernel has no such thing
@@ -60,7 +61,7 @@ func ipvsTakesClients(m *machine) ([]Finding, error) {
 }
 
 // ipvsConflicts finds ports of ours among the services of IPVS, as /proc/net/ip_vs has them.
-func ipvsConflicts(table string, ports []vip.Port) (all []Finding) {
+func ipvsConflicts(table string, ports []vip.Port) (all []facts.Problem) {
 	for line := range strings.Lines(table) {
 		f := strings.Fields(line)
 		if len(f) < 2 || f[0] != "TCP" && f[0] != "UDP" {
@@ -75,10 +76,10 @@ func ipvsConflicts(table string, ports []vip.Port) (all []Finding) {
 		if !slices.Contains(ports, vip.Port{Addr: at.Addr(), Port: at.Port(), UDP: f[0] == "UDP"}) {
 			continue
 		}
-		all = append(all, Finding{
-			What: fmt.Sprintf("the kernel's own balancer (IPVS) has %s port %s", strings.ToLower(f[0]), at),
+		all = append(all, facts.Problem{
+			Text: fmt.Sprintf("the kernel's own balancer (IPVS) has %s port %s", strings.ToLower(f[0]), at),
 			Why:  "IPVS forwards these clients before pen sees them",
-			Mend: fmt.Sprintf("ipvsadm -D -%c %s", f[0][0]|0x20, at),
+			Fix:  fmt.Sprintf("ipvsadm -D -%c %s", f[0][0]|0x20, at),
 		})
 	}
 	return all

@@ -7,12 +7,13 @@ import (
 	"strconv"
 	"strings"
 
+	"pen/internal/admin/facts"
 	"pen/state"
 )
 
 // strictReversePath finds that the kernel drops packets of clients because their answers leave by
 // another interface.
-func strictReversePath(m *machine) (all []Finding, err error) {
+func strictReversePath(m *machine) (all []facts.Problem, err error) {
 	vips, err := m.vips()
 	if err != nil || len(vips) == 0 {
 		return nil, err
@@ -36,10 +37,10 @@ func strictReversePath(m *machine) (all []Finding, err error) {
 			if r.link == v.link.Name {
 				continue
 			}
-			all = append(all, Finding{
-				What: fmt.Sprintf("rp_filter is strict on %s, and the route to %s leads over %s", v.link.Name, routeName(r.to), r.link),
+			all = append(all, facts.Problem{
+				Text: fmt.Sprintf("rp_filter is strict on %s, and the route to %s leads over %s", v.link.Name, routeName(r.to), r.link),
 				Why:  fmt.Sprintf("the kernel drops what clients there send to %s, and has dropped %d such packets since the machine started", v.Prefix.Addr(), dropped),
-				Mend: fmt.Sprintf("sysctl -w net.ipv4.conf.%s.rp_filter=2, and in /etc/sysctl.d", v.link.Name),
+				Fix:  fmt.Sprintf("sysctl -w net.ipv4.conf.%s.rp_filter=2, and in /etc/sysctl.d", v.link.Name),
 			})
 			break
 		}
@@ -74,7 +75,7 @@ func routeName(to netip.Prefix) string {
 
 // sharedSubnet finds two interfaces in one subnet, of which the wrong one may answer for an
 // address.
-func sharedSubnet(m *machine) (all []Finding, err error) {
+func sharedSubnet(m *machine) (all []facts.Problem, err error) {
 	vips, err := m.vips()
 	if err != nil || len(vips) == 0 {
 		return nil, err
@@ -91,14 +92,14 @@ func sharedSubnet(m *machine) (all []Finding, err error) {
 				continue
 			}
 			reported[l.Name] = true
-			f := Finding{
-				What: fmt.Sprintf("%s and %s are both in the subnet of %s", v.link.Name, l.Name, a),
+			f := facts.Problem{
+				Text: fmt.Sprintf("%s and %s are both in the subnet of %s", v.link.Name, l.Name, a),
 				Why:  "Linux answers ARP for the address on both, so clients may learn the wrong MAC address",
-				Mend: "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2, and in /etc/sysctl.d",
+				Fix:  "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2, and in /etc/sysctl.d",
 			}
 			if v.Link == "" {
 				f.Why += "; pen does not know where the address belongs, and will not start again"
-				f.Mend += fmt.Sprintf("; write vip %s dev %s in the configuration file", v.Prefix, v.link.Name)
+				f.Fix += fmt.Sprintf("; write vip %s dev %s in the configuration file", v.Prefix, v.link.Name)
 			}
 			all = append(all, f)
 		}
@@ -107,17 +108,17 @@ func sharedSubnet(m *machine) (all []Finding, err error) {
 }
 
 // prefixMismatch finds a virtual address whose subnet is not that of its interface.
-func prefixMismatch(m *machine) (all []Finding, err error) {
+func prefixMismatch(m *machine) (all []facts.Problem, err error) {
 	vips, err := m.vips()
 	for _, v := range vips {
 		for _, s := range v.link.subnets {
 			if v.Prefix.IsSingleIP() || !s.Overlaps(v.Prefix) || s.Bits() == v.Prefix.Bits() {
 				continue
 			}
-			all = append(all, Finding{
-				What: fmt.Sprintf("vip %s does not fit the subnet of %s, which is %s", v.Prefix, v.link.Name, s.Masked()),
+			all = append(all, facts.Problem{
+				Text: fmt.Sprintf("vip %s does not fit the subnet of %s, which is %s", v.Prefix, v.link.Name, s.Masked()),
 				Why:  "one of the prefix lengths is wrong, so responses to some clients take the wrong route",
-				Mend: fmt.Sprintf("write vip %s/%d in the configuration file of all nodes, then penctl reload on each", v.Prefix.Addr(), s.Bits()),
+				Fix:  fmt.Sprintf("write vip %s/%d in the configuration file of all nodes, then penctl reload on each", v.Prefix.Addr(), s.Bits()),
 			})
 		}
 	}
@@ -125,7 +126,7 @@ func prefixMismatch(m *machine) (all []Finding, err error) {
 }
 
 // noRoute finds that there is no route beyond the local subnets.
-func noRoute(m *machine) ([]Finding, error) {
+func noRoute(m *machine) ([]facts.Problem, error) {
 	vips, err := m.vips()
 	if err != nil || len(vips) == 0 || !vips[0].Prefix.Addr().Is4() {
 		return nil, err
@@ -134,16 +135,16 @@ func noRoute(m *machine) ([]Finding, error) {
 	if err != nil || len(routes) > 0 {
 		return nil, err
 	}
-	return []Finding{{
+	return []facts.Problem{{
 		Advice: true, // all clients may be on the subnet
-		What:   "no route leads beyond the subnets of this machine",
+		Text:   "no route leads beyond the subnets of this machine",
 		Why:    fmt.Sprintf("clients behind a router get no answer from %s", vips[0].Prefix.Addr()),
-		Mend:   fmt.Sprintf("ip route add default via ROUTER dev %s, and in the network configuration", vips[0].link.Name),
+		Fix:    fmt.Sprintf("ip route add default via ROUTER dev %s, and in the network configuration", vips[0].link.Name),
 	}}, nil
 }
 
 // ipv6IsOff finds IPv6 addresses in the settings although IPv6 is disabled.
-func ipv6IsOff(m *machine) (all []Finding, err error) {
+func ipv6IsOff(m *machine) (all []facts.Problem, err error) {
 	if _, err := m.read("sys/net/ipv4/ip_forward"); err != nil {
 		return nil, nil //nolint:nilerr // without /proc, as in a chroot, a missing file proves nothing
 	}
@@ -152,10 +153,10 @@ func ipv6IsOff(m *machine) (all []Finding, err error) {
 		return err != nil || value == "1"
 	}
 	find := func(what, link string) {
-		all = append(all, Finding{
-			What: fmt.Sprintf("%s is an IPv6 address, but IPv6 is disabled on %s", what, link),
+		all = append(all, facts.Problem{
+			Text: fmt.Sprintf("%s is an IPv6 address, but IPv6 is disabled on %s", what, link),
 			Why:  "this node cannot hold or reach that address",
-			Mend: fmt.Sprintf("sysctl -w net.ipv6.conf.%s.disable_ipv6=0, and in /etc/sysctl.d", link),
+			Fix:  fmt.Sprintf("sysctl -w net.ipv6.conf.%s.disable_ipv6=0, and in /etc/sysctl.d", link),
 		})
 	}
 	vips, err := m.vips()

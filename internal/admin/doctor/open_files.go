@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"pen/internal/admin/facts"
 	"pen/proxy"
 	"pen/state"
 )
@@ -16,7 +17,7 @@ import (
 const enoughFiles = 4096
 
 // fewOpenFiles finds a limit of open files (RLIMIT_NOFILE) that is too low or nearly reached.
-func fewOpenFiles(m *machine) ([]Finding, error) {
+func fewOpenFiles(m *machine) ([]facts.Problem, error) {
 	limit, err := m.openFilesLimit()
 	if err != nil {
 		return nil, err
@@ -32,14 +33,14 @@ func fewOpenFiles(m *machine) ([]Finding, error) {
 	}
 	switch {
 	case isNearLimit(open, limit):
-		return []Finding{{
-			What: fmt.Sprintf("%d of %d files and connections are open", open, limit),
-			Why:  "at the limit, new clients have to wait", Mend: mend,
+		return []facts.Problem{{
+			Text: fmt.Sprintf("%d of %d files and connections are open", open, limit),
+			Why:  "at the limit, new clients have to wait", Fix: mend,
 		}}, nil
 	case limit < enoughFiles || limit < wanted:
-		return []Finding{{
-			What: fmt.Sprintf("pen may open %d files, which is enough for %d connections", limit, limit/proxy.FilesPerConn),
-			Why:  "further clients have to wait", Mend: mend,
+		return []facts.Problem{{
+			Text: fmt.Sprintf("pen may open %d files, which is enough for %d connections", limit, limit/proxy.FilesPerConn),
+			Why:  "further clients have to wait", Fix: mend,
 		}}, nil
 	}
 	return nil, nil

@@ -6,24 +6,25 @@ import (
 	"io/fs"
 	"os"
 
+	"pen/internal/admin/facts"
 	"pen/internal/node/privileges"
 	"pen/internal/node/self"
 )
 
 // missingRights finds capabilities that the settings need and the process does not have.
-func missingRights(m *machine) (all []Finding, err error) {
+func missingRights(m *machine) (all []facts.Problem, err error) {
 	for _, c := range privileges.Missing(m.local, m.view) {
-		all = append(all, Finding{
-			What: fmt.Sprintf("pen lacks the capability %s, which %s needs", c.Name, c.Word),
+		all = append(all, facts.Problem{
+			Text: fmt.Sprintf("pen lacks the capability %s, which %s needs", c.Name, c.Word),
 			Why:  c.Word + " does not work from the next change on",
-			Mend: fmt.Sprintf("systemctl edit %s, with AmbientCapabilities=%s in [Service]; then systemctl restart %[1]s", m.local.Instance.Unit(), c.Name),
+			Fix:  fmt.Sprintf("systemctl edit %s, with AmbientCapabilities=%s in [Service]; then systemctl restart %[1]s", m.local.Instance.Unit(), c.Name),
 		})
 	}
 	return all, nil
 }
 
 // unreadableFiles finds what pen has read as root and can not read again.
-func unreadableFiles(m *machine) (all []Finding, err error) {
+func unreadableFiles(m *machine) (all []facts.Problem, err error) {
 	tryOpen := func(name, what string) {
 		if name == "" {
 			return
@@ -34,9 +35,9 @@ func unreadableFiles(m *machine) (all []Finding, err error) {
 			return
 		}
 		if errors.Is(err, fs.ErrPermission) {
-			all = append(all, Finding{
-				What: fmt.Sprintf("pen can no longer read %s", name), Why: what + " takes effect only after a restart",
-				Mend: fmt.Sprintf("chgrp %d %s && chmod g+r %[2]s", os.Getegid(), name),
+			all = append(all, facts.Problem{
+				Text: fmt.Sprintf("pen can no longer read %s", name), Why: what + " takes effect only after a restart",
+				Fix: fmt.Sprintf("chgrp %d %s && chmod g+r %[2]s", os.Getegid(), name),
 			})
 		}
 	}
@@ -54,15 +55,15 @@ func unreadableFiles(m *machine) (all []Finding, err error) {
 
 // missingPasswords finds the password files that the process has never been able to read. A witness
 // checks no servers.
-func missingPasswords(m *machine) (all []Finding) {
+func missingPasswords(m *machine) (all []facts.Problem) {
 	if m.passwordErrors == nil {
 		return nil
 	}
 	for _, err := range m.passwordErrors() {
-		all = append(all, Finding{
-			What: fmt.Sprintf("a health check has no password: %v", err),
+		all = append(all, facts.Problem{
+			Text: fmt.Sprintf("a health check has no password: %v", err),
 			Why:  "a check that needs a login fails on this node, and the others see less",
-			Mend: "put the password into that file, then penctl reload; restart pen if only root may read it",
+			Fix:  "put the password into that file, then penctl reload; restart pen if only root may read it",
 		})
 	}
 	if len(all) > 0 && m.local.Clustered() {

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 
+	"pen/internal/admin/facts"
 	"pen/internal/config"
 	"pen/internal/node/self"
 	"pen/proxy"
@@ -12,7 +13,7 @@ import (
 
 // cannotSurvive finds what keeps connections of a service with `survive` from outliving this node.
 // A standby that lacks the holder's table reports that itself, as the reason why it is not eligible.
-func cannotSurvive(m *machine) (all []Finding, err error) {
+func cannotSurvive(m *machine) (all []facts.Problem, err error) {
 	promotes := false
 	for _, s := range m.view.Services {
 		if !s.Survive || config.SurviveObstacle(s, m.local) != "" || self.Witness(m.local) {
@@ -20,9 +21,9 @@ func cannotSurvive(m *machine) (all []Finding, err error) {
 		}
 		promotes = promotes || s.Protocol == state.TCP
 		if err := config.CheckSurviveSources(s, m.local, proxy.SourceTowards); err != nil {
-			all = append(all, Finding{
-				Service: s.Name, What: fmt.Sprintf("service %s: %v", s.Name, err),
-				Why: "connections to there end with their node, in spite of survive", Mend: config.SurviveSourceAdvice,
+			all = append(all, facts.Problem{
+				Service: s.Name, Text: fmt.Sprintf("service %s: %v", s.Name, err),
+				Why: "connections to there end with their node, in spite of survive", Fix: config.SurviveSourceAdvice,
 			})
 		}
 	}
@@ -38,28 +39,28 @@ func cannotSurvive(m *machine) (all []Finding, err error) {
 }
 
 // kernelPathFindings judges the kernel path. unavailable is why the process has none, if it knows.
-func kernelPathFindings(l *config.Local, unavailable string, links []vip.InterfaceReport) (all []Finding) {
+func kernelPathFindings(l *config.Local, unavailable string, links []vip.InterfaceReport) (all []facts.Problem) {
 	const noSurvival = "TCP connections neither outlive this node nor can move to it"
 	explained := false
 	for _, link := range links {
 		if link.ForeignIngress {
 			explained = true
-			all = append(all, Finding{
-				What: link.Name + " has the ingress qdisc of another program", Why: noSurvival,
-				Mend: fmt.Sprintf("tc qdisc del dev %s ingress, and let that program use clsact", link.Name),
+			all = append(all, facts.Problem{
+				Text: link.Name + " has the ingress qdisc of another program", Why: noSurvival,
+				Fix: fmt.Sprintf("tc qdisc del dev %s ingress, and let that program use clsact", link.Name),
 			})
 		}
 		if link.LRO {
-			all = append(all, Finding{
-				What: "large receive offload is on for " + link.Name, Why: "merged packets cannot be forwarded, so promoted connections may stall",
-				Mend: fmt.Sprintf("ethtool -K %s lro off, and in the network configuration", link.Name),
+			all = append(all, facts.Problem{
+				Text: "large receive offload is on for " + link.Name, Why: "merged packets cannot be forwarded, so promoted connections may stall",
+				Fix: fmt.Sprintf("ethtool -K %s lro off, and in the network configuration", link.Name),
 			})
 		}
 	}
 	if unavailable != "" && !explained {
-		all = append(all, Finding{
-			What: "survive: " + unavailable, Why: noSurvival,
-			Mend: "if pen lacks capabilities: " + config.SurviveDropInAdvice(l) + "; otherwise the kernel is too old or forbids eBPF",
+		all = append(all, facts.Problem{
+			Text: "survive: " + unavailable, Why: noSurvival,
+			Fix: "if pen lacks capabilities: " + config.SurviveDropInAdvice(l) + "; otherwise the kernel is too old or forbids eBPF",
 		})
 	}
 	return all

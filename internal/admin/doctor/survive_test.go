@@ -21,7 +21,7 @@ func TestKernelPathFindings(t *testing.T) {
 	} {
 		var got []string
 		for _, f := range kernelPathFindings(&config.Local{}, c.unavailable, []vip.InterfaceReport{c.link}) {
-			got = append(got, f.What)
+			got = append(got, f.Text)
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%q, %+v: got %q, want %q", c.unavailable, c.link, got, c.want)

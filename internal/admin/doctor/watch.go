@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/internal/admin/facts"
 	"pen/internal/base/ticks"
 	"pen/internal/base/wait"
 )
@@ -28,21 +29,21 @@ const (
 // latestFindings holds what each local check found when it last ran.
 type latestFindings struct {
 	mu      sync.Mutex // guards byCheck
-	byCheck map[string][]Finding
+	byCheck map[string][]facts.Problem
 }
 
-func (l *latestFindings) set(check string, found []Finding) {
+func (l *latestFindings) set(check string, found []facts.Problem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byCheck == nil {
-		l.byCheck = map[string][]Finding{}
+		l.byCheck = map[string][]facts.Problem{}
 	}
 	l.byCheck[check] = found
 }
 
 // Findings returns what the local checks found when they last ran, by Watch or by Examine. Their
 // Node is empty.
-func (d *Doctor) Findings() (all []Finding) {
+func (d *Doctor) Findings() (all []facts.Problem) {
 	d.latest.mu.Lock()
 	defer d.latest.mu.Unlock()
 	for _, c := range d.checks {
@@ -52,7 +53,7 @@ func (d *Doctor) Findings() (all []Finding) {
 }
 
 // runCheck runs a local check and records its findings.
-func (d *Doctor) runCheck(c check) ([]Finding, error) {
+func (d *Doctor) runCheck(c check) ([]facts.Problem, error) {
 	m := newMachine(d.Local(), d.View())
 	m.passwordErrors, m.announceErrors = d.PasswordErrors, d.AnnounceErrors
 	if d.KernelPathErr != nil {
@@ -60,7 +61,7 @@ func (d *Doctor) runCheck(c check) ([]Finding, error) {
 	}
 	found, err := c.run(m)
 	for i := range found {
-		found[i].Check = c.name
+		found[i].Kind, found[i].Check = facts.CheckKind(c.name), c.name
 	}
 	d.latest.set(c.name, found)
 	return found, err
@@ -74,7 +75,7 @@ func (d *Doctor) Watch(ctx context.Context) {
 	for {
 		for i, c := range d.checks {
 			if start := time.Now(); !start.Before(due[i]) {
-				var found []Finding
+				var found []facts.Problem
 				cost := cpuTime(func() { found, _ = d.runCheck(c) })
 				due[i] = start.Add(pause(cost, c.impairs || len(found) > 0) - often/2) // the nearest tick
 			}

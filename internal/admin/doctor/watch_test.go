@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/facts"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -57,9 +58,9 @@ func watched(t *testing.T, other otherNode, c check) (*Doctor, *atomic.Value) {
 func TestOnlyALastingFindingImpairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var closed atomic.Bool
-		d, impaired := watched(t, hasImpairments("null"), check{name: "firewall", impairs: true, run: func(*machine) ([]Finding, error) {
+		d, impaired := watched(t, hasImpairments("null"), check{name: "firewall", impairs: true, run: func(*machine) ([]facts.Problem, error) {
 			if closed.Load() {
-				return []Finding{{What: "dropped", Impairment: "port 80"}}, nil
+				return []facts.Problem{{Text: "dropped", Impairment: "port 80"}}, nil
 			}
 			return nil, nil
 		}})
@@ -100,8 +101,8 @@ func TestAFindingImpairsOnlyBesideABetterNode(t *testing.T) {
 		{"older", otherNode{}, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			_, impaired := watched(t, c.other, check{name: "firewall", impairs: true, run: func(*machine) ([]Finding, error) {
-				return []Finding{{Impairment: "port 80"}, {Impairment: "port 443"}}, nil
+			_, impaired := watched(t, c.other, check{name: "firewall", impairs: true, run: func(*machine) ([]facts.Problem, error) {
+				return []facts.Problem{{Impairment: "port 80"}, {Impairment: "port 443"}}, nil
 			}})
 			time.Sleep(often + confirmAfter)
 			synctest.Wait()

@@ -85,6 +85,7 @@ type Service struct {
 
 	Level         Level `json:"level"`                    // of its worst problem
 	ChecksIgnored bool  `json:"checks_ignored,omitempty"` // all servers fail their checks, and get clients anyway
+	EmergencyOnly bool  `json:"emergency_only,omitempty"` // only its emergency server gets clients
 }
 
 // Server is where connections of a service go.

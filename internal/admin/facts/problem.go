@@ -14,6 +14,16 @@ type Problem struct {
 	Text    string `json:"text"`              // what is wrong; see Detail
 	Why     string `json:"why,omitempty"`     // why that matters
 	Fix     string `json:"fix,omitempty"`     // the command, or what else to do
+
+	// Check is the name under which `doctor` lists it; empty: its Kind.
+	Check string `json:"check,omitempty"`
+	// Advice says that this may well be intended. Then only `doctor` mentions it.
+	Advice bool `json:"-"`
+	// Impairment is why the node should leave the virtual addresses to one without this problem;
+	// empty: it need not. Nodes compare these texts, so they must not change.
+	Impairment string `json:"-"`
+	// IPv6 says that the address on which the firewall drops a service is of that family.
+	IPv6 bool `json:"-"`
 }
 
 // Detail returns Text without the node. The text about a cluster member begins with its name, for
