@@ -65,6 +65,8 @@ var needs = map[string][]string{
 	"route":    {"--http", "-O", "service web http", "-O", "service web server 0 address 127.0.0.1 port 80"},
 	"redirect": {"--http"},
 	"respond":  {"--http"},
+	"header":   {"--http"},
+	"track":    {"--vip", words["vip"]},
 	"acme":     {"--acme-account", "a@example.org", "--data-dir", "{dir}/data"},
 	"anycast":  {"--announce", "route 112", "--quorum-loss", "hold"},
 }
