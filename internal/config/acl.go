@@ -226,12 +226,6 @@ func (c *checks) lists() {
 	for _, l := range c.View.Named {
 		c.entries(state.List{Name: l.Name}, l.Entries)
 	}
-	if c.View.Global.GeoIPDB == "" || c.GeoIP == nil {
-		return
-	}
-	if err := c.GeoIP(c.View.Global.GeoIPDB); err != nil {
-		c.warnf(position{"", "geoip_db", 0}, "geoip_db: %v: country entries match nobody on this machine", err)
-	}
 }
 
 // entries checks the countries of a list.

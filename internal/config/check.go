@@ -8,8 +8,6 @@ import (
 	"io"
 	"slices"
 	"time"
-
-	"pen/state"
 )
 
 // Finding is an error or warning from Check. For the command line, Line is 0 and File is the
@@ -38,32 +36,20 @@ type Report []Finding
 type Checker struct {
 	Resolve        Resolver      // nil: the system's
 	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
-	// Fits returns an error if the settings exceed the limits of this process; nil: not checked.
-	Fits func(*state.View) error
-	// Files checks the files of a service on this machine, mainly certificates. Each problem names
-	// its keyword; nil: not checked.
-	Files func(*state.Service) []Problem
-	// Transparent returns what this machine lacks to connect from the clients' addresses; nil: not
-	// checked.
-	Transparent func(*state.Service) []error
-	// Survive returns what this machine lacks for a service with survive; nil: not checked.
-	Survive func(*state.Service, *Local) []error
-	// Ports checks a service's listener and its server connections against this machine's ephemeral
-	// port range; nil: not checked.
-	Ports func(*state.Service) (listener, connections error)
-	// GeoIP returns an error if the file is not a country database; nil: not checked.
-	GeoIP func(file string) error
-	// Direct checks that this machine can forward packets to the servers of a service. A problem
-	// that may be gone at start is a warning; nil: not checked.
-	Direct func(*state.Service, *Local) []Problem
-	// Needs checks that the users, directories and addresses needed at start exist; nil: not
-	// checked.
-	Needs func(*Local, *state.View) []Problem
-	// Logs checks that the configured logs are writable; nil: not checked.
-	Logs func(*Local) []Problem
-	// Cluster checks locally that this machine can join the configured cluster; nil: not checked.
-	Cluster func(*Local) []Problem
+	// Machine returns the problems that depend on this machine; nil: not checked. It is called last.
+	Machine func(*Plan, Faults) []Problem
 }
+
+// Faults are the parts of the settings in which errors were found. Checking such a part against the
+// machine would only add errors that follow from those.
+type Faults uint8
+
+// The parts.
+const (
+	FaultySyntax  Faults = 1 << iota // settings may be missing anywhere
+	FaultyCluster                    // the keywords of the cluster
+	FaultyLogs                       // log and access_log
+)
 
 // Check checks the command line and its configuration file, and returns all findings.
 func (c Checker) Check(ctx context.Context, line *CommandLine) Report {

@@ -103,17 +103,13 @@ func (c *checks) run(statements []Statement) {
 		}
 		c.errorf(position{}, what)
 	}
-	c.cluster()
+	faults := c.faultsIn(FaultyCluster, c.cluster)
 	c.listeners()
 	c.services()
 	c.control()
 	c.httpPort("metrics", c.Local.Metrics)
 	c.httpPort("web", c.Local.Web)
-	c.logs()
-	if c.Needs != nil {
-		c.addProblems(c.Needs(&c.Local, c.View))
-	}
-	c.limits()
+	faults |= c.faultsIn(FaultyLogs, c.logs)
 	c.duplicates(statements)
 	for _, s := range statements {
 		if s.Keyword.noEffect != nil && !s.quiet {
@@ -129,6 +125,29 @@ func (c *checks) run(statements []Statement) {
 			c.positions[at] = s.Pos
 			c.warnf(at, "%q does nothing; remove it", s.Text)
 		}
+	}
+	c.machine(faults)
+}
+
+// faultsIn runs the checks of a part, and returns that part if they find an error.
+func (c *checks) faultsIn(part Faults, check func()) Faults {
+	before := len(c.findings)
+	if check(); c.findings[before:].OK() {
+		return 0
+	}
+	return part
+}
+
+// machine adds the problems that depend on the machine, each at the line of its keyword.
+func (c *checks) machine(faults Faults) {
+	if c.Machine == nil {
+		return
+	}
+	if c.broken {
+		faults |= FaultySyntax
+	}
+	for _, p := range c.Machine(c.Plan, faults) {
+		c.add(p.severity(), position{service: p.Service, word: p.Keyword, index: p.Index}, "%v", p.Err)
 	}
 }
 
@@ -149,7 +168,6 @@ func (c *checks) services() {
 		c.resolve(s)
 		c.tls(s)
 		c.serverTLS(s)
-		c.files(s)
 		c.direct(s)
 		c.health(s)
 		c.clientLimits(s)
@@ -160,23 +178,12 @@ func (c *checks) services() {
 		c.routes(s)
 		c.transparent(s)
 		c.survive(s)
-		c.localPorts(s)
 		c.reachability(s)
 		c.sameMachines(s)
 		c.follow(s)
 		c.specialServers(s)
 	}
 	c.lists()
-}
-
-// files checks the files that a service names.
-func (c *checks) files(s *state.Service) {
-	if c.Files == nil || c.broken {
-		return
-	}
-	for _, p := range c.Files(s) {
-		c.add(p.severity(), position{s.Name, p.Keyword, 0}, "%v", p.Err)
-	}
 }
 
 // mentions reports whether any statement set the setting.
@@ -215,21 +222,5 @@ func (c *checks) modes(s *state.Service) {
 	}
 	if s.Timeout < 1 {
 		c.warnf(position{s.Name, "timeout", 0}, "timeout %d: no server can accept in time", s.Timeout)
-	}
-}
-
-// limits checks that this process can hold the configured number of connections.
-func (c *checks) limits() {
-	if c.Fits == nil {
-		return
-	}
-	if err := c.Fits(c.View); err != nil {
-		c.errorf(position{state.DefaultService, "conn_max", 0}, "%v", err)
-	}
-}
-
-func (c *checks) addProblems(all []Problem) {
-	for _, p := range all {
-		c.add(p.severity(), position{service: p.Service, word: p.Keyword, index: p.Index}, "%v", p.Err)
 	}
 }

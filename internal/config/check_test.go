@@ -3,12 +3,9 @@ package config
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
-
-	"pen/state"
 )
 
 // checked is the report on a file with a command line before it.
@@ -19,18 +16,7 @@ func checked(t *testing.T, text string, args ...string) Report {
 	if err != nil {
 		t.Fatal(err)
 	}
-	geo := func(file string) error { return fmt.Errorf("read %s: is no database", file) }
-	opaque := func(*state.Service) []error { return []error{errors.New("no way back")} }
-	return Checker{Resolve: names, Fits: atMost2000, GeoIP: geo, Transparent: opaque}.Check(t.Context(), line)
-}
-
-func atMost2000(v *state.View) error {
-	for _, s := range v.Services {
-		if s.ConnMax > 2000 {
-			return fmt.Errorf("conn_max %d: at most 2000 fit", s.ConnMax)
-		}
-	}
-	return nil
+	return Checker{Resolve: names}.Check(t.Context(), line)
 }
 
 const goodConf = "listen 8080\nserver 0 address 10.0.0.1 port 80\n"
@@ -111,14 +97,11 @@ func TestCheckFinds(t *testing.T) {
 		{goodConf + "acl 1 permit country SE\n", "pen.conf:3:1: warning: access list 1: country entries match nobody without a database: name one with `geoip_db FILE`"},
 		{goodConf + "acl 1 permit country uk\n", "pen.conf:3:1: warning: access list 1: country UK is no country's code, did you mean GB?"},
 		{goodConf + "acl 1 permit country ZZ\n", "pen.conf:3:1: warning: access list 1: country ZZ is no country's code (ISO 3166-1)"},
-		{goodConf + "acl 1 permit country SE\ngeoip_db /bad.mmdb\n", "pen.conf:4:1: warning: geoip_db: read /bad.mmdb: is no database: country entries match nobody on this machine"},
 		{goodConf + "acl office permit 10.0.0.0/8\nclient_acl ofice\n", "pen.conf:4:1: error: client_acl ofice: there is no access list of that name, and nobody would be let in"},
 		{goodConf + "control_acl office\n", "pen.conf:3:1: error: control_acl office: there is no access list of that name, and nobody would be let in"},
 		{goodConf + "server 0 acl office\n", "pen.conf:3:1: error: server 0 acl office: there is no access list of that name, and nobody would be let in"},
 		{goodConf + "acl of,fice permit 10.0.0.0/8\n", `pen.conf:3:5: error: "of,fice" for acl, expected a number from 0 to 9, or a name of letters, digits, '-', '_' and '.' that begins with a letter`},
 		{goodConf + "transparent\nsource 10.0.0.9\n", "pen.conf:3:1: warning: transparent has no effect: source comes first, and the servers see 10.0.0.9"},
-		{goodConf + "transparent\n", "pen.conf:3:1: warning: transparent: no way back"},
-		{goodConf + "conn_max 3000\n", "pen.conf:3:1: error: conn_max 3000: at most 2000 fit"},
 		{goodConf + "timeout 0\n", "pen.conf:3:1: warning: timeout 0: no server can accept in time"},
 		{goodConf + "block\n", `pen.conf:3:1: warning: "block" does nothing; remove it`},
 		{goodConf + "server 1 address nosuch port 80\n", "pen.conf:3:1: error: server 1 address nosuch: resolve nosuch: no such host"},

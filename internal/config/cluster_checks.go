@@ -14,7 +14,6 @@ func (c *checks) cluster() {
 		c.notClustered()
 		return
 	}
-	before := len(c.findings)
 	c.clusterBasics()
 	c.vips()
 	c.announce()
@@ -23,10 +22,6 @@ func (c *checks) cluster() {
 	if len(l.Peers) > 0 {
 		c.peers()
 	}
-	if c.Cluster == nil || c.broken || !c.findings[before:].OK() {
-		return
-	}
-	c.addProblems(c.Cluster(l))
 }
 
 // notClustered reports cluster keywords that are used without `cluster`.

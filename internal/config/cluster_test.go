@@ -423,9 +423,10 @@ func TestOtherServicesMayHaveThePortOfAnAddressThatIsNotVirtual(t *testing.T) {
 }
 
 func TestTheMachineIsAskedAboutACluster(t *testing.T) {
-	asked := 0
-	checker := Checker{Resolve: names, Cluster: func(l *Local) []Problem {
-		asked++
+	var told []Faults
+	checker := Checker{Resolve: names, Machine: func(p *Plan, faults Faults) []Problem {
+		l := &p.Local
+		told = append(told, faults)
 		return []Problem{
 			{Keyword: "cluster_key", Err: errors.New("read " + l.ClusterKey + ": no such file")},
 			{Keyword: "vip", Err: errors.New("no carrier"), Warning: true},
@@ -445,7 +446,6 @@ func TestTheMachineIsAskedAboutACluster(t *testing.T) {
 	})
 	check(goodConf80)
 	check("cluster shop\n" + goodConf80)
-	if asked != 1 {
-		t.Errorf("asked %d times: also about what is no cluster or a broken one", asked)
-	}
+	check(goodConf80 + "log a.log\naccess_log a.log\n")
+	equal(t, "faults", told, []Faults{0, 0, FaultyCluster, FaultyLogs})
 }

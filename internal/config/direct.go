@@ -103,12 +103,6 @@ func (c *checks) direct(s *state.Service) {
 		c.directServer(s, i)
 	}
 	c.tarpit(s)
-	if c.Direct == nil || c.broken {
-		return
-	}
-	for _, p := range c.Direct(s, &c.Local) {
-		c.add(p.severity(), at, "dsr_if %s: %v", s.DirectLink, p.Err)
-	}
 }
 
 // tarpit checks that tarpit_acl exists and does not match every address.

@@ -77,7 +77,6 @@ func accessFormat(l *Local) string {
 
 // logs reports logs that are misconfigured or not writable.
 func (c *checks) logs() {
-	before := len(c.findings)
 	if NetworkLog(c.Local.Log) {
 		if _, port, err := net.SplitHostPort(c.Local.Log); err != nil || port == "" {
 			c.errorf(position{word: "log"}, "log %s: expected a file name or HOST:PORT (an IPv6 address in brackets)", c.Local.Log)
@@ -93,8 +92,5 @@ func (c *checks) logs() {
 		for _, s := range c.View.Services {
 			c.noEffect(s, "access_log", state.OptHTTPLog)
 		}
-	}
-	if c.Logs != nil && c.findings[before:].OK() {
-		c.addProblems(c.Logs(&c.Local))
 	}
 }

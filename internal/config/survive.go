@@ -35,11 +35,6 @@ func (c *checks) survive(s *state.Service) {
 			c.warnf(at, "survive has no effect on route %s: service %s needs its own survive", pattern, to.Name)
 		}
 	}
-	if c.Survive != nil {
-		for _, err := range c.Survive(s, &c.Local) {
-			c.warnf(at, "survive: %v", err)
-		}
-	}
 }
 
 // SurviveObstacle returns why no connection of a service could survive, as words that follow "has no

@@ -1,12 +1,11 @@
 package config
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
-
-	"pen/state"
 )
 
 func TestSurviveWarnsWhereItCannotWork(t *testing.T) {
@@ -20,9 +19,11 @@ func TestSurviveWarnsWhereItCannotWork(t *testing.T) {
 		}
 		return netip.Addr{}
 	}
-	checker := Checker{Survive: func(s *state.Service, l *Local) (all []error) {
-		if err := CheckSurviveSources(s, l, sameSubnet); err != nil {
-			all = append(all, err)
+	checker := Checker{Machine: func(p *Plan, _ Faults) (all []Problem) {
+		if s := p.View.Service(""); SurviveObstacle(s, &p.Local) == "" {
+			if err := CheckSurviveSources(s, &p.Local, sameSubnet); err != nil {
+				all = append(all, Problem{Service: s.Name, Keyword: "survive", Err: fmt.Errorf("survive: %w", err), Warning: true})
+			}
 		}
 		return all
 	}}

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-
-	"pen/state"
 )
 
 func TestObsoleteWordsOfTLSAreTakenWithANotice(t *testing.T) {
@@ -42,11 +40,12 @@ func TestCheckOfTLS(t *testing.T) {
 			"error: read /c: no such file or directory",
 	} {
 		statements := read(t, rest+text+"\n")
-		check := Checker{Files: func(s *state.Service) []Problem {
+		check := Checker{Machine: func(p *Plan, _ Faults) []Problem {
+			s := p.View.Service("")
 			if s.TLS.Certificate == "" {
 				return nil
 			}
-			return []Problem{{Keyword: "ssl_certificate", Err: bad}}
+			return []Problem{{Service: s.Name, Keyword: "ssl_certificate", Err: bad}}
 		}}
 		var got []string
 		for _, f := range check.Examine(plan(t, statements), statements) {

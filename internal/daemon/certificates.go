@@ -4,9 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"pen/cluster"
@@ -49,21 +46,4 @@ func (d *daemon) loadACMERoots(local *config.Local, v *state.View) {
 		_, _ = x509.SystemCertPool() // package x509 keeps them
 	}
 	_, _ = d.certificates.LoadRoots(v.Global.ACME.CAFile) // an order reports the error
-}
-
-// acmeProblems returns what keeps this machine from ordering certificates.
-func acmeProblems(l *config.Local, v *state.View) (all []config.Problem) {
-	if file := v.Global.ACME.CAFile; file != "" {
-		if _, err := acme.ReadRoots(file); err != nil {
-			all = append(all, config.Problem{Keyword: state.OptACMECAFile.String(), Err: err})
-		}
-	}
-	if l.Chroot == "" || len(v.ACMENames()) == 0 {
-		return all
-	}
-	if _, err := os.Stat(filepath.Join(l.Chroot, "etc", "resolv.conf")); err != nil {
-		err = fmt.Errorf("acme looks up its CA from inside the chroot: copy /etc/resolv.conf to %s", filepath.Join(l.Chroot, "etc"))
-		all = append(all, config.Problem{Keyword: "chroot", Err: err, Warning: true})
-	}
-	return all
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -39,7 +40,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 		return err
 	}
 	// A forced change skips the flush: observations can not be committed without a quorum.
-	if slices.ContainsFunc(ops, setsFailure) && d.hasListeners() && !forced {
+	if slices.ContainsFunc(ops, reload.SetsFailure) && d.hasListeners() && !forced {
 		// Commit what this node has observed of the server first, so that it does not overwrite the
 		// operator's change.
 		if err := d.proxy.Flush(ctx); err != nil {
@@ -49,7 +50,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 			return err
 		}
 	}
-	c, err := d.checkChange(state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: d.withTimestamp(ops)})
+	c, err := d.checkChange(ctx, state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: d.withTimestamp(ops)})
 	if err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 // checkChange validates the settings that a command would produce and opens the listeners they
 // need, which is the step that can fail. If a concurrent change closes them before this one is
 // committed, they are reopened when it is applied.
-func (d *daemon) checkChange(c state.Command) (state.Command, error) {
+func (d *daemon) checkChange(ctx context.Context, c state.Command) (state.Command, error) {
 	d.change.Lock()
 	defer d.change.Unlock()
 	before := d.state.View()
@@ -80,10 +81,7 @@ func (d *daemon) checkChange(c state.Command) (state.Command, error) {
 	if err != nil {
 		return c, err
 	}
-	if err := errorsAddedBy(before, view, *d.local.Load()); err != nil || !d.hasListeners() {
-		return c, err
-	}
-	if err := errors.Join(d.files.check(view), d.checkDirectChange(before, view), d.checkCertificates(before, view)); err != nil {
+	if err := d.process(ctx, before).Command(view); err != nil || !d.hasListeners() {
 		return c, err
 	}
 	return c, d.proxy.Prepare(view)
@@ -95,12 +93,6 @@ func (d *daemon) withTimestamp(ops []state.Op) []state.Op {
 		return ops
 	}
 	return append(slices.Clip(ops), state.Timestamp{Wall: state.At(time.Now())})
-}
-
-// setsFailure reports whether an operation sets a server's FailedAt or OutUntil.
-func setsFailure(op state.Op) bool {
-	s, ok := op.(state.SetServer)
-	return ok && s.Fields&(state.FieldFailedAt|state.FieldOutUntil) != 0
 }
 
 // proposeLearned proposes what this node has observed, such as client affinity or a server failure.

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -62,22 +61,6 @@ func checkDirect(l *config.Local, s *state.Service) error {
 		return nil
 	}
 	return direct.Check(c)
-}
-
-// checkDirectChange runs checkDirect for the services whose dsr_if or listen address differs
-// between now and v.
-func (d *daemon) checkDirectChange(now, v *state.View) error {
-	local := d.local.Load()
-	var errs []error
-	for _, s := range v.Services {
-		if before := now.Service(s.Name); before != nil && before.DirectLink == s.DirectLink && before.Listen == s.Listen {
-			continue
-		}
-		if err := checkDirect(local, s); err != nil {
-			errs = append(errs, fmt.Errorf("dsr_if %s: %w", s.DirectLink, err))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 var errKernelAnswers = errors.New("dsr_if: without nf_tables this node's kernel would answer the clients itself")

@@ -7,6 +7,7 @@ import (
 
 	"pen/internal/base/spool"
 	"pen/internal/config"
+	"pen/internal/node/preflight"
 	"pen/internal/node/privileges"
 	"pen/state"
 )
@@ -65,10 +66,10 @@ func (m *member) afterDrop(l *config.Local) (func() error, error) {
 			errs = append(errs, privileges.CheckGuard())
 		}
 		if m.exec != nil {
-			errs = append(errs, checkAnnounceProgram(l.Announce.Program))
+			errs = append(errs, preflight.CheckAnnounceProgram(l.Announce.Program))
 		}
 		if m.notify != nil {
-			errs = append(errs, checkNotify(l.Notify))
+			errs = append(errs, preflight.CheckNotify(l.Notify))
 		}
 		return errors.Join(errs...)
 	}, err

@@ -1,17 +1,15 @@
 package daemon
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/node/dns"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -26,60 +24,19 @@ type fileSettings struct {
 	raising atomic.Bool // the limits of a new cluster's services are being set, see applyNewServiceLimits
 }
 
-// seed returns the command that merges the files and the command line into the state. A state that
-// was restored or comes from other nodes may contain changes made through the control port. These
-// stay: only what has changed in the files since they were last read is applied.
+// now returns the state into which the files are merged.
+func (f *fileSettings) now() reload.State {
+	return reload.State{View: f.state.View(), UsableLevel: f.committer.usableLevel(), Starting: f.committer.ready() != nil, Raising: f.raising.Load()}
+}
+
+// seed returns the command that merges the files and the command line into the state.
 func (f *fileSettings) seed(plan *config.Plan, by string) (state.Command, error) {
-	have := f.state.View()
-	before, err := lastFileSettings(have)
-	if err != nil {
-		return state.Command{}, err
-	}
-	want, err := f.withNewServiceLimits(plan, before)
-	if err != nil {
-		return state.Command{}, err
-	}
-	if want, err = dns.FillAddresses(want, before, have); err != nil {
-		return state.Command{}, err
-	}
-	ops := state.Merge(before, want, have)
-	if more := plan.Weights(have, ops); len(more) > 0 {
-		after, err := have.Preview(state.Command{Ops: append(ops, more...)})
-		if err != nil {
-			return state.Command{}, err
-		}
-		ops = state.Diff(have, after) // which may be nothing
-	}
-	remember, err := seedOf(want)
-	if err != nil {
-		return state.Command{}, err
-	}
-	if len(ops) > 0 || !bytes.Equal(remember.Seed, have.Seed) {
-		ops = append(ops, remember)
-	}
-	// Another node may reload its file before this command is committed.
-	ops = slices.Insert(ops, 0, state.Op(state.IfSeed{Sum: have.SeedSum()}))
-	return state.Command{Time: f.clock.At(time.Now()), By: by, Ops: ops}, nil
+	return f.seedInto(f.now(), plan, by)
 }
 
-// lastFileSettings returns the seed: the settings that the files gave when they were last read.
-func lastFileSettings(have *state.View) (*state.View, error) {
-	m := state.New()
-	if len(have.Seed) > 0 {
-		if res := m.ApplyBytes(have.Seed); res.Err != nil {
-			return nil, fmt.Errorf("settings that were read last: %w", res.Err)
-		}
-	}
-	return m.View(), nil
-}
-
-// changeCount returns the number of operations in a command from seed, without its IfSeed.
-func changeCount(c state.Command) int { return len(c.Ops) - 1 }
-
-// seedOf returns the operation that records the settings of v as the seed.
-func seedOf(v *state.View) (state.SetSeed, error) {
-	b, err := state.Command{Ops: state.Ops(v)}.Append(nil)
-	return state.SetSeed{Seed: b}, err
+func (f *fileSettings) seedInto(s reload.State, plan *config.Plan, by string) (state.Command, error) {
+	ops, err := s.Merge(plan)
+	return state.Command{Time: f.clock.At(time.Now()), By: by, Ops: ops}, err
 }
 
 // planStart returns the plan for a start with the command line and these statements of the file.
@@ -124,6 +81,6 @@ func (d *daemon) FileSettings(ctx context.Context, r config.Resolver) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	seed, err := d.file.seedFor(plan)
+	seed, err := d.file.now().SeedFor(plan)
 	return seed.Seed, err
 }

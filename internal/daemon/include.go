@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -32,12 +33,12 @@ func (d *daemon) Include(ctx context.Context, by, file string, forced bool) erro
 	if err != nil {
 		return err
 	}
-	if err := d.checkReload(plan, statements); err != nil {
+	if err := d.process(ctx, now).Reload(plan, statements); err != nil {
 		return err
 	}
 	ops := plan.Ops
 	if saved { // only what differs: the default of a newer keyword must not need a newer state level
-		ops = append(state.Diff(now, plan.View), failureOps(plan.Ops)...)
+		ops = append(state.Diff(now, plan.View), reload.FailureOps(plan.Ops)...)
 	}
 	return d.Change(ctx, by, ops, func(l *config.Local) {
 		setAll(complete)(l)

@@ -1,11 +1,8 @@
 package daemon
 
 import (
-	"fmt"
-
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
-	"pen/internal/host/program"
 	"pen/internal/node/holder"
 	"pen/internal/node/self"
 	"pen/vip"
@@ -34,15 +31,6 @@ func (m *member) newExec(l *config.Local) (_ holder.Announcer, err error) {
 		return nil, err
 	}
 	return m.exec, nil
-}
-
-// checkAnnounceProgram returns an error if this process could not run the program of `announce
-// exec`.
-func checkAnnounceProgram(file string) error {
-	if err := program.Check(file); err != nil {
-		return fmt.Errorf("announce exec: %w", err)
-	}
-	return nil
 }
 
 // addressState returns the state of the addresses in the kernel. With `announce exec` they are held

@@ -99,20 +99,6 @@ func peersOf(peers []config.Peer) (all []cluster.Peer) {
 	return all
 }
 
-// nextStartErrors returns the errors that the next start would find in those keywords, as far as
-// can be seen now. In a chroot it checks nothing, since paths differ from those at a start.
-func nextStartErrors(l *config.Local, words []string) (remarks []string) {
-	if l.Chroot != "" {
-		return nil
-	}
-	for _, p := range privilegesAsWarnings(clusterProblems(l)) {
-		if !p.Warning && slices.Contains(words, p.Keyword) {
-			remarks = append(remarks, fmt.Sprintf("%s: the next start would refuse that: %v", p.Keyword, p.Err))
-		}
-	}
-	return remarks
-}
-
 // revertsPeerFile returns a warning if this reload has undone a change from another node's file, or
 // else "". That is so when a setting has changed although this node's file still says the same
 // about it, and another node changed it last. Usually this node's file is the outdated one.

@@ -43,7 +43,7 @@ func TestAListComesWithItsRule(t *testing.T) {
 	} {
 		m := daemon{state: store}
 		m.local.Store(&config.Local{Membership: c.now})
-		err := m.checkReload(&config.Plan{View: state.New().View(), Local: config.Local{Membership: c.file}}, nil)
+		err := m.process(t.Context(), store.View()).Reload(&config.Plan{View: state.New().View(), Local: config.Local{Membership: c.file}}, nil)
 		if c.err == "" && err != nil || c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)) {
 			t.Errorf("%s: error %v, want %q", c.name, err, c.err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/node/dns"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -63,13 +64,13 @@ func (m *member) seedNewCluster(ctx context.Context) {
 // A file with keywords of level 3 or above raises the level at once: no older program could start with it,
 // and waiting for all nodes would serve clients without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
-	file := m.file
+	into := m.file.now()
 	if len(m.local.Load().Anycast) > 0 && len(m.node.View().Seed) == 0 {
 		// All nodes serve from the first command on. If a second one changed the hash, those that
 		// have applied it would send a client to another server than the rest.
-		file = &fileSettings{line: file.line, state: file.state, clock: file.clock, committer: atLevel{file.committer, newServiceLevel}}
+		into.UsableLevel = newServiceLevel
 	}
-	c, err := file.seed(m.filePlan(), "start")
+	c, err := m.file.seedInto(into, m.filePlan(), "start")
 	if err != nil {
 		return err
 	}
@@ -87,13 +88,13 @@ func (m *member) seedCluster(ctx context.Context) error {
 // adoptSettings puts the cluster's settings in force on this node, and warns if its file differs.
 func (m *member) adoptSettings() {
 	m.fillAddresses()
-	incomplete := m.file.isFirstSeed(m.filePlan()) // asked first: the seed may be completed meanwhile
+	incomplete := m.file.now().IsFirstSeed(m.filePlan()) // asked first: the seed may be completed meanwhile
 	c, err := m.file.seed(m.filePlan(), "")
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)
-	case changeCount(c) > 1 && !incomplete: // one is the seed, which is no setting
-		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", changeCount(c)-1)
+	case reload.ChangeCount(c.Ops) > 1 && !incomplete: // one is the seed, which is no setting
+		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", reload.ChangeCount(c.Ops)-1)
 	}
 	if err := m.requireLevel(config.TrackLevel); err != nil && len(m.local.Load().Tracking.Tracks) > 0 {
 		m.log.Warn("a node of an older version would hold the addresses without the tracked checks", "err", err)
@@ -104,7 +105,7 @@ func (m *member) adoptSettings() {
 
 // fillAddresses gives the unresolved names of this node's file their last known addresses.
 func (m *member) fillAddresses() {
-	before, err := lastFileSettings(m.node.View())
+	before, err := reload.LastFileSettings(m.node.View())
 	if err != nil {
 		return
 	}
@@ -124,7 +125,7 @@ func (m *member) filePlan() *config.Plan {
 	return m.plan
 }
 
-// newServiceLevel is the state level of all that withNewServiceLimits holds back in a new cluster.
+// newServiceLevel is the state level of all that a merge holds back in a new cluster.
 const newServiceLevel state.Level = 3
 
 // applyNewServiceLimits completes the seed of a cluster that this node has bootstrapped with the

@@ -103,17 +103,3 @@ func (m *member) verdictChanged() {
 	m.owner.Impairment("track")(why)
 	m.owner.Recheck()
 }
-
-// trackProblems returns what this machine lacks for the tracked checks.
-func trackProblems(l *config.Local) []config.Problem {
-	_, all := track.NewPlan(l, self.Name(), track.Plan{})
-	for i, t := range l.Tracking.Tracks {
-		if t.Link == "" {
-			continue
-		}
-		if err := vip.LinkUp(t.Link); err != nil {
-			all = append(all, config.Problem{Keyword: "track", Index: i, Err: fmt.Errorf("track %s: %w", t.Text, err), Warning: true})
-		}
-	}
-	return all
-}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/internal/base/textfmt"
+	"pen/internal/node/preflight"
 	"pen/internal/node/privileges"
 )
 
@@ -71,7 +72,7 @@ func (d *daemon) checkSettingsWithProgram(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, d.program, append(slices.Clone(os.Args[1:]), "--check")...)
-	cmd.Env = append(cmd.Environ(), checkAsService+"=1")
+	cmd.Env = append(cmd.Environ(), preflight.CheckAsService+"=1")
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	switch {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/node/reload"
 	"pen/state"
 	"pen/state/standalone"
 )
@@ -109,7 +110,7 @@ func TestNewServicesGetWhatTheNodeAllows(t *testing.T) {
 			if got := strings.Join(got, ", "); got != step[1] {
 				t.Errorf("%s: %s, want %s", step[0], got, step[1])
 			}
-			if c, _ = f.seed(plan, ""); changeCount(c) != 0 {
+			if c, _ = f.seed(plan, ""); reload.ChangeCount(c.Ops) != 0 {
 				t.Errorf("%s: the same file is a change: %v", step[0], c.Ops)
 			}
 		}
@@ -199,7 +200,7 @@ func TestWeightsOfAFileTakeNobodyOut(t *testing.T) {
 				t.Fatal(err)
 			}
 			if aged { // it took the file as it is
-				remember, err := seedOf(plan.View)
+				remember, err := reload.SeedOf(plan.View)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -215,7 +216,7 @@ func TestWeightsOfAFileTakeNobodyOut(t *testing.T) {
 			if fmt.Sprint(got) != step[1] {
 				t.Errorf("%s: %v, want %s", step[0], got, step[1])
 			}
-			if c, _ = f.seed(plan, ""); changeCount(c) != 0 {
+			if c, _ = f.seed(plan, ""); reload.ChangeCount(c.Ops) != 0 {
 				t.Errorf("%s: the same file is a change: %v", step[0], c.Ops)
 			}
 		}
@@ -261,7 +262,7 @@ func TestHashOfAClustersServices(t *testing.T) {
 			if got := strings.Join(got, " "); got != step.want {
 				t.Errorf("%+v: got %s", step, got)
 			}
-			if c, _ = f.seed(plan, ""); changeCount(c) != 0 {
+			if c, _ = f.seed(plan, ""); reload.ChangeCount(c.Ops) != 0 {
 				t.Errorf("%+v: the same file is a change: %v", step, c.Ops)
 			}
 		}

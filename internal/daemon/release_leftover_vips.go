@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"pen/internal/config"
+	"pen/internal/node/preflight"
 	"pen/internal/node/self"
 	"pen/vip"
 )
@@ -47,7 +48,7 @@ func checkPortUnused(self netip.AddrPort) error {
 		return ln.Close()
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {
-		if other := portOwner(self); other != nil {
+		if other := preflight.PortOwner(self); other != nil {
 			return fmt.Errorf("nothing released, since the port does not tell whether pen runs: %w", other)
 		}
 		return fmt.Errorf("%s is in use: pen runs on this node; to move the addresses say `cluster transfer` on its control port, or end it first", self)

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,27 +13,15 @@ import (
 
 	"pen/internal/admin/commands"
 	"pen/internal/config"
-	"pen/internal/node/dns"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
 // Reload reads the file again and applies all of it, or nothing. It returns lines for the
 // requester: what has changed, and what could not.
 //
-// What becomes of a setting depends on what the file said when it was last read, what it says now,
-// and what is in force:
-//
-//	last  now  in force   merged    classic
-//	a     a    b          b         a         changed at run time since
-//	a     c    b          c         c
-//	a     -    b          default   default   a line was deleted
-//	-     c    b          c         c
-//	-     -    b          b         b
-//
-// Every node merges, see state.Merge. A standalone node without data_dir ("classic") then applies
-// the file's statements on top, so that the file wins, as with the original. So does every
-// standalone node with a file that `write` has saved, including the defaults that it omits. Local
-// settings are not in the state: for them the file always wins, as at a start.
+// reload.Ops says what becomes of a shared setting. Local settings are not in the state: for them the
+// file always wins, as at a start.
 func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []string, err error) {
 	file := d.local.Load().File
 	if file == "" {
@@ -60,10 +47,6 @@ func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []st
 	d.log.Info("settings read again", facts...)
 	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), notes...), nil
 }
-
-// isClassic reports whether changes made at run time neither survive a restart nor reach other
-// nodes.
-func isClassic(l *config.Local) bool { return l.DataDir == "" && !l.Clustered() }
 
 // applyFile applies the statements of a file as one command, then reloads certificates, cluster
 // settings and ports. The notes say what stays unchanged.
@@ -99,7 +82,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	notes = slices.Concat(notes, more, stay, overruled)
 	if words = append(d.local.Load().NeedsRestart(&plan.Local), words...); len(words) > 0 {
 		notes = append(notes, strings.Join(words, ", ")+": as before until pen is started again")
-		notes = slices.Concat(notes, config.WhyRestart(words), nextStartErrors(&plan.Local, words))
+		notes = slices.Concat(notes, config.WhyRestart(words), thisMachine(ctx).NextStart(&plan.Local, words))
 		d.log.Warn("the file has changed what counts only at the start", "words", words)
 	}
 	return notes, nil
@@ -138,8 +121,11 @@ func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner,
 		return err
 	}
 	for range maxMergeTries {
-		now := d.state.View()
-		ops, err := d.reloadOps(ctx, now, fresh, plan, statements, complete)
+		now := d.file.now()
+		ops, err := reload.Ops(ctx, reload.Input{
+			State: now, Local: *d.local.Load(), Line: d.file.line, Now: d.clock.At(time.Now()).Time(),
+			Planner: fresh, Plan: plan, Statements: statements, Complete: complete, Check: d.process(ctx, now.View).Reload,
+		})
 		if err != nil {
 			return err
 		}
@@ -148,7 +134,7 @@ func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner,
 			ops = nil
 		}
 		err = d.Change(ctx, by, ops, d.applyReload(plan, complete), forced)
-		if err == nil || d.state.View().SeedSum() == now.SeedSum() {
+		if err == nil || d.state.View().SeedSum() == now.View.SeedSum() {
 			return err
 		}
 	}
@@ -162,70 +148,6 @@ func changesSettings(op state.Op) bool {
 		return false
 	}
 	return true
-}
-
-// reloadOps returns the operations that a reload applies to the view now, if the result passes the
-// checks. complete is statements with the defaults that a saved file omits.
-func (d *daemon) reloadOps(ctx context.Context, now *state.View, fresh config.Planner, plan *config.Plan, statements, complete []config.Statement) (ops []state.Op, err error) {
-	want, classic := plan, isClassic(d.local.Load())
-	if classic {
-		if want, err = d.planWithFileLast(ctx, now, fresh, statements); err != nil {
-			return nil, err
-		}
-	}
-	merge, err := d.file.seed(want, "")
-	if err != nil {
-		return nil, err
-	}
-	switch {
-	case classic, config.Saved(statements) && !d.local.Load().Clustered():
-		if want, err = d.applyOnTop(ctx, now, merge, fresh.Resolve, complete); err != nil {
-			return nil, err
-		}
-		ops = append(state.Diff(now, want.View), failureOps(want.Ops)...)
-		ops = append(ops, plan.Weights(now, ops)...)
-		if !bytes.Equal(want.View.Seed, now.Seed) {
-			ops = append(ops, state.SetSeed{Seed: want.View.Seed})
-		}
-	case changeCount(merge) > 0 || d.local.Load().Clustered(): // where the view may be behind: IfSeed finds out
-		ops = merge.Ops
-	}
-	return ops, d.checkReload(want, statements)
-}
-
-// planWithFileLast returns the plan in which the file overrides the command line. With that as the
-// seed, deleting a line brings back what the command line says.
-func (d *daemon) planWithFileLast(ctx context.Context, now *state.View, fresh config.Planner, statements []config.Statement) (*config.Plan, error) {
-	plan, err := fresh.Plan(ctx, d.file.line.ForReload(statements))
-	if err != nil {
-		return nil, err
-	}
-	plan.View, err = dns.KeepAddresses(plan.View, now)
-	return plan, err
-}
-
-// applyOnTop returns the plan for the statements, applied to the result of a merge.
-func (d *daemon) applyOnTop(ctx context.Context, now *state.View, merge state.Command, r config.Resolver, statements []config.Statement) (*config.Plan, error) {
-	merge, err := d.committer.withLevel(merge)
-	if err != nil {
-		return nil, err
-	}
-	merged, err := now.Preview(merge)
-	if err != nil {
-		return nil, err
-	}
-	return config.Planner{View: merged, Local: *d.local.Load(), Now: d.clock.At(time.Now()).Time(), Rebuild: true, Resolve: r}.Plan(ctx, statements)
-}
-
-// failureOps returns the parts of ops that set FailedAt or OutUntil, which state.Diff ignores.
-func failureOps(ops []state.Op) (all []state.Op) {
-	for _, o := range ops {
-		if s, ok := o.(state.SetServer); ok && setsFailure(o) {
-			s.Fields &= state.FieldFailedAt | state.FieldOutUntil
-			all = append(all, s)
-		}
-	}
-	return all
 }
 
 // resolveOnce wraps r so that each name is resolved once: DNS answers vary, and one reload must use

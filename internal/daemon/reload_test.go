@@ -85,7 +85,7 @@ func ask(d *daemon, command string) string {
 	return reply.String()
 }
 
-// TestReload has the cases of the table at Reload, for what a setting can be: what the file said,
+// TestReload has the cases of the table at reload.Ops, for what a setting can be: what the file said,
 // what somebody has done by hand since, what the file says now, and what a question is answered
 // then.
 func TestReload(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/node/dns"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -23,7 +24,7 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 	if len(changes) == 0 || check {
 		return changes, nil
 	}
-	remember, err := seedOf(want)
+	remember, err := reload.SeedOf(want)
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func (d *daemon) firstPlan(ctx context.Context, c Config, start startFile) (*con
 	if err != nil {
 		return nil, err
 	}
-	if err := d.checkStart(plan, statements); err != nil {
+	if err := d.checkStart(ctx, plan, statements); err != nil {
 		if start.Missing {
 			err = fmt.Errorf("%w\n%w; to write a first one: %s", err, start.err, initCommand(c.Line.Local.Instance, c.Line.Local.File))
 		}

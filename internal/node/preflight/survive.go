@@ -1,4 +1,4 @@
-package daemon
+package preflight
 
 import (
 	"fmt"
@@ -10,26 +10,29 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/node/privileges"
-	"pen/internal/node/self"
 	"pen/proxy"
 	"pen/state"
 )
 
-// checkSurvive returns what this machine lacks for a service with `survive`.
-func checkSurvive(s *state.Service, l *config.Local) (all []error) {
-	if err := config.CheckSurviveSources(s, l, proxy.SourceTowards); err != nil {
-		all = append(all, fmt.Errorf("%w, so connections to there end with their node: %s", err, config.SurviveSourceAdvice))
+// surviveProblems returns what this machine lacks for a service with `survive`.
+func surviveProblems(c *subject, s *state.Service) []config.Problem {
+	if !s.Survive || config.SurviveObstacle(s, c.local) != "" {
+		return nil
 	}
-	return all
+	if err := config.CheckSurviveSources(s, c.local, proxy.SourceTowards); err != nil {
+		return problem("survive", fmt.Errorf("survive: %w, so connections to there end with their node: %s", err, config.SurviveSourceAdvice))
+	}
+	return nil
 }
 
 // surviveCapabilityWarnings warns if the kernel path could not be loaded: by the user who runs the
 // check, or, if that is root, by the systemd unit.
-func surviveCapabilityWarnings(l *config.Local, v *state.View) []config.Problem {
+func surviveCapabilityWarnings(c *subject) []config.Problem {
+	l, v := c.local, c.view
 	at := slices.IndexFunc(v.Services, func(s *state.Service) bool {
 		return s.Survive && s.Protocol == state.TCP && config.SurviveObstacle(s, l) == ""
 	})
-	if at < 0 || self.Witness(l) {
+	if at < 0 {
 		return nil
 	}
 	_, noServiceUser := privileges.Lookup(serviceUser)
@@ -45,7 +48,7 @@ func surviveCapabilityWarnings(l *config.Local, v *state.View) []config.Problem 
 		return nil
 	}
 	err := fmt.Errorf("survive: %s lacks CAP_BPF and CAP_PERFMON, so TCP connections would end with their node; for the service: %s", who, config.SurviveDropInAdvice(l))
-	return []config.Problem{{Service: v.Services[at].Name, Keyword: "survive", Err: err, Warning: true}}
+	return []config.Problem{{Service: v.Services[at].Name, Keyword: "survive", Err: err}}
 }
 
 // unitDirs are where systemd looks for units and their drop-ins.

@@ -1,15 +1,29 @@
-package daemon
+package preflight
 
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 
+	"pen/internal/config"
 	"pen/internal/node/self"
 	"pen/state"
 	"pen/vip"
 )
+
+// transparentProblems returns what this machine lacks for a service on which `transparent` has an
+// effect.
+func transparentProblems(_ *subject, s *state.Service) (all []config.Problem) {
+	if !s.Transparent || runtime.GOOS != "linux" || s.Source.IsValid() {
+		return nil
+	}
+	for _, err := range checkTransparent(s) {
+		all = append(all, problem("transparent", fmt.Errorf("transparent: %w", err))...)
+	}
+	return all
+}
 
 // checkTransparent checks what `transparent` needs on this machine: the privilege to connect from
 // clients' addresses, and a local route for the replies. Whether the servers route their replies

@@ -1,4 +1,4 @@
-package daemon
+package reload
 
 import (
 	"bytes"
@@ -11,25 +11,25 @@ import (
 // service gets the default limits and server weights, unless the plan sets them. An existing
 // service keeps its values, which may be an older program's defaults, until the operator sets
 // others. before is the seed.
-func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.View) (*state.View, error) {
-	have, usual := f.state.View(), state.Defaults()
+func (f State) withNewServiceLimits(plan *config.Plan, before *state.View) (*state.View, error) {
+	have, usual := f.View, state.Defaults()
 	usual.Hash = state.HashOn // of clusters, at the first level
 	fresh := len(have.Seed) == 0
-	levelMayRise := fresh || f.committer.ready() != nil // see applyNewServiceLimits
+	levelMayRise := fresh || f.Starting
 	hasOldDefault := func(v *state.View, s state.Set) bool {
 		service := v.Service(s.Service)
 		return service != nil && service.Get(s.Option) == usual.Get(s.Option)
 	}
 	var ops []state.Op
 	for _, s := range plan.DefaultLimits {
-		young := fresh || f.raising.Load() && hasOldDefault(have, s)
+		young := fresh || f.Raising && hasOldDefault(have, s)
 		if (young || !hasOldDefault(before, s)) && f.supportsSetting(s) {
 			ops = append(ops, s)
 		}
 	}
 	for _, s := range plan.View.Services {
 		asked := state.Set{Service: s.Name, Option: state.OptConnMax, Value: s.Get(state.OptConnMax)}
-		if fresh && !f.supportsSetting(asked) { // see applyNewServiceLimits
+		if fresh && !f.supportsSetting(asked) { // see Raising
 			asked.Value = usual.Get(asked.Option)
 			ops = append(ops, asked)
 		}
@@ -51,13 +51,13 @@ func (f *fileSettings) withNewServiceLimits(plan *config.Plan, before *state.Vie
 
 // supportsSetting reports whether the state level allows an operation. On a standalone node it
 // always does, since that raises the level as needed.
-func (f *fileSettings) supportsSetting(o state.Op) bool {
-	return state.RequiredLevel([]state.Op{o}) <= f.committer.usableLevel()
+func (f State) supportsSetting(o state.Op) bool {
+	return state.RequiredLevel([]state.Op{o}) <= f.UsableLevel
 }
 
-// seedFor returns the operation that records a plan, after withNewServiceLimits, as the seed.
-func (f *fileSettings) seedFor(plan *config.Plan) (state.SetSeed, error) {
-	before, err := lastFileSettings(f.state.View())
+// SeedFor returns the operation that records a plan, with the limits of its new services, as the seed.
+func (f State) SeedFor(plan *config.Plan) (state.SetSeed, error) {
+	before, err := LastFileSettings(f.View)
 	if err != nil {
 		return state.SetSeed{}, err
 	}
@@ -65,21 +65,13 @@ func (f *fileSettings) seedFor(plan *config.Plan) (state.SetSeed, error) {
 	if err != nil {
 		return state.SetSeed{}, err
 	}
-	return seedOf(want)
+	return SeedOf(want)
 }
 
-// isFirstSeed reports whether the state has just the seed that a new cluster gets from this plan.
-// That lacks what the first level can not hold, until applyNewServiceLimits adds it.
-func (f *fileSettings) isFirstSeed(plan *config.Plan) bool {
-	empty := &fileSettings{state: state.New(), committer: atLevel{f.committer, 1}}
-	first, err := empty.seedFor(plan)
-	return err == nil && bytes.Equal(first.Seed, f.state.View().Seed)
+// IsFirstSeed reports whether the state has just the seed that a new cluster gets from this plan.
+// That lacks what the first level can not hold, until a merge with Raising adds it.
+func (f State) IsFirstSeed(plan *config.Plan) bool {
+	empty := State{View: state.New().View(), UsableLevel: 1}
+	first, err := empty.SeedFor(plan)
+	return err == nil && bytes.Equal(first.Seed, f.View.Seed)
 }
-
-// atLevel is a committer as if its state had that level.
-type atLevel struct {
-	committer
-	level state.Level
-}
-
-func (a atLevel) usableLevel() state.Level { return a.level }

@@ -1,4 +1,4 @@
-package daemon
+package preflight
 
 import (
 	"bufio"
@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// portOwner returns an error that names the program listening at that address. It finds none
+// PortOwner returns an error that names the program listening at that address. It finds none
 // without permission to inspect other processes. Another pen does not count: it may be running
 // while its file is checked.
-func portOwner(at netip.AddrPort) error {
+func PortOwner(at netip.AddrPort) error {
 	if at.Port() == 0 || !errors.Is(tryBind(at), unix.EADDRINUSE) {
 		return nil
 	}

@@ -1,7 +1,6 @@
-package daemon
+package preflight
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,20 +12,19 @@ import (
 	"strings"
 	"syscall"
 
-	"pen/internal/admin/control"
-	"pen/internal/admin/web"
 	"pen/internal/base/spool"
 	"pen/internal/config"
 	"pen/internal/health"
 	"pen/internal/host/program"
+	"pen/internal/node/acme"
 	"pen/internal/node/privileges"
-	"pen/internal/node/self"
 	"pen/state"
 )
 
 // missingRequirements returns what a start would need and not find on this machine: users,
 // directories, addresses.
-func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) {
+func missingRequirements(c *subject) (all []config.Problem) {
+	l, v := c.local, c.view
 	addProblem := func(word, path string, err error) {
 		if err != nil {
 			all = append(all, config.Problem{Keyword: word, Err: fmt.Errorf("%s: %w", word, err), Warning: isMadeAtStart(path, err)})
@@ -56,14 +54,14 @@ func missingRequirements(l *config.Local, v *state.View) (all []config.Problem) 
 		all = append(all, config.Problem{Keyword: "geoip_db", Err: err, Warning: true})
 	}
 	all = append(all, unreadableByServiceUser(l, v)...)
-	addProblem("control", l.Control, checkManagementPort(l, l.Control))
-	addProblem("metrics", "", checkManagementPort(l, l.Metrics))
-	addProblem("web", "", checkManagementPort(l, l.Web))
-	addProblem("web", "", web.CheckFiles(webSettings(l, v)))
-	if _, err := control.ReadTokens(l.Tokens); err != nil {
+	addProblem("control", l.Control, c.checkManagementPort(l, l.Control))
+	addProblem("metrics", "", c.checkManagementPort(l, l.Metrics))
+	addProblem("web", "", c.checkManagementPort(l, l.Web))
+	addProblem("web", "", c.WebFiles(l, v))
+	if err := c.Tokens(l.Tokens); err != nil {
 		all = append(all, config.Problem{Keyword: "control_tokens", Err: err})
 	}
-	if !self.Witness(l) {
+	if !c.witness {
 		all = append(all, acmeProblems(l, v)...)
 		if l.NotifyServers != "" {
 			addProblem("notify_servers", "", program.Check(filepath.Join(l.Chroot, l.NotifyServers)))
@@ -102,12 +100,12 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	switch path := s.Listen.Path(); {
 	case path != "":
 		addProblem(state.OptListen, checkSocketPath(path))
-	case s.Listen.Text != "" && !config.Direct(s) && !slices.Contains(virtualAddrs(l), s.Listen.Addr.Addr()):
+	case s.Listen.Text != "" && !config.Direct(s) && !slices.Contains(l.Virtual(), s.Listen.Addr.Addr()):
 		if err := checkLocalAddress(s.Listen.Addr.Addr()); err != nil {
 			addProblem(state.OptListen, err)
 		} else if s.Protocol == state.TCP && (!s.Listen.Bare() || len(l.Virtual()) == 0) {
 			// Only a warning: the other program may be stopped just before pen starts.
-			if err := portOwner(s.Listen.Addr); err != nil {
+			if err := PortOwner(s.Listen.Addr); err != nil {
 				all = append(all, config.Problem{Service: s.Name, Keyword: state.OptListen.String(), Err: fmt.Errorf("listen: %w", err), Warning: true})
 			}
 		}
@@ -193,18 +191,18 @@ func checkStateDir(dir string) error {
 
 // checkManagementPort returns an error if this process could not listen at text, the address of the
 // control, metrics or web port.
-func checkManagementPort(l *config.Local, text string) error {
+func (m Machine) checkManagementPort(l *config.Local, text string) error {
 	if text == "" {
 		return nil
 	}
-	a, err := control.Resolve(context.Background(), localAddress(l, text))
+	path, tcp, err := m.ResolvePort(l, text)
 	if err != nil {
 		return err
 	}
-	if a.Path != "" {
-		return checkSocketPath(a.Path)
+	if path != "" {
+		return checkSocketPath(path)
 	}
-	for _, at := range a.TCP {
+	for _, at := range tcp {
 		if err = checkLocalAddress(at.Addr()); err == nil {
 			return nil // of several, one is enough
 		}
@@ -229,4 +227,21 @@ func checkLocalAddress(a netip.Addr) error {
 		return e.Err
 	}
 	return err
+}
+
+// acmeProblems returns what keeps this machine from ordering certificates.
+func acmeProblems(l *config.Local, v *state.View) (all []config.Problem) {
+	if file := v.Global.ACME.CAFile; file != "" {
+		if _, err := acme.ReadRoots(file); err != nil {
+			all = append(all, config.Problem{Keyword: state.OptACMECAFile.String(), Err: err})
+		}
+	}
+	if l.Chroot == "" || len(v.ACMENames()) == 0 {
+		return all
+	}
+	if _, err := os.Stat(filepath.Join(l.Chroot, "etc", "resolv.conf")); err != nil {
+		err = fmt.Errorf("acme looks up its CA from inside the chroot: copy /etc/resolv.conf to %s", filepath.Join(l.Chroot, "etc"))
+		all = append(all, config.Problem{Keyword: "chroot", Err: err, Warning: true})
+	}
+	return all
 }

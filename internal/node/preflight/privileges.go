@@ -1,13 +1,11 @@
-package daemon
+package preflight
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 
-	"pen/internal/admin/control"
 	"pen/internal/config"
 	"pen/internal/node/privileges"
 	"pen/internal/node/self"
@@ -16,44 +14,40 @@ import (
 	"pen/vip"
 )
 
-// checkAsService is an environment variable that tells --check that it runs as the service's user,
+// CheckAsService is an environment variable that tells --check that it runs as the service's user,
 // so an unreadable file is an error. It is no flag because an older program would refuse that
 // during a downgrade.
-const checkAsService = "PEN_CHECK_AS_SERVICE"
+const CheckAsService = "PEN_CHECK_AS_SERVICE"
 
-// privilegesAsWarnings turns missing privileges into warnings: the user who checks a file need not
-// have those of the process that will use it. The packages vip and direct test for the capabilities
+// lacksPrivilege reports whether err may be due to the user who checks a file, who need not have the
+// privileges of the process that will use it. The packages vip and direct test for the capabilities
 // that they need.
-func privilegesAsWarnings(all []config.Problem) []config.Problem {
-	for i := range all {
-		_, lacks := errors.AsType[*vip.CapabilityError](all[i].Err)
-		denied := errors.Is(all[i].Err, fs.ErrPermission) && os.Geteuid() != 0 && os.Getenv(checkAsService) == ""
-		if lacks || denied || errors.Is(all[i].Err, direct.ErrCapability) {
-			all[i].Warning = true
-		}
-	}
-	return all
+func lacksPrivilege(err error) bool {
+	_, lacks := errors.AsType[*vip.CapabilityError](err)
+	denied := errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 && os.Getenv(CheckAsService) == ""
+	return lacks || denied || errors.Is(err, direct.ErrCapability)
 }
 
 // lowPortWarnings warns of ports that the user who runs the check could not bind.
-func lowPortWarnings(ctx context.Context, l *config.Local, v *state.View) (all []config.Problem) {
+func lowPortWarnings(c *subject) (all []config.Problem) {
+	l, v := c.local, c.view
 	check := func(service, word string, port uint16) {
 		if err := privileges.CheckLowPort(port); err != nil {
-			all = append(all, config.Problem{Service: service, Keyword: word, Err: fmt.Errorf("%s: %w", word, err), Warning: true})
+			all = append(all, config.Problem{Service: service, Keyword: word, Err: fmt.Errorf("%s: %w", word, err)})
 		}
 	}
 	for _, m := range []struct{ word, address string }{{"control", l.Control}, {"metrics", l.Metrics}, {"web", l.Web}} {
 		if m.address == "" {
 			continue
 		}
-		if a, err := control.Resolve(ctx, localAddress(l, m.address)); err == nil && len(a.TCP) > 0 {
-			check("", m.word, a.TCP[0].Port())
+		if _, tcp, err := c.ResolvePort(l, m.address); err == nil && len(tcp) > 0 {
+			check("", m.word, tcp[0].Port())
 		}
 	}
 	if me, err := self.Of(l); err == nil && l.Clustered() {
 		check("", "peers", me.Addr.Port())
 	}
-	if self.Witness(l) {
+	if c.witness {
 		return all // it opens no listeners
 	}
 	for _, s := range v.Services {

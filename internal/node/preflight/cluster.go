@@ -1,25 +1,30 @@
-package daemon
+package preflight
 
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"pen/cluster"
+	"pen/internal/base/joined"
 	"pen/internal/config"
 	"pen/internal/host/program"
 	"pen/internal/node/self"
+	"pen/internal/node/track"
 	"pen/vip"
 )
 
 // clusterProblems returns what keeps this machine from being a node of the configured cluster.
-func clusterProblems(l *config.Local) (all []config.Problem) {
+func clusterProblems(s *subject) (all []config.Problem) {
+	l := s.local
+	if !l.Clustered() {
+		return nil
+	}
 	addProblem := func(word string, err error) {
-		for _, e := range splitErrors(err) {
+		for _, e := range joined.Errors(err) {
 			all = append(all, config.Problem{Keyword: word, Err: e})
 		}
 	}
@@ -32,7 +37,7 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 		}
 	}
 	if l.Notify != "" {
-		addProblem("notify", checkNotify(l.Notify))
+		addProblem("notify", CheckNotify(l.Notify))
 	}
 	self, err := self.Of(l)
 	if err != nil {
@@ -41,17 +46,18 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 	}
 	addProblem("self", checkSelfAddr(l))
 	if l.Announce.Program != "" && !self.Witness {
-		addProblem("announce", checkAnnounceProgram(filepath.Join(l.Chroot, l.Announce.Program)))
+		addProblem("announce", CheckAnnounceProgram(filepath.Join(l.Chroot, l.Announce.Program)))
 	}
 	if len(l.Virtual()) > 0 && !self.Witness {
 		word := "vip"
 		if len(l.Anycast) > 0 {
 			word = "anycast"
 		}
-		for _, e := range splitErrors(vip.Check(vipConfig(l, slog.New(slog.DiscardHandler)))) {
+		addresses, gateway := s.Addresses(l)
+		for _, e := range joined.Errors(vip.Check(addresses)) {
 			all = append(all, config.Problem{Keyword: word, Index: vipOfError(l, e), Err: e})
 		}
-		if err := checkGateway(l); err != nil {
+		if err := checkGateway(l, addresses, gateway); err != nil {
 			all = append(all, config.Problem{Keyword: "vip", Err: err, Warning: true})
 		}
 	}
@@ -61,8 +67,8 @@ func clusterProblems(l *config.Local) (all []config.Problem) {
 	return all
 }
 
-// checkNotify returns an error if this process could not run the `notify` program.
-func checkNotify(file string) error {
+// CheckNotify returns an error if this process could not run the `notify` program.
+func CheckNotify(file string) error {
 	if err := program.Check(file); err != nil {
 		return fmt.Errorf("notify: %w", err)
 	}
@@ -71,11 +77,11 @@ func checkNotify(file string) error {
 
 // checkGateway returns an error if fallback is configured but this node has no gateway to probe, by
 // which it would find out whether it is cut off.
-func checkGateway(l *config.Local) error {
+func checkGateway(l *config.Local, addresses vip.Config, gateway vip.Gateway) error {
 	if !l.Fallback() || !l.Announce.ByARP() {
 		return nil
 	}
-	err := vip.CheckGateway(vipConfig(l, slog.New(slog.DiscardHandler)), gatewayOf(l))
+	err := vip.CheckGateway(addresses, gateway)
 	if errors.Is(err, vip.ErrNoGateway) {
 		return errors.New("gateway auto: no default route on the interface of the address; when the two peers lose each other, some neighbour has to answer: say gateway ADDR, a machine of that subnet that is always on, which is surer")
 	}
@@ -106,4 +112,27 @@ func checkSelfAddr(l *config.Local) error {
 		return fmt.Errorf("self %s: no interface of this machine has this address", l.Self.Addr())
 	}
 	return err
+}
+
+// CheckAnnounceProgram returns an error if this process could not run the program of `announce
+// exec`.
+func CheckAnnounceProgram(file string) error {
+	if err := program.Check(file); err != nil {
+		return fmt.Errorf("announce exec: %w", err)
+	}
+	return nil
+}
+
+// trackProblems returns what this machine lacks for the tracked checks.
+func trackProblems(l *config.Local) []config.Problem {
+	_, all := track.NewPlan(l, self.Name(), track.Plan{})
+	for i, t := range l.Tracking.Tracks {
+		if t.Link == "" {
+			continue
+		}
+		if err := vip.LinkUp(t.Link); err != nil {
+			all = append(all, config.Problem{Keyword: "track", Index: i, Err: fmt.Errorf("track %s: %w", t.Text, err), Warning: true})
+		}
+	}
+	return all
 }

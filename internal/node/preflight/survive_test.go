@@ -1,4 +1,4 @@
-package daemon
+package preflight
 
 import (
 	"os"
@@ -17,7 +17,7 @@ func TestTheDropInForSurviveIsFound(t *testing.T) {
 		{"survive.conf", "pen@a.service.d/survive.conf", "pen@a", true},
 		{"survive.conf", "pen@.service.d/survive.conf", "pen@a", true},
 	} {
-		text, err := os.ReadFile(filepath.Join("..", "..", "deploy", c.from))
+		text, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", c.from))
 		if err != nil {
 			t.Fatal(err)
 		}

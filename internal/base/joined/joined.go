@@ -1,0 +1,18 @@
+// Package joined takes apart what errors.Join has put together.
+package joined
+
+// Errors returns the single errors in err, at any depth; none for nil.
+func Errors(err error) []error {
+	if err == nil {
+		return nil
+	}
+	many, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return []error{err}
+	}
+	var all []error
+	for _, e := range many.Unwrap() {
+		all = append(all, Errors(e)...)
+	}
+	return all
+}

@@ -1,7 +1,0 @@
-//go:build !linux
-
-package daemon
-
-import "net/netip"
-
-func portOwner(netip.AddrPort) error { return nil }

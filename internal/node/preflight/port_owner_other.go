@@ -1,0 +1,8 @@
+//go:build !linux
+
+package preflight
+
+import "net/netip"
+
+// PortOwner finds no owner on this system.
+func PortOwner(netip.AddrPort) error { return nil }

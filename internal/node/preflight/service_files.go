@@ -1,0 +1,81 @@
+package preflight
+
+import (
+	"fmt"
+
+	"pen/internal/config"
+	"pen/proxy"
+	"pen/state"
+)
+
+// inspectFiles returns the problems with a service's certificates and other files. A running process
+// ignores files that it has loaded before, and that have only become unreadable.
+func inspectFiles(c *subject, s *state.Service) (all []config.Problem) {
+	for _, f := range proxy.InspectFiles(s) {
+		if c.running == nil || !c.running.NotReadable(f.Err) || !c.running.keeps(s, f.Option) {
+			all = append(all, config.Problem{Keyword: f.Option.String(), Err: f.Err, Warning: f.Warning})
+		}
+	}
+	return all
+}
+
+// keeps reports whether the process has the content of the file that an option of s names.
+func (p *Process) keeps(s *state.Service, o state.Option) bool {
+	was := p.View.Service(s.Name)
+	switch o {
+	case state.OptTLSCertificate:
+		return p.CanKeepTLS(s)
+	case state.OptServerTLSCAFile:
+		return was != nil && was.ServerTLS == s.ServerTLS
+	case state.OptErrorPage:
+		return was != nil && was.HTTP.ErrorPage == s.HTTP.ErrorPage
+	case state.OptHealthPasswordFile:
+		return was != nil && was.Health.PasswordFile == s.Health.PasswordFile
+	}
+	return false
+}
+
+// tlsProblems returns only the problem that keeps a service from speaking TLS. Other problems with
+// its files do not stop a start.
+func tlsProblems(_ *subject, s *state.Service) []config.Problem {
+	return problem(state.OptTLSCertificate.String(), proxy.CheckTLS(s))
+}
+
+// changedFiles checks the files of a service that is new, or whose TLS settings change. Problems that
+// existed before the change do not block it.
+func changedFiles(c *subject, s *state.Service) (all []config.Problem) {
+	old := c.running.View.Service(s.Name)
+	if old != nil && old.TLS == s.TLS {
+		return nil
+	}
+	known := map[string]bool{}
+	if old != nil {
+		for _, f := range inspectFiles(c, old) {
+			known[f.Err.Error()] = true
+		}
+	}
+	for _, f := range inspectFiles(c, s) {
+		if !f.Warning && !known[f.Err.Error()] {
+			all = append(all, problem(f.Keyword, fmt.Errorf("%s: %w", f.Keyword, f.Err))...)
+		}
+	}
+	return all
+}
+
+// changedACMERoots checks a new acme_ca_file.
+func changedACMERoots(c *subject) []config.Problem {
+	if file := c.view.Global.ACME.CAFile; file != c.running.View.Global.ACME.CAFile {
+		return problem(state.OptACMECAFile.String(), c.running.LoadRoots(file))
+	}
+	return nil
+}
+
+// geoIPProblems checks that geoip_db is a country database.
+func geoIPProblems(c *subject) []config.Problem {
+	if file := c.view.Global.GeoIPDB; file != "" {
+		if err := proxy.CheckGeoIP(file); err != nil {
+			return problem("geoip_db", fmt.Errorf("geoip_db: %w: country entries match nobody on this machine", err))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package preflight
+
+import (
+	"errors"
+
+	"pen/internal/config"
+	"pen/state"
+	"pen/vip"
+)
+
+// A check is one thing that a machine may lack, and what that means on each of the four paths. The
+// change that a reload proposes is a command, so it passes that column after its own.
+type check struct {
+	name                          string
+	run                           func(*subject) []config.Problem
+	check, start, reload, command severity
+	scope                         scope
+	unless                        config.Faults // it does not run after errors in these parts
+}
+
+// A severity says what becomes of the problems of a check. Zero is invalid, so that a new check
+// cannot forget a path.
+type severity uint8
+
+const (
+	skip severity = iota + 1
+	warn
+	refuse // except for what the check itself calls a warning
+
+	refuseUnlessDenied  // and a missing privilege only warns, see lacksPrivilege
+	refuseUnlessAddress // and a virtual address only warns: that may pass, and the cluster needs the vote
+)
+
+// A scope says on which nodes a check runs.
+type scope uint8
+
+const (
+	anyNode scope = iota
+	serving       // not on a witness, which has no clients
+)
+
+const syntax = config.FaultySyntax
+
+var checks = []check{
+	// name, function; --check, start, reload, command; nodes; unless
+	{"cluster", clusterProblems, refuseUnlessDenied, refuseUnlessAddress, skip, skip, anyNode, syntax | config.FaultyCluster},
+	{"open files", fileLimitProblems, refuse, refuse, skip, refuse, serving, 0},
+	{"dsr_if", eachService(directProblems), refuseUnlessDenied, refuse, skip, refuse, serving, syntax},
+
+	// A start needs only the certificate. A reload reads all files again, and a command those that it names.
+	{"files", eachService(inspectFiles), refuse, skip, refuse, skip, serving, syntax},
+	{"certificate", eachService(tlsProblems), skip, refuse, skip, skip, serving, syntax},
+	{"changed acme_ca_file", changedACMERoots, skip, skip, skip, refuse, serving, 0},
+	{"changed files", eachService(changedFiles), skip, skip, skip, refuse, serving, 0},
+
+	{"transparent", eachService(transparentProblems), warn, warn, skip, skip, serving, syntax},
+	{"survive", eachService(surviveProblems), warn, warn, skip, skip, serving, syntax},
+	{"ephemeral ports", eachService(localPortProblems), warn, warn, skip, skip, serving, syntax},
+	{"geoip_db", geoIPProblems, warn, warn, skip, skip, serving, 0},
+
+	// An unwritable log does not stop a start, see logs.Clients. A command opens its log itself.
+	{"logs", logProblems, refuseUnlessDenied, skip, refuse, skip, anyNode, config.FaultyLogs},
+	// The start itself fails on what is missing.
+	{"requirements", missingRequirements, refuseUnlessDenied, skip, skip, skip, anyNode, 0},
+	// These are about the user who checks. A running process may have dropped its capabilities.
+	{"low ports", lowPortWarnings, warn, skip, skip, skip, anyNode, 0},
+	{"capabilities of survive", surviveCapabilityWarnings, warn, skip, skip, skip, serving, 0},
+}
+
+// subject is what a check looks at.
+type subject struct {
+	Machine
+	local   *config.Local
+	view    *state.View
+	witness bool
+	running *Process // nil: --check or a start
+}
+
+// run runs the checks of one path, whose column on selects.
+func (s *subject) run(on func(*check) severity, faults config.Faults) (all []config.Problem) {
+	for i := range checks {
+		c := &checks[i]
+		if on(c) == skip || c.scope == serving && s.witness || c.unless&faults != 0 {
+			continue
+		}
+		for _, p := range c.run(s) {
+			p.Warning = p.Warning || on(c).onlyWarns(p.Err)
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+func (s severity) onlyWarns(err error) bool {
+	_, aboutAddress := errors.AsType[*vip.AddressError](err)
+	return s == warn || s == refuseUnlessDenied && lacksPrivilege(err) || s == refuseUnlessAddress && aboutAddress
+}
+
+// eachService makes a check of all services from that of one.
+func eachService(run func(*subject, *state.Service) []config.Problem) func(*subject) []config.Problem {
+	return func(c *subject) (all []config.Problem) {
+		for _, s := range c.view.Services {
+			for _, p := range run(c, s) {
+				p.Service = s.Name
+				all = append(all, p)
+			}
+		}
+		return all
+	}
+}
+
+// problem returns err as the problem of a keyword; none for nil.
+func problem(keyword string, err error) []config.Problem {
+	if err == nil {
+		return nil
+	}
+	return []config.Problem{{Keyword: keyword, Err: err}}
+}
