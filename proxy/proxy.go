@@ -55,6 +55,9 @@ type Options struct {
 	// connections the services whose ConnMax is 0 share.
 	Memory int64
 
+	// CPUs is how many CPUs the process can use; 0 means all of the machine.
+	CPUs int
+
 	// Virtual are the addresses that move between the nodes of a cluster. A service that listens on
 	// a bare port listens on each of them, and on no other address. They need not be present on
 	// this machine.

@@ -36,6 +36,17 @@ func timingOf(name string) time.Duration {
 	return 0
 }
 
+// TimingOfAtLeast returns the fastest value of `timing` whose heartbeat timeout is at least that
+// long, or "" if there is none.
+func TimingOfAtLeast(heartbeat time.Duration) string {
+	for _, p := range timingPresets {
+		if p.heartbeat >= heartbeat {
+			return p.name
+		}
+	}
+	return ""
+}
+
 func timingName(heartbeat time.Duration) string {
 	for _, p := range timingPresets {
 		if p.heartbeat == heartbeat {

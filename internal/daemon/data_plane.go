@@ -3,9 +3,11 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/host/cgroup"
 	"pen/proxy"
 	"pen/proxy/direct"
 	"pen/state"
@@ -20,7 +22,7 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	o := proxy.Options{
 		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), Memory: cmp.Or(memoryLimit(), assumedMemory),
 		Virtual: virtualAddrs(local), Standby: local.HasHolder(), CheckOnStandby: true,
-		OnServerTransition: d.onServerTransition,
+		OnServerTransition: d.onServerTransition, CPUs: cgroup.CPUQuota().CPUs(runtime.NumCPU()),
 	}
 	d.predecessor.inherit(&o)
 	return o

@@ -71,6 +71,7 @@ var machineChecks = []check{
 	{name: "rights", run: missingRights},
 	{name: "readable files", run: unreadableFiles},
 	{name: "open files", run: fewOpenFiles},
+	{name: "cpu quota", run: smallCPUQuota},
 	{name: "conntrack", run: fullConntrack},
 	{name: "firewall", run: firewallDrops, impairs: true},
 	{name: "keepalived", run: keepalivedRuns},

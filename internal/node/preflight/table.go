@@ -56,6 +56,7 @@ var checks = []check{
 	{"transparent", eachService(transparentProblems), warn, warn, skip, skip, serving, syntax},
 	{"survive", eachService(surviveProblems), warn, warn, skip, skip, serving, syntax},
 	{"ephemeral ports", eachService(localPortProblems), warn, warn, skip, skip, serving, syntax},
+	{"CPU quota", cpuQuotaProblems, warn, warn, skip, skip, serving, syntax | config.FaultyCluster},
 	{"geoip_db", geoIPProblems, warn, warn, skip, skip, serving, 0},
 
 	// An unwritable log does not stop a start, see logs.Clients. A command opens its log itself.
