@@ -60,13 +60,13 @@ func TestAListComesWithItsRule(t *testing.T) {
 // would be found when the node does not come back.
 func TestRefusedLater(t *testing.T) {
 	l := &config.Local{Membership: config.Membership{ClusterKey: "/nonexistent/key", Notify: "/nonexistent/notify"}}
-	got := nextStartErrors(l, []string{"notify", "timing"})
+	got := thisMachine(t.Context()).NextStart(l, []string{"notify", "timing"})
 	want := []string{"notify: the next start would refuse that: notify: stat /nonexistent/notify: no such file or directory"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	l.Chroot = "/srv"
-	if got := nextStartErrors(l, []string{"notify"}); len(got) > 0 {
+	if got := thisMachine(t.Context()).NextStart(l, []string{"notify"}); len(got) > 0 {
 		t.Errorf("in a jail: %q", got)
 	}
 }

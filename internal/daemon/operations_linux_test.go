@@ -320,10 +320,6 @@ var jobRows = []jobRow{
 		site := netip.MustParseAddrPort(w.expand("127.0.0.2:$PORT0"))
 		ca := rig.NewPebble(w.t, rig.PebbleConfig{Host: netip.MustParseAddr("127.0.0.1"), Site: site.Addr(), TLSPort: int(site.Port()), Lifetime: 90 * 86400})
 		w.writeFile(append(ca.Lines(), "acme_account a@a.test", "acme a.test")...)
-		if r, refused := newLevel.of(w.situation); refused {
-			w.refuses("reload", r)
-			return
-		}
 		w.works("reload")
 		ca.Await(w.t, "a.test", nil)
 	}},
