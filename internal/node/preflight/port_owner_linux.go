@@ -2,6 +2,8 @@ package preflight
 
 import (
 	"bufio"
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -20,7 +22,7 @@ func PortOwner(at netip.AddrPort) error {
 		return nil
 	}
 	own, _ := os.Executable()
-	for _, socket := range listeningSockets(at.Port()) {
+	for _, socket := range listeningSockets(at) {
 		pid := processOfSocket(socket)
 		name, err := os.Readlink(filepath.Join("/proc", pid, "exe"))
 		name = strings.TrimSuffix(name, " (deleted)") // its file has been replaced, as for an upgrade
@@ -47,8 +49,8 @@ func tryBind(at netip.AddrPort) error {
 	return unix.Bind(fd, address)
 }
 
-// listeningSockets are the sockets that listen on a port, as /proc names them.
-func listeningSockets(port uint16) (sockets []string) {
+// listeningSockets are the sockets that listen at an address, or are in its way, as /proc names them.
+func listeningSockets(at netip.AddrPort) (sockets []string) {
 	const state, inode, listens = 3, 9, "0A"
 	for _, name := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		f, err := os.Open(name)
@@ -57,13 +59,28 @@ func listeningSockets(port uint16) (sockets []string) {
 		}
 		for lines := bufio.NewScanner(f); lines.Scan(); {
 			words := strings.Fields(lines.Text())
-			if len(words) > inode && words[state] == listens && strings.HasSuffix(words[1], fmt.Sprintf(":%04X", port)) {
+			if len(words) > inode && words[state] == listens && overlaps(words[1], at) {
 				sockets = append(sockets, "socket:["+words[inode]+"]")
 			}
 		}
 		f.Close()
 	}
 	return sockets
+}
+
+// overlaps reports whether a socket's local address, as /proc/net/tcp prints it, covers at or is
+// covered by it. The address has words of 32 bits in host byte order.
+func overlaps(local string, at netip.AddrPort) bool {
+	text, samePort := strings.CutSuffix(local, fmt.Sprintf(":%04X", at.Port()))
+	b, err := hex.DecodeString(text)
+	if !samePort || err != nil {
+		return false
+	}
+	for i := 0; i+4 <= len(b); i += 4 {
+		binary.NativeEndian.PutUint32(b[i:], binary.BigEndian.Uint32(b[i:]))
+	}
+	a, _ := netip.AddrFromSlice(b)
+	return a.Unmap().IsUnspecified() || at.Addr().IsUnspecified() || a.Unmap() == at.Addr().Unmap().WithZone("")
 }
 
 // processOfSocket returns the id of a process that has the socket open.
