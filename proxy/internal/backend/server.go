@@ -33,24 +33,29 @@ type Server struct {
 	serverKey
 	label atomic.Pointer[string] // the configured name; nil: none
 
-	conns         atomic.Int64 // connections and attempts; the limits apply to this
-	foreign       atomic.Int64 // of these, see Service.AddForeign
-	unanswered    atomic.Int64 // of these, see Service.AddUnanswered
-	connects      atomic.Int64 // of these, attempts under way
+	// Every connection writes these, which must not evict what all loops read.
+	_                        cacheLine
+	conns                    atomic.Int64 // connections and attempts; the limits apply to this
+	connects                 atomic.Int64 // of these, attempts under way
+	lastAccept               atomic.Int64 // state.Time of the last success, or of the first attempt under way if that is later
+	attempts, sent, received atomic.Uint64
+	portRotation             localports.Rotation // local ports to connect from
+	idle                     idleConns
+	_                        cacheLine
+
+	foreign       atomic.Int64 // of conns, see Service.AddForeign
+	unanswered    atomic.Int64 // of conns, see Service.AddUnanswered
 	failedTries   atomic.Int32 // connects by checks and the retrier that have failed in a row
-	lastAccept    atomic.Int64 // state.Time of the last success, or of the first attempt under way if that is later
 	hangingSeenAt atomic.Int64 // when it was last found to hang, see findHanging
-	idle          idleConns
 	silence
-	sent, received     atomic.Uint64
-	attempts, failures atomic.Uint64
-	failedAt           atomic.Int64  // the mark: state.Time of the last failure not followed by a success; 0: none
-	externalFailedAt   atomic.Int64  // the last mark set by an operator, another node or an earlier process
-	operatorMark       atomic.Int64  // a mark that may be an operator's, see hasOperatorMark
-	outUntil           atomic.Int64  // state.Time until which an operator has taken it out
-	wanted             atomic.Uint32 // the state.ServerState that an operator has set
-	clearableMark      atomic.Int64  // a mark that a success clears before it expires
-	confirmedFailure   atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
+	failures         atomic.Uint64
+	failedAt         atomic.Int64  // the mark: state.Time of the last failure not followed by a success; 0: none
+	externalFailedAt atomic.Int64  // the last mark set by an operator, another node or an earlier process
+	operatorMark     atomic.Int64  // a mark that may be an operator's, see hasOperatorMark
+	outUntil         atomic.Int64  // state.Time until which an operator has taken it out
+	wanted           atomic.Uint32 // the state.ServerState that an operator has set
+	clearableMark    atomic.Int64  // a mark that a success clears before it expires
+	confirmedFailure atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
 
 	down    atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not
 	watched atomic.Bool                // this node checks it, and the results count
@@ -64,13 +69,14 @@ type Server struct {
 
 	notTransparent atomic.Bool // see NoteNotTransparent
 
-	portRotation localports.Rotation // local ports to connect from
-
 	// Responses is counted by the engines.
 	Responses tally.Responses
 
 	sync failureSync
 }
+
+// cacheLine keeps fields apart that different processors use.
+type cacheLine [64]byte
 
 func newServer(id serverKey, srv *state.Server, marked markOrigin) *Server {
 	v := &Server{serverKey: id}

@@ -65,24 +65,28 @@ type Service struct {
 	verdicts
 	transitionHook *transitionHook // may be nil
 
-	lastRoundRobin atomic.Int64  // what round robin chose last
-	lastReturn     atomic.Int64  // state.Time of the latest return of any server, see presence
-	startingTurn   atomic.Uint64 // choices made while servers were starting
-	current        atomic.Int32  // index of the server tried last
-	pending        atomic.Int64  // attempts under way
-	unanswered     atomic.Int64  // connections, see AddUnanswered
-	gone           wait.Signal   // a server may be gone, see AwaitSuspects
-	toReset        wait.Signal   // see AwaitResets
-	leaving        wait.Signal   // a leaving server has connections, see AwaitLeaving
-	waiting        wait.Signal   // a client was queued, see AwaitWaiting
-	anyHanging     atomic.Bool   // a server hangs, see hangFilterFor
-	silenceMu      sync.Mutex    // held while a server is marked as silent, so that not too many are
-	silence        time.Duration // silenceTimeout, less in tests
-	failovers      atomic.Uint64
-	refused        [refusals]atomic.Uint64
-	lastRefused    [refusals]tally.LastClient
-	queue          clientQueue
-	portWarnings   tally.LogLimiter // of warnings that local ports have run out
+	// Every connection writes these, which must not evict what all loops read.
+	_              cacheLine
+	lastRoundRobin atomic.Int64 // what round robin chose last
+	current        atomic.Int32 // index of the server tried last
+	pending        atomic.Int64 // attempts under way
+	_              cacheLine
+
+	lastReturn   atomic.Int64  // state.Time of the latest return of any server, see presence
+	startingTurn atomic.Uint64 // choices made while servers were starting
+	unanswered   atomic.Int64  // connections, see AddUnanswered
+	gone         wait.Signal   // a server may be gone, see AwaitSuspects
+	toReset      wait.Signal   // see AwaitResets
+	leaving      wait.Signal   // a leaving server has connections, see AwaitLeaving
+	waiting      wait.Signal   // a client was queued, see AwaitWaiting
+	anyHanging   atomic.Bool   // a server hangs, see hangFilterFor
+	silenceMu    sync.Mutex    // held while a server is marked as silent, so that not too many are
+	silence      time.Duration // silenceTimeout, less in tests
+	failovers    atomic.Uint64
+	refused      [refusals]atomic.Uint64
+	lastRefused  [refusals]tally.LastClient
+	queue        clientQueue
+	portWarnings tally.LogLimiter // of warnings that local ports have run out
 
 	// For Configure, which has one caller at a time.
 	removed []*Server // no longer in a slot, but still with connections
