@@ -88,20 +88,29 @@ func recent(used, now state.Time) bool { return used-useResolution < now && now 
 func (at *Table) Record(client netip.Addr, now state.Time) (server, slot int) {
 	one, owner := clientCounters{connects: 1}, fingerprint(client)
 	s := at.overlay.lock(owner)
-	defer s.mu.Unlock()
 	if n := s.find(client); n != nil {
+		defer s.mu.Unlock()
 		return at.reuse(s, n, now, one), -1
 	}
+	s.mu.Unlock() // the look-up misses the cache, and takes longest
+
 	e, ok := at.lookup(client, now)
-	if !ok {
-		at.add(s, overlayEntry{client: client, used: now, server: state.None, counters: one, fresh: true}, now)
-		return state.None, -1
+	server, slot = state.None, -1
+	if ok {
+		server, slot = e.Server, e.Slot
+		at.counters.add(slot, owner, one, false)
+		one = clientCounters{}
+		if recent(e.Used, now) {
+			return server, slot
+		}
 	}
-	at.counters.add(e.Slot, owner, one, false)
-	if !recent(e.Used, now) {
-		at.add(s, overlayEntry{client: client, used: now, server: e.Server, serverKnown: true}, now)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := s.find(client); n != nil { // another loop was quicker
+		return at.reuse(s, n, now, one), slot
 	}
-	return e.Server, e.Slot
+	at.add(s, overlayEntry{client: client, used: now, server: server, counters: one, serverKnown: ok, fresh: !ok}, now)
+	return server, slot
 }
 
 // SetServer records that the client has the server from now on, for that reason.
