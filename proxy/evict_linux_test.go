@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 const brief = 100 * time.Millisecond // instead of backend.Service.Silence
@@ -123,6 +124,7 @@ func vanish(t *testing.T, c syscall.Conn) {
 // Somebody has just said something when it vanishes, and others come at once, as when a wireless
 // network starts again.
 func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	if !inOwnProcess(t) {
 		return
 	}
@@ -143,6 +145,7 @@ func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
 
 // When nobody waits any more, nobody is asked each second.
 func TestTheSurveyEnds(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	if !inOwnProcess(t) {
 		return
 	}

@@ -17,6 +17,7 @@ import (
 
 	"pen/proxy/internal/http1"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // newWeb starts a proxy that looks at the heads of HTTP requests.
@@ -362,6 +363,7 @@ func TestHTTPFaultInABody(t *testing.T) {
 }
 
 func TestHTTPSlowHeads(t *testing.T) {
+	tier.NotQuick(t, "waits out a timeout")
 	if !inOwnProcess(t) {
 		return
 	}
@@ -439,6 +441,7 @@ func TestHTTPStandbyResets(t *testing.T) {
 
 // Turns into tunnels and standbys at once: none is forgotten.
 func TestHTTPStandbyWhileConnectionsTurn(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newWeb(t, Options{Loops: 2}, startServer(t, loopback, mirror))
 	for range 10 {
 		var all []duplex

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"testing"
+
+	"pen/test/tier"
 )
 
 // onlyNotices is a connection whose own end is an error, so that TLS over it ends well only by its
@@ -62,6 +64,7 @@ func TestTLSInALoopThatEndsWithinARecordIsAReset(t *testing.T) {
 }
 
 func TestStandbyFindsClientsAtTheEndOfTheirHandshake(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newSafeWeb(t, mirrors(t)...)
 	for range 100 {
 		c := s.connect(s.client())

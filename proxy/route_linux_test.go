@@ -15,6 +15,7 @@ import (
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // route makes a service with these servers, and a route to it.
@@ -242,6 +243,7 @@ func TestUnopenedTLSIsRoutedByItsName(t *testing.T) {
 }
 
 func TestSlowHellosGiveWay(t *testing.T) {
+	tier.NotQuick(t, "waits out a timeout")
 	if !inOwnProcess(t) {
 		return
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pen/test/tier"
 )
 
 // unanswered fails the test if a connect gets any answer: a handshake or a refusal.
@@ -59,6 +61,7 @@ func (s *testProxy) spotless() {
 }
 
 func TestWhoStandsByDoesNotAnswer(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, startServer(t, loopback, echo))
 	unanswered(t, s.Address("")) // before Run
 	s.start()
@@ -77,6 +80,7 @@ func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 
 // Who tries to connect before its node serves is served without trying anew.
 func TestWhoCameBeforeServeIsServed(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newTestProxy(t, Options{Standby: true}, startServer(t, loopback, echo))
 	came := make(chan duplex)
 	go func() {
@@ -99,6 +103,7 @@ func TestWhoCameBeforeServeIsServed(t *testing.T) {
 
 // Whatever state a connection is in, both sides learn that it is over.
 func TestStandbyResetsBothSides(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	for _, loops := range []int{1, 2} {
 		served := make(chan duplex, 10)
 		release := make(chan struct{})
@@ -171,6 +176,7 @@ func TestStandbyEndsConnectsUnderWay(t *testing.T) {
 // Those who wait for a place are no less reset: at the listener, at one that has
 // moved, and before anything runs.
 func TestStandbyResetsWhoWaits(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newSmall(t, Options{Loops: 2}, 1, startServer(t, loopback, echo))
 	in := s.dial()
 	exchange(t, in, "in")
@@ -221,6 +227,7 @@ func TestUnixClientsAreTurnedAwayInStandby(t *testing.T) {
 
 // Under load each exchange is whole, or the client is told that it is not.
 func TestStandbyAndServeByTurns(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, echo), startServer(t, loopback, echo))
 	at := s.Address("")
 	var wg sync.WaitGroup
@@ -284,6 +291,7 @@ func TestStandbyAndServeByTurns(t *testing.T) {
 
 // Every method may be called at any moment.
 func TestStandbyAtAnyMoment(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, startServer(t, loopback, echo))
 	var wg sync.WaitGroup
 	stop := make(chan struct{})

@@ -19,6 +19,7 @@ import (
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // safe is a proxy that uses TLS, with an authority that its clients trust.
@@ -171,6 +172,7 @@ func TestTLSFastcloseGivesNotice(t *testing.T) {
 }
 
 func TestTLSStandbyResetsBothSides(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	served := make(chan duplex, 1)
 	hold := make(chan struct{})
 	s := newSafe(t, Options{Loops: 2}, startServer(t, loopback, func(c duplex) { served <- c; <-hold }))
@@ -424,6 +426,7 @@ func TestTLSTicketKeyIsProposedOnce(t *testing.T) {
 
 // A handshake has five seconds, and nobody is sent away before.
 func TestTLSHandshakesHaveFiveSeconds(t *testing.T) {
+	tier.NotQuick(t, "waits out a timeout")
 	if !inOwnProcess(t) {
 		return
 	}

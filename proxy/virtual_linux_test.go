@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 var (
@@ -47,6 +48,7 @@ func (s *testProxy) words() {
 }
 
 func TestAPortIsMeantOnEachVirtualAddress(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newTestProxy(t, Options{Loops: 2, Virtual: []netip.Addr{local4, local6, local4}}, startServer(t, loopback, echo))
 	port := freeEverywhere(t)
 	s.apply(s.bare("", port))

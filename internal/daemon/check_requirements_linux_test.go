@@ -54,8 +54,8 @@ func TestCheckLooksAtTheMachine(t *testing.T) {
 		open + "control 192.0.2.1:7000":                 "error: control: this machine does not have the address 192.0.2.1",
 		open + "metrics 192.0.2.1:9100":                 "error: metrics: this machine does not have the address 192.0.2.1",
 		open + "metrics *:9100\ncontrol 127.0.0.2:7000": "",
-		"service web\nserver 0 address 127.0.0.2 port 80\nlisten 192.0.2.1:80":  "error: service web: listen: this machine does not have the address 192.0.2.1",
-		"service web\nserver 0 address 127.0.0.2 port 80\nlisten /nonexist/web": "error: service web: listen: open /nonexist/web: no such file or directory",
+		"service web\nserver 0 address 127.0.0.2 port 80\nlisten 192.0.2.1:8080": "error: service web: listen: this machine does not have the address 192.0.2.1",
+		"service web\nserver 0 address 127.0.0.2 port 80\nlisten /nonexist/web":  "error: service web: listen: open /nonexist/web: no such file or directory",
 	} {
 		if got := checkedHere(t, text+"\n"); got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)

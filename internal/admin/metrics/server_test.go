@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"pen/test/tier"
 )
 
 // serving is a server under test.
@@ -191,6 +193,7 @@ func TestPlacesAreBounded(t *testing.T) {
 
 // TestSilentConnectionsEnd, so that they do not keep a place.
 func TestSilentConnectionsEnd(t *testing.T) {
+	tier.NotQuick(t, "waits out a timeout")
 	t.Parallel()
 	s := serve(t, "127.0.0.1:0", Options{})
 	if b, err := io.ReadAll(s.dial()); len(b) > 0 || err != nil {
