@@ -322,6 +322,7 @@ func option(t testing.TB, s *testProxy, level, opt int) int {
 }
 
 func TestSocketOptions(t *testing.T) {
+	needNativeSockets(t)
 	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	s.set(state.OptKeepalive, state.Bool(true))
 	c := s.dial()

@@ -40,6 +40,7 @@ func (m *machine) dial(t *testing.T, at string) (c duplex) {
 }
 
 func TestDrainingServesOnlyThoseWhoCameBefore(t *testing.T) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}
@@ -84,6 +85,7 @@ func TestDrainingServesOnlyThoseWhoCameBefore(t *testing.T) {
 
 // A client whose handshake has begun before the drain is served.
 func TestDrainingCompletesHandshakes(t *testing.T) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}
@@ -246,6 +248,7 @@ func sortedFlows(flows []inet.Flow) (all []string) {
 }
 
 func TestFlowsOfADrainingNode(t *testing.T) {
+	needNativeSockets(t)
 	for _, listen := range []string{"127.0.0.2:0", "[::]:0"} {
 		t.Run(listen, func(t *testing.T) {
 			server := netip.MustParseAddrPort(startUDPPeerServer(t, "127.0.0.3:0"))
@@ -306,6 +309,7 @@ func (c caller) seenAs() netip.AddrPort {
 }
 
 func TestListeningPorts(t *testing.T) {
+	needNativeSockets(t)
 	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, local6}})
 	if got := s.ListeningPorts(); got != nil {
 		t.Errorf("got %v for a port on the machine's own address", got)

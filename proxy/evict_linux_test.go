@@ -125,6 +125,7 @@ func vanish(t *testing.T, c syscall.Conn) {
 // network starts again.
 func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
 	tier.NeedRoot(t) // for a filter on a TCP socket
+	needNativeSockets(t)
 	if !inOwnProcess(t) {
 		return
 	}
@@ -146,6 +147,7 @@ func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
 // When nobody waits any more, nobody is asked each second.
 func TestTheSurveyEnds(t *testing.T) {
 	tier.NeedRoot(t) // for a filter on a TCP socket
+	needNativeSockets(t)
 	if !inOwnProcess(t) {
 		return
 	}
@@ -176,6 +178,7 @@ func TestTheSurveyEnds(t *testing.T) {
 // A client that has ended its stream and waits gets its answer, however late it is. When
 // its kernel says that it is gone, the connection ends though the server is silent.
 func TestAClientWhoHasClosedIsAskedFor(t *testing.T) {
+	needNativeSockets(t)
 	withMoodyServer(t, brief, 500, func(t *testing.T, s *testProxy) {
 		c := s.dial()
 		asks(t, c, hang)
@@ -204,6 +207,7 @@ func TestAClientWhoHasClosedIsAskedFor(t *testing.T) {
 }
 
 func TestClientsAreAskedAfterMinutes(t *testing.T) {
+	needNativeSockets(t)
 	withMoodyServer(t, brief, 500, func(t *testing.T, s *testProxy) {
 		asks(t, s.dial(), greet)
 		fd := s.soleConn().DownFD

@@ -194,6 +194,7 @@ func TestHTTP2Floods(t *testing.T) {
 		},
 		{name: "PING", reason: "http2_control_rate", frame: ping},
 		{name: "never reads", reason: "http2_control_rate", frame: ping, neverReads: true, begin: func(s *testProxy, c *frameClient) {
+			needNativeSockets(s.t) // others have buffers of their own
 			for range 128 {
 				c.request("GET", "/endless", true)
 			}

@@ -132,6 +132,7 @@ func TestPreparedListenerIsUsed(t *testing.T) {
 }
 
 func TestOverlappingAddresses(t *testing.T) {
+	needNativeSockets(t)
 	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	port := freeEverywhere(t)
 	for _, host := range []string{"127.0.0.1", "0.0.0.0", "127.0.0.1", "[::]", "127.0.0.1"} {
@@ -143,6 +144,7 @@ func TestOverlappingAddresses(t *testing.T) {
 // A process that was root when it opened its listener and is another user now may
 // move it to an overlapping address as ever.
 func TestOverlappingAddressesAsAnotherUser(t *testing.T) {
+	needNativeSockets(t)
 	const child, nobody = "PEN_TEST_ANOTHER_USER", 65534
 	if os.Getenv(child) == "" {
 		tier.NeedRoot(t) // to be another user
@@ -347,6 +349,7 @@ func TestAListenerThatMovesDoesNotWaitForEver(t *testing.T) {
 }
 
 func TestAListenerMayComeBackWhileClientsWaitAtIt(t *testing.T) {
+	needNativeSockets(t)
 	s := newSmall(t, Options{}, 1, startServer(t, loopback, echo))
 	before := s.Address("")
 	in := s.dial()

@@ -310,6 +310,7 @@ func TestHTTPToTheEndOfTheConnection(t *testing.T) {
 // TestHTTPIdleClientsAreCheap: in the loop nothing is held between two requests, and a request
 // costs no memory.
 func TestHTTPIdleClientsAreCheap(t *testing.T) {
+	needNativeSockets(t)
 	if size := unsafe.Sizeof(conn{}) + unsafe.Sizeof(httpState{}); size > 1200 {
 		t.Errorf("a connection takes %d bytes, want 1200 at the most", size)
 	}
@@ -383,6 +384,7 @@ func TestHTTPClientsThatLeaveInTheMiddle(t *testing.T) {
 // TestHTTPBodiesAreSpliced: what a slow reader leaves of a large body lies in a pipe, either way,
 // and the next request is read again.
 func TestHTTPBodiesAreSpliced(t *testing.T) {
+	needNativeSockets(t)
 	const size = 32 << 20
 	read := make(chan struct{})
 	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {

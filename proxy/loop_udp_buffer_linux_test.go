@@ -38,6 +38,7 @@ func buffered(t *testing.T, c syscall.Conn) {
 // What comes while the loop is busy waits, more of it than Linux keeps for a socket by default.
 // What finds no room is counted, on both ways.
 func TestBurstsArriveOrAreCounted(t *testing.T) {
+	needNativeSockets(t)
 	server, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)

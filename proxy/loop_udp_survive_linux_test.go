@@ -91,6 +91,7 @@ func newFlowServer(t *testing.T, at string) flowServer {
 }
 
 func TestFlowsSurviveTheirNode(t *testing.T) {
+	needNativeSockets(t)
 	for _, tt := range []struct {
 		name, vip, server, bits, flags string
 		ops                            []state.Op
@@ -195,6 +196,7 @@ func TestFlowsThatCannotSurviveAreCounted(t *testing.T) {
 
 // A flow keeps its PROXY header, and its place behind another proxy, when a new process takes over.
 func TestAdoptedFlowsKeepTheirPROXYHeader(t *testing.T) {
+	needNativeSockets(t)
 	var mu sync.Mutex
 	var got []string
 	s := newUDP(t, Options{}, 0, datagrams(t, loopback, func(text string) []string {

@@ -69,6 +69,7 @@ func (m *machine) in(f func()) {
 // TestConnectionsOfAMachineThatIsGoneAreReset: loops and goroutines tell their clients, who would
 // hang for minutes, but only where there is another server.
 func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
+	needNativeSockets(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		name             string

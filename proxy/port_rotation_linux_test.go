@@ -26,6 +26,7 @@ func fewPorts(t *testing.T, ports string) {
 // Each client that ends first leaves a port waiting for a minute. There are more of them than
 // ports.
 func TestClientsWhoEndFirstTakeNoPortsAway(t *testing.T) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}

@@ -508,6 +508,7 @@ func TestOldEventsAreKnownAsSuch(t *testing.T) {
 
 // Traffic leaves nothing to the collector.
 func TestRelayAllocatesNothing(t *testing.T) {
+	needNativeSockets(t)
 	if testing.Short() {
 		t.Skip("measures, and other packages run beside a short run")
 	}

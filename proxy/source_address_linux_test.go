@@ -36,6 +36,7 @@ func allPortsBut(free uint16, to string, udp bool) (all []inet.Flow) {
 }
 
 func TestPortsOfOtherNodesAreAvoided(t *testing.T) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}
@@ -89,6 +90,7 @@ func TestPortsOfOtherNodesAreAvoided(t *testing.T) {
 }
 
 func TestAMovingNodeUsesOnlyReservedPorts(t *testing.T) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}

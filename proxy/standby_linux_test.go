@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"pen/proxy/internal/sock"
+
 	"golang.org/x/sys/unix"
 
 	"pen/test/tier"
@@ -21,6 +23,14 @@ import (
 func unanswered(t testing.TB, at string) {
 	t.Helper()
 	c, err := net.DialTimeout("tcp", at, 150*time.Millisecond)
+	if !sock.Native { // without a filter the client is reset, maybe before its connect has returned
+		if err == nil {
+			defer c.Close()
+			c.SetDeadline(time.Now().Add(hangs))
+			cut(t, "a client of a standby", c)
+		}
+		return
+	}
 	if err == nil {
 		c.Close()
 		t.Errorf("connected to %s", at)
@@ -62,6 +72,7 @@ func (s *testProxy) spotless() {
 
 func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 	tier.NeedRoot(t) // for a filter on a TCP socket
+	needNativeSockets(t)
 	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, startServer(t, loopback, echo))
 	unanswered(t, s.Address("")) // before Run
 	s.start()
@@ -81,6 +92,7 @@ func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 // Who tries to connect before its node serves is served without trying anew.
 func TestWhoCameBeforeServeIsServed(t *testing.T) {
 	tier.NeedRoot(t) // for a filter on a TCP socket
+	needNativeSockets(t)
 	s := newTestProxy(t, Options{Standby: true}, startServer(t, loopback, echo))
 	came := make(chan duplex)
 	go func() {

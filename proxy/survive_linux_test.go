@@ -41,6 +41,7 @@ var survivalVIP = netip.MustParseAddr("10.99.0.100")
 
 // inSurvivalLab runs a test in a network of its own.
 func inSurvivalLab(t *testing.T, serve func(duplex), test func(*survivalLab)) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}

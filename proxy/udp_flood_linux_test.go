@@ -145,6 +145,7 @@ func apart(t testing.TB) (last *unix.CPUSet) {
 // which is how many of them a second, it also has to be served as well as before; that
 // takes a machine with nothing else to do, of which one processor makes the flood.
 func TestFloodDoesNotPushOutWhoTalks(t *testing.T) {
+	needNativeSockets(t)
 	rate, limit := 50_000, 100.0
 	on := new(unix.CPUSet)
 	if err := unix.SchedGetaffinity(0, on); err != nil {

@@ -191,6 +191,7 @@ func TestManyReplies(t *testing.T) {
 
 // The reply comes from the address that the client has sent to.
 func TestRepliesLeaveFromWhereTheyWereAsked(t *testing.T) {
+	needNativeSockets(t)
 	for _, on := range []string{"0.0.0.0", "[::]"} {
 		s := newUDP(t, Options{}, 0, datagrams(t, loopback, called("a")))
 		s.listen(on + ":0")

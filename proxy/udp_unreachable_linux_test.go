@@ -86,6 +86,7 @@ func checksum(b []byte) uint16 {
 
 // A server whose machine is gone is noticed as one whose port is closed.
 func TestFlowLeavesAMachineThatIsGone(t *testing.T) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}

@@ -234,6 +234,7 @@ func TestPlacesGoToAllListenersByTurns(t *testing.T) {
 // A virtual address may be elsewhere. It is bound all the same, and when it comes
 // clients are served on it.
 func TestVirtualAddressThatIsNotThere(t *testing.T) {
+	needNativeSockets(t)
 	if !inOwnNetwork(t) {
 		return
 	}
