@@ -41,7 +41,7 @@ var allRoads = []string{"plain", "PROXY header", "TLS 1.2", "TLS 1.3", "HTTP", "
 // twoRoads are one without and one with TLS.
 var twoRoads = []string{"plain", "TLS 1.3"}
 
-// onRoads runs a test on these roads of every engine, one after the other.
+// onRoads runs a test on these roads, one after the other.
 func onRoads(t *testing.T, roads []string, serve func(duplex), test func(t *testing.T, r road)) {
 	for _, name := range roads {
 		t.Run(name, func(t *testing.T) { onRoad(t, name, serve, test) })
@@ -482,4 +482,25 @@ func TestNothingIsLeftAfterACut(t *testing.T) {
 		r.Drain(context.Background())
 		r.spotless()
 	})
+}
+
+// Its connection is between two requests, so it ends cleanly once the response is delivered.
+func TestStopDoesNotWaitForAClientThatLeavesAResponseUnread(t *testing.T) {
+	s := newReusingWeb(t, strings.Repeat("x", 60_000))
+	c := s.dial()
+	eventually(t, "a whole response waits in pen", func() bool {
+		stuck, _ := matchingConns(s.engine, s.frontend(""), func(c *ConnStats) bool { return c.PendingDown > 0 }, 1)
+		if len(stuck) == 0 {
+			io.WriteString(c, requestFor("x/"))
+		}
+		return len(stuck) > 0
+	})
+	stopped := make(chan error)
+	go func() { stopped <- s.stop() }()
+	select {
+	case <-stopped:
+	case <-time.After(hangs):
+		c.Close()
+		t.Errorf("Run has returned only after the client left: %v", <-stopped)
+	}
 }

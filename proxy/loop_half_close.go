@@ -20,6 +20,10 @@ func (l *loop) finishOrHalfClose(c *conn) {
 		l.close(c)
 		return
 	}
+	if c.phase == phaseClosing { // between two requests, with data that the client does not take
+		l.closeWhenFlushed(c)
+		return
+	}
 	for side := range c.half {
 		if h := &c.half[side]; ended[side] && !h.is(endForwarded) {
 			h.flags |= endForwarded
