@@ -1,0 +1,274 @@
+package proxy
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"pen/proxy/internal/certs/certtest"
+	"pen/state"
+	"pen/test/tier"
+)
+
+// withoutCPU takes the only turn for handshakes, until release is called.
+func (s *testProxy) withoutCPU() (release func()) {
+	taken := make(chan struct{})
+	s.engine.handshakeQueue.add(&queuedStep{start: func() { close(taken) }}, true)
+	<-taken
+	release = sync.OnceFunc(s.engine.handshakeQueue.done)
+	s.t.Cleanup(release)
+	return release
+}
+
+func (s *testProxy) awaitQueuedHandshakes(want int) {
+	s.t.Helper()
+	q := &s.engine.handshakeQueue
+	eventually(s.t, "handshakes wait for their turn", func() bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		return q.fresh.Len()+q.begun.Len() == want
+	})
+}
+
+func TestTLSClientsAreNotChargedForWaitingForPen(t *testing.T) {
+	tier.NotQuick(t, "waits out a timeout")
+	if !inOwnProcess(t) {
+		return
+	}
+	const crowd = 8 // twice as many as may be slow
+	s := newUnstartedProxy(t, Options{}, crowd, startServer(t, loopback, echo)).startSafe()
+	release := s.withoutCPU()
+	results := make(chan error, crowd)
+	for range crowd {
+		c := tls.Client(s.dial(), s.client())
+		go func() { results <- c.Handshake() }()
+	}
+	s.awaitQueuedHandshakes(crowd)
+	time.Sleep(handshakeTimeout + 4*tickLength)
+	release()
+	for range crowd {
+		if err := <-results; err != nil {
+			t.Errorf("a client that waited for pen: %v", err)
+		}
+	}
+}
+
+func TestTLSServerIsNotBlamedForWaitingForPen(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
+	root := certtest.NewAuthority(t, "root", nil)
+	s := newTestProxy(t, Options{}, tlsBackend(t, root.Issue("inner.test"), echoTLS))
+	s.verify("", root)
+	s.set(state.OptTimeout, state.Int(2))
+	release := s.withoutCPU()
+	c := s.dial()
+	s.awaitQueuedHandshakes(1)
+	time.Sleep(2*time.Second + 4*tickLength)
+	release()
+	exchange(t, c, "hello")
+}
+
+func TestNoHandshakeIsComputedForAClientThatHasLeft(t *testing.T) {
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
+	release := s.withoutCPU()
+	bare := s.dial()
+	ended := make(chan error)
+	go func() { ended <- tls.Client(bare, s.client()).Handshake() }()
+	s.awaitQueuedHandshakes(1)
+	bare.CloseWrite()
+	if err := <-ended; !errors.Is(err, io.EOF) {
+		t.Errorf("got %v, want EOF before any turn", err)
+	}
+	s.awaitQueuedHandshakes(0)
+	release()
+	exchange(t, s.connect(s.client()), "the next one")
+}
+
+// heldWrites sends the first write, and collects the others.
+type heldWrites struct {
+	net.Conn
+	begun bool
+	held  []byte
+}
+
+func (c *heldWrites) Write(b []byte) (int, error) {
+	if c.begun {
+		c.held = append(c.held, b...)
+		return len(b), nil
+	}
+	c.begun = true
+	return c.Conn.Write(b)
+}
+
+func TestDataWithTheLastHandshakeMessageNeedsNoFurtherEvent(t *testing.T) {
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
+	for _, size := range []int{5, 3 * maxRecord} {
+		below, want := &heldWrites{Conn: s.dial()}, random(size)
+		c := tls.Client(below, s.client())
+		c.Write(want)
+		below.Conn.Write(below.held)
+		got := make([]byte, size)
+		if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%d bytes came back changed, or not at all: %v", size, err)
+		}
+	}
+}
+
+// dripping writes byte by byte.
+type dripping struct{ net.Conn }
+
+func (c dripping) Write(b []byte) (int, error) {
+	for i := range b {
+		if _, err := c.Conn.Write(b[i : i+1]); err != nil {
+			return i, err
+		}
+	}
+	return len(b), nil
+}
+
+func TestTLSRecordsComeInPieces(t *testing.T) {
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
+	c, want := tls.Client(dripping{s.dial()}, s.client()), random(20<<10)
+	c.Write(want)
+	c.CloseWrite()
+	if got := all(t, c); got != string(want) {
+		t.Errorf("got %d bytes, want the %d that were sent", len(got), len(want))
+	}
+}
+
+// afterLine is a connection of which a line has been read.
+type afterLine struct {
+	net.Conn
+	in *bufio.Reader
+}
+
+func (c afterLine) Read(b []byte) (int, error) { return c.in.Read(b) }
+
+func TestEachTLSServerGetsTheProxyHeaderBeforeItsHandshake(t *testing.T) {
+	root, stranger := certtest.NewAuthority(t, "root", nil), certtest.NewAuthority(t, "stranger", nil)
+	for _, heads := range []bool{false, true} {
+		seen := make(chan string, 10)
+		server := func(cert *certtest.Cert) string {
+			return startServer(t, loopback, func(c duplex) {
+				in := bufio.NewReader(c)
+				header, _ := in.ReadString('\n')
+				first, _ := bufio.NewReader(tls.Server(afterLine{c, in}, &tls.Config{Certificates: []tls.Certificate{cert.Pair()}})).ReadString('\n')
+				seen <- strings.Join(strings.Fields(header)[:3], " ") + ", " + first
+			})
+		}
+		s := newTestProxy(t, Options{}, server(root.Issue("inner.test")), server(stranger.Issue("inner.test")))
+		s.verify("", root)
+		s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
+		s.set(state.OptHTTP, state.Bool(heads))
+		io.WriteString(s.dial(), requestFor("x/"))
+		got := map[string]bool{<-seen: true, <-seen: true}
+		if !got["PROXY TCP4 127.0.0.1, "] || !got["PROXY TCP4 127.0.0.1, GET / HTTP/1.1\r\n"] || s.Servers("")[1].Failures == 0 {
+			t.Errorf("http %v: the servers have seen %v; want a header each, and the request at the trusted one", heads, got)
+		}
+	}
+}
+
+func TestTLSServerGetsCloseNotifyOnlyAfterAWholeStream(t *testing.T) {
+	root := certtest.NewAuthority(t, "root", nil)
+	ended := make(chan error, 1)
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
+		secure := tls.Server(onlyNotices{c}, &tls.Config{Certificates: []tls.Certificate{root.Issue("inner.test").Pair()}})
+		_, err := io.Copy(secure, secure)
+		ended <- err
+	}))
+	s.verify("", root)
+	whole := s.dial()
+	exchange(t, whole, "all of it")
+	whole.CloseWrite()
+	if err := <-ended; err != nil {
+		t.Errorf("after the client's EOF the server got %v, want close_notify", err)
+	}
+	part := s.dial()
+	exchange(t, part, "a part")
+	resetConn(part)
+	if err := <-ended; err == nil {
+		t.Error("after the client's reset the server got close_notify")
+	}
+}
+
+// A client that has uploaded in bulk to a plain server was being spliced.
+func TestNothingIsSplicedToATLSServer(t *testing.T) {
+	root := certtest.NewAuthority(t, "root", nil)
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) { answerUploads(c) }))
+	s.route("*/safe", "safe", tlsBackend(t, root.Issue("inner.test"), func(c *tls.Conn) { answerUploads(c) }))
+	s.verify("safe", root)
+	c := s.dial()
+	in, body := bufio.NewReader(c), strings.Repeat("x", 4<<20)
+	for _, path := range []string{"/", "/safe"} {
+		if got := ask(t, c, in, "POST "+path+" HTTP/1.1\r\nHost: x\r\nContent-Length: 4194304\r\n\r\n"+body); got != "4194304" {
+			t.Errorf("%s: the server has read %q bytes, want all", path, got)
+		}
+	}
+}
+
+// answerUploads answers each request with the size of its body.
+func answerUploads(c net.Conn) {
+	for in := bufio.NewReader(c); ; {
+		r, err := http.ReadRequest(in)
+		if err != nil {
+			return
+		}
+		n, _ := io.Copy(io.Discard, r.Body)
+		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%d", len(fmt.Sprint(n)), n)
+	}
+}
+
+func TestPoolDoesNotMixPlainAndTLSConnections(t *testing.T) {
+	cfg := &tls.Config{Certificates: []tls.Certificate{certtest.NewAuthority(t, "self", nil).Pair()}}
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
+		first := bufio.NewReader(c)
+		start, _ := first.Peek(2)
+		conn, how := net.Conn(afterLine{c, first}), "raw"
+		if isHandshakeRecord(start) {
+			conn, how = tls.Server(conn, cfg), "tls"
+		}
+		for in := bufio.NewReader(conn); ; {
+			if _, err := http.ReadRequest(in); err != nil {
+				return
+			}
+			io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n"+how)
+		}
+	}))
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	s.set(state.OptHTTPReuse, state.Bool(true))
+	c := s.dial()
+	in := bufio.NewReader(c)
+	for _, want := range []string{"raw", "tls", "raw"} {
+		mode := state.ServerTLSOff
+		if want == "tls" {
+			mode = state.ServerTLSInsecure
+		}
+		s.set(state.OptServerTLS, state.Int(int(mode)))
+		if got := ask(t, c, in, requestFor("x/")); got != want {
+			t.Errorf("the request went %q, want %q", got, want)
+		}
+	}
+}
+
+func FuzzHandshakeRecords(f *testing.F) {
+	f.Add([]byte{22, 3, 1, 0, 2, 1, 0, 23, 3, 3, 0, 1, 0})
+	f.Add([]byte("GET / HTTP/1.1\r\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if awaitsRecord(b) && len(b) >= maxRecord {
+			t.Errorf("waits with %d bytes, more than are ever read", len(b))
+		}
+		if at := lastRecord(b); at > 0 && at+recordHead > len(b) {
+			t.Errorf("the last record begins at %d of %d", at, len(b))
+		}
+	})
+}
