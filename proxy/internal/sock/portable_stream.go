@@ -92,7 +92,7 @@ func (s *socket) readInto(b []byte) (int, error) {
 		put(&s.in, b[:n])
 		s.notify(Readable)
 	}
-	for !s.closed && length(s.in) > bufferSize/2 {
+	for !s.closed && length(s.in) > bufferSize/2 && !s.isReset() {
 		s.changed.Wait()
 	}
 	if s.closed {
@@ -100,6 +100,9 @@ func (s *socket) readInto(b []byte) (int, error) {
 	}
 	return n, err
 }
+
+// isReset reports whether a write has shown that only what the kernel holds is left to read.
+func (s *socket) isReset() bool { return s.writeErr != 0 && s.peer.IsValid() }
 
 // watchHalfClosed reports EOF, and then any reset. A read also returns EOF after a reset whose error a
 // write has taken, so the socket is asked whether it is still connected.
@@ -240,9 +243,11 @@ func (s *socket) write() {
 		}
 		s.conn.Close()
 		lingering.Add(-1)
-	case s.writeErr != 0 && s.readEnded:
+	case s.isReset() && !s.readEnded:
+		s.changed.Broadcast() // the reader reports it
+	case s.writeErr != 0:
 		s.fail(s.writeErr)
-	case s.writeErr == 0 && s.wantsEOF && half != nil:
+	case s.wantsEOF && half != nil:
 		s.sentEOF = true
 		_ = half.CloseWrite() // the reader sees any error
 	}
@@ -312,4 +317,14 @@ func Delivered(fd FD) bool {
 	s := lock(fd)
 	defer s.mu.Unlock()
 	return !s.writing && time.Since(s.wroteAt) >= deliveryTime
+}
+
+// SetMaxUnsent does nothing.
+func SetMaxUnsent(FD, int) {}
+
+// Buffered returns how much data the socket holds outside the kernel.
+func Buffered(fd FD) int {
+	s := lock(fd)
+	defer s.mu.Unlock()
+	return length(s.in) + s.inFlight + length(s.out)
 }
