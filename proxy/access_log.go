@@ -69,7 +69,7 @@ func tlsInfoOf(s tls.ConnectionState) *TLSInfo {
 	return &TLSInfo{Version: s.Version, Suite: s.CipherSuite, Name: s.ServerName, Protocol: s.NegotiatedProtocol, Resumed: s.DidResume}
 }
 
-// Cause is why a connection or a flow ended. Each engine decides it: conn.cause, netConn.cause.
+// Cause is why a connection or a flow ended. See conn.cause.
 type Cause uint8
 
 // The causes.
@@ -121,6 +121,7 @@ const (
 	ServerDown                     // on_down reset
 	Responded                      // by respond
 	ResponseTimeout                // the server's response was late
+	Stalled                        // it had stalled longest when the memory for buffers was used up
 	causes
 )
 
@@ -139,7 +140,7 @@ var causeNames = [causes]string{
 	BadRequest: "bad_request", RequestTimeout: "http_timeout", RequestCrowded: "http_crowded",
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed", ServerDown: "server_down",
-	Responded: "respond", ResponseTimeout: "response_timeout",
+	Responded: "respond", ResponseTimeout: "response_timeout", Stalled: "stalled",
 }
 
 // causeOfSelection returns why a selection found no server for the client.

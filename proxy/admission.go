@@ -1,7 +1,7 @@
 package proxy
 
 // Admission: each connection takes one of its service's conn_max connection slots, and descriptors
-// from the process's budget. Both engines reserve these before accept, so that an accepted client
+// from the process's budget. A loop reserves these before accept, so that an accepted client
 // can always be served. Without a free slot the client waits in the listen backlog while evict.go
 // makes room.
 
@@ -10,7 +10,7 @@ type shortage uint8
 
 const (
 	shortOfNothing shortage = iota
-	shortOfConns            // the goroutine that frees a slot resumes accepting
+	shortOfConns            // the loop that frees a slot resumes accepting
 	shortOfFiles
 )
 

@@ -2,7 +2,7 @@ package proxy
 
 import "time"
 
-// How connections end, in both engines.
+// How connections end.
 //
 // A side sees EOF only after the other side has closed its stream cleanly and all of its bytes have
 // been delivered. If a connection ends in any other way (a peer aborts, or pen closes it), each

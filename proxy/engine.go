@@ -23,6 +23,7 @@ type engine struct {
 	origin time.Time // start of tick 1
 
 	fileBudget
+	buffers        bufferBudget
 	localPorts     localports.Ports
 	sharedPorts    localports.Shared // of the virtual addresses
 	sources        sources
@@ -69,7 +70,7 @@ func newEngine(p *Proxy) *engine {
 		drainTimeout: backlogDrainTimeout, headTime: headTimeout, discardTime: discardTimeout,
 		emptied: wait.NewSignal(), serving: make(chan struct{}),
 	}
-	e.handshakeQueue.free = e.loopCount()
+	e.handshakeQueue.free, e.buffers.limit = e.loopCount(), p.opts.bufferLimit()
 	e.challenges.askOthers = p.opts.FindChallenge
 	e.draining, e.beginDrain = context.WithCancel(context.Background())
 	e.survival.init(p.opts.Survival, &e.sharedPorts)
@@ -87,7 +88,7 @@ func newEngine(p *Proxy) *engine {
 // connections.
 func (e *engine) run(ctx context.Context) error {
 	n := e.loopCount()
-	if want := max(4, n+2); runtime.GOMAXPROCS(0) < want {
+	if want := 2*n + 2; runtime.GOMAXPROCS(0) < want {
 		runtime.GOMAXPROCS(want)
 	}
 	loops := make([]*loop, n)

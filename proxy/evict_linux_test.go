@@ -48,7 +48,7 @@ const (
 	fine  = "HTTP/1.1 204 No Content\r\n\r\n"
 )
 
-// withMoodyServer runs a test on every engine, with and without HTTP, with that time of silence and
+// withMoodyServer runs a test with and without HTTP, with that time of silence and
 // so few connection slots.
 func withMoodyServer(t *testing.T, silence time.Duration, conns int, test func(*testing.T, *testProxy)) {
 	sideBySide(t, []string{"TCP", "HTTP"}, func(t *testing.T, protocol string) {

@@ -52,7 +52,7 @@ func pageBehind(t testing.TB, g *gate, name string) string {
 	return at
 }
 
-// TestSilenceIsSeen: by loops and by goroutines, of streams and datagrams. Three clients wait for a
+// TestSilenceIsSeen: of streams and datagrams. Three clients wait for a
 // server that hangs; when it goes on they have their answers, and it is well.
 func TestSilenceIsSeen(t *testing.T) {
 	const silence = 100 * time.Millisecond

@@ -29,8 +29,7 @@ const (
 	windowTimeout = time.Minute // for a client to open a flow control window
 )
 
-// http2Client is what both engines keep of an HTTP/2 client, beside the protocol's state. The
-// engine guards it if it needs to.
+// http2Client is what is kept of an HTTP/2 client beside the protocol's state.
 type http2Client struct {
 	entry     *frontend
 	from      requester

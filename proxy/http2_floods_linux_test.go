@@ -25,7 +25,7 @@ type frameClient struct {
 	nextID uint32
 }
 
-// newFrameWeb starts a service with `http` on an engine.
+// newFrameWeb starts a service with `http`.
 func newFrameWeb(t *testing.T, servers ...string) *testProxy {
 	s := newUnstartedProxy(t, Options{}, 0, servers...)
 	s.apply(state.SetLevel{Level: state.NewestLevel})

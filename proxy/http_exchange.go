@@ -11,7 +11,7 @@ import (
 	"pen/state"
 )
 
-// Every request passes these phases, whatever its protocol and engine. An HTTP/2 stream is a client
+// Every request passes these phases, whatever its protocol. An HTTP/2 stream is a client
 // that sends one HTTP/1.1 request, so it needs none of its own.
 //
 //	request head           Exchange.FromClient parses it, refuses what is ambiguous, and sets X-Forwarded-*
@@ -22,9 +22,9 @@ import (
 //	end                    Exchange.Step says when; serverLost, if the server's connection ends first;
 //	                       http_trace.go counts and logs the request
 //
-// The engines own sockets, buffers and timers, and decide nothing about a request.
+// The loops own sockets, buffers and timers, and decide nothing about a request.
 
-// httpExchange is what both engines keep of an HTTP/1 client, or of a stream of an HTTP/2 client.
+// httpExchange is what is kept of an HTTP/1 client, or of a stream of an HTTP/2 client.
 type httpExchange struct {
 	http1.Exchange
 	entry  *frontend // the service that accepted the client

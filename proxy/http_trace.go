@@ -26,7 +26,7 @@ type requestTraces struct {
 	response responseTrace // to the oldest
 }
 
-// requestCarrier is an engine's connection.
+// requestCarrier is the connection of a request.
 type requestCarrier interface {
 	// servedBy returns the service and the server that have the open requests. The server may be nil.
 	servedBy() (*frontend, *backend.Server)

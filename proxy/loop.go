@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/proxy/internal/backend"
@@ -10,9 +11,9 @@ import (
 	"pen/state"
 )
 
-// loop is one event loop: a thread with its own poller. A connection stays in the loop that
-// accepted it, so it needs no lock. Only the loop's thread uses the fields, except those guarded by
-// mu. A turn is one iteration of the loop, see runOnce.
+// loop is one event loop: a thread with its own poller. A connection stays in its loop
+// for life, so it needs no lock. Only the loop's thread uses the fields, except atomic ones and
+// those guarded by mu. A turn is one iteration of the loop, see runOnce.
 type loop struct {
 	engine *engine
 	index  int // among the loops; also selects its socket of a UDP listener
@@ -45,6 +46,7 @@ type loop struct {
 	wheel            timerWheel
 	eventLag         eventLag
 	pool             pool
+	buffers          bufferUse
 	ready            []connRef // connections that used up their budget
 	readyNext        []connRef // double buffer for ready
 	acceptQueue      []*listener
@@ -63,6 +65,10 @@ type loop struct {
 	requestBuf Request
 	recordBuf  AccessRecord
 	meter      requestMeter
+
+	// For passOn. Other loops use the atomic fields.
+	load, arriving atomic.Int32 // connections at the end of the last turn, and those on their way here
+	lastCompared   int
 
 	mu     sync.Mutex // guards posted and ended
 	posted []func(*loop)
@@ -105,6 +111,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 	l.idleServers = serverPool{loop: index, files: &e.fileBudget, close: l.closeIdle}
 	l.liveness.withFD = l.withClientFD
 	l.meter = requestMeter{engine: e, turnTime: &l.now}
+	l.buffers.readMax = e.buffers.limit / measureShare / int64(e.loopCount())
 	l.updateClock()
 	l.wheel.init(l.tick)
 	return l, nil
@@ -159,6 +166,7 @@ func (l *loop) runOnce() error {
 	l.updateClock()
 	for i := range l.events[:n] {
 		l.dispatch(l.events[i].Token(), l.events[i].Events())
+		l.measureAfterReading()
 	}
 	l.resumeReady()
 	l.wheel.advance(&l.conns, l.eventLag.handledUntil(l.tick, n, 2*l.conns.used), l.onTimer)
@@ -180,6 +188,10 @@ func (l *loop) runOnce() error {
 	if !l.idleServers.isEmpty() {
 		l.sweepIdleServers()
 	}
+	if l.buffers.isActive() {
+		l.measureInTime()
+	}
+	l.publishLoad()
 	l.meter.flush()
 	return nil
 }
@@ -208,6 +220,9 @@ func (l *loop) waitTimeout() time.Duration {
 	}
 	if !l.idleServers.isEmpty() && (wait < 0 || wait > poolSweepEvery) {
 		wait = poolSweepEvery
+	}
+	if l.buffers.isActive() && (wait < 0 || wait > measureEvery) {
+		wait = measureEvery
 	}
 	if len(l.promotions.soon) > 0 {
 		if left := max(l.promotions.soonDue-l.sinceOrigin(), 0); wait < 0 || left < wait {
@@ -256,6 +271,7 @@ func (l *loop) resumeReady() {
 		if c := l.conns.at(t.index); c.queued && c.half[clientSide].gen == t.gen {
 			c.queued = false
 			l.relay(c)
+			l.measureAfterReading()
 		}
 	}
 }

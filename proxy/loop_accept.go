@@ -36,7 +36,7 @@ func (l *loop) accept(ln *listener) {
 	if f == nil || ln.retired.Load() {
 		return
 	}
-	if l.engine.standby.Load() || !ln.canFilter() && l.engine.movedAway.Load() {
+	if l.engine.standby.Load() || ln.path != "" && l.engine.movedAway.Load() {
 		l.resetNewClients(ln, f)
 		return
 	}
@@ -189,34 +189,53 @@ func (l *loop) endBackoffs() {
 	}
 }
 
-// startConn sets up an admitted client: it applies the per-client limits, and starts to connect
-// it.
+// acceptedClient is a client that has been admitted, and has no conn yet.
+type acceptedClient struct {
+	frontend *frontend
+	fd       sock.FD
+	from     netip.AddrPort
+	counts   *clientCounts
+	proxied  bool // it must send a PROXY header
+	onPath   bool // it came by a Unix socket
+}
+
+// startConn applies the per-client limits to an admitted client, and has a loop serve it.
 func (l *loop) startConn(ln *listener, f *frontend, fd sock.FD, from netip.AddrPort) {
-	client, port := from.Addr(), from.Port()
-	var counts *clientCounts
-	proxied := f.expectsProxyHeader(client)
-	if !proxied {
+	client := acceptedClient{frontend: f, fd: fd, from: from, proxied: f.expectsProxyHeader(from.Addr()), onPath: ln.path != ""}
+	if !client.proxied {
 		var over Cause
-		if counts, over = f.admitClient(client, l.now); over != causeUnset {
-			l.refuseConn(f, fd, client, port, over)
+		if client.counts, over = f.admitClient(from.Addr(), l.now); over != causeUnset {
+			l.refuseConn(f, fd, from.Addr(), from.Port(), over)
 			return
 		}
 	}
 	l.engine.conns.Add(1)
 	f.accepted.Add(1)
-	number, _ := f.connNumbers.acquire()
-	c := l.newConn(f, fd, client, number, counts)
-	if ln.path != "" {
-		c.half[clientSide].flags |= readUntilEAGAIN
+	if !l.passOn(client) {
+		l.serveAccepted(client)
 	}
-	l.openAccessInfo(c, port)
+}
+
+// serveAccepted starts to connect a client.
+func (l *loop) serveAccepted(client acceptedClient) {
+	c := l.openAccepted(client)
 	gen := c.half[clientSide].gen
-	if proxied {
+	if client.proxied {
 		l.awaitProxyHeader(c)
 	} else {
-		l.beginConnect(c, proxyproto.Addrs{Client: from}, nil)
+		l.beginConnect(c, proxyproto.Addrs{Client: client.from}, nil)
 	}
 	l.watchClient(c, gen)
+}
+
+func (l *loop) openAccepted(client acceptedClient) *conn {
+	number, _ := client.frontend.connNumbers.acquire()
+	c := l.newConn(client.frontend, client.fd, client.from.Addr(), number, client.counts)
+	if client.onPath {
+		c.half[clientSide].flags |= readUntilEAGAIN
+	}
+	l.openAccessInfo(c, client.from.Port())
+	return c
 }
 
 // newConn allocates the connection of an admitted client.

@@ -23,6 +23,14 @@ func (pd *pendingData) size() int {
 	return pd.to - pd.from
 }
 
+// footprint returns how much memory the data takes; nil takes none.
+func (pd *pendingData) footprint() int {
+	if pd == nil {
+		return 0
+	}
+	return max(len(pd.buf), pd.size())
+}
+
 // pipe is a pipe for splice. It is empty while in the pool.
 type pipe struct{ r, w sock.FD }
 

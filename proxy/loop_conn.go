@@ -90,6 +90,7 @@ const (
 	speaksHTTP2                       // server: see serverConn
 	heldBack                          // client: buffered requests may not be forwarded yet
 	isCandidate                       // client: see candidate
+	shrunk                            // see shrinkSocketBuffers
 	countsBytes                       // client: a candidate that checkBytes may bring forward
 )
 

@@ -79,6 +79,7 @@ func (l *loop) serveSessions() {
 		if s.isDirty, dirty[i] = false, nil; more {
 			l.markDirty(s)
 		}
+		l.measureAfterReading()
 	}
 }
 
@@ -146,7 +147,9 @@ const maxFrameWrite = maxUnsent * 3 / 4
 func (l *loop) sendFrames(s *loopSession) {
 	c, d := s.conn, &s.conn.half[clientSide]
 	for out := s.protocol.Output(); len(out) > 0 && d.flags&(writable|writeFailed) == writable; out = s.protocol.Output() {
-		out = out[:min(len(out), maxFrameWrite)]
+		if out = out[:min(len(out), maxFrameWrite)]; l.buffers.tight {
+			out = out[:min(len(out), tightBuffer)]
+		}
 		n, err := l.send(c, d, out)
 		if n < 0 && err != syscall.EAGAIN {
 			d.flags |= writeFailed

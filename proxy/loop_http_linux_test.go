@@ -25,7 +25,7 @@ import (
 	"pen/state"
 )
 
-// withHTTP runs a test of HTTP on every engine. The servers are made anew for each.
+// withHTTP runs a test of HTTP on two loops.
 func withHTTP(t *testing.T, servers func(t *testing.T) []string, test func(*testing.T, *testProxy)) {
 	s := newUnstartedProxy(t, Options{Loops: 2}, 0, servers(t)...)
 	s.set(state.OptHTTP, state.Bool(true))

@@ -48,7 +48,7 @@ func (l *loop) watchServer(c *conn) sock.Errno {
 	}
 	h.server = s
 	if h.stream != nil && h.stream.IsGRPC() {
-		s.http2 = http2.NewClient(false)
+		s.http2 = http2.NewClient(c.frontend.hasServerTLS())
 		s.http2.Next()
 		u.flags |= speaksHTTP2 | readUntilEAGAIN | noDelay
 		sock.SetNoDelay(s.fd, true)
@@ -271,6 +271,7 @@ func (l *loop) exchangeFrames(s *serverConn) {
 			s.abort()
 			return
 		}
+		l.buffers.read += int64(n)
 		s.http2.Receive(l.buf[:n], l.now)
 		s.broken = s.http2.Broken()
 	}

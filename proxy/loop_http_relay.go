@@ -131,7 +131,7 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 			n := l.moveBody(c, src, dst, size)
 			h.ResponseBodyPassed(int64(n))
 			left -= n
-		} else if data := l.readOnce(c, src, dst, l.buf); len(data) > 0 {
+		} else if data := l.readOnce(c, src, dst, l.bulkBuffer()); len(data) > 0 {
 			left -= len(data)
 			if data = h.fromServer(&l.requests, data, c.server, l.engine.movedAway.Load()); len(data) > 0 {
 				l.writeOnce(c, src, dst, data)
@@ -154,7 +154,7 @@ func (l *loop) moveBody(c *conn, src, dst *half, size int64) int {
 	if l.splices(src, dst) {
 		return l.splice(c, src, dst, int(min(size, pipeSize)))
 	}
-	return l.copy(c, src, dst, l.buf)
+	return l.copy(c, src, dst, l.bulkBuffer())
 }
 
 // readRequests reads once from the client, and returns any buffered partial head followed by the

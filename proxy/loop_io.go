@@ -7,20 +7,22 @@ import (
 )
 
 // recv reads from one side of c, through TLS or HTTP/2 if that side uses it.
-func (l *loop) recv(c *conn, h *half, b []byte) (int, sock.Errno) {
+func (l *loop) recv(c *conn, h *half, b []byte) (n int, err sock.Errno) {
 	switch {
 	case h.is(isStream):
-		return l.recvStream(l.http.at(c.index), b)
+		n, err = l.recvStream(l.http.at(c.index), b)
 	case h.is(speaksHTTP2):
-		return l.http.at(c.index).server.recv(b)
+		n, err = l.http.at(c.index).server.recv(b)
 	case h.tls == nil:
-		return sock.Recv(h.fd, b)
+		n, err = sock.Recv(h.fd, b)
+	default:
+		// Only package tls knows whether an EOF has cut a record, and it may have data before an error.
+		n, err = h.tls.recv(b, h.is(peerEnded|readUntilEAGAIN))
+		if h.is(peerEnded) || h.tls.readErr != nil {
+			h.flags |= readUntilEAGAIN
+		}
 	}
-	// Only package tls knows whether an EOF has cut a record, and it may have data before an error.
-	n, err := h.tls.recv(b, h.is(peerEnded|readUntilEAGAIN))
-	if h.is(peerEnded) || h.tls.readErr != nil {
-		h.flags |= readUntilEAGAIN
-	}
+	l.buffers.read += int64(max(n, 0))
 	return n, err
 }
 

@@ -61,6 +61,9 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 		return nil, err
 	}
 	ln.bound, ln.anyAddr = sock.LocalAddr(ln.fd), at.addr.Addr().IsUnspecified()
+	if !at.udp && at.path == "" {
+		sock.SetMaxUnsent(ln.fd, e.buffers.maxUnsent())
+	}
 	ln.floodStates = make([]floodState, len(ln.udpSockets))
 	if ln.name = ln.bound.String(); at.path != "" {
 		ln.name = at.path

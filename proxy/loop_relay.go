@@ -68,7 +68,7 @@ func (l *loop) pump(c *conn, side int) bool {
 		if l.splices(src, dst) && (l.onRequest == nil || side == serverSide) {
 			n = l.splice(c, src, dst, pipeSize)
 		} else {
-			n = l.copy(c, src, dst, l.buf)
+			n = l.copy(c, src, dst, l.bulkBuffer())
 		}
 		left -= n
 	}
@@ -204,7 +204,7 @@ func (l *loop) flush(c *conn, src, dst *half) bool {
 // splices reports whether data from src goes to dst by splice. A kept connection may have had a
 // server without TLS before.
 func (l *loop) splices(src, dst *half) bool {
-	return src.is(useSplice) && src.tls == nil && dst.tls == nil && l.dump == DumpOff
+	return src.is(useSplice) && src.tls == nil && dst.tls == nil && l.dump == DumpOff && !l.buffers.tight
 }
 
 // minSplice is the least that a splice must move to be worth its second system call.
@@ -235,6 +235,7 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 		return 0
 	}
 	src.read += uint64(n)
+	l.buffers.read += int64(n)
 	c.lastActive = l.tick
 	if n < minSplice {
 		src.flags &^= useSplice

@@ -44,7 +44,8 @@ func (e *engine) enterStandby() {
 		}
 	}
 	asked.Wait()
-	e.mu.Lock() // no listener is closed meanwhile
+	e.onAllLoops(func(*loop) {}) // a client that was being passed on is reset on arrival
+	e.mu.Lock()                  // no listener is closed meanwhile
 	defer e.mu.Unlock()
 	for _, ln := range *e.listeners.Load() {
 		ln.resetBacklog(maxBacklog)
@@ -137,7 +138,7 @@ func (ln *listener) resetBacklog(limit int) {
 	}
 }
 
-// resetNewClients is accept on a node that stands by, or that drains and has no filter.
+// resetNewClients is accept on a node that stands by, or at a Unix socket of one that drains.
 func (l *loop) resetNewClients(ln *listener, f *frontend) {
 	ln.resetBacklog(f.settings.Load().AcceptMax)
 	ln.resume(l.engine)

@@ -10,8 +10,8 @@ import (
 // `on_down close`: a machine that is powered off sends no FIN or RST, so its clients would hang for
 // minutes. When consecutive connects to a server fail, its established connections are probed with
 // TCP keepalive, and those that get no answer are closed. A server that merely refuses new
-// connections, because it is shutting down or full, keeps its established ones. The engines probe
-// and close in loop_on_down_close.go and net_on_down_close.go.
+// connections, because it is shutting down or full, keeps its established ones.
+// The loops probe and close in loop_on_down_close.go.
 
 // probeTimeout is how long a probed peer has to acknowledge anything, see keepaliveResult.
 const probeTimeout = 4 * time.Second

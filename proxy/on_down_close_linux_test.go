@@ -66,7 +66,7 @@ func (m *machine) in(f func()) {
 	<-done
 }
 
-// TestConnectionsOfAMachineThatIsGoneAreReset: loops and goroutines tell their clients, who would
+// TestConnectionsOfAMachineThatIsGoneAreReset: the loops tell their clients, who would
 // hang for minutes, but only where there is another server.
 func TestConnectionsOfAMachineThatIsGoneAreReset(t *testing.T) {
 	needNativeSockets(t)

@@ -16,8 +16,7 @@
 // Replication is left out: settings, failure marks of servers and the affinity tables come from
 // package state, and the proxy's changes to them go back through Options.Propose.
 //
-// On Linux the bytes are moved by event loops (loop_*.go); elsewhere, and for most of TLS, by
-// goroutines (net_*.go).
+// The bytes are moved by event loops (loop_*.go), over the sockets of package sock.
 package proxy
 
 import (
@@ -51,8 +50,8 @@ type Options struct {
 	// so that there are always some left for control; 0 means no bound.
 	Files int
 
-	// Memory is that of the node, in bytes; 0 means no bound. With Files it determines how many
-	// connections the services whose ConnMax is 0 share.
+	// Memory is that of the node, in bytes; 0 means no bound. It determines the budget for buffers
+	// and, with Files, how many connections the services whose ConnMax is 0 share.
 	Memory int64
 
 	// CPUs is how many CPUs the process can use; 0 means all of the machine.
@@ -182,7 +181,7 @@ type frontend struct {
 
 	dialing           dialSettings  // guarded by the proxy's lock
 	dialEpoch         atomic.Uint32 // counts the changes of dialing
-	idleServerConns   atomic.Int64  // in the pools of all engines
+	idleServerConns   atomic.Int64  // in the pools of all loops
 	reusedServerConns atomic.Uint64 // requests that got one of those
 	repeatedRequests  atomic.Uint64 // of which the server had closed the connection
 
@@ -245,9 +244,9 @@ func New(opts Options) *Proxy {
 // Run serves until ctx ends, then closes listeners and connections and returns
 // when nothing of the proxy is left. It returns nil when ctx ended it.
 //
-// Each event loop occupies an OS thread and, while busy, one of GOMAXPROCS. So Run raises
-// GOMAXPROCS to two more than there are loops, and to at least four, so that the rest of the
-// process never waits behind traffic.
+// Each event loop occupies an OS thread and, while busy, one of GOMAXPROCS, and as many handshakes
+// may compute. So Run raises GOMAXPROCS to two more than both, so that the rest of the process never
+// waits behind traffic.
 func (p *Proxy) Run(ctx context.Context) error {
 	base, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()

@@ -33,8 +33,7 @@ func (f *frontend) reserveHeaderWait() bool {
 	return false
 }
 
-// sendsProxyHeader reports whether servers get a PROXY header. The loops write it in
-// buildFirstData, the goroutine engine in sendProxyHeader.
+// sendsProxyHeader reports whether servers get a PROXY header.
 func (f *frontend) sendsProxyHeader() bool { return f.settings.Load().ProxyOut != state.ProxyOff }
 
 // With UDP, every datagram to a server starts with a PROXY header of version 2, since there is no

@@ -75,7 +75,7 @@ func (s *safe) refused(r Cause, want uint64) {
 	eventually(s.t, fmt.Sprint(want, " refused as ", r), func() bool { return s.Stats("").Refused[r.String()] == want })
 }
 
-// allEnded waits for the count of connections, which a goroutine lowers after all else that
+// allEnded waits for the count of connections, which a loop lowers after all else that
 // spotless looks at.
 func (s *safe) allEnded() {
 	s.t.Helper()
@@ -234,7 +234,7 @@ func TestTLSConnectionsAreListedAndClosed(t *testing.T) {
 	}
 }
 
-// At conn_max clients wait in the backlog until a goroutine gives a place back.
+// At conn_max clients wait in the backlog until a slot is free.
 func TestTLSPlacesAreFilledAgain(t *testing.T) {
 	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	s.leave(1)

@@ -15,6 +15,10 @@ func (d *daemon) Counters(m metrics.Sink) {
 	m.Gauge("process_descriptors_max", d.files.forTraffic(len(view.Services)), "File descriptors available to connections.")
 	m.Gauge("process_pipes", held.Pipes, "Pipes in use for bulk transfers.")
 	m.Gauge("process_buffers", held.Buffers, "Buffers that hold data for slow readers.")
+	buffers := d.proxy.Buffers()
+	m.Gauge("process_buffer_bytes", buffers.Bytes, "Memory for data that waits for slow readers, including that in their sockets.")
+	m.Gauge("process_buffer_bytes_max", buffers.MaxBytes, "Memory available for such data.")
+	m.Counter("process_buffer_resets", buffers.Resets, "Stalled connections that were reset because that memory was used up.")
 	if n, ok := d.predecessorConns(); ok {
 		m.Gauge("process_before_connections", n, "Connections that the old process still has after an upgrade.")
 	}

@@ -3,7 +3,9 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"os"
 	"runtime"
+	"runtime/debug"
 	"time"
 
 	"pen/internal/config"
@@ -15,6 +17,14 @@ import (
 
 // assumedMemory stands in where the amount is unknown. It allows 10,000 connections.
 const assumedMemory = 625 << 20
+
+// limitHeap makes the garbage collector work harder before the process outgrows memory, which is 0 if
+// unknown. Left alone, it lets the heap grow to twice what is in use. The rest is for sockets.
+func limitHeap(memory int64) {
+	if memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(memory / 3 * 2)
+	}
+}
 
 // proxyOptions are the data plane's options.
 func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {

@@ -48,6 +48,7 @@ type Config struct {
 // empty data directory; in the background it is reported by the process that the
 // operator started.
 func Run(ctx context.Context, c Config) error {
+	limitHeap(memoryLimit())
 	parent, err := background.NewParent()
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ type Server struct {
 
 	notTransparent atomic.Bool // see NoteNotTransparent
 
-	// Responses is counted by the engines.
+	// Responses is counted by the loops.
 	Responses tally.Responses
 
 	sync failureSync

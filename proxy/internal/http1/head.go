@@ -3,7 +3,7 @@
 // unambiguous: anything that a server might parse differently is a Fault (see bad_request.go).
 //
 // It accepts the bytes in pieces of any size. It needs no connection, never blocks and allocates
-// nothing, so event loops can use it as well as goroutines.
+// nothing, so an event loop can use it.
 package http1
 
 import "bytes"

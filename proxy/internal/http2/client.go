@@ -56,3 +56,6 @@ func (c *Client) Read(b []byte) (int, error) {
 
 // ResetCode returns the code with which the current request has failed, if it has.
 func (c *Client) ResetCode() (Code, bool) { return c.stream.code, c.stream.err != nil }
+
+// TrimBuffers is Stream.TrimBuffers for the current response, plus Buffered.
+func (c *Client) TrimBuffers() (bytes int) { return c.stream.TrimBuffers() + c.Buffered() }

@@ -117,6 +117,21 @@ func (c *Conn) Sent(n int) {
 	}
 }
 
+// Buffered returns the size of the buffers that hold output and incomplete input, without those of
+// the streams.
+func (c *Conn) Buffered() (bytes int) {
+	if c.out != nil {
+		bytes += cap(*c.out)
+	}
+	if c.partial != nil {
+		bytes += cap(*c.partial)
+	}
+	if c.block.open {
+		bytes += cap(c.block.lines) + cap(c.block.cookie)
+	}
+	return bytes
+}
+
 // outputs holds the output buffers, so that an idle connection needs none.
 var outputs = sync.Pool{New: func() any { return new([]byte) }}
 

@@ -64,6 +64,15 @@ func (s *Stream) Responded() bool { return s.out.ended }
 // Failed reports whether the stream was reset, by either end.
 func (s *Stream) Failed() bool { return s.err != nil }
 
+// TrimBuffers frees the buffer for the body if that is empty, and returns the size of the buffers that
+// still hold something for Read.
+func (s *Stream) TrimBuffers() (bytes int) {
+	if s.in.body.used == 0 {
+		s.in.body = ring{}
+	}
+	return len(s.in.text) + len(s.in.body.buf) + len(s.in.trailer)
+}
+
 // Refuse resets the stream, and promises the client that its request was not processed.
 func (s *Stream) Refuse() { s.Reset(codeRefused) }
 

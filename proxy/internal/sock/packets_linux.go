@@ -5,7 +5,6 @@ package sock
 import (
 	"bytes"
 	"encoding/binary"
-	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -231,13 +230,7 @@ func (p *Peer) bytes() []byte { return unsafe.Slice((*byte)(unsafe.Pointer(&p.ra
 
 // Overruns returns how many datagrams the kernel has dropped at a socket since it was made, because
 // its buffer was full.
-func Overruns(fd FD) uint32 {
-	const drops = 8 // SK_MEMINFO_DROPS of linux/sock_diag.h
-	var info [drops + 1]uint32
-	size := uint32(unsafe.Sizeof(info))
-	_, _, _ = syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_MEMINFO, uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
-	return info[drops]
-}
+func Overruns(fd FD) uint32 { return memoryInfo(fd)[unix.SK_MEMINFO_DROPS] }
 
 // ReceiveBuffer returns how much memory the datagrams that wait at a socket may take.
 func ReceiveBuffer(fd FD) int {

@@ -148,3 +148,19 @@ func Unacked(fd FD) int {
 
 // Delivered reports whether a reset can no longer overtake the data that was written.
 func Delivered(fd FD) bool { return Unacked(fd) == 0 }
+
+// SetMaxUnsent limits how much a TCP socket takes beyond what it can send at once: for a listener, in
+// the sockets that it accepts.
+func SetMaxUnsent(fd FD, bytes int) { setOption(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
+
+// Buffered returns how much memory the data in a socket takes, in both directions.
+func Buffered(fd FD) int {
+	info := memoryInfo(fd)
+	return int(info[unix.SK_MEMINFO_RMEM_ALLOC]) + int(info[unix.SK_MEMINFO_WMEM_QUEUED])
+}
+
+func memoryInfo(fd FD) (info [unix.SK_MEMINFO_VARS]uint32) {
+	size := uint32(unsafe.Sizeof(info))
+	_, _, _ = syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_MEMINFO, uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
+	return info
+}

@@ -1,0 +1,50 @@
+package proxy
+
+import (
+	"math"
+	"sync/atomic"
+
+	"pen/proxy/internal/tally"
+)
+
+// bufferBudget bounds the memory for data that waits for a slow reader: in this process, in pipes and
+// in the sockets of those connections. The loops measure it and act on it, see loop_buffer_budget.go.
+type bufferBudget struct {
+	limit  int64
+	used   atomic.Int64 // the sum of the loops' last measurements
+	resets atomic.Uint64
+	log    tally.LogLimiter
+}
+
+const (
+	bufferShare = 4 // the budget is this part of the node's memory
+
+	// A socket takes at most this part of the budget beyond what its client has asked for. Linux alone
+	// would take whole responses of up to 4 MiB, and no connection would ever look blocked.
+	unsentShare = 512
+)
+
+// bufferLimit returns the budget, in bytes.
+func (o *Options) bufferLimit() int64 {
+	if o.Memory <= 0 {
+		return math.MaxInt64
+	}
+	return o.Memory / bufferShare
+}
+
+// maxUnsent returns how much unsent data the kernel may hold for a client.
+func (b *bufferBudget) maxUnsent() int {
+	return int(min(max(b.limit/unsentShare, bufferSize), math.MaxInt32))
+}
+
+// BufferStats describe the budget for buffers, which all services share.
+type BufferStats struct {
+	Bytes, MaxBytes int64  // Bytes is as last measured
+	Resets          uint64 // connections that were reset to stay within MaxBytes
+}
+
+// Buffers returns the state of the budget for buffers.
+func (p *Proxy) Buffers() BufferStats {
+	b := &p.engine.buffers
+	return BufferStats{Bytes: b.used.Load(), MaxBytes: b.limit, Resets: b.resets.Load()}
+}

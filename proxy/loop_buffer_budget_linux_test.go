@@ -1,0 +1,57 @@
+package proxy
+
+import (
+	"errors"
+	"io"
+	"syscall"
+	"testing"
+)
+
+// pour writes until the connection fails.
+func pour(c duplex) {
+	for block := make([]byte, 64<<10); ; {
+		if _, err := c.Write(block); err != nil {
+			return
+		}
+	}
+}
+
+func TestStalledReadersAreResetBeyondTheBudget(t *testing.T) {
+	const memory = 16 << 20
+	s := newTestProxy(t, Options{Memory: memory}, startServer(t, loopback, pour))
+	first := s.dial()
+	eventually(t, "its buffers are measured", func() bool { return s.Buffers().Bytes > 0 })
+	if b := s.Buffers(); b.MaxBytes != memory/bufferShare {
+		t.Errorf("got %+v, want a quarter of the memory", b)
+	}
+	for range 100 {
+		if _, err := s.dial().Read(make([]byte, 1)); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+			t.Fatal(err)
+		}
+		if b := s.Buffers(); b.Bytes > b.MaxBytes {
+			t.Fatalf("got %+v, want no more than the budget", b)
+		}
+	}
+	eventually(t, "some are reset", func() bool { return s.Buffers().Resets > 0 })
+	cut(t, "the reader that has stalled longest", first)
+	s.SetMode(Standby)
+	eventually(t, "the budget is free", func() bool { return s.Buffers().Bytes == 0 })
+}
+
+func TestIdleConnectionsOutliveAFullBudget(t *testing.T) {
+	s := newTestProxy(t, Options{Memory: 16 << 20}, startServer(t, loopback, func(c duplex) {
+		var wish [1]byte
+		if io.ReadFull(c, wish[:]); wish[0] == 'p' {
+			pour(c)
+		}
+		echo(c)
+	}))
+	idle := s.dial()
+	io.WriteString(idle, "e")
+	exchange(t, idle, "before")
+	for range 100 {
+		io.WriteString(s.dial(), "p")
+	}
+	eventually(t, "some are reset", func() bool { return s.Buffers().Resets > 0 })
+	exchange(t, idle, "after")
+}

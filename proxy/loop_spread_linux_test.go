@@ -1,0 +1,21 @@
+package proxy
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestConnectionsOpenedOneByOneAreSpreadOverTheLoops(t *testing.T) {
+	for _, loops := range []int{2, 6} {
+		s := newTestProxy(t, Options{Loops: loops}, startServer(t, loopback, echo))
+		for range 192 {
+			exchange(t, s.dial(), "hello")
+		}
+		each := awaitLoops(s.engine, func(l *loop) int { return l.conns.used })
+		if slices.Max(each)-slices.Min(each) > 3*spreadSlack {
+			t.Errorf("the loops have %v connections, want about the same", each)
+		}
+		s.SetMode(Standby)
+		s.spotless()
+	}
+}
