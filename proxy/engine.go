@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -162,12 +163,7 @@ func (e *engine) stopAccepting() {
 }
 
 // loopCount returns how many loops there are, also before they run.
-func (e *engine) loopCount() int {
-	if e.opts.Loops > 0 {
-		return e.opts.Loops
-	}
-	return runtime.NumCPU()
-}
+func (e *engine) loopCount() int { return cmp.Or(e.opts.Loops, e.opts.CPUs, runtime.NumCPU()) }
 
 // runningLoops returns the loops, none if they do not run.
 func (e *engine) runningLoops() []*loop {

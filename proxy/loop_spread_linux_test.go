@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"runtime"
 	"slices"
 	"testing"
 )
@@ -17,5 +18,13 @@ func TestConnectionsOpenedOneByOneAreSpreadOverTheLoops(t *testing.T) {
 		}
 		s.SetMode(Standby)
 		s.spotless()
+	}
+}
+
+func TestLoopsFollowTheUsableCPUs(t *testing.T) {
+	for _, c := range []struct{ loops, cpus, want int }{{0, 0, runtime.NumCPU()}, {0, 3, 3}, {5, 3, 5}} {
+		if got := New(Options{Loops: c.loops, CPUs: c.cpus}).engine.loopCount(); got != c.want {
+			t.Errorf("%+v: got %d loops", c, got)
+		}
 	}
 }

@@ -43,7 +43,7 @@ import (
 type Options struct {
 	Log *slog.Logger // nil: no logging
 
-	// Loops is the number of event loops; 0 means one for each CPU.
+	// Loops is the number of event loops; 0 means one for each of CPUs.
 	Loops int
 
 	// Files bounds the descriptors that connections and their pipes may use,
