@@ -13,23 +13,23 @@ import (
 // service with routes gets an extra share for each target service, because HTTP/2 clients keep
 // their slot at the entry.
 func (o *Options) withConnLimits(view *state.View) *state.View {
-	left, open := o.maxConns(), 0
+	taken, open := 0, 0
 	for _, sv := range view.Services {
 		if sv.ConnMax == 0 {
 			open++
 		}
-		left -= sv.ConnMax
+		taken += sv.ConnMax
 	}
 	if open == 0 {
 		return view
 	}
-	share := max(left/open, min(state.Defaults().ConnMax, o.maxConns()), 1)
 	sized := *view
 	sized.Services = make([]*state.Service, len(view.Services))
 	for i, sv := range view.Services {
 		if sv.ConnMax == 0 {
-			own := *sv
-			own.ConnMax = min(share*(1+countRouteTargets(sv)), o.maxConns())
+			own, most := *sv, o.maxConns(memoryPerConn(sv))
+			share := max((most-taken)/open, min(state.Defaults().ConnMax, most), 1)
+			own.ConnMax = min(share*(1+countRouteTargets(sv)), most)
 			sv = &own
 		}
 		sized.Services[i] = sv
@@ -45,17 +45,23 @@ func countRouteTargets(sv *state.Service) int {
 	return len(targets)
 }
 
-// An idle connection's two sockets cost the kernel about 8 KiB; TLS costs this process 19 KiB more.
-// Buffers grow with the data in flight.
-const memoryPerConn = 32 << 10
+// memoryPerConn returns what an idle connection of sv may cost; buffers have their own budget. Its two
+// sockets cost the kernel about 8 KiB, and TLS costs this process 14 KiB. Package tls keeps a read
+// buffer that has grown for large records, which servers send and most clients do not.
+func memoryPerConn(sv *state.Service) int64 {
+	if sv.ServerTLS.Mode != state.ServerTLSOff {
+		return 96 << 10
+	}
+	return 32 << 10
+}
 
-// maxConns returns how many concurrent connections this node supports: as many as its descriptors
-// allow, and as fit into half of its memory. The other half is for the affinity tables and for
+// maxConns returns how many connections of that size this node supports: as many as its descriptors
+// allow, and as fit into half of its memory. The other half is for buffers, the affinity tables and
 // other programs.
-func (o *Options) maxConns() int {
+func (o *Options) maxConns(size int64) int {
 	var places int
 	if o.Memory > 0 {
-		places = int(max(o.Memory/2/memoryPerConn, 1))
+		places = int(max(o.Memory/2/size, 1))
 	}
 	if files := o.Files / FilesPerConn; o.Files > 0 && (places <= 0 || files < places) {
 		places = files

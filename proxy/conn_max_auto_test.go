@@ -43,3 +43,12 @@ func TestPlacesThatANodeFindsForItself(t *testing.T) {
 		}
 	}
 }
+
+func TestAutomaticConnMaxAllowsForTLSToServers(t *testing.T) {
+	view := &state.View{Services: []*state.Service{{}, {}}}
+	view.Services[1].ServerTLS.Mode = state.ServerTLSVerify
+	sized := (&Options{Memory: 750 << 20}).withConnLimits(view).Services
+	if plain, secure := sized[0].ConnMax, sized[1].ConnMax; plain != 6000 || secure != 2000 {
+		t.Errorf("got %d and %d connections, want 6000 and 2000", plain, secure)
+	}
+}

@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/proxy/internal/sock"
-
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/sock"
 	"pen/test/tier"
 )
 
