@@ -87,7 +87,8 @@ func clusterOutput(t *testing.T, bin string) map[string]string {
 	if err := json.Unmarshal([]byte(ask("cluster", "json")), &all); err != nil {
 		t.Fatal(err)
 	}
-	got["cluster json"] = strings.Join(keys("", all), "\n")
+	// Whether a connection was refused while the nodes started is up to chance.
+	got["cluster json"] = strings.Join(slices.DeleteFunc(keys("", all), func(k string) bool { return strings.HasPrefix(k, ".refused") }), "\n")
 	text, err := holder.Run(t.Context(), "curl", "-s", "http://127.0.0.1:9100/metrics")
 	if err != nil {
 		t.Fatal(err)
