@@ -276,7 +276,7 @@ func TestStalledStreamIsResetAlone(t *testing.T) {
 			p.wait(time.Second)
 			got := p.frames()
 			slices.Sort(got)
-			equal(t, fmt.Sprint(got, p.faults), "[RST 1 CANCEL RST 3 CANCEL] [http2_stalled http2_stalled]")
+			equal(t, fmt.Sprintf("%v %v", got, p.faults), "[RST 1 CANCEL RST 3 CANCEL] [http2_stalled http2_stalled]")
 			p.wait(2 * timeouts.Stall)
 			p.respond(quiet, noContent)
 			p.expect("HEADERS 5 :status=204; END 5")

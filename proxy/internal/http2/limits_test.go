@@ -81,7 +81,7 @@ func TestCancelledCallsOnlySlowDownTheirLike(t *testing.T) {
 	if most := 512 + 60*100 + 600; forwarded > most || forwarded < 60*100 {
 		t.Errorf("%d calls were forwarded, want from 6000 to %d", forwarded, most)
 	}
-	equal(t, fmt.Sprint(slices.Compact(slices.Clone(p.faults)), len(p.faults)), fmt.Sprint("[http2_delayed] ", 600*50-forwarded))
+	equal(t, fmt.Sprintf("%v %d", slices.Compact(slices.Clone(p.faults)), len(p.faults)), fmt.Sprint("[http2_delayed] ", 600*50-forwarded))
 	p.respond(watch, noContent)
 	p.expect("HEADERS 1 :status=204; END 1")
 }
