@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -145,14 +146,17 @@ var poolScenarios = []httpScenario{
 	}},
 	{name: "an idle connection with NTLM does not give way", run: func(s *httpRig) {
 		s.fill().Close()
+		began := time.Now()
 		login := s.do("GET", "/peer", nil, "Authorization", "NTLM TlRMTVNTUAAB")
 		s.set(state.OptQueueTimeout, state.Int(300))
 		first := s.client
 		s.client = s.newClient()
 		refused := s.do("GET", "/", nil)[:3]
-		if s.client = first; !s.protocol.http2 { // whose idle connections expire
+		s.client = first
+		again := s.do("GET", "/peer", nil)
+		if time.Since(began) < serverIdleTime { // or an HTTP/2 client's connection may have expired
 			s.want(refused, "503")
-			s.want(s.do("GET", "/peer", nil), login)
+			s.want(again, login)
 		}
 	}},
 }

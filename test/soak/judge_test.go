@@ -50,7 +50,8 @@ func (c *call) isOwn() bool {
 
 // ownStatus returns the status of an error response by pen, or 0.
 func (c *call) ownStatus() int {
-	if r := c.response; r != nil && r.Header.Get("X-Call") == "" && r.StatusCode >= http.StatusBadGateway && r.StatusCode <= http.StatusGatewayTimeout {
+	own := []int{http.StatusRequestTimeout, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+	if r := c.response; r != nil && r.Header.Get("X-Call") == "" && slices.Contains(own, r.StatusCode) {
 		return r.StatusCode
 	}
 	return 0
@@ -120,6 +121,8 @@ func (w *world) judgeFailure(c *call) outcome {
 	// pen has to repeat a GET, unless the server connection is the client's own.
 	repeats := (c.method == "GET" || c.method == "HEAD") && c.protocol != grpc && (c.protocol == streams || w.alwaysShares())
 	exposed := c.protocol == grpc || !c.first && !repeats
+	// Without the newer keywords, pen refuses as the original does: by a close.
+	closedTersely := !ran && c.response == nil && !w.reuse && !w.routes && !c.protocol.multiplexes()
 	switch {
 	case c.abandoned:
 		return behindLast
@@ -129,8 +132,8 @@ func (w *world) judgeFailure(c *call) outcome {
 		return failedByFault
 	case c.ownStatus() == http.StatusGatewayTimeout && w.responseTimeout > 0 && took >= w.responseTimeout/2:
 		return timedOut
-	case !ran && w.max > 0 && !w.queue && (c.ownStatus() == http.StatusServiceUnavailable || c.response == nil && !w.reuse && !w.routes && !c.protocol.multiplexes()):
-		return refusedFull // without a response, where pen is as terse as the original
+	case (!ran || c.method != "POST") && w.max > 0 && !w.queue && (c.ownStatus() == http.StatusServiceUnavailable || closedTersely):
+		return refusedFull
 	case w.metRestart(c):
 		return lostInRestart
 	case exposed && slices.Contains(c.after, lateSurplus):
@@ -139,7 +142,7 @@ func (w *world) judgeFailure(c *call) outcome {
 		return lostToClose
 	case c.protocol == pipelined && w.precedesFault(c):
 		return failedByFault
-	case took >= shortestTimeout && w.stalled.Load():
+	case w.stalled.Load() && (took >= shortestTimeout || !c.first): // or a kept connection has timed out
 		return lostInStall
 	case c.first:
 		return wrongFirstLost

@@ -34,8 +34,15 @@ var (
 	quiet = log.New(io.Discard, "", 0)
 )
 
-// fixedSeeds run with the other tests.
-var fixedSeeds = []uint64{1, 2, 3, 4}
+// fixedSeeds run with the other tests. Those with a comment find that in the programs of 1.2.0.
+var fixedSeeds = []uint64{
+	1,  // a first POST crosses a close; a reload misses the pool; keep-alive before a close
+	9,  // surplus bytes reach the next client; REFUSED_STREAM repeats a POST
+	10, // an unread body reaches the next client; the loops' pools exceed max
+	12, // all of these but the repeated POST
+	36, // a queued client waits for idle ones
+	3, 6, 19, 20,
+}
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
