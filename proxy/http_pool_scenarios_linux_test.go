@@ -153,7 +153,7 @@ var poolScenarios = []httpScenario{
 		s.client = s.newClient()
 		refused := s.do("GET", "/", nil)[:3]
 		s.client = first
-		again := s.do("GET", "/peer", nil)
+		again := s.do("GET", "/peer", nil, "Authorization", "NTLM TlRMTVNTUAAD")
 		if time.Since(began) < serverIdleTime { // or an HTTP/2 client's connection may have expired
 			s.want(refused, "503")
 			s.want(again, login)
