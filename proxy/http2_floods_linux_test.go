@@ -156,15 +156,21 @@ func TestHTTP2CancelledRequestsEndNoOther(t *testing.T) {
 	}
 }
 
-// The connection's idle_timeout begins before that of its request, and must not end the request.
+// The connection's idle_timeout is due with the first request's own, and long before the second's.
 func TestHTTP2IdleTimeoutLeavesRequestsTheirOwn(t *testing.T) {
-	s := newFrameWeb(t, webServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })...)
+	servers := webServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	s := newFrameWeb(t, servers...)
+	s.route("*/patient", "patient", servers...)
 	s.set(state.OptIdle, state.Int(1))
 	s.set(state.OptResponseTimeout, state.Int(1000))
+	s.apply(state.Set{Service: "patient", Option: state.OptResponseTimeout, Value: state.Int(2700)})
 	c := s.frameClient(t)
-	id, _ := c.request("GET", "/", true)
-	if got := c.response(id); !strings.HasPrefix(got, "504 ") {
-		t.Errorf("got %q, want 504", got)
+	first, _ := c.request("GET", "/", true)
+	second, _ := c.request("GET", "/patient", true)
+	for _, id := range []uint32{first, second} {
+		if got := c.response(id); !strings.HasPrefix(got, "504 ") {
+			t.Errorf("stream %d got %q, want 504", id, got)
+		}
 	}
 	if code := c.goAway(); code != http2.ErrCodeNo {
 		t.Errorf("GOAWAY with %v, want NO_ERROR", code)

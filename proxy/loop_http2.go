@@ -258,7 +258,7 @@ func (l *loop) sessionDeadline(c *conn) tick {
 
 // idleDeadline is 0 while requests are in progress and the client reads: each has its own timeouts.
 func (s *loopSession) idleDeadline() tick {
-	if !s.protocol.Idle() && len(s.protocol.Output()) == 0 {
+	if !s.protocol.Idle() && s.conn.half[clientSide].is(writable) {
 		return 0
 	}
 	return s.conn.idleDeadline(s.entry.settings.Load())
