@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/dns/dnsmessage"
+
+	"pen/internal/base/dnssearch"
 	"pen/internal/base/inet"
 )
 
@@ -31,24 +34,29 @@ func SystemResolver(ctx context.Context, host string) (netip.Addr, error) {
 // Package net reports no error if just one of its two queries fails. StrictErrors alone would make
 // an IPv4 server depend on AAAA queries, which some name servers never answer.
 func LookupHost(ctx context.Context, r *net.Resolver, host string, inUse []netip.Addr) ([]netip.Addr, error) {
-	all, err := r.LookupNetIP(ctx, "ip", host)
+	search := dnssearch.New(r)
+	all, err := search.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return nil, err
+		return nil, search.Explain(err)
 	}
 	all = unmapped(all)
-	var missing string
+	missing, question := "ip4", dnsmessage.TypeA
 	switch {
 	case !slices.ContainsFunc(all, netip.Addr.Is4) && (len(inUse) == 0 || slices.ContainsFunc(inUse, netip.Addr.Is4)):
-		missing = "ip4"
 	case !slices.ContainsFunc(all, netip.Addr.Is6) && slices.ContainsFunc(inUse, netip.Addr.Is6):
-		missing = "ip6"
+		missing, question = "ip6", dnsmessage.TypeAAAA
 	default:
 		return all, nil
 	}
-	strict := net.Resolver{PreferGo: r.PreferGo, Dial: r.Dial, StrictErrors: true}
-	more, err := strict.LookupNetIP(ctx, missing, host)
-	if failed, ok := errors.AsType[*net.DNSError](err); ok && !failed.IsNotFound {
+	if seen, err := search.Outcome(question); err != nil {
 		return nil, err
+	} else if seen {
+		return all, nil
+	}
+	search = dnssearch.New(r) // the system's resolver tells only when it is asked for one family
+	more, err := search.LookupNetIP(ctx, missing, host)
+	if failed, ok := errors.AsType[*net.DNSError](search.Explain(err)); ok && !failed.IsNotFound {
+		return nil, failed
 	}
 	return append(unmapped(more), all...), nil // any other error: the hosts file has none of that family
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/base/dnssearch"
 	"pen/internal/base/inet"
 )
 
@@ -110,9 +111,10 @@ func addresses(ctx context.Context, host string) ([]netip.Addr, error) {
 	if a, ok := inet.ParseAddr(host); ok {
 		return []netip.Addr{a}, nil
 	}
-	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	search := dnssearch.New(net.DefaultResolver)
+	found, err := search.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return nil, err
+		return nil, search.Explain(err)
 	}
 	for i := range found {
 		found[i] = found[i].Unmap()

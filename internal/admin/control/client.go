@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/internal/base/dnssearch"
 	"pen/internal/base/inet"
 )
 
@@ -119,7 +120,7 @@ func (c Client) connect(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := net.Dialer{Timeout: min(connectTime, c.timeout())}
+	dialer := net.Dialer{Timeout: min(connectTime, c.timeout()), Resolver: dnssearch.New(net.DefaultResolver).Resolver}
 	conn, err := dialer.DialContext(ctx, network, addr)
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return nil, fmt.Errorf("getaddrinfo: %w", err)

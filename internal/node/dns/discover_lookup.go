@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"pen/internal/base/dnssearch"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -26,18 +27,18 @@ type records struct {
 func recordsOf(r *net.Resolver) records {
 	return records{
 		srv: func(ctx context.Context, name string) ([]*net.SRV, error) {
-			_, all, err := r.LookupSRV(ctx, "", "", name)
+			search := dnssearch.New(r)
+			_, all, err := search.LookupSRV(ctx, "", "", name)
 			if len(all) > 0 {
 				return all, nil // err is about malformed records, which are left out
 			}
-			return nil, err
+			return nil, search.Explain(err)
 		},
 		host: func(ctx context.Context, name string, f state.Family, inUse []netip.Addr) ([]netip.Addr, error) {
-			switch f {
-			case state.IPv4:
-				return r.LookupNetIP(ctx, "ip4", name)
-			case state.IPv6:
-				return r.LookupNetIP(ctx, "ip6", name)
+			if network, ok := map[state.Family]string{state.IPv4: "ip4", state.IPv6: "ip6"}[f]; ok {
+				search := dnssearch.New(r)
+				all, err := search.LookupNetIP(ctx, network, name)
+				return all, search.Explain(err)
 			}
 			return config.LookupHost(ctx, r, name, inUse)
 		},

@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"pen/internal/base/dnssearch"
 	"pen/internal/base/spool"
 	"pen/internal/config"
 )
@@ -91,7 +92,7 @@ func dialLog(ctx context.Context, target string) (spool.Target, error) {
 	if _, _, err := net.SplitHostPort(target); err != nil {
 		return nil, fmt.Errorf("%w: expected a file name or HOST:PORT", err)
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "udp", target)
+	conn, err := dnssearch.Dial(ctx, "udp", target)
 	if err != nil {
 		return nil, err
 	}

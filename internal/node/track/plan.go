@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"pen/internal/base/dnssearch"
 	"pen/internal/config"
 	"pen/internal/health"
 	"pen/internal/host/program"
@@ -96,7 +97,7 @@ func (p Plan) health(line config.Track, down bool) health.Plan {
 		if socket {
 			network = "unix"
 		}
-		c, err := new(net.Dialer).DialContext(ctx, network, line.Address)
+		c, err := dnssearch.Dial(ctx, network, line.Address)
 		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 			err = errors.Join(health.ErrUnable, err)
 		}
