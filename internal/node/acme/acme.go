@@ -12,6 +12,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
+	"maps"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -33,6 +35,8 @@ type Config struct {
 	// Secrets encrypt the private keys, see keyring. A standalone node has none.
 	Secrets   [][]byte
 	UserAgent string
+	// Transport carries the requests to the CA; nil: the network.
+	Transport http.RoundTripper
 	Log       *slog.Logger
 }
 
@@ -42,7 +46,7 @@ type Manager struct {
 	Config
 	keys keyring
 
-	nextInquiry map[string]time.Time // when to ask for renewal information, by name; owned by Run
+	nextInquiry sync.Map // when to ask for renewal information: a time.Time by name
 
 	mu         sync.Mutex // guards the rest
 	loaded     map[string]loadedCertificate
@@ -53,7 +57,7 @@ type Manager struct {
 
 // New returns a Manager. It starts nothing.
 func New(c Config) *Manager {
-	return &Manager{Config: c, keys: newKeyring(c.Secrets), nextInquiry: map[string]time.Time{}}
+	return &Manager{Config: c, keys: newKeyring(c.Secrets)}
 }
 
 const (
@@ -61,34 +65,52 @@ const (
 	// step of the clock, and a suspended machine.
 	checkEvery = time.Second
 
+	// headStart is how long a job runs alone. So a CA that is well gets one order at a time, a slow
+	// name holds up no other, and attemptTimeout/headStart bounds the orders in progress.
+	headStart = 2 * time.Second
+
 	// If the state can not be changed, neither can the backoff in it. These bound a local one.
 	minCommitPause = time.Second
 	maxCommitPause = 5 * time.Minute
 )
 
-// Run does the work that is due while this node leads, one job at a time, until ctx ends.
+// Run does the work that is due while this node leads, one job for each name at a time, until ctx
+// ends.
 func (m *Manager) Run(ctx context.Context) {
-	pause := minCommitPause
+	var jobs sync.WaitGroup
+	defer jobs.Wait()
+	running := map[string]context.Context{} // by name; each ends with its job
+	unsaved, pause := make(chan error, 1), minCommitPause
 	for ctx.Err() == nil {
-		changed := m.State.Watch()
-		v := m.State.View()
-		var job func(context.Context) error
-		if m.Leads() {
-			job = m.nextJob(v, time.Now())
-		} else {
-			clear(m.nextInquiry)
-		}
-		if job == nil {
-			idle(ctx, v, changed)
-			continue
-		}
-		if err := m.whileLeading(ctx, job); err != nil {
-			m.Log.Warn("cannot save the state of a certificate", "err", err, "retry", pause)
+		// Before the view is taken, which then has the results of the jobs that have ended.
+		maps.DeleteFunc(running, func(_ string, job context.Context) bool { return job.Err() != nil })
+		if len(unsaved) > 0 {
+			m.Log.Warn("cannot save the state of a certificate", "err", <-unsaved, "retry", pause)
 			wait.Sleep(ctx, pause)
 			pause = min(2*pause, maxCommitPause)
 			continue
 		}
-		pause = minCommitPause
+		changed := m.State.Watch()
+		v := m.State.View()
+		name, job := m.nextJob(v, running, time.Now())
+		if job == nil {
+			idle(ctx, v, changed)
+			continue
+		}
+		ctx, end := context.WithCancel(ctx)
+		running[name] = ctx
+		jobs.Go(func() {
+			defer end()
+			if err := m.whileLeading(ctx, job); err != nil {
+				select {
+				case unsaved <- err:
+				default: // one pause serves all
+				}
+			}
+		})
+		if wait.Sleep(ctx, headStart); ctx.Err() != nil && len(unsaved) == 0 {
+			pause = minCommitPause
+		}
 	}
 }
 
@@ -121,35 +143,43 @@ func (m *Manager) whileLeading(ctx context.Context, job func(context.Context) er
 	return nil
 }
 
-// nextJob returns the most urgent work, or nil. A job's error is about the state; what the CA does
-// wrong goes into the record.
-func (m *Manager) nextJob(v *state.View, now time.Time) func(context.Context) error {
+// nextJob returns the most urgent work on a record that has no running job, or nil. A job's error is
+// about the state; what the CA does wrong goes into the record.
+func (m *Manager) nextJob(v *state.View, running map[string]context.Context, now time.Time) (name string, job func(context.Context) error) {
+	if !m.Leads() {
+		m.nextInquiry.Clear()
+		return "", nil
+	}
 	names := v.ACMENames()
 	for _, c := range v.Certificates() {
-		if isObsolete(v, names, c, now) {
-			delete(m.nextInquiry, c.Name)
-			return func(ctx context.Context) error {
+		switch {
+		case running[c.Name] != nil:
+		case isObsolete(v, names, c, now):
+			m.nextInquiry.Delete(c.Name)
+			return c.Name, func(ctx context.Context) error {
 				return m.Commit(ctx, state.PutCertificate{Was: c.Version, Certificate: state.Certificate{Name: c.Name}})
 			}
-		}
-		if m.keys.isStale(c.Key) || m.keys.isStale(c.OrderKey) {
-			return func(ctx context.Context) error { return m.reseal(ctx, c) }
+		case m.keys.isStale(c.Key) || m.keys.isStale(c.OrderKey):
+			return c.Name, func(ctx context.Context) error { return m.reseal(ctx, c) }
 		}
 	}
-	if len(names) > 0 && !m.keys.canOpen(v.Certificate(state.ACMEAccount).Key) {
-		return func(ctx context.Context) error { return m.createAccountKey(ctx, v) }
+	if len(names) == 0 || running[state.ACMEAccount] != nil {
+		return "", nil
 	}
-	for _, name := range names {
-		if c := v.Certificate(name); !m.nextAttempt(v, c).After(now) {
-			return func(ctx context.Context) error { return m.attempt(ctx, v, c) }
-		}
+	if !m.keys.canOpen(v.Certificate(state.ACMEAccount).Key) {
+		return state.ACMEAccount, func(ctx context.Context) error { return m.createAccountKey(ctx, v) }
 	}
 	for _, name := range names {
-		if c := v.Certificate(name); c.Failures == 0 && !m.nextInquiry[name].After(now) {
-			return func(ctx context.Context) error { return m.inquire(ctx, v, c) }
+		if c := v.Certificate(name); running[name] == nil && !m.nextAttempt(v, c).After(now) {
+			return name, func(ctx context.Context) error { return m.attempt(ctx, v, c) }
 		}
 	}
-	return nil
+	for _, name := range names {
+		if c := v.Certificate(name); running[name] == nil && m.isInquiryDue(v, c, now) {
+			return name, func(ctx context.Context) error { return m.inquire(ctx, v, c) }
+		}
+	}
+	return "", nil
 }
 
 // isObsolete reports whether a record can go. The certificate of a name that was removed stays while

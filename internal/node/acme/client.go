@@ -1,6 +1,8 @@
 package acme
 
 import (
+	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -12,6 +14,7 @@ import (
 
 	rfc8555 "github.com/mholt/acmez/v3/acme"
 
+	"pen/internal/base/dnssearch"
 	"pen/internal/base/textfmt"
 	"pen/proxy"
 	"pen/state"
@@ -19,15 +22,21 @@ import (
 
 const (
 	requestTimeout = 30 * time.Second
-	maxResponse    = 1 << 20 // bytes
+	adviceTimeout  = 5 * time.Second // for requests that an order can do without
+	maxResponse    = 1 << 20         // bytes
 	pollInterval   = 500 * time.Millisecond
 )
 
 // client talks to the CA for one job. It is not safe for concurrent use.
 type client struct {
 	*rfc8555.Client
-	transport  *http.Transport
-	retryAfter time.Duration // that the CA has asked for with its last response, if that was a refusal
+	transport http.RoundTripper
+	close     func()
+	onChain   func() // if not nil, is called when a certificate begins to arrive
+
+	// Of the last response; zero if the last request got none.
+	status     int
+	retryAfter time.Duration
 }
 
 // connect returns a client, which the caller closes.
@@ -36,7 +45,8 @@ func (m *Manager) connect(s state.ACME) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &client{transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots}}}
+	network := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dnssearch.Dial, TLSClientConfig: &tls.Config{RootCAs: roots}}
+	c := &client{transport: cmp.Or[http.RoundTripper](m.Transport, network), close: network.CloseIdleConnections}
 	c.Client = &rfc8555.Client{
 		Directory: s.Directory(), UserAgent: m.UserAgent, PollInterval: pollInterval,
 		HTTPClient: &http.Client{Transport: c, Timeout: requestTimeout},
@@ -44,19 +54,44 @@ func (m *Manager) connect(s state.ACME) (*client, error) {
 	return c, nil
 }
 
-func (c *client) close() { c.transport.CloseIdleConnections() }
-
-// RoundTrip adds what the library lacks: a bound on responses, and the Retry-After of a refusal.
+// RoundTrip adds what the library lacks: a bound on responses, and their status and Retry-After.
 func (c *client) RoundTrip(r *http.Request) (*http.Response, error) {
+	c.status, c.retryAfter = 0, 0
 	resp, err := c.transport.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
-	resp.Body, c.retryAfter = http.MaxBytesReader(nil, resp.Body, maxResponse), 0
-	if resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable {
-		c.retryAfter = parseRetryAfter(resp.Header.Get("Retry-After"))
+	resp.Body = http.MaxBytesReader(nil, resp.Body, maxResponse)
+	c.status, c.retryAfter = resp.StatusCode, parseRetryAfter(resp.Header.Get("Retry-After"))
+	if c.onChain != nil && strings.HasPrefix(resp.Header.Get("Content-Type"), "application/pem-certificate-chain") {
+		c.onChain()
 	}
 	return resp, nil
+}
+
+// isUnavailable reports whether the last request got no response, or one that means "try later".
+func (c *client) isUnavailable() bool {
+	return c.status == 0 || c.status == http.StatusRequestTimeout || c.status == http.StatusTooManyRequests || c.status >= http.StatusInternalServerError
+}
+
+// askedPause returns how long the last response has asked this name, and all names, to wait.
+func (c *client) askedPause() (name, all time.Duration) {
+	switch c.status {
+	case http.StatusServiceUnavailable:
+		return c.retryAfter, min(c.retryAfter, maxOutagePause)
+	case http.StatusTooManyRequests:
+		return c.retryAfter, min(c.retryAfter, maxRateLimitPause)
+	}
+	return 0, 0
+}
+
+// fetchChain downloads a certificate. In the same call the library asks for renewal information and
+// for alternate chains, for minutes if they do not come, so that part gets adviceTimeout.
+func (c *client) fetchChain(ctx context.Context, account rfc8555.Account, url string) ([]rfc8555.Certificate, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.onChain = func() { time.AfterFunc(adviceTimeout, cancel) }
+	return c.GetCertificateChain(ctx, account, url)
 }
 
 func parseRetryAfter(text string) time.Duration {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -33,6 +32,11 @@ import (
 const (
 	attemptTimeout = 3 * time.Minute
 
+	// A CA may leave a failed challenge pending (RFC 8555, 8.2), and may validate while it holds the
+	// request for that. Both end within an attempt, so that the next one can use the other method.
+	challengeTimeout = 2 * time.Minute
+	initiateTimeout  = requestTimeout + 10*time.Second
+
 	// challengeDelay lets the other nodes apply a committed challenge before the CA asks one of them.
 	challengeDelay = 250 * time.Millisecond
 )
@@ -44,6 +48,7 @@ type order struct {
 	record  state.Certificate // as last committed
 	ca      *client
 	account rfc8555.Account
+	commit  func() error // of the record; attemptTimeout does not apply
 }
 
 // stepError is the failure of a request to the CA.
@@ -71,7 +76,8 @@ func (m *Manager) attempt(ctx context.Context, v *state.View, c state.Certificat
 		forgetOrder(&c)
 	}
 	m.Log.Info("ordering a certificate", "name", c.Name, "ca", v.Global.ACME.Directory(), "resumed", c.Order != "")
-	o := &order{m: m, view: v, record: c}
+	o := &order{m: m, view: v, record: c, ca: &client{}}
+	o.commit = func() error { return m.put(ctx, &o.record) }
 	err := o.run(ctx)
 	if unsaved, is := errors.AsType[commitError](err); is {
 		return unsaved.error
@@ -91,34 +97,37 @@ func forgetOrder(c *state.Certificate) { c.Order, c.OrderKey, c.Challenge = "", 
 // fail commits a failure and the time of the next attempt. The certificate in use stays.
 func (o *order) fail(ctx context.Context, err error) error {
 	c := &o.record
-	var asked time.Duration
-	if o.ca != nil {
-		asked = o.ca.retryAfter
+	asked, pause := o.ca.askedPause()
+	if until := state.At(time.Now().Add(pause)); pause > 0 && until > pausedUntil(o.m.State.View()) {
+		account := o.m.State.View().Certificate(state.ACMEAccount)
+		account.Settings, account.Retry = c.Settings, until
+		if err := o.m.put(ctx, &account); err != nil {
+			return err
+		}
 	}
+	_, explained := errors.AsType[rfc8555.Problem](err)
+	step, transient := errors.AsType[*stepError](err)
+	if transient && !explained && o.ca.status >= http.StatusBadRequest { // the library quotes the page
+		step.err = fmt.Errorf("HTTP %d %s", o.ca.status, http.StatusText(o.ca.status))
+	}
+	// The CA may have issued the certificate already, so the order is resumed unless the CA refuses.
+	// Without a problem document a refusal may be that of a proxy, and is believed only if it lasts.
+	refused := o.ca.status >= http.StatusBadRequest && !o.ca.isUnavailable() && (explained || c.Failures >= len(backoff))
+	transient = transient && !refused && !errors.Is(err, errRefused) && !errors.Is(err, errUndecided)
 	c.Failures++
-	c.Retry, c.Error = state.At(retryTime(c.Failures, asked, time.Now())), errorText(err)
-	if !isTransient(err) {
+	c.Retry, c.Error = state.At(retryTime(*c, transient, asked, time.Now())), errorText(err)
+	if !transient {
 		if c.Challenge != "" {
 			c.Method = otherMethod(c.Method)
 		}
 		forgetOrder(c)
 	}
 	o.m.Log.Warn("cannot get a certificate", "name", c.Name, "err", c.Error, "failures", c.Failures, "retry", c.Retry.Time())
-	return o.m.put(ctx, c)
+	return o.commit()
 }
 
-// isTransient reports whether the order may still succeed after err. It is then resumed, since the
-// CA may have issued the certificate already.
-func isTransient(err error) bool {
-	if step, ok := errors.AsType[*stepError](err); !ok || errors.Is(step, errRefused) {
-		return false
-	}
-	if p, ok := errors.AsType[rfc8555.Problem](err); ok {
-		return p.Status >= http.StatusInternalServerError || p.Status == http.StatusTooManyRequests
-	}
-	_, network := errors.AsType[*url.Error](err)
-	return network || errors.Is(err, context.DeadlineExceeded)
-}
+// errUndecided ends an order whose challenge has neither passed nor failed.
+var errUndecided = fmt.Errorf("the CA has reached no verdict within %v", challengeTimeout)
 
 // errRefused marks the CA's final verdict on an order, whatever status its problem document has.
 var errRefused = errors.New("the CA has declared the order invalid")
@@ -130,12 +139,14 @@ func refusal(step string, p *rfc8555.Problem) error {
 	return &stepError{step, errors.Join(*p, errRefused)}
 }
 
-func (o *order) run(ctx context.Context) (err error) {
+func (o *order) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	if o.ca, err = o.m.connect(o.view.Global.ACME); err != nil {
+	ca, err := o.m.connect(o.view.Global.ACME)
+	if err != nil {
 		return err
 	}
+	o.ca = ca
 	defer o.ca.close()
 	if err := o.logIn(ctx); err != nil {
 		return &stepError{"account", err}
@@ -155,7 +166,11 @@ func (o *order) run(ctx context.Context) (err error) {
 		case now.Status == last, now.Status == rfc8555.StatusProcessing:
 			wait.Sleep(ctx, 2*pollInterval) // the next request reports the end of ctx
 		case now.Status == rfc8555.StatusPending:
-			err = o.authorize(ctx, now)
+			for _, location := range now.Authorizations {
+				if err := o.authorize(ctx, location); err != nil {
+					return err
+				}
+			}
 		case now.Status == rfc8555.StatusReady:
 			err = o.finalize(ctx, now)
 		default:
@@ -179,6 +194,8 @@ func (o *order) logIn(ctx context.Context) error {
 	if err != nil || slices.Equal(o.account.Contact, contact) {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
 	update := rfc8555.Account{PrivateKey: key, Location: o.account.Location, Contact: contact}
 	if _, err := o.ca.UpdateAccount(ctx, update); err != nil { // no reason to go without a certificate
 		o.m.Log.Warn("the CA has not taken the new acme_account", "err", errorText(err))
@@ -187,8 +204,8 @@ func (o *order) logIn(ctx context.Context) error {
 }
 
 // save commits the record.
-func (o *order) save(ctx context.Context) error {
-	if err := o.m.put(ctx, &o.record); err != nil {
+func (o *order) save() error {
+	if err := o.commit(); err != nil {
 		return commitError{err}
 	}
 	if now := o.m.State.View().Certificate(o.record.Name); now.Version != o.record.Version || now.Order != o.record.Order {
@@ -201,7 +218,7 @@ func (o *order) create(ctx context.Context) (err error) {
 	c := &o.record
 	want := rfc8555.Order{Identifiers: []rfc8555.Identifier{{Type: "dns", Value: c.Name}}, Replaces: o.predecessor(ctx)}
 	made, err := o.ca.NewOrder(ctx, o.account, want)
-	if p, refused := errors.AsType[rfc8555.Problem](err); refused && want.Replaces != "" && p.Type != rfc8555.ProblemTypeRateLimited {
+	if p, refused := errors.AsType[rfc8555.Problem](err); refused && want.Replaces != "" && !o.ca.isUnavailable() && p.Type != rfc8555.ProblemTypeRateLimited {
 		want.Replaces = "" // it is of another account, or an abandoned order has replaced it
 		made, err = o.ca.NewOrder(ctx, o.account, want)
 	}
@@ -215,7 +232,7 @@ func (o *order) create(ctx context.Context) (err error) {
 		return err
 	}
 	c.Order = made.Location
-	return o.save(ctx)
+	return o.save()
 }
 
 // predecessor returns the ARI identifier of the certificate in use, or "". An order that names it is
@@ -234,31 +251,37 @@ func (o *order) predecessor(ctx context.Context) string {
 }
 
 // authorize proves control of the name.
-func (o *order) authorize(ctx context.Context, pending rfc8555.Order) error {
-	for _, location := range pending.Authorizations {
+func (o *order) authorize(ctx context.Context, location string) error {
+	giveUp := time.Now().Add(challengeTimeout)
+	for answered := false; ; answered = true {
 		authz, err := o.ca.GetAuthorization(ctx, o.account, location)
 		if err != nil {
 			return &stepError{"read the authorization", err}
 		}
-		if authz.Status == rfc8555.StatusPending {
+		pause := max(min(o.ca.retryAfter, time.Until(giveUp)), pollInterval)
+		var ours rfc8555.Challenge
+		for _, c := range authz.Challenges {
+			if c.Type == o.record.Method {
+				ours = c
+			}
+		}
+		switch step, late := "challenge "+o.record.Method, time.Now().After(giveUp); {
+		case authz.Status == rfc8555.StatusValid:
+			return nil
+		case authz.Status != rfc8555.StatusPending:
+			return refusal(step, ours.Error)
+		case !answered:
 			if err := o.answer(ctx, authz); err != nil {
 				return err
 			}
+			pause = pollInterval
+		case ours.Error != nil && (late || ours.Status != rfc8555.StatusProcessing): // else the CA tries again
+			return refusal(step, ours.Error)
+		case late:
+			return &stepError{step, errUndecided}
 		}
-		step := "challenge " + o.record.Method
-		switch authz, err = o.ca.PollAuthorization(ctx, o.account, authz); {
-		case err == nil:
-		case authz.Status == rfc8555.StatusPending:
-			return &stepError{step, err}
-		default:
-			p, found := errors.AsType[rfc8555.Problem](err)
-			if !found {
-				return refusal(step, nil)
-			}
-			return refusal(step, &p)
-		}
+		wait.Sleep(ctx, pause) // the next request reports the end of ctx
 	}
-	return nil
 }
 
 // answer publishes the response to one of the challenges, and asks the CA to look at it.
@@ -270,7 +293,7 @@ func (o *order) answer(ctx context.Context, authz rfc8555.Authorization) error {
 	}
 	if c.Challenge != challenge.KeyAuthorization || c.Method != challenge.Type {
 		c.Method, c.Challenge = challenge.Type, challenge.KeyAuthorization
-		if err := o.save(ctx); err != nil {
+		if err := o.save(); err != nil {
 			return err
 		}
 		wait.Sleep(ctx, challengeDelay)
@@ -278,7 +301,9 @@ func (o *order) answer(ctx context.Context, authz rfc8555.Authorization) error {
 	if challenge.Status != rfc8555.StatusPending { // an earlier leader has asked already
 		return nil
 	}
-	if _, err := o.ca.InitiateChallenge(ctx, o.account, challenge); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, initiateTimeout)
+	defer cancel()
+	if _, err := o.ca.InitiateChallenge(ctx, o.account, challenge); err != nil && ctx.Err() == nil {
 		return &stepError{"challenge " + c.Method, err}
 	}
 	return nil
@@ -295,7 +320,9 @@ func (o *order) finalize(ctx context.Context, ready rfc8555.Order) error {
 		return err
 	}
 	o.record.Challenge = "" // it was met: a failure from here on is no reason to change the method
-	if _, err := o.ca.FinalizeOrder(ctx, o.account, ready, csr.Raw); err != nil {
+	if now, err := o.ca.FinalizeOrder(ctx, o.account, ready, csr.Raw); now.Status == rfc8555.StatusInvalid {
+		return refusal("finalize the order", now.Error)
+	} else if err != nil {
 		return &stepError{"finalize the order", err}
 	}
 	return nil
@@ -304,7 +331,7 @@ func (o *order) finalize(ctx context.Context, ready rfc8555.Order) error {
 // download fetches the certificate, and commits it in place of the order.
 func (o *order) download(ctx context.Context, valid rfc8555.Order) error {
 	c := &o.record
-	offered, err := o.ca.GetCertificateChain(ctx, o.account, valid.Certificate)
+	offered, err := o.ca.fetchChain(ctx, o.account, valid.Certificate)
 	if err != nil {
 		return &stepError{"download the certificate", err}
 	}
@@ -321,10 +348,10 @@ func (o *order) download(ctx context.Context, valid rfc8555.Order) error {
 		Name: c.Name, Version: c.Version, Method: c.Method, Chain: der, Key: c.OrderKey, Server: o.ca.Directory,
 		Issued: state.At(now), Expires: state.At(leaf.NotAfter), Renew: state.At(firstRenewalTime(leaf, info, now)),
 	}
-	if err := o.save(ctx); err != nil {
+	if err := o.save(); err != nil {
 		return err
 	}
-	o.m.nextInquiry[c.Name] = inquiryTime(info, now)
+	o.m.nextInquiry.Store(c.Name, inquiryTime(info, now))
 	o.m.Log.Info("new certificate", "name", c.Name, "expires", leaf.NotAfter, "renewal", c.Renew.Time())
 	return nil
 }

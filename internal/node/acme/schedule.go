@@ -17,8 +17,13 @@ import (
 // has five attempts: Let's Encrypt refuses a name after five failed validations in an hour.
 var backoff = [...]time.Duration{10 * time.Second, 2 * time.Minute, 10 * time.Minute, 50 * time.Minute, 2 * time.Hour, 4 * time.Hour}
 
-// maxRetryAfter bounds a pause that the CA asks for.
-const maxRetryAfter = 24 * time.Hour
+// Bounds of a pause that the CA asks for. A rate limit may be about one name or about the account,
+// and only its text says which. So it slows the other names down, but does not stop them.
+const (
+	maxRetryAfter     = 24 * time.Hour // for the name that was refused
+	maxOutagePause    = time.Hour      // for all names, after status 503
+	maxRateLimitPause = time.Minute    // for all names, after status 429
+)
 
 // Intervals of the requests for renewal information (ARI, RFC 9773). The CA may choose within the
 // bounds.
@@ -47,13 +52,27 @@ func (m *Manager) nextAttempt(v *state.View, c state.Certificate) time.Time {
 		}
 		at = max(at, c.Retry)
 	}
-	return at.Time()
+	return max(at, pausedUntil(v)).Time()
 }
 
-// retryTime returns when to try again after that many failures in a row. asked is the CA's
-// Retry-After, or 0.
-func retryTime(failures int, asked time.Duration, now time.Time) time.Time {
-	return now.Add(max(backoff[min(max(failures, 1), len(backoff))-1], min(asked, maxRetryAfter)))
+// pausedUntil returns the end of the pause for all names, which the account's record has; or 0.
+func pausedUntil(v *state.View) state.Time {
+	if account := v.Certificate(state.ACMEAccount); account.Settings == fingerprint(v.Global.ACME) {
+		return account.Retry
+	}
+	return 0
+}
+
+// retryTime returns when to try again after the failures of c. asked is the CA's Retry-After, or 0.
+// Around the expiry the pauses are shorter: a CA that is away is asked often, but one that refuses no
+// more often than its limit on failed validations allows.
+func retryTime(c state.Certificate, transient bool, asked time.Duration, now time.Time) time.Time {
+	shortest := backoff[3]
+	if transient {
+		shortest = backoff[0]
+	}
+	pause := min(backoff[min(max(c.Failures, 1), len(backoff))-1], max(c.Expires.Time().Sub(now).Abs()/2, shortest))
+	return now.Add(max(pause, min(asked, maxRetryAfter)))
 }
 
 // renewalTime returns when to renew: at the time that was drawn from the CA's window, but with a
@@ -86,10 +105,16 @@ func inquiryTime(info *rfc8555.RenewalInfo, now time.Time) time.Time {
 	return now.Add(min(max(info.RetryAfter.Sub(now), minInquiryPause), maxRetryAfter))
 }
 
+func (m *Manager) isInquiryDue(v *state.View, c state.Certificate, now time.Time) bool {
+	stored, _ := m.nextInquiry.Load(c.Name)
+	at, _ := stored.(time.Time)
+	return c.Failures == 0 && !at.After(now) && pausedUntil(v) <= state.At(now)
+}
+
 // inquire asks the CA when to renew a certificate. It moves the window ahead of a revocation.
 func (m *Manager) inquire(ctx context.Context, v *state.View, c state.Certificate) error {
 	now := time.Now()
-	m.nextInquiry[c.Name] = now.Add(minInquiryPause)
+	m.nextInquiry.Store(c.Name, now.Add(minInquiryPause))
 	leaf, info, err := m.renewalInfo(ctx, v, c)
 	if err != nil {
 		if ctx.Err() == nil && !errors.Is(err, rfc8555.ErrUnsupported) {
@@ -97,7 +122,7 @@ func (m *Manager) inquire(ctx context.Context, v *state.View, c state.Certificat
 		}
 		return nil
 	}
-	m.nextInquiry[c.Name] = inquiryTime(&info, now)
+	m.nextInquiry.Store(c.Name, inquiryTime(&info, now))
 	planned, window := c.Renew.Time(), info.SuggestedWindow
 	if !planned.Before(window.Start) && !planned.After(window.End) || now.After(leaf.NotAfter) {
 		return nil

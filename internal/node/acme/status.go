@@ -46,6 +46,12 @@ func (m *Manager) Renew(ctx context.Context, text string) error {
 	if m.Status(v, name).Ordering {
 		return nil
 	}
+	if account := v.Certificate(state.ACMEAccount); pausedUntil(v) > state.At(time.Now()) {
+		account.Retry = 0
+		if err := m.put(ctx, &account); err != nil {
+			return err
+		}
+	}
 	c.Renew, c.Retry = state.At(time.Now()), 0
 	return m.put(ctx, &c)
 }
