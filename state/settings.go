@@ -85,6 +85,8 @@ type Settings struct {
 	ProxyOut    ProxyHeader // what servers are told about the client before its first byte
 	ProxyIn     List        // peers that must send a PROXY header; number NoList: none
 	Resolve     int         // how often servers' names are resolved again; 0: only when set
+	// DiscoverKeep is for how many seconds at least a discovered server stays when DNS omits it.
+	DiscoverKeep int
 	// DirectLink is the interface for direct server return, or "auto"; empty: connections are
 	// proxied.
 	DirectLink string
@@ -120,6 +122,7 @@ type Health struct {
 	// The login of the checks, from level 4 on. The password itself is never part of the state.
 	User         string // empty: the check's default
 	PasswordFile string // empty: no password; see PasswordUse
+	Database     string // of the postgres check, from level 5 on; empty: postgres
 }
 
 // AllDown says what becomes of clients when all servers fail their health checks.

@@ -35,6 +35,7 @@ var healthKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptHealthPort, Arg{Name: "PORT", Type: TypeInt, Min: 1, Max: 65535}, "port that the checks connect to, if it is not the server's"))),
 	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "host name for HTTP and TLS checks; the servers' certificates must be valid for it"),
 	textKeyword(state.OptHealthUser, Arg{Name: "NAME", Type: TypeText}, "user that the mysql, postgres and redis checks log in as"),
+	textKeyword(state.OptHealthDatabase, Arg{Name: "NAME", Type: TypeText}, "database that the postgres check logs in to"),
 	passwordFileKeyword(),
 	withDetails(enumWord(state.OptHealthAllDown, "what happens to clients when all servers fail their checks"),
 		"serve: the checks are ignored, unless there is an emergency server", "refuse: they are refused, unless there is an emergency server"),
@@ -93,7 +94,7 @@ func (c *checks) health(s *state.Service) {
 	check, err := health.ParseText(h.Check)
 	if h.Check == "" || err != nil || check.None() {
 		c.noEffect(s, "health", state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown,
-			state.OptHealthUser, state.OptHealthPasswordFile)
+			state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthDatabase)
 		if s.OnDown == state.OnDownReset {
 			c.warnf(position{s.Name, "on_down", 0}, "on_down reset acts like on_down close without health")
 		}
@@ -113,6 +114,9 @@ func (c *checks) health(s *state.Service) {
 	}
 	if h.Host != "" && !slices.Contains([]string{"http", "https", "tls"}, name) {
 		c.warnf(position{s.Name, "health_host", 0}, "health_host has no effect on health %s", name)
+	}
+	if name != "postgres" {
+		c.noEffect(s, "health postgres", state.OptHealthDatabase)
 	}
 	switch {
 	case !check.LogsIn():

@@ -116,6 +116,8 @@ func TestHealthWarnings(t *testing.T) {
 		"health redis\nhealth_host a":                     "health_host has no effect on health redis",
 		"on_down reset":                                   "on_down reset acts like on_down close without health",
 		"health http /\nhealth_user lb":                   "health_user has no effect without health mysql, postgres or redis",
+		"health mysql\nhealth_database app":               "health_database has no effect without health postgres",
+		"health postgres\nhealth_database app":            "",
 		"health redis\nhealth_user lb":                    "health_user has no effect without health_password_file",
 		"health redis primary\nhealth_user lb\nhealth_password_file /pw\non_down reset": "",
 		"protocol udp\nhealth dns shop.example":                                         "",

@@ -137,6 +137,7 @@ var serverKeywords = []Keyword{
 	},
 	discoverKeyword,
 	withNone(0, notOriginal(number(state.OptResolve, seconds(1), "look up server names again at this interval"))),
+	withNone(0, notOriginal(number(state.OptDiscoverKeep, seconds(1), "keep a discovered server for this long after DNS has stopped listing it"))),
 	specKeyword("emergency", state.Emergency, "server of last resort (option -e)"),
 	specKeyword("abuse", state.Abuse, "server for clients that client_acl denies (option -B)"),
 }

@@ -11,7 +11,7 @@ import (
 var extensionOptions = []state.Option{
 	state.OptProtocol, state.OptConnMax, state.OptClientsMax, state.OptIdle, state.OptPendingMax, state.OptAcceptMax, state.OptBacklog,
 	state.OptKeepalive, state.OptTransparent, state.OptDummy, state.OptIdlers, state.OptSource, state.OptProxyOut, state.OptProxyIn,
-	state.OptResolve, state.OptLeastConn, state.OptFollow, state.OptSlowStart, state.OptSurvive,
+	state.OptResolve, state.OptDiscoverKeep, state.OptLeastConn, state.OptFollow, state.OptSlowStart, state.OptSurvive,
 	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSCiphers,
 	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN, state.OptACME,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
@@ -19,7 +19,7 @@ var extensionOptions = []state.Option{
 	state.OptForwarded, state.OptHTTPReuse, state.OptHTTPLog, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
 	state.OptCookie, state.OptCookieAttributes, state.OptRespond, state.OptResponseTimeout,
 	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
-	state.OptHealthHost, state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthAllDown,
+	state.OptHealthHost, state.OptHealthUser, state.OptHealthDatabase, state.OptHealthPasswordFile, state.OptHealthAllDown,
 	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,
 	state.OptQueue, state.OptQueueTimeout, state.OptOnDown,
 }

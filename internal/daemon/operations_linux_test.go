@@ -59,6 +59,7 @@ var keywordRows = []keywordRow{
 	{add: "abuse 127.0.0.1:2", change: "abuse 127.0.0.1:3"},
 	{add: "resolve 70", change: "resolve 80"},
 	{add: "discover localhost port 2 slots 4-5 family ipv4", change: "discover localhost port 3 slots 5-6 family ipv4"},
+	{add: "discover_keep 70", change: "discover_keep 80", with: "discover localhost port 2 slots 4-5 family ipv4", except: newLevel},
 	{add: "listen 127.0.0.2:$PORT1", change: "listen 127.0.0.2:$PORT2"},
 	{add: "protocol udp", change: "protocol tcp"},
 
@@ -73,6 +74,7 @@ var keywordRows = []keywordRow{
 	{add: "health_host a.test", change: "health_host b.test", with: "health http /up"},
 	{add: "health_all_down refuse", change: "health_all_down serve", with: withChecks},
 	{add: "health_user ann", change: "health_user bob", with: "health postgres"},
+	{add: "health_database app", change: "health_database shop", with: "health postgres", except: newLevel},
 	{add: "health_password_file $DIR/a.txt", change: "health_password_file $DIR/b.txt", with: "health redis", fileOnly: true},
 	{add: "on_down keep", change: "on_down close"},
 	{add: "on_down reset", change: "on_down close", with: withChecks},

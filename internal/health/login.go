@@ -14,6 +14,7 @@ import (
 type Login struct {
 	User     string // empty: pen, and for Redis its default user
 	Password Password
+	Database string // of PostgreSQL; empty: postgres
 	// Withheld says why a password that the settings ask for is not here. It becomes part of the
 	// reason if the check cannot do without.
 	Withheld string

@@ -47,6 +47,18 @@ func TestPasswordIsNotInTheReason(t *testing.T) {
 	}
 }
 
+func TestPostgreSQLChecksTheNamedDatabase(t *testing.T) {
+	for database, want := range map[string]string{"": "postgres", "app": "app"} {
+		if got := postgresStart(Login{Database: database}); !strings.Contains(got, "\x00database\x00"+want+"\x00") {
+			t.Errorf("got %q, want the database %s", got, want)
+		}
+	}
+	pgBouncer := scripted(script{says: "NE\x00\x00\x00\x28C08P01\x00Mno such database: postgres\x00\x00", keeps: true})
+	if got, _ := result(t, pgBouncer, "postgres primary"); !strings.HasSuffix(got, `"no such database: postgres" (see health_database)`) {
+		t.Errorf("got %q", got)
+	}
+}
+
 // watched runs a monitor of one server for a while, and returns it and its last result.
 func watched(t *testing.T, check string, s *Server, d time.Duration) (*Monitor[int], *atomic.Pointer[Result]) {
 	last := &atomic.Pointer[Result]{}

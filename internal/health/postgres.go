@@ -3,6 +3,7 @@ package health
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -11,7 +12,7 @@ import (
 	"os"
 )
 
-// postgres logs in to the database postgres, over TLS if the server offers it. Without a password,
+// postgres logs in to a database, over TLS if the server offers it. Without a password,
 // a request for one or an unknown user passes too. The primary check needs a successful login for
 // its query.
 type postgres struct {
@@ -27,8 +28,8 @@ const (
 	maxPostgresSays    = 200 // messages until the answer
 )
 
-func postgresStart(user string) string {
-	return "\x00\x03\x00\x00" + "user\x00" + user + "\x00database\x00postgres\x00application_name\x00pen\x00\x00"
+func postgresStart(l Login) string {
+	return "\x00\x03\x00\x00" + "user\x00" + l.user() + "\x00database\x00" + cmp.Or(l.Database, "postgres") + "\x00application_name\x00pen\x00\x00"
 }
 
 func (p postgres) talk(ctx context.Context, c *conn, s *Server) error {
@@ -64,7 +65,7 @@ func (p postgres) login(ctx context.Context, c *conn, s *Server) error {
 			return errNotPostgres
 		}
 	}
-	writePostgres(session.w, 0, postgresStart(s.Login.user()))
+	writePostgres(session.w, 0, postgresStart(s.Login))
 	return session.follow()
 }
 
@@ -149,7 +150,11 @@ func (s *postgresSession) refused(code string, text []byte) error {
 	case s.overTLS && code == "28000" && bytes.Contains(text, []byte("pg_hba.conf")) && (s.primary || s.auth.Password != ""):
 		return s.withoutTLS()
 	case s.primary || s.auth.Password != "":
-		return s.auth.refused(string(text))
+		login := s.auth.Login
+		if code == "3D000" || bytes.HasPrefix(text, []byte("no such database")) { // PgBouncer has no code for it
+			login.Hint = cmp.Or(login.Hint, "see health_database")
+		}
+		return login.refused(string(text))
 	}
 	return nil
 }

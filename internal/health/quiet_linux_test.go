@@ -62,6 +62,8 @@ var suite = []struct {
 		{check: "postgres primary", login: Login{User: "clear", Password: secret}},
 		{check: "postgres primary", login: Login{User: "open"}},
 		{check: "postgres primary", want: `the check cannot log in: "it asks for a password" (see health_user`},
+		{check: "postgres primary", login: Login{User: "open", Database: "template1"}},
+		{check: "postgres primary", login: Login{User: "open", Database: "absent"}, want: `does not exist" (see health_database)`, noisy: true},
 		{check: "postgres", at: "standby"},
 		{check: "postgres primary", at: "standby", login: account, want: "a standby, not the primary"},
 		{check: "postgres primary", login: Login{User: "plain"}, noisy: true},

@@ -168,7 +168,7 @@ func TestPostgreSQL(t *testing.T) {
 			return false
 		}
 		t.Cleanup(func() { c.Close() })
-		writePostgres(c, 0, postgresStart("pen"))
+		writePostgres(c, 0, postgresStart(Login{}))
 		asked := make([]byte, 1)
 		_, err = io.ReadFull(c, asked)
 		return err == nil && asked[0] == 'R'

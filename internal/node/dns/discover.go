@@ -118,11 +118,11 @@ func assignments(v *state.View) map[assignment]bool {
 // follow looks a name up at once, and then at its interval until ctx ends.
 func (d *Discoverer) follow(ctx context.Context, a assignment) {
 	defer d.setTrouble(a, Trouble{})
-	var misses map[netip.AddrPort]int
+	var past history
 	var logged Trouble
 	var loggedAt time.Time
 	for {
-		trouble := d.round(ctx, a, &misses)
+		trouble := d.round(ctx, a, &past)
 		if ctx.Err() != nil {
 			return
 		}
@@ -157,14 +157,20 @@ func hasTargets(s *state.Service, d state.Discovery) bool {
 	return false
 }
 
-// round looks a name up once and proposes what has changed. It updates misses, see planSlots.
-func (d *Discoverer) round(ctx context.Context, a assignment, misses *map[netip.AddrPort]int) Trouble {
+// history is what one round leaves to the next.
+type history struct {
+	misses   map[netip.AddrPort]miss // see planSlots
+	nextHost int                     // see lookup
+}
+
+// round looks a name up once and proposes what has changed.
+func (d *Discoverer) round(ctx context.Context, a assignment, past *history) Trouble {
 	s := d.views.View().Service(a.service)
 	if s == nil {
 		return Trouble{}
 	}
 	d.Lookups.Add(1)
-	found, err := d.records.lookup(ctx, s, a.Discovery)
+	found, err := d.records.lookup(ctx, s, a.Discovery, &past.nextHost)
 	if err != nil {
 		d.Failures.Add(1)
 		return Trouble{Err: err}
@@ -172,11 +178,11 @@ func (d *Discoverer) round(ctx context.Context, a assignment, misses *map[netip.
 	if s = d.views.View().Service(a.service); s == nil || ctx.Err() != nil { // the lookup may have taken long
 		return Trouble{}
 	}
-	plan := planSlots(s, a.Discovery, found, *misses, d.now())
+	plan := planSlots(s, a.Discovery, found, past.misses, d.now())
 	if err := d.commit(ctx, s, plan.changes); err != nil {
 		return Trouble{Err: fmt.Errorf("commit the servers: %w", err)}
 	}
-	*misses = plan.misses
+	past.misses = plan.misses
 	trouble := Trouble{Unplaced: plan.unplaced}
 	if len(found.failed) > 0 {
 		d.Failures.Add(1)

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -16,6 +17,9 @@ import (
 	"pen/internal/config"
 	"pen/state"
 )
+
+// maxTargetLookups bounds the hosts of SRV records that are looked up at once.
+const maxTargetLookups = 32
 
 // records are the questions that a Discoverer asks DNS.
 type records struct {
@@ -46,8 +50,8 @@ func recordsOf(r *net.Resolver) records {
 }
 
 // lookup returns the targets that DNS lists for d, a discovery of s. An answer without any is an
-// error.
-func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery) (answer, error) {
+// error. It begins with the host at index *next, and moves that on if the time is too short for all.
+func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery, next *int) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	hosts, err := r.hostsOf(ctx, d)
@@ -62,14 +66,21 @@ func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery
 	}
 	addrs, errs := make([][]netip.Addr, len(hosts)), make([]error, len(hosts))
 	var lookups errgroup.Group
-	lookups.SetLimit(maxLookups)
-	for i, h := range hosts {
+	var inTime atomic.Int64
+	lookups.SetLimit(maxTargetLookups)
+	for n := range hosts {
+		i := (*next + n) % len(hosts)
 		lookups.Go(func() error {
-			addrs[i], errs[i] = r.host(ctx, h.Target, d.Family, inUse[hostOf(h)])
+			if addrs[i], errs[i] = r.host(ctx, hosts[i].Target, d.Family, inUse[hostOf(hosts[i])]); ctx.Err() == nil {
+				inTime.Add(1)
+			}
 			return nil
 		})
 	}
 	_ = lookups.Wait() // see errs
+	if ctx.Err() != nil && len(hosts) > 0 {
+		*next = (*next + max(int(inTime.Load()), maxTargetLookups)) % len(hosts)
+	}
 
 	a := answer{targets: map[netip.AddrPort]state.Target{}, failed: map[string]error{}}
 	for i, h := range hosts {

@@ -5,13 +5,21 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"pen/state"
 )
 
 // missesToLeave is in how many answers in a row a target must be missing before it loses its slot.
-// Some name servers list only a part of the servers in each answer.
+// Some name servers list only a part of the servers in each answer; discover_keep is for those
+// that list a small part.
 const missesToLeave = 3
+
+// miss is how often in a row, and since when, a target has not been listed.
+type miss struct {
+	count int
+	since state.Time
+}
 
 // answer is what DNS lists for a discovery.
 type answer struct {
@@ -24,21 +32,22 @@ func endpoint(t state.Target) netip.AddrPort { return netip.AddrPortFrom(t.IP, t
 
 // slotPlan is what one answer changes in the slots of a discovery.
 type slotPlan struct {
-	changes  map[int]state.Target   // by slot
-	misses   map[netip.AddrPort]int // of the targets that have a slot and are not listed
-	unplaced int                    // targets for which there is no slot
+	changes  map[int]state.Target    // by slot
+	misses   map[netip.AddrPort]miss // of the targets that have a slot and are not listed
+	unplaced int                     // targets for which there is no slot
 }
 
 // planSlots assigns the targets of an answer, which is not empty, to the slots of d. misses is from
 // the previous plan.
-func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.AddrPort]int, now state.Time) slotPlan {
-	p := slotPlan{changes: map[int]state.Target{}, misses: map[netip.AddrPort]int{}}
+func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.AddrPort]miss, now state.Time) slotPlan {
+	p := slotPlan{changes: map[int]state.Target{}, misses: map[netip.AddrPort]miss{}}
 	arrivals := maps.Clone(a.targets)
 	var vacant, missing []state.Target
 	for slot := d.First; slot <= d.Last; slot++ {
 		t := s.Targets[slot]
 		listed, isListed := arrivals[endpoint(t)]
 		t.Discovery, t.Slot = d.Name, slot
+		missed := miss{misses[endpoint(t)].count + 1, cmp.Or(misses[endpoint(t)].since, now)}
 		switch {
 		case isListed: // it keeps its slot, or returns to it
 			delete(arrivals, endpoint(t))
@@ -48,8 +57,8 @@ func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.A
 		case !s.Discovered(slot):
 			vacant = append(vacant, t)
 		case a.failed[t.Host] != nil:
-		case misses[endpoint(t)]+1 < missesToLeave:
-			p.misses[endpoint(t)] = misses[endpoint(t)] + 1
+		case missed.count < missesToLeave, now.Time().Sub(missed.since.Time()) < time.Duration(s.DiscoverKeep)*time.Second:
+			p.misses[endpoint(t)] = missed
 			missing = append(missing, t)
 		default:
 			t.Gone = true

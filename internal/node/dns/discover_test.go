@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pen/internal/base/wait"
 	"pen/state"
 )
 
@@ -32,7 +34,7 @@ func inRegistry(t *testing.T, d state.Discovery, f func(*registry)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &registry{t: t, machine: state.New(), hosts: map[string]string{}}
 		propose := func(_ context.Context, ops []state.Op) error { return r.machine.Apply(state.Command{Ops: ops}).Err }
-		if err := propose(t.Context(), []state.Op{state.SetLevel{Level: 4}, state.SetDiscovery{Discovery: d}}); err != nil {
+		if err := propose(t.Context(), []state.Op{state.SetLevel{Level: 5}, state.SetDiscovery{Discovery: d}}); err != nil {
 			t.Fatal(err)
 		}
 		r.Discoverer = NewDiscoverer(r.machine, func() bool { return !r.follows.Load() }, func() state.Time { return state.At(time.Now()) }, propose, slog.New(slog.DiscardHandler))
@@ -150,6 +152,51 @@ func TestSRVRecords(t *testing.T) {
 		r.after(2*missesToLeave, "b=10.0.0.2:2/0/6 a=10.0.0.1:1/20/1 b=10.0.0.2:3/0/1")
 		r.say("a.", "")
 		r.after(missesToLeave, "b=10.0.0.2:2/0/6 - b=10.0.0.2:3/0/1")
+	})
+}
+
+func TestAMissingTargetIsKeptAsLongAsAsked(t *testing.T) {
+	inRegistry(t, threeSlots, func(r *registry) {
+		if err := r.propose(r.t.Context(), []state.Op{state.Set{Option: state.OptDiscoverKeep, Value: state.Int(300)}}); err != nil {
+			r.t.Fatal(err)
+		}
+		for range 2 { // an answer that lists it begins the time again
+			r.say("app", "10.0.0.1 10.0.0.2")
+			r.after(1, "- 10.0.0.1 10.0.0.2")
+			r.say("app", "10.0.0.2")
+			time.Sleep(299 * time.Second)
+			r.after(0, "- 10.0.0.1 10.0.0.2")
+		}
+		time.Sleep(3 * defaultInterval)
+		r.after(0, "- - 10.0.0.2")
+	})
+}
+
+func TestSlowLookupsReachEveryTargetInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const targets = 5 * maxTargetLookups
+		slow := records{
+			srv: func(context.Context, string) (all []*net.SRV, _ error) {
+				for i := range targets {
+					all = append(all, &net.SRV{Target: fmt.Sprint("10.0.1.", i), Port: 80})
+				}
+				return all, nil
+			},
+			host: func(ctx context.Context, name string, _ state.Family, _ []netip.Addr) ([]netip.Addr, error) {
+				if !wait.Sleep(ctx, lookupTimeout*2/5) {
+					return nil, ctx.Err()
+				}
+				return addrs(name), nil
+			},
+		}
+		found, next := map[netip.AddrPort]state.Target{}, 0
+		for range 3 {
+			a, _ := slow.lookup(t.Context(), &state.Service{}, state.Discovery{Name: "_x._tcp.app"}, &next)
+			maps.Copy(found, a.targets)
+		}
+		if len(found) != targets {
+			t.Errorf("got %d targets in three rounds, want %d", len(found), targets)
+		}
 	})
 }
 

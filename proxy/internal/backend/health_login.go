@@ -22,7 +22,7 @@ func (h *Monitor) login(cfg *serviceConfig, v *Server) health.Login {
 	server := cfg.Configuration(v.index)
 	use, needed := cfg.PasswordUse(server)
 	if !needed {
-		return health.Login{User: cfg.Health.User}
+		return health.Login{User: cfg.Health.User, Database: cfg.Health.Database}
 	}
 	var allowed Passwords
 	if p := h.passwords.Load(); p != nil {
@@ -38,6 +38,7 @@ func (h *Monitor) login(cfg *serviceConfig, v *Server) health.Login {
 	case l.Withheld == "":
 		l.User = cfg.Health.User
 	}
+	l.Database = cfg.Health.Database
 	return l
 }
 
