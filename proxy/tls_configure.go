@@ -2,8 +2,8 @@ package proxy
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
-	"time"
 
 	"pen/proxy/internal/certs"
 	"pen/state"
@@ -108,10 +108,10 @@ func (p *Proxy) configureTLS(f *frontend, sv *state.Service, issued *Issued) err
 	return nil
 }
 
-// CertificateExpiry returns the earliest expiry of a service's certificates; zero if it has none.
-func (p *Proxy) CertificateExpiry(service string) time.Time {
+// FirstToExpire returns the one of a service's certificates that expires first; nil if it has none.
+func (p *Proxy) FirstToExpire(service string) *x509.Certificate {
 	if f := p.frontend(service); f != nil {
-		return f.tls.Load().EarliestExpiry()
+		return f.tls.Load().FirstToExpire()
 	}
-	return time.Time{}
+	return nil
 }

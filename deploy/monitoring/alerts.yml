@@ -98,8 +98,12 @@ groups:
           summary: "the disk of data_dir is nearly full on {{ or $labels.member $labels.instance }}"
           description: "On a full disk the node can neither save changes nor vote."
       # The problem is about the files; the timestamp is that of the certificate in use.
+      # A short-lived certificate is usually renewed when a third of its lifetime is left.
       - alert: PenCertificateEnds
-        expr: max by (job, member) (pen_problem{kind="certificates"}) or min by (job, service) (pen_service_certificate_end_timestamp_seconds) - time() < 14 * 86400
+        expr: >-
+          max by (job, member) (pen_problem{kind="certificates"})
+          or min by (job, service) (pen_service_certificate_end_timestamp_seconds - time() < 14 * 86400
+          unless pen_service_certificate_end_timestamp_seconds - time() > pen_service_certificate_lifetime_seconds / 4)
         labels: {severity: warning}
         annotations:
           summary: "a certificate expires soon{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}"

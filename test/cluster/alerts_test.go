@@ -166,6 +166,29 @@ func exportsWhere(series string, is func(float64) bool) func(scrape) bool {
 	}
 }
 
+func TestTheCertificateAlertAllowsForTheLifetime(t *testing.T) {
+	const hour, day = 3600, 86400
+	var a alarms
+	for _, c := range []struct {
+		left, lifetime float64 // lifetime 0: a node of 1.2.0, which does not export it
+		fire           []string
+	}{
+		{8 * hour, day, nil},
+		{5 * hour, day, []string{"PenCertificateEnds"}},
+		{15 * day, 90 * day, nil},
+		{13 * day, 90 * day, []string{"PenCertificateEnds"}},
+		{13 * day, 0, []string{"PenCertificateEnds"}},
+	} {
+		const labels = `{job="pen",service="shop"}`
+		s := scrape{time.Unix(0, 0), map[string]float64{"pen_service_certificate_end_timestamp_seconds" + labels: c.left}}
+		if c.lifetime > 0 {
+			s.series["pen_service_certificate_lifetime_seconds"+labels] = c.lifetime
+		}
+		a.tests = append(a.tests, lasting(s, s, c.fire...))
+	}
+	a.judge(t)
+}
+
 // The alerts fire on what nodes export while things go wrong, and none fires while all is well.
 // Dashboard and alerts ask for nothing that is not exported.
 func TestAlertsFireOnRealFailures(t *testing.T) {

@@ -227,9 +227,11 @@ func (h *Handler) upkeepMetrics(set *metrics.Set) {
 		}
 	}
 	for _, s := range h.State.View().Services {
-		if end := h.Proxy.CertificateExpiry(s.Name); !end.IsZero() {
+		if c := h.Proxy.FirstToExpire(s.Name); c != nil {
 			set.Add(metrics.Gauge, "pen_service_certificate_end_timestamp_seconds", "Earliest expiry of the service's certificates, as Unix time.",
-				float64(end.Unix()), metrics.Label{Name: "service", Value: s.Name})
+				float64(c.NotAfter.Unix()), metrics.Label{Name: "service", Value: s.Name})
+			set.Add(metrics.Gauge, "pen_service_certificate_lifetime_seconds", "Whole period of validity of the service's certificate that expires first.",
+				c.NotAfter.Sub(c.NotBefore).Seconds(), metrics.Label{Name: "service", Value: s.Name})
 		}
 	}
 }

@@ -2,20 +2,20 @@ package certs
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"maps"
 	"slices"
-	"time"
 )
 
-// EarliestExpiry returns the earliest expiry of the default certificate, of those loaded for server
-// names, and of those issued by ACME. It is zero if none is loaded.
-func (t *Store) EarliestExpiry() (first time.Time) {
+// FirstToExpire looks at the default certificate, those loaded for server names, and those issued by
+// ACME. It returns nil if none is loaded.
+func (t *Store) FirstToExpire() (first *x509.Certificate) {
 	if t == nil || t.main == nil {
 		return first
 	}
 	include := func(c *tls.Certificate) {
-		if c != nil && c.Leaf != nil && (first.IsZero() || c.Leaf.NotAfter.Before(first)) {
-			first = c.Leaf.NotAfter
+		if c != nil && c.Leaf != nil && (first == nil || c.Leaf.NotAfter.Before(first.NotAfter)) {
+			first = c.Leaf
 		}
 	}
 	for _, w := range append([]*watchedCert{t.main}, slices.Collect(maps.Values(t.certsByName.all()))...) {
