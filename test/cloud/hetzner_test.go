@@ -19,6 +19,7 @@ type hetzner struct {
 	strict      bool // an assigned address must be unassigned first
 	locked      bool // by something that the address's actions do not show
 	actionFails bool
+	fixedReply  *string // with status 200, to every request
 }
 
 func newHetzner(t *testing.T, h *hetzner) *provider {
@@ -49,6 +50,8 @@ func (h *hetzner) api(p *provider, node int) http.Handler {
 			switch {
 			case r.Header.Get("Authorization") != "Bearer secret":
 				refuse(w, 401, "unauthorized")
+			case h.fixedReply != nil:
+				fmt.Fprint(w, *h.fixedReply)
 			case p.limited():
 				refuse(w, 429, "rate_limit_exceeded")
 			default:
@@ -142,6 +145,13 @@ func TestHetznerErrors(t *testing.T) {
 	p.set(func() { p.broken = true })
 	p.expect(1, "check 203.0.113.7 1", 2, "HTTP 502")
 	p.set(func() { p.broken = false })
+	for reply, want := range map[string]string{
+		"": "HTTP 200 without a JSON object",
+		`{"floating_ips": [], "meta": {"pagination": {"next_page": 1}}}`: "is no Floating IP",
+	} {
+		p.set(func() { h.fixedReply = &reply })
+		p.expect(1, "check 203.0.113.7 1", 2, want)
+	}
 	p.configure("TOKEN=expired")
 	p.expect(1, "check 203.0.113.7 1", 2, "HTTP 401: unauthorized")
 	p.configure("API=http://127.0.0.1:1")
