@@ -3,11 +3,15 @@
 package windows
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"pen/test/rig"
 )
@@ -21,6 +25,7 @@ func TestUnderWine(t *testing.T) {
 	}{
 		{"looks", looks},
 		{"serves in the foreground", foreground},
+		{"fails over, and relays data with its end", relays},
 		{"refuses what could not start", refusals},
 		{"is a service that keeps its words", withWords},
 		{"is a service with pen.cfg", withFile},
@@ -93,7 +98,7 @@ func withWords(b *box) {
 	b.reaches(name, "STOPPED") // to install is not to start
 	b.start(name)
 	b.answers(listen)
-	b.logged("connection closed")
+	b.logged("closed service=default")
 	if out, err := b.windows("sc", "stop", name); err != nil {
 		b.t.Errorf("stop: %v\n%s", err, out)
 	}
@@ -139,3 +144,48 @@ func (b *box) removed(name string) {
 func host(addr string) string { h, _, _ := net.SplitHostPort(addr); return h }
 
 func port(addr string) string { _, p, _ := net.SplitHostPort(addr); return p }
+
+// relays tries the portable sockets on Winsock: a refused connect, full buffers, EOF and a reset.
+func relays(b *box) {
+	block := rig.NewBlock(b.t)
+	listen, server := block.Listen(), block.Addr(11, 9001)
+	ln, err := net.Listen("tcp", server)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer ln.Close()
+	cmd := exec.Command(b.wine, b.exe, "-f", listen, server, block.Addr(12, 9001))
+	cmd.Env = b.env
+	rig.StartCmd(b.t, b.folder, cmd)
+	connect := func() (client, served *net.TCPConn) {
+		var c net.Conn
+		if !rig.Eventually(commandPatience, func() bool { c, err = net.Dial("tcp", listen); return err == nil }) {
+			b.t.Fatal(err)
+		}
+		end := time.Now().Add(commandPatience)
+		ln.(*net.TCPListener).SetDeadline(end)
+		s, err := ln.Accept()
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		b.t.Cleanup(func() { c.Close(); s.Close() })
+		c.SetDeadline(end)
+		s.SetDeadline(end)
+		return c.(*net.TCPConn), s.(*net.TCPConn)
+	}
+	client, served := connect()
+	sent := strings.Repeat("0123456789abcde", 1<<19)
+	go func() { io.WriteString(client, sent); client.CloseWrite() }()
+	go func() { io.Copy(served, served); served.CloseWrite() }()
+	if got, err := io.ReadAll(client); err != nil || string(got) != sent {
+		b.t.Errorf("got %d bytes and %v, want the %d that were sent, and EOF", len(got), err, len(sent))
+	}
+	cutOff, failing := connect()
+	io.WriteString(cutOff, "x")
+	failing.Read(make([]byte, 1))
+	failing.SetLinger(0)
+	failing.Close()
+	if _, err := io.ReadAll(cutOff); !errors.Is(err, syscall.ECONNRESET) {
+		b.t.Errorf("after the server's reset the client got %v, want a reset", err)
+	}
+}

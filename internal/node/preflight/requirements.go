@@ -216,7 +216,7 @@ func checkLocalAddress(a netip.Addr) error {
 	if a.IsUnspecified() {
 		return nil
 	}
-	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, 0)))
+	c, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0))) // package net has no UDP under Wine 8
 	if err == nil {
 		return c.Close()
 	}
