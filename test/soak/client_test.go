@@ -224,8 +224,10 @@ func (cl *client) readResponse(c *call) {
 		c.garbage, c.err = text, io.ErrNoProgress
 		return
 	}
-	if c.response, c.err = http.ReadResponse(cl.in, &http.Request{Method: c.method}); c.err == nil {
-		c.body, c.err = io.ReadAll(c.response.Body)
+	response, err := http.ReadResponse(cl.in, &http.Request{Method: c.method})
+	if c.response, c.err = response, err; err == nil {
+		defer response.Body.Close()
+		c.body, c.err = io.ReadAll(response.Body)
 	}
 }
 
@@ -260,8 +262,9 @@ func (cl *client) sendStream(ctx context.Context, c *call) {
 	if cl.protocol == grpc {
 		r.Header.Set("Content-Type", "application/grpc")
 	}
-	if c.response, c.err = cl.streams.RoundTrip(r); c.err == nil {
-		defer c.response.Body.Close()
-		c.body, c.err = io.ReadAll(c.response.Body)
+	response, err := cl.streams.RoundTrip(r)
+	if c.response, c.err = response, err; err == nil {
+		defer response.Body.Close()
+		c.body, c.err = io.ReadAll(response.Body)
 	}
 }

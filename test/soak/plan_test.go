@@ -161,7 +161,9 @@ func (d dialing) changed(r *rand.Rand) dialing {
 }
 
 func (p *plan) newCall(r *rand.Rand, client, round int) *call {
-	size := func() int { return pick(r, 0, 1, r.IntN(300), r.IntN(300), r.IntN(5000), 16384, 65535+r.IntN(3), r.IntN(maxBody)) }
+	size := func() int {
+		return pick(r, 0, 1, r.IntN(300), r.IntN(300), r.IntN(5000), 16384, 65535+r.IntN(3), r.IntN(maxBody))
+	}
 	c := &call{
 		id: len(p.calls), client: client, round: round, protocol: p.clients[client], fault: noFault,
 		method: pick(r, "GET", "GET", "GET", "POST", "POST", "PUT", "HEAD"), service: r.IntN(p.services()),

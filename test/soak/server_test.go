@@ -341,5 +341,6 @@ func (s *server) serveGRPC(l *link, in *bufio.Reader) {
 			w.Write(body)
 		}
 	}
+	//nolint:staticcheck // package http serves only listeners, and this connection has been looked into
 	new(http2.Server).ServeConn(buffered{l.conn, in}, &http2.ServeConnOpts{Handler: http.HandlerFunc(handler), BaseConfig: &http.Server{ErrorLog: quiet}})
 }
