@@ -83,7 +83,7 @@ func (l *loop) continueHandshake(h *handshake) {
 	if !h.complete {
 		l.readHandshake(h)
 	}
-	switch hasInput := !h.complete && !awaitsRecord(t.received); {
+	switch hasInput := h.hasInput(); {
 	case h.readErr != nil && !h.complete && (!hasInput || !h.begun && isHandshakeRecord(t.received)):
 		l.finishHandshake(h, h.readErr)
 	case hasInput:
@@ -91,6 +91,13 @@ func (l *loop) continueHandshake(h *handshake) {
 	default:
 		l.wheel.add(&l.conns, c, h.deadline())
 	}
+}
+
+// hasInput reports whether another step is worth its turn. After the first, package tls may hold a
+// part of a record, so the input need not begin with a record's head.
+func (h *handshake) hasInput() bool {
+	in := h.socket.transport.received
+	return !h.complete && len(in) > 0 && (h.resume != nil || !awaitsRecord(in))
 }
 
 // readHandshake reads until the socket is drained, or there is enough for the longest record.
@@ -146,7 +153,7 @@ func (h *handshake) awaitInput() (more bool) {
 		_, more = <-h.resume
 	}
 	if !more {
-		h.socket.transport.handshake, h.socket.transport.failed = nil, true
+		h.socket.transport.handshake, h.socket.transport.fd = nil, -1 // the loop has closed it
 	}
 	return more
 }

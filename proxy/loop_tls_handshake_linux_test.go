@@ -9,12 +9,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"pen/proxy/internal/certs/certtest"
+	"pen/proxy/internal/sock"
 	"pen/state"
 	"pen/test/tier"
 )
@@ -143,6 +145,63 @@ func TestTLSRecordsComeInPieces(t *testing.T) {
 	c.CloseWrite()
 	if got := all(t, c); got != string(want) {
 		t.Errorf("got %d bytes, want the %d that were sent", len(got), len(want))
+	}
+}
+
+// lateTail sends the last two bytes of each write later.
+type lateTail struct{ net.Conn }
+
+func (c lateTail) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b[:len(b)-2])
+	if err != nil {
+		return n, err
+	}
+	time.Sleep(tickLength)
+	m, err := c.Conn.Write(b[n:])
+	return n + m, err
+}
+
+// The rest of a record that came behind a whole one must not be taken for the head of another.
+func TestHandshakeFlightsEndInAShortSegment(t *testing.T) {
+	cert := certtest.NewAuthority(t, "self", nil).Pair()
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		s := newSafe(t, Options{}, startServer(t, loopback, func(c duplex) {
+			echoTLS(tls.Server(lateTail{c}, &tls.Config{Certificates: []tls.Certificate{cert}, MaxVersion: version}))
+		}))
+		s.set(state.OptServerTLS, state.Int(int(state.ServerTLSInsecure)))
+		cfg := s.client()
+		cfg.MaxVersion = version
+		exchange(t, tls.Client(lateTail{s.dial()}, cfg), "hello")
+	}
+}
+
+// A socket reports a reset only once. If close_notify takes that report, a later read gets EOF.
+func TestResetThatAWriteHasSeenIsNoCleanEnd(t *testing.T) {
+	at := startServer(t, loopback, func(c duplex) {
+		io.ReadFull(c, make([]byte, 1))
+		io.WriteString(c, "a part")
+		resetConn(c)
+	})
+	poller, err := sock.NewPoller(sock.Token{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer poller.Close()
+	fd, _, _ := (&sock.Dial{To: netip.MustParseAddrPort(at)}).Connect()
+	defer sock.Close(fd)
+	poller.Add(fd, sock.Changes, sock.Token{})
+	transport := &tlsTransport{fd: fd, untilEAGAIN: true}
+	for _, event := range []sock.Events{sock.Writable, sock.Failed} {
+		eventually(t, "the socket is ready", func() bool {
+			var got [1]sock.Event
+			n, _ := poller.Wait(got[:], 0)
+			return n > 0 && got[0].Events()&event != 0
+		})
+		io.WriteString(transport, "x")
+		transport.flush()
+	}
+	if got, err := io.ReadAll(transport); string(got) != "a part" || err == nil {
+		t.Errorf("got %q and %v, want what was sent and an error", got, err)
 	}
 }
 

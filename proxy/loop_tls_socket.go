@@ -96,7 +96,7 @@ type tlsTransport struct {
 	received    []byte     // read during the handshake, and not yet taken by package tls
 	drained     bool       // a short read has shown that there is no more
 	untilEAGAIN bool       // short reads do not set drained
-	failed      bool       // the socket is closed, or the handshake has consumed its error
+	failed      bool       // the socket has reported its error, and gives EOF from now on
 	unsent      []byte     // records that the socket has not taken
 
 	isTicket      bool   // the record that is written next is a session ticket, or ends with it
@@ -121,9 +121,6 @@ func (t *tlsTransport) Read(b []byte) (int, error) {
 		}
 		return n, nil
 	}
-	if t.failed {
-		return 0, net.ErrClosed
-	}
 	if t.drained {
 		return 0, os.ErrDeadlineExceeded
 	}
@@ -132,7 +129,7 @@ func (t *tlsTransport) Read(b []byte) (int, error) {
 	case n > 0:
 		t.drained = n < len(b) && !t.untilEAGAIN
 		return n, nil
-	case n == 0:
+	case n == 0 && !t.failed:
 		return 0, io.EOF
 	case err == syscall.EAGAIN:
 		return 0, os.ErrDeadlineExceeded
@@ -159,6 +156,7 @@ func (t *tlsTransport) flush() sock.Errno {
 	for len(t.unsent) > 0 {
 		n, err := sock.Send(t.fd, t.unsent)
 		if n < 0 {
+			t.failed = t.failed || err == syscall.ECONNRESET // EPIPE follows a clean end
 			return err
 		}
 		t.unsent = t.unsent[n:]
