@@ -123,8 +123,10 @@ func (w *timerWheel) next() (tick, bool) {
 }
 
 // eventLag keeps timers from overtaking events. A loop that is behind, or was stopped, has more events
-// than one turn takes, and a peer whose data waits among them is not late.
+// than one turn takes, and a peer whose data waits among them is not late. A stop may also come
+// between the wait and the look at the clock, so a wait vouches only for the time before it.
 type eventLag struct {
+	last    tick // of the previous turn
 	handled tick // all events up to then have been taken
 	mark    tick // will be handled once left more events have been taken
 	left    int
@@ -134,9 +136,10 @@ type eventLag struct {
 // sockets is how many could have had one. Events come in order, so that many take in all the old.
 func (g *eventLag) handledUntil(now tick, n, sockets int) tick {
 	if n < maxEvents {
-		*g = eventLag{handled: now}
+		*g = eventLag{handled: g.last}
 	} else if g.left -= n; g.left <= 0 {
 		*g = eventLag{handled: max(g.handled, g.mark), mark: now, left: sockets}
 	}
+	g.last = now
 	return g.handled
 }

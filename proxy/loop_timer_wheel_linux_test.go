@@ -98,12 +98,14 @@ func TestTimersWaitForEarlierEvents(t *testing.T) {
 		events int
 		want   tick
 	}{
-		{5, 1, 5},
-		{100, maxEvents, 5}, // after a long stop
+		{5, 1, 0},
+		{5, 0, 5},
+		{100, 0, 5}, // a long stop has interrupted the wait
+		{100, maxEvents, 5},
 		{101, maxEvents, 5},
 		{102, maxEvents, 100}, // timers fire even if the loop never catches up
 		{103, maxEvents, 100},
-		{104, maxEvents - 1, 104},
+		{104, maxEvents - 1, 103},
 	} {
 		if got := g.handledUntil(turn.now, turn.events, sockets); got != turn.want {
 			t.Errorf("at tick %d timers fire until %d, want %d", turn.now, got, turn.want)

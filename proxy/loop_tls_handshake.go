@@ -40,6 +40,7 @@ type handshake struct {
 	timeout   time.Duration
 	waitBegan time.Time     // of the present wait, less all earlier waits
 	waited    time.Duration // while it isComputing
+	due       tick          // of its timer
 	slow      *list.Element // entry in the service's handshakes, while a slow client is waited for
 }
 
@@ -89,7 +90,7 @@ func (l *loop) continueHandshake(h *handshake) {
 	case hasInput:
 		l.queueStep(h)
 	default:
-		l.wheel.add(&l.conns, c, h.deadline())
+		l.timeHandshake(h)
 	}
 }
 
@@ -124,7 +125,9 @@ func (l *loop) queueStep(h *handshake) {
 	}
 	h.stopBeingSlow()
 	l.wheel.remove(&l.conns, h.conn)
-	h.isComputing, h.waited = true, l.now.Sub(h.waitBegan)
+	if h.isComputing = true; l.tick <= h.due { // otherwise the loop is late, and the input may be old
+		h.waited = l.now.Sub(h.waitBegan)
+	}
 	l.engine.handshakeQueue.add(&h.step, h.begun)
 }
 
@@ -242,7 +245,12 @@ func (l *loop) onHandshakeTimer(h *handshake) {
 			})
 		}, c.frontend.maxSlowClients())
 	}
-	l.wheel.add(&l.conns, c, h.deadline())
+	l.timeHandshake(h)
+}
+
+func (l *loop) timeHandshake(h *handshake) {
+	h.due = max(h.deadline(), l.tick+1)
+	l.wheel.add(&l.conns, h.conn, h.due)
 }
 
 func (h *handshake) stopBeingSlow() {

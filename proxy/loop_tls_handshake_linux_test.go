@@ -80,6 +80,20 @@ func TestTLSServerIsNotBlamedForWaitingForPen(t *testing.T) {
 	exchange(t, c, "hello")
 }
 
+func TestTLSClientIsNotChargedForALoopThatIsLate(t *testing.T) {
+	tier.NotQuick(t, "waits out a timeout")
+	s := newSafe(t, Options{Loops: 1}, startServer(t, loopback, echo))
+	bare := s.dial()
+	eventually(t, "pen waits for the handshake", func() bool { return s.Stats("").Handshakes == 1 })
+	stopped := make(chan struct{})
+	s.engine.runningLoops()[0].post(func(*loop) {
+		close(stopped)
+		time.Sleep(handshakeTimeout + tickLength)
+	})
+	<-stopped
+	exchange(t, tls.Client(lateTail{bare}, s.client()), "hello")
+}
+
 func TestNoHandshakeIsComputedForAClientThatHasLeft(t *testing.T) {
 	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	release := s.withoutCPU()
@@ -156,7 +170,7 @@ func (c lateTail) Write(b []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
-	time.Sleep(tickLength)
+	time.Sleep(3 * tickLength)
 	m, err := c.Conn.Write(b[n:])
 	return n + m, err
 }

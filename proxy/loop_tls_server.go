@@ -9,14 +9,14 @@ import (
 	"pen/proxy/internal/sock"
 )
 
-// beginServerHandshake makes the TLS handshake with the server that c has just connected to, in what
-// is left of the connect's time. A PROXY header precedes it. That header stays in the client's
+// beginServerHandshake makes the TLS handshake with the server that c has just connected to, which
+// may take as long as a connect. A PROXY header precedes it. That header stays in the client's
 // buffer until the handshake has succeeded, since the next server would need it.
 func (l *loop) beginServerHandshake(c *conn, client *certs.Client) {
 	settings, d, u := c.frontend.settings.Load(), &c.half[clientSide], &c.half[serverSide]
 	config := client.Config(c.server.HostName(), c.server.String(), l.serverProtocols(c))
 	h := &handshake{
-		side: serverSide, timeout: c.selection.ConnectTimeout(settings) - l.quietFor(c), socket: new(tlsSocket),
+		side: serverSide, timeout: c.selection.ConnectTimeout(settings), socket: new(tlsSocket),
 		newConn: func(t *tlsTransport) *tls.Conn { return tls.Client(t, config) },
 		done:    l.onServerHandshakeDone,
 	}
