@@ -19,7 +19,7 @@ type bufferBudget struct {
 const (
 	bufferShare = 4 // the budget is this part of the node's memory
 
-	// A socket takes at most this part of the budget beyond what its client has asked for. Linux alone
+	// A socket takes at most this part of the budget beyond what its peer has asked for. Linux alone
 	// would take whole responses of up to 4 MiB, and no connection would ever look blocked.
 	unsentShare = 512
 )
@@ -32,7 +32,7 @@ func (o *Options) bufferLimit() int64 {
 	return o.Memory / bufferShare
 }
 
-// maxUnsent returns how much unsent data the kernel may hold for a client.
+// maxUnsent returns how much unsent data the kernel may hold for a peer.
 func (b *bufferBudget) maxUnsent() int {
 	return int(min(max(b.limit/unsentShare, bufferSize), math.MaxInt32))
 }

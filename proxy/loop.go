@@ -113,6 +113,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 	l.meter = requestMeter{engine: e, turnTime: &l.now}
 	l.buffers.readMax = e.buffers.limit / measureShare / int64(e.loopCount())
 	l.updateClock()
+	l.buffers.measuredAt = l.now
 	l.wheel.init(l.tick)
 	return l, nil
 }

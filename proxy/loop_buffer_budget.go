@@ -80,25 +80,43 @@ func (l *loop) keepBufferBudget() {
 	use.bytes, use.measuredAt, use.read, use.tight = own, l.now, 0, all > budget.limit/2
 }
 
-// measureBuffers returns the connections that hold buffers, and the size of all those.
+// measureBuffers returns the connections that hold buffers, and the size of all those. It asks no idle
+// connection's sockets, and takes a little data in sockets alone to be on its way.
 func (l *loop) measureBuffers() (blocked []blockedConn, total int64) {
+	since := l.engine.tickAt(l.buffers.measuredAt)
 	l.conns.all(func(c *conn) {
-		bytes := l.heldBy(c)
-		if bytes == 0 {
-			return
-		}
-		moved := l.tick // one that waits for a server has not stalled
-		if c.phase >= phaseOpen || c.phase == phaseMultiplexed {
+		d, bytes, moved := &c.half[clientSide], l.heldBy(c), l.tick // one that waits for a server has not stalled
+		if c.relaysStream() && (bytes > 0 || d.is(hadBuffers) || c.lastActive >= since) {
 			moved = c.lastActive
-			bytes += sock.Buffered(c.half[clientSide].fd) + sock.Buffered(c.half[serverSide].fd)
-			if l.buffers.tight {
+			if inSockets := c.bytesInSockets(); bytes > 0 || inSockets >= tightBuffer {
+				bytes += inSockets
+			}
+			if l.buffers.tight && bytes > 0 {
 				c.shrinkSocketBuffers()
 			}
 		}
+		if d.flags &^= hadBuffers; bytes == 0 {
+			return
+		}
+		d.flags |= hadBuffers
 		total += int64(bytes)
-		blocked = append(blocked, blockedConn{connRef{c.index, c.half[clientSide].gen}, int64(bytes), moved})
+		blocked = append(blocked, blockedConn{connRef{c.index, d.gen}, int64(bytes), moved})
 	})
 	return blocked, total
+}
+
+// relaysStream reports whether data that c has relayed may wait in its sockets.
+func (c *conn) relaysStream() bool {
+	return c.phase >= phaseOpen && c.phase < phaseFlow || c.phase == phaseMultiplexed || c.phase == phaseRequest
+}
+
+func (c *conn) bytesInSockets() (bytes int) {
+	for side := range c.half {
+		if fd := c.half[side].fd; fd >= 0 {
+			bytes += sock.Buffered(fd)
+		}
+	}
+	return bytes
 }
 
 // heldBy returns the size of the buffers and pipes of c.
@@ -124,11 +142,21 @@ func (l *loop) heldBy(c *conn) (bytes int) {
 	return bytes
 }
 
+// limitUnsent gives a server's socket the limit that those of clients inherit from their listener.
+// Only an upload is worth the system call.
+func (l *loop) limitUnsent(u *half) {
+	if !u.is(unsentLimited) {
+		u.flags |= unsentLimited
+		sock.SetMaxUnsent(u.fd, l.engine.buffers.maxUnsent())
+	}
+}
+
 // shrinkSocketBuffers makes the sender of each blocked direction wait earlier, for good.
 func (c *conn) shrinkSocketBuffers() {
 	for side := range c.half {
 		if from := &c.half[side]; !from.is(shrunk) && (from.pending != nil || c.phase == phaseMultiplexed && side == serverSide) {
 			from.flags |= shrunk
+			c.half[1-side].flags |= unsentLimited
 			sock.SetReceiveBuffer(from.fd, 2*tightBuffer)
 			sock.SetMaxUnsent(c.half[1-side].fd, tightBuffer)
 		}

@@ -55,3 +55,29 @@ func TestIdleConnectionsOutliveAFullBudget(t *testing.T) {
 	eventually(t, "some are reset", func() bool { return s.Buffers().Resets > 0 })
 	exchange(t, idle, "after")
 }
+
+func TestDataThatWaitsOnlyInSocketsIsMeasured(t *testing.T) {
+	needNativeSockets(t)
+	const size = 512 << 10 // more than the client's socket takes, and less than pen's
+	s := newTestProxy(t, Options{Memory: 4 << 30}, startServer(t, loopback, func(c duplex) {
+		c.Write(make([]byte, size))
+		echo(c)
+	}))
+	c := s.dial()
+	eventually(t, "it is measured", func() bool { return s.Buffers().Bytes > 0 })
+	if _, err := io.ReadFull(c, make([]byte, size)); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the budget is free", func() bool { return s.Buffers().Bytes == 0 })
+}
+
+func TestStalledUploadWaitsAtItsSender(t *testing.T) {
+	needNativeSockets(t)
+	s := newTestProxy(t, Options{Memory: 64 << 20}, startServer(t, loopback, func(duplex) { <-t.Context().Done() }))
+	c := s.dial()
+	go c.Write(make([]byte, 1<<20)) // Linux alone would take it all for the server
+	eventually(t, "pen has stopped reading", func() bool {
+		pipes, buffers := s.engine.buffersInUse()
+		return pipes+buffers > 0 && s.Buffers().Bytes > 0
+	})
+}

@@ -91,6 +91,8 @@ const (
 	heldBack                          // client: buffered requests may not be forwarded yet
 	isCandidate                       // client: see candidate
 	shrunk                            // see shrinkSocketBuffers
+	unsentLimited                     // server: see limitUnsent
+	hadBuffers                        // client: at the last measureBuffers
 	countsBytes                       // client: a candidate that checkBytes may bring forward
 )
 

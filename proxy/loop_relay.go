@@ -125,6 +125,9 @@ func (l *loop) deliver(c *conn, src, dst *half, data []byte) bool {
 		dst.flags |= noDelay
 		sock.SetNoDelay(dst.fd, true)
 	}
+	if len(data) >= tightBuffer && dst == &c.half[serverSide] {
+		l.limitUnsent(dst)
+	}
 	dst.flags |= written
 	m, err := l.send(c, dst, data)
 	switch {
