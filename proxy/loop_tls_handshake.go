@@ -87,6 +87,8 @@ func (l *loop) continueHandshake(h *handshake) {
 	switch hasInput := h.hasInput(); {
 	case h.readErr != nil && !h.complete && (!hasInput || !h.begun && isHandshakeRecord(t.received)):
 		l.finishHandshake(h, h.readErr)
+	case h.waited >= h.timeout: // input that keeps coming puts off the timer
+		l.finishHandshake(h, os.ErrDeadlineExceeded)
 	case hasInput:
 		l.queueStep(h)
 	default:
