@@ -244,7 +244,13 @@ func TestEachTLSServerGetsTheProxyHeaderBeforeItsHandshake(t *testing.T) {
 		s.set(state.OptProxyOut, state.Int(int(state.ProxyV1)))
 		s.set(state.OptHTTP, state.Bool(heads))
 		io.WriteString(s.dial(), requestFor("x/"))
-		got := map[string]bool{<-seen: true, <-seen: true}
+		got := map[string]bool{}
+		eventually(t, "two kinds of connection are seen", func() bool { // a probe looks like the refused one
+			if len(seen) > 0 {
+				got[<-seen] = true
+			}
+			return len(got) == 2
+		})
 		if !got["PROXY TCP4 127.0.0.1, "] || !got["PROXY TCP4 127.0.0.1, GET / HTTP/1.1\r\n"] || s.Servers("")[1].Failures == 0 {
 			t.Errorf("http %v: the servers have seen %v; want a header each, and the request at the trusted one", heads, got)
 		}
