@@ -30,7 +30,7 @@ type Conn struct {
 	preface  string  // the rest that is still expected
 	partial  *[]byte // an incomplete frame, from partials
 	settled  bool    // the peer's first SETTINGS has arrived
-	received int     // bytes of DATA since the last WINDOW_UPDATE for the connection
+	received int     // bytes of DATA that no WINDOW_UPDATE for the connection has covered; negative: lent
 	spare    int     // what is left of spareWindow
 	decoder  *hpack.Decoder
 	block    headerBlock

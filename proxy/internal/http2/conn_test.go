@@ -307,6 +307,7 @@ func TestRequestMayEndAfterItsResponse(t *testing.T) {
 		confirmed int
 	}{
 		"the rest":  {func(p *peer) { p.data(1, true, "rest") }, "", 4},
+		"no body":   {func(p *peer) { p.data(1, true, "") }, "", 1},
 		"a trailer": {func(p *peer) { p.headers(1, true, "sum=1") }, "", 0},
 		"nothing":   {func(p *peer) { p.wait(lingerTime); p.expect(""); p.wait(QuickTick) }, "RST 1 NO_ERROR", 0},
 		"a full window": {func(p *peer) {

@@ -163,12 +163,12 @@ func (c *Conn) onData(f frame) Code {
 	return codeNone
 }
 
-// confirmData gives the peer back what it has used of the connection's window.
+// confirmData gives the peer back what it has used of the connection's window. An update cannot
+// be empty, so it lends a byte if nothing was used.
 func (c *Conn) confirmData() {
-	if c.received > 0 {
-		c.sendNumbers(frameWindowUpdate, 0, uint32(c.received))
-		c.received = 0
-	}
+	n := max(c.received, 1)
+	c.sendNumbers(frameWindowUpdate, 0, uint32(n))
+	c.received -= n
 }
 
 // isIgnored reports whether the peer may have sent frames on a closed stream before it could know
