@@ -437,3 +437,16 @@ func TestCloseServer(t *testing.T) {
 		all(t, c)
 	}
 }
+
+func TestReachingTheAutomaticConnMaxLogsNoFailedCall(t *testing.T) {
+	var log bytes.Buffer
+	s := newTestProxy(t, Options{Files: 2 * FilesPerConn, Log: slog.New(slog.NewTextHandler(&log, nil))}, startServer(t, loopback, echo))
+	exchange(t, s.dial(), "one")
+	exchange(t, s.dial(), "two")
+	s.dial()
+	eventually(t, "a client waits", func() bool { return s.Stats("").Saturated > 0 })
+	s.stop()
+	if got := log.String(); !strings.Contains(got, "connection limit reached") || strings.Contains(got, "out of descriptors") {
+		t.Errorf("got this log, want only the limit in it:\n%s", got)
+	}
+}

@@ -109,7 +109,7 @@ func (l *loop) reserveOrSuspend(ln *listener, f *frontend) bool {
 		return true
 	case shortOfFiles:
 		// Another service may free descriptors, and it does not resume this listener.
-		l.backOff(ln, f, syscall.EMFILE)
+		l.backOff(ln, f, 0)
 	}
 	return false
 }
@@ -157,7 +157,8 @@ type acceptBackoff struct {
 }
 
 // backOff suspends a listener for a while. A resource has run out that others share, so no event
-// announces that it is available again.
+// announces that it is available again. err is 0 if it is the budget of descriptors, which warnFull
+// reports.
 func (l *loop) backOff(ln *listener, f *frontend, err sock.Errno) {
 	ln.suspend(l.engine)
 	for i := range l.backoffs {
@@ -169,7 +170,7 @@ func (l *loop) backOff(ln *listener, f *frontend, err sock.Errno) {
 	if pause == 0 {
 		pause = minAcceptPause
 		f.acceptPauses.Add(1)
-		if ln.pauseLog.Allow(l.now, acceptPauseLogEvery) {
+		if err != 0 && ln.pauseLog.Allow(l.now, acceptPauseLogEvery) {
 			l.engine.log.Warn("accepting paused: out of descriptors or memory", "listener", ln.String(), "err", err)
 		}
 	}

@@ -141,8 +141,8 @@ func (l *loop) receiveFrames(s *loopSession) {
 	}
 }
 
-// maxFrameWrite is the most for one write. With its TLS records it fits into maxUnsent.
-const maxFrameWrite = maxUnsent * 3 / 4
+// maxFrameWrite is the most for one write. With its TLS records it fits into maxUnsentRecords.
+const maxFrameWrite = maxUnsentRecords * 3 / 4
 
 func (l *loop) sendFrames(s *loopSession) {
 	c, d := s.conn, &s.conn.half[clientSide]

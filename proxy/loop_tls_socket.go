@@ -103,9 +103,9 @@ type tlsTransport struct {
 	delayedTicket []byte // see BeforeTicket
 }
 
-// maxUnsent has room for one write of a loop, plus the records that package tls sends on its own.
+// maxUnsentRecords has room for one write of a loop, plus the records that package tls sends on its own.
 // The largest write is a read with a response head that was held, and has grown by header rules.
-const maxUnsent = 1 << 20
+const maxUnsentRecords = 1 << 20
 
 // Read implements net.Conn.
 func (t *tlsTransport) Read(b []byte) (int, error) {
@@ -139,7 +139,7 @@ func (t *tlsTransport) Read(b []byte) (int, error) {
 
 // Write implements net.Conn.
 func (t *tlsTransport) Write(b []byte) (int, error) {
-	if len(t.unsent)+len(b) > maxUnsent {
+	if len(t.unsent)+len(b) > maxUnsentRecords {
 		return 0, syscall.ENOBUFS
 	}
 	now := len(b)
