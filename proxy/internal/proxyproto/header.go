@@ -240,9 +240,6 @@ func Append(b []byte, version state.ProxyHeader, a Addrs, fields []byte) []byte 
 	return b
 }
 
-// usualSize is as much as most headers need, with what follows.
-const usualSize = 1 << 10
-
 // appendV1 appends a header of version 1.
 func appendV1(b []byte, a Addrs) []byte {
 	if !a.Known() {
