@@ -37,7 +37,7 @@ func (l *loop) accept(ln *listener) {
 		return
 	}
 	if l.engine.standby.Load() || ln.path != "" && l.engine.movedAway.Load() {
-		l.resetNewClients(ln, f)
+		l.resetNewClient(ln)
 		return
 	}
 	if f.draining.Load() > 0 {

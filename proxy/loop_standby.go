@@ -138,9 +138,10 @@ func (ln *listener) resetBacklog(limit int) {
 	}
 }
 
-// resetNewClients is accept on a node that stands by, or at a Unix socket of one that drains.
-func (l *loop) resetNewClients(ln *listener, f *frontend) {
-	ln.resetBacklog(f.settings.Load().AcceptMax)
+// resetNewClient is accept on a node that stands by, or at a Unix socket of one that drains. It takes
+// one client, since the node may be serving again before the next arrives.
+func (l *loop) resetNewClient(ln *listener) {
+	ln.resetBacklog(1)
 	ln.resume(l.engine)
 }
 

@@ -187,6 +187,7 @@ func TestStandbyEndsConnectsUnderWay(t *testing.T) {
 // Those who wait for a place are no less reset: at the listener, at one that has
 // moved, and before anything runs.
 func TestStandbyResetsWhoWaits(t *testing.T) {
+	needNativeSockets(t) // others fill their backlog a moment after the connect
 	tier.NeedRoot(t) // for a filter on a TCP socket
 	s := newSmall(t, Options{Loops: 2}, 1, startServer(t, loopback, echo))
 	in := s.dial()
