@@ -188,7 +188,7 @@ func TestStandbyEndsConnectsUnderWay(t *testing.T) {
 // moved, and before anything runs.
 func TestStandbyResetsWhoWaits(t *testing.T) {
 	needNativeSockets(t) // others fill their backlog a moment after the connect
-	tier.NeedRoot(t) // for a filter on a TCP socket
+	tier.NeedRoot(t)     // for a filter on a TCP socket
 	s := newSmall(t, Options{Loops: 2}, 1, startServer(t, loopback, echo))
 	in := s.dial()
 	exchange(t, in, "in")
