@@ -191,6 +191,7 @@ func (s *httpRig) sendToDeaf(v *rigSite, method string, body io.Reader, then fun
 
 // sendToDeadMachine is sendToDeaf with a short timeout for that connection alone.
 func (s *httpRig) sendToDeadMachine(v *rigSite, method string, body io.Reader) string {
+	s.set(state.OptBlacklist, state.Int(600)) // the site still accepts, so a probe would clear a default mark
 	s.set(state.OptTimeout, state.Int(1))
 	return s.sendToDeaf(v, method, body, func() { s.set(state.OptTimeout, state.Int(30)) })
 }

@@ -78,12 +78,12 @@ func (s *Service) blacklist(v *Server, reason error, now state.Time) {
 	if !known {
 		v.markFailed(now)
 		s.reporter.queue(v)
-		if s.retrier != nil {
-			s.retrier.wakeUp()
-		}
 	}
 	v.confirmedFailure.Store(v.failedAt.Load())
 	s.logFailure(v, s.noteTransition(v, reason.Error()), reason)
+	if !known && s.retrier != nil {
+		s.retrier.wakeUp() // last, because it probes an unconfirmed mark at once
+	}
 }
 
 // logFailure logs a failure of v. Repeated failures are logged at growing intervals.
