@@ -17,7 +17,7 @@ import (
 // successor's.
 
 const (
-	reconnectSweepEvery = 250 * time.Millisecond
+	drainSweepEvery = 250 * time.Millisecond
 
 	// reconnectIdle is how long an HTTP client of a draining node must have been idle before its
 	// connection is closed. A busy client is asked in a response instead: a close could cross its next
@@ -90,8 +90,9 @@ func (p *Proxy) ConnsLeft() (n int) {
 	return n
 }
 
-// runReconnectSweep asks HTTP clients to reconnect whenever the mode is Draining, until ctx ends.
-func (p *Proxy) runReconnectSweep(ctx context.Context) {
+// runDrainSweep asks HTTP clients to reconnect, and applies `on_down`, whenever the mode is
+// Draining. It returns when ctx ends.
+func (p *Proxy) runDrainSweep(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -100,7 +101,10 @@ func (p *Proxy) runReconnectSweep(ctx context.Context) {
 		}
 		for p.engine.movedAway.Load() {
 			p.engine.askToReconnect()
-			if !wait.Sleep(ctx, reconnectSweepEvery) {
+			for _, s := range p.backends() {
+				s.ApplyVerdicts()
+			}
+			if !wait.Sleep(ctx, drainSweepEvery) {
 				return
 			}
 		}

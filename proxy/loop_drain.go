@@ -44,7 +44,7 @@ func (l *loop) census() []connUse {
 	return all
 }
 
-// askToReconnect is one step of runReconnectSweep.
+// askToReconnect is one step of runDrainSweep.
 func (e *engine) askToReconnect() {
 	awaitLoops(e, func(l *loop) struct{} {
 		l.conns.all(l.askToReconnect)

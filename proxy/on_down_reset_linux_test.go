@@ -47,3 +47,16 @@ func TestOnDownReset(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainingNodeResetsOnTheHoldersVerdict(t *testing.T) {
+	s := newTestProxy(t, Options{}, newRedisLike(t).at)
+	s.checked("redis primary", state.Set{Option: state.OptOnDown, Value: state.Int(int(state.OnDownReset))})
+	client := s.dial()
+	defer client.Close()
+	exchange(t, client, "before")
+	s.SetMode(Draining)
+	exchange(t, client, "draining")
+	v := s.frontend("").backend.Spec().Servers[0]
+	s.apply(state.UpdateHealth{Was: v.Address, Port: v.Port, To: state.Down{Since: present(), Reason: loading}})
+	awaitReset(t, client)
+}

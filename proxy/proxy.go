@@ -129,7 +129,7 @@ type Proxy struct {
 	background sync.WaitGroup // services that run
 	health     *backend.Monitor
 
-	drainBegun wait.Signal // wakes runReconnectSweep
+	drainBegun wait.Signal // wakes runDrainSweep
 	foreign    foreignConns
 
 	ticketRing     certs.Tickets
@@ -259,7 +259,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.background.Go(func() { p.runTicketRotation(base) })
 	p.background.Go(func() { p.geoip.Watch(base) })
 	p.background.Go(func() { p.health.Run(base) })
-	p.background.Go(func() { p.runReconnectSweep(base) })
+	p.background.Go(func() { p.runDrainSweep(base) })
 	p.background.Go(func() { p.engine.sources.refresh(base) })
 	p.background.Go(func() { p.engine.runSurvival(base, func() map[string]*frontend { return *p.frontends.Load() }) })
 	err := p.engine.run(ctx)

@@ -44,6 +44,22 @@ func (s *Service) noteCheckWithoutConnect(v *Server, r health.Result) {
 	}
 }
 
+// failedConnects returns how many connects to v have failed in a row. A draining node makes too few
+// of its own, so there a server that is down or marked counts as having failed health_fall times.
+func (s *Service) failedConnects(cfg *serviceConfig, v *Server) int {
+	if s.reporter.draining.Load() && (v.down.Load() != nil || cfg.retriesFailed && cfg.Blacklist > 0 && v.failedAt.Load() != 0) {
+		return cfg.Health.Fall
+	}
+	return int(v.failedTries.Load())
+}
+
+// ApplyVerdicts makes AwaitSuspects and AwaitResets look at the servers again. On the holder each
+// failed check does that. A draining node has only the replicated verdicts, and calls it regularly.
+func (s *Service) ApplyVerdicts() {
+	s.gone.Send()
+	s.toReset.Send()
+}
+
 // AwaitSuspects waits until connects by checks or the retrier have failed to servers that have
 // connections, unless `on_down keep`, and returns those servers. It returns nil when ctx has ended.
 // It has one caller at a time.
@@ -56,7 +72,7 @@ func (s *Service) AwaitSuspects(ctx context.Context) (suspects []*Server) {
 		}
 		cfg := s.config.Load()
 		for slot := range cfg.allSlots() {
-			if v := slot.server; v.failedTries.Load() > 0 && v.conns.Load() > 0 && cfg.OnDown != state.OnDownKeep {
+			if v := slot.server; s.failedConnects(cfg, v) > 0 && v.conns.Load() > 0 && cfg.OnDown != state.OnDownKeep {
 				suspects = append(suspects, v)
 			}
 		}
@@ -68,7 +84,7 @@ func (s *Service) AwaitSuspects(ctx context.Context) (suspects []*Server) {
 // and another server is available.
 func (s *Service) IsGone(v *Server, now state.Time) bool {
 	cfg := s.config.Load()
-	if cfg.OnDown == state.OnDownKeep || cfg.Protocol != state.TCP || int(v.failedTries.Load()) < cfg.Health.Fall {
+	if cfg.OnDown == state.OnDownKeep || cfg.Protocol != state.TCP || s.failedConnects(cfg, v) < cfg.Health.Fall {
 		return false
 	}
 	return cfg.hasOtherThan(v, now)

@@ -1,0 +1,30 @@
+package backend
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pen/state"
+)
+
+func TestDrainingNodeSuspectsAServerThatTheHolderHasMarked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		s := w.Service
+		s.retrier = newRetrier(nil, nil, nil) // it does not run, as on a node that is not serving
+		_, v := w.connect("10.0.0.1")
+		w.apply(state.MarkFailed{Index: v.index, Was: v.sync.addr, Port: v.sync.port, FailedAt: present()})
+		for _, draining := range []bool{false, true} {
+			s.SetDraining(draining)
+			s.ApplyVerdicts()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			suspects, gone := s.AwaitSuspects(ctx), s.IsGone(v, present())
+			cancel()
+			if (len(suspects) == 1) != draining || gone != draining {
+				t.Errorf("draining %v: got suspects %v and gone %v", draining, suspects, gone)
+			}
+		}
+	})
+}
