@@ -132,3 +132,14 @@ func FuzzSetForeign(f *testing.F) {
 		}
 	})
 }
+
+func TestForeignConnectionsCountAsUnprotected(t *testing.T) {
+	s := newTestProxy(t, Options{})
+	s.apply(state.SetLevel{Level: state.NewestLevel}, state.Set{Option: state.OptSurvive, Value: state.Bool(true)})
+	for _, n := range []int{2, 0} {
+		must(t, s.SetForeign("other", usage{state.DefaultService: {Conns: uint32(n)}}.encode()))
+		if got := s.SurvivalStats("").Unprotected; got[reasonDraining] != n {
+			t.Errorf("got %v, want %d draining", got, n)
+		}
+	}
+}

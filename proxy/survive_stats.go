@@ -16,11 +16,12 @@ const (
 	reasonObserved     = "observed"       // its data is dumped or logged
 	reasonNoKernelPath = "no_kernel_path" // this node has not loaded the program
 	reasonMoving       = "moving"         // the addresses are moving, or have moved
+	reasonDraining     = "draining"       // a former holder serves it
 )
 
 // UnprotectedReasons returns all reasons that SurvivalStats can have. They are in snake_case.
 func UnprotectedReasons() []string {
-	all := []string{reasonYoung, reasonTLS, reasonHTTP, reasonObserved, reasonNoKernelPath, reasonMoving}
+	all := []string{reasonYoung, reasonTLS, reasonHTTP, reasonObserved, reasonNoKernelPath, reasonMoving, reasonDraining}
 	for r := kernelpath.Backlog; r < kernelpath.NumReasons; r++ {
 		all = append(all, r.String())
 	}
@@ -77,6 +78,9 @@ func (p *Proxy) SurvivalStats(service string) SurvivalStats {
 		case survive:
 			st.Unprotected[reason] = n
 		}
+	}
+	if n := int(f.foreign.Load()); n > 0 && survive {
+		st.Unprotected[reasonDraining] = n
 	}
 	return st
 }
