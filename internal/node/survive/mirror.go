@@ -39,8 +39,8 @@ type mirror struct {
 
 // observe ages the mirror. Without a holder nothing is missed, so the nodes that had the last table
 // stay ahead of those that have restarted since.
-func (m *mirror) observe(otherHolds bool, now time.Time) {
-	if otherHolds && m.source.IsZero() && now.Sub(m.interrupted) > staleTime {
+func (m *mirror) observe(otherHolds bool, now time.Time) (stale bool) {
+	if stale = otherHolds && m.source.IsZero() && now.Sub(m.interrupted) > staleTime; stale {
 		m.filled = false
 	}
 	switch {
@@ -49,13 +49,18 @@ func (m *mirror) observe(otherHolds bool, now time.Time) {
 	case m.awaited.IsZero():
 		m.awaited = now
 	}
+	return stale
 }
+
+// inUse reports whether the table matters. Promoted connections outlast `survive`, so the settings
+// alone do not tell. The caller holds mu.
+func (k *Keeper) inUse() bool { return k.needs.Table || k.header.kernel }
 
 // verdict returns why this node could not carry the holder's connections on, and whether that is a
 // fault. The caller holds mu.
 func (k *Keeper) verdict() (why string, fault bool) {
 	switch m := k.mirror; {
-	case !k.needs.Table:
+	case !k.inUse():
 		return "", false
 	case k.history.superseded && (k.holding || m.filled):
 		return "another node has a newer table of connections", false
@@ -153,6 +158,7 @@ func (k *Keeper) applied(from cluster.ID, h *header, err error) error {
 	defer k.mu.Unlock()
 	if h != nil {
 		k.header = *h
+		k.wake.Send()
 	}
 	k.mirror, k.history = mirror{source: from, filled: err == nil, err: err}, history{}
 	k.report()

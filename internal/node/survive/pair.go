@@ -27,7 +27,7 @@ type history struct {
 // so that the addresses go back to that node.
 func (k *Keeper) Hesitates() bool {
 	k.mu.Lock()
-	asks, since := k.needs.Table && k.mirror.source.IsZero(), k.history.current
+	asks, since := k.inUse() && k.mirror.source.IsZero(), k.history.current
 	k.mu.Unlock()
 	l := k.cfg.Cluster.Lease()
 	if !asks || !l.Valid { // in fallback there is nobody to wait for

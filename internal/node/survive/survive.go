@@ -117,8 +117,8 @@ func (k *Keeper) SetNeeds(n Needs) {
 // checkInterval is how often a Keeper in use looks at the cluster and the kernel path.
 const checkInterval = 250 * time.Millisecond
 
-// Run keeps the table's header and this node's impairment current until ctx ends. Without a service
-// that has `survive`, it only waits.
+// Run keeps the table's header and this node's impairment current until ctx ends. While the table is
+// not in use, it only waits.
 func (k *Keeper) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
@@ -136,12 +136,12 @@ func (k *Keeper) Run(ctx context.Context) {
 // check reports whether to check again without being woken.
 func (k *Keeper) check() bool {
 	k.mu.Lock()
-	needs := k.needs
+	needs, inUse := k.needs, k.inUse()
 	k.mu.Unlock()
 	if needs.Kernel {
 		k.cfg.Kernel.Start()
 	}
-	otherHolds := needs.Table && k.otherHolds()
+	otherHolds := inUse && k.otherHolds()
 	lease := k.cfg.Cluster.Lease()
 	k.switching.Lock()
 	defer k.switching.Unlock()
@@ -150,11 +150,11 @@ func (k *Keeper) check() bool {
 	defer k.mu.Unlock()
 	if k.holding {
 		k.publishHeader(lease)
-	} else {
-		k.mirror.observe(otherHolds, time.Now())
+	} else if stale := k.mirror.observe(otherHolds, time.Now()); stale {
+		k.header.kernel = false // a holder without `survive` and promoted connections sends no table
 	}
 	k.report()
-	return needs.Table || k.open
+	return k.inUse() || k.open
 }
 
 func (k *Keeper) otherHolds() bool {

@@ -396,3 +396,22 @@ func TestTableOfFallbackOutranksTheElectedHoldersOfTheSameTerm(t *testing.T) {
 		w.receive(idA, 6, "new")
 	})
 }
+
+func TestPromotedConnectionsNeedTheKernelPathAfterNoSurvive(t *testing.T) {
+	for name, end := range map[string]func(*world){
+		"the last one ends":              func(w *world) { w.Apply(idA, tableOf(header{term: 1}), nil) },
+		"the next holder sends no table": func(w *world) { w.Ended(idA, false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.SetNeeds(Needs{})
+				w.do(func() { w.held, w.kernelErr = true, errors.New("no CAP_BPF") })
+				w.wantVerdict(time.Minute, "", "")
+				w.receive(idA, 1, "one")
+				w.wantVerdict(time.Minute, "", "promoted connections would be lost")
+				end(w)
+				w.wantVerdict(2*staleTime, "", "")
+			})
+		})
+	}
+}
