@@ -117,7 +117,7 @@ const (
 	ServerUnreachable              // flows only: an ICMP error arrived
 	Moved                          // flows only: the server may no longer be used
 	Evicted                        // closed to make room for other clients
-	ListenerClosed                 // a flow, or a promoted connection whose virtual address was removed
+	ListenerClosed                 // a flow, or a connection whose virtual address was removed
 	ServerDown                     // on_down reset
 	Responded                      // by respond
 	ResponseTimeout                // the server's response was late

@@ -54,6 +54,7 @@ func (p *Proxy) Configure(view *state.View) error {
 		p.log.Warn("GeoIP database not usable, entries of access lists about countries match as before, or nobody", "err", err)
 	}
 	p.acls = p.acls.Compile(view, p.geoip)
+	wereVirtual := p.engine.sources.current.Load().virtual
 	p.engine.sources.configure(view, p.opts.Virtual)
 	issued := p.issuedFor(view)
 	var errs []error
@@ -98,6 +99,7 @@ func (p *Proxy) Configure(view *state.View) error {
 		}
 	}
 	p.retireUnused(all, used)
+	p.engine.resetOnRemoved(wereVirtual)
 	return errors.Join(errs...)
 }
 

@@ -41,7 +41,8 @@ func uniqueAddrs(addrs []netip.Addr) (all []netip.Addr) {
 	return all
 }
 
-// SetVirtual replaces Options.Virtual. It takes effect at the next Configure.
+// SetVirtual replaces Options.Virtual. It takes effect at the next Configure, which resets the
+// connections on the addresses that are left out.
 func (p *Proxy) SetVirtual(addrs []netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -92,7 +92,7 @@ func (m *member) switchToFileVIPs(ctx context.Context) (missing []string, err er
 	if missing = m.nodesWithoutVIPs(ctx, vipsText(want)); len(missing) > 0 {
 		return missing, nil
 	}
-	m.useVIPs(want) // listeners first: the kernel refuses clients where there is none
+	m.useVIPs(want) // first: a new address needs its listeners, and an old one must still send resets
 	if err := m.owner.SetAddresses(vipConfig(m.local.Load(), m.log).Addresses); err != nil {
 		m.useVIPs(now)
 		return nil, err

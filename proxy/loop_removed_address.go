@@ -1,0 +1,45 @@
+package proxy
+
+import (
+	"net/netip"
+	"slices"
+
+	"pen/proxy/internal/sock"
+	"pen/proxy/kernelpath"
+)
+
+// resetOnRemoved resets the connections that use one of the addresses, unless it is still a virtual
+// one. Once the kernel has lost the address they would stall, and no reset could be sent.
+func (e *engine) resetOnRemoved(addrs []netip.Addr) {
+	removed := slices.DeleteFunc(slices.Clone(addrs), e.sources.isVirtual)
+	if len(removed) == 0 {
+		return
+	}
+	isRemoved := func(local netip.AddrPort) bool { return slices.Contains(removed, local.Addr().Unmap()) }
+	e.onAllLoops(func(l *loop) {
+		l.conns.all(func(c *conn) {
+			if slices.ContainsFunc(l.localAddrs(c), isRemoved) {
+				l.setCause(c, ListenerClosed)
+				l.abort(c)
+			}
+		})
+		l.idleServers.removeAll()
+	})
+}
+
+// localAddrs returns this node's ends of the sides that c has.
+func (l *loop) localAddrs(c *conn) (all []netip.AddrPort) {
+	switch c.phase {
+	case phasePromoted:
+		joined := &l.promotions.promoted[c.index].entry.joined
+		return append(all, joined.Flow(kernelpath.Client).Local, joined.Flow(kernelpath.Server).Local)
+	case phaseFlow:
+		return append(all, l.flows.at(c.index).clientSide().Local, sock.LocalAddr(c.half[serverSide].fd))
+	}
+	for side := range c.half {
+		if fd := c.half[side].fd; fd >= 0 {
+			all = append(all, sock.LocalAddr(fd))
+		}
+	}
+	return all
+}
