@@ -89,7 +89,7 @@ func newEngine(p *Proxy) *engine {
 // connections.
 func (e *engine) run(ctx context.Context) error {
 	n := e.loopCount()
-	if want := 2*n + 2; runtime.GOMAXPROCS(0) < want {
+	if want := 2*n + 2; runtime.GOMAXPROCS(0) < want && e.opts.Network == nil {
 		runtime.GOMAXPROCS(want)
 	}
 	loops := make([]*loop, n)

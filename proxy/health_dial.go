@@ -38,6 +38,9 @@ func (h prober) connect(ctx context.Context, v *backend.Server, network, address
 	}
 	dial := func(from netip.AddrPort) {
 		switch {
+		case e.opts.Network != nil:
+			conn, err = dialOn(ctx, e.opts.Network, d.Timeout, network, from, address)
+			return
 		case !from.Addr().IsValid() && from.Port() == 0:
 			d.LocalAddr = nil
 		case network == "udp":

@@ -85,7 +85,7 @@ func (e *engine) open(at listenAddr, settings *state.Settings, others map[listen
 func (ln *listener) bind(e *engine, overlapping []sock.FD) error {
 	how := sock.Listen{
 		Addr: ln.addr, Path: ln.path, Absent: ln.path == "" && e.opts.isVirtual(ln.addr.Addr()), Overlapping: overlapping,
-		Filter: e.filterFor(ln), Backlog: ln.backlog, NoDelay: ln.noDelay, Keepalive: defaultKeepalive,
+		Filter: e.filterFor(ln), Backlog: ln.backlog, NoDelay: ln.noDelay, Keepalive: defaultKeepalive, Network: e.opts.Network,
 	}
 	if ln.path != "" {
 		if err := unixsocket.RemoveStale(ln.path); err != nil {

@@ -24,7 +24,7 @@ func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings)
 // already be in use with the same server, directly or through another service.
 func (l *loop) connectFrom(c *conn, v *backend.Server, dial sock.Dial, source netip.Addr, port uint16) (sock.FD, sock.Errno) {
 	settings := c.frontend.settings.Load()
-	dial.From = netip.AddrPortFrom(source, port)
+	dial.Network, dial.From = l.engine.opts.Network, netip.AddrPortFrom(source, port)
 	if !source.IsValid() && settings.Transparent && !settings.Source.IsValid() {
 		dial.From, dial.Transparent = netip.AddrPortFrom(c.client, port), true
 	}

@@ -159,7 +159,7 @@ func (l *loop) inheritFlow(record SurvivalRecord, listeners map[string]*listener
 	if _, known := l.flows.find(&key); known {
 		return
 	}
-	fd, err, _ := (&sock.Dial{To: server.Remote, UDP: true, From: server.Local, Absent: true}).Connect()
+	fd, err, _ := (&sock.Dial{Network: l.engine.opts.Network, To: server.Remote, UDP: true, From: server.Local, Absent: true}).Connect()
 	if err != 0 {
 		return
 	}

@@ -102,6 +102,9 @@ type Options struct {
 	// Paused starts the proxy paused, see Proxy.Pause.
 	Paused bool
 
+	// Network carries clients and checks in a simulation; nil: the system's. See NativeSockets.
+	Network Network
+
 	silence time.Duration // see backend.Options.Silence
 }
 

@@ -15,7 +15,7 @@ import (
 // newCertificateManager creates what orders the certificates of `acme`, while leads reports true.
 // keys are those of the cluster; a zero one is skipped.
 func (d *daemon) newCertificateManager(leads func() bool, keys ...cluster.Key) *acme.Manager {
-	c := acme.Config{State: d.state, Leads: leads, Commit: d.commitCertificate, UserAgent: "pen/" + d.version, Log: d.log}
+	c := acme.Config{State: d.state, Leads: leads, Commit: d.commitCertificate, UserAgent: "pen/" + d.version, Transport: d.host.CA, Log: d.log}
 	for _, key := range keys {
 		if key != (cluster.Key{}) {
 			c.Secrets = append(c.Secrets, key.Derive("acme private keys", 32))

@@ -39,7 +39,7 @@ func thisMachine(ctx context.Context) preflight.Machine {
 // process returns this process as the checks of a change to the settings now see it.
 func (d *daemon) process(ctx context.Context, now *state.View) *preflight.Process {
 	p := &preflight.Process{
-		Machine: thisMachine(ctx), Local: d.local.Load(), View: now, Witness: !d.hasListeners(),
+		Machine: d.host.machine(ctx), Local: d.local.Load(), View: now, Witness: !d.hasListeners(),
 		NotReadable: d.notReadable, CanKeepTLS: d.proxy.CanKeepTLS,
 		LoadRoots: func(file string) error { _, err := d.certificates.LoadRoots(file); return err },
 	}
@@ -50,7 +50,7 @@ func (d *daemon) process(ctx context.Context, now *state.View) *preflight.Proces
 // checkStart checks the settings of a start. It logs warnings and returns errors.
 func (d *daemon) checkStart(ctx context.Context, plan *config.Plan, statements []config.Statement) error {
 	var errs []error
-	for _, f := range thisMachine(ctx).Start(plan, statements) {
+	for _, f := range d.host.machine(ctx).Start(plan, statements) {
 		if f.Severity == config.SeverityError {
 			errs = append(errs, errors.New(f.String()))
 		} else {

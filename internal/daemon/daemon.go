@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"pen/cluster"
 	"pen/internal/admin/commands"
 	"pen/internal/admin/control"
 	"pen/internal/admin/metrics"
@@ -26,7 +25,6 @@ import (
 	"pen/internal/host/systemd"
 	"pen/internal/node/acme"
 	"pen/internal/node/dns"
-	"pen/internal/node/holder"
 	"pen/internal/node/logs"
 	"pen/internal/node/notify"
 	"pen/proxy"
@@ -36,6 +34,7 @@ import (
 
 // daemon is one running pen.
 type daemon struct {
+	host         Host
 	log          *slog.Logger
 	logOutput    *logs.Output
 	syslog       *logs.Syslog // nil: the log goes to stderr
@@ -59,10 +58,6 @@ type daemon struct {
 	pid          pidFile
 
 	serversNotifier *notify.Servers // nil without notify_servers
-
-	// What a member uses in place of the kernel, in tests; nil: the kernel.
-	clusterNetwork cluster.Network
-	announcer      holder.Announcer
 
 	signalCh <-chan os.Signal // signals; see catchSignals
 

@@ -34,6 +34,9 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 		Virtual: virtualAddrs(local), Standby: local.HasHolder(), CheckOnStandby: true,
 		OnServerTransition: d.onServerTransition, CPUs: cgroup.CPUQuota().CPUs(runtime.NumCPU()),
 	}
+	if d.host.Traffic != nil {
+		o.Network, o.CPUs = d.host.Traffic, 1
+	}
 	d.predecessor.inherit(&o)
 	return o
 }

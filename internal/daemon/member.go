@@ -38,6 +38,7 @@ var (
 
 // member is a node of a cluster.
 type member struct {
+	host          *Host
 	node          *cluster.Node
 	self          config.Peer
 	keys          []cluster.Key                 // the cluster key, and the old one or a zero
@@ -91,7 +92,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 		beforeDrop: m.loadKernelPath, afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts,
 		configured: m.configured, reloading: m.prepareTracking, reloaded: m.applyReloadedFile,
 	}
-	d.logs.SetNode(self.Name())
+	d.logs.SetNode(d.host.name())
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge, o.Survival = m.sharesClients, m.findChallenge, m.survivalOptions(announcer)
 	d.certificates = d.newCertificateManager(m.ordersCertificates, m.keys...)
@@ -113,7 +114,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Announcer, err error) {
 	local := d.local.Load()
 	m = &member{
-		local: &d.local, file: d.file, log: d.log, plan: plan,
+		host: &d.host, local: &d.local, file: d.file, log: d.log, plan: plan,
 		wake: d.wakeup.Send, updateSystemd: d.sdUpdate.Send,
 	}
 	m.setLocal, m.configure, m.vipsRead = d.setLocal, d.configure, wait.NewSignal()
@@ -131,21 +132,19 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 		return nil, nil, fmt.Errorf("cluster_key: %w", err)
 	}
 	m.keys = []cluster.Key{key, old}
-	if announcer = d.announcer; announcer == nil {
-		if announcer, err = m.newAnnouncer(local); err != nil {
-			return nil, nil, err
-		}
+	if announcer, err = m.newAnnouncer(local); err != nil {
+		return nil, nil, err
 	}
 	if m.anycast, err = m.newAnycast(local); err != nil {
 		return nil, nil, err
 	}
 	c := cluster.Config{
-		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: self.Name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
+		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: d.host.name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
 		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local), Log: d.log,
 		AnswerQuery:    func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
 		BeforeTransfer: func(ctx context.Context, successor cluster.ID) { m.beforeTransfer(ctx, successor, d.commands) },
 		AfterTransfer:  m.afterTransfer,
-		Network:        d.clusterNetwork,
+		Network:        d.host.Cluster,
 		Unreplicated:   func() state.Command { return d.proxy.UnreplicatedAffinity() },
 	}
 	if local.Notify != "" {

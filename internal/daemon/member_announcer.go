@@ -4,33 +4,37 @@ import (
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
 	"pen/internal/node/holder"
-	"pen/internal/node/self"
 	"pen/vip"
 )
 
 // newAnnouncer returns what brings the traffic of the addresses to this node, as `announce` says,
 // or nil if the node has no addresses.
 func (m *member) newAnnouncer(l *config.Local) (holder.Announcer, error) {
-	switch {
-	case m.self.Witness:
+	if m.self.Witness || len(l.Anycast) > 0 {
 		return nil, nil
-	case l.Announce.Program != "":
-		return m.newExec(l)
-	case len(l.VIPs) == 0:
-		return nil, nil
-	case l.Announce.Table != 0:
-		return holder.Routed(vipConfig(l, m.log))
 	}
-	return holder.ARP(vipConfig(l, m.log), gatewayOf(l), m.self.Addr.Addr())
+	kernel, err := m.inKernel(l)
+	if err != nil || l.Announce.Program == "" {
+		return kernel, err
+	}
+	env := []string{"PEN_CLUSTER=" + l.Cluster, "PEN_NODE=" + m.host.name()}
+	impair := func(why string) { m.owner.Impairment("announce")(why) }
+	m.exec = holder.NewExec(kernel, vipConfig(l, m.log).Addresses, l.Announce.Program, env, impair, m.log)
+	return m.exec, nil
 }
 
-func (m *member) newExec(l *config.Local) (_ holder.Announcer, err error) {
-	env := []string{"PEN_CLUSTER=" + l.Cluster, "PEN_NODE=" + self.Name()}
-	impair := func(why string) { m.owner.Impairment("announce")(why) }
-	if m.exec, err = holder.NewExec(vipConfig(l, m.log), l.Announce.Program, env, impair, m.log); err != nil {
-		return nil, err
+// inKernel returns what holds the addresses in the kernel, or nil if there are none.
+func (m *member) inKernel(l *config.Local) (holder.Announcer, error) {
+	c := vipConfig(l, m.log)
+	switch {
+	case len(c.Addresses) == 0:
+		return nil, nil
+	case m.host.Kernel != nil:
+		return m.host.Kernel(c), nil
+	case c.NoARP:
+		return holder.Routed(c)
 	}
-	return m.exec, nil
+	return holder.ARP(c, gatewayOf(l), m.self.Addr.Addr())
 }
 
 // addressState returns the state of the addresses in the kernel. With `announce exec` they are held
@@ -59,5 +63,5 @@ func (m *member) newAnycast(l *config.Local) (holder.Announcer, error) {
 	if m.self.Witness || len(l.Anycast) == 0 {
 		return nil, nil
 	}
-	return holder.Routed(vipConfig(l, m.log))
+	return m.inKernel(l)
 }

@@ -9,7 +9,6 @@ import (
 
 	"pen/cluster"
 	"pen/internal/config"
-	"pen/vip"
 )
 
 // Changed virtual addresses take effect only when the files of all possible holders agree: an
@@ -40,7 +39,7 @@ func (m *member) readVIPs(file *config.Local) (note string, restart bool) {
 		return "", true // the addresses were checked for a way of announcing that is not in force
 	}
 	if vipsText(now) != vipsText(file.VIPs) {
-		if err := vip.Check(vipConfig(file, m.log)); err != nil {
+		if err := m.host.checkAddresses(vipConfig(file, m.log)); err != nil {
 			return err.Error(), true
 		}
 	}

@@ -45,7 +45,7 @@ func (d *daemon) canRestart() error {
 // checkProgram returns an error if the new program would not start, since the node would then be
 // missing from the cluster. In a chroot the program is out of reach.
 func (d *daemon) checkProgram(ctx context.Context) error {
-	if d.local.Load().Chroot != "" {
+	if d.local.Load().Chroot != "" || d.host.Restart != nil {
 		return nil
 	}
 	v, known := versionOf(ctx, d.program, checkTimeout)

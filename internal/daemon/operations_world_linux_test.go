@@ -306,8 +306,9 @@ func (w *world) startNode(i int) {
 	must(err)
 	asked, end := context.WithCancel(context.Background())
 	d := &daemon{
-		end: end, file: &fileSettings{line: line}, started: time.Now(), program: filepath.Join(w.dir, "new-pen"), files: 1 << 20, hooks: noHooks, clusterNetwork: w.network, announcer: &paperAddresses{},
-		log: slog.New(slog.NewTextHandler(&w.log, nil)), logOutput: logs.NewOutput(io.Discard, 0), wakeup: wait.NewSignal(), sdUpdate: wait.NewSignal(),
+		end: end, file: &fileSettings{line: line}, started: time.Now(), program: filepath.Join(w.dir, "new-pen"), files: 1 << 20, hooks: noHooks,
+		host: Host{Cluster: w.network, Kernel: func(vip.Config) holder.Announcer { return &paperAddresses{} }},
+		log:  slog.New(slog.NewTextHandler(&w.log, nil)), logOutput: logs.NewOutput(io.Discard, 0), wakeup: wait.NewSignal(), sdUpdate: wait.NewSignal(),
 	}
 	if os.Getenv("PEN_LOG") != "" {
 		d.log = slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("n", i)

@@ -38,6 +38,8 @@ type Config struct {
 	// ForceExit ends the process. It is called if a start does not return soon after ctx has ended:
 	// reading a long file or a hanging disk can not be interrupted. If nil, Run waits.
 	ForceExit func()
+	// Host is zero, except in a simulation.
+	Host Host
 
 	toSyslog bool // this process runs in the background and logs to syslog
 }
@@ -123,7 +125,7 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 	defer stopSignals()
 	d := &daemon{
 		signalCh: signalCh, end: end, file: &fileSettings{line: c.Line}, version: c.Version, started: time.Now(),
-		logOutput: logs.NewOutput(c.Stderr, 0), wakeup: wait.NewSignal(), hooks: noHooks,
+		logOutput: logs.NewOutput(c.Stderr, 0), wakeup: wait.NewSignal(), hooks: noHooks, host: c.Host,
 	}
 	d.log = d.logOutput.Logger
 	d.startedAsRoot = os.Geteuid() == 0
@@ -150,6 +152,10 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 	d.applyLocal(plan.Local)
 	if err := d.open(ctx, plan, parent, c.Serving); err != nil || !d.restarting.Load() {
 		return err
+	}
+	if d.host.Restart != nil {
+		d.host.Restart()
+		return nil
 	}
 	return d.becomeNewProgram()
 }
@@ -213,6 +219,9 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	}
 	d.logOutput.SetPreface(func() {}) // the next line replaces the preface
 	d.log.Info("pen serves", "version", d.version, "file", d.file.line.Local.File)
+	if d.host.Control != nil {
+		d.host.Control(d.commands.Handle)
+	}
 	serving()
 	return d.serve(ctx)
 }
@@ -236,6 +245,7 @@ func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool
 		Daemon: d, Log: d.log, Version: d.version, Started: d.started, State: d.state, Clock: d.clock, Proxy: d.proxy, Direct: d.direct,
 		Certificates: d.certificates,
 		Discoverer:   d.discoverer,
+		Routing:      d.host.Routing,
 	})
 	d.control = control.New(control.Options{
 		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,

@@ -82,6 +82,7 @@ type Config struct {
 	Certificates *acme.Manager
 
 	Discoverer *dns.Discoverer // nil: none
+	Routing    *doctor.Routing // nil: this machine's
 }
 
 // Handler carries out the commands of the control port.
@@ -110,7 +111,7 @@ type Handler struct {
 func New(c Config) *Handler {
 	h := &Handler{Config: c, selfStatus: func() SelfStatus { return SelfStatus{} }}
 	h.kind = standaloneNode{h}
-	h.doctor = doctor.New(doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name()})
+	h.doctor = doctor.New(doctor.Config{Local: h.Local, View: h.State.View, Name: self.Name(), Routing: c.Routing})
 	if c.Proxy != nil {
 		h.doctor.PasswordErrors = c.Proxy.PasswordErrors
 	}

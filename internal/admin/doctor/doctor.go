@@ -33,8 +33,9 @@ type Cluster interface {
 type Config struct {
 	Local   func() *config.Local
 	View    func() *state.View
-	Name    string  // of this node
-	Cluster Cluster // nil: a standalone node
+	Name    string   // of this node
+	Cluster Cluster  // nil: a standalone node
+	Routing *Routing // nil: this machine's
 
 	// PasswordErrors says which passwords of health checks this process lacks. It may be nil.
 	PasswordErrors func() []error
@@ -57,7 +58,7 @@ type Doctor struct {
 }
 
 // New returns a Doctor. It starts nothing.
-func New(c Config) *Doctor { return &Doctor{Config: c, checks: machineChecks} }
+func New(c Config) *Doctor { return &Doctor{Config: c, checks: c.Routing.checks()} }
 
 // check is one thing that can be wrong on a machine.
 type check struct {

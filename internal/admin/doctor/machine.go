@@ -20,6 +20,7 @@ type machine struct {
 	view  *state.View
 	proc  string // mount point of procfs
 
+	routing        *Routing       // see Config.Routing
 	passwordErrors func() []error // see Config.PasswordErrors
 	announceErrors func() []error // see Config.AnnounceErrors
 	kernelPathErr  string         // see Config.KernelPathErr
@@ -31,6 +32,9 @@ func newMachine(l *config.Local, v *state.View) *machine {
 
 // read returns the content of a file in /proc, without surrounding white space.
 func (m *machine) read(name string) (string, error) {
+	if m.routing != nil {
+		return m.routing.Proc(name)
+	}
 	b, err := os.ReadFile(filepath.Join(m.proc, name))
 	return strings.TrimSpace(string(b)), err
 }
@@ -57,6 +61,9 @@ type link struct {
 }
 
 func (m *machine) links() (all []link, err error) {
+	if m.routing != nil {
+		return m.routing.links(), nil
+	}
 	interfaces, err := net.Interfaces()
 	if err != nil {
 		return nil, err

@@ -55,7 +55,7 @@ func (d *Doctor) Findings() (all []facts.Problem) {
 // runCheck runs a local check and records its findings.
 func (d *Doctor) runCheck(c check) ([]facts.Problem, error) {
 	m := newMachine(d.Local(), d.View())
-	m.passwordErrors, m.announceErrors = d.PasswordErrors, d.AnnounceErrors
+	m.routing, m.passwordErrors, m.announceErrors = d.Routing, d.PasswordErrors, d.AnnounceErrors
 	if d.KernelPathErr != nil {
 		m.kernelPathErr = d.KernelPathErr()
 	}

@@ -31,6 +31,16 @@ type Command struct {
 	EndsWithParent bool
 }
 
+// A Runner stands in for Run.
+type Runner func(context.Context, *Command) error
+
+type runnerKey struct{}
+
+// WithRunner returns a context under which Run calls r instead of starting a process.
+func WithRunner(ctx context.Context, r Runner) context.Context {
+	return context.WithValue(ctx, runnerKey{}, r)
+}
+
 // Run runs a program to its end. When ctx ends before it is killed, with all that is in its
 // process group. A program that ends by itself with another status than 0 gives an
 // *exec.ExitError.
@@ -38,6 +48,9 @@ type Command struct {
 // Its standard input is empty, and it gets no other descriptors, and no capabilities but root's
 // own.
 func Run(ctx context.Context, c *Command) error {
+	if r, ok := ctx.Value(runnerKey{}).(Runner); ok {
+		return r(ctx, c)
+	}
 	cmd := exec.CommandContext(ctx, c.File, c.Args...)
 	cmd.Path, cmd.Err = c.File, nil
 	cmd.Env = append([]string{path}, c.Env...)

@@ -13,7 +13,7 @@ import (
 // guarantees that this stops when the lease in the last Desired ends. Its methods are safe for
 // concurrent use, before, during and after Run.
 //
-// It may also be a Fence, a guard or a watcher. ARP is all three.
+// It may also be a Fence, a guard or a Watcher. ARP is all three.
 type Announcer interface {
 	// Run carries out the desired state until ctx ends, and then gives up the addresses.
 	Run(ctx context.Context) error
@@ -65,12 +65,12 @@ type guard interface {
 	GuardConns(conns []*os.File, released func(term uint64) []byte)
 }
 
-// A watcher observes the network of the addresses. Without one, a node has no evidence for
+// A Watcher observes the network of the addresses. Without one, a node has no evidence for
 // fallback, and does not notice that it is cut off from the clients.
-type watcher interface {
-	fallbackProbe() networkProbe
-	neighbours() reach.Neighbours
-	onSeparateLink() bool
+type Watcher interface {
+	FallbackProbe() reach.Neighbours
+	Neighbours() reach.Neighbours
+	SeparateLink() bool
 }
 
 // optional returns a as a T, or one that does nothing.
@@ -88,7 +88,7 @@ type inert struct{}
 var (
 	_ Fence   = inert{}
 	_ guard   = inert{}
-	_ watcher = inert{}
+	_ Watcher = inert{}
 )
 
 func (inert) Run(ctx context.Context) error    { <-ctx.Done(); return nil }
@@ -110,10 +110,10 @@ func (inert) GuardConns(conns []*os.File, _ func(uint64) []byte) {
 	}
 }
 
-func (inert) fallbackProbe() networkProbe  { return inert{} }
-func (inert) neighbours() reach.Neighbours { return inert{} }
-func (inert) onSeparateLink() bool         { return false }
-func (inert) SetTasks(vip.ProbeTasks)      {}
-func (inert) Result() vip.ProbeResult      { return vip.ProbeResult{} }
-func (inert) HolderMissing() string        { return "" }
-func (inert) HolderAnswers() bool          { return true }
+func (inert) FallbackProbe() reach.Neighbours { return inert{} }
+func (inert) Neighbours() reach.Neighbours    { return inert{} }
+func (inert) SeparateLink() bool              { return false }
+func (inert) SetTasks(vip.ProbeTasks)         {}
+func (inert) Result() vip.ProbeResult         { return vip.ProbeResult{} }
+func (inert) HolderMissing() string           { return "" }
+func (inert) HolderAnswers() bool             { return true }

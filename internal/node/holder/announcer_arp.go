@@ -21,7 +21,7 @@ type arp struct {
 var (
 	_ Fence   = arp{}
 	_ guard   = arp{}
-	_ watcher = arp{}
+	_ Watcher = arp{}
 )
 
 // ARP returns the Announcer that puts the addresses on an interface, and claims them by ARP and
@@ -55,7 +55,7 @@ func announcerState(s vip.State) AnnouncerState {
 
 func (arp) Delays() Delays { return Delays{Transfer: time.Second, Announce: 50 * time.Millisecond} }
 
-func (a arp) KernelState() vip.State       { return a.VIP.State() }
-func (a arp) fallbackProbe() networkProbe  { return a.forFallback }
-func (a arp) neighbours() reach.Neighbours { return a.forReach }
-func (a arp) onSeparateLink() bool         { return a.OnSeparateLink(a.node) }
+func (a arp) KernelState() vip.State          { return a.VIP.State() }
+func (a arp) FallbackProbe() reach.Neighbours { return a.forFallback }
+func (a arp) Neighbours() reach.Neighbours    { return a.forReach }
+func (a arp) SeparateLink() bool              { return a.OnSeparateLink(a.node) }

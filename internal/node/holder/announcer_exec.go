@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"os"
@@ -25,18 +26,10 @@ type Exec struct {
 
 var _ guard = (*Exec)(nil)
 
-// NewExec returns an Exec that runs file with the environment env. cfg may have no addresses, where
-// the provider translates them. impair is told why this node should leave the addresses to another.
-// Errors are those of vip.New.
-func NewExec(cfg vip.Config, file string, env []string, impair func(why string), log *slog.Logger) (*Exec, error) {
-	e := &Exec{Announcer: &translated{}}
-	if len(cfg.Addresses) > 0 {
-		v, err := vip.New(cfg)
-		if err != nil {
-			return nil, err
-		}
-		e.Announcer = inKernel{Unannounced{v}}
-	}
+// NewExec returns an Exec that runs file with the environment env. kernel holds the addresses. It is
+// nil where the provider translates them. impair is told why this node should leave them to another.
+func NewExec(kernel Announcer, addresses []vip.Address, file string, env []string, impair func(why string), log *slog.Logger) *Exec {
+	e := &Exec{Announcer: cmp.Or[Announcer](kernel, &translated{})}
 	e.Fence = optional[Fence](e.Announcer)
 	var reporting sync.Mutex // so that the newest status wins
 	e.mover = cloud.New(file, env, func() {
@@ -45,8 +38,8 @@ func NewExec(cfg vip.Config, file string, env []string, impair func(why string),
 		impair(e.mover.Status().Impaired)
 		e.changed.Send()
 	}, log)
-	e.mover.SetAddresses(programArguments(cfg.Addresses))
-	return e, nil
+	e.mover.SetAddresses(programArguments(addresses))
+	return e
 }
 
 func programArguments(addresses []vip.Address) (all []string) {
@@ -123,11 +116,6 @@ func (e *Exec) GuardConns(conns []*os.File, released func(term uint64) []byte) {
 
 // Status returns how the program has fared.
 func (e *Exec) Status() cloud.Status { return e.mover.Status() }
-
-// inKernel stands for addresses that the provider delivers as they are.
-type inKernel struct{ Unannounced }
-
-func (inKernel) Delays() Delays { return Delays{} }
 
 // translated stands for an address that the provider translates to the node's own. The kernel has
 // nothing to hold.

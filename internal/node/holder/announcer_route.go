@@ -26,7 +26,8 @@ func (u Unannounced) KernelState() vip.State { return u.VIP.State() }
 type routed struct{ Unannounced }
 
 // Routed returns the Announcer that leaves a host route for a routing daemon to export, as
-// cfg.Route says. Errors are those of vip.New.
+// cfg.Route says. Without a table it only holds the addresses, for an Exec.
+// Errors are those of vip.New.
 func Routed(cfg vip.Config) (Announcer, error) {
 	v, err := vip.New(cfg)
 	if err != nil {

@@ -84,7 +84,7 @@ func (o *Owner) beforeServe(term uint64) {
 }
 
 func (o *Owner) newFallback() *Fallback {
-	f := NewFallback(o.node, o.pair, optional[watcher](o.announcer).fallbackProbe(), o.cfg.Log)
+	f := NewFallback(o.node, o.pair, optional[Watcher](o.announcer).FallbackProbe(), o.cfg.Log)
 	f.State, f.Announce, f.AnnounceDelay = o.announcer.State, o.announcer.Announce, o.announcer.Delays().Announce
 	f.Eligible, f.Drained = o.canHold, o.isDrained
 	f.Configured = func() bool { return o.cfg.Settings().Fallback }
@@ -94,9 +94,9 @@ func (o *Owner) newFallback() *Fallback {
 }
 
 func (o *Owner) newMonitor() *reach.Monitor {
-	t, w := o.cfg.Traffic, optional[watcher](o.announcer)
+	t, w := o.cfg.Traffic, optional[Watcher](o.announcer)
 	return &reach.Monitor{
-		Probe: reach.NewProbe(o.node.View, o.cfg.Now, t), Neighbours: w.neighbours(), OnSeparateLink: w.onSeparateLink,
+		Probe: reach.NewProbe(o.node.View, o.cfg.Now, t), Neighbours: w.Neighbours(), OnSeparateLink: w.SeparateLink,
 		FailedServices: t.FailedServices, AnyFailedSince: t.AnyFailedSince, AnyConnectStalled: t.AnyConnectStalled,
 		Members: func() []cluster.MemberStatus { return o.node.Status().Members },
 		QueryPeer: func(ctx context.Context, node cluster.ID) ([]byte, error) {

@@ -44,11 +44,13 @@ func clusterProblems(s *subject) (all []config.Problem) {
 		addProblem("peers", err)
 		return all
 	}
-	addProblem("self", checkSelfAddr(l))
+	if !s.SkipInterfaces {
+		addProblem("self", checkSelfAddr(l))
+	}
 	if l.Announce.Program != "" && !self.Witness {
 		addProblem("announce", CheckAnnounceProgram(filepath.Join(l.Chroot, l.Announce.Program)))
 	}
-	if len(l.Virtual()) > 0 && !self.Witness {
+	if len(l.Virtual()) > 0 && !self.Witness && !s.SkipInterfaces {
 		word := "vip"
 		if len(l.Anycast) > 0 {
 			word = "anycast"

@@ -31,6 +31,8 @@ type Machine struct {
 	Tokens func(file string) error
 	// WebFiles returns an error if the files of the web port cannot be used.
 	WebFiles func(*config.Local, *state.View) error
+	// SkipInterfaces leaves out the checks of addresses against interfaces, which a simulation lacks.
+	SkipInterfaces bool
 }
 
 // Process is a running pen whose settings are about to change. All fields are required.

@@ -20,6 +20,10 @@ func (d *Dial) Connect() (fd FD, err Errno, atBind bool) {
 		}
 		return openStream(conn, false), 0, false
 	}
+	if d.Network != nil {
+		fd, err = d.connectOnNetwork()
+		return fd, err, false
+	}
 	from, err := d.localAddr()
 	switch {
 	case err != 0:
@@ -33,6 +37,25 @@ func (d *Dial) Connect() (fd FD, err Errno, atBind bool) {
 	}
 	fd, err = d.connectTCP(from)
 	return fd, err, false
+}
+
+func (d *Dial) connectOnNetwork() (FD, Errno) {
+	network, from, to := d.Network, d.From, d.To
+	if d.UDP {
+		conn, err := network.OpenUDP(from, to)
+		if err != nil {
+			return -1, errnoOf(err)
+		}
+		return openUDP(conn, 1, flowBuffer)[0], 0
+	}
+	ctx, abandon := context.WithCancel(context.Background())
+	s := &socket{abandon: abandon}
+	fd := register(s)
+	go func() {
+		defer abandon()
+		s.connected(network.Dial(ctx, from.Addr(), to))
+	}()
+	return fd, syscall.EINPROGRESS
 }
 
 // localAddr returns the address of From, or nil. It tries a bind, whose error package net would

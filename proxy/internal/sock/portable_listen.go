@@ -31,12 +31,7 @@ func (l *Listen) network(protocol string) string {
 // Stream opens a TCP or Unix listener with the system's backlog. It ignores Absent, Filter and
 // Overlapping.
 func (l *Listen) Stream() (FD, Errno) {
-	network, address := "unix", l.Path
-	if l.Path == "" {
-		network, address = l.network("tcp"), l.Addr.String()
-	}
-	config := net.ListenConfig{KeepAliveConfig: l.Keepalive}
-	listener, err := config.Listen(context.Background(), network, address)
+	listener, err := l.listen()
 	if err != nil {
 		return -1, errnoOf(err)
 	}
@@ -47,6 +42,17 @@ func (l *Listen) Stream() (FD, Errno) {
 	fd := register(s)
 	go s.accept()
 	return fd, 0
+}
+
+func (l *Listen) listen() (net.Listener, error) {
+	config := net.ListenConfig{KeepAliveConfig: l.Keepalive}
+	switch {
+	case l.Path != "":
+		return config.Listen(context.Background(), "unix", l.Path)
+	case l.Network != nil:
+		return l.Network.Listen(l.Addr)
+	}
+	return config.Listen(context.Background(), l.network("tcp"), l.Addr.String())
 }
 
 // accept is the goroutine that fills accepted.

@@ -47,6 +47,13 @@ func ParsePeer(b []byte) (p Peer, ok bool) {
 
 // Datagram opens n sockets that share a UDP port. It ignores Absent, Filter and Overlapping.
 func (l *Listen) Datagram(n int) ([]FD, Errno) {
+	if l.Network != nil {
+		conn, err := l.Network.OpenUDP(l.Addr, netip.AddrPort{})
+		if err != nil {
+			return nil, errnoOf(err)
+		}
+		return openUDP(conn, n, listenerBuffer), 0
+	}
 	conn, err := net.ListenUDP(l.network("udp"), net.UDPAddrFromAddrPort(l.Addr))
 	if err != nil {
 		return nil, errnoOf(err)
@@ -57,7 +64,7 @@ func (l *Listen) Datagram(n int) ([]FD, Errno) {
 
 // openUDP returns n descriptors that share conn, each with a queue of limit bytes. Closing one closes
 // conn.
-func openUDP(conn *net.UDPConn, n, limit int) (fds []FD) {
+func openUDP(conn UDPConn, n, limit int) (fds []FD) {
 	all := make([]*socket, n)
 	for i := range all {
 		all[i] = &socket{conn: conn, udp: conn, local: addrPortOf(conn.LocalAddr()), peer: addrPortOf(conn.RemoteAddr())}
@@ -68,7 +75,7 @@ func openUDP(conn *net.UDPConn, n, limit int) (fds []FD) {
 }
 
 // receive is the goroutine that shares out the datagrams of conn by their senders.
-func receive(conn *net.UDPConn, all []*socket, limit int) {
+func receive(conn UDPConn, all []*socket, limit int) {
 	b, seed := make([]byte, datagramSize), maphash.MakeSeed()
 	for {
 		n, from, err := conn.ReadFromUDPAddrPort(b)

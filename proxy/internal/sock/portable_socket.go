@@ -49,7 +49,7 @@ type socket struct {
 	stopped  chan struct{}
 
 	// A UDP socket.
-	udp       *net.UDPConn
+	udp       UDPConn
 	datagrams []datagram
 	queued    int // their size
 	dropped   uint32

@@ -11,6 +11,7 @@
 package sock
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"syscall"
@@ -48,8 +49,27 @@ const (
 	SharedInput              // Input, to only one of the pollers that watch the socket
 )
 
+// Network stands in for the system's TCP and UDP under the portable sockets. It chooses what is
+// missing of a local address.
+type Network interface {
+	// Listen opens a TCP listener, which must have SetDeadline.
+	Listen(at netip.AddrPort) (net.Listener, error)
+	Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error)
+	// OpenUDP opens a socket, which is connected if to is valid.
+	OpenUDP(at, to netip.AddrPort) (UDPConn, error)
+}
+
+// UDPConn is what the portable sockets need of a *net.UDPConn.
+type UDPConn interface {
+	net.Conn
+	ReadFromUDPAddrPort([]byte) (int, netip.AddrPort, error)
+	WriteToUDPAddrPort([]byte, netip.AddrPort) (int, error)
+}
+
 // Dial describes a connection to make.
 type Dial struct {
+	Network Network // nil: the system's
+
 	To   netip.AddrPort
 	Path string // of a Unix socket, instead of To; no other field applies
 	UDP  bool
@@ -65,6 +85,8 @@ type Dial struct {
 
 // Listen describes a listener to open.
 type Listen struct {
+	Network Network // nil: the system's
+
 	Addr   netip.AddrPort // only the IPv6 wildcard address takes clients of both families
 	Path   string         // of a Unix socket, instead of Addr; the caller removes the file
 	Absent bool           // Addr may come to this machine only later
