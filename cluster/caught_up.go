@@ -13,6 +13,47 @@ import (
 // are committed.
 func (n *Node) CaughtUp() <-chan struct{} { return n.replica.caughtUp }
 
+// catchUpPoll is how often a follower looks for progress that raft does not signal: entries without
+// a command never reach the state machine.
+const catchUpPoll = 50 * time.Millisecond
+
+// awaitCaughtUp marks a follower as caught up once it has applied what a leader has reported.
+func (r *replica) awaitCaughtUp(ctx context.Context, c *raftCore) {
+	for !r.isCaughtUp() {
+		progress := r.fsm.progress.Next()
+		var again <-chan time.Time
+		if target := r.target.Load(); target > 0 {
+			if r.hasApplied(c, target) {
+				r.setCaughtUp()
+				return
+			}
+			again = time.After(catchUpPoll)
+		}
+		select {
+		case <-progress:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// hasApplied reports whether the state includes every command up to that index. Raft counts an entry
+// as applied while it still waits in the state machine's queue.
+func (r *replica) hasApplied(c *raftCore, index uint64) bool {
+	applied := r.fsm.applied.Load()
+	if max(applied, c.raft.AppliedIndex()) < index {
+		return false
+	}
+	var l raft.Log
+	for ; index > applied && c.logs.GetLog(index, &l) == nil; index-- { // the rest is in a snapshot
+		if l.Type == raft.LogCommand {
+			return false
+		}
+	}
+	return true
+}
+
 // catchUpLoop runs catchUp at the start of each term that this node leads, without delay: the
 // holder serves no clients until it is done.
 func (w *leaderWatch) catchUpLoop(ctx context.Context, c *raftCore) {

@@ -151,8 +151,8 @@ func (r *reporter) receive(c *raftCore, h transport.Hello, o nodeReport) (counts
 	r.moves.update(func(m *election.CapacityMoves) { *m = m.Merge(o.CapacityMoves, now) })
 	was := r.peers.record(h, o, now)
 	r.leaders.record.update(func(l *leaders) { l.explain(h.Node.String(), o.Leadership, now) })
-	if o.Leadership != nil && o.Leadership.Applied > 0 {
-		r.replica.onLeaderApplied(o.Leadership.Applied)
+	if l := o.Leadership; l != nil && l.Applied > 0 && l.Term >= c.raft.CurrentTerm() {
+		r.replica.onLeaderApplied(max(l.Applied, o.Applied)) // l has only the index at which the term began
 	}
 	if !was.heard() || was.capacity() != o.capacity() || was.LastResort != o.LastResort || was.Leased != o.Leased || was.hello.Witness != h.Witness || was.hello.Priority != h.Priority ||
 		(was.Fallback == nil) != (o.Fallback == nil) {

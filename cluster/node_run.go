@@ -170,6 +170,7 @@ func (n *Node) runRaft(ctx context.Context, c *raftCore) *recovery {
 	})
 	all.Go(func() { n.leaderLoop(ctx, c) })
 	all.Go(func() { n.leaders.catchUpLoop(ctx, c) })
+	all.Go(func() { n.replica.awaitCaughtUp(ctx, c) })
 	all.Go(func() { c.commitNotifyLoop(ctx, &n.replica.fsm.progress) })
 	all.Go(func() { n.leaders.run(ctx, c) })
 	guards := guardConns{streams: n.streams, keys: n.mux.Keys, elector: c.elector, peers: n.peers, addrs: c.peers.peers, changed: &n.core.changed, log: n.log}

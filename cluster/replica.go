@@ -13,6 +13,7 @@ type replica struct {
 	fsm         *fsm
 	forced      *forcedChanges
 	uncommitted atomic.Pointer[state.View] // see LoadUncommitted; nil: not loaded
+	target      atomic.Uint64              // see onLeaderApplied; zero: no leader has reported
 	caughtUp    chan struct{}              // see CaughtUp
 	setCaughtUp func()                     // closes caughtUp, once
 }
@@ -47,7 +48,7 @@ func (n *Node) Watch() <-chan struct{} { return n.replica.fsm.machine.Watch() }
 // the forced changes applied.
 func (r *replica) view() *state.View {
 	v := r.uncommitted.Load()
-	if v == nil || r.isCaughtUp() {
+	if v == nil || r.knowsSettings() {
 		v = r.fsm.machine.View()
 	}
 	return r.forced.applyTo(v)
@@ -55,15 +56,20 @@ func (r *replica) view() *state.View {
 
 // isProvisional reports whether the view differs from the committed state.
 func (r *replica) isProvisional() bool {
-	return len(r.forced.commands()) > 0 || r.uncommitted.Load() != nil && !r.isCaughtUp()
+	return len(r.forced.commands()) > 0 || r.uncommitted.Load() != nil && !r.knowsSettings()
 }
 
 // isCaughtUp reports whether all that was committed at the start is applied.
 func (r *replica) isCaughtUp() bool { return wait.IsClosed(r.caughtUp) }
 
-// onLeaderApplied marks this node as caught up if it has applied the index that a leader reported.
-func (r *replica) onLeaderApplied(entry uint64) {
-	if r.fsm.applied.Load() >= entry || entry == 1 {
-		r.setCaughtUp()
+// knowsSettings reports whether the committed state is current and has settings. In a new cluster
+// a node can catch up before there are any.
+func (r *replica) knowsSettings() bool { return r.isCaughtUp() && len(r.fsm.machine.View().Seed) > 0 }
+
+// onLeaderApplied records the index that this node must apply to catch up. Only the first counts:
+// a busy leader is always ahead.
+func (r *replica) onLeaderApplied(index uint64) {
+	if r.target.CompareAndSwap(0, index) {
+		r.fsm.progress.Send()
 	}
 }

@@ -5,15 +5,15 @@ import (
 )
 
 // LoadUncommitted makes View return the state on this node's disk, treating the whole log as
-// committed, until the node has caught up with a leader. A node of a pair that starts alone needs
-// that for fallback, since raft applies nothing without a leader. It may take a second with many
-// clients, and fails if the node has already caught up.
+// committed, until the node has caught up with a leader. A node that starts without a quorum needs
+// that to serve, since raft applies nothing without a leader. It may take a second with many
+// clients, and does nothing if the node already has the committed settings.
 //
 // The committed state then replaces this view entirely. Until then nothing is committed, and this
 // node's proposals wait.
 func (f *Fallback) LoadUncommitted() error {
-	if f.replica.isCaughtUp() {
-		return errors.New("already caught up")
+	if f.replica.knowsSettings() {
+		return nil
 	}
 	m := newMachine()
 	err := f.store.Replay(func(id string, last uint64) (uint64, error) {
