@@ -90,7 +90,10 @@ func (f *Fallback) SetStatus(now FallbackStatus) {
 // SetEnabled sets whether fallback is configured on this node. While it is, the leader adds
 // no third voter, since the other two could then form a quorum without this node.
 func (f *Fallback) SetEnabled(enabled bool) {
-	f.self.status.update(func(s *ownStatus) { s.fallbackEnabled = enabled })
+	was := f.self.status.update(func(s *ownStatus) { s.fallbackEnabled = enabled })
+	if c := f.core.Load(); c != nil && was.fallbackEnabled != enabled {
+		c.peers.pushReport()
+	}
 }
 
 // Timeout returns the heartbeat timeout to pass to DecideFallback. The two nodes' timeouts may

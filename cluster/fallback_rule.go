@@ -25,7 +25,7 @@ const (
 // Evidence is what a node knows when it decides without a quorum.
 type Evidence struct {
 	Holds    HoldBasis
-	Disabled bool // by `quorum_loss hold`, or because the file does not list two peers
+	Disabled bool // by `quorum_loss hold`, a file that does not list two peers, or a learner
 	Eligible bool
 	Drained  bool // it takes no address, but keeps one: no other node could take it
 	// Ordered is set when an operator has declared that the peer is off. That replaces the gateway
@@ -162,10 +162,16 @@ type Decision struct {
 func waitDecision(why string) Decision { return Decision{Act: ActWait, Why: why} }
 
 const (
-	whyDisabled = "the file has `quorum_loss hold`, or does not list two peers"
-	whyDrained  = "this node is drained"
-	whyOrdered  = "an operator has declared that the other node is off"
+	whyDrained = "this node is drained"
+	whyOrdered = "an operator has declared that the other node is off"
 )
+
+func (e PeerEvidence) whyDisabled() string {
+	if e.Learner {
+		return "a third node has joined, so the other two may have a quorum: start the other voter, or see cluster recover"
+	}
+	return "the file has `quorum_loss hold`, or does not list two peers"
+}
 
 func (e PeerEvidence) whyNoPair() string {
 	if e.RemovalPending {
@@ -191,7 +197,7 @@ func DecideFallback(e Evidence, hb time.Duration) Decision {
 	case !e.Pair:
 		return no(e.whyNoPair())
 	case e.Disabled:
-		return no(whyDisabled)
+		return no(e.whyDisabled())
 	case e.Leader:
 		return no("another node leads")
 	case !e.Eligible:
@@ -265,7 +271,7 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 	case !e.Pair:
 		return waitDecision(e.whyNoPair())
 	case e.Disabled:
-		return waitDecision(whyDisabled)
+		return waitDecision(e.whyDisabled())
 	case e.Ordered:
 		return e.decideOnOrder(hb)
 	case e.ProcessEnded && e.holdTime(hb) > 0:

@@ -3,7 +3,9 @@ package commands
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	"pen/cluster"
 	"pen/internal/admin/facts"
 )
 
@@ -47,6 +49,8 @@ func (s *clusterStatus) idleSurvivor() warning {
 	self := s.self()
 	state, fix := "not held here", "if you are sure that the other node is off, `cluster takeover` gives it to this node"
 	switch {
+	case !self.FallbackEnabled && slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool { return m.Role == cluster.RoleLearner }):
+		state, fix = "not held here, since the learner may have become a voter", "start the other voter, or see cluster recover if it is lost"
 	case self.Drained:
 		state, fix = "this node is drained and does not take it", fmt.Sprintf("`cluster undrain %s` works without the other node", s.nameOf(self))
 	case self.Capacity == 0 && s.KnowsSettings:

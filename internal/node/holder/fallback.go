@@ -77,6 +77,7 @@ type Fallback struct {
 	votesBlocked bool      // pair.SetActive is on
 	logged       bool      // the grant has been logged
 	enabled      bool      // see updateEnabled
+	blocksThird  bool      // it has been enabled ever since this was a pair without a learner
 	orderedAt    time.Time // see Order; zero: there is no order
 	decision     cluster.Decision
 	changed      chan struct{}
@@ -224,7 +225,7 @@ func (f *Fallback) Follows(before, after uint64) bool {
 	return before == f.before && after == f.after
 }
 
-// Enabled reports whether this node may hold the addresses without a quorum, on evidence alone.
+// Enabled reports whether fallback is configured, or lasts from an earlier configuration.
 func (f *Fallback) Enabled() bool {
 	configured := f.Configured()
 	f.mu.Lock()
@@ -234,16 +235,20 @@ func (f *Fallback) Enabled() bool {
 
 // updateEnabled returns whether fallback is enabled now. A pair that reloads a longer list of peers
 // keeps it until the third node has become a learner, which may take days.
-func (f *Fallback) updateEnabled() bool {
-	enabled := f.Configured()
-	if !enabled && f.Enabled() && !f.Forbidden() {
-		seen := f.pair.PeerEvidence()
-		enabled = seen.Pair && !seen.Learner
-	}
+//
+// Beside a learner, fallback can stay enabled but not become so: once this node, or its previous
+// process, has reported it as disabled, the learner may have been given a vote.
+func (f *Fallback) updateEnabled(seen cluster.PeerEvidence) bool {
+	configured, forbidden := f.Configured(), f.Forbidden()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.enabled = enabled
-	return enabled
+	if seen.Learner {
+		f.enabled = configured && f.blocksThird
+	} else {
+		f.enabled = configured || f.enabled && !forbidden && seen.Pair
+	}
+	f.blocksThird = f.enabled && seen.Pair
+	return f.enabled
 }
 
 // Order records an operator's word that the other node is off, see cluster.Evidence.Ordered, or
@@ -300,14 +305,14 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	f.mu.Lock()
 	f.heartbeat = f.pair.Timeout(f.holding != cluster.HoldsNothing)
 	f.mu.Unlock()
-	enabled := f.updateEnabled()
-	if !enabled && f.idle() {
+	if !f.Enabled() && f.idle() {
 		f.pair.SetEnabled(false)
 		f.probe.SetTasks(vip.ProbeTasks{})
 		return ticks.Until(5 * f.heartbeat)
 	}
 	eligible, drained, state, net := f.Eligible(), f.Drained(), f.State(), f.probe.Result()
 	l, seen := f.termLeases.Lease(), f.pair.PeerEvidence()
+	enabled := f.updateEnabled(seen)
 	_, newest := f.termLeases.Leader()
 	f.pair.SetEnabled(enabled)
 

@@ -362,6 +362,35 @@ func TestFallbackLastsUntilTheThirdNodeJoins(t *testing.T) {
 	}
 }
 
+func TestFallbackDoesNotBeginBesideALearner(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		before func(*two)
+		holds  bool
+	}{
+		{"it was enabled all the time", func(*two) {}, true},
+		{"the file had three peers for a while", func(p *two) { p.unlisted, p.seen.Learner = true, true }, false},
+		{"raft starts with the learner in its log", func(p *two) { p.seen.Pair = false }, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			alongside(t, func(p *two, f *Fallback) {
+				p.change(func() { c.before(p) })
+				time.Sleep(time.Second)
+				p.change(func() {
+					p.unlisted, p.seen.Pair, p.seen.Learner, p.seen.Silence, p.net.Free = false, true, true, time.Hour, true
+				})
+				for _, ordered := range []bool{false, true} {
+					f.Order(ordered)
+					time.Sleep(5 * time.Second)
+					if on, d, _ := p.status(f); on != c.holds {
+						t.Errorf("ordered %t: holds %t (%s), want %t", ordered, on, d.Why, c.holds)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestADrainedHolderKeepsTheAddress(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.set(leaseOf(5, time.Second))
