@@ -24,6 +24,18 @@ func (n *Node) Undrain(ctx context.Context, by, node string) error {
 	return n.setDrained(by, node, false, n.proposer(ctx))
 }
 
+// UndrainAnycast is Undrain on a node that serves without a quorum. It then forces its own undrain.
+func (n *Node) UndrainAnycast(ctx context.Context, by, node string) error {
+	s := n.Status()
+	switch m, err := s.Find(node); {
+	case err != nil || !m.Self || s.Quorum || s.NotMemberReason != "":
+		return n.Undrain(ctx, by, node)
+	case m.Drained:
+		return n.setDrained(by, node, false, n.Fallback.force)
+	}
+	return nil
+}
+
 // ForceDrain is Drain for a node in fallback, see Fallback.Force.
 func (n *Node) ForceDrain(by, node string) error {
 	return n.setDrained(by, node, true, n.Fallback.Force)

@@ -77,7 +77,7 @@ type member struct {
 	planMu sync.Mutex   // guards plan; held while its digest is set
 	plan   *config.Plan // what this node's file and command line ask for
 
-	diskStateTried time.Time // when useDiskState was last tried; owned by the fallback's loop
+	diskStateTried time.Time // when useDiskState was last tried; owned by its one caller
 }
 
 // openMember opens a cluster member, builds the components on its state, and connects it to them.
@@ -90,7 +90,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	d.authorSuffix = m.authorSuffix()
 	d.hooks = hooks{
 		beforeDrop: m.loadKernelPath, afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts,
-		configured: m.configured, reloading: m.prepareTracking, reloaded: m.applyReloadedFile,
+		configured: m.configured, reloading: m.prepareTracking, reloadsAlone: m.reloadsAlone, reloaded: m.applyReloadedFile,
 	}
 	d.logs.SetNode(d.host.name())
 	o := d.proxyOptions(plan)
@@ -188,24 +188,6 @@ func (m *member) answerQuery(ctx context.Context, what string, h *commands.Handl
 	return h.AnswerNode(ctx, what)
 }
 
-// useDiskState takes the log on this node's disk as the cluster's settings. It is for a node of a
-// two-node cluster that has started alone, so that no leader can say what was committed.
-func (m *member) useDiskState() {
-	if m.ready() == nil || time.Since(m.diskStateTried) < diskStateRetry {
-		return
-	}
-	m.diskStateTried = time.Now()
-	if err := m.node.Fallback.LoadUncommitted(); err != nil {
-		m.log.Warn("alone, and the settings of the cluster are not known", "err", err)
-		return
-	}
-	m.log.Warn("other node unreachable since the start: using the settings on this disk", "changes", m.node.View().Index)
-	m.adoptSettings()
-}
-
-// diskStateRetry is the interval between attempts of useDiskState.
-const diskStateRetry = 10 * time.Second
-
 // gatewayOf returns the gateway that fallback probes.
 func gatewayOf(l *config.Local) vip.Gateway {
 	g := vip.Gateway{None: l.Gateway == "none"}
@@ -245,6 +227,7 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { m.drains.Run(clusterCtx); return nil })
 	group.Go(func() error { m.runSurvival(clusterCtx); return nil })
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
+	group.Go(func() error { m.serveWithoutLeader(clusterCtx); return nil })
 	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
 	group.Go(func() error { m.upgrader.run(m.holds); return nil })

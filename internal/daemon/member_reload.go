@@ -11,6 +11,17 @@ import (
 	"pen/state"
 )
 
+// reloadsAlone implements hooks.reloadsAlone. Local keywords and certificates need no agreement.
+// Outside fallback nothing can be forced, and the node may not even know the shared settings, so it
+// is enough that the file says the same about them as when it was last read.
+func (m *member) reloadsAlone(plan *config.Plan, differs bool) bool {
+	if m.owner.Role().Fallback {
+		return !differs
+	}
+	s := m.node.Status()
+	return s.Voters > 0 && !s.Quorum && (!differs || len(config.Differences(m.filePlan().View, plan.View)) == 0)
+}
+
 // applyReloadedFile applies a reload's changes to peers, preempt, timing, the virtual addresses and
 // the tracked checks. Other cluster settings, and changes that this node can not make while running,
 // take effect at the next start: words lists them. The notes are for the requester.

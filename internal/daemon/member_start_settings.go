@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"pen/internal/base/wait"
 	"pen/internal/config"
 	"pen/internal/node/dns"
 	"pen/internal/node/reload"
@@ -102,6 +103,37 @@ func (m *member) adoptSettings() {
 	m.owner.SettingsKnown()
 	m.wake()
 }
+
+// serveWithoutLeader falls back on the disk's settings on a node that needs no lease to serve: one
+// with anycast addresses, or none. It waits first, since those settings may be out of date.
+func (m *member) serveWithoutLeader(ctx context.Context) {
+	if m.owner.HasAddresses() || m.self.Witness {
+		return
+	}
+	for m.ready() != nil && wait.Sleep(ctx, diskStateRetry) {
+		if s := m.node.Status(); s.Voters > 0 && s.Leader == "" && s.NotMemberReason == "" {
+			m.useDiskState()
+		}
+	}
+}
+
+// useDiskState takes the log on this node's disk as the cluster's settings. It is for a node that
+// has started without a quorum, so that no leader can say what was committed.
+func (m *member) useDiskState() {
+	if m.ready() == nil || time.Since(m.diskStateTried) < diskStateRetry {
+		return
+	}
+	m.diskStateTried = time.Now()
+	if err := m.node.Fallback.LoadUncommitted(); err != nil {
+		m.log.Warn("alone, and the settings of the cluster are not known", "err", err)
+		return
+	}
+	m.log.Warn("no quorum since the start: using the settings on this disk", "changes", m.node.View().Index)
+	m.adoptSettings()
+}
+
+// diskStateRetry is the interval between attempts of useDiskState.
+const diskStateRetry = 10 * time.Second
 
 // fillAddresses gives the unresolved names of this node's file their last known addresses.
 func (m *member) fillAddresses() {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/admin/commands"
 	"pen/internal/config"
 	"pen/internal/node/reload"
@@ -65,7 +66,8 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 	// A new server is checked as soon as it is in the state, and needs its password by then.
 	d.proxy.AllowPasswords(slices.Concat(d.local.Load().PasswordUses, plan.Local.PasswordUses))
 	before := d.state.View()
-	if err := d.mergeFile(ctx, by, fresh, plan, statements, forced); err != nil {
+	unmerged, err := d.mergeFile(ctx, by, fresh, plan, statements, forced)
+	if err != nil {
 		return nil, err
 	}
 	overruled := overruledByOptions(d.file.line, &d.lastLocal, &plan.Local)
@@ -79,7 +81,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, statements []config.S
 		change(l)
 		movePorts(l)
 	})
-	notes = slices.Concat(notes, more, stay, overruled)
+	notes = slices.Concat(unmerged, notes, more, stay, overruled)
 	if words = append(d.local.Load().NeedsRestart(&plan.Local), words...); len(words) > 0 {
 		notes = append(notes, strings.Join(words, ", ")+": as before until pen is started again")
 		notes = slices.Concat(notes, config.WhyRestart(words), thisMachine(ctx).NextStart(&plan.Local, words))
@@ -115,10 +117,10 @@ const maxMergeTries = 10
 
 // mergeFile proposes the changes that a file asks for, see Reload. After that, a reload of the same
 // file on another node changes nothing.
-func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement, forced bool) error {
+func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement, forced bool) (notes []string, err error) {
 	complete, err := d.withSavedDefaults(statements)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for range maxMergeTries {
 		now := d.file.now()
@@ -127,18 +129,24 @@ func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner,
 			Planner: fresh, Plan: plan, Statements: statements, Complete: complete, Check: d.process(ctx, now.View).Reload,
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		// In fallback a file that changes no shared setting needs no force: certificates are renewed.
-		if !slices.ContainsFunc(ops, changesSettings) && errors.Is(d.committer.changeable(false), errFallback) {
-			ops = nil
+		differs, local := slices.ContainsFunc(ops, changesSettings), d.applyReload(plan, complete)
+		if d.hooks.reloadsAlone(plan, differs) {
+			if differs {
+				notes = []string{"no quorum: only this node's own keywords were reloaded; the shared settings stay as they are"}
+			}
+			return notes, d.Change(ctx, by, nil, local, forced)
 		}
-		err = d.Change(ctx, by, ops, d.applyReload(plan, complete), forced)
+		err = d.Change(ctx, by, ops, local, forced)
+		if _, lost := errors.AsType[*cluster.ProposeError](err); lost && !differs { // the quorum has only just gone
+			return nil, d.Change(ctx, by, nil, local, forced)
+		}
 		if err == nil || d.state.View().SeedSum() == now.View.SeedSum() {
-			return err
+			return nil, err
 		}
 	}
-	return errors.New("other files are read all the time: try again")
+	return nil, errors.New("other files are read all the time: try again")
 }
 
 // changesSettings reports whether an operation does more than keep track of the files.

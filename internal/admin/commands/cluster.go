@@ -41,7 +41,11 @@ func (h *Handler) drain(ctx context.Context, r request) error {
 }
 
 func (h *Handler) undrain(ctx context.Context, r request) error {
-	return h.finishClusterCommand(r, h.node.Undrain(ctx, h.Author(r.by), r.arg(0)))
+	undrain := h.node.Undrain
+	if len(h.Local().Anycast) > 0 {
+		undrain = h.node.UndrainAnycast
+	}
+	return h.finishClusterCommand(r, undrain(ctx, h.Author(r.by), r.arg(0)))
 }
 
 // A takeover makes this node hold the addresses on an operator's word, and returns the reply.
