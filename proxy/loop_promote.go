@@ -217,10 +217,14 @@ func (l *loop) promotionObstacle(c *conn, k *candidate) (reason string, retry ti
 	switch {
 	case c.phase != phaseOpen || (c.half[clientSide].flags|c.half[serverSide].flags)&(peerEnded|readEnded|writeFailed) != 0:
 		return kernelpath.HalfClosed.String(), 0
+	case l.engine.sources.isOnNode(k.source.Remote) || l.engine.sources.isOnNode(sock.PeerAddr(c.half[clientSide].fd)):
+		return reasonOnNode, 0
 	case !l.engine.sources.isVirtual(k.source.Local.Addr()):
 		return kernelpath.NotVirtual.String(), 0
 	case s.path.Load() == nil:
 		return reasonNoKernelPath, 10 * promoteAge
+	case s.withheld.Load():
+		return reasonNoKernelPath, promoteAge
 	case l.dump != DumpOff || l.onRequest != nil:
 		return reasonObserved, promoteAge
 	case s.paused.Load() || !l.engine.isServing():

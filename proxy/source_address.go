@@ -21,6 +21,8 @@ import (
 type sources struct {
 	current atomic.Pointer[sourceTable] // never nil
 	mu      sync.Mutex                  // held while current is replaced
+
+	onNodes atomic.Pointer[map[netip.Addr]bool] // see Proxy.SetOnNodes; nil: none
 }
 
 // sourceTable is immutable.
@@ -35,6 +37,27 @@ const sourceRefresh = 10 * time.Second
 // isVirtual reports whether a is a virtual address. Unlike Options.isVirtual it needs no lock.
 func (s *sources) isVirtual(a netip.Addr) bool {
 	return slices.Contains(s.current.Load().virtual, a.Unmap())
+}
+
+// SetOnNodes says which addresses are on a node of the cluster, or in a container on one. While that
+// node holds or drains, their packets to a virtual address never leave it, nor pass its kernel path.
+// So `survive` chooses no virtual source towards them, and their connections are not promoted.
+// Nobody may change addrs afterwards.
+func (p *Proxy) SetOnNodes(addrs map[netip.Addr]bool) { p.engine.sources.onNodes.Store(&addrs) }
+
+func (s *sources) isOnNode(peer netip.AddrPort) bool {
+	all := s.onNodes.Load()
+	return all != nil && (*all)[peer.Addr().Unmap()]
+}
+
+// SurvivalServers returns the addresses of the servers of all services with `survive`.
+func SurvivalServers(view *state.View) (all []netip.Addr) {
+	for _, sv := range view.Services {
+		if sv.Survive {
+			all = append(all, serverAddrs(sv)...)
+		}
+	}
+	return all
 }
 
 // configure finds the source addresses for the servers in view, unless they are known.
@@ -54,10 +77,14 @@ func (s *sources) configure(view *state.View, virtual []netip.Addr) {
 }
 
 // serversForSurvival returns the addresses of the servers for which survive chooses the source.
-func serversForSurvival(sv *state.Service) (all []netip.Addr) {
+func serversForSurvival(sv *state.Service) []netip.Addr {
 	if !sv.Survive || sv.Source.IsValid() || sv.Transparent {
 		return nil
 	}
+	return serverAddrs(sv)
+}
+
+func serverAddrs(sv *state.Service) (all []netip.Addr) {
 	add := func(server *state.Server) {
 		if server != nil && server.IP.IsValid() {
 			all = append(all, server.IP)
@@ -135,7 +162,7 @@ func ownNetworks() (all []netip.Prefix) {
 // survivalSource returns the address from which a connection to v is made that may survive this
 // node; invalid: the machine's own.
 func (s *sources) survivalSource(settings *state.Settings, v *backend.Server) netip.Addr {
-	if !settings.Survive || settings.Source.IsValid() || settings.Transparent {
+	if !settings.Survive || settings.Source.IsValid() || settings.Transparent || s.isOnNode(v.Addr()) {
 		return settings.Source
 	}
 	return s.current.Load().towards[v.Addr().Addr()]

@@ -146,6 +146,10 @@ func TestSurviveConnectsFromTheVirtualAddressTowardsTheServer(t *testing.T) {
 	want(server6, "fd00:99::9")
 	want(startServer(t, "10.99.0.1:80", tellPeer), "10.99.0.1")
 
+	s.SetOnNodes(map[netip.Addr]bool{netip.MustParseAddr("fd00:99::2"): true})
+	want(server4, "10.99.0.9")
+	want(server6, "fd00:99::1")
+
 	s.SetVirtual(virtual[:2])
 	want(server4, "10.99.0.1")
 

@@ -62,6 +62,10 @@ func (p *Proxy) Inherit() { p.engine.inherit(*p.frontends.Load()) }
 // connection is promoted.
 func (p *Proxy) PausePromotion(paused bool) { p.engine.pausePromotion(paused) }
 
+// WithholdPromotion stops or resumes promoting TCP connections, for lack of a node that could inherit
+// them. It does not block.
+func (p *Proxy) WithholdPromotion(on bool) { p.engine.survival.withheld.Store(on) }
+
 // ResetPromoted resets the promoted connections. It is for a node that stops when no other can take
 // over, and works only while the node still has the addresses.
 func (p *Proxy) ResetPromoted() { p.engine.resetPromoted() }

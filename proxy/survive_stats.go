@@ -14,14 +14,15 @@ const (
 	reasonTLS          = "tls"            // this node has its TLS state
 	reasonHTTP         = "http"           // this node parses its requests
 	reasonObserved     = "observed"       // its data is dumped or logged
-	reasonNoKernelPath = "no_kernel_path" // this node has not loaded the program
+	reasonNoKernelPath = "no_kernel_path" // this node has not loaded the program, or no standby has
+	reasonOnNode       = "on_node"        // see Proxy.SetOnNodes
 	reasonMoving       = "moving"         // the addresses are moving, or have moved
 	reasonDraining     = "draining"       // a former holder serves it
 )
 
 // UnprotectedReasons returns all reasons that SurvivalStats can have. They are in snake_case.
 func UnprotectedReasons() []string {
-	all := []string{reasonYoung, reasonTLS, reasonHTTP, reasonObserved, reasonNoKernelPath, reasonMoving, reasonDraining}
+	all := []string{reasonYoung, reasonTLS, reasonHTTP, reasonObserved, reasonNoKernelPath, reasonMoving, reasonDraining, reasonOnNode}
 	for r := kernelpath.Backlog; r < kernelpath.NumReasons; r++ {
 		all = append(all, r.String())
 	}

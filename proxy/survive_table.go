@@ -21,9 +21,10 @@ type survivalTable struct {
 	peers *Survival // nil: this node is in no cluster
 	ports *localports.Shared
 
-	path    atomic.Pointer[kernelpath.Path] // nil: not loaded
-	hasPath chan struct{}                   // closed when it is
-	paused  atomic.Bool                     // see Proxy.PausePromotion
+	path     atomic.Pointer[kernelpath.Path] // nil: not loaded
+	hasPath  chan struct{}                   // closed when it is
+	paused   atomic.Bool                     // see Proxy.PausePromotion
+	withheld atomic.Bool                     // see Proxy.WithholdPromotion
 
 	mu        sync.Mutex // guards the rest; held over the kernel path's updates, which do not block
 	promoted  map[string]*promotedEntry

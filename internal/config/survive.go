@@ -87,7 +87,7 @@ func CheckSurviveSources(s *state.Service, l *Local, towards func(virtual []neti
 }
 
 // SurviveSourceAdvice is the remedy for an error of CheckSurviveSources.
-const SurviveSourceAdvice = "add a vip in the subnet through which the nodes reach the servers; a server on a node itself cannot be used"
+const SurviveSourceAdvice = "add a vip in the subnet through which the nodes reach the servers; for a server on a node there is none, and its connections only drain"
 
 // SurviveDropInAdvice returns the commands that give the systemd unit the capabilities for `survive`.
 func SurviveDropInAdvice(l *Local) string {

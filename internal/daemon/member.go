@@ -61,6 +61,7 @@ type member struct {
 	exec     *holder.Exec    // nil without `announce exec`
 
 	survival   *survive.Keeper
+	survey     *survive.Survey
 	kernelPath *survive.KernelPath
 
 	holds context.Context    // for work that must not outlast this node's service

@@ -65,7 +65,7 @@ func (m *member) notifyAfterSplit(members []cluster.MemberStatus) {
 
 // configured records whether the data plane has taken the settings.
 func (m *member) configured(err error) {
-	m.survival.SetNeeds(m.survivalNeeds(m.node.View())) // first, or this node is eligible without the table
+	m.configureSurvival(m.node.View()) // first, or this node is eligible without the table
 	m.configureErr.Store(&err)
 	m.owner.Recheck() // or a leader that is ready would be replaced as ineligible
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"sync"
 
+	"pen/cluster"
 	"pen/internal/admin/commands"
 	"pen/internal/admin/metrics"
 	"pen/internal/base/inet"
@@ -45,6 +46,21 @@ func (m *member) openSurvival() {
 		StandBack: m.owner.StandBackFor("survive"), Impair: m.owner.Impairment("survive"), Log: m.log,
 	})
 	m.records.Subscribe(records.Surviving, m.survival)
+	locator, _ := fence.(survive.Locator)
+	m.survey = survive.NewSurvey(survive.SurveyConfig{
+		Cluster: m.node, Kernel: m.kernelPath, Locator: locator, SetOnNodes: m.proxy.SetOnNodes, Withhold: m.survival.Withhold,
+		Call: func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error) {
+			return m.records.Call(ctx, peer, records.Surviving, request)
+		},
+	})
+	m.records.Handle(records.Surviving, m.survey.Answer)
+}
+
+// configureSurvival follows the settings.
+func (m *member) configureSurvival(v *state.View) {
+	needs := m.survivalNeeds(v)
+	m.survival.SetNeeds(needs)
+	m.survey.Configure(needs, proxy.SurvivalServers(v))
 }
 
 // survivalNeeds returns what the services of v need on this node.
@@ -78,6 +94,7 @@ func (m *member) kernelPathNotes() []string {
 func (m *member) runSurvival(ctx context.Context) {
 	var parts sync.WaitGroup
 	parts.Go(func() { m.kernelPath.Run(ctx) })
+	parts.Go(func() { m.survey.Run(ctx) })
 	m.survival.Run(ctx)
 	parts.Wait()
 }
@@ -85,7 +102,7 @@ func (m *member) runSurvival(ctx context.Context) {
 // survivalStatus returns what the commands show of the table.
 func (m *member) survivalStatus() commands.SurvivalStatus {
 	s := m.survival.Status()
-	return commands.SurvivalStatus{Unavailable: s.Unavailable, Copies: s.Copies}
+	return commands.SurvivalStatus{Unavailable: s.Unavailable, Withheld: s.Withheld, Copies: s.Copies}
 }
 
 // survivalCounters reports on this node's table, if it is in use.

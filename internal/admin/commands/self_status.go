@@ -35,6 +35,7 @@ type DrainStatus struct {
 // SurvivalStatus is about the table of the connections that outlive their node.
 type SurvivalStatus struct {
 	Unavailable string       // why this node has no kernel path although it needs one
+	Withheld    bool         // it promotes nothing, because no standby has one
 	Copies      []cluster.ID // the nodes that have this node's whole table; only on the holder
 }
 

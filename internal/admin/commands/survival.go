@@ -79,6 +79,9 @@ func (h *Handler) serviceSurvival(s *state.Service) *facts.Survival {
 func (h *Handler) ownSurvival() *clusterSurvival {
 	own := h.selfStatus().Survival
 	all := &clusterSurvival{facts.Survival{Unprotected: map[string]int{}}, h.kind.members().heirs(own.Copies), own.Unavailable}
+	if own.Withheld && own.Unavailable == "" {
+		all.Unavailable = "TCP connections only drain, since no standby can load the kernel path: see doctor"
+	}
 	for _, s := range h.State.View().Services {
 		all.Add(survivalOf(h.Proxy.SurvivalStats(s.Name), len(all.Standbys) > 0))
 	}

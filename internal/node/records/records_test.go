@@ -414,8 +414,8 @@ func TestCall(t *testing.T) {
 		ask(3) // and not the late answer
 		time.Sleep(time.Minute)
 		ask(4)
-		if _, err := a.Call(t.Context(), idB, Surviving, nil); err == nil || err.Error() != errNoHandler.Error() {
-			t.Errorf("got %v, want %v", err, errNoHandler)
+		if _, err := a.Call(t.Context(), idB, Surviving, nil); err == nil || err.Error() != ErrNoHandler.Error() {
+			t.Errorf("got %v, want %v", err, ErrNoHandler)
 		}
 	})
 }

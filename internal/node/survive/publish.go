@@ -53,9 +53,21 @@ func (k *Keeper) stepDownIfOver() {
 	}
 }
 
+// Withhold stops promotion while no standby has the kernel path, or allows it again. The standbys
+// then stay eligible, and a planned move drains the connections.
+func (k *Keeper) Withhold(on bool) {
+	k.cfg.Traffic.WithholdPromotion(on)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.withheld != on {
+		k.withheld = on
+		k.wake.Send()
+	}
+}
+
 // promotes reports whether an heir needs the kernel path. Promoted connections outlast `survive`.
 func (k *Keeper) promotes() bool {
-	return (k.needs.Kernel || k.cfg.Traffic.HasPromoted()) && k.cfg.Kernel.Err() == nil
+	return (k.needs.Kernel && !k.withheld || k.cfg.Traffic.HasPromoted()) && k.cfg.Kernel.Err() == nil
 }
 
 // publishHeader updates the header. The holder of a pair gets a new term without a break when its

@@ -29,6 +29,7 @@ type Traffic interface {
 	HasPromoted() bool
 	Inherit()
 	PausePromotion(bool)
+	WithholdPromotion(bool)
 	ResetPromoted()
 }
 
@@ -91,13 +92,14 @@ type Keeper struct {
 	// between inheriting and serving. It comes before mu.
 	switching sync.Mutex
 
-	mu      sync.Mutex // guards what follows; held while the verdict is reported, so that the newest wins
-	needs   Needs
-	header  header // of the table that this node has, its own or a mirrored one
-	holding bool   // the data plane carries the connections: the table is this node's own
-	open    bool   // it is being sent
-	mirror  mirror
-	history history
+	mu       sync.Mutex // guards what follows; held while the verdict is reported, so that the newest wins
+	needs    Needs
+	header   header // of the table that this node has, its own or a mirrored one
+	holding  bool   // the data plane carries the connections: the table is this node's own
+	open     bool   // it is being sent
+	withheld bool   // see Withhold
+	mirror   mirror
+	history  history
 }
 
 // New returns a Keeper. It starts nothing.
@@ -170,6 +172,7 @@ func (k *Keeper) otherHolds() bool {
 type Status struct {
 	Wanted      bool         // a service has `survive`
 	Unavailable string       // why the kernel path does not work here; empty: it does, is starting, or is not needed
+	Withheld    bool         // no standby has the kernel path, so nothing is promoted
 	Records     int          // in this node's table, its own or the mirrored one
 	Complete    bool         // this node could carry on all of the holder's connections
 	Dropped     uint64       // records that did not fit into the table
@@ -180,9 +183,9 @@ type Status struct {
 func (k *Keeper) Status() Status {
 	k.mu.Lock()
 	lacks, _ := k.verdict()
-	needs, holding := k.needs, k.holding
+	needs, holding, withheld := k.needs, k.holding, k.withheld
 	k.mu.Unlock()
-	s := Status{Wanted: needs.Table, Complete: lacks == "", Dropped: k.cfg.Table.Dropped(), Copies: k.copies()}
+	s := Status{Wanted: needs.Table, Withheld: withheld, Complete: lacks == "", Dropped: k.cfg.Table.Dropped(), Copies: k.copies()}
 	if needs.Kernel {
 		if err := k.cfg.Kernel.Err(); err != nil && !errors.Is(err, ErrStarting) {
 			s.Unavailable = err.Error()

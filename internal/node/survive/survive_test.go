@@ -134,10 +134,11 @@ func (f fakeTraffic) IsServing() bool {
 	return get(f.w, func() bool { return f.w.mode == proxy.Serving })
 }
 
-func (f fakeTraffic) Mirrored() int          { return get(f.w, func() int { return len(f.w.mirrored) }) }
-func (f fakeTraffic) HasPromoted() bool      { return false }
-func (f fakeTraffic) PausePromotion(on bool) { f.w.note(fmt.Sprint("pause ", on)) }
-func (f fakeTraffic) ResetPromoted()         { f.w.note("reset") }
+func (f fakeTraffic) Mirrored() int             { return get(f.w, func() int { return len(f.w.mirrored) }) }
+func (f fakeTraffic) HasPromoted() bool         { return false }
+func (f fakeTraffic) PausePromotion(on bool)    { f.w.note(fmt.Sprint("pause ", on)) }
+func (f fakeTraffic) WithholdPromotion(on bool) { f.w.note(fmt.Sprint("withhold ", on)) }
+func (f fakeTraffic) ResetPromoted()            { f.w.note("reset") }
 
 func (f fakeTraffic) MirrorAll(all []proxy.SurvivalRecord) error {
 	f.w.do(func() { clear(f.w.mirrored) })
@@ -414,4 +415,18 @@ func TestPromotedConnectionsNeedTheKernelPathAfterNoSurvive(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHolderThatWithholdsPromotionAsksForNoKernelPath(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.hold(1)
+		w.wantCalls("pause false", "open with 0")
+		for _, on := range []bool{true, false} {
+			w.Withhold(on)
+			w.wantCalls(fmt.Sprint("withhold ", on))
+			if got := get(w, func() byte { return w.table[headerKey][8] }); (got&flagKernel == 0) != on {
+				t.Errorf("withheld %v: got the flags %b", on, got)
+			}
+		}
+	})
 }
