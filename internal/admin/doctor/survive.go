@@ -5,6 +5,7 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/config"
+	"pen/internal/node/preflight"
 	"pen/internal/node/self"
 	"pen/proxy"
 	"pen/state"
@@ -20,6 +21,12 @@ func cannotSurvive(m *machine) (all []facts.Problem, err error) {
 			continue
 		}
 		promotes = promotes || s.Protocol == state.TCP
+		if err := preflight.CheckSurviveInterfaces(s, m.local); err != nil {
+			all = append(all, facts.Problem{
+				Service: s.Name, Text: fmt.Sprintf("service %s: %v", s.Name, err),
+				Why: "its connections end with their node, in spite of survive", Fix: preflight.SurviveInterfaceAdvice,
+			})
+		}
 		if err := config.CheckSurviveSources(s, m.local, proxy.SourceTowards); err != nil {
 			all = append(all, facts.Problem{
 				Service: s.Name, Text: fmt.Sprintf("service %s: %v", s.Name, err),

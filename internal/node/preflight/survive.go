@@ -12,6 +12,7 @@ import (
 	"pen/internal/node/privileges"
 	"pen/proxy"
 	"pen/state"
+	"pen/vip"
 )
 
 // surviveProblems returns what this machine lacks for a service with `survive`.
@@ -19,11 +20,35 @@ func surviveProblems(c *subject, s *state.Service) []config.Problem {
 	if !s.Survive || config.SurviveObstacle(s, c.local) != "" {
 		return nil
 	}
+	if err := CheckSurviveInterfaces(s, c.local); err != nil {
+		return problem("survive", fmt.Errorf("survive: %w, so its connections end with their node: %s", err, SurviveInterfaceAdvice))
+	}
 	if err := config.CheckSurviveSources(s, c.local, proxy.SourceTowards); err != nil {
 		return problem("survive", fmt.Errorf("survive: %w, so connections to there end with their node: %s", err, config.SurviveSourceAdvice))
 	}
 	return nil
 }
+
+// CheckSurviveInterfaces returns an error if a TCP service uses a virtual address on the loopback
+// interface, where the kernel path never sees its packets.
+func CheckSurviveInterfaces(s *state.Service, l *config.Local) error {
+	if s.Protocol != state.TCP || l.Announce.ByARP() {
+		return nil
+	}
+	var used []vip.Address
+	for _, v := range l.VIPs {
+		if a, at := v.Prefix.Addr(), s.Listen.Addr.Addr(); a == s.Source || a == at || s.Listen.Bare() || at.IsUnspecified() {
+			used = append(used, vip.Address(v))
+		}
+	}
+	if all := vip.OnLoopback(used); len(all) > 0 {
+		return fmt.Errorf("vip %v is on the loopback interface", all[0])
+	}
+	return nil
+}
+
+// SurviveInterfaceAdvice is the remedy for an error of CheckSurviveInterfaces.
+const SurviveInterfaceAdvice = "add `dev INTERFACE` to the vip, with the interface on which its packets arrive"
 
 // surviveCapabilityWarnings warns if the kernel path could not be loaded: by the user who runs the
 // check, or, if that is root, by the systemd unit.
