@@ -27,6 +27,8 @@ type ownStatus struct {
 	capacity         election.Capacity // see SetCapacity
 	ineligibleReason string            // why capacity is not all addresses
 	impaired         string            // see SetImpaired
+	standing         Standing
+	lastHeld         tenure // the newest of any node
 	holder           HolderStatus
 	addresses        Addresses
 	connections      connectionReport
@@ -37,6 +39,15 @@ type ownStatus struct {
 	removedBy        string    // who has removed this node; empty: nobody
 	removedAt        time.Time // when this node learned of its removal
 }
+
+// The reasons for holding no address that other nodes act on. All versions word them alike.
+const (
+	noVIP       = "no vip"
+	Anycasts    = "anycast" // it announces its anycast addresses; a node that does not says why
+	NoSettings  = "it does not know the settings yet"
+	Stopping    = "stopping"
+	TrackReason = "track " // the prefix for a tracked check
+)
 
 // SetEligible says whether this node could hold all addresses or none, and why not.
 func (s *Self) SetEligible(ok bool, reason string) { s.SetCapacity(election.Capacity{All: ok}, reason) }
@@ -114,7 +125,14 @@ func (s *Self) SetImpaired(why string) {
 // sent at once, the figures within half a second.
 func (s *Self) SetHolderStatus(h HolderStatus) {
 	was := s.status.update(func(own *ownStatus) { own.holder = h }).holder
-	if c := s.core.Load(); c != nil && (was.Holding != h.Holding || was.Missing != h.Missing) {
+	c := s.core.Load()
+	if c == nil {
+		return
+	}
+	if l := c.elector.Lease(); h.Holding && l.Valid {
+		s.recordTenure(tenure{parseID(c.id), l.Term})
+	}
+	if was.Holding != h.Holding || was.Missing != h.Missing {
 		c.peers.pushReport()
 	}
 }

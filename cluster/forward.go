@@ -125,9 +125,7 @@ func (n *Node) doAsLeader(ctx context.Context, c *raftCore, q forwardedRequest) 
 		return err
 	}
 	if q.Restart {
-		s := n.Status()
-		n.restartPermit.update(func(p *restartPermit) { err = p.grant(who, s, time.Now()) })
-		return err
+		return n.permitRestart(c, who)
 	}
 	return n.members.remove(ctx, c, who, transport.Sanitize(q.By), q.Force)
 }

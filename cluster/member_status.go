@@ -59,6 +59,12 @@ type MemberStatus struct {
 	ConnectionsLeft int  `json:"connections_left"`
 	// MoveObstacle is why a planned move from it would reset its connections; empty: none is known.
 	MoveObstacle string `json:"move_obstacle,omitempty"`
+	// Announcing says that it attracts traffic for the anycast addresses, drained or not.
+	Announcing bool `json:"announcing,omitempty"`
+	// Impaired says that it could hold addresses, but leaves them to any healthy node.
+	Impaired bool `json:"-"`
+	// Unheard are the voters that it does not hear.
+	Unheard []ID `json:"-"`
 }
 
 // The values of MemberStatus.Role.
@@ -137,6 +143,7 @@ func (m *MemberStatus) setHolding(p peer) {
 	m.Unreplicated, m.UnreplicatedAge = h.Unreplicated, h.UnreplicatedAge
 	if m.Alive {
 		m.Missing, m.Capacity = h.Missing, max(p.Capacity, 0)
+		m.Announcing, m.Impaired, m.Unheard = p.Why == Anycasts, p.LastResort, p.Unheard
 		m.Draining, m.ConnectionsLeft, m.MoveObstacle = p.Connections.Draining, p.Connections.Left, p.Connections.Obstacle
 	}
 }

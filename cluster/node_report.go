@@ -34,6 +34,11 @@ type nodeReport struct {
 	KeepsToHoldTime bool `json:"prompt,omitempty"`
 	// Timing supersedes the heartbeat timeout in its hello; nil: an older version.
 	Timing *election.Timing `json:"timing,omitempty"`
+
+	Standing  Standing `json:"standing,omitempty"`
+	LastHeld  tenure   `json:"last_held,omitzero"`
+	Unheard   []ID     `json:"unheard,omitempty"`   // see peerTable.survey
+	Prospects []ID     `json:"prospects,omitempty"` // likewise
 }
 
 // pastFallbacks says that a node has held the address without a quorum. The other node needs it
@@ -91,6 +96,9 @@ func (n nodeReport) capacity() election.Capacity {
 	return election.Capacity{All: n.Eligible, Addresses: n.Capacity}
 }
 
+// couldHold reports whether the node could hold an address, if only as the last resort.
+func (n nodeReport) couldHold() bool { return n.LastResort || !n.capacity().IsZero() }
+
 // reporter builds this node's reports and takes in those of the others.
 type reporter struct {
 	core     *raftHandle
@@ -115,12 +123,13 @@ func (r *reporter) build() nodeReport {
 	}
 	c, why, diskStuck := r.self.offeredCapacity(own, now)
 	o.Eligible, o.Capacity, o.Why, o.DiskStuck = c.All, c.Addresses, transport.ReasonText(why), diskStuck
-	o.LastResort = r.self.isLastResort(own, now)
+	o.LastResort, o.Standing, o.LastHeld = r.self.isLastResort(own, now), own.standing, own.lastHeld
 	k := r.core.Load()
 	if k == nil {
 		return o
 	}
 	o.Applied, o.Leased, o.Timing = k.raft.AppliedIndex(), k.elector.Lease().Valid, k.elector.Timing()
+	o.Unheard, o.Prospects = r.peers.survey(k)
 	if l := r.leaders.record.load().own; k.raft.State() == raft.Leader && l.Term > 0 {
 		l.AgoMS = time.Since(l.since).Milliseconds()
 		for _, s := range k.servers() {
@@ -149,6 +158,10 @@ func (r *reporter) receive(c *raftCore, h transport.Hello, o nodeReport) (counts
 	}
 	now := time.Now()
 	r.moves.update(func(m *election.CapacityMoves) { *m = m.Merge(o.CapacityMoves, now) })
+	r.self.recordTenure(o.LastHeld)
+	if o.Leased && o.Leadership != nil && o.Holder != nil && o.Holder.Holding { // an older version reports no tenure
+		r.self.recordTenure(tenure{h.Node, o.Leadership.Term})
+	}
 	was := r.peers.record(h, o, now)
 	r.leaders.record.update(func(l *leaders) { l.explain(h.Node.String(), o.Leadership, now) })
 	if l := o.Leadership; l != nil && l.Applied > 0 && l.Term >= c.raft.CurrentTerm() {

@@ -6,10 +6,10 @@ import "time"
 // node has been ready for the configured delay. applyPolicy makes the transfer.
 
 // shouldPreempt reports whether the addresses are due to move to the node with this id. It is ready
-// if it outranks this leader, and is eligible, caught up and connected.
+// if it outranks this leader, and is eligible, trusted, caught up and connected.
 func (t *Transfers) shouldPreempt(c *raftCore, id string) bool {
 	p := t.peers.get(id)
-	ready := p.heard() && p.rank().Compare(c.elector.OwnRank()) < 0 && !p.eligibleSince.IsZero() &&
+	ready := p.heard() && p.rank().Compare(c.elector.OwnRank()) < 0 && !p.eligibleSince.IsZero() && p.Standing == Trusted &&
 		p.Applied+learnerLag >= c.raft.LastIndex() && c.peers.connected(id)
 	return t.policy.preempt.elapsed(time.Now(), preemptor{id, p.eligibleSince, ready}, t.peerList.Load().preempt)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 )
 
 // Nodes that are upgraded at the same time restart one by one: each first asks the leader for a
-// permit. The leader grants one at a time, and only while all other nodes are ready. Permits are
+// permit. The leader grants one at a time, and only if the others can do without it. Permits are
 // not replicated, so a new leader grants none until any earlier one must have been used or expired.
 const (
 	// RestartWithin is for how long a permit may be used.
@@ -38,11 +39,25 @@ func (n *Node) RequestRestartPermit(ctx context.Context) error {
 	return n.runOnLeader(ctx, forwardedRequest{Restart: true, To: n.ID()})
 }
 
+// permitRestart is the leader's side of RequestRestartPermit.
+func (n *Node) permitRestart(c *raftCore, who ident.ID) (err error) {
+	s := n.Status()
+	if why := restartObstacle(s, who); why != "" {
+		return errors.New(why)
+	}
+	// A holder without a successor could not use the permit, and would keep it from the others.
+	if who == s.Self && n.Transfers.wouldServe() {
+		if _, err := n.Transfers.chooseSuccessor(c, ""); err != nil {
+			return fmt.Errorf("transfer: %w", err)
+		}
+	}
+	n.restartPermit.update(func(p *restartPermit) { err = p.grant(who, s, time.Now()) })
+	return err
+}
+
 // grant gives the permit to who, or returns why not. s is the leader's status.
 func (p *restartPermit) grant(who ident.ID, s NodeStatus, now time.Time) error {
-	switch why := restartObstacle(s, who); {
-	case why != "":
-		return errors.New(why)
+	switch {
 	case p.to != who && !p.given.IsZero() && now.Sub(p.given) < restartExclusive:
 		return fmt.Errorf("%s restarts", s.labelOf(p.to))
 	case p.to != who && now.Sub(s.Since) < restartExclusive:
@@ -52,34 +67,51 @@ func (p *restartPermit) grant(who ident.ID, s NodeStatus, now time.Time) error {
 	return nil
 }
 
-// restartObstacle reports which other node is not ready, and why.
+// restartObstacle returns why the cluster cannot do without who now, or "".
 func restartObstacle(s NodeStatus, who ident.ID) string {
+	asker, err := s.Find(who.String())
+	if err != nil {
+		return err.Error()
+	}
 	var all []string
 	for i := range s.Members {
-		m := &s.Members[i]
-		why := ""
-		switch {
-		case m.ID == who:
-		case !m.Alive:
-			why = "is not heard of"
-		case m.Role == RoleAbsent || m.Role == RoleLearner:
-			why = "is not a voter yet"
-		case m.Role != RoleWitness && !m.Eligible && !m.Drained && m.Why != noVIP && m.Why != Anycasts:
-			why = "is not ready: " + cmp.Or(m.Why, "unknown")
-		}
-		if why != "" {
-			all = append(all, s.labelOf(m.ID)+" "+why)
+		if m := &s.Members[i]; m.ID != who {
+			if why := s.delaysRestart(m, &asker); why != "" {
+				all = append(all, s.labelOf(m.ID)+" "+why)
+			}
 		}
 	}
-	return strings.Join(all, ", ")
+	switch {
+	case len(all) > 0:
+		return strings.Join(all, ", ")
+	case asker.Announcing && !s.AnnouncesWithout(who):
+		return "no other node announces the anycast addresses"
+	case s.Voters > 1 && s.NeedsVote(who):
+		return "without this node there is no quorum, and no node would hold the addresses"
+	}
+	return ""
 }
 
-// noVIP is why a node of a cluster without virtual addresses can hold none.
-const noVIP = "no vip"
-
-// Anycasts is that reason on a node that announces its anycast addresses. One that does not says
-// why.
-const Anycasts = "anycast"
+// delaysRestart returns why asker has to wait for m, or "".
+func (s NodeStatus) delaysRestart(m, asker *MemberStatus) string {
+	cutOff := slices.IndexFunc(s.Members, func(o MemberStatus) bool { return o.Alive && o.ID != asker.ID && slices.Contains(m.Unheard, o.ID) })
+	// The new program may be what has broken m, so no working node follows it. A tracked check or an
+	// impairment says nothing about pen.
+	broken := !m.Impaired && !strings.HasPrefix(m.Why, TrackReason)
+	switch {
+	case !m.Alive:
+		return "is not heard of"
+	case m.Role == RoleAbsent || m.Role == RoleLearner:
+		return "is not a voter yet"
+	case cutOff >= 0:
+		return "does not hear " + s.labelOf(s.Members[cutOff].ID)
+	case m.Role == RoleWitness, m.Eligible, m.Drained, m.Announcing, m.Why == noVIP:
+		return ""
+	case m.Why == NoSettings, m.Why == Stopping, m.Draining, broken && (asker.Eligible || asker.Announcing):
+		return "is not ready: " + cmp.Or(m.Why, "unknown")
+	}
+	return ""
+}
 
 // supportsPermits reports whether a node's version supports restart permits. An older one would
 // treat the request as an empty command.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -43,4 +44,50 @@ func TestRestartPermits(t *testing.T) {
 		time.Sleep(restartExclusive)
 		refused(all[0], "is not heard of")
 	})
+}
+
+// The only node that passes its check keeps asking, and must not keep the others waiting.
+func TestStandbysRestartWhileOnlyTheHolderPasses(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		holder, second, third := newTestCluster(t, 3).formThree()
+		second.Self.SetEligible(false, "track 8008: status 503")
+		third.Self.SetEligible(false, "track 8008: status 503")
+		for _, n := range []*testNode{second, third} {
+			time.Sleep(restartExclusive)
+			if err := holder.RequestRestartPermit(t.Context()); !errors.Is(err, ErrNoCandidate) {
+				t.Errorf("the holder: got %v, want %v", err, ErrNoCandidate)
+			}
+			must(t, n.RequestRestartPermit(t.Context()))
+		}
+	})
+}
+
+func TestRestartObstacles(t *testing.T) {
+	type members = []MemberStatus
+	ready, holder := MemberStatus{Eligible: true}, MemberStatus{Eligible: true, Holding: true}
+	failing, broken, announcing := MemberStatus{Why: "track 53: refused"}, MemberStatus{Why: "port in use"}, MemberStatus{Announcing: true}
+	for _, c := range []struct {
+		name    string
+		members members // a, which asks, b and c
+		want    string
+	}{
+		{"beside a failed check", members{ready, holder, failing}, ""},
+		{"beside an impaired node", members{ready, holder, {Impaired: true}}, ""},
+		{"beside a broken node", members{ready, holder, broken}, "c is not ready: port in use"},
+		{"broken itself", members{broken, holder, broken}, ""},
+		{"beside a starting node", members{failing, holder, {Why: NoSettings}}, "c is not ready: " + NoSettings},
+		{"the others are cut off from each other", members{holder, ready, {Eligible: true, Unheard: []ID{{2}}}}, "c does not hear b"},
+		{"one of two that announce", members{announcing, announcing, failing}, ""},
+		{"the last that announces", members{announcing, {Drained: true}, failing}, "no other node announces the anycast addresses"},
+		{"a pair with fallback", members{ready, {Eligible: true, Holding: true, FallbackEnabled: true}}, ""},
+		{"a pair without", members{ready, holder}, "without this node there is no quorum, and no node would hold the addresses"},
+	} {
+		for i := range c.members {
+			m := &c.members[i]
+			m.ID, m.Name, m.Alive, m.Role = ID{byte(i + 1)}, "abc"[i:i+1], true, RoleVoter
+		}
+		if got := restartObstacle(NodeStatus{Members: c.members, Voters: len(c.members)}, ID{1}); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
 }

@@ -46,6 +46,28 @@ type NodeStatus struct {
 // IsAlone reports whether this node is one of two voters, and does not hear the other.
 func (s NodeStatus) IsAlone() bool { return s.Voters == 2 && !s.Quorum && s.NotMemberReason == "" }
 
+// NeedsVote reports whether the holder would lose the addresses without that member's vote.
+func (s NodeStatus) NeedsVote(id ID) bool {
+	at := slices.IndexFunc(s.Members, func(m MemberStatus) bool { return m.Holding })
+	if at < 0 || s.Voters == 2 && s.Members[at].FallbackEnabled {
+		return false
+	}
+	holder, left := &s.Members[at], 0
+	for i := range s.Members {
+		m := &s.Members[i]
+		if m.ID != id && m.Alive && (m.Role == RoleVoter || m.Role == RoleWitness) && !slices.Contains(holder.Unheard, m.ID) {
+			left++
+		}
+	}
+	return !hasMajority(s.Voters, left)
+}
+
+// AnnouncesWithout reports whether another member than that one announces the anycast addresses,
+// and is not drained.
+func (s NodeStatus) AnnouncesWithout(id ID) bool {
+	return slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return m.ID != id && m.Announcing && !m.Drained })
+}
+
 // LacksThirdVoter reports whether only two of three or more listed peers vote. protected says that
 // both still have fallback enabled.
 func (s NodeStatus) LacksThirdVoter() (lacks, protected bool) {

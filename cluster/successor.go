@@ -33,15 +33,18 @@ func (t *Transfers) chooseSuccessor(c *raftCore, to string) (string, error) {
 
 // capacityOf returns how many of the addresses another node could hold, and why not all.
 func (t *Transfers) capacityOf(id string) (election.Capacity, string) {
-	switch p := t.peers.get(id); {
-	case t.replica.view().Drained(id):
+	least := election.Capacity{Addresses: 1} // the least that is better than no holder
+	switch p, drained := t.peers.get(id), t.replica.view().Drained(id); {
+	case (drained || p.LastResort) && t.returnsTo(p):
+		return least, p.Why
+	case drained:
 		return election.Capacity{}, "drained"
 	case !p.alive():
 		return election.Capacity{}, "it does not answer"
 	case p.hello.Witness:
 		return election.Capacity{}, "witness"
-	case p.LastResort && t.holdsNothing():
-		return election.Capacity{Addresses: 1}, p.Why // the least that is better than no holder
+	case p.LastResort && t.holdsNothing() && (p.Standing != Failing || !t.wouldServe()):
+		return least, p.Why
 	default:
 		return p.capacity(), p.Why
 	}
@@ -62,7 +65,7 @@ func (t *Transfers) holdsNothing() bool {
 const successorMaxLag = 1024
 
 // successor returns the best node to transfer to: by capacity, then by being up to date and
-// connected, then by rank. It returns the zero Candidate if there is none.
+// connected, then by standing, then by rank. It returns the zero Candidate if there is none.
 func (t *Transfers) successor(c *raftCore) election.Candidate {
 	return t.successorExcept(c, func(string, time.Time) bool { return false })
 }
@@ -80,7 +83,10 @@ func (t *Transfers) successorExcept(c *raftCore, not func(id string, now time.Ti
 		}
 		h := t.peers.get(id)
 		slow := h.Applied+successorMaxLag < last || !c.peers.connected(id)
-		o := election.Candidate{ID: id, Capacity: capacity, Lagging: slow, Rank: h.rank()}
+		o := election.Candidate{ID: id, Capacity: capacity, Lagging: slow, Doubt: int(h.Standing), Rank: h.rank()}
+		if capacity.All && t.returnsTo(h) {
+			o.Doubt = -1
+		}
 		if best.ID == "" || o.Compare(best) < 0 {
 			best = o
 		}

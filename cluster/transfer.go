@@ -94,8 +94,10 @@ func (t *Transfers) transferLeadership(ctx context.Context, c *raftCore, plan tr
 	if plan.to == c.id {
 		return nil
 	}
-	if plan.to, err = t.chooseSuccessor(c, plan.to); err != nil {
-		return err
+	if !plan.detour {
+		if plan.to, err = t.chooseSuccessor(c, plan.to); err != nil {
+			return err
+		}
 	}
 	if t.before != nil {
 		t.before(ctx, parseID(plan.to))
@@ -153,6 +155,8 @@ func (t *Transfers) ToBetterHolder(ctx context.Context, to ident.ID, why string)
 type transferPlan struct {
 	to  string // the successor's id
 	why string // the reason to display; may be empty
+	// detour means that the successor need not be able to hold the addresses, see takeDetour.
+	detour bool
 	// raftBlocked means that the local raft waits for its disk, and can take no part.
 	raftBlocked bool
 	// needless is asked last before the lease ends, and may call the transfer off; it may be nil.

@@ -30,6 +30,9 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	}
 	if !s.Prefers(best.Capacity) {
 		p.largerSince = time.Time{}
+		if s.Own.IsZero() {
+			t.takeDetour(ctx, c)
+		}
 		return !serves // a successor may turn up
 	}
 	// While this node holds nothing a move breaks no connections, so it is not delayed.
@@ -91,6 +94,9 @@ func (t *Transfers) hasRecovered(c *raftCore, before election.Capacity, successo
 func (t *Transfers) criteria(c *raftCore) (s election.TransferCriteria, why string) {
 	own := t.self.status.load()
 	s.Own, why = t.self.capacity(own)
+	if own.isStranded() {
+		s.Own = election.Capacity{}
+	}
 	s.InCooldown = time.Now().Before(t.MoveCooldownEnd())
 	switch disk := t.self.DiskFault(); {
 	case t.replica.view().Drained(c.id):
@@ -140,6 +146,8 @@ type transferPolicy struct {
 	preempt     preemptDelay
 	notBefore   time.Time // nothing is transferred before
 	largerSince time.Time // since when another node has had more capacity than this one, which holds some
+
+	detourSince, detourSeen time.Time // when the current detour was first and last seen
 
 	// nobodyReady is the term in which the last successorWait found no successor; zero if it found
 	// one.

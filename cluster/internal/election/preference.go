@@ -23,12 +23,14 @@ type Candidate struct {
 	ID       string
 	Capacity Capacity
 	Lagging  bool // it is far behind, or there is no connection to it now
+	Doubt    int  // grows with the risk that the traffic does not follow the addresses there
 	Rank     Rank
 }
 
 // Compare orders candidates: the lesser one goes first.
 func (a Candidate) Compare(b Candidate) int {
-	return cmp.Or(-a.Capacity.Compare(b.Capacity), compareBool(a.Lagging, b.Lagging), a.Rank.Compare(b.Rank), cmp.Compare(a.ID, b.ID))
+	return cmp.Or(-a.Capacity.Compare(b.Capacity), compareBool(a.Lagging, b.Lagging), cmp.Compare(a.Doubt, b.Doubt),
+		a.Rank.Compare(b.Rank), cmp.Compare(a.ID, b.ID))
 }
 
 func compareBool(a, b bool) int {
