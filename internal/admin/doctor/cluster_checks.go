@@ -188,20 +188,41 @@ func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found 
 			Fix:  fmt.Sprintf("if %s is off or its pen hangs (try penctl pid there), restart it; else ", label(m)) + fmt.Sprintf(allow, from, "tcp"),
 		}}, nil
 	}
-	if err := d.Cluster.PingPacket(m.ID.String()); err != nil {
+	control := func() error { return ask(askHello) }
+	var pinging sync.WaitGroup
+	var noUDP bool
+	var udpErr error
+	pinging.Go(func() { noUDP, udpErr = getsLost(func() error { return d.Cluster.PingPacket(m.ID.String()) }, control) })
+	noLarge, err := getsLost(func() error { return ask(askLarge) }, control)
+	pinging.Wait()
+	if noUDP {
 		found = append(found, facts.Problem{
 			Text: fmt.Sprintf("%s does not answer at udp port %d", label(m), m.Addr.Port()),
 			Why:  "the cluster status lags, and a node that stops cannot announce it", Fix: fmt.Sprintf(allow, from, "udp"),
 		})
 	}
-	if err := ask(askLarge); err != nil {
+	if noLarge {
 		found = append(found, facts.Problem{
 			Text: fmt.Sprintf("large packets from %s get lost on their way here", label(m)),
 			Why:  "a node that was down cannot catch up, and large pages hang: the MTU of an interface is greater than what the network lets through",
 			Fix:  fmt.Sprintf("on both: ip link set dev INTERFACE mtu 1500, and in the network configuration (ping -M do -s 1472 %s tests the path)", m.Addr.Addr()),
 		})
 	}
-	return found, nil
+	return found, cmp.Or(err, udpErr)
+}
+
+// getsLost reports whether the network drops a probe. A busy node misses probes too, so the probe
+// must fail twice, and each time the node must then answer the small query control promptly.
+func getsLost(probe, control func() error) (bool, error) {
+	for range 2 {
+		if probe() == nil {
+			return false, nil
+		}
+		if asked := time.Now(); control() != nil || time.Since(asked) > probeTimeout/2 {
+			return false, errors.New("it answers too slowly to test the path")
+		}
+	}
+	return true, nil
 }
 
 // askOthers collects the reports of the other nodes, and compares their clocks and MTUs with this

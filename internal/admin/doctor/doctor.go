@@ -65,6 +65,7 @@ type check struct {
 	name    string
 	run     func(*machine) ([]facts.Problem, error)
 	impairs bool // its findings may have an Impairment
+	quiet   bool // they have nothing else, since they are no problem if all nodes share them
 }
 
 // machineChecks need no other node. They are reported in this order.
@@ -81,6 +82,7 @@ var machineChecks = []check{
 	{name: "interfaces", run: sharedSubnet},
 	{name: "prefix", run: prefixMismatch},
 	{name: "route", run: noRoute},
+	{name: "default route", run: noDefaultRoute, impairs: true, quiet: true},
 	{name: "ipv6", run: ipv6IsOff},
 	{name: "nonlocal bind", run: needsNonlocalBind},
 	{name: "udp source", run: wildcardUDP},
@@ -118,6 +120,9 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 // examineMachine runs the machineChecks.
 func (d *Doctor) examineMachine() (r Report) {
 	for _, c := range d.checks {
+		if c.quiet {
+			continue
+		}
 		r.Checks++
 		found, err := d.runCheck(c)
 		r.add(d.nodeName(), c.name, found, err)

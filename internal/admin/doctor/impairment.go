@@ -19,14 +19,19 @@ func (d *Doctor) impairment(ctx context.Context, question string) string {
 		return ""
 	}
 	for _, m := range d.others() {
-		if !m.Alive || !m.Eligible {
+		// A drained node that still serves counts, or its drain would move the clients here.
+		if rival := m.Eligible || m.Announcing || m.Drained && m.Holding; !m.Alive || !rival {
 			continue
 		}
 		theirs, err := d.impairmentsOf(ctx, m.ID.String(), question)
 		if err != nil {
 			continue // an older version may have the same rules
 		}
-		if onlyHere := without(own, theirs); len(onlyHere) > 0 && len(without(theirs, own)) == 0 {
+		onlyHere := without(own, theirs)
+		if m.StateVersion < defaultRoutesSince {
+			onlyHere = without(onlyHere, []string{noDefaultRoute4, noDefaultRoute6})
+		}
+		if len(onlyHere) > 0 && len(without(theirs, own)) == 0 {
 			return onlyHere[0]
 		}
 	}
@@ -35,7 +40,7 @@ func (d *Doctor) impairment(ctx context.Context, question string) string {
 
 // impairments returns the Impairment of each finding that has one.
 func (d *Doctor) impairments() (all []string) {
-	for _, f := range d.Findings() {
+	for _, f := range d.findingsOf(func(c check) bool { return c.impairs }) {
 		if f.Impairment != "" {
 			all = append(all, f.Impairment)
 		}

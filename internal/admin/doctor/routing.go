@@ -12,6 +12,8 @@ type Routing struct {
 	Subnets   []netip.Prefix // with the machine's addresses, not masked
 	// Proc returns a file of /proc, such as net/route.
 	Proc func(name string) (string, error)
+	// LacksDefaultRoute may be nil if the machine has one for each family.
+	LacksDefaultRoute func(ipv6 bool) bool
 }
 
 func (r *Routing) links() []link {
@@ -21,6 +23,6 @@ func (r *Routing) links() []link {
 // checks returns the checks that need no more of the machine than r has; all if r is nil.
 func (r *Routing) checks() []check {
 	return slices.DeleteFunc(slices.Clone(machineChecks), func(c check) bool {
-		return r != nil && c.name != "route" && c.name != "announce"
+		return r != nil && c.name != "route" && c.name != "default route" && c.name != "announce"
 	})
 }

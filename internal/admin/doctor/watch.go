@@ -24,6 +24,8 @@ const (
 	// confirmAfter is how long an impairment must last. A script that loads a firewall rule by rule
 	// closes ports for a moment, and moving the addresses would end all connections.
 	confirmAfter = time.Second
+	// startPhase is how long a node may need to meet the others.
+	startPhase = 3 * time.Second
 )
 
 // latestFindings holds what each local check found when it last ran.
@@ -43,11 +45,17 @@ func (l *latestFindings) set(check string, found []facts.Problem) {
 
 // Findings returns what the local checks found when they last ran, by Watch or by Examine. Their
 // Node is empty.
-func (d *Doctor) Findings() (all []facts.Problem) {
+func (d *Doctor) Findings() []facts.Problem {
+	return d.findingsOf(func(c check) bool { return !c.quiet })
+}
+
+func (d *Doctor) findingsOf(wanted func(check) bool) (all []facts.Problem) {
 	d.latest.mu.Lock()
 	defer d.latest.mu.Unlock()
 	for _, c := range d.checks {
-		all = append(all, d.latest.byCheck[c.name]...)
+		if wanted(c) {
+			all = append(all, d.latest.byCheck[c.name]...)
+		}
 	}
 	return all
 }
@@ -72,7 +80,14 @@ func (d *Doctor) runCheck(c check) ([]facts.Problem, error) {
 func (d *Doctor) Watch(ctx context.Context) {
 	due := make([]time.Time, len(d.checks))
 	impaired := ""
+	// What is wrong from the start must count before the node preempts the holder.
+	_ = d.recheck() // a check that fails has no findings
+	began, faulty := time.Now(), len(d.impairments()) > 0
 	for {
+		interval, confirm := often, confirmAfter
+		if faulty && time.Since(began) < startPhase {
+			interval, confirm = often/8, 0
+		}
 		for i, c := range d.checks {
 			if start := time.Now(); !start.Before(due[i]) {
 				var found []facts.Problem
@@ -82,7 +97,7 @@ func (d *Doctor) Watch(ctx context.Context) {
 		}
 		why := d.impairment(ctx, askImpairments)
 		if impaired == "" && why != "" {
-			if !wait.Sleep(ctx, confirmAfter) {
+			if !wait.Sleep(ctx, confirm) {
 				return
 			}
 			_ = d.recheck() // a check that fails has no findings
@@ -92,7 +107,7 @@ func (d *Doctor) Watch(ctx context.Context) {
 			impaired = why
 			d.SetImpaired(why)
 		}
-		if !wait.Sleep(ctx, ticks.Until(often)) {
+		if !wait.Sleep(ctx, ticks.Until(interval)) {
 			return
 		}
 	}

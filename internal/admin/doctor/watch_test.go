@@ -18,8 +18,10 @@ import (
 // otherNode is a cluster with one other node.
 type otherNode struct {
 	Cluster
-	ineligible bool
-	answers    map[string]string // by question
+	ineligible    bool
+	drainedHolder bool
+	level         uint32
+	answers       map[string]string // by question
 }
 
 // hasImpairments returns an eligible node that has these, in JSON.
@@ -28,7 +30,7 @@ func hasImpairments(list string) otherNode {
 }
 
 func (o otherNode) Status() cluster.NodeStatus {
-	m := cluster.MemberStatus{Alive: true, Eligible: !o.ineligible}
+	m := cluster.MemberStatus{Alive: true, Eligible: !o.ineligible, Drained: o.drainedHolder, Holding: o.drainedHolder, StateVersion: o.level}
 	m.ID[0] = 1
 	return cluster.NodeStatus{Members: []cluster.MemberStatus{m}}
 }

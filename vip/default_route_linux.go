@@ -1,0 +1,26 @@
+package vip
+
+import (
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// HasDefaultRoute reports whether any routing table has a default route for IPv6, or else for IPv4.
+// One that rejects or discards packets does not count.
+func HasDefaultRoute(ipv6 bool) (found bool, err error) {
+	family := netlink.FAMILY_V4
+	if ipv6 {
+		family = netlink.FAMILY_V6
+	}
+	filter := &netlink.Route{Table: unix.RT_TABLE_UNSPEC, Type: unix.RTN_UNICAST}
+	err = netlink.RouteListFilteredIter(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE, func(r netlink.Route) bool {
+		found = found || r.Dst == nil || r.Dst.IP.IsUnspecified()
+		return !found
+	})
+	if err != nil && !found {
+		return false, fmt.Errorf("list routes: %w", err)
+	}
+	return found, nil
+}
