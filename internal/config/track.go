@@ -37,9 +37,6 @@ type Track struct {
 // MaxTracks is the most `track` lines. That many programs can run at once.
 const MaxTracks = 32
 
-// TrackReason begins the reason of a node that is not eligible because of a tracked check.
-const TrackReason = "track "
-
 // TrackLevel is the state level from which every node of a cluster knows `track`.
 const TrackLevel state.Level = 4
 

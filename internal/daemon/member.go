@@ -102,7 +102,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	m.drains = m.newDrainer(announcer, d.managementPorts)
 	m.owner = m.newOwner(announcer)
 	m.openSurvival()
-	d.commands.SetMember(m.node, m.selfStatus, m.owner.Impairment("doctor"), m.takeAddresses)
+	d.commands.SetMember(m.node, m.selfStatus, m.owner.Impairment(holder.SourceDoctor), m.takeAddresses)
 	d.commands.SetAbortDrain(m.drains.End)
 	if m.exec != nil {
 		d.commands.SetAnnounceErrors(func() []error { return m.exec.Status().Errors })

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"pen/cluster"
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
 	"pen/internal/node/holder"
@@ -18,8 +19,11 @@ func (m *member) newAnnouncer(l *config.Local) (holder.Announcer, error) {
 		return kernel, err
 	}
 	env := []string{"PEN_CLUSTER=" + l.Cluster, "PEN_NODE=" + m.host.name()}
-	impair := func(why string) { m.owner.Impairment("announce")(why) }
-	m.exec = holder.NewExec(kernel, vipConfig(l, m.log).Addresses, l.Announce.Program, env, impair, m.log)
+	report := func(s cluster.Standing, why string) {
+		m.node.Self.SetStanding(s)
+		m.owner.Impairment("announce")(why)
+	}
+	m.exec = holder.NewExec(kernel, vipConfig(l, m.log).Addresses, l.Announce.Program, env, report, m.log)
 	return m.exec, nil
 }
 

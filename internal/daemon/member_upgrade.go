@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/internal/node/holder"
 	"pen/state/standalone"
 )
 
@@ -104,10 +105,13 @@ func (u *upgrader) tryRestart(ctx context.Context) error {
 
 var errDrainsFirst = errors.New("this node drains its connections first")
 
-// requestPermit asks for a restart permit, unless this node drains and could not use it.
+// requestPermit asks for a restart permit, unless this node still has clients and could not use it.
 func (u *upgrader) requestPermit(ctx context.Context) error {
 	if u.member.drains.Status().Draining {
 		return errDrainsFirst
+	}
+	if u.member.owner.Role().State == holder.Leaving {
+		return errors.New("this node serves until its successor has the addresses")
 	}
 	return u.member.node.RequestRestartPermit(ctx)
 }
@@ -121,7 +125,9 @@ func (u *upgrader) moveAway(ctx context.Context) error {
 	if err := u.member.node.Transfer(ctx, ""); err != nil {
 		return err
 	}
-	u.member.owner.AwaitHandover(ctx)
+	if u.member.owner.AwaitHandover(ctx); u.member.node.Lease().Valid {
+		return errors.New("the successor could not take the addresses")
+	}
 	brief, cancel := context.WithTimeout(ctx, briefDrain)
 	defer cancel()
 	if u.member.drains.Wait(brief); !u.member.drains.Status().Draining {

@@ -337,6 +337,23 @@ func TestAnAnycastNodeFollowsItsTrackedCheck(t *testing.T) {
 	s.routesTo(t, s.Nodes...)
 }
 
+// A node without a default route withdraws, and does not relieve the last node that has one.
+func TestTheLastAnycastNodeServesAlthoughDrained(t *testing.T) {
+	s := beginRouted(t, bird, 0, "anycast")
+	s.routesTo(t, s.Nodes...)
+	last, routeless, spare := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+	on(t, routeless, "ip -6 route replace unreachable default")
+	s.ask(t, last, "cluster", "drain", spare.Name)
+	s.routesTo(t, last)
+	s.shows(t, last, "no: no IPv6 default route", "cluster")
+	matches(t, "drain", s.ask(t, last, "cluster", "drain", last.Name), "serves until one does")
+	s.shows(t, last, "cannot be switched off", "cluster", "drain", last.Name, "check")
+	s.routesTo(t, last)
+	s.ask(t, last, "cluster", "undrain", spare.Name)
+	s.routesTo(t, spare)
+	s.shows(t, last, "can be switched off", "cluster", "drain", last.Name, "check")
+}
+
 // Two instances share a table. Neither the guard nor --release of one touches the other's routes,
 // even if its file has the other's address.
 func TestInstancesKeepTheirOwnRoutes(t *testing.T) {

@@ -7,15 +7,12 @@ import (
 	"pen/internal/admin/facts"
 )
 
-// announces reports whether a member attracts traffic for the anycast addresses.
-func announces(m *cluster.MemberStatus) bool { return m.Alive && m.Why == cluster.Anycasts }
-
 // announcing returns how many nodes announce the anycast addresses, and how many are meant to.
 func (s *clusterStatus) announcing() (some, of int) {
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Role != cluster.RoleWitness {
 			of++
-			if announces(m) {
+			if m.Announcing {
 				some++
 			}
 		}
@@ -39,7 +36,7 @@ func (s *clusterStatus) anycastProblems() (all []facts.Problem) {
 		})
 	}
 	for i := range s.Members {
-		if m := &s.Members[i]; m.Alive && !announces(m) && !m.Drained && m.Role != cluster.RoleWitness && m.Role != cluster.RoleAbsent {
+		if m := &s.Members[i]; m.Alive && !m.Announcing && !m.Drained && m.Role != cluster.RoleWitness && m.Role != cluster.RoleAbsent {
 			all = append(all, facts.Problem{
 				Kind: facts.NodeIneligible, Node: s.nameOf(m), Text: "node " + s.nameOf(m) + " does not announce the anycast address: " + m.Why,
 				Why: "the other nodes get its clients",
@@ -47,14 +44,4 @@ func (s *clusterStatus) anycastProblems() (all []facts.Problem) {
 		}
 	}
 	return all
-}
-
-// lastAnycastDrained reports whether no node that is not drained announces.
-func (s *clusterStatus) lastAnycastDrained() bool {
-	for i := range s.Members {
-		if m := &s.Members[i]; announces(m) && !m.Drained {
-			return false
-		}
-	}
-	return true
 }

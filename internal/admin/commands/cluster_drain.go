@@ -72,25 +72,27 @@ func (s *clusterStatus) stillNeeded(m *cluster.MemberStatus, load nodeLoad, hasH
 		return "it holds the addresses"
 	case load.Draining:
 		return facts.DrainingText(load.Left)
-	case announces(m) && s.anycast:
+	case s.anycast && !s.AnnouncesWithout(m.ID):
+		return "no other node is known to announce the addresses"
+	case m.Announcing:
 		return "it announces the addresses"
 	case load.Left > 0:
 		return facts.ConnectionsText(load.Left) + " left"
+	case !hasHolder && !s.runsWithout(m):
+		return "no other node is known to serve"
 	case !hasHolder:
 		return ""
 	case s.Holder == "" || s.Holder == m.ID.String():
 		return "no other node is known to hold the addresses"
-	case s.needsVote(m):
+	case s.NeedsVote(m.ID):
 		return "without it there is no quorum, and no node would hold the addresses"
 	}
 	return ""
 }
 
-// needsVote reports whether the holder would lose the addresses without m's vote.
-func (s *clusterStatus) needsVote(m *cluster.MemberStatus) bool {
-	votes := m.Alive && (m.Role == cluster.RoleVoter || m.Role == cluster.RoleWitness)
-	fallsBack := s.Voters == 2 && slices.ContainsFunc(s.Members, func(o cluster.MemberStatus) bool { return o.Holding && o.FallbackEnabled })
-	return votes && 2*(s.LiveVoters-1) <= s.Voters && !fallsBack
+// runsWithout reports whether a node other than m is alive and no witness.
+func (s *clusterStatus) runsWithout(m *cluster.MemberStatus) bool {
+	return slices.ContainsFunc(s.Members, func(o cluster.MemberStatus) bool { return o.ID != m.ID && o.Alive && o.Role != cluster.RoleWitness })
 }
 
 // closeDrain answers `cluster close NODE`.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"pen/cluster"
 	"pen/internal/config"
 )
 
@@ -29,7 +30,7 @@ func TestADrainAndItsObstacleAreShown(t *testing.T) {
 func TestWhenANodeCanBeSwitchedOff(t *testing.T) {
 	const noQuorum = "without it there is no quorum, and no node would hold the addresses"
 	pair := func(fallback bool) func(*clusterStatus) {
-		return func(s *clusterStatus) { s.Voters, s.LiveVoters, s.Members[0].FallbackEnabled = 2, 2, fallback }
+		return func(s *clusterStatus) { s.Voters, s.Members, s.Members[0].FallbackEnabled = 2, s.Members[:2], fallback }
 	}
 	for _, c := range []struct {
 		name      string
@@ -42,7 +43,11 @@ func TestWhenANodeCanBeSwitchedOff(t *testing.T) {
 		{name: "a holder", load: nodeLoad{Holds: true}, want: "it holds the addresses"},
 		{name: "draining", load: nodeLoad{Draining: true, Left: 1}, want: "draining, 1 connection left"},
 		{name: "no successor yet", change: func(s *clusterStatus) { s.Holder = "" }, want: "no other node is known to hold the addresses"},
-		{name: "another is down", change: func(s *clusterStatus) { s.LiveVoters = 2 }, want: noQuorum},
+		{name: "another is down", change: func(s *clusterStatus) { s.Members[2].Alive = false }, want: noQuorum},
+		{name: "another is cut off from the holder", change: func(s *clusterStatus) { s.Members[0].Unheard = []cluster.ID{s.Members[2].ID} }, want: noQuorum},
+		{name: "the last that runs", noAddress: true, change: func(s *clusterStatus) { s.Members[0].Alive, s.Members[2].Alive = false, false }, want: "no other node is known to serve"},
+		{name: "the last anycast node", noAddress: true, change: func(s *clusterStatus) { s.anycast = true }, want: "no other node is known to announce the addresses"},
+		{name: "a relieved anycast node", noAddress: true, change: func(s *clusterStatus) { s.anycast, s.Members[0].Announcing = true, true }},
 		{name: "itself is down", change: func(s *clusterStatus) { s.LiveVoters, s.Members[1].Alive = 2, false }},
 		{name: "a pair with fallback", change: pair(true)},
 		{name: "a pair without", change: pair(false), want: noQuorum},

@@ -154,9 +154,9 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 		return "not in the cluster"
 	case m.Draining:
 		return facts.DrainingText(m.ConnectionsLeft)
-	case announces(m) && m.Leader:
+	case m.Announcing && m.Leader:
 		return "serving, leader"
-	case announces(m):
+	case m.Announcing:
 		return "serving"
 	case m.Leader:
 		return "leader"
@@ -168,7 +168,7 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 
 func eligibleText(m *cluster.MemberStatus) string {
 	switch {
-	case m.Eligible, announces(m):
+	case m.Eligible, m.Announcing && !m.Drained:
 		return "yes"
 	case m.Capacity > 0 && !m.Drained:
 		return "partly: " + m.Why

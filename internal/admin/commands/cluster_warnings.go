@@ -163,8 +163,10 @@ func (s *clusterStatus) resolved(r cluster.Refusal) bool {
 // warnLastHolder warns if a drained node keeps the addresses because no other node can hold them.
 func (s *clusterStatus) warnLastHolder(w io.Writer) {
 	if s.anycast {
-		if s.lastAnycastDrained() {
+		if some, _ := s.announcing(); some == 0 {
 			fmt.Fprintln(w, "drained, and no other node announces the anycast addresses, so no client is served: undrain a node")
+		} else if !s.AnnouncesWithout(cluster.ID{}) {
+			fmt.Fprintln(w, "drained, but no other node announces the anycast addresses, so the drained node serves until one does")
 		}
 		return
 	}

@@ -8,7 +8,6 @@ import (
 
 	"pen/cluster"
 	"pen/internal/admin/facts"
-	"pen/internal/config"
 )
 
 const (
@@ -120,7 +119,7 @@ func (s *clusterStatus) fileDiffers(m *cluster.MemberStatus) bool {
 
 // failsAsExpected reports whether m fails a tracked check that only the holder is meant to pass.
 func (s *clusterStatus) failsAsExpected(m *cluster.MemberStatus) bool {
-	return s.onePasses && strings.HasPrefix(m.Why, config.TrackReason) &&
+	return s.onePasses && strings.HasPrefix(m.Why, cluster.TrackReason) &&
 		slices.ContainsFunc(s.Members, func(o cluster.MemberStatus) bool { return o.Holding && o.Eligible })
 }
 

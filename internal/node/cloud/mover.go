@@ -51,20 +51,26 @@ func (p phase) equal(q phase) bool {
 
 // progress is what is known about one address.
 type progress struct {
-	taken   bool  // a take has succeeded in this phase
-	overdue bool  // the node is impaired, see impairAfter
-	err     error // of the last run
+	taken    bool          // the provider has confirmed in this phase that the address is here
+	failing  bool          // the node is impaired: it could not take the address, or check it as a standby
+	unproven bool          // it could not take the address, and no take has succeeded since
+	err      error         // of the last run
+	spent    time.Duration // on takes without success; a lapse of the lease does not reset it
+	pause    time.Duration // a failing standby's last pause between two checks
 }
 
 // Status is how far a Mover has come.
 type Status struct {
 	// Taken says that the provider has moved the addresses here in this term: all of them, or some
-	// while the others are overdue.
+	// while the others are failing.
 	Taken bool
 	// Taking says that a take may be running, or be started.
 	Taking bool
 	// Impaired is why this node should leave the addresses to another, or "".
 	Impaired string
+	// Unproven says that the last attempt to take an address has failed. No check clears it, since a
+	// token may be allowed to read and not to assign.
+	Unproven bool
 	// Errors has one for each address whose last run has failed.
 	Errors []error
 	Counts
@@ -125,13 +131,14 @@ func (m *Mover) Status() Status {
 	some, pending := false, false
 	for _, address := range m.serving.addresses {
 		p := m.progress[address]
-		some, pending = some || p.taken, pending || !p.taken && !p.overdue
+		some, pending = some || p.taken, pending || !p.taken && !p.failing
 		if p.err != nil {
 			s.Errors = append(s.Errors, p.err)
 		}
-		if p.overdue && s.Impaired == "" {
-			s.Impaired = overdueReason(address)
+		if p.failing && s.Impaired == "" {
+			s.Impaired = "announce exec: " + p.err.Error()
 		}
+		s.Unproven = s.Unproven || p.unproven
 	}
 	s.Taken = some && !pending && m.serving.equal(want)
 	return s
@@ -159,13 +166,14 @@ func (m *Mover) Run(ctx context.Context) {
 	}
 }
 
-// begin starts a phase. An address stays overdue, or the node would get it back at once.
+// begin starts a phase. A failure outlasts the term, or the node would get the address back at once.
 func (m *Mover) begin(p phase) {
 	m.update(func() {
 		m.serving = p
 		maps.DeleteFunc(m.progress, func(address string, _ progress) bool { return !slices.Contains(p.addresses, address) })
 		for address, was := range m.progress {
-			m.progress[address] = progress{overdue: was.overdue, err: was.err}
+			was.taken, was.failing = false, was.failing || !p.holding && was.err != nil
+			m.progress[address] = was
 		}
 	})
 }

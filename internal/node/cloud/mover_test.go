@@ -110,14 +110,16 @@ func TestHolderChecksAndTakesAgain(t *testing.T) {
 func TestFailingTakeBacksOffAndImpairs(t *testing.T) {
 	onBench(t, func(b *bench) {
 		b.answer("take b", errors.New("HTTP 429"))
+		b.answer("check b", errElsewhere)
 		b.hold(1)
-		b.pass(impairAfter - time.Millisecond)
+		b.pass(retryFor)
 		b.is(false, false, 1)
+		b.pass(time.Second)
+		b.is(true, true, 1) // a is served while no other node can take over
+		b.pass(87 * time.Second)
 		if n := b.Status().FailedTakes; n < 7 || n > 8 {
 			t.Errorf("%d takes in 90 s, want 7 or 8", n)
 		}
-		b.pass(time.Millisecond)
-		b.is(true, true, 1) // a is served while no other node can take over
 		b.answer("take b", nil)
 		b.pass(lastRetry)
 		b.is(true, false, 0)
@@ -131,11 +133,19 @@ func TestImpairmentOutlastsTheTerm(t *testing.T) {
 		b.hold(1)
 		b.expect(2*time.Minute, "0s take a 1")
 		b.SetLease(1, time.Time{})
-		b.expect(standbyRetry, "2m0s killed", "7m0s check a 0")
+		b.expect(time.Minute, "2m0s killed", "2m15s check a 0", "2m45s check a 0")
 		b.is(false, true, 1)
 		b.answer("check a", errElsewhere)
-		b.expect(standbyRetry, "12m0s check a 0")
+		b.expect(standbyRetry, "3m45s check a 0")
 		b.is(false, false, 0)
+		if !b.Status().Unproven {
+			t.Error("a check counts as proof that a take would succeed")
+		}
+		b.answer("take a", nil)
+		b.hold(2)
+		if b.pass(0); b.Status().Unproven {
+			t.Error("unproven after a take")
+		}
 	}, "a")
 }
 
@@ -170,11 +180,44 @@ func TestStandbyOnlyChecks(t *testing.T) {
 func TestRemovedAddressIsForgotten(t *testing.T) {
 	onBench(t, func(b *bench) {
 		b.answer("take a", errors.New("no such address"))
+		b.answer("check a", errElsewhere)
 		b.hold(1)
 		b.pass(2 * time.Minute)
 		b.is(false, true, 1)
 		b.SetAddresses([]string{"b"})
 		b.expect(0, "2m0s take b 1")
 		b.is(true, false, 0)
+	}, "a")
+}
+
+func TestFailedCheckImpairsAStandby(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("check a", errors.New("HTTP 401"))
+		b.pass(startCheck)
+		b.is(false, true, 1)
+		b.answer("check a", errElsewhere)
+		b.pass(firstStandbyRetry)
+		b.is(false, false, 0)
+	}, "a")
+}
+
+func TestAddressThatIsHereNeedsNoTake(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("take a", errors.New("HTTP 403"))
+		b.hold(1)
+		b.expect(10*time.Second, "0s take a 1", "0s check a 1", "5s check a 1")
+		b.is(true, false, 0)
+	}, "a")
+}
+
+func TestLapseOfTheLeaseDoesNotRestartTheWait(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("take a", errHangs)
+		b.SetLease(1, time.Now().Add(time.Minute))
+		b.pass(time.Minute + time.Second)
+		b.is(false, false, 0)
+		b.hold(1)
+		b.pass(impairAfter - time.Minute)
+		b.is(false, true, 1)
 	}, "a")
 }

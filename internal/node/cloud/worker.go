@@ -14,14 +14,17 @@ import (
 const (
 	// The pause after a failed take doubles from firstRetry to lastRetry.
 	firstRetry, lastRetry = time.Second, 30 * time.Second
-	// impairAfter is how long a take may go without success before another node should try.
+	// retryFor is how long a failed take is repeated before another node should try. The old holder
+	// of a planned move still serves then.
+	retryFor = 2 * time.Second
+	// impairAfter is the same for a take that does not end.
 	impairAfter = 90 * time.Second
 
 	// A standby checks soon after its start, and then seldom: all nodes share one rate limit.
 	startCheck, standbyCheck = 5 * time.Second, time.Hour
-	// standbyRetry is when it checks after a failure or a term, and so the least time for which it
-	// stays impaired.
-	standbyRetry = 5 * time.Minute
+	// After a term it checks at standbyRetry. After failures the pause, for which it stays impaired,
+	// doubles from firstStandbyRetry to that.
+	firstStandbyRetry, standbyRetry = 15 * time.Second, 5 * time.Minute
 )
 
 // checkPauses are the times between a holder's checks; the last one repeats. A late request is most
@@ -39,11 +42,11 @@ func (m *Mover) newWorker(address string) worker {
 	return worker{m, address, m.log.With("vip", address)}
 }
 
-func overdueReason(address string) string {
-	if address == NoAddress {
-		address = "the address"
-	}
-	return fmt.Sprintf("announce exec could not take %s in %.0f s", address, impairAfter.Seconds())
+// known returns what is known about the address.
+func (w worker) known() progress {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.progress[w.address]
 }
 
 // record changes what is known about the address, and the counts.
@@ -63,40 +66,68 @@ func (w worker) hold(ctx context.Context, term uint64) {
 	}
 }
 
-// take runs the program until it succeeds. It returns false if ctx ends first.
+// take runs the program until the address is here. It returns false if ctx ends first.
 func (w worker) take(ctx context.Context, term uint64) bool {
-	began, reported := time.Now(), make(chan struct{})
-	overdue := time.AfterFunc(impairAfter, func() {
-		defer close(reported)
-		w.log.Error("the provider has not moved the address: another node should try", "term", term, "took", impairAfter)
-		w.record(func(p *progress, _ *Counts) { p.overdue = true })
-	})
-	taken := w.retryTake(ctx, term)
-	if !overdue.Stop() {
-		<-reported
-	}
-	if taken {
-		w.log.Info("the provider has moved the address here", "term", term, "took", time.Since(began).Round(time.Millisecond))
-		w.record(func(p *progress, c *Counts) { *p = progress{taken: true}; c.Takes++ })
-	}
-	return taken
-}
-
-func (w worker) retryTake(ctx context.Context, term uint64) bool {
+	began := time.Now().Add(-w.known().spent)
 	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
 		// A process that wakes from a freeze may get here before Run has seen the lease's end.
-		if want, _ := w.wanted(); want.holding && want.term == term {
-			err := w.program(ctx, actionTake, w.address, term)
-			if err == nil || ctx.Err() != nil {
-				return ctx.Err() == nil
-			}
-			w.log.Warn("taking the address failed: trying again", "term", term, "err", err)
-			w.record(func(p *progress, c *Counts) { p.err = err; c.FailedTakes++ })
+		if want, _ := w.wanted(); want.holding && want.term == term && w.tryTake(ctx, term, began) {
+			return true
 		}
 		// Jitter separates the takes of several addresses, which may have locked each other out.
 		if !wait.Sleep(ctx, pause-rand.N(pause/4)) {
+			w.record(func(p *progress, _ *Counts) { p.spent = time.Since(began) })
 			return false
 		}
+	}
+}
+
+// tryTake is one attempt of a series that began at the given time. It reports whether the address
+// is here.
+func (w worker) tryTake(ctx context.Context, term uint64, began time.Time) bool {
+	err := w.runTake(ctx, term, began.Add(impairAfter))
+	switch {
+	case ctx.Err() != nil:
+		return false
+	case err == nil:
+		w.log.Info("the provider has moved the address here", "term", term, "took", time.Since(began).Round(time.Millisecond))
+		w.record(func(p *progress, c *Counts) { *p = progress{taken: true}; c.Takes++ })
+		return true
+	}
+	w.log.Warn("taking the address failed", "term", term, "err", err)
+	w.record(func(p *progress, c *Counts) { p.err = err; c.FailedTakes++ })
+	brief, cancel := context.WithTimeout(ctx, retryFor)
+	defer cancel()
+	if w.program(brief, actionCheck, w.address, term) == nil {
+		w.log.Info("the provider has the address here already", "term", term)
+		w.record(func(p *progress, _ *Counts) { *p = progress{taken: true, unproven: true, err: err} })
+		return true
+	}
+	if time.Since(began) >= retryFor {
+		w.impair(term, err)
+	}
+	return false
+}
+
+// runTake runs the program, and impairs the node if it is still running at the time due.
+func (w worker) runTake(ctx context.Context, term uint64, due time.Time) error {
+	reported := make(chan struct{})
+	overdue := time.AfterFunc(time.Until(due), func() {
+		defer close(reported)
+		w.impair(term, fmt.Errorf("take %s: no success in %.0f s", w.address, impairAfter.Seconds()))
+	})
+	err := w.program(ctx, actionTake, w.address, term)
+	if !overdue.Stop() {
+		<-reported
+	}
+	return err
+}
+
+// impair records that this node cannot take the address.
+func (w worker) impair(term uint64, err error) {
+	if p := w.known(); !p.failing || !p.unproven {
+		w.log.Error("the provider has not moved the address: another node should try", "term", term, "err", err)
+		w.record(func(p *progress, _ *Counts) { p.failing, p.unproven, p.err = true, true, err })
 	}
 }
 
@@ -113,12 +144,19 @@ func (w worker) awaitLoss(ctx context.Context, term uint64) bool {
 
 // standBy checks now and then, so that an expired token shows before a failover needs it.
 func (w worker) standBy(ctx context.Context, pause time.Duration) {
-	for wait.Sleep(ctx, pause) {
-		pause = standbyRetry
-		if err := w.check(ctx, 0); err == nil || errors.Is(err, errElsewhere) {
-			pause = standbyCheck
-			w.record(func(p *progress, _ *Counts) { p.overdue = false })
+	for ; ; pause = standbyCheck {
+		w.record(func(p *progress, _ *Counts) {
+			if p.failing {
+				p.pause = min(max(2*p.pause, firstStandbyRetry), standbyRetry)
+				pause = p.pause
+			} else if !p.unproven {
+				p.pause = 0
+			}
+		})
+		if !wait.Sleep(ctx, pause) {
+			return
 		}
+		_ = w.check(ctx, 0) // the result is recorded
 	}
 }
 
@@ -129,10 +167,10 @@ func (w worker) check(ctx context.Context, term uint64) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err == nil, errors.Is(err, errElsewhere):
-		w.record(func(p *progress, _ *Counts) { p.err = nil })
+		w.record(func(p *progress, _ *Counts) { p.err, p.failing, p.spent = nil, false, 0 })
 	default:
 		w.log.Warn("the provider does not say where the address is", "err", err)
-		w.record(func(p *progress, c *Counts) { p.err = err; c.FailedChecks++ })
+		w.record(func(p *progress, c *Counts) { p.err, p.failing = err, !p.taken; c.FailedChecks++ })
 	}
 	return err
 }

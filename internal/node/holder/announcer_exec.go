@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/base/wait"
 	"pen/internal/node/cloud"
 	"pen/vip"
@@ -27,19 +28,31 @@ type Exec struct {
 var _ guard = (*Exec)(nil)
 
 // NewExec returns an Exec that runs file with the environment env. kernel holds the addresses. It is
-// nil where the provider translates them. impair is told why this node should leave them to another.
-func NewExec(kernel Announcer, addresses []vip.Address, file string, env []string, impair func(why string), log *slog.Logger) *Exec {
+// nil where the provider translates them. report is told this node's standing, and why it should
+// leave them to another.
+func NewExec(kernel Announcer, addresses []vip.Address, file string, env []string, report func(s cluster.Standing, why string), log *slog.Logger) *Exec {
 	e := &Exec{Announcer: cmp.Or[Announcer](kernel, &translated{})}
 	e.Fence = optional[Fence](e.Announcer)
 	var reporting sync.Mutex // so that the newest status wins
 	e.mover = cloud.New(file, env, func() {
 		reporting.Lock()
 		defer reporting.Unlock()
-		impair(e.mover.Status().Impaired)
+		s := e.mover.Status()
+		report(standingOf(s), s.Impaired)
 		e.changed.Send()
 	}, log)
 	e.mover.SetAddresses(programArguments(addresses))
 	return e
+}
+
+func standingOf(s cloud.Status) cluster.Standing {
+	switch {
+	case s.Impaired != "":
+		return cluster.Failing
+	case s.Unproven:
+		return cluster.Unproven
+	}
+	return cluster.Trusted
 }
 
 func programArguments(addresses []vip.Address) (all []string) {

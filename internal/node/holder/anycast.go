@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/base/wait"
 	"pen/proxy"
 	"pen/vip"
@@ -15,6 +16,12 @@ import (
 // other node waits for this lease, so it can be long enough for a busy machine.
 const AnycastLease = time.Second
 
+// The reasons for not announcing that are no fault.
+const (
+	whyDrained = "drained"
+	whyPending = "the addresses are not in the kernel yet"
+)
+
 // anycast keeps addresses that all nodes have at once, and announces them while this node is ready.
 // It needs no election: the node gives itself a lease, by which the guard withdraws the routes of a
 // process that is dead or frozen. The addresses stay while the node is not ready, since packets
@@ -22,6 +29,8 @@ const AnycastLease = time.Second
 type anycast struct {
 	announcer Announcer
 	log       *slog.Logger
+
+	reliefSince time.Time // see isRelieved; guarded by Owner.reporting
 
 	mu       sync.Mutex // guards obstacle; held while it is passed on, so that the newest wins
 	obstacle string     // why nothing is announced; empty: the node is ready
@@ -46,6 +55,12 @@ func (a *anycast) set(obstacle string) {
 		a.log.Info("withdrawing the anycast addresses", "reason", obstacle)
 	}
 	a.renew()
+}
+
+func (a *anycast) isWithdrawn() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.obstacle != ""
 }
 
 func (a *anycast) renew() {
@@ -74,10 +89,41 @@ func (o *Owner) anycastObstacle(r Readiness) string {
 	if why := r.notReadyReason(); why != "" {
 		return why
 	}
-	if o.isDrained() {
-		return "drained"
+	if !o.isDrained() {
+		o.anycast.reliefSince = time.Time{}
+	} else if o.anycast.isWithdrawn() || o.anycast.isRelieved(o.node.Status().Members) {
+		return whyDrained
 	}
-	return ""
+	return o.impairments.reason(SourceDoctor)
+}
+
+// isRelieved reports whether a drained node may withdraw: another has announced for as long as the
+// router needs, and has reported since. An earlier report may be the last of a dead node.
+func (a *anycast) isRelieved(members []cluster.MemberStatus) bool {
+	var heard time.Time
+	for i := range members {
+		if m := &members[i]; m.Announcing && !m.Drained && m.Heard.After(heard) {
+			heard = m.Heard
+		}
+	}
+	if heard.IsZero() {
+		a.reliefSince = time.Time{}
+	} else if a.reliefSince.IsZero() {
+		a.reliefSince = time.Now()
+	}
+	return heard.After(a.reliefSince.Add(a.announcer.Delays().Announce))
+}
+
+// followAnycast derives the role from the routes. A node that is starting has no fault.
+func (o *Owner) followAnycast(starting bool) {
+	switch s := o.anycast.status(); {
+	case s.Announced:
+		o.roles.Handle(RoutesUp, 0)
+	case s.Why == whyDrained:
+		o.roles.Handle(BecameEligible, 0)
+	case !starting && s.Why != whyPending && s.Why != cluster.NoSettings:
+		o.roles.Ineligible(s.Why)
+	}
 }
 
 // followReadiness announces or withdraws the anycast addresses, and returns why not all of them are
@@ -114,7 +160,7 @@ func (a *anycast) status() *AnycastStatus {
 	case !s.Held && len(s.Problems) > 0:
 		return &AnycastStatus{Why: s.Problems[0].Why}
 	case !s.Held:
-		return &AnycastStatus{Why: "the addresses are not in the kernel yet"}
+		return &AnycastStatus{Why: whyPending}
 	}
 	return &AnycastStatus{Announced: true}
 }

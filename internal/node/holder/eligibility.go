@@ -31,11 +31,11 @@ const maxApplyLag = 1024
 func (r Readiness) notReadyReason() string {
 	switch {
 	case r.Role.Stopping:
-		return "stopping"
+		return cluster.Stopping
 	case r.Role.State == Leaving && !r.Overdue:
 		return "ending its last term"
 	case !r.Role.KnowsSettings():
-		return "it does not know the settings yet"
+		return cluster.NoSettings
 	case r.Unmet != nil:
 		return r.Unmet.Error()
 	case r.Behind > maxApplyLag:

@@ -13,6 +13,10 @@ const (
 	sourceStandBack = "stand back" // the prefix of the sources that are no fault
 )
 
+// SourceDoctor names the impairments that last only while another node is known to be better. They
+// alone withdraw anycast addresses.
+const SourceDoctor = "doctor"
+
 // Impairments keeps the reasons why this node should leave the addresses to another, one for each
 // source, so that a source that recovers does not clear the reason of another. It is safe for
 // concurrent use.

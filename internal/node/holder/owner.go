@@ -68,12 +68,16 @@ func NewOwner(c Config) *Owner {
 	o.holder = Holder{
 		Leases: o.fallback, Address: o.announcer, Traffic: c.Traffic, Log: c.Log,
 		HeartbeatTimeout: func() time.Duration { return c.Settings().HeartbeatTimeout },
-		Eligible:         func() bool { return (c.Hesitates == nil || !c.Hesitates()) && o.canHold() && !o.isDrained() },
+		Eligible:         o.mayBeginTerm,
 		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
 		BeforeServe: o.beforeServe, OnEvent: o.roles.Handle, Mandatory: c.Mandatory, Drain: c.Drain,
 		OnOverdue: o.Recheck,
 	}
 	return o
+}
+
+func (o *Owner) mayBeginTerm() bool {
+	return (o.cfg.Hesitates == nil || !o.cfg.Hesitates()) && o.canHold() && (!o.isDrained() || o.transfers.TakesBack())
 }
 
 func (o *Owner) beforeServe(term uint64) {
@@ -170,9 +174,11 @@ func (o *Owner) Resign(ctx context.Context) {
 }
 
 // AwaitHandover waits until this node's term has ended, for as long as a transfer may take. Its
-// connections have then been reset, or a drain has begun.
+// connections have then been reset, or a drain has begun, or the lease has come back.
 func (o *Owner) AwaitHandover(ctx context.Context) {
-	o.holder.waitFor(ctx, 2*o.announcer.Delays().Transfer+o.holder.HeartbeatTimeout(), func() bool { return !o.Role().InTerm() })
+	o.holder.waitFor(ctx, 2*o.announcer.Delays().Transfer+o.holder.HeartbeatTimeout(), func() bool {
+		return !o.Role().InTerm() || o.node.Lease().Valid
+	})
 }
 
 // HasAddresses reports whether this node may ever hold addresses. That does not change.

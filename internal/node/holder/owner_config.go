@@ -117,6 +117,7 @@ type transfers interface {
 	SuccessorHolds(term uint64) bool
 	HasBetterHolder() bool
 	HasPossibleHolder() bool
+	TakesBack() bool
 	MoveCooldownEnd() time.Time
 	ToBetterHolder(ctx context.Context, to cluster.ID, why string) error
 }

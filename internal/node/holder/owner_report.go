@@ -144,8 +144,10 @@ func (o *Owner) report(ctx context.Context) {
 		}
 		r := o.reportReadiness()
 		switch _, starting := errors.AsType[startingError](r.Unmet); {
+		case o.anycast != nil:
+			o.followAnycast(starting)
 		case !o.HasAddresses():
-			o.roles.Handle(BecameIneligible, 0)
+			o.roles.Ineligible("no vip")
 		case r.Eligible() || o.onlyStandsBack(r):
 			o.roles.Handle(BecameEligible, 0)
 		case !starting:

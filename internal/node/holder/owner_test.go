@@ -85,6 +85,7 @@ func (*surroundings) ReleaseConns() []cluster.ReleaseConn                      {
 func (*surroundings) Undrain(context.Context, string, string) error            { return nil }
 func (*surroundings) DiskFault() error                                         { return nil }
 func (*surroundings) HasBetterHolder() bool                                    { return false }
+func (*surroundings) TakesBack() bool                                          { return false }
 func (*surroundings) HasPossibleHolder() bool                                  { return true }
 func (*surroundings) MoveCooldownEnd() time.Time                               { return time.Time{} }
 func (*surroundings) ToBetterHolder(context.Context, cluster.ID, string) error { return nil }
@@ -110,7 +111,7 @@ func vips(prefixes ...string) (all []vip.Address) {
 
 // runOwner runs an Owner of one address that knows the settings. end stops it, and returns the
 // result of Run.
-func runOwner(t *testing.T, w *world, a Announcer) (s *surroundings, o *Owner, end func() error) {
+func runOwner(t *testing.T, w *world, a Announcer, changes ...func(*Config)) (s *surroundings, o *Owner, end func() error) {
 	s = &surroundings{world: w}
 	condition := func(i int) Condition {
 		return func() (err error) {
@@ -118,7 +119,7 @@ func runOwner(t *testing.T, w *world, a Announcer) (s *surroundings, o *Owner, e
 			return err
 		}
 	}
-	o = NewOwner(Config{
+	c := Config{
 		Cluster: Cluster{s, s, s, s}, Traffic: s, Announcer: a, Addresses: vips("10.0.0.10/24"),
 		Conditions: []Condition{condition(0), condition(1)},
 		Settings:   func() Settings { return Settings{HeartbeatTimeout: beat} },
@@ -131,7 +132,11 @@ func runOwner(t *testing.T, w *world, a Announcer) (s *surroundings, o *Owner, e
 			})
 		},
 		Log: slog.New(slog.DiscardHandler),
-	})
+	}
+	for _, change := range changes {
+		change(&c)
+	}
+	o = NewOwner(c)
 	ctx, stop := context.WithCancel(t.Context())
 	result := make(chan error, 1)
 	go func() { result <- o.Run(ctx) }()

@@ -24,13 +24,14 @@ type State uint8
 
 // The states. A node starts in Joining.
 const (
-	Joining   State = iota // it does not know the settings of the cluster
-	Idle                   // it holds nothing, and has not checked its eligibility yet
-	Standby                // it could hold the addresses
-	Fault                  // it could not
-	Acquiring              // its term has begun, and the kernel does not have the addresses yet
-	Holding                // they are here
-	Leaving                // it is releasing the addresses and connections
+	Joining    State = iota // it does not know the settings of the cluster
+	Idle                    // it holds nothing, and has not checked its eligibility yet
+	Standby                 // it could hold the addresses
+	Fault                   // it could not
+	Acquiring               // its term has begun, and the kernel does not have the addresses yet
+	Holding                 // they are here
+	Leaving                 // it is releasing the addresses and connections
+	Announcing              // it attracts traffic for anycast addresses, which have no terms
 )
 
 // Event is what may change the role of a node.
@@ -48,18 +49,20 @@ const (
 	Stop                   // the process is about to end
 	GrantBegan             // this node may hold the addresses without a quorum, see Fallback
 	GrantEnded             // it has a lease again, or no right to them
+	RoutesUp               // the anycast addresses are announced
 )
 
 // transitions has for each event the states that it changes.
 var transitions = map[Event]map[State]State{
 	SettingsKnown:    {Joining: Idle},
-	BecameEligible:   {Idle: Standby, Fault: Standby},
-	BecameIneligible: {Idle: Fault, Standby: Fault},
+	BecameEligible:   {Idle: Standby, Fault: Standby, Announcing: Standby},
+	BecameIneligible: {Idle: Fault, Standby: Fault, Announcing: Fault},
 	TermBegan:        {Idle: Acquiring, Standby: Acquiring, Fault: Acquiring},
 	AddressesUp:      {Acquiring: Holding},
 	TermEnding:       {Acquiring: Leaving, Holding: Leaving},
 	TermEnded:        {Acquiring: Idle, Holding: Idle, Leaving: Idle},
-	Stop:             {Fault: Standby},
+	Stop:             {Fault: Standby, Announcing: Standby},
+	RoutesUp:         {Idle: Announcing, Standby: Announcing, Fault: Announcing},
 }
 
 // Next returns the role after an event. term is recorded for the events of a term, at only for
@@ -70,7 +73,7 @@ func (r Role) Next(e Event, term uint64, at time.Time) Role {
 		r.Fallback = e == GrantBegan
 	case e == Stop:
 		r.Stopping = true
-	case e == BecameIneligible && r.Stopping:
+	case (e == BecameIneligible || e == RoutesUp) && r.Stopping:
 		e = BecameEligible
 	}
 	next, changes := transitions[e][r.State]
@@ -102,7 +105,7 @@ func (s State) InTerm() bool { return s.Holds() || s == Leaving }
 // String returns the state's name for the `notify` program; empty: the state is not notified.
 func (s State) String() string {
 	switch s {
-	case Acquiring, Holding:
+	case Acquiring, Holding, Announcing:
 		return "holder"
 	case Standby:
 		return "standby"

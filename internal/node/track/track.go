@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/base/wait"
 	"pen/internal/config"
 	"pen/internal/health"
@@ -118,7 +119,7 @@ func (t *Tracker) Status() Status {
 			err = fmt.Errorf("it has not passed for %v", t.plan.bound())
 		}
 		if err != nil && (s.Err == nil || errors.Is(s.Err, ErrPending) && !errors.Is(err, ErrPending)) {
-			s.Err = fmt.Errorf("%s%s: %w", config.TrackReason, c.Text, err)
+			s.Err = fmt.Errorf("%s%s: %w", cluster.TrackReason, c.Text, err)
 		}
 	}
 	return s
