@@ -104,3 +104,24 @@ func TestSuccessorThatFailsBeforeTheDrainBegins(t *testing.T) {
 		})
 	})
 }
+
+// awaitedDrain also notes when it is waited for.
+type awaitedDrain struct{ notedDrain }
+
+func (d awaitedDrain) Wait(context.Context) { d.note("wait") }
+
+func TestStopDuringATransferWaitsForItsDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		_, o, end := runOwner(t, w, kernel{w}, func(c *Config) { c.Drain = awaitedDrain{notedDrain{w}} })
+		defer end()
+		w.set(stands(3))
+		settle()
+		w.set(cluster.Lease{Term: 3, Transferring: true})
+		time.AfterFunc(beat/4, func() { w.lead(4) })
+		o.Resign(t.Context())
+		if _, after, _ := strings.Cut(w.lines(), "drain"); !strings.Contains(after, "wait") {
+			t.Errorf("got:\n%s\nwant a drain, and then the wait for it", w.lines())
+		}
+	})
+}

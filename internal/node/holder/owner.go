@@ -148,11 +148,13 @@ const exitTransferTimeout = 2 * time.Second
 // client.
 func (o *Owner) Resign(ctx context.Context) {
 	o.resigning.Store(true)
+	o.awaitRunningTransfer(ctx)
 	if o.HasAddresses() && o.node.Lease().Valid {
 		asking, cancel := context.WithTimeout(ctx, exitTransferTimeout)
 		defer cancel()
 		if err := o.node.TransferBeforeExit(asking); err != nil {
 			o.cfg.Log.Warn("nobody takes the addresses over", "err", err)
+			o.awaitRunningTransfer(ctx)
 		} else {
 			o.AwaitHandover(ctx)
 		}
@@ -170,6 +172,14 @@ func (o *Owner) Resign(ctx context.Context) {
 	case <-o.termsEnded:
 	case <-time.After(4 * o.announcer.Delays().Transfer): // each step of ending a term has its own timeout
 	case <-ctx.Done():
+	}
+}
+
+// awaitRunningTransfer is AwaitHandover for a transfer that has begun for another reason, if there is
+// one. Its drain begins only after the successor leads.
+func (o *Owner) awaitRunningTransfer(ctx context.Context) {
+	if o.HasAddresses() && (o.node.Lease().Transferring || o.Role().State == Leaving) {
+		o.AwaitHandover(ctx)
 	}
 }
 
