@@ -142,7 +142,8 @@ func sourceAmong(virtual []netip.Addr, networks []netip.Prefix, server netip.Add
 	if at < 0 {
 		return netip.Addr{}, false
 	}
-	if i := slices.IndexFunc(virtual, networks[at].Contains); i >= 0 && own != server.Unmap() {
+	local := slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Addr() == server.Unmap() })
+	if i := slices.IndexFunc(virtual, networks[at].Contains); i >= 0 && !local {
 		source = virtual[i]
 	}
 	return source, true

@@ -123,7 +123,7 @@ func TestSurviveConnectsFromTheVirtualAddressTowardsTheServer(t *testing.T) {
 		return
 	}
 	far := newMachine(t)
-	for _, words := range []string{"10.99.0.9/32 dev cable", "fd00:99::1/64 dev cable nodad", "fd00:99::9/128 dev cable nodad preferred_lft 0"} {
+	for _, words := range []string{"10.99.0.9/32 dev cable", "10.99.0.5/24 dev cable", "fd00:99::1/64 dev cable nodad", "fd00:99::9/128 dev cable nodad preferred_lft 0"} {
 		ip(t, "addr add "+words)
 	}
 	var server4, server6 string
@@ -145,6 +145,7 @@ func TestSurviveConnectsFromTheVirtualAddressTowardsTheServer(t *testing.T) {
 	want(server4, "10.99.0.9")
 	want(server6, "fd00:99::9")
 	want(startServer(t, "10.99.0.1:80", tellPeer), "10.99.0.1")
+	want(startServer(t, "10.99.0.5:80", tellPeer), "10.99.0.1")
 
 	s.SetOnNodes(map[netip.Addr]bool{netip.MustParseAddr("fd00:99::2"): true})
 	want(server4, "10.99.0.9")

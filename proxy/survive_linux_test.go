@@ -772,3 +772,21 @@ func BenchmarkInherit(b *testing.B) {
 	}
 	b.ReportMetric(float64(mirror.Milliseconds()), "ms/mirror")
 }
+
+func TestNothingIsPromotedThatAnotherNodeCouldNotInherit(t *testing.T) {
+	inSurvivalLab(t, echo, func(lab *survivalLab) {
+		n := lab.holder()
+		refused := func(reason string) {
+			echoBytes(t, n.client(), promoteBytes)
+			eventually(t, reason, func() bool { return n.SurvivalStats("").Unprotected[reason] == 1 })
+		}
+		n.WithholdPromotion(true)
+		refused(reasonNoKernelPath)
+		n.WithholdPromotion(false)
+		eventually(t, "the promotion", func() bool { return n.SurvivalStats("").Protected == 1 })
+
+		n.set(state.OptSource, state.Text(survivalVIP.String()))
+		n.SetOnNodes(map[netip.Addr]bool{netip.MustParseAddr(machineAddress): true})
+		refused(reasonOnNode)
+	})
+}
