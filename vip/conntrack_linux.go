@@ -5,8 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,51 +21,70 @@ import (
 )
 
 const (
-	// maxUntracking bounds the flows that wait for the deletion of their conntrack entries.
-	maxUntracking = 1 << 18
-	// deletionsPerWrite is limited by the errors that fit the socket's buffer.
-	deletionsPerWrite = 64
+	// maxConntrackChanges bounds the changes that wait.
+	maxConntrackChanges = 1 << 18
+	// changesPerWrite is limited by the errors that fit the socket's buffer.
+	changesPerWrite = 64
 )
 
-// untracking is the queue of Untrack.
-type untracking struct {
+// A conntrackChange creates or deletes the entry of a flow.
+type conntrackChange struct {
+	flow     inet.Flow
+	create   bool
+	accepted bool // the remote end has begun the flow
+}
+
+// conntrackQueue is the queue of Track and Untrack.
+type conntrackQueue struct {
 	wake wait.Signal
 
 	mu      sync.Mutex // guards the fields below
-	flows   []inet.Flow
+	changes []conntrackChange
 	skipped int // because the queue was full
+}
+
+// Track creates conntrack entries for flows that another node has accepted or dialed, so that this
+// node's firewall takes them as established. It never blocks.
+func (v *VIP) Track(accepted, dialed []inet.Flow) {
+	v.conntrack.add(conntrackChange{create: true}, dialed)
+	v.conntrack.add(conntrackChange{create: true, accepted: true}, accepted)
 }
 
 // Untrack deletes the conntrack entries of connections that the kernel's stack no longer sees, and
 // whose end it would miss: they would stay for five days. It never blocks.
-func (v *VIP) Untrack(flows ...inet.Flow) {
-	q := &v.untracking
+func (v *VIP) Untrack(flows ...inet.Flow) { v.conntrack.add(conntrackChange{}, flows) }
+
+// add queues the same change for each of flows.
+func (q *conntrackQueue) add(change conntrackChange, flows []inet.Flow) {
 	q.mu.Lock()
-	fit := min(len(flows), maxUntracking-len(q.flows))
-	q.flows, q.skipped = append(q.flows, flows[:fit]...), q.skipped+len(flows)-fit
+	fit := min(len(flows), maxConntrackChanges-len(q.changes))
+	for _, change.flow = range flows[:fit] {
+		q.changes = append(q.changes, change)
+	}
+	q.skipped += len(flows) - fit
 	q.mu.Unlock()
 	q.wake.Send()
 }
 
-// untrackLoop works off the queue of Untrack until ctx ends.
-func (v *VIP) untrackLoop(ctx context.Context) {
+// conntrackLoop works off the queue until ctx ends.
+func (v *VIP) conntrackLoop(ctx context.Context) {
 	var c conntrack
 	defer c.close()
 	var failures logLimiter
-	for q := &v.untracking; ; wait.Sleep(ctx, period/10) { // the pause collects a batch
+	for q := &v.conntrack; ; wait.Sleep(ctx, period/10) { // the pause collects a batch
 		select {
 		case <-ctx.Done():
 			return
 		case <-q.wake:
 		}
 		q.mu.Lock()
-		flows, skipped := q.flows, q.skipped
-		q.flows, q.skipped = nil, 0
+		changes, skipped := q.changes, q.skipped
+		q.changes, q.skipped = nil, 0
 		q.mu.Unlock()
 		if !tracksConnections() {
 			continue
 		}
-		err := c.delete(flows)
+		err := c.apply(changes)
 		if skipped > 0 {
 			err = errors.Join(err, fmt.Errorf("%d did not fit the queue", skipped))
 		}
@@ -70,7 +92,7 @@ func (v *VIP) untrackLoop(ctx context.Context) {
 			continue
 		}
 		if times, ok := failures.allow(time.Now()); ok {
-			v.log.Warn("conntrack entries of promoted connections stay until they expire", "err", err, "times", times)
+			v.log.Warn("cannot update conntrack: entries of promoted connections stay, and a firewall may drop inherited flows", "err", err, "times", times)
 		}
 	}
 }
@@ -81,7 +103,17 @@ func tracksConnections() bool {
 	return err == nil && string(count) != "0\n"
 }
 
-// conntrack deletes entries, through a socket that it opens when needed.
+// streamTimeout returns the seconds for which conntrack keeps an idle UDP flow.
+func streamTimeout() uint32 {
+	text, _ := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_udp_timeout_stream") // then it does not parse
+	seconds, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 32)
+	if err != nil {
+		return 120 // the kernel's default
+	}
+	return uint32(seconds)
+}
+
+// conntrack changes entries, through a socket that it opens when needed.
 type conntrack struct{ s *nftSocket }
 
 func (c *conntrack) close() {
@@ -91,53 +123,83 @@ func (c *conntrack) close() {
 	}
 }
 
-func (c *conntrack) delete(flows []inet.Flow) (err error) {
+func (c *conntrack) apply(changes []conntrackChange) (err error) {
 	if c.s == nil {
 		if c.s, err = openNFTSocket(); err != nil {
 			return err
 		}
 	}
-	for some := range slices.Chunk(flows, deletionsPerWrite) {
+	timeout := streamTimeout()
+	for some := range slices.Chunk(changes, changesPerWrite) {
 		c.s.b = c.s.b[:0]
-		for _, f := range some {
-			c.queueDeletion(f)
+		for _, change := range some {
+			c.queue(change, timeout)
 		}
 		if err := c.send(); err != nil {
 			c.close()
-			return fmt.Errorf("delete conntrack entries (kernel module nf_conntrack_netlink): %w", err)
+			return fmt.Errorf("change conntrack entries (kernel module nf_conntrack_netlink): %w", err)
 		}
 	}
 	return nil
 }
 
-// queueDeletion names the entry by the packets that leave the socket. The kernel finds it by either
-// direction, and NAT on this machine changes only the other one.
-func (c *conntrack) queueDeletion(f inet.Flow) {
-	s := c.s
-	value := func(kind uint16, b ...byte) { s.attribute(kind, func() { s.b = append(s.b, b...) }) }
-	family, source, destination, protocol := byte(unix.AF_INET), uint16(nl.CTA_IP_V4_SRC), uint16(nl.CTA_IP_V4_DST), byte(unix.IPPROTO_TCP)
-	if f.Local.Addr().Is6() {
-		family, source, destination = unix.AF_INET6, nl.CTA_IP_V6_SRC, nl.CTA_IP_V6_DST
+// queue adds a request. A deletion names the entry by the packets that leave the socket: the kernel
+// finds it by either direction, and NAT on this machine changes only the other one. A new entry waits
+// timeout seconds for its first packet.
+func (c *conntrack) queue(change conntrackChange, timeout uint32) {
+	const subsystem, seenReply, confirmed = unix.NFNL_SUBSYS_CTNETLINK << 8, 1 << 1, 1 << 3
+	s, f := c.s, change.flow
+	family, from, to := byte(unix.AF_INET), f.Local, f.Remote
+	if from.Addr().Is6() {
+		family = unix.AF_INET6
 	}
-	if f.UDP {
+	if !change.create {
+		s.message(subsystem|nl.IPCTNL_MSG_CT_DELETE, 0, family, 0, func() { c.tuple(nl.CTA_TUPLE_ORIG, from, to, f.UDP) })
+		return
+	}
+	if change.accepted {
+		from, to = to, from
+	}
+	s.message(subsystem|nl.IPCTNL_MSG_CT_NEW, unix.NLM_F_CREATE|unix.NLM_F_EXCL, family, 0, func() {
+		c.tuple(nl.CTA_TUPLE_ORIG, from, to, f.UDP)
+		c.tuple(nl.CTA_TUPLE_REPLY, to, from, f.UDP)
+		s.number(nl.CTA_STATUS, seenReply|confirmed)
+		s.number(nl.CTA_TIMEOUT, timeout)
+		if !f.UDP {
+			s.nested(nl.CTA_PROTOINFO, func() {
+				s.nested(nl.CTA_PROTOINFO_TCP, func() { c.value(nl.CTA_PROTOINFO_TCP_STATE, nl.TCP_CONNTRACK_ESTABLISHED) })
+			})
+		}
+	})
+}
+
+func (c *conntrack) tuple(kind uint16, from, to netip.AddrPort, udp bool) {
+	source, destination, protocol := uint16(nl.CTA_IP_V4_SRC), uint16(nl.CTA_IP_V4_DST), byte(unix.IPPROTO_TCP)
+	if from.Addr().Is6() {
+		source, destination = nl.CTA_IP_V6_SRC, nl.CTA_IP_V6_DST
+	}
+	if udp {
 		protocol = unix.IPPROTO_UDP
 	}
-	s.message(unix.NFNL_SUBSYS_CTNETLINK<<8|nl.IPCTNL_MSG_CT_DELETE, 0, family, 0, func() {
-		s.nested(nl.CTA_TUPLE_ORIG, func() {
-			s.nested(nl.CTA_TUPLE_IP, func() {
-				value(source, f.Local.Addr().AsSlice()...)
-				value(destination, f.Remote.Addr().AsSlice()...)
-			})
-			s.nested(nl.CTA_TUPLE_PROTO, func() {
-				value(nl.CTA_PROTO_NUM, protocol)
-				value(nl.CTA_PROTO_SRC_PORT, binary.BigEndian.AppendUint16(nil, f.Local.Port())...)
-				value(nl.CTA_PROTO_DST_PORT, binary.BigEndian.AppendUint16(nil, f.Remote.Port())...)
-			})
+	c.s.nested(kind, func() {
+		c.s.nested(nl.CTA_TUPLE_IP, func() {
+			c.value(source, from.Addr().AsSlice()...)
+			c.value(destination, to.Addr().AsSlice()...)
+		})
+		c.s.nested(nl.CTA_TUPLE_PROTO, func() {
+			c.value(nl.CTA_PROTO_NUM, protocol)
+			c.value(nl.CTA_PROTO_SRC_PORT, binary.BigEndian.AppendUint16(nil, from.Port())...)
+			c.value(nl.CTA_PROTO_DST_PORT, binary.BigEndian.AppendUint16(nil, to.Port())...)
 		})
 	})
 }
 
-// send sends the queued requests. Only those that fail get a reply, and a missing entry is no error.
+func (c *conntrack) value(kind uint16, b ...byte) {
+	c.s.attribute(kind, func() { c.s.b = append(c.s.b, b...) })
+}
+
+// send sends the queued requests. Only those that fail get a reply. It is no error if an entry is
+// already gone, or already there.
 func (c *conntrack) send() error {
 	if _, err := unix.Write(c.s.fd, c.s.b); err != nil {
 		return err
@@ -152,7 +214,7 @@ func (c *conntrack) send() error {
 		case n < unix.NLMSG_HDRLEN+4:
 			return errBadReply
 		}
-		if code := unix.Errno(-int32(binary.NativeEndian.Uint32(c.s.in[unix.NLMSG_HDRLEN:]))); code != unix.ENOENT {
+		if code := unix.Errno(-int32(binary.NativeEndian.Uint32(c.s.in[unix.NLMSG_HDRLEN:]))); code != unix.ENOENT && code != unix.EEXIST {
 			return code
 		}
 	}

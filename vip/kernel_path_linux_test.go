@@ -226,7 +226,7 @@ func TestUntrack(t *testing.T) {
 	}
 	// Most have no entry, and their errors must not hide the others.
 	var order drainOrder
-	for port := range uint16(3 * deletionsPerWrite) {
+	for port := range uint16(3 * changesPerWrite) {
 		order.Remove = append(order.Remove, inet.Flow{Local: netip.AddrPortFrom(vip4, 1), Remote: netip.AddrPortFrom(here4.Addr(), port)})
 	}
 	var want []uint16

@@ -15,6 +15,9 @@ func (*VIP) SetKernelPath(*KernelPath) {}
 // InterfaceIndex returns 0.
 func (*VIP) InterfaceIndex(netip.Addr) int { return 0 }
 
+// Track does nothing.
+func (*VIP) Track(_, _ []inet.Flow) {}
+
 // Untrack does nothing.
 func (*VIP) Untrack(...inet.Flow) {}
 

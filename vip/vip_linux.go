@@ -41,7 +41,7 @@ type VIP struct {
 	forwarder  forwarder
 	reach      reach
 	kernelPath atomic.Pointer[KernelPath]
-	untracking untracking
+	conntrack  conntrackQueue
 
 	// These wake the loops; each buffers one signal.
 	wakeFence, wakeAddresses, wakeForwarder, wakeFilters wait.Signal
@@ -139,8 +139,8 @@ func New(cfg Config) (*VIP, error) {
 	v := &VIP{
 		cfg: cfg, claims: claims, log: cfg.logger(),
 		wakeFence: wait.NewSignal(), wakeAddresses: wait.NewSignal(), wakeForwarder: wait.NewSignal(), wakeFilters: wait.NewSignal(),
-		untracking: untracking{wake: wait.NewSignal()},
-		sockets:    map[string]*linkSocket{}, flapHistory: map[string]*flapHistory{}, additions: map[netip.Addr]addition{}, rejected: map[netip.Addr]rejectedAddress{}, scopes: map[netip.Addr]uint8{}, subnetRoutes: map[subnet]netip.Addr{},
+		conntrack: conntrackQueue{wake: wait.NewSignal()},
+		sockets:   map[string]*linkSocket{}, flapHistory: map[string]*flapHistory{}, additions: map[netip.Addr]addition{}, rejected: map[netip.Addr]rejectedAddress{}, scopes: map[netip.Addr]uint8{}, subnetRoutes: map[subnet]netip.Addr{},
 		changed: make(chan struct{}),
 	}
 	v.fenceTime.Store(int64(cfg.FenceTimeout))
@@ -243,7 +243,7 @@ func (v *VIP) Run(ctx context.Context) error {
 	watch.Go(func() { v.watchKernel(watching) })
 	watch.Go(func() { v.forwardLoop(watching) })
 	watch.Go(func() { v.filterLoop(watching) })
-	watch.Go(func() { v.untrackLoop(watching) })
+	watch.Go(func() { v.conntrackLoop(watching) })
 	addresses.Go(func() { err = v.addressLoop(addressing) })
 
 	v.fenceLoop(ctx)
