@@ -1,7 +1,9 @@
 package proxy
 
 import (
+	"cmp"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"pen/proxy/internal/sock"
@@ -20,6 +22,25 @@ var (
 	// client that still waits for its response acknowledges, and survives a five-minute outage.
 	halfClosedKeepalive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 15 * time.Second, Count: 20}
 )
+
+// systemKeepalive is the latest reading of the system's keepalive settings.
+var systemKeepalive atomic.Pointer[keepaliveReading]
+
+type keepaliveReading struct {
+	how net.KeepAliveConfig
+	at  time.Time
+}
+
+// serverKeepalive returns the times of `keepalive`: the system's, as of a second ago at most. Where
+// those are not known, it returns the clients'.
+func serverKeepalive() *net.KeepAliveConfig {
+	r := systemKeepalive.Load()
+	if r == nil || time.Since(r.at) > time.Second {
+		r = &keepaliveReading{cmp.Or(sock.SystemKeepalive(), defaultKeepalive), time.Now()}
+		systemKeepalive.Store(r)
+	}
+	return &r.how
+}
 
 // probeKeepalive probes at once and then every second. Where keepaliveResult can tell the outcome, pen
 // ends the connection before the kernel would; elsewhere that is left to the kernel.

@@ -10,7 +10,7 @@ import (
 // endProbeFD restores the keepalive settings, and reports whether the probes went unanswered.
 func endProbeFD(fd sock.FD, asked time.Duration, keepalive bool) (unanswered bool) {
 	unanswered = keepaliveResult(fd, asked) == probeUnanswered
-	how := defaultKeepalive
+	how := *serverKeepalive()
 	how.Enable = keepalive
 	sock.SetKeepalive(fd, how)
 	return unanswered

@@ -305,6 +305,9 @@ func SetKeepalive(fd FD, how net.KeepAliveConfig) {
 	}
 }
 
+// SystemKeepalive returns zero: the system's settings are not known.
+func SystemKeepalive() net.KeepAliveConfig { return net.KeepAliveConfig{} }
+
 // Unacked returns how many bytes have not even reached the kernel.
 func Unacked(fd FD) int {
 	s := lock(fd)

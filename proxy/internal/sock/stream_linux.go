@@ -120,6 +120,22 @@ func SetKeepalive(fd FD, how net.KeepAliveConfig) {
 	setOption(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(how.Idle/time.Second)) // last: this one restarts it
 }
 
+// SystemKeepalive returns net.ipv4.tcp_keepalive_*, or zero after an error. It asks a new socket, since
+// a chroot has no /proc.
+func SystemKeepalive() net.KeepAliveConfig {
+	fd, err := newSocket(unix.AF_INET, false)
+	if err != 0 {
+		return net.KeepAliveConfig{}
+	}
+	defer Close(fd)
+	get := func(option int) int {
+		v, _ := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, option) // every TCP socket has these
+		return v
+	}
+	seconds := func(option int) time.Duration { return time.Duration(get(option)) * time.Second }
+	return net.KeepAliveConfig{Enable: true, Idle: seconds(unix.TCP_KEEPIDLE), Interval: seconds(unix.TCP_KEEPINTVL), Count: get(unix.TCP_KEEPCNT)}
+}
+
 // Silence returns how long ago the peer last acknowledged anything, and how many probes or
 // retransmissions it has left unanswered. Both are 0 if that is not known.
 func Silence(fd FD) (since time.Duration, lost int) {
