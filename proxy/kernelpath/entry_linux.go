@@ -24,6 +24,7 @@ type entry struct {
 	Link                                           uint16
 	State, Traits, ScaleIn, ScaleOut               uint8
 	End, LastFlags                                 uint8
+	MTU                                            uint64
 
 	Ack                           uint64
 	NextSeq, Window, Tsval, Tsecr uint32
@@ -42,6 +43,7 @@ type control struct {
 const (
 	maxLinks         = 1019
 	injectedPriority = 0x70 << 24
+	piecePriority    = 1 << 23
 )
 
 const (

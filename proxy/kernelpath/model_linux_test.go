@@ -243,13 +243,55 @@ func TestPacketTooBig(t *testing.T) {
 			about := func(offset, mtu uint32) frame {
 				return tooBig(router, virtual(ipv6, s), mtu, j.to(s, header{seq: j.peers[s].ack + offset}))
 			}
-			sender := j.peers[s.other()]
-			b.expect(about(100, floor), verdictRedirect,
-				tooBig(sender.flow.Local.Addr(), sender.flow.Remote.Addr(), floor, j.from(s.other(), header{seq: sender.seq + 100})))
-			b.expect(about(100, floor-1), verdictDrop, frame{})
-			b.expect(about(1<<22, floor), verdictDrop, frame{})
+			for _, step := range []struct{ offset, mtu, want uint32 }{
+				{100, floor - 1, 0}, {1 << 22, floor, 0}, {100, 1400, 1400}, {100, 1450, 1400}, {100, floor, floor},
+			} {
+				b.expect(about(step.offset, step.mtu), verdictDrop, frame{})
+				if entries, err := b.read(j); err != nil || entries[s.other()].MTU != uint64(step.want) {
+					t.Errorf("%+v: got the MTU %d, %v", step, entries[s.other()].MTU, err)
+				}
+			}
 		}
 	}
+}
+
+// Each piece is the segment that its sender would have made. Damage anywhere spoils every piece.
+func TestPiecesMatchTheModel(t *testing.T) {
+	const flagPSH, flagURG = 8, 32
+	b, r := newBench(t, 1), rand.New(rand.NewPCG(1, 1))
+	for i := range 200 {
+		j, size, urgent := randomJoined(r, i%2 == 0), 128*(3+r.IntN(8)), r.IntN(2)*r.IntN(3000)
+		whole := header{seq: r.Uint32(), flags: flagACK | flagPSH | flagFIN, options: randomOptions(r), payload: randomBytes(r, size+1+r.IntN(2000))}
+		part := func(from, to int) []byte {
+			h := whole
+			h.seq, h.payload, h.flags = h.seq+uint32(from), h.payload[from:to], h.flags|bit(urgent > from, flagURG)
+			h.flags &^= bit(to < len(whole.payload), flagPSH|flagFIN)
+			f := j.to(Client, h)
+			be.PutUint16(f.l4[18:], uint16(max(urgent-from, 0)))
+			return f.bytes()
+		}
+		in, damaged := part(0, len(whole.payload)), i%5 == 0
+		if damaged {
+			in[len(in)-1]++
+			whole.payload[len(whole.payload)-1]++
+		}
+		for from := 0; from < len(whole.payload); from += size {
+			if got, want := b.cut(in, from, size), part(from, min(from+size, len(whole.payload))); sameFrame(got, want) == damaged {
+				t.Fatalf("%d bytes from %d on, damaged: %v\n got %x\nwant %x", size, from, damaged, got, want)
+			}
+		}
+	}
+}
+
+// cut runs the egress program on a copy that the ingress program has made for a piece.
+func (b bench) cut(in []byte, from, size int) []byte {
+	b.t.Helper()
+	skb := [17]uint32{8: b.control.priority | piecePriority, 12: uint32(from), 13: uint32(size)} // struct __sk_buff, up to cb
+	options := ebpf.RunOptions{Data: in, DataOut: make([]byte, len(in)+256), Context: skb}
+	if verdict, err := b.objects.Egress.Run(&options); err != nil || verdict != verdictRedirect {
+		b.t.Fatalf("verdict %d, %v", int32(verdict), err)
+	}
+	return options.DataOut
 }
 
 // Numbers in the scripts count from the promotion. Both peers have windows of 1000 bytes.

@@ -80,7 +80,7 @@ func (p *Path) load() error {
 		return fmt.Errorf("identify the eBPF programs: %w", err)
 	}
 	id, _ := info.ID() // unique on this machine; every kernel that loads the programs has it
-	p.control.priority = injectedPriority | uint32(id)&(1<<24-1)
+	p.control.priority = injectedPriority | uint32(id)&(piecePriority-1)
 	if p.injector, err = openInjector(p.control.priority); err != nil {
 		return fmt.Errorf("open a packet socket, which needs CAP_NET_RAW: %w", err)
 	}

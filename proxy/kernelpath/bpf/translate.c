@@ -14,17 +14,21 @@ char pen_license[] SEC("license") = "Apache-2.0";
 #define DROP TC_ACT_SHOT
 
 enum { L3 = 14, ETH_IPV4 = 0x0800, ETH_IPV6 = 0x86dd, ICMP = 1, TCP = 6, ICMPV6 = 58 };
-enum { FIN = 1, SYN = 2, RST = 4, ACK = 16, ECN_FLAGS = 0xc0, CONGESTED = 3 };
+enum { FIN = 1, SYN = 2, RST = 4, PSH = 8, ACK = 16, URG = 32, ECN_FLAGS = 0xc0, CONGESTED = 3 };
 enum { OPTION_END = 0, OPTION_NOP = 1, OPTION_SACK = 5, OPTION_TIMESTAMPS = 8 };
 enum { HOP_LIMIT = 64, MIN_MTU_IPV4 = 576, MIN_MTU_IPV6 = 1280 };
 enum { LINKS = 1019 };
+// A segment of up to MAX_SEGMENT bytes can be split, at multiples of CHUNK. MAX_ROOM is the limit of
+// bpf_skb_adjust_room.
+enum { MAX_SEGMENT = 12 << 10, CHUNK = 128, MAX_PIECES = 32, MAX_ROOM = 4092 };
 
 // SLACK widens a window for numbers that may be one packet out of date.
 #define SLACK 65536
 // INJECTED is the top byte of the priority of packets that some pen has built, and OURS the tc_index
-// of packets that these programs have sent.
+// of packets that these programs have sent. PIECE, in the priority, marks a copy that is yet to be cut.
 #define INJECTED 0x70
 #define OURS 0x7065
+#define PIECE (1 << 23)
 
 enum state { NARROW = 1, HOLD, FORWARD, ABORTED, RETIRED, LISTEN };
 enum trait { CLIENT = 1, STRIP_TIMESTAMPS = 2, STRIP_SACK = 4, INHERITED = 8 };
@@ -46,6 +50,7 @@ struct entry {
 	__u8 state, traits, scale_in, scale_out;
 	__u8 end;
 	__u8 last_flags;
+	__u64 mtu; // of the path to the other peer; 0: not known
 
 	// What the peer has last sent, in its own numbers and unverified. In NARROW and HOLD: what the
 	// local socket has last sent, and through which interface. In LISTEN: only the interface on
@@ -355,6 +360,107 @@ INLINE __be16 rescale(const struct entry *e, __u32 bytes)
 	return bpf_htons(window > 65535 ? 65535 : window);
 }
 
+// shrink_segments lowers the size of the segments into which the kernel will split a merged packet.
+// No helper sets that size, but making room for a header lowers it, and removing the room need not
+// raise it again.
+INLINE long shrink_segments(struct __sk_buff *skb, __u32 size)
+{
+	// Older kernels can split a list of buffers only where they have merged it.
+	if (bpf_skb_pull_data(skb, skb->len))
+		return -1;
+	for (int i = 0; i <= MAX_SEGMENT / MAX_ROOM && skb->gso_size > size; i++) {
+		__s32 room = skb->gso_size - size;
+		if (room > MAX_ROOM)
+			room = MAX_ROOM;
+		if (bpf_skb_adjust_room(skb, room, BPF_ADJ_ROOM_MAC, 0) ||
+		    bpf_skb_adjust_room(skb, -room, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO))
+			return -1;
+	}
+	return 0;
+}
+
+// split sends a translated packet in segments with at most size bytes of payload. A single segment is
+// copied to the egress program once for each piece.
+__noinline int split(struct __sk_buff *skb, __u32 ifindex, __u32 priority, __u32 payload, __u32 size)
+{
+	if (skb->gso_size)
+		return shrink_segments(skb, size) ? DROP : redirect(skb, ifindex);
+	size -= size % CHUNK;
+	skb->priority = priority | PIECE, skb->tc_index = 0;
+	for (__u32 i = 0; i < MAX_PIECES && i * size < payload; i++) {
+		skb->cb[0] = i * size, skb->cb[1] = size;
+		bpf_clone_redirect(skb, ifindex, 0);
+	}
+	return TC_ACT_STOLEN;
+}
+
+// cut_chunk moves a chunk of the payload to the front if it belongs to the piece, and otherwise takes
+// it out of the checksum. A checksum that was computed anew would hide a damaged byte.
+__noinline int cut_chunk(struct __sk_buff *skb, __u32 checksum, __u32 data, __u32 at, __u32 payload)
+{
+	__be32 chunk[CHUNK / 4] = {};
+	__u32 to = at - skb->cb[0];
+	__u64 last = payload - at - 1;
+	barrier_var(last);
+	if (last >= CHUNK)
+		last = CHUNK - 1;
+	if (bpf_skb_load_bytes(skb, data + at, chunk, last + 1))
+		return -1;
+	if (to < skb->cb[1])
+		return bpf_skb_store_bytes(skb, data + to, chunk, last + 1, 0);
+	return bpf_l4_csum_replace(skb, checksum, 0, bpf_csum_diff(chunk, CHUNK, 0, 0, 0), 0);
+}
+
+__noinline int cut_payload(struct __sk_buff *skb, __u32 checksum, __u32 data, __u32 payload)
+{
+	for (__u32 at = 0; at < MAX_SEGMENT && at < payload; at += CHUNK)
+		if (cut_chunk(skb, checksum, data, at, payload))
+			return -1;
+	return 0;
+}
+
+// truncate ends the packet after l4_length bytes of TCP.
+INLINE long truncate(struct __sk_buff *skb, struct packet *p, __u32 checksum, __u32 l4_length)
+{
+	if (bpf_l4_csum_replace(skb, checksum, bpf_htons(p->l4_length), bpf_htons(l4_length), BPF_F_PSEUDO_HDR | 2) ||
+	    bpf_skb_change_tail(skb, p->l4 + l4_length, 0))
+		return -1;
+	__be16 length = bpf_htons(p->key.ipv6 ? l4_length : p->l4 - L3 + l4_length);
+	if (p->key.ipv6)
+		return bpf_skb_store_bytes(skb, L3 + __builtin_offsetof(struct ipv6, length), &length, 2, 0);
+	return bpf_skb_store_bytes(skb, L3 + __builtin_offsetof(struct ipv4, length), &length, 2, 0) ?:
+		bpf_l3_csum_replace(skb, L3 + __builtin_offsetof(struct ipv4, checksum), p->v4.length, length, 2);
+}
+
+// cut reduces a copy from split to its piece: cb[1] bytes of the payload, from cb[0] on.
+INLINE long cut(struct __sk_buff *skb)
+{
+	struct packet p = {};
+	struct tcp t = {};
+	if (!parse(skb, &p) || bpf_skb_load_bytes(skb, p.l4, &t, 20))
+		return -1;
+	__u32 from = skb->cb[0], size = skb->cb[1], header = (t.offset >> 4) * 4, payload = p.l4_length - header;
+	if (payload > MAX_SEGMENT || from >= payload)
+		return -1;
+
+	__s64 diff = bpf_csum_diff((__be32 *)&t, 20, 0, 0, 0);
+	t.seq = add(t.seq, from);
+	if (size < payload - from)
+		t.flags &= ~(FIN | PSH);
+	else
+		size = payload - from;
+	if (bpf_ntohs(t.urgent) > from)
+		t.urgent = bpf_htons(bpf_ntohs(t.urgent) - from);
+	else
+		t.urgent = 0, t.flags &= ~URG;
+	diff = bpf_csum_diff(0, 0, (__be32 *)&t, 20, diff);
+
+	__u32 checksum = p.l4 + __builtin_offsetof(struct tcp, checksum);
+	if (bpf_skb_store_bytes(skb, p.l4, &t, 20, 0) || bpf_l4_csum_replace(skb, checksum, 0, diff, 0))
+		return -1;
+	return cut_payload(skb, checksum, p.l4 + header, payload) ?: truncate(skb, &p, checksum, header + size);
+}
+
 INLINE int forward_tcp(struct __sk_buff *skb, struct packet *p)
 {
 	struct tcp in = {}, out = {};
@@ -397,7 +503,7 @@ INLINE int forward_tcp(struct __sk_buff *skb, struct packet *p)
 	__u32 ifindex = interface(c, e);
 	out = in;
 	if (e->state == ABORTED) {
-		if (in.flags & (SYN | RST))
+		if ((in.flags & (RST | ACK)) != ACK)
 			return DROP;
 		to = &p->key, ifindex = skb->ifindex;
 		out.seq = in.ack, out.ack = 0, out.flags = RST, out.window = 0;
@@ -439,6 +545,9 @@ INLINE int forward_tcp(struct __sk_buff *skb, struct packet *p)
 	if (bpf_skb_store_bytes(skb, p->l4, &out, length, 0) || bpf_l4_csum_replace(skb, checksum, 0, diff, 0) ||
 	    readdress(skb, p, to, checksum))
 		return DROP;
+	__u32 mtu = e->mtu, headers = p->l4 - L3 + length;
+	if (mtu && headers + (skb->gso_size ?: payload) > mtu)
+		return split(skb, ifindex, c->priority, payload, mtu - headers);
 	return redirect(skb, ifindex);
 }
 
@@ -464,14 +573,9 @@ struct too_big {
 	};
 };
 
-INLINE __be16 fold(__u32 sum)
-{
-	sum = (sum & 0xffff) + (sum >> 16);
-	return ~(sum + (sum >> 16));
-}
-
-// forward_too_big passes an error about a packet of ours on to the peer that really sent it.
-INLINE int forward_too_big(struct __sk_buff *skb, struct packet *p, const int ipv6)
+// note_too_big learns the MTU of the path to a peer. The sender is not told: it may not hear ICMP, or
+// else would apply the MTU to all its connections with the virtual address.
+INLINE int note_too_big(struct __sk_buff *skb, struct packet *p, const int ipv6)
 {
 	const __u32 length = 8 + (ipv6 ? sizeof(struct ipv6) : sizeof(struct ipv4)) + sizeof(struct quoted_tcp);
 	struct too_big m = {};
@@ -494,31 +598,12 @@ INLINE int forward_too_big(struct __sk_buff *skb, struct packet *p, const int ip
 	if (!e || e->state != FORWARD)
 		return NEXT;
 
-	// The receiver lowers its path MTU for every connection with the virtual address.
 	struct entry *sender = bpf_map_lookup_elem(&pen_peers, &e->other);
-	struct control *c = leased(bpf_ktime_get_boot_ns());
-	__u32 seq = bpf_ntohl(t->seq) + e->ack_offset;
-	if (!c || !sender || !near(seq, sender->next_seq, e->window + SLACK) ||
-	    (ipv6 ? bpf_ntohl(m.mtu) < MIN_MTU_IPV6 : (bpf_ntohl(m.mtu) & 0xffff) < MIN_MTU_IPV4))
-		return DROP;
-
-	__s64 diff = bpf_csum_diff((__be32 *)&m, length, 0, 0, 0);
-	if (ipv6) {
-		copy_address(m.v6.source, e->other.source);
-		copy_address(m.v6.destination, e->other.destination);
-	} else {
-		m.v4.source = e->other.source[0], m.v4.destination = e->other.destination[0], m.v4.checksum = 0;
-		m.v4.checksum = fold(bpf_csum_diff(0, 0, (__be32 *)&m.v4, sizeof m.v4, 0));
-	}
-	t->source_port = e->other.source_port, t->destination_port = e->other.destination_port;
-	t->seq = bpf_htonl(seq);
-	diff = bpf_csum_diff(0, 0, (__be32 *)&m, length, diff);
-
-	__u32 checksum = p->l4 + __builtin_offsetof(struct too_big, checksum);
-	if (bpf_skb_store_bytes(skb, p->l4, &m, length, 0) || bpf_l4_csum_replace(skb, checksum, 0, diff, 0) ||
-	    readdress(skb, p, &e->other, ipv6 ? checksum : 0))
-		return DROP;
-	return redirect(skb, interface(c, e));
+	__u32 mtu = ipv6 ? bpf_ntohl(m.mtu) : bpf_ntohl(m.mtu) & 0xffff;
+	if (sender && near(bpf_ntohl(t->seq) + e->ack_offset, sender->next_seq, e->window + SLACK) &&
+	    mtu >= (ipv6 ? MIN_MTU_IPV6 : MIN_MTU_IPV4) && (!sender->mtu || mtu < sender->mtu))
+		sender->mtu = mtu;
+	return DROP;
 }
 
 // pen_ingress passes each packet of a joined connection on to the other peer.
@@ -531,9 +616,9 @@ int pen_ingress(struct __sk_buff *skb)
 	if (p.protocol == TCP)
 		return forward_tcp(skb, &p);
 	if (p.protocol == ICMP && !p.key.ipv6)
-		return forward_too_big(skb, &p, 0);
+		return note_too_big(skb, &p, 0);
 	if (p.protocol == ICMPV6 && p.key.ipv6)
-		return forward_too_big(skb, &p, 1);
+		return note_too_big(skb, &p, 1);
 	return NEXT;
 }
 
@@ -545,8 +630,10 @@ int pen_egress(struct __sk_buff *skb)
 		return NEXT;
 	if (skb->priority >> 24 == INJECTED) {
 		struct control *c = control();
-		if (!c || skb->priority != c->priority)
+		if (!c || (skb->priority & ~PIECE) != c->priority)
 			return NEXT;
+		if (skb->priority & PIECE && cut(skb))
+			return DROP;
 		skb->priority = 0;
 		return leased(bpf_ktime_get_boot_ns()) ? redirect(skb, skb->ifindex) : DROP;
 	}
