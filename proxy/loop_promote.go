@@ -192,6 +192,9 @@ func (l *loop) stepPromotion(c *conn) {
 			l.promote(c, outcome.Joined)
 			return
 		}
+		if outcome.Reason == kernelpath.Failed && l.engine.survival.failureLog.Allow(l.now, time.Minute) {
+			l.engine.log.Warn("cannot promote a connection", "service", c.frontend.name, "client", c.client, "err", k.attempt.Err())
+		}
 		if reason, retry = outcome.Reason.String(), outcome.Retry; outcome.Reason == 0 {
 			reason = reasonYoung
 		}

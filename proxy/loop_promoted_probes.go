@@ -22,10 +22,13 @@ type promotedPeer struct {
 const hearingSlack = 2
 
 func (p *promotedPeer) hear(at tick) {
-	if p.heard = max(p.heard, at); p.heard+hearingSlack >= p.probed {
+	if p.heard = max(p.heard, at); !p.missedProbe() {
 		p.lost = 0
 	}
 }
+
+// missedProbe reports whether nothing was heard since the last probe.
+func (p *promotedPeer) missedProbe() bool { return p.heard+hearingSlack < p.probed }
 
 // ask has the peer probed at once and then every second, until it answers or probeTimeout is over.
 func (p *promotedPeer) ask(now tick) { p.asked = now }
@@ -57,7 +60,9 @@ func (c *conn) keepalive(side int) *net.KeepAliveConfig {
 	switch {
 	case side == serverSide && !c.frontend.settings.Load().Keepalive:
 		return nil
-	case side == clientSide && (c.half[clientSide].flags|c.half[serverSide].flags)&readEnded != 0:
+	case side == serverSide:
+		return serverKeepalive()
+	case (c.half[clientSide].flags|c.half[serverSide].flags)&readEnded != 0:
 		return &halfClosedKeepalive
 	}
 	return &defaultKeepalive
@@ -79,7 +84,11 @@ func (l *loop) probePeers(c *conn, p *promotedConn) Cause {
 		if !asking && keepalive != nil && peer.lost >= keepalive.Count {
 			return gone
 		}
-		err := l.engine.survival.path.Load().Probe(&p.entry.joined, kernelpath.Side(side))
+		path := l.engine.survival.path.Load()
+		if peer.missedProbe() {
+			_ = path.Resync(&p.entry.joined) // repeated with the next probe
+		}
+		err := path.Probe(&p.entry.joined, kernelpath.Side(side))
 		if peer.probed = l.tick; !asking && (err == nil || peer.lost == 0) {
 			peer.lost++
 		}

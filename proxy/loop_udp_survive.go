@@ -139,9 +139,13 @@ func (e *engine) inheritFlows(records []SurvivalRecord) {
 	}
 	listeners, loops := e.listenersByName(), len(e.runningLoops())
 	e.onAllLoops(func(l *loop) {
+		var accepted, dialed []inet.Flow
 		for i := l.index; i < len(records); i += loops {
-			l.inheritFlow(records[i], listeners)
+			if c := l.inheritFlow(records[i], listeners); c != nil {
+				accepted, dialed = append(accepted, l.flows.at(c.index).clientSide()), append(dialed, l.serverSideOf(c))
+			}
 		}
+		e.survival.peers.AdmitFlows(accepted, dialed) // the server may be the next to send
 	})
 }
 
@@ -152,26 +156,27 @@ func parseSurvivingFlow(record SurvivalRecord) (server inet.Flow, r survivingFlo
 	return server, r, ok
 }
 
-func (l *loop) inheritFlow(record SurvivalRecord, listeners map[string]*listener) {
+// inheritFlow returns nil if the flow is left out.
+func (l *loop) inheritFlow(record SurvivalRecord, listeners map[string]*listener) *conn {
 	server, r, ok := parseSurvivingFlow(record)
 	ln := listeners[r.Listener]
 	if !ok || ln == nil || !ln.udp {
-		return
+		return nil
 	}
 	key := r.keyAt(ln)
 	if _, known := l.flows.find(&key); known {
-		return
+		return nil
 	}
 	fd, err, _ := (&sock.Dial{Network: l.engine.opts.Network, To: server.Remote, UDP: true, From: server.Local, Absent: true}).Connect()
 	if err != 0 {
-		return
+		return nil
 	}
 	c, took := l.adoptFlow(&r.FlowRecord, ln, fd)
 	if !took {
 		sock.Close(fd)
 	}
 	if c == nil {
-		return
+		return nil
 	}
 	offer := &flowOffer{loop: l, index: c.index, fd: fd, flow: r, record: record}
 	l.continueFlow(c, offer)
@@ -179,6 +184,7 @@ func (l *loop) inheritFlow(record SurvivalRecord, listeners map[string]*listener
 		l.flows.at(c.index).survival.offer = offer
 	}
 	c.frontend.survival.inherited.Add(1)
+	return c
 }
 
 // continueFlow sets up a flow that was published by another node or loop.

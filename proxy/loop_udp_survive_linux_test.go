@@ -34,6 +34,7 @@ func newFlowNode(t *testing.T, vip netip.Addr, loops int, server string, ops ...
 		Publish:     func(key string, value []byte) { n.locked(func() { n.table[key] = value }) },
 		Withdraw:    func(key string) { n.locked(func() { delete(n.table, key) }) },
 		ForgetFlows: func([]inet.Flow) {},
+		AdmitFlows:  func(_, _ []inet.Flow) {},
 	}}, 0, server)
 	n.SetHooks(Hooks{OnClose: func(*AccessRecord) { n.locked(func() { n.logged++ }) }})
 	n.apply(state.SetLevel{Level: state.NewestLevel}, state.Set{Option: state.OptProtocol, Value: state.Int(int(state.UDP))},

@@ -10,6 +10,7 @@ import (
 	"pen/internal/base/inet"
 	"pen/internal/base/wait"
 	"pen/proxy/internal/sock"
+	"pen/proxy/kernelpath"
 )
 
 // A connection that is not promoted dies with its node, and an idle peer would not find out until
@@ -171,6 +172,12 @@ func (e *engine) challengeLost(ctx context.Context) {
 		return
 	}
 	e.log.Info("resetting connections that were lost with the previous holder", "sockets", len(lost))
+	var bySide [2][]inet.Flow
+	for _, flow := range lost {
+		side := e.sideOf(flow)
+		bySide[side] = append(bySide[side], flow)
+	}
+	e.survival.peers.AdmitFlows(bySide[clientSide], bySide[serverSide]) // or the answers may not reach the stack
 	for round := range challengeRounds {
 		// Linux answers at most one such packet per connection in half a second.
 		if !wait.Sleep(ctx, time.Duration(round)*time.Second) {
@@ -181,8 +188,18 @@ func (e *engine) challengeLost(ctx context.Context) {
 				return
 			}
 			for _, flow := range batch {
-				_ = e.survival.path.Load().Challenge(flow) // its peer's own timeout remains
+				_ = e.survival.path.Load().Challenge(flow, e.sideOf(flow)) // its peer's own timeout remains
 			}
 		}
 	}
+}
+
+// sideOf returns who is at the remote end of another node's TCP socket.
+func (e *engine) sideOf(flow inet.Flow) kernelpath.Side {
+	for _, ln := range *e.listeners.Load() {
+		if !ln.udp && ln.bound.Port() == flow.Local.Port() {
+			return kernelpath.Client
+		}
+	}
+	return kernelpath.Server
 }

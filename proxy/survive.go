@@ -18,6 +18,9 @@ type Survival struct {
 	Publish func(key string, value []byte)
 	// Withdraw removes a record, if the table has it.
 	Withdraw func(key string)
+	// AdmitFlows makes the host's firewall take flows that another node has accepted or dialed as
+	// established.
+	AdmitFlows func(accepted, dialed []inet.Flow)
 	// ForgetFlows deletes the conntrack entries of flows. It may keep the slice.
 	ForgetFlows func([]inet.Flow)
 }

@@ -81,6 +81,7 @@ func (lab *survivalLab) node() *survivor {
 		Publish:     func(key string, value []byte) { n.locked(func() { n.table[key] = value }) },
 		Withdraw:    func(key string) { n.locked(func() { delete(n.table, key) }) },
 		ForgetFlows: func(flows []inet.Flow) { n.locked(func() { n.forgotten = append(n.forgotten, flows...) }) },
+		AdmitFlows:  func(_, _ []inet.Flow) {},
 	}}, 0, lab.server)
 	n.SetKernelPath(path)
 	n.SetHooks(Hooks{OnClose: func(r *AccessRecord) { n.locked(func() { n.logged = append(n.logged, *r) }) }})
@@ -412,6 +413,18 @@ func TestPeersAreProbedUntilTheyAreGone(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestKeepaliveOfAPromotedConnectionFollowsTheSystem(t *testing.T) {
+	t.Parallel()
+	onBothNodes(t, echo, func(t *testing.T, n *survivor, _ duplex) {
+		for _, name := range []string{"time", "intvl", "probes"} {
+			must(t, os.WriteFile("/proc/sys/net/ipv4/tcp_keepalive_"+name, []byte("1"), 0))
+		}
+		n.set(state.OptKeepalive, state.Bool(true))
+		n.lab.far.in(func() { ip(t, "addr flush dev far") })
+		n.ended(ServerReset)
+	})
 }
 
 // No socket has that port, so the kernel would hand it out.
@@ -749,6 +762,7 @@ func BenchmarkInherit(b *testing.B) {
 	b.Cleanup(func() { path.Close() })
 	s := newTestProxy(b, Options{Loops: 2, Standby: true, Survival: &Survival{
 		Publish: func(string, []byte) {}, Withdraw: func(string) {}, ForgetFlows: func([]inet.Flow) {},
+		AdmitFlows: func(_, _ []inet.Flow) {},
 	}}, "[2001:db8::9]:5432")
 	s.SetKernelPath(path)
 	<-s.Serving()

@@ -11,6 +11,7 @@ import (
 
 	"pen/internal/base/inet"
 	"pen/proxy/internal/localports"
+	"pen/proxy/internal/tally"
 	"pen/proxy/kernelpath"
 )
 
@@ -25,6 +26,8 @@ type survivalTable struct {
 	hasPath  chan struct{}                   // closed when it is
 	paused   atomic.Bool                     // see Proxy.PausePromotion
 	withheld atomic.Bool                     // see Proxy.WithholdPromotion
+
+	failureLog tally.LogLimiter // limits the log of failed promotions
 
 	mu        sync.Mutex // guards the rest; held over the kernel path's updates, which do not block
 	promoted  map[string]*promotedEntry

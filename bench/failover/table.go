@@ -119,6 +119,7 @@ func (r *tableRow) measure(ctx context.Context, table *records.Table, id cluster
 	defer path.Close()
 	p := proxy.New(proxy.Options{Survival: &proxy.Survival{
 		Publish: func(string, []byte) {}, Withdraw: func(string) {}, ForgetFlows: func([]inet.Flow) {},
+		AdmitFlows: func(_, _ []inet.Flow) {},
 	}})
 	p.SetKernelPath(path)
 	to.Store(p)

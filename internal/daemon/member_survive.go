@@ -27,6 +27,7 @@ func (m *member) survivalOptions(announcer holder.Announcer) *proxy.Survival {
 	return &proxy.Survival{
 		Publish:     func(key string, value []byte) { table.Put(key, value) }, // the table counts what it drops
 		Withdraw:    table.Delete,
+		AdmitFlows:  func(accepted, dialed []inet.Flow) { m.kernelPath.Track(accepted, dialed) },
 		ForgetFlows: func(flows []inet.Flow) { m.kernelPath.Untrack(flows) },
 	}
 }

@@ -18,14 +18,14 @@ const debianKernel = "/opt/pen-kernel"
 
 // onDebianKernel are the tests that run there: enough to take each path through the programs, in the
 // time that an emulated machine allows.
-const onDebianKernel = "Model|TooBig|WithFewCapabilities|TestPathShrinks/IPv6|" +
+const onDebianKernel = "Model|TooBig|WithFewCapabilities|TestPathShrinks/merged|TestPathShrinks/checksums/IPv6|" +
 	"TestUnlikePeers/^(loss|client_without_timestamps)$|TestResetReachesBothPeers/inherited/IPv4"
 
 func TestDebianKernel(t *testing.T) {
 	if testing.Short() || runtime.GOARCH != "amd64" {
 		t.Skip("long, and only for amd64")
 	}
-	for _, program := range []string{"qemu-system-x86_64", "busybox", "cpio", "ip", "tc"} {
+	for _, program := range []string{"qemu-system-x86_64", "busybox", "cpio", "ip", "tc", "ethtool"} {
 		_, err := exec.LookPath(program)
 		tier.Need(t, err == nil, program)
 	}

@@ -33,11 +33,30 @@ func (p *Path) probe(j *Joined, entries *[2]entry, to Side) error {
 	seg.seq--
 	// Linux ignores a keepalive with an outdated timestamp, and answers one without.
 	if echoed := entries[to].Tsecr; !p.current(&entries[to]) {
-		seg.timestamps = false
+		seg.timestamps = seg.timestamps && p.current(&entries[to.other()])
 	} else if int32(echoed-seg.tsval) > 0 {
 		seg.tsval = echoed
 	}
 	return p.inject(seg)
+}
+
+// Resync asks the peers that were not heard since the connection was inherited for their numbers. It
+// is for when a probe has gone unanswered: a firewall drops one whose numbers are far out of date.
+func (p *Path) Resync(j *Joined) error {
+	entries, err := p.read(j)
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.resync(j, &entries, Client), p.resync(j, &entries, Server))
+}
+
+func (p *Path) resync(j *Joined, entries *[2]entry, to Side) error {
+	if p.current(&entries[to]) {
+		return nil
+	}
+	seg := p.segmentTo(j, entries, to)
+	seg.seq--
+	return p.inject(seg.challenge(to))
 }
 
 // Reset resets the connection at both peers. Until it is removed, whatever they still send is
@@ -54,7 +73,7 @@ func (p *Path) Reset(j *Joined) error {
 		// A peer takes only a reset with the exact number. If this one misses, the answer to the
 		// probe has it.
 		reset := segment{flow: j.Flow(s), seq: p.segmentTo(j, &entries, s).seq, flags: flagRST}
-		err = errors.Join(err, p.inject(reset), p.probe(j, &entries, s))
+		err = errors.Join(err, p.inject(reset), p.probe(j, &entries, s), p.resync(j, &entries, s))
 	}
 	return err
 }
@@ -72,14 +91,14 @@ func (p *Path) abort(j *Joined) ([2]entry, error) {
 	return entries, err
 }
 
-// Challenge makes the remote end of a connection that was lost with its node find out. It sends a
-// SYN, which the peer answers with an acknowledgement (RFC 5961, section 4), which the local stack
-// answers with a reset. A connection that still exists somewhere is not harmed.
-func (p *Path) Challenge(f inet.Flow) error {
+// Challenge makes side s of a connection that was lost with its node find out. It provokes an
+// acknowledgement, which the local stack answers with a reset. A connection that still exists
+// somewhere is not harmed.
+func (p *Path) Challenge(f inet.Flow, s Side) error {
 	if f.UDP || !f.Remote.IsValid() || f.Local.Addr().Is6() != f.Remote.Addr().Is6() {
 		return fmt.Errorf("challenge %s from %s: not a TCP connection", f.Remote, f.Local)
 	}
-	return p.inject(segment{flow: f, seq: rand.Uint32(), flags: flagSYN})
+	return p.inject(segment{flow: f, seq: rand.Uint32(), timestamps: true}.challenge(s))
 }
 
 // segmentTo returns the bare acknowledgement that the other side would send to one side now.
@@ -108,7 +127,7 @@ func scaleWindow(bytes uint32, scale uint8) uint16 {
 	return uint16(min(max(bytes>>scale, 1), 65535))
 }
 
-// A segment is a TCP segment without payload, from the local end of its flow.
+// A segment is a TCP segment from the local end of its flow.
 type segment struct {
 	flow         inet.Flow
 	seq, ack     uint32
@@ -116,6 +135,18 @@ type segment struct {
 	window       uint16
 	timestamps   bool
 	tsval, tsecr uint32
+	payload      []byte
+}
+
+// challenge turns s into this node's part of the handshake with a side, which the peer answers with
+// its current numbers (RFC 5961, section 4). Conntrack lets that pass whatever its numbers are, but
+// drops a SYN against the connection's direction.
+func (s segment) challenge(to Side) segment {
+	s.flags = flagSYN | flagACK
+	if to == Server {
+		s.flags, s.ack, s.tsecr = flagSYN, 0, 0
+	}
+	return s
 }
 
 func (s segment) tcp() []byte {
@@ -130,7 +161,7 @@ func (s segment) tcp() []byte {
 		b = be.AppendUint32(be.AppendUint32(append(b, 1, 1, 8, 10), s.tsval), s.tsecr)
 	}
 	b[12], b[13] = byte(len(b)/4)<<4, s.flags
-	return b
+	return append(b, s.payload...)
 }
 
 // packet returns the segment with its IP header.
@@ -147,12 +178,15 @@ func (s segment) packet() []byte {
 	return slices.Concat(ip, addresses, tcp)
 }
 
-// checksum is that of RFC 1071, over parts of even length.
+// checksum is that of RFC 1071. Only the last part may have an odd length.
 func checksum(parts ...[]byte) uint16 {
 	var sum uint32
 	for _, b := range parts {
-		for ; len(b) > 0; b = b[2:] {
+		for ; len(b) > 1; b = b[2:] {
 			sum += uint32(binary.BigEndian.Uint16(b))
+		}
+		if len(b) == 1 {
+			sum += uint32(b[0]) << 8
 		}
 	}
 	sum = sum&0xffff + sum>>16

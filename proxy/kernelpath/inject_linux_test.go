@@ -192,17 +192,49 @@ func TestMissingIngressFilterCausesNoReset(t *testing.T) {
 
 func TestChallengeResetsOnlyALostConnection(t *testing.T) {
 	eachFamily(t, func(t *testing.T, l *lab) {
+		l.client.drop("ct state invalid")
+		l.server.drop("ct state invalid")
 		lost, kept := l.connect(), l.connect()
-		flow := func(c *relayed) inet.Flow { return (&socket{fd: c.fds[Client]}).flow() }
-		flows := []inet.Flow{flow(lost), flow(kept)}
-		disconnectSilently(t, lost.fds[Client])
-		eventually(t, "the reset", func() bool { // repeated, as by the holder: a peer need not answer every challenge
-			must(t, errors.Join(l.path.Challenge(flows[0]), l.path.Challenge(flows[1])))
-			must(t, lost.peers[Client].SetReadDeadline(time.Now().Add(probeGap)))
-			_, err := lost.peers[Client].Read(make([]byte, 1))
-			return errors.Is(err, unix.ECONNRESET)
-		})
+		for _, s := range sides {
+			flow := func(c *relayed) inet.Flow { return (&socket{fd: c.fds[s]}).flow() }
+			flows := []inet.Flow{flow(lost), flow(kept)}
+			disconnectSilently(t, lost.fds[s])
+			lost.repeatUntilReset(s, func() error { return errors.Join(l.path.Challenge(flows[0], s), l.path.Challenge(flows[1], s)) })
+		}
 		kept.exchangeRelayed(1000)
+	})
+}
+
+// repeatUntilReset repeats f as the holder does, since a peer need not answer every challenge.
+func (c *relayed) repeatUntilReset(s Side, f func() error) {
+	c.t.Helper()
+	eventually(c.t, "the reset", func() bool {
+		must(c.t, errors.Join(f(), c.peers[s].SetReadDeadline(time.Now().Add(probeGap))))
+		_, err := c.peers[s].Read(make([]byte, 1))
+		return errors.Is(err, unix.ECONNRESET)
+	})
+}
+
+func TestHeirGetsThroughFirewallsWithOutdatedNumbers(t *testing.T) {
+	eachFamily(t, func(t *testing.T, l *lab) {
+		l.client.drop("ct state invalid")
+		l.server.drop("ct state invalid")
+		kept, reset := l.connect(), l.connect()
+		joined := []*Joined{kept.promote(), reset.promote()}
+		for _, j := range joined { // the record of a promotion 3 GiB ago
+			j.peers[Server].seq -= 3 << 30
+			j.peers[Client].ack -= 3 << 30
+		}
+		l.takeOver(joined...)
+		eventually(t, "both peers answer", func() bool {
+			entries, err := l.path.read(joined[0])
+			must(t, errors.Join(err, l.path.Resync(joined[0])))
+			return l.path.current(&entries[Client]) && l.path.current(&entries[Server])
+		})
+		kept.exchange(100 << 10)
+		for _, s := range sides {
+			reset.repeatUntilReset(s, func() error { return l.path.Reset(joined[1]) })
+		}
 	})
 }
 

@@ -85,6 +85,7 @@ const (
 	NotVirtual                        // a local address is not among those of Path.SetInterfaces
 	OtherRoute                        // a peer's packets bypass the programs, or do not leave through the local address's interface
 	SegmentTooLarge                   // one peer may send larger segments than the other takes
+	NeedsTimestamps                   // one peer answers no segment without timestamps, and the other sends none
 	Failed                            // the kernel has refused a system call
 
 	// NumReasons is greater than every Reason.
@@ -93,7 +94,7 @@ const (
 
 var reasonNames = [NumReasons]string{
 	"none", "backlog", "table_full", "no_lease", "half_closed", "mixed_families", "not_virtual",
-	"other_route", "segment_size", "failed",
+	"other_route", "segment_size", "timestamps", "failed",
 }
 
 // String returns a name that is fit for the label of a metric.

@@ -97,6 +97,12 @@ func (m *machine) sysctl(name, value string) {
 	m.do(func() error { return os.WriteFile("/proc/sys/net/"+name, []byte(value), 0) })
 }
 
+// drop gives the machine a firewall against the arriving TCP segments that match.
+func (m *machine) drop(match string) {
+	m.t.Helper()
+	m.run("nft add table inet fw; add chain inet fw in { type filter hook input priority 0; meta l4proto tcp " + match + " drop; }")
+}
+
 func (m *machine) ifindex(name string) (index int) {
 	m.do(func() error {
 		link, err := net.InterfaceByName(name)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,11 +31,33 @@ func TestWorksWithFewCapabilities(t *testing.T) {
 	m.keep(unix.CAP_NET_ADMIN)
 	m.do(func() error {
 		defer p.Remove(j)
-		return errors.Join(p.Install(j), p.Reset(j)) // into the loopback interface of this namespace
+		return errors.Join(p.Verify(), p.Install(j), p.Reset(j)) // into the loopback interface of this namespace
 	})
 	m.do(func() error {
 		if _, err := Load(1); !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), "CAP_BPF") {
 			t.Errorf("Load without capabilities: got %v", err)
+		}
+		return nil
+	})
+}
+
+// A seccomp filter on one thread stands in for a kernel before 5.19, which refuses every bpf(2) call.
+func TestRefusedTableIsExplained(t *testing.T) {
+	m := newMachine(t)
+	p := load(m, 1, 1, 1)
+	m.do(func() error {
+		filter := []unix.SockFilter{
+			{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
+			{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_BPF, Jf: 1},
+			{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)},
+			{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
+		}
+		program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+		if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program))); errno != 0 {
+			return errno
+		}
+		if err := p.Verify(); !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), "Linux 5.19") {
+			t.Errorf("got %v, want the kernel that is needed", err)
 		}
 		return nil
 	})

@@ -35,6 +35,9 @@ func (*Path) Inherit() {}
 // SetInterfaces does nothing.
 func (*Path) SetInterfaces(map[netip.Addr]int) {}
 
+// Verify returns errors.ErrUnsupported.
+func (*Path) Verify() error { return errors.ErrUnsupported }
+
 // Len returns 0.
 func (*Path) Len() int { return 0 }
 
@@ -53,11 +56,14 @@ func (*Path) Check(*Joined) (Status, error) { return Status{}, ErrUnknown }
 // Probe returns ErrUnknown.
 func (*Path) Probe(*Joined, Side) error { return ErrUnknown }
 
+// Resync returns ErrUnknown.
+func (*Path) Resync(*Joined) error { return ErrUnknown }
+
 // Reset returns ErrUnknown.
 func (*Path) Reset(*Joined) error { return ErrUnknown }
 
 // Challenge returns errors.ErrUnsupported.
-func (*Path) Challenge(inet.Flow) error { return errors.ErrUnsupported }
+func (*Path) Challenge(inet.Flow, Side) error { return errors.ErrUnsupported }
 
 // Ended returns errors.ErrUnsupported.
 func (*Path) Ended(context.Context, func(inet.Flow)) error { return errors.ErrUnsupported }
@@ -70,6 +76,9 @@ func (*Path) Promote(_, _ int) *Promotion { return nil }
 
 // Step does nothing.
 func (*Promotion) Step(time.Time, [2]int) Outcome { return Outcome{} }
+
+// Err returns nil.
+func (*Promotion) Err() error { return nil }
 
 // Abort does nothing.
 func (*Promotion) Abort() {}

@@ -47,9 +47,12 @@ type Promotion struct {
 type end struct {
 	socket
 	flow  inet.Flow
-	state uint8 // of its entry; 0: it has none
-	heard bool  // the ingress program has seen a packet of this side
-	asked bool  // the other side was asked to acknowledge the last of this side's bytes
+	mtu   uint32 // of the path to this side
+	state uint8  // of its entry; 0: it has none
+	heard bool   // the ingress program has seen a packet of this side
+	asked bool   // the other side was asked to acknowledge the last of this side's bytes
+
+	trial timestampTrial
 }
 
 // Promote prepares the promotion of a connection, given its two sockets. The caller goes on relaying,
@@ -112,19 +115,23 @@ func (m *Promotion) Abort() {
 	}
 }
 
+// Err returns the error behind the reason Failed.
+func (m *Promotion) Err() error { return cmp.Or(m.ends[Client].err, m.ends[Server].err) }
+
 func (m *Promotion) over() bool { return m.last != Outcome{} && m.last.Retry == 0 }
 
-func (m *Promotion) failed() bool { return m.ends[Client].err != nil || m.ends[Server].err != nil }
+func (m *Promotion) failed() bool { return m.Err() != nil }
 
 // giveUp undoes the attempt, and plans another if the reason may pass.
 func (m *Promotion) giveUp(now time.Time, reason Reason) Outcome {
 	m.reopen(Client)
 	m.reopen(Server)
 	m.last = Outcome{Reason: reason}
-	if reason == OtherRoute {
+	unseen := reason == OtherRoute || reason == NeedsTimestamps
+	if unseen {
 		m.unseen++
 	}
-	if reason <= NoLease || reason == OtherRoute && m.unseen < maxUnseen {
+	if reason <= NoLease || unseen && m.unseen < maxUnseen {
 		m.last.Retry = minBackoff << min(m.attempts, maxDoublings)
 		m.resume, m.began = now.Add(m.last.Retry), time.Time{}
 		m.attempts++
@@ -135,6 +142,7 @@ func (m *Promotion) giveUp(now time.Time, reason Reason) Outcome {
 // obstacle returns what speaks against an attempt, or 0. The peers notice nothing of it.
 func (m *Promotion) obstacle() Reason {
 	var announced, takes [2]int
+	var timestamps [2]bool
 	for s := range m.ends {
 		e := &m.ends[s]
 		e.flow = e.socket.flow()
@@ -146,6 +154,10 @@ func (m *Promotion) obstacle() Reason {
 			return HalfClosed
 		}
 		announced[s], takes[s] = ownSegmentSize(info), e.peerSegmentSize(info, e.flow)
+		e.mtu, timestamps[s] = info.Pmtu, info.Options&optionTimestamps != 0
+	}
+	for _, s := range sides {
+		m.ends[s].trial = timestampTrial{pending: !m.ends[s].heard && timestamps[s] && !timestamps[s.other()]}
 	}
 	switch {
 	case m.failed():
@@ -184,20 +196,24 @@ func (m *Promotion) listen(now time.Time) Reason {
 				return reason
 			}
 		}
-		if probe && m.lastSent(s).Ifindex == 0 {
+		if e.trial.pending {
+			m.tryWithoutTimestamps(e, probe)
+		} else if probe && m.lastSent(s).Ifindex == 0 {
 			e.probe()
 		}
-		if e.heard = m.lastSent(s).Ifindex != 0; e.heard {
+		if e.heard = !e.trial.pending && m.lastSent(s).Ifindex != 0; e.heard {
 			m.leave(s)
 		}
 	}
 	switch {
 	case m.failed():
 		return Failed
-	case !m.heard() && now.Sub(m.began) > listenTime:
-		return OtherRoute
+	case m.heard() || now.Sub(m.began) <= listenTime:
+		return 0
+	case m.ends[Client].trial.pending || m.ends[Server].trial.pending:
+		return NeedsTimestamps
 	}
-	return 0
+	return OtherRoute
 }
 
 // backlogs returns the bytes of each side that this node has received, and the other side has not
@@ -274,7 +290,7 @@ func (m *Promotion) join() (*Joined, Reason) {
 		return nil, Backlog
 	}
 	entries, err := m.forward(j)
-	if err != nil {
+	if m.ends[Client].check(err); err != nil {
 		return nil, Failed
 	}
 	for _, s := range sides {
@@ -291,7 +307,7 @@ func (m *Promotion) join() (*Joined, Reason) {
 func (m *Promotion) describe(s Side, p *peer) Reason {
 	e := &m.ends[s]
 	p.flow = e.flow
-	p.seq, p.ack = e.numbers()
+	p.seq, p.ack = e.numbers(true)
 	sent, info := m.lastSent(s), e.info()
 	p.window, p.clock, p.ownClock = info.Snd_wnd, sent.Tsecr, sent.Tsval
 	p.scale, p.ownScale = windowScales(info)
@@ -316,6 +332,7 @@ func (m *Promotion) enter(s Side, state uint8) Reason {
 	if err := p.put(m.id, keyOf(e.flow), &entry{State: state}); errors.Is(err, unix.E2BIG) || errors.Is(err, unix.ENOMEM) {
 		return TableFull
 	} else if err != nil {
+		e.check(err)
 		return Failed
 	}
 	e.state = state
@@ -346,7 +363,7 @@ func (m *Promotion) forward(j *Joined) (entries [2]entry, err error) {
 	now := p.now()
 	for _, s := range sides {
 		entries[s] = j.entry(s, p.link(j.Flow(s.other()).Local.Addr()), now)
-		entries[s].HeardAt = now
+		entries[s].HeardAt, entries[s].MTU = now, uint64(m.ends[s.other()].mtu)
 		if err := p.put(j.id(), keyOf(j.Flow(s)), &entries[s]); err != nil {
 			return entries, err
 		}
@@ -363,7 +380,7 @@ func (m *Promotion) reopen(s Side) {
 	if e.state == 0 {
 		return
 	}
-	_, written := e.numbers()
+	_, written := e.numbers(true)
 	sent, unsent, info := m.lastSent(s), e.queued(unix.SIOCOUTQNSD), e.info()
 	m.leave(s)
 	if e.err != nil || sent.Ifindex == 0 {

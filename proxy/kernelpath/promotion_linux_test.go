@@ -88,15 +88,68 @@ func TestUnlikePeers(t *testing.T) {
 	}
 }
 
+// The server never learns of a client's small path, so it need not hear ICMP, and its other
+// connections stay as they are.
 func TestPathShrinks(t *testing.T) {
-	eachFamily(t, func(t *testing.T, l *lab) {
-		c := l.connect()
-		j := c.promote()
-		c.exchange(512 << 10)
-		l.takeOver(j)
-		l.router.run("ip link set far mtu 1300")
-		must(t, <-c.send(Server, 256<<10))
-	})
+	t.Parallel()
+	for name, offload := range map[string]string{"merged packets": "tx on", "partial checksums": "tso off", "whole checksums": "tx off"} {
+		t.Run(name, func(t *testing.T) {
+			eachFamily(t, func(t *testing.T, l *lab) {
+				l.server.run("ethtool -K eth0 " + offload)
+				l.node.run("ethtool -K front tx off") // so that the client verifies the checksums
+				l.client.run("ethtool -K eth0 rx off")
+				early, late := l.connect(), l.connect()
+				joined := []*Joined{late.promote()}
+				l.router.run("ip link set far mtu 1300")
+				done := early.send(Server, 5000)
+				early.relay(func() bool { return len(done) > 0 })
+				must(t, <-done)
+				joined = append(joined, early.promote())
+				for range 2 {
+					must(t, errors.Join(<-early.send(Server, 256<<10+1), <-late.send(Server, 256<<10+1)))
+					l.takeOver(joined...)
+				}
+				server := &socket{fd: duplicate(t, late.peers[Server])}
+				defer unix.Close(server.fd)
+				if got := server.info().Pmtu; got != 1500 {
+					t.Errorf("the server has the path MTU %d, want 1500", got)
+				}
+			})
+		})
+	}
+}
+
+// A peer that drops segments without timestamps is found out, idle or busy.
+func TestPeerThatInsistsOnTimestamps(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[string]Side{"client": Client, "server": Server} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, false)
+			machines := [2]*machine{l.client, l.server}
+			machines[s.other()].sysctl("ipv4/tcp_timestamps", "0")
+			machines[s].drop("tcp option timestamp missing")
+			for _, traffic := range []int64{0, 5000} {
+				c, now := l.connect(), time.Now()
+				m := c.promotion()
+				for ; c.step(m, now).Retry > 0; now = now.Add(probeGap) {
+					c.exchangeRelayed(traffic)
+				}
+				if out := c.step(m, now); out.Reason != NeedsTimestamps || l.path.Len() != 0 {
+					t.Fatalf("with traffic of %d bytes: got %+v, and %d connections in the table", traffic, out, l.path.Len())
+				}
+				c.exchangeRelayed(1000)
+			}
+		})
+	}
+}
+
+func TestTolerantPeerWithoutSACKIsPromoted(t *testing.T) {
+	l := newLab(t, false)
+	l.client.sysctl("ipv4/tcp_timestamps", "0")
+	l.server.sysctl("ipv4/tcp_sack", "0")
+	c := l.connect()
+	c.promote()
+	c.exchange(1000)
 }
 
 // detour makes m send to an address of the node through an interface without the programs.

@@ -116,9 +116,9 @@ func (s *socket) inRepair(probe bool, f func()) {
 func (s *socket) probe() { s.inRepair(true, func() {}) }
 
 // numbers returns the sequence numbers of the next byte to be received and of the next to be
-// written. It sends a window probe, in which the egress program finds the timestamps.
-func (s *socket) numbers() (received, written uint32) {
-	s.inRepair(true, func() {
+// written. With probe it sends a window probe, in which the egress program finds the timestamps.
+func (s *socket) numbers(probe bool) (received, written uint32) {
+	s.inRepair(probe, func() {
 		s.set(unix.IPPROTO_TCP, unix.TCP_REPAIR_QUEUE, receiveQueue)
 		received = uint32(s.get(unix.IPPROTO_TCP, unix.TCP_QUEUE_SEQ))
 		s.set(unix.IPPROTO_TCP, unix.TCP_REPAIR_QUEUE, sendQueue)
@@ -128,14 +128,16 @@ func (s *socket) numbers() (received, written uint32) {
 	return received, written
 }
 
-// peerSegmentSize returns the largest segment, with its options, that reaches the peer.
+// peerSegmentSize returns the largest segment, with its options, that the peer takes and the
+// route allows. A path that has shrunk since the handshake does not count: any node learns of that by
+// ICMP, and splits the segments.
 func (s *socket) peerSegmentSize(info *unix.TCPInfo, f inet.Flow) (size int) {
 	s.inRepair(false, func() { size = s.get(unix.IPPROTO_TCP, unix.TCP_MAXSEG) }) // as the peer announced it
 	headers := 20 + 20
 	if f.Local.Addr().Is6() {
 		headers = 40 + 20
 	}
-	return min(size, int(info.Pmtu)-headers)
+	return min(size, max(int(info.Pmtu)-headers, ownSegmentSize(info)))
 }
 
 // ownSegmentSize returns the segment size that the socket has announced.

@@ -1,9 +1,14 @@
 package kernelpath
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"unsafe"
+
+	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
 )
 
 // batchSize is how many connections are changed under one lock, for which event loops may wait.
@@ -14,6 +19,14 @@ func (p *Path) Len() int {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return (len(p.owners) + 1) / 2
+}
+
+// Verify returns why this process cannot write the table, as may be the case once it has dropped its
+// privileges. It changes nothing.
+func (p *Path) Verify() error {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.verify()
 }
 
 // Install adds connections that another node has promoted. One that is in the table already keeps
@@ -57,7 +70,8 @@ func (p *Path) install(batch []*Joined, keys []key, entries []entry) (err error)
 		for _, k := range keys {
 			p.erase(k)
 		}
-		return fmt.Errorf("add connections to the kernel's table: %w", err)
+		// Without privileges, the library blames any failure on a kernel that lacks batches.
+		return cmp.Or(p.verify(), fmt.Errorf("add connections to the kernel's table: %w", err))
 	}
 	return err
 }
@@ -102,6 +116,17 @@ func (p *Path) read(j *Joined) ([2]entry, error) {
 }
 
 // The remaining methods are called with p.mu locked.
+
+func (p *Path) verify() error {
+	switch err := p.objects.Peers.Update(unsafe.Pointer(new(key)), unsafe.Pointer(new(entry)), ebpf.UpdateExist); {
+	case err == nil, errors.Is(err, ebpf.ErrKeyNotExist):
+		return nil
+	case errors.Is(err, unix.EPERM):
+		return fmt.Errorf("write the kernel's table of connections, which without CAP_BPF needs Linux 5.19 or kernel.unprivileged_bpf_disabled=0: %w", unix.EPERM)
+	default:
+		return fmt.Errorf("write the kernel's table of connections: %w", err)
+	}
+}
 
 func (p *Path) getBoth(j *Joined) (entries [2]entry, err error) {
 	for s, k := range j.keys() {

@@ -23,6 +23,7 @@ import (
 type Addresses interface {
 	SetKernelPath(*vip.KernelPath)
 	InterfaceIndex(netip.Addr) int
+	Track(accepted, dialed []inet.Flow)
 	Untrack(...inet.Flow)
 	KernelState() vip.State
 	Changed() <-chan struct{}
@@ -81,7 +82,10 @@ func (k *KernelPath) Start() {
 	k.start.Do(func() {
 		defer k.onStart.Send()
 		defer k.started.Store(true)
-		if k.load.Do(k.loadPrograms); k.loadErr != nil {
+		if k.load.Do(k.loadPrograms); k.loadErr == nil {
+			k.loadErr = k.path.Verify() // the privileges have been dropped since
+		}
+		if k.loadErr != nil {
 			k.Log.Warn("TCP connections will not survive this node", "err", k.loadErr)
 			return
 		}
@@ -94,7 +98,7 @@ func (k *KernelPath) Start() {
 	})
 }
 
-// LoadErr returns why the programs could not be loaded. Start must have returned.
+// LoadErr returns why the programs could not be loaded or used. Start must have returned.
 func (k *KernelPath) LoadErr() error { return k.loadErr }
 
 // Err implements Kernel.
@@ -105,6 +109,9 @@ func (k *KernelPath) Err() error {
 	case k.loadErr != nil:
 		return k.loadErr
 	}
+	if err := k.path.Verify(); err != nil { // a sysctl or a security module may forbid it at any time
+		return err
+	}
 	switch s := k.Addresses.KernelState(); {
 	case s.KernelPath:
 		return nil
@@ -112,6 +119,13 @@ func (k *KernelPath) Err() error {
 		return fmt.Errorf("the kernel path is not attached: %s", s.KernelPathErr)
 	}
 	return ErrStarting
+}
+
+// Track creates conntrack entries for flows of another node, in the background.
+func (k *KernelPath) Track(accepted, dialed []inet.Flow) {
+	if k.Addresses != nil {
+		k.Addresses.Track(accepted, dialed)
+	}
 }
 
 // Untrack deletes the conntrack entries of flows, in the background.
@@ -126,7 +140,7 @@ func (k *KernelPath) Run(ctx context.Context) {
 	for k.Addresses != nil && ctx.Err() == nil {
 		changed, started := k.Addresses.Changed(), k.onStart.Next()
 		var again <-chan time.Time
-		if k.started.Load() && k.path != nil {
+		if k.started.Load() && k.loadErr == nil {
 			k.followInterfaces()
 			again = time.After(ticks.Until(checkInterval))
 		}
