@@ -81,7 +81,7 @@ func TestReportNeedsItsPlace(t *testing.T) {
 	if err := os.WriteFile(file, []byte("no place\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeReport(file, outing{}, newTally()); err == nil || !strings.Contains(err.Error(), "does not have the lines") {
+	if err := writeReport(file, markBegin, ""); err == nil || !strings.Contains(err.Error(), "does not have the lines") {
 		t.Errorf("got %v", err)
 	}
 }

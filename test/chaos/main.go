@@ -5,6 +5,7 @@
 //
 //	make chaos
 //	go run ./test/chaos -faults 100 -seed 7
+//	go run ./test/chaos -faults 500 -topologies 25
 package main
 
 import (
@@ -37,6 +38,8 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "only rounds with a fault of this kind")
 	flag.BoolVar(&o.alone, "alone", false, "with -only: without the faults that overlap with it")
 	flag.BoolVar(&o.pairs, "pairs", false, "only clusters of two nodes")
+	flag.IntVar(&o.topologies, "topologies", 0, "judge connections instead, with the faults spread over so many networks, drawn from -seed and the next seeds")
+	flag.IntVar(&o.parallel, "parallel", 7, "with -topologies: how many of them run at once")
 	flag.StringVar(&o.markdown, "markdown", "", "write the report into this file")
 	flag.StringVar(&o.logs, "logs", "", "where to keep the nodes' logs after a violation; empty: a new directory in that for temporary files")
 	flag.DurationVar(&o.limit, "hold", holdTime, "how long nobody may hold the address where somebody can")
@@ -58,6 +61,8 @@ type options struct {
 	faults         int
 	seed           uint64
 	from, to       int
+	topologies     int
+	parallel       int
 	first, print   bool
 	pairs, alone   bool
 	markdown, logs string
@@ -73,6 +78,12 @@ func (o options) run(ctx context.Context, out io.Writer) (err error) {
 		fmt.Fprintf(out, format+"\n", args...)
 	}
 	plan := o.part(planOf(o.seed, o.faults))
+	if o.print && o.topologies > 0 {
+		for _, p := range o.topologyPlans() {
+			say("%v", p)
+		}
+		return nil
+	}
 	if o.print {
 		for _, e := range plan {
 			for _, r := range e.rounds {
@@ -96,6 +107,9 @@ func (o options) run(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	say("seed %d", o.seed)
+	if o.topologies > 0 {
+		return o.runTopologies(ctx, say)
+	}
 	t, began := newTally(), time.Now()
 	for _, e := range plan {
 		if err := o.episode(ctx, e, t, say); err != nil {
@@ -108,7 +122,7 @@ func (o options) run(ctx context.Context, out io.Writer) (err error) {
 	outing := outing{began, time.Since(began), o.seed, version(ctx, o.bin), thisMachine(), o.limit}
 	say("%s", report(outing, t))
 	if o.markdown != "" && ctx.Err() == nil {
-		err = writeReport(o.markdown, outing, t)
+		err = writeReport(o.markdown, markBegin, report(outing, t))
 	}
 	if n := len(t.violations); n > 0 {
 		err = errors.Join(err, fmt.Errorf("%d violations; seed %d", n, o.seed))

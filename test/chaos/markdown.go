@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// The generated part of test/chaos/README.md.
+// The generated parts of test/chaos/README.md.
 const (
-	markBegin = "<!-- chaos: begin (written by: make chaos) -->\n"
-	markEnd   = "<!-- chaos: end -->\n"
+	markBegin      = "<!-- chaos: begin (written by: make chaos) -->\n"
+	markTopologies = "<!-- chaos: begin (written by: make chaos-topologies) -->\n"
+	markEnd        = "<!-- chaos: end -->\n"
 )
 
 // outing is one run of the program.
@@ -26,32 +27,34 @@ type outing struct {
 	limit   time.Duration
 }
 
-// writeReport puts the report in its place in a file.
-func writeReport(file string, o outing, t *tally) error {
+// header returns the first rows of a report's table.
+func (o outing) header() string {
+	return fmt.Sprintf("\n| | |\n| --- | --- |\n| date | %s, %s long |\n| version | %s |\n| machine | %s |\n| seed | %d |\n",
+		o.began.UTC().Format("2006-01-02 15:04 UTC"), o.took.Round(time.Second), o.version, o.machine, o.seed)
+}
+
+// writeReport puts a report into a file, between the line begin and the next markEnd.
+func writeReport(file, begin, report string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	before, rest, ok := strings.Cut(string(text), markBegin)
+	before, rest, ok := strings.Cut(string(text), begin)
 	_, after, closed := strings.Cut(rest, markEnd)
 	if !ok || !closed {
-		return fmt.Errorf("%s does not have the lines %q and %q", file, strings.TrimSpace(markBegin), strings.TrimSpace(markEnd))
+		return fmt.Errorf("%s does not have the lines %q and %q", file, strings.TrimSpace(begin), strings.TrimSpace(markEnd))
 	}
-	return os.WriteFile(file, []byte(before+markBegin+report(o, t)+markEnd+after), 0o644)
+	return os.WriteFile(file, []byte(before+begin+report+markEnd+after), 0o644)
 }
 
 func report(o outing, t *tally) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n| | |\n| --- | --- |\n")
+	b.WriteString(o.header())
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "| %s | %s |\n", name, fmt.Sprintf(format, args...))
 	}
-	row("date", "%s, %s long", o.began.UTC().Format("2006-01-02 15:04 UTC"), o.took.Round(time.Second))
-	row("version", "%s", o.version)
-	row("machine", "%s", o.machine)
-	row("seed", "%d", o.seed)
 	row("**faults**", "**%d** in %d rounds, %d of them with faults that overlap, %d in a cluster with a witness, %d in one of two nodes",
 		t.faults, t.rounds, t.overlapped, t.clusters[witness], t.clusters[pair])
 	row("**violations**", "**%d**", len(t.violations))

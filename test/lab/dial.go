@@ -25,9 +25,18 @@ func (l *Lab) Dial(ctx context.Context, network, address string) (net.Conn, erro
 		return nil, err
 	}
 	client := int(dialed.Add(1) % MaxClients)
-	family, from := unix.AF_INET, ClientAddr(client)
+	from := ClientAddr(client)
 	if to.Addr().Is6() {
-		family, from = unix.AF_INET6, ClientAddr6(client)
+		from = ClientAddr6(client)
+	}
+	return l.clients.dial(ctx, network, from, to)
+}
+
+// dial connects from the cell's namespace. If from is zero, the kernel chooses it.
+func (c *cell) dial(ctx context.Context, network string, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
+	family := unix.AF_INET
+	if to.Addr().Is6() {
+		family = unix.AF_INET6
 	}
 	// Without keep-alive probes, so that an idle connection is silent.
 	d, kind := net.Dialer{KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: from.AsSlice()}}, unix.SOCK_STREAM
@@ -36,10 +45,10 @@ func (l *Lab) Dial(ctx context.Context, network, address string) (net.Conn, erro
 	}
 	d.Control = func(_, _ string, raw syscall.RawConn) error {
 		var replaced error
-		err := raw.Control(func(fd uintptr) { replaced = l.clients.replaceSocket(int(fd), family, kind) })
+		err := raw.Control(func(fd uintptr) { replaced = c.replaceSocket(int(fd), family, kind) })
 		return errors.Join(err, replaced)
 	}
-	return d.DialContext(ctx, network, address)
+	return d.DialContext(ctx, network, to.String())
 }
 
 // replaceSocket makes fd a new socket of the cell's namespace.

@@ -62,7 +62,8 @@ type Lab struct {
 	clients  *cell
 	observer *cell
 	web      *cell
-	router   *cell // nil unless the lab is routed
+	router   *cell   // nil unless the lab is routed
+	added    []*cell // by AddHost
 
 	mu        sync.Mutex // guards the rest
 	processes []*Process
@@ -240,7 +241,7 @@ func (l *Lab) cells() (all []*cell) {
 			all = append(all, c)
 		}
 	}
-	return all
+	return append(all, l.added...)
 }
 
 // host is the address number n of a network.
