@@ -11,6 +11,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/admin/facts"
+	"pen/internal/base/wait"
 	"pen/vip"
 )
 
@@ -129,6 +130,7 @@ func (d *Doctor) tryAnnouncements(ctx context.Context) (r Report) {
 		found, err := d.arpSuppression(ctx, &s)
 		r.add(d.nodeName(), "arp suppression", found, err)
 	}
+	wait.Sleep(ctx, probeTimeout/4) // a busy node has not read the last frame yet
 	ask(askHeard, func(t *trial) any { return &t.got })
 	for _, t := range all {
 		r.Checks++
