@@ -9,8 +9,8 @@ type Standing uint8
 // The standings. Without a provider every node is Trusted.
 const (
 	Trusted  Standing = iota
-	Unproven          // the provider answers, but has refused the node's last take; it does not preempt
-	Failing           // its last request has failed; the caller also impairs it
+	Unproven          // it is eligible although its last take or check has failed; it does not preempt
+	Failing           // it is known to fail now; the caller also impairs it
 )
 
 // SetStanding sets this node's standing.

@@ -172,7 +172,7 @@ func (m *Mover) begin(p phase) {
 		m.serving = p
 		maps.DeleteFunc(m.progress, func(address string, _ progress) bool { return !slices.Contains(p.addresses, address) })
 		for address, was := range m.progress {
-			was.taken, was.failing = false, was.failing || !p.holding && was.err != nil
+			was.taken = false
 			m.progress[address] = was
 		}
 	})

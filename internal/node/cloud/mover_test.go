@@ -221,3 +221,14 @@ func TestLapseOfTheLeaseDoesNotRestartTheWait(t *testing.T) {
 		b.is(false, true, 1)
 	}, "a")
 }
+
+func TestLapseAfterAFailedCheckImpairsNoHolder(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.answer("check a", errors.New("HTTP 503"))
+		b.SetLease(1, time.Now().Add(10*time.Second))
+		b.pass(11 * time.Second)
+		b.is(false, false, 1)
+		b.pass(firstStandbyRetry) // it has stayed a standby
+		b.is(false, true, 1)
+	}, "a")
+}

@@ -146,7 +146,7 @@ func (w worker) awaitLoss(ctx context.Context, term uint64) bool {
 func (w worker) standBy(ctx context.Context, pause time.Duration) {
 	for ; ; pause = standbyCheck {
 		w.record(func(p *progress, _ *Counts) {
-			if p.failing {
+			if p.err != nil {
 				p.pause = min(max(2*p.pause, firstStandbyRetry), standbyRetry)
 				pause = p.pause
 			} else if !p.unproven {

@@ -49,7 +49,7 @@ func standingOf(s cloud.Status) cluster.Standing {
 	switch {
 	case s.Impaired != "":
 		return cluster.Failing
-	case s.Unproven:
+	case s.Unproven, len(s.Errors) > 0:
 		return cluster.Unproven
 	}
 	return cluster.Trusted
