@@ -246,7 +246,8 @@ func (m meddling) judge(t testing.TB, r lab.Report, length time.Duration, holder
 	case m.moves && len(r.Owners) > 2+m.detours:
 		t.Errorf("the address went from node to node: %v", r.Owners)
 	}
-	if n, most := len(r.Announcements), 5+int(length.Seconds()); m.calm && !held && (n == 0 || n > most) {
+	const burst = 8 // the case before has had the address added again, which begins one
+	if n, most := len(r.Announcements), burst+1+int(length.Seconds()); m.calm && !held && (n == 0 || n > most) {
 		t.Errorf("%d announcements, want some and at most %d", n, most)
 	}
 }
