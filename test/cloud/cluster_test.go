@@ -117,6 +117,7 @@ func TestFloatingIPFollowsTheHolder(t *testing.T) {
 	c.eventually("the second take is counted", func() bool { return c.says(first, "counters", "announce_retakes 1") })
 
 	// In a planned move the old holder serves until the provider has finished.
+	c.eventually("the node that met the lock has recovered", func() bool { return !c.says(first, "cluster", " no: ") })
 	p.set(func() { p.delay = 3 * time.Second })
 	if !c.says(first, "cluster transfer "+p.Nodes[late-1].Name, "") {
 		t.Fatal("no transfer")
