@@ -1,11 +1,15 @@
 package daemon
 
 import (
+	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"pen/cluster/clustertest"
 	"pen/internal/admin/control"
+	"pen/test/racedetector"
 )
 
 func TestLocalKeywordsAreReloadedWithoutAQuorum(t *testing.T) {
@@ -33,4 +37,36 @@ func TestLocalKeywordsAreReloadedWithoutAQuorum(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestADrainedAnycastNodeRestartsWithoutAQuorum(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		w := &world{t: t, situation: quorum, dir: t.TempDir(), network: clustertest.NewNetwork(), nodes: make([]*testNode, 3)}
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // gossip ends by its own timers
+		w.peers = []string{w.clusterAddr(), w.clusterAddr(), w.clusterAddr()}
+		w.vars = map[string]string{"SELF": w.peers[0]}
+		w.writeFixtures()
+		const file = "cluster shop\ncluster_key key\ntiming wan\nannounce route 112\nanycast 2001:db8::10\n" +
+			"listen 127.0.0.2:$PORT0\nself %s\npeers %s\ndata_dir %s.data\n"
+		for i, self := range w.peers {
+			w.put(filepath.Base(w.file(i)), fmt.Sprintf(w.expand(file), self, strings.Join(w.peers, " "), w.file(i)))
+			t.Cleanup(func() { w.stopNode(i) })
+			w.startNode(i)
+		}
+		ready := func() bool { return w.nodes[0].Ready() == nil && w.nodes[0].clusterNode().Status().Voters == 3 }
+		w.await("the cluster to form", ready)
+		w.works("timeout 9")
+		w.works("cluster drain $SELF")
+		for i := range w.nodes {
+			w.stopNode(i)
+		}
+
+		w.startNode(0)
+		w.await("the settings on the disk", ready)
+		w.sees("timeout", "9")
+		w.works("reload")
+		w.works("cluster undrain $SELF")
+		w.await("the route", func() bool { return drained(false)(w) && w.nodes[0].node.(*member).owner.Status().Anycast.Announced })
+		w.reunite()
+	})
 }
