@@ -151,6 +151,8 @@ func (f *Fallback) PeerEvidence() PeerEvidence {
 	heard(signs.SpokeAt, "agreement")
 	heard(signs.AnsweredAt, "agreement")
 	s.Silence, s.MayHaveLease, s.NeedsVote = now.Sub(last), signs.MayHaveLease, signs.NeedsVote
+	s.Follows = signs.LedTerm == c.raft.CurrentTerm()
+	s.KeepsToHoldLimit = h.KeepsToHoldLimit && h.hello.Boot == signs.Process // it may have been downgraded
 	// Data that the dead process sent may still arrive after its exit was seen. A restarted process
 	// waits a long time before it takes the address, and is recognised when it connects.
 	if signs.State >= election.ProcessEnded && last.Sub(signs.EndSeenAt) < FallbackHoldTime(f.timeout.get()) {

@@ -53,6 +53,7 @@ type Gateway struct {
 	Answers     bool          // it has answered
 	Age         time.Duration // of the last answer
 	SteadyFor   time.Duration // for how long it has answered without a break
+	LosslessFor time.Duration // for how long it has answered every request
 	NotRequired bool          // no probe is sent, and the gateway counts as answering
 	NoRouter    bool          // there is no router to probe, only neighbours
 }
@@ -70,6 +71,10 @@ type PeerEvidence struct {
 	Fallback        *FallbackStatus // the peer's report while it is in fallback; else nil
 	HasLease        bool            // the peer reports a valid lease
 	KeepsToHoldTime bool            // the peer's version keeps to FallbackHoldTime; older ones hold longer
+	// KeepsToHoldLimit is set when the peer's current process also keeps to HoldLimit.
+	KeepsToHoldLimit bool
+	// Follows is set when the peer has led the newest term that this node knows.
+	Follows bool
 	// ProcessEnded is set when the peer's process is known to have exited. Unlike silence, that is
 	// proof.
 	ProcessEnded    bool
@@ -125,12 +130,12 @@ const (
 	probeIntervalSilent = 500 * time.Millisecond
 )
 
-// requiredSilence is how long the peer must be silent before a takeover, unless the long wait
-// applies.
+// requiredSilence is how long the peer must be silent before a takeover, unless the long or the
+// short wait applies.
 func requiredSilence(hb time.Duration) time.Duration { return max(FallbackSilence, 3*hb) }
 
 // FallbackHoldTime is how long a holder without a quorum may rely on its last evidence, both the
-// gateway's last answer and its own last evaluation. It is shorter than any challenger's wait.
+// gateway's last answer and its own last evaluation. See also PeerEvidence.HoldLimit.
 func FallbackHoldTime(hb time.Duration) time.Duration { return requiredSilence(hb) - fallbackMargin }
 
 // Action is what to do.
@@ -232,7 +237,7 @@ func DecideFallback(e Evidence, hb time.Duration) Decision {
 // holdTime returns how long the evidence rules out that the peer takes the address. The gateway is
 // not needed if the peer's process has exited or has just replied.
 func (e Evidence) holdTime(hb time.Duration) (most time.Duration) {
-	right := FallbackHoldTime(hb)
+	right := e.HoldLimit(hb)
 	if e.NotRequired || e.Ordered || e.ProcessEnded && (e.NoRouter || e.ProcessEndedAge < processEndValid) {
 		return right
 	}
@@ -249,6 +254,9 @@ func (e Evidence) holdTime(hb time.Duration) (most time.Duration) {
 // the silence after which probing for the address begins, and the probe interval.
 func (e Evidence) challengeTiming(hb time.Duration) (silence, begin, every time.Duration) {
 	silence, begin = requiredSilence(hb), hb
+	if e.mayWaitShort(hb) {
+		silence = FallbackShortSilence
+	}
 	every = (silence - begin) / probeCount
 	long := e.NotRequired || !e.KeepsToHoldTime
 	if long {

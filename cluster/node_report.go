@@ -32,6 +32,8 @@ type nodeReport struct {
 	PastFallbacks   *pastFallbacks         `json:"was_alone,omitempty"` // nil: none in this process
 	// KeepsToHoldTime is set by versions that keep to FallbackHoldTime.
 	KeepsToHoldTime bool `json:"prompt,omitempty"`
+	// KeepsToHoldLimit is set by versions that keep to PeerEvidence.HoldLimit.
+	KeepsToHoldLimit bool `json:"hold_limit,omitempty"`
 	// Timing supersedes the heartbeat timeout in its hello; nil: an older version.
 	Timing *election.Timing `json:"timing,omitempty"`
 
@@ -115,7 +117,7 @@ func (r *reporter) build() nodeReport {
 	own, now := r.self.status.load(), time.Now()
 	o := nodeReport{
 		Rank: new(r.peerList.Load().rank()), RemovedBy: own.removedBy, Holder: own.holder.pack(now),
-		Fallback: own.fallback.pack(now), FallbackEnabled: own.fallbackEnabled, KeepsToHoldTime: true,
+		Fallback: own.fallback.pack(now), FallbackEnabled: own.fallbackEnabled, KeepsToHoldTime: true, KeepsToHoldLimit: true,
 		CapacityMoves: r.moves.load().ForReport(now), Addresses: own.addresses, Connections: own.connections,
 	}
 	if own.pastFallbacks > 0 {

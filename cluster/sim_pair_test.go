@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,13 +30,14 @@ type pairNode struct {
 	host *memnet.Host
 	stop context.CancelFunc
 	done chan struct{}
+	old  atomic.Bool // it reports and holds like 1.2.0
 
 	right            HoldBasis
 	looked, until    time.Time // the last good look; the end of the grant, or of the lease
 	lasts            time.Duration
 	shut             bool
 	answered, steady time.Time // by the gateway
-	asked            time.Time
+	asked, lossless  time.Time
 	every            time.Duration
 	began, claimed   time.Time // of the series of probes; the last answer to one
 	probes           []time.Time
@@ -50,7 +52,8 @@ type pairSim struct {
 	ids   [2]ident.ID
 	logs  [2]*raft.InmemStore
 	nodes [2]*pairNode
-	left  [2]time.Time // until when a dead one's kernel answers
+	left  [2]time.Time  // until when a dead one's kernel answers
+	hb    time.Duration // with which nodes start
 	over  []chan struct{}
 
 	apart         time.Time // when nothing passed between them: two may hold, until they hear each other
@@ -73,7 +76,7 @@ func (s *pairSim) cut(on bool, ways ...[2]int) {
 }
 
 func (s *pairSim) start(i int, found *raft.Configuration) {
-	const hb = 200 * ms
+	hb := s.hb
 	hello := transport.Hello{Node: s.ids[i], Boot: ident.New(), Heartbeat: hb, Addr: memnet.Addr(i)}
 	log := slog.New(slog.DiscardHandler)
 	n := &pairNode{
@@ -94,7 +97,7 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 	}
 	c.peers.peers = func() []netip.AddrPort { return []netip.AddrPort{memnet.Addr(1 - i)} }
 	c.peers.report = func() nodeReport {
-		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.Self.status.load().fallback.pack(time.Now())}
+		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, KeepsToHoldLimit: !n.old.Load(), FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.Self.status.load().fallback.pack(time.Now())}
 	}
 	c.peers.onReport = func(h transport.Hello, o nodeReport) bool {
 		n.peers.record(h, o, time.Now())
@@ -149,6 +152,9 @@ func (s *pairSim) see(i int, now time.Time) {
 			if now.Sub(n.answered) > 500*ms {
 				n.steady = now
 			}
+			if now.Sub(n.answered) > 225*ms {
+				n.lossless = now
+			}
 			n.answered = now
 		}
 	}
@@ -182,12 +188,15 @@ func (s *pairSim) look(i int, now time.Time) {
 	n := s.nodes[i]
 	hb := n.Fallback.Timeout(n.right != HoldsNothing)
 	l, seen := n.core.elector.Lease(), n.Fallback.PeerEvidence()
-	l.Valid = l.Valid && l.Until.Sub(now) > 25*ms // it turns into a grant before it ends
-	if n.right != HoldsNothing && now.Sub(n.looked) > FallbackHoldTime(hb) {
+	if n.old.Load() {
+		seen.Follows, seen.KeepsToHoldLimit = true, false // neither short time applies
+	}
+	l.Valid = l.Valid && l.Until.Sub(now) > s.hb/8 // it turns into a grant before it ends
+	if n.right != HoldsNothing && now.Sub(n.looked) > seen.HoldLimit(hb) {
 		n.right = HoldsNothing
 	}
 	e := Evidence{Holds: n.right, Eligible: true, Carrier: true, Free: n.free(now), RunningFor: time.Hour, PeerEvidence: seen}
-	e.Gateway = Gateway{Name: "the gateway", Answers: !n.answered.IsZero(), Age: now.Sub(n.answered), SteadyFor: now.Sub(n.steady)}
+	e.Gateway = Gateway{Name: "the gateway", Answers: !n.answered.IsZero(), Age: now.Sub(n.answered), SteadyFor: now.Sub(n.steady), LosslessFor: now.Sub(n.lossless)}
 	if l.Valid {
 		e.Holds = HoldsQuorum
 	}
@@ -233,7 +242,7 @@ func (s *pairSim) look(i int, now time.Time) {
 	if was := n.Self.status.update(func(s *ownStatus) { s.fallback = f }); was.fallback != f {
 		n.core.peers.pushReport()
 	}
-	if (f != FallbackStatus{} || seen.Silence > hb/2) && now.Sub(n.startedAt)%(100*ms) < 25*ms && s.passes(i, 1-i) && s.nodes[1-i] != nil {
+	if (f != FallbackStatus{} || seen.Silence > hb/2) && now.Sub(n.startedAt)%(s.hb/2) < s.hb/8 && s.passes(i, 1-i) && s.nodes[1-i] != nil {
 		s.nodes[1-i].mux.RecordPacket(memnet.Addr(i))
 	}
 }
@@ -245,7 +254,7 @@ func (s *pairSim) run(d time.Duration) {
 		for i, n := range s.nodes {
 			if n != nil {
 				s.see(i, now)
-				if now.Sub(n.startedAt)%(25*ms) < ms {
+				if now.Sub(n.startedAt)%(s.hb/8) < ms {
 					s.look(i, now)
 				}
 			}
@@ -285,9 +294,9 @@ func (s *pairSim) holder() int {
 }
 
 // pairOf runs two nodes in a bubble until the test has done.
-func pairOf(t *testing.T, seed int64, test func(t *testing.T, s *pairSim)) {
+func pairOf(t *testing.T, seed int64, hb time.Duration, test func(t *testing.T, s *pairSim)) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
-		s := &pairSim{t: t, net: memnet.New(seed)}
+		s := &pairSim{t: t, net: memnet.New(seed), hb: hb}
 		var found raft.Configuration
 		for i := range s.nodes {
 			s.ids[i], s.logs[i] = ident.ID{byte(i + 1)}, raft.NewInmemStore()
@@ -355,7 +364,7 @@ func TestPairFaults(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			pairOf(t, 1, func(t *testing.T, s *pairSim) {
+			pairOf(t, 1, 200*ms, func(t *testing.T, s *pairSim) {
 				holder := s.holder()
 				began := time.Now()
 				s.held, s.overlap = 0, 0
@@ -379,10 +388,10 @@ func TestPairFaults(t *testing.T) {
 // the address only where nothing has passed between them since they last heard each
 // other, and somebody holds it soon after all is well.
 func TestPairStorm(t *testing.T) {
-	for seed := range int64(simFactor()) {
+	for seed := range int64(2 * simFactor()) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			pairOf(t, seed+1, func(t *testing.T, s *pairSim) {
+			pairOf(t, seed/2+1, [...]time.Duration{200 * ms, MinHeartbeat}[seed%2], func(t *testing.T, s *pairSim) {
 				pick := func(n int) int { s.net.Mu.Lock(); defer s.net.Mu.Unlock(); return s.net.Rng.Intn(n) }
 				for round := range 20 {
 					what := []string{}

@@ -135,7 +135,7 @@ func TestPairTimeouts(t *testing.T) {
 				for _, thenOther := range times {
 					t.Run(fmt.Sprint(first, firstOther, then, thenOther), func(t *testing.T) {
 						t.Parallel()
-						pairOf(t, 1, func(t *testing.T, s *pairSim) {
+						pairOf(t, 1, 200*ms, func(t *testing.T, s *pairSim) {
 							h := s.holder()
 							o := 1 - h
 							set := func(i int, hb time.Duration) {

@@ -40,6 +40,8 @@ func (g Gateway) afterLoss(current netip.Addr, unanswered int) []netip.Addr {
 type gatewayReplies struct {
 	asked, answered, steadySince time.Time
 	unanswered                   int // in a row
+	losslessSince                time.Time
+	sent                         [hurryBudget]time.Time // the latest packets, the oldest first
 }
 
 // onReply notes an answer.
@@ -50,16 +52,30 @@ func (g *gatewayReplies) onReply(at time.Time) {
 	if at.Sub(g.answered) > maxSteadyGap {
 		g.steadySince = at
 	}
+	if at.Sub(g.answered) > maxLosslessGap {
+		g.losslessSince = at
+	}
 	g.answered, g.unanswered = at, 0
 }
 
 // nextRequest returns when to send the next request. A lost one is retried quickly, but a dead
 // gateway is asked no more often than a live one, because some switches rate-limit ARP.
-func (g *gatewayReplies) nextRequest() time.Time {
+func (g *gatewayReplies) nextRequest(hurry bool) time.Time {
+	usual, hurried := askEvery, hurriedAskEvery
 	if g.isWaiting() && g.unanswered < maxGatewayRetries {
-		return g.asked.Add(gatewayRetry)
+		usual, hurried = gatewayRetry, hurriedRetry
 	}
-	return g.asked.Add(askEvery)
+	if !hurry {
+		return g.asked.Add(usual)
+	}
+	affordable := g.sent[0].Add(time.Second).Sub(g.asked)
+	return g.asked.Add(min(usual, max(hurried, affordable)))
+}
+
+// countPacket charges a packet to hurryBudget.
+func (g *gatewayReplies) countPacket(now time.Time) {
+	copy(g.sent[:], g.sent[1:])
+	g.sent[hurryBudget-1] = now
 }
 
 // isWaiting reports whether the last request is unanswered.

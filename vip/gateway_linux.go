@@ -35,17 +35,17 @@ func CheckGateway(cfg Config, g Gateway) error {
 }
 
 // askGateway sends a request to the gateway if one is due: by broadcast at first, then by unicast
-// to the MAC that replied.
-func (n *NetworkWatch) askGateway(e ProbeTasks, now time.Time) {
+// to the MAC that replied. It returns when to call it again at the latest.
+func (n *NetworkWatch) askGateway(e ProbeTasks, now time.Time) (due time.Time) {
 	n.mu.Lock()
 	if !e.Gateway || !n.gatewayAddr.IsValid() {
 		n.replies, n.gatewayMAC = gatewayReplies{}, nil
 		n.mu.Unlock()
-		return
+		return now.Add(time.Hour)
 	}
-	if now.Before(n.replies.nextRequest().Add(-gatewayRetry / 10)) {
+	if due = n.replies.nextRequest(e.Hurry); now.Before(due) {
 		n.mu.Unlock()
-		return
+		return due
 	}
 	ask := []netip.Addr{n.gatewayAddr}
 	if n.replies.next(now) {
@@ -59,11 +59,15 @@ func (n *NetworkWatch) askGateway(e ProbeTasks, now time.Time) {
 		}
 		n.gatewayAddr = ask[0]
 	}
-	at := n.gatewayMAC
+	for range ask {
+		n.replies.countPacket(now)
+	}
+	at, due := n.gatewayMAC, n.replies.nextRequest(e.Hurry)
 	n.mu.Unlock()
 	for _, addr := range ask {
 		n.sendGatewayRequest(addr, at)
 	}
+	return due
 }
 
 // sendGatewayRequest asks for addr, by broadcast if at is nil.

@@ -15,6 +15,8 @@ type ProbeResult struct {
 	// of replies; zero: no reply yet. NotRequired means `gateway none`.
 	LastAnswer, SteadySince time.Time
 	NotRequired             bool
+	// LosslessSince is the start of the current run in which no reply was missing or late.
+	LosslessSince time.Time
 	// NoRouter means that there is no router, and neighbours are asked instead.
 	NoRouter bool
 	// Claimed is when another machine last claimed one of the addresses; zero: never.
@@ -35,6 +37,7 @@ type ProbeRun struct{ First, Last time.Time }
 // ProbeTasks selects what a NetworkWatch sends in addition to listening.
 type ProbeTasks struct {
 	Gateway     bool          // ask the gateway every 200 ms
+	Hurry       bool          // ask it three times within 200 ms of its last reply, as far as the ARP budget allows
 	Probe       time.Duration // probe for the addresses at this interval, in repeated series of three; zero: off
 	Beacon      bool          // probe for the addresses every second, to detect a second holder
 	WatchHolder bool          // ask for the addresses every second on links without cluster traffic, see HolderMissing
@@ -49,6 +52,12 @@ const (
 	freeFor           = time.Second
 	readTimeout       = 10 * time.Millisecond  // time allowed for reading queued replies
 	maxSteadyGap      = 500 * time.Millisecond // a longer gap between replies ends a steady run
+	maxLosslessGap    = askEvery + 25*time.Millisecond
+
+	// With ProbeTasks.Hurry.
+	hurriedAskEvery = 140 * time.Millisecond
+	hurriedRetry    = 30 * time.Millisecond
+	hurryBudget     = 10 // requests in the last second, from which on the usual intervals apply
 )
 
 // senderAddr returns a non-virtual address of the link to use as the sender of a request for to, or

@@ -79,7 +79,7 @@ func (n *NetworkWatch) Result() ProbeResult {
 	defer n.mu.Unlock()
 	s := ProbeResult{
 		Asked: n.noGatewayReason, Gateway: time.Since(n.replies.answered) < maxSteadyGap, LastAnswer: n.replies.answered, SteadySince: n.replies.steadySince, NoRouter: n.noRouter,
-		Claimed: n.claimed, ClaimedBy: n.by.String(), Free: n.free && n.tasks.Probe > 0, RepeatedProbes: n.repeatedProbes,
+		Claimed: n.claimed, ClaimedBy: n.by.String(), Free: n.free && n.tasks.Probe > 0, RepeatedProbes: n.repeatedProbes, LosslessSince: n.replies.losslessSince,
 	}
 	switch {
 	case n.gateway.None:
@@ -115,13 +115,13 @@ func (n *NetworkWatch) Run(ctx context.Context) {
 		default:
 			n.refresh(now)
 		}
-		n.askGateway(e, now)
+		due := n.askGateway(e, now)
 		n.sendProbes(e, now)
 		n.watchHolder(e, now)
 		if e.Probe > 0 {
-			wait = min(wait, max(time.Until(n.series.next), time.Millisecond))
+			wait = min(wait, time.Until(n.series.next))
 		}
-		tick.Reset(wait)
+		tick.Reset(max(min(wait, time.Until(due)), time.Millisecond))
 		select {
 		case <-ctx.Done():
 			return

@@ -14,7 +14,7 @@ func TestWhenTheGatewayIsAsked(t *testing.T) {
 	var g gatewayReplies
 	var asked []int
 	for ms := 0; ms < 2000; ms += 10 {
-		if !at(ms).Before(g.nextRequest()) {
+		if !at(ms).Before(g.nextRequest(false)) {
 			g.next(at(ms))
 			asked = append(asked, ms)
 			if ms < 300 || ms > 1000 {
@@ -32,6 +32,41 @@ func TestWhenTheGatewayIsAsked(t *testing.T) {
 	g.onReply(at(1500)) // a frame that was read late
 	if !g.answered.Equal(at(1901)) {
 		t.Error("an old answer counts for a new one")
+	}
+}
+
+// Whichever replies are lost, the requests and the holder's beacon stay within 15 packets a second.
+func TestAHurryKeepsToTheARPLimit(t *testing.T) {
+	for lost := range 1 << 16 { // one bit for each request
+		var g gatewayReplies
+		var sent []time.Time
+		now := time.Unix(1000, 0)
+		for i := range 32 {
+			g.next(now)
+			g.countPacket(now)
+			if sent = append(sent, now); i >= 14 && now.Sub(sent[i-14]) < time.Second {
+				t.Fatalf("losses %b: 15 requests in %v", lost, now.Sub(sent[i-14]))
+			}
+			if lost>>(i%16)&1 == 0 {
+				g.onReply(now.Add(time.Millisecond))
+			}
+			now = g.nextRequest(true)
+		}
+		if third := sent[3].Sub(sent[0]); lost&0b111 == 0b110 && third > 200*time.Millisecond {
+			t.Fatalf("losses %b: the third try comes %v after the last reply", lost, third)
+		}
+	}
+}
+
+func TestOneLostReplyEndsALosslessRun(t *testing.T) {
+	var g gatewayReplies
+	first := time.Unix(1000, 0)
+	retried := first.Add(2*askEvery + gatewayRetry)
+	for _, at := range []time.Time{first, first.Add(askEvery), retried, retried.Add(askEvery)} {
+		g.onReply(at)
+	}
+	if !g.steadySince.Equal(first) || !g.losslessSince.Equal(retried) {
+		t.Errorf("steady since %v and lossless since %v, want %v and %v", g.steadySince, g.losslessSince, first, retried)
 	}
 }
 

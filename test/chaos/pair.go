@@ -45,14 +45,28 @@ func (w *world) markPair(now time.Time) {
 		w.apart = since
 	}
 	// Who can send nothing to the other lets go for it.
-	if w.cut(0, 1) != w.cut(1, 0) && now.Sub(w.deaf) > cluster.FallbackSilence/2 {
+	if w.cut(0, 1) != w.cut(1, 0) && now.Sub(w.deaf) > w.silence()/2 {
 		w.keeper = -1
 	}
 }
 
+// silence is how long one of two nodes waits at least before it takes the address.
+func (w *world) silence() time.Duration {
+	if w.fast {
+		return cluster.FallbackShortSilence
+	}
+	return cluster.FallbackSilence
+}
+
+func (w *world) setFast(fast bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.fast = fast
+}
+
 // both is from when on both may hold the address.
 func (w *world) both() time.Time {
-	if from := w.deaf.Add(cluster.FallbackSilence); from.After(w.apart) {
+	if from := w.deaf.Add(w.silence()); from.After(w.apart) {
 		return from
 	}
 	return w.apart

@@ -23,6 +23,7 @@ var timingLine = regexp.MustCompile(`(?m)^timing \w+$`)
 // other faults meet nodes that differ.
 func (p *play) retime(s strike, _ int) (func() error, error) {
 	other := [...]string{"vm", "fast"}[s.draw%2]
+	p.world.setFast(other == "fast")
 	return func() error { return p.spreadTiming("lan", s.draw>>32) }, p.spreadTiming(other, s.draw>>1)
 }
 
@@ -63,6 +64,7 @@ func (p *play) edit(n int, change func(file string) string) error {
 // are restarted, too, since a process keeps some of its longest timers, and later rounds have the
 // usual limit.
 func (p *play) restoreTiming() error {
+	defer p.world.setFast(false)
 	for _, n := range p.all() {
 		reloading := p.persist([]int{n}, "reload")
 		got, err := p.ask(context.Background(), n, "timing")

@@ -20,6 +20,7 @@ type world struct {
 	contacts  []contact
 
 	pair   bool
+	fast   bool // two nodes may have `timing fast`
 	muted  bool // two nodes do not hear each other on the cluster's port, and in ARP they do
 	joined bool // two nodes hear each other
 	// keeper is the one of two nodes that has the address and keeps it when the

@@ -49,9 +49,10 @@ type LogMatch struct{ term, Index, Committed uint64 }
 // PeerStatus is a snapshot of the facts from which cluster.PeerEvidence is built.
 type PeerStatus struct {
 	Peer
-	MayHaveLease bool // the peer's lease may still be valid
-	NeedsVote    bool // the peer has a newer log and needs this node's vote to lead
-	LeaderHeard  bool // within the last two heartbeat timeouts
+	MayHaveLease bool   // the peer's lease may still be valid
+	NeedsVote    bool   // the peer has a newer log and needs this node's vote to lead
+	LeaderHeard  bool   // within the last two heartbeat timeouts
+	LedTerm      uint64 // its term, if it is the leader that this node heard last; else zero
 }
 
 // StatusOf is what is known of a node.
@@ -62,6 +63,9 @@ func (e *Elector) StatusOf(id string) PeerStatus {
 	s := PeerStatus{
 		Peer: e.State.peers[id], MayHaveLease: e.State.otherMayHaveLease(now),
 		NeedsVote: now.Sub(e.voteWantedAt) < 2*e.Timeout(), LeaderHeard: now.Sub(e.State.lastContact) < 2*e.Timeout(),
+	}
+	if e.State.leader == id {
+		s.LedTerm = e.State.leaderTerm
 	}
 	s.AnsweredAt = later(s.AnsweredAt, s.ack.sent)
 	return s

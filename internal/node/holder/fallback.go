@@ -63,6 +63,7 @@ type Fallback struct {
 
 	mu           sync.Mutex        // guards what follows
 	heartbeat    time.Duration     // as of the last evaluation; only evaluate changes it
+	holdLimit    time.Duration     // as of the last evaluation, see cluster.PeerEvidence.HoldLimit
 	holding      cluster.HoldBasis // changed only by setHolding
 	grant        cluster.Lease     // the current or last grant
 	confirmed    time.Time         // when the evidence last allowed holding the address
@@ -166,7 +167,7 @@ func (f *Fallback) Lease() cluster.Lease {
 
 // extend turns an expiring lease into a grant. It is called with mu held.
 func (f *Fallback) extend(now time.Time) {
-	if now.Sub(f.confirmed) <= cluster.FallbackHoldTime(f.heartbeat) {
+	if now.Sub(f.confirmed) <= f.holdLimit {
 		f.startGrant(now, cluster.HoldsIncumbent, f.term, f.holdTime-now.Sub(f.confirmed))
 	}
 }
@@ -322,10 +323,12 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		f.runningSince = now
 	}
 	f.lastRun = now
-	if was != cluster.HoldsNothing && now.Sub(f.confirmed) > cluster.FallbackHoldTime(f.heartbeat) {
+	limit := seen.HoldLimit(f.heartbeat)
+	if was != cluster.HoldsNothing && now.Sub(f.confirmed) > min(limit, f.holdLimit) {
 		f.setHolding(cluster.HoldsNothing) // by now another may have taken the address
 		f.notify()
 	}
+	f.holdLimit = limit
 	f.endGrantIfLeased(now, l)
 	f.expireOrder(now, seen)
 	e := cluster.Evidence{
@@ -370,6 +373,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	f.pair.SetStatus(self)
 	probeTasks := vip.ProbeTasks{Gateway: enabled, Beacon: withoutQuorum(right)}
+	probeTasks.Hurry = withoutQuorum(right) && limit < cluster.FallbackHoldTime(f.heartbeat)
 	if right == cluster.HoldsNothing {
 		probeTasks.Probe = d.ProbeInterval
 	}
@@ -384,6 +388,8 @@ func (f *Fallback) interval(right cluster.HoldBasis, probing bool, seen cluster.
 		return checkUrgent
 	case right == cluster.HoldsQuorum, right == cluster.HoldsNothing && seen.Silence < f.heartbeat/2:
 		return ticks.Until(min(checkQuorum, f.heartbeat/5))
+	case right == cluster.HoldsNothing && seen.Silence < f.heartbeat:
+		return min(checkNoQuorum, f.heartbeat-seen.Silence) // probing begins then
 	}
 	return checkNoQuorum
 }
@@ -393,6 +399,9 @@ func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 	g := cluster.Gateway{Name: net.Asked, NotRequired: net.NotRequired, NoRouter: net.NoRouter}
 	if !net.LastAnswer.IsZero() {
 		g.Answers, g.Age, g.SteadyFor = true, now.Sub(net.LastAnswer), now.Sub(net.SteadySince)
+	}
+	if !net.LosslessSince.IsZero() {
+		g.LosslessFor = now.Sub(net.LosslessSince)
 	}
 	return g
 }

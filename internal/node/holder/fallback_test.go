@@ -28,6 +28,7 @@ type two struct {
 	unlisted  bool // the file does not ask for fallback
 	forbidden bool // it says `quorum_loss hold`
 	drained   bool
+	fast      bool // `timing fast`
 }
 
 // flag returns a function that reports whether a field of p has that value.
@@ -65,7 +66,13 @@ func (*two) SetStatus(cluster.FallbackStatus) {}
 func (*two) SetEnabled(bool)                  {}
 func (*two) SendAlive()                       {}
 func (*two) Leader() (string, uint64)         { return "", 7 }
-func (*two) Timeout(bool) time.Duration       { return beat }
+
+func (p *two) Timeout(bool) time.Duration {
+	if p.flag(&p.fast, true)() {
+		return cluster.MinHeartbeat
+	}
+	return beat
+}
 
 func (p *two) SetTasks(e vip.ProbeTasks) {
 	p.mu2.Lock()
@@ -173,6 +180,22 @@ func TestAHolderWithoutAGatewayLetsGo(t *testing.T) {
 			t.Errorf("alone %t, %v, votes shut %t", on, d, p.closed())
 		}
 	})
+}
+
+func TestAFastHolderLetsGoSoonerOnlyWhileThePeerMayRelyOnIt(t *testing.T) {
+	for silence, short := range map[time.Duration]bool{time.Second: true, 2 * time.Second: false} {
+		alongside(t, func(p *two, f *Fallback) {
+			p.change(func() { p.fast, p.seen.Silence = true, silence })
+			p.set(leaseOf(5, time.Second))
+			time.Sleep(5 * time.Second)
+			var hurries bool
+			p.change(func() { hurries, p.dark, p.net.LastAnswer = p.effort.Hurry, true, time.Now() })
+			time.Sleep(240 * time.Millisecond)
+			if gone := f.State().Clear; gone != short || hurries != short {
+				t.Errorf("peer silent for %v: released %t and hurried %t, want %t", silence, gone, hurries, short)
+			}
+		})
+	}
 }
 
 // Two probes from the end of one partition and the first of the next one are not a peer that

@@ -1,0 +1,32 @@
+package cluster
+
+import "time"
+
+// With the shortest heartbeat timeout, a follower takes over sooner from a leader that has just
+// fallen silent. The leader pays with a shorter hold time, but only for as long as the follower may
+// rely on that. DESIGN.md has the proof.
+const (
+	// FallbackShortSilence replaces FallbackSilence then.
+	FallbackShortSilence = 330 * time.Millisecond
+	shortMargin          = 100 * time.Millisecond
+	shortHoldTime        = FallbackShortSilence - shortMargin
+	// shortPromise is how long a node that has answered a message keeps to shortHoldTime. It covers
+	// reportInterval and the takeover.
+	shortPromise = time.Second
+)
+
+// HoldLimit is FallbackHoldTime, or less while the peer may take over after FallbackShortSilence.
+func (e PeerEvidence) HoldLimit(hb time.Duration) time.Duration {
+	if hb == MinHeartbeat && !e.Follows && !e.ProcessEnded && e.Silence < shortPromise+shortMargin {
+		return shortHoldTime
+	}
+	return FallbackHoldTime(hb)
+}
+
+// mayWaitShort reports whether FallbackShortSilence is enough for a takeover. A break in this node's
+// own link that short could hide the holder, so the gateway must have answered every request since
+// probing began.
+func (e Evidence) mayWaitShort(hb time.Duration) bool {
+	promised := hb == MinHeartbeat && e.Follows && e.KeepsToHoldLimit && e.HearsUs && e.HearsUsAge < shortPromise
+	return promised && e.Answers && e.Age < shortHoldTime && e.LosslessFor >= e.Silence-hb
+}
