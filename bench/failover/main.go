@@ -8,6 +8,7 @@
 //	go run ./bench/failover -run 'killed|power' -rounds 3    some faults only, and quick
 //	go run ./bench/failover -contenders keepalived           some contenders only
 //	go run ./bench/failover -markdown docs/benchmarks.md     rewrite the measured part of a document
+//	go run ./bench/failover -pair 20                         two nodes with `timing fast`, also with packet loss
 //
 // What belongs together can be measured in several runs, which keep their
 // figures in a file. A fault that is measured again replaces what was there.
@@ -59,6 +60,7 @@ type options struct {
 	track      int
 	moves      int
 	survive    int
+	pair       int
 }
 
 func parseOptions(args []string, stderr io.Writer) (options, error) {
@@ -77,11 +79,12 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.IntVar(&o.track, "track", 0, "instead of faults: so often let the holder's tracked check fail, and measure from its verdict")
 	flags.IntVar(&o.moves, "moves", 0, "instead of faults: so often move the address under open connections; -run selects cases")
 	flags.IntVar(&o.survive, "survive", 0, "instead of faults: so often let the holder of promoted connections fail; -run selects cases")
+	flags.IntVar(&o.pair, "pair", 0, "instead of faults: so often let one of two fast nodes fail, and only print the result; -run selects cases")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
-	if o.rounds < 0 || o.load < 0 || o.newcomers < 0 || o.track < 0 || o.moves < 0 || o.survive < 0 {
-		return o, errors.New("-rounds, -load, -newcomers, -track, -moves and -survive must not be negative")
+	if o.rounds < 0 || o.load < 0 || o.newcomers < 0 || o.track < 0 || o.moves < 0 || o.survive < 0 || o.pair < 0 {
+		return o, errors.New("-rounds, -load, -newcomers, -track, -pair, -moves and -survive must not be negative")
 	}
 	if o.rounds == 0 && o.results == "" {
 		return o, errors.New("-rounds 0 shows what is in -results, which is missing")
@@ -101,6 +104,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	o, err := parseOptions(args, stderr)
 	if err != nil {
 		return err
+	}
+	if o.pair > 0 {
+		return measurePairs(ctx, o, stdout, stderr)
 	}
 	if o.markdown != "" {
 		if err := errors.Join(measured.Check(o.markdown), movesSection.Check(o.markdown), surviveSection.Check(o.markdown)); err != nil {

@@ -119,7 +119,7 @@ func (r *results) contend(ctx context.Context, c contender, progress io.Writer) 
 	for _, f := range r.faults {
 		delete(r.Samples, nameOf(c.Name, f.Name))
 	}
-	t := trial{contender: c, cluster: cl, lab: l, watch: w}
+	t := trial{contender: c, cluster: cl, lab: l, nodes: l.Nodes, watch: w}
 	for round := range r.rounds {
 		for _, f := range r.faults {
 			s, err := r.measureFault(ctx, t, f, progress)
@@ -161,6 +161,7 @@ type trial struct {
 	contender contender
 	cluster   programs
 	lab       *lab.Lab
+	nodes     []*lab.Node // those that run the contender
 	watch     *lab.Watch
 }
 
@@ -187,7 +188,7 @@ func (t trial) befall(ctx context.Context, f fault) (s sample, err error) {
 	if err := f.undo(holder); err != nil {
 		return s, err
 	}
-	for _, n := range t.lab.Nodes {
+	for _, n := range t.nodes {
 		if err := t.cluster.start(n); err != nil {
 			return s, err
 		}
